@@ -62,7 +62,7 @@ Engine::State::State(EngineConfig c, Base& b, Disk& d, Sender& s)
       membership(membership_options(config)),
       requests(replica, table),
       shares(replica, table, members, membership),
-      sessions(replica),
+      sessions(replica, config.epoch),
       names(table),
       beats(beats_of(config)) {}
 

@@ -88,7 +88,7 @@ class Engine final : public capstan::Engine {
   // Deletes the first of these rows, for everybody; false: there are none.
   bool erase_rows(const std::string& from, const std::string& to);
   // Under `fenced` clients write nothing; others' writes are still taken. Under `parted` are
-  // keyspaces of their own: nobody asks for their keys here, or watches them.
+  // keyspaces of their own: nobody watches their keys here.
   void follow_rules(const std::vector<std::string>& fenced, const std::vector<std::string>& parted);
   const VersionVector& durable_vector() const;
   const VersionVector& vector() const;
@@ -97,8 +97,8 @@ class Engine final : public capstan::Engine {
   // Who belongs to the cluster, and who did (ap/members.h).
   void follow(const std::vector<Member>& members, const std::vector<MemberId>& removed);
 
-  // Its group is over: tells everybody who watches.
-  void end_watches(const Refusal& why);
+  // Its group is over: tells everybody who watches, or waits for what others have.
+  void end_waiting(const Refusal& why);
 
   const Members& members() const;
   // The cluster is to have a log, too (ap/group.h); and who has a part in it.

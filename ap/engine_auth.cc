@@ -76,9 +76,10 @@ std::optional<Refusal> Engine::denied(const Caller& caller, const RequestBody& b
   return state_->denied(caller, body);
 }
 
-void Engine::end_watches(const Refusal& why) {
+void Engine::end_waiting(const Refusal& why) {
   state_->watches.end_all(why);
   state_->listeners.end_all(why);
+  state_->sessions.advance(INT64_MAX);
 }
 
 void Engine::State::look_after_users() {

@@ -40,13 +40,7 @@ void Engine::State::submit(Request&& request, Answer answer) {
       answer(std::move(reply));
     });
   }
-  std::optional<Refusal> why = refusal(is_write(request.body));
-  if (!why && have_left(request.body)) {  // while it waited
-    why = {Reason::kWrongEpoch,
-           "refused: some of these keys are in a keyspace of their own by now. Not applied; ask "
-           "again."};
-  }
-  if (why) {
+  if (std::optional<Refusal> why = refusal(is_write(request.body))) {
     Reply no = refused(why->reason, std::move(why->detail));
     finish_reply(no);
     return answer(std::move(no));
@@ -54,7 +48,6 @@ void Engine::State::submit(Request&& request, Answer answer) {
   if (const auto* change = std::get_if<MemberChangeRequest>(&request.body)) {
     return members.change(*change, membership, std::move(answer));
   }
-  if (!request.after.empty()) return submit_after(std::move(request), std::move(answer));
   if (const auto* session = std::get_if<SessionRequest>(&request.body)) {
     return answer_session(*session, std::move(answer));
   }
@@ -122,42 +115,12 @@ std::optional<ReplyBody> Engine::State::answer_accounts(const RequestBody& body)
   return std::nullopt;
 }
 
-Reply Engine::State::no_token() const {
-  Reply no =
-      refused(Reason::kInvalid,
-              "refused: this is no token of an AP node (CAPSTAN TOKEN, /api/v1/session). Not "
-              "applied.");
-  finish_reply(no);
-  return no;
-}
-
 Reply Engine::State::too_many_wait() const {
   Reply no =
       refused(Reason::kOverloaded,
               "refused: too many clients wait for what this node has not seen. Not applied.");
   finish_reply(no);
   return no;
-}
-
-// What was asked for waits until this node has seen what its client has.
-void Engine::State::submit_after(Request&& request, Answer answer) {
-  const std::optional<Sessions::Wish> wish = sessions.wish({.after = request.after});
-  if (!wish) return answer(no_token());
-  if (sessions.waiting() >= kPendingRequestsMax) return answer(too_many_wait());
-  request.after.clear();
-  if (sessions.holds(*wish)) return submit(std::move(request), std::move(answer));
-  const Micros wait = request.timeout > 0 ? std::min(request.timeout, kSessionWaitMax) : kSecond;
-  sessions.wait(*wish, now.monotonic + wait,
-                [this, wait, after = wish->after, request = std::move(request),
-                 answer = std::move(answer)](bool holds) mutable {
-                  if (holds) return submit(std::move(request), std::move(answer));
-                  Reply no = refused(Reason::kStale,
-                                     "refused: " + config.name + " has not seen within " +
-                                         seconds_text(wait) +
-                                         " what this client has. Not applied. " + who_has(after));
-                  finish_reply(no);
-                  answer(std::move(no));
-                });
 }
 
 std::string Engine::State::who_has(const VersionVector& after) const {
@@ -176,6 +139,7 @@ void Engine::State::answer_session(const SessionRequest& request, Answer answer)
   auto say = [this, wish = *wish, answer = std::move(answer)](bool) mutable {
     Reply reply;
     reply.body = sessions.state(wish);
+    if (!replica.vector().covers(wish.after)) reply.detail = who_has(wish.after);
     finish_reply(reply);
     answer(std::move(reply));
   };

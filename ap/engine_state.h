@@ -62,7 +62,6 @@ struct Engine::State {
   }
 
   void submit(Request&& request, Answer answer);
-  void submit_after(Request&& request, Answer answer);
   void answer_session(const SessionRequest& request, Answer answer);
   std::optional<ReplyBody> answer_accounts(const RequestBody& body);
   // ---- engine_auth.cc
@@ -75,7 +74,6 @@ struct Engine::State {
 
   // Why this node cannot serve now, whatever is asked.
   std::optional<Refusal> refusal(bool writes) const;
-  Reply no_token() const;
   Reply too_many_wait() const;
   std::string who_has(const VersionVector& after) const;
   void follow_members();
@@ -84,8 +82,6 @@ struct Engine::State {
   void end_keys();
   bool holds_any() const;
   bool holds(const RequestBody& writes) const;
-  // Some of its keys are no longer of this group.
-  bool have_left(const RequestBody& body) const;
   std::string why_not_watched(const KeyRange& range) const;
   Beat beat_to(MemberId peer) const;
   void beat_if_due();

@@ -145,12 +145,8 @@ bool Engine::State::holds(const RequestBody& writes) const {
   return is_marked(&fenced.own()) || touches_marked(fenced, writes);
 }
 
-bool Engine::State::have_left(const RequestBody& body) const {
-  return touches_marked(parted, body);
-}
-
 std::string Engine::State::why_not_watched(const KeyRange& range) const {
-  return have_left(RangeRequest{.range = range})
+  return touches_marked(parted, RangeRequest{.range = range})
              ? "some of these keys are in a keyspace of their own by now: watch each by itself"
              : "";
 }

@@ -8,28 +8,62 @@
 #include "core/hex.h"
 
 namespace capstan::ap {
+namespace {
 
-std::string token_of(const VersionVector& vector) {
+constexpr Epoch kOwnGroup{1};  // where there never were keyspaces a token is its vector alone
+constexpr char kOfKeyspaces = 'k';
+
+}  // namespace
+
+std::string token_text(const Token& token) {
   std::string bytes;
-  put_vector(bytes, vector);
-  return hex(bytes);
+  if (token.known == kOwnGroup) {
+    if (token.seen.empty()) return "0";
+    put_vector(bytes, token.seen.at(kOwnGroup));
+    return hex(bytes);
+  }
+  put_varint(bytes, token.known.value);
+  for (const auto& [epoch, vector] : token.seen) {
+    put_varint(bytes, epoch.value);
+    put_vector(bytes, vector);
+  }
+  return kOfKeyspaces + hex(bytes);
 }
 
-std::optional<VersionVector> read_token(const std::string& token) {
-  if (token.empty() || token == "0") return VersionVector();
-  const std::optional<std::string> bytes = unhex(token);
+std::optional<Token> read_token(const std::string& text) {
+  Token token;
+  if (text.empty() || text == "0") return token;
+  const bool of_keyspaces = text.front() == kOfKeyspaces;
+  const std::optional<std::string> bytes = unhex(text.substr(of_keyspaces ? 1 : 0));
   if (!bytes) return std::nullopt;
   Reader in(*bytes);
-  VersionVector vector = read_vector(in);
-  return in.done() ? std::optional(std::move(vector)) : std::nullopt;
+  if (of_keyspaces) {
+    token.known = {in.varint()};
+    while (in.ok() && !in.done()) {
+      const Epoch epoch{in.varint()};
+      if (!epoch || epoch > token.known) in.reject();
+      token.seen[epoch] = read_vector(in);
+    }
+  } else {
+    token.seen[kOwnGroup] = read_vector(in);
+  }
+  return in.done() ? std::optional(std::move(token)) : std::nullopt;
+}
+
+Reply no_token() {
+  return refused(
+      Reason::kInvalid,
+      "refused: this is no token of a session (CAPSTAN TOKEN, /api/v1/session). Not applied.");
 }
 
 std::optional<Sessions::Wish> Sessions::wish(const SessionRequest& request) const {
-  std::optional<VersionVector> after = read_token(request.after);
+  std::optional<Token> after = read_token(request.after);
   if (!after) return std::nullopt;
   const Actor actor = replica_.actor();
-  return Wish{
-      *std::move(after), {actor, replica_.vector().of(actor)}, request.replicas, request.age};
+  return Wish{std::move(after->seen[epoch_]),
+              {actor, replica_.vector().of(actor)},
+              request.replicas,
+              request.age};
 }
 
 bool Sessions::holds(const Wish& wish) const {
@@ -40,7 +74,7 @@ bool Sessions::holds(const Wish& wish) const {
 
 SessionResult Sessions::state(const Wish& wish) const {
   return {.holds = holds(wish),
-          .token = token_of(replica_.shown()),
+          .token = token_text({epoch_, {{epoch_, replica_.shown()}}}),
           .replicas = replica_.holders(wish.written),
           .age = std::max<Micros>(replica_.wall() - replica_.complete_until(), 0)};
 }

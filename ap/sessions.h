@@ -14,6 +14,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -24,8 +25,15 @@
 
 namespace capstan::ap {
 
-std::string token_of(const VersionVector& vector);
-std::optional<VersionVector> read_token(const std::string& token);  // empty or "0": nothing
+struct Token {
+  Epoch known{1};                            // the last one given out, as far as its holder knows
+  std::map<Epoch, VersionVector> seen = {};  // in each group
+  friend bool operator==(const Token&, const Token&) = default;
+};
+// As clients hold it (docs/formats-ap.md), and back; nullopt: this is none.
+std::string token_text(const Token& token);
+std::optional<Token> read_token(const std::string& text);
+Reply no_token();
 
 class Sessions {
  public:
@@ -36,7 +44,8 @@ class Sessions {
     Micros age = -1;  // any
   };
 
-  explicit Sessions(const Replica& replica) : replica_(replica) {}
+  // `epoch`: of the replica's group; of a token it minds and gives that part.
+  Sessions(const Replica& replica, Epoch epoch) : replica_(replica), epoch_(epoch) {}
 
   // nullopt: the token is none.
   std::optional<Wish> wish(const SessionRequest& request) const;
@@ -58,6 +67,7 @@ class Sessions {
     std::move_only_function<void(bool)> then;
   };
   const Replica& replica_;
+  const Epoch epoch_;
   std::vector<Waiting> waiting_;
 };
 

@@ -1,5 +1,7 @@
 #include "core/keyspace.h"
 
+#include <charconv>
+
 namespace capstan {
 
 std::string to_text(const KeyTypes& types) {
@@ -20,6 +22,13 @@ std::optional<KeyTypes> key_types_of(std::string_view words) {
     at = end + 1;
   }
   return types;
+}
+
+std::optional<Epoch> epoch_of(std::string_view digits) {
+  Epoch epoch;
+  const char* end = digits.data() + digits.size();
+  const auto got = std::from_chars(digits.data(), end, epoch.value);
+  return got.ec == std::errc{} && got.ptr == end ? std::optional(epoch) : std::nullopt;
 }
 
 }  // namespace capstan

@@ -56,6 +56,9 @@ inline const KeyTypes kNumbersOnly = KeyTypes().set(static_cast<std::size_t>(Key
 std::string to_text(const KeyTypes& types);
 std::optional<KeyTypes> key_types_of(std::string_view words);
 
+// As a client names it, in decimal; nullopt: this is no such number.
+std::optional<Epoch> epoch_of(std::string_view digits);
+
 // What a member says of its copy of an AP keyspace. Two that are equal hold the same.
 struct CopyReport {
   MemberId member;

@@ -315,11 +315,19 @@ struct Request {
   Micros timeout = 0;      // from arrival; 0: the server's own limit (contract.md, Time and limits)
   Epoch epoch{};           // the keyspace epoch the client believes in; 0: any
   Caller caller;
-  // AP: a token (SessionRequest). Carried out once this node has seen what it covers.
+  // A token (SessionRequest). Carried out once this node has seen what it covers.
   std::string after = {};
   // Given by an asker who takes a long range slice by slice, as Reply::range: notes that there may
   // be more to take.
   std::function<void()> more_ready = {};
+};
+
+// Which later requests of its client may be carried out before a request is, unless they wait for
+// its answer.
+enum class Overtaken : std::uint8_t {
+  kByNone,       // AP: it is carried out as it comes
+  kByOtherKind,  // CP: reads are answered beside the log
+  kByAny,        // its keys are changing hands, or lie in several
 };
 
 // The id of a lease or member as etcd's tools write it, 16 hex digits; fewer are read, too.

@@ -94,6 +94,15 @@ std::optional<Refusal> keyspace_refusal(const Touched& touched, Epoch knows) {
   return touched.latest() > knows ? std::optional(changed_since()) : std::nullopt;
 }
 
+bool stops_at_fence(const RequestBody& body) {
+  if (Mutants::on(Mutant::kReadBehindFence)) return is_write(body);
+  return !std::holds_alternative<SessionRequest>(body);
+}
+
+bool Keyspaces::has_heard_of(Epoch epoch) const {
+  return epoch <= last_ || Mutants::on(Mutant::kTokenOfAnyEpoch);
+}
+
 bool copies_agree(const KeyspaceRule& rule, const std::vector<MemberId>& of) {
   const CopyReport* first = nullptr;
   return !of.empty() && std::ranges::all_of(of, [&](MemberId member) {

@@ -55,6 +55,7 @@ class Keyspaces {
   const KeyspaceRules& rules() const { return rules_; }
   // No rule has had a later one. Of a rule that is not there now an epoch up to here is over.
   Epoch last_epoch() const { return last_; }
+  bool has_heard_of(Epoch epoch) const;
   // Of this object: another number whenever the rules may have changed.
   std::uint64_t version() const { return version_; }
   // One number of all of them; 0: there is but the cluster's own.
@@ -173,6 +174,10 @@ std::optional<Refusal> keyspace_refusal(const KeyspaceRules& rules, const Body& 
   std::visit(touched, body);
   return keyspace_refusal(touched, knows);
 }
+
+// Reads do, too: the keyspace may be in the log by now, and written there, without this node having
+// heard of it.
+bool stops_at_fence(const RequestBody& body);
 
 // Have all of these said the same of their copies?
 bool copies_agree(const KeyspaceRule& rule, const std::vector<MemberId>& of);

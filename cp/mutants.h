@@ -48,6 +48,8 @@ enum class Mutant {
   kCopiesNotCompared = 51,            // or though they do not say the same
   kAppliedNotAsked = 52,              // a write is repeated in AP mode though the log has done it
   kOrphansDropped = 53,               // what a member alone had of a keyspace is not kept
+  kReadBehindFence = 54,  // a member answers from its AP copy while the log may have more
+  kTokenOfAnyEpoch = 55,  // a client is served by a node that is epochs behind it
 };
 
 struct Mutants {

@@ -229,9 +229,9 @@ void GrpcSession::take_header(Call& call, std::string_view name, std::string_vie
       if (name == "capstan-after") call.after = value;
       if (name == "grpc-encoding" && value != "identity") call.encoding = value.substr(0, 64);
       if (name == "capstan-epoch") {
-        const auto end = value.data() + value.size();
-        const auto got = std::from_chars(value.data(), end, call.epoch.value);
-        call.bad_header |= got.ec != std::errc{} || got.ptr != end;
+        const std::optional<Epoch> epoch = epoch_of(value);
+        call.bad_header |= !epoch;
+        call.epoch = epoch.value_or(Epoch{});
       }
       break;
     case 18:
@@ -363,9 +363,10 @@ void GrpcSession::answer(std::int32_t stream, Reply reply) {
   headers.constant("content-type", "application/grpc");
   // Each header costs both sides more than the rest of a small answer: what is as usual goes
   // without saying.
-  if (context().options.mode != Mode::kCp || reply.outcome != Outcome::kOk ||
+  if (reply.mode != Mode::kCp || reply.outcome != Outcome::kOk ||
       reply.durability != Durability::kSync || reply.epoch != Epoch{1}) {
     headers.constant("capstan-outcome", to_text(reply.outcome));
+    headers.constant("capstan-mode", to_text(reply.mode));
     headers.add("capstan-epoch", text.epoch.view());
     if (call->writes) {
       headers.constant("capstan-durability", to_text(reply.durability));
@@ -438,6 +439,10 @@ void GrpcSession::refuse(Call& call, GrpcCode code, std::string_view message, Re
   headers.add("grpc-message", encoded);
   headers.constant("capstan-outcome", to_text(reply.outcome));
   headers.constant("capstan-reason", to_text(reply.reason));
+  if (reply.epoch) {
+    headers.constant("capstan-mode", to_text(reply.mode));
+    headers.add("capstan-epoch", text.epoch.view());
+  }
   if (!detail.empty() && reply.detail != message) headers.add_unique("capstan-detail", detail);
   if (!text.write_id.empty()) headers.add_unique("capstan-write-id", text.write_id);
   nghttp2_submit_response(h2_, call.stream, headers.data(), headers.size(), nullptr);

@@ -95,6 +95,9 @@ class Handler {
   // `answer` is called exactly once unless the node stops first.
   virtual void handle(Request&& request, Answer answer) = 0;
 
+  // Of a request that is handled next, for doors whose protocol promises an order.
+  virtual Overtaken overtaken(const RequestBody& body) const = 0;
+
   // These keys will be asked for next, up to Memtable::kExpectedMax: what stands under them may
   // come from memory meanwhile.
   virtual void expect(std::span<const ByteView> keys) { (void)keys; }

@@ -86,6 +86,10 @@ std::string capstan_headers(const Reply& reply, bool writes, const Handler& hand
   if (reply.reason != Reason::kNone) {
     out += "Capstan-Reason: " + std::string(to_text(reply.reason)) + "\r\n";
   }
+  if (reply.epoch) {
+    out += "Capstan-Mode: " + std::string(to_text(reply.mode)) +
+           "\r\nCapstan-Epoch: " + std::string(text.epoch.view()) + "\r\n";
+  }
   if (!text.write_id.empty()) out += "Capstan-Write-Id: " + header_safe(text.write_id) + "\r\n";
   return out;
 }
@@ -337,6 +341,7 @@ void route_gateway(DoorContext& context, GrpcMethod method, HttpRequest request,
   context.handler.handle(
       {.body = std::move(*body),
        .request_id = std::move(request.request_id),
+       .epoch = *request.epoch,
        .caller = std::move(request.caller),
        .after = std::move(request.after),
        .more_ready = note.giver()},
@@ -397,7 +402,7 @@ Request asking(RequestBody body, const HttpRequest& by) {
   Request request;
   request.body = std::move(body);
   request.caller = by.caller;
-  request.epoch = {query_number(by.query, "epoch", 0)};
+  request.epoch = {query_number(by.query, "epoch", by.epoch->value)};
   return request;
 }
 
@@ -477,6 +482,7 @@ void route_api(DoorContext& context, std::string_view path, HttpRequest request,
   Result<Request> decoded = decode_api_request(request.body);
   if (!decoded) return answer(api_error(Reason::kInvalid, decoded.error().context));
   decoded->caller = std::move(request.caller);
+  if (!decoded->epoch) decoded->epoch = *request.epoch;
   decoded->after = std::move(request.after);
   if (decoded->request_id.empty()) decoded->request_id = std::move(request.request_id);
   ask(context, std::move(*decoded), std::move(answer));
@@ -493,6 +499,9 @@ bool has_flag(std::string_view query, std::string_view name) {
 void route_http(DoorContext& context, HttpRequest request, HttpAnswer answer) {
   if (is_for_browsers(request.path))
     return route_page(context, std::move(request), std::move(answer));
+  if (!request.epoch) {
+    return answer(api_error(Reason::kInvalid, "Capstan-Epoch must be a number; 0: any"));
+  }
   const std::string path = request.path;
   constexpr std::string_view kApi = "/api/v1/";
   if (path.starts_with(kApi)) {

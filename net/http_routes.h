@@ -24,6 +24,7 @@ struct HttpRequest {
   std::string query;       // behind '?'
   std::string request_id;  // Capstan-Request-Id
   std::string after;       // Capstan-After
+  std::optional<Epoch> epoch = Epoch{};  // Capstan-Epoch; nullopt: that is no number
   std::string host, origin;  // Host, Origin
   Caller caller;           // Authorization
   std::string body;

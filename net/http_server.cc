@@ -208,6 +208,7 @@ void HttpSession::header_done() {
   const std::string name = lower(name_);
   if (name == "capstan-request-id") request_.request_id = value_.substr(0, kRequestIdBytesMax);
   if (name == "capstan-after") request_.after = value_;
+  if (name == "capstan-epoch") request_.epoch = epoch_of(value_);
   if (name == "host") request_.host = value_;
   if (name == "origin") request_.origin = value_;
   if (name == "authorization") request_.caller.token = token_of(value_);

@@ -1,5 +1,6 @@
 #include "net/resp_server.h"
 
+#include <algorithm>
 #include <string_view>
 #include <utility>
 
@@ -27,6 +28,8 @@ std::string_view word_of(Outcome outcome, Reason reason) {
       return "TRYAGAIN";
     case Reason::kStale:
       return "STALE";
+    case Reason::kWrongEpoch:
+      return "WRONGEPOCH";
     case Reason::kNoSpace:
       return "OOM";
     case Reason::kUserEmpty:
@@ -43,6 +46,12 @@ std::string_view word_of(Outcome outcome, Reason reason) {
 
 bool is_good(const Reply& reply) {
   return reply.outcome == Outcome::kOk || reply.outcome == Outcome::kOkLocal;
+}
+
+bool names_keys(const RequestBody& body) {
+  return std::holds_alternative<RangeRequest>(body) || std::holds_alternative<PutRequest>(body) ||
+         std::holds_alternative<DeleteRangeRequest>(body) ||
+         std::holds_alternative<TxnRequest>(body);
 }
 
 std::string error_of(const Reply& reply) {
@@ -138,7 +147,7 @@ bool RespSession::must_wait(const RespCommand& command) const {
   if (asked_ == 0) return false;
   // One that belongs to the connection may change what the next means, or ask anything.
   if (command.kind == Kind::kSession || asked_kind_ == Kind::kSession) return true;
-  return command.kind != asked_kind_ && context().options.mode == Mode::kCp;
+  return overtaken_ >= (command.kind == asked_kind_ ? Overtaken::kByAny : Overtaken::kByOtherKind);
 }
 
 // ---- Answers ------------------------------------------------------------------------------------
@@ -153,7 +162,8 @@ void RespSession::finish(Slot& slot) {
 void RespSession::ask(Kind kind, RequestBody body, Say say, Next next) {
   const std::uint64_t number = first_ + pipe_.size();
   pipe_.emplace_back();
-  ++asked_;
+  if (asked_++ == 0) overtaken_ = Overtaken::kByNone;
+  overtaken_ = std::max(overtaken_, context().handler.overtaken(body));
   asked_kind_ = kind;
   send(number, std::move(body), std::move(say), std::move(next));
 }
@@ -161,6 +171,7 @@ void RespSession::ask(Kind kind, RequestBody body, Say say, Next next) {
 void RespSession::send(std::uint64_t number, RequestBody body, Say say, Next next) {
   Request request;
   const bool writes = is_write(body);
+  if (epoch_ && names_keys(body)) request.epoch = epoch_;
   request.body = std::move(body);
   request.caller = caller(token_);
   token_shown_ = context().now;
@@ -170,11 +181,14 @@ void RespSession::send(std::uint64_t number, RequestBody body, Say say, Next nex
                              const auto self = std::static_pointer_cast<RespSession>(weak.lock());
                              if (self == nullptr) return;
                              self->answer(number, reply, std::move(say), std::move(next));
-                             if (writes) {
-                               reply.body = {};
-                               self->last_write_ = std::move(reply);
-                             }
+                             if (writes) self->wrote(std::move(reply));
                            });
+}
+
+void RespSession::wrote(Reply&& reply) {
+  if (reply.mode == Mode::kCp && reply.replicas_have > 0) in_log_at_ = reply.replicas_have;
+  reply.body = {};
+  last_write_ = std::move(reply);
 }
 
 void RespSession::answer(std::uint64_t number, Reply& reply, Say say, Next next) {

@@ -69,6 +69,7 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
     listener_.reset();
     token_.clear();
     name_.clear();
+    epoch_ = {};
     version_ = 2;
     return say([](RespWriter& out) { out.simple("RESET"); });
   }
@@ -123,7 +124,7 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
     });
   }
   if (name == "watch") return watch(args);
-  if (name == "wait") return question(ask_to_wait(args, context().options.mode));
+  if (name == "wait") return question(ask_to_wait(args, in_log_at_));
   if (name == "dbsize") {
     return ask(Kind::kRead, StatusRequest{}, [](RespWriter& out, Reply& reply) {
       out.number(static_cast<std::int64_t>(status_in(reply.body)->keys));
@@ -220,11 +221,6 @@ void RespSession::exec() {
 }
 
 void RespSession::watch(const RespArgs& args) {
-  if (context().options.mode == Mode::kAp) {
-    return say_error(
-        "ERR refused: WATCH would compare what only this node has; another may accept the opposite "
-        "at the same moment. MULTI without WATCH works here; compare-and-set needs CP mode");
-  }
   if (watched_.size() + args.size() > kTxnOpsMaxInOrder) {
     return say_error("ERR more keys are watched than a transaction can compare");
   }
@@ -239,6 +235,12 @@ void RespSession::watch(const RespArgs& args) {
   }
   ask(Kind::kSession, std::move(all),
       [this, keys = std::move(keys)](RespWriter& out, Reply& reply) {
+        if (reply.mode == Mode::kAp) {
+          return out.error(
+              "ERR refused: WATCH would compare what only this node has; another may accept the "
+              "opposite at the same moment. MULTI without WATCH works here; compare-and-set needs "
+              "CP mode");
+        }
         const auto& txn = std::get<TxnResult>(reply.body);
         for (std::size_t i = 0; i < keys.size(); ++i) {
           const auto& range = std::get<RangeResult>(txn.responses.at(i).result);
@@ -322,20 +324,27 @@ bool RespSession::hear() {
   return true;
 }
 
-// CAPSTAN OUTCOME: what Redis's replies have no place for.
+// CAPSTAN ...: what Redis's requests and replies have no place for.
 void RespSession::capstan(const RespArgs& args) {
   if (is_word(args[1], "explain")) return question(ask_to_explain(args));
-  if (!is_word(args[1], "outcome")) {
-    return question(ask_of_session(args, context().options.mode));
+  if (is_word(args[1], "keyspace")) return question(ask_for_keyspace(args));
+  if (is_word(args[1], "epoch")) {
+    const std::optional<Epoch> epoch = args.size() == 3 ? epoch_of(args[2]) : std::nullopt;
+    if (!epoch) return say_error("ERR CAPSTAN EPOCH wants one, of CAPSTAN KEYSPACE key; 0: any");
+    epoch_ = *epoch;
+    return say_ok();
   }
+  if (!is_word(args[1], "outcome")) return question(ask_of_session(args));
   const ReplyText text(last_write_, true, context().handler);
   say([&](RespWriter& out) {
-    out.map(4);
+    out.map(6);
     for (const auto& [name, value] :
          {std::pair<std::string_view, std::string_view>{"outcome", to_text(last_write_.outcome)},
           {"write_id", text.write_id},
           {"replicas", text.replicas.view()},
-          {"detail", last_write_.detail}}) {
+          {"detail", last_write_.detail},
+          {"mode", last_write_.epoch ? to_text(last_write_.mode) : ""},
+          {"epoch", text.epoch.view()}}) {
       out.bulk(name);
       out.bulk(value);
     }

@@ -3,6 +3,7 @@
 // resp_session.cc (commands).
 #pragma once
 
+#include <climits>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -75,6 +76,7 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   void ask(Kind kind, RequestBody body, Say say, Next next = nullptr);
   void send(std::uint64_t number, RequestBody body, Say say, Next next);
   void answer(std::uint64_t number, Reply& reply, Say say, Next next);
+  void wrote(Reply&& reply);
   void finish(Slot& slot);
   void give(std::string& out, std::size_t end);
 
@@ -104,14 +106,17 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   std::uint64_t first_ = 0;  // number of pipe_.front()
   std::size_t sent_ = 0;     // of pipe_.front().said
   std::size_t waiting_out_bytes_ = 0;
-  // What the node has not answered yet, all of one kind.
+  // What the node has not answered yet, and the kind of the last of it.
   std::size_t asked_ = 0;
   Kind asked_kind_ = Kind::kRead;
+  Overtaken overtaken_ = Overtaken::kByNone;
 
   int version_ = 2;
   std::string name_, token_;
   Micros token_shown_ = 0;
   Reply last_write_;  // without its body; for CAPSTAN OUTCOME
+  int in_log_at_ = INT_MAX;  // so many nodes are known to have all that it wrote in CP mode
+  Epoch epoch_;              // of CAPSTAN EPOCH
   bool multi_ = false, spoilt_ = false;
   bool queued_writes_ = false;
   std::vector<RespPlan> queued_;

@@ -17,11 +17,13 @@ struct RespQuestion {
   std::move_only_function<void(RespWriter&, Reply&)> say;
 };
 
-// WAIT replicas ms: how many other nodes have all that was written at this one.
-std::expected<RespQuestion, std::string> ask_to_wait(const RespArgs& args, Mode mode);
-// CAPSTAN TOKEN, CAPSTAN AFTER token [ms], CAPSTAN MAXAGE ms [ms]. In CP mode every read is
-// linearizable, so there is nothing to take along.
-std::expected<RespQuestion, std::string> ask_of_session(const RespArgs& args, Mode mode);
+// WAIT replicas ms: how many other nodes have all that was written at this one. `most`: no more
+// nodes, this one included, are known to have what the connection wrote in CP mode.
+std::expected<RespQuestion, std::string> ask_to_wait(const RespArgs& args, int most);
+// CAPSTAN TOKEN, CAPSTAN AFTER token [ms], CAPSTAN MAXAGE ms [ms].
+std::expected<RespQuestion, std::string> ask_of_session(const RespArgs& args);
+// CAPSTAN KEYSPACE key: the rule it falls under.
+std::expected<RespQuestion, std::string> ask_for_keyspace(const RespArgs& args);
 // CAPSTAN EXPLAIN key: what this node holds of it, and which of its writes have lost.
 std::expected<RespQuestion, std::string> ask_to_explain(const RespArgs& args);
 

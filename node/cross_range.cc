@@ -107,6 +107,7 @@ void read_parts(const KeyspaceRules& rules, const Whole& whole, const KeyRange& 
     one.body = std::move(asked.txn);
     one.timeout = request.timeout;
     one.caller = request.caller;
+    one.after = request.after;
     submit(std::move(one),
            [all, places = std::move(asked.places)](Reply&& reply) { all->take(reply, places); });
   }

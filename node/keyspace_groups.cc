@@ -105,10 +105,8 @@ bool KeyspaceGroups::serves(Epoch epoch) const {
   return find(epoch) != nullptr && groups_.at(epoch).waiting.empty();
 }
 
-// Behind the fence of a part nobody reads it either: who still did when it had arrived in the log
-// could see it being deleted.
 bool KeyspaceGroups::serves(const Request& request, const KeyspaceRule& rule) const {
-  return find(rule.epoch) != nullptr && !(rule.fenced && (rule.within || is_write(request.body)));
+  return find(rule.epoch) != nullptr && !(rule.fenced && cp::stops_at_fence(request.body));
 }
 
 void KeyspaceGroups::submit(const KeyspaceRule& rule, Request&& request, Answer answer) {
@@ -228,7 +226,7 @@ void KeyspaceGroups::end(Group group, Epoch epoch) {
   ap::Engine* engine = group.within ? find(group.within) : group.engine.get();
   if (engine != nullptr) {
     if (!group.within) {
-      engine->end_watches({Reason::kWrongEpoch,
+      engine->end_waiting({Reason::kWrongEpoch,
                            "refused: the keyspace has changed its mode, or is gone. Not applied."});
     }
     if (group.change && group.change->carries()) engine->note_changes(false);

@@ -131,7 +131,8 @@ bool KeyspaceLog::can_answer(const RequestBody& body) const {
   std::visit(touched, body);
   // One that was removed refuses all, and will never read it.
   return is_read_ || own_.members().standing() == ap::Standing::kRemoved ||
-         (keyspace == nullptr && touched.rule() == nullptr);
+         (keyspace == nullptr && touched.rule() == nullptr &&
+          !std::holds_alternative<SessionRequest>(body));
 }
 
 void KeyspaceLog::hold(Request&& request, Answer answer) {

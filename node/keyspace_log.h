@@ -36,6 +36,9 @@ class KeyspaceLog {
   // Null: there is no log, or not yet.
   cp::Engine* engine() const { return engine_.get(); }
 
+  // Whose name its writes bear; 0: there is no log here.
+  NodeId disk() const { return store_ ? store_->node : NodeId{}; }
+
   // There is one, as far as this node has heard.
   bool exists() const { return has_log_; }
   // Does this node know which keyspaces there are?

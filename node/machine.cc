@@ -13,6 +13,7 @@
 #include "node/cross_range.h"
 #include "node/keyspace_groups.h"
 #include "node/keyspace_log.h"
+#include "node/keyspace_sessions.h"
 #include "node/keyspace_watches.h"
 #include "node/obstacles.h"
 #include "node/version.h"
@@ -26,6 +27,30 @@ bool writes_of_client(const Request& request) {
          (std::holds_alternative<PutRequest>(request.body) ||
           std::holds_alternative<DeleteRangeRequest>(request.body) ||
           std::holds_alternative<TxnRequest>(request.body));
+}
+
+// Without keys, and of no meaning in AP mode.
+bool is_about_log(const RequestBody& body) {
+  return std::holds_alternative<KeyspaceRequest>(body) ||
+         std::holds_alternative<OutcomeRequest>(body) ||
+         std::holds_alternative<CompactRequest>(body);
+}
+
+Refusal stale_epoch(const KeyspaceRule& rule, Epoch named) {
+  const std::string merges =
+      rule.mode == Mode::kAp ? ", merged by " + std::string(to_text(rule.merge)) : "";
+  return {Reason::kWrongEpoch,
+          "refused: these keys are in " + std::string(to_text(rule.mode)) + " mode, epoch " +
+              std::to_string(rule.epoch.value) + " (" + called(rule) + merges + "), not in epoch " +
+              std::to_string(named.value) + ". Not applied; name that epoch, or none."};
+}
+
+// Leases are granted by the group of the cluster's own keys, so no other finds one.
+Reply foreign_lease() {
+  return refused(Reason::kNotSupported,
+                 "refused: leases are kept with the keys that no keyspace names, and this keyspace "
+                 "decides apart from those. Not applied; give the key an end of its own: capstan "
+                 "redis set KEY VALUE ex SECONDS.");
 }
 
 }  // namespace
@@ -49,6 +74,10 @@ Machine::Machine(MachineConfig config, Base& base, Disk& disk, PeerSender& sende
       cp_sender_(std::make_unique<CpSender>(sender)),
       ap_sender_(std::make_unique<ApSender>(sender)),
       stores_(stores) {
+  KeyspaceSessions::From from{
+      [this] { return log(); },
+      [this](Request&& request, Answer answer) { submit(std::move(request), std::move(answer)); }};
+  sessions_ = std::make_unique<KeyspaceSessions>(config_.engine, std::move(from));
   if (config_.mode == Mode::kCp) {
     cp_ =
         std::make_unique<cp::Engine>(config_.engine, base, disk, *cp_sender_, std::move(recovered));
@@ -82,9 +111,14 @@ void Machine::begin_keyspaces(Now now) {
 
 cp::Engine* Machine::log() const { return keyspace_log_ ? keyspace_log_->engine() : cp_.get(); }
 
+NodeId Machine::log_disk() const {
+  return keyspace_log_ ? keyspace_log_->disk() : config_.engine.node;
+}
+
 Machine::~Machine() = default;
 
 void Machine::begin_turn(Now now) {
+  sessions_->begin_turn(now);
   engine_->begin_turn(now);
   if (keyspace_log_) keyspace_log_->begin_turn(now);
   if (groups_) groups_->begin_turn(now);
@@ -95,6 +129,7 @@ void Machine::tick() {
   if (groups_) groups_->tick();
 }
 void Machine::end_turn() {
+  sessions_->end_turn();
   if (cp_) cp_->end_turn();
   if (keyspace_log_) keyspace_log_->end_turn();
   if (groups_) groups_->end_turn();
@@ -159,6 +194,18 @@ bool Machine::serves(const KeyspaceRule& rule) const {
   return rule.mode == Mode::kCp || is_own(rule) || (groups_ && groups_->serves(rule.epoch));
 }
 
+Overtaken Machine::overtaken(const RequestBody& body) const {
+  if (!knows_keyspaces()) return Overtaken::kByAny;
+  const KeyspaceRules& known = rules();
+  Touched touched(known);
+  if (!known.only_own()) std::visit(touched, body);
+  const KeyspaceRule& rule = touched.rule() != nullptr ? *touched.rule() : known.own();
+  if (touched.other() != nullptr || rule.leaving || rule.fenced || !serves(rule)) {
+    return Overtaken::kByAny;
+  }
+  return rule.mode == Mode::kCp ? Overtaken::kByOtherKind : Overtaken::kByNone;
+}
+
 void Machine::expect(std::span<const ByteView> keys) const {
   if (ap_ != nullptr) ap_->expect(keys);
 }
@@ -186,12 +233,7 @@ const KeyspaceRule* Machine::rule_for(const Request& request, std::optional<Refu
     }
     if (touched.minds_types()) no = refuse_type(known, request.body);
   }
-  if (request.epoch && request.epoch != rule->epoch) {
-    no = {Reason::kWrongEpoch, "refused: these keys are in " + std::string(to_text(rule->mode)) +
-                                   " mode, epoch " + std::to_string(rule->epoch.value) +
-                                   ", not in epoch " + std::to_string(request.epoch.value) +
-                                   ". Not applied; ask for the keyspaces again."};
-  }
+  if (request.epoch && request.epoch != rule->epoch) no = stale_epoch(*rule, request.epoch);
   return rule;
 }
 
@@ -205,7 +247,8 @@ Answer Machine::accounted(const Request& request, const KeyspaceRule& rule, std:
   // It may get to the log behind the entry by which its keys are in AP mode.
   std::unique_ptr<Request> again;
   if (rule.leaving && !request.epoch) again = std::make_unique<Request>(request);
-  return [this, bytes, mode = rule.mode, epoch = rule.epoch, writes, again = std::move(again),
+  return [this, bytes, mode = rule.mode, epoch = rule.epoch, writes,
+          apart = writes && !is_own(rule), again = std::move(again),
           answer = std::move(answer)](Reply&& reply) mutable {
     --pending_;
     pending_bytes_ -= bytes;
@@ -215,6 +258,7 @@ Answer Machine::accounted(const Request& request, const KeyspaceRule& rule, std:
       accounts_.answered(epoch, *writes, elsewhere ? std::nullopt : std::optional(reply.outcome));
     }
     if (has_left) return submit(std::move(*again), std::move(answer), true);
+    if (apart && reply.reason == Reason::kLeaseNotFound) reply = foreign_lease();
     if (auto* keyspaces = std::get_if<KeyspacesResult>(&reply.body)) {
       for (const KeyspaceRule& one : keyspaces->rules) {
         keyspaces->writes.push_back(accounts_.of(one.epoch));
@@ -288,33 +332,43 @@ void Machine::submit(Request&& request, Answer answer, bool waited) {
                                            ". Not applied; safe to retry later.");
   }
   Answer then = accounted(request, rule, bytes, waited, std::move(answer));
+  route(rule, std::move(request), std::move(then));
+}
+
+// To whoever carries it out.
+void Machine::route(const KeyspaceRule& rule, Request&& request, Answer answer) {
+  if (!request.after.empty()) return sessions_->submit_after(std::move(request), std::move(answer));
+  auto* session = std::get_if<SessionRequest>(&request.body);
+  if (session != nullptr && (!request.epoch || rule.mode == Mode::kCp)) {
+    return sessions_->ask(std::move(*session), request.caller, std::move(answer));
+  }
   const auto* change = std::get_if<MemberChangeRequest>(&request.body);
   if (change != nullptr) {
     auto why = keyspace_log_ ? keyspace_log_->refusal(*change) : std::nullopt;
     if (!why && groups_) why = groups_->refusal(*change);
-    if (why) return then(refused(why->reason, std::move(why->detail)));
+    if (why) return answer(refused(why->reason, std::move(why->detail)));
   }
   const bool about_keyspaces = std::holds_alternative<KeyspaceRequest>(request.body);
   if (about_keyspaces && log() == nullptr) {
     Reply only_own;
     only_own.body = KeyspacesResult{rules().all()};
-    return then(std::move(only_own));
+    return answer(std::move(only_own));
   }
-  if (about_keyspaces) then = with_obstacles(request, std::move(then));
-  if (rule.mode == Mode::kCp || about_keyspaces) {
+  if (about_keyspaces) answer = with_obstacles(request, std::move(answer));
+  if (rule.mode == Mode::kCp || (is_about_log(request.body) && log() != nullptr)) {
     const bool repeats = groups_ && !request.request_id.empty() && is_write(request.body) &&
                          groups_->has_taken(request.request_id);
     if (repeats) {
       Reply done;
       done.detail = "this request was applied before";
       done.body = answer_to_repeated(request.body);
-      return then(std::move(done));
+      return answer(std::move(done));
     }
-    log()->submit(std::move(request), std::move(then));
+    log()->submit(std::move(request), std::move(answer));
   } else if (is_own(rule)) {
-    engine_->submit(std::move(request), std::move(then));
+    engine_->submit(std::move(request), std::move(answer));
   } else {
-    groups_->submit(rule, std::move(request), std::move(then));
+    groups_->submit(rule, std::move(request), std::move(answer));
   }
 }
 
@@ -394,6 +448,7 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
 
 void Machine::stop(std::move_only_function<void()> done) {
   stopping_ = true;
+  sessions_->stop();
   struct Left {
     std::move_only_function<void()> done;
     int count;

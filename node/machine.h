@@ -47,6 +47,7 @@ namespace capstan::node {
 
 class KeyspaceGroups;
 class KeyspaceLog;
+class KeyspaceSessions;
 
 using PeerMessage = std::variant<cp::Message, ap::Message>;
 
@@ -94,7 +95,9 @@ class Machine {
   void submit(Request&& request, Answer answer) {
     submit(std::move(request), std::move(answer), false);
   }
-  void expect(std::span<const ByteView> keys) const;  // of net::Handler
+  // Of net::Handler.
+  Overtaken overtaken(const RequestBody& body) const;
+  void expect(std::span<const ByteView> keys) const;
 
   // Opens a stream of watches. It must not outlive the machine's turns by more than its
   // destructor.
@@ -124,6 +127,7 @@ class Machine {
   bool knows_keyspaces() const;
   // The log that keyspaces are agreed on in; null: there is none.
   cp::Engine* log() const;
+  NodeId log_disk() const;  // in the ids of the writes that this node puts there
 
   // The engine of this mode, for the simulator's oracles; null for the other.
   cp::Engine* cp_engine() { return cp_.get(); }
@@ -137,6 +141,7 @@ class Machine {
 
   // `waited`: for a change of mode that is over now.
   void submit(Request&& request, Answer answer, bool waited);
+  void route(const KeyspaceRule& rule, Request&& request, Answer answer);
   Answer with_obstacles(const Request& request, Answer answer) const;
   Answer accounted(const Request& request, const KeyspaceRule& rule, std::size_t bytes, bool waited,
                    Answer answer);
@@ -162,6 +167,7 @@ class Machine {
   Stores* const stores_;
   std::unique_ptr<KeyspaceLog> keyspace_log_;  // AP
   std::unique_ptr<KeyspaceGroups> groups_;
+  std::unique_ptr<KeyspaceSessions> sessions_;
   WriteAccounts accounts_;
   std::size_t pending_ = 0;  // submitted to the engine, not yet answered
   std::size_t pending_bytes_ = 0;

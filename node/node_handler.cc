@@ -53,16 +53,21 @@ bool Node::Parts::names_a_write(Request& request, Answer& answer) const {
     return false;
   }
   const std::string name = text.substr(0, first);
-  NodeId node = name == config.name ? data.identity.node : NodeId{};
+  NodeId node = name == config.name ? machine->log_disk() : NodeId{};
+  // The log of an AP cluster's keyspaces has disks of its own, of which links do not tell.
+  const bool links_tell = config.mode == Mode::kCp || machine->log() == nullptr;
   for (const auto& [disk, called] : names) {
-    if (!node && called == name) node = disk;
+    if (!node && links_tell && called == name) node = disk;
   }
   if (!node && name.size() == 16) {
     node = {static_cast<std::uint64_t>(id_of_text(name).value_or(0))};
   }
   if (!node) {
-    answer(refused(Reason::kInvalid, "refused: " + config.name + " knows no node " + name +
-                                         "; ask one that has met it (--node)."));
+    const std::string why = links_tell
+                                ? " knows no node " + name + "; ask one that has met it (--node)."
+                                : " can tell of its own writes only; ask with --node=" + name +
+                                      ", or any node with --of-request.";
+    answer(refused(Reason::kInvalid, "refused: " + config.name + why));
     return false;
   }
   outcome->id = {{node, static_cast<Incarnation>(incarnation)}, {sequence}};

@@ -84,6 +84,7 @@ struct Node::Parts final : net::TurnUser, net::Handler, net::PeerEvents, PeerSen
 
   // net::Handler
   void handle(Request&& request, Answer answer) override;
+  Overtaken overtaken(const RequestBody& body) const override { return machine->overtaken(body); }
   void expect(std::span<const ByteView> keys) override { machine->expect(keys); }
   std::unique_ptr<WatchStream> watch(WatchOptions options) override {
     return machine->watch(std::move(options));

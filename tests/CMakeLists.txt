@@ -81,7 +81,7 @@ capstan_tests(tidy)
 target_compile_definitions(tidy_tests PRIVATE CAPSTAN_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
 set_source_files_properties(
   cp/scenario_test.cc node/command_line_test.cc node/npm_test.cc node/python_test.cc node/redis_documents_test.cc
-  node/redis_events_test.cc node/redis_sets_test.cc node/redis_test.cc support/shell.cc PROPERTIES
+  node/keyspace_clients_process_test.cc node/redis_events_test.cc node/redis_sets_test.cc node/redis_test.cc support/shell.cc PROPERTIES
   COMPILE_DEFINITIONS CAPSTAN_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
 
 if(CAPSTAN_FUZZ AND EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/CMakeLists.txt)

@@ -34,27 +34,20 @@ TEST_CASE("ap session: a node is ready for a client once it has seen what the cl
   CHECK(world.read(1, "k") == "w");
 }
 
-TEST_CASE("ap session: what waits is not done where its key has left for a keyspace meanwhile") {
+TEST_CASE("ap session: nobody goes on waiting in a group that is over") {
   EngineWorld world(2);
   world.run(10);
   world.cut({{0}, {1}});
   world.put(0, "k", "v");
   Request request;
-  request.body = PutRequest{.key = "in/k", .value = "w"};
-  request.after = ask(world, 0, {}).token;
-  request.timeout = 10 * kSecond;
+  request.body = SessionRequest{.after = ask(world, 0, {}).token, .wait = 10 * kSecond};
   std::optional<Reply> reply;
   world.engine(1).submit(std::move(request), [&](Reply&& said) { reply = std::move(said); });
   world.run(10);
   CHECK(!reply);
-  world.engine(1).follow_rules({}, {"in/"});
-  world.heal();
-  world.run(2 * kSecondTicks);
+  world.engine(1).end_waiting({Reason::kWrongEpoch, "over"});
   REQUIRE(reply);
-  CHECK(reply->reason == Reason::kWrongEpoch);
-  CHECK(reply->outcome == Outcome::kFailed);
-  world.engine(1).follow_rules({}, {});
-  CHECK(!world.read(1, "in/k"));
+  CHECK(!std::get<SessionResult>(reply->body).holds);
 }
 
 TEST_CASE("ap session: how many nodes have a write, and how old what lacks may be") {
@@ -79,10 +72,16 @@ TEST_CASE("ap session: how many nodes have a write, and how old what lacks may b
 
 TEST_CASE("ap session: a token is read as it was given, and nothing else is one") {
   const VersionVector vector{{{{7}, 2}, {300}}, {{{9}, 1}, {5}}};
-  CHECK(read_token(token_of(vector)) == vector);
-  CHECK(read_token("") == VersionVector());
-  CHECK(read_token("0") == VersionVector());
-  for (const char* no : {"x", "00ff", "abc"}) CHECK(!read_token(no));
+  const Token tokens[] = {{},
+                          {.seen = {{Epoch{1}, vector}}},
+                          {.known = {300}},
+                          {.known = {7}, .seen = {{Epoch{1}, {}}, {Epoch{5}, vector}}}};
+  for (const Token& token : tokens) CHECK(read_token(token_text(token)) == token);
+  CHECK(read_token("") == Token());
+  CHECK(token_text({}) == "0");
+  for (const char* no : {"x", "00ff", "abc", "k", "k0703", "k070000", "k070800"}) {
+    CHECK(!read_token(no));
+  }
   EngineWorld world(1);
   CHECK(world.get(0, SessionRequest{.after = "nonsense"}).reason == Reason::kInvalid);
 }

@@ -42,6 +42,25 @@ TEST_CASE("resp: conditions are compares, decided where the write is") {
   CHECK(std::holds_alternative<PutRequest>(script.handler.requests.back().body));
 }
 
+TEST_CASE("resp: in a pipeline no write overtakes one whose keyspace changes its mode") {
+  RespScript script;
+  script.handler.defer_answers = script.handler.changes_mode = true;
+  script.session->receive("set a 1\r\n");
+  script.handler.changes_mode = false;
+  script.session->receive("set a 2\r\nset a 3\r\n");
+  CHECK(script.handler.waiting() == 1);
+  script.handler.answer_waiting();
+  CHECK(script.hear() == "+OK\r\n");
+  CHECK(script.handler.waiting() == 2);
+}
+
+TEST_CASE("resp: WAIT counts no more nodes than are known to have the writes in CP mode") {
+  RespScript script;
+  CHECK(script.say("wait 2 0") == ":2\r\n");
+  script.say("set a 1");
+  CHECK(script.say("wait 2 0") == ":1\r\n");
+}
+
 TEST_CASE("resp: in a pipeline a read sees the writes before it") {
   for (const Mode mode : {Mode::kCp, Mode::kAp}) {
     CAPTURE(static_cast<int>(mode));

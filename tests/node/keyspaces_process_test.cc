@@ -9,42 +9,9 @@
 #include <vector>
 
 #include "processes.h"
+#include "shop.h"
 
 namespace capstan::node {
-namespace {
-
-// Three nodes that may be cut, with bank/ in the log and likes/ beside it.
-struct Shop {
-  Shop() : cluster(Mode::kCp, 3, {"--lab"}) {
-    make({"keyspace", "create", "bank/", "--mode=cp"});
-    make({"keyspace", "create", "likes/", "--mode=ap", "--merge=counter"});
-    make({"keyspace", "create", "cart/", "--mode=ap"});
-  }
-  void make(const std::vector<std::string>& args) const {
-    const RunResult made = cluster.run_until_ok(args);
-    INFO(made.err);
-    CHECK(made.exit == 0);
-  }
-  RunResult at(const std::string& node, std::vector<std::string> args) const {
-    args.push_back("--node=" + node);
-    return cluster.run(std::move(args));
-  }
-  // Until every node gives the same answer.
-  void wait_everywhere(const std::vector<std::string>& args, const std::string& out) const {
-    for (const char* node : {"n1", "n2", "n3"}) {
-      std::vector<std::string> there = args;
-      there.push_back("--node=" + std::string(node));
-      RunResult last = cluster.run(there);
-      for (int i = 0; i < 500 && last.out != out; ++i) last = cluster.run(there);
-      INFO(node << ": " << last.err);
-      CHECK(last.out == out);
-    }
-  }
-
-  TestCluster cluster;
-};
-
-}  // namespace
 
 TEST_CASE("keyspaces: behind a cut the bank refuses and the likes go on, in one cluster") {
   const Shop shop;

@@ -1,5 +1,6 @@
 #include "tests/sim/ap_sessions.h"
 
+#include <memory>
 #include <utility>
 
 #include "lab/causal.h"
@@ -90,18 +91,22 @@ void ApSessions::begin_anew(Session& session) {
   session = {.client = ++clients_, .asked = session.asked};
 }
 
-// The turn of the answer is not over, so this node has all that was in it. One that stops may no
-// longer say so.
 void ApSessions::take_token(Session& session, int node) {
-  node::Machine* machine = cluster_.node(node).machine();
-  if (machine == nullptr) return begin_anew(session);
+  std::optional<std::string> token = token_at(cluster_.node(node));
+  if (!token) return begin_anew(session);
+  session.token = *std::move(token);
+}
+
+std::optional<std::string> token_at(SimNode& node) {
+  if (node.machine() == nullptr) return std::nullopt;
   Request ask;
   ask.body = SessionRequest{};
-  machine->submit(std::move(ask), [this, &session](const Reply& reply) {
-    const auto* now = std::get_if<SessionResult>(&reply.body);
-    if (now == nullptr) return begin_anew(session);
-    session.token = now->token;
+  ask.caller.node_itself = true;
+  const auto token = std::make_shared<std::optional<std::string>>();
+  node.machine()->submit(std::move(ask), [token](const Reply& reply) {
+    if (const auto* now = std::get_if<SessionResult>(&reply.body)) *token = now->token;
   });
+  return *token;
 }
 
 std::string ApSessions::check(const std::map<std::string, std::string>& in_the_end) const {

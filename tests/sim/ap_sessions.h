@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -16,6 +17,10 @@
 #include "tests/sim/cluster.h"
 
 namespace capstan::sim {
+
+// To be asked as the node answers: that turn is not over, so it has all that was in the answer.
+// nullopt: it does not say at once, since it stops or opens a keyspace.
+std::optional<std::string> token_at(SimNode& node);
 
 class ApSessions {
  public:

@@ -200,6 +200,7 @@ std::vector<std::string> not_seen(Mode mode, const Counters& counters) {
                                        "newcomers at the end",
                                        "newcomers with an AP keyspace",
                                        "lives that moved with their keyspace",
+                                       "reads with a token of another epoch",
                                        "backup read back",
                                        "backup given up",
                                        "long range read in slices",

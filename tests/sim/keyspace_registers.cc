@@ -7,6 +7,7 @@
 
 #include "lab/causal.h"
 #include "lab/linearizable.h"
+#include "tests/sim/ap_sessions.h"
 
 namespace capstan::sim {
 
@@ -34,14 +35,22 @@ void KeyspaceRegisters::ask(SimNode& node) {
     request.body = PutRequest{.key = op.key, .value = op.value};
   } else {
     request.body = RangeRequest{.range = {op.key, ""}};
+    if (rng_.chance(0.3)) seen.after = last_[op.key];
+    if (seen.after != nullptr) request.after = seen.after->token;
   }
-  node.submit(std::move(request), [this, &seen](const Reply& reply) {
+  node.submit(std::move(request), [this, &seen, &node](const Reply& reply) {
     seen.mode = reply.mode;
     seen.epoch = reply.epoch;
     seen.op.outcome = reply.outcome;
     seen.op.end = cluster_.world.now();
     const auto* range = std::get_if<RangeResult>(&reply.body);
     if (range != nullptr && !range->kvs.empty()) seen.op.read = range->kvs.front().value;
+    if (!seen.op.acknowledged()) return;
+    if (seen.after != nullptr && seen.after->epoch != seen.epoch) {
+      cluster_.counters.add("reads with a token of another epoch");
+    }
+    if (seen.op.is_write()) seen.token = token_at(node).value_or("");
+    if (!seen.token.empty()) last_[seen.op.key] = &seen;
   });
 }
 
@@ -57,6 +66,37 @@ std::string KeyspaceRegisters::check(bool ap, const std::set<Epoch>& fed) const 
              wrong;
     }
     cluster_.counters.add("epochs of keyspaces judged by what was seen");
+  }
+  return ap ? check_across(fed.empty()) : std::string();
+}
+
+// A member that was left out goes on in its epoch until it hears of the next, and what it alone had
+// is not in that: then only the token of a write in CP mode promises anything.
+std::string KeyspaceRegisters::check_across(bool all_took_part) const {
+  const auto must_see = [&](const Seen& read, const Seen& write) {
+    if (read.op.key != write.op.key || write.op.end >= read.op.start) return false;
+    if (!all_took_part) return read.after == &write && write.mode == Mode::kCp;
+    return read.after == &write || write.mode == Mode::kCp || read.mode == Mode::kCp;
+  };
+  const auto overwrites = [](const Seen& write, const Seen& old) {
+    const bool one_node = write.op.node == old.op.node && write.life == old.life;
+    return old.op.end < write.op.start &&
+           (one_node || write.mode == Mode::kCp || old.mode == Mode::kCp);
+  };
+  std::map<std::string, const Seen*> writes;  // by value
+  for (const Seen& seen : all_) {
+    if (seen.op.is_write() && seen.op.acknowledged()) writes[seen.op.value] = &seen;
+  }
+  for (const Seen& read : all_) {
+    if (read.op.is_write() || !read.op.acknowledged()) continue;
+    const std::optional<std::string>& shown = read.op.read;
+    if (shown && !writes.contains(*shown)) continue;  // nobody knows when that was written
+    for (const auto& [value, write] : writes) {
+      if (!must_see(read, *write) || (shown && !overwrites(*write, *writes.at(*shown)))) continue;
+      return read.op.key + " was read as " + shown.value_or("nothing") + " in epoch " +
+             std::to_string(read.epoch.value) + " after " + value +
+             " had taken its place in epoch " + std::to_string(write->epoch.value);
+    }
   }
   return {};
 }

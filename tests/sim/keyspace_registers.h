@@ -3,10 +3,15 @@
 //
 //   in CP mode   linearizable, from one value on that the epoch began with
 //   in AP mode   each key causally consistent for whoever stays at one node, and all began alike
+//
+// and across epochs: no read shows what was overwritten before it began, if it or that write is in
+// CP mode, or if it bears the token of that write. So each epoch begins with what the last ended
+// with.
 #pragma once
 
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <set>
 #include <string>
 #include <vector>
@@ -34,17 +39,21 @@ class KeyspaceRegisters {
     std::uint64_t life = 0;  // of the node that was asked
     Mode mode = Mode::kCp;   // and epoch, as the reply says; 0: there was none
     Epoch epoch = {};
+    std::string token = {};       // of a write: its node's, with the answer
+    const Seen* after = nullptr;  // of a read: the write whose token it bore
   };
 
   void later();
   void ask(SimNode& node);
   std::string check(Epoch epoch, Mode mode) const;
+  std::string check_across(bool all_took_part) const;
   lab::History history_of(Epoch epoch, Mode mode) const;
 
   Cluster& cluster_;
   Rng& rng_;
   const std::vector<std::string> keys_;
   std::deque<Seen> all_;  // where each stays, for its answer
+  std::map<std::string, const Seen*> last_;  // write with a token, by key
   bool stopped_ = false;
 };
 

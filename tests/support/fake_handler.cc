@@ -271,6 +271,7 @@ Reply FakeHandler::reply_to(const Request& request) {
     return refused(bad->reason, "refused: " + bad->detail + ". Not applied.");
   }
   Reply reply;
+  reply.mode = mode;
   reply.epoch = Epoch{1};
   RequestOp op;
   if (const auto* body = std::get_if<RangeRequest>(&request.body)) {
@@ -316,6 +317,10 @@ Reply FakeHandler::reply_to(const Request& request) {
     reply.body = std::make_shared<StatusResult>(status());
   } else if (std::holds_alternative<MembersRequest>(request.body)) {
     reply.body = MembersResult{.members = status().peers};
+  } else if (std::holds_alternative<SessionRequest>(request.body)) {
+    reply.body = SessionResult{.holds = true, .token = "0", .replicas = 3};
+  } else if (std::holds_alternative<KeyspaceRequest>(request.body)) {
+    reply.body = KeyspacesResult{KeyspaceRules(mode).all()};
   } else if (std::holds_alternative<ConflictsRequest>(request.body)) {
     reply.body = ConflictsResult{};
   } else if (std::holds_alternative<BooksRequest>(request.body)) {

@@ -24,6 +24,7 @@ class FakeHandler final : public net::Handler {
   bool ready = true;
   bool lab_allowed = true;
   Mode mode = Mode::kCp;
+  bool changes_mode = false;
   std::int64_t now = 1'000'000;  // ms, for keys that end by themselves
 
   // Keys in a slice of a long range; 0: there are none. Every other time there is nothing now,
@@ -41,6 +42,10 @@ class FakeHandler final : public net::Handler {
   std::function<std::unique_ptr<WatchStream>(WatchOptions)> open_watch;
 
   void handle(Request&& request, Answer answer) override;
+  Overtaken overtaken(const RequestBody&) const override {
+    if (changes_mode) return Overtaken::kByAny;
+    return mode == Mode::kCp ? Overtaken::kByOtherKind : Overtaken::kByNone;
+  }
   std::unique_ptr<BackupStream> backup(const Caller&, std::function<void()>) override {
     return nullptr;
   }
