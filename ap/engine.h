@@ -68,13 +68,15 @@ class Engine final : public capstan::Engine {
     ByteView name;
     std::string value;
     std::string_view in_the_way = {};  // why the log cannot have it; empty: it can
+    enum class Sibling : std::uint8_t { kNo, kLatest, kEarlier };
+    Sibling sibling = Sibling::kNo;  // among the values of MV.SET that stand beside each other
   };
   void each_row(const std::string& from, const std::string& to,
                 const std::function<bool(const Row&)>& visit) const;
   // Visits the one of this name; false: there is none.
   bool find_row(const std::string& name, const std::function<void(const Row&)>& visit) const;
   // Begins anew, or ends, to note the names of rows that change; hands out what it has, while it
-  // does.
+  // does, and their siblings.
   void note_changes(bool on);
   std::set<std::string> take_changed();
   // Of each cell, from a name on, deletes included: what the log has to keep so that members that

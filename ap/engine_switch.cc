@@ -8,9 +8,11 @@
 #include "ap/moment.h"
 #include "ap/packed.h"
 #include "core/coding.h"
+#include "core/data_registers.h"
 #include "core/data_removals.h"
 #include "core/element.h"
 #include "core/expiry.h"
+#include "core/key_range.h"
 #include "core/router.h"
 
 namespace capstan::ap {
@@ -44,15 +46,28 @@ std::optional<Engine::Row> end_row_of(const Replica& replica, ByteView name, con
   return Engine::Row{name, std::to_string(moment->ms)};
 }
 
+// Of a value of MV.SET: all that its key holds, each with its tag.
+std::vector<std::pair<LwwTag, std::string>> values_around(const Table& table, ByteView row) {
+  std::vector<std::pair<LwwTag, std::string>> values;
+  const std::string prefix = data::siblings_prefix(row);
+  if (prefix.empty()) return values;
+  table.scan(Space::kCell, prefix, end_of_prefix(prefix), [&](ByteView name, ByteView bytes) {
+    if (!is_tombstone(bytes)) values.emplace_back(decode_cell(bytes).tag, name);
+    return true;
+  });
+  return values;
+}
+
 // As people see it.
-std::optional<Engine::Row> row_of(const Replica& replica, ByteView name, ByteView bytes) {
+std::optional<Engine::Row> row_of(const Table& table, const Replica& replica, ByteView name,
+                                  ByteView bytes) {
   if (is_tombstone(bytes)) return std::nullopt;
   const Cell cell = decode_cell(bytes);
   if (is_expiry(name)) return end_row_of(replica, name, cell);
   Engine::Row row{name, text_of(cell)};
-  const auto stays = [](const Sibling& one) { return one.value.has_value(); };
-  if (std::ranges::count_if(cell.siblings.all(), stays) > 1) {
-    row.in_the_way = "values stand side by side, which has no meaning in the log";
+  if (const auto values = values_around(table, name); values.size() > 1) {
+    using enum Engine::Row::Sibling;
+    row.sibling = std::ranges::max(values).second == name ? kLatest : kEarlier;
   }
   return row;
 }
@@ -78,14 +93,15 @@ std::optional<CopyReport> Engine::report() const {
 void Engine::each_row(const std::string& from, const std::string& to,
                       const std::function<bool(const Row&)>& visit) const {
   state_->table.scan(Space::kCell, from, to, [&](ByteView name, ByteView bytes) {
-    const std::optional<Row> row = row_of(state_->replica, name, bytes);
+    const std::optional<Row> row = row_of(state_->table, state_->replica, name, bytes);
     return !row || visit(*row);
   });
 }
 
 bool Engine::find_row(const std::string& name, const std::function<void(const Row&)>& visit) const {
   const auto bytes = state_->table.get(Space::kCell, name);
-  const std::optional<Row> row = bytes ? row_of(state_->replica, name, *bytes) : std::nullopt;
+  const std::optional<Row> row =
+      bytes ? row_of(state_->table, state_->replica, name, *bytes) : std::nullopt;
   if (row) visit(*row);
   return row.has_value();
 }
@@ -126,7 +142,14 @@ void Engine::each_outline(const std::string& from, const std::vector<MemberId>& 
 
 void Engine::note_changes(bool on) { state_->replica.note_changes(on); }
 
-std::set<std::string> Engine::take_changed() { return state_->replica.take_changed(); }
+std::set<std::string> Engine::take_changed() {
+  std::set<std::string> changed = state_->replica.take_changed(), beside;
+  for (const std::string& row : changed) {
+    for (auto& [tag, name] : values_around(state_->table, row)) beside.insert(std::move(name));
+  }
+  changed.merge(beside);
+  return changed;
+}
 
 void Engine::follow_rules(const std::vector<std::string>& fenced,
                           const std::vector<std::string>& parted) {

@@ -72,6 +72,12 @@ DataResult turn(DataStore& store, const Args& args, char kind, char other) {
 
 }  // namespace
 
+std::string siblings_prefix(ByteView row) {
+  if (!is_element(row)) return {};
+  std::string prefix = collection_name(collection_of(row).key, DataType::kRegister) + kValue;
+  return row.starts_with(prefix) ? prefix : std::string();
+}
+
 DataResult mv_set(DataStore& store, const Args& args) {
   const Elements key(store, args[1], DataType::kRegister);
   if (!key.usable()) return wrong_type();

@@ -16,6 +16,10 @@ namespace capstan::data {
 
 inline constexpr std::size_t kSiblingsMax = 100;  // of one key; beyond, somebody must read them
 
+// Of a row that is a value of MV.SET: what its name and those of all beside it begin with. Of any
+// other: empty.
+std::string siblings_prefix(ByteView row);
+
 DataResult flag_disable(DataStore& store, const Args& args);
 DataResult flag_enable(DataStore& store, const Args& args);
 DataResult flag_get(DataStore& store, const Args& args);

@@ -33,6 +33,18 @@ inline std::string_view to_text(MergeRule rule) {
   return kMergeWords[static_cast<std::size_t>(rule)];
 }
 
+// What becomes of values that stand beside each other (MV.SET) when their keyspace returns to CP
+// mode.
+enum class SiblingRule : std::uint8_t {
+  kRefuse,  // it does not return, and they are listed
+  kLatest,  // the last written stays, by the clocks of their nodes
+  kKeep,    // all stay, for whoever reads them next
+};
+inline constexpr std::array<std::string_view, 3> kSiblingWords{"refuse", "latest", "keep"};
+inline std::string_view to_text(SiblingRule rule) {
+  return kSiblingWords[static_cast<std::size_t>(rule)];
+}
+
 // What clients may make of a key, as the Redis protocol has them.
 enum class KeyType : std::uint8_t {
   kString,
@@ -89,6 +101,10 @@ struct SwitchProof {
   std::uint64_t rows = 0;
   std::vector<CopyReport> copies = {};
   std::vector<WriteAccount> writes = {};
+  std::uint64_t siblings_dropped = 0;  // by SiblingRule::kLatest
+  // In answers only. Up to the next change: what its accounts have as `before`. While there is
+  // none: what the node that answers has counted.
+  WriteCounts after = {};
   friend bool operator==(const SwitchProof&, const SwitchProof&) = default;
 };
 
@@ -116,13 +132,14 @@ struct KeyspaceRule {
   KeyTypes types = {};  // that clients may write, from when it was created
   // Of its AP group; nullopt: as each node was started. All CP rules share the log, and its own.
   std::optional<Durability> durability = {};
+  std::optional<SiblingRule> siblings = {};  // of its time in AP mode; nullopt: kRefuse
   Epoch epoch{1};
   // Who had a copy when its group began; whoever came later joined it. Of CP rules nobody.
   std::vector<MemberId> founders = {};
   // CP, while its members make ready for AP mode: the epoch it will have there. It serves
   // meanwhile, and `merge` and `founders` are those to come.
   Epoch leaving = {};
-  // AP, while it returns to the log: names the attempt. Behind the fence no member takes writes.
+  // AP, while it returns to the log: names the attempt. Behind the fence no member serves it.
   Epoch returning = {};
   bool fenced = false;
   // While it returns: members that are not waited for. In CP mode: those of them that have yet to
@@ -150,6 +167,11 @@ struct KeyspaceRule {
   Epoch ap_epoch() const { return mode == Mode::kAp ? epoch : leaving; }
   bool is_changing() const { return leaving || returning; }
   KeyTypes takes() const { return merge == MergeRule::kCounter ? kNumbersOnly : types; }
+  // Created in AP mode within an AP group, it only passes through the log.
+  bool passes_through() const { return within && merge != MergeRule::kNone; }
+  SiblingRule sibling_rule() const {
+    return passes_through() ? SiblingRule::kKeep : siblings.value_or(SiblingRule::kRefuse);
+  }
   // The one it is in, or on its way into.
   Mode next_mode() const { return leaving ? Mode::kAp : returning ? Mode::kCp : mode; }
   // What its copies are asked about now.

@@ -32,6 +32,7 @@ inline constexpr std::size_t kUncommittedBytesMax = 64 * 1024 * 1024;
 inline constexpr std::size_t kApplyBytesMax = 2 * 1024 * 1024;       // in one turn
 inline constexpr std::size_t kUnappliedBytesMax = 64 * 1024 * 1024;  // and acknowledged
 inline constexpr std::size_t kKeyspacesMax = 64;                     // beside the cluster's own
+inline constexpr std::size_t kCertificatesMax = 256;  // kept of a keyspace's changes of mode
 inline constexpr std::size_t kKeyspacePrefixMax = 1024;              // bytes
 inline constexpr std::size_t kMembersMax = 32;                       // CP
 inline constexpr std::size_t kPeerAddressMax = 300;                  // bytes of host:port

@@ -191,7 +191,7 @@ struct AuthenticateResult {
 };
 
 struct KeyspacesResult {
-  std::vector<KeyspaceRule> rules;  // all there are, after a change
+  std::vector<KeyspaceRule> rules;  // all there are, after a change; or of kCertificates
   // Of each, those that this node has answered since the rule's epoch began, or the node started.
   std::vector<WriteCounts> writes = {};
   std::vector<Orphan> orphans = {};  // kOrphans

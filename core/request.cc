@@ -41,7 +41,7 @@ bool is_write(const RequestBody& body) {
   if (const auto* keyspace = std::get_if<KeyspaceRequest>(&body)) {
     using enum KeyspaceRequest::Action;
     return keyspace->action != kList && keyspace->action != kOrphans &&
-           keyspace->action != kObstacles;
+           keyspace->action != kObstacles && keyspace->action != kCertificates;
   }
   return std::holds_alternative<PutRequest>(body) || std::holds_alternative<KeyspaceStep>(body) ||
          std::holds_alternative<DeleteRangeRequest>(body) ||

@@ -213,7 +213,8 @@ struct KeyspaceRequest {
     kOrphans,
     kMergeOrphans,
     kDropOrphans,
-    kObstacles,  // what the node asked has that keeps it from the rule's mode
+    kObstacles,     // what the node asked has that keeps it from the rule's mode
+    kCertificates,  // its rule in each epoch that began with a change of mode
   };
   Action action = Action::kList;
   // Its prefix, mode and what it is created with; dropped, with all its keys: its prefix.
@@ -251,6 +252,7 @@ struct KeyspaceStep {
   std::vector<std::pair<std::string, std::string>> counters = {};
   bool last = false;  // kOrphans: that was all
   Micros wall = 0;    // kLeave, kArrive: of the leader
+  std::uint64_t siblings_dropped = 0;  // kArrive
 };
 
 // ---- What became of a write ---------------------------------------------------------------------

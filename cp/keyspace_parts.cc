@@ -59,11 +59,14 @@ WriteAccount read_account(Reader& in) {
   return account;
 }
 
-bool has_limits(const KeyspaceRule& rule) { return rule.types.any() || rule.durability; }
+bool has_limits(const KeyspaceRule& rule) {
+  return rule.types.any() || rule.durability || rule.siblings;
+}
 
 void put_limits(std::string& out, const KeyspaceRule& rule) {
   put_u8(out, static_cast<std::uint8_t>(rule.types.to_ulong()));
   put_u8(out, rule.durability ? 1 + static_cast<std::uint8_t>(*rule.durability) : 0);
+  put_u8(out, rule.siblings ? 1 + static_cast<std::uint8_t>(*rule.siblings) : 0);
 }
 
 void read_limits(Reader& in, KeyspaceRule& rule) {
@@ -71,6 +74,9 @@ void read_limits(Reader& in, KeyspaceRule& rule) {
   const std::uint8_t durability = in.u8();
   if (durability > 1 + static_cast<std::uint8_t>(Durability::kNone)) in.reject();
   if (durability > 0) rule.durability = static_cast<Durability>(durability - 1);
+  const std::uint8_t siblings = in.u8();
+  if (siblings > kSiblingWords.size()) in.reject();
+  if (siblings > 0) rule.siblings = static_cast<SiblingRule>(siblings - 1);
 }
 
 }  // namespace
@@ -131,6 +137,7 @@ void put_rule(std::string& out, const KeyspaceRule& rule, bool whole) {
   if (!whole) return;
   put_limits(out, rule);
   put_varint(out, rule.proof.revision.value);
+  put_varint(out, rule.proof.siblings_dropped);
 }
 
 KeyspaceRule read_rule(Reader& in, bool whole) {
@@ -157,6 +164,7 @@ KeyspaceRule read_rule(Reader& in, bool whole) {
   if (whole) {
     read_limits(in, rule);
     rule.proof.revision = {in.varint()};
+    rule.proof.siblings_dropped = in.varint();
   }
   return rule;
 }
@@ -203,6 +211,7 @@ void put_step(std::string& out, const KeyspaceStep& step) {
   put_pairs(out, step.counters);
   if (step.kind == KeyspaceStep::Kind::kAccount) put_account(out, step.writes);
   if (has_wall(step)) put_u64(out, static_cast<std::uint64_t>(step.wall));
+  if (step.siblings_dropped > 0) put_varint(out, step.siblings_dropped);
   if (step.kind != KeyspaceStep::Kind::kOrphans) return;
   put_varint(out, step.orphans.size());
   for (const Orphan& orphan : step.orphans) put_orphan(out, orphan);
@@ -225,6 +234,10 @@ KeyspaceStep read_step(Reader& in) {
   read_pairs(in, step.counters);
   if (step.kind == KeyspaceStep::Kind::kAccount) step.writes = read_account(in);
   if (has_wall(step)) step.wall = static_cast<Micros>(in.u64());
+  if (step.kind == KeyspaceStep::Kind::kArrive && in.ok() && !in.done()) {
+    step.siblings_dropped = in.varint();
+    if (step.siblings_dropped == 0) in.reject();
+  }
   if (step.kind != KeyspaceStep::Kind::kOrphans) return step;
   const std::uint64_t orphans = in.varint();
   if (!in.plausible(orphans, 10)) in.reject();

@@ -4,23 +4,16 @@
 #include <cstdlib>
 #include <iterator>
 
-#include "core/check.h"
-#include "core/coding.h"
 #include "core/element.h"
 #include "core/expiry.h"
-#include "core/hash.h"
 #include "core/key_range.h"
 #include "core/limits.h"
-#include "cp/keyspace_parts.h"
 #include "cp/mutants.h"
 #include "cp/txn.h"
 
 namespace capstan::cp {
 namespace {
 
-// The second only where it is needed: members of older versions do not know it.
-constexpr std::uint8_t kKeyspacesFormat = 1, kWholeFormat = 2;
-constexpr ByteView kKeyspacesKey = "cp/keyspaces";
 constexpr std::size_t kForgottenAtOnce = 1000;  // rows
 constexpr std::int64_t kClockOff = 50;          // ms, by which keys may end early
 
@@ -44,6 +37,7 @@ KeyspaceRule without_change(KeyspaceRule rule) {
   if (rule.leaving) {
     rule.merge = MergeRule::kNone;
     rule.durability.reset();
+    rule.siblings.reset();
     rule.founders.clear();
   }
   if (rule.returning) rule.without.clear();
@@ -113,79 +107,6 @@ bool copies_agree(const KeyspaceRule& rule, const std::vector<MemberId>& of) {
     return (whole && copy->vector == first->vector && copy->digest == first->digest) ||
            Mutants::on(Mutant::kCopiesNotCompared);
   });
-}
-
-// ---- As it is kept ------------------------------------------------------------------------------
-
-void Keyspaces::load() {
-  rules_ = KeyspaceRules(own_);
-  KeyspaceRule own = rules_.own();
-  own.handed_over = own_ == Mode::kAp;  // the log never had any of it
-  rules_.set(std::move(own));
-  last_ = rules_.own().epoch;
-  carried_.clear();
-  left_out_.clear();
-  forgotten_.clear();
-  outlines_gone_.clear();
-  digest_ = 0;
-  ++version_;
-  const auto row = table_.get(Space::kMeta, kKeyspacesKey);
-  if (!row) return;
-  Reader in(*row);
-  const std::uint8_t format = in.u8();
-  CAPSTAN_ASSERT(format == kKeyspacesFormat || format == kWholeFormat);
-  last_ = {in.varint()};
-  for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
-    Carried& carried = carried_[{in.varint()}];
-    carried.by.node = {in.u64()};
-    carried.by.incarnation = static_cast<Incarnation>(in.varint());
-    carried.batches = in.varint();
-    carried.rows = in.varint();
-  }
-  for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
-    LeftOut& left_out = left_out_[{in.varint()}];
-    left_out.returned = {in.varint()};
-    left_out.told = in.varint();
-    left_out.parked = in.varint();
-    left_out.next = in.varint();
-  }
-  for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
-    rules_.set(read_rule(in, format == kWholeFormat));
-  }
-  CAPSTAN_ASSERT(in.done());
-  digest_ = xxh3(*row, 0);
-}
-
-void Keyspaces::store() {
-  const bool whole = std::ranges::any_of(rules_.all(), needs_whole);
-  std::string row;
-  put_u8(row, whole ? kWholeFormat : kKeyspacesFormat);
-  put_varint(row, last_.value);
-  put_varint(row, carried_.size());
-  for (const auto& [attempt, carried] : carried_) {
-    put_varint(row, attempt.value);
-    put_u64(row, carried.by.node.value);
-    put_varint(row, carried.by.incarnation);
-    put_varint(row, carried.batches);
-    put_varint(row, carried.rows);
-  }
-  put_varint(row, left_out_.size());
-  for (const auto& [ended, left_out] : left_out_) {
-    put_varint(row, ended.value);
-    put_varint(row, left_out.returned.value);
-    put_varint(row, left_out.told);
-    put_varint(row, left_out.parked);
-    put_varint(row, left_out.next);
-  }
-  put_varint(row, rules_.all().size() - 1);
-  for (const KeyspaceRule& rule : rules_.all()) {
-    // The cluster's own is what its nodes were started with.
-    if (!rule.prefix.empty()) put_rule(row, rule, whole);
-  }
-  digest_ = xxh3(row, 0);
-  ++version_;
-  mvcc_.moments().load();  // whose they are may have changed
-  table_.put(Space::kMeta, std::string(kKeyspacesKey), std::move(row));
 }
 
 // ---- What the log holds of one ------------------------------------------------------------------
@@ -401,6 +322,7 @@ KeyspaceRule Keyspaces::begun(const KeyspaceRequest& change) {
     }
   }
   rule.clock_ahead = clock_ahead(change.wall);
+  if (change.rule.siblings && rule.ap_epoch()) rule.siblings = change.rule.siblings;
   if (into_ap) {
     rule.merge = change.rule.merge;
     rule.durability = change.rule.durability;
@@ -427,6 +349,7 @@ std::optional<Refusal> Keyspaces::apply(const KeyspaceRequest& change) {
     if (auto no = settle_orphans(rule, change.action == Action::kMergeOrphans)) return no;
   } else if (change.action == Action::kDrop) {
     rules_.erase(change.rule.prefix);
+    forget_certificates(change.rule.prefix, 0);
   } else {
     last_ = next(last_);
     KeyspaceRule rule = begun(change);
@@ -504,6 +427,7 @@ std::optional<Refusal> Keyspaces::apply(const KeyspaceStep& step, const Actor& b
       carried_.erase(step.about);
       leave_out(rule, step.members);
       rule = arrived(rule, carried.rows);
+      rule.proof.siblings_dropped = step.siblings_dropped;
     }
   }
   rules_.set(std::move(rule));
@@ -540,6 +464,7 @@ void Keyspaces::begin_anew(const std::vector<MemberId>& founders) {
 // In CP mode from here on. One that was created in AP mode within another has come this way, and
 // goes on.
 KeyspaceRule Keyspaces::arrived(const KeyspaceRule& rule, std::uint64_t rows) {
+  keep_certificate(without_change(rule));
   last_ = next(last_);
   KeyspaceRule back{.prefix = rule.prefix,
                     .mode = Mode::kCp,
@@ -549,9 +474,10 @@ KeyspaceRule Keyspaces::arrived(const KeyspaceRule& rule, std::uint64_t rows) {
                     .within = rule.within,
                     .clock_ahead = rule.clock_ahead};
   back.proof = {rule.epoch, mvcc_.revision(), rows, rule.copies};
-  if (!rule.within || rule.merge == MergeRule::kNone) return back;
+  if (!rule.passes_through()) return back;
   back.merge = rule.merge;
   back.durability = rule.durability;
+  back.siblings = rule.siblings;
   back.founders = rule.founders;
   return leaving_first(std::move(back));
 }
@@ -567,11 +493,13 @@ void Keyspaces::give_up(const KeyspaceRule& rule) {
 // In AP mode from here on. Unless keys have come meanwhile that cannot go there: then it stays.
 KeyspaceRule Keyspaces::left(const KeyspaceRule& rule) {
   if (!leased(rule, 1).empty()) return without_change(rule);
+  keep_certificate(without_change(rule));
   KeyspaceRule away{.prefix = rule.prefix,
                     .mode = Mode::kAp,
                     .merge = rule.merge,
                     .types = rule.types,
                     .durability = rule.durability,
+                    .siblings = rule.siblings,
                     .epoch = rule.leaving,
                     .founders = rule.founders,
                     .clock_ahead = rule.clock_ahead};

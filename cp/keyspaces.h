@@ -2,8 +2,6 @@
 // same at the same place of the log, and a command whose keys belong to a group of their own by
 // then is refused there, whoever took it and when.
 //
-//   cp/keyspaces   the epoch given out last, the rules; in Space::kMeta, and in memory
-//
 // A keyspace leaves the log once its members have made ready for that, or the leader waits no
 // longer. What the log holds of it stays as it is until every founder of the group has said that it
 // has it, all the same; then it goes, some rows at a time. What comes back is put where it was,
@@ -118,7 +116,11 @@ class Keyspaces {
   void give_up(const KeyspaceRule& rule);
   void look_what_stays(KeyspaceRule& rule);
   std::optional<Refusal> carry(const KeyspaceStep& step, const Actor& by);
+
   void store();
+  void keep_certificate(const KeyspaceRule& over);
+  void forget_certificates(const std::string& prefix, std::size_t but_last);
+  std::vector<KeyspaceRule> certificates(const std::string& prefix) const;
 
   static Epoch ended(const KeyspaceRule& rule);  // of its group, which rows of that are named by
   void keep_outlines(const KeyspaceRule& rule, const KeyspaceStep& step);

@@ -151,6 +151,7 @@ void Keyspaces::park(const KeyspaceRule& rule, const Orphan& orphan, bool for_pe
 
 KeyspacesResult Keyspaces::answer(const KeyspaceRequest& request) const {
   using Action = KeyspaceRequest::Action;
+  if (request.action == Action::kCertificates) return {certificates(request.rule.prefix)};
   KeyspacesResult result{rules_.all()};
   const KeyspaceRule* rule = rules_.find(request.rule.prefix);
   const bool about_orphans =

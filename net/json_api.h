@@ -21,6 +21,11 @@
 //   {"op":"lease_keep_alive", "lease":L}          {"op":"lease_time_to_live", "lease":L, [keys]}
 //   {"op":"leases"}    {"op":"move_leader", "target":MEMBER}    {"op":"defragment"}
 //   {"op":"alarm", "action":"list"|"raise"|"clear", [member:MEMBER, alarm:"NOSPACE"|"CORRUPT"]}
+//   {"op":"keyspaces"}    {"op":"keyspace_create"|"keyspace_switch", "prefix":K, "mode":"cp"|"ap",
+//        [merge, types, durability, siblings, without:[MEMBER]]}
+//   {"op":"keyspace_obstacles", "prefix":K, "mode":"cp"|"ap", [siblings, without, from:K]}
+//   {"op":"keyspace_drop"|"keyspace_certificates"|"keyspace_orphans"|"keyspace_merge_orphans"|
+//        "keyspace_drop_orphans", "prefix":K}
 //   {"op":"explain", "key":K}    {"op":"episodes"}
 //   {"op":"fates", "writes":[{"node":NODE, "incarnation":N, "after":N, "upto":N}]}
 //   {"op":"txn", [compare:[{"key":K, [end], "target":"version"|"create"|"mod"|"value"|"lease",

@@ -344,6 +344,7 @@ void put(Json& to, const KeyspacesResult& result) {
     Json& one = to["keyspaces"].back();
     if (rule.takes().any()) one["types"] = capstan::to_text(rule.takes());
     if (rule.durability) one["durability"] = to_text(*rule.durability);
+    if (rule.siblings) one["siblings"] = to_text(*rule.siblings);
     if (i < result.writes.size()) one["writes"] = json_of(result.writes[i]);
     if (rule.leaving) one["leaving"] = rule.leaving.value;
     if (rule.returning) one["returning"] = rule.returning.value;
@@ -354,7 +355,9 @@ void put(Json& to, const KeyspacesResult& result) {
                       {"revision", rule.proof.revision.value},
                       {"rows", rule.proof.rows},
                       {"copies", json_of(rule.proof.copies)},
-                      {"writes", json_of(rule.proof.writes)}};
+                      {"siblings_dropped", rule.proof.siblings_dropped},
+                      {"writes", json_of(rule.proof.writes)},
+                      {"after", json_of(rule.proof.after)}};
     }
   }
   for (const Orphan& orphan : result.orphans) to["orphans"].push_back(json_of(orphan));

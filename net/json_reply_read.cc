@@ -310,6 +310,10 @@ KeyspacesResult keyspaces_of(const Fields& from) {
     }
     rule.types = key_types_of(one.text("types")).value_or(KeyTypes());
     if (each.contains("durability")) rule.durability = durability_of(one.text("durability"));
+    const auto siblings = std::ranges::find(kSiblingWords, one.text("siblings"));
+    if (siblings != kSiblingWords.end()) {
+      rule.siblings = static_cast<SiblingRule>(siblings - kSiblingWords.begin());
+    }
     one.take_number("epoch", rule.epoch);
     result.writes.push_back(counts_of(one.object("writes")));
     one.take_number("leaving", rule.leaving);
@@ -319,11 +323,14 @@ KeyspacesResult keyspaces_of(const Fields& from) {
     proof.take_number("from", rule.proof.from);
     proof.take_number("revision", rule.proof.revision);
     proof.take("rows", rule.proof.rows);
+    proof.take("siblings_dropped", rule.proof.siblings_dropped);
+    rule.proof.after = counts_of(proof.object("after"));
     for (const Json& each : proof.object("copies")) {
       const Fields copy(each);
       CopyReport& report = rule.proof.copies.emplace_back();
       copy.take_hex("member", report.member);
-      report.digest = copy.text("digest");
+      report.digest = copy.text("digest");  // both stay as people read them
+      report.vector = copy.text("vector");
     }
     for (const Json& each : proof.object("writes")) {
       const Fields account(each);

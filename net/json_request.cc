@@ -289,6 +289,9 @@ KeyspaceRequest keyspace_request(Fields& fields, KeyspaceRequest::Action action)
     fields.complain("mode must be one of cp, ap");
   }
   request.rule.without = member_ids(fields, "without");
+  if (fields.has("siblings")) {
+    request.rule.siblings = fields.word<SiblingRule>("siblings", kSiblingWords);
+  }
   if (looks) {
     request.from = fields.bytes("from");
     return request;

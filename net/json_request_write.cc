@@ -136,6 +136,7 @@ Json json_of(const KeyspaceRequest& r) {
   }
   to["mode"] = to_text(r.rule.mode);
   for (const MemberId member : r.rule.without) to["without"].push_back(id_text(member));
+  if (r.rule.siblings) to["siblings"] = to_text(*r.rule.siblings);
   if (looks) {
     to["from"] = bytes_json(r.from);
     return to;

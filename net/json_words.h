@@ -13,9 +13,10 @@ inline constexpr std::array<std::string_view, 4> kResults{"=", ">", "<", "!="};
 inline constexpr std::array<std::string_view, 3> kActions{"list", "raise", "clear"};
 inline constexpr std::array<std::string_view, 4> kMemberOps{"member_add", "member_remove",
                                                             "member_update", "member_promote"};
-inline constexpr std::array<std::string_view, 8> kKeyspaceOps{
-    "keyspace_create",  "keyspace_drop",          "keyspace_switch",       "keyspaces",
-    "keyspace_orphans", "keyspace_merge_orphans", "keyspace_drop_orphans", "keyspace_obstacles"};
+inline constexpr std::array<std::string_view, 9> kKeyspaceOps{
+    "keyspace_create",      "keyspace_drop",          "keyspace_switch",       "keyspaces",
+    "keyspace_orphans",     "keyspace_merge_orphans", "keyspace_drop_orphans", "keyspace_obstacles",
+    "keyspace_certificates"};
 
 inline constexpr std::array<std::string_view, 16> kAuthOps{
     "auth_enable", "auth_disable", "user_add",    "user_delete", "user_password", "user_grant",

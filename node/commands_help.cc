@@ -204,6 +204,7 @@ there is no answer yet: exit 4 or 5, with the reason. Too long ago: exit 5.
     capstan keyspace create bank/ --mode=cp
     capstan keyspace list
     capstan keyspace show likes/           how its copies are, on every node
+    capstan keyspace certificates likes/   of its changes of mode
     capstan keyspace scores                how writes were answered, in each
     capstan keyspace drop likes/           an AP one with its keys; asks first
     capstan keyspace orphans likes/        what members left out alone had
@@ -232,8 +233,8 @@ node has to take part; if one does not answer, the keyspace stays as it is.
 Unless --without names it: what it alone has is kept aside once it is back, for
 capstan keyspace merge-orphans.
 
-The answer says what all copies agreed on, and what became of the writes before
-and meanwhile; capstan keyspace list --json keeps it.
+The answer says what all copies agreed on, and what became of the writes before,
+during and after; capstan keyspace certificates PREFIX shows it again.
 
 )"},
     {"conflicts",

@@ -11,6 +11,7 @@
 #include "net/json_api.h"
 #include "node/cli.h"
 #include "node/commands.h"
+#include "node/commands_certificates.h"
 #include "node/commands_orphans.h"
 #include "node/tables.h"
 
@@ -143,6 +144,8 @@ std::optional<KeyspaceRule> wanted_rule(Cli& cli, const std::string& prefix, int
         "--durability is sync, interval or none, of an AP keyspace; all keys in CP mode share one "
         "log.");
   }
+  rule.siblings = word_of<SiblingRule>(cli, "siblings", kSiblingWords, good);
+  if (!good) return wrong("--siblings is refuse, latest or keep.");
   if (cli.flags().has("types")) {
     const auto types = key_types_of(cli.flags().text("types"));
     if (!types) return wrong("--types are some of " + capstan::to_text(~KeyTypes()) + ".");
@@ -202,8 +205,9 @@ int drop(Cli& cli, const KeyspaceRule& rule) {
 int show(Cli& cli, const KeyspaceRule& rule) {
   if (!cli.json() && !cli.plain()) {
     cli.print(printable(rule.prefix) + ": " + std::string(to_text(rule.mode)) +
-              (rule.merge == MergeRule::kNone ? "" : ", merges by " + merge_of(rule)) + ", epoch " +
-              std::to_string(rule.epoch.value) + "\n");
+              (rule.merge == MergeRule::kNone ? "" : ", merges by " + merge_of(rule)) +
+              (rule.siblings ? ", siblings: " + std::string(to_text(*rule.siblings)) : "") +
+              ", epoch " + std::to_string(rule.epoch.value) + "\n");
     int exit = kExitDone;
     const std::string alone =
         rule.mode == Mode::kCp ? orphans_text(cli, rule, &exit) : std::string();
@@ -215,52 +219,6 @@ int show(Cli& cli, const KeyspaceRule& rule) {
 }
 
 // ---- Into the other mode ------------------------------------------------------------------------
-
-// As the nodes have counted them since they started.
-std::string writes_around(const KeyspaceRule& rule) {
-  WriteCounts before{}, during{};
-  for (const WriteAccount& account : rule.proof.writes) {
-    before = sum(before, account.before);
-    during = sum(during, account.during);
-  }
-  std::vector<TableRow> rows{{"WRITES", "OK", "OK-LOCAL", "FAILED", "UNKNOWN"}};
-  for (const auto& [when, counts] : {std::pair("before", before), std::pair("during", during)}) {
-    rows.push_back({when});
-    for (const std::uint64_t count : counts) rows.back().push_back(std::to_string(count));
-  }
-  return aligned(rows, {1, 2, 3, 4});
-}
-
-// What all copies agreed on, as the log keeps it.
-std::string certificate(const KeyspaceRule& rule, const std::vector<PeerStatus>& members) {
-  std::string out = printable(rule.prefix) + " is in " + std::string(to_text(rule.mode)) +
-                    " mode, epoch " + std::to_string(rule.epoch.value);
-  if (rule.proof.from) {
-    const bool cp = rule.mode == Mode::kCp;
-    out += ", after epoch " + std::to_string(rule.proof.from.value) +
-           (cp ? ", in the log since revision " : " and revision ") +
-           std::to_string(rule.proof.revision.value) + (cp ? "" : " of the log");
-  }
-  out += ".\n";
-  std::string names, digest;
-  for (const CopyReport& copy : rule.proof.copies) {
-    names += (names.empty() ? "" : ", ") + member_name(copy.member, members);
-    digest = copy.digest;
-  }
-  if (rule.mode == Mode::kAp && !rule.handed_over) {
-    out += "It serves. Not every node has its copy yet; capstan keyspace show " +
-           printable(rule.prefix) + " says which.";
-  } else if (names.empty()) {
-    out += "There were no keys to move.";
-  } else {
-    if (rule.mode == Mode::kCp) {
-      out += std::to_string(rule.proof.rows) + (rule.proof.rows == 1 ? " row was" : " rows were") +
-             " carried over. ";
-    }
-    out += "The copies of " + names + " were equal: " + digest;
-  }
-  return out + "\n" + owed_text(rule, members) + writes_around(rule);
-}
 
 std::string way_out(const std::string& missing) {
   return "--without=" + missing +
@@ -298,7 +256,10 @@ std::string obstacles_text(Cli& cli, const KeyspaceRule& wanted, int* exit) {
 
 // What had to be asked for a change that has begun.
 KeyspaceRule wanted_by(const KeyspaceRule& begun) {
-  return {.prefix = begun.prefix, .mode = begun.next_mode(), .without = begun.without};
+  return {.prefix = begun.prefix,
+          .mode = begun.next_mode(),
+          .siblings = begun.siblings,
+          .without = begun.without};
 }
 
 // Of those that would have to take part: who does not answer us, or is out of reach of the node
@@ -421,7 +382,9 @@ int see_it_through(Cli& cli, const KeyspaceRule& begun) {
   const auto is_over = [&] { return !rule->is_changing() || rule->asked() != begun.asked(); };
   if (!wait(kChangesWithin, is_over)) {
     if (!rule) {
-      const std::string keys = obstacles_text(cli, wanted_by(begun), &exit);
+      KeyspaceRule wanted = wanted_by(begun);
+      if (begun.merge != MergeRule::kNone) wanted.siblings = SiblingRule::kKeep;  // it was to pass
+      const std::string keys = obstacles_text(cli, wanted, &exit);
       if (!keys.empty()) cli.complain(keys);
       return exit;
     }
@@ -437,9 +400,7 @@ int see_it_through(Cli& cli, const KeyspaceRule& begun) {
   }
   wait(kToldWithin, [&] { return is_told(*rule, *members); });
   if (!rule) return exit;
-  if (cli.json()) return list(cli);
-  cli.print(certificate(*rule, *members));
-  return kExitDone;
+  return print_certificates(cli, rule->prefix, rule->epoch);
 }
 
 // Keys that are there already go into AP mode with it.
@@ -499,18 +460,19 @@ int keyspace_command(Args args) {
   const std::string verb = words.empty() ? "list" : words[0];
   if (verb == "list" && words.size() <= 1) return list(*cli);
   if (verb == "scores" && words.size() == 1) return scores(*cli);
-  const std::set<std::string_view> about_one{"show", "drop", "orphans", "merge-orphans",
-                                             "drop-orphans"};
+  const std::set<std::string_view> about_one{"show",    "certificates",  "drop",
+                                             "orphans", "merge-orphans", "drop-orphans"};
   if ((verb != "create" && !about_one.contains(verb)) || words.size() != 2) {
     return cli->usage(
-        "knows: list, scores, create PREFIX --mode=cp|ap, and of one PREFIX show, drop, orphans, "
-        "merge-orphans, drop-orphans.");
+        "knows: list, scores, create PREFIX --mode=cp|ap, and of one PREFIX show, certificates, "
+        "drop, orphans, merge-orphans, drop-orphans.");
   }
   if (verb == "create") return create(*cli, words[1]);
   int exit = kExitDone;
   const auto rule = find_rule(*cli, words[1], &exit);
   if (!rule) return exit;
   if (verb == "show") return show(*cli, *rule);
+  if (verb == "certificates") return print_certificates(*cli, rule->prefix);
   if (verb == "drop") return drop(*cli, *rule);
   if (verb == "orphans") return list_orphans(*cli, *rule);
   if (verb == "drop-orphans" && !confirmed(*cli, rule->prefix)) {

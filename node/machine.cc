@@ -260,7 +260,9 @@ Answer Machine::accounted(const Request& request, const KeyspaceRule& rule, std:
     if (has_left) return submit(std::move(*again), std::move(answer), true);
     if (apart && reply.reason == Reason::kLeaseNotFound) reply = foreign_lease();
     if (auto* keyspaces = std::get_if<KeyspacesResult>(&reply.body)) {
-      for (const KeyspaceRule& one : keyspaces->rules) {
+      for (KeyspaceRule& one : keyspaces->rules) {
+        if (rules().of(one.prefix).epoch == one.epoch)
+          one.proof.after = accounts_.settled(one.epoch);
         keyspaces->writes.push_back(accounts_.of(one.epoch));
       }
     }

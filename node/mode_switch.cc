@@ -99,6 +99,7 @@ void ModeSwitch::lead(const KeyspaceRule& rule, Now now) {
       if (!carry(rule)) return;
       step.kind = KeyspaceStep::Kind::kArrive;
       step.batch = carried_.batches;
+      step.siblings_dropped = carried_.dropped.size();
       return steps_.say(std::move(step));
     }
     if (now.monotonic - since_ < kReportsWithin) return;
@@ -139,7 +140,8 @@ void ModeSwitch::give_up(const KeyspaceRule& rule, const std::string& why) {
 // What goes with one entry.
 struct ModeSwitch::Batch {
   KeyspaceStep step;
-  std::int64_t clock_ahead;
+  const KeyspaceRule& rule;
+  std::set<std::string>& dropped;
   std::size_t seen = 0, bytes = 0;
   std::string_view in_the_way = {};
 
@@ -149,14 +151,19 @@ struct ModeSwitch::Batch {
   bool is_full(const ap::Engine::Row& row) const {
     return seen == kSeenAtOnce || (bytes > 0 && bytes + size(row) > kBatchBytes);
   }
-  void add(const ap::Engine::Row& row, const std::optional<std::string>& there,
-           const std::vector<MemberId>& without) {
+  void add(const ap::Engine::Row& row, const std::optional<std::string>& there) {
     ++seen;
-    in_the_way = why_not_in_log(row, without);
+    in_the_way = why_not_in_log(row, rule);
     if (!in_the_way.empty()) return;
+    if (row.sibling == ap::Engine::Row::Sibling::kEarlier &&
+        rule.sibling_rule() == SiblingRule::kLatest) {
+      dropped.emplace(row.name);
+      if (there) remove(std::string(row.name));
+      return;
+    }
     std::string moment;
     if (is_expiry(row.name)) {  // on the wall; it becomes one in the log's time
-      moment = std::to_string(std::max<std::int64_t>(std::stoll(row.value) - clock_ahead, 0));
+      moment = std::to_string(std::max<std::int64_t>(std::stoll(row.value) - rule.clock_ahead, 0));
     }
     const std::string& value = moment.empty() ? row.value : moment;
     if (there == value) return;
@@ -185,7 +192,8 @@ bool ModeSwitch::carry(const KeyspaceRule& rule) {
   if (!std::exchange(carried_.begun, true)) engine_->note_changes(true);
   Batch batch{
       .step = {.kind = KeyspaceStep::Kind::kCarry, .prefix = rule.prefix, .about = rule.asked()},
-      .clock_ahead = rule.clock_ahead};
+      .rule = rule,
+      .dropped = carried_.dropped};
   const bool only_changes = carried_.stage == Carried::Stage::kChanges;
   if (carried_.stage == Carried::Stage::kRows) {
     add_rows(batch, rule);
@@ -223,7 +231,7 @@ void ModeSwitch::add_rows(Batch& batch, const KeyspaceRule& rule) {
       if (more) {
         carried_.next = row.name;
       } else {
-        batch.add(row, log_.keyspaces().row(std::string(row.name)), rule.without);
+        batch.add(row, log_.keyspaces().row(std::string(row.name)));
       }
       return !more && batch.in_the_way.empty();
     });
@@ -267,10 +275,11 @@ void ModeSwitch::add_changes(Batch& batch, const KeyspaceRule& rule) {
   for (std::set<std::string>& changed = carried_.changed; !changed.empty();) {
     const std::string& name = *changed.begin();
     const std::optional<std::string> there = log_.keyspaces().row(name);
+    carried_.dropped.erase(name);
     bool full = false;
     const bool is_here = engine_->find_row(name, [&](const ap::Engine::Row& row) {
       full = batch.is_full(row);
-      if (!full) batch.add(row, there, rule.without);
+      if (!full) batch.add(row, there);
     });
     if (full || batch.bytes > kBatchBytes || !batch.in_the_way.empty()) return;
     if (!is_here && there) batch.remove(name);

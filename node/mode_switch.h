@@ -77,6 +77,7 @@ class ModeSwitch {
     Stage stage = Stage::kRows;
     std::string next = {};  // of the rows to look at
     std::set<std::string> changed = {};
+    std::set<std::string> dropped = {};  // siblings that stay behind
     std::uint64_t batches = 0;
   };
   Carried carried_;

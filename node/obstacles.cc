@@ -14,13 +14,17 @@ constexpr std::size_t kListedInATurn = 100;
 
 }  // namespace
 
-std::string_view why_not_in_log(const ap::Engine::Row& row, const std::vector<MemberId>& without) {
+std::string_view why_not_in_log(const ap::Engine::Row& row, const KeyspaceRule& rule) {
   if (!row.in_the_way.empty()) return row.in_the_way;
+  if (row.sibling == ap::Engine::Row::Sibling::kLatest &&
+      rule.sibling_rule() == SiblingRule::kRefuse) {
+    return "it has siblings: settle them (MV.GET, MV.SET), or say --siblings=latest or keep";
+  }
   // Taken by who is left out, and once more in the log, it would fall below 0.
   const auto has_part = [&](MemberId member) {
     return data::is_part(row.name, ap::ReplicaData::member_name(member));
   };
-  const bool parted = row.value != "0" && std::ranges::any_of(without, has_part);
+  const bool parted = row.value != "0" && std::ranges::any_of(rule.without, has_part);
   return parted ? "who is left out has a part of this bounded number, and may have taken from it"
                 : "";
 }
@@ -30,7 +34,9 @@ void find_obstacles(const cp::Keyspaces& known, const ap::Engine* group,
   const bool into_log = asked.rule.mode == Mode::kCp;
   if (into_log != (group != nullptr)) return;
   const KeyspaceRule* there = known.rules().find(asked.rule.prefix);
-  const KeyspaceRule rule = there != nullptr ? *there : KeyspaceRule{.prefix = asked.rule.prefix};
+  KeyspaceRule rule = there != nullptr ? *there : KeyspaceRule{.prefix = asked.rule.prefix};
+  rule.without = asked.rule.without;
+  if (asked.rule.siblings) rule.siblings = asked.rule.siblings;
   const cp::Keyspaces as_if = known.with(rule);
   if (!into_log) {
     for (std::string& key : as_if.leased(rule, kListedInATurn)) {
@@ -47,7 +53,7 @@ void find_obstacles(const cp::Keyspaces& known, const ap::Engine* group,
         result.next = row.name;
         return false;
       }
-      const std::string_view why = why_not_in_log(row, asked.rule.without);
+      const std::string_view why = why_not_in_log(row, rule);
       if (!why.empty()) result.obstacles.push_back({std::string(row.name), std::string(why)});
       return true;
     });

@@ -3,7 +3,6 @@
 #pragma once
 
 #include <string_view>
-#include <vector>
 
 #include "ap/engine.h"
 #include "core/reply.h"
@@ -12,8 +11,8 @@
 
 namespace capstan::node {
 
-// Why the log cannot have a row, if these members are left out; empty: it can.
-std::string_view why_not_in_log(const ap::Engine::Row& row, const std::vector<MemberId>& without);
+// Why the log cannot have a row of a keyspace that returns so; empty: it can.
+std::string_view why_not_in_log(const ap::Engine::Row& row, const KeyspaceRule& rule);
 
 // Of what was asked about: looks at some rows, and says where to go on. `group`: that has the keys
 // in AP mode; null: the log has them.

@@ -43,6 +43,10 @@ constexpr Option kOptions[] = {
      "ap: what stands behind an acknowledged write on each node (default: what it was started "
      "with)",
      "keyspace switch-mode"},
+    {"siblings", OptionKind::kText, "RULE", "", "",
+     "of values of MV.SET that stand beside each other, on the way into cp: refuse (default), "
+     "latest, keep",
+     "keyspace switch-mode"},
     {"types", OptionKind::kText, "TYPE,...", "", "",
      "create: what clients may write: string, number, hash, set, zset, json, hyperloglog, register "
      "(default: all)",

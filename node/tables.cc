@@ -1,5 +1,6 @@
 #include "node/tables.h"
 
+#include "core/data_registers.h"
 #include "core/element.h"
 
 namespace capstan::node {
@@ -7,6 +8,7 @@ namespace capstan::node {
 std::string row_text(const std::string& name) {
   if (!is_element(name)) return printable(name);
   const Collection within = collection_of(name);
+  if (!data::siblings_prefix(name).empty()) return printable(within.key);  // has no name for people
   return printable(within.key) + " field " +
          printable(name.substr(collection_name(within.key, within.type).size()));
 }

@@ -36,6 +36,11 @@ WriteCounts WriteAccounts::of(Epoch epoch) const {
   return sum(arriving, sum(settled, leaving));
 }
 
+WriteCounts WriteAccounts::settled(Epoch epoch) const {
+  const auto writes = of_.find(epoch);
+  return writes == of_.end() ? WriteCounts{} : at(writes->second.answered, Phase::kSettled);
+}
+
 // Of epochs that are over only those are kept that the next one has to account for.
 void WriteAccounts::look(const KeyspaceRules& rules, MemberId self) {
   std::map<Epoch, Writes> kept;

@@ -2,7 +2,7 @@
 // word on them in the log, once a change of mode is over (WriteAccount in core/keyspace.h).
 //
 //   epoch e ────────────────── leaving ─┤ arriving ─── epoch f
-//             before e → f     └─ during e → f ─┘
+//             before e → f     └─ during e → f ─┘   after e → f
 #pragma once
 
 #include <array>
@@ -34,6 +34,7 @@ class WriteAccounts {
 
   // All since the epoch began, or this node started; zeros of one that is over and accounted for.
   WriteCounts of(Epoch epoch) const;
+  WriteCounts settled(Epoch epoch) const;  // those of them that met no change of mode
 
   // Once a turn: says what is owed. `serves`: have all who waited for this epoch been let in?
   using Serves = std::function<bool(const KeyspaceRule&)>;

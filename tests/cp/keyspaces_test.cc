@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "core/expiry.h"
+#include "core/limits.h"
 #include "tests/cp/cp_cluster.h"
 #include "tests/cp/machine_store.h"
 
@@ -80,6 +81,44 @@ TEST_CASE("keyspaces: epochs count on, and no epoch is given out twice") {
   CHECK(store.refused(make_keyspace("bank/", Mode::kCp)) == Reason::kNone);
   CHECK(store.rules().of("bank/1").epoch == Epoch{3});
   CHECK(store.refused(PutRequest{.key = "bank/1", .value = "v"}) == Reason::kNone);
+}
+
+TEST_CASE("keyspaces: the certificates of the last changes are kept, until their keyspace goes") {
+  using Kind = KeyspaceStep::Kind;
+  KeyspaceStore store;
+  store.run(make_keyspace("cart/"));
+  const auto say = [&](Kind kind, std::uint64_t batch = 0) {
+    REQUIRE(store.refused(KeyspaceStep{.kind = kind,
+                                       .prefix = "cart/",
+                                       .about = store.rules().of("cart/").asked(),
+                                       .copy = {.member = {1}, .digest = "d"},
+                                       .members = {{1}},
+                                       .batch = batch}) == Reason::kNone);
+  };
+  const auto begin = [&](Mode into) {
+    KeyspaceRequest change = make_keyspace("cart/", into);
+    change.action = KeyspaceAction::kSwitch;
+    REQUIRE(store.refused(change) == Reason::kNone);
+  };
+  const auto kept = [&](const char* prefix) {
+    const KeyspaceRequest ask{.action = KeyspaceAction::kCertificates, .rule = {.prefix = prefix}};
+    return store.machine.keyspaces().answer(ask).rules;
+  };
+  for (std::size_t changes = 0; changes <= kCertificatesMax; changes += 2) {
+    REQUIRE(kept("cart/").size() == changes);
+    begin(Mode::kCp);
+    for (const Kind kind : {Kind::kCarry, Kind::kFence, Kind::kReport}) say(kind);
+    say(Kind::kArrive, 1);
+    begin(Mode::kAp);
+    say(Kind::kLeave);
+  }
+  const std::vector<KeyspaceRule> all = kept("cart/");
+  REQUIRE(all.size() == kCertificatesMax);
+  CHECK(all.back() == store.rules().of("cart/"));
+  for (std::size_t i = 1; i < all.size(); ++i) CHECK(all[i].proof.from == all[i - 1].epoch);
+  CHECK(kept("cart").empty());
+  store.run(drop_keyspace("cart/"));
+  CHECK(kept("cart/").empty());
 }
 
 TEST_CASE("keyspaces: rows stand still in the log until every founder has them, and then go") {

@@ -101,6 +101,8 @@ def try_all(mode, directory):
         if mode == "cp":
             check(cluster, "keyspace", "create", "likes/", "--mode=ap")
             check(cluster, "keyspace", "list")
+            check(cluster, "switch-mode", "likes/", "--mode=cp")
+            check(cluster, "keyspace", "certificates", "likes/")
             check(cluster, "backup", f"{directory}/backup")
             check(cluster, "switch-mode", "likes/", "--mode=cp")
         cluster.run("lab", "cut", "n1", "/", "n2,n3")

@@ -237,16 +237,44 @@ TEST_CASE("keyspaces: what keeps one from the other mode is listed, key by key")
   shop.make({"switch-mode", "cart/", "--mode=cp"});
 }
 
-TEST_CASE("keyspaces: values that stand beside each other do so in CP mode, too") {
+TEST_CASE("keyspaces: siblings keep one from CP mode, and are listed, unless a rule is declared") {
   const Shop shop;
+  shop.make({"keyspace", "create", "wish/", "--mode=ap", "--siblings=latest"});
+  shop.make({"redis", "mv.set", "cart/one", "tea"});
   shop.make({"lab", "cut", "n1", "/", "n2,n3"});
-  shop.make({"redis", "mv.set", "cart/list", "milk", "--node=n1"});
-  shop.make({"redis", "mv.set", "cart/list", "bread", "--node=n2"});
+  for (const char* key : {"cart/a", "cart/b", "wish/a"}) {
+    shop.make({"redis", "mv.set", key, "milk", "--node=n1"});
+    shop.make({"redis", "mv.set", key, "bread", "--node=n2"});
+  }
+  shop.make({"redis", "mv.set", "wish/b", "milk", "--node=n2"});
+  shop.make({"redis", "mv.set", "wish/b", "bread", "--node=n1"});
   shop.make({"lab", "heal"});
-  shop.make({"switch-mode", "cart/", "--mode=cp"});
-  const std::string both = shop.cluster.run({"redis", "mv.get", "cart/list"}).out;
-  CHECK(contains(both, "milk"));
-  CHECK(contains(both, "bread"));
+  for (const std::size_t node : {0U, 1U}) {
+    const std::string session = "http://" + shop.cluster.address(node) + "/api/v1/session";
+    REQUIRE(
+        contains(said_by("curl -s '" + session + "?replicas=3&wait_ms=20000'"), R"("holds":true)"));
+  }
+  const auto values = [&](const char* key) {
+    const std::string all = shop.cluster.run_until_ok({"redis", "mv.get", key}).out;
+    return all.substr(all.find('\n') + 1);  // behind the context
+  };
+
+  const RunResult latest = shop.cluster.run_until_ok({"switch-mode", "wish/", "--mode=cp"});
+  CHECK(contains(latest.out, "Siblings dropped for a later one: 2\n"));
+  CHECK(values("wish/a") == "bread\n");
+  CHECK(values("wish/b") == "bread\n");
+
+  const RunResult stays = shop.cluster.run({"switch-mode", "cart/", "--mode=cp"});
+  INFO(stays.err);
+  CHECK(stays.exit == 4);
+  CHECK(contains(stays.err, "cart/a  it has siblings"));
+  CHECK(contains(stays.err, "cart/b  it has siblings"));
+  CHECK(!contains(stays.err, "cart/one"));
+  CHECK(shop.cluster.run({"switch-mode", "cart/", "--mode=cp", "--dry-run"}).exit == 4);
+  shop.make({"switch-mode", "cart/", "--mode=cp", "--dry-run", "--siblings=keep"});
+  shop.make({"switch-mode", "cart/", "--mode=cp", "--siblings=keep"});
+  CHECK(contains(values("cart/a"), "milk"));
+  CHECK(contains(values("cart/a"), "bread"));
 }
 
 TEST_CASE("keyspaces: Redis's clients go through the keys of all, and of those that answer") {
@@ -375,6 +403,21 @@ TEST_CASE(
   const RunResult back = shop.cluster.run_until_ok({"switch-mode", "bank/", "--mode=cp"});
   INFO(back.out << back.err);
   CHECK(contains(back.out, "\nbefore   1 "));
+  CHECK(contains(back.out, "\nThe cut: "));
+
+  for (const char* node : {"n1", "n3"}) CHECK(shop.at(node, {"put", "bank/alice", "3"}).exit == 0);
+  const std::string both = shop.cluster.run({"keyspace", "certificates", "bank/"}).out;
+  INFO(both);
+  const std::string first = both.substr(0, both.find("bank/ is in cp mode"));
+  CHECK(first.starts_with("bank/ was in ap mode"));
+  CHECK(contains(first, "\nafter    1 "));
+  CHECK(both.ends_with("\nafter    2         0       0        0\n"));
+  CHECK(contains(shop.cluster.run({"keyspace", "certificates", "bank/", "--json"}).out,
+                 R"("after":{"ok":2,)"));
+  for (const std::size_t node : {0U, 1U, 2U}) shop.cluster.kill(node);
+  for (const std::size_t node : {0U, 1U, 2U}) shop.cluster.start(node);
+  shop.make({"get", "bank/alice", "--node=n2"});
+  CHECK(shop.at("n2", {"keyspace", "certificates", "bank/"}).out.starts_with(first));
 }
 
 TEST_CASE("keyspaces: what is left of a bounded number can be taken after each change of mode") {

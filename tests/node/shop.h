@@ -29,9 +29,9 @@ struct Shop {
   }
   // Until every node gives the same answer.
   void wait_everywhere(const std::vector<std::string>& args, const std::string& out) const {
-    for (const char* node : {"n1", "n2", "n3"}) {
+    for (const std::string node : {"n1", "n2", "n3"}) {
       std::vector<std::string> there = args;
-      there.push_back("--node=" + std::string(node));
+      there.push_back("--node=" + node);
       RunResult last = cluster.run(there);
       for (int i = 0; i < 500 && last.out != out; ++i) last = cluster.run(there);
       INFO(node << ": " << last.err);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <span>
 #include <utility>
 
 #include "ap/engine.h"
@@ -27,6 +28,7 @@ KeyspaceUsers::KeyspaceUsers(Cluster& cluster)
     : cluster_(cluster),
       rng_(cluster.world.rng.keyspaces),
       drops_(rng_.chance(0.3)),
+      siblings_(rng_.chance(0.5) ? SiblingRule::kLatest : SiblingRule::kKeep),
       registers_(cluster, {kPrefixes.begin(), kPrefixes.end()}) {}
 
 void KeyspaceUsers::later() {
@@ -41,6 +43,8 @@ void KeyspaceUsers::later() {
         add(node, rng_.below(kPrefixes.size()));
       } else if (what < 8 && !drops_ && cluster_.options.mode == Mode::kCp) {
         write_ending(node);
+      } else if (what == 8 && !drops_) {
+        write_sibling(node);
       } else {
         write(node, rng_.below(kPrefixes.size()));
       }
@@ -91,6 +95,7 @@ void KeyspaceUsers::change(SimNode& node) {
     if (changes_ % 3 == 0) change.rule.durability = Durability::kSync;
   }
   if (changes_ % 2 == 0) change.rule.types = ~KeyTypes();  // each by its name
+  change.rule.siblings = changes_ % 8 == 7 ? SiblingRule::kRefuse : siblings_;
   const bool returns = change.action == Action::kSwitch && change.rule.mode == Mode::kCp;
   if (returns && cluster_.options.mode == Mode::kCp && rng_.chance(0.6)) {
     change.rule.without = away_from(node);
@@ -185,6 +190,46 @@ void KeyspaceUsers::write_ending(SimNode& node) {
               [this, key, lasts, asked = cluster_.world.now()](const Reply& reply) {
                 if (good(reply)) lives_[key] = {asked, lasts, reply.epoch};
               });
+}
+
+// Three to a key.
+void KeyspaceUsers::write_sibling(SimNode& node) {
+  const std::size_t number = values_++;
+  const std::string key =
+      kPrefixes[number / 3 % kPrefixes.size()] + ("mv" + std::to_string(number / 3));
+  const std::string value = std::to_string(number);
+  Request request;
+  request.body = TxnRequest{{}, {{DataRequest{{"mv.set", key, value}}}}, {}, true};
+  node.submit(std::move(request), [this, key, value](const Reply& reply) {
+    if (good(reply)) beside_[key][value] = reply.epoch;
+  });
+}
+
+// All are there; or, where the latest stays, some, and at most one from before the last return.
+std::string KeyspaceUsers::check_siblings(int node) {
+  if (!left_out_.empty()) return {};  // what was kept aside comes beside what stayed, or is listed
+  for (const auto& [key, written] : beside_) {
+    const Reply reply = ask(node, TxnRequest{{}, {{DataRequest{{"mv.get", key}}}}, {}, true});
+    const auto* txn = std::get_if<TxnResult>(&reply.body);
+    if (txn == nullptr) return {};  // it has failed already
+    const auto* all = std::get_if<std::vector<DataResult>>(
+        &std::get<DataResult>(txn->responses.at(0).result).value);
+    if (all == nullptr) return "no value of " + key + " is left";
+    std::size_t there = 0, returned = 0;
+    const KeyspaceRule& rule = machine(node)->rules().of(key);
+    for (const DataResult& one : std::span(*all).subspan(1)) {
+      const auto value = written.find(std::get<std::string>(one.value));
+      if (value == written.end()) continue;
+      ++there;
+      returned += rule.mode == Mode::kCp && value->second == rule.proof.from;
+    }
+    if (siblings_ == SiblingRule::kKeep ? there < written.size() : returned > 1) {
+      return key + " has " + std::to_string(there) + " of its " + std::to_string(written.size()) +
+             " siblings, by the rule " + std::string(to_text(siblings_));
+    }
+    if (there < written.size()) cluster_.counters.add("siblings resolved");
+  }
+  return {};
 }
 
 // Where it was written, so whoever deletes it has seen it.
@@ -393,6 +438,7 @@ std::string KeyspaceUsers::check(const std::vector<int>& members) {
              " additions, and " + std::to_string(more) + " of which nobody knows";
     }
   }
+  if (std::string wrong = check_siblings(any()); !wrong.empty()) return wrong;
   return check_lives(members);
 }
 

@@ -62,6 +62,8 @@ class KeyspaceUsers {
   void merge_orphans(int node);
   void write(SimNode& node, std::size_t which);
   void write_ending(SimNode& node);
+  void write_sibling(SimNode& node);
+  std::string check_siblings(int node);
   void note_orphans(int node, const KeyspaceRule& rule);
   void take_back(SimNode& node, const std::string& key);
   void add(SimNode& node, std::size_t which);
@@ -75,10 +77,13 @@ class KeyspaceUsers {
   Cluster& cluster_;
   Rng& rng_;
   const bool drops_;
+  const SiblingRule siblings_;  // of the changes that do not refuse them
   KeyspaceRegisters registers_;
   std::map<std::string, Epoch> acknowledged_;  // key -> of the keyspace that took it
   std::set<std::string> deleted_;
   std::map<std::string, Life> lives_;
+  std::map<std::string, std::map<std::string, Epoch>> beside_;  // acknowledged siblings, by key
+  std::size_t values_ = 0;
   std::set<std::pair<int, Epoch>> fences_read_;  // by which node
   std::array<Sum, 3> sums_;
   // Changes that were asked for and have no answer: of which life of whom.
