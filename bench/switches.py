@@ -1,15 +1,15 @@
 #!/usr/bin/python3
-"""A keyspace changes sides again and again while clients add to it through every node.
+"""A keyspace changes sides again and again while clients pay within it through every node.
 
     bench/switches.py [PROGRAM] [SWITCHES] [KEYS]
 
-Three nodes with KEYS values of 100 bytes in the keyspace, a client at each that adds 1 without a
-pause. Every tenth switch a node is killed before it, every tenth a node is cut off for a moment.
-Prints how long clients waited at most for an answer during a switch, and in the moment before one;
-how much of that the switch into AP mode itself was; and whether every acknowledged addition counts.
+Three nodes with KEYS values of 100 bytes in the keyspace, and a client at each that moves 1 from a
+common till to an account of its own, without a pause. Of ten switches two meet a kill -9 and two a
+cut, one in each direction, up to 40 ms after they were asked for. Prints how long clients waited at
+most for an answer during a switch, and in the moment before one; and whether the accounts balance.
 Needs python3-redis."""
 
-import os, shutil, signal, statistics, subprocess, sys, tempfile, threading, time
+import collections, json, os, random, shutil, statistics, subprocess, sys, tempfile, threading, time
 import redis
 
 program = os.path.abspath(sys.argv[1] if len(sys.argv) > 1 else "build/capstan")
@@ -25,8 +25,8 @@ nodes = [None] * 3
 def start(i):
     nodes[i] = subprocess.Popen(
         [program, "serve", "--mode=cp", f"--name=n{i + 1}", f"--listen=127.0.0.1:{ports[i]}", "--lab",
-         f"--join={everybody}", f"--data-dir={directory}/n{i + 1}", "--log-level=info"],
-        stdout=subprocess.DEVNULL, stderr=open(f"{directory}/log", "a"))
+         f"--join={everybody}", f"--data-dir={directory}/n{i + 1}"],
+        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
 
 def run(*args):
@@ -39,30 +39,78 @@ def run_until_done(*args):
     return done
 
 
+def kill(i):
+    nodes[i].kill()
+    nodes[i].wait()
+    start(i)
+
+
+def cut_off(i):
+    run("lab", "cut", f"n{i + 1}", "/", ",".join(f"n{j + 1}" for j in range(3) if j != i))
+    time.sleep(1)
+    run_until_done("lab", "heal")
+
+
 class Client(threading.Thread):
-    """Adds 1 without a pause; knows what was acknowledged, and how long it waited."""
+    """After a payment whose outcome is unknown it opens another account: so each has what was
+    acknowledged for it, or 1 more, and the last exactly that."""
 
     def __init__(self, i):
         super().__init__(daemon=True)
-        self.i, self.sure, self.perhaps, self.refused = i, 0, 0, 0
+        self.i, self.paid, self.refused = i, [0], 0
         self.waited, self.over = 0.0, False
 
+    def account(self, number):
+        return f"cart/account/{self.i}/{number}"
+
+    def pay(self, connection):
+        lines = [["MULTI"], ["DECR", "cart/till"], ["INCR", self.account(len(self.paid) - 1)], ["EXEC"]]
+        began = time.monotonic()
+        try:
+            connection.send_packed_command(connection.pack_commands(lines))
+            for _ in lines:
+                connection.read_response()
+            self.paid[-1] += 1
+        except redis.RedisError as error:
+            if isinstance(error, redis.ResponseError) and not str(error).startswith("UNKNOWN"):
+                self.refused += 1
+            else:
+                self.paid.append(0)
+        self.waited = max(self.waited, time.monotonic() - began)
+
     def run(self):
-        connection = None
+        connection = redis.Connection(port=ports[self.i], socket_timeout=10)
         while not self.over:
-            began = time.monotonic()
             try:
-                connection = connection or redis.Redis(port=ports[self.i], socket_timeout=10)
-                connection.incr("cart/sum")
-                self.sure += 1
-                self.waited = max(self.waited, time.monotonic() - began)
-            except redis.exceptions.ResponseError as error:
-                self.perhaps += str(error).startswith("UNKNOWN")
-                self.refused += not str(error).startswith("UNKNOWN")
-            except redis.exceptions.RedisError:
-                self.perhaps += 1
-                connection = None
+                connection.connect()
+            except redis.ConnectionError:
                 time.sleep(0.01)
+            else:
+                self.pay(connection)
+
+
+def balances(port, clients):
+    node = redis.Redis(port=port)
+    total = int(node.get("cart/till"))
+    for client in clients:
+        for number, paid in enumerate(client.paid):
+            found = int(node.get(client.account(number)) or 0)
+            if not paid <= found <= paid + (number + 1 < len(client.paid)):
+                return False
+            total += found
+    return total == 0
+
+
+def longest_wait_ms(clients):
+    """Since this was asked last, once each has been served again."""
+    for client in clients:
+        paid = sum(client.paid)
+        while sum(client.paid) == paid:
+            time.sleep(0.001)
+    longest = max(client.waited for client in clients)
+    for client in clients:
+        client.waited = 0.0
+    return 1000 * longest
 
 
 try:
@@ -76,50 +124,41 @@ try:
     clients = [Client(i) for i in range(3)]
     for client in clients:
         client.start()
-    waits = {"cp": [], "ap": []}
-    usual = []
-    refused = 0
+    waits = collections.defaultdict(list)
+    put_off = 0
+    random.seed(1)
     for i in range(switches):
-        calm = i % 10 < 8
-        if i % 10 == 8:
-            nodes[i % 3].send_signal(signal.SIGKILL)
-            nodes[i % 3].wait()
-            start(i % 3)
-        if i % 10 == 9:
-            run("lab", "cut", "n1", "/", "n2,n3", "--for=1s")
         into = "cp" if i % 2 == 0 else "ap"
-        for when in "before", "during":
-            for client in clients:
-                client.waited = 0.0
-            if when == "before":
-                time.sleep(0.1)
-                usual += [1000 * max(client.waited for client in clients)] if calm else []
-        while (done := run("switch-mode", "cart/", f"--mode={into}")).returncode != 0:
-            refused += 1
+        time.sleep(0.1)
+        waits["100 ms before"].append(longest_wait_ms(clients))
+        fault = {3: kill, 4: cut_off, 8: kill, 9: cut_off}.get(i % 10)
+        if fault:
+            strikes = threading.Timer(random.uniform(0, 0.04), fault, [random.randrange(3)])
+            strikes.start()
+        while run("switch-mode", "cart/", f"--mode={into}").returncode != 0:
+            put_off += 1
             time.sleep(0.05)
-        if calm:
-            waits[into].append(1000 * max(client.waited for client in clients))
+        if fault:
+            strikes.join()
+            for name in "n1", "n2", "n3":  # until each follows the log again
+                run_until_done("put", "there", name, f"--node={name}")
+        waits[f"into {into}" + (f", {fault.__name__}" if fault else "")].append(longest_wait_ms(clients))
     for client in clients:
         client.over = True
     for client in clients:
         client.join()
     print("the longest wait of a client")
-    for when, all_of in ("into cp", waits["cp"]), ("into ap", waits["ap"]), ("100 ms before", usual):
+    for when, all_of in sorted(waits.items()):
         print(f"  {when}: median {statistics.median(all_of):.0f} ms, most {max(all_of):.0f} ms; over 50 ms "
               f"{sum(one > 50 for one in all_of)} of {len(all_of)}")
-    held = [int(said.rsplit(" ", 2)[1]) for said in open(f"{directory}/log") if "keyspace_waited" in said]
-    print(f"into ap: a node held requests back for {statistics.median(held):.0f} ms, at most {max(held)} ms")
-    sure, perhaps = sum(c.sure for c in clients), sum(c.perhaps for c in clients)
-    # In AP mode the last additions are still on their way.
-    for _ in range(100):
-        found = [int(run_until_done("get", "cart/sum", f"--node=n{i + 1}").stdout) for i in range(3)]
-        if len(set(found)) == 1:
-            break
-        time.sleep(0.1)
-    print(f"{switches} switches, {refused} put off; additions: {sure} acknowledged, {perhaps} unknown, "
-          f"{sum(c.refused for c in clients)} refused; found {found}")
-    good = all(sure <= one <= sure + perhaps for one in found)
-    print("every acknowledged addition counts, once" if good else "THE SUM IS WRONG")
+    for port in ports:  # in AP mode the last payments are still on their way
+        redis.Redis(port=port).wait(2, 10_000)
+    kept = json.loads(run_until_done("keyspace", "certificates", "cart/", "--json").stdout)["keyspaces"]
+    print(f"{switches} switches, {put_off} times put off, {len(kept)} certificates; payments: "
+          f"{sum(sum(c.paid) for c in clients)} acknowledged, {sum(len(c.paid) - 1 for c in clients)} unknown, "
+          f"{sum(c.refused for c in clients)} refused")
+    good = all(balances(port, clients) for port in ports)
+    print("the accounts balance on every node" if good else "THE ACCOUNTS DO NOT BALANCE")
     sys.exit(0 if good else 1)
 finally:
     for node in nodes:
