@@ -105,6 +105,7 @@ class Engine final : public capstan::Engine {
   const Members& members() const;
   // The cluster is to have a log, too (ap/group.h); and who has a part in it.
   void want_log();
+  void use_log();
   void await(std::vector<MemberId> in_log);
   // Those of this cluster, as of the last turn; and why one of them may not do that.
   const Auth& users() const;

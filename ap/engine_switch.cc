@@ -183,6 +183,7 @@ void Engine::follow(const std::vector<Member>& members, const std::vector<Member
 }
 
 void Engine::want_log() { state_->members.want_log(); }
+void Engine::use_log() { state_->members.use_log(); }
 void Engine::await(std::vector<MemberId> in_log) { state_->members.await(std::move(in_log)); }
 
 RequestIds& Engine::request_ids() { return state_->request_ids; }

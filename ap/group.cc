@@ -63,9 +63,11 @@ std::string encode_group(const Group& group) {
   std::string out;
   put_u8(out, kGroupFormat);
   const LogFounder& log = group.log_founder();
-  put_u8(out, log.sealed);
+  put_u8(out, log.disk ? 1 + static_cast<std::uint8_t>(log.stage)
+                       : log.stage == LogFounder::Stage::kInUse);
   put_varint(out, log.round);
   put_u64(out, log.member.value);
+  if (log.disk) put_u64(out, log.disk.value);
   put_varint(out, group.all().size());
   for (const GroupMember& each : group.all()) {
     put_u64(out, each.member.id.value);
@@ -82,10 +84,13 @@ std::string encode_group(const Group& group) {
 Group read_group(Reader& in) {
   Group group;
   if (in.u8() != kGroupFormat) in.reject();
-  const std::uint8_t sealed = in.u8();
-  if (sealed > 1) in.reject();
-  const std::uint64_t round = in.varint();
-  group.merge(LogFounder{sealed == 1, round, {in.u64()}});
+  using enum LogFounder::Stage;
+  constexpr LogFounder::Stage kStages[] = {kWanted, kInUse, kSealed,
+                                           kInUse};  // the last two with a disk
+  const std::uint8_t stage = read_flags(in, 3) & 3;
+  LogFounder log{kStages[stage], in.varint(), {in.u64()}};
+  if (stage >= 2 && !(log.disk = {in.u64()})) in.reject();
+  group.merge(log);
   const std::uint64_t count = in.varint();
   if (count > Group::kEverMax || !in.plausible(count, 13)) in.reject();
   for (std::uint64_t i = 0; i < count && in.ok(); ++i) {

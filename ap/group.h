@@ -11,6 +11,7 @@
 //
 //   wanted by one ──► by another, in a later round ──► sealed: its founder has met everybody, with
 //                                                      this very group in view of each
+//   ──► in use: all vote in it, so it stands the loss of a disk; only now it may get keyspaces
 //
 // What is known of a member (its name and addresses) is its own word: of two versions the higher
 // counts. Two groups merge member by member, so order and repetition do not matter.
@@ -37,9 +38,11 @@ struct GroupMember {
 };
 
 struct LogFounder {
-  bool sealed = false;
+  enum class Stage : std::uint8_t { kWanted, kSealed, kInUse };
+  Stage stage = Stage::kWanted;
   std::uint64_t round = 0;
   MemberId member = {};  // 0: nobody wants one
+  NodeId disk = {};      // with which it sealed; 0: not yet, or an older version did
   friend auto operator<=>(const LogFounder&, const LogFounder&) = default;
 };
 

@@ -105,20 +105,31 @@ std::vector<Member> Members::present() const {
 
 void Members::want_log() {
   const LogFounder& now = group_.log_founder();
-  if (now.sealed || now.member == config_.self || standing() != Standing::kMember) return;
-  group_.merge(LogFounder{false, now.round + 1, config_.self});
+  const bool open = now.stage == LogFounder::Stage::kWanted && now.member != config_.self;
+  if (!open || standing() != Standing::kMember) return;
+  group_.merge(LogFounder{.round = now.round + 1, .member = config_.self});
   changed(true);
 }
 
 // Nobody can want it elsewhere any more: whoever belongs to the cluster has heard of this.
 void Members::seal_log() {
   LogFounder log = group_.log_founder();
-  if (log.sealed || log.member != config_.self) return;
-  const auto others = peers();
-  if (!std::ranges::all_of(others, [this](MemberId id) { return replica_.met(id); })) return;
-  log.sealed = true;
+  if (log.stage != LogFounder::Stage::kWanted || log.member != config_.self || !known_to_all())
+    return;
+  log.stage = LogFounder::Stage::kSealed;
+  log.disk = config_.node;
   group_.merge(log);
   changed(true);
+}
+
+void Members::use_log() {
+  LogFounder log = group_.log_founder();
+  log.stage = LogFounder::Stage::kInUse;
+  if (group_.merge(log)) changed(true);
+}
+
+bool Members::known_to_all() const {
+  return std::ranges::all_of(peers(), [this](MemberId id) { return replica_.met(id); });
 }
 
 bool Members::was_told() const {

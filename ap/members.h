@@ -48,6 +48,9 @@ class Members {
   std::vector<Member> linked() const;
   // A log is to go with the cluster, and to begin here; everybody hears of it.
   void want_log();
+  void use_log();  // of one that is sealed
+  // Every other member has this very group in view.
+  bool known_to_all() const;
   // Those have a part in it still: who leaves stays until it has let go of him.
   void await(std::vector<MemberId> in_log) { in_log_ = std::move(in_log); }
   // Whom this node speaks with. One that joins knows the addresses of some before it knows more.

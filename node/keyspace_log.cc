@@ -28,7 +28,7 @@ KeyspaceLog::KeyspaceLog(const EngineConfig& config, ap::Engine& own, Stores& st
       begun_(std::move(begun)),
       again_(std::move(again)) {
   look();
-  is_read_ = !has_log_ && own_.members().was_told();
+  is_read_ = !in_use_ && own_.members().was_told();
 }
 
 void KeyspaceLog::begin_turn(Now now) {
@@ -38,16 +38,18 @@ void KeyspaceLog::begin_turn(Now now) {
 }
 
 void KeyspaceLog::tick() {
+  if (!is_read_) let_in();  // all clients may wait then: too many to look at in each turn
   if (!engine_) return;
   engine_->tick();
   if (++ticks_ % kMemberTicks == 0) follow_members();
+  if (!in_use_ && engine_->raft().established() && has_everybody()) own_.use_log();
 }
 
 void KeyspaceLog::end_turn() {
   look();
   if (engine_) engine_->end_turn();
   if (!is_read_) look_whether_read();
-  let_in();
+  if (is_read_) let_in();
 }
 
 void KeyspaceLog::peer_connected(MemberId peer) {
@@ -64,12 +66,14 @@ void KeyspaceLog::peer_disconnected(MemberId peer) {
 
 void KeyspaceLog::look() {
   const ap::LogFounder& founder = own_.members().group().log_founder();
-  saw_it_wanted_ = saw_it_wanted_ || (founder.member && !founder.sealed);
-  if (has_log_ || !founder.sealed) return;
-  has_log_ = true;
-  // Without a member nothing is agreed on, so it goes on. One that joins the cluster may come late,
-  // and so does one that was a member before it lost its disk.
-  is_read_ = is_read_ && saw_it_wanted_ && own_.members().standing() != ap::Standing::kJoining;
+  using enum ap::LogFounder::Stage;
+  saw_it_wanted_ = saw_it_wanted_ || (founder.member && founder.stage == kWanted);
+  if (founder.stage == kInUse && !std::exchange(in_use_, true)) {
+    // Without a member nothing is agreed on, so it goes on. One that joins the cluster may come
+    // late, and so does one that was a member before it lost its disk.
+    is_read_ = is_read_ && saw_it_wanted_ && own_.members().standing() != ap::Standing::kJoining;
+  }
+  if (founder.stage == kWanted || std::exchange(has_log_, true)) return;
   stores_.open(kLogStore, std::nullopt,
                [this, life = std::weak_ptr<char>(life_)](std::unique_ptr<Store> store) {
                  if (!life.lock() || stopping_) return;
@@ -83,10 +87,10 @@ void KeyspaceLog::begin() {
   config.node = store_->node;
   config.incarnation = store_->incarnation;
   config.users = &own_.users();
-  // Who begins it has wanted it. Where its disk was lost since, it comes back to a log that is
-  // there.
-  const bool begins = own_.members().group().log_founder().member == config.self;
-  config.joins = !begins || !(saw_it_wanted_ || own_.members().kept());
+  // A founder whose disk was lost since comes back to a log that is there.
+  const ap::LogFounder& founder = own_.members().group().log_founder();
+  const bool same_disk = founder.disk ? founder.disk == config_.node : own_.members().kept();
+  config.joins = founder.member != config.self || !same_disk;
   config.members = own_.members().present();
   if (!config.joins) {
     std::erase_if(config.members, [&](const Member& each) { return each.id != config.self; });
@@ -100,8 +104,8 @@ void KeyspaceLog::begin() {
 }
 
 void KeyspaceLog::look_whether_read() {
-  is_read_ = has_log_ ? knows_rules()
-                      : own_.members().was_told() || now_.monotonic - *since_ >= kToldWithin;
+  is_read_ = in_use_ ? knows_rules()
+                     : own_.members().was_told() || now_.monotonic - *since_ >= kToldWithin;
   if (!is_read_ || has_log_) return;
   // Among them may be what a log is wanted for.
   for (Waiting& one : std::exchange(waiting_, {})) {
@@ -125,7 +129,7 @@ bool KeyspaceLog::can_answer(const RequestBody& body) const {
   const auto* keyspace = std::get_if<KeyspaceRequest>(&body);
   const bool changes = keyspace != nullptr && is_write(body);
   const bool creates = changes && keyspace->action == KeyspaceRequest::Action::kCreate;
-  if (changes) return engine_ && engine_->ready() && (!creates || has_everybody());
+  if (changes) return engine_ && engine_->ready() && (!creates || takes_keyspaces());
   const KeyspaceRules none(Mode::kAp);
   Touched touched(none);
   std::visit(touched, body);
@@ -178,10 +182,18 @@ void KeyspaceLog::let_in() {
 // Where keys in AP mode are to leave their group, each member has to hear of that; and what has
 // just been created should stand the loss of one.
 bool KeyspaceLog::has_everybody() const {
-  const cp::Config& config = engine_->raft().config();
+  const cp::Raft& raft = engine_->raft();
+  const cp::Config& config = raft.config();
+  if (config.joint() || raft.config_index() > raft.commit()) return false;
   return std::ranges::all_of(own_.members().group().all(), [&](const ap::GroupMember& each) {
     return each.standing != ap::Standing::kMember || config.is_voter(each.member.id);
   });
+}
+
+// The first one only when nobody could tell a node with an empty disk that there can be none.
+bool KeyspaceLog::takes_keyspaces() const {
+  const bool is_first = engine_->keyspaces().last_epoch() == config_.epoch;
+  return in_use_ && has_everybody() && (!is_first || own_.members().known_to_all());
 }
 
 std::optional<Refusal> KeyspaceLog::refusal(const MemberChangeRequest& change) const {

@@ -3,11 +3,13 @@
 //
 //   keyspace create ─► the node that was asked begins it, once all agree on that (ap/group.h)
 //                   ─► the others open their part, and are taken into it one by one
+//                   ─► once all vote there, and all know that it is in use, it takes the request
 //   who comes to the group later, or leaves it, does so in the log, too
 //
-// A node that knows of the log and has not read it yet cannot tell which keys are in AP mode: what
-// it is asked waits for that. So it does, for a moment, on a node that begins with an empty disk,
-// until another has told it whether there is a log.
+// A node that knows the log to be in use and has not read it yet cannot tell which keys are in AP
+// mode: what it is asked waits for that. So it does, for a moment, on a node that begins with an
+// empty disk, until another has told it whether there is a log. For one that is not in use nobody
+// waits: while it has few voters, a single lost disk may stop it for good.
 #pragma once
 
 #include <cstdint>
@@ -39,8 +41,8 @@ class KeyspaceLog {
   // Whose name its writes bear; 0: there is no log here.
   NodeId disk() const { return store_ ? store_->node : NodeId{}; }
 
-  // There is one, as far as this node has heard.
-  bool exists() const { return has_log_; }
+  // It may have keyspaces, as far as this node has heard.
+  bool in_use() const { return in_use_; }
   // Does this node know which keyspaces there are?
   bool is_read() const { return is_read_; }
   // Has this to wait? Then hold() takes it.
@@ -65,6 +67,7 @@ class KeyspaceLog {
   void begin();
   bool knows_rules() const;
   bool has_everybody() const;
+  bool takes_keyspaces() const;
   bool can_answer(const RequestBody& body) const;
   void let_in();
   void follow_members();
@@ -77,7 +80,7 @@ class KeyspaceLog {
   std::function<void(Now)> begun_;
   Submit again_;
 
-  bool has_log_ = false, stopping_ = false;
+  bool has_log_ = false, in_use_ = false, stopping_ = false;
   bool saw_it_wanted_ = false;    // before it was there: what it says came later
   bool is_read_ = false;          // as far as it says which keyspaces there are
   std::optional<Micros> since_;   // the first turn

@@ -378,7 +378,7 @@ std::unique_ptr<WatchStream> Machine::watch(WatchOptions options) {
   if (stores_ == nullptr) return engine_->watch(std::move(options));
   // Until it hears of a log all keys are its own; if some are not, what watches them ends then.
   const auto known = [this] {
-    return knows_keyspaces() || !keyspace_log_->exists() ? &rules() : nullptr;
+    return knows_keyspaces() || !keyspace_log_->in_use() ? &rules() : nullptr;
   };
   std::unique_ptr<WatchStream> own = engine_->watch(options);
   return std::make_unique<KeyspaceWatches>(

@@ -93,6 +93,8 @@ class ApRun {
       if (cluster_.node(node).machine() != nullptr) keyspace_users_.node_turned(node);
       listener_.turned(node);
     };
+    // The log of keyspaces stands the loss of a minority's disks, as any log.
+    hooks.whole = [this](int) { return !cluster_.options.keyspaces; };
     return hooks;
   }
 

@@ -92,7 +92,7 @@ void ApWatchers::connect(Watcher& watcher) {
   watcher.life = node.life();
   node.post([this, &watcher, goes_on, connection = watcher.connection](node::Machine& machine) {
     if (connection != watcher.connection) return;
-    if (machine.ap_engine()->filling()) {  // it refuses reads
+    if (machine.ap_engine()->filling() || !machine.knows_keyspaces()) {  // it answers no reads
       cluster_.world.after(kLookAfter, [this, &watcher, connection] {
         if (connection == watcher.connection) connect(watcher);
       });
@@ -151,8 +151,7 @@ void ApWatchers::take(Watcher& watcher, WatchMessage message, node::Machine& mac
   if (message.canceled) {
     // Who came while auth was off is nobody once it is on, and has to come again.
     const bool of_nobody = message.cancel_reason.contains("permission denied");
-    const bool early = message.cancel_reason.contains("not known yet which keyspaces");
-    if (!message.compacted && !of_nobody && !early) {
+    if (!message.compacted && !of_nobody) {
       return broken(watcher, "was canceled: " + message.cancel_reason);
     }
     cluster_.counters.add(of_nobody ? "AP watches of nobody" : "AP watches left behind");

@@ -133,8 +133,8 @@ Options draw_options(Mode mode, Rng& rng) {
     if (rng.chance(0.3)) o.push_all_max = 2;
   }
   o.keyspaces = o.quotas == 0 && rng.chance(cp ? 0.3 : 0.1);
-  // The log of an AP cluster's keyspaces stands the loss of a minority's disks, as any log.
-  if (o.keyspaces && !cp) o.wipe = o.backup = false;
+  // No log, that of an AP cluster's keyspaces included, stands a disk that is set back in silence.
+  if (o.keyspaces && !cp) o.backup = false;
   if (o.keyspaces) o.sweep_changes = std::max<std::size_t>(o.sweep_changes, 50);
   o.fence_crash = o.keyspaces && rng.chance(0.6);
   return o;
