@@ -93,8 +93,8 @@ bool is_tombstone(ByteView encoded_cell) {
 Bucket bucket_of(ByteView key) { return static_cast<Bucket>(xxh3(key) >> 56); }
 
 Hash128 hash_of(ByteView key, const Cell& cell) {
-  std::string canonical;
-  canonical.reserve(32 + key.size() + cell.value.size());
+  thread_local std::string canonical;  // twice for each write on each node: its memory is kept
+  canonical.clear();
   put_bytes(canonical, key);
   if (cell.has_register() && !cell.deletes) {
     put_tag(canonical, cell.tag);

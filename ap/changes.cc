@@ -10,6 +10,7 @@ namespace capstan::ap {
 namespace {
 
 constexpr std::uint8_t kIs = 1, kWas = 2;  // there is a value now, there was one before
+constexpr std::size_t kLineBytes = 64, kFetchedBytes = 1024;
 
 void put_side(std::string& out, const Cell& cell) {
   put_varint(out, cell.create.value);
@@ -72,6 +73,10 @@ void Changes::add(Revision revision, ByteView key, const Cell* was, const Cell* 
   constexpr std::size_t kNumbers = 24;  // of a side, about
   packed.reserve(key.size() + (is ? is->value.size() + kNumbers : 0) +
                  (was ? was->value.size() + kNumbers : 0));
+  // Its memory is that of the oldest change, and cold: fetched together, not line after line.
+  for (std::size_t at = 0; at < std::min(packed.capacity(), kFetchedBytes); at += kLineBytes) {
+    __builtin_prefetch(packed.data() + at, 1);
+  }
   put_u8(packed, static_cast<std::uint8_t>((is ? kIs : 0) | (was ? kWas : 0)));
   put_bytes(packed, key);
   if (is != nullptr) put_side(packed, *is);

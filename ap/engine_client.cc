@@ -181,7 +181,7 @@ void Engine::State::answer_write(Parked& p) {
                    " unreachable for " +
                    seconds_text(static_cast<Micros>(membership.alone_ticks()) * kTick);
   } else if (reply.detail.empty()) {
-    reply.detail = "ok " + names.id(p.dot);
+    reply.detail.append("ok ").append(names.id(p.dot));
   }
   p.answer(std::move(reply));
 }

@@ -24,15 +24,14 @@ inline void put_u64(std::string& out, std::uint64_t v) {
   out.append(reinterpret_cast<const char*>(&v), sizeof v);
 }
 // Big-endian: for keys, where byte order must be number order.
-inline void put_u64_be(std::string& out, std::uint64_t v) {
-  for (int shift = 56; shift >= 0; shift -= 8) put_u8(out, static_cast<std::uint8_t>(v >> shift));
-}
+inline void put_u64_be(std::string& out, std::uint64_t v) { put_u64(out, std::byteswap(v)); }
 inline void put_varint(std::string& out, std::uint64_t v) {
-  while (v >= 0x80) {
-    put_u8(out, static_cast<std::uint8_t>(v | 0x80));
-    v >>= 7;
-  }
-  put_u8(out, static_cast<std::uint8_t>(v));
+  if (v < 0x80) return put_u8(out, static_cast<std::uint8_t>(v));
+  char bytes[10];
+  std::size_t size = 0;
+  for (; v >= 0x80; v >>= 7) bytes[size++] = static_cast<char>(v | 0x80);
+  bytes[size++] = static_cast<char>(v);
+  out.append(bytes, size);
 }
 inline void put_bytes(std::string& out, ByteView bytes) {
   put_varint(out, bytes.size());
@@ -40,10 +39,10 @@ inline void put_bytes(std::string& out, ByteView bytes) {
 }
 // So that none begins another and they sort as the bytes do: 00 as 00 ff, and 00 01 behind.
 inline void put_name(std::string& out, ByteView name) {
-  for (const char c : name) {
-    out += c;
-    if (c == '\0') out += '\xff';
+  for (std::size_t zero; (zero = name.find('\0')) != name.npos; name.remove_prefix(zero + 1)) {
+    out.append(name.substr(0, zero + 1)).push_back('\xff');
   }
+  out.append(name);
   out.append("\0\1", 2);
 }
 
@@ -54,19 +53,16 @@ class Reader {
   std::uint8_t u8() { return fixed<std::uint8_t>(); }
   std::uint32_t u32() { return fixed<std::uint32_t>(); }
   std::uint64_t u64() { return fixed<std::uint64_t>(); }
-  std::uint64_t u64_be() {
-    std::uint64_t v = 0;
-    for (char c : raw(8)) v = (v << 8) | static_cast<std::uint8_t>(c);
-    return v;
-  }
+  std::uint64_t u64_be() { return std::byteswap(u64()); }
   std::uint64_t varint() {
     std::uint64_t v = 0;
-    for (unsigned shift = 0; shift < 64; shift += 7) {
-      const std::uint8_t byte = u8();
-      if (!ok_) return 0;
-      if (shift == 63 && byte > 1) break;  // would not fit 64 bits
-      v |= static_cast<std::uint64_t>(byte & 0x7f) << shift;
-      if (byte < 0x80) return v;
+    for (std::size_t i = 0; ok_ && i < rest_.size(); ++i) {
+      const auto byte = static_cast<std::uint8_t>(rest_[i]);
+      if (i == 9 && byte > 1) break;  // would not fit 64 bits
+      v |= static_cast<std::uint64_t>(byte & 0x7f) << 7 * i;
+      if (byte >= 0x80) continue;
+      rest_.remove_prefix(i + 1);
+      return v;
     }
     ok_ = false;
     return 0;

@@ -37,6 +37,7 @@ class Touched {
   template <class Request>
   void operator()(const Request& request) {
     if constexpr (requires { request.range; }) {
+      if (request.range.end.empty()) return meet(rules_.of(request.range.key));
       for (const RangePart& part : parts_of(rules_, request.range)) meet(*part.rule);
     } else if constexpr (requires { request.key; }) {
       meet(rules_.of(request.key));

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <array>
+#include <charconv>
 #include <compare>
 #include <cstdint>
 #include <functional>
@@ -55,8 +56,14 @@ struct WriteId {
 };
 
 inline std::string to_text(const WriteId& id, std::string_view node_name) {
-  return std::string(node_name) + ':' + std::to_string(id.actor.incarnation) + ':' +
-         std::to_string(id.sequence.value);
+  constexpr std::size_t kDigits = 20;  // of 64 bits
+  std::string text(node_name);
+  for (const std::uint64_t number : {std::uint64_t{id.actor.incarnation}, id.sequence.value}) {
+    char part[1 + kDigits] = {':'};
+    const char* end = std::to_chars(part + 1, part + sizeof part, number).ptr;
+    text.append(part, static_cast<std::size_t>(end - part));
+  }
+  return text;
 }
 
 enum class Mode : std::uint8_t { kCp = 1, kAp = 2 };

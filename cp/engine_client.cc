@@ -345,11 +345,11 @@ void Engine::State::give_writes_as_leader() {
 
 void Engine::State::give_reads() {
   if (read_queue.empty() || !raft->leader()) return;
-  Asked asked;
-  asked.at = now.monotonic;
-  for (Read& read : std::exchange(read_queue, {})) asked.reads.push_back(std::move(read));
+  Asked asked{std::exchange(read_queue, {}), now.monotonic};
+  read_queue.reserve(asked.reads.size());  // a read is dear to move, and about as many come again
   if (raft->is_leader()) {
     std::vector<Read>& joined = round_reads[raft->join_read_round()].reads;
+    if (joined.empty()) return joined.swap(asked.reads);
     std::ranges::move(asked.reads, std::back_inserter(joined));
     return;
   }
@@ -483,9 +483,9 @@ std::optional<Refusal> Engine::State::serve(const Read& read, Reply& out) {
 
 void Engine::State::serve_reads() {
   while (!indexed_reads.empty() && indexed_reads.begin()->first <= applied.index) {
-    const bool local = !indexed_reads.begin()->first;
-    Read read = std::move(indexed_reads.begin()->second);
-    indexed_reads.erase(indexed_reads.begin());
+    const auto first = indexed_reads.extract(indexed_reads.begin());
+    const bool local = !first.key();
+    Read& read = first.mapped();
     if (installing) {
       read.answer(
           refusal(Reason::kRecovering,

@@ -313,7 +313,7 @@ struct Engine::State {
   // Writes. queue holds the sequences not given yet, in order.
   std::uint64_t last_sequence = 0;
   std::map<std::uint64_t, Write> writes;
-  std::deque<std::uint64_t> queue;
+  std::vector<std::uint64_t> queue;
   std::size_t writes_answered = 0;  // since we looked last
   std::size_t writes_a_second = 0;
   std::uint64_t last_forward = 0;
@@ -325,11 +325,11 @@ struct Engine::State {
     std::set<std::uint64_t> numbers;
   };
   std::map<NodeId, Taken> taken;
-  std::deque<std::string> forwarded;
+  std::vector<std::string> forwarded;
   Term taken_term;
 
   // Reads.
-  std::deque<Read> read_queue;
+  std::vector<Read> read_queue;
   std::map<Round, Asked> round_reads;  // leader
   std::map<Round, std::vector<std::pair<MemberId, ReadRequest>>> round_requests;
   std::uint64_t last_read = 0;

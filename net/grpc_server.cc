@@ -333,7 +333,7 @@ void GrpcSession::hand_over(Call& call, ByteView message) {
   const auto* range = std::get_if<RangeRequest>(&request.body);
   if (range != nullptr && !range->range.end.empty()) request.more_ready = ready_of(call);
   context().handler.handle(std::move(request),
-                           [weak = weak_from_this(), stream = call.stream](Reply reply) {
+                           [weak = weak_from_this(), stream = call.stream](Reply&& reply) {
                              if (const auto self = weak.lock())
                                self->answer(stream, std::move(reply));
                            });
@@ -348,7 +348,7 @@ void GrpcSession::refuse_absent(Call& call) {
 
 // ---- Responses ----------------------------------------------------------------------------------
 
-void GrpcSession::answer(std::int32_t stream, Reply reply) {
+void GrpcSession::answer(std::int32_t stream, Reply&& reply) {
   Call* call = call_of(stream);
   if (call == nullptr || call->answered || broken_) return;  // cancelled, or past its deadline
   wake();
@@ -363,15 +363,13 @@ void GrpcSession::answer(std::int32_t stream, Reply reply) {
   headers.constant("content-type", "application/grpc");
   // Each header costs both sides more than the rest of a small answer: what is as usual goes
   // without saying.
-  if (reply.mode != Mode::kCp || reply.outcome != Outcome::kOk ||
-      reply.durability != Durability::kSync || reply.epoch != Epoch{1}) {
+  if (reply.mode != Mode::kCp) headers.constant("capstan-mode", to_text(reply.mode));
+  if (reply.epoch != Epoch{1}) headers.add("capstan-epoch", text.epoch.view());
+  const bool synced = reply.durability == Durability::kSync;
+  if (call->writes && (reply.mode != Mode::kCp || !synced)) {
     headers.constant("capstan-outcome", to_text(reply.outcome));
-    headers.constant("capstan-mode", to_text(reply.mode));
-    headers.add("capstan-epoch", text.epoch.view());
-    if (call->writes) {
-      headers.constant("capstan-durability", to_text(reply.durability));
-      headers.add("capstan-replicas", text.replicas.view());
-    }
+    headers.add("capstan-replicas", text.replicas.view());
+    if (!synced) headers.constant("capstan-durability", to_text(reply.durability));
   }
   if (call->writes) {
     // The first one leaves the name in the compression table, for all that follow.

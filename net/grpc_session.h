@@ -69,7 +69,7 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
   void hand_over(Call& call, ByteView message);
   void answer_health(Call& call, ByteView message);
   void respond(Call& call, const HeaderBlock& headers, ReadBody* read);
-  void answer(std::int32_t stream, Reply reply);
+  void answer(std::int32_t stream, Reply&& reply);
   void refuse_absent(Call& call);
   void refuse(Call& call, GrpcCode code, std::string_view message, Reply reply);
   void refuse(Call& call, GrpcCode code, std::string_view message, Reason reason) {

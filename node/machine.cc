@@ -159,6 +159,10 @@ ap::Engine* Machine::ap_engine(Epoch epoch) const {
   return groups_ ? groups_->find(epoch) : nullptr;
 }
 
+const ap::Engine* Machine::group_of(const KeyspaceRule& rule) const {
+  return is_own(rule) ? ap_.get() : ap_engine(rule.epoch);
+}
+
 Engine* Machine::engine_of(Epoch epoch) const {
   if (ap::Engine* group = ap_engine(epoch)) return group;
   const auto rule = std::ranges::find(rules().all(), epoch, &KeyspaceRule::epoch);
@@ -206,8 +210,9 @@ Overtaken Machine::overtaken(const RequestBody& body) const {
   return rule.mode == Mode::kCp ? Overtaken::kByOtherKind : Overtaken::kByNone;
 }
 
+// Keys that come together are mostly of one keyspace.
 void Machine::expect(std::span<const ByteView> keys) const {
-  if (ap_ != nullptr) ap_->expect(keys);
+  if (const ap::Engine* group = group_of(rules().of(keys.front()))) group->expect(keys);
 }
 
 // Whose the keys of a request are. Where it has none it is about the cluster, or the keyspace whose
@@ -276,9 +281,7 @@ Answer Machine::with_obstacles(const Request& request, Answer answer) const {
   if (asked.action != KeyspaceRequest::Action::kObstacles) return answer;
   return [this, asked, answer = std::move(answer)](Reply&& reply) mutable {
     if (auto* result = std::get_if<KeyspacesResult>(&reply.body)) {
-      const KeyspaceRule& rule = rules().of(asked.rule.prefix);
-      const ap::Engine* group = is_own(rule) ? ap_.get() : ap_engine(rule.epoch);
-      find_obstacles(log()->keyspaces(), group, asked, *result);
+      find_obstacles(log()->keyspaces(), group_of(rules().of(asked.rule.prefix)), asked, *result);
     }
     answer(std::move(reply));
   };

@@ -154,6 +154,7 @@ class Machine {
   bool is_own(const KeyspaceRule& rule) const { return rule.group() == rules().own().group(); }
   std::function<void(Request&&, Answer)> again();
   void begin_keyspaces(Now now);
+  const ap::Engine* group_of(const KeyspaceRule& rule) const;  // null: none holds its keys here
   Engine* engine_of(Epoch epoch) const;
   StatusResult describe(const KeyspaceRule& rule) const;
 

@@ -35,7 +35,8 @@ bool ModeSwitch::advance(const KeyspaceRule& rule, ap::Engine* engine,
   if (steps_.waits() || !log_.keeps_keyspaces()) return false;
   if (copy_) report(rule);
   goes_on_ = false;
-  if (!steps_.waits() && log_.raft().established()) lead(rule, now);
+  const bool rests = log_is_empty_ == log_.keyspaces().version();
+  if (!rests && !steps_.waits() && log_.raft().established()) lead(rule, now);
   return steps_.waits() || goes_on_;
 }
 
@@ -117,10 +118,8 @@ void ModeSwitch::lead(const KeyspaceRule& rule, Now now) {
     return steps_.say(std::move(step));
   }
   if (rule.handed_over) {
-    const std::uint64_t version = log_.keyspaces().version();
-    if (log_is_empty_ == version) return;
     if (!log_.keyspaces().holds_any(rule)) {
-      log_is_empty_ = version;
+      log_is_empty_ = log_.keyspaces().version();
       return;
     }
   } else if (!cp::copies_agree(rule, step.members)) {

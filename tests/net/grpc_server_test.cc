@@ -207,7 +207,8 @@ TEST_CASE("grpc: an answer that is not a plain ok says everything, and every wri
   Reply reply;
   reply.body = PutResult{};
   reply.write_id = {.actor = {.node = {77}, .incarnation = 2}, .sequence = {9}};
-  reply.epoch = {1};
+  reply.mode = Mode::kAp;
+  reply.epoch = {4};
   reply.durability = Durability::kInterval;
   reply.replicas_have = 2;
   reply.replicas_all = 3;
@@ -217,8 +218,11 @@ TEST_CASE("grpc: an answer that is not a plain ok says everything, and every wri
   CHECK(frames[0].headers.at("capstan-write-id") == "n1:2:9");
   CHECK(frames[0].headers.at("capstan-replicas") == "2/3");
   CHECK(frames[0].headers.at("capstan-durability") == "interval");
-  CHECK(frames[0].headers.at("capstan-epoch") == "1");
+  CHECK(frames[0].headers.at("capstan-epoch") == "4");
+  CHECK(frames[0].headers.at("capstan-mode") == "ap");
 
+  reply.mode = Mode::kCp;
+  reply.epoch = {1};
   reply.durability = Durability::kSync;
   for (std::uint32_t stream = 3; stream < 9; stream += 2) {
     reply.write_id.sequence = {stream};

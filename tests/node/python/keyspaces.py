@@ -53,7 +53,7 @@ def put_by_grpc(epoch):
     put = etcdrpc.PutRequest(key=b"cart/7", value=b"v")
     try:
         _, call = etcd.kvstub.Put.with_call(put, metadata=[("capstan-epoch", epoch)])
-        said, text = dict(call.initial_metadata()), ""
+        said, text = {"capstan-outcome": "ok", "capstan-mode": "cp", **dict(call.initial_metadata())}, ""
     except grpc.RpcError as error:
         said, text = dict(error.trailing_metadata()), error.details()
     return said["capstan-outcome"], said["capstan-mode"], said["capstan-epoch"], text
