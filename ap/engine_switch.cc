@@ -46,10 +46,10 @@ std::optional<Engine::Row> end_row_of(const Replica& replica, ByteView name, con
   return Engine::Row{name, std::to_string(moment->ms)};
 }
 
-// Of a value of MV.SET: all that its key holds, each with its tag.
-std::vector<std::pair<LwwTag, std::string>> values_around(const Table& table, ByteView row) {
+// The values of MV.SET that one key holds, each with its tag. `prefix`: of siblings_prefix().
+std::vector<std::pair<LwwTag, std::string>> values_under(const Table& table,
+                                                         const std::string& prefix) {
   std::vector<std::pair<LwwTag, std::string>> values;
-  const std::string prefix = data::siblings_prefix(row);
   if (prefix.empty()) return values;
   table.scan(Space::kCell, prefix, end_of_prefix(prefix), [&](ByteView name, ByteView bytes) {
     if (!is_tombstone(bytes)) values.emplace_back(decode_cell(bytes).tag, name);
@@ -65,7 +65,7 @@ std::optional<Engine::Row> row_of(const Table& table, const Replica& replica, By
   const Cell cell = decode_cell(bytes);
   if (is_expiry(name)) return end_row_of(replica, name, cell);
   Engine::Row row{name, text_of(cell)};
-  if (const auto values = values_around(table, name); values.size() > 1) {
+  if (const auto values = values_under(table, data::siblings_prefix(name)); values.size() > 1) {
     using enum Engine::Row::Sibling;
     row.sibling = std::ranges::max(values).second == name ? kLatest : kEarlier;
   }
@@ -143,11 +143,11 @@ void Engine::each_outline(const std::string& from, const std::vector<MemberId>& 
 void Engine::note_changes(bool on) { state_->replica.note_changes(on); }
 
 std::set<std::string> Engine::take_changed() {
-  std::set<std::string> changed = state_->replica.take_changed(), beside;
-  for (const std::string& row : changed) {
-    for (auto& [tag, name] : values_around(state_->table, row)) beside.insert(std::move(name));
+  std::set<std::string> changed = state_->replica.take_changed(), prefixes;
+  for (const std::string& row : changed) prefixes.insert(data::siblings_prefix(row));
+  for (const std::string& prefix : prefixes) {
+    for (auto& [tag, name] : values_under(state_->table, prefix)) changed.insert(std::move(name));
   }
-  changed.merge(beside);
   return changed;
 }
 

@@ -70,6 +70,7 @@ class Engine final : public capstan::Engine {
   const Leases& leases() const;
   const Alarms& alarms() const;
   const Auth& auth() const;
+  std::optional<Refusal> denied(const Caller& caller, const RequestBody& body);
   const Keyspaces& keyspaces() const;
   // After a start: false until all is applied that is known to be committed. The rules are old
   // then.

@@ -10,6 +10,10 @@ Who Engine::State::principal_of(const Caller& caller) {
   return tokens.principal_of(users(), caller, now);
 }
 
+std::optional<Refusal> Engine::denied(const Caller& caller, const RequestBody& body) {
+  return state_->denied(state_->principal_of(caller), body);
+}
+
 std::optional<Refusal> Engine::State::denied(const Who& who, const RequestBody& body) const {
   auto no = access_refusal(users(), machine.mvcc(), who.value_or(std::nullopt), body);
   // What nobody need be known for, such as logging in, is not refused for a token that is too old.

@@ -42,18 +42,20 @@ struct KeyspaceSessions::Round {
   }
 };
 
-void KeyspaceSessions::ask(SessionRequest wish, const Caller& caller, Answer answer) {
+void KeyspaceSessions::begin(SessionRequest wish, Groups groups, const Caller& caller,
+                             Answer answer) {
   std::optional<ap::Token> after = ap::read_token(wish.after);
   if (!after) return answer(ap::no_token());
   const Micros until = now_ + std::min(wish.wait, kSessionWaitMax);
-  advance({std::move(wish), *std::move(after), caller, until, std::move(answer)});
+  advance({std::move(wish), groups, *std::move(after), caller, until, std::move(answer)});
 }
 
 void KeyspaceSessions::submit_after(Request&& request, Answer answer) {
   const Micros wait = request.timeout > 0 ? std::min(request.timeout, kSessionWaitMax) : kSecond;
   SessionRequest wish{.after = std::exchange(request.after, {}), .wait = wait};
   const Caller caller = request.caller;
-  ask(std::move(wish), caller,
+  begin(
+      std::move(wish), Groups::kOfToken, caller,
       [this, wait, request = std::move(request), answer = std::move(answer)](Reply&& said) mutable {
         const auto* session = std::get_if<SessionResult>(&said.body);
         if (session == nullptr) return answer(std::move(said));
@@ -83,13 +85,17 @@ void KeyspaceSessions::advance(Asked asked) {
   if (starts || (!why_not.empty() && now_ < asked.until)) {
     return waiting_.push_back(std::move(asked));
   }
-  const std::vector<Epoch> epochs = groups();
-  SessionResult all{.holds = why_not.empty(), .token = {}, .replicas = INT_MAX};
-  if (epochs.empty()) {  // a majority has what the log has acknowledged; of more nobody hears
+  std::vector<Epoch> epochs = groups();
+  SessionResult all{.token = {}, .replicas = INT_MAX};
+  if (asked.groups == Groups::kOfToken) {
+    std::erase_if(epochs, [&](Epoch epoch) { return !asked.after.seen.contains(epoch); });
+  } else if (was_left_out()) {
+    all.replicas = 1;
+  } else if (epochs.empty()) {  // a majority has what the log acknowledges; of more nobody hears
     all.replicas = static_cast<int>(log->raft().quorum());
-    all.holds = all.holds && asked.wish.replicas <= all.replicas;
     asked.until = now_;
   }
+  all.holds = why_not.empty() && asked.wish.replicas <= all.replicas;
   asked.wish.wait = asked.until - now_;
   Request question;
   question.body = asked.wish;
@@ -107,7 +113,7 @@ void KeyspaceSessions::advance(Asked asked) {
 }
 
 void KeyspaceSessions::finish(Round& round) {
-  // Before its time a group says no only if it is over.
+  // Before its time a group says no only if it is over; and who was left out tells the log soon.
   const bool rules_changed = round.refusal ? round.refusal->reason == Reason::kWrongEpoch
                                            : !round.all.holds && now_ < round.asked.until;
   if (rules_changed) return waiting_.push_back(std::move(round.asked));
@@ -130,6 +136,15 @@ std::vector<Epoch> KeyspaceSessions::groups() const {
     if (rule.mode == Mode::kAp && !rule.within) epochs.push_back(rule.epoch);
   }
   return epochs;
+}
+
+// And has yet to tell the log of writes that may be nowhere else.
+bool KeyspaceSessions::was_left_out() const {
+  const cp::Engine* log = from_.log();
+  const auto is_owed = [this](const KeyspaceRule& rule) {
+    return rule.mode == Mode::kCp && std::ranges::count(rule.without, config_.self) > 0;
+  };
+  return log != nullptr && std::ranges::any_of(log->keyspaces().rules().all(), is_owed);
 }
 
 // Why the token cannot hold here, whatever the groups have, and the way out; empty: it can.

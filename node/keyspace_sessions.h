@@ -36,7 +36,9 @@ class KeyspaceSessions {
   //
   //   errors  kInvalid   the token is none;  and what a group refuses
   //   cost    one question to each AP group
-  void ask(SessionRequest wish, const Caller& caller, Answer answer);
+  void ask(SessionRequest wish, const Caller& caller, Answer answer) {
+    begin(std::move(wish), Groups::kAll, caller, std::move(answer));
+  }
   // Submits a request once this node has seen what its `after` names.
   //
   //   errors  kStale   not within its timeout, or a second
@@ -47,8 +49,10 @@ class KeyspaceSessions {
   void stop();
 
  private:
+  enum class Groups : bool { kAll, kOfToken };
   struct Asked {
     SessionRequest wish;
+    Groups groups;
     ap::Token after;
     Caller caller;
     Micros until;
@@ -56,9 +60,11 @@ class KeyspaceSessions {
   };
   struct Round;
 
+  void begin(SessionRequest wish, Groups groups, const Caller& caller, Answer answer);
   void advance(Asked asked);
   void finish(Round& round);
   std::vector<Epoch> groups() const;
+  bool was_left_out() const;
   std::string lacking(const ap::Token& token) const;
 
   const EngineConfig& config_;

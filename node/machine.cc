@@ -342,9 +342,15 @@ void Machine::submit(Request&& request, Answer answer, bool waited) {
 
 // To whoever carries it out.
 void Machine::route(const KeyspaceRule& rule, Request&& request, Answer answer) {
-  if (!request.after.empty()) return sessions_->submit_after(std::move(request), std::move(answer));
+  const bool waits =
+      !request.after.empty() && !std::holds_alternative<AuthenticateRequest>(request.body);
   auto* session = std::get_if<SessionRequest>(&request.body);
-  if (session != nullptr && (!request.epoch || rule.mode == Mode::kCp)) {
+  if (waits || (session != nullptr && (!request.epoch || rule.mode == Mode::kCp))) {
+    // Else strangers could fill the node with what waits.
+    auto why = ap_ ? ap_->denied(request.caller, SessionRequest{})
+                   : cp_->denied(request.caller, SessionRequest{});
+    if (why) return answer(refused(why->reason, std::move(why->detail)));
+    if (waits) return sessions_->submit_after(std::move(request), std::move(answer));
     return sessions_->ask(std::move(*session), request.caller, std::move(answer));
   }
   const auto* change = std::get_if<MemberChangeRequest>(&request.body);

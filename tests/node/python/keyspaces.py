@@ -146,6 +146,10 @@ def sessions():
         capstan("switch-mode", "cart/", f"--mode={mode}")
         same(says(n2, "CAPSTAN", "AFTER", token, PATIENCE_MS), "OK")
         same(read_after(token, ports[2], PATIENCE_MS, "cart/7"), ["book"])
+    capstan("user", "add", "root:secret")
+    capstan("user", "grant", "root", "root")
+    capstan("auth", "enable")
+    until(lambda: read_after("k7f", ports[0], 50, "cart/7") == "user_empty")  # no stranger waits
 
 
 def left_out():
