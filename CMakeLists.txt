@@ -97,6 +97,10 @@ capstan_floor(core Threads::Threads PRIVATE PkgConfig::LMDB PkgConfig::SODIUM sp
 capstan_floor(crdt capstan_core)
 capstan_floor(cp capstan_core)
 capstan_floor(ap capstan_core capstan_crdt absl::btree)
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_UNITY_BUILD AND NOT CAPSTAN_SANITIZE)
+  # In half a folder as one file GCC's budget for inlining ends before the path of a write does.
+  target_compile_options(capstan_ap PRIVATE --param=inline-unit-growth=200)
+endif()
 capstan_floor(web)
 file(GLOB pages CONFIGURE_DEPENDS web/*.html web/*.css web/*.js web/*.svg)
 set_source_files_properties(web/files.cc PROPERTIES OBJECT_DEPENDS "${pages}"

@@ -61,7 +61,7 @@ bool ChangeIndex::trim(
     const VersionVector& stable, std::size_t limit,
     const std::function<void(Bucket, const Dot&, const std::string& key)>& tombstone) {
   bool finished = true;
-  for (std::size_t bucket = 0; bucket < kBuckets && finished; ++bucket) {
+  for (std::size_t bucket = 0; bucket < kBuckets && finished && size_ > 0; ++bucket) {
     // Told only once the bucket is left alone: who hears of a tombstone may well change the index.
     std::vector<std::pair<Dot, std::string>> tombstones;
     auto& actors = buckets_[bucket];

@@ -38,7 +38,7 @@ bool less(SortTarget target, const KeyValue& a, const KeyValue& b) {
 
 KeyBounds::KeyBounds(const KeyRange& range) : from(range.key), single(range.end.empty()) {
   if (single) {
-    to = from + '\0';
+    to.assign(from.c_str(), from.size() + 1);  // with a byte 0 behind
   } else if (range.end.size() != 1 || range.end[0] != '\0') {
     to = std::min(range.end, std::string(kElementArea));
   } else {

@@ -13,16 +13,10 @@ using google::protobuf::Arena;
 // keys and values, and those are moved into the request.
 class ScratchArena {
  public:
-  ScratchArena() : arena_(options(block_)) {}
+  ScratchArena() : arena_(block_.data(), block_.size()) {}
   Arena* get() { return &arena_; }
 
  private:
-  static google::protobuf::ArenaOptions options(std::array<char, 4096>& block) {
-    google::protobuf::ArenaOptions out;
-    out.initial_block = block.data();
-    out.initial_block_size = block.size();
-    return out;
-  }
   alignas(16) std::array<char, 4096> block_;
   Arena arena_;
 };

@@ -365,9 +365,9 @@ void GrpcSession::answer(std::int32_t stream, Reply&& reply) {
   // without saying.
   if (reply.mode != Mode::kCp) headers.constant("capstan-mode", to_text(reply.mode));
   if (reply.epoch != Epoch{1}) headers.add("capstan-epoch", text.epoch.view());
+  if (reply.outcome != Outcome::kOk) headers.constant("capstan-outcome", to_text(reply.outcome));
   const bool synced = reply.durability == Durability::kSync;
   if (call->writes && (reply.mode != Mode::kCp || !synced)) {
-    headers.constant("capstan-outcome", to_text(reply.outcome));
     headers.add("capstan-replicas", text.replicas.view());
     if (!synced) headers.constant("capstan-durability", to_text(reply.durability));
   }

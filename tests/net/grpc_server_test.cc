@@ -207,6 +207,7 @@ TEST_CASE("grpc: an answer that is not a plain ok says everything, and every wri
   Reply reply;
   reply.body = PutResult{};
   reply.write_id = {.actor = {.node = {77}, .incarnation = 2}, .sequence = {9}};
+  reply.outcome = Outcome::kOkLocal;
   reply.mode = Mode::kAp;
   reply.epoch = {4};
   reply.durability = Durability::kInterval;
@@ -214,13 +215,14 @@ TEST_CASE("grpc: an answer that is not a plain ok says everything, and every wri
   reply.replicas_all = 3;
   script.handler.forced = reply;
   const auto frames = of_stream(script.say(h2_call(1, kPut, put_message("k", "v"))), 1);
-  CHECK(frames[0].headers.at("capstan-outcome") == "ok");
+  CHECK(frames[0].headers.at("capstan-outcome") == "ok-local");
   CHECK(frames[0].headers.at("capstan-write-id") == "n1:2:9");
   CHECK(frames[0].headers.at("capstan-replicas") == "2/3");
   CHECK(frames[0].headers.at("capstan-durability") == "interval");
   CHECK(frames[0].headers.at("capstan-epoch") == "4");
   CHECK(frames[0].headers.at("capstan-mode") == "ap");
 
+  reply.outcome = Outcome::kOk;
   reply.mode = Mode::kCp;
   reply.epoch = {1};
   reply.durability = Durability::kSync;
