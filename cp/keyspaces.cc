@@ -93,10 +93,6 @@ bool stops_at_fence(const RequestBody& body) {
   return !std::holds_alternative<SessionRequest>(body);
 }
 
-bool Keyspaces::has_heard_of(Epoch epoch) const {
-  return epoch <= last_ || Mutants::on(Mutant::kTokenOfAnyEpoch);
-}
-
 bool copies_agree(const KeyspaceRule& rule, const std::vector<MemberId>& of) {
   const CopyReport* first = nullptr;
   return !of.empty() && std::ranges::all_of(of, [&](MemberId member) {

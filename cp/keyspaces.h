@@ -53,7 +53,6 @@ class Keyspaces {
   const KeyspaceRules& rules() const { return rules_; }
   // No rule has had a later one. Of a rule that is not there now an epoch up to here is over.
   Epoch last_epoch() const { return last_; }
-  bool has_heard_of(Epoch epoch) const;
   // Of this object: another number whenever the rules may have changed.
   std::uint64_t version() const { return version_; }
   // One number of all of them; 0: there is but the cluster's own.

@@ -49,7 +49,6 @@ enum class Mutant {
   kAppliedNotAsked = 52,              // a write is repeated in AP mode though the log has done it
   kOrphansDropped = 53,               // what a member alone had of a keyspace is not kept
   kReadBehindFence = 54,  // a member answers from its AP copy while the log may have more
-  kTokenOfAnyEpoch = 55,  // a client is served by a node that is epochs behind it
 };
 
 struct Mutants {

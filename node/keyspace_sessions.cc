@@ -154,7 +154,7 @@ std::string KeyspaceSessions::lacking(const ap::Token& token) const {
   const cp::Engine* log = from_.log();
   if (log == nullptr) return token.known > config_.epoch ? kBehind : "";
   const cp::Keyspaces& keyspaces = log->keyspaces();
-  if (!keyspaces.has_heard_of(token.known)) return kBehind;
+  if (token.known > keyspaces.last_epoch()) return kBehind;
   for (const KeyspaceRule& rule : keyspaces.rules().all()) {
     if (token.seen.contains(rule.leaving)) return kBehind;
     const auto seen = token.seen.find(rule.proof.from);

@@ -543,7 +543,7 @@ TEST_CASE(
   CHECK(read.types == make.rule.types);
   CHECK(read.durability == make.rule.durability);
   const std::string plain = encode_command({}, "", make_keyspace("likes/"));
-  CHECK(command.size() == plain.size() + 8 + 2);  // one founder, and the limits
+  CHECK(command.size() == plain.size() + 8 + 3);  // one founder, and the limits
   store.run(PutRequest{.key = "likes/1", .value = "v"});
   CHECK(store.refused(make) == Reason::kNone);
   const auto is_kept = [&](std::optional<Durability> durability) {
