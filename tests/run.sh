@@ -213,8 +213,8 @@ nodes_address() {
   with_program_of build-asan 'asan ' node --source-file='*process*' &
   longest=$!
   suite 'asan net' env CAPSTAN_SHARE=20 "$here/build-asan/tests/net_tests"
-  with_program_of build-asan 'asan ' lab --source-file='*process*'
   wait $longest
+  with_program_of build-asan 'asan ' lab --source-file='*process*' # alone: up to ten nodes under load
 }
 
 # Each planted bug is seen by the simulator; in the build of `release`, whose seeds are the same schedules.
