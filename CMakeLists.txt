@@ -52,6 +52,7 @@ pkg_check_modules(LMDB REQUIRED IMPORTED_TARGET lmdb)
 pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
 pkg_check_modules(EDIT REQUIRED IMPORTED_TARGET libedit)
+pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 pkg_check_modules(SIMDJSON REQUIRED IMPORTED_TARGET simdjson)
 find_package(absl REQUIRED)
 find_package(spdlog REQUIRED)
@@ -107,7 +108,8 @@ set_source_files_properties(web/files.cc PROPERTIES OBJECT_DEPENDS "${pages}"
   COMPILE_DEFINITIONS CAPSTAN_WEB="${CMAKE_SOURCE_DIR}/web/")
 capstan_floor(net capstan_core capstan_cp capstan_ap
   PRIVATE capstan_web PkgConfig::UV PkgConfig::NGHTTP2 CapnProto::capnp OpenSSL::SSL ${HTTP_PARSER})
-capstan_floor(node capstan_core capstan_cp capstan_ap capstan_net PRIVATE PkgConfig::SODIUM)
+capstan_floor(node capstan_core capstan_cp capstan_ap capstan_net
+  PRIVATE PkgConfig::SODIUM PkgConfig::SYSTEMD)
 capstan_floor(lab capstan_core capstan_cp capstan_ap capstan_web capstan_net capstan_node
   PRIVATE PkgConfig::EDIT PkgConfig::SIMDJSON)
 
@@ -161,6 +163,8 @@ if(EXISTS ${CMAKE_SOURCE_DIR}/node/main.cc)
     target_link_libraries(capstan PRIVATE PkgConfig::JEMALLOC)
   endif()
 endif()
+
+include(cmake/Packaging.cmake OPTIONAL)
 
 if(CAPSTAN_TESTS)
   enable_testing()
