@@ -14,6 +14,7 @@
 #include "node/join.h"
 #include "node/node.h"
 #include "node/reload.h"
+#include "node/service_notify.h"
 
 namespace capstan::node {
 namespace {
@@ -79,9 +80,11 @@ int serve_command(Args args) {
     for (const HostPort& at : *list) {
       if (looks_free(at)) continue;
       const bool client = list == &config->listen_client;
-      return complain(to_text(at) + " is in use by another process" +
-                          (client ? "" : " (the peer port is the client port + 1)") +
-                          "; stop it, or choose another with --listen=HOST:PORT.",
+      return complain((client ? "the client address " : "the peer address ") + to_text(at) +
+                          " is in use by another process. Stop that process, or choose another "
+                          "address with --listen=HOST:PORT" +
+                          (client ? " or --listen-client-urls."
+                                  : " (peers use PORT + 1) or --listen-peer-urls."),
                       kExitUsage);
     }
   }
@@ -98,6 +101,7 @@ int serve_command(Args args) {
   const auto on_stop = [&] {
     if (stopping) _exit(kExitInterrupted);  // asked twice: at once
     stopping = true;
+    notify_stopping();
     (*node)->stop([&] { loop.stop(); });
   };
   loop.on_signal(SIGTERM, on_stop);
@@ -109,6 +113,9 @@ int serve_command(Args args) {
   });
   std::printf("%s\n", (*node)->ready_line().c_str());
   std::fflush(stdout);
+  // Recovery is complete and the ports are open. Waiting for a quorum as well would block
+  // `systemctl start` on the first node of a cluster; /readyz reports the quorum.
+  notify_ready((*node)->ready_line());
   loop.run();
   loop.on_signal(SIGTERM, nullptr);
   loop.on_signal(SIGINT, nullptr);
