@@ -6,7 +6,7 @@
 #
 # FILL (default 30s) is how long puts go in as fast as they can, to 20,000 keys; RATE (default 4000)
 # puts a second go on while it is measured. Prints the 99th percentile before, during and after, and
-# each node's disk, for docs/results/.
+# each node's disk.
 set -eu
 
 program=${1:-build/capstan}

@@ -12,7 +12,7 @@
 #   back      from the heal to n1's first accepted write
 #   stall     the majority's longest time without an accepted write after the heal
 # Firewall: lab/netns.sh PROGRAM cp, TIMES runs, needs root; its times include starting the command
-# line. Prints every run and the medians, for docs/results/.
+# line. Prints every run and the medians.
 set -eu
 
 program=${1:-build/capstan}

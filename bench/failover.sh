@@ -5,7 +5,7 @@
 #
 # Each round kills the leader and at once puts through a survivor, which waits for the new leader;
 # the time is from the kill to the answer, the start of the command included (about 10 ms). Then the
-# killed node is started again. Prints every time and the median, for docs/results/.
+# killed node is started again. Prints every time and the median.
 set -eu
 
 program=${1:-build/capstan}

@@ -127,8 +127,8 @@ void KeyBooks::check_final_value(const std::string& key, Accounts& accounts) {
   if (final_ == nullptr || writers_.contains(final_->value)) return;
   const bool refused = failed_values_.contains(final_->value);
   no(accounts, "key " + key + " holds " + final_->value +
-                   (refused ? ", whose write was answered failed (certainly not applied)"
-                            : ", which no recorded write put there"));
+                   (refused ? ", although that write was reported as not applied"
+                            : ", which no recorded operation wrote"));
 }
 
 bool KeyBooks::visible(const Operation& op) const {
@@ -167,22 +167,22 @@ void KeyBooks::settle_acknowledged(const Operation& op, Accounts& accounts) {
   ++accounts.acknowledged;
   if (called_merged(op)) {
     ++accounts.merged;
-    no(accounts, describe(op) + " was made to a register, and is counted as merged");
+    no(accounts, describe(op) + " is a register write but is counted as merged");
   } else if (visible(op)) {
     ++accounts.survived;
     if (mode_ == Mode::kCp && op.kind == OpKind::kPut && op.revision != 0 &&
         final_->mod_revision != op.revision) {
       no(accounts, describe(op) + " was acknowledged at revision " + std::to_string(op.revision) +
-                       " and stands at " + std::to_string(final_->mod_revision));
+                       " but is stored at revision " + std::to_string(final_->mod_revision));
     }
     if (mode_ != Mode::kAp || !books_kept()) return;
     for (const FinalState& node : nodes_) {
       if (!node.survived_ids.contains(op.write_id)) {
-        no(accounts, describe(op) + " is visible, yet the books of " + node.name +
-                         " do not count it as survived");
+        no(accounts, describe(op) + " is visible, but the write ledger of " + node.name +
+                         " does not count it as survived");
       }
       if (node.lost_ids.contains(op.write_id)) {
-        no(accounts, describe(op) + " is visible, yet " + node.name + " recorded it as lost");
+        no(accounts, describe(op) + " is visible, but " + node.name + " recorded it as lost");
       }
     }
   } else if (superseded(op)) {
@@ -190,7 +190,8 @@ void KeyBooks::settle_acknowledged(const Operation& op, Accounts& accounts) {
   } else if (mode_ == Mode::kAp && in_a_conflict_log(op)) {
     ++accounts.lost;
     accounts.lost_writes.push_back(op);
-    if (!body_kept(op)) no(accounts, describe(op) + " was lost and its body is not in the log");
+    if (!body_kept(op))
+      no(accounts, describe(op) + " was lost but its value is not in the conflict log");
   } else if (mode_ == Mode::kAp && superseded_in_the_same_life(op)) {
     ++accounts.superseded;
   } else if (mode_ == Mode::kAp && any_unknown_) {
@@ -198,9 +199,8 @@ void KeyBooks::settle_acknowledged(const Operation& op, Accounts& accounts) {
   } else {
     ++accounts.unaccounted;
     accounts.unaccounted_writes.push_back(op);
-    no(accounts, describe(op) +
-                     " was acknowledged and is neither visible, nor overwritten by a "
-                     "write that had seen it, nor in a conflict log");
+    no(accounts,
+       describe(op) + " was acknowledged but is not visible, superseded or in a conflict log");
   }
 }
 

@@ -74,9 +74,9 @@ Accounts settle_additions(Mode mode, const History& history, std::span<const Fin
   const auto no = [&](const std::string& key, const Key& counted, std::uint64_t there) {
     accounts.verdict = Verdict::kNo;
     if (std::ranges::count(accounts.detail, '\n') >= 5) return;
-    accounts.detail += key + " has changed by " + std::to_string(there) + " after " +
-                       std::to_string(counted.acknowledged) + " acknowledged additions and " +
-                       std::to_string(counted.unknown) + " unknown ones\n";
+    accounts.detail += key + " changed by " + std::to_string(there) + " after " +
+                       std::to_string(counted.acknowledged) + " acknowledged updates and " +
+                       std::to_string(counted.unknown) + " with unknown outcome\n";
   };
   for (const auto& [key, counted] : keys) {
     std::int64_t number = 0;
@@ -123,8 +123,8 @@ LinearizableResult check_reads_of_numbers(const History& history, std::int64_t s
       continue;
     result.verdict = Verdict::kNo;
     result.key = op.key;
-    result.counterexample = describe(op) + "\n  it should have seen " + std::to_string(least) +
-                            " to " + std::to_string(most) + '\n';
+    result.counterexample = describe(op) + "\n  expected " + std::to_string(least) + " to " +
+                            std::to_string(most) + '\n';
   }
   return result;
 }

@@ -70,7 +70,7 @@ void Arena::note(const Operation& op) {
   if (at != majority_ && op.outcome == Outcome::kFailed && !said_refusal_[at]) {
     said_refusal_[at] = true;
     say_({time(), name(),
-          names_of(side) + (side.size() == 1 ? " refuses (" : " refuse (") +
+          names_of(side) + (side.size() == 1 ? " refuses writes (" : " refuse writes (") +
               std::string(capstan::to_text(op.reason)) + ")"});
   }
   if (at == majority_ && op.acknowledged() && op.start > run_.cut_at + kOnItsWay &&
@@ -78,7 +78,7 @@ void Arena::note(const Operation& op) {
     said_accepting_ = true;
     say_({time(), name(),
           leader_ + " leads " + names_of(side) + ", term " + std::to_string(term_) +
-              "; they accept"});
+              "; the majority side accepts writes"});
   }
 }
 
@@ -161,7 +161,7 @@ void Arena::sampled(Micros asked, const std::vector<std::unique_ptr<Dump>>& dump
   say_({time(), name(),
         (run_.mode == Mode::kCp && majority_ && plan_.fault != Fault::kBridge
              ? names_of(cut_off(sides_)) + " caught up"
-             : "equal again") +
+             : "replicas converged") +
             (counted ? ": " + std::to_string(differed_) + " keys had differed" : "")});
 }
 
@@ -201,9 +201,10 @@ void Arena::cut(Micros now, Micros for_micros) {
     if (run_.mode == Mode::kCp) {
       if (led) say_({time(), name(), run_.leader_at_cut + " was the leader"});
     } else if (stands_still()) {
-      say_({time(), name(), "the others go on"});
+      say_({time(), name(), "the other nodes keep serving"});
     } else {
-      say_({time(), name(), sides_.size() == 2 ? "both sides go on" : "all sides go on"});
+      say_({time(), name(),
+            sides_.size() == 2 ? "both sides keep serving" : "all sides keep serving"});
     }
   };
   if (plan_.fault == Fault::kPause || plan_.fault == Fault::kKill) {
@@ -259,7 +260,7 @@ void Arena::got_finals(Finals finals) {
   const bool equal =
       finals.whole && check_convergence(run_.mode, finals.nodes).verdict == Verdict::kYes;
   if (!equal && time() < settle_until_) return;
-  if (!finals.whole) problem("a node did not tell its final state");
+  if (!finals.whole) problem("a node did not report its final state");
   run_.finals = std::move(finals.nodes);
   run_.conflicts = std::move(finals.conflicts);
   finished_ = true;

@@ -117,7 +117,7 @@ Result<BenchResult> Bench::run() {
         at.tls ? plan_.tls : nullptr);
   }
   timer_.start(kConnectPatience, [this] {
-    failure_ = "not all connections stood within 5 s";
+    failure_ = "could not establish all connections within 5 s";
     finish();
   });
   loop_.run();
@@ -323,7 +323,7 @@ Result<BenchEndpoint> find_leader(const std::vector<BenchEndpoint>& endpoints,
     });
   }
   loop.run();
-  if (!leader) return fail(ErrorCode::kNotFound, "no endpoint says that it leads");
+  if (!leader) return fail(ErrorCode::kNotFound, "none of the endpoints is the leader");
   return *leader;
 }
 

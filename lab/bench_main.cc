@@ -1,10 +1,11 @@
 #include <algorithm>
-#include <charconv>
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
 #include "lab/bench_load.h"
 #include "lab/commands.h"
+#include "lab/user_input.h"
+#include "node/addresses.h"
 #include "node/exit_codes.h"
 #include "node/options.h"
 #include "node/tls_flags.h"
@@ -18,53 +19,34 @@ using node::UsageError;
 
 constexpr Option kOptions[] = {
     {"endpoints", OptionKind::kText, "HOST:PORT,...", "127.0.0.1:2379", "",
-     "etcd-v3 endpoints, https:// before those with TLS; connections are dealt over them", "bench"},
-    {"cacert", OptionKind::kText, "FILE", "", "",
-     "for https://: whose certificates nodes must show, in PEM (default: the system's)", "bench"},
-    {"cert", OptionKind::kText, "FILE", "", "", "for https://: the certificate to show", "bench"},
-    {"key", OptionKind::kText, "FILE", "", "", "the key of --cert", "bench"},
+     "endpoints to spread connections over; https:// enables TLS", "bench"},
+    {"cacert", OptionKind::kText, "FILE", "", "", "CA certificates in PEM (default: system CAs)",
+     "bench"},
+    {"cert", OptionKind::kText, "FILE", "", "", "TLS client certificate", "bench"},
+    {"key", OptionKind::kText, "FILE", "", "", "private key for --cert", "bench"},
     {"insecure-skip-tls-verify", OptionKind::kSwitch, "", "", "",
-     "for https://: take any certificate; for tests only", "bench"},
-    {"leader", OptionKind::kSwitch, "", "", "", "send to the leader among them only", "bench"},
-    {"op", OptionKind::kText, "put|get|mixed", "put", "", "what to send", "bench"},
-    {"get-percent", OptionKind::kNumber, "N", "50", "", "share of gets when mixed", "bench"},
-    {"consistency", OptionKind::kText, "l|s", "l", "",
-     "gets: linearizable, or serializable (the node's own state)", "bench"},
-    {"clients", OptionKind::kNumber, "N", "64", "", "connections", "bench"},
-    {"inflight", OptionKind::kNumber, "N", "1", "", "requests open at once on each", "bench"},
-    {"rate", OptionKind::kNumber, "N", "0", "",
-     "requests a second in all, whatever comes back (0: closed loop)", "bench"},
-    {"keys", OptionKind::kNumber, "N", "100000", "", "drawn at random from this many", "bench"},
-    {"key-bytes", OptionKind::kNumber, "N", "16", "", "size of a key", "bench"},
-    {"value-bytes", OptionKind::kNumber, "N", "256", "", "size of a value", "bench"},
-    {"duration", OptionKind::kDuration, "TIME", "5s", "s", "measured time", "bench"},
-    {"warmup", OptionKind::kDuration, "TIME", "1s", "s", "before it, not measured", "bench"},
-    {"every", OptionKind::kDuration, "TIME", "0s", "s",
-     "also a line for each such part of the time, as it passes (0: none)", "bench"},
+     "do not verify server certificates (insecure)", "bench"},
+    {"leader", OptionKind::kSwitch, "", "", "", "send only to the leader", "bench"},
+    {"op", OptionKind::kText, "put|get|mixed", "put", "", "request type", "bench"},
+    {"get-percent", OptionKind::kNumber, "N", "50", "", "percentage of gets in --op=mixed",
+     "bench"},
+    {"consistency", OptionKind::kText, "l|s", "l", "", "linearizable or serializable (local) reads",
+     "bench"},
+    {"clients", OptionKind::kNumber, "N", "64", "", "number of connections", "bench"},
+    {"inflight", OptionKind::kNumber, "N", "1", "", "open requests per connection", "bench"},
+    {"rate", OptionKind::kNumber, "N", "0", "", "total requests per second; 0: closed loop",
+     "bench"},
+    {"keys", OptionKind::kNumber, "N", "100000", "", "number of distinct keys", "bench"},
+    {"key-bytes", OptionKind::kBytes, "SIZE", "16", "", "key size", "bench"},
+    {"value-bytes", OptionKind::kBytes, "SIZE", "256", "", "value size", "bench"},
+    {"duration", OptionKind::kDuration, "TIME", "5s", "s", "measurement time", "bench"},
+    {"warmup", OptionKind::kDuration, "TIME", "1s", "s", "unmeasured warm-up time", "bench"},
+    {"every", OptionKind::kDuration, "TIME", "0s", "s", "progress report interval; 0: off",
+     "bench"},
     {"preload", OptionKind::kSwitch, "", "", "", "write every key once first", "bench"},
-    {"seed", OptionKind::kNumber, "N", "1", "", "of keys and values", "bench"},
-    {"json", OptionKind::kSwitch, "", "", "", "one JSON object a line", "bench"},
+    {"seed", OptionKind::kNumber, "N", "1", "", "random seed", "bench"},
+    {"json", OptionKind::kSwitch, "", "", "", "print JSON Lines", "bench"},
 };
-
-// `tls` where the text does not say.
-std::optional<BenchEndpoint> endpoint_of(std::string_view text, bool tls) {
-  for (const std::string_view scheme : {"http://", "https://"}) {
-    if (!text.starts_with(scheme)) continue;
-    tls = scheme == "https://";
-    text.remove_prefix(scheme.size());
-  }
-  while (text.ends_with('/')) text.remove_suffix(1);
-  const std::size_t colon = text.rfind(':');
-  BenchEndpoint endpoint{.host = std::string(text.substr(0, colon)), .port = 2379, .tls = tls};
-  if (colon != std::string_view::npos) {
-    const std::string_view digits = text.substr(colon + 1);
-    const auto [end, error] =
-        std::from_chars(digits.data(), digits.data() + digits.size(), endpoint.port);
-    if (error != std::errc{} || end != digits.data() + digits.size()) return std::nullopt;
-  }
-  if (endpoint.host.empty() || endpoint.port == 0) return std::nullopt;
-  return endpoint;
-}
 
 struct Settings {
   BenchPlan plan;
@@ -74,19 +56,21 @@ struct Settings {
 };
 
 std::expected<Settings, UsageError> settings_of(std::span<const std::string> args) {
-  const auto parsed = node::parse(kOptions, "bench", args, node::process_environment());
+  const auto parsed = node::parse_command(kOptions, "bench", args);
   if (!parsed) return std::unexpected(parsed.error());
   const auto wrong = [](std::string text) { return std::unexpected(UsageError{std::move(text)}); };
-  if (!parsed->words.empty()) return wrong("bench takes no words: " + parsed->words.front());
+  if (!parsed->words.empty()) return wrong(unexpected_argument(*parsed));
   Settings settings;
   BenchPlan& plan = settings.plan;
   std::string list = parsed->text("endpoints");
   for (std::size_t from = 0; from <= list.size();) {
     const std::size_t comma = std::min(list.find(',', from), list.size());
     const auto endpoint =
-        endpoint_of(std::string_view(list).substr(from, comma - from), node::asks_for_tls(*parsed));
-    if (!endpoint) return wrong("--endpoints lists HOST:PORT,...: " + list);
-    plan.endpoints.push_back(*endpoint);
+        node::endpoint_of(list.substr(from, comma - from), node::asks_for_tls(*parsed));
+    if (!endpoint) return std::unexpected(parsed->invalid("endpoints", "HOST:PORT[,...]"));
+    plan.endpoints.push_back({.host = endpoint->host,
+                              .port = static_cast<std::uint16_t>(endpoint->port),
+                              .tls = endpoint->tls});
     from = comma + 1;
   }
   if (std::ranges::any_of(plan.endpoints, &BenchEndpoint::tls)) {
@@ -97,12 +81,16 @@ std::expected<Settings, UsageError> settings_of(std::span<const std::string> arg
     settings.gateway_tls = std::move(*gateway);
   }
   const std::string op = parsed->text("op");
-  if (op != "put" && op != "get" && op != "mixed") return wrong("--op is put, get or mixed.");
+  if (op != "put" && op != "get" && op != "mixed") {
+    return std::unexpected(parsed->invalid("op", "put, get or mixed"));
+  }
   plan.operation = op == "put"   ? BenchOperation::kPut
                    : op == "get" ? BenchOperation::kGet
                                  : BenchOperation::kMixed;
   const std::string consistency = parsed->text("consistency");
-  if (consistency != "l" && consistency != "s") return wrong("--consistency is l or s.");
+  if (consistency != "l" && consistency != "s") {
+    return std::unexpected(parsed->invalid("consistency", "l (linearizable) or s (serializable)"));
+  }
   plan.serializable = consistency == "s";
 
   struct Range {
@@ -115,8 +103,8 @@ std::expected<Settings, UsageError> settings_of(std::span<const std::string> arg
         Range{"key-bytes", 1, 60'000}, Range{"value-bytes", 0, 1'500'000}}) {
     const std::int64_t number = parsed->number(range.name);
     if (number < range.low || number > range.high) {
-      return wrong("--" + std::string(range.name) + " is from " + std::to_string(range.low) +
-                   " to " + std::to_string(range.high) + '.');
+      return std::unexpected(parsed->invalid(
+          range.name, std::to_string(range.low) + " to " + std::to_string(range.high)));
     }
   }
   plan.get_percent = static_cast<int>(parsed->number("get-percent"));
@@ -128,7 +116,8 @@ std::expected<Settings, UsageError> settings_of(std::span<const std::string> arg
   plan.value_bytes = static_cast<std::uint32_t>(parsed->number("value-bytes"));
   plan.duration = parsed->micros("duration");
   plan.warmup = parsed->micros("warmup");
-  if (plan.duration <= 0) return wrong("--duration must be above 0.");
+  if (plan.duration <= 0)
+    return std::unexpected(parsed->invalid("duration", "a positive duration"));
   plan.part = parsed->micros("every");
   plan.preload = parsed->on("preload");
   plan.seed = static_cast<std::uint64_t>(parsed->number("seed"));
@@ -197,7 +186,7 @@ void print_part(const BenchPart& part, bool json) {
     const auto ms = [&](double of) {
       return static_cast<double>(part.latency.quantile(of)) / 1000;
     };
-    std::printf("%6.1f s %9.0f/s ok %9llu not   p50 %.2f   p99 %.2f   max %.2f ms\n", part.from,
+    std::printf("%6.1f s %9.0f/s ok %9llu errors   p50 %.2f   p99 %.2f   max %.2f ms\n", part.from,
                 per_second, static_cast<unsigned long long>(part.not_ok), ms(0.5), ms(0.99),
                 static_cast<double>(part.latency.max()) / 1000);
   }
@@ -219,9 +208,11 @@ std::string plain_text(const BenchPlan& plan, const BenchResult& result) {
   char text[400];
   const std::string pace =
       plan.rate == 0 ? "closed loop" : std::to_string(plan.rate) + "/s offered";
-  std::snprintf(text, sizeof text, "%s   %u x %u, %s, %u B keys of %llu, %u B values, %.1f s\n",
-                what(plan).c_str(), plan.clients, plan.inflight, pace.c_str(), plan.key_bytes,
-                static_cast<unsigned long long>(plan.keys), plan.value_bytes, result.seconds);
+  std::snprintf(text, sizeof text,
+                "%s   %u clients x %u in flight, %s, %llu keys of %u B, %u B values, %.1f s\n",
+                what(plan).c_str(), plan.clients, plan.inflight, pace.c_str(),
+                static_cast<unsigned long long>(plan.keys), plan.key_bytes, plan.value_bytes,
+                result.seconds);
   std::string out = text;
   std::snprintf(text, sizeof text,
                 "%.0f/s ok   %llu ok, %llu failed, %llu unknown   generator %.0f %% of a core\n",
@@ -233,8 +224,8 @@ std::string plain_text(const BenchPlan& plan, const BenchResult& result) {
   out += line("put", result.latency.puts) + line("get", result.latency.gets) +
          line("refused", result.latency.refused);
   if (result.never_sent > 0) {
-    out += line("all", result.latency.all) + "behind: " + std::to_string(result.never_sent) +
-           " requests were due and not even sent; \"all\" counts them as waiting to the end\n";
+    out += line("all", result.latency.all) + "backlog: " + std::to_string(result.never_sent) +
+           " scheduled requests were never sent; \"all\" includes their wait until the run ended\n";
   }
   for (const auto& [message, count] : result.errors) {
     out += std::to_string(count) + " x " + message + '\n';
@@ -246,12 +237,11 @@ std::string plain_text(const BenchPlan& plan, const BenchResult& result) {
 
 std::string bench_help() {
   return "capstan bench [FLAGS]\n\n"
-         "Loads any etcd-v3 endpoints, Capstan's or etcd's; prints throughput and latency.\n\n"
-         "  capstan bench                             64 connections, one put each\n"
-         "  capstan bench --clients 16 --inflight 64  16 connections, 64 puts open on each\n"
+         "Measures the throughput and latency of Capstan or etcd over the etcd v3 API.\n\n"
+         "  capstan bench --clients 16 --inflight 64\n"
          "  capstan bench --op get --preload --leader --endpoints a:2379,b:2379,c:2379\n"
-         "  capstan bench --rate 5000                 latency at an offered rate\n"
-         "  capstan bench --duration 60s --every 1s   what a disturbance does\n\n" +
+         "  capstan bench --rate 5000 --duration 1m --every 1s\n\n"
+         "Flags\n" +
          node::options_help(kOptions, "bench");
 }
 

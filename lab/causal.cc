@@ -85,7 +85,7 @@ class Check {
     follow_sessions(order);
     if (!failure_.empty()) return failure_;
     const std::vector<std::size_t> sorted = order.sorted();
-    if (sorted.size() < all_.size()) return told("Each was seen before the next began:", order);
+    if (sorted.size() < all_.size()) return told("These operations form a causal cycle:", order);
     // Which writes each operation comes after.
     before_.assign(all_.size(), Set(all_.size()));
     for (const std::size_t op : sorted) {
@@ -107,8 +107,7 @@ class Check {
     }
     if (!failure_.empty()) return failure_;
     if (order.sorted().size() == all_.size()) return {};
-    return told("No order of writes is true for all who read them. Each must come before the next:",
-                order);
+    return told("No write order satisfies all reads. Each operation must precede the next:", order);
   }
 
  private:
@@ -146,7 +145,7 @@ class Check {
     const auto& writes = writes_[read.key];
     const auto at = writes.find(*read.read);
     if (at != writes.end()) return at->second;
-    failure_ = "Nobody wrote what was read:\n  " + describe(read);
+    failure_ = "A read returned a value that was never written:\n  " + describe(read);
     return std::nullopt;
   }
 
@@ -159,8 +158,8 @@ class Check {
         order.add(write, *shown);  // at the same time, and it lost
         continue;
       }
-      failure_ = "Who had seen the first was shown what it had replaced:\n  " +
-                 describe(*all_[write]) + "\n  " + describe(read);
+      failure_ = "A read missed a write that causally precedes it:\n  " + describe(*all_[write]) +
+                 "\n  " + describe(read);
       return;
     }
   }

@@ -14,6 +14,7 @@
 #include "lab/last_reads.h"
 #include "lab/linearizable.h"
 #include "lab/revisions.h"
+#include "lab/user_input.h"
 #include "node/exit_codes.h"
 #include "node/options.h"
 
@@ -24,10 +25,10 @@ using node::Option;
 using node::OptionKind;
 
 constexpr Option kOptions[] = {
-    {"for", OptionKind::kText, "PROMISE", "linearizable", "",
-     "what clients were promised: linearizable, revisions, causal, convergence (all nodes show the "
-     "same in the end) or accounts (no acknowledged write is gone)",
-     "check"},
+    {"for", OptionKind::kText, "PROPERTY", "linearizable", "",
+     "linearizable, revisions (one order across all keys), causal, convergence or accounts (no "
+     "acknowledged write is lost)",
+     "check", false, node::kAnyCase},
     {"svg", OptionKind::kText, "FILE", "", "", "draw the counterexample", "check"},
 };
 
@@ -62,14 +63,13 @@ Judged judge_linearizable(const History& history) {
   Judged judged{.verdict = result.verdict};
   if (result.verdict == Verdict::kYes) return judged;
   if (result.verdict == Verdict::kUnknown) {
-    judged.why = "too many orders are possible for key " + result.key + " to try them all";
+    judged.why = "the search limit was reached for key " + result.key;
     return judged;
   }
   for (const Operation& op : history) {
     if (op.key == result.key) judged.guilty.push_back(op);
   }
-  judged.why = "no order of these operations on " + result.key +
-               " fits, in which each takes effect between its start and its end";
+  judged.why = "no linearization exists for these operations on " + result.key + ':';
   if (judged.guilty.size() <= kShrunkMost) {
     judged.guilty = smallest(std::move(judged.guilty), [](const History& rest) {
       return check_linearizable(rest).verdict == Verdict::kNo;
@@ -94,7 +94,7 @@ Judged judge_causal(const History& history) {
 Judged judge_revisions(const History& history) {
   RevisionsResult result = check_revisions(history);
   if (result.why.empty() && result.operations == 0) {
-    return {.verdict = Verdict::kUnknown, .why = "none of them has a revision"};
+    return {.verdict = Verdict::kUnknown, .why = "no operation has a revision field"};
   }
   return {.verdict = result.why.empty() ? Verdict::kYes : Verdict::kNo,
           .guilty = std::move(result.guilty),
@@ -116,39 +116,40 @@ constexpr Promise kPromises[] = {{"linearizable", judge_linearizable, true},
 
 std::string check_help() {
   return "capstan check FILE [FLAGS]\n\n"
-         "Was what clients saw what they had been promised? FILE has an operation a line,\n"
-         "as capstan compare --history writes them; - is standard input.\n\n"
+         "Checks a history for a consistency property and prints a minimal counterexample\n"
+         "if it fails. Use - to read standard input.\n\n"
          "  capstan compare --history\n"
          "  capstan check out/compare-7.cp.jsonl\n"
-         "  capstan check out/compare-7.ap.jsonl --svg=why.svg\n"
-         "  capstan check out/compare-7.ap.jsonl --for=accounts\n\n"
-         "If not, as few operations as show it. Exit code: 0 yes, 1 no, 5 undecided.\n"
-         "Each line is one JSON object: client, node, op (get, put, delete, add, take,\n"
-         "insert), key, value, start_us, end_us, outcome (ok, ok-local, failed, unknown),\n"
-         "read, previous (what a write replaced); revision of the answer (cp) for\n"
-         "--for=revisions, which judges all keys as one. Each put writes a value of its\n"
-         "own. Of the end the reads speak that began after the last write.\n\n" +
+         "  capstan check out/compare-7.ap.jsonl --for=accounts --svg=why.svg\n\n"
+         "Each line is a JSON object: client, node, op (get, put, delete, add, take,\n"
+         "insert), key, value, start_us, end_us (integers), outcome (ok, ok-local, failed,\n"
+         "unknown), read, previous (the replaced value), revision (CP only). Each put must\n"
+         "write a unique string. Reads started after the last write give the final state.\n\n"
+         "Exit code: 0 passed, 1 failed, 5 undecided.\n\n"
+         "Flags\n" +
          node::options_help(kOptions, "check");
 }
 
 int check_main(std::span<const std::string> args) {
-  const auto parsed = node::parse(kOptions, "check", args, node::process_environment());
+  const auto parsed = node::parse_command(kOptions, "check", args);
   if (!parsed) return complain(parsed.error().sentence);
   const std::string promise = parsed->text("for");
-  if (parsed->words.size() != 1) return complain("wants one file: capstan check FILE");
+  if (parsed->words.size() != 1) return complain("expected one history file: capstan check FILE");
   const auto* judge = std::ranges::find(kPromises, promise, &Promise::name);
   if (judge == std::end(kPromises)) {
-    return complain("--for is linearizable, revisions, causal, convergence or accounts.");
+    return complain(
+        parsed->invalid("for", "linearizable, revisions, causal, convergence or accounts")
+            .sentence);
   }
-  const std::string text = read_all(parsed->words[0]);
-  if (text.empty()) return complain(parsed->words[0] + " is empty, or cannot be read.");
+  const std::string path = path_arguments(*parsed).front();
+  const std::string text = read_all(path);
+  if (text.empty()) return complain(path + " is empty or cannot be read.");
   const Result<History> history = from_jsonl(text);
-  if (!history)
-    return complain(parsed->words[0] + ": " + history.error().context + " is no operation.");
+  if (!history) return complain(path + ": " + history.error().context + '.');
   const auto merges = [](const Operation& op) { return op.counts() || op.kind == OpKind::kInsert; };
   if (judge->of_registers && std::ranges::any_of(*history, merges))
-    return complain(parsed->words[0] +
-                    " has numbers or sets; these are judged with --for=convergence or accounts.");
+    return complain(path +
+                    " contains counter or set operations; use --for=convergence or accounts.");
   const Judged judged = judge->judge(*history);
   std::printf("%s: %s, %zu operations\n", promise.c_str(),
               judged.verdict == Verdict::kUnknown ? "undecided"
@@ -161,7 +162,7 @@ int check_main(std::span<const std::string> args) {
   }
   if (parsed->has("svg") && !judged.guilty.empty()) {
     std::ofstream file(parsed->text("svg"), std::ios::trunc);
-    file << timeline_svg(judged.guilty, "not " + promise);
+    file << timeline_svg(judged.guilty, "Failed check: " + promise);
     file.close();
     if (!file) return complain("cannot write " + parsed->text("svg"));
   }

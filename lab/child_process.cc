@@ -96,7 +96,8 @@ bool ChildProcess::running() {
 
 std::string ChildProcess::ending() {
   if (running()) return "";
-  if (WIFSIGNALED(*status_)) return "was ended by signal " + std::to_string(WTERMSIG(*status_));
+  if (WIFSIGNALED(*status_))
+    return "was terminated by signal " + std::to_string(WTERMSIG(*status_));
   return "exited with code " + std::to_string(WEXITSTATUS(*status_));
 }
 
@@ -146,7 +147,7 @@ Result<std::uint16_t> free_port_pair() {
     const auto port = static_cast<std::uint16_t>(port_in(any));
     if (is_free_port_pair(port)) return port;
   }
-  return fail(ErrorCode::kBusy, "no two neighbouring loopback ports are free");
+  return fail(ErrorCode::kBusy, "no two consecutive loopback ports are free");
 }
 
 std::string file_text(const std::string& path) {

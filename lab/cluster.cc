@@ -150,7 +150,7 @@ std::string Cluster::trouble() {
   for (Node& node : nodes_) {
     const std::string ending = node.process ? node.process->ending() : "";
     if (ending.empty()) continue;
-    return node.name + ' ' + ending + "; it last said:\n" + last_lines(file_text(node.output), 600);
+    return node.name + ' ' + ending + "; last output:\n" + last_lines(file_text(node.output), 600);
   }
   return "";
 }
@@ -197,7 +197,7 @@ void Cluster::status_of(Epoch keyspace, std::uint32_t node,
       [done = std::move(done)](Result<net::ApiReply> reply) {
         if (!reply) return done(std::unexpected(reply.error()));
         auto* status = status_in(reply->reply.body);
-        if (status == nullptr) return done(fail(ErrorCode::kMalformed, "not a status"));
+        if (status == nullptr) return done(fail(ErrorCode::kMalformed, "invalid status response"));
         done(std::move(*status));
       });
 }
@@ -208,7 +208,8 @@ void Cluster::books_of(Epoch keyspace, std::uint32_t node,
       [done = std::move(done)](Result<net::ApiReply> reply) {
         if (!reply) return done(std::unexpected(reply.error()));
         auto* books = std::get_if<BooksResult>(&reply->reply.body);
-        if (books == nullptr) return done(fail(ErrorCode::kMalformed, "no books"));
+        if (books == nullptr)
+          return done(fail(ErrorCode::kMalformed, "invalid write ledger response"));
         done(std::move(*books));
       });
 }
@@ -247,7 +248,8 @@ void Cluster::conflicts_after(Epoch keyspace, std::uint32_t node, std::uint64_t 
       [this, keyspace, node, found, done = std::move(done)](Result<net::ApiReply> reply) {
         if (!reply) return done(std::unexpected(reply.error()));
         auto* page = std::get_if<ConflictsResult>(&reply->reply.body);
-        if (page == nullptr) return done(fail(ErrorCode::kMalformed, "not a conflict log"));
+        if (page == nullptr)
+          return done(fail(ErrorCode::kMalformed, "invalid conflict log response"));
         if (page->conflicts.empty()) return done(std::move(*found));
         const std::uint64_t last = page->conflicts.back().number;
         std::ranges::move(page->conflicts, std::back_inserter(*found));
@@ -277,7 +279,7 @@ void Cluster::lab_all(std::function<net::LabCommand(std::uint32_t node)> command
            } else if (reply->outcome != Outcome::kOk) {
              failure = reply->detail;
            }
-           if (!failure.empty()) waiting->failure = name + " did not take the order: " + failure;
+           if (!failure.empty()) waiting->failure = name + ": fault injection failed: " + failure;
            if (--waiting->left == 0) waiting->done(waiting->failure);
          });
   }

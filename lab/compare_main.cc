@@ -17,6 +17,7 @@
 #include "lab/last_reads.h"
 #include "lab/report.h"
 #include "lab/scorecard.h"
+#include "lab/user_input.h"
 #include "node/exit_codes.h"
 #include "node/options.h"
 
@@ -27,44 +28,39 @@ using node::Option;
 using node::OptionKind;
 
 constexpr Option kOptions[] = {
-    {"seed", OptionKind::kNumber, "N", "7", "", "decides the load: keys, moments, everything drawn",
-     "compare"},
-    {"quick", OptionKind::kSwitch, "", "", "", "about 6 s instead of about 20", "compare"},
+    {"seed", OptionKind::kNumber, "N", "7", "", "random seed of the workload", "compare"},
+    {"quick", OptionKind::kSwitch, "", "", "", "run for about 6 s instead of 20 s", "compare"},
     {"rate", OptionKind::kNumber, "N", "200", "",
-     "writes per second through every node, and twice as many reads", "compare"},
-    {"nodes", OptionKind::kNumber, "N", "3", "", "how many nodes of each mode, 2 to 7", "compare"},
+     "writes per second per node, with twice as many reads", "compare"},
+    {"nodes", OptionKind::kNumber, "N", "3", "", "nodes per cluster, 2 to 7", "compare"},
     {"cut", OptionKind::kText, "SIDES", "", "",
-     "who hears whom: n1,n2/n3,n4/n5; without it n1 is cut off alone", "compare"},
+     "sides of the partition, or the nodes to isolate (default: n1)", "compare"},
     {"scenario", OptionKind::kText, "NAME", "", "",
-     "another fault than a cut of n1: minority-leader, minority-follower (who leads then), deaf, "
-     "mute (one way only), deaf-leader, mute-leader, bridge (the last node hears all), mtu-hole, "
-     "slow-disk, flap, pause, kill; 2|2|1 has five nodes and no majority",
-     "compare"},
+     "fault to inject: minority-leader, minority-follower, deaf, deaf-leader (inbound loss), mute, "
+     "mute-leader (outbound loss), bridge (partial partition), mtu-hole, slow-disk, flap, pause, "
+     "kill, 2|2|1 (five nodes, no majority)",
+     "compare", false, node::kAnyCase},
     {"type", OptionKind::kText, "NAME", "register", "",
-     "what is written: register (a text in place of another), counter (1 more), set (an element "
-     "more), siblings (a text in place of what its writer has seen), bounded (1 less, never below "
-     "0)",
-     "compare"},
+     "data type: register (last writer wins), counter, set, siblings (multi-value register) or "
+     "bounded (escrow counter)",
+     "compare", false, node::kAnyCase},
     {"net", OptionKind::kText, "loopback|netns|virtual", "loopback", "",
-     "where the nodes are: processes on this machine; on hosts of their own, parted by the "
-     "kernel's "
-     "firewall (no root needed); or all in simulated time, within a second or two and the same to "
-     "the byte each time",
+     "local processes, network namespaces with iptables (no root needed), or a deterministic "
+     "simulation",
      "compare"},
     {"against", OptionKind::kText, "etcd", "", "",
-     "real etcd nodes in place of our AP ones, where etcd is installed", "compare"},
-    {"mixed", OptionKind::kSwitch, "", "", "",
-     "one cluster with keys of both modes, in place of two clusters", "compare"},
-    {"keys", OptionKind::kNumber, "N", "500", "", "how many keys are written and read", "compare"},
-    {"zipf", OptionKind::kSwitch, "", "", "", "some keys far hotter than others", "compare"},
-    {"durability", OptionKind::kText, "sync|interval|none", "sync", "",
-     "what stands behind an acknowledged write, in both modes alike", "compare"},
-    {"out", OptionKind::kText, "DIR", "out", "", "where compare-SEED.json and .html go", "compare"},
-    {"history", OptionKind::kSwitch, "", "", "",
-     "also write every recorded operation, one JSON object a line, and what each node held in the "
-     "end",
+     "run the installed etcd instead of the AP cluster", "compare"},
+    {"mixed", OptionKind::kSwitch, "", "", "", "run one cluster with CP and AP keyspaces",
      "compare"},
-    {"json", OptionKind::kSwitch, "", "", "", "print the JSON, and the story on stderr", "compare"},
+    {"keys", OptionKind::kNumber, "N", "500", "", "number of keys", "compare"},
+    {"zipf", OptionKind::kSwitch, "", "", "", "use a Zipfian key distribution", "compare"},
+    {"durability", OptionKind::kText, "sync|interval|none", "sync", "",
+     "WAL sync policy of both clusters", "compare"},
+    {"out", OptionKind::kText, "DIR", "out", "", "directory for compare-SEED.json and .html",
+     "compare"},
+    {"history", OptionKind::kSwitch, "", "", "",
+     "also write the operation histories for capstan check", "compare"},
+    {"json", OptionKind::kSwitch, "", "", "", "print JSON; progress goes to stderr", "compare"},
 };
 
 struct Settings {
@@ -75,7 +71,7 @@ struct Settings {
   bool history = false;
 };
 
-// A sentence if there is no such scenario.
+// Returns the accepted names if there is no such scenario.
 std::optional<std::string> take_scenario(const std::string& name, PlanOptions& plan) {
   const auto known = std::ranges::find(scenarios(), name, &Scenario::name);
   if (name == "2|2|1") {
@@ -87,7 +83,7 @@ std::optional<std::string> take_scenario(const std::string& name, PlanOptions& p
   } else {
     std::string all;
     for (const Scenario& one : scenarios()) all += std::string(one.name) + ", ";
-    return "--scenario is one of " + all + "2|2|1.";
+    return "one of " + all + "2|2|1";
   }
   return std::nullopt;
 }
@@ -107,57 +103,60 @@ std::optional<std::string> contradiction(const PlanOptions& plan, const std::str
   };
   const auto far = std::views::iota(0u, plan.nodes - 1);
   if (plan.fault == Fault::kBridge && std::ranges::none_of(far, parted)) {
-    return "--scenario bridge parts nobody there, as " + node_name(plan.nodes - 1) +
-           " hears all: it takes three nodes, and that one on the larger side.";
+    return "--scenario=bridge requires at least three nodes, with the bridge node " +
+           node_name(plan.nodes - 1) + " on the larger side.";
   }
   if (plan.fault == Fault::kSlowDisk && durability == "none") {
-    return "--scenario slow-disk means nothing with --durability=none: nobody waits for a disk.";
+    return "--scenario=slow-disk has no effect with --durability=none; use sync or interval.";
   }
   const bool numbers = plan.type == ValueType::kCounter || plan.type == ValueType::kBounded;
   if (plan.fault == Fault::kHole && numbers) {
-    return "--scenario mtu-hole needs large values, and a number is none.";
+    return "--scenario=mtu-hole requires large values; use --type=register, set or siblings.";
   }
   if (plan.mixed) {
     constexpr Fault kOnce[] = {Fault::kFlap, Fault::kPause, Fault::kKill};
     if (plan.against_etcd || plan.net != Network::kLoopback) {
-      return "--mixed is one cluster of our nodes on the loopback.";
+      return "--mixed requires --net=loopback and cannot be combined with --against.";
     }
     if (std::ranges::find(kOnce, plan.fault) != std::end(kOnce)) {
-      return "--mixed wants a cut: both halves are hit by the same one.";
+      return "--mixed cannot be combined with --scenario=flap, pause or kill.";
     }
   }
   if (!plan.against_etcd) return std::nullopt;
   constexpr Fault kOurs[] = {Fault::kDeaf, Fault::kMute, Fault::kBridge, Fault::kHole,
                              Fault::kSlowDisk};
   if (plan.type != ValueType::kRegister) {
-    return "--against etcd is for texts: etcd has nothing else.";
+    return "--against=etcd requires --type=register.";
   }
-  if (plan.net != Network::kLoopback) return "--against etcd wants --net=loopback.";
+  if (plan.net != Network::kLoopback) return "--against=etcd requires --net=loopback.";
   if (std::ranges::find(kOurs, plan.fault) != std::end(kOurs)) {
-    return "--against etcd wants a fault that etcd can be given, too: a cut, flap, pause or kill.";
+    return "--against=etcd supports only symmetric partitions and --scenario=flap, pause or kill.";
   }
   return std::nullopt;
 }
 
 std::expected<Settings, node::UsageError> settings_of(std::span<const std::string> args) {
-  const auto parsed = node::parse(kOptions, "compare", args, node::process_environment());
+  const auto parsed = node::parse_command(kOptions, "compare", args);
   if (!parsed) return std::unexpected(parsed.error());
   const auto wrong = [](std::string sentence) {
     return std::unexpected(node::UsageError{std::move(sentence)});
   };
-  if (!parsed->words.empty()) return wrong("compare takes no words: " + parsed->words.front());
+  if (!parsed->words.empty()) return wrong(unexpected_argument(*parsed));
   const auto between = [&](const char* name, std::int64_t low, std::int64_t high) {
     return parsed->number(name) >= low && parsed->number(name) <= high;
   };
-  if (!between("seed", 0, INT64_MAX)) return wrong("--seed counts from 0.");
-  if (!between("rate", 1, 20'000)) return wrong("--rate is from 1 to 20000 writes a second.");
-  if (!between("keys", 1, 10'000)) return wrong("--keys is from 1 to 10000.");
-  if (!between("nodes", 2, 7)) return wrong("--nodes is from 2 to 7.");
+  const auto invalid = [&](const char* name, std::string_view accepted) {
+    return std::unexpected(parsed->invalid(name, accepted));
+  };
+  if (!between("seed", 0, INT64_MAX)) return invalid("seed", "0 or greater");
+  if (!between("rate", 1, 20'000)) return invalid("rate", "1 to 20000");
+  if (!between("keys", 1, 10'000)) return invalid("keys", "1 to 10000");
+  if (!between("nodes", 2, 7)) return invalid("nodes", "2 to 7");
   Settings settings;
   settings.durability = parsed->text("durability");
   if (settings.durability != "sync" && settings.durability != "interval" &&
       settings.durability != "none") {
-    return wrong("--durability is sync, interval or none.");
+    return invalid("durability", "sync, interval or none");
   }
   PlanOptions& plan = settings.plan;
   plan.seed = static_cast<std::uint64_t>(parsed->number("seed"));
@@ -172,18 +171,18 @@ std::expected<Settings, node::UsageError> settings_of(std::span<const std::strin
     plan.sides = std::move(*sides);
   }
   if (parsed->has("scenario")) {
-    if (auto no = take_scenario(parsed->text("scenario"), plan)) return wrong(std::move(*no));
+    if (auto no = take_scenario(parsed->text("scenario"), plan)) return invalid("scenario", *no);
   }
   if (!take_word(kNetworks, parsed->text("net"), plan.net)) {
-    return wrong("--net is loopback, netns or virtual.");
+    return invalid("net", "loopback, netns or virtual");
   }
   if (!take_word(kValueTypes, parsed->text("type"), plan.type)) {
-    return wrong("--type is register, counter, set, siblings or bounded.");
+    return invalid("type", "register, counter, set, siblings or bounded");
   }
   plan.mixed = parsed->on("mixed");
   plan.against_etcd = parsed->has("against");
-  if (plan.against_etcd && parsed->text("against") != "etcd") return wrong("--against is etcd.");
-  if (auto no = contradiction(plan, settings.durability)) return wrong(std::move(*no));
+  if (plan.against_etcd && parsed->text("against") != "etcd") return invalid("against", "etcd");
+  if (auto no = contradiction(plan, settings.durability)) return wrong(parsed->with_sources(*no));
   if (parsed->on("quick")) plan = quick(plan);
   settings.out = parsed->text("out");
   settings.json = parsed->on("json");
@@ -208,7 +207,7 @@ std::string write_reports(const Settings& settings, const RunRecord& record,
                           const Figures& figures) {
   std::error_code error;
   std::filesystem::create_directories(settings.out, error);
-  if (error) return "cannot make " + settings.out + ": " + error.message();
+  if (error) return "cannot create directory " + settings.out + ": " + error.message();
   const std::string stem = settings.out + "/compare-" + std::to_string(settings.plan.seed);
   std::string failure = write_file(stem + ".json", report_json(record, figures));
   if (failure.empty()) failure = write_file(stem + ".html", report_html(record, figures));
@@ -244,30 +243,24 @@ std::string own_name() {
 std::string where_to_look(const Settings& settings) {
   const std::string stem = settings.out + "/compare-" + std::to_string(settings.plan.seed);
   const std::string again = repeat_command(settings.plan);
-  return "report   " + stem + ".html\nnumbers  " + stem + ".json\nagain    " + own_name() +
+  return "report   " + stem + ".html\ndata     " + stem + ".json\nrepeat   " + own_name() +
          again.substr(again.find(' ')) + "\nnext     " + own_name() +
-         " demo    such nodes to play with, and a prompt\n";
+         " demo    (try both modes at an interactive prompt)\n";
 }
 
 }  // namespace
 
 std::string compare_help() {
   return "capstan compare [FLAGS]\n\n"
-         "Starts three CP and three AP nodes, six processes on this machine, drives the\n"
-         "same load through all of them, cuts n1 from n2 and n3, heals, checks what\n"
-         "clients were told and prints what each choice cost. Ends by itself; leaves a\n"
-         "report in out/ and nothing else. Other clusters and cuts by --nodes and --cut.\n\n"
-         "  capstan compare                 about 20 s\n"
-         "  capstan compare --quick         about 6 s\n"
-         "  capstan compare --seed 8 --json\n"
+         "Runs the same workload on a local CP cluster and a local AP cluster, partitions\n"
+         "and heals both, and checks the recorded histories. Prints a scorecard and writes\n"
+         "HTML and JSON reports.\n\n"
+         "  capstan compare --quick\n"
          "  capstan compare --nodes 5 --cut n1,n2/n3,n4/n5\n"
-         "  capstan compare --scenario kill\n"
-         "  capstan compare --type counter        nothing is lost\n"
-         "  capstan compare --net netns           cut by the kernel's own firewall\n"
-         "  capstan compare --net virtual         the same within a second\n"
-         "  capstan compare --against etcd\n"
-         "  capstan compare --mixed               keys of both modes in one cluster\n\n"
-         "Exit code: 0 all checks hold, 1 one broke, 5 one could not be decided.\n\n" +
+         "  capstan compare --scenario kill --type counter\n"
+         "  capstan compare --net virtual --seed 8 --json\n\n"
+         "Exit code: 0 all checks passed, 1 a check failed, 5 undecided.\n\n"
+         "Flags\n" +
          node::options_help(kOptions, "compare");
 }
 
@@ -292,7 +285,7 @@ int compare_main(std::span<const std::string> args) {
                                     (settings->plan.load_end > 10 * kSecond ? "20 s" : "6 s");
   const std::string who =
       settings->plan.mixed
-          ? nodes + " nodes, keys of both modes in each"
+          ? nodes + " nodes with CP and AP keyspaces"
           : nodes + " CP + " + nodes + (settings->plan.against_etcd ? " etcd" : " AP") + " nodes";
   print(story,
         "compare    " + who + ", seed " + std::to_string(settings->plan.seed) + ", " + how + '\n');
@@ -301,7 +294,7 @@ int compare_main(std::span<const std::string> args) {
   options.plan = settings->plan;
   options.executable = std::filesystem::read_symlink("/proc/self/exe", error).string();
   options.on_start = [story](const std::string& url) {
-    print(story, "live       " + url + "\n\n");
+    print(story, "dashboard  " + url + "\n\n");
   };
   options.on_event = [story](const Event& event) { print(story, event_line(event)); };
   options.serve_flags = {"--durability=" + settings->durability};
@@ -311,7 +304,7 @@ int compare_main(std::span<const std::string> args) {
   ComparisonResult result = run_comparison(options);
   result.record.machine = in_virtual_time ? "simulated time" : machine_text();
   if (result.end == ComparisonEnd::kInterrupted) {
-    print(stderr, "interrupted; nothing is left running\n");
+    print(stderr, "interrupted; all nodes were stopped\n");
     return node::kExitInterrupted;
   }
   if (result.end == ComparisonEnd::kFailed) {

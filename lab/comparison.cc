@@ -90,7 +90,7 @@ void Comparison::begin_when_ready(Micros clock) {
     const PlanOptions& plan = options_.plan;
     say({0, "load:",
          std::to_string(plan.writes_per_second) + " writes/s and " +
-             std::to_string(2 * plan.writes_per_second) + " reads/s through every node, " +
+             std::to_string(2 * plan.writes_per_second) + " reads/s per node, " +
              std::to_string(plan.keys) + " keys"});
   } else if (clock - started_ > kStartPatience) {
     stop(ComparisonEnd::kFailed,

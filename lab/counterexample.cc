@@ -24,11 +24,11 @@ bool makes_sense(const History& history) {
 
 std::string short_text(const Operation& op) {
   const auto value = [](const std::optional<std::string>& seen) {
-    return seen ? seen->substr(0, 16) : std::string("nothing");
+    return seen ? seen->substr(0, 16) : std::string("(absent)");
   };
   if (op.kind == OpKind::kGet) return "get: " + value(op.read);
   return (op.kind == OpKind::kPut ? "put " + op.value.substr(0, 16) : std::string("delete")) +
-         (op.saw_previous ? " for " + value(op.previous) : "");
+         (op.saw_previous ? " replacing " + value(op.previous) : "");
 }
 
 }  // namespace

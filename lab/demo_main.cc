@@ -12,10 +12,10 @@
 #include "lab/session.h"
 #include "lab/sides.h"
 #include "lab/stage.h"
+#include "lab/user_input.h"
 #include "node/entropy.h"
 #include "node/exit_codes.h"
 #include "node/options.h"
-#include "node/words.h"
 
 namespace capstan::lab {
 namespace {
@@ -25,14 +25,12 @@ using node::OptionKind;
 
 constexpr Option kOptions[] = {
     {"load", OptionKind::kNumber, "N", "10", "",
-     "requests a second through every node, to keys under load/; 0: none", "demo"},
-    {"keep-going", OptionKind::kSwitch, "", "", "",
-     "commands from a file or a pipe: go on after one that failed", "demo"},
+     "requests per second per node, to keys under load/; 0: off", "demo"},
+    {"keep-going", OptionKind::kSwitch, "", "", "", "continue after a piped command fails", "demo"},
 };
 
 void greet(const Stage& stage, const std::string& lab_token) {
-  std::string text =
-      "Three nodes of each mode, here and for now: what they hold goes when you leave.\n\n";
+  std::string text = "Started a CP and an AP cluster. Their data is deleted when you quit.\n\n";
   for (const Mode mode : {Mode::kCp, Mode::kAp}) {
     text += mode == Mode::kCp ? "  cp  consistent " : "  ap  available  ";
     std::uint32_t node = 0;
@@ -40,15 +38,15 @@ void greet(const Stage& stage, const std::string& lab_token) {
       text += "  " + node_name(node++) + " 127.0.0.1:" + std::to_string(port);
     text += '\n';
   }
-  text += "\n  see it             http://127.0.0.1:" + std::to_string(stage.ports(Mode::kCp)[0]) +
+  text += "\n  dashboard          http://127.0.0.1:" + std::to_string(stage.ports(Mode::kCp)[0]) +
           "/#token=" + lab_token + '\n';
   text +=
       "\nTry   put greeting hello\n"
-      "      lab cut n1 / n2,n3                  splits both; heals by itself after 60 s\n"
-      "      put greeting salut --node n1        cp refuses it\n"
-      "      use ap                              and then the same again: ap takes it\n"
+      "      lab cut n1 / n2,n3                  partition both clusters for 60 s\n"
+      "      put greeting salut --node n1        CP refuses the write\n"
+      "      use ap                              then repeat the put: AP accepts it\n"
       "      lab heal\n\n"
-      "help: all commands.  node n1: stay there.  quit, or Ctrl-C: leave.\n\n";
+      "Type help to list commands, node n1 to select a node, or quit to exit.\n\n";
   std::fwrite(text.data(), 1, text.size(), stdout);
   std::fflush(stdout);
 }
@@ -57,25 +55,25 @@ void greet(const Stage& stage, const std::string& lab_token) {
 
 std::string demo_help() {
   return "capstan demo [FLAGS]\n\n"
-         "Three CP and three AP nodes on this machine, under a light load, and a prompt\n"
-         "to play with them. Takes every command of capstan, without that word, and\n\n"
-         "  use cp | use ap        whom the next commands are for\n"
-         "  node n2 | node         at that node; at any\n"
-         "  lab cut n1 / n2,n3     splits both; so with all that lab can do\n"
-         "  lab load 50            as --load; lab load off: none\n"
-         "  lab load 50 counters   their writes add to numbers, and none is lost\n"
+         "Starts local three-node CP and AP clusters under light load and opens a prompt.\n"
+         "The prompt accepts every capstan command and the following:\n\n"
+         "  use cp|ap              select a cluster\n"
+         "  node [NAME]            select a node (default: any)\n"
+         "  lab cut n1             isolate n1; lab commands affect both clusters\n"
+         "  lab load N|off         change --load\n"
+         "  lab load N counters    make the load increment counters\n"
          "  quit\n\n"
-         "Who was killed comes back after some seconds.\n"
-         "Commands may come from a pipe; then the first that fails is the last.\n\n" +
+         "Killed nodes restart after a few seconds. Commands can also be piped in.\n\n"
+         "Flags\n" +
          node::options_help(kOptions, "demo");
 }
 
 int demo_main(std::span<const std::string> args) {
-  const auto parsed = node::parse(kOptions, "demo", args, node::process_environment());
+  const auto parsed = node::parse_command(kOptions, "demo", args);
   std::string mistake = parsed ? "" : parsed.error().sentence;
-  if (parsed && !parsed->words.empty()) mistake = "takes no words: " + parsed->words.front();
+  if (parsed && !parsed->words.empty()) mistake = unexpected_argument(*parsed);
   if (parsed && (parsed->number("load") < 0 || parsed->number("load") > kLoadMax))
-    mistake = "--load is from 0 to " + std::to_string(kLoadMax) + " requests a second.";
+    mistake = parsed->invalid("load", "0 to " + std::to_string(kLoadMax)).sentence;
   if (!mistake.empty()) return complain("capstan demo: " + mistake);
 
   leave_on_signals();
@@ -97,10 +95,10 @@ int demo_main(std::span<const std::string> args) {
   while (asked_to_leave == 0) {
     const std::optional<std::string> line = lines.read(session.prompt());
     if (!line) break;
-    const auto words = node::split_words(*line);
+    const auto words = prompt_arguments(*line);
     int code = node::kExitDone;
     if (!words) {
-      code = complain("a quote is not closed");
+      code = complain("unterminated quote");
     } else if (!words->empty()) {
       const std::optional<int> ended = session.run(*words);
       if (!ended) return node::kExitDone;

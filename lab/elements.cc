@@ -86,7 +86,7 @@ Accounts settle_elements(Mode mode, const History& history, std::span<const Fina
     for (const auto& [key, stored] : nodes.front().dump) {
       for (const std::string_view value : there[key] = values_in(stored.value)) {
         if (values.of(key, value) == nullptr) {
-          no(key + " has " + std::string(value) + ", which nobody has written");
+          no(key + " contains " + std::string(value) + ", which was never written");
         }
       }
     }
@@ -139,11 +139,12 @@ LinearizableResult check_reads_of_elements(const History& history) {
   for (const Operation& op : history) {
     if (op.kind != OpKind::kGet || !op.acknowledged()) continue;
     ++result.operations;
-    if (const Operation* write = values.lacking(op)) no(op, "it lacks " + describe(*write));
+    if (const Operation* write = values.lacking(op))
+      no(op, "the read is missing " + describe(*write));
     for (const std::string_view value : seen_by(op)) {
       const Values::Value* of = values.of(op.key, value);
       if (of == nullptr || of->write->start > op.end) {
-        no(op, "nobody had begun to write " + std::string(value));
+        no(op, "the read ended before any write of " + std::string(value));
       }
     }
   }

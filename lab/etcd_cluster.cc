@@ -49,7 +49,7 @@ Status EtcdCluster::start() {
   const std::string program = program_on_path("etcd");
   if (program.empty()) {
     return fail(ErrorCode::kNotFound,
-                "there is no etcd here; Debian has it: apt-get install etcd-server");
+                "etcd was not found in PATH; on Debian, install the etcd-server package");
   }
   std::string members;
   for (std::uint32_t i = 0; i < size_; ++i) {
@@ -107,7 +107,7 @@ void EtcdCluster::status(std::uint32_t node, std::function<void(Result<StatusRes
          if (!response) return done(std::unexpected(response.error()));
          const auto json = nlohmann::json::parse(response->body, nullptr, false);
          if (!json.is_object() || !json.contains("header")) {
-           return done(fail(ErrorCode::kMalformed, "not a status"));
+           return done(fail(ErrorCode::kMalformed, "invalid status response"));
          }
          nodes_[node].member_id = number_at(json["header"], "member_id");
          StatusResult status;
@@ -152,7 +152,7 @@ void EtcdCluster::let_lead(std::uint32_t node, std::function<void(bool)> done) {
 std::string EtcdCluster::trouble() {
   for (Node& node : nodes_) {
     const std::string ending = node.process ? node.process->ending() : "";
-    if (!ending.empty()) return node.name + " of etcd " + ending;
+    if (!ending.empty()) return node.name + " (etcd) " + ending;
   }
   return "";
 }

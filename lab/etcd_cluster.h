@@ -33,10 +33,10 @@ class EtcdCluster final : public Nodes {
   void let_lead(std::uint32_t node, std::function<void(bool)> done) override;
   void status(std::uint32_t node, std::function<void(Result<StatusResult>)> done) override;
   void books(std::uint32_t, std::function<void(Result<BooksResult>)> done) override {
-    done(fail(ErrorCode::kNotFound, "etcd keeps none"));
+    done(fail(ErrorCode::kNotFound, "etcd has no write ledger"));
   }
   void conflicts(std::uint32_t, std::function<void(Result<std::vector<Conflict>>)> done) override {
-    done(fail(ErrorCode::kNotFound, "etcd has none"));
+    done(fail(ErrorCode::kNotFound, "etcd has no conflict log"));
   }
   void peer_bytes(std::uint32_t, std::function<void(std::int64_t)> done) override { done(-1); }
   std::string trouble() override;

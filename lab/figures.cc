@@ -149,7 +149,7 @@ ModeFigures mode_figures(const ModeRun& run, const PlanOptions& plan) {
     figures.convergence = {.verdict = Verdict::kUnknown,
                            .detail = run.finals.empty()
                                          ? "the nodes' final states are missing"
-                                         : silent->name + " did not tell what it holds"};
+                                         : silent->name + " did not report its final state"};
     figures.accounts.verdict = Verdict::kUnknown;
   }
   return figures;

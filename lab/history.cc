@@ -49,7 +49,7 @@ std::string describe(const Operation& op, Micros origin) {
   if (op.kind == OpKind::kGet && op.acknowledged()) text += " -> " + value_text(op.read);
   if (op.saw_previous) text += " (replacing " + value_text(op.previous) + ")";
   text += " at n" + std::to_string(op.node + 1) + ", " + seconds(op.start, origin) + " - ";
-  text += op.end == Operation::kNever ? std::string("never answered") : seconds(op.end, origin);
+  text += op.end == Operation::kNever ? std::string("no response") : seconds(op.end, origin);
   text += " s, client " + std::to_string(op.client) + ": " + std::string(to_text(op.outcome));
   if (!op.write_id.empty()) text += ' ' + op.write_id;
   return text;

@@ -34,15 +34,17 @@ void take(value field, Number& to) {
   if (field.get_int64().get(number) == simdjson::SUCCESS) to = static_cast<Number>(number);
 }
 
-// False: this is no operation.
-bool read(simdjson::ondemand::object object, Operation& op) {
+constexpr std::string_view kNotAnObject = "expected a JSON object";
+
+// Returns why the object is not a valid operation, or an empty string.
+std::string_view read(simdjson::ondemand::object object, Operation& op) {
   bool known_kind = false, known_outcome = false, began = false;
   for (auto field : object) {
     std::string_view name;
     value at;
     if (field.unescaped_key().get(name) != simdjson::SUCCESS ||
         field.value().get(at) != simdjson::SUCCESS) {
-      return false;
+      return kNotAnObject;
     }
     if (name == "client") {
       take(at, op.client);
@@ -81,7 +83,9 @@ bool read(simdjson::ondemand::object object, Operation& op) {
       if (known_outcome) op.outcome = *outcome;
     }
   }
-  return known_kind && known_outcome && began;
+  if (!known_kind) return "\"op\" must be get, put, delete, add, take or insert";
+  if (!known_outcome) return "\"outcome\" must be ok, ok-local, failed or unknown";
+  return began ? "" : "the required field \"start_us\" is missing";
 }
 
 }  // namespace
@@ -102,11 +106,14 @@ Result<History> from_jsonl(std::string_view text) {
     const char* bytes = at < tail ? text.data() + at : room.data() + at - tail;
     simdjson::ondemand::document line;
     simdjson::ondemand::object object;
-    if (parser.iterate(bytes, end - at, end - at + simdjson::SIMDJSON_PADDING).get(line) !=
-            simdjson::SUCCESS ||
-        line.get_object().get(object) != simdjson::SUCCESS ||
-        !read(object, history.emplace_back())) {
-      return fail(ErrorCode::kMalformed, "history line " + std::to_string(line_number));
+    const bool is_object =
+        parser.iterate(bytes, end - at, end - at + simdjson::SIMDJSON_PADDING).get(line) ==
+            simdjson::SUCCESS &&
+        line.get_object().get(object) == simdjson::SUCCESS;
+    const std::string_view error = is_object ? read(object, history.emplace_back()) : kNotAnObject;
+    if (!error.empty()) {
+      return fail(ErrorCode::kMalformed,
+                  "line " + std::to_string(line_number) + ": " + std::string(error));
     }
   }
   return history;

@@ -40,7 +40,7 @@ constexpr char kEach[] =
 Status Hosts::move_in() {
   if (std::getenv(kMark) != nullptr) return {};
   const auto cannot = [](const std::string& why) {
-    return fail(ErrorCode::kNotFound, "no network namespaces for this user here: " + why);
+    return fail(ErrorCode::kNotFound, "cannot create network namespaces: " + why);
   };
   Result<std::unique_ptr<ScratchDirectory>> directory = ScratchDirectory::create("capstan-hosts-");
   if (!directory) return std::unexpected(directory.error());
@@ -55,7 +55,7 @@ Status Hosts::move_in() {
   words.back() = std::filesystem::read_symlink("/proc/self/exe");
   for (const std::string& path : {words.back(), said}) {
     if (path.starts_with("/run/"))
-      return cannot(path + " would be out of sight, as all of /run is");
+      return cannot(path + " is under /run, which is hidden inside the namespaces");
   }
   const std::string line = file_text("/proc/self/cmdline");
   for (std::size_t at = line.find('\0') + 1; at < line.size(); at = line.find('\0', at) + 1) {
@@ -67,7 +67,7 @@ Status Hosts::move_in() {
   ::setenv(kMark, "1", 1);
   directory->reset();
   ::execv(argv[0], argv.data());
-  return cannot("unshare does not start");
+  return cannot("cannot run unshare");
 }
 
 Result<std::unique_ptr<Hosts>> Hosts::build(net::Loop& loop, std::uint32_t count,
@@ -84,7 +84,7 @@ Result<std::unique_ptr<Hosts>> Hosts::build(net::Loop& loop, std::uint32_t count
     loop.stop();
   });
   loop.run();
-  if (!failure.empty()) return fail(ErrorCode::kIo, "the hosts could not be made: " + failure);
+  if (!failure.empty()) return fail(ErrorCode::kIo, "network namespace setup failed: " + failure);
   return hosts;
 }
 
@@ -105,7 +105,9 @@ void Hosts::run(const std::string& script, std::function<void(std::string)> done
     const std::string ending = own.process->ending();
     const auto tell = done;
     own.looks->cancel();
-    tell(ending == "exited with code 0" ? "" : "a script " + ending + ": " + file_text(output));
+    tell(ending == "exited with code 0"
+             ? ""
+             : "the network script " + ending + ": " + file_text(output));
   });
 }
 

@@ -32,12 +32,15 @@ Result<Incident> read_plan(const Json& json) {
   const auto* known_type = std::ranges::find(kValueTypes, type);
   const std::optional<Fault> known_fault = fault_of(fault);
   if (known_type == std::end(kValueTypes) || !known_fault) {
-    return std::unexpected(malformed("its plan is of another version: " + type + ", " + fault));
+    return std::unexpected(
+        malformed("the plan has an unsupported type or fault: " + type + ", " + fault));
   }
   options.type = static_cast<ValueType>(known_type - std::begin(kValueTypes));
   options.fault = *known_fault;
   Result<Sides> sides = parse_sides(plan.value("cut", ""), options.nodes);
-  if (!sides) return std::unexpected(malformed("its plan has no cut: " + sides.error().context));
+  if (!sides)
+    return std::unexpected(
+        malformed("the plan has an invalid partition: " + sides.error().context));
   options.sides = *std::move(sides);
   Incident incident;
   for (std::uint32_t node = 0; node < options.nodes; ++node) {
@@ -81,11 +84,11 @@ std::string Reader::begin(const Json& head) {
   }
   // Each lists them in its own order, and they may have changed since.
   if (mode != out_.mode || std::ranges::none_of(nodes, known)) {
-    return "they are of different clusters";
+    return "the files come from different clusters";
   }
   std::ranges::copy_if(nodes, std::back_inserter(out_.nodes), std::not_fn(known));
   const std::string own = head.value("incident", "");
-  if (std::ranges::find(nodes, own) == nodes.end()) return "its head does not say whose it is";
+  if (std::ranges::find(nodes, own) == nodes.end()) return "the header does not name its node";
   node_ = number_of(own);
   starts_again_ = last_.contains(node_) && (starts_again_ || !head.value("goes_on", false));
   return "";
@@ -102,9 +105,9 @@ void Reader::count(OpKind kind, const std::string& outcome) {
 }
 
 std::string Reader::read(const Json& line) {
-  if (!line.is_object()) return "a line of it is no JSON object";
+  if (!line.is_object()) return "a line is not a JSON object";
   if (line.contains("incident")) return begin(line);
-  if (out_.nodes.empty()) return "it has no head";
+  if (out_.nodes.empty()) return "the header line is missing";
   if (line.contains("left_out")) {
     out_.left_out += line.value("left_out", std::uint64_t{0});
     return "";
@@ -128,7 +131,7 @@ std::string Reader::read(const Json& line) {
                                                     {"add", OpKind::kAdd}};
   const std::string what = line.value("op", "");
   const auto kind = kKinds.find(what);
-  if (kind == kKinds.end()) return "what clients did there is not known: '" + what + "'";
+  if (kind == kKinds.end()) return "\"op\" must be get, put, if, del or add, not \"" + what + '"';
   out_.conditional += what == "if" ? 1 : 0;
   out_.load.push_back(
       {.at = at, .node = node_, .kind = kind->second, .key = line.value("key", "")});
@@ -137,7 +140,7 @@ std::string Reader::read(const Json& line) {
 }
 
 Result<Incident> Reader::finish() {
-  if (out_.load.empty()) return std::unexpected(malformed("no client asked for anything"));
+  if (out_.load.empty()) return std::unexpected(malformed("it contains no requests"));
   std::ranges::stable_sort(out_.load, {}, &PlannedOperation::at);
   std::ranges::stable_sort(out_.changes, {}, &Incident::Change::at);
   const Micros begin = out_.load.front().at;

@@ -12,7 +12,7 @@ namespace capstan::lab {
 namespace {
 
 Judged undecided(std::string why) { return {.verdict = Verdict::kUnknown, .why = std::move(why)}; }
-constexpr char kNobodyLooked[] = "nobody has read after the last write";
+constexpr char kNobodyLooked[] = "no read started after the last write";
 
 bool counts(const Operation& op) { return op.counts(); }
 
@@ -89,7 +89,7 @@ Judged judge_convergence(const History& history) {
   }
   if (differ.empty()) return judged;
   judged.verdict = Verdict::kNo;
-  judged.why = std::to_string(differ.size()) + " keys are not the same everywhere; the first:";
+  judged.why = std::to_string(differ.size()) + " keys diverged; first example:";
   return judged;
 }
 
@@ -97,7 +97,7 @@ Judged judge_accounts(const History& history) {
   const History reads = last_reads(history);
   if (reads.empty()) return undecided(kNobodyLooked);
   if (std::ranges::find(history, OpKind::kTake, &Operation::kind) != history.end()) {
-    return undecided("it does not say what was there before anything was taken");
+    return undecided("the history does not record the initial values of bounded counters");
   }
   const bool registers =
       std::ranges::find(history, OpKind::kPut, &Operation::kind) != history.end();
@@ -112,7 +112,7 @@ Judged judge_accounts(const History& history) {
     }
     if (of_register(op) && !op.saw_previous) {
       if (op.acknowledged()) {
-        return undecided("a write does not say what it replaced: " + describe(op));
+        return undecided("a write has no \"previous\" field: " + describe(op));
       }
       unclear.insert(op.key);
     }
@@ -134,18 +134,18 @@ Judged judge_accounts(const History& history) {
                            : open + unread > 0      ? Verdict::kUnknown
                                                     : accounts.verdict};
   judged.why = std::to_string(accounts.acknowledged) +
-               " acknowledged writes: " + std::to_string(accounts.survived) + " are there, " +
-               std::to_string(accounts.superseded) + " were replaced by who had seen them, " +
-               std::to_string(accounts.unaccounted) + " are gone";
-  if (open > 0) judged.why += ", of " + std::to_string(open) + " it is not clear";
-  if (unread > 0) judged.why += "; nobody has read the keys of " + std::to_string(unread) + " more";
+               " acknowledged writes: " + std::to_string(accounts.survived) + " survived, " +
+               std::to_string(accounts.superseded) + " superseded, " +
+               std::to_string(accounts.unaccounted) + " lost";
+  if (open > 0) judged.why += ", " + std::to_string(open) + " undecided";
+  if (unread > 0) judged.why += "; " + std::to_string(unread) + " more unchecked (no final read)";
   if (accounts.unaccounted_writes.empty()) return judged;
   const Operation& gone = accounts.unaccounted_writes.front();
   const auto original = std::ranges::find_if(history, [&](const Operation& op) {
     return op.key == gone.key && op.start == gone.start && op.client == gone.client;
   });
   judged.guilty = {*original, *std::ranges::find(reads, gone.key, &Operation::key)};
-  judged.why += "; the first:";
+  judged.why += "; first lost write:";
   return judged;
 }
 

@@ -18,6 +18,7 @@
 #include "lab/line_editor.h"
 #include "lab/session.h"
 #include "lab/stage.h"
+#include "lab/user_input.h"
 #include "node/entropy.h"
 #include "node/exit_codes.h"
 #include "node/options.h"
@@ -32,9 +33,8 @@ using node::OptionKind;
 
 constexpr Option kOptions[] = {
     {"file", OptionKind::kText, "FILE", "capstan-learn.json", "",
-     "what you did, to go on with or to hand in", "learn"},
-    {"grade", OptionKind::kSwitch, "", "", "", "judge the files of others instead: --grade FILE...",
-     "learn"},
+     "progress file, to resume or submit", "learn"},
+    {"grade", OptionKind::kSwitch, "", "", "", "grade the given progress files", "learn"},
 };
 
 void say(const std::string& text) {
@@ -121,7 +121,7 @@ int grade(const std::vector<std::string>& files) {
     const std::optional<Record> record =
         std::filesystem::exists(file) ? Record::read(file) : std::nullopt;
     if (!record) {
-      complain(file + ": not a file that capstan learn has written");
+      complain(file + ": not a capstan learn progress file");
       all_whole = false;
       continue;
     }
@@ -135,7 +135,7 @@ int grade(const std::vector<std::string>& files) {
       steps += lessons()[i].steps.size();
     }
     line += "   " + std::to_string(done) + " of " + std::to_string(steps) + " steps";
-    if (shown > 0) line += ", " + std::to_string(shown) + " of them shown";
+    if (shown > 0) line += ", " + std::to_string(shown) + " using show";
     say(line + '\n');
     all_whole = all_whole && done == steps;
   }
@@ -165,7 +165,7 @@ class Teacher {
 
 int Teacher::run(const std::vector<std::string>& words) {
   // An answer to a question.
-  if (words.size() == 1 && (words[0] == "cp" || words[0] == "ap")) return node::kExitDone;
+  if (words.size() == 1 && is_mode_name(words[0])) return node::kExitDone;
   if (words == std::vector<std::string>{"race"}) return session_.race("key1", "raced", "race");
   const int code = session_.run(words).value_or(node::kExitInterrupted);
   const bool lab = code == node::kExitDone && words.size() > 1 && words[0] == "lab";
@@ -176,12 +176,15 @@ int Teacher::run(const std::vector<std::string>& words) {
 Teacher::Ended Teacher::step(std::size_t lesson, std::size_t number) {
   const std::vector<Step>& steps = lessons()[lesson].steps;
   const Step& step = steps[number];
+  const bool quiz = is_mode_name(step.line);
   say("\n" + std::to_string(number + 1) + '/' + std::to_string(steps.size()) + "  " +
-      std::string(step.task) + "\n     " + std::string(step.line) + '\n');
+      std::string(step.task) + '\n');
+  if (!quiz) say("     " + std::string(step.line) + '\n');
   while (asked_to_leave == 0) {
     const std::optional<std::string> line = lines_.read(session_.prompt());
     if (!line) return Ended::kLeft;
-    auto words = node::split_words(*line);
+    auto words = prompt_arguments(*line);
+    if (!words) complain("unterminated quote");
     if (!words || words->empty()) continue;
     if (words->front() == "quit" || words->front() == "exit") return Ended::kLeft;
     const bool shown = words->front() == "show";
@@ -195,8 +198,8 @@ Teacher::Ended Teacher::step(std::size_t lesson, std::size_t number) {
       if (!step.seen.empty()) say('\n' + std::string(step.seen) + '\n');
       return Ended::kDone;
     }
-    const bool similar = node::split_words(std::string(step.line))->front() == words->front() ||
-                         step.line.size() == 2;
+    const bool similar =
+        node::split_words(std::string(step.line))->front() == words->front() || quiz;
     if (similar && !step.otherwise.empty()) say('\n' + std::string(step.otherwise) + '\n');
   }
   return Ended::kLeft;
@@ -228,34 +231,35 @@ std::optional<int> Teacher::give(std::size_t number) {
 
 std::string learn_help() {
   return "capstan learn [N] [FLAGS]\n\n"
-         "The CAP exercise in nine lessons, a few minutes each: you type, real nodes\n"
-         "answer. Goes on where you were; N begins with that lesson. Every command of\n"
-         "capstan works meanwhile, and show types the line for you.\n\n"
-         "  capstan learn\n"
+         "Teaches the CAP theorem in nine short lessons on local clusters. Resumes from\n"
+         "the progress file, or starts at lesson N. The prompt accepts every capstan\n"
+         "command; show completes the current step for you.\n\n"
          "  capstan learn 3\n"
-         "  capstan learn --grade ada.json grace.json\n\n" +
+         "  capstan learn --grade submissions/*.json\n\n"
+         "Flags\n" +
          node::options_help(kOptions, "learn");
 }
 
 int learn_main(std::span<const std::string> args) {
-  const auto parsed = node::parse(kOptions, "learn", args, node::process_environment());
+  const auto parsed = node::parse_command(kOptions, "learn", args);
   if (!parsed) return complain("capstan learn: " + parsed.error().sentence);
   if (parsed->on("grade")) {
-    if (parsed->words.empty()) return complain("capstan learn: --grade wants files to judge.");
-    return grade(parsed->words);
+    if (parsed->words.empty()) return complain("capstan learn: --grade requires a progress file.");
+    return grade(path_arguments(*parsed));
   }
   const std::string path = parsed->text("file");
   std::optional<Record> record = Record::read(path);
   if (!record)
     return complain("capstan learn: " + path +
-                    " is no file of mine; choose another with --file=FILE.");
+                    " is not a progress file; choose another with --file=FILE.");
   std::size_t next = 0;
   while (next + 1 < lessons().size() && record->whole(next)) ++next;
   if (!parsed->words.empty()) {
     const std::string& word = parsed->words[0];
     if (parsed->words.size() > 1 || word.size() != 1 || word[0] < '1' ||
         word[0] > static_cast<char>('0' + lessons().size())) {
-      return complain("capstan learn: lessons are 1 to " + std::to_string(lessons().size()) + '.');
+      return complain("capstan learn: expected one lesson number between 1 and " +
+                      std::to_string(lessons().size()) + '.');
     }
     next = static_cast<std::size_t>(word[0] - '1');
   }
@@ -270,10 +274,11 @@ int learn_main(std::span<const std::string> args) {
     complain("capstan learn: could not start: " + stage.error());
     return node::kExitNo;
   }
-  say("Three nodes of each mode run here until you leave. See them:\nhttp://127.0.0.1:" +
+  say("Started a CP and an AP cluster of three nodes each. Dashboard:\nhttp://127.0.0.1:" +
       std::to_string((*stage)->ports(Mode::kCp)[0]) + "/#token=" + options.lab_token +
-      "\nType what is asked, or show, or any other command; quit leaves.\n" + path +
-      " remembers what you did.\n");
+      "\nType the command for each step, or show to have it run for you. Other commands\n"
+      "also work. Type quit to exit. Progress is saved in " +
+      path + ".\n");
   Session session(**stage, options);
   LineEditor lines(
       [&](const auto& before, const std::string& word) { return session.complete(before, word); });
@@ -282,11 +287,11 @@ int learn_main(std::span<const std::string> args) {
     if (const std::optional<int> left = teacher.give(next)) return *left;
   }
   say(R"(
-That was the last one. During a partition every write was either refused, or
-set apart from those of the other side. Nobody has found a third way, and there
-is none (Gilbert and Lynch, 2002).
+You have finished the last lesson. During a partition, a store must either
+refuse some requests or let its replicas diverge. This is the CAP theorem
+(Gilbert and Lynch, 2002).
 
-To hand in: )" +
+Progress file to submit: )" +
       path + '\n');
   return node::kExitDone;
 }

@@ -4,6 +4,7 @@
 
 #include "lab/sides.h"
 #include "node/exit_codes.h"
+#include "node/option_values.h"
 
 namespace capstan::lab {
 namespace {
@@ -18,6 +19,9 @@ bool is(const Did& did, Mode mode, std::string_view command, std::string_view no
 bool has(const Did& did, std::string_view word) {
   return std::ranges::find(did.words, word) != did.words.end();
 }
+bool has_keyword(const Did& did, std::string_view keyword) {
+  return std::ranges::find(did.words, keyword, node::ascii_lower) != did.words.end();
+}
 
 bool cuts_n1_off(const Did& did) {
   if (!is(did, "lab") || !has(did, "cut")) return false;
@@ -30,209 +34,210 @@ bool heals(const Did& did) { return is(did, "lab") && has(did, "heal"); }
 bool says_cp(const Did& did) { return is(did, "cp"); }
 bool says_ap(const Did& did) { return is(did, "ap"); }
 
-constexpr std::string_view kHealed = "The cut may have ended by itself. Again: lab cut n1 / n2,n3";
+constexpr std::string_view kHealed = "The partition may have expired. Restore it with: lab cut n1";
 
 const std::vector<Lesson>& all() {
   static const std::vector<Lesson> kLessons = {
-      {"A store on three nodes",
-       R"(The same data on three machines, so that one of them may fail. Here they are
-three processes on yours, which talk to each other as machines do.)",
+      {"Replication",
+       R"(A replicated store keeps the same data on several nodes, so it survives the
+failure of one. Here the nodes are three local processes connected over TCP.)",
        {},
        {
-           {"Look who is there.", "status", [](const Did& did) { return is(did, "status"); },
-            "REACHES says whom each node hears. One of them leads: it orders all writes."},
+           {"Show the cluster status.", "status", [](const Did& did) { return is(did, "status"); },
+            "REACHES lists the peers that each node can reach. The leader orders all writes."},
            {"Write a key.", "put key1 value1",
             [](const Did& did) { return is(did, "put") && has(did, "key1"); },
-            R"(ok: a majority of the three has it on disk. What one node alone knew could be
-lost with it.)"},
-           {"Read it at another node.", "get key1 --node n3",
+            R"(ok means that a majority of the nodes has the write on disk. The write survives
+the loss of any one node.)"},
+           {"Read the key from another node.", "get key1 --node n3",
             [](const Did& did) { return is(did, "get") && did.node == "n3"; },
-            R"(Ask any of them, and the answer is the same: as if there were one copy. That is
-consistency, the C of CAP.)"},
+            R"(Every node returns the latest value, as if there were a single copy. This is
+linearizability, the consistency (C) in CAP.)"},
        }},
       {"A network partition",
-       R"(Networks break: a switch dies, a firewall rule is wrong. Then nodes live on,
-and some do not hear each other.)",
+       R"(A failed switch or a wrong firewall rule can partition a network. The nodes keep
+running, but some cannot reach each other.)",
        {},
        {
-           {"Cut n1 off from n2 and n3.", "lab cut n1 / n2,n3", cuts_n1_off,
-            R"(From now on what these nodes send each other is dropped. You still reach all of
-them: most clients of a real partition reach somebody, too.)"},
-           {"Look again.", "status", [](const Did& did) { return is(did, "status"); },
-            "Two sides. n2 and n3 are a majority of three, n1 is not."},
-           {"There is a second cluster, of the other kind. Turn to it.", "use ap",
+           {"Isolate n1 from n2 and n3.", "lab cut n1 / n2,n3", cuts_n1_off,
+            R"(Messages between the two sides are now dropped. Clients can still reach every
+node. In a real partition, most clients can also reach at least one node.)"},
+           {"Show the status again.", "status", [](const Did& did) { return is(did, "status"); },
+            "n2 and n3 form the majority side. n1 is on the minority side."},
+           {"Switch to the second cluster, which runs in AP mode.", "use ap",
             [](const Did& did) { return is(did, "use") && has(did, "ap"); },
-            "It has been cut in the same place at the same time."},
-           {"Look at it, too.", "status",
+            "The lab command partitioned both clusters in the same way."},
+           {"Show its status.", "status",
             [](const Did& did) { return is(did, "status") && did.mode == Mode::kAp; },
-            R"(The same partition. That it happens is the P of CAP, and nobody's choice. What
-the nodes do about it is one: the next two lessons.)"},
+            R"(Partitions are the P in CAP. A store cannot prevent them; it can only choose how
+to respond. The next two lessons show the two choices.)"},
        }},
       {"Consistency first",
-       R"(n1 is cut off from n2 and n3. This cluster (--mode=cp) gives no answer that
-could be wrong.)",
+       R"(n1 is isolated from n2 and n3. This cluster (--mode=cp) refuses any request
+that it cannot serve consistently.)",
        {"put key1 value1", "lab cut n1 / n2,n3"},
        {
-           {"Write at n1.", "put key1 value2 --node n1",
+           {"Write to n1.", "put key1 value2 --node n1",
             [](const Did& did) { return is(did, Mode::kCp, "put", "n1", node::kExitRefused); },
-            R"(Refused, at once, and with what it means for your data: not applied. etcd says
-"context deadline exceeded" after five seconds, and nothing of that.)",
-            R"(If it was unknown, it was on its way when the cut came (lesson 6 is about
-that): do it again. If it worked, the cut has ended by itself: lab cut n1 /
-n2,n3)"},
-           {"The same on the other side.", "put key1 value2 --node n2",
+            R"(n1 has no quorum, so it refuses the write and reports that it was not applied.
+With etcd, the client gets "context deadline exceeded" and no definite outcome.)",
+            R"(If the outcome was unknown, n1 had not yet detected the partition (see lesson
+6). Repeat the command. If the write succeeded, the partition has expired.
+Restore it with: lab cut n1)"},
+           {"Send the same write to the majority side.", "put key1 value2 --node n2",
             [](const Did& did) { return is(did, Mode::kCp, "put", "n2"); },
-            R"(A majority goes on. There can be one at most, so the two sides never contradict
-each other.)"},
-           {"Read at n1.", "get key1 --node n1",
+            R"(The majority side stays available. At most one side can have a majority, so the
+two sides never commit conflicting writes.)"},
+           {"Read from n1.", "get key1 --node n1",
             [](const Did& did) { return is(did, Mode::kCp, "get", "n1", node::kExitRefused); },
-            R"(Refused as well. n1 has a value, and cannot know whether it is still the
-latest. It is not.)",
+            R"(n1 also refuses reads, because it cannot confirm that its value is the latest.
+In this case the value is out of date.)",
             kHealed},
-           {"Who wants it anyway may have it.", "get key1 --node n1 --stale",
+           {"Ask n1 for a stale read.", "get key1 --node n1 --stale",
             [](const Did& did) { return is(did, Mode::kCp, "get", "n1") && has(did, "--stale"); },
-            R"(The old value, and how old it is at least. n1's users have paid for consistency
-with availability, the A.)"},
+            R"(n1 returns the old value and marks it as stale. CP keeps consistency by giving
+up availability (the A in CAP) on the minority side.)"},
        }},
       {"Availability first",
-       "The same partition; this cluster (--mode=ap) takes every request at every node.",
+       "n1 is isolated again. This cluster (--mode=ap) serves requests on both sides.",
        {"use ap", "lab cut n1 / n2,n3"},
        {
-           {"Write at n1.", "put key1 mine --node n1",
+           {"Write to n1.", "put key1 mine --node n1",
             [](const Did& did) { return is(did, Mode::kAp, "put", "n1"); },
-            "ok (local): n1 has it, and says that nobody else does yet."},
+            "ok (local) means that n1 accepted the write while a peer was unreachable."},
            {"Write the same key on the other side.", "put key1 theirs --node n2",
-            [](const Did& did) { return is(did, Mode::kAp, "put", "n2"); }, "Also ok."},
-           {"What does n1 say now?", "get key1 --node n1",
+            [](const Did& did) { return is(did, Mode::kAp, "put", "n2"); },
+            "n2 also accepts the write."},
+           {"Read the key from n1.", "get key1 --node n1",
             [](const Did& did) { return is(did, Mode::kAp, "get", "n1"); },
-            "Its own value. Two people who ask two nodes get two answers."},
-           {"See both at once.", "explain key1",
+            "n1 returns its own value. A client of n2 would read a different one."},
+           {"Show the value on every replica.", "explain key1",
             [](const Did& did) { return is(did, "explain") && did.mode == Mode::kAp; },
-            R"(Nobody was turned away, and the data have come apart. Users of this store have
-paid for availability with consistency.)"},
+            R"(No request was refused, but the replicas have diverged. AP keeps availability by
+giving up consistency.)"},
        }},
       {"The partition heals",
-       "Both sides have written key1. What becomes of the two values?",
+       "Both sides have written key1. The replicas must now resolve the conflict.",
        {"use ap", "lab cut n1 / n2,n3", "put key1 mine --node n1", "put key1 theirs --node n2"},
        {
-           {"Let them hear each other again.", "lab heal", heals,
-            "The nodes compare what they have, and send each other what is missing."},
-           {"Ask n1.", "get key1 --node n1",
+           {"Heal the partition.", "lab heal", heals,
+            "The replicas compare their state and exchange missing writes (anti-entropy)."},
+           {"Read the key from n1.", "get key1 --node n1",
             [](const Did& did) { return is(did, Mode::kAp, "get", "n1"); },
-            R"(The later write has won, everywhere. All nodes agree again, without anybody's
-help.)"},
-           {"And the other value?", "conflicts key1",
+            R"(The replicas have converged automatically. The key is a last-writer-wins (LWW)
+register, so every replica keeps the write with the later timestamp.)"},
+           {"Find the value that lost.", "conflicts key1",
             [](const Did& did) { return is(did, "conflicts"); },
-            R"(It lost, and it is not gone: restore, with the id in that line, writes it
-again. Most stores of this kind forget it without a word.)"},
-           {"The accounts of the whole cut.", "heal-report",
+            R"(The conflict log keeps the losing value. To write it back, pass the write ID on
+that line to the restore command.)"},
+           {"Show the final status of the writes made during the partition.", "heal-report",
             [](const Did& did) { return is(did, "heal-report"); },
-            R"(Every write that was answered ok is in one of these columns. "Eventually
-consistent" says that nodes agree in the end, not that nothing is lost.)",
-            R"(The accounts are made when all nodes have met again. Give them a moment, and
-repeat.)"},
+            R"(The report accounts for every acknowledged write. Eventual consistency means
+that replicas converge. It does not mean that every write survives.)",
+            "The report is ready once all replicas have synchronized. Wait and try again."},
        }},
-      {"An error is not a no",
-       R"(A write is on its way to the node that leads, when that is cut off. Nobody
-types that fast, so there is a word for it here: race.)",
+      {"Unknown outcomes",
+       R"(A partition can isolate the leader while a write is in flight. The race command
+reproduces this timing.)",
        {},
        {
-           {"Cut the leader off, and write there in the same moment.", "race",
+           {"Isolate the leader and immediately send it a write.", "race",
             [](const Did& did) { return is(did, "race", node::kExitUnknown); },
-            R"(unknown. That node has the write in its log, and does not hear whether others
-have it. It may be applied later, or never. Who takes this for a no and writes
-again may pay twice.)",
-            "Nobody led just then. Heal, and try again."},
-           {"Let the nodes hear each other.", "lab heal", heals, ""},
-           {"Ask what became of it.", "outcome --of-request=race",
+            R"(The outcome is unknown. The leader appended the write to its Raft log but could
+not confirm replication. The write may or may not commit later. A client that
+treats this as a failure and retries may apply the write twice.)",
+            "The cluster may have had no leader. Run lab heal and try again."},
+           {"Heal the partition.", "lab heal", heals, ""},
+           {"Look up the outcome of the write.", "outcome --of-request=race",
             [](const Did& did) {
               return is(did, "outcome") || is(did, "outcome", node::kExitRefused);
             },
-            R"(Now it is settled, for good. Most stores cannot tell you: you would have to
-look at the data, and know what to look for.)",
-            "A leader must be there first. Give them a moment, and repeat."},
+            R"(The outcome is now final. Without this lookup, a client would have to infer the
+outcome from the data or make its writes idempotent.)",
+            "The lookup requires a leader. Wait for the election and try again."},
        }},
-      {"Likes and stock",
-       R"(Losing a write is bad luck with a text and a bug with a number. Some data merge
-without loss, if the store knows what they are.)",
+      {"CRDT counters",
+       R"(An LWW register loses concurrent updates, so it cannot hold a count.
+Conflict-free replicated data types (CRDTs) merge them. n1 is isolated again.)",
        {"use ap", "redis bounded.add stock 5 --node n1", "lab cut n1 / n2,n3"},
        {
-           {"Somebody likes it, at n1.", "incr likes --node n1",
+           {"Increment a counter of likes on n1.", "incr likes --node n1",
             [](const Did& did) { return is(did, Mode::kAp, "incr", "n1"); }, ""},
-           {"And somebody else, at n2.", "incr likes --node n2",
+           {"Increment the same counter on n2.", "incr likes --node n2",
             [](const Did& did) { return is(did, Mode::kAp, "incr", "n2"); },
-            "1 and 1. As texts, one of them would win."},
-           {"Five things are in stock, and n1 may sell them. Take two there.",
+            "Each side counts 1. An LWW register would keep only one of the two updates."},
+           {"Five items are in stock, and n1 has the rights to all. Take two on n1.",
             "redis bounded.take stock 2 --node n1",
             [](const Did& did) { return is(did, Mode::kAp, "redis", "n1"); }, ""},
-           {"Take four at n2.", "redis bounded.take stock 4 --node n2",
+           {"Try to take four on n2.", "redis bounded.take stock 4 --node n2",
             [](const Did& did) { return is(did, Mode::kAp, "redis", "n2", node::kExitRefused); },
-            R"(Refused, in a store that takes every write: this number must not fall below 0,
-and n2 cannot know what n1 sells. Some promises need a majority, or rights that
-were dealt out before.)"},
-           {"Heal.", "lab heal", heals, ""},
-           {"How many likes?", "get likes",
+            R"(n2 refuses, even in AP mode. A bounded (escrow) counter must not fall below 0,
+and n2 cannot see what n1 has sold. Such an invariant requires either a quorum
+or rights that were allocated in advance.)"},
+           {"Heal the partition.", "lab heal", heals, ""},
+           {"Read the counter of likes.", "get likes",
             [](const Did& did) { return is(did, "get") && has(did, "likes"); },
-            "All that were given: nothing was lost, and nobody was turned away."},
+            "The counter includes both increments. Neither was refused or lost."},
        }},
-      {"What it costs",
-       "The same load on both clusters, through the same partition, counted.",
+      {"Choosing CP or AP",
+       "This lesson measures both modes under the same workload and partition.",
        {},
        {
-           {"It takes about six seconds.", "compare --quick",
+           {"Run the comparison. It takes about six seconds.", "compare --quick",
             [](const Did& did) { return is(did, "compare"); },
-            R"(Left what consistency cost: writes that were refused. Right what availability
-cost: old answers, two values for one key, and lost writes. No column is
-without a price.)"},
-           {"A bank's balances. Which of them would you take: cp or ap?", "cp", says_cp,
-            "Better closed for a minute than paid out twice.",
-            "What would an old balance, or a lost withdrawal, cost the bank?"},
-           {"The likes of a photo?", "ap", says_ap, "They merge, and nobody minds an old number.",
-            "What would it cost if people could not like a photo for a minute?"},
-           {"Who may enter a building, asked at its doors?", "ap", says_ap,
-            R"(A door that does not open because of a network is worse than one that knows
-yesterday's list. Somebody else may decide otherwise, and that is the point: it
-is a decision, and it belongs to the data, not to the product.)",
-            R"(The network is down, and people stand in the rain. It is arguable! Here: which
-one goes on without the others?)"},
+            R"(The CP column shows the cost of consistency: refused writes. The AP column shows
+the cost of availability: stale reads, divergent keys and lost writes.)"},
+           {"Which mode suits bank balances: CP or AP?", "cp", says_cp,
+            "CP. A short outage costs less than paying out the same money twice.",
+            "Consider what a stale balance or a lost withdrawal would cost, and try again."},
+           {"Which mode suits the likes on a photo: CP or AP?", "ap", says_ap,
+            "AP. Increments merge, and a stale count does no harm.",
+            "Consider whether a stale count is worse than a refused like, and try again."},
+           {"Which mode suits the access list for a building's doors: CP or AP?", "ap", says_ap,
+            R"(AP. A door that stays locked during a network outage is usually worse than one
+that uses yesterday's list. A high-security site might choose CP. The right mode
+depends on the data.)",
+            R"(Both answers can be defended. Assume that the doors must open while the network
+is down, and try again.)"},
        }},
       {"One cluster, both modes",
-       R"(A shop keeps balances and likes, and has just the one store. So keys that begin
-alike can have a mode of their own.)",
+       R"(A shop keeps balances and likes in one cluster. A keyspace gives all keys with a
+common prefix their own mode.)",
        // n1 sells once it has met the others, which the first packet is to wait for.
        {"redis bounded.add balance/ada 20", "keyspace create stock/ --mode=ap",
         "redis bounded.add stock/tea 6 --node n1", "redis bounded.take stock/tea 1 --node n1"},
        {
-           {"This is the consistent cluster. Let likes be available in it.",
+           {"Create an AP keyspace for likes in this CP cluster.",
             "keyspace create likes/ --mode=ap --merge=counter",
             [](const Did& did) {
               return is(did, "keyspace") && has(did, "create") && has(did, "likes/") &&
-                     (has(did, "--mode=ap") || has(did, "ap"));
+                     (has_keyword(did, "--mode=ap") || has_keyword(did, "ap"));
             },
-            "So is stock/ already. All other keys stay consistent, balances among them."},
-           {"Cut n1 off.", "lab cut n1 / n2,n3", cuts_n1_off, ""},
-           {"Ada has 20. At n1 she pays 15.", "redis bounded.take balance/ada 15 --node n1",
+            "stock/ is already an AP keyspace. All other keys, including balances, stay CP."},
+           {"Isolate n1.", "lab cut n1 / n2,n3", cuts_n1_off, ""},
+           {"A customer has a balance of 20. Try to charge 15 on n1.",
+            "redis bounded.take balance/ada 15 --node n1",
             [](const Did& did) {
               return is(did, Mode::kCp, "redis", "n1", node::kExitRefused) &&
                      has(did, "balance/ada");
             },
-            "Refused: at n2 the same 20 can be spent, and n1 would not hear of it.", kHealed},
-           {"She likes the tea all the same.", "incr likes/tea --node n1",
+            "n1 refuses, because the majority side could spend the same balance.", kHealed},
+           {"Record a like on n1.", "incr likes/tea --node n1",
             [](const Did& did) {
               return is(did, Mode::kCp, "incr", "n1") && has(did, "likes/tea");
             },
-            "The same node, in the same cut."},
-           {"Five packets are in stock. Put one aside for her.",
+            "The same node accepts this write, because likes/ is an AP keyspace."},
+           {"Five packets of tea are in stock. Reserve one on n1.",
             "redis bounded.take stock/tea 1 --node n1",
             [](const Did& did) {
               return is(did, Mode::kCp, "redis", "n1") && has(did, "stock/tea");
             },
-            "All five are n1's to sell, so nobody else does meanwhile."},
-           {"Heal.", "lab heal", heals, ""},
-           {"What did the cut cost each of them?", "keyspace scores",
+            "n1 has the rights to this stock, so no other node can sell the same packet."},
+           {"Heal the partition.", "lab heal", heals, ""},
+           {"Show how the partition affected each keyspace.", "keyspace scores",
             [](const Did& did) { return is(did, "keyspace") && has(did, "scores"); },
-            R"(Writes were refused where a wrong answer costs money, and nowhere else. The
-choice was never one for a whole application.)"},
+            R"(Only the CP keys refused writes. An application can choose between consistency
+and availability separately for each kind of data.)"},
        }},
   };
   return kLessons;

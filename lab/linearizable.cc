@@ -304,10 +304,10 @@ std::string tell(const std::string& key, const std::vector<const Operation*>& op
     }
   }
   std::string text = "key " + key + ": no order of its " +
-                     std::to_string(key_steps.steps().size()) + " operations fits what was read\n";
-  text += "  this one fits nowhere:   " + describe(*misfit->op, origin) + '\n';
+                     std::to_string(key_steps.steps().size()) + " operations is linearizable\n";
+  text += "  cannot be linearized:    " + describe(*misfit->op, origin) + '\n';
   const auto writer = [&](ValueIndex value) -> std::string {
-    if (value == kAbsent) return "the key absent";
+    if (value == kAbsent) return "(absent)";
     for (const Operation* op : ops) {
       if (op->kind == OpKind::kPut && op->value == key_steps.name_of(value)) {
         return describe(*op, origin);
@@ -315,9 +315,10 @@ std::string tell(const std::string& key, const std::vector<const Operation*>& op
     }
     return key_steps.name_of(value) + ", which no recorded operation wrote";
   };
-  if (misfit->demands) text += "  it saw:                  " + writer(misfit->demanded) + '\n';
-  text += "  it should have seen:     " + writer(should_have_seen) + " (in the best order, " +
-          std::to_string(search.deepest()) + " operations long)\n";
+  if (misfit->demands) text += "  observed:                " + writer(misfit->demanded) + '\n';
+  text += "  expected:                " + writer(should_have_seen) +
+          " (after the longest valid prefix, " + std::to_string(search.deepest()) +
+          " operations)\n";
   std::vector<const Operation*> near;
   for (const Operation* op : ops) {
     if (op != misfit->op && op->outcome != Outcome::kFailed && op->start <= misfit->op->end) {
@@ -327,7 +328,7 @@ std::string tell(const std::string& key, const std::vector<const Operation*>& op
   std::ranges::sort(near, {}, [](const Operation* op) { return op->start; });
   if (near.size() > 6) near.erase(near.begin(), near.end() - 6);
   for (const Operation* op : near)
-    text += "  before or beside it:     " + describe(*op, origin) + '\n';
+    text += "  earlier or concurrent:   " + describe(*op, origin) + '\n';
   return text;
 }
 
@@ -351,7 +352,7 @@ LinearizableResult check_linearizable(const History& history, LinearizableOption
     result.key = key;
     result.counterexample = verdict == Verdict::kNo
                                 ? tell(key, ops, key_steps, search)
-                                : "key " + key + ": not decided within " +
+                                : "key " + key + ": undecided after " +
                                       std::to_string(options.steps_max) + " steps over " +
                                       std::to_string(key_steps.steps().size()) + " operations\n";
   }

@@ -61,7 +61,7 @@ Json value_in(const Result& result, Json absent = nullptr) {
 template <class Result>
 Said existing_value_in(const Result& result) {
   if (std::get<RangeResult>(result).kvs.empty()) {
-    return std::unexpected(Problem{kKeyDoesNotExist, "there is no such key"});
+    return std::unexpected(Problem{kKeyDoesNotExist, "key does not exist"});
   }
   return value_in(result);
 }
@@ -276,7 +276,7 @@ MaelstromHeard asked(const Word& word, const Json& body, Sender sender) {
   }
   if (!question)
     return sender.error(
-        {kMalformedRequest, "not as " + std::string(word.workload) + " has it. Not applied"});
+        {kMalformedRequest, "malformed " + std::string(word.workload) + " request. Not applied"});
   MaelstromAsk ask;
   ask.request.body = std::move(question->body);
   ask.answer = [sender = std::move(sender), said = std::move(question->said)](const Reply& reply) {
@@ -306,7 +306,7 @@ MaelstromHeard understand_message(std::string_view workload, const Json& message
       return asked(word, body, std::move(sender));
     }
   }
-  return sender.error({kNotSupported, "no " + type + " in " + std::string(workload)});
+  return sender.error({kNotSupported, std::string(workload) + " does not support " + type});
 }
 
 }  // namespace

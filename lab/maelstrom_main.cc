@@ -18,6 +18,7 @@
 #include "lab/child_process.h"
 #include "lab/commands.h"
 #include "lab/maelstrom.h"
+#include "lab/user_input.h"
 #include "net/codec_ap.h"
 #include "net/codec_cp.h"
 #include "net/disk_thread.h"
@@ -38,15 +39,14 @@ using node::Option;
 using node::OptionKind;
 
 constexpr Option kOptions[] = {
-    {"workload", OptionKind::kText, "NAME", "lin-kv", "", "what Maelstrom was given with -w",
+    {"workload", OptionKind::kText, "NAME", "lin-kv", "", "workload, as in Maelstrom's -w",
+     "maelstrom", false, node::kAnyCase},
+    {"mode", OptionKind::kText, "cp|ap", "", "", "override the workload's default mode",
      "maelstrom"},
-    {"mode", OptionKind::kText, "cp|ap", "", "",
-     "another than the one that keeps what the workload asks for", "maelstrom"},
     {"data-dir", OptionKind::kText, "DIR", "", "",
-     "keep there what each node has, for --nemesis kill (default: gone with the process)",
-     "maelstrom"},
+     "persistent data directory, for --nemesis kill (default: temporary)", "maelstrom"},
     {"election-timeout", OptionKind::kDuration, "MS", "250", "ms",
-     "silence after which an election starts; 10 times Maelstrom's --latency or more", "maelstrom"},
+     "Raft election timeout; at least 10 times Maelstrom's --latency", "maelstrom"},
 };
 
 constexpr std::size_t kSegmentBytes = 4 * 1024 * 1024;
@@ -110,7 +110,7 @@ class MaelstromNode final : public net::TurnUser, public node::PeerSender {
     } else if (auto* answer = std::get_if<std::string>(&heard)) {
       said_ += *answer;
     } else {
-      trace(Level::kWarn, "bad_message", "a line is no message of Maelstrom's");
+      trace(Level::kWarn, "bad_message", "ignored a line that is not a Maelstrom message");
     }
   }
 
@@ -280,38 +280,38 @@ std::string workload_names() {
 
 std::string maelstrom_help() {
   return "capstan maelstrom [FLAGS]\n\n"
-         "A node for Maelstrom, Jepsen's workbench, which is then client, network and\n"
-         "judge. What follows -- there are this program's arguments:\n\n"
-         "  ./maelstrom test -w lin-kv --bin build/capstan --node-count 5 \\\n"
+         "Runs one node under Maelstrom, Jepsen's test harness for distributed systems.\n\n"
+         "  maelstrom test -w lin-kv --bin \"$(command -v capstan)\" --node-count 5 \\\n"
          "    --nemesis partition -- maelstrom --workload=lin-kv\n\n"
-         "lin-kv, txn-rw-register and txn-list-append want one order of all writes: cp.\n"
-         "g-set, broadcast, g-counter and pn-counter want every node to take every write\n"
-         "at any time, and all to agree in the end: ap. --mode=ap with the first ones\n"
-         "shows what Maelstrom says of a store that does not keep its word.\n\n" +
+         "lin-kv, txn-rw-register and txn-list-append run in CP mode; add --mode=ap to see\n"
+         "consistency violations. g-set, broadcast, g-counter and pn-counter run in AP.\n\n"
+         "Flags\n" +
          node::options_help(kOptions, "maelstrom");
 }
 
 int maelstrom_main(std::span<const std::string> args) {
-  const auto parsed = node::parse(kOptions, "maelstrom", args, node::process_environment());
+  const auto parsed = node::parse_command(kOptions, "maelstrom", args);
   if (!parsed) return complain(parsed.error().sentence);
-  if (!parsed->words.empty()) return complain("takes no words: " + parsed->words.front());
+  if (!parsed->words.empty()) return complain(unexpected_argument(*parsed));
   Settings settings;
   settings.workload = parsed->text("workload");
   const auto workload =
       std::ranges::find(maelstrom_workloads(), settings.workload, &MaelstromWorkload::name);
   if (workload == maelstrom_workloads().end()) {
-    return complain("no workload " + settings.workload + "; there are " + workload_names() + ".");
+    return complain(parsed->invalid("workload", "one of " + workload_names()).sentence);
   }
   const std::string mode = parsed->text("mode");
-  if (!mode.empty() && mode != "cp" && mode != "ap") return complain("--mode is cp or ap.");
+  if (!mode.empty() && mode != "cp" && mode != "ap") {
+    return complain(parsed->invalid("mode", "cp or ap").sentence);
+  }
   settings.mode = mode.empty() ? workload->mode : mode == "cp" ? Mode::kCp : Mode::kAp;
   settings.election_timeout = parsed->micros("election-timeout");
   if (settings.election_timeout < 5 * kTick)
-    return complain("--election-timeout is 50 ms or more.");
+    return complain(parsed->invalid("election-timeout", "at least 50ms").sentence);
   settings.data_dir = parsed->text("data-dir");
   if (settings.data_dir.empty()) settings.data_dir = directory_for_this_life();
   if (settings.data_dir.empty()) {
-    return complain("no directory can be made for the data; --data-dir=DIR names one.");
+    return complain("cannot create a temporary data directory; set --data-dir=DIR.");
   }
 
   net::Loop loop;
@@ -320,7 +320,7 @@ int maelstrom_main(std::span<const std::string> args) {
     if (bytes.empty()) return loop.stop();
     member.hear(bytes);
   });
-  if (!input) return complain("standard input must be a pipe, as Maelstrom's is.");
+  if (!input) return complain("standard input must be a pipe; run this command under Maelstrom.");
   loop.run();
   return node::kExitDone;
 }

@@ -75,19 +75,19 @@ std::string fault_text(const PlanOptions& options) {
   const std::string first = names_of(options.sides.front());
   switch (options.fault) {
     case Fault::kDeaf:
-      return first + " hears nothing";
+      return first + " cannot receive";
     case Fault::kMute:
-      return first + " is not heard";
+      return first + " cannot send";
     case Fault::kBridge:
-      return "only " + node_name(options.nodes - 1) + " hears all";
+      return "only " + node_name(options.nodes - 1) + " reaches all nodes";
     case Fault::kFlap:
-      return first + " comes and goes";
+      return first + " has flapping links";
     case Fault::kHole:
-      return "MTU hole around " + first;
+      return "MTU black hole at " + first;
     case Fault::kSlowDisk:
       return first + " has a slow disk";
     case Fault::kPause:
-      return first + " stands still";
+      return first + " is paused";
     case Fault::kKill:
       return first + " is killed";
     case Fault::kCut:

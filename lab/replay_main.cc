@@ -10,6 +10,7 @@
 #include "lab/child_process.h"
 #include "lab/commands.h"
 #include "lab/scorecard.h"
+#include "lab/user_input.h"
 #include "lab/what_if.h"
 #include "node/exit_codes.h"
 #include "node/options.h"
@@ -21,10 +22,10 @@ using node::Option;
 using node::OptionKind;
 
 constexpr Option kOptions[] = {
-    {"as", OptionKind::kText, "MODES", "", "",
-     "cp, ap, or ap:counter, where each write adds 1 to a number; several by commas (default: the "
-     "mode that it was not)",
-     "replay"},
+    {"as", OptionKind::kText, "MODE,...", "", "",
+     "comma-separated list of cp, ap and ap:counter, which replays writes as increments (default: "
+     "the other mode)",
+     "replay", false, node::kAnyCase},
     {"json", OptionKind::kSwitch, "", "", "", "print JSON", "replay"},
 };
 
@@ -60,9 +61,9 @@ std::string what_happened(const Incident& incident) {
     if (!change.works && first < 0) first = change.at;
     if (change.works && first >= 0) last = change.at;
   }
-  if (first < 0) return "nobody was out of reach";
-  return "nodes were out of reach from " + duration_text(first) +
-         (last < 0 ? " to its end" : " to " + duration_text(last));
+  if (first < 0) return "all nodes were reachable";
+  return "nodes were unreachable from " + duration_text(first) +
+         (last < 0 ? " to the end" : " to " + duration_text(last));
 }
 
 class Table {
@@ -105,18 +106,18 @@ std::string told(const Incident& incident, const std::vector<WhatIf>& runs) {
         [&](const WhatIf& run) { return std::to_string(run.accounts.*which); });
   };
   row(
-      "", [](const Incident& it) { return "it was " + std::string(to_text(it.mode)); },
+      "", [](const Incident& it) { return "recorded " + std::string(to_text(it.mode)); },
       [](const WhatIf& run) { return "as " + run.options.text(); });
   counted("writes accepted", &Incident::Counts::accepted);
-  counted("  refused, certainly not applied", &Incident::Counts::refused);
+  counted("  refused (not applied)", &Incident::Counts::refused);
   counted("  unknown", &Incident::Counts::unknown);
   counted("reads answered", &Incident::Counts::read);
-  row("  older than an acknowledged write", unknown_then,
+  row("  stale reads", unknown_then,
       [](const WhatIf& run) { return std::to_string(run.stale.stale); });
-  accounted("of the accepted: lost to a concurrent one", &Accounts::lost);
-  accounted("  merged", &Accounts::merged);
-  accounted("  gone without a trace", &Accounts::unaccounted);
-  row("all had everything after the last heal", unknown_then,
+  accounted("accepted writes lost to concurrent writes", &Accounts::lost);
+  accounted("accepted writes merged", &Accounts::merged);
+  accounted("accepted writes unaccounted for", &Accounts::unaccounted);
+  row("time to converge after the last heal", unknown_then,
       [](const WhatIf& run) { return duration_text(run.equal_after); });
   return table.text;
 }
@@ -157,37 +158,38 @@ nlohmann::ordered_json json_of(const Incident& incident, const std::vector<WhatI
 
 std::string replay_help() {
   return "capstan replay DIRECTORY... [FLAGS]\n\n"
-         "What the same outage would have cost in the other mode. Given are the data\n"
-         "directories of the nodes, which ran with serve --record, or their incident.jsonl\n"
-         "alone, or the numbers of one comparison. The same requests go to the same nodes\n"
-         "at the same moments, and the same nodes are out of reach, in simulated time:\n"
-         "always with the same result.\n\n"
+         "Replays a recorded outage in the other mode, in a deterministic simulation with\n"
+         "the same requests, timing and partitions. Reads the data directories or\n"
+         "incident.jsonl files of nodes run with serve --record, or a compare JSON report.\n\n"
          "  capstan replay n1.jsonl n2.jsonl n3.jsonl\n"
          "  capstan replay /var/lib/capstan --as ap,ap:counter\n"
          "  capstan replay out/compare-7.json --as cp,ap\n\n"
-         "Left out: requests that reached no node. Values are not recorded.\n\n" +
+         "Recordings omit values and requests that reached no node.\n\n"
+         "Flags\n" +
          node::options_help(kOptions, "replay");
 }
 
 int replay_main(std::span<const std::string> args) {
-  const auto parsed = node::parse(kOptions, "replay", args, node::process_environment());
+  const auto parsed = node::parse_command(kOptions, "replay", args);
   if (!parsed) return complain(parsed.error().sentence);
   if (parsed->words.empty()) {
-    return complain("give it the data directories of nodes that ran with serve --record.");
+    return complain("expected the data directories of nodes that ran with serve --record.");
   }
   std::vector<std::string> files;
-  for (std::string path : parsed->words) {
+  for (std::string path : path_arguments(*parsed)) {
     if (std::filesystem::is_directory(path)) path += "/incident.jsonl";
     // What came before, where the file had to begin anew.
     std::string text = file_text(path + ".before") + file_text(path);
-    if (text.empty()) return complain(path + " is not there, or empty.");
+    if (text.empty()) return complain(path + " is empty or cannot be read.");
     files.push_back(std::move(text));
   }
   const Result<Incident> incident = read_incident(files);
-  if (!incident) return complain("cannot replay this: " + incident.error().context + '.');
+  if (!incident) return complain("invalid recording: " + incident.error().context + '.');
   std::vector<WhatIfOptions> modes{{.mode = incident->mode == Mode::kCp ? Mode::kAp : Mode::kCp}};
   if (parsed->has("as")) modes = modes_in(parsed->text("as"));
-  if (modes.empty()) return complain("--as is cp, ap or ap:counter, or several by commas.");
+  if (modes.empty()) {
+    return complain(parsed->invalid("as", "a comma-separated list of cp, ap, ap:counter").sentence);
+  }
 
   set_trace_level(Level::kOff);  // the nodes' lines would be this process's
   std::vector<WhatIf> runs;
@@ -205,7 +207,7 @@ int replay_main(std::span<const std::string> args) {
            "; " + what_happened(*incident) + "\n\n" + told(*incident, runs);
     if (incident->conditional > 0) {
       text += '\n' + std::to_string(incident->conditional) +
-              " writes depended on what was there: ap refuses those, here they count as others.\n";
+              " conditional writes were replayed as plain writes. AP mode would refuse them.\n";
     }
     if (incident->left_out > 0) {
       text += '\n' + std::to_string(incident->left_out) + " requests were not recorded.\n";

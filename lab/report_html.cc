@@ -96,9 +96,9 @@ std::string plan_sentence(const RunRecord& record) {
                                 ? count + " nodes with keys of both modes"
                                 : count + " CP and " + count + ' ' + record.other() + " nodes";
   return "Capstan " + record.version + ", seed " + std::to_string(plan.seed) + ": " + nodes +
-         ", each asked for " + std::to_string(plan.writes_per_second) + " writes/s and " +
+         ". Each node received " + std::to_string(plan.writes_per_second) + " writes/s and " +
          std::to_string(2 * plan.writes_per_second) + " reads/s over " + std::to_string(plan.keys) +
-         " keys" + (plan.mixed ? " of either mode." : ".");
+         " keys" + (plan.mixed ? " per mode." : ".");
 }
 
 // ---- The table ----------------------------------------------------------------------------------
@@ -142,8 +142,8 @@ std::string value_cell(const std::string& value, const std::string& id) {
 
 std::string lost_rows(std::span<const Operation> lost, const Conflicts& conflicts) {
   std::string out =
-      "<table class=\"lost\"><thead><tr><th>key</th><th>lost value, its id</th>"
-      "<th>what won, its id</th></tr></thead><tbody>\n";
+      "<table class=\"lost\"><thead><tr><th>key</th><th>lost value and write ID</th>"
+      "<th>winning value and write ID</th></tr></thead><tbody>\n";
   for (const Operation& op : lost) {
     const auto conflict = conflicts.find(op.write_id);
     out += "<tr><td><code>" + escaped(op.key) + "</code></td><td>" + inline_sign(Sign::kLost) +
@@ -166,16 +166,15 @@ std::string lost_html(const std::string& name, const ModeRun& run, const Account
   std::string out =
       "<p>" + name + ": " + std::to_string(lost.size()) + " of " +
       std::to_string(accounts.acknowledged) +
-      " acknowledged writes were lost. Each was answered ok, and a concurrent write of the other "
-      "side won. Rule: last writer wins by hybrid clock. The bodies are in the nodes&#39; conflict "
-      "logs.</p>\n" +
+      " acknowledged writes were lost to concurrent writes. The last writer wins, ordered by "
+      "hybrid logical clock. The conflict log keeps the lost values.</p>\n" +
       lost_rows(lost.first(in_sight), conflicts);
   if (shown > in_sight) {
     out += "<details><summary>" + std::to_string(shown - in_sight) + " more</summary>\n" +
            lost_rows(lost.subspan(in_sight, shown - in_sight), conflicts) + "</details>\n";
   }
   if (lost.size() > shown) {
-    out += faint(std::to_string(lost.size() - shown) + " more are in the JSON.");
+    out += faint(std::to_string(lost.size() - shown) + " more are in the JSON report.");
   }
   return out;
 }
@@ -214,19 +213,18 @@ std::string linearizable_line(const std::string& name, ValueType type, const Mod
   const LinearizableResult& result = mode.linearizable;
   const bool registers = type == ValueType::kRegister;
   const std::string what = name + (registers ? ": is the history linearizable"
-                                             : ": did reads see what was acknowledged");
-  const std::string seen = registers ? "key by key, " + std::to_string(result.operations) +
+                                             : ": do reads include all acknowledged writes");
+  const std::string seen = registers ? "checked per key, " + std::to_string(result.operations) +
                                            " operations on " + std::to_string(result.keys) + " keys"
                                      : std::to_string(result.operations) + " reads";
   if (mode.mode == Mode::kCp) return check_line(what, result.verdict, seen, result.counterexample);
   // Without a promise nothing is broken: no colour of alarm.
   std::string out = "<li>" + what + "? <span class=\"yes\">";
   out += verdict_word(result.verdict);
-  out += "</span> <span class=\"faint\">(not promised) " + seen + "</span>";
+  out += "</span> <span class=\"faint\">(not required) " + seen + "</span>";
   if (!result.counterexample.empty()) {
-    out += "<details><summary>" +
-           std::string(registers ? "a key whose reads fit no order" : "a read that did not") +
-           "</summary><pre>" + escaped(result.counterexample) + "</pre></details>";
+    out += "<details><summary>counterexample</summary><pre>" + escaped(result.counterexample) +
+           "</pre></details>";
   }
   return out + "</li>\n";
 }
@@ -238,8 +236,8 @@ std::string checks_html(const RunRecord& record, const Figures& figures) {
     const std::string name = record.name_of(*run);
     const Accounts& accounts = mode.accounts;
     out += linearizable_line(name, record.plan.type, mode);
-    out += check_line(name + ": are all nodes equal at the end", mode.convergence.verdict,
-                      std::to_string(run->finals.size()) + " full dumps compared, " +
+    out += check_line(name + ": did the replicas converge", mode.convergence.verdict,
+                      std::to_string(run->finals.size()) + " replicas compared, " +
                           std::to_string(mode.convergence.differing_keys) + " keys differ",
                       mode.convergence.detail);
     out += check_line(name + ": is every acknowledged write accounted for", accounts.verdict,
@@ -247,14 +245,14 @@ std::string checks_html(const RunRecord& record, const Figures& figures) {
                           std::to_string(accounts.acknowledged) + ": " +
                           std::to_string(accounts.survived + accounts.merged) + " survived, " +
                           std::to_string(accounts.superseded) + " superseded, " +
-                          std::to_string(accounts.lost) + " lost with a record",
+                          std::to_string(accounts.lost) + " lost and logged",
                       accounts.detail);
   }
   out += check_line(
-      "Both: did the cut cut something", figures.cut_was_real,
+      "Both: did the fault have an effect", figures.cut_was_real,
       "CP did not accept " + std::to_string(figures.cp.alone.refused + figures.cp.alone.unknown) +
           " writes at " + names_of(record.plan.sides.front()) + "; in " + record.other() + " " +
-          std::to_string(figures.ap.keys_with_two_values) + " keys had two values",
+          std::to_string(figures.ap.keys_with_two_values) + " keys diverged",
       "");
   return out + "</ul>\n";
 }
@@ -275,41 +273,44 @@ std::string verdict_paragraph(const RunRecord& record, const Figures& figures) {
   if (broken.empty()) {
     return "<p class=\"verdict\">" + escaped(verdict_sentences(record, figures)) + "</p>\n";
   }
-  return "<p class=\"verdict bad\">A promise was broken, or could not be decided.</p>\n<pre>" +
-         escaped(broken) + "</pre>\n";
+  return "<p class=\"verdict bad\">A check failed or was undecided.</p>\n<pre>" + escaped(broken) +
+         "</pre>\n";
 }
 
 }  // namespace
 
 std::string report_html(const RunRecord& record, const Figures& figures) {
+  const std::string title =
+      std::string("CP and ") + record.other() +
+      (record.plan.fault == Fault::kCut ? " under a network partition" : " under the same fault");
   std::string out =
       "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><meta name=\"viewport\" "
-      "content=\"width=device-width, initial-scale=1\"><title>Capstan: both sides of one "
-      "partition, seed " +
-      std::to_string(record.plan.seed) + "</title><style>" + kStyle + "</style></head><body>\n";
-  out += "<h1>Both sides of one partition</h1>\n";
+      "content=\"width=device-width, initial-scale=1\"><title>Capstan: " +
+      title + ", seed " + std::to_string(record.plan.seed) + "</title><style>" + kStyle +
+      "</style></head><body>\n";
+  out += "<h1>" + title + "</h1>\n";
   out += verdict_paragraph(record, figures) + faint(plan_sentence(record));
-  out += section("What each choice cost", table_html(record, figures));
+  out += section("Scorecard", table_html(record, figures));
   if (const std::string replay = replay_html(record.pictures); !replay.empty())
-    out += section("The run again", replay);
-  out += section("What each node answered to writes", lanes_plots(record, figures));
+    out += section("Playback", replay);
+  out += section("Write outcomes by node", lanes_plots(record, figures));
   out += section("Writes accepted per second", accepted_plots(record, figures));
-  out += section("Latency of writes, slowest of each 0.2 s", latency_plots(record, figures));
-  out += section("Keys that differ between nodes", divergence_plots(record));
-  out += section("Writes lost", lost_html("CP", record.cp, figures.cp.accounts) +
+  out += section("Write latency, maximum per 0.2 s", latency_plots(record, figures));
+  out += section("Keys that differ between replicas", divergence_plots(record));
+  out += section("Lost writes", lost_html("CP", record.cp, figures.cp.accounts) +
                                     lost_html(record.other(), record.ap, figures.ap.accounts));
   if (is_usual_cut(record.plan)) {
-    out += section("The exercise's diagram, with this run's counts",
-                   exercise_diagram(record, figures));
+    out += section("The CAP trade-off in this run", exercise_diagram(record, figures));
   }
-  out += section("What happened", story_html(record));
-  out += section("What clients saw in the middle of the cut",
+  out += section("Event log", story_html(record));
+  out += section("Sample requests during the fault",
                  client_view(record, record.cp) + client_view(record, record.ap));
   out += section("Checks", checks_html(record, figures));
-  out += section("Repeat it", "<pre>" + escaped(repeat_command(record.plan)) + "</pre>" +
-                                  faint("Capstan " + record.version +
-                                        (record.machine.empty() ? "" : ", " + record.machine) +
-                                        ". Figures are of this run on this machine."));
+  out += section("Reproduce this run",
+                 "<pre>" + escaped(repeat_command(record.plan)) + "</pre>" +
+                     faint("Capstan " + record.version +
+                           (record.machine.empty() ? "" : ", " + record.machine) +
+                           ". The results come from a single run."));
   return out + "</body></html>\n";
 }
 

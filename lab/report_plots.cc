@@ -55,7 +55,8 @@ Chart chart_of(const RunRecord& record, const ModeRun& run, const std::string& t
           .seconds = seconds_shown(record),
           .cut_from = seconds(run.cut_at),
           .cut_to = seconds(run.heal_at),
-          .cut_text = (record.plan.fault == Fault::kCut ? "cut: " : "") + fault_text(record.plan)};
+          .cut_text =
+              (record.plan.fault == Fault::kCut ? "partition: " : "") + fault_text(record.plan)};
 }
 
 std::string figure(const std::string& name, const Chart& chart) {
@@ -86,17 +87,17 @@ std::vector<std::size_t> splits(const Sides& sides) {
 // The worst answer in each slot: one refusal among many accepted writes is worth seeing.
 Chart lanes_chart(const RunRecord& record, const ModeRun& run, const ModeFigures& figures) {
   constexpr Micros kSlots = 28;
-  Chart chart = chart_of(record, run, "answers to writes, one lane a node", "node");
+  Chart chart = chart_of(record, run, "write outcomes by node", "node");
   for (std::uint32_t node = 0; node < record.plan.nodes; ++node) {
     chart.lanes.push_back(node_name(node));
   }
   chart.splits = splits(record.plan.sides);
   const SideFigures& alone = figures.alone;
   chart.summary =
-      "During the " + std::string(record.plan.fault == Fault::kCut ? "cut " : "fault ") +
+      "During the " + std::string(record.plan.fault == Fault::kCut ? "partition, " : "fault, ") +
       listed(record.plan.sides.front()) + " accepted " + part_of(alone.accepted, alone.writes) +
-      " writes, refused " + std::to_string(alone.refused) + " and left " +
-      std::to_string(alone.unknown) + " unknown; " + listed(others(record)) + " accepted " +
+      " writes (" + std::to_string(alone.refused) + " refused, " + std::to_string(alone.unknown) +
+      " unknown); " + listed(others(record)) + " accepted " +
       part_of(figures.together.accepted, figures.together.writes) + ".";
   const Micros slot = std::max<Micros>(run.load_end / kSlots, 1);
   std::map<std::pair<Micros, std::uint32_t>, Sign> worst;
@@ -129,11 +130,12 @@ Chart accepted_chart(const RunRecord& record, const ModeRun& run, const ModeFigu
     }
   }
   Chart chart = chart_of(record, run, "writes accepted per second, by side", "writes/s");
-  chart.summary = "Longest time without an accepted write meanwhile: " + first(record) + ' ' +
-                  duration_text(figures.alone.longest_silence) + ", " + names_of(others(record)) +
-                  ' ' + duration_text(figures.together.longest_silence) + ".";
+  chart.summary = "Longest write outage: " + duration_text(figures.alone.longest_silence) + " at " +
+                  listed(record.plan.sides.front()) + ", " +
+                  duration_text(figures.together.longest_silence) + " at " +
+                  listed(others(record)) + ".";
   if (figures.together.longest_silence >= kBucket) {
-    chart.summary += " A peak after such a silence is of writes that had waited.";
+    chart.summary += " Queued writes cause a spike after an outage.";
   }
   chart.series = {{first(record), "n1"}, {names_of(others(record)), "others"}};
   for (std::size_t side = 0; side < 2; ++side) {
@@ -159,12 +161,12 @@ Chart latency_chart(const RunRecord& record, const ModeRun& run, const ModeFigur
                                               : refused_or_unknown][op.start / kSlot];
     worst = std::max(worst, op.end - op.start);
   }
-  Chart chart = chart_of(record, run, "write latency over time, slowest of each 0.2 s", "ms");
-  chart.summary = "Accepted: median " + duration_text(figures.write_p50) + ", 99th percentile " +
+  Chart chart = chart_of(record, run, "write latency over time, maximum per 0.2 s", "ms");
+  chart.summary = "Accepted writes: p50 " + duration_text(figures.write_p50) + ", p99 " +
                   duration_text(figures.write_p99) + ".";
   if (figures.alone.refusal_p99 >= 0) {
-    chart.summary += " A refusal at " + first(record) + ": " +
-                     duration_text(figures.alone.refusal_p99) + " or less for 99 of 100.";
+    chart.summary +=
+        " Refusals at " + first(record) + ": p99 " + duration_text(figures.alone.refusal_p99) + ".";
   }
   chart.logarithmic = true;
   chart.gap = 0.5;
@@ -183,12 +185,12 @@ Chart latency_chart(const RunRecord& record, const ModeRun& run, const ModeFigur
 // ---- Divergence ---------------------------------------------------------------------------------
 
 Chart divergence_chart(const RunRecord& record, const ModeRun& run) {
-  Chart chart = chart_of(record, run, "keys that differ between nodes over time", "keys");
-  chart.summary = "Clients could read two values for " + std::to_string(run.keys_with_two_values) +
+  Chart chart = chart_of(record, run, "keys that differ between replicas over time", "keys");
+  chart.summary = "Clients could read divergent values for " +
+                  std::to_string(run.keys_with_two_values) +
                   (run.keys_with_two_values == 1 ? " key." : " keys.");
   if (run.mode == Mode::kCp && is_usual_cut(record.plan)) {
-    chart.summary +=
-        " n1 falls behind, and does not answer from what it has unless asked for a stale read.";
+    chart.summary += " n1 lags behind and refuses reads unless the client asks for a stale read.";
   }
   chart.series = {{"", "apart"}};
   for (const DivergenceSample& sample : run.divergence) {
@@ -251,10 +253,9 @@ Sign sign_of(Outcome outcome) {
 std::string lanes_plots(const RunRecord& record, const Figures& figures) {
   return pair(record, lanes_chart(record, record.cp, figures.cp),
               lanes_chart(record, record.ap, figures.ap)) +
-         "<p class=\"faint under\">Each sign is the worst answer within its time. ok-local: "
-         "durable "
-         "on this node, another one out of reach. refused: surely not applied. unknown: applied or "
-         "not, nobody could say.</p>\n";
+         "<p class=\"faint under\">Each symbol shows the worst outcome in its interval. ok-local: "
+         "accepted by this node while a peer was unreachable. refused: not applied. unknown: may "
+         "or may not have been applied.</p>\n";
 }
 
 std::string accepted_plots(const RunRecord& record, const Figures& figures) {
@@ -277,8 +278,8 @@ std::string exercise_diagram(const RunRecord& record, const Figures& figures) {
   const ModeFigures& ap = figures.ap;
   const auto count = [](std::uint64_t n, const char* what) { return std::to_string(n) + what; };
   std::string out =
-      "<svg class=\"diagram\" viewBox=\"0 0 420 450\" role=\"img\" aria-label=\"The exercise's "
-      "diagram with this run's counts\"><title>Consistency or availability</title><defs><marker "
+      "<svg class=\"diagram\" viewBox=\"0 0 420 450\" role=\"img\" aria-label=\"The CAP "
+      "trade-off in this run\"><title>Consistency or availability</title><defs><marker "
       "id=\"tip\" viewBox=\"0 0 8 8\" refX=\"7\" refY=\"4\" markerWidth=\"7\" markerHeight=\"7\" "
       "orient=\"auto\"><path class=\"arrow\" d=\"M0 0L8 4L0 8\"/></marker></defs>";
   out +=
@@ -295,12 +296,12 @@ std::string exercise_diagram(const RunRecord& record, const Figures& figures) {
               {count(ap.alone.accepted, " accepted"), "boxnumber ok-local"},
               {count(ap.alone.refused, " refused"), "boxnumber refused"}});
   out += box(kCp, 322,
-             {{"Data remain consistent"},
-              {"keys with two values:"},
+             {{"Data stays consistent"},
+              {"divergent keys:"},
               {std::to_string(cp.keys_with_two_values), "boxnumber"}});
   out += box(kAp, 322,
              {{"Temporary inconsistency"},
-              {"keys with two values:"},
+              {"divergent keys:"},
               {std::to_string(ap.keys_with_two_values), "boxnumber"}});
   out += box(
       kMiddle, 424,

@@ -41,8 +41,9 @@ RevisionsResult check_time(const Operations& ops) {
     }
     if (highest == nullptr || op->revision > highest->revision) continue;
     if (op->revision == highest->revision && !made_revision(*op)) continue;
-    return no("who began after revision " + std::to_string(highest->revision) +
-                  " had been answered got " + std::to_string(op->revision),
+    return no("an operation returned revision " + std::to_string(op->revision) +
+                  " but started after revision " + std::to_string(highest->revision) +
+                  " was acknowledged",
               {highest, op});
   }
   return {};
@@ -83,7 +84,7 @@ class KeyOrder {
         by = writer == unknown_.end() || gone_.contains(*value) ? nullptr : writer->second;
       }
       if (by == nullptr || by->start > op.end || seen_at_ == at) {
-        return no("it is not what revision " + std::to_string(at) + " holds", {by_, &op});
+        return no("the observed value does not match revision " + std::to_string(at), {by_, &op});
       }
       become(value, by);
     }
@@ -129,7 +130,7 @@ RevisionsResult check_revisions(const History& history) {
   std::ranges::sort(writes, {}, &Operation::revision);
   const auto twice = std::ranges::adjacent_find(writes, {}, &Operation::revision);
   if (twice != writes.end()) {
-    return no("two writes made revision " + std::to_string(twice[0]->revision),
+    return no("two writes created revision " + std::to_string(twice[0]->revision),
               {twice[0], twice[1]});
   }
 

@@ -113,18 +113,18 @@ void side_rows(const SideFigures& cp, const SideFigures& ap, std::size_t name_wi
   rows.push_back(
       {"  " + name + "writes accepted", of(cp.accepted, cp.writes), of(ap.accepted, ap.writes)});
   if (cp.majority) {
-    rows.push_back({"  " + blank + "  longest silence", duration_text(cp.longest_silence),
+    rows.push_back({"  " + blank + "  longest write outage", duration_text(cp.longest_silence),
                     duration_text(ap.longest_silence)});
     return;
   }
   rows.push_back({"  " + blank + "  refused / unknown", slash(cp.refused, cp.unknown),
                   slash(ap.refused, ap.unknown)});
-  rows.push_back({"  " + blank + "  time to a refusal, p99", duration_text(cp.refusal_p99),
+  rows.push_back({"  " + blank + "  refusal latency p99", duration_text(cp.refusal_p99),
                   duration_text(ap.refusal_p99)});
 }
 
 void during_the_cut(Fault fault, const ModeFigures& cp, const ModeFigures& ap, Rows& rows) {
-  rows.push_back({fault == Fault::kCut ? "during the cut" : "meanwhile"});
+  rows.push_back({fault == Fault::kCut ? "during the partition" : "during the fault"});
   std::size_t name_width = 10;
   for (const SideFigures& side : cp.sides) {
     name_width = std::max(name_width, names_of(side.nodes).size() + 2);
@@ -132,18 +132,17 @@ void during_the_cut(Fault fault, const ModeFigures& cp, const ModeFigures& ap, R
   for (std::size_t i = 0; i < cp.sides.size(); ++i) {
     side_rows(cp.sides[i], ap.sides[i], name_width, rows);
   }
+  rows.push_back({"  stale reads", stale_text(cp.stale), stale_text(ap.stale)});
   rows.push_back(
-      {"  reads older than an acknowledged write", stale_text(cp.stale), stale_text(ap.stale)});
-  rows.push_back({"  two values for one key at once", keys_text(cp.keys_with_two_values),
-                  keys_text(ap.keys_with_two_values)});
+      {"  divergent keys", keys_text(cp.keys_with_two_values), keys_text(ap.keys_with_two_values)});
 }
 
-// "  n1 accepts again / all nodes equal again"
+// "  time until n1 is writable / converged"
 std::string again_label(const Sides& sides) {
-  if (!majority_side(sides)) return "  all nodes accept again / all equal again";
+  if (!majority_side(sides)) return "  time until all are writable / converged";
   const Side nodes = cut_off(sides);
-  return "  " + names_of(nodes) + (nodes.size() == 1 ? " accepts" : " accept") +
-         " again / all nodes equal again";
+  return "  time until " + names_of(nodes) + (nodes.size() == 1 ? " is" : " are") +
+         " writable / converged";
 }
 
 void after_the_heal(const Sides& sides, const ModeFigures& cp, const ModeFigures& ap, Rows& rows) {
@@ -156,12 +155,12 @@ void after_the_heal(const Sides& sides, const ModeFigures& cp, const ModeFigures
                   number(ap.accounts.acknowledged)});
   rows.push_back({"    survived / superseded / merged / expired", fates_text(cp.accounts),
                   fates_text(ap.accounts)});
-  rows.push_back({"    lost (a concurrent write won; body kept)", number(cp.accounts.lost),
-                  number(ap.accounts.lost)});
   rows.push_back(
-      {"  \"unknown\" ones: applied / not", unknown_text(cp.accounts), unknown_text(ap.accounts)});
+      {"    lost to a concurrent write", number(cp.accounts.lost), number(ap.accounts.lost)});
+  rows.push_back({"  unknown outcome: applied / not applied", unknown_text(cp.accounts),
+                  unknown_text(ap.accounts)});
   rows.push_back(
-      {"  bytes to reconcile", bytes_text(cp.reconcile_bytes), bytes_text(ap.reconcile_bytes)});
+      {"  reconciliation traffic", bytes_text(cp.reconcile_bytes), bytes_text(ap.reconcile_bytes)});
 }
 
 void checks(ValueType type, const Figures& figures, Rows& rows) {
@@ -169,17 +168,17 @@ void checks(ValueType type, const Figures& figures, Rows& rows) {
   const ModeFigures& ap = figures.ap;
   const auto text = [](Verdict verdict) { return std::string(to_text(verdict)); };
   rows.push_back({"checks"});
-  rows.push_back({type == ValueType::kRegister ? "  linearizable"
-                                               : "  every read saw all that was acknowledged",
-                  text(cp.linearizable.verdict),
-                  ap.mode == Mode::kCp ? text(ap.linearizable.verdict) : "not promised"});
   rows.push_back(
-      {"  all nodes equal at the end", text(cp.convergence.verdict), text(ap.convergence.verdict)});
+      {type == ValueType::kRegister ? "  linearizable" : "  reads include all acknowledged writes",
+       text(cp.linearizable.verdict),
+       ap.mode == Mode::kCp ? text(ap.linearizable.verdict) : "not required"});
+  rows.push_back(
+      {"  replicas converged", text(cp.convergence.verdict), text(ap.convergence.verdict)});
   rows.push_back({"  every acknowledged write accounted for", accounted_text(cp.accounts),
                   accounted_text(ap.accounts)});
   if (figures.cut_was_real != Verdict::kYes) {
     rows.push_back(
-        {"  the cut cut something", text(figures.cut_was_real), text(figures.cut_was_real)});
+        {"  the fault had an effect", text(figures.cut_was_real), text(figures.cut_was_real)});
   }
 }
 
@@ -248,24 +247,26 @@ static std::string etcd_sentence(const Figures& figures) {
   const auto told_after = [](const ModeFigures& mode) {
     return duration_text(std::max(mode.alone.refusal_p99, mode.alone.unknown_max));
   };
-  return "Whoever asked there knew after at most " + told_after(figures.cp) + ", with etcd after " +
-         told_after(figures.ap) + ".";
+  return "Failed writes returned within " + told_after(figures.cp) + " with Capstan and " +
+         told_after(figures.ap) + " with etcd.";
 }
 
 static std::string in_the_end(ValueType type, const Accounts& ap) {
   switch (type) {
     case ValueType::kRegister:
-      return counted(ap.lost, "acknowledged write") + " lost to a concurrent one, bodies kept." +
-             (ap.lost > 0 ? " Numbers and sets would have lost none: --type counter." : "");
+      if (ap.lost == 0) return "no acknowledged write was lost.";
+      return counted(ap.lost, "acknowledged write") + (ap.lost == 1 ? " was" : " were") +
+             " lost to concurrent writes. The conflict log keeps the lost values. CRDT counters "
+             "and sets lose no updates: try --type counter.";
     case ValueType::kCounter:
-      return "all " + counted(ap.merged, "acknowledged addition") + " counted in the end.";
+      return "the final counters include all " + counted(ap.merged, "acknowledged increment") + '.';
     case ValueType::kSet:
-      return "all " + counted(ap.merged, "acknowledged element") + " are there in the end.";
+      return "the final sets contain all " + counted(ap.merged, "acknowledged element") + '.';
     case ValueType::kSiblings:
-      return "none was lost: " + counted(ap.superseded, "value") +
-             " replaced by who had seen them, " + std::to_string(ap.merged) + " still there.";
+      return "no write was lost (" + counted(ap.superseded, "value") + " superseded, " +
+             std::to_string(ap.merged) + " kept).";
     case ValueType::kBounded:
-      return "no more was taken than was there: " + std::to_string(ap.merged) + " in all.";
+      return "no counter fell below zero after " + counted(ap.merged, "decrement") + '.';
   }
   return "";
 }
@@ -276,11 +277,11 @@ std::string verdict_sentences(const RunRecord& record, const Figures& figures) {
   const std::string seconds = formatted("%.1f s", static_cast<double>(cut) / kSecond);
   if (record.plan.fault == Fault::kSlowDisk) {
     const std::string who = names_of(record.plan.sides.front());
-    return wrapped("Nobody was given up. Who wrote through " + who + " waited at most " +
+    return wrapped("The slowest accepted write through " + who + " took " +
                    duration_text(figures.cp.alone.longest_wait) +
-                   " in CP, where a majority of disks is enough, and " +
+                   " in CP, which waits for a majority of disks, and " +
                    duration_text(figures.ap.alone.longest_wait) +
-                   " in AP, where each node answers for its own.");
+                   " in AP, which waits for the local disk.");
   }
   const bool bridge = record.plan.fault == Fault::kBridge;
   SideFigures given_up, ap;  // sums
@@ -295,18 +296,19 @@ std::string verdict_sentences(const RunRecord& record, const Figures& figures) {
   }
   std::string out =
       majority_side(record.plan.sides) && !bridge
-          ? "CP gave up " + names_of(cut_off(record.plan.sides)) + " for " + seconds +
-                " and lost nothing: " + of(given_up.writes - given_up.accepted, given_up.writes) +
-                (given_up.writes == 1 ? " write" : " writes") + " there not accepted"
-          : (bridge ? "Only " + node_name(record.plan.nodes - 1) + " heard all"
+          ? "CP did not accept " + of(given_up.writes - given_up.accepted, given_up.writes) +
+                (given_up.writes == 1 ? " write" : " writes") + " sent to " +
+                names_of(cut_off(record.plan.sides), ", ") + " during the " + seconds +
+                (record.plan.fault == Fault::kCut ? " partition" : " fault")
+          : (bridge ? "Only " + node_name(record.plan.nodes - 1) + " could reach all nodes"
                     : std::string("No side had a majority")) +
-                ": for " + seconds + " CP accepted " + of(given_up.accepted, given_up.writes) +
-                (given_up.writes == 1 ? " write" : " writes") + " and lost nothing";
-  out += ", none acknowledged is gone. ";
+                " for " + seconds + ". CP accepted " + of(given_up.accepted, given_up.writes) +
+                (given_up.writes == 1 ? " write" : " writes");
+  out += " and lost no acknowledged write. ";
   if (record.plan.against_etcd) return wrapped(out + etcd_sentence(figures));
-  out += ap.accepted == ap.writes ? std::string("AP never said no")
+  out += ap.accepted == ap.writes ? std::string("AP accepted every write")
                                   : "AP accepted " + of(ap.accepted, ap.writes) + " writes";
-  out += "; " + counted(figures.ap.keys_with_two_values, "key") + " had two values, and " +
+  out += "; " + counted(figures.ap.keys_with_two_values, "key") + " diverged, and " +
          in_the_end(record.plan.type, figures.ap.accounts);
   return wrapped(out);
 }
@@ -322,23 +324,23 @@ std::string broken_promises(const RunRecord& record, const Figures& figures) {
              indented(mode.linearizable.counterexample);
     }
     if (mode.convergence.verdict != Verdict::kYes) {
-      out += name + ": not all nodes are equal: " + mode.convergence.detail + '\n';
+      out += name + ": the replicas did not converge: " + mode.convergence.detail + '\n';
     }
     if (mode.accounts.verdict != Verdict::kYes) {
-      out += name + ": the accounts do not close\n" + indented(mode.accounts.detail);
+      out += name + ": not every write is accounted for\n" + indented(mode.accounts.detail);
     }
   }
   if (figures.cut_was_real != Verdict::kYes) {
-    out += "the cut cut nothing: no write was refused in CP and no key differed in AP\n";
+    out += "the fault had no effect: CP refused no write and no key diverged in AP\n";
   }
-  if (!out.empty()) out += "repeat it: " + repeat_command(record.plan) + '\n';
+  if (!out.empty()) out += "to reproduce: " + repeat_command(record.plan) + '\n';
   return out;
 }
 
 std::string score_title(const RunRecord& record) {
   const Micros cut = record.plan.heal_at - record.plan.cut_at;
-  return "Same load, same seed, same " +
-         std::string(record.plan.fault == Fault::kCut ? "cut: " : "fault: ") +
+  return "Same load and seed, " +
+         std::string(record.plan.fault == Fault::kCut ? "partition: " : "fault: ") +
          fault_text(record.plan) + " for " +
          formatted("%.1f s", static_cast<double>(cut) / kSecond);
 }
@@ -348,7 +350,7 @@ std::vector<ScoreRow> score_rows(const RunRecord& record, const Figures& figures
   const ModeFigures& ap = figures.ap;
   Rows rows;
   during_the_cut(record.plan.fault, cp, ap, rows);
-  rows.push_back({"always"});
+  rows.push_back({"whole run"});
   rows.push_back({"  write latency p50 / p99", two_durations(cp.write_p50, cp.write_p99),
                   two_durations(ap.write_p50, ap.write_p99)});
   rows.push_back(

@@ -54,7 +54,7 @@ std::string Session::endpoints(Mode mode, const std::string& at) const {
 
 int Session::use(const std::vector<std::string>& words) {
   if (words.size() != 2 || (words[1] != "cp" && words[1] != "ap"))
-    return complain("use cp, or use ap");
+    return complain("usage: use cp|ap");
   mode_ = words[1] == "cp" ? Mode::kCp : Mode::kAp;
   return node::kExitDone;
 }
@@ -63,7 +63,7 @@ int Session::stay_at(const std::vector<std::string>& words) {
   const std::string name = words.size() == 2 ? words[1] : "";
   const std::vector<std::string> known = nodes();
   if (words.size() > 2 || (!name.empty() && std::ranges::find(known, name) == known.end()))
-    return complain("node " + known.front() + " to " + known.back() + ", or node alone for any");
+    return complain("usage: node [NAME], where NAME is " + known.front() + " to " + known.back());
   node_ = name;
   return node::kExitDone;
 }
@@ -77,8 +77,8 @@ int Session::set_load(const std::vector<std::string>& words) {
   const bool number = error == std::errc{} && end == rate.data() + rate.size();
   if ((!number && rate != "off") || load.per_second > kLoadMax ||
       words.size() != (load.adds ? 4 : 3)) {
-    return complain("lab load 50, lab load 50 counters, or lab load off: requests a second, to " +
-                    std::to_string(kLoadMax) + ", through every node of both");
+    return complain("usage: lab load N [counters], or lab load off. N is 0 to " +
+                    std::to_string(kLoadMax) + " requests per second per node.");
   }
   stage_.set_load(load);
   return node::kExitDone;
@@ -178,7 +178,7 @@ int Session::race(const std::string& key, const std::string& value,
   const auto leader = std::ranges::find_if(views, [](const node::NodeView& view) {
     return view.status && view.status->role == "leader" && view.status->alone_for < 0;
   });
-  if (leader == views.end()) return complain("nobody leads");
+  if (leader == views.end()) return complain("the cluster has no leader");
   const auto at = [&](Mode mode, std::size_t node) {
     return node::Endpoint{{"127.0.0.1", stage_.ports(mode)[node]}, false};
   };
@@ -203,7 +203,7 @@ int Session::race(const std::string& key, const std::string& value,
   node::ApiClient client(kWritePatience);
   client.ask_all(calls);
   const node::ApiAnswer answer = client.ask(put);
-  complain(leader->name + " led, and is cut off. " + answer.reply.detail);
+  complain("Isolated the leader, " + leader->name + ".\n" + answer.reply.detail);
   return node::exit_code(answer.reply.outcome, answer.reply.reason);
 }
 

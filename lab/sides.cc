@@ -32,9 +32,9 @@ Result<Sides> parse_sides(std::string_view text, std::uint32_t nodes) {
     std::ranges::sort(side);
   }
   if (nodes_in(sides) != nodes) {
-    return fail(ErrorCode::kInvalid, "every node is on one side, and there are " +
-                                         std::to_string(nodes) +
-                                         "; like this: " + cut_text(first_alone(nodes)));
+    return fail(ErrorCode::kInvalid,
+                "each of the " + std::to_string(nodes) +
+                    " nodes must be on a side, for example: " + cut_text(first_alone(nodes)));
   }
   return sides;
 }

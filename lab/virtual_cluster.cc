@@ -290,7 +290,7 @@ Status VirtualCluster::restart(std::uint32_t node) {
 
 void VirtualCluster::ask(std::uint32_t node, RequestBody body, Answer answer) {
   Node& at = *nodes_[node];
-  if (at.machine == nullptr) return answer(refused(Reason::kUnreachable, "it does not run"));
+  if (at.machine == nullptr) return answer(refused(Reason::kUnreachable, "the node is down"));
   Request request;
   request.body = std::move(body);
   at.post([&at, r = std::move(request), a = std::move(answer)]() mutable {
@@ -315,7 +315,7 @@ void VirtualCluster::conflicts(std::uint32_t node,
 
 void VirtualCluster::status(std::uint32_t node, std::function<void(Result<StatusResult>)> done) {
   const Node& at = *nodes_[node];
-  if (at.machine == nullptr || at.paused) return done(fail(ErrorCode::kNotFound, "no answer"));
+  if (at.machine == nullptr || at.paused) return done(fail(ErrorCode::kNotFound, "no response"));
   done(at.machine->describe());
 }
 

@@ -106,7 +106,7 @@ WhatIf Rerun::run() {
     return ready == cluster_.size();
   };
   if (!run_while_waiting(kStartsWithin, all_ready)) {
-    out_.failure = "the nodes did not get ready";
+    out_.failure = "the nodes did not become ready";
     return std::move(out_);
   }
   clients_ = cluster_.clients(time_.now());
@@ -115,7 +115,7 @@ WhatIf Rerun::run() {
   settle();
   ask_finals(cluster_, *clients_, [this](Finals finals) { judge(clients_->take(), finals); });
   if (!run_while_waiting(kSettlePatience, [this] { return judged_; })) {
-    out_.failure = "a node did not tell what it holds";
+    out_.failure = "a node did not report its final state";
   }
   return std::move(out_);
 }
@@ -148,7 +148,7 @@ void Rerun::change(const Incident::Change& change) {
   } else if (!change.works) {
     cluster_.kill(change.a);
   } else if (!cluster_.restart(change.a)) {
-    out_.failure = incident_.nodes[change.a] + " did not start again";
+    out_.failure = incident_.nodes[change.a] + " did not restart";
   }
   out_.equal_after = -1;
   if (!apart_.empty()) return;

@@ -42,12 +42,12 @@ TEST_CASE("causal: the table of small histories is judged right") {
     const char* afterwards;
     const char* wrong;  // what the verdict begins with
   };
-  const char* const replaced = "Who had seen the first was shown what it had replaced";
-  const char* const no_order = "No order of writes is true for all who read them";
+  const char* const replaced = "A read missed a write that causally precedes it";
+  const char* const no_order = "No write order satisfies all reads";
   const Row rows[] = {
       {"nothing happened", "", "", ""},
       {"a read of what is not there", "1 x?", "", ""},
-      {"a value nobody wrote", "1 x?a", "", "Nobody wrote what was read"},
+      {"a value nobody wrote", "1 x?a", "", "A read returned a value that was never written"},
       {"one's own write", "1 x=a, 1 x?a", "", ""},
       {"one's own write is missing", "1 x=a, 1 x?", "", replaced},
       {"another's may be", "1 x=a, 2 x?", "", ""},
@@ -61,7 +61,7 @@ TEST_CASE("causal: the table of small histories is judged right") {
        "1 x=a, 2 x=b, 3 x?a, 3 x?b, 4 x?b, 4 x?a", "", no_order},
       {"in two orders for one", "1 x=a, 2 x=b, 3 x?a, 3 x?b, 3 x?a", "", no_order},
       {"what was not answered may be there, or not", "1 x~a, 1 x?, 2 x?a", "", ""},
-      {"from the future", "1 x?a, 1 y=b, 2 y?b, 2 x=a", "", "Each was seen before the next began"},
+      {"from the future", "1 x?a, 1 y=b, 2 y?b, 2 x=a", "", "These operations form a causal cycle"},
       {"in the end all is there", "1 x=a, 2 x=b, 1 y=c", "9 x?b, 9 y?c", ""},
       {"in the end something is missing", "1 x=a", "9 x?", replaced},
       {"in the end an older one is there", "1 x=a, 1 x=b", "9 x?a", replaced},

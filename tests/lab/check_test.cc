@@ -100,9 +100,7 @@ TEST_CASE("check: what the nodes show in the end, and whether all that was ackno
 
   const Judged gone = judge_accounts(with({get(4, 30, "d")}));
   CHECK(gone.verdict == Verdict::kNo);
-  CHECK(gone.why ==
-        "3 acknowledged writes: 1 are there, 1 were replaced by who had seen them, 1 are gone; the "
-        "first:");
+  CHECK(gone.why == "3 acknowledged writes: 1 survived, 1 superseded, 1 lost; first lost write:");
   REQUIRE(gone.guilty.size() == 2);
   CHECK(gone.guilty[0].value == "c");
   const History one_after_other{writes[0], writes[1], get(4, 30, "c")};
@@ -117,7 +115,7 @@ TEST_CASE("check: what the nodes show in the end, and whether all that was ackno
   elsewhere.key = "other";
   const Judged half = judge_accounts({writes[0], writes[1], elsewhere, get(4, 30, "c")});
   CHECK(half.verdict == Verdict::kUnknown);
-  CHECK(half.why.ends_with("; nobody has read the keys of 1 more"));
+  CHECK(half.why.ends_with("; 1 more unchecked (no final read)"));
   CHECK(judge_convergence(with({get(4, 30, "d")})).verdict == Verdict::kUnknown);
   // Elements stay elements where another key was deleted.
   Operation element = put(1, 0, "x"), erased = replacing(2, 10, "", "y");
@@ -143,7 +141,8 @@ TEST_CASE("check: verdict, exit code and picture, as on the command line") {
   CHECK(run("cat good | " + check + "- --for=causal").out == "causal: yes, 400 operations\n");
   const test::Said no = run(check + "bad --svg=why.svg");
   CHECK(no.code == 1);
-  CHECK(no.out.starts_with("linearizable: no, 401 operations\nno order of these operations on k"));
+  CHECK(no.out.starts_with(
+      "linearizable: no, 401 operations\nno linearization exists for these operations on k"));
   CHECK(std::ranges::count(no.out, '\n') == 5);
   const std::string picture = file_text(scratch->path() + "/why.svg");
   CHECK(picture.starts_with("<svg "));
@@ -151,7 +150,7 @@ TEST_CASE("check: verdict, exit code and picture, as on the command line") {
   run("echo nonsense >> bad");
   const test::Said broken = run(check + "bad");
   CHECK(broken.code == 2);
-  CHECK(broken.out == "capstan check: bad: history line 402 is no operation.\n");
+  CHECK(broken.out == "capstan check: bad: line 402: expected a JSON object.\n");
   CHECK(run(check + "none").code == 2);
 }
 

@@ -170,7 +170,7 @@ TEST_CASE("compare: with five nodes AP takes every write on every side, CP only 
     CHECK(json["ap"].contains("equal_again_after_us"));
     const std::string page = file_text(out + "/compare-3.html");
     CHECK(page.find(">n5</text>") != std::string::npos);
-    CHECK(page.find("exercise&#39;s diagram") == std::string::npos);  // which has n1 | n2 n3
+    CHECK(page.find("The CAP trade-off") == std::string::npos);  // which has n1 | n2 n3
   }
 }
 
@@ -275,22 +275,26 @@ TEST_CASE("compare and bench: a wrong call is a sentence and exit 2, nothing is 
   };
   const Row rows[] = {
       {{"compare", "--sede=3"}, "did you mean --seed?"},
-      {{"compare", "--rate=0"}, "--rate is from 1"},
-      {{"compare", "--nodes=1"}, "--nodes is from 2 to 7."},
-      {{"compare", "--nodes=5", "--cut=n1"}, "--cut: it takes two sides"},
+      {{"compare", "--rate=0"}, "--rate=0 is invalid; expected 1 to 20000."},
+      {{"compare", "--nodes=1"}, "--nodes=1 is invalid; expected 2 to 7."},
+      {{"compare", "--nodes=5", "--cut=n1,n2,n3,n4,n5"},
+       "--cut: \"n1,n2,n3,n4,n5\" names every node"},
       {{"compare", "--cut=n1/n2"},
-       "every node is on one side, and there are 3; like this: n1 / n2,n3"},
-      {{"compare", "--cut=n1/n2,n4"}, "no node is called \"n4\""},
-      {{"compare", "--scenario=flood"}, "--scenario is one of minority-leader, "},
-      {{"compare", "--type=list"}, "--type is register, counter, "},
-      {{"compare", "--net=wifi"}, "--net is loopback, netns or virtual."},
-      {{"compare", "--type=counter", "--scenario=mtu-hole"}, "a number is none"},
-      {{"compare", "--against=etcd", "--scenario=bridge"}, "a fault that etcd can be given"},
-      {{"compare", "now"}, "compare takes no words: now"},
-      {{"compare", "--durability=maybe"}, "--durability is sync, interval or none."},
-      {{"bench", "--op=jump"}, "--op is put, get or mixed."},
-      {{"bench", "--endpoints=:x"}, "--endpoints lists HOST:PORT,..."},
-      {{"bench", "--clients=0"}, "--clients is from 1 to 10000."},
+       "each of the 3 nodes must be on a side, for example: n1 / n2,n3"},
+      {{"compare", "--cut=n1/n2,n4"}, "unknown node \"n4\""},
+      {{"compare", "--scenario=flood"},
+       "--scenario=flood is invalid; expected one of minority-leader, "},
+      {{"compare", "--type=list"}, "--type=list is invalid; expected register, counter, "},
+      {{"compare", "--net=wifi"}, "--net=wifi is invalid; expected loopback, netns or virtual."},
+      {{"compare", "--type=counter", "--scenario=mtu-hole"}, "mtu-hole requires large values"},
+      {{"compare", "--against=etcd", "--scenario=bridge"}, "supports only symmetric partitions"},
+      {{"compare", "now"}, "unexpected argument \"now\""},
+      {{"compare", "--durability=maybe"},
+       "--durability=maybe is invalid; expected sync, interval or none."},
+      {{"bench", "--op=jump"}, "--op=jump is invalid; expected put, get or mixed."},
+      {{"bench", "--endpoints=:x"}, "--endpoints=:x is invalid; expected HOST:PORT[,...]"},
+      {{"bench", "--endpoints=127.0.0.1:1x", "--clients=0"}, "127.0.0.1:1x is invalid"},
+      {{"bench", "--clients=0"}, "--clients=0 is invalid; expected 1 to 10000."},
   };
   for (const Row& row : rows) {
     const auto directory = scratch();

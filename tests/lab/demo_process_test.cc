@@ -36,7 +36,7 @@ TEST_CASE("demo: a cut that CP refuses to write through and AP does not") {
   at.enter("put greeting hello\n");
   CHECK(at.sees("ok n"));
   at.enter("lab cut n1 / n2,n3\n");
-  CHECK(at.sees("cut for 60.0 s"));
+  CHECK(at.sees("partitioned for 60.0 s"));
   // Of a write that was on its way when the cut came nobody knows.
   for (bool refused = false; !refused;) {
     const std::size_t before = at.demo.output().size();
@@ -79,9 +79,9 @@ TEST_CASE("demo: Tab completes, quotes hold words together, Up brings back") {
   at.enter("\x1b[A\n");
   CHECK(at.sees("\nand more"));
   at.enter("put 'open\n");
-  CHECK(at.sees("a quote is not closed"));
+  CHECK(at.sees("unterminated quote"));
   at.enter("node n4\n");
-  CHECK(at.sees("node n1 to n3, or node alone for any"));
+  CHECK(at.sees("usage: node [NAME], where NAME is n1 to n3"));
   // Before the editor takes the keys, Ctrl-D is none.
   at.enter("hea\t");
   CHECK(at.sees("l-report"));
@@ -101,7 +101,7 @@ TEST_CASE("demo: Ctrl-C ends a command that runs, and the demo where none does")
 TEST_CASE("demo: the load is what one wants, and a node that was killed comes back") {
   Played at;
   at.enter("lab load 50 nonsense\n");
-  CHECK(at.sees("lab load 50, lab load 50 counters, or lab load off"));
+  CHECK(at.sees("usage: lab load N [counters], or lab load off"));
   at.enter("lab load 50 counters\n");
   // Until somebody has counted.
   const auto until_seen = [&](const std::string& line, const std::string& text) {
@@ -116,7 +116,7 @@ TEST_CASE("demo: the load is what one wants, and a node that was killed comes ba
   at.enter("lab load off\n");
   at.enter("lab kill n2\n");
   CHECK(at.sees("n2 is down"));
-  until_seen("status\n", "nobody there");
+  until_seen("status\n", "unreachable");
   until_seen("status\n", "3 of 3 voters, tolerates 1 failure");
   at.enter("quit\n");
   CHECK(at.demo.wait() == 0);
@@ -133,9 +133,9 @@ TEST_CASE("top: draws the nodes again and again, cuts and heals, and gives the t
   at.enter("top\n");
   CHECK(at.sees("WRITES/S"));
   at.demo.type("2");
-  CHECK(at.sees("c: cut off n2"));
+  CHECK(at.sees("c: isolate n2"));
   at.demo.type("c");
-  CHECK(at.sees("cut; it heals by itself"));
+  CHECK(at.sees("partitioned; heals automatically"));
   CHECK(at.sees("PARTITION: n1 n3 | n2"));
   at.demo.type("h");
   CHECK(at.sees("healed"));

@@ -47,11 +47,18 @@ TEST_CASE("history: what is written as lines comes back the same") {
 }
 
 TEST_CASE("history: a line that is no operation is refused by its number") {
-  for (const char* bad : {"{", "[]", "{\"op\":\"jump\",\"outcome\":\"ok\",\"start_us\":1}",
-                          "{\"op\":\"get\",\"outcome\":7,\"start_us\":1}"}) {
+  const std::pair<const char*, std::string> rows[] = {
+      {"{", "expected a JSON object"},
+      {"[]", "expected a JSON object"},
+      {R"({"op":"jump","outcome":"ok","start_us":1})",
+       "\"op\" must be get, put, delete, add, take or insert"},
+      {R"({"op":"get","outcome":7,"start_us":1})",
+       "\"outcome\" must be ok, ok-local, failed or unknown"},
+      {R"({"op":"get","outcome":"ok"})", "the required field \"start_us\" is missing"}};
+  for (const auto& [bad, error] : rows) {
     const Result<History> back = from_jsonl("\n" + std::string(bad));
     REQUIRE(!back.has_value());
-    CHECK(back.error().context == "history line 2");
+    CHECK(back.error().context == "line 2: " + error);
   }
 }
 

@@ -39,20 +39,20 @@ TEST_CASE("learn: who has everything shown gets through, and the file says so") 
   const test::Said all = run("yes show | head -50 | " + learn);
   INFO(all.out);
   CHECK(all.code == 0);
-  CHECK(all.out.find("That was the last one.") != std::string::npos);
+  CHECK(all.out.find("You have finished the last lesson.") != std::string::npos);
   // What the texts claim to be seen.
   for (const char* seen :
        {"refused: no quorum. n1 reaches 1 of 3", "unknown: no majority",
-        "key1  mine  lost to  theirs", "of 5 that are left 0 can be taken at this node", "\n2\n"}) {
+        "key1  mine  lost to  theirs",
+        "the counter has 5 left, but this node holds rights to only 0", "\n2\n"}) {
     CAPTURE(seen);
     CHECK(all.out.find(seen) != std::string::npos);
   }
   const test::Said graded = run(learn + " --grade capstan-learn.json none.json");
   CHECK(graded.code == 1);
-  CHECK(graded.out.find("capstan-learn.json  1  2  3  4  5  6  7  8  9   39 of 39 steps, 39 of "
-                        "them shown\n") != std::string::npos);
-  CHECK(graded.out.find("none.json: not a file that capstan learn has written") !=
-        std::string::npos);
+  CHECK(graded.out.find("capstan-learn.json  1  2  3  4  5  6  7  8  9   39 of 39 steps, 39 "
+                        "using show\n") != std::string::npos);
+  CHECK(graded.out.find("none.json: not a capstan learn progress file") != std::string::npos);
 
   // Who does a lesson again, and leaves, has done it all the same.
   CHECK(run("printf 'show\\nquit\\n' | " + learn + " 1").code == 0);
@@ -65,7 +65,7 @@ TEST_CASE("learn: who has everything shown gets through, and the file says so") 
   std::ofstream(scratch->path() + "/other.json") << text;
   const test::Said caught = run(learn + " --grade other.json");
   CHECK(caught.code == 1);
-  CHECK(caught.out == "other.json  1  2  .  4  5  6  7  8  9   35 of 39 steps, 35 of them shown\n");
+  CHECK(caught.out == "other.json  1  2  .  4  5  6  7  8  9   35 of 39 steps, 35 using show\n");
   CHECK(run("ls -d capstan-demo-* 2>/dev/null").out.empty());
 }
 

@@ -71,10 +71,10 @@ TEST_CASE(
   const std::string html = report_html(record, figures_of(record));
   std::size_t last = 0;
   for (const char* part :
-       {"<h1>", "class=\"verdict\">CP gave up n1", "What each choice cost",
-        "What each node answered to writes", "Writes accepted per second", "Latency of writes",
-        "Keys that differ between nodes", "Writes lost", "exercise&#39;s diagram", "What happened",
-        "What clients saw", "Checks", "capstan compare --seed 7"}) {
+       {"<h1>", "class=\"verdict\">CP did not accept 2 of 2 writes sent to n1", "Scorecard",
+        "Write outcomes by node", "Writes accepted per second", "Write latency",
+        "Keys that differ between replicas", "Lost writes", "The CAP trade-off", "Event log",
+        "Sample requests", "Checks", "capstan compare --seed 7"}) {
     CAPTURE(part);
     const std::size_t at = html.find(part);
     REQUIRE(at != std::string::npos);
@@ -87,7 +87,7 @@ TEST_CASE("report: every plot is there for CP and then AP, the cut shaded and it
   const RunRecord record = small_record();
   const std::string html = report_html(record, figures_of(record));
   const auto labels = pictures(html);
-  const char* plots[] = {"answers to writes", "writes accepted per second", "write latency",
+  const char* plots[] = {"write outcomes", "writes accepted per second", "write latency",
                          "keys that differ"};
   REQUIRE(labels.size() == 9);  // and the diagram
   for (std::size_t i = 0; i < 4; ++i) {
@@ -95,11 +95,11 @@ TEST_CASE("report: every plot is there for CP and then AP, the cut shaded and it
     CHECK(labels[2 * i].starts_with("CP: " + std::string(plots[i])));
     CHECK(labels[2 * i + 1].starts_with("AP: " + std::string(plots[i])));
   }
-  CHECK(labels[0].ends_with(
-      "During the cut n1 accepted 0 of 2 writes, refused 1 and left 1 unknown; n2 and n3 accepted "
-      "1 of 1."));
+  CHECK(
+      labels[0].ends_with("During the partition, n1 accepted 0 of 2 writes (1 refused, 1 unknown); "
+                          "n2 and n3 accepted 1 of 1."));
   CHECK(count_of(html, "<rect class=\"cut\"") == 8);
-  CHECK(count_of(html, ">cut: n1 | n2 n3</text>") == 8);
+  CHECK(count_of(html, ">partition: n1 | n2 n3</text>") == 8);
   CHECK(count_of(html, ">ms</text>") == 2);
   CHECK(count_of(html, ">writes/s</text>") == 2);
   CHECK(count_of(html, ">keys</text>") == 2);
@@ -109,8 +109,8 @@ TEST_CASE("report: every plot is there for CP and then AP, the cut shaded and it
 TEST_CASE("report: an answer has its own sign and colour, and a node its lane") {
   const RunRecord record = small_record();
   const std::string html = report_html(record, figures_of(record));
-  const std::string cp = between(html, "aria-label=\"CP: answers", "</svg>");
-  const std::string ap = between(html, "aria-label=\"AP: answers", "</svg>");
+  const std::string cp = between(html, "aria-label=\"CP: write outcomes", "</svg>");
+  const std::string ap = between(html, "aria-label=\"AP: write outcomes", "</svg>");
   for (const char* lane : {">n1</text>", ">n2</text>", ">n3</text>"}) {
     CHECK(cp.find(lane) != std::string::npos);
     CHECK(ap.find(lane) != std::string::npos);
@@ -152,8 +152,8 @@ TEST_CASE("report: every check says yes, no or undecided, and on what evidence")
   CHECK(good.find("AP: is the history linearizable? <span class=\"yes\">no</span>") !=
         std::string::npos);
   CHECK(good.find("class=\"bad\"") == std::string::npos);
-  CHECK(good.find("3 of 3: 1 survived, 1 superseded, 1 lost with a record") != std::string::npos);
-  CHECK(good.find("3 full dumps compared, 0 keys differ") != std::string::npos);
+  CHECK(good.find("3 of 3: 1 survived, 1 superseded, 1 lost and logged") != std::string::npos);
+  CHECK(good.find("3 replicas compared, 0 keys differ") != std::string::npos);
 
   record.cp.history.push_back(read_at(2, "a", "v1", 8 * kSecond));
   record.ap.finals.clear();
@@ -161,7 +161,7 @@ TEST_CASE("report: every check says yes, no or undecided, and on what evidence")
   CHECK(bad.find("CP: is the history linearizable? <span class=\"bad\">no</span>") !=
         std::string::npos);
   CHECK(bad.find("<pre>key a: no order") != std::string::npos);
-  CHECK(bad.find("AP: are all nodes equal at the end? <span class=\"bad\">undecided</span>") !=
+  CHECK(bad.find("AP: did the replicas converge? <span class=\"bad\">undecided</span>") !=
         std::string::npos);
   CHECK(bad.find("final states are missing") != std::string::npos);
 }
@@ -171,9 +171,9 @@ TEST_CASE("report: most lost writes are folded away, and the JSON is named for t
   Figures figures = figures_of(record);
   figures.ap.accounts.lost_writes.assign(250, record.ap.history[1]);
   const std::string html = report_html(record, figures);
-  const std::string in_sight = between(html, "<h2>Writes lost", "<details>");
+  const std::string in_sight = between(html, "<h2>Lost writes", "<details>");
   CHECK(count_of(in_sight, "<code>v3</code>") == 8);
-  CHECK(count_of(between(html, "<h2>Writes lost", "</section>"), "<code>v3</code>") == 200);
+  CHECK(count_of(between(html, "<h2>Lost writes", "</section>"), "<code>v3</code>") == 200);
   CHECK(html.find("<summary>192 more</summary>") != std::string::npos);
   CHECK(html.find("50 more are in the JSON") != std::string::npos);
   CHECK(html.find("CP: no acknowledged write was lost") != std::string::npos);

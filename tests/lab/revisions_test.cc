@@ -50,18 +50,18 @@ TEST_CASE("revisions: one answer that is wrong is found, with who shows it") {
   };
   const RevisionsResult late =
       told([&](History& in) { from_middle(in, OpKind::kGet).revision -= 50; });
-  CHECK(late.why.starts_with("who began after revision"));
+  CHECK(late.why.starts_with("an operation returned revision"));
   CHECK(late.guilty.size() == 2);
   const RevisionsResult other =
       told([&](History& in) { from_middle(in, OpKind::kGet).read = "from nowhere"; });
-  CHECK(other.why.starts_with("it is not what revision"));
+  CHECK(other.why.starts_with("the observed value does not match revision"));
   CHECK(other.guilty.back().read == "from nowhere");
   const RevisionsResult absent =
       told([&](History& in) { from_middle(in, OpKind::kGet).read.reset(); });
-  CHECK(absent.why.starts_with("it is not what revision"));
+  CHECK(absent.why.starts_with("the observed value does not match revision"));
   const RevisionsResult lost =
       told([&](History& in) { from_middle(in, OpKind::kPut).previous = "from nowhere"; });
-  CHECK(lost.why.starts_with("it is not what revision"));
+  CHECK(lost.why.starts_with("the observed value does not match revision"));
 }
 
 TEST_CASE("revisions: an unknown write counts from when it is seen, and does not come back") {
@@ -78,10 +78,10 @@ TEST_CASE("revisions: an unknown write counts from when it is seen, and does not
                   op(OpKind::kGet, 3, "b")};
   CHECK(check_revisions(history).why.empty());
   history.push_back(op(OpKind::kGet, 4, "a"));
-  CHECK(check_revisions(history).why == "it is not what revision 4 holds");
+  CHECK(check_revisions(history).why == "the observed value does not match revision 4");
   history.back() = op(OpKind::kPut, 4, "c");
   history.push_back(op(OpKind::kGet, 5, "b"));
-  CHECK(check_revisions(history).why == "it is not what revision 5 holds");
+  CHECK(check_revisions(history).why == "the observed value does not match revision 5");
 }
 
 TEST_CASE("revisions: of several unknown deletes the first may be the one that is seen") {

@@ -8,35 +8,35 @@ namespace capstan::lab {
 namespace {
 
 constexpr char kWant[] =
-    R"(Same load, same seed, same cut: n1 | n2 n3 for 8.0 s             CP            AP
+    R"(Same load and seed, partition: n1 | n2 n3 for 8.0 s              CP            AP
 ---------------------------------------------------------------------------------
-during the cut
+during the partition
   n1        writes accepted                                  0 of 2        1 of 1
               refused / unknown                               1 / 1         0 / 0
-              time to a refusal, p99                         0.4 ms             -
+              refusal latency p99                            0.4 ms             -
   n2 n3     writes accepted                                  1 of 1        1 of 1
-              longest silence                                 6.0 s         6.0 s
-  reads older than an acknowledged write                          0     2 (100 %)
-  two values for one key at once                                  0         1 key
-always
+              longest write outage                            6.0 s         6.0 s
+  stale reads                                                     0     2 (100 %)
+  divergent keys                                                  0         1 key
+whole run
   write latency p50 / p99                              1.0 / 1.0 ms  0.2 / 0.2 ms
   durability of an acknowledged write                          sync          sync
 after the heal
-  n1 accepts again / all nodes equal again            0.1 s / 0.2 s     - / 0.2 s
+  time until n1 is writable / converged               0.1 s / 0.2 s     - / 0.2 s
   acknowledged writes                                             3             3
     survived / superseded / merged / expired                1/2/0/0       1/1/0/0
-    lost (a concurrent write won; body kept)                      0             1
-  "unknown" ones: applied / not                               0 / 1             -
-  bytes to reconcile                                          52 KB         800 B
+    lost to a concurrent write                                    0             1
+  unknown outcome: applied / not applied                      0 / 1             -
+  reconciliation traffic                                      52 KB         800 B
 checks
-  linearizable                                                  yes  not promised
-  all nodes equal at the end                                    yes           yes
+  linearizable                                                  yes  not required
+  replicas converged                                            yes           yes
   every acknowledged write accounted for                        3/3           3/3
 
-CP gave up n1 for 8.0 s and lost nothing: 2 of 2 writes there not accepted, none
-acknowledged is gone. AP never said no; 1 key had two values, and 1 acknowledged
-write lost to a concurrent one, bodies kept. Numbers and sets would have lost
-none: --type counter.
+CP did not accept 2 of 2 writes sent to n1 during the 8.0 s partition and lost no
+acknowledged write. AP accepted every write; 1 key diverged, and 1 acknowledged
+write was lost to concurrent writes. The conflict log keeps the lost values. CRDT
+counters and sets lose no updates: try --type counter.
 )";
 
 TEST_CASE("scorecard: a small run gives exactly this table") {
@@ -79,13 +79,13 @@ struct Planted {
 };
 
 constexpr Planted kPlanted[] = {
-    {"a stale read in CP", " linearizable no not promised\n", Verdict::kNo,
+    {"a stale read in CP", " linearizable no not required\n", Verdict::kNo,
      [](RunRecord& r) { r.cp.history.push_back(read_at(2, "a", "v1", 8 * kSecond)); }},
-    {"CP nodes unequal at the end", " all nodes equal at the end no yes", Verdict::kNo,
+    {"CP nodes unequal at the end", " replicas converged no yes", Verdict::kNo,
      [](RunRecord& r) { r.cp.finals[2].dump["a"] = {"v3", 3}; }},
-    {"AP nodes unequal at the end", " all nodes equal at the end yes no", Verdict::kNo,
+    {"AP nodes unequal at the end", " replicas converged yes no", Verdict::kNo,
      [](RunRecord& r) { r.ap.finals[1].dump["a"].value = "v3"; }},
-    {"equal vectors, unequal digests", " all nodes equal at the end yes no", Verdict::kNo,
+    {"equal vectors, unequal digests", " replicas converged yes no", Verdict::kNo,
      [](RunRecord& r) { r.ap.finals[1].digest_text = "00fe"; }},
     {"an acknowledged CP write vanished", "accounted for no 2/3 3/3", Verdict::kNo,
      [](RunRecord& r) {
@@ -102,14 +102,14 @@ constexpr Planted kPlanted[] = {
      [](RunRecord& r) {
        for (FinalState& node : r.ap.finals) node.lost_bodies["n2:1:1"] = "v1";
      }},
-    {"a cut that cut nothing", " the cut cut something no no", Verdict::kNo,
+    {"a cut that cut nothing", " the fault had an effect no no", Verdict::kNo,
      [](RunRecord& r) {
        r.ap.keys_with_two_values = 0;
        std::erase_if(r.cp.history, [](const Operation& op) { return !op.acknowledged(); });
      }},
     {"a node that died", "CP: n2 exited with code 74", Verdict::kUnknown,
      [](RunRecord& r) { r.cp.problems = {"n2 exited with code 74"}; }},
-    {"final states missing", " all nodes equal at the end yes unknown", Verdict::kUnknown,
+    {"final states missing", " replicas converged yes unknown", Verdict::kUnknown,
      [](RunRecord& r) {
        r.ap.finals.clear();
        r.ap.history.clear();
@@ -128,8 +128,8 @@ TEST_CASE("scorecard: each check says no when its violation is planted, and how 
     const std::string text = scorecard(record, figures);
     INFO(text);
     CHECK(squeezed(text).find(planted.line) != std::string::npos);
-    CHECK(text.find("repeat it: capstan compare --seed 7\n") != std::string::npos);
-    CHECK(text.find("lost nothing") == std::string::npos);
+    CHECK(text.find("to reproduce: capstan compare --seed 7\n") != std::string::npos);
+    CHECK(text.find("CP did not accept") == std::string::npos);
   }
   CHECK(exit_code(Verdict::kYes) == 0);
 }
@@ -205,18 +205,18 @@ TEST_CASE("scorecard: a cut into three sides has rows for each, and none is call
   const std::string text = scorecard(record, figures);
   INFO(text);
   for (const char* row : {
-           "same cut: n1 n2 | n3 n4 | n5 for 8.0 s CP AP\n",
+           "partition: n1 n2 | n3 n4 | n5 for 8.0 s CP AP\n",
            "\n n1 n2 writes accepted 0 of 2 2 of 2\n refused / unknown 1 / 1 0 / 0\n",
            "\n n3 n4 writes accepted 0 of 1 1 of 1\n refused / unknown 1 / 0 0 / 0\n",
            "\n n5 writes accepted 0 of 0 1 of 1\n refused / unknown 0 / 0 0 / 0\n",
-           "\n all nodes accept again / all equal again 0.5 s / 0.2 s",  // n5 is the last to
-           "\nNo side had a majority: for 8.0 s CP accepted 0 of 3 writes and lost nothing",
-           " AP never said no;",
+           "\n time until all are writable / converged 0.5 s / 0.2 s",  // n5 is the last to
+           "\nNo side had a majority for 8.0 s. CP accepted 0 of 3 writes and lost no\n",
+           "\nacknowledged write. AP accepted every write;",
        }) {
     CAPTURE(row);
     CHECK(squeezed(text).find(row) != std::string::npos);
   }
-  CHECK(text.find("longest silence") == std::string::npos);
+  CHECK(text.find("longest write outage") == std::string::npos);
 }
 
 TEST_CASE("scorecard: refusals on any side of an AP cut are told") {
@@ -224,7 +224,7 @@ TEST_CASE("scorecard: refusals on any side of an AP cut are told") {
   record.ap.history.push_back(wrote(
       {.node = 3, .key = "a", .value = "x", .start = 7 * kSecond, .outcome = Outcome::kFailed}));
   const std::string text = scorecard(record, figures_of(record));
-  CHECK(text.find("never said no") == std::string::npos);
+  CHECK(text.find("AP accepted every write") == std::string::npos);
   CHECK(squeezed(text).find("AP accepted 4 of 5 writes") != std::string::npos);
 }
 

@@ -16,7 +16,12 @@ TEST_CASE("sides: what is written is read, in the order written, and written the
   CHECK(parse_sides("n1 / n2,n3", 3) == first_alone(3));
 }
 
-TEST_CASE("sides: a node left out, named twice or unknown is an error, and so is a single side") {
+TEST_CASE("sides: a single side is isolated from all other nodes") {
+  CHECK(parse_sides("n1", 3) == first_alone(3));
+  CHECK(parse_sides("n4, n2", 5) == Sides{{1, 3}, {0, 2, 4}});
+}
+
+TEST_CASE("sides: a node left out, named twice or unknown is an error, and so is an empty side") {
   for (const char* text : {"n1 / n2", "n1 / n2,n3,n2", "n1 / n2,n3,n4", "n1,n2,n3", "n1 / ", ""}) {
     CAPTURE(text);
     const auto sides = parse_sides(text, 3);
