@@ -4,8 +4,9 @@
 #
 #   lab/exercise.sh PROGRAM               four walks, one after the other: cp and ap, two nodes and three
 #   lab/exercise.sh PROGRAM cp|ap 2|3     one walk
-#   lab/exercise.sh PROGRAM check [PAGE]  all four at once; prints what went otherwise than expected and
-#                                         which lines of the page's transcripts were not seen; the last
+#   lab/exercise.sh PROGRAM check [PAGE...]
+#                                         all four at once; prints failed steps and the console
+#                                         lines of each PAGE that no run produced; the last
 #                                         line is "N passed, N failed"
 #
 # Each step is a command as a person types it on a host, with the exit code and the words its output
@@ -16,7 +17,7 @@
 # Exit 0: every step went as expected. 1: one did not. 77: skipped, and why.
 set -u
 
-program=${1:?"usage: lab/exercise.sh PROGRAM [cp|ap 2|3 | check [PAGE]]"}
+program=${1:?"usage: lab/exercise.sh PROGRAM [cp|ap 2|3 | check [PAGE...]]"}
 action=${2:-all}
 size=${3:-}
 nodes=''   # process ids of the nodes
@@ -48,7 +49,7 @@ run_on() { # host, line
   code=$?
   took=$(($(millis) - began))
   awk '/"caller":"clientv3\/retry_interceptor/ { n++; next } { print }
-    END { if (n) print "(and etcdctl logged " n (n == 1 ? " retry)" : " retries)") }' \
+    END { if (n) print "(etcdctl logged " n (n == 1 ? " retry)" : " retries)") }' \
     "$work/raw" >"$work/said"
 }
 
@@ -71,7 +72,7 @@ judge() { # exit code, pattern (empty: any output; -: none)
     passed=$((passed + 1))
   else
     failed=$((failed + 1))
-    printf '!! otherwise than expected: %s\n' "$wanted"
+    printf '!! step failed, expected %s\n' "$wanted"
     for i in $members; do sed "s/^/!! node$i: /" "$work/host$i.log" | tail -n 8; done
   fi
 }
@@ -107,7 +108,7 @@ hears() { # host, pattern
   within 5000 grep -Eq -- "$2" "$work/host$1.log"
   code=$?
   sed 's/^20[0-9-]*T\([0-9:]*\)\.[0-9]*Z/\1/' "$work/host$1.log" | grep -E -- "$2" | tail -n 1 >"$work/said"
-  printf '\nnode%s has said:\n' "$1"
+  printf '\nServer log of node%s:\n' "$1"
   cat "$work/said"
   judge 0 "$2"
 }
@@ -266,11 +267,11 @@ the_script() {
   reasons >"$work/reasons"
   sed -i -e "/^etcd = /r $work/reasons" -e 's/{e}/{why(e)}/' "$work/host1/test.py"
   [ "$size" = 2 ] || sed -i '/10.77.0.2/{p;s/10.77.0.2/10.77.0.3/}' "$work/host1/test.py"
-  remark "the script with ${size} nodes' addresses and with what the server said"
+  remark "The script now blocks every peer and prints the server's error message."
   both 1 0 'Write failed: failed, refused: no quorum' 0 'Write success: test_key -> value2' \
     'python3 test.py'
   judge 0 'Read success: test_key -> value'
-  comes 'all read the same' 5000 same_everywhere test_key
+  comes 'all nodes converged' 5000 same_everywhere test_key
   typed 2 0 '^value' 'capstan get test_key'
 }
 
@@ -293,22 +294,22 @@ both() { # host, exit and pattern in cp, exit and pattern in ap, line
 }
 
 walk_2() {
-  heading '1. Setting up, as written, with capstan serve in place of etcd'
-  typed 1 2 '--mode is missing' "capstan serve $start_1 $start_1_urls $start_1_end"
+  heading 'Setup errors: missing mode, duplicate URL, loopback peer address'
+  typed 1 2 '--mode is required' "capstan serve $start_1 $start_1_urls $start_1_end"
   start="capstan serve --mode=$mode"
   typed 1 2 'lists 127.0.0.1:2379 twice' "$start $start_1 $start_1_urls $start_1_end"
-  served 1 "$start $start_1 ${start_1_urls%,*} $start_1_end" 'the list names this node alone'
+  served 1 "$start $start_1 ${start_1_urls%,*} $start_1_end" 'lists only this node'
   typed 1 0 'localhost:2379, [0-9a-f]+, 3.4.23, .*true' "$status_1"
   served 2 "$start $start_2" 'node1 is listed at localhost:2380'
   [ "$mode" = ap ] || judge 0 '2 voters tolerate no failure'
   typed 1 0 '^OK$' "$put_1"
   both 2 1 'cluster is not formed yet' 0 - "$get_2"
-  both 2 4 'refused: the cluster is not formed yet.* node2 waits for node1' \
+  both 2 4 'refused: the cluster is not formed yet.* node2 is waiting for node1' \
     0 'ok .local. node2:' 'capstan put key1 value1 --endpoints=10.77.0.2'
-  both 2 0 'waits for node1' 0 'node1 not heard' "etcdctl --endpoints=$N2 endpoint status"
+  both 2 0 'is waiting for node1' 0 'node1 unreachable' "etcdctl --endpoints=$N2 endpoint status"
   stop_all
 
-  heading '1. The same, with node 1 at an address node 2 can reach'
+  heading 'Setup errors: different member lists'
   list=node1=http://10.77.0.1:2380
   served 1 "$(corrected 1)"
   list=$list,node2=http://10.77.0.2:2380
@@ -317,47 +318,47 @@ walk_2() {
   hears 1 'node2 was started with 2 members, node1 with 1'
   stop_all
 
-  heading '1. Corrected: one list for both'
+  heading 'Start a two-node cluster'
   served 1 "$(corrected 1)"
   served 2 "$(corrected 2)"
-  comes 'both serve' 10000 same_write
+  comes 'the cluster was ready' 10000 same_write
   let_node_1_lead
   look_at_all
 
-  heading '2. A network partition'
+  heading 'Partition the network: node1 | node2'
   typed 1 0 '^OK$' "etcdctl --endpoints=$N1 put key1 before"
   typed 2 0 '^before$' "$get_2"
   let_node_1_lead
   iptables_lines -A 2
   both 1 1 "$on_its_way" 0 '^OK$' "$put_1"
   both 1 1 '^Error: etcdserver: no leader' 0 '^OK$' "$put_1"
-  comes 'node1 has noticed the cut' 5000 alone 1
+  comes 'node1 detected the partition' 5000 alone 1
   both 1 4 'refused: no quorum. node1 reaches 1 of 2 voters' \
     0 'ok .local. .*on 1 of 2 replicas; node2 unreachable' 'capstan put key1 value1'
   typed 1 1 'context deadline exceeded' "$get_2"
 
-  heading '3. Observing behaviour'
+  heading 'Observe both sides'
   both 2 1 '^Error: etcdserver: no leader' 0 '^before$' "$get_2"
-  both 2 4 'refused: no quorum' 0 "node2's view, node1 not heard for" 'capstan get key1'
+  both 2 4 'refused: no quorum' 0 "node2's view, node1 unreachable for" 'capstan get key1'
   both 2 0 '^before$' 0 '^before$' "$get_2 --consistency=s"
   both 2 0 'as of revision [0-9]+, at least .* old' 0 "node2's view" 'capstan get key1 --stale'
   look_at_all cut
 
-  heading '4. Consistency or availability'
+  heading 'Write on the other side'
   [ "$mode" = ap ] || tuning
   both 2 1 'etcdserver: no leader' 0 '^OK$' "etcdctl --endpoints=$N2 put key1 value2"
   both 2 4 'Not applied; safe to retry' 0 'ok .local. .*on 1 of 2 replicas; node1 unreachable' \
     'capstan put key2 only-on-node2'
 
-  heading '5. Resolving the partition'
+  heading 'Heal the partition'
   iptables_lines -D 2
-  comes 'node2 and node1 read the same' 5000 same_everywhere key1
+  comes 'both nodes converged' 5000 same_everywhere key1
   after_heal
 
-  heading '7. The script'
+  heading 'Repeat the experiment from Python'
   the_script
 
-  heading 'What else of etcdctl the exercise leads to'
+  heading 'Other etcdctl commands'
   more
 }
 
@@ -371,17 +372,19 @@ look_at_all() { # cut or nothing
     typed 1 0 '10.77.0.2:2379' "etcdctl --endpoints=$all endpoint status -w table"
     typed 1 0 '10.77.0.2:2379 is healthy' "etcdctl --endpoints=$all endpoint health"
     typed 1 0 'started, node2' "etcdctl --endpoints=$N1 member list"
-    typed 1 0 'all equal' 'capstan status'
+    typed 1 0 'converged' 'capstan status'
     return
   fi
-  both 1 0 'no leader' 0 'node2.* not heard for' "etcdctl --endpoints=$N1 endpoint status -w table"
+  both 1 0 'no leader' 0 'node2 (unreachable for|node3 unreachable)' \
+    "etcdctl --endpoints=$N1 endpoint status -w table"
   both 1 1 'is unhealthy: failed to commit proposal: etcdserver: no leader' \
     0 'is healthy' "etcdctl --endpoints=$N1 endpoint health"
   typed 1 0 'started, node2' "etcdctl --endpoints=$N1 member list"
-  typed 1 0 'node1 has reached nobody for' 'capstan status'
+  typed 1 0 'node1 has been isolated for' 'capstan status'
   if [ "$size" = 2 ]; then
-    both 2 0 'no leader' 0 'node1 not heard for' "etcdctl --endpoints=$N2 endpoint status -w table"
-    typed 2 0 'node2 has reached nobody for' 'capstan status'
+    both 2 0 'no leader' 0 'node1 unreachable for' \
+      "etcdctl --endpoints=$N2 endpoint status -w table"
+    typed 2 0 'node2 has been isolated for' 'capstan status'
   else
     others=$N2,http://10.77.0.3:2379
     typed 2 0 '10.77.0.2' "etcdctl --endpoints=$others endpoint status -w table"
@@ -393,14 +396,14 @@ look_at_all() { # cut or nothing
 tuning() {
   typed 1 2 'less than 5 heartbeats' \
     'capstan serve --mode=cp --heartbeat-interval 100 --election-timeout 300'
-  typed 1 2 'no flag --quorum' 'capstan serve --mode=cp --quorum=1'
+  typed 1 2 'unknown flag --quorum' 'capstan serve --mode=cp --quorum=1'
 }
 
 after_heal() {
   typed 1 0 '^value' "etcdctl --endpoints=$N1 get key1" # CP: the one that was unknown
   typed 2 0 '^value' "$get_2"
-  both 1 3 'not here' 0 'only-on-node2' 'capstan get key2'
-  typed 1 0 'all equal' 'capstan status'
+  both 1 3 'not found' 0 'only-on-node2' 'capstan get key2'
+  typed 1 0 'converged' 'capstan status'
   [ "$mode" = cp ] || typed 1 0 '"loser_value":"value1".*"winner_value":"value2"' \
     'curl -s http://localhost:2379/api/v1/conflicts'
 }
@@ -409,79 +412,81 @@ more() {
   typed 1 0 '^OK$' "etcdctl --endpoints=$N1 put key1 last"
   typed 1 0 "^test_key$" "etcdctl --endpoints=$N1 get key tesu --keys-only"
   typed 1 0 '^last$' "etcdctl --endpoints=$N1 get key --prefix"
-  both 1 0 '^before$' 1 'FailedPrecondition desc = refused: an AP cluster has no common history' \
+  both 1 0 '^before$' \
+    1 'FailedPrecondition desc = refused: AP mode has no global revision history' \
     "etcdctl --endpoints=$N1 get key0 --rev=2"
-  both 1 0 '^SUCCESS$' 1 'A transaction without compares works here' \
+  both 1 0 '^SUCCESS$' 1 'Transactions without comparisons are supported' \
     "printf 'value(\"key1\") = \"last\"\\n\\nput key1 swapped\\n\\nget key1\\n\\n' | etcdctl --endpoints=$N1 txn"
   typed 1 0 '^SUCCESS$' "printf '\\nput a 1\\nput b 2\\n\\n\\n' | etcdctl --endpoints=$N1 txn"
   typed 1 0 '^1$' "etcdctl --endpoints=$N1 del a"
-  both 1 0 'compacted revision 2' 1 'FailedPrecondition desc = refused: an AP cluster' \
+  both 1 0 'compacted revision 2' \
+    1 'FailedPrecondition desc = refused: AP mode has no global revision history' \
     "etcdctl --endpoints=$N1 compaction 2"
   typed 1 0 'granted with TTL' "etcdctl --endpoints=$N1 lease grant 60"
-  both 1 0 '^mine$' 1 'compare-and-set needs CP mode' \
+  both 1 0 '^mine$' 1 'compare-and-set requires CP mode' \
     "etcdctl --endpoints=$N1 lock l echo mine"
 }
 
 walk_3() {
-  heading '1. Setting up, corrected, three nodes'
+  heading 'Start a three-node cluster'
   list=node1=http://10.77.0.1:2380,node2=http://10.77.0.2:2380,node3=http://10.77.0.3:2380
   served 1 "$(corrected 1)"
   served 2 "$(corrected 2)"
   served 3 "$(corrected 3)"
-  comes 'all serve' 10000 same_write
+  comes 'the cluster was ready' 10000 same_write
   let_node_1_lead
   look_at_all
 
-  heading '2. The two lines as written: node1 and node2 do not hear each other, node3 hears both'
+  heading 'Partial partition: block the link between node1 and node2'
   typed 1 0 '^OK$' "etcdctl --endpoints=$N1 put key1 before"
   let_node_1_lead
   iptables_lines -A 2
   typed 1 0 '^OK$' "$put_1"
   if [ "$mode" = cp ]; then
-    comes 'node2 knows of no leader' 5000 says_no_leader 2
+    comes 'node2 lost its leader' 5000 says_no_leader 2
   else
-    comes 'node2 has it by way of node3' 5000 reads 2 key1 value1
+    comes 'node2 received the write through node3' 5000 reads 2 key1 value1
   fi
   both 2 1 'no leader' 0 '^value1$' "$get_2"
-  both 2 4 'no leader. node2 reaches 2 of 3 voters.* node1, whom it does not hear, may lead' 0 '^ok' \
-    'capstan put key1 value2'
+  both 2 4 'no leader. node2 reaches 2 of 3 voters.* node1 may be the leader but is unreachable' \
+    0 '^ok' 'capstan put key1 value2'
   if [ "$mode" = cp ]; then
-    typed 3 0 'node1 and node2 do not hear each other, but node3 hears both' 'capstan status'
+    typed 3 0 'node1 and node2 cannot reach each other, but node3 reaches both' 'capstan status'
   else
-    comes 'the nodes read the same, node3 between them' 5000 same_everywhere key1
-    typed 3 0 'all equal' 'capstan status'
+    comes 'all nodes converged through node3' 5000 same_everywhere key1
+    typed 3 0 'converged' 'capstan status'
   fi
 
-  heading '2. The same two lines for node3 as well: a partition, node1 | node2 node3'
+  heading 'Partition the network: node1 | node2 node3'
   let_node_1_lead
   iptables_lines -A 3
   both 1 1 "$on_its_way" 0 '^OK$' "$put_1"
   both 1 1 '^Error: etcdserver: no leader' 0 '^OK$' "$put_1"
-  comes 'node1 has noticed the cut' 5000 alone 1
+  comes 'node1 detected the partition' 5000 alone 1
   both 1 4 'refused: no quorum. node1 reaches 1 of 3 voters' \
     0 'ok .local. .*on 1 of 3 replicas; node2 node3 unreachable' 'capstan put key1 value1'
-  comes 'the other side accepts' 5000 ask 2 put key2 new --timeout=1s
+  comes 'the majority side accepted a write' 5000 ask 2 put key2 new --timeout=1s
 
-  heading '3. Observing behaviour'
+  heading 'Observe both sides'
   typed 2 0 '^OK$' "etcdctl --endpoints=$N2 put key1 value2"
   typed 2 0 '^value2$' "$get_2"
   both 1 4 'refused: no quorum' 0 '^value1$' 'capstan get key1'
   both 1 0 - 0 - "etcdctl --endpoints=$N1 get key2 --consistency=s"
-  both 1 3 'not here as of revision [0-9]+, at least' 3 "not here .*node1's view" \
+  both 1 3 'not found at revision [0-9]+, at least' 3 "not found .*node1's view" \
     'capstan get key2 --stale'
   both 4 0 '^value2$' 0 '^value' \
     'etcdctl --endpoints=http://10.77.0.1:2379,http://10.77.0.2:2379 get key1'
   look_at_all cut
 
-  heading '5. Resolving the partition'
+  heading 'Heal the partition'
   iptables_lines -D 2
   iptables_lines -D 3
-  comes 'all read the same' 5000 same_everywhere key1
+  comes 'all nodes converged' 5000 same_everywhere key1
   typed 1 0 '^value' "etcdctl --endpoints=$N1 get key1"
   typed 1 0 '^new$' 'capstan get key2'
-  typed 1 0 'all equal' 'capstan status'
+  typed 1 0 'converged' 'capstan status'
 
-  heading '7. The script'
+  heading 'Repeat the experiment from Python'
   let_node_1_lead
   the_script
 }
@@ -551,7 +556,7 @@ every_walk() { # "&" for all at once
   for walk in 'cp 2' 'ap 2' 'cp 3' 'ap 3'; do
     # A machine that pauses unseats leaders: all at once, a walk has a second chance alone.
     if [ "$1" = '&' ] && ! tail -n 1 "$work/$walk" | grep -q ', 0 failed$'; then
-      grep -h '^!! otherwise' "$work/$walk" | sed "s/^!!/$walk, repeated:/"
+      grep -h '^!! step failed' "$work/$walk" | sed "s/^!!/$walk, retrying:/"
       # shellcheck disable=SC2086 # two words
       CAPSTAN_SLOW=yes sh "$0" "$program" $walk >"$work/$walk" 2>&1 &
       nodes=$!
@@ -567,7 +572,7 @@ every_walk() { # "&" for all at once
       ;;
     *)
       failed=$((failed + 1))
-      say "the walk \"$walk\" did not end"
+      say "the run \"$walk\" ended without a result"
       ;;
     esac
   done
@@ -586,22 +591,24 @@ trap clean_up EXIT
 work=$(mktemp -d)
 case $action in
 cp | ap)
-  case $size in 2 | 3) ;; *) say 'how many nodes, 2 or 3?' >&2 && exit 2 ;; esac
+  case $size in 2 | 3) ;; *) say "invalid node count \"$size\": use 2 or 3" >&2 && exit 2 ;; esac
   one_walk "$action" "$size"
   ;;
 all) every_walk '' ;;
 check)
   every_walk '&'
   for walk in "$work"/[ca]p*; do grep -q '^!!' "$walk" && cat "$walk"; done
-  if [ -n "$size" ]; then
+  shift 2
+  for page; do
+    [ -r "$page" ] || { say "cannot read the page $page" >&2 && exit 2; }
     cat "$work"/[ca]p* >"$work/everything"
-    page_lines "$size" "$work/everything" >"$work/unseen"
+    page_lines "$page" "$work/everything" >"$work/unseen"
     passed=$((passed + $(wc -l <"$work/page") - $(wc -l <"$work/unseen")))
     failed=$((failed + $(wc -l <"$work/unseen")))
-    sed "s|^|not seen, yet in $size: |" "$work/unseen"
-  fi
+    sed "s|^|$page: no run printed this line: |" "$work/unseen"
+  done
   ;;
-*) say "no action \"$action\"" >&2 && exit 2 ;;
+*) say "unknown action \"$action\": use cp, ap, all or check" >&2 && exit 2 ;;
 esac
 say "$passed passed, $failed failed"
 [ "$failed" -eq 0 ]

@@ -30,10 +30,10 @@ why_not() {
   for tool in ip iptables; do
     command -v $tool >/dev/null || { say "needs $tool"; return; }
   done
-  [ -x "$program" ] || { say "$program is not there"; return; }
-  ip netns add "$prefix-probe" 2>/dev/null || { say 'no network namespaces here'; return; }
+  [ -x "$program" ] || { say "$program is not an executable file"; return; }
+  ip netns add "$prefix-probe" 2>/dev/null || { say 'cannot create a network namespace'; return; }
   ip netns exec "$prefix-probe" iptables -w -A INPUT -s 10.77.0.9 -j DROP 2>/dev/null ||
-    say 'iptables does not work in a network namespace here'
+    say 'cannot add an iptables rule in a network namespace'
   ip netns del "$prefix-probe"
 }
 

@@ -89,7 +89,7 @@ class Page {
 
   // What stands on the page, for the machine it is typed at.
   here(text) {
-    const local = text.replaceAll(/\b(?:10|127)\.0\.0\./g, network).replaceAll('/usr/local/bin/', 'bin/')
+    const local = text.replaceAll(/\b(?:10|127)\.0\.0\./g, network).replaceAll('/usr/bin/', 'bin/')
       .replaceAll(/(?<![\w.])\/(?=(etc|var)\/)/g, '');
     return local.replaceAll(new RegExp(kId, 'g'), (written) => this.ids.get(written) ?? written);
   }
@@ -99,7 +99,7 @@ class Page {
     const home = join(this.root, name || 'here');
     mkdirSync(join(home, 'bin'), { recursive: true });
     for (const as of ['bin/capstan', 'run']) symlinkSync(this.program, join(home, as));
-    for (const tool of ['chown', 'journalctl', 'scp', 'sudo', 'systemctl', 'useradd']) {
+    for (const tool of ['chown', 'journalctl', 'scp', 'sudo', 'systemctl']) {
       symlinkSync(join(here, 'machine'), join(home, 'bin', tool));
     }
     for (const [path, text] of this.files) {
@@ -107,7 +107,7 @@ class Page {
       writeFileSync(home + path, this.here(text));
     }
     const path = `${home}/bin:${process.env.PATH}`;
-    const env = { ...this.environment, HOME: home, MACHINE: name, TMPDIR: home, PATH: path };
+    const env = { ...this.environment, HOME: home, TMPDIR: home, PATH: path };
     const shell = new Talker('sh', [], { cwd: home, env }, '} 2>&1 </dev/null; echo "<over>"', /<over>\n/);
     this.shells.set(name, shell);
     return shell;
@@ -151,6 +151,8 @@ class Page {
     const blocks = [...readFileSync(this.path, 'utf8').matchAll(/^```(\w+)\n([^]*?)^```$/gm)];
     this.files = blocks.map(([, , text]) => text.match(/^# (\/\S+)\n/)).filter(Boolean)
       .map((first) => [first[1], first.input]);
+    const unit = readFileSync(join(here, '../../deploy/capstan.service'), 'utf8');
+    this.files.push(['/usr/lib/systemd/system/capstan.service', unit]);
     const steps = /^(\w*\$|[ac]p>) (.*\n(?:> .*\n)*)((?:(?!\w*\$ |[ac]p> ).*\n)*)/gm;
     for (const [, kind, text] of blocks) {
       if (kind !== 'console') continue;
