@@ -39,8 +39,6 @@ std::string spelling_note(const std::string& written);
 // What stands between separators, without blanks around it; nothing that is empty.
 std::vector<std::string> split(std::string_view text, char by);
 
-Checked<HostPort> parse_address(std::string_view flag, std::string_view text, int default_port);
-
 // What the URLs of a port must begin with, and the flags that decide it.
 struct Scheme {
   bool tls;
@@ -50,6 +48,10 @@ struct Scheme {
     return "--" + std::string(port) + std::string(name);
   }
 };
+// HOST[:PORT], :PORT, PORT, or a URL whose scheme matches `scheme`. An empty host means all
+// interfaces in a listen flag and 127.0.0.1 elsewhere.
+Checked<HostPort> parse_address(std::string_view flag, std::string_view text, int default_port,
+                                const Scheme& scheme);
 // http://HOST:PORT or https://HOST:PORT as etcd writes it.
 Checked<HostPort> parse_url(std::string_view flag, std::string_view url, const Scheme& scheme);
 // What was said of `flag`, or its default, whose scheme follows the port's; none twice.

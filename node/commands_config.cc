@@ -1,5 +1,7 @@
 // capstan config show, completion; and complete, which the shells call.
 #include <cstdio>
+#include <iomanip>
+#include <sstream>
 #include <string>
 #include <vector>
 
@@ -7,6 +9,7 @@
 #include "node/completion.h"
 #include "node/exit_codes.h"
 #include "node/options.h"
+#include "node/serve_config.h"
 
 namespace capstan::node {
 namespace {
@@ -20,7 +23,7 @@ complete -o default -F _capstan capstan
 )sh";
 constexpr char kZsh[] = R"sh(#compdef capstan
 _capstan() { compadd -- ${(f)"$(capstan complete -- "${(@)words[2,CURRENT]}" 2>/dev/null)"} }
-compdef _capstan capstan
+if [[ $funcstack[1] == _capstan ]]; then _capstan "$@"; else compdef _capstan capstan; fi
 )sh";
 constexpr char kFish[] = R"sh(function __capstan
   set -l words (commandline -opc) (commandline -ct)
@@ -50,23 +53,41 @@ std::string_view origin_of(Source source) {
   return "default";
 }
 
+std::string toml_value(const Option& option, const Parsed& parsed) {
+  if (option.name == "lab-token") return "\"***\"";
+  if (option.kind == OptionKind::kSwitch) return parsed.on(option.name) ? "true" : "false";
+  if (option.kind == OptionKind::kNumber) return std::to_string(parsed.number(option.name));
+  std::ostringstream text;
+  text << std::quoted(parsed.text(option.name));
+  return text.str();
+}
+
+// Applies the checks of serve. A missing mode is only a note, so that the defaults can be listed.
+Checked<ServeConfig> validate_for_serve(Parsed parsed) {
+  if (!parsed.has("mode")) {
+    std::fputs("note: capstan serve requires --mode; validating for --mode=cp.\n", stderr);
+    parsed.settings["mode"] = {"cp", Source::kFlag};
+  }
+  return serve_config(parsed);
+}
+
 }  // namespace
 
 int config_command(Args args) {
-  if (args.empty() || args[0] != "show")
-    return complain("config: wants show: capstan config show [flags of serve]");
+  if (args.empty() || ascii_lower(args[0]) != "show")
+    return complain("config: expected a subcommand. Usage: capstan config show [serve flags]");
   const auto parsed = parse_command("serve", args.subspan(1));
   if (!parsed) return complain("config: " + parsed.error().sentence);
+  const auto config = validate_for_serve(*parsed);
+  if (!config) return complain("config: " + config.error().sentence);
+  for (const std::string& note : config->notes) std::fprintf(stderr, "%s\n", note.c_str());
   const auto file = find_config(option_table(), args.subspan(1), process_environment());
-  std::printf("# as capstan serve would take it%s\n",
+  std::printf("# Effective configuration of capstan serve%s\n",
               file && !file->path.empty() ? (", with " + file->path).c_str() : "");
   for (const Option& option : option_table()) {
     const auto setting = parsed->settings.find(option.name);
     if (!takes(option, "serve") || setting == parsed->settings.end()) continue;
-    const bool secret = option.name == "lab-token";
-    const bool bare = option.kind == OptionKind::kNumber || option.kind == OptionKind::kSwitch;
-    const std::string value = secret ? "***" : setting->second.value;
-    std::string line = std::string(option.name) + " = " + (bare ? value : '"' + value + '"');
+    std::string line = std::string(option.name) + " = " + toml_value(option, *parsed);
     line.resize(std::max<std::size_t>(line.size() + 2, 50), ' ');
     std::printf("%s# %s\n", line.c_str(), std::string(origin_of(setting->second.source)).c_str());
   }
@@ -74,12 +95,12 @@ int config_command(Args args) {
 }
 
 int completion_command(Args args) {
-  const std::string shell = args.size() == 1 ? args[0] : "";
+  const std::string shell = args.size() == 1 ? ascii_lower(args[0]) : "";
   const char* script = shell == "bash"   ? kBash
                        : shell == "zsh"  ? kZsh
                        : shell == "fish" ? kFish
                                          : nullptr;
-  if (script == nullptr) return complain("completion: wants a shell: bash, zsh or fish");
+  if (script == nullptr) return complain("completion: expected one shell name: bash, zsh or fish.");
   std::fputs(script, stdout);
   return kExitDone;
 }

@@ -24,10 +24,12 @@ struct Verbs {
 };
 const std::vector<Verbs>& verbs() {
   static const std::vector<Verbs> kVerbs = {
-      {"lab", {"cut", "oneway", "heal", "delay", "loss", "pause", "kill", "show"}},
+      {"lab", {"cut", "oneway", "heal", "delay", "loss", "disk", "pause", "kill", "show"}},
       {"plan", {"cut", "oneway"}},
       {"members", {"list", "add", "remove", "promote", "update", "lead"}},
-      {"keyspace", {"list", "create", "show", "scores", "drop"}},
+      {"keyspace",
+       {"list", "create", "show", "scores", "drop", "certificates", "orphans", "merge-orphans",
+        "drop-orphans"}},
       {"txn", {"if", "put", "get", "del"}},
       {"lease", {"grant", "revoke", "keep-alive", "show", "list"}},
       {"auth", {"enable", "disable", "status"}},

@@ -12,6 +12,7 @@
 #include "node/exit_codes.h"
 #include "node/manual.h"
 #include "node/options.h"
+#include "node/service_notify.h"
 #include "node/version.h"
 
 // Of jemalloc, which is linked in its place: a thread of its own gives back what is not used for a
@@ -75,7 +76,7 @@ int print(const std::string& text) {
 }
 
 int unknown(const std::string& word, const char* what) {
-  std::string text = "capstan: no " + std::string(what) + " \"" + word + "\"";
+  std::string text = "capstan: unknown " + std::string(what) + " \"" + word + "\"";
   if (const auto near = capstan::node::nearest(word, capstan::node::command_names())) {
     text += "; did you mean " + *near + "?\n";
   } else {
@@ -102,7 +103,7 @@ int help(const std::string& topic) {
   if (topic == "man") return print(capstan::node::man_page(page_of));
   if (topic == "reference") return print(capstan::node::reference_page(page_of));
   const std::string page = page_of(topic);
-  return page.empty() ? unknown(topic, "page") : print(page);
+  return page.empty() ? unknown(topic, "help topic") : print(page);
 }
 
 bool asks_help(const std::string& word) {
@@ -127,9 +128,9 @@ int main(int argc, char** argv) {
   std::signal(SIGPIPE, SIG_IGN);
   const std::vector<std::string> words(argv + 1, argv + argc);
   if (words.empty()) return print(capstan::node::first_page());
-  const std::string& first = words.front();
+  const std::string first = capstan::node::ascii_lower(words.front());
   if (asks_help(first)) return help("");
-  if (first == "help") return help(words.size() > 1 ? words[1] : "");
+  if (first == "help") return help(words.size() > 1 ? capstan::node::ascii_lower(words[1]) : "");
   if (first == "version" || first == "--version" || first == "-version") {
     return print("capstan " + std::string(capstan::node::kVersion) + "\n");
   }
@@ -140,6 +141,7 @@ int main(int argc, char** argv) {
       if (word == "--") break;
       if (asks_help(word)) return help(first);
     }
+    if (command.run != capstan::node::serve_command) capstan::node::disable_service_notifications();
     return command.run(rest);
   }
   return unknown(first, "command");

@@ -2,11 +2,11 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <cstdlib>
 #include <limits>
 
 #include "core/check.h"
+#include "node/addresses.h"
 
 namespace capstan::node {
 namespace {
@@ -23,184 +23,183 @@ constexpr std::string_view kLogIn =
 constexpr Option kOptions[] = {
     // serve
     {"mode", OptionKind::kText, "cp|ap", "", "",
-     "cp: consistent, refuses what it cannot guarantee; ap: available, merges after a cut",
+     "cp: linearizable, requires a quorum; ap: always writable, eventually consistent",
      "serve keyspace switch-mode"},
     {"merge", OptionKind::kText, "lww|counter", "", "",
-     "ap: what becomes of writes on both sides of a cut; counter: numbers only",
-     "keyspace switch-mode"},
+     "conflict resolution (AP); counter allows only counters", "keyspace switch-mode"},
     {"listen", OptionKind::kText, "HOST[:PORT]", "", "",
-     "where clients connect (port 2379); members use the port above", "serve"},
+     "client address (default port: 2379); peers use the next port", "serve"},
     {"join", OptionKind::kText, "[NAME=]HOST[:PORT],...", "", "",
-     "client addresses of every member, itself included, the same text on every node; or of "
-     "members of a cluster that is there, to join it",
+     "client addresses of all initial members, identical on every node, or of an existing cluster "
+     "to join",
      "serve"},
-    {"name", OptionKind::kText, "NAME", "", "", "this node's name in the list", "serve", true},
-    {"data-dir", OptionKind::kText, "DIR", "", "", "where the data live (default: ./NAME.capstan)",
+    {"name", OptionKind::kText, "NAME", "", "", "member name of this node", "serve", true},
+    {"data-dir", OptionKind::kText, "DIR", "", "", "data directory (default: ./NAME.capstan)",
      "serve", true},
     {"durability", OptionKind::kText, "sync|interval|none", "sync", "",
-     "what stands behind an acknowledged write on each node", "serve"},
+     "fsync the WAL before each acknowledgement, periodically or never", "serve"},
     {"durability", OptionKind::kText, "sync|interval|none", "", "",
-     "ap: what stands behind an acknowledged write on each node (default: what it was started "
-     "with)",
-     "keyspace switch-mode"},
+     "fsync policy of an AP keyspace (default: the node's)", "keyspace switch-mode"},
     {"siblings", OptionKind::kText, "RULE", "", "",
-     "of values of MV.SET that stand beside each other, on the way into cp: refuse (default), "
-     "latest, keep",
-     "keyspace switch-mode"},
+     "handling of concurrent MV.SET values in a switch to CP: refuse (default), latest or keep",
+     "keyspace switch-mode", false, kAnyCase},
     {"types", OptionKind::kText, "TYPE,...", "", "",
-     "create: what clients may write: string, number, hash, set, zset, json, hyperloglog, register "
+     "create: allowed types among string, number, hash, set, zset, json, hyperloglog, register "
      "(default: all)",
-     "keyspace"},
-    {"lab", OptionKind::kSwitch, "", "", "", "allow `capstan lab` to break this node and its links",
-     "serve"},
+     "keyspace", false, kAnyCase},
+    {"lab", OptionKind::kSwitch, "", "", "", "allow fault injection with capstan lab", "serve"},
     {"one-way", OptionKind::kSwitch, "", "", "",
-     "delay, loss: only frames from the first side to the others", "lab"},
-    {"above", OptionKind::kNumber, "BYTES", "0", "",
-     "loss: only larger frames, as where a path takes no large packets", "lab"},
+     "delay, loss: affect only frames sent by the first side", "lab"},
+    {"above", OptionKind::kBytes, "BYTES", "0", "", "loss: drop only frames larger than this",
+     "lab"},
     {"lab-token", OptionKind::kText, "TEXT", "", "",
-     "a word of your choice that such orders must come with; better in CAPSTAN_LAB_TOKEN",
-     "serve lab top"},
+     "shared secret for fault injection; prefer CAPSTAN_LAB_TOKEN", "serve lab top"},
     {"beside", OptionKind::kText, "HOST[:PORT],...", "", "",
-     "nodes of another cluster, which the dashboard shows beside this one", "serve"},
+     "nodes of a second cluster to show in the dashboard", "serve"},
     {"listen-client-urls", OptionKind::kText, "URL,...", "http://127.0.0.1:2379", "",
-     "as etcd's; --listen is the short form", "serve", true},
+     "client listen URLs", "serve", true},
     {"advertise-client-urls", OptionKind::kText, "URL,...", "", "",
-     "as etcd's (default: the listen URLs)", "serve", true},
-    {"listen-peer-urls", OptionKind::kText, "URL,...", "http://127.0.0.1:2380", "", "as etcd's",
-     "serve", true},
+     "client URLs to publish (default: the listen URLs)", "serve", true},
+    {"listen-peer-urls", OptionKind::kText, "URL,...", "http://127.0.0.1:2380", "",
+     "peer listen URLs", "serve", true},
     {"initial-advertise-peer-urls", OptionKind::kText, "URL,...", "", "",
-     "as etcd's (default: the listen URLs)", "serve", true},
+     "peer URLs to publish (default: the listen URLs)", "serve", true},
     {"initial-cluster", OptionKind::kText, "NAME=URL,...", "", "",
-     "as etcd's; --join is the short form", "serve", true},
+     "peer URLs of the initial members", "serve", true},
     {"initial-cluster-token", OptionKind::kText, "TEXT", "capstan", "",
-     "tells clusters with equal lists apart", "serve", true},
+     "distinguishes clusters with the same member names", "serve", true},
     {"initial-cluster-state", OptionKind::kText, "new|existing", "new", "",
-     "existing: join the cluster that has added this node", "serve", true},
+     "use existing after members add", "serve", true},
     {"witness", OptionKind::kText, "NAME", "", "",
-     "the member of the list that votes and holds no data; the same on every node (cp)", "serve"},
+     "member that votes but stores no data; identical on every node (CP)", "serve"},
     {"cert-file", OptionKind::kText, "FILE", "", "",
-     "makes the client port TLS: its certificate, in PEM, the chain behind it", "serve", true},
-    {"key-file", OptionKind::kText, "FILE", "", "", "the key of --cert-file", "serve", true},
+     "PEM certificate chain; enables TLS on the client port", "serve", true},
+    {"key-file", OptionKind::kText, "FILE", "", "", "private key for --cert-file", "serve", true},
     {"trusted-ca-file", OptionKind::kText, "FILE", "", "",
-     "clients must show a certificate of this authority", "serve", true},
+     "require client certificates signed by this CA", "serve", true},
     {"client-cert-auth", OptionKind::kSwitch, "", "", "",
-     "as etcd's; --trusted-ca-file alone says the same", "serve", true},
-    {"auth-token", OptionKind::kText, "simple", "simple", "",
-     "as etcd's; tokens are signed by the cluster", "serve", true},
-    {"auth-token-ttl", OptionKind::kNumber, "SECONDS", "300", "",
-     "how long whoever logged in stays so without a word (cp)", "serve", true},
-    {"bcrypt-cost", OptionKind::kText, "N", "", "", "as etcd's; changes nothing here", "serve",
-     true},
+     "identify users by certificate; requires --trusted-ca-file", "serve", true},
+    {"auth-token", OptionKind::kText, "simple", "simple", "", "token type", "serve", true},
+    {"auth-token-ttl", OptionKind::kNumber, "TIME", "300", "s", "idle timeout of a login token",
+     "serve", true},
+    {"bcrypt-cost", OptionKind::kText, "N", "", "", "ignored; accepted for etcd compatibility",
+     "serve", true},
     {"peer-cert-file", OptionKind::kText, "FILE", "", "",
-     "makes the peer port TLS, and is shown when this node dials its peers", "serve", true},
-    {"peer-key-file", OptionKind::kText, "FILE", "", "", "the key of --peer-cert-file", "serve",
-     true},
+     "PEM certificate chain; enables TLS between peers", "serve", true},
+    {"peer-key-file", OptionKind::kText, "FILE", "", "", "private key for --peer-cert-file",
+     "serve", true},
     {"peer-trusted-ca-file", OptionKind::kText, "FILE", "", "",
-     "peers must show a certificate of this authority", "serve", true},
-    {"peer-client-cert-auth", OptionKind::kSwitch, "", "", "",
-     "as etcd's; --peer-trusted-ca-file alone says the same", "serve", true},
+     "require peer certificates signed by this CA", "serve", true},
+    {"peer-client-cert-auth", OptionKind::kSwitch, "", "", "", "implied by --peer-trusted-ca-file",
+     "serve", true},
     {"heartbeat-interval", OptionKind::kDuration, "MS", "50", "ms", "time between heartbeats",
      "serve", true},
     {"election-timeout", OptionKind::kDuration, "MS", "250", "ms",
-     "silence after which an election starts; at least 5 heartbeats", "serve", true},
+     "time without a heartbeat before an election; at least 5 heartbeat intervals", "serve", true},
     {"auto-compaction-mode", OptionKind::kText, "periodic|revision", "periodic", "",
-     "what --auto-compaction-retention counts (cp)", "serve", true},
+     "retain CP history by age or by count", "serve", true},
     {"auto-compaction-retention", OptionKind::kText, "TIME|N", "0", "",
-     "forget older history by itself: a time (a bare number is hours), or revisions; 0: never (cp)",
+     "CP history to keep: a duration (a bare number is hours) or a revision count; 0 keeps all",
      "serve", true},
     {"quota-backend-bytes", OptionKind::kBytes, "BYTES", "0", "",
-     "refuse puts once the keys take more than this; 0: no quota (cp)", "serve", true},
+     "reject CP puts above this data size; 0 disables", "serve", true},
     {"scrub-interval", OptionKind::kDuration, "TIME", "1h", "s",
-     "how often to look for damage in all that lies on disk; 0: never (ap)", "serve"},
-    {"wal-segment-bytes", OptionKind::kBytes, "BYTES", "64MiB", "", "size of a log segment",
-     "serve"},
+     "time between AP disk corruption scans; 0 disables", "serve"},
+    {"wal-segment-bytes", OptionKind::kBytes, "BYTES", "64MiB", "", "WAL segment size", "serve"},
     {"free-bytes-min", OptionKind::kBytes, "BYTES", "", "",
-     "refuse writes below this much free disk (default: the larger of 512 MiB and 5 %)", "serve"},
+     "reject writes below this much free disk space (default: the larger of 512 MiB and 5%)",
+     "serve"},
     {"record", OptionKind::kSwitch, "", "", "",
-     "write down what clients ask, without values, and who is heard: incident.jsonl in the data "
-     "directory, for capstan replay",
+     "record requests (without values) and peer reachability for capstan replay, in incident.jsonl "
+     "in the data directory",
      "serve"},
     {"record-bytes", OptionKind::kBytes, "BYTES", "64MiB", "",
-     "how much of that is kept, about; at least the later half", "serve"},
+     "approximate size limit of the recording", "serve"},
     {"log-level", OptionKind::kText, "debug|info|warn|error|off", "info", "",
-     "least level of the lines on stderr", "serve", true},
-    {"log-format", OptionKind::kText, "text|json", "text", "", "shape of these lines", "serve"},
-    {"logger", OptionKind::kText, "NAME", "", "", "as etcd's; changes nothing here", "serve", true},
-    {"log-outputs", OptionKind::kText, "NAME", "", "", "as etcd's; changes nothing here", "serve",
-     true},
-    {"snapshot-count", OptionKind::kText, "N", "", "", "as etcd's; changes nothing here", "serve",
-     true},
-    {"enable-v2", OptionKind::kSwitch, "", "", "", "as etcd's; changes nothing here", "serve",
-     true},
-    {"pre-vote", OptionKind::kSwitch, "", "", "", "as etcd's; always on here", "serve", true},
-    {"strict-reconfig-check", OptionKind::kSwitch, "", "", "", "as etcd's; always on here", "serve",
-     true},
+     "minimum level of the server log", "serve", true},
+    {"log-format", OptionKind::kText, "text|json", "text", "", "format of the server log on stderr",
+     "serve"},
+    {"logger", OptionKind::kText, "NAME", "", "", "ignored; accepted for etcd compatibility",
+     "serve", true},
+    {"log-outputs", OptionKind::kText, "NAME", "", "", "ignored; accepted for etcd compatibility",
+     "serve", true},
+    {"snapshot-count", OptionKind::kText, "N", "", "", "ignored; accepted for etcd compatibility",
+     "serve", true},
+    {"enable-v2", OptionKind::kSwitch, "", "", "", "ignored; accepted for etcd compatibility",
+     "serve", true},
+    {"pre-vote", OptionKind::kSwitch, "", "", "", "always on; accepted for etcd compatibility",
+     "serve", true},
+    {"strict-reconfig-check", OptionKind::kSwitch, "", "", "",
+     "always on; accepted for etcd compatibility", "serve", true},
 
     // put, get, del and those that ask
-    {"prefix", OptionKind::kSwitch, "", "", "", "all keys that start with KEY",
+    {"prefix", OptionKind::kSwitch, "", "", "", "select all keys that start with KEY",
      "get del watch role"},
     {"stale", OptionKind::kSwitch, "", "", "",
-     "what this node has, without asking the others; says how old it may be", "get list"},
-    {"keys-only", OptionKind::kSwitch, "", "", "", "keys without their values", "get"},
-    {"limit", OptionKind::kNumber, "N", "0", "", "at most N keys (0: all)", "get list"},
+     "read the local replica, which may be stale, and report its age", "get list"},
+    {"keys-only", OptionKind::kSwitch, "", "", "", "omit the values", "get"},
+    {"limit", OptionKind::kNumber, "N", "0", "", "return at most N keys; 0 returns all",
+     "get list"},
     {"physical", OptionKind::kSwitch, "", "", "",
-     "wait until what is forgotten has left this node's disk", "compact"},
-    {"rev", OptionKind::kNumber, "REVISION", "0", "", "as of an earlier revision (cp)",
-     "get list watch"},
+     "wait until the compacted data is removed from this node's disk", "compact"},
+    {"rev", OptionKind::kNumber, "REVISION", "0", "",
+     "revision to read at or watch from in CP mode", "get list watch"},
     {"request-id", OptionKind::kText, "ID", "", "",
-     "your own id: a retry with the same one applies once", "put del incr redis txn compact lease"},
-    {"by", OptionKind::kNumber, "N", "1", "", "how much to add; less than 0 takes away", "incr"},
-    {"of-request", OptionKind::kText, "ID", "", "",
-     "in place of a write's id: what --request-id was", "outcome"},
-    {"lease", OptionKind::kText, "ID", "", "", "the key lives as long as this lease", "put"},
-    {"keys", OptionKind::kSwitch, "", "", "", "show: the keys under it too", "lease"},
-    {"once", OptionKind::kSwitch, "", "", "", "keep-alive: one sign of life", "lease"},
+     "idempotency key; retries with the same ID apply once",
+     "put del incr redis txn compact lease"},
+    {"by", OptionKind::kNumber, "N", "1", "", "amount to add; may be negative", "incr"},
+    {"of-request", OptionKind::kText, "ID", "", "", "look up the write by its --request-id",
+     "outcome"},
+    {"lease", OptionKind::kText, "ID", "", "", "attach the key to this lease", "put"},
+    {"keys", OptionKind::kSwitch, "", "", "", "show: also list the attached keys", "lease"},
+    {"once", OptionKind::kSwitch, "", "", "", "keep-alive: renew once and exit", "lease"},
     {"from-data-dir", OptionKind::kText, "DIR", "", "",
-     "in place of a file: the data directory of a stopped member", "restore-backup"},
-    {"learner", OptionKind::kSwitch, "", "", "", "add: it votes only once it is promoted",
+     "restore from a stopped member's data directory instead of a file", "restore-backup"},
+    {"learner", OptionKind::kSwitch, "", "", "", "add: the member does not vote until promoted",
      "members"},
-    {"as-witness", OptionKind::kSwitch, "", "", "", "add: it is to vote, and to hold no data",
+    {"as-witness", OptionKind::kSwitch, "", "", "", "add: the member votes but stores no data",
      "members"},
     {"no-password", OptionKind::kSwitch, "", "", "",
-     "add, password: none; the user is known by a certificate", "user"},
+     "add, password: authenticate by certificate only", "user"},
     {"keyspace", OptionKind::kText, "PREFIX", "", "",
-     "of a cluster with AP keyspaces: only this one; \"\": the keys outside of all (default: all)",
+     "select one AP keyspace; \"\" selects keys outside any keyspace (default: all)",
      "conflicts restore heal-report"},
-    {"dry-run", OptionKind::kSwitch, "", "", "", "say what would happen, and change nothing",
+    {"dry-run", OptionKind::kSwitch, "", "", "", "report the effect without changing anything",
      "switch-mode"},
     {"without", OptionKind::kText, "NAME,...", "", "",
-     "into cp though these are away; what they alone have is kept aside", "switch-mode"},
-    {"confirm", OptionKind::kText, "NAME", "", "", "remove, drop: yes, this one",
+     "switch to CP without these unreachable members", "switch-mode"},
+    {"confirm", OptionKind::kText, "NAME", "", "", "remove, drop: confirm by repeating the name",
      "members keyspace"},
     {"force", OptionKind::kSwitch, "", "", "",
-     "remove: though most members do not answer, and none of them will remove this side (ap)",
+     "remove: proceed without a majority; safe only if the other side will not remove this one "
+     "(AP)",
      "members"},
-    {"for", OptionKind::kDuration, "TIME", "60s", "s", "the fault ends by itself after this",
-     "lab"},
+    {"for", OptionKind::kDuration, "TIME", "60s", "s", "duration of the fault", "lab"},
     {"endpoints", OptionKind::kText, "HOST:PORT,...", "127.0.0.1:2379", "",
-     "addresses of nodes, https:// before those with TLS; the first that answers is asked", kTalk},
-    {"cacert", OptionKind::kText, "FILE", "", "",
-     "for https://: whose certificates nodes must show, in PEM (default: the system's)", kTalk},
-    {"cert", OptionKind::kText, "FILE", "", "", "for https://: the certificate to show", kTalk},
-    {"key", OptionKind::kText, "FILE", "", "", "the key of --cert", kTalk},
+     "node addresses, tried in order; use https:// for TLS", kTalk},
+    {"cacert", OptionKind::kText, "FILE", "", "", "CA certificates in PEM (default: system CAs)",
+     kTalk},
+    {"cert", OptionKind::kText, "FILE", "", "", "TLS client certificate", kTalk},
+    {"key", OptionKind::kText, "FILE", "", "", "private key for --cert", kTalk},
     {"insecure-skip-tls-verify", OptionKind::kSwitch, "", "", "",
-     "for https://: take any certificate; for tests only", kTalk},
+     "do not verify server certificates (insecure)", kTalk},
     {"user", OptionKind::kText, "NAME[:PASSWORD]", "", "",
-     "log in; without a password it is asked for", kLogIn},
-    {"password", OptionKind::kText, "PASSWORD", "", "", "of --user", kLogIn},
-    {"node", OptionKind::kText, "NAME", "", "", "ask this member (looked up in the members list)",
+     "log in; prompts if no password is given", kLogIn},
+    {"password", OptionKind::kText, "PASSWORD", "", "", "password for --user", kLogIn},
+    {"node", OptionKind::kText, "NAME", "", "", "send the request to this member",
      "put get del list watch backup incr redis txn compact lease outcome restore status keyspace "
      "switch-mode "
      "auth user role"},
     {"timeout", OptionKind::kDuration, "TIME", "5s", "s",
-     "give up waiting for an answer; longer than the server's own limit", kTalk},
-    {"json", OptionKind::kSwitch, "", "", "", "one JSON object, its fields are stable", kTalk},
-    {"plain", OptionKind::kSwitch, "", "", "", "tab-separated, no header, for awk", kTalk},
-    {"quiet", OptionKind::kSwitch, "", "", "", "-q: nothing but errors", kTalk},
-    {"verbose", OptionKind::kSwitch, "", "", "", "-v: ids, revisions, times", kTalk},
-    {"no-color", OptionKind::kSwitch, "", "", "", "no colour; NO_COLOR says the same", kTalk},
-    {"config", OptionKind::kText, "FILE", "", "",
-     "take this configuration file; see capstan help config",
+     "response timeout; keep it above the server's own", kTalk},
+    {"json", OptionKind::kSwitch, "", "", "", "print JSON with stable field names", kTalk},
+    {"plain", OptionKind::kSwitch, "", "", "", "print tab-separated fields without a header",
+     kTalk},
+    {"quiet", OptionKind::kSwitch, "", "", "", "print only errors (-q)", kTalk},
+    {"verbose", OptionKind::kSwitch, "", "", "", "also print IDs, revisions and timings (-v)",
+     kTalk},
+    {"no-color", OptionKind::kSwitch, "", "", "", "disable color, as NO_COLOR does", kTalk},
+    {"config", OptionKind::kText, "FILE", "", "", "configuration file; see capstan help config",
      "serve put get del list watch backup incr redis txn compact lease outcome conflicts restore "
      "explain "
      "heal-report status top members keyspace switch-mode auth user role lab plan"},
@@ -247,14 +246,14 @@ UsageError unknown_flag(std::span<const Option> table, std::string_view command,
     for (std::size_t at = 0; (at = owners.find(' ', at)) != std::string::npos; at += 2) {
       owners.replace(at, 1, ", ");
     }
-    return {"--" + std::string(name) + " is a flag of " + owners + ", not of " +
+    return {"--" + std::string(name) + " applies to " + owners + ", not to " +
             std::string(command) + "."};
   }
   std::vector<std::string_view> known;
   for (const Option& option : table) {
     if (takes(option, command)) known.push_back(option.name);
   }
-  std::string sentence = "no flag " + std::string(written) + "; ";
+  std::string sentence = "unknown flag " + std::string(written) + "; ";
   if (const auto near = nearest(name, known)) {
     sentence += "did you mean --" + *near + "?";
   } else {
@@ -263,48 +262,98 @@ UsageError unknown_flag(std::span<const Option> table, std::string_view command,
   return {sentence};
 }
 
-std::optional<bool> parse_switch(std::string_view text) {
-  if (text == "true" || text == "1" || text == "yes" || text == "on") return true;
-  if (text == "false" || text == "0" || text == "no" || text == "off") return false;
-  return std::nullopt;
-}
-
 std::int64_t unit_micros(std::string_view unit) { return unit == "ms" ? 1'000 : 1'000'000; }
 
-// Checks a value against its kind and keeps the number; `where` names the flag or variable.
-std::optional<UsageError> accept(const Option& option, const std::string& value,
-                                 std::string_view where, Source source, Parsed& into) {
-  const auto wrong = [&](std::string_view wanted) {
-    return UsageError{std::string(where) + "=" + value + " is not " + std::string(wanted) + "."};
+UsageError invalid_setting(const Setting& setting, std::string_view expected,
+                           ValueError error = ValueError::kMalformed) {
+  return {setting.origin + "=" + setting.written +
+          (error == ValueError::kOutOfRange ? " is out of range" : " is invalid") + "; expected " +
+          std::string(expected) + "."};
+}
+
+Checked<std::int64_t> numeric_setting(const Option& option, const Setting& setting) {
+  const auto checked = [&](NumericValue value, std::string_view syntax,
+                           std::string_view range) -> Checked<std::int64_t> {
+    if (value) return *value;
+    const bool malformed = value.error() == ValueError::kMalformed;
+    return std::unexpected(invalid_setting(setting, malformed ? syntax : range, value.error()));
   };
-  std::optional<std::int64_t> number;
-  switch (option.kind) {
-    case OptionKind::kText:
-      break;
-    case OptionKind::kSwitch: {
-      const std::optional<bool> on = parse_switch(value);
-      if (!on) return wrong("true or false");
-      number = *on ? 1 : 0;
-      break;
-    }
-    case OptionKind::kNumber: {
-      std::int64_t n = 0;
-      const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), n);
-      if (error != std::errc{} || end != value.data() + value.size()) return wrong("a number");
-      number = n;
-      break;
-    }
-    case OptionKind::kBytes:
-      number = parse_bytes(value);
-      if (!number) return wrong("a size such as 65536, 64KiB or 4MiB");
-      break;
-    case OptionKind::kDuration:
-      number = parse_duration(value, unit_micros(option.unit));
-      if (!number) return wrong("a time such as 250ms, 60s or 2m");
-      break;
+  const std::string& text = setting.written;
+  if (option.kind == OptionKind::kSwitch) return checked(switch_value(text), "true or false", "");
+  if (option.kind == OptionKind::kBytes) {
+    return checked(size_value(text), "a size such as 65536, 64KiB or 8Gi",
+                   "a size from 0 to 8000000TiB");
   }
-  into.settings[std::string(option.name)] = {value, source};
-  if (number) into.numbers[std::string(option.name)] = *number;
+  if (option.kind == OptionKind::kNumber && option.unit.empty()) {
+    return checked(integer_value(text), "an integer", "a signed 64-bit integer");
+  }
+  const std::int64_t unit = unit_micros(option.unit);
+  NumericValue duration = duration_value(text, unit);
+  if (duration && option.kind == OptionKind::kNumber) *duration /= unit;  // counts whole units
+  return checked(duration, "a duration such as 250ms, 1m30s or 1d",
+                 "a duration from 0 to 100000000d");
+}
+
+bool is_list(const Option& option) { return option.value.ends_with(",..."); }
+bool is_path(const Option& option) { return option.value == "FILE" || option.value == "DIR"; }
+
+// Normalizes a single value or one item of a list. Free text is returned unchanged.
+std::string normalized_item(const Option& option, std::string_view text) {
+  std::string item(trim_whitespace(text));
+  if (option.any_case || option.value == ascii_lower(option.value)) return ascii_lower(item);
+  if (option.value.contains("HOST") || option.value.contains("URL")) {
+    for (const std::string_view scheme : {"http://", "https://"}) {
+      const std::size_t at = ascii_lower(item).find(scheme);
+      if (at != std::string::npos) item.replace(at, scheme.size(), scheme);
+    }
+    return item;
+  }
+  return option.kind != OptionKind::kText || is_list(option) ? item : std::string(text);
+}
+
+// Appends the items of `text` that `list` does not have yet. An empty `text` resets the list.
+std::string extended_list(const Option& option, std::string list, const std::string& text) {
+  const std::vector<std::string> earlier = split(list, ','), items = split(text, ',');
+  if (items.empty()) return text;
+  for (const std::string& written : items) {
+    const std::string item = normalized_item(option, written);
+    if (item.empty() || std::ranges::find(earlier, item) != earlier.end()) continue;
+    list += (list.empty() ? "" : ",") + item;
+  }
+  return list;
+}
+
+// Validates, normalizes and stores a value from any source; `where` names the flag or variable.
+std::optional<UsageError> accept(const Option& option, const std::string& value,
+                                 std::string_view where, Source source,
+                                 const Environment& environment, Parsed& into) {
+  const std::string name(option.name);
+  const bool repeated = into.source(name) == Source::kFlag;
+  Setting setting{normalized_item(option, value), source, std::string(where), value};
+  if (option.kind != OptionKind::kText) {
+    const Checked<std::int64_t> number = numeric_setting(option, setting);
+    if (!number) return number.error();
+    into.numbers[name] = *number;
+  } else if (is_list(option)) {
+    setting.value = extended_list(option, repeated ? into.text(name) : "", value);
+    if (repeated) setting.written = setting.value;
+  } else if (is_path(option)) {
+    const std::optional<std::string> path = expand_home(value, environment);
+    if (!path) return invalid_setting(setting, "a path without ~, because HOME is not set");
+    setting.value = *path;
+    if (path->starts_with('~')) {
+      into.warnings.push_back(setting.origin + "=" + value + " is read as ./" + value +
+                              ", because that path exists or the user is unknown.");
+    }
+  }
+  if (repeated && !is_list(option) && setting.value != into.text(name)) {
+    const bool first_wins = name == "config";  // find_config() has already read that file
+    // The values are omitted because they may be secrets.
+    into.warnings.push_back("--" + name + " is given more than once; the " +
+                            (first_wins ? "first" : "last") + " value is used.");
+    if (first_wins) return std::nullopt;
+  }
+  into.settings[name] = std::move(setting);
   return std::nullopt;
 }
 
@@ -318,14 +367,16 @@ std::optional<UsageError> accept_background(std::span<const Option> table, std::
     const std::string theirs = environment_name("ETCD_", option.name);
     std::optional<UsageError> error;
     if (const auto value = environment(own); value && !value->empty()) {
-      error = accept(option, *value, own, Source::kEnvironment, into);
+      error = accept(option, *value, own, Source::kEnvironment, environment, into);
     } else if (const auto old = option.etcd ? environment(theirs) : std::nullopt;
                old && !old->empty()) {
-      error = accept(option, *old, theirs, Source::kEtcdEnvironment, into);
+      error = accept(option, *old, theirs, Source::kEtcdEnvironment, environment, into);
     } else if (const auto row = file.values.find(option.name); row != file.values.end()) {
-      error = accept(option, row->second, file.path + ": " + row->first, Source::kFile, into);
+      error = accept(option, row->second, file.path + ": " + row->first, Source::kFile, environment,
+                     into);
     } else if (!option.fallback.empty()) {
-      error = accept(option, std::string(option.fallback), option.name, Source::kDefault, into);
+      error = accept(option, std::string(option.fallback), "--" + std::string(option.name),
+                     Source::kDefault, environment, into);
       CAPSTAN_ASSERT(!error);
     }
     if (error) return error;
@@ -333,7 +384,9 @@ std::optional<UsageError> accept_background(std::span<const Option> table, std::
   return std::nullopt;
 }
 
-std::vector<std::string> wrapped(std::string_view text, std::size_t width) {
+}  // namespace
+
+std::vector<std::string> wrap_words(std::string_view text, std::size_t width) {
   std::vector<std::string> lines(1);
   while (!text.empty()) {
     const std::string_view word = text.substr(0, text.find(' '));
@@ -345,8 +398,6 @@ std::vector<std::string> wrapped(std::string_view text, std::size_t width) {
   }
   return lines;
 }
-
-}  // namespace
 
 std::span<const Option> option_table() { return kOptions; }
 
@@ -380,6 +431,25 @@ std::int64_t Parsed::micros(std::string_view name) const { return number(name); 
 Source Parsed::source(std::string_view name) const {
   const auto it = settings.find(name);
   return it == settings.end() ? Source::kDefault : it->second.source;
+}
+
+UsageError Parsed::invalid(std::string_view name, std::string_view expected) const {
+  const auto it = settings.find(name);
+  if (it != settings.end()) return invalid_setting(it->second, expected);
+  return {"--" + std::string(name) + " is required; expected " + std::string(expected) + "."};
+}
+
+std::string Parsed::with_sources(const std::string& message) const {
+  std::string sources;
+  for (std::size_t at = 0; (at = message.find("--", at)) != std::string::npos;) {
+    const std::size_t end = message.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-", at);
+    const std::string name = message.substr(at + 2, end - at - 2);
+    at = end;
+    if (!has(name) || source(name) == Source::kFlag) continue;
+    const std::string note = " (--" + name + " is set by " + settings.at(name).origin + ")";
+    if (!sources.contains(note) && !message.contains(note)) sources += note;
+  }
+  return message + sources;
 }
 
 Environment process_environment() {
@@ -424,12 +494,13 @@ std::expected<Parsed, UsageError> parse(std::span<const Option> table, std::stri
     if (!value && option->kind == OptionKind::kSwitch) value = "true";
     if (!value) {
       if (i + 1 == args.size()) {
-        return std::unexpected(UsageError{"--" + std::string(name) + " needs a value: --" +
+        return std::unexpected(UsageError{"--" + std::string(name) + " requires a value: --" +
                                           std::string(name) + "=" + std::string(option->value)});
       }
       value = args[++i];
     }
-    if (auto error = accept(*option, *value, "--" + std::string(name), Source::kFlag, parsed)) {
+    if (auto error =
+            accept(*option, *value, "--" + std::string(name), Source::kFlag, environment, parsed)) {
       return std::unexpected(*error);
     }
   }
@@ -454,7 +525,7 @@ std::string options_help(std::span<const Option> table, std::string_view command
       out += left + "\n";
       left.clear();
     }
-    for (const std::string& line : wrapped(right, kWidth - kColumn)) {
+    for (const std::string& line : wrap_words(right, kWidth - kColumn)) {
       out += (first ? left : std::string{}) +
              std::string(kColumn - (first ? left.size() : 0), ' ') + line + "\n";
       first = false;
@@ -476,54 +547,6 @@ std::optional<std::string> nearest(std::string_view word, std::span<const std::s
   // a third of the word may be wrong, and at least one letter
   if (found.empty() || best > std::max<std::size_t>(1, found.size() / 3)) return std::nullopt;
   return std::string(found);
-}
-
-namespace {
-
-// A decimal number such as 1.5 and what follows it, blanks between them skipped.
-std::optional<std::pair<double, std::string_view>> number_and_unit(std::string_view text) {
-  double number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc{} || !(number >= 0)) return std::nullopt;
-  std::string_view unit = text.substr(static_cast<std::size_t>(end - text.data()));
-  while (!unit.empty() && unit.front() == ' ') unit.remove_prefix(1);
-  return std::pair{number, unit};
-}
-
-std::optional<std::int64_t> scaled(double number, std::int64_t factor) {
-  const double result = number * static_cast<double>(factor);
-  if (!(result < 9e18)) return std::nullopt;
-  return static_cast<std::int64_t>(result);
-}
-
-}  // namespace
-
-std::optional<std::int64_t> parse_bytes(std::string_view text) {
-  const auto parts = number_and_unit(text);
-  if (!parts) return std::nullopt;
-  std::string unit{parts->second};
-  for (char& c : unit) c = static_cast<char>(c >= 'A' && c <= 'Z' ? c + 32 : c);
-  if (unit.ends_with("ib")) unit.resize(unit.size() - 2);
-  if (unit.ends_with('b')) unit.resize(unit.size() - 1);
-  if (unit.empty()) return scaled(parts->first, 1);
-  if (unit == "k") return scaled(parts->first, 1ll << 10);
-  if (unit == "m") return scaled(parts->first, 1ll << 20);
-  if (unit == "g") return scaled(parts->first, 1ll << 30);
-  if (unit == "t") return scaled(parts->first, 1ll << 40);
-  return std::nullopt;
-}
-
-std::optional<std::int64_t> parse_duration(std::string_view text, std::int64_t unit_micros) {
-  const auto parts = number_and_unit(text);
-  if (!parts) return std::nullopt;
-  const auto [number, unit] = *parts;
-  if (unit.empty()) return scaled(number, unit_micros);
-  if (unit == "us") return scaled(number, 1);
-  if (unit == "ms") return scaled(number, 1'000);
-  if (unit == "s") return scaled(number, 1'000'000);
-  if (unit == "m" || unit == "min") return scaled(number, 60'000'000);
-  if (unit == "h") return scaled(number, 3'600'000'000);
-  return std::nullopt;
 }
 
 }  // namespace capstan::node

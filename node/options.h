@@ -17,10 +17,19 @@
 #include <string_view>
 #include <vector>
 
+#include "node/option_values.h"
+
 namespace capstan::node {
 
 enum class OptionKind { kSwitch, kText, kNumber, kBytes, kDuration };
 
+inline constexpr bool kAnyCase = true;  // for Option::any_case
+
+// For kText, the placeholder in `value` also declares the syntax, so help and parser agree:
+//   FILE, DIR             a path; a leading ~ is expanded
+//   ends in ",..."        a list; repeated flags accumulate
+//   lower case: "cp|ap"   keywords; the value is lower-cased, and the command validates it
+//   has HOST or URL       addresses; the URL scheme is lower-cased
 struct Option {
   std::string_view name;  // without dashes
   OptionKind kind = OptionKind::kText;
@@ -30,6 +39,7 @@ struct Option {
   std::string_view help;
   std::string_view commands;  // who takes it, by spaces: "serve", "put get del"
   bool etcd = false;          // etcd has it under the same name, so ETCD_X speaks as well
+  bool any_case = false;      // takes keywords that `value` does not list
 };
 
 // Every option of every command that node/ owns.
@@ -41,7 +51,11 @@ enum class Source { kDefault, kFile, kEtcdEnvironment, kEnvironment, kFlag };
 struct Setting {
   std::string value;
   Source source = Source::kDefault;
+  std::string origin = {};   // "--mode", "CAPSTAN_MODE" or "capstan.toml: mode"
+  std::string written = {};  // the value before normalization
 };
+
+struct UsageError;
 
 class Parsed {
  public:
@@ -54,11 +68,18 @@ class Parsed {
   std::int64_t micros(std::string_view name) const;  // "60s", "250ms", "1m"; a bare number: unit
   Source source(std::string_view name) const;
 
+  // "CAPSTAN_MODE=x is invalid; expected cp or ap."
+  UsageError invalid(std::string_view name, std::string_view expected) const;
+  // Appends the source of each flag in `message` that was set by a variable or by the file.
+  std::string with_sources(const std::string& message) const;
+
+  std::vector<std::string> warnings;  // printed by parse_command()
+
   std::map<std::string, Setting, std::less<>> settings;
   std::map<std::string, std::int64_t, std::less<>> numbers;
 };
 
-// What was wrong, as a sentence for people: `no flag --nmae; did you mean --name?`. Exit 2.
+// What was wrong, as a sentence for people: `unknown flag --nmae; did you mean --name?`. Exit 2.
 struct UsageError {
   std::string sentence;
 };
@@ -68,7 +89,6 @@ inline std::unexpected<UsageError> wrong(std::string sentence) {
   return std::unexpected(UsageError{std::move(sentence)});
 }
 
-using Environment = std::function<std::optional<std::string>(const std::string& name)>;
 Environment process_environment();
 
 // What a configuration file says: flags without dashes, and their values as text.
@@ -96,15 +116,19 @@ std::expected<Parsed, UsageError> parse(std::span<const Option> table, std::stri
 std::expected<Parsed, UsageError> parse_command(std::string_view command,
                                                 std::span<const std::string> args);
 
+// The same for a command that has its own table.
+std::expected<Parsed, UsageError> parse_command(std::span<const Option> table,
+                                                std::string_view command,
+                                                std::span<const std::string> args,
+                                                const FileSettings& file = {});
+
+// Breaks `text` at spaces into lines of at most `width` columns.
+std::vector<std::string> wrap_words(std::string_view text, std::size_t width);
+
 // The rows of one command, wrapped at 80 columns.
 std::string options_help(std::span<const Option> table, std::string_view command);
 
 // The nearest of `known` to a mistyped word, if it is near enough to be meant.
 std::optional<std::string> nearest(std::string_view word, std::span<const std::string_view> known);
-
-// "1536", "64KiB", "4 MiB", "1g" -> bytes.
-std::optional<std::int64_t> parse_bytes(std::string_view text);
-// "60s", "250ms", "1.5m", "2h"; a bare number counts `unit_micros`. -> microseconds.
-std::optional<std::int64_t> parse_duration(std::string_view text, std::int64_t unit_micros);
 
 }  // namespace capstan::node

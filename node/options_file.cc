@@ -1,6 +1,9 @@
 // The configuration file. toml++ is named here alone.
 #include <toml++/toml.h>
 #include <algorithm>
+#include <cerrno>
+#include <cstdio>
+#include <cstring>
 #include <filesystem>
 #include <fstream>
 #include <sstream>
@@ -14,6 +17,12 @@ namespace {
 std::optional<std::string> scalar_text(const toml::node& value) {
   if (const auto* text = value.as_string()) return text->get();
   if (const auto* number = value.as_integer()) return std::to_string(number->get());
+  if (const auto* number = value.as_floating_point()) {
+    std::ostringstream text;
+    text.precision(15);
+    text << number->get();
+    return text.str();
+  }
   if (const auto* flag = value.as_boolean()) return flag->get() ? "true" : "false";
   return std::nullopt;
 }
@@ -63,7 +72,8 @@ std::expected<FileSettings, UsageError> parse_config(std::span<const Option> tab
     root = toml::parse(text, path);
   } catch (const toml::parse_error& error) {
     return wrong_in(path, "line " + std::to_string(error.source().begin.line) + ": " +
-                              std::string(error.description()) + ".");
+                              std::string(error.description()) +
+                              ". Expected UTF-8 TOML with quoted strings, such as mode = \"cp\".");
   }
   FileSettings out{.path = path, .values = {}};
   for (const auto& [key, value] : root) {
@@ -72,15 +82,16 @@ std::expected<FileSettings, UsageError> parse_config(std::span<const Option> tab
     if (std::ranges::find(table, name, &Option::name) == table.end()) {
       std::vector<std::string_view> known;
       for (const Option& option : table) known.push_back(option.name);
-      const auto near = nearest(name, known);
-      return wrong_in(path, line + "no setting \"" + name + "\"" +
-                                (near ? "; did you mean " + *near + "?"
-                                      : "; its settings are the flags of capstan help serve."));
+      const auto near = nearest(ascii_lower(name), known);
+      return wrong_in(path,
+                      line + "unknown setting \"" + name + "\"" +
+                          (near ? "; did you mean " + *near + "?"
+                                : "; use flag names as top-level keys. See capstan help config."));
     }
     const std::optional<std::string> as_text = value_text(value);
     if (!as_text)
-      return wrong_in(
-          path, line + name + " wants a text, a number, true or false, or a " + "list of these.");
+      return wrong_in(path,
+                      line + name + " must be a string, a number, a boolean or an array of these.");
     out.values[name] = *as_text;
   }
   return out;
@@ -92,8 +103,12 @@ std::expected<FileSettings, UsageError> find_config(std::span<const Option> tabl
   std::optional<std::string> named = named_file(args);
   if (!named) named = environment("CAPSTAN_CONFIG");
   if (named && !named->empty()) {
+    named = expand_home(*named, environment).value_or(*named);
     const std::optional<std::string> text = text_of(*named);
-    if (!text) return wrong_in(*named, "this configuration file cannot be read.");
+    if (!text) {
+      const std::string cause = std::strerror(errno);
+      return wrong_in(*named, "the configuration file cannot be read: " + cause + ".");
+    }
     return parse_config(table, *named, *text);
   }
   std::vector<std::string> places{"./capstan.toml"};
@@ -114,7 +129,19 @@ std::expected<Parsed, UsageError> parse_command(std::string_view command,
   const Environment environment = process_environment();
   const auto file = find_config(option_table(), args, environment);
   if (!file) return std::unexpected(file.error());
-  return parse(option_table(), command, args, environment, *file);
+  return parse_command(option_table(), command, args, *file);
+}
+
+std::expected<Parsed, UsageError> parse_command(std::span<const Option> table,
+                                                std::string_view command,
+                                                std::span<const std::string> args,
+                                                const FileSettings& file) {
+  auto parsed = parse(table, command, args, process_environment(), file);
+  if (!parsed || parsed->on("quiet")) return parsed;
+  for (const std::string& warning : parsed->warnings) {
+    std::fprintf(stderr, "warning: %s\n", warning.c_str());
+  }
+  return parsed;
 }
 
 }  // namespace capstan::node

@@ -32,7 +32,7 @@ bool can_change(std::string_view name, const Parsed& running, const Parsed& next
 
 void reload(Args args, Parsed& running, Node& node) {
   const auto failed = [](const UsageError& error) {
-    trace(Level::kError, "reload_failed", error.sentence + " Nothing has changed.");
+    trace(Level::kError, "reload_failed", error.sentence + " The configuration is unchanged.");
   };
   auto next = parse_command("serve", args);
   if (!next) return failed(next.error());
@@ -51,11 +51,9 @@ void reload(Args args, Parsed& running, Node& node) {
   set_trace_format(config->log_format);
   set_trace_level(config->log_level);
   trace(Level::kInfo, "reloaded",
-        taken.empty() ? "nothing that can change in a running node has" : "new: " + listed(taken));
+        taken.empty() ? "no reloadable setting changed" : "applied: " + listed(taken));
   if (kept.empty()) return;
-  trace(Level::kWarn, "needs_restart",
-        listed(kept) + (kept.size() == 1 ? " is" : " are") +
-            " not as this node was started: that takes a restart");
+  trace(Level::kWarn, "needs_restart", "restart the node to apply " + listed(kept));
 }
 
 }  // namespace capstan::node

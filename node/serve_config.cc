@@ -19,6 +19,12 @@ bool valid_name(std::string_view name) {
   });
 }
 
+std::unexpected<UsageError> invalid_name(std::string_view flag, const std::string& name) {
+  return wrong(
+      "--" + std::string(flag) + ": \"" + name +
+      "\" is not a valid member name; use 1 to 64 letters, digits, hyphens, underscores or dots.");
+}
+
 std::string names_of(const std::vector<ConfiguredMember>& members) {
   std::string out;
   for (const ConfiguredMember& member : members) out += (out.empty() ? "" : ", ") + member.name;
@@ -35,10 +41,10 @@ Checked<std::vector<ConfiguredMember>> parse_join(const std::string& text, const
     ConfiguredMember member;
     member.name = equals == std::string::npos ? "n" + std::to_string(members.size() + 1)
                                               : part.substr(0, equals);
-    Checked<HostPort> client = parse_address("join", address, kDefaultClientPort);
+    Checked<HostPort> client = parse_address("join", address, kDefaultClientPort, clients);
     if (!client) return std::unexpected(client.error());
     if (client->port == 0 || client->port == 65535) {
-      return wrong("--join: \"" + part + "\" needs a client port between 1 and 65534.");
+      return wrong("--join: \"" + part + "\" requires a client port from 1 to 65534.");
     }
     member.client_urls = {clients.text() + to_text(*client)};
     member.peer = {client->host, client->port + 1};
@@ -53,7 +59,7 @@ Checked<std::vector<ConfiguredMember>> parse_initial_cluster(const std::string& 
   for (const std::string& part : split(text, ',')) {
     const std::size_t equals = part.find('=');
     if (equals == std::string::npos) {
-      return wrong("--initial-cluster: \"" + part + "\" is not NAME=URL.");
+      return wrong("--initial-cluster: \"" + part + "\" is invalid; expected NAME=URL.");
     }
     Checked<HostPort> peer = parse_url("initial-cluster", part.substr(equals + 1), peers);
     if (!peer) return std::unexpected(peer.error());
@@ -67,7 +73,8 @@ std::expected<void, UsageError> check_members(std::string_view flag, const std::
                                               const ServeConfig& config, int client_offset) {
   const std::vector<ConfiguredMember>& members = config.members;
   const std::size_t members_max = config.mode == Mode::kAp ? kApMembersMax : kMembersMax;
-  if (members.empty()) return wrong("--" + std::string(flag) + " names no member.");
+  if (members.empty())
+    return wrong("--" + std::string(flag) + " is empty; list at least one member.");
   if (members.size() > members_max) {
     return wrong("--" + std::string(flag) + " names " + std::to_string(members.size()) +
                  " members; at most " + std::to_string(members_max) + " are supported.");
@@ -76,18 +83,17 @@ std::expected<void, UsageError> check_members(std::string_view flag, const std::
   std::set<HostPort> addresses;
   for (const ConfiguredMember& member : members) {
     if (!valid_name(member.name)) {
-      return wrong("--" + std::string(flag) + ": \"" + member.name +
-                   "\" is no name; use up to 64 letters, digits, - _ and dots.");
+      return invalid_name(flag, member.name);
     }
     if (!names.insert(member.name).second) {
       return wrong("--" + std::string(flag) + " names " + member.name +
-                   " twice; give every member a name of its own.");
+                   " twice; member names must be unique.");
     }
     if (!addresses.insert(normal(member.peer)).second) {
       HostPort shown = normal(member.peer);
       shown.port += client_offset;
       return wrong("--" + std::string(flag) + " lists " + to_text(shown) + " twice" +
-                   spelling_note(written) + "; every member needs an address of its own.");
+                   spelling_note(written) + "; member addresses must be unique.");
     }
   }
   return {};
@@ -103,10 +109,11 @@ const ConfiguredMember* find_name(const ServeConfig& config, std::string_view na
 // The list is of other nodes, which are to add this one.
 Checked<const ConfiguredMember*> joining(ServeConfig& config, const std::string& name,
                                          const HostPort& listen) {
-  if (!valid_name(name)) return wrong("--name=" + name + " is no name.");
+  if (!valid_name(name)) return invalid_name("name", name);
   if (any_address(listen.host)) {
     return wrong("--listen=" + to_text(listen) +
-                 " does not say where the others reach this node: give it an address of its own.");
+                 " is a wildcard address. To join a cluster, specify an address that the other "
+                 "members can reach.");
   }
   config.joins = true;
   for (const ConfiguredMember& member : config.members) {
@@ -134,14 +141,14 @@ Checked<const ConfiguredMember*> self_in_join(ServeConfig& config, const Parsed&
     const std::string name = parsed.text("name");
     const ConfiguredMember* by_name = find_name(config, name);
     if (by_name == nullptr && by_address != nullptr) {
-      return wrong("the list calls " + to_text(*listen) + " " + by_address->name + ", not " + name +
-                   "; write " + name + "=" + to_text(*listen) + " in --join on every node.");
+      return wrong("--join gives " + to_text(*listen) + " the name " + by_address->name + ", not " +
+                   name + "; write " + name + "=" + to_text(*listen) + " in --join on every node.");
     }
     if (by_name == nullptr && listen && listen->port != 0) {
       return joining(config, name, *listen);
     }
     if (by_name == nullptr) {
-      return wrong("--name=" + name + " is not in --join, which has " + names_of(config.members) +
+      return wrong("--name=" + name + " is not in --join, which lists " + names_of(config.members) +
                    "; add " + name + "=HOST:PORT on every node.");
     }
     if (by_address != nullptr && by_address != by_name) {
@@ -154,12 +161,11 @@ Checked<const ConfiguredMember*> self_in_join(ServeConfig& config, const Parsed&
   if (config.members.size() == 1) return &config.members.front();
   if (listen) {
     return wrong("--listen=" + to_text(*listen) +
-                 " is not in --join; add it there on every node, " +
-                 "or say with --name which member this is. To join a cluster that is there, give "
-                 "this node a --name of its own.");
+                 " is not in --join. Add it on every node, or select a listed member with --name. "
+                 "To join an existing cluster, specify a new --name.");
   }
-  return wrong("which member of --join is this node? Say --name=" + config.members.front().name +
-               " or --listen=HOST:PORT.");
+  return wrong("cannot determine which member of --join this node is. Specify --name=" +
+               config.members.front().name + " or --listen=HOST:PORT.");
 }
 
 Scheme client_scheme(const ServeConfig& config) {
@@ -172,13 +178,13 @@ std::expected<void, UsageError> short_form(const Parsed& parsed, ServeConfig& co
   for (const char* flag : {"listen-client-urls", "advertise-client-urls", "listen-peer-urls",
                            "initial-advertise-peer-urls", "initial-cluster"}) {
     if (parsed.source(flag) == Source::kFlag) {
-      return wrong("--" + std::string(flag) + " and the short form (--listen, --join) say the " +
-                   "same thing twice; use one of the two.");
+      return wrong("--" + std::string(flag) + " cannot be combined with --listen or --join.");
     }
   }
   std::optional<HostPort> listen;
   if (parsed.has("listen")) {
-    Checked<HostPort> address = parse_address("listen", parsed.text("listen"), kDefaultClientPort);
+    Checked<HostPort> address =
+        parse_address("listen", parsed.text("listen"), kDefaultClientPort, clients);
     if (!address) return std::unexpected(address.error());
     listen = *address;
   }
@@ -195,16 +201,18 @@ std::expected<void, UsageError> short_form(const Parsed& parsed, ServeConfig& co
                        .name = name,
                        .peer = {own.host, own.port == 0 ? 0 : own.port + 1},
                        .client_urls = {clients.text() + to_text(own)}}};
-    if (!valid_name(name)) return wrong("--name=" + name + " is no name.");
+    if (!valid_name(name)) return invalid_name("name", name);
   }
   Checked<const ConfiguredMember*> self = self_in_join(config, parsed, listen);
   if (!self) return std::unexpected(self.error());
   config.name = (*self)->name;
   const HostPort own{(*self)->peer.host, (*self)->peer.port == 0 ? 0 : (*self)->peer.port - 1};
   if (!listen) listen = own;
-  if (listen->port == 65535) return wrong("--listen: the peer port would be 65536; choose lower.");
+  if (listen->port == 65535)
+    return wrong(
+        "--listen: port 65535 is too high, because peers use the next port; the maximum is 65534.");
   if (listen->port != own.port) {
-    return wrong("--listen has port " + std::to_string(listen->port) + ", but the list has " +
+    return wrong("--listen has port " + std::to_string(listen->port) + ", but --join has " +
                  config.name + " at " + to_text(own) + "; correct one of them.");
   }
   config.listen_client = {*listen};
@@ -227,7 +235,7 @@ std::expected<void, UsageError> long_form(const Parsed& parsed, ServeConfig& con
     for (const HostPort& peer : config.listen_peer) {
       if (client.port != 0 && normal(client) == normal(peer)) {
         return wrong("clients and peers cannot share " + to_text(normal(client)) +
-                     "; give --listen-peer-urls a port of its own.");
+                     "; use a different port in --listen-peer-urls.");
       }
     }
   }
@@ -253,11 +261,11 @@ std::expected<void, UsageError> long_form(const Parsed& parsed, ServeConfig& con
   const std::string list = parsed.text("initial-cluster");
   config.name = parsed.has("name") ? parsed.text("name") : list.empty() ? "n1" : "default";
   if (list.empty()) {
-    if (!valid_name(config.name)) return wrong("--name=" + config.name + " is no name.");
+    if (!valid_name(config.name)) return invalid_name("name", config.name);
     if (config.joins) {
       return wrong(
-          "--initial-cluster-state=existing needs --initial-cluster: the members that are "
-          "there, and this one.");
+          "--initial-cluster-state=existing requires --initial-cluster, listing the current "
+          "members and this node.");
     }
     config.members = {
         {.id = {}, .name = config.name, .peer = advertise_peer.front(), .client_urls = {}}};
@@ -269,7 +277,7 @@ std::expected<void, UsageError> long_form(const Parsed& parsed, ServeConfig& con
   if (auto ok = check_members("initial-cluster", list, config, 0); !ok) return ok;
   const ConfiguredMember* self = find_name(config, config.name);
   if (self == nullptr) {
-    return wrong("--name=" + config.name + " is not in --initial-cluster, which has " +
+    return wrong("--name=" + config.name + " is not in --initial-cluster, which lists " +
                  names_of(config.members) + ".");
   }
   const auto same = [&](const HostPort& url) { return normal(url) == normal(self->peer); };
@@ -277,7 +285,7 @@ std::expected<void, UsageError> long_form(const Parsed& parsed, ServeConfig& con
     return wrong(
         "--initial-cluster has " + config.name + " at " + peer_urls.text() + to_text(self->peer) +
         ", but " + (advertises_peer ? "--initial-advertise-peer-urls" : "--listen-peer-urls") +
-        " says " + peer_urls.text() + to_text(advertise_peer.front()) + "; make them equal.");
+        " is " + peer_urls.text() + to_text(advertise_peer.front()) + "; the two must match.");
   }
   return {};
 }
@@ -295,13 +303,13 @@ std::expected<void, UsageError> read_choices(const Parsed& parsed, ServeConfig& 
       ++at;
       list += (list.empty() ? "" : at == allowed.size() ? " or " : ", ") + std::string(word);
     }
-    return wrong("--" + std::string(flag) + "=" + value + " is not " + list + ".");
+    return std::unexpected(parsed.invalid(flag, list));
   };
 
   if (!parsed.has("mode")) {
     return wrong(
-        "--mode is missing: --mode=cp refuses what it cannot guarantee during a cut, "
-        "--mode=ap goes on and merges after it. Etcd's behaviour is --mode=cp.");
+        "--mode is required. Use --mode=cp for linearizability, as in etcd, or --mode=ap to stay "
+        "writable during a partition.");
   }
   const auto mode = choice("mode", {"cp", "ap"});
   if (!mode) return std::unexpected(mode.error());
@@ -324,25 +332,27 @@ std::expected<void, UsageError> read_choices(const Parsed& parsed, ServeConfig& 
 std::expected<void, UsageError> read_auto_compaction(const Parsed& parsed, ServeConfig& config) {
   constexpr Micros kHour = 3600 * kSecond;
   const std::string mode = parsed.text("auto-compaction-mode");
-  const std::string retention = parsed.text("auto-compaction-retention");
+  const std::string retention(trim_whitespace(parsed.text("auto-compaction-retention")));
   const std::string flag = "--auto-compaction-retention=" + retention;
   if (mode != "periodic" && mode != "revision") {
-    return wrong("--auto-compaction-mode=" + mode + " is neither periodic nor revision.");
+    return std::unexpected(parsed.invalid("auto-compaction-mode", "periodic or revision"));
   }
   const bool by_revision = mode == "revision";
   const std::optional<std::int64_t> number = parse_duration(retention, by_revision ? 1 : kHour);
   const bool digits = retention.find_first_not_of("0123456789") == std::string::npos;
   if (!number || *number < 0 || (by_revision && !digits)) {
-    return wrong(flag + (by_revision ? " is not a number of revisions; 0 never compacts."
-                                     : " is not a time; 30m, 8h, or 0 for never."));
+    return std::unexpected(parsed.invalid(
+        "auto-compaction-retention",
+        by_revision ? "a number of revisions below 9e18, or 0 to keep all"
+                    : "a duration from 1s to 100000000d such as 1h30m, or 0 to keep all"));
   }
   if (*number > 0 && config.mode == Mode::kAp) {
-    return wrong(flag + " makes no sense with --mode=ap, which keeps one version of a key.");
+    return wrong(flag + " requires --mode=cp. AP mode keeps no revision history.");
   }
   if (by_revision) {
     config.auto_compaction.keep_revisions = static_cast<std::uint64_t>(*number);
   } else if (*number > 0 && *number < kSecond) {
-    return wrong(flag + " is below a second.");
+    return wrong(flag + " is too short; the minimum is 1s.");
   } else {
     config.auto_compaction.keep_for = *number;
   }
@@ -355,16 +365,17 @@ std::expected<void, UsageError> read_numbers(const Parsed& parsed, ServeConfig& 
   const auto ms = [](Micros t) { return std::to_string(t / kMillisecond) + " ms"; };
   if (config.heartbeat_interval < kTick) {
     return wrong("--heartbeat-interval=" + ms(config.heartbeat_interval) +
-                 " is below a tick; at least 10 ms.");
+                 " is too short; the minimum is 10 ms.");
   }
   if (config.election_timeout < 5 * config.heartbeat_interval) {
     return wrong("--election-timeout=" + ms(config.election_timeout) +
                  " is less than 5 heartbeats of " + ms(config.heartbeat_interval) +
-                 ": one late heartbeat would unseat a leader. Raise it to " +
+                 ", so a late heartbeat could trigger an election. Raise it to " +
                  ms(5 * config.heartbeat_interval) + " or lower --heartbeat-interval.");
   }
   if (config.election_timeout > 50 * kSecond) {
-    return wrong("--election-timeout=" + ms(config.election_timeout) + " is above 50000 ms.");
+    return wrong("--election-timeout=" + ms(config.election_timeout) +
+                 " is too long; the maximum is 50000 ms.");
   }
   config.scrub_interval = parsed.micros("scrub-interval");
   config.record = parsed.on("record");
@@ -372,7 +383,7 @@ std::expected<void, UsageError> read_numbers(const Parsed& parsed, ServeConfig& 
   config.wal_segment_bytes = static_cast<std::size_t>(parsed.number("wal-segment-bytes"));
   if (config.wal_segment_bytes < kWalSegmentBytesMin) {
     return wrong("--wal-segment-bytes=" + parsed.text("wal-segment-bytes") +
-                 " is too small: at least 1 MiB.");
+                 " is too small; the minimum is 1 MiB.");
   }
   if (config.wal_segment_bytes % 4096 != 0) {
     return wrong("--wal-segment-bytes=" + parsed.text("wal-segment-bytes") +
@@ -380,7 +391,7 @@ std::expected<void, UsageError> read_numbers(const Parsed& parsed, ServeConfig& 
   }
   if (config.wal_segment_bytes > (std::size_t{1} << 31)) {
     return wrong("--wal-segment-bytes=" + parsed.text("wal-segment-bytes") +
-                 " is too large: at most 2 GiB.");
+                 " is too large; the maximum is 2 GiB.");
   }
   if (parsed.has("free-bytes-min")) {
     config.free_bytes_min = static_cast<std::uint64_t>(parsed.number("free-bytes-min"));
@@ -388,27 +399,30 @@ std::expected<void, UsageError> read_numbers(const Parsed& parsed, ServeConfig& 
   config.quota_bytes = static_cast<std::uint64_t>(parsed.number("quota-backend-bytes"));
   if (config.quota_bytes > 0 && config.mode == Mode::kAp) {
     return wrong(
-        "--quota-backend-bytes makes no sense with --mode=ap, where one node's puts cannot be "
-        "stopped by another; --free-bytes-min keeps the disk from filling.");
+        "--quota-backend-bytes requires --mode=cp, because AP replicas accept writes "
+        "independently. Use --free-bytes-min to protect the disk.");
   }
   if (parsed.text("auth-token") != "simple") {
     return wrong("--auth-token=" + parsed.text("auth-token") +
-                 ": the cluster signs tokens with a key of its own; leave it out.");
+                 " is not supported; expected simple. The cluster signs tokens with its own key.");
   }
   const std::int64_t ttl = parsed.number("auth-token-ttl");
   if (ttl <= 0 || ttl > 366 * 24 * 3600) {
     return wrong("--auth-token-ttl=" + parsed.text("auth-token-ttl") +
-                 ": from 1 second to a year.");
+                 " is out of range; expected a duration from 1s to 366d.");
   }
   config.token_ttl = ttl * kSecond;
   config.users_by_certificate = parsed.on("client-cert-auth");
   config.lab = parsed.on("lab");
   config.lab_token = parsed.text("lab-token");
   if (parsed.source("lab-token") == Source::kFlag && !config.lab) {
-    return wrong("--lab-token guards the lab, which only --lab opens; give both or neither.");
+    return wrong("--lab-token requires --lab.");
   }
   for (const std::string& one : split(parsed.text("beside"), ',')) {
-    auto at = parse_address("beside", one, 2379);
+    if (one.starts_with("https://")) {
+      return wrong("--beside: " + one + " is not supported; expected a plaintext address.");
+    }
+    auto at = parse_address("beside", one, kDefaultClientPort, {false, kClientPort});
     if (!at) return std::unexpected(at.error());
     config.beside.push_back(std::move(*at));
   }
@@ -420,14 +434,14 @@ std::expected<void, UsageError> read_witness(const Parsed& parsed, ServeConfig& 
   const std::string name = parsed.text("witness");
   const std::string flag = "--witness=" + name;
   if (config.mode == Mode::kAp) {
-    return wrong(flag + " makes no sense with --mode=ap, where nobody votes.");
+    return wrong(flag + " requires --mode=cp. AP mode has no elections.");
   }
   const auto it = std::ranges::find(config.members, name, &ConfiguredMember::name);
   if (it == config.members.end()) {
-    return wrong(flag + " is none of the members, which are " + names_of(config.members) + ".");
+    return wrong(flag + " is not a member; expected one of " + names_of(config.members) + ".");
   }
   if (!config.joins && config.members.size() < 3) {
-    return wrong(flag + ": a witness needs two members with data beside it; list them, too.");
+    return wrong(flag + " requires at least two other members that store data.");
   }
   it->witness = true;
   return {};
@@ -442,8 +456,8 @@ void note_loopback(ServeConfig& config) {
   for (const ConfiguredMember& member : config.members) {
     if (!loopback(member)) continue;
     config.notes.push_back("note: " + member.name + " is listed at " + to_text(member.peer) +
-                           ", which on any other machine is that machine itself. Unless all run on "
-                           "one, list it everywhere at an address the others reach.");
+                           ", a loopback address. Unless all members run on one host, use an "
+                           "address that the other members can reach.");
   }
 }
 
@@ -475,18 +489,19 @@ void complete(const Parsed& parsed, ServeConfig& config) {
   }
   if (config.mode == Mode::kCp && config.members.size() == 2) {
     config.notes.push_back(
-        "note: 2 voters tolerate no failure: without either one, nothing is accepted. A third, "
-        "or a --witness that holds no data, would tolerate one.");
+        "note: 2 voters tolerate no failure, because a quorum requires both. Add a third member or "
+        "a --witness to tolerate one failure.");
   }
   if (parsed.has("initial-cluster") && config.members.size() == 1) {
     config.notes.push_back(
-        "note: the list names this node alone, so it is a whole cluster: nothing is copied and no "
-        "cut touches it. More nodes? List them all in --initial-cluster, the same on each.");
+        "note: --initial-cluster lists only this node, so data is not replicated. For a larger "
+        "cluster, list all members on every node.");
   }
   note_loopback(config);
   for (const char* flag : {"logger", "log-outputs", "snapshot-count", "enable-v2"}) {
     if (parsed.source(flag) == Source::kFlag) {
-      config.notes.push_back("note: --" + std::string(flag) + " changes nothing here.");
+      config.notes.push_back("note: --" + std::string(flag) +
+                             " is accepted for etcd compatibility and ignored.");
     }
   }
 }
@@ -508,10 +523,10 @@ ClusterId cluster_id(std::string_view token, std::vector<std::string> names) {
   return {hash == 0 ? 1 : hash};
 }
 
-std::expected<ServeConfig, UsageError> serve_config(const Parsed& parsed) {
+static Checked<ServeConfig> read_serve_config(const Parsed& parsed) {
   ServeConfig config;
   if (!parsed.words.empty()) {
-    return wrong("serve takes no words, only flags; what is \"" + parsed.words.front() + "\"?");
+    return wrong("serve accepts only flags; unexpected argument \"" + parsed.words.front() + "\".");
   }
   if (auto ok = read_choices(parsed, config); !ok) return std::unexpected(ok.error());
   if (auto ok = read_numbers(parsed, config); !ok) return std::unexpected(ok.error());
@@ -527,6 +542,12 @@ std::expected<ServeConfig, UsageError> serve_config(const Parsed& parsed) {
   }
   if (auto ok = read_witness(parsed, config); !ok) return std::unexpected(ok.error());
   complete(parsed, config);
+  return config;
+}
+
+std::expected<ServeConfig, UsageError> serve_config(const Parsed& parsed) {
+  Checked<ServeConfig> config = read_serve_config(parsed);
+  if (!config) return wrong(parsed.with_sources(config.error().sentence));
   return config;
 }
 

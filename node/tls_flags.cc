@@ -24,7 +24,7 @@ std::expected<void, UsageError> both(const net::TlsOptions& options) {
   if (options.certificate.path.empty() == options.key.path.empty()) return {};
   const bool key_missing = options.key.path.empty();
   return wrong((key_missing ? options.certificate : options.key).flag + " is given without " +
-               (key_missing ? options.key : options.certificate).flag + "; TLS needs both.");
+               (key_missing ? options.key : options.certificate).flag + "; TLS requires both.");
 }
 
 }  // namespace
@@ -42,14 +42,13 @@ std::expected<std::shared_ptr<net::TlsContext>, UsageError> port_tls(const Parse
   const bool has_authority = !authority.path.empty();
   if (certificate.path.empty() && key.path.empty()) {
     if (!has_authority && !parsed.on(demand)) return nullptr;
-    return wrong((has_authority ? authority.flag : "--" + demand) +
-                 " asks others for certificates, which only a port with TLS can; give " +
-                 certificate.flag + " and " + key.flag + " as well, or leave it out.");
+    return wrong((has_authority ? authority.flag : "--" + demand) + " requires TLS; specify " +
+                 certificate.flag + " and " + key.flag + " as well.");
   }
   if (auto ok = both(options); !ok) return std::unexpected(ok.error());
   if (parsed.on(demand) && !has_authority) {
-    return wrong("--" + demand + " does not say whose certificates to take; give " +
-                 authority.flag + "=FILE as well.");
+    return wrong("--" + demand + " requires a certificate authority; specify " + authority.flag +
+                 "=FILE as well.");
   }
   options.demand_certificate = has_authority;
   options.protocols = port == kPeerPort ? std::vector<std::string>{"capstan"}

@@ -4,6 +4,7 @@
 #include <fstream>
 #include <iterator>
 
+#include "node/options.h"
 #include "processes.h"
 
 namespace capstan::node {
@@ -83,6 +84,50 @@ TEST_CASE("config show: what serve would take, and where it is from") {
   CHECK(run_capstan({"config", "show", "--mdoe=ap"}).exit == 2);
 }
 
+TEST_CASE("config show: rejects the settings that serve rejects") {
+  for (const char* flag : {"--mode=banana", "--log-level=loud", "--listen=https://127.0.0.1:1"}) {
+    const RunResult shown = run_capstan({"config", "show", flag});
+    CHECK(shown.exit == 2);
+    CHECK(shown.out.empty());
+  }
+  const RunResult defaults = run_capstan({"config", "show"});
+  CHECK(defaults.exit == 0);
+  CHECK(contains(defaults.err, "requires --mode"));
+}
+
+TEST_CASE("config show: prints valid TOML and warns about a repeated flag") {
+  const RunResult shown =
+      run_capstan({"config", "show", "--mode=cp", "--mode=AP", "--lab=Yes", "--data-dir=a\"b\\c"});
+  CHECK(shown.err == "warning: --mode is given more than once; the last value is used.\n");
+  const auto file = parse_config(option_table(), "shown", shown.out);
+  REQUIRE(file);
+  CHECK(file->values.at("mode") == "ap");
+  CHECK(file->values.at("lab") == "true");
+  CHECK(file->values.at("data-dir") == "a\"b\\c");
+}
+
+TEST_CASE("config show: an existing data directory under a literal ~ stays in use") {
+  const test::TempDir directory;
+  const std::string shown =
+      said_by("cd " + (directory / ".") + " && mkdir -p './~/x' && " + capstan_program() +
+              " config show --mode=cp '--data-dir=~/x' 2>&1");
+  CHECK(contains(shown, "data-dir = \"~/x\""));
+  CHECK(contains(shown, "warning: --data-dir=~/x is read as ./~/x"));
+}
+
+TEST_CASE("help: the reference has every flag and describes the common flags once") {
+  const std::string reference = run_capstan({"help", "reference"}).out;
+  CHECK(reference.size() <= 35'000);
+  for (const Option& option : option_table()) {
+    CAPTURE(option.name);
+    const std::string value = option.value.empty() ? "" : "=" + std::string(option.value);
+    CHECK(contains(reference, "`--" + std::string(option.name) + value + "`"));
+  }
+  for (const char* flag : {"--cacert=FILE", "--request-id=ID", "--peer-key-file=FILE"}) {
+    CHECK(reference.find(flag) == reference.rfind(flag));
+  }
+}
+
 TEST_CASE("numbers and collections on the command line, in both modes") {
   for (const Mode mode : {Mode::kCp, Mode::kAp}) {
     CAPTURE(to_text(mode));
@@ -107,14 +152,14 @@ TEST_CASE("txn: what is done rests on a condition, and what was there is told wh
   const RunResult first = cluster.run_until_ok({"txn", "if", "version", "color", "=", "0", "then",
                                                 "put", "color", "red", "and", "put", "size", "9"});
   CHECK(contains(first.out, "ok n1:"));
-  CHECK(contains(first.out, ", the condition holds, revision 2, on 1 of 1 nodes"));
+  CHECK(contains(first.out, ", condition succeeded, revision 2, on 1 of 1 nodes"));
 
   const RunResult lost = cluster.run({"txn", "if", "value", "color", "=", "blue", "and", "version",
                                       "none", "=", "3", "then", "put", "color", "green"});
   CHECK(lost.exit == 6);
   CHECK(lost.out.empty());
   CHECK(lost.err ==
-        "refused: a condition does not hold; there is value color = red and version none = 0. Not "
+        "refused: condition failed; found value color = red and version none = 0. Not "
         "applied.\n");
   CHECK(cluster.run({"get", "color"}).out == "red\n");
 
@@ -122,7 +167,7 @@ TEST_CASE("txn: what is done rests on a condition, and what was there is told wh
                                        "color", "else", "get", "color", "and", "get", "size"});
   CHECK(other.exit == 0);
   CHECK(other.out == "color\tred\nsize\t9\n");
-  CHECK(other.err == "(the condition does not hold)\n");
+  CHECK(other.err == "(condition failed)\n");
 
   const RunResult json = cluster.run({"txn", "if", "mod", "color", "=", "7", "--json"});
   CHECK(json.exit == 6);
@@ -143,8 +188,8 @@ TEST_CASE("txn: AP mode takes a batch, and says why it takes no condition") {
   CHECK(cluster.run({"get", "b"}).out == "2\n");
   const RunResult refused = cluster.run({"txn", "if", "value", "a", "=", "1", "then", "del", "a"});
   CHECK(refused.exit == 2);
-  CHECK(refused.err.starts_with("refused: a comparison holds only on the node that makes it;"));
-  CHECK(contains(refused.err, "needs CP mode"));
+  CHECK(refused.err.starts_with("refused: compare-and-set requires CP mode."));
+  CHECK(contains(refused.err, "Transactions without comparisons are supported"));
   CHECK(cluster.run({"get", "a"}).exit == 0);
 }
 
@@ -154,7 +199,7 @@ TEST_CASE("a node with --lab-token is cut by who has it") {
   cluster.start(1);
   const RunResult without = cluster.run({"lab", "cut", "n1", "/", "n2"});
   CHECK(without.exit == 8);
-  CHECK(contains(without.err, "came without it, or with another"));
+  CHECK(contains(without.err, "the token is missing or incorrect"));
   CHECK(cluster.run({"lab", "show"}).exit == 0);
   CHECK(cluster.run({"lab", "cut", "n1", "/", "n2", "--lab-token=chalk"}).exit == 0);
   CHECK(cluster.run({"lab", "heal", "--lab-token=cheese"}).exit == 8);

@@ -128,32 +128,29 @@ TEST_CASE("options: mistakes get a sentence that says what was meant") {
     const char* sentence;
   };
   const Row rows[] = {
-      {"serve", {"--nmae=n1"}, {}, "no flag --nmae; did you mean --name?"},
-      {"serve", {"-nmae=n1"}, {}, "no flag -nmae; did you mean --name?"},
+      {"serve", {"--nmae=n1"}, {}, "unknown flag --nmae; did you mean --name?"},
+      {"serve", {"-nmae=n1"}, {}, "unknown flag -nmae; did you mean --name?"},
       {"serve",
        {"--initial-clutser", "x"},
        {},
-       "no flag --initial-clutser; did you mean --initial-cluster?"},
-      {"put", {"a", "b", "--xyzzy"}, {}, "no flag --xyzzy; see capstan help put."},
-      {"put",
-       {"a", "b", "--prefix"},
-       {},
-       "--prefix is a flag of get, del, watch, role, not of put."},
-      {"get", {"a", "--limit=many"}, {}, "--limit=many is not a number."},
-      {"get", {"a", "--limit"}, {}, "--limit needs a value: --limit=N"},
+       "unknown flag --initial-clutser; did you mean --initial-cluster?"},
+      {"put", {"a", "b", "--xyzzy"}, {}, "unknown flag --xyzzy; see capstan help put."},
+      {"put", {"a", "b", "--prefix"}, {}, "--prefix applies to get, del, watch, role, not to put."},
+      {"get", {"a", "--limit=many"}, {}, "--limit=many is invalid; expected an integer."},
+      {"get", {"a", "--limit"}, {}, "--limit requires a value: --limit=N"},
       {"serve",
        {"--heartbeat-interval=soon"},
        {},
-       "--heartbeat-interval=soon is not a time such as 250ms, 60s or 2m."},
+       "--heartbeat-interval=soon is invalid; expected a duration such as 250ms, 1m30s or 1d."},
       {"serve",
        {"--wal-segment-bytes=4 miles"},
        {},
-       "--wal-segment-bytes=4 miles is not a size such as 65536, 64KiB or 4MiB."},
-      {"serve", {"--lab=perhaps"}, {}, "--lab=perhaps is not true or false."},
+       "--wal-segment-bytes=4 miles is invalid; expected a size such as 65536, 64KiB or 8Gi."},
+      {"serve", {"--lab=perhaps"}, {}, "--lab=perhaps is invalid; expected true or false."},
       {"serve",
        {},
        {{"CAPSTAN_ELECTION_TIMEOUT", "x"}},
-       "CAPSTAN_ELECTION_TIMEOUT=x is not a time such as 250ms, 60s or 2m."},
+       "CAPSTAN_ELECTION_TIMEOUT=x is invalid; expected a duration such as 250ms, 1m30s or 1d."},
   };
   for (const Row& row : rows) {
     const auto result = parsed(row.command, row.args, row.variables);
@@ -189,16 +186,18 @@ TEST_CASE("options: mistakes in the file name the file, the line and the way out
     return file.error().sentence;
   };
   CHECK(sentence("mode = \"cp\"\nnmae = \"n1\"") ==
-        "c.toml: line 2: no setting \"nmae\"; did you mean name?");
-  CHECK(sentence("[serve]\nname = \"n1\"").starts_with("c.toml: line 1: no setting \"serve\""));
-  CHECK(sentence("name = 2020-01-01").starts_with("c.toml: line 1: name wants a text"));
+        "c.toml: line 2: unknown setting \"nmae\"; did you mean name?");
+  CHECK(
+      sentence("[serve]\nname = \"n1\"").starts_with("c.toml: line 1: unknown setting \"serve\""));
+  CHECK(sentence("name = 2020-01-01").starts_with("c.toml: line 1: name must be a string"));
   CHECK(sentence("name = ").starts_with("c.toml: line 1: "));
   const auto file = parse_config(option_table(), "c.toml", "heartbeat-interval = \"soon\"");
   REQUIRE(file);
   const auto result = parse(option_table(), "serve", {}, environment({}), *file);
   REQUIRE(!result);
   CHECK(result.error().sentence ==
-        "c.toml: heartbeat-interval=soon is not a time such as 250ms, 60s or 2m.");
+        "c.toml: heartbeat-interval=soon is invalid; expected a duration such as 250ms, 1m30s or "
+        "1d.");
 }
 
 TEST_CASE("options: words, negative numbers, a lone dash and what follows -- are not flags") {

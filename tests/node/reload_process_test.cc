@@ -55,26 +55,27 @@ TEST_CASE("reload: what can change does, what cannot is named, and a bad file ch
   const std::string rest = "mode = \"cp\"\nfree-bytes-min = 1048576\n";
   Configured at(rest + "log-level = \"warn\"\n");
   CHECK(at.reload(rest + "log-level = \"info\"\ndurability = \"none\"\nlab = true\n",
-                  "reloaded  new: log-level\n"));
-  CHECK(at.reload(rest + "log-levle = \"debug\"\n",
-                  "no setting \"log-levle\"; did you mean log-level? Nothing has changed.\n"));
-  CHECK(at.reload(rest + "log-level = \"info\"\nquota-backend-bytes = -1\n", "quota-backend-bytes=-1 is not"));
+                  "reloaded  applied: log-level\n"));
+  CHECK(at.reload(
+      rest + "log-levle = \"debug\"\n",
+      "unknown setting \"log-levle\"; did you mean log-level? The configuration is unchanged.\n"));
+  CHECK(at.reload(rest + "log-level = \"info\"\nquota-backend-bytes = -1\n",
+                  "quota-backend-bytes=-1 is out of range"));
   CHECK(at.reload(rest + "log-level = \"info\"\nlab = true\n",
-                  "needs_restart  lab is not as this node was started: that takes a restart\n"));
-  CHECK(at.reload(rest + "log-level = \"info\"\n",
-                  "reloaded  nothing that can change in a running node has\n"));
+                  "needs_restart  restart the node to apply lab\n"));
+  CHECK(at.reload(rest + "log-level = \"info\"\n", "reloaded  no reloadable setting changed\n"));
 }
 
 TEST_CASE("reload: limits hold from then on, and those that are gone no longer") {
   const std::string rest = "mode = \"cp\"\n";
   Configured at(rest + "free-bytes-min = 1048576\n");
   REQUIRE(at.comes_to(0, {"put", "a", "1"}));
-  REQUIRE(at.reload(rest + "free-bytes-min = \"1000000GiB\"\n", "new: free-bytes-min\n"));
+  REQUIRE(at.reload(rest + "free-bytes-min = \"1000000GiB\"\n", "applied: free-bytes-min\n"));
   CHECK(at.comes_to(4, {"put", "a", "2"}));
   REQUIRE(at.reload(rest + "free-bytes-min = 1048576\nquota-backend-bytes = 1\n",
-                    "new: quota-backend-bytes and free-bytes-min\n"));
+                    "applied: quota-backend-bytes and free-bytes-min\n"));
   CHECK(at.comes_to(4, {"put", "a", "3"}));
-  REQUIRE(at.reload(rest + "free-bytes-min = 1048576\n", "new: quota-backend-bytes\n"));
+  REQUIRE(at.reload(rest + "free-bytes-min = 1048576\n", "applied: quota-backend-bytes\n"));
   CHECK(at.comes_to(0, {"put", "a", "4"}));
 }
 
@@ -91,11 +92,11 @@ TEST_CASE("reload: a port with TLS takes other files") {
   };
   Configured at(with("a"));
   CHECK(at.comes_to(0, {"put", "k", "v", "--cacert=" + (files / "first.pem")}));
-  CHECK(at.reload(with("b"), "new: cert-file and key-file\n"));
+  CHECK(at.reload(with("b"), "applied: cert-file and key-file\n"));
   CHECK(at.comes_to(0, {"get", "k", "--cacert=" + (files / "second.pem")}));
   CHECK(at.comes_to(7, {"get", "k", "--cacert=" + (files / "first.pem")}));
   CHECK(at.reload("mode = \"ap\"\nfree-bytes-min = 1048576\n",
-                  "needs_restart  cert-file and key-file are not as"));
+                  "needs_restart  restart the node to apply cert-file and key-file"));
   CHECK(at.comes_to(0, {"get", "k", "--cacert=" + (files / "second.pem")}));
 }
 

@@ -103,13 +103,13 @@ TEST_CASE("serve: which member is the witness is part of what the nodes agree on
 TEST_CASE("serve: a list that can hardly be meant gets a note") {
   const auto alone = configured({"--name=n1", "--initial-cluster=n1=http://127.0.0.1:2380"});
   REQUIRE(alone->notes.size() == 1);
-  CHECK(alone->notes[0].starts_with("note: the list names this node alone"));
+  CHECK(alone->notes[0].starts_with("note: --initial-cluster lists only this node"));
   const auto mixed =
       configured({"--name=n2", "--initial-cluster=n1=http://localhost:2380,n2=http://10.0.0.2:2380",
                   "--listen-peer-urls=http://10.0.0.2:2380"},
                  "ap");
   REQUIRE(mixed->notes.size() == 1);
-  CHECK(mixed->notes[0].starts_with("note: n1 is listed at localhost:2380, which on any other"));
+  CHECK(mixed->notes[0].starts_with("note: n1 is listed at localhost:2380, a loopback address"));
 }
 
 TEST_CASE("serve: every contradiction a node can see by itself gets its sentence") {
@@ -122,134 +122,141 @@ TEST_CASE("serve: every contradiction a node can see by itself gets its sentence
   const Row rows[] = {
       {{},
        "",
-       "--mode is missing: --mode=cp refuses what it cannot guarantee during a cut, --mode=ap goes "
-       "on and merges after it. Etcd's behaviour is --mode=cp."},
-      {{}, "cap", "--mode=cap is not cp or ap."},
-      {{"--durability=maybe"}, "cp", "--durability=maybe is not sync, interval or none."},
+       "--mode is required. Use --mode=cp for linearizability, as in etcd, or --mode=ap to stay "
+       "writable during a partition."},
+      {{}, "cap", "--mode=cap is invalid; expected cp or ap."},
+      {{"--durability=maybe"},
+       "cp",
+       "--durability=maybe is invalid; expected sync, interval or none."},
       {{"--join=h1,h2,h3", "--name=n1", "--witness=n4"},
        "cp",
-       "--witness=n4 is none of the members, which are n1, n2, n3."},
+       "--witness=n4 is not a member; expected one of n1, n2, n3."},
       {{"--join=h1,h2", "--name=n1", "--witness=n2"},
        "cp",
-       "--witness=n2: a witness needs two members with data beside it; list them, too."},
+       "--witness=n2 requires at least two other members that store data."},
       {{"--join=h1,h2,h3", "--name=n1", "--witness=n3"},
        "ap",
-       "--witness=n3 makes no sense with --mode=ap, where nobody votes."},
-      {{"extra"}, "cp", "serve takes no words, only flags; what is \"extra\"?"},
+       "--witness=n3 requires --mode=cp. AP mode has no elections."},
+      {{"extra"}, "cp", "serve accepts only flags; unexpected argument \"extra\"."},
       {{"--join=127.0.0.1,localhost"},
        "cp",
-       "--join lists 127.0.0.1:2379 twice (localhost is 127.0.0.1); every member needs an address "
-       "of its own."},
-      {{"--join=a=h1,a=h2"}, "cp", "--join names a twice; give every member a name of its own."},
+       "--join lists 127.0.0.1:2379 twice (localhost is 127.0.0.1); member addresses must be "
+       "unique."},
+      {{"--join=a=h1,a=h2"}, "cp", "--join names a twice; member names must be unique."},
       {{"--name=n4", "--join=h1,h2,h3"},
        "cp",
-       "--name=n4 is not in --join, which has n1, n2, n3; add n4=HOST:PORT on every node."},
+       "--name=n4 is not in --join, which lists n1, n2, n3; add n4=HOST:PORT on every node."},
       {{"--name=zz", "--listen=h1", "--join=h1,h2,h3"},
        "cp",
-       "the list calls h1:2379 n1, not zz; write zz=h1:2379 in --join on every node."},
+       "--join gives h1:2379 the name n1, not zz; write zz=h1:2379 in --join on every node."},
       {{"--name=n2", "--listen=h1", "--join=h1,h2,h3"},
        "cp",
        "--listen is n1's address in --join, but --name is n2; correct one of them."},
       {{"--listen=h4", "--join=h1,h2,h3"},
        "cp",
-       "--listen=h4:2379 is not in --join; add it there on every node, or say with --name which "
-       "member this is. To join a cluster that is there, give this node a --name of its own."},
+       "--listen=h4:2379 is not in --join. Add it on every node, or select a listed member with "
+       "--name. To join an existing cluster, specify a new --name."},
       {{"--listen=0.0.0.0", "--name=n4", "--join=h1,h2,h3"},
        "cp",
-       "--listen=0.0.0.0:2379 does not say where the others reach this node: give it an address of "
-       "its own."},
+       "--listen=0.0.0.0:2379 is a wildcard address. To join a cluster, specify an address that "
+       "the other members can reach."},
       {{"--initial-cluster-state=existing"},
        "cp",
-       "--initial-cluster-state=existing needs --initial-cluster: the members that are there, and "
-       "this one."},
+       "--initial-cluster-state=existing requires --initial-cluster, listing the current members "
+       "and this node."},
       {{"--join=h1,h2,h3"},
        "cp",
-       "which member of --join is this node? Say --name=n1 or --listen=HOST:PORT."},
+       "cannot determine which member of --join this node is. Specify --name=n1 or "
+       "--listen=HOST:PORT."},
       {{"--listen=0.0.0.0:3000", "--name=n1", "--join=h1,h2,h3"},
        "cp",
-       "--listen has port 3000, but the list has n1 at h1:2379; correct one of them."},
-      {{"--join=h1:x"}, "cp", "--join: \"h1:x\" has no port between 0 and 65535."},
-      {{"--join=http://h1:2379"},
+       "--listen has port 3000, but --join has n1 at h1:2379; correct one of them."},
+      {{"--join=h1:x"}, "cp", "--join: \"h1:x\" has an invalid port; expected 0 to 65535."},
+      {{"--join=fd00::1:2379"},
        "cp",
-       "--join: \"http://h1:2379\" has several colons; write an IPv6 address in brackets."},
+       "--join: \"fd00::1:2379\" has several colons; write an IPv6 address in brackets."},
       {{"--join=a b=h1"},
        "cp",
-       "--join: \"a b\" is no name; use up to 64 letters, digits, - _ and dots."},
+       "--join: \"a b\" is not a valid member name; use 1 to 64 letters, digits, hyphens, "
+       "underscores or dots."},
       {{"--listen=h1", three},
        "cp",
-       "--initial-cluster and the short form (--listen, --join) say the same thing twice; use one "
-       "of the two."},
-      {{"--name=zz", three}, "cp", "--name=zz is not in --initial-cluster, which has n1, n2."},
-      {{three}, "cp", "--name=default is not in --initial-cluster, which has n1, n2."},
+       "--initial-cluster cannot be combined with --listen or --join."},
+      {{"--name=zz", three}, "cp", "--name=zz is not in --initial-cluster, which lists n1, n2."},
+      {{three}, "cp", "--name=default is not in --initial-cluster, which lists n1, n2."},
       {{"--name=n1", three, "--initial-advertise-peer-urls=http://127.0.0.1:9"},
        "cp",
-       "--initial-cluster has n1 at http://127.0.0.1:2380, but --initial-advertise-peer-urls says "
-       "http://127.0.0.1:9; make them equal."},
+       "--initial-cluster has n1 at http://127.0.0.1:2380, but --initial-advertise-peer-urls is "
+       "http://127.0.0.1:9; the two must match."},
       {{"--name=n2", three},
        "cp",
-       "--initial-cluster has n2 at http://127.0.0.1:2480, but --listen-peer-urls says "
-       "http://127.0.0.1:2380; make them equal."},
+       "--initial-cluster has n2 at http://127.0.0.1:2480, but --listen-peer-urls is "
+       "http://127.0.0.1:2380; the two must match."},
       {{"--listen-client-urls=https://127.0.0.1:1"},
        "cp",
-       "--listen-client-urls: https://127.0.0.1:1 asks for TLS; give --cert-file and --key-file, "
-       "or "
-       "write http://."},
-      {{"--cert-file=c.pem"}, "cp", "--cert-file is given without --key-file; TLS needs both."},
-      {{"--key-file=c.key"}, "cp", "--key-file is given without --cert-file; TLS needs both."},
+       "--listen-client-urls: https://127.0.0.1:1 requires TLS; specify --cert-file and "
+       "--key-file, or use http://."},
+      {{"--cert-file=c.pem"}, "cp", "--cert-file is given without --key-file; TLS requires both."},
+      {{"--key-file=c.key"}, "cp", "--key-file is given without --cert-file; TLS requires both."},
       {{"--trusted-ca-file=ca.pem"},
        "cp",
-       "--trusted-ca-file asks others for certificates, which only a port with TLS can; give "
-       "--cert-file and --key-file as well, or leave it out."},
+       "--trusted-ca-file requires TLS; specify "
+       "--cert-file and --key-file as well."},
       {{"--client-cert-auth"},
        "cp",
-       "--client-cert-auth asks others for certificates, which only a port with TLS can; give "
-       "--cert-file and --key-file as well, or leave it out."},
+       "--client-cert-auth requires TLS; specify "
+       "--cert-file and --key-file as well."},
       {{"--client-cert-auth", "--cert-file=c.pem", "--key-file=c.key"},
        "cp",
-       "--client-cert-auth does not say whose certificates to take; give --trusted-ca-file=FILE as "
+       "--client-cert-auth requires a certificate authority; specify --trusted-ca-file=FILE as "
        "well."},
       {{"--cert-file=/no/c.pem", "--key-file=/no/c.key"},
        "cp",
        "--cert-file=/no/c.pem cannot be read: No such file or directory."},
       {{"--listen-peer-urls=https://127.0.0.1:1"},
        "cp",
-       "--listen-peer-urls: https://127.0.0.1:1 asks for TLS; give --peer-cert-file and "
-       "--peer-key-file, or write http://."},
+       "--listen-peer-urls: https://127.0.0.1:1 requires TLS; specify --peer-cert-file and "
+       "--peer-key-file, or use http://."},
       {{"--peer-cert-file=c.pem"},
        "cp",
-       "--peer-cert-file is given without --peer-key-file; TLS needs both."},
+       "--peer-cert-file is given without --peer-key-file; TLS requires both."},
       {{"--peer-trusted-ca-file=ca.pem"},
        "cp",
-       "--peer-trusted-ca-file asks others for certificates, which only a port with TLS can; give "
-       "--peer-cert-file and --peer-key-file as well, or leave it out."},
+       "--peer-trusted-ca-file requires TLS; specify "
+       "--peer-cert-file and --peer-key-file as well."},
       {{"--peer-client-cert-auth", "--peer-cert-file=c.pem", "--peer-key-file=c.key"},
        "cp",
-       "--peer-client-cert-auth does not say whose certificates to take; give "
+       "--peer-client-cert-auth requires a certificate authority; specify "
        "--peer-trusted-ca-file=FILE as well."},
       {{"--listen-client-urls=127.0.0.1:1"},
        "cp",
-       "--listen-client-urls: \"127.0.0.1:1\" is not a URL; write http://HOST:PORT."},
+       "--listen-client-urls: \"127.0.0.1:1\" is not a URL; expected http://HOST:PORT."},
       {{"--listen-client-urls=http://127.0.0.1:1,http://localhost:1"},
        "cp",
        "--listen-client-urls lists 127.0.0.1:1 twice (localhost is 127.0.0.1)."},
       {{"--listen-client-urls=http://127.0.0.1:2380"},
        "cp",
-       "clients and peers cannot share 127.0.0.1:2380; give --listen-peer-urls a port of its own."},
+       "clients and peers cannot share 127.0.0.1:2380; use a different port in "
+       "--listen-peer-urls."},
       {{"--heartbeat-interval=100"},
        "cp",
-       "--election-timeout=250 ms is less than 5 heartbeats of 100 ms: one late heartbeat would "
-       "unseat a leader. Raise it to 500 ms or lower --heartbeat-interval."},
+       "--election-timeout=250 ms is less than 5 heartbeats of 100 ms, so a late heartbeat could "
+       "trigger an election. Raise it to 500 ms or lower --heartbeat-interval."},
       {{"--heartbeat-interval=1"},
        "cp",
-       "--heartbeat-interval=1 ms is below a tick; at least 10 ms."},
-      {{"--election-timeout=60000"}, "cp", "--election-timeout=60000 ms is above 50000 ms."},
+       "--heartbeat-interval=1 ms is too short; the minimum is 10 ms."},
+      {{"--election-timeout=60000"},
+       "cp",
+       "--election-timeout=60000 ms is too long; the maximum is 50000 ms."},
       {{"--wal-segment-bytes=4096"},
        "cp",
-       "--wal-segment-bytes=4096 is too small: at least 1 MiB."},
+       "--wal-segment-bytes=4096 is too small; the minimum is 1 MiB."},
       {{"--wal-segment-bytes=1048577"},
        "cp",
        "--wal-segment-bytes=1048577 is not a multiple of 4096."},
-      {{"--log-level=loud"}, "cp", "--log-level=loud is not debug, info, warn, error or off."},
+      {{"--log-level=loud"},
+       "cp",
+       "--log-level=loud is invalid; expected debug, info, warn, error or off."},
   };
   for (const Row& row : rows) {
     const auto config = configured(row.args, row.mode);
@@ -279,10 +286,9 @@ TEST_CASE(
   const auto mixed =
       configured({cert, key, "--listen-client-urls=https://127.0.0.1:1,http://127.0.0.1:2"});
   REQUIRE(!mixed);
-  CHECK(
-      mixed.error().sentence ==
-      "--listen-client-urls: http://127.0.0.1:2 is plaintext, but --cert-file makes the port TLS; "
-      "write https://, or leave the certificate out.");
+  CHECK(mixed.error().sentence ==
+        "--listen-client-urls: http://127.0.0.1:2 is plaintext, but --cert-file enables TLS; use "
+        "https://, or remove the certificate.");
   const auto advertised = configured({cert, key, "--advertise-client-urls=http://10.0.0.1:2379"});
   REQUIRE(!advertised);
   CHECK(advertised.error().sentence.find("is plaintext, but --cert-file") != std::string::npos);
@@ -317,10 +323,9 @@ TEST_CASE("serve: the peer port is TLS by flags of its own, and nodes dial each 
   CHECK(to_text(etcd->members[1].peer) == "127.0.0.1:2480");
   const auto mixed = with_list("http");
   REQUIRE(!mixed);
-  CHECK(
-      mixed.error().sentence ==
-      "--initial-cluster: http://127.0.0.1:2480 is plaintext, but --peer-cert-file makes the port "
-      "TLS; write https://, or leave the certificate out.");
+  CHECK(mixed.error().sentence ==
+        "--initial-cluster: http://127.0.0.1:2480 is plaintext, but --peer-cert-file enables TLS; "
+        "use https://, or remove the certificate.");
 }
 
 TEST_CASE(
@@ -342,13 +347,15 @@ TEST_CASE(
     REQUIRE(!config);
     return config.error().sentence;
   };
-  CHECK(refused({"--auto-compaction-mode=size"}).find("neither periodic nor revision") !=
+  CHECK(refused({"--auto-compaction-mode=size"}).find("expected periodic or revision") !=
         std::string::npos);
-  CHECK(refused({"--auto-compaction-retention=soon"}).find("is not a time") != std::string::npos);
-  CHECK(refused({"--auto-compaction-retention=5ms"}).find("below a second") != std::string::npos);
+  CHECK(refused({"--auto-compaction-retention=soon"}).find("expected a duration") !=
+        std::string::npos);
+  CHECK(refused({"--auto-compaction-retention=5ms"}).find("the minimum is 1s") !=
+        std::string::npos);
   CHECK(refused({"--auto-compaction-mode=revision", "--auto-compaction-retention=5m"})
-            .find("is not a number of revisions") != std::string::npos);
-  CHECK(refused({"--auto-compaction-retention=8h"}, "ap").find("makes no sense with --mode=ap") !=
+            .find("expected a number of revisions") != std::string::npos);
+  CHECK(refused({"--auto-compaction-retention=8h"}, "ap").find("requires --mode=cp") !=
         std::string::npos);
 }
 
