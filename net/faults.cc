@@ -104,7 +104,7 @@ std::string example(const Names& names, std::string_view verb) {
 Status check_name(const std::string& name, const Names& names) {
   if (contains(names, name)) return {};
   return fail(ErrorCode::kInvalid,
-              "no node is called \"" + name + "\"; there are " + listed(names));
+              "unknown node \"" + name + "\"; the members are " + listed(names));
 }
 
 // Those on no side still reach every side, so there is a way round through them.
@@ -114,7 +114,7 @@ void note_bridges(Cut& cut, const Names& names) {
   const Names bridges = without(names, placed);
   if (bridges.empty()) return;
   const Names& first = cut.sides.front();
-  cut.notes.push_back("not a partition: " + listed(bridges) + " still " +
+  cut.notes.push_back("partial partition: " + listed(bridges) + " still " +
                       (bridges.size() == 1 ? "reaches " : "reach ") + listed(placed) +
                       ". To isolate " + listed(first) + ": capstan lab cut " + joined(first, ",") +
                       " / " + joined(without(names, first), ","));
@@ -131,19 +131,22 @@ Result<Cut> parse_cut(std::string_view text, const Names& names, std::string_vie
       if (name.empty()) {
         return fail(ErrorCode::kInvalid,
                     "\"" + trimmed(text) +
-                        "\" has an empty side or name; like this: " + example(names, verb));
+                        "\" has an empty side or name. Example: " + example(names, verb));
       }
       if (Status known = check_name(name, names); !known) return std::unexpected(known.error());
       if (contains(seen, name)) {
-        return fail(ErrorCode::kInvalid, name + " is named twice; a node is on one side only");
+        return fail(ErrorCode::kInvalid, name + " is listed twice; a node can be on only one side");
       }
       seen.push_back(name);
       side.push_back(name);
     }
   }
-  if (cut.sides.size() < 2) {
-    return fail(ErrorCode::kInvalid,
-                "it takes two sides, parted by a slash; like this: " + example(names, verb));
+  if (cut.sides.size() == 1) cut.sides.push_back(without(names, seen));
+  if (cut.sides.back().empty()) {
+    return fail(
+        ErrorCode::kInvalid,
+        "\"" + trimmed(text) +
+            "\" names every node, so the other side is empty. Example: " + example(names, verb));
   }
   for (const Names& a : cut.sides) {
     for (const Names& b : cut.sides) {
@@ -165,22 +168,24 @@ Result<Cut> parse_oneway(std::string_view text, const Names& names) {
   Names words = split(spaced, ' ');
   std::erase(words, "");
   if (words.size() != 2) {
-    return fail(ErrorCode::kInvalid,
-                "oneway takes two nodes, from and to; like this: capstan lab oneway n1 n2");
+    return fail(
+        ErrorCode::kInvalid,
+        "oneway requires a source node and a destination node. Example: capstan lab oneway n1 n2");
   }
   for (const std::string& name : words) {
     if (Status known = check_name(name, names); !known) return std::unexpected(known.error());
   }
   if (words[0] == words[1]) {
-    return fail(ErrorCode::kInvalid, words[0] + " always reaches itself; name two nodes");
+    return fail(ErrorCode::kInvalid,
+                words[0] + " cannot be partitioned from itself; specify two different nodes");
   }
   Cut cut;
   cut.sides = {{words[0]}, {words[1]}};
   cut.drops = {{words[0], words[1]}};
   if (const Names others = without(names, words); !others.empty()) {
-    cut.notes.push_back("one direction of one link: " + words[1] + " does not hear " + words[0] +
-                        "; " + listed(others) + (others.size() == 1 ? " hears" : " hear") +
-                        " both");
+    cut.notes.push_back("asymmetric partition: " + words[1] + " receives no messages from " +
+                        words[0] + "; " + listed(others) +
+                        (others.size() == 1 ? " still reaches" : " still reach") + " both");
   }
   return cut;
 }

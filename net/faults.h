@@ -65,17 +65,17 @@ struct DirectedDrop {
   friend auto operator<=>(const DirectedDrop&, const DirectedDrop&) = default;
 };
 struct Cut {
-  std::vector<std::vector<std::string>> sides;  // as written
+  std::vector<std::vector<std::string>> sides;  // as written, plus the implied second side
   std::vector<DirectedDrop> drops;              // sorted, none twice
-  // A sentence when the cut leaves a way round, or names nobody's side: "not a partition: n3 still
-  // reaches n1 and n2. To isolate n1: capstan lab cut n1 / n2,n3".
+  // A sentence when the cut leaves a way round, or names nobody's side: "partial partition: n3
+  // still reaches n1 and n2. To isolate n1: capstan lab cut n1 / n2,n3".
   std::vector<std::string> notes;
 };
 
 // Parses "n1 / n2,n3" (sides parted by `/`, names by `,`; blanks anywhere) against the members'
-// names. `verb` stands in the sentence that shows the right form.
-//   errors  kInvalid, with a sentence that shows the right form: fewer than two sides, an empty
-//   one,
+// names. `verb` stands in the sentence that shows the right form. If only one side is given, all
+// other members form the second side.
+//   errors  kInvalid, with a sentence that shows the right form: an empty side,
 //           a name twice, an unknown name (with the known ones)
 Result<Cut> parse_cut(std::string_view text, const std::vector<std::string>& names,
                       std::string_view verb = "cut");

@@ -27,6 +27,23 @@ TEST_CASE("cut: sides are parted by slashes, names by commas, blanks mean nothin
   }
 }
 
+TEST_CASE("cut: a single side is isolated from all other members") {
+  const Result<Cut> one = parse_cut("n1 ", kThree);
+  REQUIRE(one);
+  CHECK(text_of(*one) == "n1>n2 n1>n3 n2>n1 n3>n1 ");
+  CHECK(one->notes.empty());
+
+  const Result<Cut> two = parse_cut("n4,n2", kFive);
+  REQUIRE(two);
+  const Cut spelled_out = parse_cut("n4,n2 / n1,n3,n5", kFive).value();
+  CHECK(two->sides == spelled_out.sides);
+  CHECK(two->drops == spelled_out.drops);
+  CHECK(two->notes.empty());
+
+  CHECK(!parse_cut("n9", kThree));
+  CHECK(!parse_cut("n1", {"n1"}));
+}
+
 TEST_CASE("cut: three sides are cut from each other, both ways") {
   const Result<Cut> cut = parse_cut("n1,n2 / n3,n4 / n5", kFive);
   REQUIRE(cut);
@@ -41,11 +58,11 @@ TEST_CASE("cut: who is named on no side still reaches both, and that is said") {
   CHECK(text_of(*one) == "n1>n2 n2>n1 ");
   REQUIRE(one->notes.size() == 1);
   CHECK(one->notes[0] ==
-        "not a partition: n3 still reaches n1 and n2. To isolate n1: capstan lab cut n1 / n2,n3");
+        "partial partition: n3 still reaches n1 and n2. To isolate n1: capstan lab cut n1 / n2,n3");
   const Result<Cut> two = parse_cut("n1,n2 / n3", kFive);
   REQUIRE(two);
   CHECK(two->notes.at(0) ==
-        "not a partition: n4 and n5 still reach n1, n2 and n3. To isolate n1 and n2: capstan lab "
+        "partial partition: n4 and n5 still reach n1, n2 and n3. To isolate n1 and n2: capstan lab "
         "cut n1,n2 / n3,n4,n5");
 }
 
@@ -55,14 +72,16 @@ TEST_CASE("cut: what makes no sense is answered with a sentence that shows the w
     const char* says;
   };
   const Row rows[] = {
-      {"n1", "it takes two sides, parted by a slash; like this: capstan lab cut n1 / n2,n3"},
+      {"n1,n2,n3",
+       "\"n1,n2,n3\" names every node, so the other side is empty. Example: capstan lab cut n1 / "
+       "n2,n3"},
       {"", "empty side or name"},
-      {"n1 /", "empty side or name; like this: capstan lab cut n1 / n2,n3"},
+      {"n1 /", "empty side or name. Example: capstan lab cut n1 / n2,n3"},
       {"/ n1", "empty side or name"},
       {"n1 / n2,,n3", "empty side or name"},
-      {"n1 / n4", "no node is called \"n4\"; there are n1, n2 and n3"},
-      {"n1,n2 / n2,n3", "n2 is named twice; a node is on one side only"},
-      {"n1 n2 / n3", "no node is called \"n1 n2\""},
+      {"n1 / n4", "unknown node \"n4\"; the members are n1, n2 and n3"},
+      {"n1,n2 / n2,n3", "n2 is listed twice; a node can be on only one side"},
+      {"n1 n2 / n3", "unknown node \"n1 n2\""},
   };
   for (const Row& row : rows) {
     CAPTURE(row.text);
@@ -79,7 +98,8 @@ TEST_CASE("oneway: frames of the first to the second are dropped, nothing else")
     const Result<Cut> cut = parse_oneway(text, kThree);
     REQUIRE(cut);
     CHECK(text_of(*cut) == "n1>n2 ");
-    CHECK(cut->notes.at(0) == "one direction of one link: n2 does not hear n1; n3 hears both");
+    CHECK(cut->notes.at(0) ==
+          "asymmetric partition: n2 receives no messages from n1; n3 still reaches both");
   }
   CHECK(parse_oneway("n1 n1", kThree).error().context.find("itself") != std::string::npos);
   CHECK(!parse_oneway("n1", kThree));
