@@ -162,7 +162,8 @@ Executed MergedAuth::apply(const AuthRequest& change) {
   follow();
   Executed done;
   if (change.action == AuthRequest::Action::kEnable && change.secret.size() != kAuthKeyBytes) {
-    done.reply = refused(Reason::kInvalid, "refused: auth needs a key that signs tokens");
+    done.reply =
+        refused(Reason::kInvalid, "refused: enabling authentication requires a token signing key");
     return done;
   }
   if (auto no = refusal(change)) {

@@ -214,9 +214,9 @@ void Engine::State::follow_membership() {
     const Liveness liveness = membership.liveness(peer);
     trace(Level::kInfo, "member",
           names.member(peer) + (liveness == Liveness::kUnreachable ? " is unreachable"
-                                : liveness == Liveness::kSuspect   ? " is suspected"
-                                : direct                           ? " is heard"
-                                                                   : " is not heard directly"),
+                                : liveness == Liveness::kSuspect   ? " is suspected to have failed"
+                                : direct                           ? " is reachable"
+                                                                   : " is not directly reachable"),
           {{"node", config.name}});
   }
   if (changed.empty()) return;
@@ -508,11 +508,11 @@ void Engine::describe(StatusResult& status) const {
   }
   if (s.replica.diverged()) {
     status.errors.push_back(
-        "equal version vectors with different contents: a copy is damaged; compare the nodes");
+        "equal version vectors with different contents: a replica is corrupted; compare the nodes");
   }
   if (s.replica.returned() > 0) {
     status.errors.push_back(std::to_string(s.replica.returned()) +
-                            " keys are back that were deleted everywhere; the log names them");
+                            " deleted keys have reappeared; the server log lists them");
   }
 }
 

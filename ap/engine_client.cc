@@ -55,15 +55,14 @@ void Engine::State::submit(Request&& request, Answer answer) {
     std::optional<Reply> no;
     if (holds(request.body)) {
       no = refused(Reason::kRecovering,
-                   "refused: these keys are changing into CP mode. Not applied; ask again in a "
-                   "moment.");
+                   "refused: these keys are switching to CP mode. Not applied; try again shortly.");
     } else if (stop != State::Stop::kNo) {
       no = refused(Reason::kShuttingDown,
-                   "refused: " + config.name + " is stopping. Not applied. Ask another node.");
+                   "refused: " + config.name + " is shutting down. Not applied. Use another node.");
     } else if (!disk.writes_allowed()) {
       no = refused(Reason::kNoSpace, "refused: the disk of " + config.name +
-                                         " is nearly full. Not applied; reads go on. Free some "
-                                         "space and it takes writes again by itself.");
+                                         " is nearly full. Not applied. Reads still work. Writes "
+                                         "resume automatically when space is freed.");
     }
     if (no) {
       finish_reply(*no);
@@ -74,7 +73,7 @@ void Engine::State::submit(Request&& request, Answer answer) {
     if (earlier) {
       // The write of the first attempt stands. Its group is on disk, or ahead of this turn's.
       Reply reply;
-      reply.detail = "this request was applied before";
+      reply.detail = "this request was already applied";
       reply.body = answer_to_repeated(request.body);
       parked.push_back({std::move(reply), *earlier, std::move(answer)});
       return;
@@ -93,10 +92,9 @@ void Engine::State::submit(Request&& request, Answer answer) {
 
 std::optional<Refusal> Engine::State::refusal(bool writes) const {
   if (replica.filling()) {
-    return Refusal{Reason::kRecovering,
-                   "refused: the copy of " + config.name +
-                       " was damaged and is filled anew by the others. Not applied. Ask another "
-                       "node, or again in a moment."};
+    return Refusal{Reason::kRecovering, "refused: the replica on " + config.name +
+                                            " was corrupted and is being rebuilt from its peers. "
+                                            "Not applied. Use another node, or try again shortly."};
   }
   return members.refusal(writes);
 }
@@ -118,7 +116,7 @@ std::optional<ReplyBody> Engine::State::answer_accounts(const RequestBody& body)
 Reply Engine::State::too_many_wait() const {
   Reply no =
       refused(Reason::kOverloaded,
-              "refused: too many clients wait for what this node has not seen. Not applied.");
+              "refused: too many clients are waiting for this node to catch up. Not applied.");
   finish_reply(no);
   return no;
 }
@@ -126,10 +124,10 @@ Reply Engine::State::too_many_wait() const {
 std::string Engine::State::who_has(const VersionVector& after) const {
   for (const Member& member : present) {
     if (membership.reachable(member.id) && replica.held_by(member.id).covers(after)) {
-      return "Ask " + member.name + ", which has.";
+      return "Use " + member.name + ", which has caught up.";
     }
   }
-  return "Ask again later, or another node.";
+  return "Try again later, or use another node.";
 }
 
 void Engine::State::answer_session(const SessionRequest& request, Answer answer) {

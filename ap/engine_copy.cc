@@ -23,7 +23,7 @@ class Engine::State::Copy final : public BackupStream {
 
   std::optional<std::expected<Piece, Refusal>> next() override {
     if (!*alive_ || engine_.stop != Stop::kNo) {
-      return std::unexpected(Refusal{Reason::kShuttingDown, "the node is stopping"});
+      return std::unexpected(Refusal{Reason::kShuttingDown, "the node is shutting down"});
     }
     if (!rows_) {
       if (engine_.checkpoints_ended < wanted_) return std::nullopt;

@@ -36,12 +36,14 @@ bool touches_marked(const KeyspaceRules& marked, const RequestBody& body) {
 
 // Of a row that says when something ends.
 std::optional<Engine::Row> end_row_of(const Replica& replica, ByteView name, const Cell& cell) {
-  if (data::removal_of(name)) return Engine::Row{name, {}, "a removal is not known everywhere yet"};
+  if (data::removal_of(name)) {
+    return Engine::Row{name, {}, "a deletion has not reached every replica yet"};
+  }
   const std::string of(name.substr(expiry_set().size()));
   const auto moment = latest_moment(cell, content_of(replica.load(of)));
   if (!moment || moment->ms >= kNever) return std::nullopt;
   if (is_element(of) || moment->lease != 0) {
-    return Engine::Row{name, {}, "there are leases, and they belong to one mode"};
+    return Engine::Row{name, {}, "leases exist and cannot switch mode"};
   }
   return Engine::Row{name, std::to_string(moment->ms)};
 }
@@ -170,7 +172,8 @@ bool Engine::State::holds(const RequestBody& writes) const {
 
 std::string Engine::State::why_not_watched(const KeyRange& range) const {
   return touches_marked(parted, RangeRequest{.range = range})
-             ? "some of these keys are in a keyspace of their own by now: watch each by itself"
+             ? "some of these keys now belong to a separate keyspace: watch each keyspace "
+               "separately"
              : "";
 }
 

@@ -91,11 +91,12 @@ void FatesSearches::ask(const FatesRequest& request, Answer answer) {
   std::optional<FatesSearch> search = FatesSearch::begin(request.writes);
   if (!search) {
     return answer(
-        refused(Reason::kInvalid, "refused: these are no ranges of writes, or more than " +
+        refused(Reason::kInvalid, "refused: the write ranges are invalid or cover more than " +
                                       std::to_string(kFatesMax) + " writes."));
   }
   if (open_.size() >= kSearchesMax) {
-    return answer(refused(Reason::kOverloaded, "refused: too many ask what became of writes."));
+    return answer(
+        refused(Reason::kOverloaded, "refused: too many write ledger queries are in progress."));
   }
   open_.emplace_back(*std::move(search), std::move(answer));
   if (open_.size() == 1) advance();

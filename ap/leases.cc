@@ -30,8 +30,9 @@ std::string member_name(std::int64_t id, const std::string& key) {
 }  // namespace
 
 Reply Leases::none(std::int64_t id) {
-  return refused(Reason::kLeaseNotFound, "refused: there is no lease " + id_text(id) +
-                                             " on this node: it ended, or never was. Not applied.");
+  return refused(Reason::kLeaseNotFound,
+                 "refused: there is no lease " + id_text(id) +
+                     " on this node: it expired, was revoked or is unknown. Not applied.");
 }
 
 bool Leases::holds(std::int64_t id) const {
@@ -43,7 +44,7 @@ std::optional<Reply> Leases::grant(const LeaseGrantRequest& request, LeaseGrantR
   // Of the dot that comes next, so no other node draws it.
   out.id =
       request.id != 0 ? request.id : static_cast<std::int64_t>(xxh3(store_.unique_name()) >> 1 | 1);
-  if (holds(out.id)) return refused(Reason::kLeaseExists, "refused: the lease exists already.");
+  if (holds(out.id)) return refused(Reason::kLeaseExists, "refused: the lease already exists.");
   const std::string name = name_of(out.id);
   if (store_.get(name)) data::end_key(store_, name);
   store_.put(name, std::to_string(out.ttl));

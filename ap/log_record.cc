@@ -110,7 +110,8 @@ Result<LogRecord> read_record(const RecoveredRecord& record) {
     default:
       in.reject();
   }
-  if (!in.ok() || !inner.done()) return fail(ErrorCode::kMalformed, "ap log record");
+  if (!in.ok() || !inner.done())
+    return fail(ErrorCode::kMalformed, "malformed AP record in the WAL");
   out.packed = shared_bytes(std::string(in.raw(in.left())));
   return out;
 }

@@ -180,7 +180,8 @@ void Members::receive(MemberId from, const Group& theirs) {
   }
   if (standing() != before && standing() >= Standing::kLeaving) {
     trace(Level::kInfo, "leaves",
-          config_.name + (standing() == Standing::kRemoved ? " was removed" : " is to leave"),
+          config_.name +
+              (standing() == Standing::kRemoved ? " was removed" : " is leaving the cluster"),
           {{"node", config_.name}});
   }
   if (group_ != theirs) send_to(from);
@@ -222,7 +223,7 @@ void Members::join_if_met() {
   }
   group_.raise(config_.self, Standing::kMember);
   changed(true);
-  trace(Level::kInfo, "joined", config_.name + " is a member", {{"node", config_.name}});
+  trace(Level::kInfo, "joined", config_.name + " joined the cluster", {{"node", config_.name}});
 }
 
 // Each hears it from the log, so nobody has to be added by one that knows it, or waits for one that
@@ -272,8 +273,10 @@ void Members::tick() {
     if (!is_present(member)) {
       answer(std::move(each.answer), each.member, "");
     } else if (ticks_ >= each.until) {
-      answer(std::move(each.answer), each.member,
-             name_of(member) + " takes no more writes and still hands over; it goes by itself");
+      answer(
+          std::move(each.answer), each.member,
+          name_of(member) +
+              " no longer accepts writes and will leave automatically once its data is replicated");
     } else {
       leaving_.push_back(std::move(each));
     }
@@ -287,21 +290,22 @@ std::optional<Refusal> Members::refusal(bool writes) const {
     for (const GroupMember& each : group_.all()) {
       if (counts(each.member.id) && !replica_.met(each.member.id)) missing += " " + name_of(each);
     }
-    return Refusal{Reason::kRecovering,
-                   "refused: " + config_.name + " joins the cluster, and has yet to meet" +
-                       (missing.empty() ? " a member" : missing) +
-                       ". Not applied. Ask a member; one that is gone for good has to be removed."};
+    return Refusal{
+        Reason::kRecovering,
+        "refused: " + config_.name + " is joining the cluster and must first sync with" +
+            (missing.empty() ? " a member" : missing) +
+            ". Not applied. Use another member. If a member is permanently lost, remove it."};
   }
   if (now == Standing::kRemoved) {
     return Refusal{Reason::kRemoved,
                    "refused: " + config_.name +
-                       " was removed from the cluster. It serves nothing any more: stop it; to "
-                       "have it back, start it with --join on an empty directory."};
+                       " was removed from the cluster and should be stopped. To rejoin, start it "
+                       "with --join and an empty data directory."};
   }
   if (now == Standing::kLeaving && writes && somebody_stays(config_.self)) {
     return Refusal{Reason::kShuttingDown, "refused: " + config_.name +
-                                              " leaves the cluster and takes no more writes. Not "
-                                              "applied. Ask another member."};
+                                              " is leaving the cluster and no longer accepts "
+                                              "writes. Not applied. Use another member."};
   }
   return std::nullopt;
 }
@@ -309,16 +313,17 @@ std::optional<Refusal> Members::refusal(bool writes) const {
 void Members::change(const MemberChangeRequest& request, const Membership& there, Answer to) {
   using Action = MemberChangeRequest::Action;
   if (request.learner || request.witness || request.action == Action::kPromote) {
-    return refuse(std::move(to), Reason::kNotInAp, "nobody votes in AP mode");
+    return refuse(std::move(to), Reason::kNotInAp,
+                  "learners, witnesses and promotion exist only in CP mode");
   }
   if (request.action == Action::kAdd) return add(request, std::move(to));
   const GroupMember* member = group_.find(request.member);
   if (member == nullptr || !is_present(*member)) {
-    return refuse(std::move(to), Reason::kMemberNotFound, "there is no such member");
+    return refuse(std::move(to), Reason::kMemberNotFound, "the member does not exist");
   }
   if (request.action == Action::kUpdate) {
     return refuse(std::move(to), Reason::kNotInAp,
-                  "in AP mode a node itself says where it is: start " + name_of(*member) +
+                  "in AP mode each node advertises its own address: restart " + name_of(*member) +
                       " with its new --listen");
   }
   remove(*member, there, request.force, std::move(to));
@@ -331,16 +336,17 @@ void Members::add(const MemberChangeRequest& request, Answer to) {
     ++members;
     if (each.member.peer == request.peer) {
       return refuse(std::move(to), Reason::kPeerUrlExists,
-                    "the peer address " + request.peer + " is that of " + name_of(each));
+                    "the peer address " + request.peer + " is already used by " + name_of(each));
     }
   }
   const MemberId id = request.member ? request.member : new_member_id(group_, request.peer);
   if (group_.find(id) != nullptr) {
-    return refuse(std::move(to), Reason::kMemberExists, "the id " + id_text(id) + " is taken");
+    return refuse(std::move(to), Reason::kMemberExists,
+                  "member ID " + id_text(id) + " is already in use");
   }
   if (members >= kApMembersMax || group_.all().size() >= Group::kEverMax) {
     return refuse(std::move(to), Reason::kInvalid,
-                  "a cluster has at most " + std::to_string(kApMembersMax) + " members");
+                  "a cluster can have at most " + std::to_string(kApMembersMax) + " members");
   }
   group_.merge({{.id = id, .name = "", .peer = request.peer}, Standing::kJoining, 0});
   changed(true);
@@ -381,17 +387,19 @@ void Members::remove(const GroupMember& member, const Membership& there, bool fo
     return;
   }
   if (joined && !force && !reaches_most(there)) {
-    return refuse(
-        std::move(to), Reason::kTooFewStarted,
-        name + " does not answer, nor do most of the others: they may be about to remove " +
-            config_.name +
-            ". Ask on the side of a cut that has more members, or, if they are gone, say --force");
+    return refuse(std::move(to), Reason::kTooFewStarted,
+                  name +
+                      " is unreachable and this node cannot reach a majority, so the other side "
+                      "could be removing " +
+                      config_.name +
+                      ". Send the request to the majority side, or use --force if those members "
+                      "are permanently lost");
   }
   group_.raise(id, Standing::kRemoved);
   changed(true);
   answer(std::move(to), id,
-         name + " does not answer: writes that only it had are lost to the others" +
-             (joined ? "" : ", if it has joined by now"));
+         name + " is unreachable: its unreplicated writes are lost" +
+             (joined ? "" : " if it had already joined"));
 }
 
 void Members::answer(Answer to, MemberId member, std::string detail) {

@@ -263,7 +263,7 @@ Result<Delta> unpack_delta(SharedBytes bytes) {
   if (delta.deps.of(delta.origin) >= delta.first) in.reject();
   delta.last = {delta.first.value + (count > 0 ? count - 1 : 0)};
   delta.packed = std::move(bytes);
-  return finished(in, std::move(delta), "ap delta");
+  return finished(in, std::move(delta), "malformed AP delta");
 }
 
 std::string pack_slice(const SyncSlice& slice) {
@@ -407,7 +407,7 @@ Result<SyncSlice> unpack_slice(SharedBytes bytes) {
     slice.cells.push_back(std::move(c));
   }
   slice.packed = std::move(bytes);
-  return finished(in, std::move(slice), "ap sync slice");
+  return finished(in, std::move(slice), "malformed AP sync chunk");
 }
 
 }  // namespace capstan::ap

@@ -75,7 +75,7 @@ Result<Body> unpack_beat(Reader& in) {
     v.liveness = static_cast<Liveness>(liveness);
     b.views.push_back(v);
   }
-  return finished<Body>(in, std::move(b), "ap beat");
+  return finished<Body>(in, std::move(b), "malformed AP heartbeat");
 }
 
 std::string pack_small(const SyncRequest& r) {
@@ -104,7 +104,7 @@ Result<Body> unpack_request(Reader& in) {
   if (r.full && in.plausible(kBuckets, 16)) {
     for (std::size_t i = 0; i < kBuckets; ++i) r.digests.push_back(read_hash(in));
   }
-  return finished<Body>(in, std::move(r), "ap sync request");
+  return finished<Body>(in, std::move(r), "malformed AP sync request");
 }
 
 std::string pack_small(const SketchWanted& w) {
@@ -126,7 +126,7 @@ Result<Body> unpack_sketch_wanted(Reader& in) {
   const ByteView buckets = in.bytes();
   if (in.ok()) w.buckets.assign(buckets.begin(), buckets.end());
   if (!std::ranges::is_sorted(w.buckets, std::ranges::less_equal())) in.reject();
-  return finished<Body>(in, std::move(w), "ap sketch wanted");
+  return finished<Body>(in, std::move(w), "malformed AP IBLT request");
 }
 
 std::string pack_small(const Sketch& sketch) {
@@ -155,7 +155,7 @@ Result<Body> unpack_sketch(Reader& in) {
     if (s.count < 0) in.reject();
     sketch.symbols.push_back(s);
   }
-  return finished<Body>(in, std::move(sketch), "ap sketch");
+  return finished<Body>(in, std::move(sketch), "malformed AP IBLT");
 }
 
 }  // namespace
@@ -253,23 +253,23 @@ Result<Body> unpack(Kind kind, SharedBytes bytes) {
       return unpack_sketch(in);
     case Kind::kPing: {
       const Ping m{in.u64()};
-      return finished<Body>(in, m, "ap ping");
+      return finished<Body>(in, m, "malformed AP ping");
     }
     case Kind::kPong: {
       Pong m;
       m.number = in.u64();
       m.about.value = in.u64();
-      return finished<Body>(in, m, "ap pong");
+      return finished<Body>(in, m, "malformed AP pong");
     }
     case Kind::kPingFor: {
       PingFor m;
       m.number = in.u64();
       m.target.value = in.u64();
-      return finished<Body>(in, m, "ap ping-for");
+      return finished<Body>(in, m, "malformed AP indirect ping");
     }
     case Kind::kSyncMore: {
       const SyncMore m{in.u64()};
-      return finished<Body>(in, m, "ap sync-more");
+      return finished<Body>(in, m, "malformed AP sync continuation");
     }
     case Kind::kSyncRefused: {
       SyncRefused m;
@@ -277,26 +277,26 @@ Result<Body> unpack(Kind kind, SharedBytes bytes) {
       const std::uint8_t why = in.u8();
       if (why > 1) in.reject();
       m.why = static_cast<SyncRefused::Why>(why);
-      return finished<Body>(in, m, "ap sync-refused");
+      return finished<Body>(in, m, "malformed AP sync refusal");
     }
     case Kind::kGroup:
-      return finished<Body>(in, read_group(in), "ap group");
+      return finished<Body>(in, read_group(in), "malformed AP membership message");
     case Kind::kWant: {
       Want m;
       m.key = read_key(in);
       const std::uint64_t amount = in.varint();
       if (amount == 0 || amount > kSequenceMax) in.reject();
       m.amount = static_cast<std::int64_t>(amount);
-      return finished<Body>(in, std::move(m), "ap want");
+      return finished<Body>(in, std::move(m), "malformed AP rights request");
     }
     case Kind::kStill: {
       Still m;
       m.beat = in.u64();
       m.time = read_time(in);
-      return finished<Body>(in, m, "ap still");
+      return finished<Body>(in, m, "malformed AP no-change heartbeat");
     }
     case Kind::kAsk:
-      return finished<Body>(in, Ask{read_flag(in)}, "ap ask");
+      return finished<Body>(in, Ask{read_flag(in)}, "malformed AP heartbeat request");
     case Kind::kRelayed: {
       constexpr std::size_t kHead = 16;
       Relayed m;
@@ -309,7 +309,7 @@ Result<Body> unpack(Kind kind, SharedBytes bytes) {
       return Body{std::move(m)};
     }
   }
-  return fail(ErrorCode::kMalformed, "ap message of an unknown kind, or relayed to nobody");
+  return fail(ErrorCode::kMalformed, "AP message has an unknown type or no relay destination");
 }
 
 }  // namespace capstan::ap

@@ -384,10 +384,10 @@ bool Replica::replaces(Source source, const std::string& key, const Cell& incomi
 void Replica::note_returned(const std::string& key) {
   if (replaying_) return;  // said then
   ++returned_;
-  ready_.events.push_back({true, "returned",
-                           "what was deleted everywhere is back: some copy had kept it. It stays "
-                           "until it is deleted again",
-                           key_of_row(key)});
+  ready_.events.push_back(
+      {true, "returned",
+       "a deleted key reappeared because a replica still had it; delete it again to remove it",
+       key_of_row(key)});
 }
 
 // What follows from the live cells: what watches are shown, the count of keys and, of elements,

@@ -73,11 +73,11 @@ void Replica::write_anew(const Beat& beat) {
     const Cell cell = *load(key);
     write(key, cell.deletes ? std::nullopt : std::optional(cell.value), {false});
   }
-  event(false, "clock_behind",
-        "this node came back without what its disk once held, and with a clock that was behind: " +
-            std::to_string(keys.size()) +
-            " of its writes were older than deletes that others have forgotten since, and are "
-            "written anew");
+  event(
+      false, "clock_behind",
+      "this node restarted with missing data and its clock behind: " + std::to_string(keys.size()) +
+          " of its writes were older than garbage-collected tombstones and were rewritten with new "
+          "timestamps");
 }
 
 }  // namespace capstan::ap

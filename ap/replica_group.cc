@@ -80,7 +80,8 @@ bool Replica::receive(MemberId from, const Beat& beat) {
   if (beat.vector == vector_ && beat.ahead_hash == ahead_hash()) {
     const bool differs = beat.digest != digest_.sum();
     if (differs && !diverged_.contains(from)) {
-      event(true, "divergence", "equal version vectors, different contents: a copy is damaged");
+      event(true, "divergence",
+            "equal version vectors with different contents: a replica is corrupted");
       diverged_[from] = true;
     } else if (!differs) {
       diverged_.erase(from);
@@ -153,8 +154,8 @@ void Replica::check_usurped(const VersionVector& seen) {
   recent_bytes_ = 0;
   for (auto& [id, peer] : peers_) peer.next = {1};
   event(true, "actor_usurped",
-        "peers have seen writes of this node that its disk does not hold: the disk is an old copy. "
-        "It goes on under a new incarnation");
+        "the data directory is outdated: peers have writes from this node that it lacks. "
+        "Continuing with a new incarnation");
 }
 
 // A beat names the actor its member writes as. A new one means that the disk may have lost writes

@@ -128,8 +128,8 @@ void Replica::delete_outlived() {
   if (count == 0) return;
   event(false, "outlived",
         std::to_string(count) +
-            " values that one copy alone had are older than deletes that others have forgotten "
-            "since. They are not taken; `capstan conflicts` has them");
+            " unreplicated values were discarded because they are older than garbage-collected "
+            "tombstones; see `capstan conflicts`");
 }
 
 }  // namespace capstan::ap

@@ -57,7 +57,7 @@ void Replica::end_filling() {
   if (std::ranges::none_of(peers_, some) && !std::ranges::all_of(peers_, same)) return;
   refill_.filling = false;
   table_.put(Space::kMeta, kRefillName, encode_refill(refill_));
-  event(false, "filled", "this copy is whole again: it has all that another member has");
+  event(false, "filled", "this replica has been rebuilt from its peers");
 }
 
 void Replica::bring_back_some() {

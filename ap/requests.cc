@@ -48,34 +48,32 @@ Executed Requests::execute(const RequestBody& body) {
     if (!(no = refuse(*request))) done.reply.body = txn(*request, done);
   } else if (std::holds_alternative<CompactRequest>(body)) {
     no = refused(Reason::kNotInAp,
-                 "refused: an AP cluster has no common history, so there is no revision to compact "
-                 "up to. Nothing was changed, and nothing is needed: a node keeps one version of a "
-                 "key.");
+                 "refused: AP mode has no global revision history to compact. Each node keeps only "
+                 "the current version of a key. Nothing changed.");
   } else if (is_about_leases(body)) {
     no = run_lease(body, done);
   } else if (const auto* alarm = std::get_if<AlarmRequest>(&body)) {
     if (alarm->action == AlarmRequest::Action::kList) {
       done.reply.body = AlarmResult{};
     } else {
-      no = refused(
-          Reason::kNotInAp,
-          "refused: an alarm would have to be raised everywhere at once, which AP mode does "
-          "not promise. A node that is full refuses writes by itself.");
+      no = refused(Reason::kNotInAp,
+                   "refused: cluster-wide alarms require CP mode. In AP mode a node refuses writes "
+                   "automatically when its disk is full.");
     }
   } else if (std::holds_alternative<DefragmentRequest>(body)) {
     done.reply.body = DefragmentResult{};
   } else if (std::holds_alternative<OutcomeRequest>(body)) {
     no = refused(Reason::kNotInAp,
-                 "refused: in AP mode a write stands in the books of its nodes, as survived, "
-                 "superseded or lost (GET /api/v1/books); nothing decides for all of them.");
+                 "refused: outcome queries require CP mode. In AP mode each node's write ledger "
+                 "records writes as survived, superseded or lost (GET /api/v1/books).");
   } else if (std::holds_alternative<MoveLeaderRequest>(body)) {
-    no = refused(Reason::kNotInAp, "refused: in AP mode nobody leads; every node takes writes.");
+    no = refused(Reason::kNotInAp, "refused: AP mode has no leader; every node accepts writes.");
   } else if (std::holds_alternative<HashRequest>(body)) {
     no = refused(Reason::kNotInAp,
-                 "refused: an AP cluster has no common history, so there is no revision to hash. "
-                 "capstan status says whether the nodes hold the same.");
+                 "refused: AP mode has no global revision history to hash. Use capstan status to "
+                 "check whether the replicas have converged.");
   } else {
-    no = refused(Reason::kInvalid, "refused: not a request for keys.");
+    no = refused(Reason::kInvalid, "refused: not a key-value request.");
   }
   if (no) done.reply = std::move(*no);
   replica_.cut_if_large();
@@ -155,9 +153,9 @@ void Requests::forget_lasting() {
 std::optional<Reply> Requests::refuse(const RangeRequest& request) const {
   if (request.revision <= 0) return std::nullopt;
   return refused(Reason::kNotInAp,
-                 "refused: an AP cluster has no common history, so there is no revision " +
+                 "refused: AP mode has no global revision history, so revision " +
                      std::to_string(request.revision) +
-                     " to read at. Read without --rev, or keep these keys in CP mode.");
+                     " cannot be read. Read without --rev, or keep these keys in CP mode.");
 }
 
 std::optional<Reply> Requests::refuse(const PutRequest& request) const {
@@ -170,15 +168,16 @@ std::optional<Reply> Requests::refuse(const PutRequest& request) const {
   const std::optional<Cell> cell = replica_.load(request.key);
   if (cell && cell->live() && !has_ended(request.key)) return std::nullopt;
   return refused(Reason::kKeyNotFound,
-                 "refused: the key is not on this node, so there is nothing to keep. Not applied.");
+                 "refused: key not found on this node; ignore_value and ignore_lease require an "
+                 "existing key. Not applied.");
 }
 
 std::optional<Reply> Requests::refuse(const TxnRequest& request) const {
   if (!request.compare.empty()) {
     return refused(Reason::kNotInAp,
-                   "refused: a comparison holds only on the node that makes it; another may accept "
-                   "the opposite at the same moment. Not applied. A transaction without compares "
-                   "works here; compare-and-set needs CP mode.");
+                   "refused: compare-and-set requires CP mode. In AP mode another replica could "
+                   "accept a conflicting write concurrently. Not applied. Transactions without "
+                   "comparisons are supported.");
   }
   // Without compares the failure branch never runs; only what will run is checked.
   for (const RequestOp& op : request.success) {

@@ -26,8 +26,8 @@ Status check_copy(const BaseView& copy, const std::function<bool()>& stopped) {
   }
   for (std::size_t bucket = 0; state && bucket < kBuckets; ++bucket) {
     if (digests[bucket].sum() == state->digests[bucket]) continue;
-    return fail(ErrorCode::kCorrupt, "base.lmdb: the cells of bucket " + std::to_string(bucket) +
-                                         " are not those that were written");
+    return fail(ErrorCode::kCorrupt, "base.lmdb: the records in bucket " + std::to_string(bucket) +
+                                         " do not match their digest");
   }
   return {};
 }

@@ -51,9 +51,9 @@ std::optional<Token> read_token(const std::string& text) {
 }
 
 Reply no_token() {
-  return refused(
-      Reason::kInvalid,
-      "refused: this is no token of a session (CAPSTAN TOKEN, /api/v1/session). Not applied.");
+  return refused(Reason::kInvalid,
+                 "refused: invalid session token; get one from CAPSTAN TOKEN or /api/v1/session. "
+                 "Not applied.");
 }
 
 std::optional<Sessions::Wish> Sessions::wish(const SessionRequest& request) const {

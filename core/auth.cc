@@ -10,10 +10,10 @@ namespace {
 using Action = AuthRequest::Action;
 
 Refusal no_user(const std::string& name) {
-  return {Reason::kUserNotFound, "there is no user \"" + name + "\""};
+  return {Reason::kUserNotFound, "unknown user \"" + name + "\""};
 }
 Refusal no_role(const std::string& name) {
-  return {Reason::kRoleNotFound, "there is no role \"" + name + "\""};
+  return {Reason::kRoleNotFound, "unknown role \"" + name + "\""};
 }
 
 // Adds [from, to) to what is there, so that nothing overlaps or touches.
@@ -43,9 +43,10 @@ std::optional<Refusal> Auth::refusal(const AuthRequest& change) const {
     case Action::kEnable: {
       if (enabled_) return std::nullopt;
       const auto root = users_.find(std::string(kRoot));
-      if (root == users_.end()) return Refusal{Reason::kRootUserMissing, "there is no user root"};
+      if (root == users_.end())
+        return Refusal{Reason::kRootUserMissing, "the root user does not exist"};
       if (!root->second.roles.contains(std::string(kRoot))) {
-        return Refusal{Reason::kRootRoleMissing, "the user root does not have the role root"};
+        return Refusal{Reason::kRootRoleMissing, "the root user does not have the root role"};
       }
       return std::nullopt;
     }
@@ -69,22 +70,24 @@ std::optional<Refusal> Auth::refusal(const AuthRequest& change) const {
     case Action::kRoles:
       break;
   }
-  CAPSTAN_ASSERT(false && "a question is no change");
+  CAPSTAN_ASSERT(false && "a read-only auth action cannot be applied as a change");
   return std::nullopt;
 }
 
 std::optional<Refusal> Auth::user_refusal(const AuthRequest& change) const {
   const auto at = users_.find(change.user);
   if (change.action == Action::kAddUser) {
-    if (change.user.empty()) return Refusal{Reason::kUserEmpty, "a user needs a name"};
+    if (change.user.empty()) return Refusal{Reason::kUserEmpty, "a user name is required"};
     if (at == users_.end()) return std::nullopt;
-    return Refusal{Reason::kUserExists, "there is a user \"" + change.user + "\" already"};
+    return Refusal{Reason::kUserExists, "user \"" + change.user + "\" already exists"};
   }
   const bool locks_out = enabled_ && change.user == kRoot &&
                          (change.action == Action::kDeleteUser ||
                           (change.action == Action::kRevokeRole && change.role == kRoot));
   if (locks_out) {
-    return Refusal{Reason::kInvalidAuth, "while auth is on, root stays root; disable auth first"};
+    return Refusal{Reason::kInvalidAuth,
+                   "the root user and its root role are required while authentication is enabled; "
+                   "disable authentication first"};
   }
   if (at == users_.end()) return no_user(change.user);
   if (change.action == Action::kGrantRole && change.role != kRoot &&
@@ -93,7 +96,7 @@ std::optional<Refusal> Auth::user_refusal(const AuthRequest& change) const {
   }
   if (change.action == Action::kRevokeRole && !at->second.roles.contains(change.role)) {
     return Refusal{Reason::kRoleNotGranted,
-                   "the user \"" + change.user + "\" has no role \"" + change.role + "\""};
+                   "user \"" + change.user + "\" does not have role \"" + change.role + "\""};
   }
   return std::nullopt;
 }
@@ -101,19 +104,20 @@ std::optional<Refusal> Auth::user_refusal(const AuthRequest& change) const {
 std::optional<Refusal> Auth::role_refusal(const AuthRequest& change) const {
   const auto at = roles_.find(change.role);
   if (change.action == Action::kAddRole) {
-    if (change.role.empty()) return Refusal{Reason::kRoleEmpty, "a role needs a name"};
+    if (change.role.empty()) return Refusal{Reason::kRoleEmpty, "a role name is required"};
     if (at == roles_.end()) return std::nullopt;
-    return Refusal{Reason::kRoleExists, "there is a role \"" + change.role + "\" already"};
+    return Refusal{Reason::kRoleExists, "role \"" + change.role + "\" already exists"};
   }
   if (change.action == Action::kDeleteRole && enabled_ && change.role == kRoot) {
     return Refusal{Reason::kInvalidAuth,
-                   "while auth is on, the role root stays; disable auth first"};
+                   "the root role cannot be deleted while authentication is enabled; disable "
+                   "authentication first"};
   }
   if (at == roles_.end()) return no_role(change.role);
   const KeyRange& range = change.permission.range;
   if (change.action == Action::kRevokePermission && !at->second.contains({range.key, range.end})) {
     return Refusal{Reason::kPermissionNotGranted,
-                   "the role \"" + change.role + "\" has no permission of exactly this range"};
+                   "role \"" + change.role + "\" has no permission for this exact range"};
   }
   return std::nullopt;
 }
@@ -152,26 +156,28 @@ std::optional<Auth::Login> Auth::login(const std::string& user) const {
 
 std::optional<Refusal> Auth::must_be_known(const std::optional<Principal>& who) const {
   if (!enabled_ || (who && who->is_node())) return std::nullopt;
-  if (!who) return Refusal{Reason::kUserEmpty, "auth is on, and no user was named: log in"};
+  if (!who)
+    return Refusal{Reason::kUserEmpty,
+                   "authentication is enabled, but the request has no user: log in"};
   const auto at = users_.find(who->name);
   const bool by_certificate = who->since == 0;
   if (at != users_.end() && (by_certificate || at->second.since == who->since)) {
     return std::nullopt;
   }
   if (by_certificate) {
-    return Refusal{Reason::kPermissionDenied, "the certificate is of \"" + who->name +
-                                                  "\", and there is no user of that name"};
+    return Refusal{Reason::kPermissionDenied,
+                   "the certificate's common name \"" + who->name + "\" does not match any user"};
   }
   return Refusal{Reason::kInvalidToken,
-                 "the user \"" + who->name + "\" is gone or has another password: log in again"};
+                 "user \"" + who->name + "\" was deleted or has a new password: log in again"};
 }
 
 std::optional<Refusal> Auth::must_be_root(const std::optional<Principal>& who) const {
   if (!enabled_ || (who && who->is_node())) return std::nullopt;
   if (auto refusal = must_be_known(who)) return refusal;
   if (users_.at(who->name).roles.contains(std::string(kRoot))) return std::nullopt;
-  return Refusal{Reason::kPermissionDenied,
-                 "this needs the role root, which the user \"" + who->name + "\" does not have"};
+  return Refusal{Reason::kPermissionDenied, "this operation requires the root role, which user \"" +
+                                                who->name + "\" does not have"};
 }
 
 std::optional<Refusal> Auth::must_ask(const std::optional<Principal>& who,
@@ -213,9 +219,9 @@ std::optional<Refusal> Auth::must_hold(const std::optional<Principal>& who, cons
     const std::string& end = (--at)->second;
     if (end.empty() || (!bounds.to.empty() && bounds.to <= end)) return std::nullopt;
   }
-  return Refusal{Reason::kPermissionDenied, "the user \"" + who->name + "\" may not " +
-                                                (which == &Rights::read ? "read" : "write") +
-                                                " all of what was asked for"};
+  return Refusal{Reason::kPermissionDenied,
+                 "user \"" + who->name + "\" does not have permission to " +
+                     (which == &Rights::read ? "read" : "write") + " all of the requested keys"};
 }
 
 std::optional<Refusal> Auth::must_read(const std::optional<Principal>& who,

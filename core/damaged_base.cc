@@ -106,7 +106,8 @@ Status read_damaged_base(const std::string& path, Space space, const Visitor& vi
                 path + ": " + std::strerror(errno));
   }
   struct stat info{};
-  if (::stat(path.c_str(), &info) != 0) return fail(ErrorCode::kIo, path + ": no size");
+  if (::stat(path.c_str(), &info) != 0)
+    return fail(ErrorCode::kIo, path + ": cannot read the file size");
   const auto page_bytes = static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
   const auto size = static_cast<std::uint64_t>(info.st_size);
   PageReader reader(pages, page_bytes, space, visit);

@@ -33,7 +33,7 @@ std::optional<std::int64_t> amount_of(const std::string& text) {
   const auto amount = integer(text);
   return amount && *amount > 0 && *amount <= kMost ? amount : std::nullopt;
 }
-DataResult no_amount() { return error("ERR an amount is a whole number from 1 to 2^53"); }
+DataResult no_amount() { return error("ERR the amount must be an integer from 1 to 2^53"); }
 
 }  // namespace
 
@@ -71,7 +71,8 @@ DataResult bounded_add(DataStore& store, const Args& args) {
   const auto amount = amount_of(args[2]);
   if (!amount) return no_amount();
   const Held now = held(store, parts_of(store, args[1]));
-  if (now.all > kMost - *amount) return error("ERR refused: more than 2^53. Not applied");
+  if (now.all > kMost - *amount)
+    return error("ERR refused: the counter would exceed 2^53. Not applied");
   store.add(part_name(key, store.member()), *amount);
   return {now.all + *amount};
 }
@@ -90,18 +91,19 @@ DataResult bounded_take(DataStore& store, const Args& args) {
   const Parts parts = parts_of(store, args[1]);
   const Held now = held(store, parts);
   if (now.all < *amount) {
-    return error("ERR refused: " + std::to_string(now.all) + " are left. Not applied");
+    return error("ERR refused: the counter has only " + std::to_string(now.all) +
+                 " left. Not applied");
   }
   if (!store.knows_itself()) {
     return error(
-        "TRYAGAIN refused: this node did not stop in order, and has yet to meet every member "
-        "before it knows what it had taken. Not applied");
+        "TRYAGAIN refused: after an unclean shutdown, this node must sync with every member before "
+        "it can decrement a bounded counter. Not applied");
   }
   if (now.here < *amount) {
     store.lacks(args[1], *amount - now.here);
-    return error("TRYAGAIN refused: of " + std::to_string(now.all) + " that are left " +
-                 std::to_string(now.here) +
-                 " can be taken at this node, which has asked the others for more. Not applied");
+    return error("TRYAGAIN refused: the counter has " + std::to_string(now.all) +
+                 " left, but this node holds rights to only " + std::to_string(now.here) +
+                 ". It has requested more from its peers. Not applied");
   }
   std::int64_t rest = *amount;
   for (const auto& [member, part] : parts) {

@@ -48,11 +48,10 @@ Status clear(Directory& root, Directory& wal) {
 }
 
 std::unexpected<Error> half_there(const std::string& path, const char* has, const char* lacks) {
-  return fail(
-      ErrorCode::kMismatch,
-      "the data directory " + path + " has " + has + " but no " + lacks +
-          ": what this node once promised is lost, so it must not speak under its old name; "
-          "restore the whole directory, or empty it so that the node joins anew");
+  return fail(ErrorCode::kMismatch,
+              "the data directory " + path + " has " + has + " but no " + lacks +
+                  ": acknowledged state is missing, so the node cannot safely resume as the same "
+                  "member. Restore the whole directory, or empty it so that the node rejoins");
 }
 
 // Leaves a mark while parts are being made; its removal comes after the identity.
@@ -152,7 +151,7 @@ Result<DataDir> open_data_dir(const DataDirOptions& options) {
     if (!options.restores || found->identity) {
       return fail(ErrorCode::kMismatch,
                   "the data directory " + options.path +
-                      " holds a restore that did not end; empty it and restore again");
+                      " contains an incomplete restore; empty it and restore again");
     }
     if (Status marked = leave_mark(*out.root, kRestoring); !marked) {
       return std::unexpected(marked.error());
@@ -166,14 +165,14 @@ Result<DataDir> open_data_dir(const DataDirOptions& options) {
     if (Status same = check_identity(*identity, options.want, options.path); !same) {
       return std::unexpected(same.error());
     }
-    if (!found->log) return half_there(options.path, "an identity", "log");
+    if (!found->log) return half_there(options.path, "an identity file", "WAL");
     out.identity = *std::move(identity);
     if (!out.identity.member) {
       out.identity.member = options.want.member;
       out.identity.token_hash = options.want.token_hash;
     }
   } else {
-    if (found->log && !found->creating) return half_there(options.path, "a log", "identity");
+    if (found->log && !found->creating) return half_there(options.path, "a WAL", "identity file");
     const NodeId node{draws.next() | 1};  // 0 is nobody
     out.identity = {.mode = options.want.mode,
                     .cluster = options.want.cluster,

@@ -29,9 +29,8 @@ inline DataResult number(std::size_t count) { return {static_cast<std::int64_t>(
 // Where another node may decide the opposite at the same moment.
 inline DataResult cannot_decide() {
   return error(
-      "ERR refused: a condition holds only on the node that checks it; another may accept the "
-      "opposite at the same moment. Not applied. Without the condition it works here; with it, in "
-      "CP mode");
+      "ERR refused: conditional writes require CP mode. In AP mode another replica could accept a "
+      "conflicting write concurrently. Not applied. Omit the condition, or use CP mode");
 }
 inline DataResult optional(std::optional<std::string> value) {
   return value ? DataResult{std::move(*value)} : DataResult{};
@@ -100,8 +99,8 @@ inline bool is_too_long(const Elements& elements, ByteView element) {
   return elements.name().size() + element.size() > kKeyBytesMax;
 }
 inline DataResult too_long() {
-  return error("ERR refused: an element and twice its key together have at most " +
-               std::to_string(kKeyBytesMax) + " bytes. Nothing was changed");
+  return error("ERR refused: the element length plus twice the key length must not exceed " +
+               std::to_string(kKeyBytesMax) + " bytes. Nothing changed");
 }
 
 // ---- What sets, sorted or not, and hashes share -------------------------------------------------

@@ -228,8 +228,9 @@ std::optional<Json> read_at(const Document& document, const Place& place) {
 
 DataResult in_an_array() {
   return error(
-      "ERR refused: an array is one value, since places shift while both sides of a cut insert and "
-      "take. Nothing was changed. Write the array as a whole, or have an object instead");
+      "ERR refused: array elements cannot be updated individually, because positional updates from "
+      "both sides of a partition cannot be merged. Nothing changed. Replace the whole array, or "
+      "use an object");
 }
 DataResult no_such_place(const std::string& path) {
   return error("ERR Path '" + path + "' does not exist");
@@ -246,18 +247,17 @@ bool is_within(const Json& value, std::size_t depth_max) {
 std::expected<Json, std::string> read_value(const std::string& text, std::size_t outside) {
   Json value = Json::parse(text, nullptr, false);
   if (value.is_discarded())
-    return std::unexpected("ERR the value is not JSON. Text goes in quotes");
+    return std::unexpected("ERR the value is not valid JSON. Strings must be quoted");
   if (outside <= kDocumentDepthMax && is_within(value, kDocumentDepthMax - outside)) return value;
-  return std::unexpected("ERR refused: a document has at most " +
-                         std::to_string(kDocumentDepthMax) +
-                         " objects and arrays within each other");
+  return std::unexpected("ERR refused: a document can have at most " +
+                         std::to_string(kDocumentDepthMax) + " levels of nesting");
 }
 
 DataResult too_large() {
-  return error(
-      "ERR refused: the values of a document, each with its whole path and the key, have at most " +
-      std::to_string(kDocumentBytesMax) + " bytes when they are written, and a path " +
-      std::to_string(kKeyBytesMax) + ". Nothing was changed");
+  return error("ERR refused: the document is too large. A write is limited to " +
+               std::to_string(kDocumentBytesMax) +
+               " bytes, counting the key and full path of each value. A path is limited to " +
+               std::to_string(kKeyBytesMax) + " bytes. Nothing changed");
 }
 
 std::string_view type_of(const Json& value) {
@@ -418,7 +418,7 @@ DataResult json_numincrby(DataStore& store, const Args& args) {
   std::int64_t sum = 0;
   const bool counts = whole && old && !__builtin_add_overflow(*old, *whole, &sum);
   const double fraction = value->get<double>() + by.get<double>();
-  if (!std::isfinite(fraction)) return error("ERR the sum is too large a number");
+  if (!std::isfinite(fraction)) return error("ERR the sum is out of range");
   document.stand(place->around);
   if (counts) {
     document.add(place->name, *whole);

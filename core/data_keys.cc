@@ -30,8 +30,8 @@ std::optional<DataResult> put_under(DataStore& store, const std::string& from,
     if (!fits) return too_long();
     if (type == DataType::kRegister && elements.size() > 0 && !store.decides()) {
       return error(
-          "ERR refused: a register belongs to its key, where others may write to it at this "
-          "moment. Nothing was changed. Write what it holds under the other key");
+          "ERR refused: a register cannot be copied or renamed in AP mode, because other replicas "
+          "may write to it concurrently. Nothing changed. Write its value to the new key instead");
     }
   }
   std::optional<std::string> text = store.get(from);

@@ -89,7 +89,7 @@ DataResult mv_set(DataStore& store, const Args& args) {
     const bool plausible = std::ranges::all_of(
         replaced, [](const std::string& name) { return !name.empty() && name.size() <= kNameMax; });
     if (!context || !in.ok() || !plausible || replaced.size() > kSiblingsMax) {
-      return error("ERR this is no context of MV.GET");
+      return error("ERR invalid context: use one returned by MV.GET");
     }
   }
   const auto now = all_of(store, key, kValue);
@@ -97,9 +97,10 @@ DataResult mv_set(DataStore& store, const Args& args) {
     return std::ranges::find(replaced, one.first) == replaced.end();
   };
   if (static_cast<std::size_t>(std::ranges::count_if(now, stays)) >= kSiblingsMax) {
-    return error("ERR refused: " + std::to_string(kSiblingsMax) +
-                 " values stand beside each other here. Not applied. Read them with MV.GET, and "
-                 "write what they amount to with its context");
+    return error("ERR refused: the register has reached the limit of " +
+                 std::to_string(kSiblingsMax) +
+                 " siblings. Not applied. Read them with MV.GET, then write the resolved value "
+                 "with the returned context");
   }
   // Also what has not come here yet.
   for (const std::string& name : replaced) store.erase(named(key, kValue, name));

@@ -33,7 +33,7 @@ std::string encoded(const Identity& identity) {
 }
 
 Result<Identity> decoded(ByteView bytes) {
-  const auto rotten = [] { return fail(ErrorCode::kCorrupt, "identity: checksum"); };
+  const auto rotten = [] { return fail(ErrorCode::kCorrupt, "identity: checksum mismatch"); };
   if (bytes.size() < kMagic.size() + sizeof(std::uint64_t) || !bytes.starts_with(kMagic)) {
     return rotten();
   }
@@ -44,7 +44,8 @@ Result<Identity> decoded(ByteView bytes) {
   const std::uint32_t version = reader.u32();
   if (version > kVersion) {
     return fail(ErrorCode::kMismatch, "identity: format " + std::to_string(version) +
-                                          ", this build reads up to " + std::to_string(kVersion));
+                                          ", but this version supports formats up to " +
+                                          std::to_string(kVersion));
   }
   Identity identity;
   const std::uint8_t mode = reader.u8();
@@ -52,8 +53,8 @@ Result<Identity> decoded(ByteView bytes) {
       mode != static_cast<std::uint8_t>(Mode::kAp)) {
     return fail(ErrorCode::kMismatch,
                 "identity: mode " + std::to_string(mode) +
-                    ", this build knows cp (1) and ap (2): was the directory "
-                    "written by a newer one? Use that, or another --data-dir");
+                    " is unknown; expected cp (1) or ap (2). A newer version may have written this "
+                    "directory. Use that version, or another --data-dir");
   }
   identity.mode = static_cast<Mode>(mode);
   identity.cluster = {reader.u64()};
@@ -99,18 +100,18 @@ Status check_identity(const Identity& have, const IdentityWanted& want, const st
   const auto mismatch = [&](const std::string& what) {
     return fail(ErrorCode::kMismatch,
                 "the data directory " + path + " " + what +
-                    "; start it with that configuration, or give this node another --data-dir");
+                    "; use the original configuration, or give this node another --data-dir");
   };
   if (have.mode != want.mode) {
-    return mismatch("was written by a node in --mode=" + std::string(to_text(have.mode)) +
-                    ", this one is started with --mode=" + std::string(to_text(want.mode)));
+    return mismatch("was created with --mode=" + std::string(to_text(have.mode)) +
+                    ", but this node was started with --mode=" + std::string(to_text(want.mode)));
   }
   if (have.name != want.name) {
-    return mismatch("belongs to the member named " + have.name + ", this one is named " +
+    return mismatch("belongs to the member named " + have.name + ", but this node is named " +
                     want.name);
   }
   if (have.member && have.token_hash != want.token_hash) {
-    return mismatch("was made with another cluster token than the one given");
+    return mismatch("was created with a different cluster token");
   }
   if (!have.member && have.cluster != want.cluster) {
     const std::string list = want.cluster_text.empty() ? "" : " (" + want.cluster_text + ")";

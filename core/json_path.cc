@@ -58,10 +58,10 @@ std::expected<JsonPath, std::string> read_json_path(std::string_view text) {
       step = take_name(rest);
     }
     if (!step) {
-      return std::unexpected("ERR refused: '" + std::string(text) +
-                             "' does not name one place in a document. $ is all of it, $.a.b and "
-                             "$.a[\"b c\"] are names, $.a[0] is in an array. For several places, "
-                             "read what they are in");
+      return std::unexpected(
+          "ERR refused: '" + std::string(text) +
+          "' is not a path to a single value. Use $ for the root, $.a.b or $.a[\"b c\"] for a "
+          "field, or $.a[0] for an array element. To get several values, read their parent");
     }
     path.steps.push_back(*std::move(step));
   }

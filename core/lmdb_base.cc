@@ -324,7 +324,8 @@ Status LmdbBase::set_up(Opened& file, Staged staged) {
   }
   if (format > kFormat) {
     return fail(ErrorCode::kMismatch, "base.lmdb: format " + std::to_string(format) +
-                                          ", this build reads up to " + std::to_string(kFormat));
+                                          ", but this version supports formats up to " +
+                                          std::to_string(kFormat));
   }
   for (std::size_t generation = 0; generation < 2; ++generation) {
     for (std::size_t space = 0; space < kSpaces; ++space) {
@@ -358,7 +359,7 @@ Result<std::size_t> LmdbBase::live_in(MDB_txn* txn) const {
   }
   std::uint64_t live = 2;
   if (value.mv_size == sizeof live) std::memcpy(&live, value.mv_data, sizeof live);
-  if (live > 1) return fail(ErrorCode::kCorrupt, "base.lmdb: generation");
+  if (live > 1) return fail(ErrorCode::kCorrupt, "base.lmdb: invalid generation");
   return static_cast<std::size_t>(live);
 }
 
@@ -374,7 +375,8 @@ Result<std::optional<std::string>> LmdbBase::get(Space space, ByteView key) cons
   if (code != 0) return failed("get", code);
   const Result<Row> row = row_of(space, stored.view(), bytes_of(value));
   if (!row) return std::unexpected(row.error());
-  if (row->key != key) return fail(ErrorCode::kCorrupt, "base.lmdb: another key's record");
+  if (row->key != key)
+    return fail(ErrorCode::kCorrupt, "base.lmdb: record belongs to a different key");
   return std::string(row->value);
 }
 

@@ -109,7 +109,7 @@ std::uint32_t checksum(Space space, ByteView key, ByteView payload) {
 
 Result<Row> row_of(Space space, ByteView stored, ByteView record) {
   const auto rotten = [&] {
-    return fail(ErrorCode::kCorrupt, "base.lmdb: record checksum in space " +
+    return fail(ErrorCode::kCorrupt, "base.lmdb: record checksum mismatch in sub-database " +
                                          std::to_string(static_cast<unsigned>(space)));
   };
   std::uint32_t want = 0;

@@ -39,7 +39,8 @@ bool MemoryBase::is_rotten(Space space, ByteView key) const {
 Result<std::optional<std::string>> MemoryBase::get(Space space, ByteView key) const {
   CAPSTAN_ASSERT(!key.empty());
   ++gets_;
-  if (is_rotten(space, key)) return fail(ErrorCode::kCorrupt, "memory base: record");
+  if (is_rotten(space, key))
+    return fail(ErrorCode::kCorrupt, "in-memory backend: corrupted record");
   const Rows& rows = rows_of(contents_, space);
   const auto it = rows.find(key);
   if (it == rows.end()) return std::nullopt;
@@ -50,7 +51,8 @@ Status MemoryBase::scan(Space space, ByteView from, ByteView to, const Visitor& 
   const Rows& rows = rows_of(contents_, space);
   for (auto it = rows.lower_bound(from); it != rows.end(); ++it) {
     if (!to.empty() && it->first >= to) break;
-    if (is_rotten(space, it->first)) return fail(ErrorCode::kCorrupt, "memory base: record");
+    if (is_rotten(space, it->first))
+      return fail(ErrorCode::kCorrupt, "in-memory backend: corrupted record");
     if (!visit(it->first, it->second)) break;
   }
   return {};
@@ -62,7 +64,8 @@ Status MemoryBase::scan_back(Space space, ByteView from, ByteView to, const Visi
   while (it != rows.begin()) {
     --it;
     if (it->first < from) break;
-    if (is_rotten(space, it->first)) return fail(ErrorCode::kCorrupt, "memory base: record");
+    if (is_rotten(space, it->first))
+      return fail(ErrorCode::kCorrupt, "in-memory backend: corrupted record");
     if (!visit(it->first, it->second)) break;
   }
   return {};

@@ -95,7 +95,7 @@ class PosixFile final : public File {
     };
     const std::unique_ptr<char, Free> buffer(
         static_cast<char*>(std::aligned_alloc(kBlock, kDirectChunk)));
-    if (buffer == nullptr) return fail(ErrorCode::kIo, "no memory to read " + path_);
+    if (buffer == nullptr) return fail(ErrorCode::kIo, "out of memory while reading " + path_);
     std::string out;
     out.reserve(size);
     const std::uint64_t end = offset + size;
@@ -245,7 +245,7 @@ Result<std::unique_ptr<FileLock>> lock_file(const std::string& path) {
   if (!fd) return failed("open", path);
   // flock, not fcntl: it belongs to this open file, so two nodes in one process exclude each other.
   if (::flock(fd.get(), LOCK_EX | LOCK_NB) != 0) {
-    if (errno == EWOULDBLOCK) return fail(ErrorCode::kBusy, path + " is held by another process");
+    if (errno == EWOULDBLOCK) return fail(ErrorCode::kBusy, path + " is locked by another process");
     return failed("flock", path);
   }
   return std::make_unique<PosixLock>(std::move(fd));

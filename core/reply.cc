@@ -18,7 +18,7 @@ std::string_view to_text(Outcome outcome) {
     case Outcome::kUnknown:
       return "unknown";
   }
-  CAPSTAN_ASSERT(false && "an outcome without a word");
+  CAPSTAN_ASSERT(false && "unhandled Outcome value");
   return {};
 }
 
@@ -147,7 +147,7 @@ std::string_view to_text(Reason reason) {
     case Reason::kNotLab:
       return "not_lab";
   }
-  CAPSTAN_ASSERT(false && "a reason without a word");
+  CAPSTAN_ASSERT(false && "unhandled Reason value");
   return {};
 }
 
@@ -162,7 +162,7 @@ std::string_view to_text(Fate fate) {
     case Fate::kOpen:
       return "open";
   }
-  CAPSTAN_ASSERT(false && "a fate without a word");
+  CAPSTAN_ASSERT(false && "unhandled Fate value");
   return {};
 }
 

@@ -46,13 +46,13 @@ std::size_t bytes_of(const TxnRequest& txn) {
 // ---- Shape --------------------------------------------------------------------------------------
 
 Problem check_key(const std::string& key) {
-  if (key.empty()) return Refusal{Reason::kKeyMissing, "a key is missing"};
+  if (key.empty()) return Refusal{Reason::kKeyMissing, "a key is required"};
   if (is_element(key)) {
-    return Refusal{Reason::kInvalid, "keys that begin with two bytes 0xff are the store's own"};
+    return Refusal{Reason::kInvalid, "keys that begin with two 0xff bytes are reserved"};
   }
   if (key.size() > kKeyBytesMax) {
-    return Refusal{Reason::kTooLarge, "a key of " + std::to_string(key.size()) +
-                                          " bytes; at most " + std::to_string(kKeyBytesMax)};
+    return Refusal{Reason::kTooLarge, "the key is " + std::to_string(key.size()) +
+                                          " bytes; the limit is " + std::to_string(kKeyBytesMax)};
   }
   return std::nullopt;
 }
@@ -63,17 +63,18 @@ Problem check(const ExplainRequest& r) { return check_key(r.key); }
 Problem check(const PutRequest& r) {
   if (Problem bad = check_key(r.key)) return bad;
   if (r.ignore_value && !r.value.empty()) {
-    return Refusal{Reason::kValueProvided, "a value and ignore_value contradict each other"};
+    return Refusal{Reason::kValueProvided, "a value cannot be combined with ignore_value"};
   }
   if (r.ignore_lease && r.lease != 0) {
-    return Refusal{Reason::kLeaseProvided, "a lease and ignore_lease contradict each other"};
+    return Refusal{Reason::kLeaseProvided, "a lease cannot be combined with ignore_lease"};
   }
   return std::nullopt;
 }
 
 Problem check(const DataRequest& r) {
   const DataCommand* command = command_of(r);
-  if (command == nullptr) return Refusal{Reason::kInvalid, "no command of this build"};
+  if (command == nullptr)
+    return Refusal{Reason::kInvalid, "unknown command or wrong number of arguments"};
   Problem bad;
   command->each_key(r.args, [&](const std::string& key) {
     if (!bad) bad = check_key(key);
@@ -85,16 +86,16 @@ Problem check(const DataRequest& r) {
   }
   // A zero byte of the key takes two in the name of what lies within it.
   if (2 * r.args[1].size() + longest + 8 <= kKeyBytesMax) return std::nullopt;
-  return Refusal{Reason::kTooLarge, "an element of " + std::to_string(longest) +
-                                        " bytes under a key of " +
-                                        std::to_string(r.args[1].size()) + "; at most " +
-                                        std::to_string(kKeyBytesMax) + ", the key counted twice"};
+  return Refusal{Reason::kTooLarge,
+                 "the element is " + std::to_string(longest) + " bytes and the key is " +
+                     std::to_string(r.args[1].size()) + "; the limit is " +
+                     std::to_string(kKeyBytesMax) + ", with the key counted twice"};
 }
 
 Problem check(const LeaseGrantRequest& r) {
   if (r.ttl <= kLeaseTtlMax) return std::nullopt;
-  return Refusal{Reason::kLeaseTtlTooLarge, "a time to live of " + std::to_string(r.ttl) +
-                                                " s; at most " + std::to_string(kLeaseTtlMax)};
+  return Refusal{Reason::kLeaseTtlTooLarge, "the TTL is " + std::to_string(r.ttl) +
+                                                " s; the limit is " + std::to_string(kLeaseTtlMax)};
 }
 
 // One address a member, with the port that others dial.
@@ -112,13 +113,13 @@ Problem check(const MemberChangeRequest& r) {
     return std::nullopt;
   }
   return Refusal{Reason::kBadPeerUrl,
-                 "\"" + r.peer + "\" is no peer address of the kind HOST:PORT"};
+                 "\"" + r.peer + "\" is not a valid peer address; expected HOST:PORT"};
 }
 
 Problem check_name(const std::string& name) {
   if (name.size() <= kAuthNameMax) return std::nullopt;
-  return Refusal{Reason::kTooLarge, "the name of a user or role has at most " +
-                                        std::to_string(kAuthNameMax) + " bytes"};
+  return Refusal{Reason::kTooLarge,
+                 "a user or role name must not exceed " + std::to_string(kAuthNameMax) + " bytes"};
 }
 Problem check(const AuthRequest& r) {
   if (Problem bad = check_name(r.user)) return bad;
@@ -127,44 +128,49 @@ Problem check(const AuthRequest& r) {
   const KeyRange& range = r.permission.range;
   if (range.key.size() <= kKeyBytesMax && range.end.size() <= kKeyBytesMax) return std::nullopt;
   return Refusal{Reason::kTooLarge,
-                 "a key of a range has at most " + std::to_string(kKeyBytesMax) + " bytes"};
+                 "a range key must not exceed " + std::to_string(kKeyBytesMax) + " bytes"};
 }
 
 Problem check(const KeyspaceRequest& r) {
   if (r.action == KeyspaceRequest::Action::kList) return std::nullopt;
   if (r.rule.prefix.empty()) {
-    return Refusal{Reason::kInvalid,
-                   "a keyspace needs a prefix; all other keys have the mode of the cluster"};
+    return Refusal{
+        Reason::kInvalid,
+        "a keyspace requires a prefix; keys outside all keyspaces use the cluster's mode"};
   }
   if (is_element(r.rule.prefix) || r.rule.prefix.size() > kKeyspacePrefixMax) {
-    return Refusal{Reason::kInvalid, "a prefix has at most " + std::to_string(kKeyspacePrefixMax) +
-                                         " bytes, and does not begin with two bytes 0xff"};
+    return Refusal{Reason::kInvalid, "a prefix must not exceed " +
+                                         std::to_string(kKeyspacePrefixMax) +
+                                         " bytes or begin with two 0xff bytes"};
   }
   if (r.action == KeyspaceRequest::Action::kObstacles) return std::nullopt;
   const bool returns = r.action == KeyspaceRequest::Action::kSwitch && r.rule.mode == Mode::kCp;
   if (!r.rule.without.empty() && !returns) {
-    return Refusal{Reason::kInvalid, "only a keyspace that returns to CP mode waits for members"};
+    return Refusal{Reason::kInvalid, "members can be excluded only from a switch to CP mode"};
   }
   const bool merges = r.rule.merge != MergeRule::kNone;
   if (r.rule.merge == MergeRule::kCounter && r.rule.types.any() && r.rule.types != kNumbersOnly) {
-    return Refusal{Reason::kInvalid, "what merges as counters takes numbers, and no other types"};
+    return Refusal{Reason::kInvalid, "the counter merge rule supports only the number type"};
   }
   if (r.rule.durability && r.rule.mode == Mode::kCp) {
     return Refusal{Reason::kInvalid,
-                   "all keys in CP mode share one log, whose durability each node is started with"};
+                   "durability cannot be set for a CP keyspace; all CP keys share one Raft log and "
+                   "use the node's durability setting"};
   }
   if (r.action == KeyspaceRequest::Action::kDrop || merges == (r.rule.mode == Mode::kAp)) {
     return std::nullopt;
   }
-  return Refusal{Reason::kInvalid, merges ? "writes to CP keys know of each other: nothing merges"
-                                          : "an AP keyspace needs a rule by which writes merge"};
+  return Refusal{Reason::kInvalid,
+                 merges
+                     ? "a CP keyspace cannot have a merge rule, because its writes never conflict"
+                     : "an AP keyspace requires a merge rule"};
 }
 
 Problem check(const OutcomeRequest& r) {
   if (bool(r.id) != !r.of_request.empty() && r.of_request.size() <= kRequestIdBytesMax) {
     return std::nullopt;
   }
-  return Refusal{Reason::kInvalid, "the id of one write, or of one request, is needed"};
+  return Refusal{Reason::kInvalid, "exactly one valid write ID or request ID is required"};
 }
 
 std::size_t most_ops(bool in_order) { return in_order ? kTxnOpsMaxInOrder : kTxnOpsMax; }
@@ -184,12 +190,12 @@ Problem check_txn(const TxnRequest& txn, std::size_t ops_max, std::size_t depth,
   within_order |= txn.in_order;
   if (depth > kTxnDepthMax) {
     return Refusal{Reason::kTooManyOps,
-                   "transactions nest deeper than " + std::to_string(kTxnDepthMax)};
+                   "transaction nesting exceeds the limit of " + std::to_string(kTxnDepthMax)};
   }
   const std::size_t ops = std::max({txn.compare.size(), txn.success.size(), txn.failure.size()});
   if (ops > ops_max) {
-    return Refusal{Reason::kTooManyOps, "more operations in one transaction than the " +
-                                            std::to_string(most_ops(within_order)) + " allowed"};
+    return Refusal{Reason::kTooManyOps, "the transaction exceeds the limit of " +
+                                            std::to_string(most_ops(within_order)) + " operations"};
   }
   for (const Compare& compare : txn.compare) {
     if (Problem bad = check_key(compare.range.key)) return bad;
@@ -197,7 +203,7 @@ Problem check_txn(const TxnRequest& txn, std::size_t ops_max, std::size_t depth,
   const auto check_op = [&](const RequestOp& op) {
     return std::visit(Overloaded{[](std::monostate) -> Problem {
                                    return Refusal{Reason::kKeyNotFound,
-                                                  "an operation of a transaction is empty"};
+                                                  "the transaction contains an empty operation"};
                                  },
                                  [&](const TxnRequest& r) {
                                    return check_txn(r, ops_max - ops, depth + 1, within_order);
@@ -209,11 +215,12 @@ Problem check_txn(const TxnRequest& txn, std::size_t ops_max, std::size_t depth,
     for (const RequestOp& op : *branch) {
       if (Problem bad = check_op(op)) return bad;
       if (!within_order && std::holds_alternative<DataRequest>(op.op)) {
-        return Refusal{Reason::kInvalid, "such a command runs only in order"};
+        return Refusal{Reason::kInvalid,
+                       "a command operation requires a transaction with in_order set"};
       }
       if (within_order && may_fail(op)) {
         return Refusal{Reason::kInvalid,
-                       "leases, and reads at a revision, have no place in such a transaction"};
+                       "an in_order transaction cannot use leases or read at a revision"};
       }
     }
   }
@@ -290,7 +297,8 @@ std::size_t request_bytes(const RequestBody& body) {
 std::optional<Refusal> check_request(const RequestBody& body) {
   const std::size_t bytes = request_bytes(body);
   if (bytes > kRequestBytesMax) {
-    return Refusal{Reason::kTooLarge, "a request of " + std::to_string(bytes) + " bytes; at most " +
+    return Refusal{Reason::kTooLarge, "the request is " + std::to_string(bytes) +
+                                          " bytes; the limit is " +
                                           std::to_string(kRequestBytesMax)};
   }
   return std::visit(

@@ -31,7 +31,7 @@ class TypeCheck {
     if (command->kind != DataCommand::Kind::kMoves) return;
     const KeyspaceRule& to = rules_.of(key);
     const bool stays = &to == &rules_.of(data.args[1]);
-    if (!stays && to.takes().any()) refusal_ = no(to, "whatever was there");
+    if (!stays && to.takes().any()) refusal_ = no(to, "a value of unchecked type");
   }
 
   std::optional<Refusal> take_refusal() { return std::move(refusal_); }
@@ -45,12 +45,12 @@ class TypeCheck {
   }
   static Refusal no(const KeyspaceRule& rule, std::string_view what) {
     const bool counts = rule.takes().test(static_cast<std::size_t>(KeyType::kNumber));
-    return {Reason::kInvalid, "refused: the keyspace \"" + rule.prefix + "\" takes " +
-                                  to_text(rule.takes()) + ", and this would write " +
-                                  std::string(what) + ". Not applied." +
-                                  (counts ? " Add to a number: capstan incr KEY, or INCRBY of the "
-                                            "Redis protocol."
-                                          : "")};
+    return {
+        Reason::kInvalid,
+        "refused: the keyspace \"" + rule.prefix + "\" accepts only " + to_text(rule.takes()) +
+            ", but this request writes " + std::string(what) + ". Not applied." +
+            (counts ? " To increment a counter, use capstan incr KEY or the Redis command INCRBY."
+                    : "")};
   }
 
   const KeyspaceRules& rules_;

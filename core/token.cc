@@ -29,7 +29,7 @@ Who Tokens::principal_of(const Auth& auth, const Caller& caller, Now now) {
     std::optional<Principal> who = check(auth.key(), caller.token, now);
     if (who) return who;
     return std::unexpected(
-        Refusal{Reason::kInvalidToken, "the token is not one of this cluster, or too old"});
+        Refusal{Reason::kInvalidToken, "the token has expired or is not valid for this cluster"});
   }
   if (caller.certificate_name.empty()) return std::nullopt;
   return Principal{caller.certificate_name};
@@ -37,10 +37,10 @@ Who Tokens::principal_of(const Auth& auth, const Caller& caller, Now now) {
 
 std::optional<Refusal> Tokens::log_in(const Auth& auth, const std::string& user, Now now,
                                       std::uint64_t nonce, AuthenticateResult& out) const {
-  if (!auth.enabled()) return Refusal{Reason::kAuthNotEnabled, "auth is off: nobody need log in"};
+  if (!auth.enabled()) return Refusal{Reason::kAuthNotEnabled, "authentication is not enabled"};
   std::optional<Auth::Login> login = auth.login(user);
   if (!login || login->hash.empty()) {
-    return Refusal{Reason::kAuthFailed, "there is no such user, or it has another password"};
+    return Refusal{Reason::kAuthFailed, "the user name or password is incorrect"};
   }
   out.token = issue(auth.key(), login->principal, now, nonce);
   out.hash = std::move(login->hash);

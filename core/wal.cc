@@ -175,7 +175,8 @@ Result<std::uint64_t> Wal::State::append_group(std::span<const Record> records) 
   CAPSTAN_ASSERT(!failed);
   buffer.assign(wal::kGroupHeaderBytes, '\0');
   for (const Record& record : records) wal::append_record(buffer, record);
-  if (buffer.size() > kWalGroupBytesMax) return fail(ErrorCode::kTooLarge, "wal group");
+  if (buffer.size() > kWalGroupBytesMax)
+    return fail(ErrorCode::kTooLarge, "wal: batch exceeds the size limit");
   const std::size_t bytes = (buffer.size() + wal::kSector - 1) / wal::kSector * wal::kSector;
   if (offset + bytes > groups_end()) {
     if (Status rolled = roll(bytes); !rolled) return std::unexpected(rolled.error());

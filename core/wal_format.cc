@@ -46,17 +46,18 @@ std::string encode(const SegmentHeader& header) {
 
 Result<SegmentHeader> decode_segment_header(ByteView sector) {
   if (sector.size() < kSector || !sector.starts_with(kMagic)) {
-    return fail(ErrorCode::kCorrupt, "segment header");
+    return fail(ErrorCode::kCorrupt, "invalid segment header");
   }
   Reader check(sector.substr(kChecksumAt, sizeof(Hash128)));
   if (get_hash(check) != xxh3_128(sector.substr(0, kChecksumAt))) {
-    return fail(ErrorCode::kCorrupt, "segment header checksum");
+    return fail(ErrorCode::kCorrupt, "segment header checksum mismatch");
   }
   Reader reader(sector.substr(kMagic.size(), kChecksumAt - kMagic.size()));
   // The checksum's place is the same in every version, so a newer number is not rot.
   if (const std::uint32_t version = reader.u32(); version > kVersion) {
     return fail(ErrorCode::kMismatch, "format " + std::to_string(version) +
-                                          ", this build reads up to " + std::to_string(kVersion));
+                                          ", but this version supports formats up to " +
+                                          std::to_string(kVersion));
   }
   reader.u32();
   SegmentHeader header;
@@ -71,7 +72,7 @@ Result<SegmentHeader> decode_segment_header(ByteView sector) {
   header.gap_why = reader.bytes();
   const bool sizes = header.segment_bytes % kPage == 0 && header.segment_bytes > kSegmentOverhead &&
                      header.segment_bytes <= kSegmentBytesMax && header.first_group > 0;
-  if (!reader.ok() || !sizes) return fail(ErrorCode::kCorrupt, "segment header");
+  if (!reader.ok() || !sizes) return fail(ErrorCode::kCorrupt, "invalid segment header");
   return header;
 }
 
@@ -97,7 +98,7 @@ std::size_t encoded_bytes(const Record& record) {
 Result<std::vector<RecoveredRecord>> records_of(const Group& group) {
   Reader reader(group.body);
   std::vector<RecoveredRecord> records;
-  if (!reader.plausible(group.records, 3)) return fail(ErrorCode::kCorrupt, "record count");
+  if (!reader.plausible(group.records, 3)) return fail(ErrorCode::kCorrupt, "invalid record count");
   records.reserve(group.records);
   for (std::uint32_t i = 0; i < group.records; ++i) {
     RecoveredRecord record;
@@ -110,7 +111,8 @@ Result<std::vector<RecoveredRecord>> records_of(const Group& group) {
     records.push_back(std::move(record));
   }
   // The checksum held, so this is not rot: the writer and the reader disagree.
-  if (!reader.done()) return fail(ErrorCode::kCorrupt, "records of a whole group");
+  if (!reader.done())
+    return fail(ErrorCode::kCorrupt, "malformed records in a batch with a valid checksum");
   return records;
 }
 

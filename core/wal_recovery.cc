@@ -171,7 +171,7 @@ class Recoverer {
     const OnDisk& segment = segments_[i];
     chained_.clear();
     if (!segment.header) {
-      damage("wal " + segment.name + ": no good header");
+      damage("wal " + segment.name + ": no valid header");
       return {};
     }
     enter(i);
@@ -201,7 +201,8 @@ class Recoverer {
     } else if (!consecutive) {
       return damage("wal: segments before " + segments_[i].name + " are missing");
     } else if (!first && (header.first_group != next_ || header.previous != digest_)) {
-      return damage("wal: group " + std::to_string(next_) + " before " + segments_[i].name);
+      return damage("wal: missing or corrupted batch " + std::to_string(next_) + " before " +
+                    segments_[i].name);
     }
     next_ = header.first_group;
     digest_ = header.previous;
@@ -226,7 +227,7 @@ class Recoverer {
   // What lies behind the last good group: nothing, a torn group, or proof of rot.
   Status look_behind(std::size_t i, std::size_t from) {
     const bool last = i + 1 == segments_.size();
-    const std::string where = "wal " + segments_[i].name + " at " + std::to_string(from);
+    const std::string where = "wal " + segments_[i].name + " at offset " + std::to_string(from);
     if (!in_gap_ && !last && continued_by(segments_[i + 1])) return {};
     const bool before_gap = !last && segments_[i + 1].header && segments_[i + 1].header->gap_from;
     std::vector<std::size_t> whole;
@@ -238,7 +239,7 @@ class Recoverer {
         some = true;
         highest_ = std::max(highest_, found.header->number);
         if (!in_gap_ && found.header->durable >= next_ && !mutants::rot_cut_as_torn) {
-          damage(where + ": group " + std::to_string(next_) + " was durable and is bad");
+          damage(where + ": batch " + std::to_string(next_) + " was corrupted after it was synced");
         }
         if (found.whole) whole.push_back(at);
       }

@@ -123,8 +123,9 @@ void Watches::Stream::say(WatchMessage message) {
   said_.push_back(std::move(message));
   wake();
   if (said_.size() <= kWatchAnswersMax || ended_) return;
-  end({Reason::kOverloaded, "refused: " + std::to_string(kWatchAnswersMax) +
-                                " answers wait on this stream. Read them, then watch again."});
+  end({Reason::kOverloaded,
+       "refused: " + std::to_string(kWatchAnswersMax) +
+           " responses are unread on this stream. Read them, then watch again."});
 }
 
 void Watches::Stream::refuse(std::string why) {
@@ -141,19 +142,19 @@ void Watches::Stream::create(WatchRequest request) {
   KeyBounds bounds(request.range);
   if (std::string no = why_not(request.range); !no.empty()) return refuse(std::move(no));
   if (is_element(request.range.key)) {
-    return refuse("refused: keys that begin with two bytes 0xff are the store's own");
+    return refuse("refused: keys that begin with two 0xff bytes are reserved");
   }
   if (bounds.empty()) return refuse("mvcc: watcher range is empty");
   if (request.id != 0 && watches_.contains(request.id)) {
     return refuse("mvcc: duplicate watch ID provided on the WatchStream");
   }
   if (request.range.key.size() > kKeyBytesMax || request.range.end.size() > kKeyBytesMax) {
-    return refuse("refused: a key of a range has at most " + std::to_string(kKeyBytesMax) +
+    return refuse("refused: a range key must not exceed " + std::to_string(kKeyBytesMax) +
                   " bytes");
   }
   if (all_->bytes_ > kWatchBytesMax) {
     return refuse("refused: the " + std::to_string(all_->count()) +
-                  " watches of this node take all the memory they may; watch at another");
+                  " watches on this node have reached the memory limit; use another node");
   }
   if (request.id == 0) {
     while (watches_.contains(next_id_)) ++next_id_;

@@ -96,10 +96,10 @@ std::optional<bool> Alarms::raised_by_itself(MemberId member, AlarmType type) co
 std::optional<Refusal> Alarms::refusal(const Command& command) const {
   if (alarms_.empty()) return std::nullopt;
   if (stops_changes() && changes_something(command)) {
-    return Refusal{Reason::kCorrupt, "the alarm CORRUPT is raised"};
+    return Refusal{Reason::kCorrupt, "the CORRUPT alarm is active"};
   }
   if (any(AlarmType::kNoSpace) && takes_space(command.body)) {
-    return Refusal{Reason::kNoSpace, "the alarm NOSPACE is raised"};
+    return Refusal{Reason::kNoSpace, "the NOSPACE alarm is active"};
   }
   return std::nullopt;
 }

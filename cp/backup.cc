@@ -60,11 +60,11 @@ Status BackupReader::feed(ByteView bytes, const std::function<void(Change)>& row
     Reader in(ByteView(pending_).substr(kMagic.size(), kHeadBytes - kMagic.size()));
     const std::uint32_t version = in.u32();
     if (!pending_.starts_with(kMagic)) {
-      return fail(ErrorCode::kMalformed, "it is no backup of Capstan");
+      return fail(ErrorCode::kMalformed, "it is not a Capstan backup");
     }
     if (version > kVersion) {
       return fail(ErrorCode::kMalformed, "its format is " + std::to_string(version) +
-                                             ", this build reads up to " +
+                                             ", but this version supports formats up to " +
                                              std::to_string(kVersion));
     }
     BackupHead head;
@@ -72,7 +72,7 @@ Status BackupReader::feed(ByteView bytes, const std::function<void(Change)>& row
     head.last = {{in.u64()}, {in.u64()}};
     head.revision = {in.u64()};
     if (in.u64() != xxh3(ByteView(pending_).substr(0, kHeadBytes - 8))) {
-      return fail(ErrorCode::kMalformed, "its head is damaged");
+      return fail(ErrorCode::kMalformed, "its header is corrupted");
     }
     head_ = head;
     taken = kHeadBytes;
@@ -80,7 +80,8 @@ Status BackupReader::feed(ByteView bytes, const std::function<void(Change)>& row
   while (taken < pending_.size()) {
     Reader in(ByteView(pending_).substr(taken));
     if (whole_) {  // zeroes to the end of a block
-      if (pending_[taken++] != '\0') return fail(ErrorCode::kMalformed, "bytes follow its end");
+      if (pending_[taken++] != '\0')
+        return fail(ErrorCode::kMalformed, "it has unexpected trailing data");
       continue;
     }
     const std::uint8_t kind = in.u8();
@@ -101,7 +102,7 @@ Status BackupReader::feed(ByteView bytes, const std::function<void(Change)>& row
     taken = pending_.size() - in.left();
     row({static_cast<Space>(space), std::move(key), std::move(value)});
   }
-  if (taken < pending_.size()) return fail(ErrorCode::kMalformed, "it is damaged");
+  if (taken < pending_.size()) return fail(ErrorCode::kMalformed, "it is corrupted");
   pending_.clear();
   return {};
 }

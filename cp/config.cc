@@ -97,7 +97,8 @@ std::expected<Config, Refusal> changed(const Config& now, const MemberChangeRequ
   };
   const MemberId id = request.member;
   if (request.force) {
-    return no(Reason::kInvalid, "in CP mode most members must agree, and nothing is forced.");
+    return no(Reason::kInvalid,
+              "a membership change cannot be forced in CP mode; it requires a quorum.");
   }
   Config out = now;
   out.asked = asked;
@@ -105,29 +106,29 @@ std::expected<Config, Refusal> changed(const Config& now, const MemberChangeRequ
   if (request.action == Action::kAdd || request.action == Action::kUpdate) {
     for (const Member& other : now.members) {
       if (other.id == id || other.peer != request.peer) continue;
-      return no(Reason::kPeerUrlExists, "the peer address " + request.peer + " is that of " +
-                                            (other.name.empty() ? id_text(other.id) : other.name) +
-                                            ".");
+      return no(Reason::kPeerUrlExists,
+                "the peer address " + request.peer + " is already used by " +
+                    (other.name.empty() ? id_text(other.id) : other.name) + ".");
     }
   }
   if (request.action == Action::kAdd) {
     if (now.is_member(id) || now.was_removed(id)) {
-      return no(Reason::kMemberExists, "the id " + id_text(id) + " is taken.");
+      return no(Reason::kMemberExists, "member ID " + id_text(id) + " is already in use.");
     }
     if (now.everyone().size() >= kMembersMax) {
       return no(Reason::kInvalid,
-                "a cluster has at most " + std::to_string(kMembersMax) + " members.");
+                "a cluster can have at most " + std::to_string(kMembersMax) + " members.");
     }
     // Those that are promoted by themselves will be no learners soon.
     if (request.learner && now.learners.size() > now.joining.size()) {
       return no(Reason::kTooManyLearners,
-                "there is a learner already: promote it, or remove it, first.");
+                "the cluster already has a learner; promote or remove it first.");
     }
     if (request.witness && std::ranges::any_of(now.members, &Member::witness)) {
-      return no(Reason::kMemberExists, "there is a witness already: remove it first.");
+      return no(Reason::kMemberExists, "the cluster already has a witness; remove it first.");
     }
     if (request.witness && now.voters.size() < 2) {
-      return no(Reason::kInvalid, "a witness needs two voters with data beside it.");
+      return no(Reason::kInvalid, "a witness requires at least two voters that store data.");
     }
     insert(out.learners, id);
     if (!request.learner) insert(out.joining, id);
@@ -138,8 +139,8 @@ std::expected<Config, Refusal> changed(const Config& now, const MemberChangeRequ
   if (!now.is_member(id)) {
     return no(Reason::kMemberNotFound,
               now.was_removed(id)
-                  ? "the member " + id_text(id) + " has been removed before."
-                  : "no member has the id " + id_text(id) + "; capstan members list has them.");
+                  ? "member " + id_text(id) + " was already removed."
+                  : "no member has ID " + id_text(id) + "; see capstan members list.");
   }
   switch (request.action) {
     case Action::kAdd:
@@ -149,7 +150,7 @@ std::expected<Config, Refusal> changed(const Config& now, const MemberChangeRequ
       break;
     case Action::kPromote:
       if (!now.is_learner(id)) {
-        return no(Reason::kNotLearner, "the member " + id_text(id) + " votes already.");
+        return no(Reason::kNotLearner, "member " + id_text(id) + " is already a voter.");
       }
       std::erase(out.learners, id);
       std::erase(out.joining, id);
@@ -166,11 +167,11 @@ std::expected<Config, Refusal> changed(const Config& now, const MemberChangeRequ
         break;
       }
       if (now.voters.size() == 1) {
-        return no(Reason::kInvalid, "it is the only one that votes.");
+        return no(Reason::kInvalid, "the last voter cannot be removed.");
       }
       if (std::ranges::none_of(now.voters,
                                [&](MemberId v) { return v != id && !now.is_witness(v); })) {
-        return no(Reason::kInvalid, "it is the only voter that holds data.");
+        return no(Reason::kInvalid, "the last voter that stores data cannot be removed.");
       }
       out.outgoing = now.voters;
       std::erase(out.voters, id);

@@ -162,9 +162,9 @@ void Engine::State::watch_time() {
   watches.tick(now.monotonic);
   const Micros since = std::max(leader_heard_at, started_at);
   if (hears_leader() || now.monotonic - since < kLeaderlessWatch * election_timeout()) return;
-  watches.end_leaderless({Reason::kNoLeader, config.name + " has heard no leader for " +
+  watches.end_leaderless({Reason::kNoLeader, config.name + " has had no leader for " +
                                                  seconds_text(now.monotonic - since) +
-                                                 ". Watch again, here or at another node."});
+                                                 ". Restart the watch on this node or another."});
 }
 
 void Engine::State::tell_listeners() {
@@ -315,7 +315,7 @@ void Engine::State::describe(StatusResult& status) const {
   status.disk_stall = disk_stall();
   if (raft->standing() == Standing::kImpaired) {
     status.errors.push_back(config.name +
-                            " lost part of its log and is being restored; it does not vote yet");
+                            " lost part of its Raft log and cannot vote until it has recovered");
   }
 }
 
@@ -332,9 +332,10 @@ void Engine::State::finish_stop() {
   for (auto& [sequence, write] : std::exchange(writes, {})) {
     const bool given = bool(write.given);
     write.answer(
-        given ? unknown(write_id(sequence), Reason::kShuttingDown, now.monotonic - write.since)
-              : refusal(Reason::kShuttingDown,
-                        "refused: " + config.name + " is stopping. Not applied; safe to retry."));
+        given
+            ? unknown(write_id(sequence), Reason::kShuttingDown, now.monotonic - write.since)
+            : refusal(Reason::kShuttingDown, "refused: " + config.name +
+                                                 " is shutting down. Not applied; safe to retry."));
   }
   answer_physical(true);
   look_after_move();

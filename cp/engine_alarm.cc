@@ -28,7 +28,7 @@ void Engine::State::watch_quota() {
   if (raised ? !*ours || !room : !over) return;
   if (over && !raft->is_leader() && Mutants::on(Mutant::kQuotaAtLeaderOnly)) return;
   trace(Level::kWarn, raised ? "quota_room" : "quota_exceeded",
-        config.name + ": the keys take " + std::to_string(taken) + " bytes, the quota is " +
+        config.name + ": the data size is " + std::to_string(taken) + " bytes, the quota is " +
             std::to_string(quota_bytes));
   raise_own_alarm(AlarmType::kNoSpace, !raised);
 }
@@ -49,24 +49,23 @@ void Engine::State::raise_own_alarm(AlarmType type, bool raise) {
 
 std::string Engine::State::alarm_text(const MemberAlarm& alarm) const {
   const std::string& name = name_of(alarm.member);
-  const std::string who = name.empty() ? "somebody" : name;
+  const std::string who = name.empty() ? "an unknown member" : name;
   const bool by_itself =
       machine.alarms().raised_by_itself(alarm.member, alarm.type).value_or(false);
   if (alarm.type == AlarmType::kCorrupt) {
     return by_itself ? "the state of " + who +
-                           " is not that of the others: it answers nobody. Stop it, and start it "
-                           "again on an empty directory."
-                     : "the alarm CORRUPT of " + who +
-                           " is raised: every change is refused until it is disarmed (etcdctl "
-                           "alarm disarm).";
+                           " differs from the other replicas, so it refuses requests. Restart it "
+                           "with an empty data directory."
+                     : "the CORRUPT alarm is active for " + who +
+                           ": all writes are refused until it is disarmed (etcdctl alarm disarm).";
   }
   if (!by_itself) {
-    return "the alarm NOSPACE of " + who +
-           " is raised by hand: puts are refused until it is disarmed (etcdctl alarm disarm).";
+    return "the NOSPACE alarm was raised manually for " + who +
+           ": puts are refused until it is disarmed (etcdctl alarm disarm).";
   }
   return who +
-         " is over its quota (--quota-backend-bytes): puts are refused. Delete keys and compact, "
-         "and it takes writes again by itself.";
+         " is over its quota (--quota-backend-bytes): puts are refused. Delete keys and compact; "
+         "writes then resume automatically.";
 }
 
 std::string Engine::State::alarms_text(AlarmType type) const {

@@ -35,7 +35,7 @@ class Engine::State::Backup final : public BackupStream {
   std::optional<std::expected<Piece, Refusal>> next() override {
     if (refusal_) return std::unexpected(*refusal_);
     if (!life_.lock()) {
-      return std::unexpected(refused_backup(Reason::kShuttingDown, "the node is stopping."));
+      return std::unexpected(refused_backup(Reason::kShuttingDown, "the node is shutting down."));
     }
     if (!writer_) return std::nullopt;
     taken_at_ = engine_.now.monotonic;
@@ -52,11 +52,11 @@ class Engine::State::Backup final : public BackupStream {
   void look() {
     const bool late = engine_.now.monotonic - taken_at_ >= kBackupPatience;
     if (late || engine_.stopping) {
-      refusal_ = refused_backup(
-          engine_.stopping ? Reason::kShuttingDown : Reason::kTimeout,
-          engine_.stopping
-              ? "the node is stopping."
-              : "nothing went on for " + seconds_text(kBackupPatience) + ". Ask again.");
+      refusal_ =
+          refused_backup(engine_.stopping ? Reason::kShuttingDown : Reason::kTimeout,
+                         engine_.stopping ? "the node is shutting down."
+                                          : "the backup made no progress for " +
+                                                seconds_text(kBackupPatience) + ". Try again.");
       end();
       return ready_();
     }
@@ -74,7 +74,8 @@ class Engine::State::Backup final : public BackupStream {
     std::string without;  // etcd's clients have no place to be told
     for (const KeyspaceRule& rule : engine_.machine.keyspaces().rules().all()) {
       if (rule.mode != Mode::kAp) continue;
-      without += (without.empty() ? ", without the AP keyspaces \"" : ", \"") + rule.prefix + "\"";
+      without +=
+          (without.empty() ? ", excluding the AP keyspaces \"" : ", \"") + rule.prefix + "\"";
     }
     trace(Level::kInfo, "backup_begun",
           engine_.config.name + ": revision " + std::to_string(revision.value) + without);
@@ -109,10 +110,10 @@ std::unique_ptr<BackupStream> Engine::State::open_backup(const Caller& caller,
     opened->refusal_ = *no;
   } else if (backup != nullptr) {
     opened->refusal_ = refused_backup(
-        Reason::kOverloaded, config.name + " is being backed up by somebody else. Try again.");
+        Reason::kOverloaded, config.name + " already has a backup in progress. Try again later.");
   } else if (!applied.index || removed) {
-    opened->refusal_ = refused_backup(Reason::kRecovering,
-                                      config.name + " has no state yet, or is no member any more.");
+    opened->refusal_ = refused_backup(
+        Reason::kRecovering, config.name + " has no state yet or was removed from the cluster.");
   } else {
     backup = opened.get();
   }

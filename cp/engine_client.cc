@@ -56,7 +56,7 @@ Reply Engine::State::unknown(const WriteId& id, Reason reason, Micros waited) co
   out.reason = reason;
   out.write_id = id;
   out.detail = "unknown: no majority confirmed " + to_text(id, config.name) + " within " +
-               seconds_text(waited) + "; it may still be applied. Ask: capstan outcome " +
+               seconds_text(waited) + "; it may still be applied. Check with: capstan outcome " +
                to_text(id, config.name);
   return out;
 }
@@ -75,8 +75,8 @@ std::string Engine::State::unheard(std::string_view between) const {
 std::string Engine::State::no_quorum_text() const {
   if (raft->standing() == Standing::kFresh) {
     const std::string missing = unheard(",");
-    return "the cluster is not formed yet. At its first start every member must be there; " +
-           config.name + " waits for " + (missing.empty() ? "an answer" : missing) + ".";
+    return "the cluster is not formed yet. The first start requires every member; " + config.name +
+           " is waiting for " + (missing.empty() ? "a response" : missing) + ".";
   }
   const std::size_t reached = in_reach();
   Micros silent = now.monotonic - std::max<Micros>(started_at, 0);
@@ -88,8 +88,8 @@ std::string Engine::State::no_quorum_text() const {
   }
   return "no quorum. " + config.name + " reaches " + std::to_string(reached) + " of " +
          std::to_string(raft->config().voters.size()) + " voters (needs " +
-         std::to_string(raft->quorum()) + "); " + (reached == 1 ? "nobody" : "nobody else") +
-         " heard for " + seconds_text(silent) + ".";
+         std::to_string(raft->quorum()) + "); " + (reached == 1 ? "all peers" : "the others") +
+         " unreachable for " + seconds_text(silent) + ".";
 }
 
 // A quorum in reach and yet no leader: either an election is on, or those in reach follow one whom
@@ -98,9 +98,10 @@ std::string Engine::State::no_leader_text() const {
   const Micros last = std::max({leader_heard_at, started_at, Micros{0}});
   const std::string others = unheard(" or ");
   return "no leader. " + config.name + " reaches " + std::to_string(in_reach()) + " of " +
-         std::to_string(raft->config().voters.size()) + " voters, but has heard no leader for " +
+         std::to_string(raft->config().voters.size()) + " voters, but has had no leader for " +
          seconds_text(now.monotonic - last) + "; " +
-         (others.empty() ? "an election is on." : others + ", whom it does not hear, may lead.");
+         (others.empty() ? "an election is in progress."
+                         : others + " may be the leader but is unreachable.");
 }
 
 bool Engine::State::election_is_stuck() const {
@@ -114,15 +115,15 @@ Reason Engine::State::no_quorum_reason() const {
 
 std::string_view Engine::State::old_values() const {
   return raft->standing() == Standing::kFresh ? ""
-                                              : " Old values are here: serializable reads work.";
+                                              : " Serializable reads still work but may be stale.";
 }
 
 // ---- Taking requests ----------------------------------------------------------------------------
 
 void Engine::State::submit(Request&& request, Answer answer) {
   if (stopping) {
-    return answer(refusal(Reason::kShuttingDown,
-                          "refused: " + config.name + " is stopping." + std::string(kNotApplied)));
+    return answer(refusal(Reason::kShuttingDown, "refused: " + config.name + " is shutting down." +
+                                                     std::string(kNotApplied)));
   }
   if (removed) return answer(refusal(Reason::kRemoved, "refused: " + removed_text()));
   if (is_witness()) {
@@ -133,7 +134,7 @@ void Engine::State::submit(Request&& request, Answer answer) {
       writes.size() + read_queue.size() + indexed_reads.size() + asked_reads.size();
   if (pending >= kPendingRequestsMax) {
     return answer(refusal(Reason::kOverloaded,
-                          "refused: too many requests are waiting." + std::string(kNotApplied)));
+                          "refused: too many requests are pending." + std::string(kNotApplied)));
   }
   if (answered_at_once(request, answer)) return;
   if (const auto* move = std::get_if<MoveLeaderRequest>(&request.body)) {
@@ -145,7 +146,8 @@ void Engine::State::submit(Request&& request, Answer answer) {
   }
   if (is_write(request.body)) return submit_write(std::move(request), std::move(answer));
   if (is_read(request.body)) return submit_read(std::move(request), std::move(answer));
-  answer(refusal(Reason::kNotSupported, "refused: CP keys have no conflicts and no books"));
+  answer(refusal(Reason::kNotSupported,
+                 "refused: the conflict log and write ledger exist only in AP mode"));
 }
 
 // What this node alone can say, or has nothing to do for.
@@ -171,7 +173,7 @@ bool Engine::State::answered_at_once(const Request& request, Answer& answer) {
     const KeyspaceRule* rule = keyspaces.rules().find(keyspace->rule.prefix);
     const std::uint64_t all = rule == nullptr ? 0 : keyspaces.parked(*rule);
     if (!known.orphans.empty() && known.orphans.size() < all) {
-      out.detail = "the first " + std::to_string(known.orphans.size()) + " of " +
+      out.detail = "showing the first " + std::to_string(known.orphans.size()) + " of " +
                    std::to_string(all) + " rows";
     }
   } else if (!no) {
@@ -183,7 +185,7 @@ bool Engine::State::answered_at_once(const Request& request, Answer& answer) {
 
 void Engine::State::submit_write(Request&& request, Answer answer) {
   if (request.request_id.size() > kRequestIdBytesMax) {
-    return answer(refusal(Reason::kInvalid, "refused: the request id is longer than 256 bytes"));
+    return answer(refusal(Reason::kInvalid, "refused: the request ID is longer than 256 bytes"));
   }
   // May they? is asked again where it is applied, if the log knows the users; nobody need go there
   // to be told to log in.
@@ -196,7 +198,8 @@ void Engine::State::submit_write(Request&& request, Answer answer) {
   const auto* auth = std::get_if<AuthRequest>(&request.body);
   if (auth != nullptr && auth->action == AuthRequest::Action::kEnable &&
       auth->secret.size() != kAuthKeyBytes) {
-    return answer(refusal(Reason::kInvalid, "refused: auth needs a key that signs tokens"));
+    return answer(
+        refusal(Reason::kInvalid, "refused: enabling authentication requires a token signing key"));
   }
   const auto* compact = std::get_if<CompactRequest>(&request.body);
   const bool needs_space = takes_space(request.body);
@@ -205,11 +208,10 @@ void Engine::State::submit_write(Request&& request, Answer answer) {
                           "refused: " + alarms_text(AlarmType::kNoSpace) + " Not applied."));
   }
   if (needs_space && !disk.writes_allowed()) {
-    return answer(
-        refusal(Reason::kNoSpace,
-                "refused: the disk of " + config.name +
-                    " is nearly full. Not applied; reads, deletes and compaction work. Free some "
-                    "space and it takes writes again by itself."));
+    return answer(refusal(Reason::kNoSpace,
+                          "refused: the disk of " + config.name +
+                              " is nearly full. Not applied. Reads, deletes and compaction still "
+                              "work. Writes resume automatically when space is freed."));
   }
   if (lost_since >= 0) {
     return answer(
@@ -225,8 +227,8 @@ void Engine::State::submit_write(Request&& request, Answer answer) {
   }
   if (writes.size() >= std::max(kCrowd, writes_a_second)) {
     return answer(refusal(Reason::kOverloaded, "refused: " + std::to_string(writes.size()) +
-                                                   " writes wait at " + config.name +
-                                                   ", more than it can do in a second." +
+                                                   " writes are pending on " + config.name +
+                                                   ", more than it can process in a second." +
                                                    std::string(kNotApplied)));
   }
   auto* change = std::get_if<MemberChangeRequest>(&request.body);
@@ -313,8 +315,9 @@ void Engine::State::give_writes_as_leader() {
       } else {
         Answer answer = std::move(at->second.answer);
         writes.erase(at);
-        answer(refusal(Reason::kOverloaded, "refused: more is under way than this node will hold." +
-                                                std::string(kNotApplied)));
+        answer(refusal(
+            Reason::kOverloaded,
+            "refused: this node has too much request data in flight." + std::string(kNotApplied)));
       }
     }
   };

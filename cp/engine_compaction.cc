@@ -29,7 +29,7 @@ void Engine::State::compact_by_rule() {
       auto_compaction.due(now.monotonic, machine.revision(), machine.facts().compacted, leads);
   if (!to) return;
   trace(Level::kInfo, "auto_compaction",
-        config.name + " asks for a compaction up to revision " + std::to_string(to.value));
+        config.name + " requested compaction up to revision " + std::to_string(to.value));
   Request request;
   request.caller.node_itself = true;
   request.body = CompactRequest{.revision = static_cast<std::int64_t>(to.value)};
@@ -96,9 +96,10 @@ void Engine::State::answer_physical(bool at_the_end) {
     done.reply.outcome = Outcome::kUnknown;
     done.reply.reason = late ? Reason::kTimeout : Reason::kShuttingDown;
     done.reply.body = std::monostate{};
-    done.reply.detail = "unknown: compacted up to revision " + std::to_string(revision.value) +
-                        ", but " + config.name + " had not removed all of it within " +
-                        seconds_text(now.monotonic - done.since) + "; it goes on by itself.";
+    done.reply.detail =
+        "unknown: compacted up to revision " + std::to_string(revision.value) + ", but " +
+        config.name + " did not finish removing the old revisions within " +
+        seconds_text(now.monotonic - done.since) + "; removal continues in the background.";
     done.answer(std::move(done.reply));
   }
 }

@@ -94,23 +94,24 @@ void Engine::State::on_forward(MemberId from, Term term, const Forward& forward)
     needs_time = needs_time || (decoded && tells_life(decoded->body));
     if (!decoded || decoded->id.actor != forward.origin) {
       reason = Reason::kInvalid;
-      detail = "refused: the leader cannot read the command";
+      detail = "refused: the leader cannot decode the command";
     } else if (!disk.writes_allowed() && takes_space(decoded->body)) {
       reason = Reason::kNoSpace;
       detail = "refused: the disk of " + config.name +
-               ", the leader, is nearly full. Not applied. "
-               "Free some space there and it takes writes again by itself.";
+               ", the leader, is nearly full. Not applied. Writes resume automatically when space "
+               "is freed.";
     } else if (std::holds_alternative<MemberChangeRequest>(decoded->body)) {
       change = std::move(decoded);
     }
   }
   if (change && forward.commands.size() > 1) {
     reason = Reason::kInvalid;
-    detail = "refused: a change of members travels alone";
+    detail = "refused: a membership change cannot be batched with other commands";
   }
   if (stopping || forwarded.size() >= kPendingRequestsMax) {
     reason = stopping ? Reason::kNotLeader : Reason::kOverloaded;
-    detail = "refused: the leader takes no more writes now." + std::string(kNotApplied);
+    detail =
+        "refused: the leader cannot accept more writes at the moment." + std::string(kNotApplied);
   }
   if (reason != Reason::kNone) {
     sender.send(from, {term, ForwardRefused{forward.origin, forward.number, reason, detail}});

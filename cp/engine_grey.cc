@@ -73,19 +73,19 @@ std::string Engine::State::heard_lately() const {
 std::optional<std::string> Engine::State::own_trouble() const {
   if (state_damaged) return "degraded: " + damage_text();
   if (const Micros stall = disk_stall(); stall >= kGreyAfter) {
-    return "degraded: the disk of " + config.name + " has not answered for " + seconds_text(stall) +
-           ".";
+    return "degraded: the disk of " + config.name + " has not responded for " +
+           seconds_text(stall) + ".";
   }
   if (std::max(commit_stall(), write_stall()) < kGreyAfter) return std::nullopt;
   const std::string heard = heard_lately();
   if (heard.empty()) return std::nullopt;
-  const std::string although = " although " + heard + (heard.contains(" and ") ? " are" : " is") +
-                               " heard: large packets may be lost on the way (path MTU?), or the "
-                               "way is slow.";
+  const std::string although =
+      " although " + heard + (heard.contains(" and ") ? " are" : " is") +
+      " reachable. The network may be slow or dropping large packets (check the path MTU).";
   if (const Micros stall = commit_stall(); stall >= kGreyAfter) {
     return "degraded: nothing has been committed for " + seconds_text(stall) + although;
   }
-  return "degraded: nothing of what " + config.name + " was asked to write has come back for " +
+  return "degraded: no write forwarded by " + config.name + " has completed for " +
          seconds_text(write_stall()) + although;
 }
 
@@ -98,9 +98,10 @@ std::vector<std::string> Engine::State::peer_troubles() const {
     const bool lately = heard != heard_at.end() && now.monotonic - heard->second < kHeardLately;
     const Micros behind = ages.age_behind(progress.match, now.monotonic);
     if (!lately || behind < kGreyAfter || progress.state == Progress::State::kSnapshot) continue;
-    out.push_back("degraded: " + name_of(member) + " is heard, but what it has confirmed is " +
+    out.push_back("degraded: " + name_of(member) + " is reachable, but its replication lag is " +
                   seconds_text(behind) +
-                  " old: its disk is slow, or large packets are lost on the way (path MTU?).");
+                  ". Its disk may be slow, or the network may be dropping large packets (check the "
+                  "path MTU).");
   }
   return out;
 }
@@ -156,7 +157,7 @@ void Engine::State::hand_over_to(MemberId member) {
   const MemberId told = raft->tell_to_campaign(member);
   if (!told || std::exchange(hand_over.to, told) == told) return;
   trace(Level::kWarn, "hands_over",
-        config.name + " cannot lead as things are; " + name_of(told) + " is told to");
+        config.name + " is degraded; transferring leadership to " + name_of(told));
 }
 
 // Before anything else goes over it that may be too large for the way.

@@ -35,7 +35,7 @@ void Engine::State::take_change(const Command& command, MemberId from, std::uint
   }
   refuse_change({request, command.who, command.id, from, number},
                 {Reason::kOverloaded,
-                 "refused: too many changes of members are waiting." + std::string(kNotApplied)});
+                 "refused: too many membership changes are pending." + std::string(kNotApplied)});
 }
 
 void Engine::State::refuse_change(const MemberChange& change, const Refusal& why) {
@@ -74,19 +74,21 @@ std::optional<Refusal> Engine::State::begin_change(const MemberChange& change) {
   if (!next) return std::move(next.error());
   const MemberId member = change.request.member;
   if (change.request.action == Action::kPromote && !in_step(member)) {
-    return Refusal{Reason::kLearnerNotReady,
-                   "refused: " + name_of(member) +
-                       " is not in step with the leader yet. Nothing changed; try again soon."};
+    return Refusal{
+        Reason::kLearnerNotReady,
+        "refused: " + name_of(member) +
+            " has not caught up with the leader yet. Nothing changed; try again shortly."};
   }
   if (next->joint() && !enough_heard(*next)) {
-    return Refusal{Reason::kTooFewStarted,
-                   "refused: of the members that would decide then, too few are heard now: "
-                   "without them nothing more would be accepted. Nothing changed; start them, or "
-                   "remove those first that are gone for good."};
+    return Refusal{
+        Reason::kTooFewStarted,
+        "refused: too few members are reachable to form a quorum after this change. Nothing "
+        "changed. Start the unreachable members, or first remove those that are permanently lost."};
   }
   const bool hand_over = change.request.action == Action::kRemove && member == config.self;
   if (hand_over && raft->transfer_leadership()) {
-    return Refusal{Reason::kNotLeader, "refused: the leader hands over, since it is removed."};
+    return Refusal{Reason::kNotLeader,
+                   "refused: the leader is transferring leadership before its removal."};
   }
   propose_config(*std::move(next));
   return std::nullopt;
@@ -96,7 +98,7 @@ void Engine::State::propose_config(Config next) {
   const Result<Index> index = raft->propose_config(std::move(next));
   CAPSTAN_ASSERT(index.has_value());
   trace(Level::kInfo, "members_change",
-        config.name + " proposes a configuration at index " + std::to_string(index->value));
+        config.name + " proposed a membership change at index " + std::to_string(index->value));
 }
 
 bool Engine::State::in_step(MemberId member) const {
@@ -217,8 +219,8 @@ void Engine::State::follow_members() {
 
 std::string Engine::State::removed_text() const {
   return config.name +
-         " was removed from the cluster. It serves nothing any more: stop it; to have it back, add "
-         "it anew and start it on an empty directory.";
+         " was removed from the cluster and should be stopped. To rejoin, add it again and start "
+         "it with an empty data directory.";
 }
 
 // One that joins is told by its flags until the log has come to it.
@@ -249,8 +251,8 @@ Refusal Engine::State::witness_refusal() const {
     others += (others.empty() ? "" : " or ") + name_of(member.id);
     if (!member.client_urls.empty()) others += " (" + member.client_urls.front() + ")";
   }
-  return {Reason::kWitness, "refused: " + config.name + " is the witness: it votes, and holds no " +
-                                "data. Ask " + others + "." + std::string(kNotApplied)};
+  return {Reason::kWitness, "refused: " + config.name + " is a witness and stores no data. Use " +
+                                others + "." + std::string(kNotApplied)};
 }
 
 }  // namespace capstan::cp

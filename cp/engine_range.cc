@@ -43,14 +43,14 @@ class Engine::State::LongRange final : public RangeStream {
   std::optional<std::expected<Slice, Refusal>> next() override {
     if (!life_.lock()) {
       return std::unexpected(
-          Refusal{Reason::kShuttingDown, "refused: the node is stopping. Ask another."});
+          Refusal{Reason::kShuttingDown, "refused: the node is shutting down. Use another node."});
     }
     const bool looks = !Mutants::on(Mutant::kSweepUnderRange);
     const Mvcc& mvcc = engine_.machine.mvcc();
     const bool misses = mvcc.lost_cut_links() && at() < mvcc.facts().compacted;
     if (!refusal_ && looks && (misses || at() < mvcc.sweep_state().target)) {
       refusal_ = {Reason::kCompacted, "refused: revision " + std::to_string(at().value) +
-                                          " was compacted while it was read. Ask again."};
+                                          " was compacted during the read. Try again."};
     }
     if (refusal_) return std::unexpected(*refusal_);
     if (!engine_.may_read_slice(*this)) return std::nullopt;
@@ -73,8 +73,9 @@ class Engine::State::LongRange final : public RangeStream {
   bool ended() const { return refusal_.has_value(); }
   void end() {
     if (ended()) return;
-    refusal_ = {Reason::kTimeout, "refused: nothing was taken for " + seconds_text(kRangePatience) +
-                                      ", and a compaction waits. Ask again."};
+    refusal_ = {Reason::kTimeout, "refused: the client read no results for " +
+                                      seconds_text(kRangePatience) +
+                                      " and was blocking a compaction. Try again."};
     ready_();
   }
 

@@ -60,8 +60,8 @@ void Engine::State::judge_own_state() {
 
 std::string Engine::State::damage_text() const {
   return "the state of " + config.name +
-         " is not that of the others: it answers nobody. Ask another node; stop this one, and "
-         "start it again on an empty directory.";
+         " differs from the other replicas, so it refuses requests. Use another node, and restart "
+         "this one with an empty data directory.";
 }
 
 std::string Engine::State::state_alarm(MemberId member) const {
@@ -70,13 +70,13 @@ std::string Engine::State::state_alarm(MemberId member) const {
   const Micros silent = now.monotonic - std::max({verdict.equal_at, started_at, Micros{0}});
   if (verdict.answer == StateCompare::Answer::kDifferent) {
     return "the states of " + config.name + " and " + name_of(member) +
-           " differ since at least index " + std::to_string(verdict.differed_at.value) +
-           ": one of them is damaged. See which differs from the others, stop it, and start it "
-           "again on an empty directory.";
+           " have differed since at least index " + std::to_string(verdict.differed_at.value) +
+           ": one of them is corrupted. Find the node that differs from the majority and restart "
+           "it with an empty data directory.";
   }
   if (verdict.answer == StateCompare::Answer::kEqual || silent <= StateCompare::kFresh) return {};
-  return "whether " + name_of(member) + " holds the same state has been unknown for " +
-         seconds_text(silent) + ".";
+  return "the state of " + name_of(member) + " has not been verified for " + seconds_text(silent) +
+         ".";
 }
 
 void Engine::State::describe_states(StatusResult& status) const {

@@ -130,7 +130,7 @@ void Engine::State::begin_snapshots() {
       return;  // there is no state to send yet, or no view to be had; asked again in time
     }
     snapshot_news = snapshot_resent = now.monotonic;
-    trace(Level::kInfo, "snapshot_begun", config.name + " sends its state to " + name_of(to));
+    trace(Level::kInfo, "snapshot_begun", config.name + " is sending a snapshot to " + name_of(to));
   }
 }
 
@@ -235,9 +235,8 @@ void Engine::State::installed() {
   raft->snapshot_installed(applied, position.config);
   watches.hold(false);
   listeners.end_all({Reason::kRecovering,
-                     config.name + " was behind and has taken a whole state from another member: "
-                                   "what became of keys meanwhile is not known here. Read them, "
-                                   "and subscribe again."});
+                     config.name + " caught up from a snapshot, so some keyspace notifications "
+                                   "were skipped. Subscribe again and reread the keys."});
   // Which of our writes lie in what we did not see applied, nobody can tell.
   for (auto at = writes.begin(); at != writes.end();) {
     if (!at->second.given) {

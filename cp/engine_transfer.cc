@@ -14,29 +14,31 @@ constexpr Micros kMovePatience = 3 * kSecond;
 void Engine::State::move_leader(const MoveLeaderRequest& request, Answer answer) {
   const std::string& leader = name_of(raft->leader());
   if (!raft->is_leader()) {
-    return answer(refusal(Reason::kLeaderOnly,
-                          "refused: " + config.name + " does not lead; " +
-                              (leader.empty() ? "nobody it hears does." : "ask " + leader + ".")));
+    return answer(refusal(
+        Reason::kLeaderOnly,
+        "refused: " + config.name + " is not the leader; " +
+            (leader.empty() ? "no leader is reachable." : "send the request to " + leader + ".")));
   }
   const std::string& target = name_of(request.target);
   if (target.empty()) {
     return answer(refusal(Reason::kBadTransferee,
-                          "refused: no member has that id; capstan members --json has them."));
+                          "refused: no member has that ID; see capstan members --json."));
   }
   if (raft->is_witness(request.target)) {
     return answer(refusal(Reason::kBadTransferee,
-                          "refused: " + target + " is the witness, which never leads."));
+                          "refused: " + target + " is a witness and cannot become the leader."));
   }
   Reply done = reply();
   done.body = MoveLeaderResult{};
   if (request.target == config.self) return answer(std::move(done));
   if (moving || raft->transferring()) {
-    return answer(refusal(Reason::kOverloaded, "refused: it is being handed over already."));
+    return answer(
+        refusal(Reason::kOverloaded, "refused: a leadership transfer is already in progress."));
   }
   if (!raft->transfer_leadership(request.target)) {
-    return answer(refusal(
-        Reason::kTimeout,
-        "refused: " + target + " is not heard, or does not vote; " + config.name + " leads on."));
+    return answer(refusal(Reason::kTimeout, "refused: " + target +
+                                                " is unreachable or is not a voter; " +
+                                                config.name + " remains the leader."));
   }
   moving = Move{request.target, std::move(answer), now.monotonic};
 }
@@ -53,9 +55,9 @@ void Engine::State::look_after_move() {
   } else {
     out.outcome = Outcome::kUnknown;
     out.reason = stopping ? Reason::kShuttingDown : Reason::kTimeout;
-    out.detail = "unknown: " + name_of(move.target) + " had not taken over within " +
+    out.detail = "unknown: " + name_of(move.target) + " did not become the leader within " +
                  seconds_text(now.monotonic - move.since) +
-                 "; it may still. capstan status says who leads.";
+                 "; the transfer may still complete. Check with: capstan status";
   }
   move.answer(std::move(out));
 }

@@ -24,12 +24,12 @@ std::string text_of(const KeyspaceRule& rule) {
 
 Refusal not_over(const KeyspaceRule& rule) {
   return {Reason::kRecovering,
-          "refused: the last change of mode of " + text_of(rule) +
-              " is not over on every node. Nothing changed; ask again in a moment."};
+          "refused: the previous mode switch of " + text_of(rule) +
+              " has not finished on every node. Nothing changed; try again shortly."};
 }
 
 Refusal too_late() {
-  return {Reason::kWrongEpoch, "refused: this part of a change of mode comes too late."};
+  return {Reason::kWrongEpoch, "refused: this mode switch step is out of date."};
 }
 
 // As it was before a change of its mode began.
@@ -57,26 +57,26 @@ std::optional<Refusal> without_refusal(const KeyspaceRule& wanted) {
   };
   if (!std::ranges::all_of(wanted.without, holds)) {
     return Refusal{Reason::kInvalid,
-                   "refused: only a member that holds data can be left out. Nothing changed; "
-                   "capstan members list names them."};
+                   "refused: only a member that stores data can be excluded. Nothing changed; see "
+                   "capstan members list."};
   }
   if (wanted.without.empty() || !std::ranges::all_of(wanted.founders, is_left_out)) {
     return std::nullopt;
   }
-  return Refusal{Reason::kInvalid,
-                 "refused: somebody has to bring \"" + wanted.prefix +
-                     "\" back, and every member would be left out. Nothing changed."};
+  return Refusal{
+      Reason::kInvalid,
+      "refused: switching \"" + wanted.prefix +
+          "\" to CP mode requires at least one member that is not excluded. Nothing changed."};
 }
 
 Refusal not_in_cp(const KeyspaceRule& rule) {
-  return {Reason::kWrongEpoch,
-          "refused: the keyspace " + text_of(rule) + " has left CP mode. Not applied; ask again."};
+  return {Reason::kWrongEpoch, "refused: the keyspace " + text_of(rule) +
+                                   " is no longer in CP mode. Not applied; try again."};
 }
 
 Refusal changed_since() {
   return {Reason::kWrongEpoch,
-          "refused: these keys have changed their mode since this was asked. Not applied; ask "
-          "again."};
+          "refused: these keys switched mode after the request was sent. Not applied; try again."};
 }
 
 }  // namespace
@@ -200,12 +200,11 @@ void Keyspaces::forget_some(const KeyspaceRule& rule) {
 
 std::optional<Refusal> Keyspaces::switch_refusal(const KeyspaceRule& there, Mode into) const {
   if (there.is_changing()) {
-    return Refusal{Reason::kInvalid, "refused: " + text_of(there) + " is on its way into " +
-                                         std::string(to_text(there.next_mode())) +
-                                         " mode already."};
+    return Refusal{Reason::kInvalid, "refused: " + text_of(there) + " is already switching to " +
+                                         std::string(to_text(there.next_mode())) + " mode."};
   }
   if (there.mode == into) {
-    return Refusal{Reason::kInvalid, "refused: " + text_of(there) + " has that mode already."};
+    return Refusal{Reason::kInvalid, "refused: " + text_of(there) + " is already in that mode."};
   }
   if (into == Mode::kAp) {
     if (auto no = orphan_refusal(there)) return no;
@@ -222,15 +221,15 @@ bool Keyspaces::has_returning_part(const KeyspaceRule& rule) const {
 
 std::optional<Refusal> Keyspaces::create_refusal(const std::string& prefix) const {
   if (rules_.all().size() > kKeyspacesMax) {
-    return Refusal{Reason::kInvalid, "refused: there are " + std::to_string(kKeyspacesMax) +
-                                         " keyspaces already, and no more fit. Nothing changed."};
+    return Refusal{Reason::kInvalid, "refused: the limit of " + std::to_string(kKeyspacesMax) +
+                                         " keyspaces has been reached. Nothing changed."};
   }
   const KeyspaceRule& around = rules_.of(prefix);
   if (around.is_changing()) {
-    return Refusal{Reason::kRecovering, "refused: \"" + prefix + "\" lies within " +
-                                            text_of(around) + ", which is on its way into " +
+    return Refusal{Reason::kRecovering, "refused: \"" + prefix + "\" is inside " + text_of(around) +
+                                            ", which is switching to " +
                                             std::string(to_text(around.next_mode())) +
-                                            " mode. Nothing changed; ask again in a moment."};
+                                            " mode. Nothing changed; try again shortly."};
   }
   // It leaves that one's group as a whole would; one part at a time, since who carries notes what
   // changes meanwhile.
@@ -249,9 +248,10 @@ std::optional<Refusal> Keyspaces::drop_refusal(const KeyspaceRule& there) const 
   const KeyspaceRule& around = then.of(there.prefix);
   if (around.mode == Mode::kCp && !around.leaving) return std::nullopt;
   return Refusal{Reason::kNotSupported, "refused: the keys of " + text_of(there) +
-                                            " would fall under " + text_of(around) +
-                                            ", which does not have them. Nothing changed; drop it "
-                                            "in ap mode, and its keys go with it."};
+                                            " cannot be moved to the enclosing keyspace " +
+                                            text_of(around) +
+                                            ". Nothing changed. To drop the keyspace and delete "
+                                            "its keys, switch it to AP mode first."};
 }
 
 std::optional<Refusal> Keyspaces::refusal(const KeyspaceRequest& change) const {
@@ -260,17 +260,16 @@ std::optional<Refusal> Keyspaces::refusal(const KeyspaceRequest& change) const {
   const KeyspaceRule* there = rules_.find(prefix);
   if (change.action != Action::kCreate) {
     if (there == nullptr) {
-      return Refusal{Reason::kInvalid,
-                     "refused: there is no keyspace \"" + prefix +
-                         "\". Nothing changed; capstan keyspace list names them."};
+      return Refusal{Reason::kInvalid, "refused: there is no keyspace \"" + prefix +
+                                           "\". Nothing changed; see capstan keyspace list."};
     }
     if (change.action == Action::kDrop) return drop_refusal(*there);
     if (change.action != Action::kSwitch) return std::nullopt;
     if (auto no = switch_refusal(*there, change.rule.mode)) return no;
     if (auto no = without_refusal(change.rule)) return no;
   } else if (there != nullptr) {
-    return Refusal{Reason::kInvalid, "refused: there is a keyspace " + text_of(*there) +
-                                         " already. Nothing changed."};
+    return Refusal{Reason::kInvalid, "refused: the keyspace " + text_of(*there) +
+                                         " already exists. Nothing changed."};
   } else if (auto no = create_refusal(prefix)) {
     return no;
   }
@@ -278,9 +277,10 @@ std::optional<Refusal> Keyspaces::refusal(const KeyspaceRequest& change) const {
   const std::vector<std::string> leased = with(change.rule).leased(change.rule, 1);
   if (leased.empty()) return std::nullopt;
   return Refusal{Reason::kNotSupported,
-                 "refused: keys under \"" + prefix + "\" hang on a lease, as \"" + leased.front() +
-                     "\" does, and leases belong to one mode. Nothing changed; "
-                     "delete them, or put them anew without it."};
+                 "refused: keys under \"" + prefix + "\" are attached to a lease (for example \"" +
+                     leased.front() +
+                     "\"), and leases cannot switch mode. Nothing changed. Delete these keys, or "
+                     "write them again without a lease."};
 }
 
 std::int64_t Keyspaces::clock_ahead(Micros wall) const {

@@ -48,18 +48,19 @@ bool stays(ByteView name) { return name[kOrphanPrefix.size() + sizeof(std::uint6
 Refusal still_owed(const KeyspaceRule& rule) {
   return {Reason::kRecovering,
           "refused: \"" + rule.prefix +
-              "\" returned without a member that has yet to say what it alone had. Nothing "
-              "changed; let it come back, or remove it for good (capstan members remove)."};
+              "\" switched to CP mode without a member that has not yet reported its unreplicated "
+              "writes. Nothing changed. Reconnect that member, or remove it permanently (capstan "
+              "members remove)."};
 }
 Refusal still_parked(const KeyspaceRule& rule) {
-  return {Reason::kInvalid,
-          "refused: of \"" + rule.prefix +
-              "\" there is what a member alone had. Nothing changed; capstan keyspace orphans " +
-              rule.prefix + " lists it, merge-orphans or drop-orphans settles it."};
+  return {Reason::kInvalid, "refused: \"" + rule.prefix +
+                                "\" has orphans (unreplicated writes from an excluded member). "
+                                "Nothing changed. List them with capstan keyspace orphans " +
+                                rule.prefix +
+                                " and resolve them with merge-orphans or drop-orphans."};
 }
 Refusal no_orphans(const KeyspaceRule& rule) {
-  return {Reason::kInvalid, "refused: of \"" + rule.prefix +
-                                "\" there is nothing that a member alone had. Nothing changed."};
+  return {Reason::kInvalid, "refused: \"" + rule.prefix + "\" has no orphans. Nothing changed."};
 }
 
 }  // namespace
@@ -257,8 +258,8 @@ std::optional<Refusal> Keyspaces::orphan_refusal(const KeyspaceRule& rule) const
   if (parked(rule) > 0) return still_parked(rule);
   if (!holds_outlines(rule)) return std::nullopt;
   return Refusal{Reason::kRecovering,
-                 "refused: the last change of mode of \"" + rule.prefix +
-                     "\" is not over on every node. Nothing changed; ask again in a moment."};
+                 "refused: the previous mode switch of \"" + rule.prefix +
+                     "\" has not finished on every node. Nothing changed; try again shortly."};
 }
 
 }  // namespace capstan::cp

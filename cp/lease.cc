@@ -48,7 +48,8 @@ std::string lease_key(std::int64_t id) {
 }
 
 Refusal no_lease(std::int64_t id) {
-  return {Reason::kLeaseNotFound, "there is no lease " + id_text(id) + ": it ended, or never was"};
+  return {Reason::kLeaseNotFound,
+          "there is no lease " + id_text(id) + ": it expired, was revoked or never existed"};
 }
 
 void Leases::load(const Facts& facts) {
@@ -83,7 +84,7 @@ void Leases::store(std::int64_t id, Lease lease) {
 }
 
 std::optional<Refusal> Leases::grant(const LeaseGrantRequest& grant) {
-  if (holds(grant.id)) return Refusal{Reason::kLeaseExists, "the lease exists already"};
+  if (holds(grant.id)) return Refusal{Reason::kLeaseExists, "the lease already exists"};
   store(grant.id, {.ttl = grant.ttl});
   fold(kGranted, grant.id, grant.ttl);
   return std::nullopt;

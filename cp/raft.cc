@@ -162,7 +162,7 @@ void Raft::tick() {
     check_quorum();
     if (!is_leader()) return;
     if (transferee_ && tick_ - transfer_tick_ > std::uint64_t(options_.election_ticks)) {
-      say("transfer_failed", "no answer within an election timeout");
+      say("transfer_failed", "no response within the election timeout");
       transferee_ = {};
     }
     see_off();
@@ -187,7 +187,7 @@ Result<Index> Raft::propose(SharedBytes commands) {
   const std::size_t bytes = commands->size();
   const std::size_t held = uncommitted_bytes_ + unapplied_bytes_;
   if (held > 0 && held + bytes > options_.uncommitted_bytes_max) {
-    return fail(ErrorCode::kTooLarge, "too much is uncommitted or not applied");
+    return fail(ErrorCode::kTooLarge, "too many entries are uncommitted or unapplied");
   }
   uncommitted_bytes_ += bytes;
   log_.append({hard_.term, next(log_.last_index()), EntryKind::kCommands, std::move(commands)});
@@ -201,7 +201,7 @@ void Raft::persisted(WriteNumber number) {
   log_.written(number);
   if (restored_write_ != 0 && restored_write_ <= number) {
     restored_write_ = 0;
-    say("restored", "the log holds all it may ever have acknowledged");
+    say("restored", "the Raft log again contains every entry this node may have acknowledged");
   }
   while (!written_rolls_.empty() && written_rolls_.front().first <= number) {
     durable_roll_ = std::move(written_rolls_.front().second);

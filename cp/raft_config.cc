@@ -38,7 +38,8 @@ const Member* Raft::record(MemberId member) const {
 }
 
 Result<Index> Raft::propose_config(Config config) {
-  if (!may_change_config()) return fail(ErrorCode::kInvalid, "no change can begin now");
+  if (!may_change_config())
+    return fail(ErrorCode::kInvalid, "a membership change cannot start now");
   append_config(config);
   return log_.last_index();
 }

@@ -170,7 +170,7 @@ void Raft::check_quorum() {
   if (has_quorum(config(), [&heard](MemberId voter) { return heard.contains(voter); })) return;
   // The engine traces the loss itself, on every member that notices it.
   become_follower(hard_.term, {},
-                  "heard " + std::to_string(heard.size()) + " of " +
+                  "reached only " + std::to_string(heard.size()) + " of " +
                       std::to_string(config().voters.size()) + " voters");
 }
 
@@ -189,7 +189,7 @@ bool Raft::transfer_leadership(MemberId to) {
   }
   transfer_tick_ = tick_;
   timeout_now_sent_ = false;
-  if (transferee_) say("transfer_begun", "handing over");
+  if (transferee_) say("transfer_begun", "transferring leadership");
   return bool(transferee_);
 }
 

@@ -73,19 +73,20 @@ void Raft::try_form() {
       hard_.roll = hello.roll;  // formed with this very disk, while we were slow to hear
       set_standing(Standing::kNormal);
       campaign_soon({});
-      return say("formed", "the cluster was formed with this disk");
+      return say("formed", "this data directory took part in the cluster bootstrap");
     }
     // A life of its own: others hear of it before our disk has it, and a crash in between makes us
     // fresh again, which must not look like the disk that the cluster was formed with.
     hard_.life = options_.life;
     set_standing(Standing::kImpaired);
-    return say("impaired", "the cluster was formed before this disk was written");
+    return say("impaired",
+               "this data directory is newer than the cluster; recovering as a non-voter");
   }
   if (roll.size() < config().voters.size() || !is_voter(options_.self)) return;
   hard_.roll = std::move(roll);
   set_standing(Standing::kNormal);
   campaign_soon({});
-  say("formed", "every configured member is here and new");
+  say("formed", "cluster bootstrapped with all configured members");
 }
 
 // One member is restored at a time. Its round is a read round of its own, begun after we heard of

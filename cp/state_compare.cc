@@ -69,7 +69,7 @@ std::string_view to_text(StateCompare::Answer answer) {
     case StateCompare::Answer::kUnknown:
       return "unknown";
   }
-  CAPSTAN_ASSERT(false && "an answer without a word");
+  CAPSTAN_ASSERT(false && "unhandled StateCompare::Answer value");
   return {};
 }
 

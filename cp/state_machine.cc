@@ -29,8 +29,7 @@ std::string number_key(std::uint64_t number) {
 
 Refusal settled_refusal() {
   return {Reason::kSettled,
-          "refused: somebody asked for its outcome before it was applied, and was told that it "
-          "never will be. Not applied; write again under a new id."};
+          "refused: an outcome query canceled this write. Not applied; retry with a new ID."};
 }
 
 // What every row of a request begins with.
@@ -168,7 +167,7 @@ Applied StateMachine::apply(ByteView bytes, Term term) {
   const std::optional<Command> command = decode_command(bytes);
   if (!command) {
     Applied out;
-    out.refusal = Refusal{Reason::kInvalid, "the log holds something that is no command"};
+    out.refusal = Refusal{Reason::kInvalid, "the Raft log entry is not a valid command"};
     out.revision = revision();
     return out;
   }
@@ -298,12 +297,13 @@ std::optional<Refusal> StateMachine::read(const HashRequest& request, HashResult
                                            : facts().revision;
   if (request.revision > 0 && at == out.compacted) {
     return Refusal{Reason::kCompacted, "history begins at revision " + std::to_string(at.value) +
-                                           ", which is not hashed"};
+                                           "; only later revisions can be hashed"};
   }
   const std::optional<std::uint64_t> digest = mvcc_.digest_at(at);
   if (!digest) {
-    return Refusal{Reason::kNotSupported, "revision " + std::to_string(at.value) +
-                                              " was written by a build that kept no digests"};
+    return Refusal{Reason::kNotSupported,
+                   "revision " + std::to_string(at.value) +
+                       " was written by a version that did not store digests"};
   }
   out.hash = static_cast<std::uint32_t>(*digest ^ *digest >> 32);
   return std::nullopt;
@@ -362,7 +362,8 @@ std::optional<Applied> StateMachine::recall(const Command& command) const {
   if (kind == kSettledKind) {
     out.refusal = settled_refusal();
   } else if (kind != command.body.index()) {
-    out.refusal = Refusal{Reason::kInvalid, "this request id belongs to another request"};
+    out.refusal =
+        Refusal{Reason::kInvalid, "this request ID was already used for a different request"};
   } else if (kind == 0) {
     out.body = PutResult{};
   } else if (kind == 1) {

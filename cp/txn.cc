@@ -202,7 +202,8 @@ bool is_serializable(const TxnRequest& txn) {
 std::optional<Refusal> check_put(const Mvcc& mvcc, const Leases& leases, const PutView& put) {
   if (put.lease != 0 && !leases.holds(put.lease)) return no_lease(put.lease);
   if ((put.ignore_value || put.ignore_lease) && !mvcc.get(put.key)) {
-    return Refusal{Reason::kKeyNotFound, "key not found, and its value or lease was to be kept"};
+    return Refusal{Reason::kKeyNotFound,
+                   "key not found; ignore_value and ignore_lease require an existing key"};
   }
   return std::nullopt;
 }

@@ -12,13 +12,13 @@ struct Row {
 
 constexpr Row kRows[] = {
     {"/v3lockpb.Lock/", "",
-     "refused: in AP mode both sides of a cut would be granted the same lock. Not applied. Locks "
-     "are for nodes in CP mode."},
+     "refused: locks require CP mode. In AP mode both sides of a partition could acquire the same "
+     "lock. Not applied."},
     {"/v3electionpb.Election/", "",
-     "refused: in AP mode both sides of a cut would elect. Not applied. Elections are for nodes in "
-     "CP mode."},
+     "refused: elections require CP mode. In AP mode both sides of a partition could elect a "
+     "leader. Not applied."},
     {"/etcdserverpb.Maintenance/Snapshot",
-     "backups are not in this build for AP mode; stop a node and copy its directory"},
+     "online backups are not supported in AP mode; stop a node and copy its data directory"},
 };
 
 }  // namespace

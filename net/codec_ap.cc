@@ -38,7 +38,8 @@ Result<ap::Message> read(kj::ArrayPtr<const capnp::word> words) {
     capnp::FlatArrayMessageReader reader(words, reader_options());
     const auto root = reader.getRoot<schema::ApMessage>();
     const auto body = root.getBody();
-    if (root.getKind() > UINT8_MAX) return fail(ErrorCode::kMalformed, "ap message kind");
+    if (root.getKind() > UINT8_MAX)
+      return fail(ErrorCode::kMalformed, "ap message: invalid message type");
     Result<ap::Body> unpacked = ap::unpack(
         static_cast<ap::Kind>(root.getKind()),
         shared_bytes(std::string(reinterpret_cast<const char*>(body.begin()), body.size())));
@@ -83,7 +84,7 @@ std::string encode(const ap::Message& message) {
 
 Result<ap::Message> decode_ap(ByteView frame) {
   if (frame.size() % sizeof(capnp::word) != 0 || frame.size() > kFrameBytesMax) {
-    return fail(ErrorCode::kMalformed, "ap frame: not whole words, or too many");
+    return fail(ErrorCode::kMalformed, "ap frame: size is not word-aligned or exceeds the limit");
   }
   const std::size_t count = frame.size() / sizeof(capnp::word);
   if (reinterpret_cast<std::uintptr_t>(frame.data()) % alignof(capnp::word) == 0) {

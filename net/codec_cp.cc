@@ -388,7 +388,7 @@ Result<Message> decode_words(kj::ArrayPtr<const capnp::word> words) {
   Message message;
   message.term = {check.number(root.getTerm())};
   message.body = read_body(check, message.term, root);
-  if (!check.ok()) return fail(ErrorCode::kMalformed, "cp message: a field is out of its bounds");
+  if (!check.ok()) return fail(ErrorCode::kMalformed, "cp message: a field is out of range");
   return message;
 }
 
@@ -418,7 +418,8 @@ std::string encode(const Message& message) {
 
 Result<Message> decode_cp(ByteView frame) {
   if (frame.empty() || frame.size() % sizeof(capnp::word) != 0 || frame.size() > kFrameBytesMax) {
-    return fail(ErrorCode::kMalformed, "cp message: " + std::to_string(frame.size()) + " bytes");
+    return fail(ErrorCode::kMalformed,
+                "cp message: invalid size of " + std::to_string(frame.size()) + " bytes");
   }
   const std::size_t count = frame.size() / sizeof(capnp::word);
   try {

@@ -35,11 +35,10 @@ constexpr int kExitDisk = 74;  // EX_IOERR
 // Afterwards nobody knows what the disk holds, so nothing may be answered any more, not even by a
 // destructor.
 [[noreturn]] void disk_failed(const char* what, const Error& error) {
-  std::fprintf(
-      stderr,
-      "capstan: the disk failed while %s (%s); stopping at once, so that nothing is promised "
-      "that may not be there\n",
-      what, error.context.c_str());
+  std::fprintf(stderr,
+               "capstan: the disk failed while %s (%s); exiting immediately to avoid acknowledging "
+               "writes that may not be durable\n",
+               what, error.context.c_str());
   std::fflush(stderr);
   ::_exit(kExitDisk);
 }
@@ -169,7 +168,7 @@ void DiskThread::Shared::disk_loop() {
   // A full disk may leave the last group without its seal; it was not acknowledged without a sync.
   const Status sealed = wal->seal();
   if (!sealed && sealed.error().code != ErrorCode::kNoSpace) {
-    disk_failed("closing the log", sealed.error());
+    disk_failed("closing the WAL", sealed.error());
   }
 }
 
@@ -228,7 +227,7 @@ bool DiskThread::Shared::write_group(std::span<const Record> group, std::uint64_
       break;
     }
     if (appended.error().code != ErrorCode::kNoSpace) {
-      disk_failed("writing the log", appended.error());
+      disk_failed("writing the WAL", appended.error());
     }
     spares_kept = try_spares = false;
     {
@@ -258,13 +257,13 @@ void DiskThread::Shared::recycle() {
     below = release_below;
   }
   if (below <= released) return;
-  if (Status done = wal->release(below); !done) disk_failed("recycling the log", done.error());
+  if (Status done = wal->release(below); !done) disk_failed("recycling WAL segments", done.error());
   released = below;
 }
 
 void DiskThread::Shared::sync_log() {
   const Clock::time_point start = Clock::now();
-  if (Status synced = wal->sync(); !synced) disk_failed("syncing the log", synced.error());
+  if (Status synced = wal->sync(); !synced) disk_failed("syncing the WAL", synced.error());
   unsynced = false;
   const std::scoped_lock lock(mutex);
   figures.sync_micros.record(static_cast<std::uint64_t>(micros_since(start)));
@@ -279,7 +278,7 @@ void DiskThread::Shared::housekeeping(bool idle) {
   if (idle && unsealed && syncs && now - last_write >= microseconds(options.seal_after)) {
     const Status sealed = wal->seal();
     if (!sealed && sealed.error().code != ErrorCode::kNoSpace) {
-      disk_failed("sealing the log", sealed.error());
+      disk_failed("sealing the WAL", sealed.error());
     }
     unsealed = unsynced = false;
   }
@@ -289,7 +288,7 @@ void DiskThread::Shared::housekeeping(bool idle) {
     spares_kept = true;
   } else if (try_spares && (idle || wal->spares() == 0)) {
     const Result<Wal::Spares> spares = wal->prepare_spares(options.spares);
-    if (!spares) disk_failed("making room for the log", spares.error());
+    if (!spares) disk_failed("preallocating WAL segments", spares.error());
     try_spares = spares_kept = *spares != Wal::Spares::kNoSpace;
   }
 }
@@ -297,14 +296,14 @@ void DiskThread::Shared::housekeeping(bool idle) {
 void DiskThread::Shared::check_space() {
   last_space_check = Clock::now();
   const Result<SpaceInfo> space = directory.space();
-  if (!space) disk_failed("asking for free space", space.error());
+  if (!space) disk_failed("checking free space", space.error());
   const double share = free_share_min * static_cast<double>(space->total_bytes);
   enough_free =
       space->free_bytes >= free_bytes_min && static_cast<double>(space->free_bytes) >= share;
   try_spares = true;
   if (enough_free) return;
   if (const Status dropped = wal->drop_past(); !dropped) {
-    disk_failed("giving back old parts of the log", dropped.error());
+    disk_failed("deleting old WAL segments", dropped.error());
   }
 }
 
@@ -455,7 +454,7 @@ void DiskThread::checkpoint(Table::Frozen frozen, std::move_only_function<void()
 
 void DiskThread::amend(Amendment amendment, std::move_only_function<void()> done) {
   shared_->queue_job(
-      {.what = "removing what was compacted",
+      {.what = "removing compacted revisions",
        .run = [&base = shared_->base, a = std::move(amendment)] { return base.amend(a); },
        .done = std::move(done),
        .garbage = {}});
@@ -473,7 +472,7 @@ void DiskThread::read_log(std::uint64_t position, std::size_t bytes_max,
                           std::move_only_function<void(std::vector<RecoveredRecord>)> done) {
   auto records = std::make_shared<std::vector<RecoveredRecord>>();
   shared_->queue_job(
-      {.what = "reading the log",
+      {.what = "reading the WAL",
        .run = [&reader = shared_->reader, records, position, bytes_max]() -> Status {
          // What cannot be read is as good as gone: who asked has another way.
          if (auto read = reader.read(position, bytes_max)) *records = *std::move(read);

@@ -182,8 +182,8 @@ void Connection::choose_session(ByteView bytes) {
                                             : make_resp_session(door_.context(), wake);
   } else if (is_tls_hello(bytes)) {
     door_.refused_tls(stream_->remote(), stream_->remote() +
-                                             " speaks TLS, and this port takes none: use http://, "
-                                             "or start with --cert-file and --key-file");
+                                             " used TLS on a plaintext port: use http://, or start "
+                                             "the node with --cert-file and --key-file");
     finishing_ = true;
     stream_->write(tls_refusal_alert());
     stream_->finish();
@@ -194,9 +194,8 @@ void Connection::choose_session(ByteView bytes) {
 }
 
 void Connection::on_plaintext(ByteView bytes) {
-  door_.refused_tls(stream_->remote(), stream_->remote() +
-                                           " speaks plaintext, and this port takes "
-                                           "TLS only: use https://");
+  door_.refused_tls(stream_->remote(),
+                    stream_->remote() + " sent plaintext to a TLS port: use https://");
   finishing_ = true;
   stream_->write(plaintext_answer(bytes));
 }

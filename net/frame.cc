@@ -103,11 +103,12 @@ Result<bool> FrameDecoder::try_next(Frame& frame) {
   if (end_ - begin_ < kFrameHeaderBytes) return false;
   const ByteView header(data() + begin_, kFrameHeaderBytes);
   Reader in(header);
-  if (in.u32() != kMagic) return fail(ErrorCode::kMalformed, "frame: not a peer of Capstan");
+  if (in.u32() != kMagic)
+    return fail(ErrorCode::kMalformed, "frame: not the Capstan peer protocol");
   const std::uint8_t version = in.u8();
   // Before the check: another version may check something else.
   if (version != kFrameVersion) {
-    return fail(ErrorCode::kMismatch, "frame: version " + std::to_string(version) + ", ours is " +
+    return fail(ErrorCode::kMismatch, "frame: version " + std::to_string(version) + ", expected " +
                                           std::to_string(kFrameVersion));
   }
   const std::uint8_t kind = in.u8();
@@ -116,18 +117,19 @@ Result<bool> FrameDecoder::try_next(Frame& frame) {
   const std::size_t size = in.u32();
   const std::uint64_t seed = xxh3(header.substr(0, kCheckedBytes));
   if (in.u32() != static_cast<std::uint32_t>(seed)) {
-    return fail(ErrorCode::kCorrupt, "frame: header check");
+    return fail(ErrorCode::kCorrupt, "frame: header checksum mismatch");
   }
   if (flags != ByteView("\0\0", 2)) return fail(ErrorCode::kMalformed, "frame: unknown flags");
   if (size > frame_bytes_max_ - kFrameHeaderBytes) {
-    return fail(ErrorCode::kTooLarge, "frame: " + std::to_string(size) + " bytes");
+    return fail(ErrorCode::kTooLarge,
+                "frame: " + std::to_string(size) + " bytes exceeds the size limit");
   }
   if (end_ - begin_ < frame_bytes(size)) return false;
   const ByteView payload(data() + begin_ + kFrameHeaderBytes, size);
-  if (in.u64() != xxh3(payload, seed)) return fail(ErrorCode::kCorrupt, "frame: checksum");
+  if (in.u64() != xxh3(payload, seed)) return fail(ErrorCode::kCorrupt, "frame: checksum mismatch");
   const ByteView padding(payload.data() + size, frame_padding(size));
   if (padding.find_first_not_of('\0') != ByteView::npos) {
-    return fail(ErrorCode::kMalformed, "frame: padding");
+    return fail(ErrorCode::kMalformed, "frame: invalid padding");
   }
   frame = {.kind = static_cast<FrameKind>(kind), .cluster = cluster, .payload = payload};
   begin_ += frame_bytes(size);

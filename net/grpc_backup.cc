@@ -21,7 +21,7 @@ void GrpcBackup::take(ByteView message) {
 
 void GrpcBackup::half_closed() {
   if (call_ || ended()) return;
-  end({GrpcCode::kInternal, "the request holds no message"});
+  end({GrpcCode::kInternal, "the request contains no message"});
   ready_();
 }
 

@@ -128,7 +128,7 @@ class GrpcClientImpl final : public GrpcClient, public StreamEvents, public Turn
   }
   State state() const override { return state_; }
   std::size_t in_flight() const override { return live_.size(); }
-  void close() override { end("closed by this side"); }
+  void close() override { end("the client closed the connection"); }
 
   void on_connect() override;
   void on_bytes(ByteView bytes) override;
@@ -361,7 +361,7 @@ void GrpcClientImpl::expire() {
     }
     // Even one that waits for its turn is cancelled: it must not leave after its caller was told.
     nghttp2_submit_rst_stream(h2_, NGHTTP2_FLAG_NONE, call.stream, NGHTTP2_CANCEL);
-    GrpcReply late = unanswered(call, Reason::kTimeout, "no answer within the deadline");
+    GrpcReply late = unanswered(call, Reason::kTimeout, "no response before the deadline");
     late.grpc_status = static_cast<int>(GrpcCode::kDeadlineExceeded);
     finish(call, std::move(late));  // puts another call in its place
   }

@@ -194,7 +194,7 @@ Result<Permission> to_permission(pb::Permission& m) {
   Permission p;
   p.kind = bounded_enum(static_cast<int>(m.permtype()), Permission::Kind::kReadWrite, ok);
   p.range = {std::move(*m.mutable_key()), std::move(*m.mutable_range_end())};
-  if (!ok) return fail(ErrorCode::kInvalid, "unknown type of a permission");
+  if (!ok) return fail(ErrorCode::kInvalid, "unknown permission type");
   return p;
 }
 
@@ -281,7 +281,7 @@ Result<RequestBody> decode(GrpcMethod method, ByteView bytes, ParseMessage parse
         r.action = bounded_enum(static_cast<int>(m.action()), AlarmRequest::Action::kClear, ok);
         r.member = {m.memberid()};
         r.type = bounded_enum(static_cast<int>(m.alarm()), AlarmType::kCorrupt, ok);
-        if (!ok) return fail(ErrorCode::kInvalid, "unknown action or type of an alarm");
+        if (!ok) return fail(ErrorCode::kInvalid, "unknown alarm action or type");
         return r;
       });
     case GrpcMethod::kStatus:

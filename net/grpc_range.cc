@@ -33,9 +33,9 @@ void GrpcRange::measure(RangeStream::Slice& slice, std::string& out) {
   const std::string head = range_head(header_);
   const std::uint64_t bytes = head.size() + bytes_ + range_tail(slice.more, slice.count).size();
   if (bytes > UINT32_MAX) {
-    const std::string why = "the answer would take " + std::to_string(bytes) +
-                            " bytes, and a message of gRPC ends at 4 GiB: ask with a limit, and go "
-                            "on from its last key";
+    const std::string why = "the response of " + std::to_string(bytes) +
+                            " bytes exceeds the 4 GiB gRPC message limit: set a limit and continue "
+                            "from the last key returned";
     return end({GrpcCode::kResourceExhausted, why, Reason::kTooLarge});
   }
   out.resize(out.size() + kGrpcPrefixBytes);

@@ -118,8 +118,8 @@ std::string missing_text(const StatusResult& status) {
   for (const PeerStatus& peer : status.peers) {
     if (!peer.self && !peer.reachable) names += (names.empty() ? "" : " ") + peer.name;
   }
-  return names + " not heard for " + seconds_text(status.alone_for) +
-         ": writes stay here until the heal";
+  return names + " unreachable for " + seconds_text(status.alone_for) +
+         ": writes will be replicated when the partition heals";
 }
 
 // In AP every node is its own leader and the term is 1 (docs/consistency.md); CP says what it

@@ -296,11 +296,11 @@ void GrpcSession::request_done(Call& call) {
   if (call.talk) return call.talk->half_closed();
   if (call.answered || call.handled) return;
   if (call.body.size() < kGrpcPrefixBytes) {
-    return refuse(call, GrpcCode::kInternal, "the request holds no message", Reason::kInvalid);
+    return refuse(call, GrpcCode::kInternal, "the request contains no message", Reason::kInvalid);
   }
   const GrpcPrefix prefix = parse_grpc_prefix(call.body);
   if (call.body.size() != kGrpcPrefixBytes + prefix.length) {
-    return refuse(call, GrpcCode::kInternal, "the message ends before its length",
+    return refuse(call, GrpcCode::kInternal, "the message is shorter than its length prefix",
                   Reason::kInvalid);
   }
   if (prefix.compressed) {
@@ -385,7 +385,7 @@ void GrpcSession::answer(std::int32_t stream, Reply&& reply) {
   }
   if (!encode_etcd_reply(call->method, reply, call->out)) {
     reply.reason = Reason::kTooLarge;
-    return refuse(*call, GrpcCode::kResourceExhausted, "the answer is larger than 2 GiB",
+    return refuse(*call, GrpcCode::kResourceExhausted, "the response is larger than 2 GiB",
                   std::move(reply));
   }
   count_end(*call, GrpcCode::kOk);

@@ -16,7 +16,7 @@ void GrpcService::take(ByteView message) {
 
 void GrpcService::half_closed() {
   if (call_ || ended()) return;
-  end({GrpcCode::kInternal, "the request holds no message"});
+  end({GrpcCode::kInternal, "the request contains no message"});
   ready_();
 }
 

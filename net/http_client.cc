@@ -126,8 +126,8 @@ void Link::start(HttpCall call, HttpCallback done) {
   parser_.data = this;
   if (call_.timeout > 0) {
     timer_.start(call_.timeout, [this] {
-      fail_call(ErrorCode::kBusy, connected_ ? "no answer within the time given"
-                                             : "no connection within the time given");
+      fail_call(ErrorCode::kBusy,
+                connected_ ? "timed out waiting for a response" : "connection timed out");
     });
   }
   reused_ = stream_ != nullptr;
@@ -150,7 +150,7 @@ void Link::write_request() {
 }
 
 void Link::on_bytes(ByteView bytes) {
-  if (!done_) return finish(fail(ErrorCode::kMalformed, "an answer nobody asked for"), false);
+  if (!done_) return finish(fail(ErrorCode::kMalformed, "unsolicited response"), false);
   const std::size_t taken = http_parser_execute(&parser_, &settings(), bytes.data(), bytes.size());
   const http_errno error = HTTP_PARSER_ERRNO(&parser_);
   if (complete_) {
@@ -161,7 +161,7 @@ void Link::on_bytes(ByteView bytes) {
   if (error != HPE_OK) {
     const bool large = bytes_in_ > kResponseBytesMax;
     fail_call(large ? ErrorCode::kTooLarge : ErrorCode::kMalformed,
-              large ? "the answer is too large" : http_errno_description(error));
+              large ? "the response is too large" : http_errno_description(error));
   }
 }
 

@@ -69,15 +69,18 @@ bool is_for_browsers(std::string_view path) {
 
 void route_page(DoorContext& context, HttpRequest request, HttpAnswer answer) {
   if (!is_own_name(context, request.host)) {
-    return answer(plain(403, "This node does not know that it is called " + request.host +
-                                 ". Use its address, or start it with --advertise-client-urls.\n"));
+    return answer(
+        plain(403, "This node does not recognize the host name " + request.host +
+                       ". Use its IP address, or add the name to --advertise-client-urls.\n"));
   }
   if (request.path.starts_with(kAt)) {
-    if (is_foreign_page(context, request)) return answer(plain(403, "not from this node's page\n"));
+    if (is_foreign_page(context, request))
+      return answer(plain(403, "cross-origin requests are not allowed\n"));
     const std::string_view rest = std::string_view(request.path).substr(kAt.size());
     const std::size_t mode = rest.find('/');
     const std::size_t node = mode == std::string_view::npos ? mode : rest.find('/', mode + 1);
-    if (node == std::string_view::npos) return answer(plain(404, "/api/v1/at/MODE/NODE/PATH\n"));
+    if (node == std::string_view::npos)
+      return answer(plain(404, "expected /api/v1/at/MODE/NODE/PATH\n"));
     std::string target = "/api/v1" + std::string(rest.substr(node));
     if (!request.query.empty()) target += '?' + request.query;
     return context.handler.ask_other(

@@ -224,8 +224,8 @@ void route_watch(DoorContext& context, const HttpRequest& request, HttpAnswer an
   if (!asked) return answer(gateway_error(GrpcCode::kInvalidArgument, asked.error().context));
   auto* create = std::get_if<WatchRequest>(&*asked);
   if (create == nullptr) {
-    return answer(
-        gateway_error(GrpcCode::kInvalidArgument, "a watch over HTTP/1.1 is one create_request"));
+    return answer(gateway_error(GrpcCode::kInvalidArgument,
+                                "a watch over HTTP/1.1 requires exactly one create_request"));
   }
   const ReadyNote note;
   std::unique_ptr<WatchStream> stream = asker_of(context, request).watch({.ready = note.giver()});
@@ -438,8 +438,8 @@ void route_api(DoorContext& context, std::string_view path, HttpRequest request,
   const bool get = request.method == "GET", post = request.method == "POST";
   if (post && is_foreign_page(context, request)) {
     return answer(api_error(Reason::kInvalid,
-                            "refused: this came from a page of " + request.origin +
-                                ", not from this node's. Nothing was changed.",
+                            "refused: cross-origin request from " + request.origin +
+                                ". Only pages served by this node are allowed. Nothing changed.",
                             403));
   }
   const bool asks = path == "status" || path == "members" || path == "conflicts" ||
@@ -449,7 +449,7 @@ void route_api(DoorContext& context, std::string_view path, HttpRequest request,
   }
   if (asks ? !get : !post) {
     return answer(api_error(
-        Reason::kInvalid, std::string(asks ? "GET" : "POST") + " is the method of this path", 405));
+        Reason::kInvalid, std::string(asks ? "GET" : "POST") + " is required for this path", 405));
   }
   if (path == "lab") return route_lab(context, request, std::move(answer));
   if (path == "status") return ask(context, asking(StatusRequest{}, request), std::move(answer));
@@ -500,7 +500,8 @@ void route_http(DoorContext& context, HttpRequest request, HttpAnswer answer) {
   if (is_for_browsers(request.path))
     return route_page(context, std::move(request), std::move(answer));
   if (!request.epoch) {
-    return answer(api_error(Reason::kInvalid, "Capstan-Epoch must be a number; 0: any"));
+    return answer(
+        api_error(Reason::kInvalid, "Capstan-Epoch must be a number (0 matches any epoch)"));
   }
   const std::string path = request.path;
   constexpr std::string_view kApi = "/api/v1/";

@@ -260,7 +260,7 @@ int HttpSession::request_done() {
   if (context().out_is_full()) {
     answer(number, {.status = 503,
                     .content_type = "text/plain; charset=utf-8",
-                    .body = "too many replies wait to be read\n"});
+                    .body = "too many unread responses\n"});
     http_parser_pause(&parser_, 1);
     return 0;
   }
@@ -407,7 +407,7 @@ void HttpSession::tick() {
   if (deaf_) return;
   if (in_request_ && pipe_.size() < kHttpPipelineMax &&
       now - request_since_ > options.http_request_timeout) {
-    reject(408, "the request took too long to arrive");
+    reject(408, "timed out reading the request");
   } else if (!in_request_ && pipe_.empty() && now - last_active_ > options.http_idle_timeout) {
     deaf_ = true;
     wake();

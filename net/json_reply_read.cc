@@ -550,7 +550,7 @@ Result<ApiReply> decode_api_reply(ByteView text) {
   ApiReply out;
   Reply& reply = out.reply;
   if (!take_outcome(from, reply.outcome, reply.reason, reply.detail)) {
-    return fail(ErrorCode::kMalformed, "not a reply of Capstan's API");
+    return fail(ErrorCode::kMalformed, "not a Capstan API response");
   }
   const Fields header(from.object("header"));
   header.take_hex("cluster", reply.header.cluster);
@@ -574,7 +574,7 @@ Result<LabReply> decode_api_lab_reply(ByteView text) {
   const Fields from(json);
   LabReply reply;
   if (!take_outcome(from, reply.outcome, reply.reason, reply.detail)) {
-    return fail(ErrorCode::kMalformed, "not a reply of Capstan's API");
+    return fail(ErrorCode::kMalformed, "not a Capstan API response");
   }
   const Json& list = from.object("faults");
   if (!list.is_array()) return reply;

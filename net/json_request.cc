@@ -26,7 +26,7 @@ using Json = nlohmann::ordered_json;
 class Fields {
  public:
   explicit Fields(const Json& object) : object_(object) {
-    if (!object.is_object()) complain("a JSON object is needed");
+    if (!object.is_object()) complain("expected a JSON object");
   }
 
   bool has(const char* name) {
@@ -49,7 +49,7 @@ class Fields {
                       (!field->is_number_unsigned() ||
                        field->get<std::uint64_t>() <=
                            static_cast<std::uint64_t>(std::numeric_limits<std::int64_t>::max()));
-    if (!fits) complain(std::string(name) + " must be a whole number");
+    if (!fits) complain(std::string(name) + " must be an integer");
     return fits ? field->get<std::int64_t>() : otherwise;
   }
   // Of what may be past 2^53, where some readers of JSON lose digits of a number.
@@ -126,7 +126,7 @@ class Fields {
 KeyRange key_range(Fields& fields) {
   KeyRange range{.key = fields.bytes("key"), .end = fields.bytes("end")};
   const bool prefix = fields.flag("prefix");
-  if (prefix && !range.end.empty()) fields.complain("prefix and end exclude each other");
+  if (prefix && !range.end.empty()) fields.complain("prefix and end are mutually exclusive");
   if (prefix) {
     range.end = end_of_prefix(range.key);
     // Every key starts with the empty prefix; the first possible key is one zero byte.
@@ -303,7 +303,7 @@ KeyspaceRequest keyspace_request(Fields& fields, KeyspaceRequest::Action action)
   }
   if (creates && fields.has("types")) {
     const auto types = key_types_of(fields.text("types"));
-    if (!types) fields.complain("types must be some of " + to_text(~KeyTypes()));
+    if (!types) fields.complain("types must be a subset of " + to_text(~KeyTypes()));
     request.rule.types = types.value_or(KeyTypes());
   }
   return request;
@@ -396,7 +396,7 @@ RequestOp request_op(const Json& json, std::size_t depth, std::string& wrong) {
 
 Result<Json> parsed(ByteView text) {
   Json json = Json::parse(text, nullptr, /*allow_exceptions=*/false);
-  if (json.is_discarded()) return fail(ErrorCode::kMalformed, "the body is not JSON");
+  if (json.is_discarded()) return fail(ErrorCode::kMalformed, "the body is not valid JSON");
   return json;
 }
 

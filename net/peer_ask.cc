@@ -38,8 +38,8 @@ struct PeerAsk::State final : LinkUser {
     const Micros now = loop.now().monotonic;
     if (over) return;
     if (now >= until) {
-      return give_up(giver != nullptr  ? "nothing more came"
-                     : refusal.empty() ? "nobody answers"
+      return give_up(giver != nullptr  ? "the transfer stalled"
+                     : refusal.empty() ? "no member responded"
                                        : refusal);
     }
     if (giver != nullptr) return ticker.start(kAskEvery, [this] { ask(); });
@@ -95,11 +95,11 @@ struct PeerAsk::State final : LinkUser {
     }
     Result<Hello> theirs = frame.kind == FrameKind::kHello
                                ? decode_hello(frame.payload)
-                               : fail(ErrorCode::kMalformed, "no hello");
+                               : fail(ErrorCode::kMalformed, "missing handshake");
     if (!theirs) return link_bad(link, theirs.error());
     if (theirs->known.empty()) {
       link.end(false);
-      refusal = theirs->name + " runs a build that cannot be joined";
+      refusal = theirs->name + " runs a version that does not support joining";
       return;
     }
     WhoIsThere answer{theirs->cluster, std::move(theirs->known)};
@@ -112,18 +112,21 @@ struct PeerAsk::State final : LinkUser {
   void link_ended(Link& link, CloseReason, const std::string& text) override {
     if (refusal.empty()) refusal = text;
     link.end(false);
-    if (&link == giver && !over) give_up("the copy ended early: " + text);
+    if (&link == giver && !over) give_up("the state transfer was interrupted: " + text);
   }
   void link_plaintext(Link& link, ByteView) override {
-    refusal = link.remote() + " has no TLS: leave out --peer-cert-file and --peer-key-file here";
+    refusal = link.remote() +
+              " does not use TLS: start this node without --peer-cert-file and --peer-key-file";
     link.end(false);
   }
   void link_encrypted(Link& link) override {
-    refusal = link.remote() + " speaks TLS: give this node --peer-cert-file and --peer-key-file";
+    refusal =
+        link.remote() + " requires TLS: start this node with --peer-cert-file and --peer-key-file";
     link.end(false);
   }
   void link_bad(Link& link, const Error& error) override {
-    refusal = link.remote() + " does not answer as a node of Capstan (" + error.context + ")";
+    refusal =
+        link.remote() + " did not respond with the Capstan peer protocol (" + error.context + ")";
     link.end(false);
   }
 

@@ -16,7 +16,7 @@ constexpr Micros kCopyPatience = 30 * kSecond;  // between two pieces, or for it
 constexpr int kPiecesATick = 2;
 constexpr std::size_t kSaidMax = 64;  // names whose mismatch is remembered
 constexpr std::string_view kSameTls =
-    ": give every node --peer-cert-file and --peer-key-file, or none";
+    ": set --peer-cert-file and --peer-key-file on all nodes or on none";
 
 }  // namespace
 
@@ -76,8 +76,9 @@ void PeerTransport::State::tell_who_we_are(Link& link, const Hello& theirs) {
     return refuse(
         link, theirs.name,
         name + " belongs to a cluster " +
-            (options.mode == Mode::kAp ? "that has added nobody yet: capstan members add HOST:PORT"
-                                       : "that is not formed yet: nothing can be joined"));
+            (options.mode == Mode::kAp
+                 ? "that has not added a new member yet: run capstan members add HOST:PORT"
+                 : "that is not formed yet: start all initial members before joining"));
   }
   for (const PeerAddress& member : members) {
     ours.known.push_back(
@@ -123,8 +124,8 @@ void PeerTransport::State::greeted_by_dialler(Link& link, const Hello& theirs) {
   std::optional<std::string> why = mismatch(hello_to({}, false), theirs);
   if (!why && std::ranges::find(removed, theirs.self) != removed.end()) {
     why = theirs.name +
-          " was removed from the cluster: stop it; to have it back, add it anew and start it on an "
-          "empty directory";
+          " was removed from the cluster and should be stopped. To rejoin, add it again and start "
+          "it with an empty data directory";
   }
   if (!why && peer == nullptr) peer = admit_guest(theirs);
   if (!why && peer == nullptr) why = theirs.name + " is not in the member list of " + name;
@@ -148,7 +149,7 @@ void PeerTransport::State::greeted_by_acceptor(Link& link, Peer& peer, const Hel
   std::optional<std::string> why = mismatch(hello_to({}, false), theirs);
   if (!why && theirs.self != peer.address.id) {
     why = "the address of " + peer.address.name + ", " + peer.address.host + ':' +
-          std::to_string(peer.address.port) + ", is answered by " + theirs.name + ": check --join";
+          std::to_string(peer.address.port) + ", belongs to " + theirs.name + ": check --join";
   }
   if (why) {
     peer.seen.mismatch = *why;
@@ -171,8 +172,7 @@ void PeerTransport::State::heard_of(Peer& peer, const Hello& theirs) {
 std::optional<std::string> PeerTransport::State::second_disk(const Peer& peer,
                                                              const Hello& theirs) const {
   if (!peer.link || peer.link->ended_unseen || peer.link->node == theirs.node) return std::nullopt;
-  return "two nodes call themselves " + theirs.name +
-         " and both live: stop one, or give it a name of its own";
+  return "two running nodes are named " + theirs.name + ": stop one, or give it a unique name";
 }
 
 void PeerTransport::State::refuse(Link& link, const std::string& who, const std::string& sentence) {
@@ -198,7 +198,8 @@ void PeerTransport::State::adopt(Peer& peer, std::unique_ptr<Link> link) {
   while (!peer.attempts.empty()) drop(*peer.attempts.back());
   if (peer.seen.node && peer.seen.node != link->node) {
     ++peer.seen.disk_changes;
-    trace(Level::kWarn, "peer_disk_changed", peer.address.name + " came back with another disk",
+    trace(Level::kWarn, "peer_disk_changed",
+          peer.address.name + " reconnected with a different data directory",
           {{"peer", peer.address.name}});
   }
   link->now_up();
@@ -223,10 +224,10 @@ void PeerTransport::State::attempt_ended(Peer& peer, Link& link, CloseReason why
   drop(link);
   if (deaf_to(peer.address.id)) return;
   if (why == CloseReason::kPlaintext) {
-    peer.seen.mismatch = name + " dials its peers with TLS, " + peer.address.name +
-                         " answers without" + std::string(kSameTls);
+    peer.seen.mismatch = name + " uses TLS for peer connections, but " + peer.address.name +
+                         " responded in plaintext" + std::string(kSameTls);
   } else if (why == CloseReason::kNoTls) {
-    peer.seen.mismatch = name + " cannot link to " + peer.address.name + ": " + text;
+    peer.seen.mismatch = name + " cannot connect to " + peer.address.name + ": " + text;
   } else {
     return;
   }
@@ -235,13 +236,13 @@ void PeerTransport::State::attempt_ended(Peer& peer, Link& link, CloseReason why
 
 void PeerTransport::State::link_plaintext(Link& link, ByteView first) {
   const std::string from = link.remote_host();
-  const std::string expects = name + " expects TLS on its peer port, ";
+  const std::string expects = name + " expects TLS on its peer port, but ";
   if (!may_be_frame(first)) {
     ++strangers.bad_frames;
     link.send_plain(plaintext_answer(first));
     drop(link, true);
-    return say_mismatch(from, expects + "and what came from " + from +
-                                  " is plaintext, and not of a node of Capstan");
+    return say_mismatch(from,
+                        expects + from + " sent plaintext that is not the Capstan peer protocol");
   }
   std::string who = from;  // a hello in pieces has no name yet
   FrameDecoder decoder(kHelloBytesMax);
@@ -254,7 +255,7 @@ void PeerTransport::State::link_plaintext(Link& link, ByteView first) {
       link.peer = theirs->self;
     }
   }
-  const std::string sentence = expects + who + " dials without" + std::string(kSameTls);
+  const std::string sentence = expects + who + " connected in plaintext" + std::string(kSameTls);
   if (Peer* peer = find(link.peer)) peer->seen.mismatch = sentence;
   refuse(link, who, sentence);
 }
@@ -262,7 +263,7 @@ void PeerTransport::State::link_plaintext(Link& link, ByteView first) {
 // Any plaintext tells them; that they are told of by name is for our own attempt, which they
 // refuse.
 void PeerTransport::State::link_encrypted(Link& link) {
-  link.send(FrameKind::kRefuse, options.cluster, name + " takes its peers without TLS");
+  link.send(FrameKind::kRefuse, options.cluster, name + " does not use TLS for peer connections");
   drop(link, true);
 }
 

@@ -58,7 +58,7 @@ Result<Hello> decode_hello(ByteView payload) {
   hello.node = {in.u64()};
   hello.name = printable(in.bytes());
   const std::uint64_t count = in.varint();
-  if (!in.plausible(count, 2)) return fail(ErrorCode::kMalformed, "hello");
+  if (!in.plausible(count, 2)) return fail(ErrorCode::kMalformed, "malformed handshake");
   for (std::uint64_t i = 0; i < count; ++i) {
     HelloMember member;
     member.name = in.bytes();
@@ -66,7 +66,7 @@ Result<Hello> decode_hello(ByteView payload) {
     hello.members.push_back(std::move(member));
   }
   const std::uint64_t urls = in.varint();
-  if (!in.plausible(urls, 1)) return fail(ErrorCode::kMalformed, "hello");
+  if (!in.plausible(urls, 1)) return fail(ErrorCode::kMalformed, "malformed handshake");
   for (std::uint64_t i = 0; i < urls; ++i) hello.client_urls.emplace_back(in.bytes());
   if (in.ok() && !in.done()) {  // a build before members could change ends here
     const std::uint8_t flags = in.u8();
@@ -75,7 +75,7 @@ Result<Hello> decode_hello(ByteView payload) {
     hello.copies = (flags & 4) != 0;
     hello.address = printable(in.bytes(), kPeerAddressMax);
     const std::uint64_t known = in.varint();
-    if (!in.plausible(known, 10)) return fail(ErrorCode::kMalformed, "hello");
+    if (!in.plausible(known, 10)) return fail(ErrorCode::kMalformed, "malformed handshake");
     for (std::uint64_t i = 0; i < known; ++i) {
       KnownMember member;
       member.id = {in.u64()};
@@ -90,14 +90,14 @@ Result<Hello> decode_hello(ByteView payload) {
     for (KnownMember& member : hello.known) member.witness = witness && member.id == witness;
   }
   // What a later format adds behind is not for us.
-  if (!in.ok()) return fail(ErrorCode::kMalformed, "hello");
+  if (!in.ok()) return fail(ErrorCode::kMalformed, "malformed handshake");
   return hello;
 }
 
 namespace {
 
 constexpr std::string_view kSameList =
-    ": give every node the same list of members (--join or --initial-cluster)";
+    ": give every node the same member list (--join or --initial-cluster)";
 
 std::string members_text(std::size_t count) {
   return std::to_string(count) + (count == 1 ? " member" : " members");
@@ -118,8 +118,8 @@ std::string first_missing(const std::vector<HelloMember>& a, const std::vector<H
 std::optional<std::string> mismatch(const Hello& ours, const Hello& theirs) {
   const std::string us = ours.name, them = theirs.name;
   if (theirs.format != ours.format) {
-    return them + " speaks peer format " + std::to_string(theirs.format) + ", " + us + " speaks " +
-           std::to_string(ours.format) + ": run the same version of capstan on both";
+    return them + " uses peer protocol version " + std::to_string(theirs.format) + ", " + us +
+           " uses " + std::to_string(ours.format) + ": run the same version of capstan on both";
   }
   if (theirs.token_hash != ours.token_hash) {
     return them + " and " + us +
@@ -146,18 +146,18 @@ std::optional<std::string> mismatch(const Hello& ours, const Hello& theirs) {
                                    : "with --witness=" + printable(hello.witness);
     };
     return them + " was started " + said(theirs) + ", " + us + " " + said(ours) +
-           ": give every node the same";
+           ": give every node the same --witness";
   }
   if (theirs.cluster != ours.cluster) {
-    return them + " belongs to another cluster than " + us + ": check --join and the cluster token";
+    return them + " is not in the same cluster as " + us + ": check --join and the cluster token";
   }
   if (theirs.self == ours.self) {
     return theirs.node == ours.node
-               ? us + " reached itself at an address of another member: check --join"
-               : "another node calls itself " + us + " too: give each node a name of its own";
+               ? us + " connected to itself at another member's address: check --join"
+               : "another node is also named " + us + ": give each node a unique name";
   }
   if (theirs.to && theirs.to != ours.self) {
-    return them + " looks for another member where " + us + " answers: check --join";
+    return them + " expected a different member at the address of " + us + ": check --join";
   }
   return std::nullopt;
 }

@@ -43,7 +43,7 @@ PeerTransport::State::Peer* PeerTransport::State::admit_guest(const Hello& hello
       {hello.self, hello.name, hello.address.substr(0, colon), static_cast<std::uint16_t>(port)});
   peer.guest = true;
   peer.seen.last_heard = now();
-  trace(Level::kInfo, "peer_guest", hello.name + " is not among the members known here",
+  trace(Level::kInfo, "peer_guest", hello.name + " is not in this node's member list",
         {{"address", hello.address}});
   return &peer;
 }
@@ -121,7 +121,7 @@ void PeerTransport::State::link_frame(Link& link, const Frame& frame, std::size_
   // Only a hello or a refusal may come from another cluster: it says so.
   if (frame.cluster != options.cluster && frame.kind != FrameKind::kHello &&
       frame.kind != FrameKind::kRefuse) {
-    return link_bad(link, Error{ErrorCode::kMalformed, "frame of another cluster"});
+    return link_bad(link, Error{ErrorCode::kMalformed, "frame from a different cluster"});
   }
   if (link.stage == Link::Stage::kUp) return frame_of_link(*peer, frame);
   if (link.stage == Link::Stage::kDialled && frame.kind == FrameKind::kHello) {
@@ -138,14 +138,15 @@ void PeerTransport::State::link_frame(Link& link, const Frame& frame, std::size_
   if (link.stage == Link::Stage::kGreeted && frame.kind == FrameKind::kGo) {
     return adopt(*peer, take(link));
   }
-  link_bad(link, Error{ErrorCode::kMalformed, std::string(to_text(frame.kind)) + " out of turn"});
+  link_bad(link, Error{ErrorCode::kMalformed,
+                       std::string(to_text(frame.kind)) + " frame was not expected"});
 }
 
 // The first frame of an accepted connection: until it is read nobody knows whose faults apply.
 void PeerTransport::State::hello_frame(Link& link, const Frame& frame, std::size_t bytes) {
   const Result<Hello> theirs = frame.kind == FrameKind::kHello
                                    ? decode_hello(frame.payload)
-                                   : fail(ErrorCode::kMalformed, "no hello");
+                                   : fail(ErrorCode::kMalformed, "missing handshake");
   if (!theirs) return link_bad(link, theirs.error());
   link.peer = theirs->self;
   Peer* peer = find(theirs->self);
@@ -232,7 +233,7 @@ void PeerTransport::State::link_ended(Link& link, CloseReason why, const std::st
   if (link.stage == Link::Stage::kAccepted && why == CloseReason::kNoTls) {
     const std::string from = link.remote_host();
     drop(link);
-    return say_mismatch(from, name + " takes no such peer: " + text);
+    return say_mismatch(from, name + " rejected a peer connection: " + text);
   }
   if (link.stage != Link::Stage::kUp) return drop(link);
   if (deaf_to(link.peer)) {  // the news of its end would not have come through the cut
@@ -249,15 +250,16 @@ void PeerTransport::State::link_bad(Link& link, const Error& error) {
   ++(peer != nullptr ? peer->counts : strangers).bad_frames;
   const std::string from = link.remote();
   trace(Level::kDebug, "peer_bad_frame", error.context, {{"from", from}});
-  if (link.stage == Link::Stage::kUp) return lose(*peer, "bad frame from " + from);
+  if (link.stage == Link::Stage::kUp) return lose(*peer, "invalid frame from " + from);
   const bool dialled = link.stage == Link::Stage::kDialled;
   drop(link);
   if (peer == nullptr || !dialled) return;
   const std::string where = peer->address.name + " at " + from;
-  peer->seen.mismatch = error.code == ErrorCode::kMismatch
-                            ? where + " runs another version (" + error.context +
-                                  "): run the same version of capstan on both"
-                            : where + " does not answer as a node of Capstan: check --join";
+  peer->seen.mismatch =
+      error.code == ErrorCode::kMismatch
+          ? where + " runs a different version (" + error.context +
+                "): run the same version of capstan on both"
+          : where + " did not respond with the Capstan peer protocol: check --join";
   say_mismatch(peer->address.name, peer->seen.mismatch);
 }
 
@@ -330,7 +332,7 @@ void PeerTransport::State::tick_peer(Peer& peer) {
   }
   const Micros silence_max = options.election_timeout * (rests(peer) ? kRestSilence : 1);
   if (peer.link && now() - peer.silent_since > in_turn(silence_max)) {
-    lose(peer, "silent for " + millis(now() - peer.silent_since));
+    lose(peer, "no messages received for " + millis(now() - peer.silent_since));
   }
   if (!peer.link) {
     if (now() >= peer.next_attempt) attempt(peer);

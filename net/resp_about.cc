@@ -67,7 +67,7 @@ void say_commands(RespWriter& out, const RespArgs& args) {
   if (args.size() > 1) {
     if (is_word(args[1], "count")) return out.number(static_cast<std::int64_t>(commands.size()));
     if (is_word(args[1], "docs")) return out.map(0);
-    return out.error("ERR of COMMAND there are COUNT and DOCS");
+    return out.error("ERR COMMAND supports only COUNT and DOCS");
   }
   out.array(commands.size());
   for (const RespCommand& one : commands) {
@@ -95,7 +95,9 @@ void say_config(RespWriter& out, const RespArgs& args) {
         "event class character. Use 'Ag$lshzxeKEtmdn'.");
   }
   if (!is_word(args[1], "get") || args.size() < 3) {
-    return out.error("ERR of CONFIG there is GET; options are given to capstan serve");
+    return out.error(
+        "ERR CONFIG supports only GET and SET notify-keyspace-events; pass other settings to "
+        "capstan serve");
   }
   std::vector<std::pair<std::string_view, std::string_view>> wanted;
   for (const auto& setting : kSettings) {

@@ -9,29 +9,27 @@ namespace capstan::net {
 namespace {
 
 constexpr std::string_view kLists =
-    "ERR refused: there are no lists. Their commands go by place, and places shift while both "
-    "sides "
-    "of a cut insert and take, so that a merge could not tell what was meant. ZADD key time "
-    "element "
-    "and ZPOPMIN make a queue, HSET a table by number";
+    "ERR refused: lists are not supported, because positional updates from both sides of a "
+    "partition cannot be merged. For a queue, use ZADD key time element and ZPOPMIN. For access by "
+    "index, use HSET";
 constexpr std::string_view kWaiting =
-    "ERR refused: no command waits for others to write. Subscribe to __keyspace@0__:KEY, and ask "
-    "when it changes";
+    "ERR refused: blocking commands are not supported. Subscribe to __keyspace@0__:KEY and read "
+    "the key when it changes";
 constexpr std::string_view kStreams =
-    "ERR refused: there are no streams. ZADD key time element keeps what happened in order; every "
-    "change of keys, also past ones, is told to a watch by etcd's API";
+    "ERR refused: streams are not supported. Use ZADD key time element to store events in order, "
+    "or an etcd watch to receive past and future key changes";
 constexpr std::string_view kScripts =
-    "ERR refused: there are no scripts. MULTI and EXEC carry out several commands as one, in CP "
-    "mode with WATCH for what they were decided by";
+    "ERR refused: scripts are not supported. Use MULTI and EXEC to run commands atomically. In CP "
+    "mode, add WATCH to make them conditional";
 constexpr std::string_view kFlush =
-    "ERR refused: it would take away all there is, also what clients of other protocols have "
-    "written. SCAN names the keys, DEL deletes them";
+    "ERR refused: flushing is not supported, because it would also delete keys written through "
+    "other protocols. Use SCAN and DEL";
 constexpr std::string_view kUsers =
-    "ERR refused: users and roles are etcd's, for clients of all protocols: capstan user, capstan "
-    "role, or etcdctl";
+    "ERR refused: ACL is not supported. All protocols share the etcd users and roles. Manage them "
+    "with capstan user, capstan role or etcdctl";
 constexpr std::string_view kJson =
-    "ERR refused: within a document text and arrays are written as a whole, by JSON.SET; "
-    "JSON.NUMINCRBY adds to numbers, JSON.MERGE writes several at once";
+    "ERR refused: this JSON command is not supported. Use JSON.SET to replace a string or array, "
+    "JSON.NUMINCRBY to increment a number, or JSON.MERGE to update several fields";
 
 struct Absent {
   std::string_view name, why;

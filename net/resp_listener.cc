@@ -57,9 +57,9 @@ std::optional<std::string> RespListener::subscribe(const RespArgs& args, RespWri
     std::optional<Keys> more = keys_of(name, pattern);
     if (!more) {
       return "ERR refused: '" + std::string(name.substr(0, 128)) +
-             "' is no channel here. There are __keyspace@0__:KEY and __keyevent@0__:EVENT, which "
-             "tell what becomes of keys. To pass on a message, SET it under a key and subscribe to "
-             "that";
+             "' is not a supported channel. Only keyspace notifications are available: "
+             "__keyspace@0__:KEY and __keyevent@0__:EVENT. To send a message, SET a key and "
+             "subscribe to its channel";
     }
     bytes += name.size();
     if (!keys) {
@@ -72,9 +72,10 @@ std::optional<std::string> RespListener::subscribe(const RespArgs& args, RespWri
   std::set<std::string>& names = pattern ? patterns_ : channels_;
   if (bytes > kRespChannelBytesMax ||
       names.size() + args.size() - 1 > (pattern ? kRespPatternsMax : kRespChannelsMax)) {
-    return "ERR refused: a connection can subscribe to " + std::to_string(kRespChannelsMax) +
-           " channels and " + std::to_string(kRespPatternsMax) + " patterns, of " +
-           std::to_string(kRespChannelBytesMax) + " bytes together. Use another for more";
+    return "ERR refused: a connection can subscribe to at most " +
+           std::to_string(kRespChannelsMax) + " channels and " + std::to_string(kRespPatternsMax) +
+           " patterns, with a total of " + std::to_string(kRespChannelBytesMax) +
+           " bytes. Open another connection for more";
   }
   if (!keys_ || keys->from != keys_->from || keys->to != keys_->to) {
     if (auto no = watch(*keys)) return no;
@@ -154,8 +155,8 @@ std::optional<std::string> RespListener::take(WatchMessage message) {
   const auto watch = watches_.find(message.id);
   if (watch == watches_.end()) return std::nullopt;  // given up
   if (message.compacted) {
-    return "ERR this connection was read too slowly: more has happened since than the node keeps. "
-           "Subscribe again, and read anew what matters";
+    return "ERR notifications were dropped because the client read them too slowly. Subscribe "
+           "again and reread the keys";
   }
   if (message.canceled) return "NOPERM " + message.cancel_reason;
   std::erase_if(message.events, [&](const WatchEvent& event) {

@@ -36,7 +36,8 @@ std::expected<RespQuestion, std::string> ask_to_scan(const RespArgs& args, char 
     const std::string* next =
         cursor && *cursor > 0 ? cursors.find(static_cast<std::uint64_t>(*cursor)) : nullptr;
     if (next == nullptr) {
-      return resp_error("ERR invalid cursor: this node did not give it, or long ago. Begin with 0");
+      return resp_error(
+          "ERR invalid cursor: it has expired or was not issued by this node. Restart from 0");
     }
     from = *next;
   }

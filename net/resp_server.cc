@@ -82,7 +82,7 @@ void RespSession::receive(ByteView bytes) {
     hold(0);
     deaf_ = true;
     ++context().counts.protocol_errors;
-    say_error("TRYAGAIN too many requests wait at this node");
+    say_error("TRYAGAIN too many requests are pending on this node");
   }
 }
 

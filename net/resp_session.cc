@@ -86,7 +86,7 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
   if (name == "echo") return say([&](RespWriter& out) { out.bulk(args[1]); });
   if (name == "select") {
     if (args[1] == "0") return say_ok();
-    return say_error("ERR DB index is out of range: there is one, 0");
+    return say_error("ERR DB index is out of range: only database 0 exists");
   }
   if (name == "auth") {
     if (args.size() > 3) return say_error("ERR syntax error");
@@ -109,9 +109,8 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
   if (name.ends_with("subscribe")) return listen(args, !name.contains("un"));
   if (name == "publish") {
     return say_error(
-        "ERR refused: a message that is kept nowhere reaches whoever can be reached just then, and "
-        "the others never learn of it. Not sent. SET it under a key; who has subscribed to "
-        "__keyspace@0__:KEY is told");
+        "ERR refused: PUBLISH is not supported, because subscribers on unreachable nodes would "
+        "miss the message. Not sent. SET a key to notify subscribers of __keyspace@0__:KEY");
   }
   if (name == "time") {
     return say([](RespWriter& out) {
@@ -222,7 +221,7 @@ void RespSession::exec() {
 
 void RespSession::watch(const RespArgs& args) {
   if (watched_.size() + args.size() > kTxnOpsMaxInOrder) {
-    return say_error("ERR more keys are watched than a transaction can compare");
+    return say_error("ERR too many watched keys for one transaction");
   }
   TxnRequest all;
   std::vector<std::string> keys;
@@ -237,9 +236,8 @@ void RespSession::watch(const RespArgs& args) {
       [this, keys = std::move(keys)](RespWriter& out, Reply& reply) {
         if (reply.mode == Mode::kAp) {
           return out.error(
-              "ERR refused: WATCH would compare what only this node has; another may accept the "
-              "opposite at the same moment. MULTI without WATCH works here; compare-and-set needs "
-              "CP mode");
+              "ERR refused: WATCH requires CP mode. In AP mode another replica could accept a "
+              "conflicting write concurrently. MULTI without WATCH is supported");
         }
         const auto& txn = std::get<TxnResult>(reply.body);
         for (std::size_t i = 0; i < keys.size(); ++i) {
@@ -278,7 +276,7 @@ void RespSession::client(const RespArgs& args) {
     });
   if (is_word(args[1], "setinfo")) return say_ok();  // a library tells its name and version
   if (is_word(args[1], "id")) return say([](RespWriter& out) { out.number(1); });
-  say_error("ERR of CLIENT there are SETNAME, GETNAME, SETINFO and ID");
+  say_error("ERR CLIENT supports only SETNAME, GETNAME, SETINFO and ID");
 }
 
 void RespSession::question(std::expected<RespQuestion, std::string> asked, Kind kind) {
@@ -330,7 +328,9 @@ void RespSession::capstan(const RespArgs& args) {
   if (is_word(args[1], "keyspace")) return question(ask_for_keyspace(args));
   if (is_word(args[1], "epoch")) {
     const std::optional<Epoch> epoch = args.size() == 3 ? epoch_of(args[2]) : std::nullopt;
-    if (!epoch) return say_error("ERR CAPSTAN EPOCH wants one, of CAPSTAN KEYSPACE key; 0: any");
+    if (!epoch)
+      return say_error(
+          "ERR CAPSTAN EPOCH requires an epoch from CAPSTAN KEYSPACE key, or 0 for any epoch");
     epoch_ = *epoch;
     return say_ok();
   }

@@ -42,7 +42,7 @@ std::expected<RespQuestion, std::string> ask_of_session(const RespArgs& args) {
   const bool token = is_word(args[1], "token"), after = is_word(args[1], "after");
   if (!token && !after && !is_word(args[1], "maxage")) {
     return resp_error(
-        "ERR of CAPSTAN there are OUTCOME, EXPLAIN, KEYSPACE, EPOCH, TOKEN, AFTER and MAXAGE");
+        "ERR CAPSTAN supports only OUTCOME, EXPLAIN, KEYSPACE, EPOCH, TOKEN, AFTER and MAXAGE");
   }
   if (args.size() > 4 || token != (args.size() == 2)) return resp_error("ERR syntax error");
   const auto wait = args.size() == 4 ? count_of(args[3]) : 1000;
@@ -57,13 +57,12 @@ std::expected<RespQuestion, std::string> ask_of_session(const RespArgs& args) {
                         if (token) return out.bulk(now.token);
                         if (now.holds) return out.simple("OK");
                         if (!reply.detail.empty()) {
-                          return out.error("STALE this node lacks what was asked for. " +
-                                           reply.detail);
+                          return out.error("STALE this node has not caught up. " + reply.detail);
                         }
                         out.error(
-                            "STALE this node lacks what was asked for; it has every write "
-                            "that is older than " +
-                            std::to_string(now.age / kMillisecond) + " ms. Wait, or ask another");
+                            "STALE this node has not caught up; it has every write older than " +
+                            std::to_string(now.age / kMillisecond) +
+                            " ms. Retry, or use another node");
                       }};
 }
 

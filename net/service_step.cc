@@ -8,17 +8,19 @@
 namespace capstan::net {
 
 CallEnd not_leader() {
-  return {GrpcCode::kUnknown, "election: not leader", Reason::kKeyNotFound,
-          "There is no such key, or it was created at another revision: somebody else leads."};
+  return {
+      GrpcCode::kUnknown, "election: not leader", Reason::kKeyNotFound,
+      "The caller is not the leader: its key does not exist or has a different create revision."};
 }
 
 CallEnd no_leader() {
-  return {GrpcCode::kUnknown, "election: no leader", Reason::kKeyNotFound, "Nobody leads."};
+  return {GrpcCode::kUnknown, "election: no leader", Reason::kKeyNotFound,
+          "The election has no leader."};
 }
 
 CallEnd session_expired() {
   return {GrpcCode::kUnknown, "mutex: session is expired", Reason::kLeaseNotFound,
-          "The claim was gone before it was first: its lease ended, or somebody deleted it."};
+          "The caller's key was deleted, or its lease expired, while the caller was waiting."};
 }
 
 CallEnd end_of(const Reply& reply) {

@@ -57,9 +57,9 @@ Result<std::vector<CertificatePtr>> certificates(const TlsFile& file) {
   while (X509* one = PEM_read_bio_X509(in.get(), nullptr, nullptr, nullptr)) out.emplace_back(one);
   const bool at_end = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
   if (out.empty() && at_end) {
-    return unfit(file, "holds no certificate; give a PEM file with BEGIN CERTIFICATE.");
+    return unfit(file, "contains no certificate; expected a PEM file with BEGIN CERTIFICATE.");
   }
-  if (!at_end) return unfit(file, "is damaged: a certificate in it cannot be decoded.");
+  if (!at_end) return unfit(file, "contains a certificate that cannot be decoded.");
   ERR_clear_error();
   return out;
 }
@@ -75,18 +75,18 @@ Result<KeyPtr> private_key(const TlsFile& file) {
   };
   KeyPtr key(PEM_read_bio_PrivateKey(in.get(), nullptr, nobody_to_ask, &encrypted));
   if (encrypted) {
-    return unfit(file,
-                 "is encrypted, and there is nobody to ask for the password; decrypt it: "
-                 "openssl pkey -in FILE -out NEW.");
+    return unfit(
+        file, "is encrypted, which is not supported; decrypt it: openssl pkey -in FILE -out NEW.");
   }
-  if (!key) return unfit(file, "holds no private key; give a PEM file with BEGIN PRIVATE KEY.");
+  if (!key)
+    return unfit(file, "contains no private key; expected a PEM file with BEGIN PRIVATE KEY.");
   return key;
 }
 
 std::string text_of(const ASN1_TIME* time) {
   std::tm broken{};
   std::array<char, 32> text{};
-  if (ASN1_TIME_to_tm(time, &broken) != 1) return "a day long ago";
+  if (ASN1_TIME_to_tm(time, &broken) != 1) return "an unknown date";
   std::strftime(text.data(), text.size(), "%Y-%m-%d %H:%M:%S UTC", &broken);
   return text.data();
 }
@@ -99,25 +99,25 @@ Status use_pair(SSL_CTX* ssl, const TlsOptions& options) {
   X509* const own = chain->front().get();
   if (X509_cmp_current_time(X509_get0_notAfter(own)) < 0) {
     return unfit(options.certificate,
-                 "has expired on " + text_of(X509_get0_notAfter(own)) + "; renew it.");
+                 "expired on " + text_of(X509_get0_notAfter(own)) + "; renew it.");
   }
   if (X509_cmp_current_time(X509_get0_notBefore(own)) > 0) {
     return unfit(options.certificate, "is not valid before " + text_of(X509_get0_notBefore(own)) +
-                                          "; is this machine's clock right?");
+                                          "; check the system clock.");
   }
   if (X509_check_private_key(own, key->get()) != 1) {
-    return unfit(options.key, "is not the key of the certificate in " + named(options.certificate) +
-                                  "; give the two that were made " + "together.");
+    return unfit(options.key, "does not match the certificate in " + named(options.certificate) +
+                                  "; use a matching certificate and key.");
   }
   if (SSL_CTX_use_certificate(ssl, own) != 1) {
-    return unfit(options.certificate, "is refused: " + openssl_text() + ".");
+    return unfit(options.certificate, "was rejected: " + openssl_text() + ".");
   }
   if (SSL_CTX_use_PrivateKey(ssl, key->get()) != 1) {
-    return unfit(options.key, "is refused: " + openssl_text() + ".");
+    return unfit(options.key, "was rejected: " + openssl_text() + ".");
   }
   for (std::size_t i = 1; i < chain->size(); ++i) {
     if (SSL_CTX_add1_chain_cert(ssl, (*chain)[i].get()) != 1) {
-      return unfit(options.certificate, "is refused: " + openssl_text() + ".");
+      return unfit(options.certificate, "was rejected: " + openssl_text() + ".");
     }
   }
   return {};
@@ -132,7 +132,7 @@ Status use_authority(SSL_CTX* ssl, const TlsFile& file) {
   X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
   for (const CertificatePtr& one : *list) {
     if (X509_STORE_add_cert(store, one.get()) != 1 || SSL_CTX_add_client_CA(ssl, one.get()) != 1) {
-      return unfit(file, "is refused: " + openssl_text() + ".");
+      return unfit(file, "was rejected: " + openssl_text() + ".");
     }
   }
   return {};
@@ -213,7 +213,7 @@ FileMarks marks_of(const TlsOptions& options) {
 std::string openssl_text() {
   const unsigned long code = ERR_peek_error();
   ERR_clear_error();
-  if (code == 0) return "no reason given";
+  if (code == 0) return "unknown error";
   if (ERR_SYSTEM_ERROR(code)) return std::generic_category().message(ERR_GET_REASON(code));
   const char* reason = ERR_reason_error_string(code);
   return reason == nullptr ? "error " + std::to_string(code) : reason;
@@ -227,11 +227,11 @@ SSL_CTX* TlsContext::State::fresh() {
   marks = now;
   if (Result<SslContextPtr> made = make(options)) {
     ssl = std::move(*made);
-    trace(Level::kInfo, "tls_reloaded", "new connections use the files as they are now",
+    trace(Level::kInfo, "tls_reloaded", "new connections use the reloaded TLS files",
           {{"certificate", options.certificate.path}, {"authority", options.authority.path}});
   } else {
     trace(Level::kError, "tls_reload_failed",
-          made.error().context + " The files read before stay in use.");
+          made.error().context + " The previously loaded files remain in use.");
   }
   return ssl.get();
 }

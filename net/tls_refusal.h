@@ -11,7 +11,7 @@ namespace capstan::net {
 
 // The sentence for who speaks plaintext to a client port with TLS.
 inline constexpr std::string_view kTlsPortText =
-    "this is a TLS port, and what came is not encrypted: use https://";
+    "plaintext request sent to a TLS port: use https://";
 
 // The whole answer to that, in the protocol the first bytes belong to: HTTP/1.1 400, or HTTP/2
 // GOAWAY with the sentence as its debug data. Empty: neither.

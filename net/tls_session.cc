@@ -103,7 +103,7 @@ std::string names_in(const X509* certificate) {
     }
     if (!text.empty()) out += (out.empty() ? "" : ", ") + text.substr(0, 100);
   }
-  return out.empty() ? "nobody by name" : out;
+  return out.empty() ? "no host name" : out;
 }
 
 // Called for each complaint of a verification; changes nothing.
@@ -139,12 +139,12 @@ std::string TlsSession::State::certificate_clause(long verdict) {
   const std::string text = X509_verify_cert_error_string(verdict);
   const std::string authority =
       options.authority.path.empty()
-          ? "this system's authorities; name its own with " + options.authority.flag + "=FILE"
+          ? "a system CA; specify its CA with " + options.authority.flag + "=FILE"
           : options.authority.flag + '=' + options.authority.path;
   switch (verdict) {
     case X509_V_ERR_HOSTNAME_MISMATCH:
     case X509_V_ERR_IP_ADDRESS_MISMATCH:
-      return "its certificate is not for " + host + ", but for " + names;
+      return "its certificate is not valid for " + host + "; it covers " + names;
     case X509_V_ERR_CERT_HAS_EXPIRED:
       return "its certificate has expired";
     case X509_V_ERR_CERT_NOT_YET_VALID:
@@ -156,7 +156,7 @@ std::string TlsSession::State::certificate_clause(long verdict) {
     case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
       return "its certificate is not signed by " + authority;
     default:
-      return "its certificate does not hold: " + text;
+      return "its certificate failed verification: " + text;
   }
 }
 
@@ -170,20 +170,21 @@ std::string TlsSession::State::clause() {
     case SSL_R_CERTIFICATE_VERIFY_FAILED:
       return certificate_clause(SSL_get_verify_result(ssl.get()));
     case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE:
-      return "it shows no certificate, and one of " + options.authority.flag + " is demanded";
+      return "it presented no certificate, but one signed by " + options.authority.flag +
+             " is required";
     case SSL_R_NO_APPLICATION_PROTOCOL:
     case SSL_R_TLSV1_ALERT_NO_APPLICATION_PROTOCOL:
-      return "the two sides speak different protocols inside TLS; is the port the right one?";
+      return "no common application protocol (ALPN); check the port number";
     case SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED:
-      return "it demands a certificate of ours; give " + options.certificate.flag + " and " +
+      return "it requires a client certificate; set " + options.certificate.flag + " and " +
              options.key.flag;
     case SSL_R_TLSV1_ALERT_UNKNOWN_CA:
       return options.certificate.path.empty()
-                 ? "it does not trust our certificate's authority"
-                 : "it does not trust the authority of " + options.certificate.flag + '=' +
+                 ? "it does not trust the CA of the local certificate"
+                 : "it does not trust the CA of " + options.certificate.flag + '=' +
                        options.certificate.path;
     case SSL_R_SSLV3_ALERT_HANDSHAKE_FAILURE:
-      return "it refused the handshake; a port without TLS does so, and one that demands a "
+      return "it rejected the handshake; the port may not use TLS, or may require a client "
              "certificate";
     default:
       return text;

@@ -100,7 +100,7 @@ void TcpStream::State::enqueue(Piece piece, std::size_t bytes) {
   if (bytes == 0 || failing || (phase != Phase::kOpen && phase != Phase::kConnecting)) return;
   if (queued + bytes > queue_max) {
     fail_later(CloseReason::kQueueFull, (remote.empty() ? target : remote) + " reads too slowly: " +
-                                            std::to_string(queued) + " bytes wait to be written");
+                                            std::to_string(queued) + " bytes are queued");
     return;
   }
   waiting().push_back(std::move(piece));

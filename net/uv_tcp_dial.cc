@@ -142,8 +142,9 @@ void TcpStream::State::dial_next() {
     if (last_error == 0) return;
     close_handle(std::exchange(handle, nullptr), false);
   }
-  fail_later(CloseReason::kCannotConnect,
-             "connect " + target + ": " + (last_error == 0 ? "no address" : uv_text(last_error)));
+  fail_later(
+      CloseReason::kCannotConnect,
+      "connect " + target + ": " + (last_error == 0 ? "no address found" : uv_text(last_error)));
 }
 
 void TcpStream::State::dialled(int status) {
@@ -211,7 +212,7 @@ Result<std::unique_ptr<TcpListener>> TcpListener::listen(Loop& loop, const std::
     if (code != 0) return fail(ErrorCode::kNotFound, what + gai_strerror(code));
     const Addresses found = addresses_of(list);
     freeaddrinfo(list);
-    if (found.empty()) return fail(ErrorCode::kNotFound, what + "no address");
+    if (found.empty()) return fail(ErrorCode::kNotFound, what + "no address found");
     address = found.front();
   }
   auto state = std::make_shared<State>(loop);

@@ -25,7 +25,7 @@ void TcpStream::State::begin_tls() {
   tls->deadline = std::make_unique<Timer>(owner_loop);
   tls->deadline->start(limit, [this, limit] {
     fail_tls(CloseReason::kNoTls,
-             "the handshake did not end within " + std::to_string(limit / kMillisecond) + " ms");
+             "the handshake timed out after " + std::to_string(limit / kMillisecond) + " ms");
   });
   if (tls->host.empty()) return;
   tls->session->advance();
@@ -37,7 +37,7 @@ void TcpStream::State::begin_tls() {
 void TcpStream::State::read_tls(ByteView wire) {
   if (!std::exchange(tls->heard, true) && !begins_tls(wire.front(), !tls->host.empty())) {
     if (tls->host.empty()) return refuse_plaintext(wire);
-    return fail_tls(CloseReason::kPlaintext, "it answers without TLS");
+    return fail_tls(CloseReason::kPlaintext, "it responded in plaintext");
   }
   tls->session->feed(wire);
   deliver_tls();
@@ -51,7 +51,7 @@ void TcpStream::State::end_tls(CloseReason why, const std::string& text) {
   if (tls->handshaking) {
     const bool dialled = !tls->host.empty();
     return fail(dialled ? CloseReason::kCannotConnect : CloseReason::kReset,
-                (dialled ? target : remote) + " left during the TLS handshake");
+                (dialled ? target : remote) + " disconnected during the TLS handshake");
   }
   fail(why == CloseReason::kEnd ? CloseReason::kReset : why, text);
 }
@@ -182,8 +182,9 @@ void TcpStream::State::refuse_plaintext(ByteView bytes) {
 
 // Within a turn. The other side is told by an alert, if it takes it at once.
 void TcpStream::State::fail_tls(CloseReason why, const std::string& clause) {
-  const std::string text = (why == CloseReason::kReset ? "TLS with " : "no TLS with ") +
-                           (tls->host.empty() ? remote : target) + ": " + clause;
+  const std::string text =
+      (why == CloseReason::kReset ? "TLS error with " : "TLS handshake failed with ") +
+      (tls->host.empty() ? remote : target) + ": " + clause;
   std::string alert = tls->session->take_wire();
   StreamEvents* const to = std::exchange(events, nullptr);
   if (in_flight > 0 || alert.empty()) {

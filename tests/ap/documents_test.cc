@@ -163,15 +163,17 @@ TEST_CASE("documents: one too deep, or with too much in it, changes nothing") {
   CHECK(run({"json.set", "d", "$", R"({"a":{}})"}) == "OK");
   CHECK(run({"json.set", "d", "$.a.b", nested(126)}) == "OK");
   for (const std::size_t depth : {127u, 700'000u}) {
-    CHECK(
-        run({"json.set", "d", "$.a.b", nested(depth)}).starts_with("ERR refused: a document has"));
+    CHECK(run({"json.set", "d", "$.a.b", nested(depth)})
+              .starts_with("ERR refused: a document can have"));
   }
   Json many;
   for (int i = 0; i < 200; ++i) many[std::to_string(i)] = 0;
   const Json wide{{std::string(60'000, 'x'), many}};
-  CHECK(run({"json.set", "d", "$.a", wide.dump()}).starts_with("ERR refused: the values of a doc"));
+  CHECK(run({"json.set", "d", "$.a", wide.dump()})
+            .starts_with("ERR refused: the document is too large"));
   const Json deep{{std::string(60'000, 'x'), {{std::string(6'000, 'x'), 1}}}};
-  CHECK(run({"json.merge", "d", "$.a", deep.dump()}).starts_with("ERR refused: the values of a"));
+  CHECK(run({"json.merge", "d", "$.a", deep.dump()})
+            .starts_with("ERR refused: the document is too large"));
   CHECK(run({"json.get", "d"}) == R"({"a":{"b":)" + nested(126) + "}}");
 }
 

@@ -134,14 +134,14 @@ TEST_CASE("ap expiry: a moment is told of while it counts, and a lease in its pl
   const Reply granted = world.get(0, LeaseGrantRequest{.ttl = 60});
   world.get(0, PutRequest{
                    .key = "k", .value = "v", .lease = std::get<LeaseGrantResult>(granted.body).id});
-  CHECK(told("k").starts_with("there are leases"));
+  CHECK(told("k").starts_with("leases exist"));
   world.run_data(0, {"rw.rem", "shut", "x"});
   std::set<std::string_view> reasons;
   world.engine(0).each_row({}, {}, [&](const Engine::Row& row) {
     reasons.insert(row.in_the_way);
     return true;
   });
-  CHECK(reasons.contains("a removal is not known everywhere yet"));
+  CHECK(reasons.contains("a deletion has not reached every replica yet"));
 }
 
 }  // namespace capstan::ap::test

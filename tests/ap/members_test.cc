@@ -71,7 +71,7 @@ TEST_CASE(
   world.start(n4);
   const Reply early = world.put(n4, "early", "v");
   CHECK(early.reason == Reason::kRecovering);
-  CHECK(contains(early.detail, "joins the cluster"));
+  CHECK(contains(early.detail, "is joining the cluster"));
   CHECK(!world.engine(n4).ready());
   world.run(60);
   CHECK(world.engine(n4).ready());
@@ -222,13 +222,13 @@ TEST_CASE("ap members: nobody joins past a member that is away, until that one i
   world.start(n4);
   world.run(300);
   const Reply early = world.put(n4, "k", "w");
-  CHECK(contains(early.detail, "has yet to meet n3"));
+  CHECK(contains(early.detail, "must first sync with n3"));
   // Meanwhile the others serve, and count it not yet.
   CHECK(world.put(0, "k", "x").replicas_all == 3);
 
   const Reply removed = remove(world, 1, 2);
   CHECK(removed.outcome == Outcome::kOk);
-  CHECK(contains(removed.detail, "n3 does not answer"));
+  CHECK(contains(removed.detail, "n3 is unreachable"));
   world.run(60);
   CHECK(world.put(n4, "k", "w").outcome == Outcome::kOk);
 
@@ -289,7 +289,7 @@ TEST_CASE("ap members: of a keyspace a log says who belongs, and who is left goe
   world.start(n3);
   world.start(n4);
   follow({0, n3, n4});
-  CHECK(contains(world.put(n3, "k", "v").detail, "has yet to meet n2"));
+  CHECK(contains(world.put(n3, "k", "v").detail, "must first sync with n2"));
   leaves(0);
   world.crash(0);
   follow({n3, n4});

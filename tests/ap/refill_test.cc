@@ -70,7 +70,7 @@ TEST_CASE("refill: a damaged copy serves nobody until it has all that another me
   const Reply refused = world.put(0, "k1", "new");
   CHECK(refused.outcome == Outcome::kFailed);
   CHECK(refused.reason == Reason::kRecovering);
-  CHECK(refused.detail.find("the copy of n1 was damaged") != std::string::npos);
+  CHECK(refused.detail.find("the replica on n1 was corrupted") != std::string::npos);
   world.heal();
   CHECK(world.run_until_equal(200) >= 0);
   world.run(20);
@@ -298,7 +298,7 @@ TEST_CASE("refill: who is told to leave first writes anew what only its damaged 
   const Reply asked =
       world.get(1, MemberChangeRequest{.action = MemberChangeRequest::Action::kRemove,
                                        .member = EngineWorld::id(0)});
-  CHECK(asked.detail.contains("still hands over"));
+  CHECK(asked.detail.contains("once its data is replicated"));
   CHECK(increase(world, 1, 0) == 0);
   world.heal();
   world.run(300);

@@ -155,7 +155,7 @@ TEST_CASE("clients: etcdctl is told what a node does not do, and the way out") {
       CHECK(got.out.find(words) != std::string::npos);
     };
     refused("snapshot save /dev/null",
-            "backups are not in this build for AP mode; stop a node and copy its directory");
+            "online backups are not supported in AP mode; stop a node and copy its data directory");
   }
 }
 

@@ -156,7 +156,7 @@ TEST_CASE("router: a keyspace takes the types that it was made for") {
   TxnRequest both;
   both.success = {{PutRequest{.key = "tags/1", .value = "v"}},
                   {PutRequest{.key = "likes/1", .value = "v"}}};
-  CHECK(refuse_type(all, both)->detail.find("\"likes/\" takes number") != std::string::npos);
+  CHECK(refuse_type(all, both)->detail.find("\"likes/\" accepts only number") != std::string::npos);
 }
 
 TEST_CASE("router: of every command that adds it is known what it writes") {

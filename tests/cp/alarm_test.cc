@@ -134,7 +134,7 @@ TEST_CASE("engine: what was raised by hand stays until it is cleared by hand") {
               .outcome == Outcome::kOk);
   cluster.run(300);
   CHECK(raised(cluster, leader) == 1);
-  CHECK(cluster.put_now(leader, "k", "v").detail.find("by hand") != std::string::npos);
+  CHECK(cluster.put_now(leader, "k", "v").detail.find("raised manually") != std::string::npos);
   const auto clear = alarm(AlarmAction::kClear, AlarmType::kNoSpace, 1);
   CHECK(cluster.wait(cluster.submit(leader % 3 + 1, clear)).outcome == Outcome::kOk);
   CHECK(cluster.put_now(leader, "k", "v").outcome == Outcome::kOk);

@@ -88,9 +88,9 @@ TEST_CASE("engine: whose state is not that of the others answers nobody, and the
     CHECK(!cluster.engine(n).trouble());
   }
   const std::string name = "n" + std::to_string(odd);
-  CHECK(status_of(cluster, leader).errors[0].contains(" and " + name + " differ since"));
+  CHECK(status_of(cluster, leader).errors[0].contains(" and " + name + " have differed since"));
   CHECK(cluster.leader() != odd);
-  CHECK(cluster.engine(odd).trouble()->contains("is not that of the others"));
+  CHECK(cluster.engine(odd).trouble()->contains("differs from the other replicas"));
   CHECK(cluster.put_now(odd, "k", "x").reason == Reason::kCorrupt);
   CHECK(cluster.get_now(odd, "k").reason == Reason::kCorrupt);
   CHECK(cluster.wait(cluster.get(odd, "k", true)).reason == Reason::kCorrupt);
@@ -135,7 +135,7 @@ TEST_CASE("engine: a member that cannot be compared with is no equal one") {
   cluster.run(2 * kRound);
   CHECK(state(cluster, leader, gone) == "unknown");
   REQUIRE(status_of(cluster, leader).errors.size() == 1);
-  CHECK(status_of(cluster, leader).errors[0].find("holds the same state has been unknown for") !=
+  CHECK(status_of(cluster, leader).errors[0].find("has not been verified for") !=
         std::string::npos);
   CHECK(!status_of(cluster, leader).divergence_alarm);
 }

@@ -146,8 +146,9 @@ TEST_CASE("engine: a leader cut off answers unknown in time, refuses at once, an
   REQUIRE(refused->has_value());
   CHECK((*refused)->outcome == Outcome::kFailed);
   CHECK((*refused)->reason == Reason::kNoQuorum);
-  CHECK((*refused)->detail.starts_with("refused: no quorum. n" + std::to_string(old_leader) +
-                                       " reaches 1 of 3 voters (needs 2); nobody heard for "));
+  CHECK((*refused)->detail.starts_with(
+      "refused: no quorum. n" + std::to_string(old_leader) +
+      " reaches 1 of 3 voters (needs 2); all peers unreachable for "));
   const auto read = cluster.get(old_leader, "k");
   cluster.settle();
   REQUIRE(read->has_value());
@@ -190,8 +191,9 @@ TEST_CASE("engine: a member that reaches a majority but not its leader refuses a
     CHECK((*asked)->outcome == Outcome::kFailed);
     CHECK((*asked)->reason == Reason::kNoLeader);
     CHECK((*asked)->detail.starts_with("refused: no leader. " + name + " reaches 2 of 3 voters, " +
-                                       "but has heard no leader for "));
-    CHECK((*asked)->detail.find(whom + ", whom it does not hear, may lead.") != std::string::npos);
+                                       "but has had no leader for "));
+    CHECK((*asked)->detail.find(whom + " may be the leader but is unreachable.") !=
+          std::string::npos);
   }
   cluster.heal();
   cluster.run(10);
@@ -468,7 +470,7 @@ TEST_CASE("engine: a lost quorum is one line of the trace on each node that lost
   CHECK(trace.of("quorum_lost").size() == 1);
   CHECK(trace.of("quorum_lost", name + " reaches 1 of 3 voters").size() == 1);
   // Why it gave up its office stands in the line that says it did.
-  CHECK(trace.of("stepped_down", name + ": term 1, heard 1 of 3 voters").size() == 1);
+  CHECK(trace.of("stepped_down", name + ": term 1, reached only 1 of 3 voters").size() == 1);
 }
 
 TEST_CASE("engine: the leader hands over to whom it is told, and no write fails for it") {
@@ -502,7 +504,8 @@ TEST_CASE("engine: a leader does not hand over to nobody, and says so when it di
   };
   const Reply at_follower = ask(other, CpCluster::id(other));
   CHECK(at_follower.reason == Reason::kLeaderOnly);
-  CHECK(at_follower.detail.find("ask n" + std::to_string(leader)) != std::string::npos);
+  CHECK(at_follower.detail.find("send the request to n" + std::to_string(leader)) !=
+        std::string::npos);
   CHECK(ask(leader, {99}).reason == Reason::kBadTransferee);
   CHECK(ask(leader, CpCluster::id(leader)).outcome == Outcome::kOk);
   // It is there, but never hears that it may lead.

@@ -89,8 +89,9 @@ TEST_CASE("grey: a leader whose large packets vanish is replaced within 5 s, and
       cluster.submit(leader, PutRequest{.key = "k", .value = "stuck again"}, "", kSecond);
       cluster.run(kSecondOfTicks);
     }
-    CHECK(errors(cluster, other).contains("degraded: n" + std::to_string(leader) + " is heard"));
-    CHECK(errors(cluster, leader).contains("nothing of what"));
+    CHECK(
+        errors(cluster, other).contains("degraded: n" + std::to_string(leader) + " is reachable"));
+    CHECK(errors(cluster, leader).contains("no write forwarded by"));
     CHECK(cluster.engine(leader).trouble().has_value());
     CHECK(!cluster.engine(other).trouble().has_value());
     cluster.filter = nullptr;

@@ -134,7 +134,7 @@ TEST_CASE("engine: a write answered unknown is asked about at another member, an
   const auto put = cluster.put(leader, "k", "2");
   cluster.run_until([&] { return put->has_value(); });
   REQUIRE((*put)->outcome == Outcome::kUnknown);
-  CHECK((*put)->detail.contains("Ask: capstan outcome"));
+  CHECK((*put)->detail.contains("Check with: capstan outcome"));
   const WriteId id = (*put)->write_id;
   const int other = cluster.elect();
   REQUIRE(other != leader);

@@ -158,8 +158,7 @@ TEST_CASE("watch: ids are the client's or counted, and each is there once") {
   stream->create(on("b", "a"));
   CHECK(said(*stream) == "created, not: mvcc: watcher range is empty");
   stream->create(on("\xff\xff s"));
-  CHECK(said(*stream) ==
-        "created, not: refused: keys that begin with two bytes 0xff are the store's own");
+  CHECK(said(*stream) == "created, not: refused: keys that begin with two 0xff bytes are reserved");
   stream->cancel(1);
   stream->cancel(7);
   CHECK(said(*stream) == "canceled");
@@ -307,7 +306,7 @@ TEST_CASE("watch: what a client may pile up is bounded") {
   WatchStore store;
   const auto stream = store.open();
   stream->create(on(std::string(kKeyBytesMax + 1, 'k')));
-  CHECK(said(*stream) == "created, not: refused: a key of a range has at most 65536 bytes");
+  CHECK(said(*stream) == "created, not: refused: a range key must not exceed 65536 bytes");
   for (std::size_t i = 0; i < kWatchAnswersMax; ++i) stream->create(on("b", "a"));
   CHECK(stream->next()->canceled);
   for (int i = 0; i < 3; ++i) stream->create(on("b", "a"));

@@ -111,7 +111,7 @@ TEST_CASE("witness: refuses clients, with the names of those who hold data") {
         cluster.wait(cluster.submit(kWitness, LeaseGrantRequest{.ttl = 10}))}) {
     CHECK(reply.outcome == Outcome::kFailed);
     CHECK(reply.reason == Reason::kWitness);
-    CHECK(reply.detail.contains("n3 is the witness"));
+    CHECK(reply.detail.contains("n3 is a witness"));
     CHECK(reply.detail.contains("n1"));
     CHECK(reply.detail.contains("n2"));
   }

@@ -112,12 +112,10 @@ TEST_CASE("door, tls: plaintext HTTP/1.1 gets a 400 that says https://") {
   client.stream->write("GET /health HTTP/1.1\r\nHost: x\r\n\r\n");
   REQUIRE(run_until(at.loop, [&] { return client.closed; }));
   CHECK(client.heard.starts_with("HTTP/1.1 400 Bad Request\r\n"));
-  CHECK(client.heard.ends_with(
-      "this is a TLS port, and what came is not encrypted: use https://.\n"));
+  CHECK(client.heard.ends_with("plaintext request sent to a TLS port: use https://.\n"));
   CHECK(at.door->counts().tls_refused == 1);
   REQUIRE(at.traced.size() == 1);
-  CHECK(at.traced[0].find("speaks plaintext, and this port takes TLS only: use https://") !=
-        std::string::npos);
+  CHECK(at.traced[0].find("sent plaintext to a TLS port: use https://") != std::string::npos);
   REQUIRE(run_until(at.loop, [&] { return at.door->counts().open_unknown == 0; }));
 }
 
@@ -144,12 +142,11 @@ TEST_CASE("door: TLS where there is none gets an alert at once, and is traced") 
   REQUIRE(run_until(at.loop, [&] { return raw.closed; }));
   CHECK(raw.heard == tls_refusal_alert());
   CHECK(at.traced.size() == 1);
-  CHECK(at.traced[0].find("speaks TLS, and this port takes none: use http://") !=
-        std::string::npos);
+  CHECK(at.traced[0].find("used TLS on a plaintext port: use http://") != std::string::npos);
   RawClient dialled(at.loop, at.port, at.caller("h2"));
   REQUIRE(run_until(at.loop, [&] { return dialled.closed; }));
   CHECK(dialled.why.ends_with(
-      "it refused the handshake; a port without TLS does so, and one that demands a certificate"));
+      "it rejected the handshake; the port may not use TLS, or may require a client certificate"));
   CHECK(at.door->counts().tls_refused == 2);
   CHECK(at.traced.size() == 1);  // a crowd is one line every few seconds
 }

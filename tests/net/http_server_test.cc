@@ -419,7 +419,7 @@ TEST_CASE(
   script.options.mode = Mode::kAp;
   const std::string refused = script.post("/v3/lock/lock", kLock);
   CHECK(status_in(refused) == 412);
-  CHECK(body_in(refused).find("both sides of a cut would be granted the same lock") !=
+  CHECK(body_in(refused).find("both sides of a partition could acquire the same lock") !=
         std::string::npos);
   CHECK(status_in(script.post("/v3/election/observe", "{}")) == 412);
   CHECK(script.handler.keys() == 0);

@@ -52,8 +52,8 @@ TEST_CASE("api: bytes that are no text travel as base64, both ways") {
 }
 
 TEST_CASE("api: a field nobody knows or of the wrong kind is named in the error") {
-  CHECK(wrong_with("[]") == "a JSON object is needed");
-  CHECK(wrong_with("{") == "the body is not JSON");
+  CHECK(wrong_with("[]") == "expected a JSON object");
+  CHECK(wrong_with("{") == "the body is not valid JSON");
   CHECK(wrong_with("{}") ==
         "op must be one of get, put, delete, txn, compact, hash, lease_grant, lease_revoke, "
         "lease_keep_alive, lease_time_to_live, leases, move_leader, defragment, "
@@ -72,15 +72,15 @@ TEST_CASE("api: a field nobody knows or of the wrong kind is named in the error"
         "lease must be a string of hex digits");
   CHECK(wrong_with(R"({"op":"get","key":"a","serialisable":true})") ==
         "unknown field \"serialisable\"");
-  CHECK(wrong_with(R"({"op":"get","key":"a","limit":"3"})") == "limit must be a whole number");
+  CHECK(wrong_with(R"({"op":"get","key":"a","limit":"3"})") == "limit must be an integer");
   CHECK(wrong_with(R"({"op":"get","key":"a","limit":9223372036854775808})") ==
-        "limit must be a whole number");
+        "limit must be an integer");
   CHECK(wrong_with(R"({"op":"get","key":"a","order":"up"})") ==
         "order must be one of none, ascend, descend");
   CHECK(wrong_with(R"({"op":"put","key":{"base64":"?"}})") ==
         "key must be a string or {\"base64\":\"..\"}");
   CHECK(wrong_with(R"({"op":"get","key":"a","end":"b","prefix":true})") ==
-        "prefix and end exclude each other");
+        "prefix and end are mutually exclusive");
   CHECK(wrong_with(R"({"op":"txn","success":[{"op":"put","kee":"a"}]})") ==
         "success: unknown field \"kee\"");
   CHECK(wrong_with(R"({"op":"put","key":"a","timeout_micros":-1})") ==

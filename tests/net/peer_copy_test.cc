@@ -94,10 +94,10 @@ TEST_CASE("peer copy: none is given, or it ends early, or stands still, or has n
   CHECK(stranger.bytes == 0);
   const Asked early = ask(gives(Bytes::End::kError), 10 * kSecond);
   REQUIRE(!early.answer);
-  CHECK(early.answer.error().starts_with("the copy ended early"));
+  CHECK(early.answer.error().starts_with("the state transfer was interrupted"));
   const Asked still = ask(gives(Bytes::End::kNone), 700 * kMillisecond);
   REQUIRE(!still.answer);
-  CHECK(still.answer.error() == "nothing more came");
+  CHECK(still.answer.error() == "the transfer stalled");
   const Asked full = ask(gives(Bytes::End::kWhole), 10 * kSecond, 1'000'000);
   REQUIRE(!full.answer);
   CHECK(full.answer.error() == "no room");

@@ -80,30 +80,31 @@ TEST_CASE("hello: what does not fit is one sentence with both nodes, both facts 
   CHECK(said([](Hello&) {}) == "fits");
   CHECK(said([](Hello& h) { h.to = MemberId{1}; }) == "fits");
   CHECK(said([](Hello& h) { h.format = 2; }) ==
-        "n2 speaks peer format 2, n1 speaks 1: run the same version of capstan on both");
+        "n2 uses peer protocol version 2, n1 uses 1: run the same version of capstan on both");
   CHECK(said([](Hello& h) { h.mode = Mode::kAp; }) ==
         "n2 was started with --mode=ap, n1 with --mode=cp: give every node the same --mode");
   CHECK(said([](Hello& h) { h.members.pop_back(); }) ==
-        "n2 was started with 1 member, n1 with 2: give every node the same list of members "
-        "(--join or --initial-cluster)");
+        "n2 was started with 1 member, n1 with 2: give every node the same member list (--join or "
+        "--initial-cluster)");
   CHECK(said([](Hello& h) { h.members[1].address = "10.0.0.9:2380"; }) ==
         "n2 was started with n2=10.0.0.9:2380, n1 with n2=10.0.0.2:2380: give every node the same "
-        "list of members (--join or --initial-cluster)");
-  CHECK(said([](Hello& h) { h.witness = "n2"; }) ==
-        "n2 was started with --witness=n2, n1 without --witness: give every node the same");
+        "member list (--join or --initial-cluster)");
+  CHECK(
+      said([](Hello& h) { h.witness = "n2"; }) ==
+      "n2 was started with --witness=n2, n1 without --witness: give every node the same --witness");
   CHECK(said([](Hello& h) {
           h.witness = "n2";
           h.formed = true;
         }) == "fits");
   CHECK(said([](Hello& h) { h.token_hash = 9; }).find("different cluster tokens") !=
         std::string::npos);
-  CHECK(said([](Hello& h) { h.cluster = ClusterId{6}; }).find("another cluster") !=
+  CHECK(said([](Hello& h) { h.cluster = ClusterId{6}; }).find("is not in the same cluster") !=
         std::string::npos);
   CHECK(said([](Hello& h) { h.to = MemberId{3}; }) ==
-        "n2 looks for another member where n1 answers: check --join");
+        "n2 expected a different member at the address of n1: check --join");
   CHECK(said([](Hello& h) { h.self = MemberId{1}; }) ==
-        "another node calls itself n1 too: give each node a name of its own");
-  CHECK(mismatch(us, us) == "n1 reached itself at an address of another member: check --join");
+        "another node is also named n1: give each node a unique name");
+  CHECK(mismatch(us, us) == "n1 connected to itself at another member's address: check --join");
 }
 
 }  // namespace

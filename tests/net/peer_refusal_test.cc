@@ -47,9 +47,9 @@ TEST_CASE("peers: lists of different length are said on both sides, whoever dial
     c.start(3 - small);
     const std::string knows = "n" + std::to_string(3 - small), alone = "n" + std::to_string(small);
     REQUIRE(c.until([&] { return !c[1].mismatches.empty() && !c[2].mismatches.empty(); }));
-    const std::string want = knows + " was started with 2 members, " + alone +
-                             " with 1: give every node the same list of members "
-                             "(--join or --initial-cluster)";
+    const std::string want =
+        knows + " was started with 2 members, " + alone +
+        " with 1: give every node the same member list (--join or --initial-cluster)";
     CHECK(c[small].mismatches[0] == knows + ": " + want);
     CHECK(c[3 - small].mismatches[0] == alone + ": " + want);
     CHECK(c.links(3 - small).state(MemberId{small}).mismatch == want);
@@ -64,7 +64,7 @@ TEST_CASE("peers: another mode, token, address, cluster or name is said, and no 
   expect_mismatch([](Cluster&, PeerOptions& two) { two.members[1].host = "localhost"; },
                   "=127.0.0.1:");
   expect_mismatch([](Cluster&, PeerOptions& two) { two.cluster = ClusterId{78}; },
-                  "belongs to another cluster than");
+                  "is not in the same cluster as");
 }
 
 TEST_CASE("peers: a mismatch is said once in 5 s though every attempt meets it") {
@@ -93,7 +93,7 @@ TEST_CASE("peers: a member found at another's address is said") {
   c.start(1, one);
   c.start(2, two);
   REQUIRE(c.until([&] { return !c[1].mismatches.empty(); }));
-  CHECK(c[1].mismatches[0].find("another member") != std::string::npos);
+  CHECK(c[1].mismatches[0].find("a different member") != std::string::npos);
 }
 
 TEST_CASE("peers: a second process with a living member's name is refused") {
@@ -106,7 +106,7 @@ TEST_CASE("peers: a second process with a living member's name is refused") {
   auto opened = PeerTransport::open(c.loop, twin, other);
   REQUIRE(opened);
   REQUIRE(c.until([&] { return !other.mismatches.empty(); }));
-  CHECK(other.mismatches[0].find("two nodes call themselves n2") != std::string::npos);
+  CHECK(other.mismatches[0].find("two running nodes are named n2") != std::string::npos);
   CHECK(c[1].story == "+2");
   CHECK(c.connected(1, 2));
 }
@@ -130,7 +130,8 @@ TEST_CASE("peers: something else at a member's address is said") {
   REQUIRE(web);
   c.start(1);
   REQUIRE(c.until([&] { return !c[1].mismatches.empty(); }));
-  CHECK(c[1].mismatches[0].find("does not answer as a node of Capstan") != std::string::npos);
+  CHECK(c[1].mismatches[0].find("did not respond with the Capstan peer protocol") !=
+        std::string::npos);
 }
 
 TEST_CASE("peers: one with TLS and one without never meet, and both say what to do") {
@@ -143,12 +144,12 @@ TEST_CASE("peers: one with TLS and one without never meet, and both say what to 
     c.start(with, secure);
     c.start(3 - with);
     const std::string one = "n" + std::to_string(with), other = "n" + std::to_string(3 - with);
-    const std::string expects = one + " expects TLS on its peer port, " + other +
-                                " dials without: give every node --peer-cert-file and "
-                                "--peer-key-file, or none";
-    const std::string dials = one + " dials its peers with TLS, " + other +
-                              " answers without: give every node --peer-cert-file and "
-                              "--peer-key-file, or none";
+    const std::string expects =
+        one + " expects TLS on its peer port, but " + other +
+        " connected in plaintext: set --peer-cert-file and --peer-key-file on all nodes or on none";
+    const std::string dials =
+        one + " uses TLS for peer connections, but " + other +
+        " responded in plaintext: set --peer-cert-file and --peer-key-file on all nodes or on none";
     REQUIRE(c.until([&] { return !c[1].mismatches.empty() && !c[2].mismatches.empty(); }));
     CHECK(c[3 - with].mismatches[0] == one + ": " + expects);
     const std::string& said = c[with].mismatches[0];
@@ -180,11 +181,11 @@ TEST_CASE("peers: whose certificate the authority did not sign is refused, and i
       return false;
     });
   };
-  CHECK(heard(1, "n2: n1 cannot link to n2: no TLS with 127.0.0.1:"));
+  CHECK(heard(1, "n2: n1 cannot connect to n2: TLS handshake failed with 127.0.0.1:"));
   CHECK(
       heard(1, "its certificate is not signed by --peer-trusted-ca-file=" + files.path("ca.pem")));
-  CHECK(heard(2, "n1: n2 cannot link to n1: no TLS with 127.0.0.1:"));
-  CHECK(heard(2, "it does not trust the authority of --peer-cert-file="));
+  CHECK(heard(2, "n1: n2 cannot connect to n1: TLS handshake failed with 127.0.0.1:"));
+  CHECK(heard(2, "it does not trust the CA of --peer-cert-file="));
   CHECK(c[1].story.empty());
   CHECK(c[2].story.empty());
 }
@@ -199,14 +200,15 @@ TEST_CASE("peers: a certificate must be for the address in the list of members")
   c.start(1, one);
   c.start(2, two);
   const std::string want =
-      "n1 cannot link to n2: no TLS with 127.0.0.1:" + std::to_string(c.members[1].port) +
-      ": its certificate is not for 127.0.0.1, but for elsewhere.example";
+      "n1 cannot connect to n2: TLS handshake failed with 127.0.0.1:" +
+      std::to_string(c.members[1].port) +
+      ": its certificate is not valid for 127.0.0.1; it covers elsewhere.example";
   REQUIRE(c.until([&] { return c.links(1).state(MemberId{2}).mismatch == want; }));
   CHECK(c[1].story.empty());
   CHECK(c[2].story.empty());
 }
 
-TEST_CASE("peers: who shows no certificate is not listened to, where one is demanded") {
+TEST_CASE("peers: who shows no certificate is not listened to, where one is required") {
   const tls_test::Files files;
   Cluster c(2);
   PeerOptions one = c.options(1);
@@ -223,10 +225,11 @@ TEST_CASE("peers: who shows no certificate is not listened to, where one is dema
   CHECK(end.got.empty());
   CHECK(*end.why == CloseReason::kNoTls);
   CHECK(end.why_text.ends_with(
-      "it demands a certificate of ours; give --peer-cert-file and --peer-key-file"));
-  CHECK(c[1].mismatches[0].starts_with("127.0.0.1: n1 takes no such peer: no TLS with 127.0.0.1:"));
+      "it requires a client certificate; set --peer-cert-file and --peer-key-file"));
+  CHECK(c[1].mismatches[0].starts_with(
+      "127.0.0.1: n1 rejected a peer connection: TLS handshake failed with 127.0.0.1:"));
   CHECK(c[1].mismatches[0].ends_with(
-      "it shows no certificate, and one of --peer-trusted-ca-file is demanded"));
+      "it presented no certificate, but one signed by --peer-trusted-ca-file is required"));
 }
 
 TEST_CASE("peers: what speaks plaintext to a peer port with TLS, and is no node, is told so") {
@@ -240,10 +243,10 @@ TEST_CASE("peers: what speaks plaintext to a peer port with TLS, and is no node,
   stream->write("GET /members HTTP/1.1\r\n\r\n");
   REQUIRE(c.until([&] { return end.why.has_value() && !c[1].mismatches.empty(); }));
   CHECK(end.got.starts_with("HTTP/1.1 400 "));
-  CHECK(end.got.ends_with("this is a TLS port, and what came is not encrypted: use https://.\n"));
+  CHECK(end.got.ends_with("plaintext request sent to a TLS port: use https://.\n"));
   CHECK(c[1].mismatches[0] ==
-        "127.0.0.1: n1 expects TLS on its peer port, and what came from 127.0.0.1 is plaintext, "
-        "and not of a node of Capstan");
+        "127.0.0.1: n1 expects TLS on its peer port, but 127.0.0.1 sent plaintext that is not the "
+        "Capstan peer protocol");
 }
 
 }  // namespace

@@ -295,7 +295,7 @@ TEST_CASE("peers: a link without a frame for E is closed and redialled with a fr
   Puppet puppet(c, c.loop);
   c.start(1);
   REQUIRE(c.until([&] { return c[1].story == "+2-2" && puppet.dials >= 3; }));
-  CHECK(c[1].last_why.starts_with("silent for "));
+  CHECK(c[1].last_why.starts_with("no messages received for "));
   CHECK(puppet.closed.at(0) == CloseReason::kReset);
 }
 
@@ -316,7 +316,7 @@ TEST_CASE("peers: a frame of another cluster on a link ends it") {
   puppet.streams.back()->write(ByteView(encode_frame(FrameKind::kCp, ClusterId{66}, "not ours")));
   REQUIRE(c.until([&] { return c[1].story == "+2-2"; }));
   CHECK(c[1].frames.empty());
-  CHECK(c[1].last_why.find("bad frame") != std::string::npos);
+  CHECK(c[1].last_why.find("invalid frame") != std::string::npos);
 }
 
 TEST_CASE("peers: a corrupt frame costs its connection, is counted, and the next one works") {
@@ -384,8 +384,8 @@ TEST_CASE(
   REQUIRE(c.until([&] {
     return !c.links(1).state(MemberId{2}).connected && !c.links(2).state(MemberId{1}).connected;
   }));
-  CHECK(c[1].last_why.starts_with("silent for "));
-  CHECK(c[2].last_why.starts_with("silent for "));
+  CHECK(c[1].last_why.starts_with("no messages received for "));
+  CHECK(c[2].last_why.starts_with("no messages received for "));
   CHECK(c[3].frames == std::vector<std::string>{"1:cp:not cut"});
   // Several attempts later there is still nothing.
   const std::uint64_t before = c.links(2).counts().dropped_by_fault_out;
@@ -414,7 +414,7 @@ TEST_CASE("peers: a one-way cut stops one direction while the link lasts, then t
   REQUIRE(c.until([&] { return c[1].frames.size() == 1; }));
   CHECK(c[1].frames[0] == "2:cp:heard");
   REQUIRE(c.until([&] { return !c.links(2).state(MemberId{1}).connected; }));
-  CHECK(c[2].last_why.starts_with("silent for "));
+  CHECK(c[2].last_why.starts_with("no messages received for "));
   CHECK(c[2].frames.empty());
 }
 
@@ -449,7 +449,7 @@ TEST_CASE("peers: across a cut the end of a peer is not news, only its silence")
   c.cut(1, 2, true, true);
   c[2].links.reset();
   REQUIRE(c.until([&] { return c[1].story == "+2-2"; }));
-  CHECK(c[1].last_why.starts_with("silent for "));
+  CHECK(c[1].last_why.starts_with("no messages received for "));
 
   // Healed before it was silent for long enough, the end is news again.
   Cluster d(2);

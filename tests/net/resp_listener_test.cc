@@ -142,7 +142,7 @@ TEST_CASE("resp listener: who does not read has bounded memory, and is told what
   }
   CHECK(script.context.counts.waiting_out_bytes == 0);
   said = ListeningScript::flat(script.hear());
-  CHECK(said.contains("-ERR this connection was read too slowly"));
+  CHECK(said.contains("-ERR notifications were dropped because the client read them too slowly"));
   CHECK(said.size() < 10'000);
   CHECK(script.session->finished());
   CHECK_FALSE(script.all.any());
@@ -153,7 +153,8 @@ TEST_CASE("resp listener: so many channels and patterns, of so many bytes") {
   std::string many = "psubscribe";
   for (std::size_t i = 0; i < kRespPatternsMax; ++i) many += " __keyspace@0__:" + std::to_string(i);
   CHECK(script.line(many).starts_with("*3|"));
-  CHECK(script.line("psubscribe *").starts_with("-ERR refused: a connection can subscribe to "));
+  CHECK(script.line("psubscribe *")
+            .starts_with("-ERR refused: a connection can subscribe to at most "));
 }
 
 TEST_CASE("resp listener: CONFIG lets clients switch on what is always on") {

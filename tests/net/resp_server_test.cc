@@ -176,7 +176,7 @@ TEST_CASE("resp: a watched key that changed stops the transaction") {
 
   // What two sides may accept at the same moment is not promised.
   RespScript ap(Mode::kAp);
-  CHECK(ap.say("watch k").starts_with("-ERR refused: WATCH would compare"));
+  CHECK(ap.say("watch k").starts_with("-ERR refused: WATCH requires CP mode"));
 }
 
 TEST_CASE("resp: the word of an error tells what is to be done, the sentence why") {
@@ -290,7 +290,7 @@ TEST_CASE("resp: requests that have no room are refused, not kept") {
   RespScript script;
   script.options.buffered_bytes_max = 1000;
   script.session->receive("*2\r\n$3\r\nGET\r\n$900000\r\n" + std::string(5000, 'x'));
-  CHECK(script.hear() == "-TRYAGAIN too many requests wait at this node\r\n");
+  CHECK(script.hear() == "-TRYAGAIN too many requests are pending on this node\r\n");
   CHECK(script.context.counts.buffered_bytes == 0);
   CHECK(script.session->finished());
 }

@@ -62,37 +62,39 @@ TEST_CASE("tls files: what does not fit is said with its flag, the cause and the
   SUBCASE("not PEM, or another kind of PEM") {
     write(cert, "certainly not");
     CHECK(refusal(files.server()) ==
-          "--cert-file=" + cert + " holds no certificate; give a PEM file with BEGIN CERTIFICATE.");
+          "--cert-file=" + cert +
+              " contains no certificate; expected a PEM file with BEGIN CERTIFICATE.");
     TlsOptions swapped = files.server();
     swapped.certificate.path = files.path("client.pem");
     swapped.key.path = files.path("client.pem");
-    CHECK(refusal(swapped) == "--key-file=" + files.path("client.pem") +
-                                  " holds no private key; give a PEM file with BEGIN PRIVATE KEY.");
+    CHECK(refusal(swapped) ==
+          "--key-file=" + files.path("client.pem") +
+              " contains no private key; expected a PEM file with BEGIN PRIVATE KEY.");
     write(cert, "");
-    CHECK(refusal(files.server()).find("holds no certificate") != std::string::npos);
+    CHECK(refusal(files.server()).find("contains no certificate") != std::string::npos);
   }
   SUBCASE("a certificate cut short") {
     std::filesystem::resize_file(cert, std::filesystem::file_size(cert) / 2);
     CHECK(refusal(files.server()) ==
-          "--cert-file=" + cert + " is damaged: a certificate in it cannot be decoded.");
+          "--cert-file=" + cert + " contains a certificate that cannot be decoded.");
   }
   SUBCASE("a key of another certificate") {
     TlsOptions options = files.server();
     options.key.path = files.path("client.key");
     CHECK(refusal(options) == "--key-file=" + files.path("client.key") +
-                                  " is not the key of the certificate in --cert-file=" + cert +
-                                  "; give the two that were made together.");
+                                  " does not match the certificate in --cert-file=" + cert +
+                                  "; use a matching certificate and key.");
   }
   SUBCASE("expired, or not valid yet") {
     files.authority.issue(cert, key, {.valid_to_seconds = -60});
-    CHECK(refusal(files.server()).starts_with("--cert-file=" + cert + " has expired on 2"));
+    CHECK(refusal(files.server()).starts_with("--cert-file=" + cert + " expired on 2"));
     CHECK(refusal(files.server()).ends_with(" UTC; renew it."));
     files.authority.issue(cert, key, {.valid_from_seconds = 600});
     CHECK(refusal(files.server()).find(" is not valid before 2") != std::string::npos);
   }
   SUBCASE("an encrypted key") {
     files.authority.issue(cert, key, {.key_password = "secret"});
-    CHECK(refusal(files.server()).find("is encrypted, and there is nobody to ask") !=
+    CHECK(refusal(files.server()).find("is encrypted, which is not supported") !=
           std::string::npos);
   }
 }
@@ -143,8 +145,8 @@ TEST_CASE("tls files: broken new ones leave the old ones in use, and are said on
   CHECK(meets());
   REQUIRE(said.size() == 1);
   CHECK(said[0].find("tls_reload_failed") != std::string::npos);
-  CHECK(said[0].find("holds no certificate") != std::string::npos);
-  CHECK(said[0].find("stay in use") != std::string::npos);
+  CHECK(said[0].find("contains no certificate") != std::string::npos);
+  CHECK(said[0].find("remain in use") != std::string::npos);
   std::filesystem::remove(files.path("server.key"));  // another way to be broken
   CHECK(meets());
   CHECK(said.size() == 2);
@@ -171,7 +173,7 @@ TEST_CASE("tls: a port takes the first of its protocols that is offered, and no 
   CHECK(agreed({"http/1.1", "h2"}, {"h2", "http/1.1"}) == "http/1.1");  // curl, browsers
   CHECK(agreed({"http/1.1", "h2"}, {}).empty());                        // who does not know ALPN
   CHECK(agreed({"http/1.1", "h2"}, {"capstan"}) ==
-        "no: the two sides speak different protocols inside TLS; is the port the right one?");
+        "no: no common application protocol (ALPN); check the port number");
 }
 
 TEST_CASE("tls: who is dialled must have a certificate for the name or address it was dialled by") {
@@ -187,11 +189,12 @@ TEST_CASE("tls: who is dialled must have a certificate for the name or address i
   CHECK(meet("n1.example", {"n2.example", "n1.example"}) == "met");
   CHECK(meet("127.0.0.1", {"127.0.0.1"}) == "met");
   CHECK(meet("127.0.0.1", {"localhost", "10.0.0.7"}) ==
-        "its certificate is not for 127.0.0.1, but for localhost, 10.0.0.7");
+        "its certificate is not valid for 127.0.0.1; it covers localhost, 10.0.0.7");
   CHECK(meet("n1.example", {"n2.example"}) ==
-        "its certificate is not for n1.example, but for n2.example");
+        "its certificate is not valid for n1.example; it covers n2.example");
   // as Go: the common name alone does not count
-  CHECK(meet("n1.example", {}) == "its certificate is not for n1.example, but for nobody by name");
+  CHECK(meet("n1.example", {}) ==
+        "its certificate is not valid for n1.example; it covers no host name");
 }
 
 TEST_CASE("tls: a certificate nobody vouches for is refused, unless nobody is to be asked") {
@@ -208,8 +211,7 @@ TEST_CASE("tls: a certificate nobody vouches for is refused, unless nobody is to
   TlsOptions system = files.client();
   system.authority.path.clear();
   CHECK(meet(system) ==
-        "its certificate is not signed by this system's authorities; name its own with "
-        "--cacert=FILE");
+        "its certificate is not signed by a system CA; specify its CA with --cacert=FILE");
   TlsOptions any = files.client();
   any.verify = false;
   CHECK(meet(any) == "met");

@@ -98,7 +98,7 @@ TEST_CASE("tls stream: may be destroyed in its own callbacks") {
     pair.client.reset();
     REQUIRE(pair.until([&] { return pair.server_end.why.has_value(); }));
     CHECK(*pair.server_end.why == CloseReason::kReset);
-    CHECK(pair.server_end.why_text.ends_with(" left during the TLS handshake"));
+    CHECK(pair.server_end.why_text.ends_with(" disconnected during the TLS handshake"));
     CHECK(!pair.client_end.why.has_value());
   }
 }
@@ -114,11 +114,11 @@ TEST_CASE("tls stream: who cannot be verified is no partner, and both sides say 
     REQUIRE(pair.until_both_closed());
     CHECK(*pair.client_end.why == CloseReason::kNoTls);
     CHECK(pair.client_end.why_text ==
-          "no TLS with 127.0.0.1:" + std::to_string(pair.listener->port()) +
+          "TLS handshake failed with 127.0.0.1:" + std::to_string(pair.listener->port()) +
               ": its certificate is not signed by --cacert=" + files.path("other.pem"));
     CHECK(!pair.client_end.connected);
     CHECK(*pair.server_end.why == CloseReason::kNoTls);
-    CHECK(pair.server_end.why_text.ends_with(": it does not trust the authority of --cert-file=" +
+    CHECK(pair.server_end.why_text.ends_with(": it does not trust the CA of --cert-file=" +
                                              files.path("server.pem")));
     CHECK(pair.server_end.got.empty());
   }
@@ -128,7 +128,7 @@ TEST_CASE("tls stream: who cannot be verified is no partner, and both sides say 
     Pair pair(loaded(files.server()), loaded(files.client()));
     REQUIRE(pair.until_both_closed());
     CHECK(pair.client_end.why_text.ends_with(
-        "its certificate is not for 127.0.0.1, but for elsewhere.example"));
+        "its certificate is not valid for 127.0.0.1; it covers elsewhere.example"));
   }
 }
 
@@ -145,10 +145,10 @@ TEST_CASE("tls stream: a port that demands certificates takes its authority's, a
     REQUIRE(pair.until_both_closed());
     CHECK(*pair.client_end.why == CloseReason::kNoTls);  // nothing of it was looked at
     CHECK(pair.client_end.why_text.ends_with(
-        "it demands a certificate of ours; give --cert and --key"));
+        "it requires a client certificate; set --cert and --key"));
     CHECK(*pair.server_end.why == CloseReason::kNoTls);
     CHECK(pair.server_end.why_text.ends_with(
-        "it shows no certificate, and one of --trusted-ca-file is demanded"));
+        "it presented no certificate, but one signed by --trusted-ca-file is required"));
     CHECK(pair.server_end.got.empty());
   }
   SUBCASE("a stranger's") {
@@ -158,7 +158,7 @@ TEST_CASE("tls stream: a port that demands certificates takes its authority's, a
     pair.client->write("hello");
     REQUIRE(pair.until_both_closed());
     CHECK(*pair.client_end.why == CloseReason::kNoTls);
-    CHECK(pair.client_end.why_text.ends_with("it does not trust the authority of --cert=" +
+    CHECK(pair.client_end.why_text.ends_with("it does not trust the CA of --cert=" +
                                              files.path("client.pem")));
     CHECK(pair.server_end.why_text.ends_with("its certificate is not signed by --trusted-ca-file=" +
                                              files.path("ca.pem")));
@@ -192,7 +192,7 @@ TEST_CASE("tls stream: a plaintext answer to a TLS handshake is known for what i
                                    loaded(files.client()));
   REQUIRE(run_until(loop, [&] { return client_end.why.has_value(); }));
   CHECK(*client_end.why == CloseReason::kPlaintext);
-  CHECK(client_end.why_text.ends_with(": it answers without TLS"));
+  CHECK(client_end.why_text.ends_with(": it responded in plaintext"));
 }
 
 TEST_CASE(
@@ -211,7 +211,7 @@ TEST_CASE(
     Pair pair(loaded(port), nullptr);
     pair.client->write(ByteView("\x16\x03\x01\x40\x00half", 9));
     REQUIRE(pair.until_both_closed());
-    CHECK(pair.server_end.why_text.ends_with("the handshake did not end within 50 ms"));
+    CHECK(pair.server_end.why_text.ends_with("the handshake timed out after 50 ms"));
   }
   SUBCASE("not a byte") {
     port.handshake_timeout = 50 * kMillisecond;
