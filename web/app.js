@@ -16,7 +16,7 @@ async function ask(mode, node, path, body, headers = {}) {
     const reply = await fetch(`/api/v1/at/${mode}/${encodeURIComponent(node)}/${path}`, order);
     return await reply.json();
   } catch {
-    return { outcome: 'unknown', detail: `no answer from ${node}` };
+    return { outcome: 'unknown', detail: `no response from ${node}` };
   }
 }
 const login = new Login(ask);
@@ -80,7 +80,7 @@ function show(picture) {
   banner.className = cut ? 'cut' : '';
   const words = cut
     ? `Partition for ${Math.floor((picture.at - cutSince) / 1000)} s: ${cut.sides.map((side) => side.join(' ')).join(' | ')}`
-    : 'No partition: all nodes that answer hear each other.';
+    : 'No partition: all responding nodes are connected.';
   if (banner.textContent !== words) banner.textContent = words;
 }
 
@@ -88,7 +88,7 @@ const events = new EventSource('/api/v1/events');
 events.addEventListener('message', (event) => show(JSON.parse(event.data)));
 function miss() {
   banner.className = 'cut';
-  banner.textContent = 'The node that serves this page does not answer. Trying again.';
+  banner.textContent = 'The node that serves this page is not responding. Reconnecting.';
 }
 events.addEventListener('error', miss);
 // One that stands still keeps its connections.

@@ -23,7 +23,7 @@ export class Books {
   }
 
   #show(report) {
-    const rows = [['accepted during the last cut', report.writes, ''],
+    const rows = [['accepted during the last partition', report.writes, ''],
       ...FATES.map(([fate, kind]) => [fate, report[fate], kind])];
     if (report.unaccounted > 0) rows.push(['unaccounted for', report.unaccounted, 'lost']);
     this.list.replaceChildren(...rows.map(([name, count, kind], i) => {

@@ -41,7 +41,7 @@ export class Keys {
     const about = element('p', { className: 'hint' });
     const said = element('p');
     const write = element('button', { type: 'button', textContent: 'Write' });
-    write.setAttribute('aria-label', `Write at ${label}`);
+    write.setAttribute('aria-label', `Write to ${label}`);
     write.addEventListener('click', async () => {
       const answer = await this.post(mode, name, 'kv', { op: 'put', key: this.key.value, value: this.value.value });
       const [sign, kind] = SIGNS[answer.outcome] ?? SIGNS.unknown;
@@ -82,23 +82,25 @@ export class Keys {
       const found = answer.kvs?.[0];
       const age = answer.age_at_least_micros > 0 ? `, at least ${duration(answer.age_at_least_micros)} old` : '';
       held.textContent = found ? text(found.value) : '–';
-      about.textContent = (found ? `revision ${found.mod_revision}` : 'not here') + age;
+      about.textContent = (found ? `revision ${found.mod_revision}` : 'not found') + age;
     } else {
       const part = answer.parts?.find((one) => one.what === 'value');
       const added = (answer.parts ?? []).filter((one) => one.what === 'counted');
       card.part = part ?? null;
       if (!part && added.length > 0) {
         held.textContent = added.reduce((sum, one) => sum + BigInt(one.value), 0n);
-        about.textContent = 'added up';
+        about.textContent = 'counter total';
         return;
       }
       held.textContent = part ? text(part.value) : '–';
-      const lost = answer.lost?.length ? `; lost to it: ${answer.lost.map((one) => text(one.loser_value)).join(', ')}` : '';
-      const fate = part && this.#wins(card) ? '; would win, as the latest' : '';
+      const lost = answer.lost?.length
+        ? `; lost in conflict: ${answer.lost.map((one) => text(one.loser_value)).join(', ')}`
+        : '';
+      const fate = part && this.#wins(card) ? '; would win as the last writer' : '';
       const written = part?.id
         ? `written ${duration(Math.max(Date.now() * 1000 - part.wall_micros, 0))} ago, ${part.id}`
-        : 'from before its keyspace was in AP mode';
-      about.textContent = part ? `${written}${fate}${lost}` : 'not here';
+        : 'written before the keyspace switched to AP mode';
+      about.textContent = part ? `${written}${fate}${lost}` : 'not found';
     }
   }
 

@@ -76,7 +76,7 @@ export class Lab {
   cut(side) {
     const all = this.clusters.flatMap((cluster) => cluster.nodes.map((node) => node.name));
     if (side.length === 0 || all.every((name) => side.includes(name))) {
-      this['lab-says'].textContent = 'Press the nodes that are to be on one side; some must be left for the other.';
+      this['lab-says'].textContent = 'Select at least one node to isolate, but not all of them.';
       return;
     }
     this.#order((cluster, node) => ({

@@ -35,7 +35,8 @@ export class Lanes {
     const height = canvas.clientHeight;
     if (canvas.width !== Math.round(width * scale)) canvas.width = Math.round(width * scale);
     if (canvas.height !== Math.round(height * scale)) canvas.height = Math.round(height * scale);
-    canvas.setAttribute('aria-label', `Answers to writes of the last ${COLUMNS * 0.6} s. ` + cluster.nodes.map((node) =>
+    const title = `Write outcomes in the last ${COLUMNS * 0.6} s. `;
+    canvas.setAttribute('aria-label', title + cluster.nodes.map((node) =>
       `${node.name}: ${node.total.writes ?? 0} accepted, ${node.total.refused ?? 0} refused, ${node.total.unknown ?? 0} unknown since this page was opened`).join('. '));
     const pen = canvas.getContext('2d');
     const style = getComputedStyle(canvas);

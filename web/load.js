@@ -1,7 +1,7 @@
 // A light load from this page: writes through every node of all clusters, at the same moments.
 const KEYS = 40;
 
-const put = (key, count) => ({ op: 'put', key, value: `${count} from a page` });
+const put = (key, count) => ({ op: 'put', key, value: `${count} from the dashboard` });
 const add = (key) => ({ op: 'txn', in_order: true, success: [{ op: 'command', args: ['incrby', `${key}/count`, '1'] }] });
 
 export class Load {
@@ -17,7 +17,7 @@ export class Load {
       event.preventDefault();
       if (this.timer) return this.#stop();
       this.timer = setInterval(() => this.#write(), 1000 / Number(this.form.elements.rate.value));
-      this.button.textContent = 'Stop writing';
+      this.button.textContent = 'Stop load';
     });
     this.form.addEventListener('input', () => this.#stop());
   }
@@ -30,7 +30,7 @@ export class Load {
   #stop() {
     clearInterval(this.timer);
     this.timer = null;
-    this.button.textContent = 'Write';
+    this.button.textContent = 'Start load';
   }
 
   // Who has not answered the last one is not given another.

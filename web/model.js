@@ -8,6 +8,9 @@ const RATE_PICTURES = 5; // a second
 export const listed = (names) =>
   names.length < 2 ? names.join('') : names.slice(0, -1).join(', ') + ' and ' + names.at(-1);
 
+// "n1 is", "n1 and n2 are"
+const subject = (names) => `${listed(names)} ${names.length > 1 ? 'are' : 'is'}`;
+
 // Groups of names that `joined` joins, directly or through others.
 export function components(names, joined) {
   const left = [...names];
@@ -97,27 +100,43 @@ export class Cluster {
 
   verdict() {
     const silent = this.nodes.filter((node) => node.silent).map((node) => node.name);
-    const words = silent.length > 0 ? [`${listed(silent)} ${silent.length > 1 ? 'do' : 'does'} not answer.`] : [];
+    const words = silent.length > 0 ? [`${subject(silent)} not responding.`] : [];
     if (this.mode === 'cp') {
       const term = this.node(this.leader)?.status.term;
-      words.push(this.leader ? `${this.leader} leads, term ${term}.` : 'Nobody leads.');
+      words.push(this.leader ? `${this.leader} is leader in term ${term}.` : 'No leader.');
       const refuse = this.nodes.filter((node) => node.refuses);
       if (refuse.length > 0) {
         const { reachable, voters, quorum } = refuse[0].status;
         words.push(
-          `${listed(refuse.map((node) => node.name))} ${refuse.length > 1 ? 'refuse' : 'refuses'}: ` +
-            `${reachable} of ${voters} in reach, ${quorum} needed.`);
+          `No quorum on ${listed(refuse.map((node) => node.name))}: ` +
+            `${reachable} of ${voters} voters reachable, ${quorum} needed.`);
       }
     } else if (this.isCut()) {
-      words.push('Every side takes writes.');
+      words.push('All sides accept writes.');
     }
-    if (this.same.length === 1) words.push('All nodes hold the same.');
-    if (this.same.length > 1) {
-      const keys = this.mode === 'ap' ? this.differing() : null;
+    if (this.same.length === 1) {
+      words.push(`All responding replicas have ${this.#inSync()}.`);
+    } else if (this.same.length > 1 && this.mode === 'cp') {
+      words.push(this.#lag());
+    } else if (this.same.length > 1) {
+      const keys = this.differing();
+      const extent = keys ? ` on up to ${keys} ${keys === 1 ? 'key' : 'keys'}` : '';
       const sides = this.same.map((side) => side.join(' ')).join(' | ');
-      words.push(`They differ${keys ? ` by up to ${keys} keys` : ''}: ${sides}.`);
+      words.push(`Replicas have diverged${extent}: ${sides}.`);
     }
     return words.join(' ');
+  }
+
+  #inSync() {
+    return this.mode === 'cp' ? 'caught up' : 'converged';
+  }
+
+  // CP replicas apply the same log, so a lower applied index is lag, not divergence.
+  #lag() {
+    const applied = (names) => Math.max(...names.map((name) => this.node(name).holds));
+    const newest = applied(this.same.flat());
+    const behind = this.same.filter((names) => applied(names) < newest).flat().sort();
+    return `${subject(behind)} behind on the Raft log.`;
   }
 
   #seen(node, at, deaf) {
@@ -156,27 +175,32 @@ export class Cluster {
     const mode = this.title;
     const text = (sides) => sides.map((side) => side.join(' ')).join(' | ');
     if (text(this.sides) !== text(before.sides) && this.isCut())
-      news.push(`${mode}: ${text(this.sides)} do not hear each other.`);
-    if (!this.isCut() && before.sides.length > 1) news.push(`${mode}: all nodes hear each other again.`);
+      news.push(`${mode}: network partition: ${text(this.sides)}.`);
+    if (!this.isCut() && before.sides.length > 1) news.push(`${mode}: the partition has healed.`);
     for (const node of this.nodes) {
       const old = was(node.name);
       if (!old?.status || !node.status) continue; // the node that serves us has only now asked it
       if (node.silent !== old.silent)
-        news.push(node.silent ? `${mode}: ${node.name} does not answer any more.` : `${mode}: ${node.name} answers again.`);
+        news.push(`${mode}: ${node.name} ${node.silent ? 'stopped' : 'resumed'} responding.`);
       if (node.refuses && !old.refuses)
-        news.push(`${mode}: ${node.name} has lost its majority: it refuses writes until it hears enough of the others.`);
-      if (!node.refuses && old.refuses && !node.silent) news.push(`${mode}: ${node.name} takes writes again.`);
+        news.push(`${mode}: ${node.name} lost quorum and is refusing writes.`);
+      if (!node.refuses && old.refuses && !node.silent)
+        news.push(`${mode}: ${node.name} regained quorum.`);
     }
     if (this.leader && this.leader !== before.leader)
-      news.push(`${mode}: ${this.leader} leads, term ${this.node(this.leader).status.term}.`);
-    if (this.same.length > 1 && before.same.length === 1) news.push(`${mode}: the data differ: ${text(this.same)}.`);
-    if (this.same.length === 1 && before.same.length > 1) news.push(`${mode}: all nodes hold the same again.`);
+      news.push(`${mode}: ${this.leader} is leader in term ${this.node(this.leader).status.term}.`);
+    if (this.same.length > 1 && before.same.length === 1) {
+      const state = this.mode === 'cp' ? this.#lag() : `replicas diverged: ${text(this.same)}.`;
+      news.push(`${mode}: ${state}`);
+    }
+    if (this.same.length === 1 && before.same.length > 1)
+      news.push(`${mode}: all responding replicas have ${this.#inSync()}.`);
     return news;
   }
 }
 
-// What the lab does now, a line a kind: "100 ms late: n1 – n2, n3 → n1; 42 s left". `told`: what each
-// node has said of itself; `still`: until when nodes stand still, by name.
+// What the lab does now, a line a kind: "100 ms delay: n1 – n2, n3 → n1; 42 s left". `told`: what
+// each node has said of itself; `still`: until when nodes stand still, by name.
 export function inForce(told, still, now) {
   const kinds = new Map();
   const add = (kind, where, left) => {
@@ -190,15 +214,16 @@ export function inForce(told, still, now) {
     for (const fault of faults) {
       const left = fault.remaining_micros / 1000 - (now - at);
       if (!fault.peer) {
-        add(`Disk ${fault.delay_micros / 1000} ms slower`, name, left);
+        add(`${fault.delay_micros / 1000} ms disk delay`, name, left);
         continue;
       }
-      const kind = fault.delay_micros ? `${fault.delay_micros / 1000} ms late` : fault.loss_percent ? `${fault.loss_percent} % lost` : 'Cut';
+      const kind = fault.delay_micros ? `${fault.delay_micros / 1000} ms delay`
+        : fault.loss_percent ? `${fault.loss_percent}% loss` : 'Partition';
       if (fault.out) add(kind, `${name} → ${fault.peer}`, left);
       if (fault.in) add(kind, `${fault.peer} → ${name}`, left);
     }
   }
-  for (const [name, until] of still) add('Standing still', name, until - now);
+  for (const [name, until] of still) add('Paused', name, until - now);
   const back = (link) => link.split(' → ').reverse().join(' → ');
   return [...kinds].map(([kind, { where, left }]) => {
     const places = [...where].sort().filter((link) => !(where.has(back(link)) && back(link) < link));

@@ -7,7 +7,7 @@ const pictures = JSON.parse(document.querySelector('#pictures').textContent);
 const page = host.attachShadow({ mode: 'open' });
 page.append(document.querySelector('#replay-style').content);
 const slider = Object.assign(document.createElement('input'), { type: 'range', min: 0, max: pictures.length - 1, value: 0 });
-slider.setAttribute('aria-label', 'Moment of the run');
+slider.setAttribute('aria-label', 'Playback position');
 const play = Object.assign(document.createElement('button'), { type: 'button', textContent: 'Play' });
 const time = document.createElement('output');
 const groups = Object.assign(document.createElement('div'), { id: 'groups' });

@@ -51,7 +51,8 @@ export class Ring {
       const kind = ['node', node.silent ? 'silent' : `same-${Math.max(side, 0)}`];
       if (node.leads && !node.refuses) kind.push('leads');
       if (node.refuses) kind.push('refuses');
-      const role = node.silent ? 'no answer' : node.refuses ? 'refuses' : node.leads ? 'leads' : 'takes writes';
+      const serving = node.leads ? 'leader' : 'writable';
+      const role = node.silent ? 'no response' : node.refuses ? 'no quorum' : serving;
       out.push(shape('circle', { cx: x, cy: y, r: 25, class: kind.join(' ') }));
       out.push(shape('text', { x, y: y + 5 }, node.name));
       out.push(shape('text', { x, y: y + 40, class: 'role' }, role));

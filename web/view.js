@@ -3,8 +3,8 @@ import { Lanes } from './lanes.js';
 import { Ring } from './ring.js';
 
 const PROMISES = {
-  cp: 'consistent: refuses what it cannot guarantee',
-  ap: 'available: takes every write, merges later',
+  cp: 'consistent: refuses requests without a quorum',
+  ap: 'available: accepts writes on any node, merges later',
 };
 export const isMode = (mode) => mode in PROMISES;
 
@@ -20,15 +20,17 @@ export class View {
     this.section.innerHTML = `<h2></h2><p class="verdict"></p>
       <p class="legend">Writes: <span class="accepted"></span> accepted
       <b class="refused">×</b> refused <b class="unknown">?</b> unknown</p>
-      <div class="scroll" tabindex="0"><table><thead><tr><th>node<th>writes/s<th>reads/s<th>refused/s<th>unknown<th>half within<th>99 % within</thead>
+      <div class="scroll" tabindex="0"><table><thead><tr><th>node<th>writes/s<th>reads/s
+      <th>refused/s<th>unknown<th>p50<th>p99</thead>
       <tbody></tbody></table></div><dl class="books"></dl>
-      <details><summary>Who hears whom</summary><div class="scroll" tabindex="0"><table class="heard"></table></div></details>`;
+      <details><summary>Peer connectivity</summary>
+      <div class="scroll" tabindex="0"><table class="heard"></table></div></details>`;
     const promise = Object.assign(document.createElement('small'), { textContent: PROMISES[mode] });
     this.section.querySelector('h2').append(`${title} `, promise);
     this.section.querySelector('.accepted').append(Object.assign(document.createElement('b'), mode === 'cp'
       ? { textContent: '●', className: 'ok' } : { textContent: '○', className: 'local' }));
     for (const scroll of this.section.querySelectorAll('.scroll')) {
-      scroll.setAttribute('aria-label', `${title} figures`);
+      scroll.setAttribute('aria-label', `${title} statistics`);
       scroll.setAttribute('role', 'region');
     }
     this.section.querySelector('.verdict').after(this.ring.svg, this.lanes.canvas);
@@ -60,8 +62,9 @@ export class View {
       ...names.map((name) => {
         const peer = from.peers.get(name);
         if (!peer) return '';
-        if (!peer.reachable) return peer.last_heard_ago_micros < 0 ? 'never' : `not for ${duration(peer.last_heard_ago_micros)}`;
-        return peer.round_trip_micros < 0 ? 'yes' : duration(peer.round_trip_micros);
+        const ago = peer.last_heard_ago_micros;
+        if (!peer.reachable) return ago < 0 ? 'never reached' : `unreachable for ${duration(ago)}`;
+        return peer.round_trip_micros < 0 ? 'reachable' : duration(peer.round_trip_micros);
       })])]);
   }
 }

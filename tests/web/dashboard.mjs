@@ -71,7 +71,7 @@ async function open(address, options = {}) {
 const sees = (page, where, text) => page.locator(where).filter({ hasText: text }).first().waitFor({ timeout: 20000 });
 const write = async (page, node, value) => {
   await page.locator('#value').fill(value);
-  await page.getByRole('button', { name: `Write at ${node}` }).click();
+  await page.getByRole('button', { name: `Write to ${node}` }).click();
 };
 const card = (node) => `.answer:has(h3:text("${node}"))`;
 
@@ -87,22 +87,32 @@ await test('a partition: CP refuses on the small side, AP has two values, and th
   await page.mouse.move(ring.x + ring.width - 20, height, { steps: 5 });
   await page.mouse.up();
   await sees(page, '#banner.cut', 'n1 | n2 n3');
-  await sees(page, '.group', /n1 refuses: 1 of 3 in reach, 2 needed/);
+  await sees(page, '.group', /No quorum on n1: 1 of 3 voters reachable, 2 needed/);
   await write(page, 'CP n1', 'mine');
   await sees(page, card('CP n1'), 'refused: no quorum');
   await write(page, 'AP n1', 'mine');
   await write(page, 'AP n2', 'theirs');
   await sees(page, card('AP n1') + ' .held', 'mine');
   await sees(page, card('AP n3') + ' .held', 'theirs');
-  await sees(page, card('AP n2'), 'would win, as the latest');
+  await sees(page, card('AP n2'), 'would win as the last writer');
   check(!(await page.locator(card('AP n1')).textContent()).includes('would win'), 'an older value would win');
-  await sees(page, '.group', /They differ by up to \d+ keys: n1 \| n2 n3/);
+  await sees(page, '.group', /Replicas have diverged on up to \d+ keys?: n1 \| n2 n3/);
+  const cpVerdict = '.group:nth-child(1) .verdict';
+  await sees(page, cpVerdict, /n[23] is leader in term/);
+  await write(page, 'CP n2', 'theirs');
+  await sees(page, card('CP n3') + ' .held', 'theirs');
+  await sees(page, cpVerdict, 'n1 is behind on the Raft log.');
+  const cpEvents = await page.locator('#story li').filter({ hasText: 'CP: ' }).allTextContents();
+  const cpText = [await page.locator(cpVerdict).textContent(), ...cpEvents].join('\n');
+  check(!/diverged|converged/.test(cpText), `CP lag is described as divergence: ${cpText}`);
+  await sees(page, '.group thead', /p50\s*p99/);
   if (pictures) await page.screenshot({ path: `${pictures}/dashboard.png` });
   await page.getByRole('button', { name: 'Heal' }).click();
   await sees(page, '#banner:not(.cut)', 'No partition');
-  await sees(page, '#story', 'AP: all nodes hold the same again');
+  await sees(page, '#story', 'AP: all responding replicas have converged');
+  await sees(page, '#story', 'CP: all responding replicas have caught up');
   await sees(page, card('AP n1') + ' .held', 'theirs');
-  await sees(page, card('AP n1'), 'lost to it: mine');
+  await sees(page, card('AP n1'), 'lost in conflict: mine');
   await sees(page, '.books .lost', /lost\s*\d+/);
   const books = await page.locator('.books dd').allTextContents();
   const [sum, ...parts] = books.map(Number);
@@ -117,22 +127,22 @@ await test('links are slow or lossy, a node stands still, one is killed: all for
     await page.locator('#fault').selectOption({ label: fault });
     await page.locator('#where').selectOption({ label: where });
     if (amount) await page.locator('#amount').fill(String(amount));
-    await page.getByRole('button', { name: 'Start' }).click();
+    await page.getByRole('button', { name: 'Start', exact: true }).click();
   };
-  await begin('delay frames', 'n1 – n2', 30);
-  await sees(page, '#in-force li', /^30 ms late: n1 – n2; \d+ s left$/);
-  await begin('lose frames', 'n3 → n1', 10);
-  await sees(page, '#in-force li', /^10 % lost: n3 → n1; \d+ s left$/);
-  await begin('slow down a disk', 'n2', 50);
-  await sees(page, '#in-force li', /^Disk 50 ms slower: n2; \d+ s left$/);
+  await begin('network delay', 'n1 – n2', 30);
+  await sees(page, '#in-force li', /^30 ms delay: n1 – n2; \d+ s left$/);
+  await begin('message loss', 'n3 → n1', 10);
+  await sees(page, '#in-force li', /^10% loss: n3 → n1; \d+ s left$/);
+  await begin('slow disk', 'n2', 50);
+  await sees(page, '#in-force li', /^50 ms disk delay: n2; \d+ s left$/);
   await page.getByRole('button', { name: 'Heal' }).click();
   await page.locator('#in-force:empty').waitFor({ state: 'attached' });
   await begin('kill a node', 'n3');
   await begin('pause a node', 'n2', 4);
-  await sees(page, '#in-force li', /^Standing still: n2; \d s left$/);
+  await sees(page, '#in-force li', /^Paused: n2; \d s left$/);
   for (const node of ['CP: n2', 'CP: n3', 'AP: n2', 'AP: n3']) {
-    await sees(page, '#story', `${node} does not answer any more.`);
-    await sees(page, '#story', `${node} answers again.`);
+    await sees(page, '#story', `${node} stopped responding.`);
+    await sees(page, '#story', `${node} resumed responding.`);
   }
   check(page.troubles.length === 0, page.troubles.join('\n'));
 });
@@ -141,10 +151,10 @@ await test('a load of writes begins and ends with a button', async () => {
   const page = await open(url);
   await page.locator('#key').fill('load/1/count');
   await page.locator('#load select').selectOption('counters');
-  await page.getByRole('button', { name: 'Write', exact: true }).click();
+  await page.getByRole('button', { name: 'Start load', exact: true }).click();
   for (const node of ['CP n1', 'AP n1']) await sees(page, card(node) + ' .held', /^[1-9]\d*$/);
-  await page.getByRole('button', { name: 'Stop writing' }).click();
-  await page.getByRole('button', { name: 'Write', exact: true }).waitFor();
+  await page.getByRole('button', { name: 'Stop load' }).click();
+  await page.getByRole('button', { name: 'Start load', exact: true }).waitFor();
 });
 
 await test('everything can be done with the keyboard', async () => {
@@ -160,7 +170,7 @@ await test('everything can be done with the keyboard', async () => {
   await page.locator('#lab').waitFor();
   await reach('n3');
   await page.keyboard.press('Space');
-  await reach('Cut');
+  await reach('Partition');
   await page.keyboard.press('Enter');
   await sees(page, '#banner.cut', 'n1 n3 | n2');
   await reach('Heal');
@@ -168,8 +178,8 @@ await test('everything can be done with the keyboard', async () => {
   await sees(page, '#banner:not(.cut)', 'No partition');
   await reach('Start');
   await page.keyboard.press('Enter');
-  await sees(page, '#in-force li', '100 ms late: n1 – n2');
-  await reach('Write at AP n3');
+  await sees(page, '#in-force li', '100 ms delay: n1 – n2');
+  await reach('Write to AP n3');
   await page.getByRole('button', { name: 'Heal' }).click();
 });
 
@@ -212,7 +222,7 @@ await test('a key and a value that are markup are text', async () => {
 await test('a phone: nothing is cut off; nothing is out of reach of a screen reader', async () => {
   for (const colorScheme of ['light', 'dark']) {
     const page = await open(url, { viewport: { width: 390, height: 800 }, colorScheme });
-    await sees(page, '.group', /leads, term/);
+    await sees(page, '.group', /is leader in term/);
     const width = await page.evaluate(() => document.documentElement.scrollWidth);
     check(width <= 390, `${width} px wide`);
     await page.evaluate(axe);
@@ -260,17 +270,18 @@ await test('the report: from a file, every plot without scripts, and with them t
   page.on('pageerror', (error) => troubles.push(error.message));
   page.on('request', (request) => request.url() === address || troubles.push(`asked for ${request.url()}`));
   await page.goto(address);
-  const moment = page.getByRole('slider', { name: 'Moment of the run' });
-  await sees(page, '.group', /n1 refuses: 1 of 3 in reach/);
+  const moment = page.getByRole('slider', { name: 'Playback position' });
+  await sees(page, '.group', /No quorum on n1: 1 of 3 voters reachable/);
   await moment.fill('0');
-  await sees(page, '.group', /n\d leads, term/);
+  await sees(page, '.group', /n\d is leader in term/);
   await moment.fill(await moment.getAttribute('max'));
-  await sees(page, '.group', /All nodes hold the same/);
+  await sees(page, '.group', /All responding replicas have (caught up|converged)/);
   check(troubles.length === 0, troubles.join('\n'));
   if (pictures) {
     await page.evaluate(() => {
       for (const part of document.querySelectorAll('section')) {
-        part.hidden = !/^(What each node answered|Writes accepted)/.test(part.querySelector('h2').textContent);
+        part.hidden = !/^(Write outcomes by node|Writes accepted)/
+          .test(part.querySelector('h2').textContent);
       }
     });
     await page.setViewportSize({ width: 1000, height: 1000 });
@@ -287,8 +298,9 @@ await test('keys of both modes in one cluster: each half live and in the report'
   const live = await open(await saidBy(compare, /http:\S+/));
   const [bank, likes] = ['.group:nth-child(1)', '.group:nth-child(2)'];
   await sees(live, `${likes} h2`, 'AP likes/');
-  await sees(live, `${bank} .verdict`, /n1 refuses: 1 of 3 in reach/);
-  await sees(live, `${likes} .verdict`, /Every side takes writes\. They differ by up to \d+ keys/);
+  await sees(live, `${bank} .verdict`, /No quorum on n1: 1 of 3 voters reachable/);
+  await sees(live, `${likes} .verdict`,
+    /All sides accept writes\. Replicas have diverged on up to \d+ keys?/);
   for (const [key, mode, other] of [['likes/k1', 'AP', 'CP'], ['bank/k1', 'CP', 'AP']]) {
     await live.locator('#key').fill(key);
     await live.locator(card(`${mode} n1`)).waitFor();
@@ -300,8 +312,8 @@ await test('keys of both modes in one cluster: each half live and in the report'
   check((await over) === 0, 'a promise was broken');
   const report = await (await browser.newContext()).newPage();
   await report.goto(`file://${directory}/compare-7.html`);
-  await sees(report, bank, /n1 refuses: 1 of 3 in reach/);
-  await sees(report, likes, 'Every side takes writes.');
+  await sees(report, bank, /No quorum on n1: 1 of 3 voters reachable/);
+  await sees(report, likes, 'All sides accept writes.');
   rmSync(directory, { recursive: true });
 });
 
