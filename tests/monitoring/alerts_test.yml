@@ -13,8 +13,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: n1}
             exp_annotations:
-              summary: "n1 refuses writes: it reaches no majority"
-              description: "capstan status shows the sides. A restart does not help; the network may."
+              summary: "n1 has no quorum and is refusing writes"
+              description: "Run capstan status and check the network. A restart will not help."
   - interval: 1m
     input_series:
       - {series: 'capstan_conflicts_total{instance="n1",rule="lww"}', values: '7x5 9x30'}
@@ -28,8 +28,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1, rule: lww}
             exp_annotations:
-              summary: "n1: 2 writes lost to others in 10 minutes"
-              description: "Their values are kept: capstan conflicts, capstan restore ID."
+              summary: "n1: 2 LWW conflicts in 10 min"
+              description: "Recover lost values with capstan conflicts and capstan restore ID."
       - {eval_time: 11m, alertname: CapstanBehind}
       - {eval_time: 5m, alertname: CapstanLabActive}
       - eval_time: 9m
@@ -37,8 +37,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1}
             exp_annotations:
-              summary: "n1: the lab cuts links here"
-              description: "capstan lab heal, if nobody means it."
+              summary: "n1: fault injection is active"
+              description: "If this is unintended, run capstan lab heal."
   - interval: 1m
     input_series:
       - {series: 'up{job="capstan",instance="n1"}', values: '1x5 0x5'}
@@ -58,35 +58,35 @@ tests:
         alertname: CapstanDown
         exp_alerts:
           - exp_labels: {severity: critical, instance: n1, job: capstan}
-            exp_annotations: {summary: "n1 does not answer"}
+            exp_annotations: {summary: "n1 is down"}
       - eval_time: 8m
         alertname: CapstanCommitStalls
         exp_alerts:
           - exp_labels: {severity: critical, instance: n1}
             exp_annotations:
               summary: "n1: nothing has been committed for 30s"
-              description: "There is a leader, and writes do not come back: a slow disk, or large packets that are lost on the way."
+              description: "Check for a slow disk or dropped large packets (path MTU)."
       - eval_time: 8m
         alertname: CapstanDiskFull
         exp_alerts:
           - exp_labels: {severity: critical, instance: n1}
-            exp_annotations: {summary: "n1 refuses writes: its disk is nearly full"}
+            exp_annotations: {summary: "n1 is refusing writes: its disk is nearly full"}
       - eval_time: 8m
         alertname: CapstanCopiesDiffer
         exp_alerts:
           - exp_labels: {severity: critical, instance: n1}
             exp_annotations:
-              summary: "n1: the same history with other contents, or a key that came back after its delete"
-              description: "A copy is damaged. Keep its disk, and see docs/operations.md."
+              summary: "n1: replica digest mismatch, or a deleted key reappeared"
+              description: "A replica is corrupted. Preserve its disk and see docs/operations.md."
       - eval_time: 8m
         alertname: CapstanBehind
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1}
-            exp_annotations: {summary: "n1 (AP) lacks writes that are 1m 30s old"}
+            exp_annotations: {summary: "n1 (AP) lags by up to 1m 30s"}
       - eval_time: 8m
         alertname: CapstanUnknownOutcomes
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1}
             exp_annotations:
-              summary: "n1 could not say of 3 requests whether they were applied"
-              description: "capstan outcome ID settles each of them."
+              summary: "n1: 3 unknown outcomes"
+              description: "Run capstan outcome ID to learn whether each write was applied."

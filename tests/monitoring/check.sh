@@ -35,7 +35,7 @@ valid() { # mode
 }
 # Once the demo stands, and has said all that a dashboard shows, it leaves both here, and goes.
 cat >"$dir/asks" <<END
-while ! grep -q 'see it' "$dir/demo"; do sleep 0.05; done
+while ! grep -q '#token=' "$dir/demo"; do sleep 0.05; done
 echo 'lab cut n1 / n2,n3'
 for said in 'cp refused: no quorum' 'ap ok (local)'; do
   echo "use \${said%% *}"
