@@ -84,7 +84,7 @@ std::vector<ApiAnswer> ApiClient::ask_all(const std::vector<ApiCall>& calls) {
     answers[i].at = calls[i].at;
     if (calls[i].at.tls && !state_->tls) {
       answers[i].failure = ApiAnswer::Failure::kTls;
-      answers[i].why = "it takes TLS only: use https:// in --endpoints";
+      answers[i].why = "the node requires TLS; use https:// in --endpoints";
       --waiting;
       continue;
     }

@@ -27,9 +27,9 @@ void say(const char* text) { (void)!::write(STDERR_FILENO, text, std::strlen(tex
 
 void begin_anew(const char* why) {
   if (root < 0 || on_hold) return;
-  say("capstan serve: the base is damaged: ");
+  say("capstan serve: the LMDB backend is corrupted: ");
   say(why);
-  say(". It is set aside, and the other members fill this copy anew.\n");
+  say(". Quarantining it and rebuilding this replica from its peers.\n");
   mark_damaged(root, why);
   sigset_t none;
   sigemptyset(&none);
@@ -45,7 +45,7 @@ std::array<Caught, 3> caught{{{SIGSEGV}, {SIGBUS}, {SIGABRT}}};
 
 // Returns to what has crashed, which crashes again, as if nobody had looked.
 void on_crash(int signal) {
-  if (inside_base()) begin_anew("reading it ended in a crash");
+  if (inside_base()) begin_anew("the process crashed while reading it");
   for (const Caught& each : caught) {
     if (each.signal == signal) ::sigaction(signal, &each.before, nullptr);
   }

@@ -95,7 +95,7 @@ std::optional<std::vector<Endpoint>> Cli::endpoints(int* exit) const {
     out.push_back(*at);
   }
   if (out.empty()) {
-    *exit = usage("--endpoints names no address.");
+    *exit = usage("--endpoints is empty; expected HOST:PORT,...");
     return std::nullopt;
   }
   return out;
@@ -155,7 +155,7 @@ std::optional<std::vector<KeyspaceRule>> Cli::ap_keyspaces(const std::vector<Pee
     break;
   }
   if (found.empty() && one) {
-    complain("there is no AP keyspace " + printable(wanted) + "; capstan keyspace list names all.");
+    complain("AP keyspace " + printable(wanted) + " not found; see capstan keyspace list.");
     *exit = kExitNotFound;
     return std::nullopt;
   }
@@ -174,12 +174,12 @@ std::optional<ApiAnswer> Cli::ask(const std::string& method, const std::string& 
     if (found == list->end()) {
       std::vector<std::string> names;
       for (const PeerStatus& member : *list) names.push_back(member.name);
-      *exit = usage("no member is called " + name + "; there are " + listed(names) + ".");
+      *exit = usage("unknown member " + name + "; the members are " + listed(names) + ".");
       return std::nullopt;
     }
     const std::optional<Endpoint> at = client_address(*found);
     if (!at) {
-      *exit = usage("nobody has said yet where " + name + " takes clients; use --endpoints.");
+      *exit = usage("the client address of " + name + " is not known yet; use --endpoints.");
       return std::nullopt;
     }
     targets = {*at};
@@ -239,7 +239,7 @@ std::optional<ApiAnswer> Cli::log_in(const Endpoint& at) {
       AuthenticateRequest{user.substr(0, colon), flags_.has("password") ? flags_.text("password")
                                                  : colon != std::string::npos
                                                      ? user.substr(colon + 1)
-                                                     : read_secret("password of " + user + ": ")};
+                                                     : read_secret("Password for " + user + ": ")};
   ApiAnswer answer = client_->ask({at, "POST", "/api/v1/kv", net::encode_api_request(request)});
   if (const auto* login = std::get_if<AuthenticateResult>(&answer.reply.body)) {
     client_->set_token(login->token);
@@ -260,24 +260,25 @@ int Cli::unreachable(const ApiAnswer& answer, bool is_write) const {
   switch (answer.failure) {
     case ApiAnswer::Failure::kNone:
     case ApiAnswer::Failure::kNobody:
-      reply.detail = "nobody answers at " + where + " (" + answer.why +
-                     "). Nothing was sent. Is a node running there? Try --endpoints=HOST:PORT.";
+      reply.detail = "cannot connect to " + where + " (" + answer.why +
+                     "). The request was not sent. Check that the node is running, or set "
+                     "--endpoints=HOST:PORT.";
       break;
     case ApiAnswer::Failure::kTls:
-      reply.detail = where + ": " + answer.why + ". Nothing was sent.";
+      reply.detail = where + ": " + answer.why + ". The request was not sent.";
       break;
     case ApiAnswer::Failure::kForeign:
-      reply.detail = "what answers at " + where + " is not a Capstan node: " + answer.why + ".";
+      reply.detail = "the server at " + where + " is not a Capstan node: " + answer.why + ".";
       break;
     case ApiAnswer::Failure::kSilent:
-      reply.detail = "no answer from " + where + ": " + answer.why + ".";
+      reply.detail = "no response from " + where + ": " + answer.why + ".";
       if (is_write) {
         reply.outcome = Outcome::kUnknown;
         reply.reason = Reason::kTimeout;
-        reply.detail = "unknown: " + reply.detail +
-                       " It was this command that gave up; the write may still be applied. Look "
-                       "with capstan get before you repeat it, or ask by its --request-id: "
-                       "capstan outcome --of-request.";
+        reply.detail =
+            "unknown: " + reply.detail +
+            " The client stopped waiting, but the write may still be applied. Before retrying, "
+            "check with capstan get, or pass its --request-id to capstan outcome --of-request.";
         code = kExitUnknown;
       }
       break;
@@ -314,10 +315,12 @@ std::string Cli::elsewhere(const ApiAnswer& answer) {
   for (std::size_t i = 0; i < theirs.size(); ++i) {
     const auto* other = status_in(theirs[i].reply.body);
     if (other != nullptr && other->alone_for < 0)
-      return "Elsewhere it works: --node " + names[i] + ". ";
+      return "Another node is available: --node " + names[i] + ". ";
     if (theirs[i].failure == ApiAnswer::Failure::kSilent && silent.empty()) silent = names[i];
   }
-  return silent.empty() ? "" : "The other side may work: --node " + silent + ". ";
+  return silent.empty()
+             ? ""
+             : "The other side of the partition may be available: --node " + silent + ". ";
 }
 
 namespace {
@@ -353,7 +356,7 @@ int Cli::say_written(const ApiAnswer& answer, const std::string& what) {
     const bool told = reply.outcome == Outcome::kOkLocal && reply.detail.starts_with("ok");
     print(outcome_sign(reply.outcome, out_) + (told ? reply.detail : success(answer, what)));
     if (verbose()) {
-      talk("answered by " + to_text(answer.at) + " in " + duration_text(answer.took));
+      talk("served by " + to_text(answer.at) + " in " + duration_text(answer.took));
     }
   }
   return kExitDone;
@@ -376,7 +379,8 @@ int Cli::refuse(const ApiAnswer& answer, bool is_read) {
   const bool misses_others = reply.reason == Reason::kNoQuorum || reply.reason == Reason::kNoLeader;
   if (misses_others && text.find("--node") == std::string::npos) {
     complain(elsewhere(answer) +
-             (is_read ? "What this node has: --stale." : "Old values here: capstan get --stale."));
+             (is_read ? "For a local, possibly stale read, use --stale."
+                      : "For a local, possibly stale read, use capstan get --stale."));
   }
   return code;
 }

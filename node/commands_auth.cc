@@ -53,14 +53,14 @@ AuthRequest with_password(Cli& cli, Action action, const std::string& word) {
   AuthRequest request{.action = action, .user = word.substr(0, colon)};
   if (cli.flags().on("no-password")) return request;
   request.secret = colon != std::string::npos ? word.substr(colon + 1)
-                                              : read_secret("password of " + request.user + ": ");
+                                              : read_secret("Password for " + request.user + ": ");
   return request;
 }
 
 int set_password(Cli& cli, Action action, const std::string& word, const std::string& done) {
   AuthRequest request = with_password(cli, action, word);
   if (request.secret.empty() && !cli.flags().on("no-password")) {
-    return cli.usage("no password was given; --no-password makes a user who shows a certificate.");
+    return cli.usage("a password is required; use --no-password for a certificate-only user.");
   }
   const std::string name = request.user;
   return carry_out(cli, std::move(request), done + name);
@@ -79,9 +79,9 @@ std::string permissions_text(const AuthResult& result) {
     access.resize(11, ' ');
     text += access + printable(range.key);
     if (range.end == std::string(1, '\0')) {
-      text += "  and all behind it";
+      text += "  and all later keys";
     } else if (!range.end.empty() && range.end == end_of_prefix(range.key)) {
-      text += "  and all that start so";
+      text += "  and all keys with this prefix";
     } else if (!range.end.empty()) {
       text += "  up to " + printable(range.end);
     }
@@ -99,10 +99,11 @@ int auth_command(Args args) {
   const std::string verb = words.size() == 1 ? words[0] : "";
   if (verb == "enable") {
     return carry_out(*cli, {.action = Action::kEnable},
-                     "auth is on: whoever asks must log in (--user=NAME)");
+                     "authentication enabled: clients must log in (--user=NAME)");
   }
   if (verb == "disable") {
-    return carry_out(*cli, {.action = Action::kDisable}, "auth is off: anybody may do anything");
+    return carry_out(*cli, {.action = Action::kDisable},
+                     "authentication disabled: all clients have full access");
   }
   if (verb == "status") {
     return look(*cli, {.action = Action::kStatus}, [](const AuthResult& result) {
@@ -110,7 +111,7 @@ int auth_command(Args args) {
              std::to_string(result.revision);
     });
   }
-  return cli->usage("knows: enable, disable, status.");
+  return cli->usage("expected a subcommand: enable, disable or status.");
 }
 
 int user_command(Args args) {
@@ -125,7 +126,7 @@ int user_command(Args args) {
     const std::string& name = words[1];
     if (verb == "add") return set_password(*cli, Action::kAddUser, name, "added ");
     if (verb == "password") {
-      return set_password(*cli, Action::kSetPassword, name, "new password of ");
+      return set_password(*cli, Action::kSetPassword, name, "changed the password of ");
     }
     if (verb == "show") return look(*cli, {.action = Action::kUser, .user = name}, lines_of);
     if (verb == "delete") {
@@ -141,8 +142,8 @@ int user_command(Args args) {
                      words[1] + (grants ? " has" : " no longer has") + " the role " + words[2]);
   }
   return cli->usage(
-      "knows: list, add NAME[:PASSWORD], delete NAME, password NAME, show NAME, grant NAME ROLE, "
-      "revoke NAME ROLE.");
+      "expected one of: list, add NAME[:PASSWORD], delete NAME, password NAME, show NAME, grant "
+      "NAME ROLE, revoke NAME ROLE.");
 }
 
 int role_command(Args args) {
@@ -165,21 +166,23 @@ int role_command(Args args) {
                        (verb == "add" ? "added " : "deleted ") + words[1]);
     }
   }
-  const auto access = std::ranges::find(kAccessWords, words.size() > 2 ? words[2] : "");
+  const auto access =
+      std::ranges::find(kAccessWords, words.size() > 2 ? ascii_lower(words[2]) : "");
   if (verb == "grant" && words.size() >= 4 && words.size() <= 5 && access != kAccessWords.end()) {
     AuthRequest request{.action = Action::kGrantPermission, .role = words[1]};
     request.permission = {static_cast<Permission::Kind>(access - kAccessWords.begin()),
                           range_of(*cli, std::span(words).subspan(3))};
-    return carry_out(*cli, std::move(request), words[1] + " may " + words[2] + " that");
+    return carry_out(*cli, std::move(request),
+                     words[1] + " was granted " + std::string(*access) + " permission");
   }
   if (verb == "revoke" && words.size() >= 3 && words.size() <= 4) {
     AuthRequest request{.action = Action::kRevokePermission, .role = words[1]};
     request.permission.range = range_of(*cli, std::span(words).subspan(2));
-    return carry_out(*cli, std::move(request), words[1] + " may no longer do that");
+    return carry_out(*cli, std::move(request), words[1] + " no longer has this permission");
   }
   return cli->usage(
-      "knows: list, add NAME, delete NAME, show NAME, grant NAME read|write|readwrite KEY [END], "
-      "revoke NAME KEY [END].");
+      "expected one of: list, add NAME, delete NAME, show NAME, grant NAME read|write|readwrite "
+      "KEY [END], revoke NAME KEY [END].");
 }
 
 }  // namespace capstan::node

@@ -62,7 +62,9 @@ class NewFile {
 int backup_command(Args args) {
   auto cli = Cli::open("backup", args);
   if (!cli) return cli.error();
-  if (cli->words().size() != 1) return cli->usage("wants a file to write: capstan backup FILE");
+  if (cli->words().size() != 1) return cli->usage("expected an output file: capstan backup FILE");
+  const auto path = expand_home(cli->words()[0], process_environment());
+  if (!path) return cli->usage("cannot expand " + cli->words()[0] + ": HOME is not set.");
   int exit = kExitDone;
   const auto there = cli->ask("GET", "/api/v1/status", "", &exit);  // also logs in
   if (!there) return exit;
@@ -74,7 +76,7 @@ int backup_command(Args args) {
       if (rule.mode == Mode::kAp) left_out.push_back(printable(rule.prefix));
     }
   }
-  NewFile file(cli->words()[0]);
+  NewFile file(*path);
   if (!file.trouble().empty()) return cli->usage(file.trouble());
 
   net::Loop loop;
@@ -109,23 +111,24 @@ int backup_command(Args args) {
   });
   loop.run();
   if (!broken.empty() || !refusal.empty() || size == 0) {
-    cli->complain("no backup: " + (!broken.empty() ? broken
-                                   : !refusal.empty()
-                                       ? refusal
-                                       : "this node gives none (AP mode has none yet)"));
+    cli->complain("backup failed: " +
+                  (!broken.empty() ? broken
+                   : !refusal.empty()
+                       ? refusal
+                       : "the node sent no data (AP mode does not support backups)"));
     return broken.empty() ? kExitRefused : kExitUnreachable;
   }
   file.keep();
   if (!file.trouble().empty()) {
-    cli->complain("no backup: " + file.trouble());
+    cli->complain("backup failed: " + file.trouble());
     return kExitNo;
   }
-  cli->talk(cli->words()[0] + ": " + std::to_string(size) + " bytes of " + to_text(there->at) +
-            ". It becomes a cluster by capstan restore-backup.");
+  cli->talk(*path + ": " + std::to_string(size) + " bytes saved from " + to_text(there->at) +
+            ". Restore it with capstan restore-backup.");
   if (!left_out.empty()) {
     cli->complain(
-        "NOT IN IT: the keys of " + listed(left_out) +
-        ". A backup is of one revision, and AP keyspaces have none; capstan help backup.");
+        "WARNING: the backup excludes the keys under " + listed(left_out) +
+        ". AP keyspaces have no cluster-wide revision to back up; see capstan help backup.");
   }
   if (cli->json()) {
     const Json done{

@@ -32,32 +32,34 @@ std::string writes_around(const KeyspaceRule& rule) {
 std::string certificate(const KeyspaceRule& rule, bool holds,
                         const std::vector<PeerStatus>& members) {
   const bool cp = rule.mode == Mode::kCp;
-  std::string out = printable(rule.prefix) + (holds ? " is in " : " was in ") +
-                    std::string(to_text(rule.mode)) + " mode, epoch " +
-                    std::to_string(rule.epoch.value) + ", after epoch " +
-                    std::to_string(rule.proof.from.value) +
-                    (cp ? ", in the log since revision " : " and revision ") +
-                    std::to_string(rule.proof.revision.value) + (cp ? ".\n" : " of the log.\n");
+  std::string out =
+      printable(rule.prefix) + (holds ? " is in " : " was in ") + std::string(to_text(rule.mode)) +
+      " mode, epoch " + std::to_string(rule.epoch.value) + ", previous epoch " +
+      std::to_string(rule.proof.from.value) +
+      (cp ? ", in the Raft log since revision " : ", cutover at revision ") +
+      std::to_string(rule.proof.revision.value) + (cp ? ".\n" : " of the Raft log.\n");
   std::string names;
   for (const CopyReport& copy : rule.proof.copies) {
     names += (names.empty() ? "" : ", ") + member_name(copy.member, members);
   }
   if (!cp && !rule.handed_over) {
-    out += "It serves. Not every node has its copy yet; capstan keyspace show " +
-           printable(rule.prefix) + " says which.";
+    out +=
+        "The keyspace is serving requests, but some replicas are still being copied; see capstan "
+        "keyspace show " +
+        printable(rule.prefix) + " for details.";
   } else if (names.empty()) {
-    out += "There were no keys to move.";
+    out += "There were no keys to migrate.";
   } else {
     if (cp) {
       out += std::to_string(rule.proof.rows) + (rule.proof.rows == 1 ? " row was" : " rows were") +
-             " carried over. ";
+             " migrated. ";
     }
     const CopyReport& copy = rule.proof.copies.front();
-    out += "The copies of " + names + " were equal: " + copy.digest;
-    if (!copy.vector.empty()) out += "\nThe cut: " + copy.vector;
+    out += "The replicas on " + names + " had the same digest: " + copy.digest;
+    if (!copy.vector.empty()) out += "\nCutover point: " + copy.vector;
   }
   if (rule.proof.siblings_dropped > 0) {
-    out += "\nSiblings dropped for a later one: " + std::to_string(rule.proof.siblings_dropped);
+    out += "\nOlder siblings discarded: " + std::to_string(rule.proof.siblings_dropped);
   }
   return out + "\n" + owed_text(rule, members) + writes_around(rule);
 }
@@ -73,8 +75,7 @@ WriteCounts writes_since(Cli& cli, Epoch epoch, const std::vector<PeerStatus>& m
       const auto rule = std::ranges::find(said->rules, epoch, &KeyspaceRule::epoch);
       if (rule != said->rules.end()) all = sum(all, rule->proof.after);
     } else if (!one.member.witness) {
-      cli.talk("The writes since are without those of " + one.member.name +
-               ": no answer from there.");
+      cli.talk("The \"after\" counts exclude " + one.member.name + ", which did not respond.");
     }
   }
   return all;
@@ -121,7 +122,7 @@ int print_certificates(Cli& cli, const std::string& prefix, Epoch only) {
     const bool holds = rule.epoch == kept->rules.back().epoch;
     out += (out.empty() ? "" : "\n") + certificate(rule, holds, *members);
   }
-  cli.print(out.empty() ? printable(prefix) + " is in the mode it was created in." : out);
+  cli.print(out.empty() ? printable(prefix) + " has not changed mode since it was created." : out);
   return kExitDone;
 }
 

@@ -15,7 +15,7 @@ namespace {
 std::string short_failure(const ApiAnswer& answer) {
   switch (answer.failure) {
     case ApiAnswer::Failure::kNobody:
-      return "nobody there";
+      return "unreachable";
     case ApiAnswer::Failure::kForeign:
       return "not Capstan";
     case ApiAnswer::Failure::kTls:
@@ -30,7 +30,9 @@ std::string short_failure(const ApiAnswer& answer) {
 int status_command(Args args) {
   auto cli = Cli::open("status", args);
   if (!cli) return cli.error();
-  if (!cli->words().empty()) return cli->usage("takes no words; --node=NAME asks one node only.");
+  if (!cli->words().empty()) {
+    return cli->usage("expected no arguments; use --node=NAME to query one node.");
+  }
   return show_status(*cli, {});
 }
 
@@ -63,6 +65,8 @@ int show_status(Cli& cli, Epoch keyspace) {
       json += (json.empty() ? "" : ",") + one.answer.json;
     } else {
       view.why = one.at ? short_failure(one.answer) : "address unknown";
+      // Scripts match the values that --plain prints.
+      if (cli.plain() && view.why == "unreachable") view.why = "nobody there";
     }
     views.push_back(std::move(view));
   }
@@ -87,7 +91,7 @@ struct Plan {
 };
 using Planned = std::expected<Plan, std::string>;  // or what is wrong with the words
 
-constexpr char kSooner[] = ", then it heals by itself; sooner: capstan lab heal";
+constexpr char kSooner[] = "; to heal earlier, run: capstan lab heal";
 
 std::string words_from(const Cli& cli, std::size_t first) {
   std::string text;
@@ -101,7 +105,7 @@ Planned plan_cut(const Cli& cli, const std::string& verb, const std::vector<std:
       verb == "cut" ? net::parse_cut(text, names) : net::parse_oneway(text, names);
   if (!cut) return std::unexpected(cut.error().context);
   Plan plan{.notes = cut->notes,
-            .done = "cut for " + duration_text(cli.flags().micros("for")) + kSooner};
+            .done = "partitioned for " + duration_text(cli.flags().micros("for")) + kSooner};
   for (const std::string& name : names) {
     net::LabCommand command;
     command.kind = Kind::kDrop;
@@ -126,8 +130,8 @@ Planned plan_hindrance(const Cli& cli, const std::string& verb,
       delays || digits ? parse_duration(amount, delays ? kMillisecond : 1).value_or(-1) : -1;
   const std::string form = verb + (delays ? " 100ms" : " 20%");
   if (number < 0) {
-    return std::unexpected(verb + " wants to know how much, and between whom: capstan lab " + form +
-                           " n1 / n2");
+    return std::unexpected(verb + " requires an amount and the affected nodes: capstan lab " +
+                           form + " n1 / n2");
   }
   const Result<net::Cut> cut = net::parse_cut(words_from(cli, 2), names, form);
   if (!cut) return std::unexpected(cut.error().context);
@@ -144,10 +148,10 @@ Planned plan_hindrance(const Cli& cli, const std::string& verb,
     plan.commands.push_back(std::move(command));
   }
   const std::string lasts = " for " + duration_text(cli.flags().micros("for")) + kSooner;
-  plan.done = number == 0 ? "no " + verb + " there any more"
+  plan.done = number == 0 ? "removed the injected " + verb + " from these links"
               : delays
-                  ? "frames come " + std::to_string(number / kMillisecond) + " ms later" + lasts
-                  : std::to_string(number) + " % of frames are lost" + lasts;
+                  ? "delaying frames by " + std::to_string(number / kMillisecond) + " ms" + lasts
+                  : std::to_string(number) + "% frame loss" + lasts;
   return plan;
 }
 
@@ -158,10 +162,12 @@ std::expected<std::vector<std::string>, std::string> nodes_from(
   const std::vector<std::string> hit(
       cli.words().begin() + static_cast<std::ptrdiff_t>(std::min(first, cli.words().size())),
       cli.words().end());
-  if (hit.empty()) return std::unexpected(verb + " whom? capstan lab " + verb + " " + names[0]);
+  if (hit.empty()) {
+    return std::unexpected(verb + " requires a node name: capstan lab " + verb + " " + names[0]);
+  }
   for (const std::string& name : hit) {
     if (std::ranges::find(names, name) == names.end()) {
-      return std::unexpected("no node is called \"" + name + "\"; there are " + listed(names));
+      return std::unexpected("unknown node \"" + name + "\"; the members are " + listed(names));
     }
   }
   return hit;
@@ -172,10 +178,8 @@ Planned plan_disk(const Cli& cli, const std::vector<std::string>& names) {
   const std::string amount = cli.words().size() > 1 ? cli.words()[1] : "";
   const std::int64_t by = parse_duration(amount, kMillisecond).value_or(-1);
   if (by < 0) {
-    return std::unexpected(
-        "disk wants to know how much longer a write takes, and whose: capstan lab "
-        "disk 200ms " +
-        names[0]);
+    return std::unexpected("disk requires a write delay and a node name: capstan lab disk 200ms " +
+                           names[0]);
   }
   const auto hit = nodes_from(cli, 2, "disk 200ms", names);
   if (!hit) return std::unexpected(hit.error());
@@ -187,9 +191,9 @@ Planned plan_disk(const Cli& cli, const std::vector<std::string>& names) {
     command.delay = by;
     command.for_micros = cli.flags().micros("for");
   }
-  plan.done = by == 0 ? "no disk is slower any more"
-                      : "each write to disk takes " + std::to_string(by / kMillisecond) +
-                            " ms longer for " + duration_text(cli.flags().micros("for")) + kSooner;
+  plan.done = by == 0 ? "removed the injected disk delay"
+                      : "delaying disk writes by " + std::to_string(by / kMillisecond) +
+                            " ms for " + duration_text(cli.flags().micros("for")) + kSooner;
   return plan;
 }
 
@@ -205,8 +209,8 @@ Planned plan_blow(const Cli& cli, const std::string& verb, const std::vector<std
   }
   const bool one = hit->size() == 1;
   plan.done = listed(*hit) + (verb == "kill" ? (one ? " is down" : " are down")
-                              : one          ? " stands still"
-                                             : " stand still");
+                              : one          ? " is paused"
+                                             : " are paused");
   return plan;
 }
 
@@ -220,7 +224,7 @@ Planned plan_lab(const Cli& cli, const std::string& verb, const std::vector<Peer
   const bool heals = verb == "heal";
   return Plan{.commands = std::vector<net::LabCommand>(members.size(),
                                                        {.kind = heals ? Kind::kHeal : Kind::kShow}),
-              .done = heals ? "healed: all links are as they should be" : ""};
+              .done = heals ? "healed: injected network and disk faults removed" : ""};
 }
 
 std::string describe_faults(const std::string& name, const std::vector<net::LabFault>& faults) {
@@ -243,14 +247,15 @@ int lab_command(Args args) {
   if (std::ranges::find(kVerbs, verb) == std::end(kVerbs)) {
     const auto near = nearest(verb, kVerbs);
     return cli->usage(
-        (verb.empty() ? "wants a verb" : "no verb \"" + verb + "\"") +
-        (near ? "; did you mean " + *near + "?" : ": cut n1 / n2,n3; heal; capstan help lab."));
+        (verb.empty() ? "expected a subcommand" : "unknown subcommand \"" + verb + "\"") +
+        (near ? "; did you mean " + *near + "?"
+              : "; try cut n1 or heal, or see capstan help lab."));
   }
   int exit = kExitDone;
   const auto members = cli->members(&exit);
   if (!members) return exit;
 
-  if (cli->flags().micros("for") <= 0) return cli->usage("--for must be more than nothing.");
+  if (cli->flags().micros("for") <= 0) return cli->usage("--for must be greater than 0.");
   Planned plan = plan_lab(*cli, verb, *members);
   if (!plan) return cli->usage(plan.error());
   std::vector<std::string> bodies;
@@ -265,13 +270,14 @@ int lab_command(Args args) {
   for (const Asked& one : asked) {
     if (one.answer.failure != ApiAnswer::Failure::kNone) {
       ++missing;
-      cli->complain("note: " + one.member.name + " was not told: " +
+      cli->complain("note: " + one.member.name + " did not confirm the command: " +
                     (one.at ? short_failure(one.answer) : "its client address is unknown") + ".");
       continue;
     }
     if (one.answer.reply.outcome == Outcome::kFailed) {
-      cli->complain(one.member.name + " refused it." +
-                    (verb == "show" ? "" : " Others may have done it: capstan lab show, heal."));
+      cli->complain(
+          one.member.name + " refused the command." +
+          (verb == "show" ? "" : " Other nodes may have applied it; see capstan lab show."));
       return cli->refuse(one.answer, false);
     }
     json += (json.empty() ? "" : ",") + one.answer.json;

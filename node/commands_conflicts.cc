@@ -75,8 +75,8 @@ std::optional<std::multimap<std::string, Conflict>> all_conflicts(Cli& cli, std:
     dropped += dropped_here;
   }
   if (!missing.empty()) {
-    cli.talk("(without what " + listed({missing.begin(), missing.end()}) +
-             " noted: no answer from there)");
+    cli.talk("(incomplete: the conflict log of " + listed({missing.begin(), missing.end()}) +
+             " could not be read)");
   }
   return all;
 }
@@ -96,7 +96,9 @@ Micros now() {
 int conflicts_command(Args args) {
   auto cli = Cli::open("conflicts", args);
   if (!cli) return cli.error();
-  if (cli->words().size() > 1) return cli->usage("wants no more than one key.");
+  if (cli->words().size() > 1) {
+    return cli->usage("expected at most one key: capstan conflicts [KEY]");
+  }
   int exit = kExitDone;
   std::uint64_t dropped = 0;
   const auto all = all_conflicts(*cli, dropped, &exit);
@@ -129,10 +131,10 @@ int conflicts_command(Args args) {
                  one->loser_id);
     }
   }
-  if (shown.empty()) cli->talk("(no write was lost to one that did not know of it)");
-  if (!shown.empty()) cli->talk("(capstan restore ID brings one back, as a new write)");
+  if (shown.empty()) cli->talk("(no write was lost to a concurrent write)");
+  if (!shown.empty()) cli->talk("(capstan restore ID reapplies a lost write as a new write)");
   if (dropped > 0) {
-    cli->talk("(of " + std::to_string(dropped) + " older ones only the ids are kept)");
+    cli->talk("(older conflicts with only their IDs retained: " + std::to_string(dropped) + ")");
   }
   return kExitDone;
 }
@@ -142,8 +144,7 @@ int restore_lost_command(Args args) {
   if (!cli) return cli.error();
   if (cli->words().size() != 1) {
     return cli->usage(
-        "wants the id of a lost write: capstan restore n1:3:17 (capstan conflicts "
-        "lists them).");
+        "expected the ID of a lost write: capstan restore n1:3:17 (see capstan conflicts).");
   }
   int exit = kExitDone;
   std::uint64_t dropped = 0;
@@ -151,27 +152,27 @@ int restore_lost_command(Args args) {
   if (!all) return exit;
   const auto [found, end] = all->equal_range(cli->words()[0]);
   if (found == end) {
-    cli->complain("no conflict was lost by " + printable(cli->words()[0]) +
-                  "; capstan conflicts lists those that were.");
+    cli->complain("write " + printable(cli->words()[0]) +
+                  " is not in the conflict log; see capstan conflicts.");
     return kExitNotFound;
   }
   const Conflict& lost = found->second;
   if (std::next(found) != end) {
-    return cli->usage("several keyspaces have lost a write of this id, of " + row_text(lost.key) +
-                      " and of " + row_text(std::next(found)->second.key) +
-                      ": say which, --keyspace=PREFIX. Nothing changed.");
+    return cli->usage("this write ID exists in several keyspaces, for the keys " +
+                      row_text(lost.key) + " and " + row_text(std::next(found)->second.key) +
+                      ". Select one with --keyspace=PREFIX. Nothing changed.");
   }
   if (is_element(lost.key)) {
-    cli->complain("it is a field of a hash: put it back with redis-cli, HSET " +
-                  row_text(lost.key) + " " + value_of(lost.loser_value, lost.loser_deletes));
+    cli->complain("cannot restore a hash field; use HSET in redis-cli for " + row_text(lost.key) +
+                  " " + value_of(lost.loser_value, lost.loser_deletes));
     return kExitUsage;
   }
   RequestBody again = PutRequest{.key = lost.key, .value = lost.loser_value};
   if (lost.loser_deletes) again = DeleteRangeRequest{.range = {lost.key, ""}};
   const auto answer = cli->ask(std::move(again), &exit);
   if (!answer) return exit;
-  return cli->say_written(*answer, row_text(lost.key) + " is " +
-                                       value_of(lost.loser_value, lost.loser_deletes) + " again");
+  return cli->say_written(*answer, row_text(lost.key) + " restored to " +
+                                       value_of(lost.loser_value, lost.loser_deletes));
 }
 
 }  // namespace capstan::node

@@ -24,16 +24,16 @@ std::string ago(Micros wall) {
 
 std::string line_of(const ExplainResult::Part& part) {
   if (part.what == "value" && part.id.empty()) {
-    return printable(part.value) + "  from before its keyspace was in AP mode";
+    return printable(part.value) + "  written before the keyspace switched to AP mode";
   }
   if (part.what == "value") {
     return printable(part.value) + "  written " + ago(part.wall) + by(part.id);
   }
   if (part.what == "deleted") return "(deleted)  " + ago(part.wall) + by(part.id);
-  if (part.what == "counted") return part.value + "  added by one node" + by(part.id);
-  if (part.what == "ends") return "ends in " + part.value + " s" + by(part.id);
-  if (part.what == "stays") return "stays, whatever else was said" + by(part.id);
-  return part.what + " of " + part.value;
+  if (part.what == "counted") return part.value + "  net increments from one node" + by(part.id);
+  if (part.what == "ends") return "expires in " + part.value + " s" + by(part.id);
+  if (part.what == "stays") return "no expiry (overrides concurrent TTLs)" + by(part.id);
+  return part.what + " of size " + part.value;
 }
 
 using Parts = std::vector<std::pair<std::string, std::string>>;
@@ -53,7 +53,7 @@ Parts told_of(const ExplainResult& result) {
 int explain_command(Args args) {
   auto cli = Cli::open("explain", args);
   if (!cli) return cli.error();
-  if (cli->words().size() != 1) return cli->usage("wants one key.");
+  if (cli->words().size() != 1) return cli->usage("expected one key: capstan explain KEY");
   int exit = kExitDone;
   const auto members = cli->members_to_ask(&exit);
   if (!members) return exit;
@@ -98,22 +98,24 @@ int explain_command(Args args) {
     const auto& [names, view] = seen;
     std::string who;
     for (const std::string& name : names) who += (who.empty() ? "" : " ") + name;
-    if (view.parts.empty()) cli->print(who + "  nothing");
+    if (view.parts.empty()) cli->print(who + "  (not found)");
     for (const ExplainResult::Part& part : view.parts) cli->print(who + "  " + line_of(part));
   }
-  if (views.size() > 1) cli->talk("(the nodes differ; they agree once they hear each other)");
+  if (views.size() > 1) {
+    cli->talk("(the replicas differ; they converge once they can reach each other)");
+  }
   for (const auto& [id, conflict] : lost) {
     cli->print("lost  " + (conflict.loser_deletes ? "(deleted)" : printable(conflict.loser_value)) +
-               "  written " + ago(conflict.loser_wall) + "  " + id + ", to " + conflict.winner_id);
+               "  written " + ago(conflict.loser_wall) + "  " + id + ", overwritten by " +
+               conflict.winner_id);
   }
   if (!lost.empty()) {
     cli->talk(
-        "(of writes that had not seen each other the one with the later clock stays; capstan "
-        "restore "
-        "ID brings another back)");
+        "(the concurrent write with the latest timestamp wins; capstan restore ID reapplies a lost "
+        "write)");
   }
-  if (!silent.empty()) cli->talk("(no answer from " + listed(silent) + ")");
-  if (!found) cli->talk("(the key is not there, and no node remembers why)");
+  if (!silent.empty()) cli->talk("(no response from " + listed(silent) + ")");
+  if (!found) cli->talk("(key not found, and no node has a tombstone or conflict for it)");
   return found ? kExitDone : kExitNotFound;
 }
 

@@ -26,7 +26,8 @@ int heal_report_command(Args args) {
     const auto [end, wrong] = std::from_chars(word.data(), word.data() + word.size(), back);
     const bool number = wrong == std::errc() && end == word.data() + word.size() && back > 0;
     if (!number || cli->words().size() > 1) {
-      return cli->usage("wants no more than a number: 1 is the latest cut, 2 the one before.");
+      return cli->usage(
+          "expected at most one positive number: 1 is the latest partition, 2 the previous one.");
     }
   }
   int exit = kExitDone;
@@ -43,28 +44,29 @@ int heal_report_command(Args args) {
       return cli->refuse(*everybody.refused(), true);
     }
     nothing(*cli,
-            "nothing to report: in CP mode only a majority accepts writes, in one order, so a cut "
-            "leaves nothing that would have to be merged");
+            "nothing to report: in CP mode only the majority side accepts writes, so there is "
+            "nothing to merge after a partition");
     return kExitDone;
   }
   if (!everybody.anybody()) {
-    cli->complain("no answer from " + listed(everybody.silent()) +
-                  ": nobody says what it accepted.");
+    cli->complain("no response from " + listed(everybody.silent()) +
+                  ": cannot read any write ledger.");
     return kExitUnreachable;
   }
   if (cuts.size() < back) {
-    std::string why = cuts.empty() ? "nothing to report: no member has been out of reach"
-                                   : "that far back no cut is kept, only the latest " +
+    std::string why = cuts.empty() ? "nothing to report: no member has been unreachable"
+                                   : "no record of that partition; partitions on record: " +
                                          std::to_string(cuts.size());
-    for (const std::string& name : everybody.silent()) why += "; " + name + " does not answer";
+    for (const std::string& name : everybody.silent()) why += "; " + name + " is unreachable";
     nothing(*cli, why);
     return cuts.empty() && back == 1 ? kExitDone : kExitNotFound;
   }
   const HealReport report = everybody.report(cuts[cuts.size() - back]);
   cli->print(cli->json() ? json_of(report) : cli->plain() ? plain_of(report) : text_of(report));
   if (!report.cut.settled) {
-    cli->talk(report.cut.ended == 0 ? "(it goes on: what became of them may still change)"
-                                    : "(not all copies have met yet: this may still change)");
+    cli->talk(report.cut.ended == 0
+                  ? "(the partition is ongoing; these counts may change)"
+                  : "(the replicas have not converged yet; these counts may change)");
   }
   return report.broken() ? kExitUnaccounted : kExitDone;
 }

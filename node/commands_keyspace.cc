@@ -36,9 +36,10 @@ std::optional<KeyspaceRule> find_rule(Cli& cli, const std::string& prefix, int* 
     if (!prefix.empty() && rule.prefix == prefix) return rule;
     if (!rule.prefix.empty()) known += (known.empty() ? "" : ", ") + printable(rule.prefix);
   }
-  cli.complain(!if_none.empty() ? if_none
-                                : "there is no keyspace " + printable(prefix) + "; there are " +
-                                      (known.empty() ? "none" : known) + ".");
+  cli.complain(!if_none.empty()
+                   ? if_none
+                   : "unknown keyspace " + printable(prefix) +
+                         "; existing keyspaces: " + (known.empty() ? "none" : known) + ".");
   *exit = if_none.empty() ? kExitNotFound : kExitRefused;
   return std::nullopt;
 }
@@ -48,7 +49,7 @@ std::string merge_of(const KeyspaceRule& rule) {
 }
 
 std::string name_of(const Cli& cli, const KeyspaceRule& rule) {
-  return rule.prefix.empty() && !cli.plain() ? "all others" : printable(rule.prefix);
+  return rule.prefix.empty() && !cli.plain() ? "(default)" : printable(rule.prefix);
 }
 
 int list(Cli& cli) {
@@ -104,7 +105,7 @@ int scores(Cli& cli) {
     for (const std::uint64_t count : one.second) rows.back().push_back(std::to_string(count));
   }
   cli.print(table(cli, std::move(rows), {2, 3, 4, 5}));
-  if (!silent.empty()) cli.talk("Without those of " + silent + ": no answer from there.");
+  if (!silent.empty()) cli.talk("The counts exclude " + silent + ", which did not respond.");
   return kExitDone;
 }
 
@@ -129,26 +130,30 @@ std::optional<KeyspaceRule> wanted_rule(Cli& cli, const std::string& prefix, int
     *exit = cli.usage(why + " Nothing changed.");
     return std::nullopt;
   };
+  const auto invalid = [&](std::string_view flag, std::string_view expected) {
+    return wrong(cli.flags().invalid(flag, expected).sentence);
+  };
   const std::string mode = cli.flags().text("mode");
-  if (mode != "ap" && mode != "cp") return wrong("needs --mode=cp or --mode=ap.");
+  if (mode.empty()) return wrong("--mode=cp or --mode=ap is required.");
+  if (mode != "ap" && mode != "cp") return invalid("mode", "cp or ap");
   KeyspaceRule rule{.prefix = prefix, .mode = mode == "ap" ? Mode::kAp : Mode::kCp};
   bool good = true;
   const auto merge = word_of<MergeRule>(cli, "merge", kMergeWords, good);
   if (!good || merge == MergeRule::kNone || (merge && rule.mode == Mode::kCp)) {
-    return wrong("--merge is lww or counter, of an AP keyspace.");
+    return wrong("--merge must be lww or counter, and requires --mode=ap.");
   }
   rule.merge = merge.value_or(rule.mode == Mode::kAp ? MergeRule::kLww : MergeRule::kNone);
   rule.durability = word_of<Durability>(cli, "durability", kDurabilityWords, good);
   if (!good || (rule.durability && rule.mode == Mode::kCp)) {
     return wrong(
-        "--durability is sync, interval or none, of an AP keyspace; all keys in CP mode share one "
-        "log.");
+        "--durability must be sync, interval or none, and requires --mode=ap: all CP keyspaces "
+        "share one Raft log.");
   }
   rule.siblings = word_of<SiblingRule>(cli, "siblings", kSiblingWords, good);
-  if (!good) return wrong("--siblings is refuse, latest or keep.");
+  if (!good) return invalid("siblings", "refuse, latest or keep");
   if (cli.flags().has("types")) {
     const auto types = key_types_of(cli.flags().text("types"));
-    if (!types) return wrong("--types are some of " + capstan::to_text(~KeyTypes()) + ".");
+    if (!types) return invalid("types", "one or more of " + capstan::to_text(~KeyTypes()));
     rule.types = *types;
   }
   return rule;
@@ -165,8 +170,8 @@ bool take_without(Cli& cli, KeyspaceRule& rule, int* exit) {
     const std::string name = names.substr(at, end - at);
     const auto member = std::ranges::find(*members, name, &PeerStatus::name);
     if (member == members->end()) {
-      *exit = cli.usage("--without names members, and " + printable(name) +
-                        " is none. Nothing changed; capstan members names them.");
+      *exit = cli.usage("--without: unknown member " + printable(name) +
+                        "; see capstan members. Nothing changed.");
       return false;
     }
     rule.without.push_back(member->id);
@@ -180,7 +185,7 @@ bool confirmed(const Cli& cli, const std::string& prefix) {
   if (cli.flags().has("confirm")) return cli.flags().text("confirm") == prefix;
   if (!cli.out_ink().terminal || cli.json()) return false;
   cli.talk("This deletes the keys under " + printable(prefix) +
-           " on every node. Type the prefix to go on:");
+           " on every node. Type the prefix to confirm:");
   std::string typed;
   return std::getline(std::cin, typed) && typed == prefix;
 }
@@ -189,7 +194,8 @@ int drop(Cli& cli, const KeyspaceRule& rule) {
   const std::string name = printable(rule.prefix);
   const bool loses = rule.mode == Mode::kAp;
   if (loses && !confirmed(cli, rule.prefix)) {
-    return cli.usage("drop deletes its keys: say --confirm=" + name + ". Nothing changed.");
+    return cli.usage("drop deletes every key of an AP keyspace and requires --confirm=" + name +
+                     ". Nothing changed.");
   }
   int exit = kExitDone;
   const KeyspaceRequest request{.action = KeyspaceRequest::Action::kDrop,
@@ -198,14 +204,14 @@ int drop(Cli& cli, const KeyspaceRule& rule) {
   if (!answer) return exit;
   if (answer->reply.outcome != Outcome::kOk) return cli.refuse(*answer, false);
   return done(cli, *answer,
-              loses ? name + " is gone, with its keys"
-                    : name + " is no keyspace any more; its keys stay, in CP mode");
+              loses ? name + " was dropped and its keys were deleted"
+                    : name + " was dropped; its keys remain in CP mode");
 }
 
 int show(Cli& cli, const KeyspaceRule& rule) {
   if (!cli.json() && !cli.plain()) {
     cli.print(printable(rule.prefix) + ": " + std::string(to_text(rule.mode)) +
-              (rule.merge == MergeRule::kNone ? "" : ", merges by " + merge_of(rule)) +
+              (rule.merge == MergeRule::kNone ? "" : ", merge rule " + merge_of(rule)) +
               (rule.siblings ? ", siblings: " + std::string(to_text(*rule.siblings)) : "") +
               ", epoch " + std::to_string(rule.epoch.value) + "\n");
     int exit = kExitDone;
@@ -222,14 +228,14 @@ int show(Cli& cli, const KeyspaceRule& rule) {
 
 std::string way_out(const std::string& missing) {
   return "--without=" + missing +
-         " returns all the same; what was written there alone is then kept aside until somebody "
-         "merges it.";
+         " forces the switch; unreplicated writes on excluded members are kept as orphans until "
+         "you merge or drop them.";
 }
 
 // What the node asked has of these keys that keeps them from that mode, as a table; empty: nothing.
 std::string obstacles_text(Cli& cli, const KeyspaceRule& wanted, int* exit) {
   constexpr std::size_t kShown = 20;
-  std::vector<TableRow> rows{{"KEY", "IN THE WAY"}};
+  std::vector<TableRow> rows{{"KEY", "BLOCKED BECAUSE"}};
   std::size_t more = 0;
   for (KeyspaceRequest ask{.action = KeyspaceRequest::Action::kObstacles, .rule = wanted};;) {
     const auto answer = cli.ask(ask, exit);
@@ -301,15 +307,13 @@ int dry_run(Cli& cli, const KeyspaceRule& rule, const KeyspaceRule& wanted) {
   const std::string missing = out_of_reach(cli, wanted, *members, &few);
   const std::string name = printable(rule.prefix);
   if (rule.mode == into) {
-    cli.print(name + " has that mode already. Nothing would change.");
+    cli.print(name + " is already in that mode. Nothing would change.");
   } else if (few) {
     cli.print(name + " would stay in " + std::string(to_text(rule.mode)) +
-              " mode: no majority of the nodes is there to agree on it. Out of reach: " + missing);
+              " mode: no quorum. Unreachable: " + missing);
     return kExitRefused;
   } else if (into == Mode::kCp && !missing.empty()) {
-    cli.print(name +
-              " would stay in AP mode: out of reach, and perhaps with writes that the others "
-              "lack: " +
+    cli.print(name + " would stay in AP mode. Unreachable members may have unreplicated writes: " +
               missing + ". " + way_out(missing));
     return kExitRefused;
   } else if (const std::string keys = obstacles_text(cli, wanted, &exit); !keys.empty()) {
@@ -318,10 +322,10 @@ int dry_run(Cli& cli, const KeyspaceRule& rule, const KeyspaceRule& wanted) {
   } else if (exit != kExitDone) {
     return exit;
   } else {
-    cli.print(
-        name + " would change into " + std::string(to_text(into)) +
-        " mode; its writes wait a moment." +
-        (missing.empty() ? " Every node answers." : " Out of reach, to follow later: " + missing));
+    cli.print(name + " would switch to " + std::string(to_text(into)) +
+              " mode; writes would pause briefly." +
+              (missing.empty() ? " All required nodes are reachable."
+                               : " Unreachable nodes would catch up later: " + missing));
   }
   return kExitDone;
 }
@@ -346,14 +350,14 @@ int say_why_it_stays(Cli& cli, const KeyspaceRule& begun) {
   const std::string keys = obstacles_text(cli, wanted_by(begun), &exit);
   std::string why = printable(begun.prefix) + " stays in " + (in_ap ? "AP" : "CP") + " mode: ";
   if (!keys.empty()) {
-    why += "these keys have no place in the other. Nothing was lost.\n" + keys;
+    why += "these keys block the switch. No data was lost.\n" + keys;
   } else if (in_ap) {
     why +=
-        "not every node said in time what it holds; the leader's log says more. Nothing was lost. "
-        "--without=NAME returns without a member that is away, and keeps aside what was written "
-        "there alone.";
+        "not every node reported its state in time; see the leader's server log. No data was lost. "
+        "--without=NAME excludes an unreachable member and keeps its unreplicated writes as "
+        "orphans.";
   } else {
-    why += "a key hung on a lease meanwhile. Nothing was lost.";
+    why += "a key was attached to a lease during the switch. No data was lost.";
   }
   cli.complain(why);
   return exit;
@@ -365,10 +369,9 @@ int see_it_through(Cli& cli, const KeyspaceRule& begun) {
   const auto members = cli.members(&exit);
   if (!members) return exit;
   // One that is created within an AP keyspace is there as long as it is on its way out of that.
-  const std::string not_created =
-      printable(begun.prefix) +
-      " was not created: not every node said what it has of its keys, or they have no place in CP "
-      "mode. Nothing was lost.";
+  const std::string not_created = printable(begun.prefix) +
+                                  " was not created: a node did not report its state, or some keys "
+                                  "cannot be migrated to CP mode. No data was lost.";
   auto rule = std::optional(begun);
   // True once `wanted` holds; false: it took too long, or nobody answers any more.
   const auto wait = [&](auto within, auto wanted) {
@@ -388,9 +391,9 @@ int see_it_through(Cli& cli, const KeyspaceRule& begun) {
       if (!keys.empty()) cli.complain(keys);
       return exit;
     }
-    cli.complain(printable(begun.prefix) + " is still on its way into " +
+    cli.complain(printable(begun.prefix) + " is still switching to " +
                  std::string(to_text(begun.next_mode())) +
-                 " mode; capstan keyspace list says how it ended.");
+                 " mode; check the result with capstan keyspace list.");
     return kExitUnknown;
   }
   // Into a group of its own it goes by way of the log.
@@ -416,8 +419,8 @@ int create(Cli& cli, const std::string& prefix) {
   if (rule && rule->is_changing()) return see_it_through(cli, *rule);
   return done(cli, *answer,
               printable(prefix) + (wanted->mode == Mode::kCp
-                                       ? " is consistent: refused where no majority is"
-                                       : " is available: every node takes writes"));
+                                       ? " created in CP mode: writes require a quorum"
+                                       : " created in AP mode: every node accepts writes"));
 }
 
 }  // namespace
@@ -426,7 +429,8 @@ int switch_mode_command(Args args) {
   auto cli = Cli::open("switch-mode", args);
   if (!cli) return cli.error();
   if (cli->words().size() != 1) {
-    return cli->usage("wants a keyspace and its new mode: capstan switch-mode likes/ --mode=cp.");
+    return cli->usage(
+        "expected a keyspace and its new mode: capstan switch-mode likes/ --mode=cp.");
   }
   int exit = kExitDone;
   auto wanted = wanted_rule(*cli, cli->words()[0], &exit);
@@ -464,8 +468,8 @@ int keyspace_command(Args args) {
                                              "orphans", "merge-orphans", "drop-orphans"};
   if ((verb != "create" && !about_one.contains(verb)) || words.size() != 2) {
     return cli->usage(
-        "knows: list, scores, create PREFIX --mode=cp|ap, and of one PREFIX show, certificates, "
-        "drop, orphans, merge-orphans, drop-orphans.");
+        "expected one of: list, scores, create PREFIX --mode=cp|ap, "
+        "show|certificates|drop|orphans|merge-orphans|drop-orphans PREFIX.");
   }
   if (verb == "create") return create(*cli, words[1]);
   int exit = kExitDone;
@@ -476,7 +480,7 @@ int keyspace_command(Args args) {
   if (verb == "drop") return drop(*cli, *rule);
   if (verb == "orphans") return list_orphans(*cli, *rule);
   if (verb == "drop-orphans" && !confirmed(*cli, rule->prefix)) {
-    return cli->usage("drop-orphans forgets writes that were acknowledged: say --confirm=" +
+    return cli->usage("drop-orphans discards acknowledged writes and requires --confirm=" +
                       printable(rule->prefix) + ". Nothing changed.");
   }
   return settle_orphans(*cli, *rule, verb == "merge-orphans");

@@ -25,7 +25,7 @@ std::string view_note(const ApiAnswer& answer, bool found, const std::string& al
   const std::string age = reply.age_at_least > 0
                               ? ", at least " + duration_text(reply.age_at_least) + " old"
                               : std::string{};
-  if (!found) return "(not here as of revision " + revision + age + alone + ")";
+  if (!found) return "(not found at revision " + revision + age + alone + ")";
   if (!age.empty()) return "(as of revision " + revision + age + ")";
   if (!alone.empty()) return "(" + alone.substr(2) + ")";
   return {};
@@ -42,7 +42,7 @@ std::string alone_note(Cli& cli, const ApiAnswer& answer) {
     if (!peer.self && !peer.reachable) missing.push_back(peer.name);
   }
   if (missing.empty()) return {};
-  return "; " + status->name + "'s view, " + listed(missing) + " not heard for " +
+  return "; " + status->name + "'s view, " + listed(missing) + " unreachable for " +
          duration_text(status->alone_for);
 }
 
@@ -57,11 +57,11 @@ constexpr std::int64_t kPageKeys = 1000;
 
 void say_details(Cli& cli, const ApiAnswer& answer, const std::vector<KeyValue>& kvs) {
   for (const KeyValue& kv : kvs) {
-    cli.talk(printable(kv.key) + ": created at " + std::to_string(kv.create_revision.value) +
-             ", changed at " + std::to_string(kv.mod_revision.value) + ", version " +
+    cli.talk(printable(kv.key) + ": create revision " + std::to_string(kv.create_revision.value) +
+             ", mod revision " + std::to_string(kv.mod_revision.value) + ", version " +
              std::to_string(kv.version));
   }
-  cli.talk("answered by " + to_text(answer.at) + " in " + duration_text(answer.took));
+  cli.talk("served by " + to_text(answer.at) + " in " + duration_text(answer.took));
 }
 
 }  // namespace
@@ -71,12 +71,15 @@ int put_command(Args args) {
   if (!cli) return cli.error();
   if (cli->words().size() != 2) {
     return cli->usage(
-        "wants a key and a value: capstan put KEY VALUE (a value of - is read from "
-        "standard input).");
+        "expected a key and a value: capstan put KEY VALUE (use - to read the value from standard "
+        "input).");
   }
   const std::string lease = cli->flags().text("lease");
   const auto id = lease.empty() ? std::optional<std::int64_t>(0) : id_of_text(lease);
-  if (!id) return cli->usage("--lease=" + lease + " is no id of a lease; capstan lease list.");
+  if (!id) {
+    return cli->usage("--lease=" + lease +
+                      " is not a hexadecimal lease ID; see capstan lease list.");
+  }
   int exit = kExitDone;
   const auto answer =
       cli->ask(PutRequest{.key = cli->words()[0],
@@ -89,7 +92,7 @@ int put_command(Args args) {
 int del_command(Args args) {
   auto cli = Cli::open("del", args);
   if (!cli) return cli.error();
-  if (cli->words().size() != 1) return cli->usage("wants one key: capstan del KEY [--prefix]");
+  if (cli->words().size() != 1) return cli->usage("expected one key: capstan del KEY [--prefix]");
   int exit = kExitDone;
   const auto answer = cli->ask(DeleteRangeRequest{.range = range_of(*cli)}, &exit);
   if (!answer) return exit;
@@ -108,12 +111,12 @@ int compact_command(Args args) {
   const auto read = std::from_chars(word.data(), word.data() + word.size(), revision);
   if (word.empty() || read.ec != std::errc{} || read.ptr != word.data() + word.size()) {
     return cli->usage(
-        "wants a revision: capstan compact REVISION (capstan status --json says where the store "
-        "is).");
+        "expected a revision: capstan compact REVISION (capstan status --json shows the current "
+        "revision).");
   }
   int exit = kExitDone;
   const auto answer = cli->ask(CompactRequest{revision, cli->flags().on("physical")}, &exit);
-  return answer ? cli->say_written(*answer, "history begins at " + word) : exit;
+  return answer ? cli->say_written(*answer, "compacted to revision " + word) : exit;
 }
 
 int get_command(Args args) {
@@ -121,7 +124,7 @@ int get_command(Args args) {
   if (!cli) return cli.error();
   const bool prefix = cli->flags().on("prefix");
   if (cli->words().size() != 1 && !(prefix && cli->words().empty())) {
-    return cli->usage("wants one key: capstan get KEY [--prefix] [--stale]");
+    return cli->usage("expected one key: capstan get KEY [--prefix] [--stale]");
   }
   RangeRequest range;
   range.range = range_of(*cli);

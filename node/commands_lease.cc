@@ -1,6 +1,5 @@
 // capstan lease grant, revoke, keep-alive, show, list.
 #include <algorithm>
-#include <charconv>
 #include <chrono>
 #include <string>
 #include <thread>
@@ -24,17 +23,20 @@ int say(Cli& cli, const ApiAnswer& answer, const std::string& result, const std:
 
 int gone(Cli& cli, const ApiAnswer& answer, std::int64_t id) {
   if (cli.json()) cli.print(answer.json);
-  cli.talk("lease " + id_text(id) + " is not there: it ended, or never was");
+  cli.talk("lease " + id_text(id) + " not found: it expired, was revoked or never existed");
   return kExitNotFound;
 }
 
 int grant(Cli& cli) {
   const std::string word = cli.words().size() == 2 ? cli.words()[1] : "";
   LeaseGrantRequest request;
-  const auto read = std::from_chars(word.data(), word.data() + word.size(), request.ttl);
-  if (word.empty() || read.ec != std::errc{} || read.ptr != word.data() + word.size() ||
-      request.ttl <= 0) {
-    return cli.usage("grant wants a time to live in seconds: capstan lease grant 60");
+  const Micros duration = parse_duration(word, kSecond).value_or(0);
+  // An integer too large for a duration still goes to the server, whose error states the limit.
+  request.ttl = integer_value(word).value_or(duration % kSecond == 0 ? duration / kSecond : 0);
+  if (request.ttl <= 0) {
+    return cli.usage(
+        "grant requires a positive TTL in whole seconds, such as 60 or 1m30s: capstan lease grant "
+        "60");
   }
   int exit = kExitDone;
   const auto answer = cli.ask(request, &exit);
@@ -43,9 +45,9 @@ int grant(Cli& cli) {
   if (result == nullptr) return cli.refuse(*answer, false);
   const std::string id = id_text(result->id);
   return say(cli, *answer, id,
-             "granted for " + std::to_string(result->ttl) +
-                 " s. Put keys under it: capstan put KEY VALUE --lease=" + id +
-                 ". It lives on: capstan lease keep-alive " + id);
+             "granted with a TTL of " + std::to_string(result->ttl) +
+                 " s. Attach keys: capstan put KEY VALUE --lease=" + id +
+                 ". Renew it: capstan lease keep-alive " + id);
 }
 
 int revoke(Cli& cli, std::int64_t id) {
@@ -54,7 +56,7 @@ int revoke(Cli& cli, std::int64_t id) {
   if (!answer) return exit;
   return say(cli, *answer,
              outcome_sign(answer->reply.outcome, cli.out_ink()) +
-                 "revoked, and its keys deleted, revision " +
+                 "revoked the lease and deleted its keys, revision " +
                  std::to_string(answer->reply.header.revision.value),
              "");
 }
@@ -118,15 +120,16 @@ int lease_command(Args args) {
   static constexpr std::string_view kVerbs[] = {"grant", "revoke", "keep-alive", "show", "list"};
   if (std::ranges::find(kVerbs, verb) == std::end(kVerbs)) {
     const auto near = nearest(verb, kVerbs);
-    return cli->usage((verb.empty() ? "wants a verb" : "no verb \"" + verb + "\"") +
-                      (near ? "; did you mean " + *near + "?"
-                            : ": grant TTL; revoke ID; keep-alive ID; show ID; list."));
+    return cli->usage(
+        (verb.empty() ? "expected a subcommand" : "unknown subcommand \"" + verb + "\"") +
+        (near ? "; did you mean " + *near + "?"
+              : "; use grant TTL, revoke ID, keep-alive ID, show ID or list."));
   }
   if (verb == "grant") return grant(*cli);
   if (verb == "list") return list_leases(*cli);
   const auto id = cli->words().size() == 2 ? id_of_text(cli->words()[1]) : std::nullopt;
   if (!id) {
-    return cli->usage(verb + " wants the id of a lease, as `capstan lease list` shows them.");
+    return cli->usage(verb + " requires a hexadecimal lease ID; see capstan lease list.");
   }
   if (verb == "revoke") return revoke(*cli, *id);
   return verb == "show" ? show(*cli, *id) : keep_alive(*cli, *id);

@@ -41,9 +41,9 @@ int list_members(Cli& cli) {
     std::string peer = member.peer_address;
     peer.resize(std::max<std::size_t>(peer.size(), 22), ' ');
     out += name + std::string(width + 2 - name.size(), ' ') + peer + "  " +
-           (clients.empty() ? "not heard of yet" : clients) +
+           (clients.empty() ? "not known yet" : clients) +
            (member.state == "joining" ? "  (joining)"
-            : member.learner          ? "  (does not vote)"
+            : member.learner          ? "  (learner)"
             : member.witness          ? "  (witness: votes, holds no data)"
                                       : "") +
            "\n";
@@ -71,7 +71,7 @@ std::optional<PeerStatus> find(Cli& cli, const std::string& word, int* exit) {
     if (id && member.id.value == static_cast<std::uint64_t>(*id)) return member;
     known += (known.empty() ? "" : ", ") + called(member);
   }
-  cli.complain("no member is called " + word + "; there are " + known + ".");
+  cli.complain("unknown member " + word + "; the members are " + known + ".");
   *exit = kExitNotFound;
   return std::nullopt;
 }
@@ -96,12 +96,13 @@ int add(Cli& cli, const std::string& address) {
   MemberChangeRequest request{.action = MemberAction::kAdd, .member = {}, .peer = peer_of(address)};
   request.learner = learner;
   request.witness = witness;
-  return carry_out(
-      cli, request,
-      "added: the " + std::string(witness ? "witness" : "member") + " at " + request.peer +
-          (learner ? " learns; promote it when it is there" : " votes once it is in step") +
-          ". Start it: capstan serve --name=NAME " + (witness ? "--witness=NAME " : "") +
-          "--initial-cluster-state=existing ...");
+  return carry_out(cli, request,
+                   "added: the " + std::string(witness ? "witness" : "member") + " at " +
+                       request.peer +
+                       (learner ? " is a learner; promote it once it has caught up"
+                                : " becomes a voter once it has caught up") +
+                       ". Start it: capstan serve --name=NAME " +
+                       (witness ? "--witness=NAME " : "") + "--initial-cluster-state=existing ...");
 }
 
 // What is removed does not come back: its id is not used again.
@@ -109,18 +110,20 @@ bool confirmed(const Cli& cli, const PeerStatus& member) {
   const std::string name = called(member);
   if (cli.flags().has("confirm")) return cli.flags().text("confirm") == name;
   if (!cli.out_ink().terminal || cli.json()) return false;
-  cli.talk("This removes " + name + " for good. Type its name to go on:");
+  cli.talk("This removes " + name + " permanently. Type its name to confirm:");
   std::string typed;
   return std::getline(std::cin, typed) && typed == name;
 }
 
 int remove(Cli& cli, const PeerStatus& member) {
   if (!confirmed(cli, member)) {
-    return cli.usage("remove is for good: say --confirm=" + called(member) + ". Nothing changed.");
+    return cli.usage("removal is permanent and requires --confirm=" + called(member) +
+                     ". Nothing changed.");
   }
   MemberChangeRequest request{.action = MemberAction::kRemove, .member = member.id};
   request.force = cli.flags().on("force");
-  return carry_out(cli, request, "removed " + called(member) + "; stop it, if it still runs");
+  return carry_out(cli, request,
+                   "removed " + called(member) + "; stop its process if it is still running");
 }
 
 }  // namespace
@@ -136,20 +139,21 @@ int members_command(Args args) {
   const bool knows = verb == "remove" || verb == "promote" || verb == "update" || verb == "lead";
   if (!knows || words.size() != wanted) {
     return cli->usage(
-        "knows: list, add HOST:PORT, remove NAME, promote NAME, update NAME HOST:PORT, lead NAME.");
+        "expected one of: list, add HOST:PORT, remove NAME, promote NAME, update NAME HOST:PORT, "
+        "lead NAME.");
   }
   int exit = kExitDone;
   const auto member = find(*cli, words[1], &exit);
   if (!member) return exit;
   if (verb == "remove") return remove(*cli, *member);
   if (verb == "lead") {
-    return carry_out(*cli, MoveLeaderRequest{member->id}, called(*member) + " leads");
+    return carry_out(*cli, MoveLeaderRequest{member->id}, called(*member) + " is now the leader");
   }
   MemberChangeRequest request{.action = MemberAction::kPromote, .member = member->id};
-  if (verb == "promote") return carry_out(*cli, request, called(*member) + " votes");
+  if (verb == "promote") return carry_out(*cli, request, called(*member) + " is now a voter");
   request.action = MemberAction::kUpdate;
   request.peer = peer_of(words[2]);
-  return carry_out(*cli, request, called(*member) + " is at " + request.peer);
+  return carry_out(*cli, request, called(*member) + " now has the peer address " + request.peer);
 }
 
 }  // namespace capstan::node

@@ -42,8 +42,9 @@ std::string owed_text(const KeyspaceRule& rule, const std::vector<PeerStatus>& m
   for (const MemberId member : rule.without) {
     names += (names.empty() ? "" : ", ") + member_name(member, members);
   }
-  return "It returned without " + names +
-         ", which will say what it alone had once it is back: capstan keyspace orphans " +
+  return "The switch to CP mode excluded " + names +
+         ", whose unreplicated writes will be listed after reconnection: capstan keyspace "
+         "orphans " +
          printable(rule.prefix) + ".\n";
 }
 
@@ -58,8 +59,8 @@ std::string orphans_text(Cli& cli, const KeyspaceRule& rule, int* exit) {
     ++counts[orphan.member];
   }
   for (const auto& [member, count] : counts) {
-    out += member_name(member, *members) + " alone had " + std::to_string(count) +
-           (count == 1 ? " row" : " rows") + " of it: capstan keyspace orphans " +
+    out += member_name(member, *members) + " has " + std::to_string(count) +
+           (count == 1 ? " orphaned row" : " orphaned rows") + ": capstan keyspace orphans " +
            printable(rule.prefix) + ".\n";
   }
   return out;
@@ -76,7 +77,7 @@ int list_orphans(Cli& cli, const KeyspaceRule& rule) {
     return kExitDone;
   }
   const auto& orphans = std::get<KeyspacesResult>(answer->reply.body).orphans;
-  std::vector<TableRow> rows{{"MEMBER", "KEY", "WHAT", "VALUE"}};
+  std::vector<TableRow> rows{{"MEMBER", "KEY", "CHANGE", "VALUE"}};
   for (const Orphan& orphan : orphans) {
     rows.push_back(row_of(orphan, member_name(orphan.member, *members)));
   }
@@ -85,7 +86,7 @@ int list_orphans(Cli& cli, const KeyspaceRule& rule) {
   const std::string owed = owed_text(rule, *members);
   if (!owed.empty()) cli.talk(owed);
   if (orphans.empty() && owed.empty()) {
-    cli.talk("Nothing is parked of " + printable(rule.prefix) + ".");
+    cli.talk("No orphaned writes in " + printable(rule.prefix) + ".");
   }
   return kExitDone;
 }
@@ -108,11 +109,12 @@ int settle_orphans(Cli& cli, const KeyspaceRule& rule, bool merges) {
   const std::size_t stay = std::get<KeyspacesResult>(left->reply.body).orphans.size();
   const std::string name = printable(rule.prefix);
   if (!merges) {
-    cli.print("What members alone had of " + name + " is forgotten.");
+    cli.print("The orphaned writes in " + name + " were discarded.");
   } else if (stay == 0) {
-    cli.print("All that members alone had is in " + name + ".");
+    cli.print("All orphaned writes were merged into " + name + ".");
   } else {
-    cli.print("What members alone had is in " + name + ", but for what others have written since.");
+    cli.print("Orphaned writes were merged into " + name +
+              ", except for keys modified since the switch.");
     return list_orphans(cli, rule);
   }
   return kExitDone;

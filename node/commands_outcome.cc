@@ -14,8 +14,7 @@ int outcome_command(Args args) {
   if (cli->words().size() == 1) request.write = cli->words()[0];
   if (cli->words().size() > 1 || request.write.empty() == request.of_request.empty()) {
     return cli->usage(
-        "wants the id of one write, as its answer said it: capstan outcome n1:3:1204, or "
-        "--of-request=ID.");
+        "expected either one write ID (capstan outcome n1:3:1204) or --of-request=ID.");
   }
   int exit = kExitDone;
   const auto answer = cli->ask(request, &exit);
@@ -31,9 +30,9 @@ int outcome_command(Args args) {
                   (result->revision ? ", revision " + std::to_string(result->revision.value) : "")
         : result->fate == Fate::kNotApplied
             ? outcome_sign(Outcome::kFailed, cli->out_ink()) +
-                  "not applied, and never will be; safe to write again"
+                  "not applied, and never will be; safe to retry"
             : outcome_sign(Outcome::kUnknown, cli->out_ink()) +
-                  "too long ago to be known; look at the key");
+                  "the outcome is no longer retained; read the key to check");
   }
   return applied ? kExitDone : result->fate == Fate::kNotApplied ? kExitRefused : kExitUnknown;
 }

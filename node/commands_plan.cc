@@ -15,7 +15,8 @@ int plan_command(Args args) {
   if (!cli) return cli.error();
   const std::string verb = cli->words().empty() ? "" : cli->words()[0];
   if (verb != "cut" && verb != "oneway")
-    return cli->usage("wants a cut: capstan plan cut n1 / n2,n3, or plan oneway n1 n2");
+    return cli->usage(
+        "expected a partition: capstan plan cut n1 / n2,n3, or capstan plan oneway n1 n2");
   int exit = kExitDone;
   const auto answer = cli->ask("GET", "/api/v1/status", "", &exit);
   if (!answer) return exit;

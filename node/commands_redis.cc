@@ -42,7 +42,7 @@ int run(Cli& cli, std::vector<std::string> args) {
   if (!answer) return exit;
   const auto* done = std::get_if<TxnResult>(&answer->reply.body);
   if (done == nullptr || done->responses.empty()) {
-    return cli.say_written(*answer, "done before under this request id");
+    return cli.say_written(*answer, "already applied with this request ID");
   }
   const auto* result = std::get_if<DataResult>(&done->responses[0].result);
   const auto* problem = result == nullptr ? nullptr : std::get_if<DataError>(&result->value);
@@ -64,7 +64,7 @@ int run(Cli& cli, std::vector<std::string> args) {
 int incr_command(Args args) {
   auto cli = Cli::open("incr", args);
   if (!cli) return cli.error();
-  if (cli->words().size() != 1) return cli->usage("wants one key: capstan incr KEY [--by=N]");
+  if (cli->words().size() != 1) return cli->usage("expected one key: capstan incr KEY [--by=N]");
   return run(*cli, {"incrby", cli->words()[0], std::to_string(cli->flags().number("by"))});
 }
 
@@ -74,9 +74,8 @@ int redis_command(Args args) {
   std::vector<std::string> words = cli->words();
   if (words.empty()) {
     return cli->usage(
-        "wants a command on numbers or collections: capstan redis SADD basket apple; others are "
-        "for "
-        "redis-cli.");
+        "expected a Redis data command: capstan redis SADD basket apple. Use redis-cli for other "
+        "commands.");
   }
   std::ranges::transform(words[0], words[0].begin(), [](char c) {
     return static_cast<char>(c >= 'A' && c <= 'Z' ? c + 32 : c);

@@ -26,28 +26,35 @@ int restore_command(Args args) {
   from.data_dir = parsed->text("from-data-dir");
   const std::vector<std::string> words = std::exchange(parsed->words, {});
   if (words.size() + (from.data_dir.empty() ? 0 : 1) != 1) {
-    return refuse("say what to restore from: a backup file, or --from-data-dir=DIR.", kExitUsage);
+    return refuse("expected one source: a backup file or --from-data-dir=DIR.", kExitUsage);
   }
-  if (!words.empty()) from.backup = words[0];
+  if (!words.empty()) {
+    const auto path = expand_home(words[0], process_environment());
+    if (!path) return refuse("cannot expand " + words[0] + ": HOME is not set.", kExitUsage);
+    from.backup = *path;
+  }
   auto config = serve_config(*parsed);
   if (!config) return refuse(config.error().sentence, kExitUsage);
   if (config->mode != Mode::kCp) {
-    return refuse("in AP mode no majority can be lost: start a node on an empty directory.",
-                  kExitUsage);
+    return refuse(
+        "--mode=cp is required. To rebuild an AP node from its peers, start it with an empty data "
+        "directory.",
+        kExitUsage);
   }
   if (config->joins) {
-    return refuse("it makes a new cluster: list its members, this one included.", kExitUsage);
+    return refuse("a restore creates a new cluster: list all its members, including this node.",
+                  kExitUsage);
   }
   if (std::ranges::any_of(config->members, &ConfiguredMember::witness)) {
     return refuse(
-        "restore the members with data, without --witness; it is added afterwards: capstan members "
-        "add HOST:PORT --as-witness.",
+        "--witness is not allowed. Restore the data members first, then run capstan members add "
+        "HOST:PORT --as-witness.",
         kExitUsage);
   }
   if (!from.data_dir.empty() && config->members.size() > 1) {
     return refuse(
-        "from a data directory it makes a cluster of one: list this node alone. The "
-        "others join it afterwards, on empty directories (--join).",
+        "--from-data-dir creates a single-node cluster: list only this node. Add the others "
+        "afterwards with --join and empty data directories.",
         kExitUsage);
   }
   const auto done = restore(from, *config);
@@ -59,20 +66,21 @@ int restore_command(Args args) {
       static_cast<unsigned long long>(done->head.last.term.value),
       static_cast<unsigned long long>(done->head.last.index.value),
       id_text(done->head.cluster).c_str(), id_text(done->cluster).c_str());
-  std::string talk = "What the old cluster acknowledged after that is not in it.";
+  std::string talk = "Writes acknowledged after that revision are not included.";
   if (!from.data_dir.empty()) {
-    talk += " This member may have been behind: writes that only the lost majority had are lost. " +
+    talk += " This member may have been lagging: writes that were not replicated to it are lost. " +
             std::to_string(done->entries) +
-            " entries of its log lay behind its last checkpoint; the last of them may have been "
-            "answered as unknown.";
+            " Raft log entries were replayed after its last checkpoint; the latest may be writes "
+            "whose outcome was unknown.";
   }
   if (!done->left_out.empty()) {
-    talk += " Nor are the keys of " + listed(done->left_out) + ", which were in AP mode.";
+    talk += " The keys under " + listed(done->left_out) +
+            " are not included because they were in AP mode.";
   }
-  if (!done->impaired.empty()) talk += " Its log was damaged (" + done->impaired + ").";
+  if (!done->impaired.empty()) talk += " The source WAL was corrupted (" + done->impaired + ").";
   talk +=
-      " Do not start any other member of the old cluster again: start the others on empty "
-      "directories, with the same backup or with --join.";
+      " Do not restart any member of the old cluster. Give the other nodes empty data directories, "
+      "then restore the same backup or use --join.";
   std::fprintf(stderr, "%s\n", talk.c_str());
   return kExitDone;
 }

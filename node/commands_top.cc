@@ -67,7 +67,7 @@ struct Counted {
 };
 
 std::string rates(const std::vector<NodeView>& views, std::map<std::string, Counted>& last) {
-  std::string out = "NODE   WRITES/S  READS/S  REFUSED/S  UNKNOWN  HALF WITHIN  99 % WITHIN\n";
+  std::string out = "NODE   WRITES/S  READS/S  REFUSED/S  UNKNOWN  P50 LATENCY  P99 LATENCY\n";
   for (const NodeView& view : views) {
     if (!view.status) continue;
     const StatusResult& s = *view.status;
@@ -115,16 +115,16 @@ std::string order(Cli& cli, const std::vector<PeerStatus>& members, const Apart&
   }
   for (const ApiAnswer& answer : cli.client().ask_all(calls)) {
     if (answer.reply.outcome == Outcome::kFailed) {
-      return "not everywhere: " + answer.reply.detail + " h heals what others did";
+      return "failed on at least one node: " + answer.reply.detail + " Press h to heal the others.";
     }
   }
-  return apart.empty() ? "healed" : "cut; it heals by itself after 60 s";
+  return apart.empty() ? "healed" : "partitioned; heals automatically after 60 s";
 }
 
 std::string keys_text(const Apart& apart) {
   const std::string chosen = listed({apart.begin(), apart.end()});
-  return "q: leave   with --lab: 1-9 choose nodes" +
-         (chosen.empty() ? "" : ", c: cut off " + chosen) + ", h: heal\n";
+  return "q: quit   with --lab: 1-9 select nodes" +
+         (chosen.empty() ? "" : ", c: isolate " + chosen) + ", h: heal\n";
 }
 
 }  // namespace
@@ -132,9 +132,9 @@ std::string keys_text(const Apart& apart) {
 int top_command(Args args) {
   auto cli = Cli::open("top", args);
   if (!cli) return cli.error();
-  if (!cli->words().empty()) return cli->usage("takes no words.");
+  if (!cli->words().empty()) return cli->usage("expected no arguments.");
   const bool terminal = isatty(STDIN_FILENO) == 1 && isatty(STDOUT_FILENO) == 1;
-  if (!terminal) return cli->usage("draws on a terminal; for a pipe there is capstan status.");
+  if (!terminal) return cli->usage("a terminal is required; use capstan status in scripts.");
   int exit = kExitDone;
   std::optional<std::vector<PeerStatus>> members = cli->members(&exit);
   if (!members) return exit;

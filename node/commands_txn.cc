@@ -23,9 +23,9 @@ int say_failed(const Cli& cli, const ApiAnswer& answer, const std::vector<Compar
     facts.push_back(fact(asked[i], there ? &read->kvs[0] : nullptr));
   }
   // Of a request that is repeated only the answer is known, not what was there.
-  const std::string found = facts.empty() ? "" : "; there is " + listed(facts);
+  const std::string found = facts.empty() ? "" : "; found " + listed(facts);
   cli.complain(outcome_sign(Outcome::kFailed, ink_of(2, cli.flags().on("no-color"))) +
-               "refused: a condition does not hold" + found + ". Not applied.");
+               "refused: condition failed" + found + ". Not applied.");
   return kExitCondition;
 }
 
@@ -37,12 +37,12 @@ int txn_command(Args args) {
   std::vector<std::string> words = cli->words();
   if (words.empty()) {
     return cli->usage(
-        "wants to know what to do: capstan txn if value KEY = OLD then put KEY NEW (- reads it "
+        "expected a transaction: capstan txn if value KEY = OLD then put KEY NEW (use - to read it "
         "from standard input).");
   }
   if (words == std::vector<std::string>{"-"}) {
     auto read = split_words(read_stdin());
-    if (!read) return cli->usage("a quote is not closed.");
+    if (!read) return cli->usage("unterminated quote in standard input.");
     words = std::move(*read);
   }
   auto txn = parse_txn(words);
@@ -73,8 +73,8 @@ int txn_command(Args args) {
       cli->print(cli->shown(kv.key) + "\t" + cli->shown(kv.value));
   }
   const std::string held = asked.empty()       ? ""
-                           : result->succeeded ? "the condition holds"
-                                               : "the condition does not hold";
+                           : result->succeeded ? "condition succeeded"
+                                               : "condition failed";
   if (wrote) return cli->say_written(*answer, held);
   if (!held.empty()) cli->talk("(" + held + ")");
   return kExitDone;

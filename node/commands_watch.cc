@@ -41,7 +41,7 @@ int list_command(Args args) {
 int watch_command(Args args) {
   auto cli = Cli::open("watch", args);
   if (!cli) return cli.error();
-  if (cli->words().size() != 1) return cli->usage("wants a key: capstan watch KEY [--prefix]");
+  if (cli->words().size() != 1) return cli->usage("expected one key: capstan watch KEY [--prefix]");
   // Also finds out who answers, and logs in.
   int exit = kExitDone;
   const auto there = cli->ask("GET", "/api/v1/status", "", &exit);
@@ -65,9 +65,9 @@ int watch_command(Args args) {
     const Json& problem = line.contains("error") ? line["error"] : Json();
     const Json& result = line.contains("result") ? line["result"] : Json::object();
     if (problem.is_object() || result.value("canceled", false)) {
-      cli->complain("the watch has ended: " +
-                    (problem.is_object() ? problem.value("message", std::string("?"))
-                                         : result.value("cancel_reason", std::string("?"))));
+      cli->complain("watch ended: " + (problem.is_object()
+                                           ? problem.value("message", std::string("?"))
+                                           : result.value("cancel_reason", std::string("?"))));
       code = kExitRefused;
     }
     if (cli->json() || !result.contains("events")) return;
@@ -83,8 +83,8 @@ int watch_command(Args args) {
   };
   http->call(std::move(call), [&](Result<net::HttpResponse> response) {
     if (!response) {
-      cli->complain("the watch has ended: " + response.error().context +
-                    ". Begin again, and read anew.");
+      cli->complain("watch ended: " + response.error().context +
+                    ". Restart the watch and read the keys again.");
       code = kExitUnreachable;
     }
     loop.stop();

@@ -127,8 +127,9 @@ void read_across(const KeyspaceRules& rules, Request&& request, Answer answer,
   const auto& range = std::get<RangeRequest>(request.body);
   if (range.revision > 0) {
     return answer(refused(Reason::kNotSupported,
-                          "refused: these keys lie in several keyspaces, which have no revision " +
-                              std::to_string(range.revision) + " in common. Read each by itself."));
+                          "refused: cannot read at revision " + std::to_string(range.revision) +
+                              " because the range spans keyspaces with independent revisions. Read "
+                              "each keyspace separately."));
   }
   read_parts(rules, range, range.range, request, std::move(answer), submit);
 }

@@ -15,7 +15,7 @@ namespace capstan::node {
 
 // As people are told of it.
 inline std::string called(const KeyspaceRule& rule) {
-  return rule.prefix.empty() ? "no keyspace of their own" : "\"" + rule.prefix + "\"";
+  return rule.prefix.empty() ? "the default keyspace" : "\"" + rule.prefix + "\"";
 }
 
 // Can this be read so? Else who asks has to ask each keyspace by itself.

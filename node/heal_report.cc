@@ -45,7 +45,8 @@ std::string sides_text(const Cut& cut) {
   std::ranges::sort(shown);
   std::string text;
   for (const auto& [who, away] : shown) {
-    text += (text.empty() ? "" : ", ") + joined_names(who) + " without " + joined_names(away);
+    text +=
+        (text.empty() ? "" : ", ") + joined_names(who) + " could not reach " + joined_names(away);
   }
   return text;
 }
@@ -71,13 +72,13 @@ std::string words_of(WriteFate fate, std::uint64_t count) {
   if (count == 0) return {};
   switch (fate) {
     case WriteFate::kSuperseded:
-      return "by writes that had seen them";
+      return "overwritten by causally later writes";
     case WriteFate::kMerged:
-      return "numbers, sets: all of it is in the values";
+      return "CRDT updates, all included in the merged values";
     case WriteFate::kLost:
-      return "a write that had not seen them won: capstan conflicts, capstan restore ID";
+      return "a concurrent write won: capstan conflicts, capstan restore ID";
     case WriteFate::kExpired:
-      return "their keys came to their end";
+      return "their keys reached their TTL";
     default:
       return {};
   }
@@ -85,12 +86,16 @@ std::string words_of(WriteFate fate, std::uint64_t count) {
 
 // Why no node that answered can say what became of them.
 std::string nowhere_text(const HealReport& report) {
-  if (!report.silent.empty()) return "only " + listed(report.silent) + " may know, and is silent";
-  if (!report.removed.empty()) return "only " + listed(report.removed) + " may know, and is gone";
-  if (!report.all_kept) return "so long ago that nothing is kept of them";
-  if (!report.cut.settled) return "on their way: ask again once all copies have met";
-  return "ACKNOWLEDGED, AND NO NODE KNOWS WHAT BECAME OF THEM. This must not happen: keep the data "
-         "directories and report it";
+  if (!report.silent.empty()) {
+    return "may be recorded only on " + listed(report.silent) + " (unreachable)";
+  }
+  if (!report.removed.empty()) {
+    return "may be recorded only on " + listed(report.removed) + " (removed)";
+  }
+  if (!report.all_kept) return "no longer retained in the write ledger";
+  if (!report.cut.settled) return "still replicating: retry after the replicas converge";
+  return "ACKNOWLEDGED, BUT NOT RECORDED ON ANY NODE. This is a bug: keep the data directories and "
+         "report it";
 }
 
 }  // namespace
@@ -183,12 +188,12 @@ bool add_answers(const FatesRequest& question, const std::vector<FatesResult>& a
 
 std::string text_of(const HealReport& report) {
   const Cut& cut = report.cut;
-  std::string text = "cut    " + when_text(cut) + ", " + sides_text(cut) + "\n";
+  std::string text = "partition  " + when_text(cut) + ", " + sides_text(cut) + "\n";
   std::string by_node;
   for (const auto& [name, side] : cut.sides) {
     by_node += (by_node.empty() ? "" : ", ") + name + " " + std::to_string(side.count());
   }
-  text += row("writes", cut.count(), "accepted meanwhile: " + by_node);
+  text += row("writes", cut.count(), "accepted during the partition: " + by_node);
   for (const WriteFate fate : kToldOf) {
     const std::uint64_t count = report.count(fate);
     text += row("  " + std::string(to_text(fate)), count, words_of(fate, count));
@@ -196,12 +201,12 @@ std::string text_of(const HealReport& report) {
   const std::uint64_t nowhere = report.count(WriteFate::kNowhere);
   if (nowhere > 0) text += row("  unaccounted for", nowhere, nowhere_text(report));
   for (const std::string& name : report.silent) {
-    text += "MISSING  " + name + " does not answer: " +
-            (cut.sides.contains(name) ? "what it noted of these writes is not in here\n"
-                                      : "what it accepted meanwhile is not in here\n");
+    text += "MISSING  " + name + " is unreachable: " +
+            (cut.sides.contains(name) ? "its records of these writes are not included\n"
+                                      : "the writes it accepted are not included\n");
   }
   for (const std::string& name : report.removed) {
-    text += "MISSING  " + name + " was removed: what it accepted meanwhile is not in here\n";
+    text += "MISSING  " + name + " was removed: the writes it accepted are not included\n";
   }
   return text;
 }

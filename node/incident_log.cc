@@ -150,7 +150,7 @@ void IncidentLog::write_loop() {
     }
     if (failed_) {
       trace(Level::kError, "record_failed",
-            options_.path + " cannot be written: nothing more is recorded for capstan replay");
+            options_.path + " cannot be written; recording for capstan replay has stopped");
     }
   }
 }

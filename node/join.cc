@@ -17,7 +17,7 @@ namespace {
 constexpr Micros kPatience = 10 * kSecond;
 constexpr Micros kAskPatience = 2 * kSecond;
 constexpr std::string_view kFormOne =
-    " To form a new cluster instead, list every member, this one included.";
+    " To create a new cluster instead, list all members, including this node.";
 
 bool is_self(const ServeConfig& config, const HostPort& peer) {
   const auto self = std::ranges::find(config.members, config.name, &ConfiguredMember::name);
@@ -28,8 +28,8 @@ std::optional<std::string> name_taken(const ServeConfig& config,
                                       const std::vector<ConfiguredMember>& members) {
   for (const ConfiguredMember& member : members) {
     if (member.name != config.name || is_self(config, member.peer)) continue;
-    return "the cluster has a member named " + config.name + " at " + to_text(member.peer) +
-           " already; give this node a --name of its own";
+    return "the cluster already has a member named " + config.name + " at " + to_text(member.peer) +
+           "; give this node a unique --name";
   }
   return std::nullopt;
 }
@@ -41,9 +41,9 @@ std::optional<std::string> other_kind(const ServeConfig& config,
   if (flagged == config.members.end() || !is_self(config, flagged->peer)) return std::nullopt;
   for (const ConfiguredMember& member : members) {
     if (!is_self(config, member.peer) || member.witness) continue;
-    return "the cluster has " + config.name +
-           " as a member with data: start it without --witness, or remove it and add it anew: "
-           "capstan members add " +
+    return "the cluster lists " + config.name +
+           " as a data member. Start it without --witness, or remove it and add it again: capstan "
+           "members add " +
            to_text(member.peer) + " --as-witness";
   }
   return std::nullopt;
@@ -53,9 +53,9 @@ std::optional<std::string> other_kind(const ServeConfig& config,
 std::optional<std::string> other_mode(const ServeConfig& config, Mode of_cluster) {
   if (of_cluster == config.mode) return std::nullopt;
   return config.name + " was started with --mode=" + std::string(to_text(config.mode)) +
-         ", the cluster with --mode=" + std::string(to_text(of_cluster)) +
-         ": give every node the same --mode. Keys can have a mode of their own: capstan keyspace "
-         "create";
+         ", but the cluster uses --mode=" + std::string(to_text(of_cluster)) +
+         ". All nodes must use the same --mode. To set the mode of a key prefix, use capstan "
+         "keyspace create";
 }
 
 // The members as the cluster knows them. False: this node is not among them.
@@ -105,8 +105,8 @@ std::expected<net::WhoIsThere, std::string> ask(net::Loop& loop, const ServeConf
 std::expected<void, std::string> ask_peers(net::Loop& loop, ServeConfig& config) {
   const auto answer = ask(loop, config, peers_of(config));
   if (!answer) {
-    return std::unexpected("no member of --initial-cluster says what the cluster is: " +
-                           answer.error() + ". Is one of them running?");
+    return std::unexpected("cannot fetch the membership from any node in --initial-cluster: " +
+                           answer.error() + ". Check that at least one is running.");
   }
   std::vector<ConfiguredMember> members;
   std::string known;
@@ -143,7 +143,7 @@ struct Staging {
   Status take(ByteView piece) {
     for (Reader in(piece); !in.done();) {
       rows.push_back(read_row(in));
-      if (!in.ok()) return fail(ErrorCode::kMalformed, "what came is no copy of a base");
+      if (!in.ok()) return fail(ErrorCode::kMalformed, "received a malformed snapshot");
     }
     bytes += piece.size();
     return bytes < kBytes ? Status() : flush();
@@ -179,7 +179,7 @@ std::optional<std::vector<ConfiguredMember>> members_of(const ApiAnswer& answer)
 std::expected<void, std::string> ask_clients(ServeConfig& config) {
   // Nodes of one cluster have TLS alike.
   ApiClient client(kAskPatience, config.client_tls);
-  std::string why = "nobody answers";
+  std::string why = "no response";
   Request add;
   add.body = MemberChangeRequest{.peer = to_text(config.members.front().peer),
                                  .witness = config.members.front().witness};
@@ -211,7 +211,8 @@ std::expected<void, std::string> ask_clients(ServeConfig& config) {
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(200));  // then anew
   } while (net::Loop::clock().monotonic < until);
-  return std::unexpected("no node of --join could be joined: " + why + std::string(kFormOne));
+  return std::unexpected("cannot join through any address in --join: " + why +
+                         std::string(kFormOne));
 }
 
 }  // namespace
@@ -235,12 +236,13 @@ Status copy_base(net::Loop& loop, const ServeConfig& config, Base& base) {
     const auto from = ask(loop, config, {at}, [&](ByteView piece) { return staging.take(piece); });
     Status staged = from ? staging.flush() : fail(ErrorCode::kIo, from.error());
     if (staged && staging.count > 0 && from->cluster == config.cluster) {
-      trace(Level::kInfo, "copied", config.name + " begins with a copy of " + where,
+      trace(Level::kInfo, "copied", config.name + " received its initial snapshot from " + where,
             {{"rows", std::to_string(staging.count)}});
       return base.install();
     }
     if (!staged) {
-      trace(Level::kInfo, "not_copied", "no copy of " + where + ": " + staged.error().context);
+      trace(Level::kInfo, "not_copied",
+            "cannot fetch a snapshot from " + where + ": " + staged.error().context);
     }
     if (Status dropped = base.drop_staged(); !dropped) return dropped;
   }

@@ -169,7 +169,7 @@ void KeyspaceGroups::advance(const KeyspaceRule& rule, Group& group) {
   }
   if (!group.waiting.empty()) return;
   trace(Level::kInfo, "keyspace_waited",
-        config_.name + " serves \"" + rule.prefix + "\" again; clients waited " +
+        config_.name + " resumed serving \"" + rule.prefix + "\"; clients waited " +
             std::to_string(longest / kMillisecond) + " ms");
 }
 
@@ -179,10 +179,10 @@ void KeyspaceGroups::give_up_waiting() {
     while (!group.waiting.empty() && now_.monotonic - group.waiting.front().since >= kWaitsAtMost) {
       Answer answer = std::move(group.waiting.front().answer);
       group.waiting.erase(group.waiting.begin());
-      answer(refused(Reason::kRecovering,
-                     "refused: the keyspace changes its mode, and " + config_.name +
-                         " has not heard yet that this is over. Not applied; ask again, or another "
-                         "node."));
+      answer(refused(
+          Reason::kRecovering,
+          "refused: the keyspace is switching mode, and " + config_.name +
+              " has not seen the switch complete. Not applied; retry or use another node."));
     }
   }
 }
@@ -227,7 +227,7 @@ void KeyspaceGroups::end(Group group, Epoch epoch) {
   if (engine != nullptr) {
     if (!group.within) {
       engine->end_waiting({Reason::kWrongEpoch,
-                           "refused: the keyspace has changed its mode, or is gone. Not applied."});
+                           "refused: the keyspace switched mode or was dropped. Not applied."});
     }
     if (group.change && group.change->carries()) engine->note_changes(false);
     past_ids_.take(engine->request_ids());
@@ -304,7 +304,7 @@ void KeyspaceGroups::begin(Group& group, const KeyspaceRule& rule) {
     if (log_.raft().connected(member.id)) group.engine->peer_connected(member.id);
   }
   trace(Level::kInfo, "keyspace",
-        config_.name + " is ready for \"" + rule.prefix + "\" in AP mode, epoch " +
+        config_.name + " opened keyspace \"" + rule.prefix + "\" in AP mode, epoch " +
             std::to_string(rule.epoch.value));
 }
 
@@ -359,8 +359,8 @@ std::optional<Refusal> KeyspaceGroups::refusal(const MemberChangeRequest& change
     };
     if (std::ranges::any_of(config.members, has_it)) continue;
     return Refusal{Reason::kTooFewStarted,
-                   "refused: the members that would be left have yet to join the keyspace \"" +
-                       rule.prefix + "\". Nothing changed; ask again in a moment."};
+                   "refused: the remaining members have not yet joined the keyspace \"" +
+                       rule.prefix + "\". Nothing changed; retry shortly."};
   }
   return std::nullopt;
 }
@@ -430,9 +430,9 @@ void KeyspaceGroups::stop(std::move_only_function<void()> done) {
   left->done = std::move(done);
   for (auto& [epoch, group] : groups_) {
     for (Waiting& one : std::exchange(group.waiting, {})) {
-      one.answer(
-          refused(Reason::kShuttingDown,
-                  "refused: " + config_.name + " is stopping. Not applied; ask another node."));
+      one.answer(refused(
+          Reason::kShuttingDown,
+          "refused: " + config_.name + " is shutting down. Not applied; use another node."));
     }
     if (!group.engine) continue;
     ++left->count;

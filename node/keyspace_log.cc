@@ -99,7 +99,8 @@ void KeyspaceLog::begin() {
                                          std::move(store_->recovered), Mode::kAp);
   engine_->begin_turn(now_);
   for (const MemberId peer : connected_) engine_->peer_connected(peer);
-  trace(Level::kInfo, "keyspace_log", config_.name + " takes part in the log of the keyspaces");
+  trace(Level::kInfo, "keyspace_log",
+        config_.name + " joined the Raft group that manages keyspaces");
   begun_(now_);
 }
 
@@ -141,15 +142,16 @@ bool KeyspaceLog::can_answer(const RequestBody& body) const {
 
 void KeyspaceLog::hold(Request&& request, Answer answer) {
   if (waiting_.size() >= kPendingRequestsMax) {
-    return answer(refused(Reason::kOverloaded, "refused: too many requests wait for " +
-                                                   config_.name + ". Not applied; ask again."));
+    return answer(refused(Reason::kOverloaded, "refused: too many requests are pending on " +
+                                                   config_.name +
+                                                   ". Not applied; safe to retry later."));
   }
   if (is_read_ && !has_log_) {
     auto no = own_.denied(request.caller, request.body);
     if (!no && own_.members().present().size() > kMembersMax) {
-      no = {Reason::kNotSupported, "refused: a cluster with keyspaces has at most " +
+      no = {Reason::kNotSupported, "refused: keyspaces support at most " +
                                        std::to_string(kMembersMax) +
-                                       " members, and this one has more. Nothing changed."};
+                                       " members, and this cluster has more. Nothing changed."};
     }
     if (no) return answer(refused(no->reason, std::move(no->detail)));
     own_.want_log();
@@ -165,14 +167,13 @@ void KeyspaceLog::let_in() {
     } else if (now_.monotonic - one.since < (changes ? kFoundedWithin : kRulesWithin)) {
       waiting_.push_back(std::move(one));
     } else {
-      one.answer(refused(
-          Reason::kRecovering,
-          changes ? "refused: " + config_.name +
-                        " has not agreed with every other node on who keeps the rules of "
-                        "keyspaces: each must be there. Nothing changed; ask again."
-                  : "refused: " + config_.name +
-                        " has yet to learn which keyspaces there are. Not applied; ask again, or "
-                        "another node."));
+      one.answer(refused(Reason::kRecovering,
+                         changes ? "refused: " + config_.name +
+                                       " has not yet formed the Raft group that manages keyspaces. "
+                                       "Nothing changed; retry when every member is reachable."
+                                 : "refused: " + config_.name +
+                                       " has not loaded the keyspace list yet. Not applied; retry "
+                                       "or use another node."));
     }
   }
 }
@@ -199,7 +200,7 @@ bool KeyspaceLog::takes_keyspaces() const {
 std::optional<Refusal> KeyspaceLog::refusal(const MemberChangeRequest& change) const {
   using Action = MemberChangeRequest::Action;
   if (has_log_ && change.action == Action::kAdd && own_.members().present().size() >= kMembersMax) {
-    return Refusal{Reason::kInvalid, "refused: a cluster with keyspaces has at most " +
+    return Refusal{Reason::kInvalid, "refused: a cluster with keyspaces supports at most " +
                                          std::to_string(kMembersMax) +
                                          " members. Nothing changed."};
   }
@@ -211,10 +212,10 @@ std::optional<Refusal> KeyspaceLog::refusal(const MemberChangeRequest& change) c
   if (!config.is_voter(change.member) || cp::has_quorum(config, is_there)) return {};
   return Refusal{
       Reason::kTooFewStarted,
-      "refused: the keyspaces of this cluster are agreed on by most of its members, and " +
+      "refused: removing a member from a cluster with keyspaces requires a quorum, which " +
           config_.name +
-          " does not reach so many. Nothing changed; ask on the other side of a cut, "
-          "start more of them, or say --force: the keyspaces in CP mode may be lost."};
+          " cannot reach. Nothing changed. Retry on the majority side, start more members, or use "
+          "--force, which may lose the CP keyspaces."};
 }
 
 // Who comes to the group, or leaves it for good, does so in the log, too. Those who leave go first:
@@ -259,8 +260,9 @@ void KeyspaceLog::ask(MemberChangeRequest change) {
 void KeyspaceLog::stop(std::move_only_function<void()> done) {
   stopping_ = true;
   for (Waiting& one : std::exchange(waiting_, {})) {
-    one.answer(refused(Reason::kShuttingDown, "refused: " + config_.name +
-                                                  " is stopping. Not applied; ask another node."));
+    one.answer(
+        refused(Reason::kShuttingDown,
+                "refused: " + config_.name + " is shutting down. Not applied; use another node."));
   }
   if (engine_) return engine_->stop(std::move(done));
   done();

@@ -60,9 +60,9 @@ void KeyspaceSessions::submit_after(Request&& request, Answer answer) {
         const auto* session = std::get_if<SessionResult>(&said.body);
         if (session == nullptr) return answer(std::move(said));
         if (session->holds) return from_.submit(std::move(request), std::move(answer));
-        answer(refused(Reason::kStale, "refused: " + config_.name + " has not seen within " +
-                                           seconds_text(wait) +
-                                           " what this client has. Not applied. " + said.detail));
+        answer(refused(Reason::kStale, "refused: " + config_.name +
+                                           " did not catch up with the session token within " +
+                                           seconds_text(wait) + ". Not applied. " + said.detail));
       });
 }
 
@@ -74,7 +74,7 @@ void KeyspaceSessions::stop() {
   for (Asked& asked : std::exchange(waiting_, {})) {
     asked.answer(
         refused(Reason::kShuttingDown,
-                "refused: " + config_.name + " is stopping. Not applied; ask another node."));
+                "refused: " + config_.name + " is shutting down. Not applied; use another node."));
   }
 }
 
@@ -150,7 +150,7 @@ bool KeyspaceSessions::was_left_out() const {
 // Why the token cannot hold here, whatever the groups have, and the way out; empty: it can.
 std::string KeyspaceSessions::lacking(const ap::Token& token) const {
   constexpr const char* kBehind =
-      "It has yet to hear of a change of the keyspaces; ask again later, or another node.";
+      "The node has not yet applied a keyspace change; retry later or use another node.";
   const cp::Engine* log = from_.log();
   if (log == nullptr) return token.known > config_.epoch ? kBehind : "";
   const cp::Keyspaces& keyspaces = log->keyspaces();
@@ -161,8 +161,8 @@ std::string KeyspaceSessions::lacking(const ap::Token& token) const {
     const bool aside =
         rule.mode == Mode::kCp && (!rule.without.empty() || keyspaces.parked(rule) > 0);
     if (aside && seen != token.seen.end() && !is_in_cut(rule.proof, seen->second)) {
-      return "Some of it is kept aside, since \"" + rule.prefix +
-             "\" returned without a member: capstan keyspace orphans " + rule.prefix;
+      return "Some writes of this session are orphaned because \"" + rule.prefix +
+             "\" switched to CP mode without a member: capstan keyspace orphans " + rule.prefix;
     }
   }
   return {};

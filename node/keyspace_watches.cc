@@ -21,21 +21,21 @@ void KeyspaceWatches::refuse(std::string why) {
 void KeyspaceWatches::create(WatchRequest request) {
   const KeyspaceRules* rules = from_.rules();
   if (rules == nullptr) {
-    return refuse("refused: it is not known yet which keyspaces there are; try again in a moment");
+    return refuse("refused: the keyspace list is not loaded yet; retry shortly");
   }
   KeyRange range = request.range;
   if (range.key.empty()) range.key = std::string(1, '\0');
   const std::vector<RangePart> parts = parts_of(*rules, range);
   const KeyspaceRule& rule = *parts.front().rule;
   if (parts.size() > 1) {
-    return refuse("refused: the keys lie in \"" + rule.prefix + "\" and in \"" +
+    return refuse("refused: the range spans the keyspaces \"" + rule.prefix + "\" and \"" +
                   parts[1].rule->prefix +
-                  "\", which have no order in common: watch each by itself");
+                  "\", which have independent revisions; watch each separately");
   }
   if (rule.group() == rules->own().group()) return own_->create(std::move(request));
   Engine* engine = from_.engine_of(rule.epoch);
   if (engine == nullptr) {
-    return refuse("refused: \"" + rule.prefix + "\" is about to open here; try again in a moment");
+    return refuse("refused: \"" + rule.prefix + "\" is not open on this node yet; retry shortly");
   }
   const auto [at, is_new] = others_.try_emplace(rule.epoch);
   Other& other = at->second;
@@ -81,7 +81,7 @@ std::optional<WatchMessage> KeyspaceWatches::next_of(Epoch epoch, Other& other) 
   const bool over = message ? message->end.has_value() : from_.engine_of(epoch) == nullptr;
   if (over && !other.ids.empty()) {
     const std::string why =
-        message ? message->end->detail : "the keyspace has changed its mode, or is gone";
+        message ? message->end->detail : "the keyspace switched mode or was dropped";
     for (const std::int64_t id : std::exchange(other.ids, {})) {
       WatchMessage end;
       end.id = id;

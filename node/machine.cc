@@ -38,19 +38,19 @@ bool is_about_log(const RequestBody& body) {
 
 Refusal stale_epoch(const KeyspaceRule& rule, Epoch named) {
   const std::string merges =
-      rule.mode == Mode::kAp ? ", merged by " + std::string(to_text(rule.merge)) : "";
+      rule.mode == Mode::kAp ? ", merge rule " + std::string(to_text(rule.merge)) : "";
   return {Reason::kWrongEpoch,
           "refused: these keys are in " + std::string(to_text(rule.mode)) + " mode, epoch " +
               std::to_string(rule.epoch.value) + " (" + called(rule) + merges + "), not in epoch " +
-              std::to_string(named.value) + ". Not applied; name that epoch, or none."};
+              std::to_string(named.value) + ". Not applied; specify the current epoch or omit it."};
 }
 
 // Leases are granted by the group of the cluster's own keys, so no other finds one.
 Reply foreign_lease() {
-  return refused(Reason::kNotSupported,
-                 "refused: leases are kept with the keys that no keyspace names, and this keyspace "
-                 "decides apart from those. Not applied; give the key an end of its own: capstan "
-                 "redis set KEY VALUE ex SECONDS.");
+  return refused(
+      Reason::kNotSupported,
+      "refused: leases belong to the default keyspace, and this keyspace is replicated separately. "
+      "Not applied; set a TTL on the key instead: capstan redis set KEY VALUE ex SECONDS.");
 }
 
 }  // namespace
@@ -225,9 +225,9 @@ const KeyspaceRule* Machine::rule_for(const Request& request, std::optional<Refu
     std::visit(touched, request.body);
     if (touched.other() != nullptr) {
       no = {request.epoch ? Reason::kWrongEpoch : Reason::kNotSupported,
-            "refused: these keys lie in " + called(*touched.rule()) + " and in " +
+            "refused: the request spans " + called(*touched.rule()) + " and " +
                 called(*touched.other()) +
-                ", which decide apart from each other. Not applied; ask for each by itself."};
+                ", which are replicated separately. Not applied; send one request per keyspace."};
       return rule;
     }
     const auto named = std::ranges::find(known.all(), request.epoch, &KeyspaceRule::epoch);
@@ -313,7 +313,7 @@ void Machine::submit(Request&& request, Answer answer, bool waited) {
   }
   if (stopping_) {
     return refuse(Reason::kShuttingDown, "refused: " + config_.engine.name +
-                                             " is stopping. Not applied; ask another node.");
+                                             " is shutting down. Not applied; use another node.");
   }
   if (std::optional<Refusal> bad = check_request(request.body)) {
     return refuse(bad->reason, "refused: " + bad->detail + ". Not applied.");
@@ -326,13 +326,13 @@ void Machine::submit(Request&& request, Answer answer, bool waited) {
   if (no) return refuse(no->reason, std::move(no->detail));
   if (pending_ >= kPendingRequestsMax) {
     return refuse(Reason::kOverloaded, "refused: " + std::to_string(pending_) +
-                                           " requests are waiting on " + config_.engine.name +
+                                           " requests are pending on " + config_.engine.name +
                                            ". Not applied; safe to retry later.");
   }
   const std::size_t bytes = request_bytes(request.body);
   if (pending_bytes_ + bytes > config_.pending_bytes_max) {
     return refuse(Reason::kOverloaded, "refused: " + std::to_string(pending_bytes_ >> 20) +
-                                           " MiB of requests are waiting on " +
+                                           " MiB of requests are pending on " +
                                            config_.engine.name +
                                            ". Not applied; safe to retry later.");
   }
@@ -371,7 +371,7 @@ void Machine::route(const KeyspaceRule& rule, Request&& request, Answer answer) 
                          groups_->has_taken(request.request_id);
     if (repeats) {
       Reply done;
-      done.detail = "this request was applied before";
+      done.detail = "this request was already applied";
       done.body = answer_to_repeated(request.body);
       return answer(std::move(done));
     }

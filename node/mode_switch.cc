@@ -84,11 +84,11 @@ void ModeSwitch::lead(const KeyspaceRule& rule, Now now) {
         std::ranges::all_of(step.members, is_there) &&
         (engine_ == nullptr || std::ranges::all_of(engine_->members().present(), hears));
     if (!all_there) {
-      if (now.monotonic - since_ >= kReportsWithin) give_up(rule, "not every member is there");
+      if (now.monotonic - since_ >= kReportsWithin) give_up(rule, "a member is unreachable");
       return;
     }
     if (now.monotonic - since_ >= kCarriesAtMost) {
-      return give_up(rule, "its rows change faster than the log takes them");
+      return give_up(rule, "its rows change faster than they can be copied to the Raft log");
     }
     if (!carry(rule)) return;
     step.kind = KeyspaceStep::Kind::kFence;
@@ -104,8 +104,8 @@ void ModeSwitch::lead(const KeyspaceRule& rule, Now now) {
       return steps_.say(std::move(step));
     }
     if (now.monotonic - since_ < kReportsWithin) return;
-    return give_up(
-        rule, agree ? "the log does not take its rows" : "not every member has said what it holds");
+    return give_up(rule, agree ? "its rows were not committed to the Raft log in time"
+                               : "not every member reported its state");
   }
   // Who came later is waited for only where none of them is left.
   const auto came_later = [&](MemberId member) {

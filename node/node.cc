@@ -30,7 +30,7 @@ namespace {
 // What the disk gave back cannot be trusted any more: better no node than a wrong one.
 [[noreturn]] void stop_at_once(const Error& error) {
   BaseGuard::damaged(error);
-  std::fprintf(stderr, "capstan serve: the data cannot be read: %s. Stopped at once (74).\n",
+  std::fprintf(stderr, "capstan serve: cannot read stored data: %s. Exiting with code 74.\n",
                error.context.c_str());
   _exit(kExitDisk);
 }
@@ -39,9 +39,10 @@ namespace {
 Error port_error(Error error, bool client) {
   if (error.code == ErrorCode::kExists) {
     error.code = ErrorCode::kBusy;
-    error.context += client ? "; stop what has it, or choose another port with --listen=HOST:PORT."
-                            : "; it is the peer port (client port + 1). Stop what has it, or "
-                              "choose another client port with --listen=HOST:PORT.";
+    error.context +=
+        client ? "; stop the process using it, or choose another port with --listen=HOST:PORT."
+               : "; this is the peer port (client port + 1). Stop the process using it, or choose "
+                 "another client port with --listen=HOST:PORT.";
   }
   return error;
 }
@@ -99,7 +100,7 @@ Status Node::Parts::open_data() {
 Status Node::Parts::begin_refill() {
   if (data.damaged.empty()) return {};
   trace(Level::kError, "base_damaged",
-        "the base was damaged: it is set aside, and the other members fill this copy anew");
+        "quarantined the corrupted LMDB backend; rebuilding this replica from its peers");
   const ap::WholeRecords each = [this](Space space, const Visitor& visit) {
     const Status read = read_damaged_base(data.damaged, space, visit);
     if (!read) trace(Level::kError, "base_lost", read.error().context);
@@ -253,7 +254,7 @@ std::string Node::ready_line() const {
   if (const cp::Engine* engine = p.machine->cp_engine(); engine && engine->is_witness()) {
     line += ", witness: votes, holds no data";
   }
-  if (p.config.lab) line += ", lab faults allowed";
+  if (p.config.lab) line += ", fault injection enabled";
   return line;
 }
 
@@ -269,7 +270,7 @@ void Node::follow(const ServeConfig& config) {
 
 void Node::stop(std::function<void()> done) {
   Parts& p = *parts_;
-  trace(Level::kInfo, "stopping", p.config.name + " is stopping");
+  trace(Level::kInfo, "stopping", p.config.name + " is shutting down");
   // new requests are refused from here on; those in flight get their answers
   auto left = std::make_shared<int>(2);
   auto one = [left, done = std::move(done)] {
@@ -309,7 +310,7 @@ void Node::Parts::on_frame(MemberId from, net::FrameKind kind, ByteView payload)
   const auto take = [&](auto decoded) {
     if (decoded) return machine->receive(from, std::move(*decoded));
     if (bad_messages++ % 1000 == 0) {
-      trace(Level::kWarn, "bad_message", "a message from a peer does not decode",
+      trace(Level::kWarn, "bad_message", "cannot decode a peer message",
             {{"why", decoded.error().context}});
     }
   };

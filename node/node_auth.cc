@@ -13,7 +13,7 @@ namespace {
 Reply too_many() {
   return refused(Reason::kOverloaded,
                  "refused: " + std::to_string(Passwords::kWaitingMax) +
-                     " passwords wait to be hashed. Not applied; safe to retry.");
+                     " password hashing requests are pending. Not applied; safe to retry.");
 }
 
 }  // namespace
@@ -30,7 +30,7 @@ bool Node::Parts::hashes_first(Request& request, Answer& answer) {
   const bool sets = auth->action == Action::kAddUser || auth->action == Action::kSetPassword;
   if (!sets || auth->secret.empty()) return false;
   if (auth->secret.size() > kPasswordBytesMax) {
-    answer(refused(Reason::kTooLarge, "refused: a password has at most " +
+    answer(refused(Reason::kTooLarge, "refused: the password exceeds the limit of " +
                                           std::to_string(kPasswordBytesMax) + " bytes"));
     return true;
   }
@@ -57,8 +57,7 @@ Answer Node::Parts::if_password_is_right(std::string password, Answer answer) {
         passwords.verify(std::move(password), std::move(hash), [waiting](bool right) {
           auto& [good, tell] = *waiting;
           if (right) return tell(std::move(good));
-          Reply wrong = refused(Reason::kAuthFailed,
-                                "refused: there is no such user, or it has another password");
+          Reply wrong = refused(Reason::kAuthFailed, "refused: invalid user name or password");
           wrong.header = good.header;
           tell(std::move(wrong));
         });

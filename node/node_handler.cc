@@ -47,9 +47,10 @@ bool Node::Parts::names_a_write(Request& request, Answer& answer) const {
     sequence = number(last + 1, text.size());
   }
   if (incarnation == 0 || incarnation > UINT32_MAX || sequence == 0) {
-    answer(refused(Reason::kInvalid, "refused: \"" + text +
-                                         "\" is no id of a write; they look like n1:3:1204, as the "
-                                         "answer to the write said."));
+    answer(refused(
+        Reason::kInvalid,
+        "refused: \"" + text +
+            "\" is not a write ID; expected NODE:INCARNATION:SEQUENCE, such as n1:3:1204."));
     return false;
   }
   const std::string name = text.substr(0, first);
@@ -64,9 +65,10 @@ bool Node::Parts::names_a_write(Request& request, Answer& answer) const {
   }
   if (!node) {
     const std::string why = links_tell
-                                ? " knows no node " + name + "; ask one that has met it (--node)."
-                                : " can tell of its own writes only; ask with --node=" + name +
-                                      ", or any node with --of-request.";
+                                ? " does not know the node " + name +
+                                      "; use --node to query a member that has connected to it."
+                                : " can look up only its own write IDs; use --node=" + name +
+                                      ", or --of-request on any node.";
     answer(refused(Reason::kInvalid, "refused: " + config.name + why));
     return false;
   }
@@ -155,7 +157,7 @@ void Node::Parts::add_links(StatusResult& status) const {
                             seconds_text(fault.remaining) + " more");
   }
   if (!disk->writes_allowed()) {
-    status.errors.push_back("no space: writes are refused until the disk has room again");
+    status.errors.push_back("disk full: writes are refused until space is freed");
   }
 }
 
@@ -175,16 +177,16 @@ net::Health Node::Parts::health() {
   health.checks.push_back(
       {"disk", health.live,
        health.live ? ""
-                   : "the disk has not answered for " + seconds_text(consistent->disk_stall())});
+                   : "disk I/O has been stalled for " + seconds_text(consistent->disk_stall())});
   health.checks.push_back({"progress", !trouble, trouble.value_or("")});
   health.checks.push_back(
       {config.mode == Mode::kCp ? "quorum" : "open", ready,
        ready ? "" : config.name + " cannot commit a write now; see /api/v1/status"});
   health.checks.push_back({"space", space,
                            space  ? ""
-                           : room ? "the alarm NOSPACE is raised; puts are refused"
+                           : room ? "the NOSPACE alarm is active; puts are refused"
                                   : "the disk is full; writes are refused"});
-  if (!sound) health.checks.push_back({"sound", false, "the alarm CORRUPT is raised"});
+  if (!sound) health.checks.push_back({"sound", false, "the CORRUPT alarm is active"});
   return health;
 }
 
@@ -257,10 +259,10 @@ void Node::Parts::watch_space() {
   if (disk->writes_allowed() == had_space) return;
   had_space = !had_space;
   if (had_space) {
-    trace(Level::kInfo, "space_regained", "the disk has room again: writes are taken");
+    trace(Level::kInfo, "space_regained", "disk space is available again; accepting writes");
   } else {
     trace(Level::kWarn, "no_space",
-          "the disk is nearly full: writes are refused until it has room again; reads go on",
+          "the disk is nearly full; refusing writes until space is freed, still serving reads",
           {{"data", config.data_dir}});
   }
 }

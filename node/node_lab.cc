@@ -40,11 +40,11 @@ std::vector<net::LabFault> Node::Parts::faults_now() const {
 
 std::string Node::Parts::hinder(const net::LabCommand& command) {
   if (command.delay < 0 || command.delay >= config.election_timeout) {
-    return "a delay is shorter than " + seconds_text(config.election_timeout) +
-           ", the election timeout: after that nobody hears the other any more, as by a cut";
+    return "the delay must be shorter than " + seconds_text(config.election_timeout) +
+           " (the election timeout); a longer delay acts as a partition";
   }
   if (command.loss_percent < 0 || command.loss_percent > 100) {
-    return "a loss is from 0 to 100 percent";
+    return "the loss rate must be between 0 and 100 percent";
   }
   const Micros lasts = command.for_micros > 0 ? command.for_micros : kLabCutMax;
   std::vector<net::PeerFault> faults;
@@ -68,7 +68,7 @@ std::string Node::Parts::hinder(const net::LabCommand& command) {
     }
     peers->faults().cut(faults);
     if (faults.empty()) return "";  // it is an end of no link that is cut
-    trace(Level::kWarn, "lab_cut", config.name + " drops frames between itself and " + whose,
+    trace(Level::kWarn, "lab_cut", config.name + " drops frames on its links with " + whose,
           {{"for", seconds_text(lasts)}});
     return "";
   }
@@ -85,7 +85,7 @@ std::string Node::Parts::hinder(const net::LabCommand& command) {
   for (const net::PeerFault& fault : faults) peers->faults().set(fault);
   if (faults.empty()) return "";
   trace(Level::kWarn, delays ? "lab_delay" : "lab_loss",
-        config.name + (delays ? " delays" : " loses some") + " frames to " + whose,
+        config.name + (delays ? " delays" : " drops some") + " frames to " + whose,
         {{delays ? "by" : "percent",
           delays ? seconds_text(command.delay) : std::to_string(command.loss_percent)},
          {"for", seconds_text(lasts)}});
@@ -94,9 +94,9 @@ std::string Node::Parts::hinder(const net::LabCommand& command) {
 
 std::string Node::Parts::pause(Micros lasts) {
   if (lasts > kPauseMax) {
-    return "a pause lasts " + seconds_text(kPauseMax) + " at most, as nobody can end it";
+    return "a pause is limited to " + seconds_text(kPauseMax) + " because it cannot be ended early";
   }
-  trace(Level::kWarn, "lab_pause", config.name + " stands still", {{"for", seconds_text(lasts)}});
+  trace(Level::kWarn, "lab_pause", config.name + " is paused", {{"for", seconds_text(lasts)}});
   blow.start(kAnswerLeaves,
              [lasts] { std::this_thread::sleep_for(std::chrono::microseconds(lasts)); });
   return "";
@@ -104,13 +104,13 @@ std::string Node::Parts::pause(Micros lasts) {
 
 std::string Node::Parts::slow_disk(Micros by, Micros lasts) {
   if (by < 0 || by > kDiskDelayMax) {
-    return "a disk is slowed down by 0 to " + seconds_text(kDiskDelayMax);
+    return "the disk delay must be between 0 and " + seconds_text(kDiskDelayMax);
   }
   if (lasts <= 0) lasts = kLabCutMax;
   disk_fault.delay = by;
   disk_fault.remaining = loop.now().monotonic + lasts;
   disk->slow_down(by, lasts);
-  trace(Level::kWarn, "lab_disk", "each write to the disk of " + config.name + " takes longer",
+  trace(Level::kWarn, "lab_disk", "disk writes on " + config.name + " are delayed",
         {{"by", seconds_text(by)}});
   return "";
 }
@@ -122,7 +122,7 @@ std::string Node::Parts::carry_out(const net::LabCommand& command) {
     case Kind::kHeal:
       peers->faults().heal();
       if (disk_fault.delay > 0) slow_disk(0, 0);
-      trace(Level::kInfo, "lab_heal", config.name + " drops and delays no frames any more");
+      trace(Level::kInfo, "lab_heal", config.name + " removed all injected faults");
       return "";
     case Kind::kDrop:
     case Kind::kDelay:
@@ -133,7 +133,7 @@ std::string Node::Parts::carry_out(const net::LabCommand& command) {
     case Kind::kPause:
       return pause(command.for_micros > 0 ? command.for_micros : kPause);
     case Kind::kKill:
-      trace(Level::kWarn, "lab_kill", config.name + " ends here, as by a crash");
+      trace(Level::kWarn, "lab_kill", config.name + " is exiting to simulate a crash");
       blow.start(kAnswerLeaves, [] { std::_Exit(kExitKilled); });
       return "";
   }
@@ -149,17 +149,18 @@ void Node::Parts::lab(net::LabCommand command, net::LabAnswer answer) {
     answer(std::move(reply));
   };
   if (!config.lab) {
-    return refuse(Reason::kNotLab, "refused: " + config.name +
-                                       " was started without --lab, so nothing can be done to it "
-                                       "or its links. Nothing was changed.");
+    return refuse(
+        Reason::kNotLab,
+        "refused: " + config.name +
+            " was started without --lab, so fault injection is disabled. Nothing changed.");
   }
   if (command.kind != net::LabCommand::Kind::kShow && command.token != config.lab_token) {
     return refuse(Reason::kNotLab, "refused: " + config.name +
-                                       " was started with a --lab-token, and this order came "
-                                       "without it, or with another. Nothing was changed.");
+                                       " requires a matching --lab-token; the token is missing or "
+                                       "incorrect. Nothing changed.");
   }
   if (const std::string why = carry_out(command); !why.empty()) {
-    return refuse(Reason::kInvalid, "refused: " + why + ". Nothing was changed.");
+    return refuse(Reason::kInvalid, "refused: " + why + ". Nothing changed.");
   }
   net::LabReply reply;
   reply.faults = faults_now();

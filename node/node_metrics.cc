@@ -26,17 +26,17 @@ double number(std::uint64_t n) { return static_cast<double>(n); }
 void process_metrics(MetricsText& out, Now started) {
   timespec cpu{};
   clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &cpu);
-  out.counter("process_cpu_seconds_total", "CPU time of this process.", "",
+  out.counter("process_cpu_seconds_total", "CPU time used by the process, in seconds.", "",
               static_cast<double>(cpu.tv_sec) + static_cast<double>(cpu.tv_nsec) / 1e9);
-  out.gauge("process_start_time_seconds", "When this process started, since 1970.", "",
+  out.gauge("process_start_time_seconds", "Process start time as a Unix timestamp.", "",
             seconds(started.wall));
   if (std::FILE* statm = std::fopen("/proc/self/statm", "r")) {
     unsigned long long pages = 0, resident = 0;
     if (std::fscanf(statm, "%llu %llu", &pages, &resident) == 2) {
       const double page = static_cast<double>(sysconf(_SC_PAGESIZE));
-      out.gauge("process_resident_memory_bytes", "Memory in RAM.", "",
+      out.gauge("process_resident_memory_bytes", "Resident set size in bytes.", "",
                 static_cast<double>(resident) * page);
-      out.gauge("process_virtual_memory_bytes", "Address space.", "",
+      out.gauge("process_virtual_memory_bytes", "Virtual address space in bytes.", "",
                 static_cast<double>(pages) * page);
     }
     std::fclose(statm);
@@ -79,7 +79,7 @@ void RequestFigures::record(Op op, const Reply& reply, Micros duration) {
 
 void RequestFigures::write(MetricsText& out) const {
   for (const auto& [key, count] : counts_) {
-    out.counter("capstan_requests_total", "Requests answered, by how they ended.",
+    out.counter("capstan_requests_total", "Completed requests by operation and outcome.",
                 label("op", to_text(key.op)) + "," +
                     label("outcome", capstan::to_text(key.outcome)) + "," +
                     label("reason", capstan::to_text(key.reason)),
@@ -87,43 +87,46 @@ void RequestFigures::write(MetricsText& out) const {
   }
   for (std::uint8_t op = 0; op < kOps; ++op) {
     if (micros_[op].count() == 0) continue;
-    out.histogram_seconds("capstan_request_duration_seconds", "From arrival to answer.",
+    out.histogram_seconds("capstan_request_duration_seconds", "Request latency in seconds.",
                           label("op", to_text(static_cast<Op>(op))), micros_[op]);
   }
-  out.counter("capstan_unknown_outcomes_total", "Answers that could not say whether it happened.",
-              "", number(unknown_));
+  out.counter("capstan_unknown_outcomes_total", "Requests whose outcome was unknown.", "",
+              number(unknown_));
 }
 
 namespace {
 
 void cp_metrics(MetricsText& out, const StatusResult& status, Micros minority) {
   const bool leads = status.role == "leader";
-  out.gauge("capstan_has_quorum", "This side has a majority of the voters.", "",
+  out.gauge("capstan_has_quorum", "1 if this node can reach a majority of the voters.", "",
             status.reachable >= status.quorum ? 1 : 0);
-  out.gauge("capstan_is_leader", "This node leads.", "", leads ? 1 : 0);
-  out.gauge("capstan_term", "Raft's term.", "", number(status.term));
-  out.gauge("capstan_committed_index", "Last committed entry.", "", number(status.committed));
-  out.gauge("capstan_applied_index", "Last applied entry.", "", number(status.applied));
-  out.gauge("capstan_log_unapplied", "Entries held and not yet applied.", "",
+  out.gauge("capstan_is_leader", "1 if this node is the Raft leader.", "", leads ? 1 : 0);
+  out.gauge("capstan_term", "Current Raft term.", "", number(status.term));
+  out.gauge("capstan_committed_index", "Raft commit index.", "", number(status.committed));
+  out.gauge("capstan_applied_index", "Last applied Raft log index.", "", number(status.applied));
+  out.gauge("capstan_log_unapplied", "Raft log entries not yet applied.", "",
             number(status.index - std::min(status.index, status.applied)));
-  out.gauge("capstan_commit_stall_seconds", "Age of the oldest entry that is not committed.", "",
+  out.gauge("capstan_commit_stall_seconds", "Age of the oldest uncommitted Raft log entry.", "",
             seconds(status.commit_stall));
-  out.gauge("capstan_disk_stall_seconds", "Since the log's disk answered last, while it should.",
-            "", seconds(status.disk_stall));
+  out.gauge("capstan_disk_stall_seconds", "Time that pending WAL I/O has made no progress.", "",
+            seconds(status.disk_stall));
   out.counter("capstan_minority_seconds_total", "Time without a quorum.", "", seconds(minority));
   for (const PeerStatus& peer : status.peers) {
     if (peer.self) continue;
     out.gauge("capstan_peer_state_equal",
-              "The peer's state was compared with ours, and is the same.", label("peer", peer.name),
-              peer.state == "equal" ? 1 : 0);
+              "1 if the peer's state matched this node's at the last comparison.",
+              label("peer", peer.name), peer.state == "equal" ? 1 : 0);
   }
-  out.gauge("capstan_compacted_revision", "Where history begins; 0: nothing was compacted.", "",
+  out.gauge("capstan_compacted_revision", "Last compaction revision, or 0 if none.", "",
             number(status.compacted.value));
   // the names that people's alerts for etcd ask for
-  out.gauge("etcd_server_has_leader", "As etcd's.", "", status.leader_name.empty() ? 0 : 1);
-  out.gauge("etcd_server_is_leader", "As etcd's.", "", leads ? 1 : 0);
-  out.gauge("etcd_server_proposals_committed_total", "As etcd's.", "", number(status.committed));
-  out.gauge("etcd_server_proposals_applied_total", "As etcd's.", "", number(status.applied));
+  out.gauge("etcd_server_has_leader", "1 if this node knows a leader.", "",
+            status.leader_name.empty() ? 0 : 1);
+  out.gauge("etcd_server_is_leader", "1 if this node is the Raft leader.", "", leads ? 1 : 0);
+  out.gauge("etcd_server_proposals_committed_total", "Committed Raft log entries.", "",
+            number(status.committed));
+  out.gauge("etcd_server_proposals_applied_total", "Applied Raft log entries.", "",
+            number(status.applied));
 }
 
 // The names that people's alerts for etcd ask for, where we have what they mean. Those of the disk
@@ -131,17 +134,20 @@ void cp_metrics(MetricsText& out, const StatusResult& status, Micros minority) {
 void etcd_metrics(MetricsText& out, const StatusResult& status, const cp::Engine& engine,
                   std::uint64_t quota_bytes, std::uint64_t leader_changes,
                   const RequestFigures::Proposals& proposals) {
-  out.counter("etcd_server_leader_changes_seen_total", "As etcd's.", "", number(leader_changes));
-  out.gauge("etcd_server_proposals_pending", "Writes taken here and not yet answered.", "",
+  out.counter("etcd_server_leader_changes_seen_total", "Leader changes observed by this node.", "",
+              number(leader_changes));
+  out.gauge("etcd_server_proposals_pending", "Writes in progress on this node.", "",
             number(proposals.pending));
   out.counter("etcd_server_proposals_failed_total",
-              "Writes taken here that no leader or no time was there for.", "",
+              "Writes on this node that timed out or failed without a leader.", "",
               number(proposals.failed));
   if (quota_bytes > 0) {
-    out.gauge("etcd_server_quota_backend_bytes", "As etcd's.", "", number(quota_bytes));
+    out.gauge("etcd_server_quota_backend_bytes", "Storage quota in bytes.", "",
+              number(quota_bytes));
   }
-  out.gauge("etcd_debugging_mvcc_keys_total", "As etcd's.", "", number(status.keys));
-  out.gauge("etcd_debugging_mvcc_watcher_total", "As etcd's.", "", number(engine.watches()));
+  out.gauge("etcd_debugging_mvcc_keys_total", "Number of live keys.", "", number(status.keys));
+  out.gauge("etcd_debugging_mvcc_watcher_total", "Number of active watches.", "",
+            number(engine.watches()));
   out.counter("etcd_debugging_lease_granted_total", "Leases granted through this node.", "",
               number(proposals.leases_granted));
 }
@@ -166,7 +172,7 @@ void grpc_metrics(MetricsText& out, const net::DoorCounts& front) {
     const std::size_t slash = path.rfind('/');
     for (std::size_t code = 0; code < net::kGrpcCodes; ++code) {
       if (front.grpc_handled[i][code] == 0) continue;
-      out.counter("grpc_server_handled_total", "gRPC calls that ended.",
+      out.counter("grpc_server_handled_total", "Completed gRPC calls.",
                   label("grpc_code", kCodes[code]) + "," +
                       label("grpc_method", path.substr(slash + 1)) + "," +
                       label("grpc_service", path.substr(1, slash - 1)) + "," +
@@ -175,88 +181,89 @@ void grpc_metrics(MetricsText& out, const net::DoorCounts& front) {
     }
   }
   out.counter("etcd_network_client_grpc_received_bytes_total",
-              "Bytes of gRPC connections, all of HTTP/2 included.", "",
+              "Bytes received from gRPC clients, including HTTP/2 framing.", "",
               number(front.grpc_bytes_in));
   out.counter("etcd_network_client_grpc_sent_bytes_total",
-              "Bytes of gRPC connections, all of HTTP/2 included.", "",
+              "Bytes sent to gRPC clients, including HTTP/2 framing.", "",
               number(front.grpc_bytes_out));
 }
 
 void ap_metrics(MetricsText& out, const StatusResult& status) {
-  out.counter("capstan_conflicts_total", "Concurrent writes that lost, bodies kept.",
-              label("rule", "lww"), number(status.conflicts));
-  out.gauge("capstan_tombstones", "Deletes that not every member is known to have yet.", "",
+  out.counter("capstan_conflicts_total", "Writes lost to a concurrent write.", label("rule", "lww"),
+              number(status.conflicts));
+  out.gauge("capstan_tombstones", "Tombstones not yet acknowledged by every member.", "",
             number(status.tombstones));
-  out.gauge("capstan_complete_age_seconds", "Every write of any member that is older is here.", "",
-            static_cast<double>(status.complete_age) / kSecond);
+  out.gauge("capstan_complete_age_seconds", "Staleness bound: this replica has all older writes.",
+            "", static_cast<double>(status.complete_age) / kSecond);
   for (const PeerStatus& peer : status.peers) {
     if (peer.self) continue;
-    out.gauge("capstan_peer_lacks_writes", "Writes that are here and not there.",
+    out.gauge("capstan_peer_lacks_writes", "Writes not yet replicated to the peer.",
               label("peer", peer.name), number(peer.lacks));
   }
   for (const PeerStatus& peer : status.peers) {
     if (peer.self || peer.lacks_keys < 0) continue;
-    out.gauge("capstan_divergent_keys", "Keys whose content is here and not there.",
+    out.gauge("capstan_divergent_keys", "Keys with updates not yet replicated to the peer.",
               label("peer", peer.name), static_cast<double>(peer.lacks_keys));
   }
   out.counter("capstan_returned_keys_total",
-              "Keys that came back after their delete was everywhere. Must be 0.", "",
+              "Keys resurrected after a fully replicated delete. Must be 0.", "",
               number(status.returned));
-  out.counter("capstan_antientropy_bytes_total", "Bytes of synchronisation messages.",
+  out.counter("capstan_antientropy_bytes_total", "Anti-entropy traffic in bytes.",
               label("direction", "in"), number(status.sync_bytes_in));
-  out.counter("capstan_antientropy_bytes_total", "Bytes of synchronisation messages.",
+  out.counter("capstan_antientropy_bytes_total", "Anti-entropy traffic in bytes.",
               label("direction", "out"), number(status.sync_bytes_out));
 }
 
 void storage_metrics(MetricsText& out, const StatusResult& status,
                      const net::DiskThread::Figures& disk_figures) {
-  out.gauge("capstan_keys", "Keys with a value.", "", number(status.keys));
+  out.gauge("capstan_keys", "Number of live keys.", "", number(status.keys));
   out.gauge("capstan_revision", "Revision of this node.", "", number(status.revision.value));
-  out.gauge("capstan_base_bytes", "Bytes of checkpointed data.", "", number(status.base_bytes));
-  out.gauge("capstan_base_live_bytes", "Of these, what is in use; the rest will be given back.", "",
+  out.gauge("capstan_base_bytes", "Size of the LMDB backend in bytes.", "",
+            number(status.base_bytes));
+  out.gauge("capstan_base_live_bytes", "Bytes in use in the LMDB backend.", "",
             number(status.base_live_bytes));
-  out.gauge("capstan_wal_bytes", "Bytes of live log segments.", "", number(status.wal_bytes));
-  out.gauge("capstan_table_bytes", "Bytes in memory above the checkpoint.", "",
-            number(status.table_bytes));
-  out.histogram_seconds("capstan_fsync_duration_seconds", "Syncs of the log.", "",
+  out.gauge("capstan_wal_bytes", "Bytes of live WAL segments.", "", number(status.wal_bytes));
+  out.gauge("capstan_table_bytes", "Memtable size in bytes.", "", number(status.table_bytes));
+  out.histogram_seconds("capstan_fsync_duration_seconds", "WAL fsync latency in seconds.", "",
                         disk_figures.sync_micros);
-  out.histogram_seconds("capstan_checkpoint_duration_seconds", "Checkpoints into the base.", "",
-                        disk_figures.checkpoint_micros);
-  out.counter("capstan_wal_groups_total", "Groups written to the log.", "",
+  out.histogram_seconds("capstan_checkpoint_duration_seconds", "Checkpoint duration in seconds.",
+                        "", disk_figures.checkpoint_micros);
+  out.counter("capstan_wal_groups_total", "Group-commit batches written to the WAL.", "",
               number(disk_figures.groups));
-  out.counter("capstan_wal_records_total", "Records written to the log.", "",
+  out.counter("capstan_wal_records_total", "Records written to the WAL.", "",
               number(disk_figures.records));
-  out.counter("capstan_wal_written_bytes_total", "Bytes written to the log.", "",
+  out.counter("capstan_wal_written_bytes_total", "Bytes written to the WAL.", "",
               number(disk_figures.bytes));
-  out.gauge("etcd_mvcc_db_total_size_in_bytes", "As etcd's.", "", number(status.base_bytes));
-  out.gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "As etcd's.", "",
+  out.gauge("etcd_mvcc_db_total_size_in_bytes", "Size of the LMDB backend in bytes.", "",
+            number(status.base_bytes));
+  out.gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "Bytes in use in the LMDB backend.", "",
             number(status.base_live_bytes));
-  out.histogram_seconds("etcd_disk_wal_fsync_duration_seconds", "As etcd's.", "",
+  out.histogram_seconds("etcd_disk_wal_fsync_duration_seconds", "WAL fsync latency in seconds.", "",
                         disk_figures.sync_micros);
 }
 
 void peer_metrics(MetricsText& out, const StatusResult& status, const net::PeerCounts& links) {
   for (const PeerStatus& peer : status.peers) {
     if (peer.self) continue;
-    out.gauge("capstan_peer_reachable", "The peer was heard lately.", label("peer", peer.name),
+    out.gauge("capstan_peer_reachable", "1 if the peer is reachable.", label("peer", peer.name),
               peer.reachable ? 1 : 0);
   }
   for (const PeerStatus& peer : status.peers) {
     if (peer.self || peer.last_heard_ago < 0) continue;
-    out.gauge("capstan_peer_last_heard_seconds", "Since the peer was heard.",
+    out.gauge("capstan_peer_last_heard_seconds", "Time since the last message from the peer.",
               label("peer", peer.name), seconds(peer.last_heard_ago));
   }
   for (const PeerStatus& peer : status.peers) {
     if (peer.self || peer.round_trip < 0) continue;
-    out.gauge("capstan_peer_rtt_seconds", "Round trip to the peer.", label("peer", peer.name),
+    out.gauge("capstan_peer_rtt_seconds", "Round-trip time to the peer.", label("peer", peer.name),
               seconds(peer.round_trip));
   }
   for (const net::FrameKind kind : {net::FrameKind::kCp, net::FrameKind::kAp}) {
     const net::KindCounts& counts = links.kinds[static_cast<std::size_t>(kind)];
     const std::string of = label("kind", net::to_text(kind)) + ",";
-    out.counter("capstan_peer_bytes_total", "Bytes of frames between nodes.",
+    out.counter("capstan_peer_bytes_total", "Replication traffic in bytes.",
                 of + label("direction", "in"), number(counts.bytes_in));
-    out.counter("capstan_peer_bytes_total", "Bytes of frames between nodes.",
+    out.counter("capstan_peer_bytes_total", "Replication traffic in bytes.",
                 of + label("direction", "out"), number(counts.bytes_out));
   }
   std::uint64_t own_in = 0, own_out = 0;
@@ -264,9 +271,9 @@ void peer_metrics(MetricsText& out, const StatusResult& status, const net::PeerC
     own_in += links.kinds[kind].bytes_in;
     own_out += links.kinds[kind].bytes_out;
   }
-  out.counter("capstan_peer_link_bytes_total", "Greetings and signs of life between nodes.",
+  out.counter("capstan_peer_link_bytes_total", "Handshake and heartbeat traffic in bytes.",
               label("direction", "in"), number(own_in));
-  out.counter("capstan_peer_link_bytes_total", "Greetings and signs of life between nodes.",
+  out.counter("capstan_peer_link_bytes_total", "Handshake and heartbeat traffic in bytes.",
               label("direction", "out"), number(own_out));
   out.counter("capstan_peer_frames_dropped_total", "Frames that could not be queued.",
               label("why", "not_connected"), number(links.dropped_not_connected));
@@ -284,17 +291,17 @@ std::string Node::Parts::metrics_text() {
   if (not_ready_since >= 0) minority += loop.now().monotonic - not_ready_since;
 
   out.gauge("capstan_build_info", "Version of this build.", label("version", kVersion), 1);
-  out.gauge("capstan_node_info", "Who this node is.",
+  out.gauge("capstan_node_info", "Name and mode of this node.",
             label("node", config.name) + "," + label("mode", to_text(config.mode)), 1);
   figures.write(out);
-  out.gauge("capstan_requests_pending", "Requests waiting for an answer.", "",
+  out.gauge("capstan_requests_pending", "Requests in progress.", "",
             static_cast<double>(machine->pending()));
-  out.gauge("capstan_ready", "A write could be accepted now.", "", machine->ready() ? 1 : 0);
+  out.gauge("capstan_ready", "1 if this node can accept writes.", "", machine->ready() ? 1 : 0);
   out.gauge("capstan_members", "Configured members.", "", static_cast<double>(status.peers.size()));
-  out.gauge("capstan_members_reachable", "Members reachable from here, itself included.", "",
+  out.gauge("capstan_members_reachable", "Reachable members, including this node.", "",
             status.reachable);
-  out.gauge("capstan_divergence_alarm", "Equal history with different contents was seen.", "",
-            status.divergence_alarm ? 1 : 0);
+  out.gauge("capstan_divergence_alarm", "1 if replicas with the same history had different data.",
+            "", status.divergence_alarm ? 1 : 0);
   if (config.mode == Mode::kCp) {
     cp_metrics(out, status, minority);
     etcd_metrics(out, status, *machine->cp_engine(), config.quota_bytes, leader_changes,
@@ -302,14 +309,15 @@ std::string Node::Parts::metrics_text() {
   } else {
     ap_metrics(out, status);
   }
-  out.gauge("capstan_writes_allowed", "The disk has room.", "", disk->writes_allowed() ? 1 : 0);
+  out.gauge("capstan_writes_allowed", "1 if there is enough disk space for writes.", "",
+            disk->writes_allowed() ? 1 : 0);
   storage_metrics(out, status, disk->figures());
 
   const net::PeerCounts links = peers->counts();
   peer_metrics(out, status, links);
   out.counter("capstan_peer_bad_frames_total", "Malformed or corrupt frames and messages.", "",
               number(links.bad_frames + bad_messages));
-  out.gauge("capstan_lab_faults_active", "Faults of this node's links, by the lab.", "",
+  out.gauge("capstan_lab_faults_active", "Injected faults active on this node.", "",
             static_cast<double>(faults_now().size()));
   const net::DoorCounts front = door->counts();
   out.gauge("capstan_client_connections", "Open client connections.", label("protocol", "grpc"),
@@ -319,7 +327,7 @@ std::string Node::Parts::metrics_text() {
   out.gauge("capstan_client_connections", "Open client connections.", label("protocol", "resp"),
             number(front.open_resp));
   out.counter("capstan_tls_refused_total",
-              "Client connections ended because TLS failed, or one side had none.", "",
+              "Client connections closed because TLS failed or only one side used it.", "",
               number(front.tls_refused));
   grpc_metrics(out, front);
   process_metrics(out, started);

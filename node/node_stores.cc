@@ -80,7 +80,7 @@ void NodeStores::open(Epoch epoch, std::optional<Durability> durability, Opened 
     Result<DataDir> data = open_data_dir(options);
     while (!data && !stop.stop_requested()) {
       trace(Level::kError, "keyspace_closed",
-            "a keyspace cannot be opened, and is tried again: " + data.error().context);
+            "cannot open a keyspace, retrying: " + data.error().context);
       for (int i = 0; i < 10 && !stop.stop_requested(); ++i) {
         std::this_thread::sleep_for(kTryAgain / 10);
       }

@@ -18,14 +18,14 @@ std::string_view why_not_in_log(const ap::Engine::Row& row, const KeyspaceRule& 
   if (!row.in_the_way.empty()) return row.in_the_way;
   if (row.sibling == ap::Engine::Row::Sibling::kLatest &&
       rule.sibling_rule() == SiblingRule::kRefuse) {
-    return "it has siblings: settle them (MV.GET, MV.SET), or say --siblings=latest or keep";
+    return "it has siblings: resolve them (MV.GET, MV.SET), or use --siblings=latest or keep";
   }
   // Taken by who is left out, and once more in the log, it would fall below 0.
   const auto has_part = [&](MemberId member) {
     return data::is_part(row.name, ap::ReplicaData::member_name(member));
   };
   const bool parted = row.value != "0" && std::ranges::any_of(rule.without, has_part);
-  return parted ? "who is left out has a part of this bounded number, and may have taken from it"
+  return parted ? "an excluded member holds rights to this bounded counter and may have spent them"
                 : "";
 }
 
@@ -41,7 +41,7 @@ void find_obstacles(const cp::Keyspaces& known, const ap::Engine* group,
   if (!into_log) {
     for (std::string& key : as_if.leased(rule, kListedInATurn)) {
       result.obstacles.push_back(
-          {std::move(key), "it hangs on a lease, which belongs to one mode"});
+          {std::move(key), "it is attached to a lease, and leases cannot change mode"});
     }
     return;
   }

@@ -190,7 +190,7 @@ void Overview::publish() {
 void Overview::heal_report(std::string token, std::vector<PeerStatus> members,
                            std::vector<Epoch> keyspaces, net::OtherAnswer answer) {
   if (std::exchange(*reporting_, true)) {
-    return answer(503, error_json("another report is being made; ask again"));
+    return answer(503, error_json("another heal report is in progress; retry shortly"));
   }
   std::optional<net::TlsOptions> options;  // those of now: a reload changes the node's own
   if (config_.client_tls) options = config_.client_tls->options();
@@ -230,11 +230,12 @@ void Overview::ask(net::OtherCall call, net::OtherAnswer answer) {
       return http_->call(std::move(http), [answer = std::move(answer), node = call.node](
                                               Result<net::HttpResponse> response) mutable {
         if (response) return answer(response->status, std::move(response->body));
-        answer(502, error_json("no answer from " + node + ": " + response.error().context));
+        answer(502, error_json("no response from " + node + ": " + response.error().context));
       });
     }
   }
-  answer(404, error_json("no " + call.mode + " node " + call.node + " is known here yet"));
+  answer(404,
+         error_json("the address of " + call.mode + " node " + call.node + " is not known yet"));
 }
 
 }  // namespace capstan::node

@@ -49,26 +49,26 @@ std::string Plan::consistent() const {
       std::to_string(status_.quorum) + " of " + std::to_string(status_.voters) + " voters";
   const PeerStatus* leads = leader();
   if (leads == nullptr) {
-    return "Every node would refuse writes, and reads that must be current: none reaches " +
-           needed + ".\n";
+    return "Every node would refuse writes and linearizable reads: none could reach " + needed +
+           ".\n";
   }
   Names serving, refusing;
   for (const PeerStatus& node : status_.peers)
     (linked(node.name, leads->name) ? serving : refusing).push_back(node.name);
-  std::string out = listed(serving) + " would go on: " + needed + " are enough.\n";
+  std::string out = listed(serving) + " would remain available: " + needed + " form a quorum.\n";
   if (leads->name != status_.leader_name && !status_.leader_name.empty()) {
-    out += "They would elect another leader first, since " + status_.leader_name +
-           " leads now; what is on its way there at that moment would be answered \"unknown\".\n";
+    out += "They would first elect a leader to replace " + status_.leader_name +
+           "; writes in flight would have the outcome \"unknown\".\n";
   }
   if (!refusing.empty()) {
-    out += listed(refusing) + " would refuse writes, and reads that must be current. What " +
-           (refusing.size() == 1 ? "it has" : "they have") + " could be read with --stale.\n";
+    out += listed(refusing) + " would refuse writes and linearizable reads. " +
+           (refusing.size() == 1 ? "It" : "They") + " would still serve reads with --stale.\n";
   }
   return out;
 }
 
 std::string Plan::available() const {
-  std::string out = "Every node would take writes.\n";
+  std::string out = "Every node would accept writes.\n";
   for (const PeerStatus& node : status_.peers) {
     Names unseen;
     for (const PeerStatus& other : status_.peers) {
@@ -79,12 +79,11 @@ std::string Plan::available() const {
       if (!around) unseen.push_back(other.name);
     }
     if (!unseen.empty())
-      out += node.name + " would not see what is written at " + listed(unseen) + ".\n";
+      out += node.name + " would not receive writes from " + listed(unseen) + ".\n";
   }
   return out +
-         "Of a key that both sides write, the later write stays after the heal, and the other is "
-         "in "
-         "capstan conflicts. Numbers, sets and flags merge.\n";
+         "If both sides write the same key, the last writer wins after the heal, and capstan "
+         "conflicts lists the lost write. CRDT counters, sets and flags merge.\n";
 }
 
 }  // namespace

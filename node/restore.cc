@@ -36,7 +36,7 @@ std::expected<cp::BackupHead, std::string> read_backup(const std::string& path, 
   if (!file) return no("it cannot be opened");
   const auto size = static_cast<std::uint64_t>(file.tellg());
   if (size < net::Sha256::kBytes || size % cp::kBackupBlock != net::Sha256::kBytes) {
-    return no("its length is not that of a whole backup");
+    return no("its size is invalid (truncated, or not a backup file)");
   }
   file.seekg(0);
   cp::BackupReader reader;
@@ -50,11 +50,11 @@ std::expected<cp::BackupHead, std::string> read_backup(const std::string& path, 
     if (hashed) hash.add(buffer);
     if (Status ok = reader.feed(buffer, row); !ok) return no(ok.error().context);
   }
-  if (!reader.whole() || !reader.head()) return no("it has no end");
+  if (!reader.whole() || !reader.head()) return no("it is truncated");
   if (hashed) {
     buffer.resize(net::Sha256::kBytes);
     if (!file.read(buffer.data(), net::Sha256::kBytes) || buffer != hash.take()) {
-      return no("its SHA-256 does not match: it is damaged");
+      return no("it is corrupted (SHA-256 mismatch)");
     }
   }
   return *reader.head();
@@ -157,11 +157,12 @@ struct Survivor {
 };
 std::expected<Survivor, std::string> open_survivor(const std::string& path) {
   Result<std::unique_ptr<Directory>> root = open_directory(path, false);
-  if (!root) return std::unexpected("there is no data directory " + path);
+  if (!root) return std::unexpected("cannot open the data directory " + path);
   const Result<Identity> identity = load_identity(**root);
   if (!identity) return std::unexpected(path + ": " + identity.error().context);
   if (identity->mode != Mode::kCp) {
-    return std::unexpected(path + " is of a node in --mode=ap, which needs no majority");
+    return std::unexpected(path +
+                           " belongs to a node with --mode=ap; only CP data can be restored");
   }
   DataDirOptions options;
   options.path = path;
@@ -186,8 +187,8 @@ std::expected<Survivor, std::string> open_survivor(const std::string& path) {
         return config && cp::decode_config(*entry.data)->is_witness(identity->member);
       });
   if (witness) {
-    return std::unexpected(path +
-                           " is of the witness, which holds no data; take a member with data");
+    return std::unexpected(
+        path + " belongs to a witness, which holds no data; use the directory of a data member");
   }
   return out;
 }
@@ -236,7 +237,7 @@ std::expected<Restored, std::string> restore(const RestoreFrom& from, const Serv
   if (!taken) return std::unexpected(taken.error().context);
   if (*taken) {
     return std::unexpected("the data directory " + config.data_dir +
-                           " belongs to a node already; give an empty one");
+                           " already belongs to a node; use an empty directory");
   }
   DataDirOptions options;
   options.path = config.data_dir;

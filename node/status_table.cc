@@ -48,14 +48,14 @@ Mode mode_of(const std::vector<NodeView>& nodes) {
   return Mode::kCp;
 }
 
-TableRow row_of(const NodeView& node, int side, bool split) {
+TableRow row_of(const NodeView& node, int side, bool split, const std::string& no_peers) {
   if (!node.status) {
     return {{node.name, node.address.empty() ? "-" : node.address,
              node.why.empty() ? "no answer" : node.why, "-", "-", "-", "?"}};
   }
   const StatusResult& s = *node.status;
   const bool ap = s.mode == Mode::kAp;
-  return {{node.name, node.address, s.role, joined(reached_names(node), "nobody"),
+  return {{node.name, node.address, s.role, joined(reached_names(node), no_peers),
            std::to_string(ap ? s.conflicts : s.term),
            std::to_string(ap ? s.revision.value : s.applied), split ? side_letter(side) : "-"}};
 }
@@ -71,8 +71,9 @@ std::string lonely_lines(const std::vector<NodeView>& nodes) {
     }
     if (missing.empty()) continue;
     const bool nobody = missing.size() + 1 == node.status->peers.size();
-    out += node.name + " has " + (nobody ? "reached nobody" : "not reached " + listed(missing)) +
-           " for " + duration_text(node.status->alone_for) + "\n";
+    out += node.name + " has " +
+           (nobody ? "been isolated" : "been unable to reach " + listed(missing)) + " for " +
+           duration_text(node.status->alone_for) + "\n";
   }
   return out;
 }
@@ -95,9 +96,10 @@ std::string lag_lines(const std::vector<NodeView>& nodes) {
     }
     const Micros age = node.status->complete_age;  // below 0: it has not met all others yet
     if (lacks == 0 || (age >= 0 && age < kSecond)) continue;
-    out += node.name + " lacks " + std::to_string(lacks) + (lacks == 1 ? " write" : " writes") +
+    out += node.name + " is missing " + std::to_string(lacks) +
+           (lacks == 1 ? " write" : " writes") +
            (keys == 0 ? "" : " to " + std::to_string(keys) + (keys == 1 ? " key" : " keys")) +
-           (age < 0 ? "" : "; it has all that are older than " + duration_text(age)) + "\n";
+           (age < 0 ? "" : "; it has all writes older than " + duration_text(age)) + "\n";
   }
   return out;
 }
@@ -118,9 +120,9 @@ std::string bridge_lines(const std::vector<NodeView>& nodes) {
         if (reaches(third, nodes[a]) && reaches(third, nodes[b])) bridges.push_back(third.name);
       }
       if (bridges.empty()) continue;
-      out += nodes[a].name + " and " + nodes[b].name + " do not hear each other, but " +
-             listed(bridges) + (bridges.size() == 1 ? " hears" : " hear") +
-             " both: not a partition\n";
+      out += nodes[a].name + " and " + nodes[b].name + " cannot reach each other, but " +
+             listed(bridges) + (bridges.size() == 1 ? " reaches" : " reach") +
+             " both: partial partition\n";
     }
   }
   return out;
@@ -134,7 +136,7 @@ std::string verdict(const std::vector<NodeView>& nodes, const std::vector<int>& 
     ++answered;
     if (best == nullptr || node.status->reachable > best->reachable) best = &*node.status;
   }
-  if (best == nullptr) return "nobody answered\n";
+  if (best == nullptr) return "no node responded\n";
   const int all = static_cast<int>(nodes.size());
   std::string out{to_text(best->mode)};
   if (best->mode == Mode::kCp) {
@@ -142,12 +144,12 @@ std::string verdict(const std::vector<NodeView>& nodes, const std::vector<int>& 
         "  " + std::to_string(best->reachable) + " of " + std::to_string(best->voters) + " voters";
     const int spare = best->reachable - best->quorum;
     if (spare < 0) {
-      out += ", no quorum: nothing can be written";
+      out += ", no quorum: writes are refused";
     } else {
       out += ", tolerates " + std::to_string(spare) + (spare == 1 ? " failure" : " failures");
     }
   } else {
-    out += "  " + std::to_string(answered) + " of " + std::to_string(all) + " replicas answer";
+    out += "  " + std::to_string(answered) + " of " + std::to_string(all) + " replicas respond";
   }
   if (side_count(sides) > 1) {
     out += "   PARTITION:";
@@ -161,7 +163,7 @@ std::string verdict(const std::vector<NodeView>& nodes, const std::vector<int>& 
     }
   }
   const bool same = all_equal(nodes) && (best->mode == Mode::kAp || side_count(sides) == 1);
-  out += same ? "   all equal" : best->mode == Mode::kAp && answered == all ? "   they differ" : "";
+  out += same ? "   converged" : best->mode == Mode::kAp && answered == all ? "   divergent" : "";
   return out + "\n";
 }
 
@@ -211,7 +213,7 @@ std::string status_table(const std::vector<NodeView>& nodes) {
   std::vector<TableRow> rows{{"NODE", "ADDRESS", "STATE", "REACHES", ap ? "CONFLICTS" : "TERM",
                               ap ? "UPDATES" : "APPLIED", "SIDE"}};
   for (std::size_t i = 0; i < nodes.size(); ++i) {
-    rows.push_back(row_of(nodes[i], sides[i], side_count(sides) > 1));
+    rows.push_back(row_of(nodes[i], sides[i], side_count(sides) > 1, "none"));
   }
   std::string out = aligned(rows, {4, 5}) + verdict(nodes, sides) + lonely_lines(nodes) +
                     lag_lines(nodes) + bridge_lines(nodes);
@@ -232,7 +234,7 @@ std::string status_plain(const std::vector<NodeView>& nodes) {
   const std::vector<int> sides = sides_of(nodes);
   std::string out;
   for (std::size_t i = 0; i < nodes.size(); ++i) {
-    const TableRow row = row_of(nodes[i], sides[i], side_count(sides) > 1);
+    const TableRow row = row_of(nodes[i], sides[i], side_count(sides) > 1, "nobody");
     for (std::size_t c = 0; c < row.size(); ++c) out += (c == 0 ? "" : "\t") + row[c];
     out += "\n";
   }

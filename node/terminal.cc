@@ -74,15 +74,14 @@ std::string duration_text(Micros t) {
 
 std::string fault_text(const net::LabFault& fault) {
   if (fault.peer.empty()) {
-    return "each write to the disk takes " + std::to_string(fault.delay / kMillisecond) +
-           " ms longer";
+    return "delays disk writes by " + std::to_string(fault.delay / kMillisecond) + " ms";
   }
   if (fault.delay > 0) {
     return "delays frames to " + fault.peer + " by " + std::to_string(fault.delay / kMillisecond) +
            " ms";
   }
   if (fault.loss_percent > 0) {
-    return "loses " + std::to_string(fault.loss_percent) + " % of frames " +
+    return "drops " + std::to_string(fault.loss_percent) + "% of frames " +
            (fault.above_bytes > 0 ? "above " + std::to_string(fault.above_bytes) + " bytes " : "") +
            "to " + fault.peer;
   }

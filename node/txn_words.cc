@@ -44,14 +44,14 @@ std::unexpected<UsageError> none_of(const char* what, std::span<const std::strin
   std::string said;
   for (const std::string& word : words) said += (said.empty() ? "" : " ") + word;
   return wrong(words.empty() ? std::string(what) + " is missing. " + known
-                             : "\"" + said + "\" is no " + what + ". " + known);
+                             : "\"" + said + "\" is not a valid " + what + ". " + known);
 }
 
 Checked<Compare> condition(Words& words) {
   const std::span<const std::string> said = words.next(4);
   const auto no = none_of("condition", said,
-                          "There are value KEY = TEXT, and version, create or mod KEY = NUMBER; "
-                          "also with !=, '<' and '>'.");
+                          "Expected value KEY = TEXT or version|create|mod KEY = NUMBER. The "
+                          "operators are =, !=, '<' and '>'.");
   if (said.size() < 4) return no;
   const auto target = std::ranges::find(kTargets, said[0]);
   const auto sign = std::ranges::find(kSigns, said[2]);
@@ -76,8 +76,9 @@ Checked<RequestOp> operation(Words& words) {
   const std::string verb = said.empty() ? "" : said[0];
   const std::size_t wanted = verb == "put" ? 3 : verb == "get" || verb == "del" ? 2 : 0;
   if (wanted == 0 || said.size() < wanted) {
-    return none_of("operation", said,
-                   "There are put KEY VALUE, get KEY and del KEY; what has spaces wants quotes.");
+    return none_of(
+        "operation", said,
+        "Expected put KEY VALUE, get KEY or del KEY. Quote arguments that contain spaces.");
   }
   words.take(wanted);
   if (verb == "put") return RequestOp{PutRequest{.key = said[1], .value = said[2]}};
@@ -106,8 +107,8 @@ Checked<TxnRequest> parse_txn(std::span<const std::string> words) {
   if (!problem && (left.skip("then") || !asks)) problem = read_all(left, operation, txn.success);
   if (!problem && asks && left.skip("else")) problem = read_all(left, operation, txn.failure);
   if (!problem && !left.done()) {
-    problem =
-        UsageError{"\"" + left.next(1)[0] + "\" has no place there: if ... then ... else ..."};
+    problem = UsageError{"\"" + left.next(1)[0] +
+                         "\" is unexpected; the syntax is if ... then ... else ..."};
   }
   if (problem) return std::unexpected(*problem);
   return txn;

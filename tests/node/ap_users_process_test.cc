@@ -121,8 +121,8 @@ TEST_CASE("AP auth: where users are kept no client comes, not even root") {
        {"range -d '{" + key + "}'", "put -d '{" + key + ",\"value\":\"\"}'",
         "deleterange -d '{" + key + ",\"range_end\":\"AA==\"}'"}) {
     CAPTURE(ask);
-    CHECK(said_by("curl -s http://" + cluster.address(0) + "/v3/kv/" + ask)
-              .contains("the store's own"));
+    CHECK(
+        said_by("curl -s http://" + cluster.address(0) + "/v3/kv/" + ask).contains("are reserved"));
   }
   CHECK(said_by("curl -s http://" + cluster.address(0) +
                 "/v3/kv/range -d '{\"key\":\"AA==\",\"range_end\":\"AA==\"}'")

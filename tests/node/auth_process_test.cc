@@ -307,7 +307,7 @@ TEST_CASE("auth: a client's certificate names its user, and a token goes before 
   CHECK(as_user("root", {"put", "b", "1"}).exit == 0);
   const RunResult eve = as_user("eve", {"get", "a"});
   CHECK(eve.exit == 8);
-  CHECK(eve.err.contains("the certificate is of \"eve\", and there is no user of that name"));
+  CHECK(eve.err.contains("the certificate's common name \"eve\" does not match any user"));
   CHECK(as_user("eve", {"get", "a", "--user=alice:apw"}).out == "1\n");
   CHECK(as_user("root", {"put", "b", "2", "--user=alice:apw"}).exit == 8);
   // Without a password nobody logs in, whatever is tried.
@@ -375,9 +375,10 @@ TEST_CASE("auth: flags and words that make no sense are told so") {
     CHECK(done.exit == 2);
     return done.err;
   };
-  CHECK(wrong({"serve", "--mode=cp", "--auth-token=jwt"}).contains("a key of its own"));
-  CHECK(wrong({"serve", "--mode=cp", "--auth-token-ttl=0"}).contains("from 1 second"));
-  CHECK(wrong({"auth", "frob"}).contains("enable, disable, status"));
+  CHECK(
+      wrong({"serve", "--mode=cp", "--auth-token=jwt"}).contains("signs tokens with its own key"));
+  CHECK(wrong({"serve", "--mode=cp", "--auth-token-ttl=0"}).contains("from 1s to 366d"));
+  CHECK(wrong({"auth", "frob"}).contains("enable, disable or status"));
   CHECK(wrong({"user", "frob"}).contains("add NAME[:PASSWORD]"));
   CHECK(wrong({"role", "grant", "r", "flip", "k"}).contains("read|write|readwrite"));
 }

@@ -21,17 +21,17 @@ std::size_t widest(const std::string& text) {
 
 TEST_CASE("help: the first page is short and names only commands that exist") {
   CHECK(first_page() ==
-        R"(capstan - a key-value store that is consistent (--mode=cp) or available
-(--mode=ap) when the network splits, with a lab to split it.
+        R"(capstan - a replicated key-value store with a CP mode (Raft), an AP mode
+(gossip, CRDTs) and built-in fault injection.
 
-  capstan compare               both modes under one partition: table and report
-  capstan demo                  nodes of both modes here, and a prompt
-  capstan learn                 the CAP exercise in nine lessons
-  capstan serve --mode=ap --join=HOST1,HOST2,HOST3
+  capstan compare               compare both modes under a network partition
+  capstan demo                  start local clusters with an interactive prompt
+  capstan learn                 study the CAP theorem in nine lessons
+  capstan serve --mode=ap --name=n1 --join=HOST1,HOST2,HOST3
                                 run a node (give every node the same --join)
   capstan put greeting hello && capstan get greeting
-  capstan status                who is there, who reaches whom
-  capstan lab cut n1 / n2,n3    split nodes that were started with --lab
+  capstan status                show reachability, leader and convergence
+  capstan lab cut n1            isolate n1 (nodes must run with --lab)
 
 All commands: capstan help     One command: capstan help put
 )");
@@ -56,43 +56,40 @@ TEST_CASE("help: every command of this floor has a page with its flags, other wo
 }
 
 TEST_CASE("help: the page of get, word for word") {
-  CHECK(help_page("get") == R"(capstan get KEY [flags]    read a key, or all with a prefix
+  CHECK(help_page("get") == R"(capstan get KEY [flags]    read a key or a key prefix
 
     capstan get greeting
-    capstan get user/ --prefix             keys and values, a tab between
-    capstan get key1 --stale               what this node has, however old
+    capstan get user/ --prefix            print tab-separated keys and values
 
-A key that is not there: no output, exit 3.
+If the key does not exist, the command prints no value and exits with 3.
 
 Flags
-  --prefix                    all keys that start with KEY
-  --stale                     what this node has, without asking the others;
-                              says how old it may be
-  --keys-only                 keys without their values
-  --limit=N                   at most N keys (0: all) (default: 0)
-  --rev=REVISION              as of an earlier revision (cp) (default: 0)
-  --endpoints=HOST:PORT,...   addresses of nodes, https:// before those with
-                              TLS; the first that answers is asked (default:
-                              127.0.0.1:2379)
-  --cacert=FILE               for https://: whose certificates nodes must show,
-                              in PEM (default: the system's)
-  --cert=FILE                 for https://: the certificate to show
-  --key=FILE                  the key of --cert
-  --insecure-skip-tls-verify  for https://: take any certificate; for tests only
-  --user=NAME[:PASSWORD]      log in; without a password it is asked for
-  --password=PASSWORD         of --user
-  --node=NAME                 ask this member (looked up in the members list)
-  --timeout=TIME              give up waiting for an answer; longer than the
-                              server's own limit (default: 5s)
-  --json                      one JSON object, its fields are stable
-  --plain                     tab-separated, no header, for awk
-  --quiet                     -q: nothing but errors
-  --verbose                   -v: ids, revisions, times
-  --no-color                  no colour; NO_COLOR says the same
-  --config=FILE               take this configuration file; see capstan help
-                              config
+  --prefix                    select all keys that start with KEY
+  --stale                     read the local replica, which may be stale, and
+                              report its age
+  --keys-only                 omit the values
+  --limit=N                   return at most N keys; 0 returns all (default: 0)
+  --rev=REVISION              revision to read at or watch from in CP mode
+                              (default: 0)
+  --endpoints=HOST:PORT,...   node addresses, tried in order; use https:// for
+                              TLS (default: 127.0.0.1:2379)
+  --cacert=FILE               CA certificates in PEM (default: system CAs)
+  --cert=FILE                 TLS client certificate
+  --key=FILE                  private key for --cert
+  --insecure-skip-tls-verify  do not verify server certificates (insecure)
+  --user=NAME[:PASSWORD]      log in; prompts if no password is given
+  --password=PASSWORD         password for --user
+  --node=NAME                 send the request to this member
+  --timeout=TIME              response timeout; keep it above the server's own
+                              (default: 5s)
+  --json                      print JSON with stable field names
+  --plain                     print tab-separated fields without a header
+  --quiet                     print only errors (-q)
+  --verbose                   also print IDs, revisions and timings (-v)
+  --no-color                  disable color, as NO_COLOR does
+  --config=FILE               configuration file; see capstan help config
 
-The node asked is the first of --endpoints (CAPSTAN_ENDPOINTS) that answers.
+Requests go to the first reachable node in --endpoints (CAPSTAN_ENDPOINTS).
 )");
 }
 

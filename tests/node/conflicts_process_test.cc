@@ -20,11 +20,11 @@ TEST_CASE("conflicts: a write that lost is listed by key and id, and restored as
   CHECK(cluster.run({"put", "k", "later", "--node=n3"}).exit == 0);
   CHECK(cluster.run({"put", "other", "v", "--node=n3"}).exit == 0);
   std::string status;
-  for (int i = 0; i < 1000 && !status.contains("n1 lacks 2 writes"); ++i) {
+  for (int i = 0; i < 1000 && !status.contains("n1 is missing 2 writes"); ++i) {
     status = cluster.run({"status"}).out;
   }
-  CHECK(status.contains("n1 lacks 2 writes"));
-  CHECK(cluster.run({"explain", "k"}).err.contains("the nodes differ"));
+  CHECK(status.contains("n1 is missing 2 writes"));
+  CHECK(cluster.run({"explain", "k"}).err.contains("the replicas differ"));
   REQUIRE(cluster.run({"lab", "heal"}).exit == 0);
   RunResult listed;
   for (int i = 0; i < 1000 && listed.out.empty(); ++i) {
@@ -50,7 +50,7 @@ TEST_CASE("conflicts: a write that lost is listed by key and id, and restored as
   const std::string id = listed.out.substr(2, listed.out.find('\t', 2) - 2);
   const RunResult restored = cluster.run({"restore", id, "--node=n2"});
   CHECK(restored.exit == 0);
-  CHECK(restored.out.contains("k is earlier again"));
+  CHECK(restored.out.contains("k restored to earlier"));
   CHECK(cluster.run({"get", "k", "--node=n2"}).out == "earlier\n");
   // It was seen by who wrote over it: nothing new is lost.
   CHECK(cluster.run({"conflicts", "--plain"}).out == listed.out);
@@ -63,7 +63,7 @@ TEST_CASE("conflicts: there are none where writes have one order") {
   const TestCluster cluster(Mode::kCp, 1);
   const RunResult asked = cluster.run({"conflicts"});
   CHECK(asked.exit == 2);
-  CHECK(asked.err.contains("CP keys have no conflicts"));
+  CHECK(asked.err.contains("the conflict log and write ledger exist only in AP mode"));
   CHECK(cluster.run({"explain", "k"}).exit == 2);
 }
 
@@ -86,7 +86,8 @@ TEST_CASE("heal-report: the writes of a cut add up, whatever became of them") {
     return report;
   };
   REQUIRE(cluster.run({"lab", "cut", "n1", "/", "n2,n3"}).exit == 0);
-  CHECK(until({"n1 without n2 n3", "accepted meanwhile"}).out.contains("since "));
+  CHECK(
+      until({"n1 could not reach n2 n3", "accepted during the partition"}).out.contains("since "));
   cluster.run({"put", "k", "earlier", "--node=n1"});
   cluster.run({"put", "k", "passing", "--node=n2"});
   cluster.run({"put", "k", "later", "--node=n2"});
@@ -100,9 +101,11 @@ TEST_CASE("heal-report: the writes of a cut add up, whatever became of them") {
   const RunResult report = until({"survived          1\n", "expired           2"});
   INFO(report.out, report.err);
   CHECK(report.exit == 0);
-  CHECK(report.out.contains("writes             11  accepted meanwhile: n1 4, n2 3, n3 4\n"));
-  CHECK(report.out.contains("  superseded        1  by writes that had seen them\n"));
-  CHECK(report.out.contains("  merged            6  numbers, sets: all of it is in the values\n"));
+  CHECK(report.out.contains(
+      "writes             11  accepted during the partition: n1 4, n2 3, n3 4\n"));
+  CHECK(report.out.contains("  superseded        1  overwritten by causally later writes\n"));
+  CHECK(report.out.contains(
+      "  merged            6  CRDT updates, all included in the merged values\n"));
   CHECK(report.out.contains("  lost              1  "));
   CHECK(!report.out.contains("unaccounted"));
   CHECK(cluster.run({"heal-report", "--plain"}).out.starts_with("writes\t11\nsurvived\t1\n"));
@@ -111,7 +114,7 @@ TEST_CASE("heal-report: the writes of a cut add up, whatever became of them") {
 
   cluster.kill(0);
   const RunResult without = cluster.run({"heal-report", "--endpoints=" + cluster.address(1)});
-  CHECK(without.out.contains("MISSING  n1 does not answer"));
+  CHECK(without.out.contains("MISSING  n1 is unreachable"));
 }
 
 TEST_CASE("heal-report: there is nothing to report where a cut leaves nothing to merge") {
@@ -119,7 +122,7 @@ TEST_CASE("heal-report: there is nothing to report where a cut leaves nothing to
   const RunResult asked = cluster.run({"heal-report"});
   CHECK(asked.exit == 0);
   CHECK(asked.out.empty());
-  CHECK(asked.err.contains("nothing to report: in CP mode only a majority accepts writes"));
+  CHECK(asked.err.contains("nothing to report: in CP mode only the majority side accepts writes"));
 }
 
 }  // namespace capstan::node

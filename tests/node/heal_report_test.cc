@@ -55,16 +55,16 @@ TEST_CASE("heal report: what nodes noted at the same time is one cut, told to th
        {{Run{WriteFate::kLost, 1}, Run{WriteFate::kSuperseded, 3}, Run{WriteFate::kLost, 7}}}},
       report));
   CHECK(text_of(report) ==
-        R"(cut    2 min 3 s  2026-12-18 20:14:02 to 20:16:05, n1 without n2 n3
-writes             11  accepted meanwhile: n1 4, n2 5, n3 2
+        R"(partition  2 min 3 s  2026-12-18 20:14:02 to 20:16:05, n1 could not reach n2 n3
+writes             11  accepted during the partition: n1 4, n2 5, n3 2
   survived          5
-  superseded        3  by writes that had seen them
+  superseded        3  overwritten by causally later writes
   merged            0
-  lost              3  a write that had not seen them won: capstan conflicts, capstan restore ID
+  lost              3  a concurrent write won: capstan conflicts, capstan restore ID
   expired           0
 )");
   CHECK(!report.broken());
-  CHECK(text_of({.cut = cuts[1]}).contains(", n1 n2 without n3\n"));
+  CHECK(text_of({.cut = cuts[1]}).contains(", n1 n2 could not reach n3\n"));
 }
 
 TEST_CASE("heal report: what nobody knows is a broken promise, unless somebody is silent") {
@@ -73,19 +73,19 @@ TEST_CASE("heal report: what nobody knows is a broken promise, unless somebody i
   const FatesRequest question = questions_of(cut).at(0);
   REQUIRE(add_answers(question, {{{Run{WriteFate::kNowhere, 1}}}}, report));
   CHECK(report.broken());
-  CHECK(text_of(report).contains("unaccounted for   1  ACKNOWLEDGED, AND NO NODE KNOWS"));
+  CHECK(text_of(report).contains("unaccounted for   1  ACKNOWLEDGED, BUT NOT RECORDED"));
   report.silent = {"n3"};
   CHECK(!report.broken());
-  CHECK(text_of(report).contains("only n3 may know"));
+  CHECK(text_of(report).contains("may be recorded only on n3"));
   CHECK(text_of(report).contains(
-      "MISSING  n3 does not answer: what it accepted meanwhile is not in here\n"));
+      "MISSING  n3 is unreachable: the writes it accepted are not included\n"));
   report.silent = {};
   report.removed = removed_since(cut, {"n1", "n2"});
   CHECK(report.removed == std::vector<std::string>{"n3"});
   CHECK(removed_since(cut, {"n1", "n2", "n3", "n4"}).empty());
   CHECK(!report.broken());
   CHECK(text_of(report).contains(
-      "MISSING  n3 was removed: what it accepted meanwhile is not in here\n"));
+      "MISSING  n3 was removed: the writes it accepted are not included\n"));
   report.removed = {};
   report.all_kept = false;
   CHECK(!report.broken());

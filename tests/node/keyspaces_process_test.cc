@@ -74,7 +74,7 @@ TEST_CASE("keyspaces: what is created within an AP one leaves it, with the keys 
   shop.make({"redis", "sadd", "cart/paid/all", "a", "b", "--node=n2"});
   const RunResult paid = shop.cluster.run({"keyspace", "create", "cart/paid/", "--mode=cp"});
   INFO(paid.err);
-  CHECK(contains(paid.out, "3 rows were carried over. The copies of "));
+  CHECK(contains(paid.out, "3 rows were migrated. The replicas on "));
   shop.wait_everywhere({"get", "cart/paid/7"}, "pen\n");
   shop.wait_everywhere({"redis", "scard", "cart/paid/all"}, "2\n");
   shop.wait_everywhere({"get", "cart/7"}, "book\n");
@@ -91,7 +91,7 @@ TEST_CASE("keyspaces: a cluster of --mode=ap has them, too, and what is in CP mo
     CHECK(made.exit == 0);
     return made.out;
   };
-  CHECK(contains(make({"keyspace", "list"}), "all others  ap    lww    all    -           1\n"));
+  CHECK(contains(make({"keyspace", "list"}), "(default)  ap    lww    all    -           1\n"));
   make({"put", "bank/alice", "100"});
   make({"put", "note", "1", "--node=n2"});
   CHECK(contains(make({"keyspace", "create", "bank/", "--mode=cp"}), "bank/ is in cp mode"));
@@ -144,9 +144,9 @@ TEST_CASE("keyspaces: keys that are there go into AP mode with theirs, and say s
   shop.make({"put", "seen/1", "5"});
   const RunResult created = shop.cluster.run({"keyspace", "create", "seen/", "--mode=ap"});
   CHECK(contains(created.out, "seen/ is in ap mode"));
-  CHECK(contains(created.out, "were equal"));
+  CHECK(contains(created.out, "had the same digest"));
   shop.wait_everywhere({"get", "seen/1"}, "5\n");
-  const std::string before = "5  from before its keyspace was in AP mode";
+  const std::string before = "5  written before the keyspace switched to AP mode";
   CHECK(contains(shop.cluster.run({"explain", "seen/1"}).out, before));
   shop.make({"incr", "seen/1"});
   shop.wait_everywhere({"get", "seen/1"}, "6\n");
@@ -156,11 +156,11 @@ TEST_CASE("keyspaces: they are listed, shown and dropped, an AP one with its key
   const Shop shop;
   shop.make({"put", "cart/7", "book"});
   CHECK(shop.cluster.run({"keyspace", "list"}).out ==
-        "PREFIX      MODE  MERGE    TYPES   DURABILITY  EPOCH\n"
-        "all others  cp    -        all     -           1\n"
-        "bank/       cp    -        all     -           2\n"
-        "cart/       ap    lww      all     -           4\n"
-        "likes/      ap    counter  number  -           3\n");
+        "PREFIX     MODE  MERGE    TYPES   DURABILITY  EPOCH\n"
+        "(default)  cp    -        all     -           1\n"
+        "bank/      cp    -        all     -           2\n"
+        "cart/      ap    lww      all     -           4\n"
+        "likes/     ap    counter  number  -           3\n");
   CHECK(contains(shop.cluster.run({"keyspace", "show", "cart/"}).out, "replica"));
   CHECK(shop.cluster.run({"keyspace", "drop", "cart/"}).exit == 2);
   shop.make({"keyspace", "drop", "cart/", "--confirm=cart/"});
@@ -182,7 +182,7 @@ TEST_CASE("keyspaces: what may be written, and what stands behind it, is a keysp
   shop.make(
       {"keyspace", "create", "seen/", "--mode=ap", "--types=string,set", "--durability=none"});
   CHECK(contains(shop.cluster.run({"keyspace", "list"}).out,
-                 "seen/       ap    lww      string,set  none        5\n"));
+                 "seen/      ap    lww      string,set  none        5\n"));
   shop.make({"put", "seen/1", "v"});
   const auto durability = [&](const std::string& key) {
     const std::string out = shop.cluster.run({"put", key, "v", "--json"}).out;
@@ -192,7 +192,7 @@ TEST_CASE("keyspaces: what may be written, and what stands behind it, is a keysp
   CHECK(!durability("cart/1"));
   const RunResult refused = shop.cluster.run({"incr", "seen/2"});
   CHECK(refused.exit == 2);
-  CHECK(contains(refused.err, "takes string,set, and this would write number"));
+  CHECK(contains(refused.err, "accepts only string,set, but this request writes number"));
   CHECK(shop.cluster.run({"put", "likes/1", "v"}).exit == 2);
   for (const std::vector<std::string>& wrong :
        {std::vector<std::string>{"--mode=cp", "--durability=none"},
@@ -225,7 +225,7 @@ TEST_CASE("keyspaces: what keeps one from the other mode is listed, key by key")
   };
   refused({"switch-mode", "bank/", "--mode=ap"}, "bank/session");
   CHECK(contains(shop.cluster.run({"switch-mode", "cart/", "--mode=cp", "--dry-run"}).out,
-                 "would change into cp mode"));
+                 "would switch to cp mode"));
   shop.make({"redis", "bounded.add", "cart/stock", "10", "--node=n3"});
   for (const char* node : {"n1", "n2", "n3"}) {
     const auto stock = [&] { return shop.at(node, {"redis", "bounded.get", "cart/stock"}).out; };
@@ -260,7 +260,7 @@ TEST_CASE("keyspaces: siblings keep one from CP mode, and are listed, unless a r
   };
 
   const RunResult latest = shop.cluster.run_until_ok({"switch-mode", "wish/", "--mode=cp"});
-  CHECK(contains(latest.out, "Siblings dropped for a later one: 2\n"));
+  CHECK(contains(latest.out, "Older siblings discarded: 2\n"));
   CHECK(values("wish/a") == "bread\n");
   CHECK(values("wish/b") == "bread\n");
 
@@ -316,7 +316,7 @@ TEST_CASE("keyspaces: what lost in a cut is listed, accounted for and restored, 
     CHECK(contains(last.out, part));
     return last.out;
   };
-  until({"heal-report"}, "n1 without n2 n3");
+  until({"heal-report"}, "n1 could not reach n2 n3");
   // Each keyspace counts by itself: the first write of a node has the same id in both.
   for (const char* key : {"cart/7", "seen/7"}) {
     shop.make({"put", key, "earlier", "--node=n1"});
@@ -403,7 +403,7 @@ TEST_CASE(
   const RunResult back = shop.cluster.run_until_ok({"switch-mode", "bank/", "--mode=cp"});
   INFO(back.out << back.err);
   CHECK(contains(back.out, "\nbefore   1 "));
-  CHECK(contains(back.out, "\nThe cut: "));
+  CHECK(contains(back.out, "\nCutover point: "));
 
   for (const char* node : {"n1", "n3"}) CHECK(shop.at(node, {"put", "bank/alice", "3"}).exit == 0);
   const std::string both = shop.cluster.run({"keyspace", "certificates", "bank/"}).out;
@@ -471,7 +471,7 @@ TEST_CASE("keyspaces: without every node there is no way into the log, and nothi
   shop.cluster.kill(2);
   const RunResult before = shop.cluster.run({"switch-mode", "cart/", "--mode=cp", "--dry-run"});
   CHECK(before.exit == 4);
-  CHECK(contains(before.out, "the others lack: n3. --without=n3"));
+  CHECK(contains(before.out, "may have unreplicated writes: n3. --without=n3"));
   CHECK(shop.cluster.run({"switch-mode", "cart/", "--mode=cp"}).exit == 4);
   CHECK(shop.cluster.run_until_ok({"put", "cart/8", "pen", "--node=n1"}).exit == 0);
   shop.cluster.start(2);
@@ -489,7 +489,8 @@ TEST_CASE("keyspaces: one returns without a node, and what that alone had is mer
   shop.make({"lab", "cut", "n3", "/", "n1,n2"});
   const RunResult before =
       shop.cluster.run_until(4, {"switch-mode", "likes/", "--mode=cp", "--dry-run"});
-  CHECK(contains(before.out, "the others lack: n3. --without=n3"));  // which answers us
+  CHECK(
+      contains(before.out, "may have unreplicated writes: n3. --without=n3"));  // which answers us
   const std::string n1 = "--node=n1";
   shop.make({"incr", "likes/7", "--by=3", "--node=n3"});
   shop.make({"incr", "likes/9", "--by=4", "--node=n3"});
@@ -504,12 +505,13 @@ TEST_CASE("keyspaces: one returns without a node, and what that alone had is mer
     const RunResult done =
         shop.cluster.run_until_ok({"switch-mode", keyspace, "--mode=cp", "--without=n3", n1});
     INFO(done.out, done.err);
-    CHECK(contains(done.out, "returned without n3"));
+    CHECK(contains(done.out, "switch to CP mode excluded n3"));
   }
   CHECK(shop.at("n1", {"get", "likes/7"}).out == "210\n");
   shop.make({"incr", "likes/7", "--by=1000", n1});
   shop.make({"put", "cart/7", "desk", n1});
-  CHECK(contains(shop.at("n1", {"switch-mode", "likes/", "--mode=ap"}).err, "yet to say"));
+  CHECK(
+      contains(shop.at("n1", {"switch-mode", "likes/", "--mode=ap"}).err, "has not yet reported"));
 
   shop.make({"lab", "heal"});
   const auto listed = [&](const std::string& keyspace, const std::string& wanted) {

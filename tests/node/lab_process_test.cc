@@ -15,14 +15,14 @@ TEST_CASE("lab delay and loss: told to the senders, shown everywhere, over with 
   const RunResult late = cluster.run({"lab", "delay", "20ms", "n1", "/", "n2,n3"});
   INFO(late.err);
   REQUIRE(late.exit == 0);
-  CHECK(contains(late.err, "frames come 20 ms later for 60.0 s"));
+  CHECK(contains(late.err, "delaying frames by 20 ms for 60.0 s"));
   REQUIRE(cluster.run({"lab", "loss", "10%", "n1", "/", "n2", "--one-way"}).exit == 0);
   const std::string shown = cluster.run({"lab", "show"}).out;
   CHECK(contains(shown, "n1  delays frames to n2 by 20 ms, "));
   CHECK(contains(shown, "n1  delays frames to n3 by 20 ms, "));
-  CHECK(contains(shown, "n1  loses 10 % of frames to n2, "));
+  CHECK(contains(shown, "n1  drops 10% of frames to n2, "));
   CHECK(contains(shown, "n2  delays frames to n1 by 20 ms, "));
-  CHECK(!contains(shown, "n2  loses"));
+  CHECK(!contains(shown, "n2  drops"));
   CHECK(!contains(shown, "n2  delays frames to n3"));
   CHECK(contains(cluster.run({"status"}).out, "lab: n3 delays frames to n1 by 20 ms for "));
   CHECK(cluster.run_until_ok({"put", "k", "still"}).exit == 0);
@@ -38,13 +38,13 @@ TEST_CASE("lab delay and loss: told to the senders, shown everywhere, over with 
   REQUIRE(cluster.run({"lab", "loss", "100%", "n1", "/", "n2", "--above=1400"}).exit == 0);
   const RunResult slow = cluster.run({"lab", "disk", "300ms", "n1"});
   REQUIRE(slow.exit == 0);
-  CHECK(contains(slow.err, "each write to disk takes 300 ms longer for 60.0 s"));
+  CHECK(contains(slow.err, "delaying disk writes by 300 ms for 60.0 s"));
   const std::string odd = cluster.run({"lab", "show"}).out;
-  CHECK(contains(odd, "n1  each write to the disk takes 300 ms longer, "));
-  CHECK(contains(odd, "n2  loses 100 % of frames above 1400 bytes to n1, "));
-  CHECK(!contains(odd, "n2  each write"));
+  CHECK(contains(odd, "n1  delays disk writes by 300 ms, "));
+  CHECK(contains(odd, "n2  drops 100% of frames above 1400 bytes to n1, "));
+  CHECK(!contains(odd, "n2  delays disk"));
   REQUIRE(cluster.run({"lab", "heal"}).exit == 0);
-  CHECK(!contains(cluster.run({"lab", "show"}).out, "n1  each"));
+  CHECK(!contains(cluster.run({"lab", "show"}).out, "n1  delays disk"));
 
   struct Row {
     std::vector<std::string> words;
@@ -52,14 +52,15 @@ TEST_CASE("lab delay and loss: told to the senders, shown everywhere, over with 
   };
   const Row rows[] = {
       {{"delay", "n1", "/", "n2"}, "capstan lab delay 100ms n1 / n2"},
-      {{"delay", "11s", "n1", "/", "n2"}, "a delay is shorter than 0."},
-      {{"loss", "20%", "n1"}, "like this: capstan lab loss 20% n1 / n2,n3"},
-      {{"loss", "101", "n1", "/", "n2"}, "a loss is from 0 to 100 percent"},
-      {{"pause", "n9"}, "no node is called \"n9\"; there are n1, n2 and n3"},
-      {{"pause", "n1", "--for=2min"}, "at most, as nobody can end it"},
-      {{"kill"}, "kill whom? capstan lab kill n1"},
+      {{"delay", "11s", "n1", "/", "n2"}, "the delay must be shorter than 0."},
+      {{"cut", "n1,n2,n3"}, "names every node"},
+      {{"loss", "20%", "n1,n2,n3"}, "Example: capstan lab loss 20% n1 / n2,n3"},
+      {{"loss", "101", "n1", "/", "n2"}, "the loss rate must be between 0 and 100 percent"},
+      {{"pause", "n9"}, "unknown node \"n9\"; the members are n1, n2 and n3"},
+      {{"pause", "n1", "--for=2min"}, "because it cannot be ended early"},
+      {{"kill"}, "kill requires a node name: capstan lab kill n1"},
       {{"disk", "n1"}, "capstan lab disk 200ms n1"},
-      {{"disk", "3s", "n1"}, "a disk is slowed down by 0 to 2"},
+      {{"disk", "3s", "n1"}, "the disk delay must be between 0 and 2"},
   };
   for (const Row& row : rows) {
     std::vector<std::string> words = row.words;
@@ -68,6 +69,27 @@ TEST_CASE("lab delay and loss: told to the senders, shown everywhere, over with 
     CAPTURE(wrong.err);
     CHECK(wrong.exit == kExitUsage);
     CHECK(contains(wrong.err, row.says));
+  }
+}
+
+TEST_CASE("lab cut: a single side is isolated from all other members") {
+  TestCluster cluster(Mode::kCp, 3);
+  for (std::size_t i = 0; i < 3; ++i) cluster.start(i);
+  for (const char* node : {"--node=n1", "--node=n2", "--node=n3"}) {
+    REQUIRE(cluster.run_until_ok({"put", "k", "before", node}).exit == 0);
+  }
+  // Both describe the partition n1 / n2,n3.
+  for (const std::string side : {"n1", "n2,n3"}) {
+    CAPTURE(side);
+    REQUIRE(cluster.run({"lab", "cut", side}).exit == 0);
+    const std::string faults = cluster.run({"lab", "show"}).out;
+    CHECK(contains(faults, "n1  drops all frames from and to n2"));
+    CHECK(contains(faults, "n1  drops all frames from and to n3"));
+    CHECK(!contains(faults, "n2  drops all frames from and to n3"));
+    CHECK(cluster.run_until_ok({"put", "k", side, "--node=n2"}).exit == 0);
+    CHECK(cluster.run_until(kExitRefused, {"put", "x", "v", "--node=n1"}).exit == kExitRefused);
+    REQUIRE(cluster.run({"lab", "heal"}).exit == 0);
+    CHECK(cluster.run_until_ok({"get", "k", "--node=n1"}).out == side + "\n");
   }
 }
 

@@ -103,7 +103,7 @@ TEST_CASE("nodes join by etcd's flags and by --join, are counted, and stay throu
 
   const RunResult added = cluster.run({"members", "add", n4.peer()});
   CHECK(added.exit == 0);
-  CHECK(contains(cluster.run({"members"}).out, "(does not vote)"));
+  CHECK(contains(cluster.run({"members"}).out, "(learner)"));
   start(n4, long_form(n4, cluster));
   wait_voters(cluster, cluster.address(0), 4);
   CHECK(cluster.run_until_ok({"get", "k", "--endpoints=" + n4.client()}).out == "v\n");
@@ -123,7 +123,7 @@ TEST_CASE("nodes join by etcd's flags and by --join, are counted, and stay throu
   Newcomer n6("n6");
   const RunResult other = serve(short_form(n6, cluster, "ap"));
   CHECK(other.exit == 1);
-  CHECK(contains(other.err, "give every node the same --mode"));
+  CHECK(contains(other.err, "All nodes must use the same --mode"));
   CHECK(!contains(cluster.run({"members"}).out, n6.peer()));
 
   for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
@@ -222,8 +222,8 @@ TEST_CASE("members remove wants to be sure, and says who there is") {
   CHECK(contains(unsure.err, "--confirm=n2"));
   const RunResult nobody = cluster.run({"members", "remove", "n9", "--confirm=n9"});
   CHECK(nobody.exit == 3);
-  CHECK(contains(nobody.err, "there are n1, n2, n3"));
-  CHECK(contains(cluster.run({"members", "promote", "n2"}).err, "votes already"));
+  CHECK(contains(nobody.err, "the members are n1, n2, n3"));
+  CHECK(contains(cluster.run({"members", "promote", "n2"}).err, "is already a voter"));
 }
 
 TEST_CASE("as etcd: three nodes, their leader, and a fourth that never comes") {
@@ -284,7 +284,7 @@ TEST_CASE("ap: nodes join while all serve, and one that is removed leaves nothin
 
   Newcomer n4("n4");
   start(n4, short_form(n4, cluster, "ap"));
-  CHECK(n4.process->says("n4 begins with a copy of "));
+  CHECK(n4.process->says("n4 received its initial snapshot from "));
   CHECK(cluster.run_until_ok({"get", "k", at(n4)}).out == "v\n");
   CHECK(cluster.run_until_ok({"get", "bank/a", at(n4)}).out == "1\n");
   CHECK(cluster.run({"put", "from", "n4", at(n4)}).exit == 0);

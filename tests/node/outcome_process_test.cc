@@ -53,7 +53,7 @@ TEST_CASE("outcome: by the id a client gave, and what makes no sense") {
   CHECK(cluster.run({"outcome", "--of-request=order-18"}).exit == 4);
   const RunResult late = cluster.run({"put", "k", "w", "--request-id=order-18"});
   CHECK(late.exit == 4);
-  CHECK(late.err.contains("somebody asked for its outcome before it was applied"));
+  CHECK(late.err.contains("an outcome query canceled this write"));
   CHECK(cluster.run({"get", "k"}).out == "v\n");
   const RunResult json = cluster.run({"outcome", "--of-request=order-17", "--json"});
   CHECK(json.out.contains(R"("type":"outcome","fate":"applied","at_revision":2)"));
@@ -62,14 +62,14 @@ TEST_CASE("outcome: by the id a client gave, and what makes no sense") {
     CHECK(done.exit == 2);
     CHECK_MESSAGE(done.err.contains(says), done.err);
   };
-  wrong({"outcome"}, "wants the id of one write");
-  wrong({"outcome", "n1:1:1", "--of-request=x"}, "wants the id of one write");
-  wrong({"outcome", "order-17"}, "is no id of a write");
-  wrong({"outcome", "n9:1:1"}, "knows no node n9");
+  wrong({"outcome"}, "expected either one write ID");
+  wrong({"outcome", "n1:1:1", "--of-request=x"}, "expected either one write ID");
+  wrong({"outcome", "order-17"}, "is not a write ID");
+  wrong({"outcome", "n9:1:1"}, "does not know the node n9");
   const TestCluster replicas(Mode::kAp, 1);
   const RunResult in_ap = replicas.run({"outcome", "n1:1:1"});
   CHECK(in_ap.exit == 2);
-  CHECK(in_ap.err.contains("stands in the books of its nodes"));
+  CHECK(in_ap.err.contains("outcome queries require CP mode"));
 }
 
 }  // namespace capstan::node

@@ -42,7 +42,7 @@ TEST_CASE("three CP nodes: what is put at one is read at every other, and delete
   const RunResult gone = cluster.run({"get", "greeting", "--node=n3"});
   CHECK(gone.exit == 3);
   CHECK(gone.out.empty());
-  CHECK(contains(gone.err, "not here as of revision"));
+  CHECK(contains(gone.err, "not found at revision"));
 }
 
 TEST_CASE("three CP nodes: the status names one leader and one side, members their addresses") {
@@ -133,11 +133,11 @@ TEST_CASE("AP under a cut: both sides accept as ok (local), and agree after the 
 
   REQUIRE(cluster.run({"lab", "heal"}).exit == 0);
   RunResult status;
-  for (int i = 0; i < 500 && !contains(status.out, "all equal"); ++i) {
+  for (int i = 0; i < 500 && !contains(status.out, "converged"); ++i) {
     status = cluster.run({"status"});
   }
   INFO(status.out);
-  CHECK(contains(status.out, "all equal"));
+  CHECK(contains(status.out, "converged"));
   const std::string agreed = cluster.run({"get", "key1", "--node=n1"}).out;
   CHECK(agreed == "other\n");  // the later write wins
   CHECK(cluster.run({"get", "key1", "--node=n3"}).out == agreed);
@@ -189,11 +189,11 @@ TEST_CASE("kill -9 of all nodes under load loses nothing that was acknowledged")
     wait_serving(cluster, 3);
     if (mode == Mode::kAp) {
       RunResult status;
-      for (int i = 0; i < 500 && !contains(status.out, "all equal"); ++i) {
+      for (int i = 0; i < 500 && !contains(status.out, "converged"); ++i) {
         status = cluster.run({"status"});
       }
       INFO(status.out);
-      CHECK(contains(status.out, "all equal"));
+      CHECK(contains(status.out, "converged"));
     }
     const std::string found = cluster.run({"get", "k", "--prefix", "--plain"}).out;
     for (const std::string& key : acknowledged) {
@@ -213,8 +213,8 @@ TEST_CASE("nodes whose lists differ wait, and say so on both sides") {
   REQUIRE(!one.wait_ready().empty());
   REQUIRE(!two.wait_ready().empty());
   const std::string sentence =
-      "was started with 2 members, n1 with 1: give every node the same list of members "
-      "(--join or --initial-cluster)";
+      "was started with 2 members, n1 with 1: give every node the same member list (--join or "
+      "--initial-cluster)";
   RunResult status;
   for (int i = 0; i < 500 && !contains(status.out, sentence); ++i) {
     status = run_capstan({"status", "--node=n2", "--endpoints=" + b});
@@ -338,7 +338,8 @@ TEST_CASE("capstan lease: granted, kept, shown, ended, and over by itself after 
     CHECK(gone.exit == 3);
   }
   CHECK(cluster.run({"put", "worker", "up", "--lease=" + id}).exit == 3);
-  CHECK(contains(cluster.run({"put", "worker", "up", "--lease=x"}).err, "no id of a lease"));
+  CHECK(contains(cluster.run({"put", "worker", "up", "--lease=x"}).err,
+                 "not a hexadecimal lease ID"));
   CHECK(cluster.run({"lease", "grant", "soon"}).exit == 2);
   CHECK(contains(cluster.run({"lease", "reboke"}).err, "did you mean revoke?"));
 
@@ -431,7 +432,7 @@ TEST_CASE("leases of etcdctl's in AP mode: granted, kept alive and revoked at an
   CHECK(ask(2, "lease revoke " + id) == "lease " + id + " revoked\n");
   CHECK(becomes(0, "get service/a", "") == "");
   CHECK(contains(ask(0, "put --lease=" + id + " k v"), "requested lease not found"));
-  CHECK(contains(ask(0, "lock l"), "compare-and-set needs CP mode"));
+  CHECK(contains(ask(0, "lock l"), "compare-and-set requires CP mode"));
 }
 
 TEST_CASE("a node without --lab refuses to be cut, with exit 8") {
@@ -478,12 +479,12 @@ TEST_CASE("a wrong configuration ends with exit 2 and leaves nothing on the disk
 
 TEST_CASE("commands: mistakes exit 2 with a suggestion, nobody there exits 7") {
   CHECK(run_capstan({"srve"}).exit == 2);
-  CHECK(contains(run_capstan({"srve"}).err, "no command \"srve\"; did you mean serve?"));
+  CHECK(contains(run_capstan({"srve"}).err, "unknown command \"srve\"; did you mean serve?"));
   CHECK(run_capstan({"put", "onlykey"}).exit == 2);
   const RunResult nobody = run_capstan({"get", "a", "--endpoints=127.0.0.1:1"});
   CHECK(nobody.exit == 7);
   CHECK(nobody.out.empty());
-  CHECK(contains(nobody.err, "nobody answers at 127.0.0.1:1"));
+  CHECK(contains(nobody.err, "cannot connect to 127.0.0.1:1"));
   const RunResult json = run_capstan({"put", "a", "b", "--json", "--endpoints=127.0.0.1:1"});
   CHECK(json.exit == 7);
   CHECK(json.err.empty());

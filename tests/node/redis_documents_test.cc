@@ -9,9 +9,9 @@ namespace capstan::node::redis {
 
 TEST_CASE("redis: documents, by redis-cli") {
   const std::string kArray =
-      "(error) ERR refused: an array is one value, since places shift while both sides of a cut "
-      "insert and take. Nothing was changed. Write the array as a whole, or have an object "
-      "instead\n";
+      "(error) ERR refused: array elements cannot be updated individually, because positional "
+      "updates from both sides of a partition cannot be merged. Nothing changed. Replace the whole "
+      "array, or use an object\n";
   walk(
       {
           cli("json.set d .a 1", "(error) ERR new objects must be created at the root\n"),
@@ -24,12 +24,13 @@ TEST_CASE("redis: documents, by redis-cli") {
           cli("json.get d '$.none'", "\"[]\"\n"),
           cli("json.get none", "(nil)\n"),
           cli("json.get d '$..x'",
-              "(error) ERR refused: '$..x' does not name one place in a document. $ is all of it, "
-              "$.a.b and $.a[\"b c\"] are names, $.a[0] is in an array. For several places, read "
-              "what they are in\n"),
+              "(error) ERR refused: '$..x' is not a path to a single value. Use $ for the root, "
+              "$.a.b or $.a[\"b c\"] for a field, or $.a[0] for an array element. To get several "
+              "values, read their parent\n"),
           cli("json.set d a[0] 2", kArray),
           cli("json.set d b.x.y 2", "(nil)\n"),
-          cli("json.set d b nonsense", "(error) ERR the value is not JSON. Text goes in quotes\n"),
+          cli("json.set d b nonsense",
+              "(error) ERR the value is not valid JSON. Strings must be quoted\n"),
           cli(R"(json.merge d $ '{"b":{"c d":null,"n":5}}')", "OK\n"),
           cli("json.numincrby d b.n 3", "\"8\"\n"),
           cli("json.numincrby d '$.b.n' 0.5", "\"[8.5]\"\n"),
@@ -49,8 +50,9 @@ TEST_CASE("redis: documents, by redis-cli") {
           cli("json.get e", "\"{}\"\n"),
           cli("del e", "(integer) 1\n"),
           cli("json.strlen e",
-              "(error) ERR refused: within a document text and arrays are written as a whole, by "
-              "JSON.SET; JSON.NUMINCRBY adds to numbers, JSON.MERGE writes several at once\n"),
+              "(error) ERR refused: this JSON command is not supported. Use JSON.SET to replace a "
+              "string or array, JSON.NUMINCRBY to increment a number, or JSON.MERGE to update "
+              "several fields\n"),
       },
       {
           cli("json.set d b.n 1 xx", kConditionRefusedInAp),

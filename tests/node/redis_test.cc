@@ -279,7 +279,7 @@ TEST_CASE("redis: registers of our own") {
     CHECK(says("mv.set cart eggs") == "OK ");
     CHECK(says("mv.set cart milk,bread " + context) == "OK ");
     CHECK(says("mv.get cart | tail -n +2") == "eggs milk,bread ");
-    CHECK(says("mv.set cart x nonsense") == "ERR this is no context of MV.GET  ");
+    CHECK(says("mv.set cart x nonsense") == "ERR invalid context: use one returned by MV.GET  ");
     CHECK(says("type cart") == "register ");
     CHECK(says("flag.get f") == "0 ");
     CHECK(says("flag.enable f") == "OK ");
@@ -300,9 +300,10 @@ TEST_CASE("redis: registers of our own") {
     for (int i = 0; i < 3000 && says("bounded.get stock") != "10 10 "; ++i) {
     }
     CHECK(says("bounded.take stock 4") == "6 ");
-    CHECK(says("bounded.take stock 7") == "ERR refused: 6 are left. Not applied  ");
+    CHECK(says("bounded.take stock 7") ==
+          "ERR refused: the counter has only 6 left. Not applied  ");
     CHECK(says("bounded.get stock") == "6 6 ");
-    CHECK(says("bounded.take stock 0") == "ERR an amount is a whole number from 1 to 2^53  ");
+    CHECK(says("bounded.take stock 0") == "ERR the amount must be an integer from 1 to 2^53  ");
     CHECK(says("del cart f top low stock") == "5 ");
   }
 }
@@ -326,10 +327,10 @@ TEST_CASE(
   CHECK(says(0, "set k w") == "OK ");
   CHECK(says(0, "wait 1 50") == "0 ");
   token = says(0, "capstan token");
-  CHECK(contains(says(1, "capstan after " + token + " 50"), "STALE this node lacks"));
+  CHECK(contains(says(1, "capstan after " + token + " 50"), "STALE this node has not caught up"));
   const std::string get = "curl -s -H 'Capstan-After: " + token.substr(0, token.size() - 1) +
                           "' http://" + cluster.address(1) + "/v3/kv/range -d '{\"key\":\"aw==\"}'";
-  CHECK(contains(said_by(get), "what this client has"));
+  CHECK(contains(said_by(get), "did not catch up with the session token"));
   REQUIRE(cluster.run({"lab", "heal"}).exit == 0);
   CHECK(says(1, "capstan after " + token + " 20000") == "OK ");
   CHECK(contains(said_by(get), "\"value\":\"dw==\""));

@@ -20,14 +20,13 @@ struct Line {
 };
 
 inline const std::string kRefusedInAp =
-    "(error) ERR refused: a comparison holds only on the node that makes it; another may accept "
-    "the opposite at the same moment. Not applied. A transaction without compares works here; "
-    "compare-and-set needs CP mode.\n";
+    "(error) ERR refused: compare-and-set requires CP mode. In AP mode another replica could "
+    "accept a conflicting write concurrently. Not applied. Transactions without comparisons are "
+    "supported.\n";
 
 inline const std::string kConditionRefusedInAp =
-    "(error) ERR refused: a condition holds only on the node that checks it; another may accept "
-    "the opposite at the same moment. Not applied. Without the condition it works here; with it, "
-    "in CP mode\n";
+    "(error) ERR refused: conditional writes require CP mode. In AP mode another replica could "
+    "accept a conflicting write concurrently. Not applied. Omit the condition, or use CP mode\n";
 
 // A real Redis, alone. Its tools' package has the whole program, under the name of a tool.
 class RealRedis {

@@ -72,12 +72,12 @@ TEST_CASE("replay: what cannot be replayed is told in a sentence") {
   const test::TempDir directory;
   const std::string file = directory / "some.txt";
   CHECK(contains(run_capstan({"replay"}).err, "serve --record"));
-  CHECK(contains(run_capstan({"replay", file}).err, "is not there, or empty"));
+  CHECK(contains(run_capstan({"replay", file}).err, "is empty or cannot be read"));
   std::ofstream(file) << "no incident\nat all\n";
   const RunResult read = run_capstan({"replay", file});
   CHECK(read.exit == 2);
-  CHECK(contains(read.err, "cannot replay this: a line of it is no JSON object"));
-  CHECK(contains(run_capstan({"replay", file, "--as=both"}).err, "cannot replay this"));
+  CHECK(contains(read.err, "invalid recording: a line is not a JSON object"));
+  CHECK(contains(run_capstan({"replay", file, "--as=both"}).err, "invalid recording"));
 }
 
 TEST_CASE("incidents: a file has a bound, and the later half is there") {

@@ -85,8 +85,8 @@ TEST_CASE("a backup taken with etcdctl becomes a new cluster that others can joi
   const RunResult made = restore(fresh, file);
   CHECK(made.exit == 0);
   CHECK(contains(made.out, "as the new cluster"));
-  CHECK(contains(made.err, "is not in it"));
-  CHECK(contains(made.err, "Do not start any other member of the old cluster again"));
+  CHECK(contains(made.err, "after that revision are not included"));
+  CHECK(contains(made.err, "Do not restart any member of the old cluster"));
   NodeProcess node(fresh.flags(""));
   REQUIRE(!node.wait_ready().empty());
   CHECK(fresh.run({"get", "k"}).out == "v2\n");
@@ -103,7 +103,7 @@ TEST_CASE("a backup taken with etcdctl becomes a new cluster that others can joi
   CHECK(second.run({"get", "k"}).out == "v2\n");
 
   // The old cluster's members have nothing to say here, and the directory is a node's now.
-  CHECK(contains(restore(fresh, file).err, "belongs to a node already"));
+  CHECK(contains(restore(fresh, file).err, "already belongs to a node"));
 }
 
 TEST_CASE("capstan backup writes the same file, or none") {
@@ -115,7 +115,7 @@ TEST_CASE("capstan backup writes the same file, or none") {
   const std::string file = fresh.directory / "backup";
   const RunResult taken = cluster.run({"backup", file});
   CHECK(taken.exit == 0);
-  CHECK(contains(taken.err, "It becomes a cluster by capstan restore-backup."));
+  CHECK(contains(taken.err, "Restore it with capstan restore-backup."));
   REQUIRE(restore(fresh, file).exit == 0);
   NodeProcess node(fresh.flags(""));
   REQUIRE(!node.wait_ready().empty());
@@ -138,12 +138,13 @@ TEST_CASE("a backup says which keyspaces it leaves out, and they serve where it 
   REQUIRE(cluster.run_until_ok({"put", "k", "v"}).exit == 0);
   const NewNode fresh;
   const std::string file = fresh.directory / "backup";
-  CHECK(contains(cluster.run({"backup", file}).err, "NOT IN IT: the keys of likes/."));
+  CHECK(contains(cluster.run({"backup", file}).err,
+                 "WARNING: the backup excludes the keys under likes/."));
   CHECK(contains(cluster.run({"backup", file, "--json"}).out, R"("left_out":["likes/"])"));
 
   const RunResult made = restore(fresh, file);
   CHECK(made.exit == 0);
-  CHECK(contains(made.err, "Nor are the keys of likes/, which were in AP mode."));
+  CHECK(contains(made.err, "The keys under likes/ are not included because they were in AP mode."));
   NodeProcess node(fresh.flags(""));
   REQUIRE(!node.wait_ready().empty());
   CHECK(fresh.run({"get", "k"}).out == "v\n");
@@ -169,10 +170,10 @@ TEST_CASE("a backup that is damaged, cut or none is refused, and nothing is writ
   std::string flipped = good;
   flipped[good.size() / 2] = static_cast<char>(flipped[good.size() / 2] ^ 4);
   refused(flipped, "SHA-256");
-  refused(good.substr(0, good.size() - 512), "it has no end");
-  refused(good.substr(0, good.size() - 1), "length");
-  refused(std::string(544, 'x'), "no backup of Capstan");
-  refused("", "length");
+  refused(good.substr(0, good.size() - 512), "it is truncated");
+  refused(good.substr(0, good.size() - 1), "its size is invalid");
+  refused(std::string(544, 'x'), "not a Capstan backup");
+  refused("", "its size is invalid");
   CHECK(contains(restore(fresh, fresh.directory / "nothing").err, "cannot be opened"));
 }
 
@@ -187,7 +188,7 @@ TEST_CASE("a restore that was interrupted is no node's directory") {
   args.insert(args.begin(), "serve");
   const RunResult serve = run_capstan(args);
   CHECK(serve.exit == 2);
-  CHECK(contains(serve.err, "a restore that did not end"));
+  CHECK(contains(serve.err, "an incomplete restore"));
 }
 
 TEST_CASE("a majority is lost: the member that is left becomes a new cluster") {
@@ -203,7 +204,7 @@ TEST_CASE("a majority is lost: the member that is left becomes a new cluster") {
   const std::string from = "--from-data-dir=" + cluster.data_dir(2);
   const RunResult made = restore(fresh, from);
   CHECK(made.exit == 0);
-  CHECK(contains(made.err, "writes that only the lost majority had are lost"));
+  CHECK(contains(made.err, "writes that were not replicated to it are lost"));
   NodeProcess node(fresh.flags(""));
   REQUIRE(!node.wait_ready().empty());
   for (int i = 0; i < 20; ++i) {
@@ -222,14 +223,14 @@ TEST_CASE("a majority is lost: the member that is left becomes a new cluster") {
                                 "--data-dir=" + list.data()};
   const RunResult many = run_capstan(args);
   CHECK(many.exit == 2);
-  CHECK(contains(many.err, "list this node alone"));
+  CHECK(contains(many.err, "list only this node"));
 }
 
 TEST_CASE("restore-backup says what it wants") {
   CHECK(contains(run_capstan({"restore-backup", "--mode=cp", "--listen=h1"}).err,
-                 "say what to restore from"));
-  CHECK(
-      contains(run_capstan({"restore-backup", "f", "--mode=ap", "--listen=h1"}).err, "in AP mode"));
+                 "expected one source"));
+  CHECK(contains(run_capstan({"restore-backup", "f", "--mode=ap", "--listen=h1"}).err,
+                 "--mode=cp is required"));
 }
 
 }  // namespace capstan::node

@@ -52,7 +52,7 @@ TEST_CASE("status: a whole cluster has one side, and says what it tolerates") {
         "n1    127.0.0.1:2379  leader    n2 n3       2     1204  -\n"
         "n2    127.0.0.1:2479  follower  n1 n3       2     1204  -\n"
         "n3    127.0.0.1:2579  follower  n1 n2       2     1204  -\n"
-        "cp  3 of 3 voters, tolerates 1 failure   all equal\n");
+        "cp  3 of 3 voters, tolerates 1 failure   converged\n");
 }
 
 TEST_CASE("status: a partition shows its sides and who is alone since when") {
@@ -62,11 +62,12 @@ TEST_CASE("status: a partition shows its sides and who is alone since when") {
   nodes[1].status->applied = nodes[2].status->applied = 1300;
   CHECK(status_table(nodes) ==
         "NODE  ADDRESS         STATE     REACHES  TERM  APPLIED  SIDE\n"
-        "n1    127.0.0.1:2379  follower  nobody      2     1204  A\n"
+        "n1    127.0.0.1:2379  follower  none        2     1204  A\n"
         "n2    127.0.0.1:2479  leader    n3          2     1300  B\n"
         "n3    127.0.0.1:2579  follower  n2          2     1300  B\n"
         "cp  2 of 3 voters, tolerates 0 failures   PARTITION: n1 | n2 n3\n"
-        "n1 has reached nobody for 4.1 s\n");
+        "n1 has been isolated for 4.1 s\n");
+  CHECK(status_plain(nodes).starts_with("n1\t127.0.0.1:2379\tfollower\tnobody\t2\t1204\tA\n"));
 }
 
 TEST_CASE("status: reaching one way is not being on one side") {
@@ -78,7 +79,8 @@ TEST_CASE("status: reaching one way is not being on one side") {
 TEST_CASE("status: a cut that a third bridges is named as such") {
   auto nodes =
       views({{"n1", "leader", {"n3"}}, {"n2", "candidate", {"n3"}}, {"n3", "f", {"n1", "n2"}}});
-  const std::string line = "n1 and n2 do not hear each other, but n3 hears both: not a partition\n";
+  const std::string line =
+      "n1 and n2 cannot reach each other, but n3 reaches both: partial partition\n";
   CHECK(status_table(nodes).ends_with(line));
   nodes[1].status.reset();  // asked from n1's side
   CHECK(status_table(nodes).ends_with(line));
@@ -86,13 +88,13 @@ TEST_CASE("status: a cut that a third bridges is named as such") {
 
 TEST_CASE("status: a node that does not answer is on no side and not counted as equal") {
   auto nodes = views({{"n1", "replica", {"n2"}}, {"n2", "replica", {"n1"}}}, Mode::kAp);
-  CHECK(status_table(nodes).find("2 of 2 replicas answer   all equal") != std::string::npos);
+  CHECK(status_table(nodes).find("2 of 2 replicas respond   converged") != std::string::npos);
   nodes[1].status.reset();
   nodes[1].why = "no answer";
   CHECK(sides_of(nodes) == std::vector<int>{0, -1});
   const std::string text = status_table(nodes);
   CHECK(text.find("no answer") != std::string::npos);
-  CHECK(text.find("all equal") == std::string::npos);
+  CHECK(text.find("converged") == std::string::npos);
 }
 
 TEST_CASE("status: AP nodes with equal vectors and unequal digests are not equal") {
@@ -100,7 +102,7 @@ TEST_CASE("status: AP nodes with equal vectors and unequal digests are not equal
   nodes[0].status->vector_text = nodes[1].status->vector_text = "n1:1:5";
   nodes[0].status->digest_text = "00000000000000aa";
   nodes[1].status->digest_text = "00000000000000ab";
-  CHECK(status_table(nodes).find("they differ") != std::string::npos);
+  CHECK(status_table(nodes).find("divergent") != std::string::npos);
 }
 
 }  // namespace capstan::node

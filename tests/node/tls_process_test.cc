@@ -126,12 +126,12 @@ TEST_CASE("tls: our own commands put and get over https, with the authority or w
 
   const RunResult plain = at.run({"get", "k"}, {bare});
   CHECK(plain.exit == 7);
-  CHECK(contains(plain.err, "this is a TLS port, and what came is not encrypted: use https://"));
+  CHECK(contains(plain.err, "plaintext request sent to a TLS port: use https://"));
   const RunResult strange = at.run({"get", "k"}, {endpoints});
   CHECK(strange.exit == 7);
   CHECK(contains(strange.err,
-                 "its certificate is not signed by this system's authorities; name "
-                 "its own with --cacert=FILE. Nothing was sent."));
+                 "its certificate is not signed by a system CA; specify its CA with --cacert=FILE. "
+                 "The request was not sent."));
   const RunResult missing = at.run({"get", "k"}, {endpoints, "--cacert=/no/such.pem"});
   CHECK(missing.exit == 2);
   CHECK(contains(missing.err, "--cacert=/no/such.pem cannot be read: No such file or directory."));
@@ -148,7 +148,7 @@ TEST_CASE("tls: a node that demands certificates serves who shows one, and nobod
   CHECK(at.run({"get", "k"}, known).out == "v\n");
   const RunResult unknown = at.run({"put", "k", "w"}, {endpoints, files.ca()});
   CHECK(unknown.exit == 7);
-  CHECK(contains(unknown.err, "it demands a certificate of ours; give --cert and --key"));
+  CHECK(contains(unknown.err, "it requires a client certificate; set --cert and --key"));
   CHECK(at.run({"get", "k"}, known).out == "v\n");
   if (!installed("/usr/bin/curl")) return;
   CHECK(said_by(files.curl() + at.https + "/health") == "{\"health\":\"true\"}");
@@ -169,7 +169,7 @@ TEST_CASE("tls: curl, etcdctl and python3-etcd3 are served as they are") {
           "{\"health\":\"true\"}");
     CHECK(contains(said_by("curl -sS " + at.https + "/health"), "SSL certificate problem"));
     CHECK(said_by("curl -sS http://127.0.0.1:" + std::to_string(at.port)) ==
-          "this is a TLS port, and what came is not encrypted: use https://.\n");
+          "plaintext request sent to a TLS port: use https://.\n");
   }
   if (installed("/usr/bin/etcdctl")) {
     const std::string etcdctl =
@@ -282,10 +282,10 @@ TEST_CASE("tls: three nodes with TLS on both ports work in either mode, and meet
     CHECK(!contains(status.out, "TLS"));  // nobody has anything to complain of
     if (!installed("/usr/bin/curl")) continue;
     CHECK(said_by("curl -sS http://" + cluster.peer_address(0)) ==
-          "this is a TLS port, and what came is not encrypted: use https://.\n");
-    CHECK(cluster.node(0).says(
-        "n1 expects TLS on its peer port, and what came from 127.0.0.1 is plaintext, and not of a "
-        "node of Capstan"));
+          "plaintext request sent to a TLS port: use https://.\n");
+    CHECK(
+        cluster.node(0).says("n1 expects TLS on its peer port, but 127.0.0.1 sent plaintext that "
+                             "is not the Capstan peer protocol"));
     const std::string peer = "https://" + cluster.peer_address(0);
     CHECK(contains(said_by("curl -sS --cacert " + files.path("ca.pem") + " " + peer),
                    "no application protocol"));
@@ -375,8 +375,9 @@ TEST_CASE("tls: a node with TLS on its peer port and one without say so, in log 
   const Files files;
   TwoNodes both(files.peer_port(), {});
   NodeProcess &with = *both.nodes[0], &without = *both.nodes[1];
-  const std::string either = ": give every node --peer-cert-file and --peer-key-file, or none";
-  const std::string expects = "n1 expects TLS on its peer port, n2 dials without" + either;
+  const std::string either = ": set --peer-cert-file and --peer-key-file on all nodes or on none";
+  const std::string expects =
+      "n1 expects TLS on its peer port, but n2 connected in plaintext" + either;
   CHECK(without.says(expects));
   CHECK(contains(run_capstan({"status", both.endpoints[1]}).out, expects));
   // This one hears it in two ways: n2 dials without, and answers without. The last is in the
@@ -390,9 +391,9 @@ TEST_CASE("tls: without --peer-trusted-ca-file nodes trust the system's authorit
   const std::vector<std::string> own{"--peer-cert-file=" + files.path("node.pem"),
                                      "--peer-key-file=" + files.path("node.key")};
   TwoNodes strangers(own, own);
-  CHECK(strangers.nodes[0]->says(
-      "its certificate is not signed by this system's authorities; name its own with "
-      "--peer-trusted-ca-file=FILE"));
+  CHECK(
+      strangers.nodes[0]->says("its certificate is not signed by a system CA; specify its CA with "
+                               "--peer-trusted-ca-file=FILE"));
   const TwoNodes known(own, own, {"NO_COLOR=1", "SSL_CERT_FILE=" + files.path("ca.pem")});
   RunResult put;
   for (int i = 0; i < 300 && put.exit != 0; ++i)
@@ -412,11 +413,11 @@ TEST_CASE("tls: what a node cannot use for TLS is said before it starts") {
   };
   const Row rows[] = {
       {"none.pem", "node.key", "cert-file=@none.pem cannot be read: No such file or directory."},
-      {"node.key", "node.key", "cert-file=@node.key holds no certificate"},
-      {"node.pem", "node.pem", "key-file=@node.pem holds no private key"},
+      {"node.key", "node.key", "cert-file=@node.key contains no certificate"},
+      {"node.pem", "node.pem", "key-file=@node.pem contains no private key"},
       {"node.pem", "client.key",
-       "key-file=@client.key is not the key of the certificate in --&cert-file=@node.pem"},
-      {"old.pem", "old.key", "cert-file=@old.pem has expired on "},
+       "key-file=@client.key does not match the certificate in --&cert-file=@node.pem"},
+      {"old.pem", "old.key", "cert-file=@old.pem expired on "},
       {"early.pem", "early.key", "cert-file=@early.pem is not valid before "},
       {"locked.pem", "locked.key", "key-file=@locked.key is encrypted"},
   };

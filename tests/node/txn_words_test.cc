@@ -50,15 +50,17 @@ TEST_CASE("txn words: what is wrong is named") {
     const auto txn = txn_said(text);
     return txn ? "" : txn.error().sentence;
   };
-  CHECK(sentence("if vlaue a = 1 then get a").starts_with("\"vlaue a = 1\" is no condition. "));
-  CHECK(sentence("if mod a = soon then get a").starts_with("\"mod a = soon\" is no condition. "));
+  CHECK(sentence("if vlaue a = 1 then get a")
+            .starts_with("\"vlaue a = 1\" is not a valid condition. "));
+  CHECK(sentence("if mod a = soon then get a")
+            .starts_with("\"mod a = soon\" is not a valid condition. "));
   CHECK(sentence("if").starts_with("condition is missing. "));
   CHECK(sentence("put a 1 and").starts_with("operation is missing. "));
-  CHECK(sentence("put a dark red").starts_with("\"red\" is no operation. "));
+  CHECK(sentence("put a dark red").starts_with("\"red\" is not a valid operation. "));
   CHECK(sentence("if mod a = 1 then").starts_with("operation is missing. "));
-  CHECK(sentence("put a 1 else put a 2").starts_with("\"else\" has no place there"));
+  CHECK(sentence("put a 1 else put a 2").starts_with("\"else\" is unexpected"));
   CHECK(sentence("if mod a = 1 then get a else get b then get c")
-            .starts_with("\"then\" has no place there"));
+            .starts_with("\"then\" is unexpected"));
 }
 
 TEST_CASE("words: quotes and backslashes keep them together, lines part them") {

@@ -36,7 +36,7 @@ TEST_CASE("two nodes and a witness go on without any one of the three") {
   // Clients are told where to go, and ours goes there.
   const RunResult refused = cluster.run({"put", "k", "v", at(cluster, 2)});
   CHECK(refused.exit == 4);
-  CHECK(contains(refused.err, "n3 is the witness: it votes, and holds no data. Ask n1 (http://" +
+  CHECK(contains(refused.err, "n3 is a witness and stores no data. Use n1 (http://" +
                                   cluster.address(0) + ") or n2"));
   CHECK(cluster.run({"get", "k", "--stale", at(cluster, 2)}).exit == 4);
   CHECK(cluster.run({"get", "k", at(cluster, 2) + "," + cluster.address(0)}).out == "0\n");
@@ -71,7 +71,7 @@ TEST_CASE("a witness keeps no data: its disk stays small, and nothing can be mad
       run_capstan({"restore-backup", "--mode=cp", "--name=r1", "--listen=127.0.0.1:1",
                    "--data-dir=" + witness + "-new", "--from-data-dir=" + witness});
   CHECK(restored.exit == 1);
-  CHECK(contains(restored.err, "is of the witness, which holds no data"));
+  CHECK(contains(restored.err, "belongs to a witness, which holds no data"));
 }
 
 TEST_CASE(
@@ -96,7 +96,7 @@ TEST_CASE(
   }
   CHECK(contains(status, "\"voters\":3,"));
   const RunResult second = cluster.run({"members", "add", "127.0.0.1:9", "--as-witness"});
-  CHECK(contains(second.err, "there is a witness already"));
+  CHECK(contains(second.err, "already has a witness"));
   cluster.kill(0);
   CHECK(cluster.run_until_ok({"put", "k", "1", at(cluster, 1)}).exit == 0);
 
@@ -117,8 +117,7 @@ TEST_CASE(
                    "--listen=127.0.0.1:" + std::to_string(other), "--join=" + cluster.endpoints(),
                    "--data-dir=" + (directory / "x")});
   CHECK(mistaken.exit == 1);
-  CHECK(contains(mistaken.err,
-                 "the cluster has x as a member with data: start it without --witness"));
+  CHECK(contains(mistaken.err, "the cluster lists x as a data member. Start it without --witness"));
 }
 
 }  // namespace capstan::node

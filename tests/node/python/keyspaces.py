@@ -117,12 +117,12 @@ def conditions():
         says(n1, "MULTI")
         says(n1, "SET", "bank/alice", 1)
         same(says(n1, "EXEC"), None if disturbed else ["OK"])
-    assert "needs CP mode" in str(says(n1, "WATCH", "cart/7"))
+    assert "requires CP mode" in str(says(n1, "WATCH", "cart/7"))
     try:
         etcd.kvstub.Put(etcdrpc.PutRequest(key=b"cart/7", lease=etcd.lease(60).id))
         assert False, "a lease holds a key of another group"
     except grpc.RpcError as error:
-        assert "decides apart" in error.details(), error.details()
+        assert "replicated separately" in error.details(), error.details()
 
 
 def read_after(token, port, wait_ms, key, **more):
