@@ -101,7 +101,7 @@ struct ReplicaOptions {
   std::uint64_t seed = 0;
 };
 
-// Counted where messages are packed; docs/results has what the frames add.
+// Counted where messages are packed, without frame headers.
 struct SyncBytes {
   std::uint64_t in = 0, out = 0;  // whole messages of level 1
   std::uint64_t ident = 0;        // sent to find out what is missing: requests and vectors
@@ -228,8 +228,11 @@ class Replica {
   bool everywhere(const Dot& dot) const { return stable().covers(dot); }
   // See Engine.
   void note_changes(bool on) {
-    changed_.reset();
-    if (on) changed_.emplace();
+    if (on) {
+      changed_.emplace();
+    } else {
+      changed_.reset();
+    }
   }
   std::set<std::string> take_changed() { return std::exchange(*changed_, {}); }
   // Of the keys that end by themselves (core/expiry.h).

@@ -51,8 +51,11 @@ KeyValue key_value(ByteView key, const VersionHead& head, Place place) {
 void Mvcc::begin(bool rewrites) {
   changes_ = subs_ = 0;
   digest_before_ = facts_.digest;
-  before_.reset();
-  if (rewrites) before_.emplace();
+  if (rewrites) {
+    before_.emplace();
+  } else {
+    before_.reset();
+  }
 }
 
 Revision Mvcc::end() {

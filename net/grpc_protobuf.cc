@@ -12,15 +12,15 @@ namespace capstan::net {
 Status from_json(google::protobuf::Message& message, ByteView json) {
   google::protobuf::util::JsonParseOptions options;
   options.ignore_unknown_fields = false;
-  const auto status = google::protobuf::util::JsonStringToMessage(
-      google::protobuf::StringPiece(json.data(), json.size()), &message, options);
+  const auto status =
+      google::protobuf::util::JsonStringToMessage({json.data(), json.size()}, &message, options);
   if (status.ok()) return {};
   return fail(ErrorCode::kMalformed, std::string(status.message()));
 }
 
 Status from_protobuf(google::protobuf::Message& message, ByteView bytes) {
   if (message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return {};
-  return fail(ErrorCode::kMalformed, "not a valid " + message.GetDescriptor()->name());
+  return fail(ErrorCode::kMalformed, "not a valid " + std::string(message.GetDescriptor()->name()));
 }
 
 void append_message(const google::protobuf::Message& message, std::size_t bytes, std::string& out) {
@@ -29,8 +29,9 @@ void append_message(const google::protobuf::Message& message, std::size_t bytes,
   const std::size_t at = out.size();
   out.resize(at + kGrpcPrefixBytes + bytes);
   write_grpc_prefix(out.data() + at, static_cast<std::uint32_t>(bytes));
-  message.SerializeWithCachedSizesToArray(
-      reinterpret_cast<std::uint8_t*>(out.data() + at + kGrpcPrefixBytes));
+  auto* const begin = reinterpret_cast<std::uint8_t*>(out.data() + at + kGrpcPrefixBytes);
+  const std::uint8_t* const end = message.SerializeWithCachedSizesToArray(begin);
+  CAPSTAN_ASSERT(end == begin + bytes);
 }
 
 std::string as_json(const google::protobuf::Message& message) {
