@@ -56,6 +56,7 @@ std::optional<std::string> named_file(std::span<const std::string> args) {
 
 std::optional<std::string> text_of(const std::string& path) {
   std::ifstream in(path, std::ios::binary);
+  in.peek();  // opening a directory succeeds, but reading it fails
   if (!in) return std::nullopt;
   std::ostringstream text;
   text << in.rdbuf();

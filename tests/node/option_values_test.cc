@@ -208,4 +208,12 @@ TEST_CASE("values: the scheme of an address must match the TLS settings") {
   }
 }
 
+TEST_CASE("values: a directory is not an empty configuration file") {
+  const test::TempDir directory;
+  const std::vector<std::string> args{"--config=" + directory.path()};
+  const auto file = find_config(option_table(), args, fake_environment());
+  REQUIRE(!file);
+  CHECK(file.error().sentence.contains("Is a directory"));
+}
+
 }  // namespace capstan::node
