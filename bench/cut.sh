@@ -73,11 +73,11 @@ run=1
 while [ "$run" -le "$times" ]; do
   sh "$here/../lab/netns.sh" "$program" cp >said || { cat said >&2; exit 1; }
   awk '
-    /after the cut began/ { majority = $(NF - 1) }
+    /after the partition began/ { majority = $(NF - 1) }
     /exit [0-9]+ after/ { flight = $2 == 5 ? $(NF - 1) : "-" }
     / in  .* ms$/ { refusal = $(NF - 1) }
     /after the heal began/ { back = $(NF - 1) }
-    /longest pause/ { stall = $(NF - 1) }
+    /longest write outage/ { stall = $(NF - 1) }
     END { print flight, refusal, majority, back, stall }' said >row
   printf '%6d %s\n' "$run" "$(cat row)"
   cat row >>rows

@@ -73,10 +73,10 @@ try() { # hole, crawl or disk
   say ''
   say "$1"
   start_nodes cp || return 1
-  within 10000 capstan 1 put key before || { say 'no write was accepted before'; return 1; }
-  within 10000 find_leader || { say 'nobody says it leads'; return 1; }
+  within 10000 capstan 1 put key before || { say 'no write was accepted before the fault'; return 1; }
+  within 10000 find_leader || { say 'no leader was elected'; return 1; }
   other=$((alone % 3 + 1))
-  told 'around' "n$alone, the leader"
+  told 'faulty node' "n$alone, the leader"
 
   : >"$work/loading"
   "$1" -A
@@ -88,12 +88,12 @@ try() { # hole, crawl or disk
   told '     after' "$(($(millis) - began)) ms"
   at "$alone" curl -s -m 1 "http://$(address "$alone"):2379/readyz" | grep '^\[-\]' | sed 's/^/     | /'
   within $((soon - $(millis) + began)) capstan "$other" put key meanwhile --timeout=1s
-  check "a write by way of n$other is accepted within 5 s" "$([ $? -eq 0 ] && echo yes || echo no)"
+  check "a write through n$other is accepted within 5 s" "$([ $? -eq 0 ] && echo yes || echo no)"
   told '     after' "$(($(millis) - began)) ms"
   within 10000 capstan "$other" put key again --timeout=1s
-  check "and another one" "$([ $? -eq 0 ] && echo yes || echo no)"
+  check "a second write is accepted" "$([ $? -eq 0 ] && echo yes || echo no)"
   within $((soon - $(millis) + began)) follows "$alone"
-  check "n$alone leads no more within 5 s" "$([ $? -eq 0 ] && echo yes || echo no)"
+  check "n$alone steps down within 5 s" "$([ $? -eq 0 ] && echo yes || echo no)"
   told '     after' "$(($(millis) - began)) ms"
 
   "$1" -D
@@ -102,11 +102,11 @@ try() { # hole, crawl or disk
   healed=$(millis)
   for i in $hosts; do
     within 15000 capstan "$i" put "key$i" after --timeout=1s && within 15000 is_clean "$i"
-    check "healed: n$i accepts writes, and complains of nothing" "$([ $? -eq 0 ] && echo yes || echo no)"
+    check "healed: n$i accepts writes and reports no error" "$([ $? -eq 0 ] && echo yes || echo no)"
   done
   told '     after' "$(($(millis) - healed)) ms"
   [ "$(capstan "$alone" get key 2>/dev/null)" = again ]
-  check "healed: n$alone reads what was written meanwhile" "$([ $? -eq 0 ] && echo yes || echo no)"
+  check "healed: n$alone reads the value written during the fault" "$([ $? -eq 0 ] && echo yes || echo no)"
   stop_nodes
   for i in $hosts; do rm -rf "$work/cp-n$i"/*; done
 }
@@ -146,7 +146,8 @@ work=$(mktemp -d)
 build_hosts
 for what in "$@"; do
   if [ "$what" = disk ] && ! { command -v fsfreeze >/dev/null && mount_disks 2>/dev/null; }; then
-    say 'disk: skipped, no loop devices or no fsfreeze here'
+    say 'skipped: the disk failure needs loop devices and fsfreeze'
+    [ $failed -ne 0 ] || failed=77
     unmount_disks
     continue
   fi

@@ -65,13 +65,13 @@ exercise() { # mode
   say ''
   say "mode $1: n1 10.77.0.1, n2 10.77.0.2, n3 10.77.0.3, real packets dropped by iptables"
   start_nodes "$1" || return 1
-  within 10000 capstan 1 put key1 before || { say 'no write was accepted before the cut'; return 1; }
+  within 10000 capstan 1 put key1 before || { say 'no write was accepted before the partition'; return 1; }
   within 5000 all_read key1 before
-  check 'before: every node reads the same' "$([ $? -eq 0 ] && echo yes || echo no)"
+  check 'before: every node reads the same value' "$([ $? -eq 0 ] && echo yes || echo no)"
   alone=1
-  [ "$1" = ap ] || within 10000 find_leader || { say 'nobody says it leads'; return 1; }
+  [ "$1" = ap ] || within 10000 find_leader || { say 'no leader was elected'; return 1; }
   other=$((alone % 3 + 1))
-  told 'cut off' "n$alone$([ "$1" = ap ] || printf ', the leader')"
+  told 'isolated' "n$alone$([ "$1" = ap ] || printf ', the leader')"
 
   cut_at=$(millis)
   rules -A "$alone"
@@ -87,7 +87,7 @@ exercise() { # mode
   within 10000 wrote $(($(wc -l <"$work/times") + 20))
   rm -f "$work/writing"
   wait "$writer"
-  told "heal: longest pause between writes on n$other's side" "$(longest_gap "$work/times") ms"
+  told "heal: longest write outage on n$other's side" "$(longest_gap "$work/times") ms"
   stop_nodes
 }
 
@@ -95,41 +95,41 @@ during_cp() {
   (put_timed "$alone" inflight alone && echo "$code $took" >"$work/inflight") &
   first=$!
   within 10000 capstan "$other" put key1 majority --timeout=1s
-  check "cut: the majority accepts again" "$([ $? -eq 0 ] && echo yes || echo no)"
-  told '     after the cut began' "$(($(millis) - cut_at)) ms"
+  check "partition: the majority accepts writes again" "$([ $? -eq 0 ] && echo yes || echo no)"
+  told '     after the partition began' "$(($(millis) - cut_at)) ms"
   wait "$first"
   read -r code took <"$work/inflight"
-  check "cut: the write in flight is unknown (5) or refused (4), never accepted" \
+  check "partition: the write in flight is unknown (5) or refused (4), never accepted" \
     "$(case $code in 4 | 5) echo yes ;; *) echo no ;; esac)"
   told "     exit $code after" "$took ms"
   put_timed "$alone" refused alone
-  check "cut: a later write on n$alone is refused (exit 4)" "$([ $code -eq 4 ] && echo yes || echo no)"
+  check "partition: a later write on n$alone is refused (exit 4)" "$([ $code -eq 4 ] && echo yes || echo no)"
   told '     in' "$took ms"
   sed 's/^/     | /' "$work/said"
   capstan "$alone" get key1 >/dev/null 2>&1
-  check "cut: a linearizable read on n$alone is refused too" "$([ $? -eq 4 ] && echo yes || echo no)"
-  check "cut: a stale read there still shows the old value" \
+  check "partition: a linearizable read on n$alone is refused too" "$([ $? -eq 4 ] && echo yes || echo no)"
+  check "partition: a stale read there still shows the old value" \
     "$([ "$(capstan "$alone" get key1 --stale 2>/dev/null)" = before ] && echo yes || echo no)"
 }
 
 after_cp() {
   within 10000 reads "$alone" key1 majority
-  check "heal: n$alone answers with what the majority wrote" "$([ $? -eq 0 ] && echo yes || echo no)"
+  check "heal: n$alone returns the majority's value" "$([ $? -eq 0 ] && echo yes || echo no)"
   told '     after the heal began' "$(($(millis) - healed_at)) ms"
   within 5000 all_read key1 majority
-  check 'heal: every node reads the same' "$([ $? -eq 0 ] && echo yes || echo no)"
+  check 'heal: every node reads the same value' "$([ $? -eq 0 ] && echo yes || echo no)"
   capstan "$other" get refused >/dev/null 2>&1
   check 'heal: the refused write was not applied' "$([ $? -eq 3 ] && echo yes || echo no)"
 }
 
 during_ap() {
   put_timed "$alone" key1 alone
-  check "cut: n$alone alone accepts a write" "$([ $code -eq 0 ] && echo yes || echo no)"
+  check "partition: isolated n$alone accepts a write" "$([ $code -eq 0 ] && echo yes || echo no)"
   told '     in' "$took ms"
   put_timed "$other" key1 majority
-  check "cut: so does the other side, to the same key" "$([ $code -eq 0 ] && echo yes || echo no)"
+  check "partition: the majority accepts a write to the same key" "$([ $code -eq 0 ] && echo yes || echo no)"
   capstan "$alone" put onlyhere yes >/dev/null 2>&1
-  check 'cut: each side reads its own' \
+  check 'partition: each side reads its own value' \
     "$(reads "$alone" key1 alone && reads "$other" key1 majority && echo yes || echo no)"
   within 5000 reaches_nobody "$alone"
   put_timed "$alone" key2 alone
@@ -138,14 +138,14 @@ during_ap() {
 
 after_ap() {
   within 10000 all_read onlyhere yes
-  check "heal: what only n$alone had is everywhere" "$([ $? -eq 0 ] && echo yes || echo no)"
+  check "heal: the write to n$alone reached every node" "$([ $? -eq 0 ] && echo yes || echo no)"
   within 10000 all_agree key1
-  check 'heal: every node reads the same for the key both sides wrote' \
+  check 'heal: the conflicting key has converged' \
     "$([ $? -eq 0 ] && echo yes || echo no)"
   told '     after the heal began' "$(($(millis) - healed_at)) ms"
-  told '     and it is' "${value:-nothing}"
+  told '     value' "${value:-nothing}"
   capstan "$other" status --json 2>/dev/null | tr -d ' \n' | grep -q '"conflicts":[1-9]'
-  check 'heal: the write that lost is on record' "$([ $? -eq 0 ] && echo yes || echo no)"
+  check 'heal: the losing write is in the conflict log' "$([ $? -eq 0 ] && echo yes || echo no)"
 }
 
 # ---- main ---------------------------------------------------------------------------------------
@@ -155,7 +155,7 @@ cut) rules -A "${3:?which host?}"; exit ;;
 heal) rules -D "${3:?which host?}"; exit ;;
 both | cp | ap) prefix=capstan$$ ;;
 up) ;;
-*) say "no action \"$action\"" >&2; exit 2 ;;
+*) say "unknown action \"$action\"" >&2; exit 2 ;;
 esac
 
 reason=$(why_not)
@@ -171,7 +171,7 @@ if [ "$action" = up ]; then
   start_nodes "${3:?cp or ap?}" || exit 1
   cat "$work"/*.log
   say "on host 1: ip netns exec $prefix-1 $program put key1 value1 --endpoints=10.77.0.1"
-  say "cut it off: $0 $program cut 1       Ctrl-C ends all"
+  say "isolate it: $0 $program cut 1       Ctrl-C stops the cluster"
   wait
 else
   [ "$action" = both ] && action='cp ap'
