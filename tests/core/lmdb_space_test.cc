@@ -13,6 +13,7 @@
 #include "core/base.h"
 #include "core/gentle_sync.h"
 #include "core/random.h"
+#include "tests/support/skip.h"
 #include "tests/support/temp_dir.h"
 
 namespace capstan {
@@ -28,7 +29,7 @@ bool has_holes(const test::TempDir& directory) {
   const int fd = ::open(path.c_str(), O_RDWR);
   const bool can = ::fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 0, 16 * 1024) == 0;
   ::close(fd);
-  if (!can) MESSAGE("skipped: " << directory.path() << " has no holes");
+  if (!can) test::skip("the temporary directory does not support hole punching");
   return can;
 }
 

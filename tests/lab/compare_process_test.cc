@@ -15,6 +15,7 @@
 #include "node/exit_codes.h"
 #include "run_compare.h"
 #include "tests/support/shell.h"
+#include "tests/support/skip.h"
 
 namespace capstan::lab {
 namespace {
@@ -114,7 +115,7 @@ TEST_CASE("compare: hosts of their own, cut by the kernel's firewall, leave noth
   const auto [code, said] = run_whole(args, directory->path());
   INFO(said);
   if (code == node::kExitNotAllowed) {
-    MESSAGE("skipped: " << said);
+    test::skip(said);
     return;
   }
   CHECK(code == 0);

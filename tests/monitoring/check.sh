@@ -7,7 +7,7 @@ set -u
 program=$1
 promtool=$2
 here=$(cd "$(dirname "$0")/../.." && pwd)
-[ -x "$promtool" ] || { echo '0 passed, 0 failed, 1 skipped'; exit; }
+[ -x "$promtool" ] || { echo "skipped: $promtool is not installed"; exit 77; }
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 passed=0 failed=0

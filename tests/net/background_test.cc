@@ -3,6 +3,8 @@
 #include <doctest/doctest.h>
 #include <sched.h>
 
+#include "tests/support/skip.h"
+
 namespace capstan::net {
 namespace {
 
@@ -20,7 +22,7 @@ TEST_CASE("background: a thread gives way, and comes back by itself or when its 
   background.begin(9 * kSecond);
   background.end();
   CHECK(::sched_getscheduler(0) == before);
-  if (!may) MESSAGE("threads cannot be taken back here, so none is sent to the background");
+  if (!may) capstan::test::skip("this user may not restore the priority of a thread");
 }
 
 }  // namespace

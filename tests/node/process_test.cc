@@ -10,6 +10,7 @@
 
 #include "processes.h"
 #include "tests/support/free_ports.h"
+#include "tests/support/skip.h"
 
 namespace capstan::node {
 namespace {
@@ -258,7 +259,7 @@ TEST_CASE("a full disk: writes are refused with the reason, reads go on, room me
     constexpr std::uintmax_t kGiB = std::uintmax_t{1} << 30;
     const std::uintmax_t free = std::filesystem::space(place).available;
     if (free < 4 * kGiB) {
-      MESSAGE("skipped: less than 4 GiB free in ", place.string());
+      test::skip("less than 4 GiB free in " + place.string());
       return;
     }
     // the floor lies 1 GiB below what is free now; a file of 2 GiB passes it
@@ -274,7 +275,7 @@ TEST_CASE("a full disk: writes are refused with the reason, reads go on, room me
     close(fd);
     std::filesystem::remove(filler);
     if (!filled) {
-      MESSAGE("skipped: the file system does not allocate ahead");
+      test::skip("the file system does not preallocate");
       return;
     }
     CHECK(put.exit == 4);

@@ -22,7 +22,7 @@ using test::capstan_program;
 using test::installed;
 using test::said_by;
 
-// Where tests/run.sh has put the clients that come from npm.
+// Where tools/packages.sh has put the clients that come from npm.
 std::string npm_modules();
 
 struct RunResult {

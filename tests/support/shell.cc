@@ -8,6 +8,8 @@
 #include <cstdlib>
 #include <filesystem>
 
+#include "tests/support/skip.h"
+
 namespace capstan::test {
 namespace {
 
@@ -22,7 +24,7 @@ std::string quoted(const std::string& text) {
 
 bool installed(const char* path) {
   if (std::filesystem::exists(path)) return true;
-  MESSAGE("skipped: " << std::string(path) << " is not installed");
+  skip(std::string(path) + " is not installed");
   return false;
 }
 

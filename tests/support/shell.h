@@ -11,7 +11,7 @@ bool installed(const char* path);
 // The program under test: that of this build, or what CAPSTAN_PROGRAM names.
 std::string capstan_program();
 
-// A real etcd: the system's, or the one that tests/run.sh has unpacked.
+// A real etcd: the system's, or the one that tools/packages.sh has unpacked.
 std::string etcd_program();
 
 struct Said {
