@@ -2,7 +2,7 @@
 // since it is sent as cells (ap/replica_sync.cc), like everybody who was away for a while.
 //
 // Cells alone would do, but they come in the order of their hashes, and each is looked up on both
-// sides and merged: that takes three times as long (docs/results).
+// sides and merged: that takes three times as long.
 //
 // The copy has the cells, what follows from them, and which writes they cover. What its owner knew
 // of itself and of the group stays behind: who begins with it joins as one that has nothing.

@@ -13,7 +13,7 @@ struct Hash128 {
   friend auto operator<=>(const Hash128&, const Hash128&) = default;
 };
 
-// 8 ns at 16 B, 16 ns at 256 B on the class of machine in docs/results.
+// 8 ns at 16 B, 16 ns at 256 B on the class of machine in docs/benchmarks.md.
 std::uint64_t xxh3(ByteView bytes, std::uint64_t seed = 0);
 Hash128 xxh3_128(ByteView bytes, std::uint64_t seed = 0);
 

@@ -6,7 +6,7 @@
 // Keys and values lie in it as core/lmdb_records.h says.
 //
 // Every read renews one cached read transaction and resets it after, so that no reader pins pages
-// between calls; that costs 1 % of a get (docs/results).
+// between calls; that costs 1 % of a get.
 //
 // LMDB keeps the memory that its largest commit took, until the file is closed. After a busy time
 // it is therefore opened anew (rest()): beside the old opening first, then one takes the other's

@@ -10,7 +10,7 @@
 // After a rot the log goes on in a new segment behind a gap, and stays impaired at every open until
 // release() has passed the gap: the engine refills what is missing, then checkpoints.
 // The sketch: one group costs its bytes once through memcpy and XXH3, and one pwrite + fdatasync,
-// about 100 us for up to 64 KiB on the machine in docs/results. No allocation a group.
+// about 100 us for up to 64 KiB on the machine in docs/benchmarks.md. No allocation a group.
 //
 // Blocking; owned by the disk thread or the simulator.
 #pragma once

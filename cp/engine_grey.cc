@@ -11,7 +11,7 @@
 //   said         in `status`, /readyz and the log
 //
 // Source "Gray Failure: The Achilles' Heel of Cloud-Scale Systems" (2017), differential
-//        observability; docs/decisions.md
+//        observability; docs/design-notes.md
 #include <algorithm>
 #include <utility>
 

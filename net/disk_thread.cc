@@ -24,7 +24,7 @@ namespace {
 using Clock = std::chrono::steady_clock;
 using std::chrono::microseconds;
 
-// One sync of up to 64 KiB costs what an empty one does (docs/results), one of a MiB three times as
+// One sync of up to 64 KiB costs what an empty one does, one of a MiB three times as
 // much; beyond it a queue is better served in several groups.
 constexpr std::size_t kGroupBytesTarget = 1024 * 1024;
 // Where nobody waits for the log, to wake for each few records would cost more than they do.

@@ -4,7 +4,7 @@
 //   __keyspace@0__:KEY     what became of this key         "set", "del", "expired", ...
 //   __keyevent@0__:EVENT   to which key that has happened
 //
-// There are no other channels, see docs/decisions.md. All subscriptions share one watch, so that
+// There are no other channels, see docs/design-notes.md. All subscriptions share one watch, so that
 // what they hear is in order; its range holds the keys of all of them.
 #pragma once
 

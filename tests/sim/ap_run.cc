@@ -308,7 +308,7 @@ class ApRun {
       return;
     }
     // Where a lost disk left buckets ahead for good, nothing in them ever counts as being
-    // everywhere (docs/status.md).
+    // everywhere (docs/known-issues.md).
     const ap::Engine& first = *cluster_.node(members_.front()).machine()->ap_engine();
     if (first.fingerprint().ahead_hash != 0) return cluster_.counters.add("ahead for good");
     const auto none_left = [this] {

@@ -171,7 +171,7 @@ TEST_CASE("the same seed gives the same trace, another seed another") {
   }
 }
 
-// Short walks over seeds of their own; tests/run.sh takes the long ones.
+// Short walks over seeds of their own; `./run test long` takes the long ones.
 TEST_CASE("cp: many seeds of faults leave histories that nobody can tell from a single copy's") {
   BatchOptions options;
   options.mode = Mode::kCp;
