@@ -1,52 +1,21 @@
-cmake_minimum_required(VERSION 3.22)
+cmake_minimum_required(VERSION 3.25)
 project(capstan VERSION 0.1.0 LANGUAGES C CXX)
 
-# One static library a folder; its link line is its row in the table of floors
-# (docs/architecture.md), and tests/tidy_test.cc holds the #include lines to the same table.
+option(CAPSTAN_TESTS "Build the tests" OFF)
+option(CAPSTAN_BENCH "Build the microbenchmarks" OFF)
+option(CAPSTAN_FUZZ "Build the fuzz targets (needs Clang and CAPSTAN_SANITIZE=address)" OFF)
+option(CAPSTAN_WERROR "Treat compiler warnings as errors" OFF)
+option(CMAKE_UNITY_BUILD "Compile related files as one unit (see cmake/Units.cmake)" ON)
+set(CAPSTAN_SANITIZE "" CACHE STRING "Sanitizer: address (includes undefined), thread, or empty")
 
-set(CMAKE_CXX_STANDARD 23)
-set(CMAKE_CXX_STANDARD_REQUIRED ON)
-set(CMAKE_CXX_EXTENSIONS OFF)
-if(NOT CMAKE_BUILD_TYPE)
-  set(CMAKE_BUILD_TYPE Release)
-endif()
-# Assertions stay on in release builds (CAPSTAN_ASSERT does not look at NDEBUG).
-set(CMAKE_CXX_FLAGS_RELEASE "-O2 -g1")
-set(CMAKE_CXX_FLAGS_DEBUG "-O1 -g1 -fno-omit-frame-pointer")
-if(CMAKE_CXX_COMPILER_ID MATCHES Clang)
-  # Under ASan a file costs twice as much at -O1 as at -O0; only what the simulator runs gets it.
-  set(CMAKE_CXX_FLAGS_DEBUG "-O0 -g1 -fno-omit-frame-pointer")
-  add_compile_options(-Wno-deprecated-declarations)  # libstdc++ 12 deprecates what it uses itself
-endif()
-
-set(CAPSTAN_SANITIZE "" CACHE STRING "address (with undefined), thread, or empty")
-option(CAPSTAN_TESTS "build the tests" ON)
-option(CAPSTAN_BENCH "build the micro benchmarks" OFF)
-if(CAPSTAN_SANITIZE AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-  # GCC 12 with sanitizers warns of <regex> itself and, with precompiled headers, of std::string.
-  add_compile_options(-Wno-maybe-uninitialized -Wno-array-bounds -Wno-stringop-overflow)
-endif()
-option(CAPSTAN_FUZZ "build the fuzz targets (clang, CAPSTAN_SANITIZE=address)" OFF)
-if(CAPSTAN_SANITIZE STREQUAL "address")
-  # Without what AddressSanitizer reports by itself, which takes a quarter of the time to compile.
-  add_compile_options(-fsanitize=address,undefined -fno-sanitize=object-size -fno-sanitize-recover=all)
-  add_link_options(-fsanitize=address,undefined)
-elseif(CAPSTAN_SANITIZE STREQUAL "thread")
-  add_compile_options(-fsanitize=thread)
-  add_link_options(-fsanitize=thread)
-endif()
-
-find_program(CCACHE ccache)
-if(CCACHE)
-  set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env
-    CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime
-    CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${CCACHE})
-endif()
+include(cmake/CompilerOptions.cmake)
+include(cmake/Units.cmake)
 
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
-find_package(Protobuf REQUIRED)
 find_package(CapnProto REQUIRED)
+find_program(PROTOC protoc REQUIRED)
+pkg_check_modules(PROTOBUF REQUIRED IMPORTED_TARGET protobuf)
 pkg_check_modules(UV REQUIRED IMPORTED_TARGET libuv)
 pkg_check_modules(LMDB REQUIRED IMPORTED_TARGET lmdb)
 pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
@@ -58,111 +27,88 @@ find_package(absl REQUIRED)
 find_package(spdlog REQUIRED)
 find_package(OpenSSL 3.0 REQUIRED)
 find_library(HTTP_PARSER http_parser REQUIRED)
-if(NOT CAPSTAN_SANITIZE)  # those bring their own malloc
+if(NOT CAPSTAN_SANITIZE)  # a sanitizer provides its own allocator
   pkg_check_modules(JEMALLOC REQUIRED IMPORTED_TARGET jemalloc)
+  set(CAPSTAN_ALLOCATOR PkgConfig::JEMALLOC)
 endif()
 
-# With CMAKE_UNITY_BUILD=ON half a folder is compiled as one file, in less than half of the time: for
-# builds that are made from nothing, as those of ./run. Names that two files of a folder both have for
-# themselves collide there; then one of them is compiled alone. core/check.cc is in two libraries; of
-# core/table.cc and net/uv_tcp.cc GCC believes there what is not so.
-set(CMAKE_UNITY_BUILD_BATCH_SIZE 27)
-set(CAPSTAN_ALONE
-  core/check.cc core/data_command.cc core/table.cc
-  lab/check_main.cc lab/compare_main.cc lab/demo_main.cc lab/history_read.cc lab/learn_main.cc
-  lab/maelstrom.cc lab/maelstrom_main.cc lab/replay_main.cc
-  net/codec_cp.cc net/grpc_client.cc net/grpc_client_messages.cc net/grpc_service_messages.cc
-  net/http_client.cc net/json_request.cc net/json_request_write.cc net/reasons.cc
-  net/resp_commands.cc net/resp_server.cc net/uv_tcp.cc node/incident_log.cc)
-list(TRANSFORM CAPSTAN_ALONE PREPEND ${CMAKE_SOURCE_DIR}/)
-set_source_files_properties(${CAPSTAN_ALONE} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
-
-add_library(capstan_warnings INTERFACE)
-target_compile_options(capstan_warnings INTERFACE -Wall -Wextra -Wpedantic -Wconversion -Werror)
-target_include_directories(capstan_warnings INTERFACE ${CMAKE_SOURCE_DIR})
-
-function(capstan_floor name)
-  file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/${name}/*.cc)
-  list(FILTER sources EXCLUDE REGEX "/main\\.cc$")
-  if(NOT sources)
-    set(sources ${CMAKE_SOURCE_DIR}/core/check.cc)  # a floor without code yet
-  endif()
-  add_library(capstan_${name} STATIC ${sources})
-  target_link_libraries(capstan_${name} PUBLIC capstan_warnings ${ARGN})
-  if(CMAKE_CXX_COMPILER_ID MATCHES Clang AND name MATCHES "^(core|crdt|cp|ap)$")
-    target_compile_options(capstan_${name} PRIVATE -O1)
-  endif()
+# Each layer is one library, linked to the layers that it may use (docs/architecture.md).
+# tests/tidy checks the #include lines against the same rules.
+function(capstan_library name)
+  add_library(${name} STATIC)
+  target_link_libraries(${name} PUBLIC capstan_warnings ${ARGN})
 endfunction()
 
-capstan_floor(core Threads::Threads PRIVATE PkgConfig::LMDB PkgConfig::SODIUM spdlog::spdlog)
-capstan_floor(crdt capstan_core)
-capstan_floor(cp capstan_core)
-capstan_floor(ap capstan_core capstan_crdt absl::btree)
+capstan_library(capstan_core Threads::Threads
+  PRIVATE PkgConfig::LMDB PkgConfig::SODIUM spdlog::spdlog)
+capstan_unit(capstan_core data FILES core/data_*.cc)
+capstan_unit(capstan_core storage FILES core/*.cc)
+
+add_library(capstan_crdt INTERFACE)
+target_link_libraries(capstan_crdt INTERFACE capstan_core)
+
+capstan_library(capstan_cp capstan_core)
+capstan_unit(capstan_cp all FILES cp/*.cc)
+
+capstan_library(capstan_ap capstan_crdt absl::btree)
+capstan_unit(capstan_ap all FILES ap/*.cc)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_UNITY_BUILD AND NOT CAPSTAN_SANITIZE)
-  # In half a folder as one file GCC's budget for inlining ends before the path of a write does.
+  # GCC's default inlining budget for a unit runs out before it covers the write path.
   target_compile_options(capstan_ap PRIVATE --param=inline-unit-growth=200)
 endif()
-capstan_floor(web)
+
+foreach(layer core cp ap)
+  target_compile_options(capstan_${layer} PRIVATE ${CAPSTAN_SIMULATED_OPTIONS})
+endforeach()
+# The engines neither throw nor catch. Without unwinding code they compile faster.
+target_compile_options(capstan_cp PRIVATE -fno-exceptions)
+target_compile_options(capstan_ap PRIVATE -fno-exceptions)
+
+capstan_library(capstan_web)
+target_sources(capstan_web PRIVATE web/files.cc)
 file(GLOB pages CONFIGURE_DEPENDS web/*.html web/*.css web/*.js web/*.svg)
 set_source_files_properties(web/files.cc PROPERTIES OBJECT_DEPENDS "${pages}"
   COMPILE_DEFINITIONS CAPSTAN_WEB="${CMAKE_SOURCE_DIR}/web/")
-capstan_floor(net capstan_core capstan_cp capstan_ap
-  PRIVATE capstan_web PkgConfig::UV PkgConfig::NGHTTP2 CapnProto::capnp OpenSSL::SSL ${HTTP_PARSER})
-capstan_floor(node capstan_core capstan_cp capstan_ap capstan_net
-  PRIVATE PkgConfig::SODIUM PkgConfig::SYSTEMD)
-capstan_floor(lab capstan_core capstan_cp capstan_ap capstan_web capstan_net capstan_node
-  PRIVATE PkgConfig::EDIT PkgConfig::SIMDJSON)
+# The assembler embeds the pages, so a compiler cache would not notice that one has changed.
+set_target_properties(capstan_web PROPERTIES CXX_COMPILER_LAUNCHER "")
 
-# Reading the standard library is most of what g++ does for a file of ours, so it is read once; with
-# CMAKE_UNITY_BUILD it is anyway. That a file lacks an #include of it is therefore found by tests/tidy.
-set(CAPSTAN_PRECOMPILED <algorithm> <array> <atomic> <bit> <charconv> <cstdint> <cstring> <deque>
-  <expected> <functional> <map> <memory> <optional> <set> <span> <string> <string_view>
-  <unordered_map> <utility> <variant> <vector>)
-if(NOT CMAKE_CXX_COMPILER_ID MATCHES Clang AND NOT CMAKE_UNITY_BUILD)
-  add_library(capstan_precompiled OBJECT core/check.cc)
-  target_link_libraries(capstan_precompiled PRIVATE capstan_warnings)
-  target_precompile_headers(capstan_precompiled PRIVATE ${CAPSTAN_PRECOMPILED})
-  # There GCC 12, with it, takes the small buffer of a moved std::string for an overrun.
-  set_source_files_properties(net/grpc_messages.cc net/tls_refusal.cc net/uv_tcp.cc
-    PROPERTIES SKIP_PRECOMPILE_HEADERS ON)
-  foreach(floor core crdt cp ap web net node lab)
-    target_precompile_headers(capstan_${floor} REUSE_FROM capstan_precompiled)
-  endforeach()
-endif()
+capstan_library(capstan_net capstan_cp capstan_ap PRIVATE capstan_web capstan_schema
+  PkgConfig::UV PkgConfig::NGHTTP2 OpenSSL::SSL ${HTTP_PARSER})
+set(http_client net/http_client.cc net/json_reply_read.cc net/json_request_write.cc)
+capstan_unit(capstan_net peer FILES net/codec_cp.cc net/peer_*.cc net/tls_*.cc net/uv_*.cc
+  net/grpc_client*.cc)
+set(CAPSTAN_NET_LOCALS grpc_service_messages:decode grpc_service_messages:decoded reasons:Row
+  reasons:kRows faults:listed http_server:lower resp_text:hex_digit service_claim:hex)
+# json_request.cc comes first, because net/frame.h hides an overload of to_text that it calls.
+capstan_unit(capstan_net server FILES net/json_request.cc net/*.cc EXCEPT ${http_client}
+  LOCAL ${CAPSTAN_NET_LOCALS})
+capstan_unit(capstan_net http_client COLD FILES ${http_client})
 
-# Generated code is compiled without our warnings.
-file(GLOB protos CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/net/schema/*.proto)
-file(GLOB schemas CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/net/schema/*.capnp)
-add_library(capstan_schema STATIC)
-set_target_properties(capstan_schema PROPERTIES UNITY_BUILD OFF)  # generated files share names
-if(CMAKE_CXX_COMPILER_ID MATCHES Clang)
-  # It refuses Cap'n Proto 0.9's headers from C++20 on; our codecs can mend that for themselves.
-  set_target_properties(capstan_schema PROPERTIES CXX_STANDARD 17)
-endif()
-target_include_directories(capstan_schema SYSTEM PUBLIC ${CMAKE_BINARY_DIR}/schema)
-target_link_libraries(capstan_schema PUBLIC protobuf::libprotobuf CapnProto::capnp)
-if(protos)
-  file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/schema)
-  protobuf_generate(TARGET capstan_schema LANGUAGE cpp PROTOS ${protos}
-    IMPORT_DIRS ${CMAKE_SOURCE_DIR}/net/schema
-    PROTOC_OUT_DIR ${CMAKE_BINARY_DIR}/schema)
-endif()
-if(schemas)
-  file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/schema)
-  set(CAPNPC_SRC_PREFIX ${CMAKE_SOURCE_DIR}/net/schema)
-  set(CAPNPC_OUTPUT_DIR ${CMAKE_BINARY_DIR}/schema)
-  capnp_generate_cpp(schema_sources schema_headers ${schemas})
-  target_sources(capstan_schema PRIVATE ${schema_sources})
-endif()
-target_link_libraries(capstan_net PRIVATE capstan_schema)
+capstan_library(capstan_node capstan_net PRIVATE PkgConfig::SODIUM PkgConfig::SYSTEMD)
+set(command_line node/addresses.cc node/api_client.cc node/cli.cc node/commands_*.cc
+  node/completion.cc node/heal_*.cc node/join.cc node/manual.cc node/option*.cc node/overview.cc
+  node/plan.cc node/reload.cc node/restore.cc node/serve_config.cc node/status_table.cc
+  node/tables.cc node/terminal.cc node/tls_flags.cc node/txn_words.cc)
+capstan_unit(capstan_node server FILES node/*.cc EXCEPT ${command_line} node/main.cc
+  LOCAL kFewRows)
+capstan_unit(capstan_node command_line COLD FILES ${command_line} LOCAL Plan)
 
-if(EXISTS ${CMAKE_SOURCE_DIR}/node/main.cc)
-  add_executable(capstan node/main.cc)
-  target_link_libraries(capstan PRIVATE capstan_node capstan_lab)
-  if(NOT CAPSTAN_SANITIZE)
-    target_link_libraries(capstan PRIVATE PkgConfig::JEMALLOC)
-  endif()
-endif()
+capstan_library(capstan_lab capstan_node capstan_web PRIVATE PkgConfig::EDIT PkgConfig::SIMDJSON)
+capstan_unit(capstan_lab load_and_checkers FILES lab/accounts.cc lab/additions.cc lab/bench_load.cc
+  lab/causal.cc lab/elements.cc lab/history_read.cc lab/last_reads.cc lab/linearizable.cc
+  lab/recorded_clients.cc lab/revisions.cc lab/virtual_*.cc)
+capstan_unit(capstan_lab commands COLD FILES lab/*.cc
+  LOCAL Json kOptions Settings settings_of kStartPatience kSettlePatience
+        check_main:complain maelstrom_main:complain replay_main:complain scorecard:number)
+
+include(cmake/Schemas.cmake)
+
+capstan_library(capstan_main capstan_lab)
+capstan_unit(capstan_main all COLD FILES node/main.cc)
+set(CAPSTAN_LAYERS
+  capstan_core capstan_cp capstan_ap capstan_net capstan_schema capstan_node capstan_lab)
+capstan_executable(capstan ${CAPSTAN_LAYERS} capstan_main)
+target_link_libraries(capstan PRIVATE ${CAPSTAN_ALLOCATOR})
 
 include(cmake/Packaging.cmake OPTIONAL)
 

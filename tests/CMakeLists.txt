@@ -1,143 +1,108 @@
-# One executable a room: tests/ROOM/*_test.cc becomes ROOM_tests. Each prints doctest's summary;
-# ./run test adds them up.
-if(CMAKE_UNITY_BUILD AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-  add_compile_options(-Wno-subobject-linkage)  # it takes a file within another for a header
-endif()
+# The test programs. Suites.cmake registers them with CTest.
 
-# Support is one library, compiled once; fake_*.cc are for the rooms above net/ alone.
-file(GLOB support CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/support/*.cc)
-set(fakes ${support})
-list(FILTER fakes INCLUDE REGEX "/fake_")
-list(FILTER support EXCLUDE REGEX "/(fake_.*|doctest_main)\\.cc$")
-add_library(capstan_test_support STATIC ${support})
-set_target_properties(capstan_test_support PROPERTIES UNITY_BUILD OFF)  # some of it needs doctest
-target_link_libraries(capstan_test_support PUBLIC capstan_core PRIVATE OpenSSL::Crypto)
-add_library(capstan_test_fakes STATIC ${fakes})
-target_link_libraries(capstan_test_fakes PUBLIC capstan_net)
-add_library(capstan_test_main OBJECT support/doctest_main.cc)
-target_link_libraries(capstan_test_main PUBLIC capstan_warnings)
-set(precompile OFF)
-if(TARGET capstan_precompiled)
-  set(precompile ON)
-  target_precompile_headers(capstan_test_support REUSE_FROM capstan_precompiled)
-  target_precompile_headers(capstan_test_fakes REUSE_FROM capstan_precompiled)
-  add_library(capstan_test_precompiled OBJECT ${CMAKE_SOURCE_DIR}/core/check.cc)
-  target_link_libraries(capstan_test_precompiled PRIVATE capstan_warnings)
-  target_precompile_headers(capstan_test_precompiled
-    PRIVATE ${CAPSTAN_PRECOMPILED} <doctest/doctest.h>)
-endif()
+add_compile_definitions(DOCTEST_CONFIG_SUPER_FAST_ASSERTS)  # assertions that compile faster
 
-set_source_files_properties(  # as CAPSTAN_ALONE
-  crdt/siblings_test.cc
-  net/codec_cp_test.cc net/disk_thread_test.cc net/door_tls_test.cc net/frame_test.cc
-  net/http_server_test.cc net/long_range_test.cc net/peer_refusal_test.cc net/peer_transport_test.cc
-  net/service_call_test.cc
-  sim/mutants.cc  # which the planted bugs link in place of the library's
-  PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+# ---- Shared code
 
-# The simulator is one library for its own program and for its tests.
-file(GLOB simulator CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.cc)
-list(FILTER simulator EXCLUDE REGEX "(_test|/main)\\.cc$")
-add_library(capstan_simulator STATIC ${simulator})
-if(CMAKE_CXX_COMPILER_ID MATCHES Clang)
-  target_compile_options(capstan_simulator PRIVATE -O1)
-endif()
-target_link_libraries(capstan_simulator PUBLIC capstan_test_support capstan_lab capstan_node)
-if(precompile)
-  target_precompile_headers(capstan_simulator REUSE_FROM capstan_precompiled)
-endif()
+capstan_library(capstan_test_disk capstan_core)
+capstan_unit(capstan_test_disk all FILES support/fault_fs.cc support/temp_dir.cc)
 
-add_custom_target(all_tests)
+capstan_library(capstan_test_fakes capstan_net)
+capstan_unit(capstan_test_fakes all COLD FILES support/fake_*.cc)
 
-function(capstan_tests room)
-  file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${room}/*_test.cc)
-  if(sources)
-    file(GLOB helpers CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${room}/*.cc)
-    list(FILTER helpers EXCLUDE REGEX "/main\\.cc$")
-    list(REMOVE_ITEM helpers ${simulator})
-    add_executable(${room}_tests ${helpers})
-    target_link_libraries(${room}_tests PRIVATE capstan_test_main capstan_test_support ${ARGN})
-    # What is tested is optimised as shipped, and what tests it costs a third less to compile.
-    target_compile_options(${room}_tests PRIVATE $<$<CONFIG:Release>:-O1>)
-    if(precompile)
-      target_precompile_headers(${room}_tests REUSE_FROM capstan_test_precompiled)
-    endif()
-    add_test(NAME ${room} COMMAND ${room}_tests)
-    add_dependencies(all_tests ${room}_tests)
-  endif()
+capstan_library(capstan_test_support capstan_test_disk PRIVATE OpenSSL::Crypto)
+capstan_unit(capstan_test_support all COLD FILES support/doctest_main.cc support/*.cc
+  EXCEPT support/fake_*.cc support/fault_fs.cc support/temp_dir.cc)
+set(source_dir CAPSTAN_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
+target_compile_definitions(capstan_test_support PRIVATE ${source_dir})
+
+# sim_planted replaces mutants.cc, so that file is a library of its own.
+capstan_library(capstan_no_mutants)
+capstan_unit(capstan_no_mutants all FILES sim/mutants.cc)
+capstan_library(capstan_simulator capstan_test_disk capstan_lab capstan_no_mutants)
+capstan_unit(capstan_simulator all FILES sim/*.cc EXCEPT sim/*_test.cc sim/main.cc sim/mutants.cc
+  LOCAL kLookAfter)
+target_compile_options(capstan_simulator PRIVATE -O1 -fno-exceptions)
+
+capstan_library(capstan_ap_harness capstan_test_disk capstan_ap)
+capstan_unit(capstan_ap_harness all FILES ap/*.cc EXCEPT ap/*_test.cc ap/main.cc)
+target_compile_options(capstan_ap_harness PRIVATE -O1 -fno-exceptions)
+
+capstan_library(capstan_model capstan_core)
+capstan_unit(capstan_model all FILES model/*.cc EXCEPT model/*_test.cc model/main.cc)
+
+# ---- Programs
+
+# capstan_test_program(NAME LINK library... <arguments of capstan_unit>)
+function(capstan_test_program name)
+  cmake_parse_arguments(PARSE_ARGV 1 program "" "" "LINK;FILES")
+  add_library(${name}_code OBJECT EXCLUDE_FROM_ALL)
+  target_link_libraries(${name}_code PRIVATE ${program_LINK})
+  capstan_unit(${name}_code all COLD FILES ${program_FILES})
+  capstan_executable(${name} ${program_LINK} ${name}_code)
 endfunction()
 
-capstan_tests(core capstan_core)
-capstan_tests(crdt capstan_crdt)
-capstan_tests(cp capstan_cp)
-capstan_tests(ap capstan_ap)
-capstan_tests(net capstan_test_fakes)
-capstan_tests(node capstan_node)
-capstan_tests(lab capstan_lab)
-capstan_tests(sim capstan_simulator)
-capstan_tests(clients capstan_test_fakes capstan_lab capstan_node)
-capstan_tests(model)
-capstan_tests(tidy)
-target_compile_definitions(tidy_tests PRIVATE CAPSTAN_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
-set_source_files_properties(
-  cp/scenario_test.cc node/command_line_test.cc node/npm_test.cc node/python_test.cc node/redis_documents_test.cc
-  node/keyspace_clients_process_test.cc node/redis_events_test.cc node/redis_sets_test.cc node/redis_test.cc support/shell.cc PROPERTIES
-  COMPILE_DEFINITIONS CAPSTAN_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
+set(core capstan_core capstan_test_disk)
+set(all ${CAPSTAN_LAYERS} capstan_test_disk)
+set(doctest capstan_test_support)
+capstan_test_program(core_tests LINK ${core} ${doctest} FILES core/*.cc)
+capstan_test_program(crdt_tests LINK ${core} ${doctest} FILES crdt/*.cc
+  LOCAL kReplicas Universe walk)
+capstan_test_program(cp_tests LINK ${core} capstan_cp ${doctest} FILES cp/*.cc)
+capstan_test_program(ap_tests LINK ${core} capstan_ap capstan_ap_harness ${doctest}
+  FILES ap/*_test.cc)
+capstan_test_program(net_tests LINK ${core} capstan_net capstan_test_fakes ${doctest}
+  FILES net/*.cc EXCEPT net/codec_cp_test.cc net/disk_thread_test.cc net/peer_*_test.cc
+  LOCAL door_tls_test:Entrance door_tls_test:RawClient frame_test:mutated http_server_test:kWatch
+        http_server_test:kLock long_range_test:kRange service_call_test:lock_of)
+capstan_unit(net_tests_code rest COLD FILES net/peer_*_test.cc net/*.cc)
+capstan_test_program(node_tests LINK ${all} ${doctest} FILES node/*.cc
+  LOCAL python_test:walk_with_etcd3)
+capstan_test_program(lab_tests LINK ${all} ${doctest} FILES lab/*.cc)
+capstan_test_program(sim_tests LINK ${all} capstan_simulator ${doctest} FILES sim/*_test.cc)
+capstan_test_program(clients_tests LINK ${all} capstan_test_fakes ${doctest} FILES clients/*.cc)
+capstan_test_program(model_tests LINK ${core} capstan_model ${doctest} FILES model/*_test.cc)
+capstan_test_program(tidy_tests LINK ${core} ${doctest} FILES tidy/*.cc)
+foreach(name cp_tests node_tests tidy_tests)
+  target_compile_definitions(${name}_code PRIVATE ${source_dir})
+endforeach()
 
-if(CAPSTAN_FUZZ AND EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/CMakeLists.txt)
-  add_subdirectory(fuzz)
-endif()
+capstan_test_program(sim LINK ${all} capstan_simulator FILES sim/main.cc)
+capstan_test_program(mode_switch_model LINK ${core} capstan_model FILES model/main.cc)
+capstan_test_program(ap_schedules LINK ${core} capstan_ap capstan_ap_harness FILES ap/main.cc)
+capstan_test_program(ap_groups LINK ${all} capstan_ap_harness FILES groups/main.cc)
+foreach(name sim sim_tests ap_schedules ap_groups ap_tests cp_tests)
+  target_link_libraries(${name} PRIVATE ${CAPSTAN_ALLOCATOR})
+endforeach()
 
-# Real nodes under everything at once. What is preloaded into them has its own name for each call of
-# the C library, whose headers may say that these never fail.
-file(GLOB soak CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/soak/*.cc)
-list(FILTER soak EXCLUDE REGEX "/lossy_disk.cc$")
-add_executable(soak ${soak})
-target_link_libraries(soak PRIVATE capstan_lab)
+# The soak test preloads lossy_disk into its nodes to simulate power loss.
+capstan_test_program(soak LINK ${CAPSTAN_LAYERS} FILES soak/*.cc EXCEPT soak/lossy_disk.cc)
 add_library(lossy_disk MODULE soak/lossy_disk.cc)
-target_include_directories(lossy_disk PRIVATE ${CMAKE_SOURCE_DIR})
-target_compile_features(lossy_disk PRIVATE cxx_std_23)
 target_link_libraries(lossy_disk PRIVATE capstan_warnings ${CMAKE_DL_LIBS})
 add_dependencies(soak capstan lossy_disk)
 
-add_executable(sim sim/main.cc)
-target_link_libraries(sim PRIVATE capstan_simulator)
-add_dependencies(all_tests sim)
-
-add_executable(mode_switch_model model/main.cc model/fingerprint.cc model/mode_switch.cc model/scopes.cc)
-target_link_libraries(mode_switch_model PRIVATE capstan_core)
-add_dependencies(all_tests mode_switch_model)
-
-add_executable(ap_schedules ap/main.cc ap/schedule.cc ap/schedule_accounts.cc)
-target_link_libraries(ap_schedules PRIVATE capstan_test_support capstan_ap)
-if(TARGET PkgConfig::JEMALLOC)
-  target_link_libraries(ap_schedules PRIVATE PkgConfig::JEMALLOC)
-endif()
-
-add_executable(ap_groups groups/main.cc ap/engine_world.cc)
-target_link_libraries(ap_groups PRIVATE capstan_test_support capstan_lab)
-if(TARGET PkgConfig::JEMALLOC)
-  target_link_libraries(ap_groups PRIVATE PkgConfig::JEMALLOC)
-endif()
-
-# The planted bugs are compiled in here and nowhere else: the floors that have some once more, linked in
-# front of the libraries that hold them as shipped.
+# The target `mutants` compiles core, cp and ap again with the mutant switches. Those objects are
+# linked before the regular libraries and replace them.
 if(NOT CAPSTAN_SANITIZE)
-  file(GLOB planted CONFIGURE_DEPENDS
-    ${CMAKE_SOURCE_DIR}/core/*.cc ${CMAKE_SOURCE_DIR}/cp/*.cc ${CMAKE_SOURCE_DIR}/ap/*.cc)
-  add_library(capstan_planted OBJECT ${planted} sim/mutants.cc)
-  set_target_properties(capstan_planted PROPERTIES UNITY_BUILD ON)
-  set_source_files_properties(${CAPSTAN_ALONE} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+  capstan_library(capstan_planted absl::btree
+    PRIVATE PkgConfig::LMDB PkgConfig::SODIUM spdlog::spdlog)
+  capstan_unit(capstan_planted data FILES ../core/data_*.cc)
+  capstan_unit(capstan_planted storage FILES ../core/*.cc)
+  capstan_unit(capstan_planted cp FILES ../cp/*.cc)
+  capstan_unit(capstan_planted ap FILES ../ap/*.cc sim/mutants.cc)
   target_compile_definitions(capstan_planted PUBLIC CAPSTAN_MUTANTS)
   target_compile_options(capstan_planted PRIVATE -O1)
-  target_link_libraries(capstan_planted PRIVATE capstan_warnings PkgConfig::LMDB PkgConfig::SODIUM
-    spdlog::spdlog absl::btree)
-  if(precompile)
-    target_precompile_headers(capstan_planted REUSE_FROM capstan_precompiled)
-  endif()
-  add_executable(sim_planted sim/main.cc)
-  target_link_libraries(sim_planted PRIVATE capstan_planted capstan_simulator)
-  capstan_tests(planted capstan_planted capstan_cp capstan_ap)
-  target_sources(planted_tests PRIVATE
-    ap/engine_world.cc ap/schedule.cc ap/schedule_accounts.cc)
+  capstan_test_program(sim_planted LINK capstan_planted capstan_simulator FILES sim/main.cc)
+  target_link_libraries(sim_planted PRIVATE ${CAPSTAN_ALLOCATOR})
+  capstan_test_program(planted_tests LINK capstan_planted capstan_ap_harness ${doctest}
+    FILES planted/*.cc)
+  set_target_properties(capstan_planted sim_planted planted_tests PROPERTIES EXCLUDE_FROM_ALL ON)
+  add_custom_target(mutants)
+  add_dependencies(mutants sim_planted planted_tests)
 endif()
+
+if(CAPSTAN_FUZZ)
+  add_subdirectory(fuzz)
+endif()
+
+include(Suites.cmake)

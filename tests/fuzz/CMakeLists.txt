@@ -28,14 +28,22 @@ set(fuzzed ${commands}
   tests/support/fake_handler.cc tests/support/fault_fs.cc core/memory_base.cc
   tests/net/h2_script.cc)
 list(TRANSFORM fuzzed PREPEND ${CMAKE_SOURCE_DIR}/)
-set_source_files_properties(${CAPSTAN_ALONE} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
-add_library(capstan_fuzzed STATIC ${fuzzed})
+add_library(capstan_fuzzed STATIC)
+set(fuzzed_net ${fuzzed})
+list(FILTER fuzzed_net INCLUDE REGEX "/net/[^/]+$")
+capstan_unit(capstan_fuzzed client
+  FILES ../../net/codec_cp.cc ../../net/json_reply_read.cc ../../net/peer_hello.cc ../net/h2_script.cc)
+capstan_unit(capstan_fuzzed server FILES ../../net/json_request.cc ${fuzzed_net}
+  LOCAL ${CAPSTAN_NET_LOCALS})
+capstan_unit(capstan_fuzzed core FILES ${fuzzed})
 target_compile_options(capstan_fuzzed PRIVATE -O1 -fsanitize=fuzzer-no-link)
 target_link_libraries(capstan_fuzzed PUBLIC capstan_warnings capstan_schema PkgConfig::NGHTTP2
   OpenSSL::Crypto ${HTTP_PARSER} capstan_web)
 
 add_custom_target(fuzzers)
-foreach(name wal frame codec_cp codec_ap grpc http resp)
+set(names wal frame codec_cp codec_ap grpc http resp)
+set(CAPSTAN_FUZZERS ${names} PARENT_SCOPE)
+foreach(name IN LISTS names)
   add_executable(${name}_fuzz ${name}_fuzz.cc)
   target_compile_options(${name}_fuzz PRIVATE -O1 -fsanitize=fuzzer)
   target_link_options(${name}_fuzz PRIVATE -fsanitize=fuzzer)

@@ -1,0 +1,204 @@
+# Every test suite, as a CTest test. CMakePresets.json selects them by label:
+#
+#   unit         runs inside one process
+#   fast         a unit suite that takes a few seconds at most
+#   simulation   the deterministic simulator
+#   integration  starts nodes or other programs
+#   long, mutants, fuzz, deploy-tools   only in `./run test all`
+#
+# A suite also has the name of its directory as a label.
+
+# Debian's python3-* packages are visible only to the system interpreter.
+find_program(PYTHON python3 HINTS /usr/bin)
+set(root ${CMAKE_SOURCE_DIR})
+set(program $<TARGET_FILE:capstan>)
+set(release_build ${root}/build)  # also holds the tools that tools/packages.sh downloads
+set(logs ${CMAKE_BINARY_DIR}/test-logs)
+
+# Suites run in two pools. A suite that only computes takes a `cpus` slot and runs at idle priority.
+# A suite that depends on real time mostly waits. It takes `realtime` slots and gets a private
+# loopback network. Without network namespaces, those suites run one at a time.
+include(ProcessorCount)
+ProcessorCount(cores)
+if(cores LESS 2)
+  set(cores 2)
+endif()
+math(EXPR realtime_slots "2 * ${cores}")
+set(CTEST_RESOURCE_SPEC_FILE ${CMAKE_BINARY_DIR}/test-resources.json CACHE INTERNAL "")
+file(CONFIGURE OUTPUT ${CTEST_RESOURCE_SPEC_FILE} CONTENT [[
+{"version": {"major": 1, "minor": 0}, "local": [{
+  "cpus": [{"id": "0", "slots": @cores@}],
+  "realtime": [{"id": "0", "slots": @realtime_slots@}]}]}
+]] @ONLY)
+set(private_network sh ${root}/tools/private_network.sh)
+execute_process(COMMAND ${private_network} true RESULT_VARIABLE no_namespaces ERROR_QUIET)
+
+# capstan_suite(NAME LABELS label... [SECONDS n] [REALTIME slots] [EXIT_CODE] COMMAND argument...)
+#
+#   SECONDS    The usual duration. Long suites start first and get a longer timeout.
+#   EXIT_CODE  The command prints no counts. Its exit code is one result.
+function(capstan_suite name)
+  cmake_parse_arguments(PARSE_ARGV 1 suite "EXIT_CODE" "SECONDS;REALTIME" "LABELS;COMMAND")
+  if(NOT suite_REALTIME)
+    set(launcher chrt --idle 0)
+    set(resources cpus:1)
+  elseif(no_namespaces)
+    set(resources realtime:${realtime_slots})
+  else()
+    set(launcher ${private_network})
+    set(resources realtime:${suite_REALTIME})
+  endif()
+  if(suite_EXIT_CODE)
+    set(flags --exit-code)
+  endif()
+  if(NOT suite_SECONDS)
+    set(suite_SECONDS 1)
+  endif()
+  math(EXPR timeout "240 + 10 * ${suite_SECONDS}")
+  string(REGEX MATCH "^[^/]+" directory ${name})
+  add_test(NAME ${name} COMMAND ${PYTHON} -B ${root}/tools/run_suite.py --name=${name}
+    --logs=${logs} ${flags} -- ${launcher} ${suite_COMMAND})
+  set_tests_properties(${name} PROPERTIES LABELS "${suite_LABELS};${directory}" TIMEOUT ${timeout}
+    COST ${suite_SECONDS} RESOURCE_GROUPS ${resources} SKIP_RETURN_CODE 77
+    ENVIRONMENT NODE_PATH=${release_build}/npm/node_modules)
+endfunction()
+
+# ---- doctest programs: one suite for each source file
+
+# The usual duration in seconds of each file that is too slow for the label `fast`.
+set(durations)
+# Files that run up to ten nodes under load.
+set(heavy lab/compare_process)
+
+function(capstan_doctest_suite source)
+  string(REGEX REPLACE "_test\\.cc$" "" name ${source})
+  string(REGEX MATCH "^[^/]+" directory ${name})
+  set(command $<TARGET_FILE:${directory}_tests>)
+  string(REGEX MATCH ";${name}=([0-9]+)" slow ";${durations}")
+  set(seconds ${CMAKE_MATCH_1})
+
+  file(STRINGS ${source} starts_programs
+    REGEX "^#include \"tests/.*/(as_etcd|processes|redis_walk|run_compare|shell)\\.h\"")
+  set(slots 0)
+  if(starts_programs OR name MATCHES "process$")
+    set(labels integration)
+    set(slots 1)
+  elseif(directory STREQUAL sim)
+    set(labels simulation)
+  elseif(directory STREQUAL planted)
+    set(labels mutants)
+  else()
+    set(labels unit)
+  endif()
+  if(directory MATCHES "^(net|node|lab)$" AND NOT name STREQUAL lab/virtual)
+    set(slots 1)
+  endif()
+  if(labels MATCHES "unit|simulation" AND NOT slow)
+    list(APPEND labels fast)
+  endif()
+
+  if(CAPSTAN_SANITIZE)
+    # CAPSTAN_SHARE is the percentage of the usual iterations that a randomised test runs.
+    set(environment CAPSTAN_SHARE=20)
+    if(CAPSTAN_SANITIZE STREQUAL address AND slots EQUAL 0)
+      set(environment CAPSTAN_SHARE=10)
+    endif()
+    math(EXPR slots "2 * ${slots}")
+    if(labels STREQUAL integration AND directory MATCHES "^(node|lab)$")
+      # Only the nodes need instrumenting, so the optimised test program drives them.
+      set(command CAPSTAN_PROGRAM=${program} ${release_build}/tests/${directory}_tests)
+    endif()
+    if(CAPSTAN_SANITIZE STREQUAL thread)
+      list(APPEND command --test-case-exclude=wal:*)
+    endif()
+    list(PREPEND command env ${environment})
+  endif()
+  if(name IN_LIST heavy)
+    math(EXPR slots "2 * ${slots}")
+  endif()
+  capstan_suite(${name} LABELS ${labels} SECONDS ${seconds} REALTIME ${slots}
+    COMMAND ${command} --source-file=*tests/${source} --duration=true)
+endfunction()
+
+file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS */*_test.cc)
+if(CAPSTAN_SANITIZE STREQUAL address)
+  list(FILTER sources INCLUDE REGEX "^(core|crdt|cp|ap|net|sim)/|process")
+elseif(CAPSTAN_SANITIZE STREQUAL thread)
+  # Only code with threads. The WAL tests have none and take minutes under ThreadSanitizer.
+  list(FILTER sources INCLUDE REGEX "^(core|net)/|^node/(keyspaces_|members_|restore_|tls_)?process")
+  list(FILTER sources EXCLUDE REGEX "^core/wal_test")
+endif()
+foreach(source IN LISTS sources)
+  capstan_doctest_suite(${source})
+endforeach()
+
+# ---- Fuzzers
+
+# An input may take 5 s and allocate 64 MiB at a time. The process limit leaves room for ASan's
+# quarantine of 256 MiB. libFuzzer's default exit code for a finding is 77, which means "skipped".
+foreach(name IN LISTS CAPSTAN_FUZZERS)
+  capstan_suite(fuzz/${name} SECONDS 60 EXIT_CODE
+    COMMAND env -u ASAN_OPTIONS -u UBSAN_OPTIONS
+      sh -c [[exec "$0" "$@" -runs="${CAPSTAN_FUZZ_RUNS:-100000}"]] $<TARGET_FILE:${name}_fuzz>
+      -seed=1 -timeout=5 -malloc_limit_mb=64 -rss_limit_mb=512 -error_exitcode=1
+      -artifact_prefix=${logs}/ -print_final_stats=1)
+  if(DEFINED ENV{CAPSTAN_FUZZ_RUNS})
+    math(EXPR timeout "240 + $ENV{CAPSTAN_FUZZ_RUNS} / 100")
+    set_tests_properties(fuzz/${name} PROPERTIES TIMEOUT ${timeout})
+  endif()
+endforeach()
+
+if(CAPSTAN_SANITIZE)
+  return()
+endif()
+
+# ---- Scripts and soak tests
+
+function(capstan_script name seconds)
+  capstan_suite(${name} LABELS integration SECONDS ${seconds} REALTIME 1 ${ARGN})
+endfunction()
+
+set(python ${PYTHON} -B)
+capstan_script(lab/firewall 20 EXIT_CODE COMMAND sh ${root}/lab/netns.sh ${program})
+foreach(failure hole crawl disk)
+  capstan_script(lab/grey_${failure} 10 EXIT_CODE
+    COMMAND sh ${root}/lab/grey.sh ${program} ${failure})
+endforeach()
+capstan_script(web/dashboard 60 REALTIME 2
+  COMMAND node ${root}/tests/web/dashboard.mjs ${program} ${logs})
+capstan_script(node/json_schema 5
+  COMMAND ${python} ${root}/tests/node/answers.py ${program} ${root}/docs/answers.schema.json)
+capstan_script(monitoring/prometheus 5 COMMAND sh ${root}/tests/monitoring/check.sh ${program}
+  ${release_build}/prometheus/usr/bin/promtool)
+capstan_script(soak/cp 45 EXIT_CODE COMMAND $<TARGET_FILE:soak> --seconds=40)
+capstan_script(soak/ap 25 EXIT_CODE COMMAND $<TARGET_FILE:soak> --mode=ap --seconds=20)
+foreach(page tutorial how-to shop)
+  capstan_script(pages/${page} 15
+    COMMAND node ${root}/tests/pages/check.mjs ${program} ${root}/docs/${page}.md)
+endforeach()
+capstan_script(pages/exercise 60 REALTIME 2 COMMAND sh ${root}/lab/exercise.sh ${program} check
+  ${root}/docs/exercise.md ${root}/tests/pages/exercise-output.md)
+capstan_script(deploy/command_lines 20
+  COMMAND ${python} ${root}/tests/deploy/deploy_test.py ${program})
+capstan_script(deploy/install 10
+  COMMAND ${python} ${root}/tests/deploy/install_test.py ${CMAKE_BINARY_DIR})
+capstan_suite(deploy/validate LABELS deploy-tools SECONDS 30 REALTIME 2
+  COMMAND ${python} ${root}/tests/deploy/validate.py)
+
+file(GLOB scripts RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS
+  tools/*_test.py pages/*_test.py)
+foreach(script IN LISTS scripts)
+  string(REGEX REPLACE "_test\\.py$" "" name ${script})
+  capstan_suite(${name} LABELS unit fast EXIT_CODE COMMAND ${python} ${root}/tests/${script})
+endforeach()
+
+# ---- Long simulations and mutants
+
+capstan_suite(sim/cp_1000 LABELS simulation long SECONDS 100 EXIT_CODE
+  COMMAND $<TARGET_FILE:sim> --mode=cp --seed=20001 --count=1000 --jobs=${cores})
+capstan_suite(sim/ap_10000 LABELS simulation long SECONDS 150 EXIT_CODE
+  COMMAND $<TARGET_FILE:sim> --mode=ap --seed=1 --count=10000 --jobs=${cores})
+capstan_suite(ap/schedules_50000 LABELS simulation long SECONDS 100 EXIT_CODE
+  COMMAND $<TARGET_FILE:ap_schedules> 1 50000)
+capstan_suite(planted/sim LABELS mutants SECONDS 300
+  COMMAND sh ${root}/tests/sim/mutants.sh $<TARGET_FILE:sim_planted> ${cores})

@@ -1,0 +1,110 @@
+"""Runs the linters and type checkers on the given files, or on all files newer than release 0.1.0.
+
+Type checkers ignore tests/. The last line is "N passed, N failed, N skipped".
+"""
+
+import argparse
+import os
+import re
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+
+from new_files import new_files
+from suite_result import Counts
+
+ROOT = Path(__file__).resolve().parent.parent
+RELEASE = "d47d631"
+NPM = "build/lint/node_modules"
+
+LANGUAGES = {".cc": "c++", ".h": "c++", ".sh": "shell", ".py": "python",
+             ".js": "javascript", ".mjs": "javascript", ".cjs": "javascript"}
+INTERPRETERS = {rb"(ba|da)?sh": "shell", rb"python3?": "python", rb"node": "javascript"}
+
+
+@dataclass(frozen=True)
+class Linter:
+    language: str
+    command: str
+    checks_tests: bool = True
+    per_file: bool = False  # slow enough to run in parallel
+
+
+LINTERS = [
+    Linter("c++", "clang-tidy-19 --quiet -p build-lint", per_file=True),
+    Linter("c++", "clang-format-19 --dry-run --Werror"),
+    Linter("shell", "shellcheck --external-sources"),
+    Linter("python", "/usr/bin/python3 -m flake8 --max-line-length=100"),
+    Linter("python", "/usr/bin/python3 -m mypy --strict --scripts-are-modules"
+           " --cache-dir=build/lint/mypy", checks_tests=False),
+    Linter("javascript", f"{NPM}/.bin/eslint --max-warnings=0 -c tools/lint/eslint.config.cjs"),
+    Linter("javascript", f"{NPM}/.bin/tsc --allowJs --checkJs --noEmit --strict --skipLibCheck"
+           f" --target es2022 --module preserve --moduleDetection force --types node"
+           f" --typeRoots {NPM}/@types --baseUrl {NPM}", checks_tests=False),
+]
+
+
+def language_of(path: Path) -> str | None:
+    if path.suffix in LANGUAGES:
+        return LANGUAGES[path.suffix]
+    with path.open("rb") as file:
+        first_line = file.readline(100)
+    for interpreter, language in INTERPRETERS.items():
+        if re.match(rb"#!.*\b" + interpreter + rb"\b", first_line):
+            return language
+    return None
+
+
+def commands_for(files: list[str]) -> list[list[str]]:
+    commands = []
+    for linter in LINTERS:
+        selected = [file for file in files if language_of(ROOT / file) == linter.language
+                    and (linter.checks_tests or not file.startswith("tests/"))]
+        batches = [[file] for file in selected] if linter.per_file else [selected]
+        commands += [linter.command.split() + batch for batch in batches if batch]
+    return commands
+
+
+def is_about_other_files(output: str, command: list[str]) -> bool:
+    """tsc also reports errors in imported files, which may be older than the release."""
+    located = re.findall(r"^(\S+)\(\d+,\d+\): error TS", output, re.MULTILINE)
+    return 0 < len(located) == output.count("error TS") and not set(located) & set(command)
+
+
+def check(command: list[str]) -> Counts:
+    result = subprocess.run(command, cwd=ROOT, env=os.environ | {"NODE_PATH": str(ROOT / NPM)},
+                            text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    if result.returncode == 0 or is_about_other_files(result.stdout, command):
+        return Counts(passed=1)
+    print(f"FAILED: {' '.join(command)}\n{result.stdout}", flush=True)
+    return Counts(failed=1)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="./run lint", description=__doc__)
+    parser.add_argument("file", nargs="*", type=Path)
+    named = parser.parse_args().file
+    for path in named:
+        if not path.is_file() or not language_of(path):
+            parser.error(f"{path} is not a C++, shell, Python or JavaScript file")
+    try:
+        files = [os.path.relpath(path, ROOT) for path in named] or new_files(ROOT, RELEASE)
+    except subprocess.CalledProcessError as error:
+        parser.error(f"the Git history must reach back to {RELEASE}; in a shallow clone, run"
+                     f" `git fetch --unshallow` ({error.stderr.strip()})")
+
+    languages = [language for file in files if (language := language_of(ROOT / file))]
+    print(f"checking {len(languages)} files", flush=True)
+    configure = ["sh", "tools/build.sh", "lint", "build-lint", "capstan_generated"]
+    if "c++" in languages and subprocess.call(configure, cwd=ROOT) != 0:
+        return 2
+    with ThreadPoolExecutor(os.cpu_count()) as pool:
+        total = sum(pool.map(check, commands_for(files)), Counts())
+    print(total)
+    return 1 if total.failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

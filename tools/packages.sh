@@ -1,0 +1,97 @@
+#!/bin/sh
+# Installs the missing Debian packages of the lists in tools/packages/. For `test` and `lint`, it
+# also downloads tools into build/. It uses the network only if something is missing.
+#
+#   tools/packages.sh LIST...
+set -eu
+cd "$(dirname "$0")/.."
+exec >&2 </dev/null
+mkdir -p build
+exec 9>build/run.lock
+flock 9
+log=$PWD/build/run.log
+: >"$log"
+
+missing() { # LIST...
+  # shellcheck disable=SC2016 # the format belongs to dpkg-query
+  installed=$(dpkg-query -W -f '${db:Status-Status} ${Package} \n' | grep '^installed ')
+  for list; do cat "tools/packages/$list.txt"; done | sort -u | while read -r package; do
+    case $installed in *" $package "*) continue ;; esac
+    # These programs often come from another source than Debian's package.
+    case $package in
+      cmake | npm | chromium) command -v "$package" >/dev/null && continue ;;
+      nodejs) command -v node >/dev/null && continue ;;
+    esac
+    printf '%s ' "$package"
+  done
+}
+
+apt_get() {
+  # A new machine may still be installing its own updates.
+  $as_root env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 -y "$@" \
+    >>"$log" 2>&1 9>&-
+}
+
+install_packages() { # PACKAGE...
+  [ $# -gt 0 ] || return 0
+  if [ "$(id -u)" = 0 ]; then
+    as_root=''
+  elif sudo -n true 2>/dev/null; then
+    as_root='sudo -n'
+  else
+    echo "Packages are missing. Run this command as root, then try again:"
+    echo "  apt-get update && apt-get install -y --no-install-recommends $*"
+    exit 2
+  fi
+  echo "installing $*"
+  apt_get install --no-install-recommends "$@" && return
+  apt_get update && apt_get install --no-install-recommends "$@" && return
+  tail -n 20 "$log"
+  echo "apt-get failed; the full log is $log"
+  exit 2
+}
+
+install_npm_modules() { # SOURCE DESTINATION
+  cmp -s "$1/package-lock.json" "$2/node_modules/installed-lock.json" && return
+  echo "installing the npm modules of $1"
+  mkdir -p "$2" && cp "$1"/package*.json "$2" &&
+    (cd "$2" && npm ci --no-audit --no-fund --cache cache) >>"$log" 2>&1 &&
+    cp "$1/package-lock.json" "$2/node_modules/installed-lock.json"
+}
+
+# Installing a server's package would start it as a service, so the package is only unpacked.
+unpack() ( # DIRECTORY PACKAGE PROGRAM
+  [ -e "$1/usr/bin/$3" ] && return
+  echo "unpacking $2 into $1"
+  exec >>"$log" 2>&1
+  package=$2 program=$3
+  mkdir -p "$1/lists/partial" "$1/cache/archives/partial" && cd "$1" || return
+  # Private package lists work without root where the system has none.
+  set -- -o "Dir::State::Lists=$PWD/lists" -o "Dir::Cache=$PWD/cache"
+  { apt-get download "$package" || { apt-get "$@" update && apt-get "$@" download "$package"; }; } &&
+    dpkg -x "$package"_*.deb . && rm -rf lists cache "$package"_*.deb && [ -e "usr/bin/$program" ]
+)
+
+unavailable() { echo "cannot download $1, so the tests that need it will be skipped; see $log"; }
+
+if command -v dpkg-query >/dev/null && command -v apt-get >/dev/null; then
+  # shellcheck disable=SC2046 # one argument for each package
+  install_packages $(missing "$@")
+elif ! [ -x build/capstan ]; then
+  echo "This system has no apt-get. Install the equivalents of the packages in tools/packages/."
+fi
+
+for list; do
+  case $list in
+    test)
+      install_npm_modules tests/node/npm build/npm || unavailable 'an npm module'
+      [ -e /usr/bin/etcd ] || unpack build/etcd etcd-server etcd || unavailable etcd
+      # Debian 13 ships promtool in a package of its own.
+      unpack build/prometheus prometheus promtool || unpack build/prometheus promtool promtool ||
+        unavailable promtool
+      ;;
+    lint)
+      install_npm_modules tools/lint build/lint || { echo "npm ci failed; see $log" && exit 2; }
+      ;;
+  esac
+done

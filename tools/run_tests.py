@@ -1,0 +1,130 @@
+"""Builds and runs test tiers. The last line is "N passed, N failed, N skipped".
+
+tiers:
+  fast         quick unit tests and simulations
+  functional   every functional suite (the default)
+  long         long simulations
+  bugs         mutants, which the simulator must detect
+  address-unit unit tests and a short simulation under ASan and UBSan
+  address      address-unit, and integration tests against instrumented nodes
+  thread       multithreaded code under ThreadSanitizer
+  fuzz         fuzzers for the decoders
+  deploy       validation of deploy/ with docker-compose and kube-apiserver
+  release      functional, long and bugs
+  all          everything
+
+Arguments after -- go to CTest, for example: ./run test -- -R '^cp/'
+"""
+
+import argparse
+import os
+import subprocess
+import sys
+import time
+from dataclasses import dataclass
+from pathlib import Path
+from xml.etree import ElementTree
+
+from suite_result import Counts, last_counts, skip_reasons
+
+ROOT = Path(__file__).resolve().parent.parent
+
+
+@dataclass(frozen=True)
+class Build:
+    preset: str
+    directory: str
+    targets: str
+
+
+def optimised(targets: str) -> Build:
+    return Build(os.environ.get("CAPSTAN_PRESET", "release"), "build", targets)
+
+
+def address(targets: str) -> Build:
+    return Build("address", "build-asan", targets)
+
+
+UNIT_PROGRAMS = "core_tests crdt_tests cp_tests ap_tests net_tests sim_tests"
+DRIVERS = optimised("capstan node_tests lab_tests")
+
+# Each key is a test preset in CMakePresets.json. Its tests are in the last build of its list.
+TIERS = {
+    "fast": [optimised("all")],
+    "functional": [optimised("all")],
+    "long": [optimised("sim ap_schedules")],
+    "bugs": [optimised("mutants")],
+    "deploy": [optimised("capstan")],
+    "address-unit": [address(UNIT_PROGRAMS)],
+    "address-integration": [DRIVERS, address(f"capstan {UNIT_PROGRAMS}")],
+    "thread": [DRIVERS, Build("thread", "build-tsan", "capstan core_tests net_tests")],
+    "fuzz": [address("fuzzers")],
+}
+GROUPS = {
+    "release": ["functional", "long", "bugs"],
+    "address": ["address-unit", "address-integration"],
+    "all": [tier for tier in TIERS if tier != "fast"],
+}
+
+
+def add_up(report: Path, logs: Path) -> tuple[Counts, list[str]]:
+    """Returns the total of a CTest run, and one line for each failed or skipped suite."""
+    total = Counts()
+    notes = []
+    for suite in ElementTree.parse(report).iter("testcase"):
+        name = suite.attrib["name"]
+        log = logs / f"{name}.log"
+        output = log.read_text(errors="replace") if log.exists() else ""
+        counts = last_counts(output) or Counts()
+        if suite.get("status") == "fail" or counts == Counts():
+            counts.failed = max(counts.failed, 1)  # a suite that timed out has counted nothing
+            notes.append(f"FAILED   {name}: see {log}")
+        notes += [f"skipped  {name}: {reason}" for reason in skip_reasons(output)]
+        total += counts
+    return total, notes
+
+
+def run_tier(tier: str, ctest_arguments: list[str]) -> tuple[Counts, list[str]]:
+    for build in TIERS[tier]:
+        command = ["sh", "tools/build.sh", build.preset, build.directory, *build.targets.split()]
+        if subprocess.call(command, cwd=ROOT) != 0:
+            return Counts(failed=1), [f"FAILED   the build in {build.directory}/"]
+    logs = ROOT / TIERS[tier][-1].directory / "test-logs"
+    logs.mkdir(exist_ok=True)
+    report = logs / f"{tier}.xml"
+    report.unlink(missing_ok=True)
+    exit_code = subprocess.call(
+        ["ctest", "--preset", tier, "--output-junit", str(report), *ctest_arguments], cwd=ROOT)
+    counts, notes = add_up(report, logs) if report.exists() else (Counts(), [])
+    if exit_code != 0 and not counts.failed:
+        return counts + Counts(failed=1), [*notes, f"FAILED   ctest exited with code {exit_code}"]
+    return counts, notes
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="./run test", description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("tier", nargs="*", default=["functional"])
+    split = [*sys.argv, "--"].index("--")
+    names = parser.parse_args(sys.argv[1:split]).tier
+    for name in names:
+        if name not in TIERS and name not in GROUPS:
+            parser.error(f'unknown tier "{name}"; use one of: {", ".join([*TIERS, *GROUPS])}')
+
+    total = Counts()
+    summary = []
+    for tier in dict.fromkeys(tier for name in names for tier in GROUPS.get(name, [name])):
+        started = time.monotonic()
+        counts, notes = run_tier(tier, sys.argv[split + 1:])
+        summary.append(f"tier {tier} ({time.monotonic() - started:.0f} s): {counts}")
+        summary += [f"  {note}" for note in notes]
+        total += counts
+    print("", *summary, total, sep="\n")
+    return 1 if total.failed else 0
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main())
+    except KeyboardInterrupt:
+        sys.exit(130)
