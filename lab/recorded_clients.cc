@@ -99,7 +99,7 @@ TxnRequest all_of(const DataCommands& commands, bool stale) {
     own.serializable = own.count_only = true;
     txn.success.push_back({std::move(own)});
   }
-  for (const auto& args : commands) txn.success.push_back({DataRequest{args}});
+  for (const auto& args : commands) txn.success.emplace_back().op = DataRequest{args};
   return txn;
 }
 

@@ -53,8 +53,8 @@ int txn_command(Args args) {
   // Who has nothing else to do will want to know what is there instead.
   for (const Compare& each : asked) {
     if (has_else) break;
-    txn->failure.push_back(
-        {RangeRequest{.range = each.range, .keys_only = each.target != CompareTarget::kValue}});
+    txn->failure.emplace_back().op =
+        RangeRequest{.range = each.range, .keys_only = each.target != CompareTarget::kValue};
   }
   int exit = kExitDone;
   const auto answer = cli->ask(std::move(*txn), &exit);
