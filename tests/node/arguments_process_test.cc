@@ -12,10 +12,7 @@ namespace capstan::node {
 namespace {
 
 struct SingleNode {
-  SingleNode() {
-    cluster.start(0);
-    REQUIRE(cluster.run_until_ok({"put", "k", "v"}).exit == 0);
-  }
+  SingleNode() { REQUIRE(cluster.run_until_ok({"put", "k", "v"}).exit == 0); }
 
   TestCluster cluster{Mode::kCp, 1};
 };

@@ -74,7 +74,6 @@ TEST_CASE("lab delay and loss: told to the senders, shown everywhere, over with 
 
 TEST_CASE("lab cut: a single side is isolated from all other members") {
   TestCluster cluster(Mode::kCp, 3);
-  for (std::size_t i = 0; i < 3; ++i) cluster.start(i);
   for (const char* node : {"--node=n1", "--node=n2", "--node=n3"}) {
     REQUIRE(cluster.run_until_ok({"put", "k", "before", node}).exit == 0);
   }
