@@ -55,6 +55,9 @@ function(capstan_suite name)
     set(suite_SECONDS 1)
   endif()
   math(EXPR timeout "240 + 10 * ${suite_SECONDS}")
+  if(CAPSTAN_SANITIZE)
+    math(EXPR timeout "2 * ${timeout}")
+  endif()
   string(REGEX MATCH "^[^/]+" directory ${name})
   add_test(NAME ${name} COMMAND ${PYTHON} -B ${root}/tools/run_suite.py --name=${name}
     --logs=${logs} ${flags} -- ${launcher} ${suite_COMMAND})
@@ -65,10 +68,15 @@ endfunction()
 
 # ---- doctest programs: one suite for each source file
 
-# The usual duration in seconds of each file that is too slow for the label `fast`.
-set(durations)
+# The usual duration in seconds of the slow files. They do not get the label `fast`.
+set(durations
+  core/lmdb_space=20 lab/compare_process=60 lab/maelstrom=25 lab/virtual=15 model/mode_switch=15
+  node/as_etcd=60 node/auth_process=50 node/keyspaces_process=30 node/npm=35 node/python=40
+  node/redis=50 node/redis_sets=45 node/tls_process=25 planted/ap=20 sim/sim=70 sim/timed=100)
 # Files that run up to ten nodes under load.
 set(heavy lab/compare_process)
+# Files that depend on the free disk space, which other nodes would change.
+set(exclusive node/process)
 
 function(capstan_doctest_suite source)
   string(REGEX REPLACE "_test\\.cc$" "" name ${source})
@@ -115,6 +123,8 @@ function(capstan_doctest_suite source)
   endif()
   if(name IN_LIST heavy)
     math(EXPR slots "2 * ${slots}")
+  elseif(name IN_LIST exclusive)
+    set(slots ${realtime_slots})
   endif()
   capstan_suite(${name} LABELS ${labels} SECONDS ${seconds} REALTIME ${slots}
     COMMAND ${command} --source-file=*tests/${source} --duration=true)
@@ -192,8 +202,12 @@ foreach(script IN LISTS scripts)
   capstan_suite(${name} LABELS unit fast EXIT_CODE COMMAND ${python} ${root}/tests/${script})
 endforeach()
 
-# ---- Long simulations and mutants
+# ---- Simulations and mutants
 
+capstan_suite(sim/cp_30 LABELS simulation fast SECONDS 3 EXIT_CODE
+  COMMAND $<TARGET_FILE:sim> --mode=cp --seed=20001 --count=30 --jobs=1)
+capstan_suite(sim/ap_200 LABELS simulation fast SECONDS 3 EXIT_CODE
+  COMMAND $<TARGET_FILE:sim> --mode=ap --seed=1 --count=200 --jobs=1)
 capstan_suite(sim/cp_1000 LABELS simulation long SECONDS 100 EXIT_CODE
   COMMAND $<TARGET_FILE:sim> --mode=cp --seed=20001 --count=1000 --jobs=${cores})
 capstan_suite(sim/ap_10000 LABELS simulation long SECONDS 150 EXIT_CODE
