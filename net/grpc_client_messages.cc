@@ -49,7 +49,7 @@ void take(pb::DeleteRangeResponse& m, GrpcReply& reply) {
 template <class M>
 bool decoded(ByteView bytes, GrpcReply& reply) {
   Arena arena;
-  M* message = Arena::CreateMessage<M>(&arena);
+  M* message = new_message<M>(&arena);
   if (!message->ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return false;
   take(message->header(), reply);
   take(*message, reply);

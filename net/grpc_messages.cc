@@ -18,7 +18,6 @@ namespace capstan::net {
 namespace {
 
 namespace pb = etcdserverpb;
-using google::protobuf::Arena;
 
 // ---- Requests -----------------------------------------------------------------------------------
 
@@ -184,7 +183,7 @@ std::string peer_of(const Urls& urls) {
 template <class M, class Convert>
 Result<RequestBody> decoded(ParseMessage parse, ByteView bytes, Convert convert) {
   ScratchArena arena;
-  M* message = Arena::CreateMessage<M>(arena.get());
+  M* message = new_message<M>(arena.get());
   if (Status status = parse(*message, bytes); !status) return std::unexpected(status.error());
   return convert(*message);
 }
@@ -472,7 +471,7 @@ namespace {
 
 Result<WatchAsked> decode_watch(ByteView bytes, ParseMessage parse) {
   ScratchArena arena;
-  auto* message = Arena::CreateMessage<pb::WatchRequest>(arena.get());
+  auto* message = new_message<pb::WatchRequest>(arena.get());
   if (Status status = parse(*message, bytes); !status) return std::unexpected(status.error());
   switch (message->request_union_case()) {
     case pb::WatchRequest::kCreateRequest:

@@ -12,6 +12,13 @@
 
 namespace capstan::net {
 
+// Creates a message whose fields are also allocated in `arena`. Arena::CreateMessage does this only
+// in old protobuf versions, and Arena::Create only in new ones.
+template <class M>
+M* new_message(google::protobuf::Arena* arena) {
+  return M::default_instance().New(arena);
+}
+
 // errors  kMalformed  with what is wrong; JSON with the library's own account of it
 using ParseMessage = Status (*)(google::protobuf::Message&, ByteView);
 Status from_protobuf(google::protobuf::Message& message, ByteView bytes);

@@ -206,7 +206,7 @@ void fill(M& to, AuthResult& result) {
 template <class M, class Body, class Use>
 void with(Reply& reply, Use use) {
   ScratchArena arena;
-  M* message = Arena::CreateMessage<M>(arena.get());
+  M* message = new_message<M>(arena.get());
   // etcd 3.4 leaves it out where it says nothing of keys.
   if constexpr (requires { message->mutable_header(); }) {
     fill(*message->mutable_header(), reply.header);
@@ -332,14 +332,14 @@ void fill(pb::SnapshotResponse& to, const ReplyHeader& header, const std::string
 
 void encode_snapshot_piece(const ReplyHeader& header, const std::string& blob, std::string& out) {
   ScratchArena arena;
-  auto* to = Arena::CreateMessage<pb::SnapshotResponse>(arena.get());
+  auto* to = new_message<pb::SnapshotResponse>(arena.get());
   fill(*to, header, blob);
   append_message(*to, to->ByteSizeLong(), out);
 }
 
 std::string encode_snapshot_json(const ReplyHeader& header, const std::string& blob) {
   ScratchArena arena;
-  auto* to = Arena::CreateMessage<pb::SnapshotResponse>(arena.get());
+  auto* to = new_message<pb::SnapshotResponse>(arena.get());
   fill(*to, header, blob);
   return as_json(*to);
 }
@@ -364,7 +364,7 @@ std::string range_head(const ReplyHeader& header) {
 // A field of kvs: tag 2 of type 2, length, message.
 std::size_t range_row_bytes(KeyValue& kv) {
   ScratchArena arena;
-  auto* row = Arena::CreateMessage<mvccpb::KeyValue>(arena.get());
+  auto* row = new_message<mvccpb::KeyValue>(arena.get());
   fill(*row, kv);
   const std::size_t bytes = row->ByteSizeLong();
   return 1 + CodedOutputStream::VarintSize64(bytes) + bytes;
@@ -372,7 +372,7 @@ std::size_t range_row_bytes(KeyValue& kv) {
 
 void append_range_row(KeyValue& kv, std::string& out) {
   ScratchArena arena;
-  auto* row = Arena::CreateMessage<mvccpb::KeyValue>(arena.get());
+  auto* row = new_message<mvccpb::KeyValue>(arena.get());
   fill(*row, kv);
   put_u8(out, pb::RangeResponse::kKvsFieldNumber << 3 | 2);
   put_varint(out, row->ByteSizeLong());
@@ -396,7 +396,7 @@ std::string range_head_json(const ReplyHeader& header) {
 
 std::string range_row_json(KeyValue& kv) {
   ScratchArena arena;
-  auto* row = Arena::CreateMessage<mvccpb::KeyValue>(arena.get());
+  auto* row = new_message<mvccpb::KeyValue>(arena.get());
   fill(*row, kv);
   return as_json(*row);
 }
@@ -420,19 +420,19 @@ void encode_health(HealthStatus status, std::string& out) {
 
 std::string encode_watch_json(WatchMessage& message) {
   ScratchArena arena;
-  auto* to = Arena::CreateMessage<pb::WatchResponse>(arena.get());
+  auto* to = new_message<pb::WatchResponse>(arena.get());
   fill(*to, message);
   return as_json(*to);
 }
 
 void encode_watch_message(WatchMessage& message, std::string& out) {
   ScratchArena arena;
-  auto* to = Arena::CreateMessage<pb::WatchResponse>(arena.get());
+  auto* to = new_message<pb::WatchResponse>(arena.get());
   fill(*to, message);
   const std::size_t bytes = to->ByteSizeLong();
   if (!message.may_split || bytes <= kGrpcMessageBytesMax) return append_message(*to, bytes, out);
   // Events one by one into parts of at most that size; a single one is not divided.
-  auto* part = Arena::CreateMessage<pb::WatchResponse>(arena.get());
+  auto* part = new_message<pb::WatchResponse>(arena.get());
   *part->mutable_header() = to->header();
   part->set_watch_id(to->watch_id());
   std::size_t part_bytes = 0;

@@ -30,7 +30,7 @@ std::optional<LeaderKey> leader_of(M& m) {
 template <class M, class Convert>
 Result<ServiceRequest> decoded(ParseMessage parse, ByteView bytes, Convert convert) {
   ScratchArena arena;
-  M* message = Arena::CreateMessage<M>(arena.get());
+  M* message = new_message<M>(arena.get());
   if (Status status = parse(*message, bytes); !status) return std::unexpected(status.error());
   return convert(*message);
 }
@@ -94,7 +94,7 @@ void fill_own(elections::LeaderResponse& to, ServiceReply& reply) {
 template <class M, class Use>
 void with(ServiceReply& reply, Use use) {
   ScratchArena arena;
-  M* message = Arena::CreateMessage<M>(arena.get());
+  M* message = new_message<M>(arena.get());
   fill(*message->mutable_header(), reply.header);
   if constexpr (requires { fill_own(*message, reply); }) fill_own(*message, reply);
   use(*message);
