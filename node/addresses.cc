@@ -33,6 +33,8 @@ std::optional<Endpoint> endpoint_of(std::string text, bool tls) {
     break;
   }
   if (text.ends_with('/')) text.pop_back();
+  // The resolver would read a bare number as an IPv4 address.
+  if (integer_value(text).value_or(0) > 0) text.insert(text.begin(), ':');
   Endpoint at{{text, 2379}, tls};
   const std::size_t bracket = text.rfind(']');
   const std::size_t colon = text.rfind(':');
@@ -124,7 +126,8 @@ Checked<HostPort> parse_address(std::string_view flag, std::string_view text, in
   constexpr std::string_view kInvalid =
       "is invalid; expected one HOST[:PORT], :PORT, or http(s) URL without a path";
   if (rest.find_first_of("/,") != std::string_view::npos) return bad(kInvalid);
-  if (const NumericValue port = integer_value(text); port && *port > 0 && *port <= 65535) {
+  if (const NumericValue port = integer_value(rest); port && *port > 0) {
+    if (*port > 65535) return bad("has an invalid port; expected 0 to 65535");
     return HostPort{"127.0.0.1", static_cast<int>(*port)};
   }
   if (rest.starts_with('[')) {

@@ -190,6 +190,10 @@ TEST_CASE("values: an address may be a port or a URL") {
     CHECK(usage_message(cp_config({bad})).starts_with("--listen: "));
   }
   CHECK(to_text(endpoint_of(":24000").value_or(Endpoint{})) == "127.0.0.1:24000");
+  CHECK(to_text(endpoint_of("24000").value_or(Endpoint{})) == "127.0.0.1:24000");
+  CHECK(to_text(endpoint_of("http://24000/").value_or(Endpoint{})) == "127.0.0.1:24000");
+  CHECK(!endpoint_of("240000"));
+  CHECK(usage_message(cp_config({"--listen=240000"})).contains("invalid port"));
   CHECK(!endpoint_of("h:4294969675"));
   CHECK(!endpoint_of("h:23x79"));
   CHECK(endpoint_of("http://h:23/v3").value_or(Endpoint{}).port == 23);
