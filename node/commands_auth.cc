@@ -71,7 +71,8 @@ KeyRange range_of(Cli& cli, std::span<const std::string> words) {
   return words.size() > 1 ? KeyRange{words[0], words[1]} : cli.range_of(words[0]);
 }
 
-std::string permissions_text(const AuthResult& result) {
+// Scripts match the range markers that --plain prints.
+std::string permissions_text(const AuthResult& result, bool plain) {
   std::string text;
   for (const Permission& permission : result.permissions) {
     const KeyRange& range = permission.range;
@@ -79,9 +80,9 @@ std::string permissions_text(const AuthResult& result) {
     access.resize(11, ' ');
     text += access + printable(range.key);
     if (range.end == std::string(1, '\0')) {
-      text += "  and all later keys";
+      text += plain ? "  and all behind it" : "  and all later keys";
     } else if (!range.end.empty() && range.end == end_of_prefix(range.key)) {
-      text += "  and all keys with this prefix";
+      text += plain ? "  and all that start so" : "  and all keys with this prefix";
     } else if (!range.end.empty()) {
       text += "  up to " + printable(range.end);
     }
@@ -158,7 +159,8 @@ int role_command(Args args) {
     AuthRequest request{.role = words[1]};
     if (verb == "show") {
       request.action = Action::kRole;
-      return look(*cli, std::move(request), permissions_text);
+      return look(*cli, std::move(request),
+                  [&](const AuthResult& result) { return permissions_text(result, cli->plain()); });
     }
     if (verb == "add" || verb == "delete") {
       request.action = verb == "add" ? Action::kAddRole : Action::kDeleteRole;

@@ -4,6 +4,7 @@
 #include <array>
 #include <charconv>
 
+#include "node/option_values.h"
 #include "node/terminal.h"
 
 namespace capstan::node {
@@ -20,14 +21,15 @@ class Words {
   explicit Words(std::span<const std::string> words) : left_(words) {}
 
   bool done() const { return left_.empty(); }
+  bool at(std::string_view word) const { return !done() && ascii_lower(left_.front()) == word; }
   bool skip(std::string_view word) {
-    if (done() || left_.front() != word) return false;
+    if (!at(word)) return false;
     left_ = left_.subspan(1);
     return true;
   }
   // True if another of the same kind follows, or ought to.
   bool more() {
-    return skip("and") || !(done() || left_.front() == "then" || left_.front() == "else");
+    return skip("and") || !(done() || at("then") || at("else"));
   }
   // The next so many words, or fewer at the end.
   std::span<const std::string> next(std::size_t count) const {
@@ -53,7 +55,7 @@ Checked<Compare> condition(Words& words) {
                           "Expected value KEY = TEXT or version|create|mod KEY = NUMBER. The "
                           "operators are =, !=, '<' and '>'.");
   if (said.size() < 4) return no;
-  const auto target = std::ranges::find(kTargets, said[0]);
+  const auto target = std::ranges::find(kTargets, ascii_lower(said[0]));
   const auto sign = std::ranges::find(kSigns, said[2]);
   if (target == kTargets.end() || sign == kSigns.end()) return no;
   Compare out;
@@ -73,7 +75,7 @@ Checked<Compare> condition(Words& words) {
 
 Checked<RequestOp> operation(Words& words) {
   const std::span<const std::string> said = words.next(3);
-  const std::string verb = said.empty() ? "" : said[0];
+  const std::string verb = said.empty() ? "" : ascii_lower(said[0]);
   const std::size_t wanted = verb == "put" ? 3 : verb == "get" || verb == "del" ? 2 : 0;
   if (wanted == 0 || said.size() < wanted) {
     return none_of(

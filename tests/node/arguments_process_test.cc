@@ -41,6 +41,18 @@ TEST_CASE_FIXTURE(SingleNode, "arguments: a permission ignores letter case, but 
   CHECK(cluster.run({"role", "show", "app"}).out == "readwrite  Key\n");
 }
 
+TEST_CASE_FIXTURE(SingleNode, "arguments: role show --plain keeps the range markers of 0.1.0") {
+  REQUIRE(cluster.run({"role", "add", "app"}).exit == 0);
+  REQUIRE(cluster.run({"role", "grant", "app", "read", "a/", "--prefix"}).exit == 0);
+  CHECK(cluster.run({"role", "show", "app", "--plain"}).out ==
+        "read       a/  and all that start so\n");
+}
+
+TEST_CASE_FIXTURE(SingleNode, "arguments: txn keywords ignore letter case, but its data does not") {
+  REQUIRE(cluster.run({"txn", "IF", "Value", "k", "=", "v", "THEN", "PUT", "K", "ELSE"}).exit == 0);
+  CHECK(cluster.run({"get", "K"}).out == "ELSE\n");
+}
+
 TEST_CASE_FIXTURE(SingleNode, "arguments: a lease TTL is a duration in whole seconds") {
   for (const std::string ttl : {"90", "90S", "1m30s", "1.5m"}) {
     CAPTURE(ttl);
