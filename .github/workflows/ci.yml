@@ -24,6 +24,8 @@ jobs:
             command: ${{ github.event_name == 'schedule' && './run test all' || '.ci/run' }}
           - debian: 13
             command: ./run --quick && ./run package
+    env:
+      CAPSTAN_EXPECTED_SKIPS: .ci/expected-skips.txt
     container:
       image: debian:${{ matrix.debian }}
       # The tests create network namespaces, firewall rules and loop devices.
