@@ -19,7 +19,7 @@ void Raft::heard_leader(MemberId from) {
   if (role_ != Role::kFollower || leader_ != from) {
     become_follower(hard_.term, from);
     verified_ = {};
-    say("follows", "term " + std::to_string(hard_.term.value));
+    say("follows", "following the leader of term " + std::to_string(hard_.term.value));
   }
   leader_tick_ = tick_;
   leader_cut_ = false;

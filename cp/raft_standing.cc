@@ -80,7 +80,7 @@ void Raft::try_form() {
     hard_.life = options_.life;
     set_standing(Standing::kImpaired);
     return say("impaired",
-               "this data directory is newer than the cluster; recovering as a non-voter");
+               "started on an empty data directory; catching up as a non-voter");
   }
   if (roll.size() < config().voters.size() || !is_voter(options_.self)) return;
   hard_.roll = std::move(roll);

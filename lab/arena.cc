@@ -162,7 +162,7 @@ void Arena::sampled(Micros asked, const std::vector<std::unique_ptr<Dump>>& dump
         (run_.mode == Mode::kCp && majority_ && plan_.fault != Fault::kBridge
              ? names_of(cut_off(sides_)) + " caught up"
              : "replicas converged") +
-            (counted ? ": " + std::to_string(differed_) + " keys had differed" : "")});
+            (counted ? ": " + std::to_string(differed_) + " keys updated" : "")});
 }
 
 void Arena::watch(Micros now) {

@@ -46,7 +46,8 @@ void greet(const Stage& stage, const std::string& lab_token) {
       "      put greeting salut --node n1        CP refuses the write\n"
       "      use ap                              then repeat the put: AP accepts it\n"
       "      lab heal\n\n"
-      "Type help to list commands, node n1 to select a node, or quit to exit.\n\n";
+      "Type help to list the capstan commands. This prompt also accepts use cp, use ap,\n"
+      "node n1 (to select a node) and quit.\n\n";
   std::fwrite(text.data(), 1, text.size(), stdout);
   std::fflush(stdout);
 }

@@ -376,7 +376,8 @@ void append_range_row(KeyValue& kv, std::string& out) {
   fill(*row, kv);
   put_u8(out, pb::RangeResponse::kKvsFieldNumber << 3 | 2);
   put_varint(out, row->ByteSizeLong());
-  row->AppendToString(&out);
+  const bool appended = row->AppendToString(&out);
+  CAPSTAN_ASSERT(appended);
 }
 
 std::string range_tail(bool more, std::int64_t count) {

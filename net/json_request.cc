@@ -374,7 +374,7 @@ void assign_op(Fields& fields, std::size_t depth, Variant& to) {
           "lease_keep_alive, lease_time_to_live, leases, move_leader, defragment, alarm, "
           "member_add, member_remove, member_update, member_promote, keyspace_create, "
           "keyspace_drop, keyspace_switch, keyspaces, keyspace_orphans, keyspace_merge_orphans, "
-          "keyspace_drop_orphans, outcome, "
+          "keyspace_drop_orphans, keyspace_obstacles, keyspace_certificates, range, outcome, "
           "explain, episodes, fates, authenticate";
       for (std::string_view each : kAuthOps) known += ", " + std::string(each);
       fields.complain(std::move(known));

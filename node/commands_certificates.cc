@@ -56,7 +56,7 @@ std::string certificate(const KeyspaceRule& rule, bool holds,
     }
     const CopyReport& copy = rule.proof.copies.front();
     out += "The replicas on " + names + " had the same digest: " + copy.digest;
-    if (!copy.vector.empty()) out += "\nCutover point: " + copy.vector;
+    if (!copy.vector.empty()) out += "\nVersion vector at cutover: " + copy.vector;
   }
   if (rule.proof.siblings_dropped > 0) {
     out += "\nOlder siblings discarded: " + std::to_string(rule.proof.siblings_dropped);

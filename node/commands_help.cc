@@ -293,7 +293,7 @@ with the same member list. After permanent quorum loss, use --from-data-dir.
     capstan lab cut n1                    isolate n1
     capstan lab cut n1 / n2,n3            partition into two sides
     capstan lab oneway n1 n2              drop frames from n1 to n2
-    capstan lab delay 100ms n1 / n2,n3
+    capstan lab delay 100ms n1 / n2,n3    a bare number is milliseconds
     capstan lab loss 20% n1 / n2
     capstan lab disk 200ms n1             delay each disk write
     capstan lab pause n2 --for=5s

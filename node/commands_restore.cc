@@ -66,7 +66,7 @@ int restore_command(Args args) {
       static_cast<unsigned long long>(done->head.last.term.value),
       static_cast<unsigned long long>(done->head.last.index.value),
       id_text(done->head.cluster).c_str(), id_text(done->cluster).c_str());
-  std::string talk = "Writes acknowledged after that revision are not included.";
+  std::string talk = "Writes acknowledged after the restored revision are not included.";
   if (!from.data_dir.empty()) {
     talk += " This member may have been lagging: writes that were not replicated to it are lost. " +
             std::to_string(done->entries) +

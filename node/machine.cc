@@ -50,7 +50,7 @@ Reply foreign_lease() {
   return refused(
       Reason::kNotSupported,
       "refused: leases belong to the default keyspace, and this keyspace is replicated separately. "
-      "Not applied; set a TTL on the key instead: capstan redis set KEY VALUE ex SECONDS.");
+      "Not applied; set a TTL on the key instead: redis-cli SET KEY VALUE EX SECONDS.");
 }
 
 }  // namespace

@@ -40,8 +40,9 @@ std::vector<net::LabFault> Node::Parts::faults_now() const {
 
 std::string Node::Parts::hinder(const net::LabCommand& command) {
   if (command.delay < 0 || command.delay >= config.election_timeout) {
-    return "the delay must be shorter than " + seconds_text(config.election_timeout) +
-           " (the election timeout); a longer delay acts as a partition";
+    return "the delay must be shorter than " +
+           std::to_string(config.election_timeout / kMillisecond) +
+           " ms (the election timeout); a longer delay acts as a partition";
   }
   if (command.loss_percent < 0 || command.loss_percent > 100) {
     return "the loss rate must be between 0 and 100 percent";
@@ -110,7 +111,8 @@ std::string Node::Parts::slow_disk(Micros by, Micros lasts) {
   disk_fault.delay = by;
   disk_fault.remaining = loop.now().monotonic + lasts;
   disk->slow_down(by, lasts);
-  trace(Level::kWarn, "lab_disk", "disk writes on " + config.name + " are delayed",
+  trace(Level::kWarn, "lab_disk",
+        "disk writes on " + config.name + (by > 0 ? " are delayed" : " are no longer delayed"),
         {{"by", seconds_text(by)}});
   return "";
 }

@@ -180,7 +180,7 @@ TEST_CASE(
     const std::size_t stays = 3 - goes;
     c[goes].links.reset();
     REQUIRE(c.until([&] { return c[stays].story.size() == 4; }));
-    CHECK(c[stays].last_why.find("silent") == std::string::npos);
+    CHECK(c[stays].last_why.find("no messages received") == std::string::npos);
     PeerOptions again = c.options(goes);
     again.node = NodeId{555};
     c.start(goes, again);

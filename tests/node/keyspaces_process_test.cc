@@ -403,7 +403,7 @@ TEST_CASE(
   const RunResult back = shop.cluster.run_until_ok({"switch-mode", "bank/", "--mode=cp"});
   INFO(back.out << back.err);
   CHECK(contains(back.out, "\nbefore   1 "));
-  CHECK(contains(back.out, "\nCutover point: "));
+  CHECK(contains(back.out, "\nVersion vector at cutover: "));
 
   for (const char* node : {"n1", "n3"}) CHECK(shop.at(node, {"put", "bank/alice", "3"}).exit == 0);
   const std::string both = shop.cluster.run({"keyspace", "certificates", "bank/"}).out;

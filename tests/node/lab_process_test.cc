@@ -52,7 +52,7 @@ TEST_CASE("lab delay and loss: told to the senders, shown everywhere, over with 
   };
   const Row rows[] = {
       {{"delay", "n1", "/", "n2"}, "capstan lab delay 100ms n1 / n2"},
-      {{"delay", "11s", "n1", "/", "n2"}, "the delay must be shorter than 0."},
+      {{"delay", "11s", "n1", "/", "n2"}, "the delay must be shorter than 250 ms"},
       {{"cut", "n1,n2,n3"}, "names every node"},
       {{"loss", "20%", "n1,n2,n3"}, "Example: capstan lab loss 20% n1 / n2,n3"},
       {{"loss", "101", "n1", "/", "n2"}, "the loss rate must be between 0 and 100 percent"},

@@ -85,7 +85,7 @@ TEST_CASE("a backup taken with etcdctl becomes a new cluster that others can joi
   const RunResult made = restore(fresh, file);
   CHECK(made.exit == 0);
   CHECK(contains(made.out, "as the new cluster"));
-  CHECK(contains(made.err, "after that revision are not included"));
+  CHECK(contains(made.err, "after the restored revision are not included"));
   CHECK(contains(made.err, "Do not restart any member of the old cluster"));
   NodeProcess node(fresh.flags(""));
   REQUIRE(!node.wait_ready().empty());
