@@ -95,6 +95,7 @@ Environment process_environment();
 struct FileSettings {
   std::string path;
   std::map<std::string, std::string, std::less<>> values;
+  std::vector<std::string> warnings = {};  // about unreadable files in the default locations
 };
 // Reads TOML: top-level keys only; an array is a list joined by commas. Keys that are no flag of
 // any command are errors with a suggestion.

@@ -117,12 +117,20 @@ std::expected<FileSettings, UsageError> find_config(std::span<const Option> tabl
     places.push_back(*home + "/capstan/capstan.toml");
   }
   places.push_back("/etc/capstan/capstan.toml");
+  std::vector<std::string> warnings;
   for (const std::string& place : places) {
     if (const std::optional<std::string> text = text_of(place)) {
-      return parse_config(table, place, *text);
+      auto file = parse_config(table, place, *text);
+      if (file) file->warnings = std::move(warnings);
+      return file;
+    }
+    // Not an error: a client must work on a host whose server configuration it may not read.
+    const int cause = errno;
+    if (std::error_code ignored; std::filesystem::exists(place, ignored)) {
+      warnings.push_back(place + " cannot be read and is ignored: " + std::strerror(cause) + ".");
     }
   }
-  return FileSettings{};
+  return FileSettings{.path = {}, .values = {}, .warnings = std::move(warnings)};
 }
 
 std::expected<Parsed, UsageError> parse_command(std::string_view command,
@@ -139,6 +147,7 @@ std::expected<Parsed, UsageError> parse_command(std::span<const Option> table,
                                                 const FileSettings& file) {
   auto parsed = parse(table, command, args, process_environment(), file);
   if (!parsed || parsed->on("quiet")) return parsed;
+  parsed->warnings.insert(parsed->warnings.end(), file.warnings.begin(), file.warnings.end());
   for (const std::string& warning : parsed->warnings) {
     std::fprintf(stderr, "warning: %s\n", warning.c_str());
   }

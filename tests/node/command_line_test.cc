@@ -106,6 +106,16 @@ TEST_CASE("config show: prints valid TOML and warns about a repeated flag") {
   CHECK(file->values.at("data-dir") == "a\"b\\c");
 }
 
+TEST_CASE("config show: an unreadable file in a default location is reported") {
+  const test::TempDir directory;
+  const std::string enter = "cd " + directory.path() + " && ";
+  const std::string show = capstan_program() + " config show --mode=cp";
+  CHECK_FALSE(contains(said_by(enter + show), "warning"));
+  const std::string shown = said_by(enter + "mkdir capstan.toml && " + show);
+  CHECK(contains(shown, "warning: ./capstan.toml cannot be read and is ignored: Is a directory."));
+  CHECK(contains(shown, "mode = \"cp\""));
+}
+
 TEST_CASE("config show: an existing data directory under a literal ~ stays in use") {
   const test::TempDir directory;
   const std::string shown =
