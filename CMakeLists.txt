@@ -110,7 +110,7 @@ set(CAPSTAN_LAYERS
 capstan_executable(capstan ${CAPSTAN_LAYERS} capstan_main)
 target_link_libraries(capstan PRIVATE ${CAPSTAN_ALLOCATOR})
 
-include(cmake/Packaging.cmake OPTIONAL)
+include(cmake/Packaging.cmake)
 
 if(CAPSTAN_TESTS)
   enable_testing()

@@ -145,11 +145,6 @@ NumericValue duration_value(std::string_view text, std::int64_t unit_micros) {
   return truncate_to_int64(total);
 }
 
-std::optional<std::int64_t> parse_bytes(std::string_view text) {
-  const NumericValue value = size_value(text);
-  return value ? std::optional(*value) : std::nullopt;
-}
-
 std::optional<std::int64_t> parse_duration(std::string_view text, std::int64_t unit_micros) {
   const NumericValue value = duration_value(text, unit_micros);
   return value ? std::optional(*value) : std::nullopt;

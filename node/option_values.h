@@ -28,7 +28,6 @@ NumericValue size_value(std::string_view text);
 NumericValue duration_value(std::string_view text, std::int64_t unit_micros);
 
 // For callers that do not distinguish the errors.
-std::optional<std::int64_t> parse_bytes(std::string_view text);
 std::optional<std::int64_t> parse_duration(std::string_view text, std::int64_t unit_micros);
 
 // Expands a leading ~ or ~USER as a shell does. Returns nullopt if the current user has no home.

@@ -86,11 +86,11 @@ TEST_CASE("values: durations may be compound and may count days") {
 TEST_CASE("values: every size unit is a power of 1024") {
   for (const char* size : {"8Gi", "8GiB", "8G", "8 GB", " 8gi ", "8192Mi"}) {
     CAPTURE(size);
-    CHECK(parse_bytes(size) == std::int64_t{8} << 30);
+    CHECK(size_value(size) == std::int64_t{8} << 30);
   }
   for (const char* bad : {"8i", "Gi", "-1Gi", "8Gii", "1Gi1Mi", "9999999Ti"}) {
     CAPTURE(bad);
-    CHECK(!parse_bytes(bad));
+    CHECK(!size_value(bad));
   }
 }
 

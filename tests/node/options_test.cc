@@ -219,12 +219,12 @@ TEST_CASE("options: times and sizes are read with their units") {
   CHECK(!parse_duration("", 1));
   CHECK(!parse_duration("1e300", 1'000));
   CHECK(!parse_duration("5 parsecs", 1));
-  CHECK(parse_bytes("65536") == 65536);
-  CHECK(parse_bytes("4MiB") == 4 << 20);
-  CHECK(parse_bytes("4 mb") == 4 << 20);
-  CHECK(parse_bytes("1g") == 1 << 30);
-  CHECK(!parse_bytes("nan"));
-  CHECK(!parse_bytes("4 miles"));
+  CHECK(size_value("65536") == 65536);
+  CHECK(size_value("4MiB") == 4 << 20);
+  CHECK(size_value("4 mb") == 4 << 20);
+  CHECK(size_value("1g") == 1 << 30);
+  CHECK(!size_value("nan"));
+  CHECK(!size_value("4 miles"));
 }
 
 TEST_CASE("options: a typing error finds its word, a different word finds none") {

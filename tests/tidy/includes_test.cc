@@ -134,7 +134,7 @@ TEST_CASE("tidy: planted bugs are asked for by .cc files alone") {
   }
 }
 
-// The headers that g++ reads precompiled, before any file of ours: here alone it is seen that one
+// The headers that a unity build supplies through other files: here alone it is seen that one
 // is missing. What a name of theirs is found by; other names are in the header that is called like
 // them.
 const std::map<std::string, std::string> kHome = {
