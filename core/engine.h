@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "core/backup.h"
+#include "core/cluster_version.h"
 #include "core/disk.h"
 #include "core/limits.h"
 #include "core/reply.h"
@@ -79,6 +80,9 @@ struct EngineConfig {
   std::function<void(const Error&)> base_failed;
   // There is work for a turn that begins in so long. Without it the next tick will do.
   std::function<void(Micros delay)> wants_turn;
+  // Decides what this node may write and send. Members activate a version at different times, so
+  // the result of a replicated command must depend only on the command.
+  std::function<ClusterVersion()> cluster_version = [] { return ClusterVersion::kNewest; };
 };
 
 // What the disk gave back at start.

@@ -192,6 +192,12 @@ capstan_script(deploy/install 10
 capstan_suite(deploy/validate LABELS deploy-tools SECONDS 30 REALTIME 2
   COMMAND ${python} ${root}/tests/deploy/validate.py)
 
+file(GLOB scripts RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS operations/*_test.py)
+foreach(script IN LISTS scripts)
+  string(REGEX REPLACE "_test\\.py$" "" name ${script})
+  capstan_script(${name} 60 COMMAND ${python} ${root}/tests/${script} ${program})
+endforeach()
+
 file(GLOB scripts RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS
   tools/*_test.py pages/*_test.py)
 foreach(script IN LISTS scripts)
