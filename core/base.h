@@ -108,6 +108,9 @@ class Base {
   // Nothing is being written, nor will it be soon: gives back memory that writing took. The
   // keeper's thread.
   virtual void rest() {}
+  // Returns all unused space to the file system, because the disk is nearly full. Runs on the
+  // thread that commits, and fails as commit() does.
+  virtual Status reclaim() { return {}; }
 
   // What it takes on disk, and what of that the records take: the rest was freed and waits to be
   // used again or given back to the file system. Any thread.
@@ -121,10 +124,13 @@ class Base {
 
 // True while this thread is inside a call of a base on disk. Safe in a signal handler.
 bool inside_base();
+// The data directory of the LMDB backend that this thread is using or opening, otherwise null.
+// Safe in a signal handler.
+const char* current_base_directory();
 
 // Opens or creates base.lmdb in `directory`. Every record carries 4 bytes of XXH3; one that does
 // not match is kCorrupt. Keys may be up to kKeyBytesMax and a little more (suffixes of the
-// engines). `map_bytes` is address space only; where the system refuses that much, less is taken.
+// engines). `map_bytes` limits the file size. The memory map grows on demand up to that limit.
 Result<std::unique_ptr<Base>> open_lmdb_base(const std::string& directory,
                                              std::uint64_t map_bytes = kLmdbMapBytes);
 

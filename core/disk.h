@@ -71,8 +71,14 @@ class Disk {
   virtual void drop_staged() = 0;
 
   virtual Durability durability() const = 0;
-  // False when spare space runs out: refuse writes with kNoSpace, keep serving reads.
+  // A disk that fills up withdraws these three in order, and restores them automatically. Reads
+  // always work. append() is always legal, but its completion waits for space.
+  // False below the free-space reserve: refuse client requests that add data with kNoSpace.
   virtual bool writes_allowed() const = 0;
+  // False when the WAL is nearly exhausted: also accept no entries, deltas or snapshots from peers.
+  virtual bool replication_allowed() const { return true; }
+  // False while the WAL waits for space: also refuse deletes with kNoSpace.
+  virtual bool deletes_allowed() const { return true; }
   virtual std::uint64_t wal_bytes() const = 0;
 };
 

@@ -45,10 +45,11 @@ constexpr std::uint64_t kMapBytesMin = 1ull << 30;
 constexpr std::size_t kBusyChanges = 4096;  // each may take a page: 16 MiB
 constexpr std::size_t kUnmapSlice = 16 * 1024 * 1024;
 
-thread_local int calls = 0;
+thread_local const char* entered_directory = nullptr;
 struct Inside {
-  Inside() { ++calls; }
-  ~Inside() { --calls; }
+  explicit Inside(const char* directory) : outer(std::exchange(entered_directory, directory)) {}
+  ~Inside() { entered_directory = outer; }
+  const char* const outer;
   Inside(const Inside&) = delete;
   Inside& operator=(const Inside&) = delete;
 };
@@ -58,7 +59,9 @@ using Databases = std::array<MDB_dbi, kSpaces>;
 // Aborts unless committed.
 class WriteTxn {
  public:
-  explicit WriteTxn(MDB_env* env) : code_(mdb_txn_begin(env, nullptr, 0, &txn_)) {}
+  explicit WriteTxn(MDB_env* env)
+      : inside_(static_cast<const char*>(mdb_env_get_userctx(env))),
+        code_(mdb_txn_begin(env, nullptr, 0, &txn_)) {}
   ~WriteTxn() {
     if (txn_ != nullptr) mdb_txn_abort(txn_);
   }
@@ -138,7 +141,8 @@ class LmdbBase final : public Base {
   class Reading;
   struct Writing;
 
-  explicit LmdbBase(std::string path) : path_(std::move(path)) {}
+  explicit LmdbBase(const std::string& directory)
+      : directory_(directory), path_(directory + "/base.lmdb") {}
   Result<std::unique_ptr<Opened>> open_file();
   enum class Staged : bool { kDropped, kKept };
   Status set_up(Opened& file, Staged staged);
@@ -148,6 +152,7 @@ class LmdbBase final : public Base {
   // Which generation a transaction sees as live.
   Result<std::size_t> live_in(MDB_txn* txn) const;
 
+  std::string directory_;
   const std::string path_;
   std::uint64_t map_bytes_ = 0;
   std::size_t changes_max_ = 0;  // of a commit in this opening; the keeper's
@@ -166,7 +171,8 @@ class LmdbBase final : public Base {
 // Renews the cached read transaction for one call, or for the outermost of nested ones.
 class LmdbBase::Reading {
  public:
-  explicit Reading(const LmdbBase& base) : base_(base), lock_(base.reading_lock_) {
+  explicit Reading(const LmdbBase& base)
+      : inside_(base.directory_.c_str()), base_(base), lock_(base.reading_lock_) {
     if (base_.reading_++ > 0) return;
     const int code = base_.reader_ == nullptr
                          ? mdb_txn_begin(base_.file_->env, nullptr, MDB_RDONLY, &base_.reader_)
@@ -213,7 +219,7 @@ class LmdbView final : public BaseView {
     --base_.views_;
   }
   Status scan(Space space, ByteView from, const Visitor& visit) const override {
-    const Inside inside;
+    const Inside inside(base_.directory_.c_str());
     return run({space, from, {}, Way::kUp, visit}, txn_, base_.file_->database(live_, space));
   }
 
@@ -227,7 +233,7 @@ class LmdbView final : public BaseView {
 
 Result<std::unique_ptr<Base>> LmdbBase::open(const std::string& directory,
                                              std::uint64_t map_bytes) {
-  std::unique_ptr<LmdbBase> base(new LmdbBase(directory + "/base.lmdb"));
+  std::unique_ptr<LmdbBase> base(new LmdbBase(directory));
   base->map_bytes_ = map_bytes;
   Result<std::unique_ptr<Opened>> file = base->open_file();
   if (!file) return std::unexpected(file.error());
@@ -239,7 +245,7 @@ Result<std::unique_ptr<Base>> LmdbBase::open(const std::string& directory,
 }
 
 Result<std::unique_ptr<Opened>> LmdbBase::open_file() {
-  const Inside inside;
+  const Inside inside(directory_.c_str());
   const OpensUnseen unseen;
   // Read-ahead helps until the file no longer fits into memory.
   struct stat info{};
@@ -252,6 +258,7 @@ Result<std::unique_ptr<Opened>> LmdbBase::open_file() {
     MDB_env* env = nullptr;
     if (int code = mdb_env_create(&env); code != 0) return failed("create", code);
     auto file = std::make_unique<Opened>(env);  // closes it on every way out
+    mdb_env_set_userctx(env, directory_.data());
     mdb_env_set_maxdbs(env, 2 * kSpaces);
     mdb_env_set_mapsize(env, map_bytes_);
     const int code = mdb_env_open(env, path_.c_str(), flags, 0600);
@@ -393,6 +400,7 @@ Status LmdbBase::scan_back(Space space, ByteView from, ByteView to, const Visito
 }
 
 Result<std::unique_ptr<BaseView>> LmdbBase::view() const {
+  const Inside inside(directory_.c_str());
   const std::scoped_lock lock(reading_lock_);
   MDB_txn* txn = nullptr;
   if (int code = mdb_txn_begin(file_->env, nullptr, MDB_RDONLY, &txn); code != 0) {
@@ -521,7 +529,8 @@ Status LmdbBase::drop_staged() {
 
 }  // namespace
 
-bool inside_base() { return calls > 0; }
+bool inside_base() { return entered_directory != nullptr; }
+const char* current_base_directory() { return entered_directory; }
 
 Result<std::unique_ptr<Base>> open_lmdb_base(const std::string& directory,
                                              std::uint64_t map_bytes) {

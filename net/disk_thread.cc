@@ -121,7 +121,10 @@ struct DiskThread::Shared {
   std::atomic<bool> enough_free = true;    // of the disk
   std::atomic<bool> spares_kept = true;    // there was room for them
   std::atomic<bool> base_has_room = true;  // the last checkpoint fitted
+  std::atomic<bool> wal_has_room = true;   // the last batch fitted
   std::atomic<std::uint64_t> wal_bytes = 0;
+  std::atomic<std::uint64_t> free_bytes = 0, total_bytes = 0, reserve_bytes = 0;
+  std::atomic<Micros> wal_busy_since = 0, base_busy_since = 0;  // 0: not in I/O
 
   mutable std::mutex mutex;  // of all below
   std::condition_variable disk_wakes, keeper_wakes;
@@ -158,12 +161,14 @@ void DiskThread::Shared::disk_loop() {
       appends.clear();
       stop = stopping;
     }
+    wal_busy_since = micros_of(Clock::now());
     const bool idle = batch.empty();
     if (!idle) write_batch(std::move(batch));
     recycle();
     if (stop && idle) break;
     housekeeping(idle);
     wal_bytes = wal->bytes();
+    wal_busy_since = 0;
   }
   // A full disk may leave the last group without its seal; it was not acknowledged without a sync.
   const Status sealed = wal->seal();
@@ -222,6 +227,7 @@ bool DiskThread::Shared::write_group(std::span<const Record> group, std::uint64_
   }
   for (;;) {
     Result<std::uint64_t> appended = wal->append(group);
+    wal_has_room = appended.has_value();
     if (appended) {
       position = *appended;
       break;
@@ -230,14 +236,17 @@ bool DiskThread::Shared::write_group(std::span<const Record> group, std::uint64_
       disk_failed("writing the WAL", appended.error());
     }
     spares_kept = try_spares = false;
+    wal_busy_since = 0;
     {
       std::unique_lock lock(mutex);
       disk_wakes.wait_for(lock, kFullRetry, [&] { return stopping || release_below > released; });
       if (stopping) return false;
     }
+    wal_busy_since = micros_of(Clock::now());
     recycle();  // a checkpoint may have made room meanwhile
   }
   last_write = Clock::now();
+  wal_busy_since = micros_of(last_write);
   if (!unsynced) unsynced_since = last_write;
   unsynced = unsealed = true;
   if (options.durability == Durability::kSync) sync_log();
@@ -298,8 +307,10 @@ void DiskThread::Shared::check_space() {
   const Result<SpaceInfo> space = directory.space();
   if (!space) disk_failed("checking free space", space.error());
   const double share = free_share_min * static_cast<double>(space->total_bytes);
-  enough_free =
-      space->free_bytes >= free_bytes_min && static_cast<double>(space->free_bytes) >= share;
+  free_bytes = space->free_bytes;
+  total_bytes = space->total_bytes;
+  reserve_bytes = std::max(free_bytes_min.load(), static_cast<std::uint64_t>(share));
+  enough_free = free_bytes >= reserve_bytes;
   try_spares = true;
   if (enough_free) return;
   if (const Status dropped = wal->drop_past(); !dropped) {
@@ -346,7 +357,9 @@ void DiskThread::Shared::run_job(KeeperJob job) {
   for (;;) {
     const Clock::time_point start = Clock::now();
     background.begin(micros_of(start));
+    base_busy_since = micros_of(start);
     const Status ran = job.run();
+    base_busy_since = 0;
     background.end();
     if (ran) {
       base_has_room = true;
@@ -513,7 +526,32 @@ Durability DiskThread::durability() const { return shared_->options.durability; 
 bool DiskThread::writes_allowed() const {
   return shared_->enough_free && shared_->spares_kept && shared_->base_has_room;
 }
+bool DiskThread::replication_allowed() const { return shared_->wal_has_room; }
+bool DiskThread::deletes_allowed() const { return shared_->wal_has_room; }
 std::uint64_t DiskThread::wal_bytes() const { return shared_->wal_bytes; }
+
+Micros DiskThread::stalled_for() const {
+  const Micros now = micros_of(Clock::now());
+  Micros longest = 0;
+  for (const Micros since : {shared_->wal_busy_since.load(), shared_->base_busy_since.load()}) {
+    if (since != 0) longest = std::max(longest, now - since);
+  }
+  return longest;
+}
+
+std::string DiskThread::space_problem() const {
+  if (writes_allowed()) return {};
+  const Shared& s = *shared_;
+  const std::string text = std::to_string(s.free_bytes) + " bytes are free, and the reserve is " +
+                           std::to_string(s.reserve_bytes) + " bytes (--free-bytes-min)";
+  if (s.reserve_bytes + s.wal_bytes >= s.total_bytes) {
+    return text + "; a volume of " + std::to_string(s.total_bytes) +
+           " bytes can never meet this reserve, so lower it or enlarge the volume";
+  }
+  if (!s.enough_free) return text;
+  return text + (s.base_has_room ? "; a new WAL segment (--wal-segment-bytes) does not fit"
+                                 : "; the pending checkpoint does not fit");
+}
 
 void DiskThread::slow_down(Micros by, Micros lasts) {
   shared_->slow_by = by;

@@ -12,6 +12,7 @@
 
 #include <functional>
 #include <memory>
+#include <string>
 
 #include "core/base.h"
 #include "core/disk.h"
@@ -68,7 +69,15 @@ class DiskThread : public Disk {
 
   Durability durability() const override;
   bool writes_allowed() const override;
+  bool replication_allowed() const override;
+  bool deletes_allowed() const override;
   std::uint64_t wal_bytes() const override;
+
+  // How long the WAL thread or the checkpoint thread has been in its current I/O operation. 0 if
+  // both are idle or waiting for space. A whole checkpoint counts as one operation.
+  Micros stalled_for() const;
+  // Why writes are refused, for operators. Empty if writes_allowed().
+  std::string space_problem() const;
 
   // In place of the options' from the next look at the disk on.
   void set_free_min(std::uint64_t bytes, double share);
