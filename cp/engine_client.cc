@@ -177,6 +177,7 @@ bool Engine::State::answered_at_once(const Request& request, Answer& answer) {
                    std::to_string(all) + " rows";
     }
   } else if (!no) {
+    checkpoint_due = checkpoint_due || applied.index != checkpointed.index;
     out.body = DefragmentResult{};
   }
   answer(no ? refusal(no->reason, no->detail) : std::move(out));
