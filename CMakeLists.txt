@@ -18,6 +18,7 @@ find_program(PROTOC protoc REQUIRED)
 pkg_check_modules(PROTOBUF REQUIRED IMPORTED_TARGET protobuf)
 pkg_check_modules(UV REQUIRED IMPORTED_TARGET libuv)
 pkg_check_modules(LMDB REQUIRED IMPORTED_TARGET lmdb)
+pkg_check_modules(MPFR REQUIRED IMPORTED_TARGET mpfr)
 pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
 pkg_check_modules(EDIT REQUIRED IMPORTED_TARGET libedit)
@@ -40,7 +41,7 @@ function(capstan_library name)
 endfunction()
 
 capstan_library(capstan_core Threads::Threads
-  PRIVATE PkgConfig::LMDB PkgConfig::SODIUM spdlog::spdlog)
+  PRIVATE PkgConfig::LMDB PkgConfig::MPFR PkgConfig::SODIUM spdlog::spdlog)
 capstan_unit(capstan_core data FILES core/data_*.cc)
 capstan_unit(capstan_core storage FILES core/*.cc)
 

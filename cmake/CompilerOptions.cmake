@@ -8,6 +8,10 @@ if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE Release)
 endif()
 
+# Replicas must compute the same bytes on every CPU. By default, compilers for Arm fuse a
+# multiplication with an addition and make char unsigned.
+add_compile_options(-ffp-contract=off -fsigned-char)
+
 # CAPSTAN_ASSERT ignores NDEBUG, so assertions are active in every build type.
 set(CMAKE_CXX_FLAGS_RELEASE "-O2")
 set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1")

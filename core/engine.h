@@ -78,6 +78,9 @@ struct EngineConfig {
   std::uint64_t seed = 0;       // of everything it draws
   // The base cannot be read. Called instead of answering wrongly; must not return.
   std::function<void(const Error&)> base_failed;
+  // The log holds an entry that this version cannot decode. The data is intact, but the process
+  // must exit. The engine applies nothing more if the call returns.
+  std::function<void(const std::string& message)> incompatible;
   // There is work for a turn that begins in so long. Without it the next tick will do.
   std::function<void(Micros delay)> wants_turn;
   // Decides what this node may write and send. Members activate a version at different times, so

@@ -85,7 +85,7 @@ add_dependencies(soak capstan lossy_disk)
 # linked before the regular libraries and replace them.
 if(NOT CAPSTAN_SANITIZE)
   capstan_library(capstan_planted absl::btree
-    PRIVATE PkgConfig::LMDB PkgConfig::SODIUM spdlog::spdlog)
+    PRIVATE PkgConfig::LMDB PkgConfig::MPFR PkgConfig::SODIUM spdlog::spdlog)
   capstan_unit(capstan_planted data FILES ../core/data_*.cc)
   capstan_unit(capstan_planted storage FILES ../core/*.cc)
   capstan_unit(capstan_planted cp FILES ../cp/*.cc)
