@@ -129,6 +129,9 @@ struct MemberChangeRequest {
   bool learner = false;   // added: stays one until somebody promotes it; else it does so by itself
   bool witness = false;   // added: is to vote, and to hold no data
   bool force = false;     // AP, removed: though most of the others do not answer either
+  // Set only by nodes, from cluster version 2. Removal: the member has handed over its data.
+  // Update: the member already uses the address, even if another member is still listed there.
+  bool confirmed = false;
 };
 // There is nothing to do: space comes back by itself.
 struct DefragmentRequest {};
