@@ -167,7 +167,11 @@ class Node:
 
     def serve_flags(self):
         """The flags of `serve`, which `restore-backup` takes too."""
-        flags = [f"--mode={self.cluster.mode}", f"--name={self.name}", f"--listen={self.address}",
+        listen = [f"--listen={self.address}"]
+        if any(flag.startswith("--initial-cluster=") for flag in self.member_flags + self.flags):
+            listen = [f"--listen-client-urls=http://{self.address}",
+                      f"--listen-peer-urls=http://{self.peer_address}"]
+        flags = [f"--mode={self.cluster.mode}", f"--name={self.name}", *listen,
                  f"--data-dir={self.data}", "--wal-segment-bytes=4MiB", "--free-bytes-min=16MiB",
                  "--lab", *self.member_flags, *self.flags]
         return list({flag.split("=")[0]: flag for flag in flags}.values())
@@ -458,6 +462,13 @@ class Cluster:
         nodes = self.running()
         wait_until(lambda: all(node.status()["reachable"] >= len(nodes) for node in nodes),
                    "the nodes to reach each other")
+
+    def wait_voters(self):
+        """Waits until exactly the current members vote in the Raft log."""
+        for node, placement in itertools.product(self.running(), self.placements):
+            if placement.mode == "cp":
+                eventually_equal(lambda: node.status(placement)["voters"], len(self.nodes),
+                                 f"the voters on {node}")
 
     def epoch(self, placement):
         return self.epochs[placement.prefix if placement.is_keyspace else ""]
