@@ -48,6 +48,9 @@ void Engine::State::submit(Request&& request, Answer answer) {
   if (const auto* change = std::get_if<MemberChangeRequest>(&request.body)) {
     return members.change(*change, membership, std::move(answer));
   }
+  if (std::holds_alternative<DefragmentRequest>(request.body) && table.bytes() > 0) {
+    checkpoints_wanted = checkpoints_begun + 1;
+  }
   if (const auto* session = std::get_if<SessionRequest>(&request.body)) {
     return answer_session(*session, std::move(answer));
   }
