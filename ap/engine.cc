@@ -546,6 +546,7 @@ bool Engine::filling() const { return state_->replica.filling(); }
 bool Engine::keeps_back() const { return state_->replica.keeps_back(); }
 
 const Members& Engine::members() const { return state_->members; }
+Members& Engine::members() { return state_->members; }
 
 bool Engine::expires() const { return state_->replica.moments().any(); }
 

@@ -103,6 +103,7 @@ class Engine final : public capstan::Engine {
   void end_waiting(const Refusal& why);
 
   const Members& members() const;
+  Members& members();
   // The cluster is to have a log, too (ap/group.h); and who has a part in it.
   void want_log();
   void use_log();
