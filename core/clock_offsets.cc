@@ -47,8 +47,9 @@ ClockOffsets::Assessment ClockOffsets::assess(Now now) const {
     return 2 * agreeing > std::ssize(clocks);
   };
   const Estimate& median = clocks[(clocks.size() - 1) / 2];
-  if (has_majority({})) return {Verdict::kAgreed, median.offset};
-  return {has_majority(median) ? Verdict::kOutvoted : Verdict::kDisputed, median.offset};
+  const Micros upper = clocks[clocks.size() / 2].offset;
+  if (has_majority({})) return {Verdict::kAgreed, median.offset, upper};
+  return {has_majority(median) ? Verdict::kOutvoted : Verdict::kDisputed, median.offset, upper};
 }
 
 }  // namespace capstan

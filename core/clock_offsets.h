@@ -34,7 +34,8 @@ class ClockOffsets {
   };
   struct Assessment {
     Verdict verdict = Verdict::kUnmeasured;
-    Micros median = 0;  // offset of the median clock; of two, the earlier one
+    Micros median = 0;        // offset of the median clock; of two, the earlier one
+    Micros upper_median = 0;  // of two, the later one
   };
 
   explicit ClockOffsets(Micros max_offset = kDefaultMaxClockOffset) : max_offset_(max_offset) {}
