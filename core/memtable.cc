@@ -197,6 +197,20 @@ void Memtable::each(const std::function<bool(const ChangeRef&)>& visit) const {
   }
 }
 
+void Memtable::list(std::vector<ChangeRef>& out) const {
+  out.reserve(out.size() + rows_.size() + run_.size());
+  const auto add = [&out](const Row& row) {
+    out.push_back({row.space, row.key, row.erased ? std::nullopt : std::optional(row.value())});
+  };
+  for (const Row* row : rows_) add(*row);
+  for (const auto& [key, row] : run_) add(*row);
+}
+
+void Memtable::pin_values() {
+  for (Row* row : rows_) row->capacity = 0;
+  for (const auto& [key, row] : run_) row->capacity = 0;
+}
+
 std::shared_ptr<Memtable> MemtableReuse::take() {
   std::unique_ptr<Memtable> part;
   {

@@ -58,6 +58,11 @@ class Memtable final : public ChangeSource {
   // On any thread, once nobody writes any more.
   void each(const std::function<bool(const ChangeRef&)>& visit) const override;
 
+  // Appends all rows, unsorted. The views last until clear() or, unless pinned, the next set().
+  void list(std::vector<ChangeRef>& out) const;
+  // Makes later writes allocate instead of overwriting the current values.
+  void pin_values();
+
   std::size_t bytes() const { return bytes_; }  // taken from the arena
   // Empty again. Keeps what memory its rows took, and no more.
   void clear();
@@ -83,7 +88,7 @@ class Memtable final : public ChangeSource {
   std::size_t bytes_ = 0;
 
   std::vector<Slot> slots_;
-  std::vector<const Row*> rows_;  // those in slots_, in the order they came
+  std::vector<Row*> rows_;  // those in slots_, in the order they came
   Run run_;
 
   // The loop's own; the keeper never looks.

@@ -20,6 +20,8 @@
 
 namespace capstan {
 
+class TableSnapshot;  // core/table_snapshot.h
+
 class Table {
  public:
   using Frozen = std::shared_ptr<const ChangeSource>;  // Base::commit takes it
@@ -52,6 +54,9 @@ class Table {
   // visitor.
   void scan(Space space, ByteView from, ByteView to, const Visitor& visit) const;
   void scan_back(Space space, ByteView from, ByteView to, const Visitor& visit) const;
+
+  // The current rows, without a checkpoint. The snapshot must not outlive the base.
+  Result<std::unique_ptr<TableSnapshot>> snapshot();
 
   // Hands out the active part and starts a new one; constant time. Not while one is out.
   Frozen freeze();
