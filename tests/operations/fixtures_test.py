@@ -1,0 +1,79 @@
+"""Opens data directories and a backup that release 0.1.0 wrote. See make_fixtures.py."""
+
+import json
+import re
+import tarfile
+
+from cluster import MODES, ROOT_LOGIN, Cluster, case, eventually_equal, main, placements_of
+from make_fixtures import FIXTURES
+from model import Model
+
+
+def unpack(name, cluster):
+    """Gives the nodes their original addresses, and returns the expected state."""
+    with tarfile.open(FIXTURES / f"{name}.tar.xz") as archive:
+        archive.extractall(cluster.directory)
+    manifest = json.loads((cluster.directory / "manifest.json").read_text())
+    for node, port in zip(cluster.nodes, manifest["ports"]):
+        node.port = port
+    cluster.use_current_member_list()
+    model = Model()
+    vars(model).update(manifest["model"])
+    cluster.login = ROOT_LOGIN if "root" in model.users else None
+    return model
+
+
+def check_whole_and_writable(cluster, model):
+    cluster.start()
+    model.verify(cluster)
+    for node in cluster.nodes:
+        repairs = re.findall(r".*(?:impaired|damaged|diverge).*", node.log())
+        assert not repairs, f"{node} did not accept its files: {repairs}"
+        eventually_equal(lambda: node.status().get("cluster_version"), 2, "cluster version 2")
+    model.cluster_version = 2
+    model.write(cluster.nodes[0])
+    cluster.checkpoint()
+    cluster.kill()
+    cluster.start()
+    model.verify(cluster)
+
+
+@case(MODES)
+def cluster_opens(mode):
+    with Cluster(mode, placements_of(mode), start=False) as cluster:
+        check_whole_and_writable(cluster, unpack(mode, cluster))
+
+
+@case(MODES)
+def each_node_has_its_ap_data_without_peers(mode):
+    with Cluster(mode, placements_of(mode), start=False) as cluster:
+        model = unpack(mode, cluster)
+        for node in cluster.nodes:
+            node.start()
+            for placement in cluster.placements:
+                if placement.mode == "ap":
+                    model.verify_placement(node, placement)
+            node.kill()
+
+
+@case(MODES, ["n1", "n3"])
+def one_directory_restores(mode, name):
+    with Cluster(mode, placements_of(mode), size=1, start=False) as cluster:
+        model = unpack(mode, cluster)
+        node = cluster.nodes[0]
+        node.data = cluster.directory / "restored"
+        cluster.run("restore-backup", f"--from-data-dir={name}", *node.serve_flags())
+        check_whole_and_writable(cluster, model)
+
+
+@case
+def backup_restores():
+    with Cluster("cp", placements_of("cp"), start=False) as cluster:
+        model = unpack("backup", cluster)
+        for node in cluster.nodes:
+            cluster.run("restore-backup", "backup", *node.serve_flags())
+        check_whole_and_writable(cluster, model)
+
+
+if __name__ == "__main__":
+    main()

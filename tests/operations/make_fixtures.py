@@ -1,0 +1,59 @@
+"""Writes tests/fixtures/0.1.0/ for fixtures_test.py. PROGRAM must be release 0.1.0 (d47d631).
+
+Each archive holds a data directory per node, or a backup, and the expected state in manifest.json.
+Every store has a checkpoint and later WAL records. n1 shut down gracefully; n2 and n3 were killed.
+"""
+
+import json
+import subprocess
+from pathlib import Path
+
+from cluster import AP_IN_CP, MODES, Cluster, case, main, placements_of
+from model import Model
+
+FIXTURES = Path(__file__).resolve().parent.parent / "fixtures" / "0.1.0"
+
+
+def populated(cluster):
+    assert "cluster_version" not in cluster.nodes[0].status(), "PROGRAM is newer than 0.1.0"
+    model = Model(cluster_version=1)
+    model.populate(cluster)
+    return model
+
+
+def pack(name, cluster, model, files):
+    manifest = {"ports": [node.port for node in cluster.nodes], "model": vars(model)}
+    (cluster.directory / "manifest.json").write_text(json.dumps(manifest))
+    FIXTURES.mkdir(parents=True, exist_ok=True)
+    subprocess.run(["tar", "--create", "--sparse", "--hole-detection=raw", "--sort=name",
+                    "--numeric-owner", "--owner=0", "--group=0", "--use-compress-program=xz -9e",
+                    f"--file={FIXTURES / name}.tar.xz", "manifest.json", *files],
+                   cwd=cluster.directory, check=True)
+
+
+def directories(mode):
+    # A CP node without peers accepts no login, so the backup covers CP authentication.
+    with Cluster(mode, placements_of(mode), auth=mode == "ap") as cluster:
+        model = populated(cluster)
+        cluster.checkpoint()
+        model.write(cluster.nodes[1])
+        model.verify(cluster)
+        cluster.nodes[0].stop()
+        cluster.kill()
+        pack(mode, cluster, model, [node.name for node in cluster.nodes])
+
+
+def backup():
+    with Cluster("cp", placements_of("cp"), auth=True) as cluster:
+        model = populated(cluster)
+        cluster.nodes[0].cli("backup", "backup")
+        # This release omits the keys of AP keyspaces from a backup.
+        model.keys = {key: entry for key, entry in model.keys.items()
+                      if not key.startswith(AP_IN_CP.prefix)}
+        pack("backup", cluster, model, ["backup"])
+
+
+if __name__ == "__main__":
+    case(MODES)(directories)
+    case(backup)
+    main(jobs=3)
