@@ -86,7 +86,8 @@ std::string number(double value) {
   if (value == std::floor(value) && std::abs(value) < 1e15) {
     std::snprintf(text, sizeof text, "%.0f", value);
   } else {
-    std::snprintf(text, sizeof text, "%.9g", value);
+    // Nine digits would round a Unix timestamp to 10 s.
+    std::snprintf(text, sizeof text, "%.*g", std::abs(value) < 1e6 ? 9 : 15, value);
   }
   return text;
 }
