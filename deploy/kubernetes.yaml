@@ -45,7 +45,7 @@ spec:
   replicas: 3
   # OrderedReady would deadlock, because the first CP pod is not ready without its peers.
   podManagementPolicy: Parallel
-  # Mixed-version clusters are unsupported, so a new image must not start a rolling update.
+  # The upgrade script deletes the pods, because it waits for catch-up and takes the leader last.
   updateStrategy: {type: OnDelete}
   selector:
     matchLabels:

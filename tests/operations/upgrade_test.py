@@ -1,0 +1,147 @@
+"""Upgrades clusters under load with deploy/rolling-upgrade.
+
+The cases `from_release` run release 0.1.0 itself (see old_release.py), and are not in the sample.
+In the other cases, PROGRAM with --max-cluster-version=1 is the old version.
+"""
+
+import subprocess
+
+import old_release
+from cluster import (CP_IN_AP, DEADLINE, MODES, PLACEMENTS, Cluster, Node, assert_equal, case,
+                     eventually_equal, main, options, placements_of)
+from load import Load
+from model import Model
+
+SCRIPT = old_release.ROOT / "deploy" / "rolling-upgrade"
+HOLD = ["--max-cluster-version=1"]
+
+
+def rolling_upgrade(cluster, restart, *flags, error=None):
+    """Runs the script with restart(node) as its restart command. Returns the restarted nodes."""
+    env = {"CAPSTAN_USER": ":".join(cluster.login)} if cluster.login else {}
+    command = [SCRIPT, "--endpoints=" + ",".join(node.address for node in cluster.nodes),
+               '--restart=echo "$NODE_NAME $NODE_HOST:$NODE_PORT"; read -r done',
+               f"--timeout={DEADLINE}", *flags]
+    requests = {f"{node} {node.address}\n": node for node in cluster.nodes}
+    output, restarted = "", []
+    with subprocess.Popen(command, env=cluster.environment() | env, stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as script:
+        for line in script.stdout:
+            output += line
+            if node := requests.get(line):
+                restart(node)
+                restarted.append(node)
+                print(file=script.stdin, flush=True)
+    assert script.returncode == (1 if error else 0) and (error or "") in output, output
+    return restarted
+
+
+def install(program, flags):
+    def restart(node):
+        assert_equal(node.stop(), 0)
+        node.program, node.flags = program, flags
+        node.start(wait=False)
+    return restart
+
+
+def versions(cluster):
+    return [node.status().get("cluster_version", 1) for node in cluster.nodes]
+
+
+def upgrade_under_load(mode, auth, old_program, old_flags):
+    old, new = install(old_program, old_flags), install(options.program, [])
+    with Cluster(mode, placements_of(mode), program=old_program, flags=old_flags,
+                 auth=auth) as cluster:
+        model, load = Model(cluster_version=1), Load(cluster.placements)
+        model.populate(cluster)
+        last = cluster.leader(CP_IN_AP if mode == "ap" else None)
+        first, second = cluster.others(last)
+
+        def write_and_verify(*writers):
+            for writer in writers:
+                model.write(writer)
+                model.verify(cluster)
+
+        with load.on(*cluster.nodes):
+            restarted = rolling_upgrade(cluster, new, f"--only={first},{second}")
+            assert_equal(set(restarted), {first, second})
+            write_and_verify(first, last)
+        cluster.checkpoint(first)
+        with load.on(*cluster.nodes):
+            # The old version must read a checkpoint and WAL records of the new one.
+            write_and_verify(second)
+            rolling_upgrade(cluster, old, f"--only={first}")
+            model.verify(cluster)
+            assert_equal(versions(cluster), [1, 1, 1])
+
+            assert_equal(set(rolling_upgrade(cluster, new)), set(cluster.nodes))
+            assert_equal(versions(cluster), [2, 2, 2])
+            assert_equal(last.metrics()["capstan_cluster_version"], 2)
+            model.cluster_version = 2
+            write_and_verify(last)
+
+            old(second)
+            assert_equal(second.wait_exit(), 2)
+            assert "version" in second.log(since_start=True)
+            second.program, second.flags = options.program, []
+            cluster.start()
+        model.verify(cluster)
+        load.verify(cluster)
+        print("background writes:", {x: load.count(x) for x in ("ok", "failed", "unknown")})
+
+
+@case(MODES)
+def from_version_1(mode):
+    upgrade_under_load(mode, mode == "cp", options.program, HOLD)
+
+
+@case(MODES, ["no_auth", "auth"], sample=lambda *_: False)
+def from_release(mode, auth):
+    upgrade_under_load(mode, auth == "auth", old_release.program(), [])
+
+
+@case
+def script_handles_a_witness():
+    with Cluster("cp", flags=["--witness=n3"], start=False) as cluster:
+        cluster.start(wait=False)
+        cluster.wait_ready(*cluster.nodes[:2])
+        cluster.nodes[0].cli("keyspace", "create", "a/", "--mode=ap")
+        assert_equal(set(rolling_upgrade(cluster, Node.restart)), set(cluster.nodes))
+
+
+@case
+def script_refuses_wrong_arguments():
+    with Cluster("cp", auth=True) as cluster:
+        for flag, error in [(f"--endpoints={cluster.nodes[0].address}", "list every member"),
+                            ("--only=n9", "no member: n9"), ("--restart=exit 3", "code 3")]:
+            assert_equal(rolling_upgrade(cluster, None, flag, error=error), [])
+        for cluster.login in (None, ("root", "wrong")):
+            assert_equal(rolling_upgrade(cluster, None, error="CAPSTAN_USER"), [])
+
+
+@case
+def script_stops_at_the_first_problem():
+    with Cluster("ap") as cluster:
+        for restart, error, count in [(lambda _: None, "n1 still runs the same process", 1),
+                                      (Node.stop, "n1 does not answer", 1),
+                                      (None, "does not answer", 0)]:
+            assert_equal(len(rolling_upgrade(cluster, restart, "--timeout=2", error=error)), count)
+
+
+@case([placement for placement in PLACEMENTS if placement.is_keyspace])
+def script_waits_for_a_lagging_member(placement):
+    with Cluster.of(placement) as cluster:
+        writer = cluster.leader(placement) if placement.mode == "cp" else cluster.nodes[0]
+        leader = cluster.leader() if cluster.mode == "cp" else writer
+        lagging = cluster.others(writer, leader)[0]
+        for node in cluster.others(lagging):  # heartbeats still arrive
+            node.lab("loss", to=[lagging.name], loss_percent=100, above_bytes=10_000)
+        key = placement.prefix + "large"
+        writer.redis("SET", key, "x" * 100_000)
+        assert_equal(rolling_upgrade(cluster, None, "--timeout=1", error=lagging.name), [])
+        cluster.heal()
+        eventually_equal(lambda: lagging.redis("STRLEN", key), 100_000)
+
+
+if __name__ == "__main__":
+    main()
