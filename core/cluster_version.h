@@ -14,4 +14,17 @@ enum class ClusterVersion : std::uint8_t {
   kNewest = k2,
 };
 
+struct NodeVersions {
+  ClusterVersion supported = ClusterVersion::k1;
+  ClusterVersion active = ClusterVersion::k1;
+  friend bool operator==(const NodeVersions&, const NodeVersions&) = default;
+};
+
+// Whether each of two nodes can read what the other one sends.
+constexpr bool compatible(NodeVersions a, NodeVersions b) {
+  return a.active <= b.supported && b.active <= a.supported;
+}
+
+constexpr int number_of(ClusterVersion version) { return static_cast<int>(version); }
+
 }  // namespace capstan

@@ -10,9 +10,11 @@ namespace capstan {
 namespace {
 
 //   magic (8)  version (4)  mode (1)  cluster (8)  node (8)  incarnation (4)  name: varint size,
-//   bytes  member (8)  token hash (8)  checksum: XXH3-64 of all before it (8)
+//   bytes  member (8)  token hash (8)  cluster version (1)  checksum: XXH3-64 of all before it (8)
 constexpr ByteView kMagic = "capstanI";
-constexpr std::uint32_t kVersion = 2;
+constexpr std::uint32_t kVersion = 3;
+// Ends with the token hash. It is written at cluster version 1, so that a downgrade can read it.
+constexpr std::uint32_t kVersionOfFirstRelease = 2;
 constexpr std::uint32_t kVersionOfNames = 1;  // ends with the name
 constexpr std::size_t kBytesMax = 4096;
 constexpr const char* kName = "identity";
@@ -20,7 +22,8 @@ constexpr const char* kTemporary = "identity.tmp";
 
 std::string encoded(const Identity& identity) {
   std::string out(kMagic);
-  put_u32(out, kVersion);
+  const bool upgraded = identity.cluster_version > ClusterVersion::k1;
+  put_u32(out, upgraded ? kVersion : kVersionOfFirstRelease);
   put_u8(out, static_cast<std::uint8_t>(identity.mode));
   put_u64(out, identity.cluster.value);
   put_u64(out, identity.node.value);
@@ -28,6 +31,7 @@ std::string encoded(const Identity& identity) {
   put_bytes(out, identity.name);
   put_u64(out, identity.member.value);
   put_u64(out, identity.token_hash);
+  if (upgraded) put_u8(out, static_cast<std::uint8_t>(identity.cluster_version));
   put_u64(out, xxh3(out));
   return out;
 }
@@ -65,7 +69,8 @@ Result<Identity> decoded(ByteView bytes) {
     identity.member = {reader.u64()};
     identity.token_hash = reader.u64();
   }
-  if (!reader.done()) return rotten();
+  if (version > kVersionOfFirstRelease) identity.cluster_version = ClusterVersion{reader.u8()};
+  if (!reader.done() || identity.cluster_version < ClusterVersion::k1) return rotten();
   return identity;
 }
 
@@ -102,6 +107,14 @@ Status check_identity(const Identity& have, const IdentityWanted& want, const st
                 "the data directory " + path + " " + what +
                     "; use the original configuration, or give this node another --data-dir");
   };
+  if (have.cluster_version > want.max_cluster_version) {
+    return fail(ErrorCode::kMismatch,
+                "the data directory " + path + " uses cluster version " +
+                    std::to_string(number_of(have.cluster_version)) +
+                    ", but this node supports up to " +
+                    std::to_string(number_of(want.max_cluster_version)) +
+                    "; upgrade capstan or raise --max-cluster-version");
+  }
   if (have.mode != want.mode) {
     return mismatch("was created with --mode=" + std::string(to_text(have.mode)) +
                     ", but this node was started with --mode=" + std::string(to_text(want.mode)));

@@ -7,6 +7,7 @@
 
 #include <string>
 
+#include "core/cluster_version.h"
 #include "core/file.h"
 #include "core/result.h"
 #include "core/types.h"
@@ -21,6 +22,7 @@ struct Identity {
   Incarnation incarnation = 0;   // of the last start; 0: never started
   MemberId member;               // 0: written by a build whose member ids followed from the names
   std::uint64_t token_hash = 0;  // of the cluster's token; with `member`
+  ClusterVersion cluster_version = ClusterVersion::k1;  // the highest that was activated
   friend bool operator==(const Identity&, const Identity&) = default;
 };
 
@@ -37,6 +39,7 @@ struct IdentityWanted {
   std::string cluster_text = {};  // the member list, for the sentence; may be empty
   MemberId member = {};
   std::uint64_t token_hash = 0;
+  ClusterVersion max_cluster_version = ClusterVersion::kNewest;
 };
 // kMismatch with a sentence that names both sides and the way out. `path` is for the sentence. The
 // members of a cluster change, so the list is not compared here, but in what the disk knows of it.

@@ -264,6 +264,7 @@ struct StatusResult {
   std::uint64_t reads = 0, writes = 0, refused = 0, unknown = 0;
   Micros half_within = 0, most_within = 0;
   std::vector<std::string> errors;  // alarms and notes, as sentences
+  int cluster_version = 1, max_cluster_version = 1;  // active, and supported by this node
 };
 struct MembersResult {
   std::vector<PeerStatus> members;

@@ -34,6 +34,8 @@ std::string_view to_text(FrameKind kind) {
       return "pong";
     case FrameKind::kCopy:
       return "copy";
+    case FrameKind::kVersion:
+      return "version";
     case FrameKind::kCp:
       return "cp";
     case FrameKind::kAp:

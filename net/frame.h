@@ -32,6 +32,7 @@ enum class FrameKind : std::uint8_t {
   kPing = 4,
   kPong = 5,
   kCopy = 6,  // rows of a base, for who asked for a copy; empty: that was all
+  kVersion = 7,  // the sender has activated a newer cluster version
   // the engines', opaque here
   kCp = 16,
   kAp = 17,

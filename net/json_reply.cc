@@ -239,6 +239,8 @@ void put(Json& to, const BoxedStatus& boxed) {
                   {"vector", s.vector_text},
                   {"digest", s.digest_text},
                   {"divergence_alarm", s.divergence_alarm},
+                  {"cluster_version", s.cluster_version},
+                  {"max_cluster_version", s.max_cluster_version},
                   {"returned", s.returned},
                   {"sync_bytes_in", s.sync_bytes_in},
                   {"sync_bytes_out", s.sync_bytes_out},

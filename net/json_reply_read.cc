@@ -162,6 +162,8 @@ StatusResult status_of(const Json& json) {
   from.take("vector", s.vector_text);
   from.take("digest", s.digest_text);
   from.take("divergence_alarm", s.divergence_alarm);
+  from.take("cluster_version", s.cluster_version);
+  from.take("max_cluster_version", s.max_cluster_version);
   from.take("returned", s.returned);
   from.take("sync_bytes_in", s.sync_bytes_in);
   from.take("sync_bytes_out", s.sync_bytes_out);

@@ -2,7 +2,9 @@
 #include <cstdlib>
 #include <utility>
 
+#include "core/coding.h"
 #include "core/trace.h"
+#include "net/peer_clock.h"
 #include "net/peer_state.h"
 #include "net/tls_refusal.h"
 
@@ -34,7 +36,9 @@ Hello PeerTransport::State::hello_to(MemberId to, bool knock) const {
               .formed = options.formed,
               .address = {},
               .known = {},
-              .witness = {}};
+              .witness = {},
+              .versions = options.versions,
+              .wall = Loop::clock().wall};
   for (const PeerAddress& member : options.members) {
     const std::string at = member.host + ':' + std::to_string(member.port);
     if (member.id == options.self) hello.address = at;
@@ -135,6 +139,8 @@ void PeerTransport::State::greeted_by_dialler(Link& link, const Hello& theirs) {
     return refuse(link, theirs.name, *why);
   }
   link.node = theirs.node;
+  link.versions = theirs.versions;
+  link.exchanges_clocks = theirs.wall != 0;
   heard_of(*peer, theirs);
   link.stage = Link::Stage::kGreeted;
   send_own(*peer, link, FrameKind::kHello, encode_hello(hello_to(peer->address.id, false)));
@@ -159,7 +165,12 @@ void PeerTransport::State::greeted_by_acceptor(Link& link, Peer& peer, const Hel
   heard_of(peer, theirs);
   if (!peer.ours_to_dial) return drop(link);  // our knock was heard
   link.node = theirs.node;
-  send_own(peer, link, FrameKind::kGo, {});
+  link.versions = theirs.versions;
+  link.exchanges_clocks = theirs.wall != 0;
+  link.clock_offset = measured_clock_offset(theirs.wall, link.opened, Loop::clock());
+  std::string wall;
+  put_u64(wall, static_cast<std::uint64_t>(Loop::clock().wall));
+  send_own(peer, link, FrameKind::kGo, std::move(wall));
   adopt(peer, take(link));
 }
 
@@ -213,6 +224,8 @@ void PeerTransport::State::adopt(Peer& peer, std::unique_ptr<Link> link) {
   peer.rests_from = now() + kSecond;
   trace(Level::kInfo, "peer_connected", peer.address.name + " is connected",
         {{"peer", peer.address.name}, {"address", peer.link->remote()}});
+  events.on_versions(peer.address.id, peer.link->versions);
+  if (peer.link->clock_offset) events.on_clock_offset(peer.address.id, *peer.link->clock_offset);
   events.on_connected(peer.address.id, peer.link->node);
 }
 

@@ -42,12 +42,16 @@ std::string encode_hello(const Hello& hello) {
   put_bytes(out, hello.witness);
   const auto known_witness = std::ranges::find(hello.known, true, &KnownMember::witness);
   put_u64(out, known_witness == hello.known.end() ? 0 : known_witness->id.value);
+  put_u8(out, static_cast<std::uint8_t>(hello.versions.supported));
+  put_u8(out, static_cast<std::uint8_t>(hello.versions.active));
+  put_u64(out, static_cast<std::uint64_t>(hello.wall));
   return out;
 }
 
 Result<Hello> decode_hello(ByteView payload) {
   Reader in(payload);
   Hello hello;
+  hello.versions = {};
   hello.format = in.u32();
   hello.knock = in.u8() != 0;
   hello.mode = static_cast<Mode>(in.u8());
@@ -89,6 +93,11 @@ Result<Hello> decode_hello(ByteView payload) {
     const MemberId witness{in.u64()};
     for (KnownMember& member : hello.known) member.witness = witness && member.id == witness;
   }
+  if (in.ok() && !in.done()) {  // version 0.1.0 ends here
+    hello.versions.supported = ClusterVersion{in.u8()};
+    hello.versions.active = ClusterVersion{in.u8()};
+    hello.wall = static_cast<Micros>(in.u64());
+  }
   // What a later format adds behind is not for us.
   if (!in.ok()) return fail(ErrorCode::kMalformed, "malformed handshake");
   return hello;
@@ -129,6 +138,15 @@ std::optional<std::string> mismatch(const Hello& ours, const Hello& theirs) {
   if (theirs.mode != ours.mode) {
     return them + " was started with --mode=" + std::string(to_text(theirs.mode)) + ", " + us +
            " with --mode=" + std::string(to_text(ours.mode)) + ": give every node the same --mode";
+  }
+  if (!compatible(ours.versions, theirs.versions)) {
+    const bool we_are_newer = ours.versions.active > theirs.versions.supported;
+    const Hello& newer = we_are_newer ? ours : theirs;
+    const Hello& older = we_are_newer ? theirs : ours;
+    return newer.name + " uses cluster version " +
+           std::to_string(number_of(newer.versions.active)) + ", but " + older.name +
+           " supports up to " + std::to_string(number_of(older.versions.supported)) + ": upgrade " +
+           older.name + " or raise its --max-cluster-version";
   }
   if (theirs.asks) return std::nullopt;
   const bool lists_hold = theirs.cluster != ours.cluster || !(theirs.formed || ours.formed);

@@ -11,7 +11,9 @@
 #include <string>
 #include <vector>
 
+#include "core/cluster_version.h"
 #include "core/result.h"
+#include "core/time.h"
 #include "core/types.h"
 
 namespace capstan::net {
@@ -55,6 +57,8 @@ struct Hello {
   bool copies = false;
   std::vector<KnownMember> known = {};
   std::string witness = {};  // which of `members`; empty: none
+  NodeVersions versions = {.supported = ClusterVersion::kNewest};
+  Micros wall = 0;  // the sender's wall clock; 0 from version 0.1.0
 };
 
 // A peer's words as they may be shown: at most `size_max` bytes, nothing a terminal would obey.

@@ -95,6 +95,8 @@ struct PeerTransport::State final : LinkUser {
   void attempt_ended(Peer& peer, Link& link, CloseReason why, const std::string& text);
   void hello_frame(Link& link, const Frame& frame, std::size_t bytes);
   void frame_of_link(Peer& peer, const Frame& frame);
+  void version_frame(Link& link, const Frame& frame);
+  void answer_ping(Peer& peer, ByteView payload);
   void send_own(Peer& peer, Link& link, FrameKind kind, std::string payload);
   void transmit(Peer& peer, Link& link, FrameKind kind, std::string payload);
   void send_held();

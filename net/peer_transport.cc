@@ -6,6 +6,7 @@
 #include "core/check.h"
 #include "core/coding.h"
 #include "core/trace.h"
+#include "net/peer_clock.h"
 #include "net/peer_state.h"
 
 namespace capstan::net {
@@ -101,6 +102,8 @@ void PeerTransport::set_members(const std::vector<PeerAddress>& members,
 
 void PeerTransport::set_formed() { state_->options.formed = true; }
 
+void PeerTransport::activate(ClusterVersion version) { state_->options.versions.active = version; }
+
 // ---- Links --------------------------------------------------------------------------------------
 
 void PeerTransport::State::link_frame(Link& link, const Frame& frame, std::size_t bytes) {
@@ -108,6 +111,11 @@ void PeerTransport::State::link_frame(Link& link, const Frame& frame, std::size_
   if (link.stage == Link::Stage::kGives) return;
   Peer* peer = find(link.peer);
   CAPSTAN_ASSERT(peer != nullptr);
+  // The peer announces a version only once, so injected faults must not drop this frame.
+  if (frame.kind == FrameKind::kVersion && link.stage == Link::Stage::kUp &&
+      frame.cluster == options.cluster) {
+    return version_frame(link, frame);
+  }
   if (deaf_to(link.peer)) {
     ++peer->counts.dropped_by_fault_in;
     return;
@@ -136,6 +144,8 @@ void PeerTransport::State::link_frame(Link& link, const Frame& frame, std::size_
     return say_mismatch(peer->address.name, sentence);
   }
   if (link.stage == Link::Stage::kGreeted && frame.kind == FrameKind::kGo) {
+    const auto wall = static_cast<Micros>(Reader(frame.payload).u64());
+    link.clock_offset = measured_clock_offset(wall, link.opened, Loop::clock());
     return adopt(*peer, take(link));
   }
   link_bad(link, Error{ErrorCode::kMalformed,
@@ -162,14 +172,47 @@ void PeerTransport::State::hello_frame(Link& link, const Frame& frame, std::size
   greeted_by_dialler(link, *theirs);
 }
 
+void PeerTransport::State::version_frame(Link& link, const Frame& frame) {
+  Reader in(frame.payload);
+  link.versions.active = std::max(link.versions.active, ClusterVersion{in.u8()});
+  if (!in.ok() || !compatible(options.versions, link.versions)) {
+    return link_bad(link, Error{ErrorCode::kMismatch, "unsupported cluster version"});
+  }
+  events.on_versions(link.peer, link.versions);
+}
+
+void PeerTransport::State::answer_ping(Peer& peer, ByteView payload) {
+  Link& link = *peer.link;
+  Reader in(payload);
+  std::string pong;
+  put_u64(pong, in.u64());
+  if (link.exchanges_clocks) {
+    const Now clock = Loop::clock();
+    put_u64(pong, static_cast<std::uint64_t>(clock.wall));
+    // A ping gives no bound on its delay. If it suggests that a clock was stepped, measure now.
+    const auto hint = measured_clock_offset(static_cast<Micros>(in.u64()), clock.monotonic, clock);
+    if (hint && std::abs(*hint - link.clock_offset.value_or(0)) > options.election_timeout) {
+      peer.next_ping = std::min(peer.next_ping, now() + options.heartbeat_interval);
+    }
+  }
+  send_own(peer, link, FrameKind::kPong, std::move(pong));
+}
+
 void PeerTransport::State::frame_of_link(Peer& peer, const Frame& frame) {
   switch (frame.kind) {
     case FrameKind::kPing:
-      return send_own(peer, *peer.link, FrameKind::kPong, std::string(frame.payload));
+      return answer_ping(peer, frame.payload);
     case FrameKind::kPong: {
       Reader in(frame.payload);
-      const Micros took = Loop::clock().monotonic - static_cast<Micros>(in.u64());
-      if (!in.done() || took < 0) return;
+      const Now clock = Loop::clock();
+      const auto asked = static_cast<Micros>(in.u64());
+      const Micros wall = peer.link->exchanges_clocks ? static_cast<Micros>(in.u64()) : 0;
+      if (!in.done() || asked < 0 || asked > clock.monotonic) return;
+      if (const auto offset = measured_clock_offset(wall, asked, clock)) {
+        peer.link->clock_offset = offset;
+        events.on_clock_offset(peer.address.id, *offset);
+      }
+      const Micros took = clock.monotonic - asked;
       Micros& smooth = peer.seen.round_trip;
       smooth = smooth < 0 ? took : smooth + (took - smooth) / 8;
       return;
@@ -221,6 +264,11 @@ void PeerTransport::State::transmit(Peer& peer, Link& link, FrameKind kind, std:
   if (mute_to(peer.address.id)) {
     ++peer.counts.dropped_by_fault_out;
     return;
+  }
+  if (link.stage == Link::Stage::kUp && link.announced < options.versions.active) {
+    if (!compatible(options.versions, link.versions)) return;  // the next tick closes the link
+    link.announced = options.versions.active;
+    link.send(FrameKind::kVersion, options.cluster, {static_cast<char>(link.announced)});
   }
   KindCounts& counts = peer.counts.kinds[static_cast<std::size_t>(kind)];
   ++counts.frames_out;
@@ -330,6 +378,9 @@ void PeerTransport::State::tick_peer(Peer& peer) {
   if (peer.link && peer.link->ended_unseen && !deaf_to(peer.address.id)) {
     lose(peer, peer.link->end_text);
   }
+  if (peer.link && !compatible(options.versions, peer.link->versions)) {
+    lose(peer, "it does not support the cluster version");
+  }
   const Micros silence_max = options.election_timeout * (rests(peer) ? kRestSilence : 1);
   if (peer.link && now() - peer.silent_since > in_turn(silence_max)) {
     lose(peer, "no messages received for " + millis(now() - peer.silent_since));
@@ -346,6 +397,9 @@ void PeerTransport::State::tick_peer(Peer& peer) {
     peer.next_ping = now() + kMeasureFactor * interval;
     std::string sent_at;
     put_u64(sent_at, static_cast<std::uint64_t>(Loop::clock().monotonic));
+    if (peer.link->exchanges_clocks) {
+      put_u64(sent_at, static_cast<std::uint64_t>(Loop::clock().wall));
+    }
     send_own(peer, *peer.link, FrameKind::kPing, std::move(sent_at));
   }
 }
@@ -355,7 +409,12 @@ void PeerTransport::State::spoke(Peer& peer, Micros& before) {
   const Micros since = now() - std::exchange(before, now());
   if (since >= options.heartbeat_interval * (kRestIntervals - 2)) return;
   // Until now nobody had to say anything within E.
-  if (rests(peer)) peer.silent_since = now();
+  if (rests(peer)) {
+    peer.silent_since = now();
+    // A busy link sends no idle pings, but the clock offset must stay current.
+    peer.next_ping =
+        std::min(peer.next_ping, now() + kMeasureFactor * in_turn(options.heartbeat_interval));
+  }
   peer.rests_from = now() + kSecond;
 }
 

@@ -40,6 +40,7 @@
 #include <vector>
 
 #include "core/backup.h"
+#include "core/cluster_version.h"
 #include "core/limits.h"
 #include "core/result.h"
 #include "core/time.h"
@@ -79,6 +80,7 @@ struct PeerOptions {
   Micros election_timeout = kElectionTimeout;  // E
   Micros redial_interval = kRedialInterval;
   std::size_t queue_bytes_max = kPeerQueueBytesMax;  // per link
+  NodeVersions versions = {};
 };
 
 class PeerEvents {
@@ -95,6 +97,10 @@ class PeerEvents {
   virtual void on_mismatch(const std::string& name, const std::string& sentence) {
     (void)name, (void)sentence;
   }
+  // Called before on_connected(), and before the first frame that needs a newer version.
+  virtual void on_versions(MemberId /*peer*/, NodeVersions /*versions*/) {}
+  // The peer's wall clock minus this node's. Network delay can only move it towards zero.
+  virtual void on_clock_offset(MemberId /*peer*/, Micros /*offset*/) {}
   // A node that is to join asks for a copy of the base. Null: there is none to give.
   virtual std::unique_ptr<BackupStream> on_copy_asked() { return nullptr; }
 };
@@ -144,6 +150,9 @@ class PeerTransport {
   void set_members(const std::vector<PeerAddress>& members, std::vector<MemberId> removed);
   // From now on the cluster keeps its list itself.
   void set_formed();
+  // Peers learn the version before any later frame. A peer that does not support it receives no
+  // more frames and is disconnected.
+  void activate(ClusterVersion version);
 
   PeerState state(MemberId peer) const;
   // Of one peer, over all its connections; of all together with MemberId{}.

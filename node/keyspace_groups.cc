@@ -30,67 +30,31 @@ Epoch group_of(const KeyspaceRule& rule) {
 
 }  // namespace
 
-KeyspaceGroups::KeyspaceGroups(const EngineConfig& config, cp::Engine& log, ap::Engine* own,
-                               Stores& stores, ap::Sender& sender, Submit again)
+KeyspaceGroups::KeyspaceGroups(const EngineConfig& config, GroupTable& table, Stores& stores,
+                               Submit again)
     : config_(config),
-      log_(log),
-      own_(own),
+      log_(*table.find(kLogStore)->cp()),
+      own_(table.default_group().ap()),
       stores_(stores),
-      sender_(sender),
+      table_(table),
       again_(std::move(again)) {}
 
 KeyspaceGroups::~KeyspaceGroups() = default;
 
-void KeyspaceGroups::begin_turn(Now now) {
-  now_ = now;
-  for (Over& over : over_) {
-    if (over.group.engine) over.group.engine->begin_turn(now);
-  }
-  for (auto& [epoch, group] : groups_) {
-    if (group.engine) group.engine->begin_turn(now);
-  }
-}
+void KeyspaceGroups::begin_turn(Now now) { now_ = now; }
 
 void KeyspaceGroups::tick() {
   if (++ticks_ % kLookTicks == 0) look_after_members();
   give_up_waiting();
-  for (Over& over : over_) {
-    if (over.group.engine) over.group.engine->tick();
-  }
-  for (auto& [epoch, group] : groups_) {
-    if (group.engine) group.engine->tick();
-  }
-}
-
-void KeyspaceGroups::receive(MemberId from, ap::Message message) {
-  if (ap::Engine* engine = find(message.epoch)) engine->receive(from, std::move(message));
-}
-
-void KeyspaceGroups::peer_connected(MemberId peer) {
-  for (auto& [epoch, group] : groups_) {
-    if (group.engine) group.engine->peer_connected(peer);
-  }
-}
-
-void KeyspaceGroups::peer_disconnected(MemberId peer) {
-  for (auto& [epoch, group] : groups_) {
-    if (group.engine) group.engine->peer_disconnected(peer);
-  }
 }
 
 void KeyspaceGroups::end_turn() {
   follow();
-  for (Over& over : over_) {
-    if (over.group.engine) over.group.engine->end_turn();
-  }
   if (!stopping_) settle_orphans();
   if (!over_.empty()) let_go();
   for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
     const auto group = groups_.find(group_of(rule));
     if (group != groups_.end() && group->second.change && !stopping_) advance(rule, group->second);
-  }
-  for (auto& [epoch, group] : groups_) {
-    if (group.engine) group.engine->end_turn();
   }
 }
 
@@ -98,7 +62,7 @@ ap::Engine* KeyspaceGroups::find(Epoch epoch) const {
   if (own_ != nullptr && epoch == config_.epoch) return own_;
   const auto at = groups_.find(epoch);
   if (at == groups_.end()) return nullptr;
-  return at->second.within ? find(at->second.within) : at->second.engine.get();
+  return at->second.within ? find(at->second.within) : at->second.engine;
 }
 
 bool KeyspaceGroups::serves(Epoch epoch) const {
@@ -223,9 +187,10 @@ void KeyspaceGroups::follow() {
 }
 
 void KeyspaceGroups::end(Group group, Epoch epoch) {
-  ap::Engine* engine = group.within ? find(group.within) : group.engine.get();
+  ap::Engine* engine = group.within ? find(group.within) : group.engine;
   if (engine != nullptr) {
     if (!group.within) {
+      table_.retire(epoch);
       engine->end_waiting({Reason::kWrongEpoch,
                            "refused: the keyspace switched mode or was dropped. Not applied."});
     }
@@ -266,7 +231,9 @@ void KeyspaceGroups::tell_rules() {
 // Of what is over, once nobody waits for an answer of it any more.
 void KeyspaceGroups::let_go() {
   std::erase_if(over_, [this](const Over& over) {
-    return !over.owes_log && !over.opens && has_answered(over);
+    if (over.owes_log || over.opens || !has_answered(over)) return false;
+    table_.erase(over.epoch);
+    return true;
   });
   std::vector<Epoch> present{kLogStore};
   for (const auto& [epoch, group] : groups_) present.push_back(epoch);
@@ -298,29 +265,15 @@ void KeyspaceGroups::opened(const KeyspaceRule& rule, std::unique_ptr<Store> sto
 void KeyspaceGroups::begin(Group& group, const KeyspaceRule& rule) {
   group.takes_over.reset();
   group.began = ap::Beginning::found_in(group.store->base());
-  group.engine = engine_on(*group.store, rule);
+  group.engine = table_.start(rule.epoch, config_of(rule), std::move(group.store)).ap();
   tell_rules();
-  for (const Member& member : log_.linked()) {
-    if (log_.raft().connected(member.id)) group.engine->peer_connected(member.id);
-  }
   trace(Level::kInfo, "keyspace",
         config_.name + " opened keyspace \"" + rule.prefix + "\" in AP mode, epoch " +
             std::to_string(rule.epoch.value));
 }
 
-std::unique_ptr<ap::Engine> KeyspaceGroups::engine_on(Store& store, const KeyspaceRule& rule) {
-  Recovered recovered = std::move(store.recovered);
-  auto engine = std::make_unique<ap::Engine>(config_of(rule, store), store.base(), store.disk(),
-                                             sender_, std::move(recovered));
-  engine->begin_turn(now_);
-  return engine;
-}
-
-EngineConfig KeyspaceGroups::config_of(const KeyspaceRule& rule, const Store& store) const {
+EngineConfig KeyspaceGroups::config_of(const KeyspaceRule& rule) const {
   EngineConfig config = config_;
-  config.node = store.node;
-  config.incarnation = store.incarnation;
-  config.epoch = rule.epoch;
   if (config.users == nullptr) config.users = own_ != nullptr ? &own_->users() : &log_.auth();
   config.seed += rule.epoch.value;
   config.joins = std::ranges::find(rule.founders, config.self) == rule.founders.end();
@@ -397,8 +350,8 @@ void KeyspaceGroups::opened_over(KeyspaceRule rule, std::unique_ptr<Store> store
   over->opens = false;
   if (!over->owes_log) return;
   rule.founders = {config_.self};  // it speaks with nobody
-  over->group.store = std::move(store);
-  over->group.engine = engine_on(*over->group.store, rule);
+  over->group.engine = table_.start(rule.epoch, config_of(rule), std::move(store)).ap();
+  table_.retire(rule.epoch);
 }
 
 void KeyspaceGroups::settle_orphans() {
@@ -408,7 +361,7 @@ void KeyspaceGroups::settle_orphans() {
     if (orphans == orphans_.end()) continue;
     const auto over = std::ranges::find(over_, rule.proof.from, &Over::epoch);
     const bool tells = over != over_.end() && over->owes_log && !over->opens && has_answered(*over);
-    if (tells && orphans->second.tell(rule, over->group.engine.get()) && config_.wants_turn) {
+    if (tells && orphans->second.tell(rule, over->group.engine) && config_.wants_turn) {
       config_.wants_turn(kRests);
     }
     orphans->second.lead(rule);
@@ -417,28 +370,15 @@ void KeyspaceGroups::settle_orphans() {
 
 // ---- The end ------------------------------------------------------------------------------------
 
-void KeyspaceGroups::stop(std::move_only_function<void()> done) {
+void KeyspaceGroups::stop() {
   stopping_ = true;
-  struct Left {
-    std::size_t count = 1;
-    std::move_only_function<void()> done;
-    void one() {
-      if (--count == 0) done();
-    }
-  };
-  auto left = std::make_shared<Left>();
-  left->done = std::move(done);
   for (auto& [epoch, group] : groups_) {
     for (Waiting& one : std::exchange(group.waiting, {})) {
       one.answer(refused(
           Reason::kShuttingDown,
           "refused: " + config_.name + " is shutting down. Not applied; use another node."));
     }
-    if (!group.engine) continue;
-    ++left->count;
-    group.engine->stop([left] { left->one(); });
   }
-  left->one();
 }
 
 }  // namespace capstan::node

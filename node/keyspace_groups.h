@@ -4,7 +4,6 @@
 //
 //   rules in the log ─► follow() ─► Stores::open() ─► engine, one an epoch; of a keyspace that is
 //                                                     to leave the log before it does
-//   ap::Message ── its epoch ──────────────────────► engine
 //
 // What is asked before it can be answered waits a moment: until the store is open and holds what
 // the keyspace began with, or until a change of mode is over. Driven in turns, as the engines are.
@@ -24,6 +23,7 @@
 #include "core/engine.h"
 #include "core/keyspace.h"
 #include "cp/engine.h"
+#include "node/group_table.h"
 #include "node/mode_switch.h"
 #include "node/orphans.h"
 #include "node/part_copy.h"
@@ -35,19 +35,14 @@ namespace capstan::node {
 
 class KeyspaceGroups {
  public:
-  // `config` is that of the node's own engine; `own` is that engine, where it is in AP mode: the
-  // group of all keys that no keyspace names. All outlive this.
+  // `config` is that of the default group. `table` must contain the CP group. All outlive this.
   // `again` takes requests whose keyspace has left these groups while they waited.
   using Submit = std::function<void(Request&&, Answer)>;
-  KeyspaceGroups(const EngineConfig& config, cp::Engine& log, ap::Engine* own, Stores& stores,
-                 ap::Sender& sender, Submit again);
+  KeyspaceGroups(const EngineConfig& config, GroupTable& table, Stores& stores, Submit again);
   ~KeyspaceGroups();
 
   void begin_turn(Now now);
   void tick();
-  void receive(MemberId from, ap::Message message);
-  void peer_connected(MemberId peer);
-  void peer_disconnected(MemberId peer);
   void end_turn();
 
   void submit(const KeyspaceRule& rule, Request&& request, Answer answer);
@@ -60,15 +55,15 @@ class KeyspaceGroups {
   // Has it all that it began with, and let in who waited for that?
   bool serves(Epoch epoch) const;
 
-  // `done` once each has left a clean mark.
-  void stop(std::move_only_function<void()> done);
+  // Refuses the requests that are waiting.
+  void stop();
 
  private:
   struct Group {
-    std::unique_ptr<Store> store;          // outlives the engine
+    std::unique_ptr<Store> store;          // until the table takes it
     std::unique_ptr<TakeOver> takes_over;  // before there is an engine, and then no more
     std::optional<std::string> began;      // with what, of ap/beginning.h
-    std::unique_ptr<ap::Engine> engine;
+    ap::Engine* engine = nullptr;          // owned by the table
     // Of a part of another group, and of what has left that: its epoch. Nothing here is its own.
     Epoch within = {};
     PartCopy part = {};
@@ -82,12 +77,11 @@ class KeyspaceGroups {
   void open(const KeyspaceRule& rule);
   void opened(const KeyspaceRule& rule, std::unique_ptr<Store> store);
   void begin(Group& group, const KeyspaceRule& rule);
-  std::unique_ptr<ap::Engine> engine_on(Store& store, const KeyspaceRule& rule);
   void end(Group group, Epoch epoch);
   void tell_rules();
   bool serves(const Request& request, const KeyspaceRule& rule) const;
   std::optional<CopyReport> copy_in(Group& group, const KeyspaceRule& rule) const;
-  EngineConfig config_of(const KeyspaceRule& rule, const Store& store) const;
+  EngineConfig config_of(const KeyspaceRule& rule) const;
   void look_after_members();
   void advance(const KeyspaceRule& rule, Group& group);
   void give(const KeyspaceRule& rule, Request&& request, Answer answer);
@@ -98,7 +92,7 @@ class KeyspaceGroups {
   cp::Engine& log_;
   ap::Engine* own_;
   Stores& stores_;
-  ap::Sender& sender_;
+  GroupTable& table_;
   Submit again_;
   ap::RequestIds past_ids_;  // of the groups that have ended
   // Groups that are over and still owe answers, or their log what this node alone has there.

@@ -19,12 +19,12 @@ constexpr std::uint64_t kMemberTicks = 3;       // for members that came or went
 
 }  // namespace
 
-KeyspaceLog::KeyspaceLog(const EngineConfig& config, ap::Engine& own, Stores& stores,
-                         cp::Sender& sender, std::function<void(Now)> begun, Submit again)
+KeyspaceLog::KeyspaceLog(const EngineConfig& config, GroupTable& table, Stores& stores,
+                         std::function<void(Now)> begun, Submit again)
     : config_(config),
-      own_(own),
+      own_(*table.default_group().ap()),
       stores_(stores),
-      sender_(sender),
+      table_(table),
       begun_(std::move(begun)),
       again_(std::move(again)) {
   look();
@@ -34,32 +34,19 @@ KeyspaceLog::KeyspaceLog(const EngineConfig& config, ap::Engine& own, Stores& st
 void KeyspaceLog::begin_turn(Now now) {
   now_ = now;
   if (!since_) since_ = now.monotonic;
-  if (engine_) engine_->begin_turn(now);
 }
 
 void KeyspaceLog::tick() {
   if (!is_read_) let_in();  // all clients may wait then: too many to look at in each turn
   if (!engine_) return;
-  engine_->tick();
   if (++ticks_ % kMemberTicks == 0) follow_members();
   if (!in_use_ && engine_->raft().established() && has_everybody()) own_.use_log();
 }
 
 void KeyspaceLog::end_turn() {
   look();
-  if (engine_) engine_->end_turn();
   if (!is_read_) look_whether_read();
   if (is_read_) let_in();
-}
-
-void KeyspaceLog::peer_connected(MemberId peer) {
-  connected_.insert(peer);
-  if (engine_) engine_->peer_connected(peer);
-}
-
-void KeyspaceLog::peer_disconnected(MemberId peer) {
-  connected_.erase(peer);
-  if (engine_) engine_->peer_disconnected(peer);
 }
 
 // ---- Its beginning ------------------------------------------------------------------------------
@@ -77,15 +64,12 @@ void KeyspaceLog::look() {
   stores_.open(kLogStore, std::nullopt,
                [this, life = std::weak_ptr<char>(life_)](std::unique_ptr<Store> store) {
                  if (!life.lock() || stopping_) return;
-                 store_ = std::move(store);
-                 begin();
+                 begin(std::move(store));
                });
 }
 
-void KeyspaceLog::begin() {
+void KeyspaceLog::begin(std::unique_ptr<Store> store) {
   EngineConfig config = config_;
-  config.node = store_->node;
-  config.incarnation = store_->incarnation;
   config.users = &own_.users();
   // A founder whose disk was lost since comes back to a log that is there.
   const ap::LogFounder& founder = own_.members().group().log_founder();
@@ -95,10 +79,7 @@ void KeyspaceLog::begin() {
   if (!config.joins) {
     std::erase_if(config.members, [&](const Member& each) { return each.id != config.self; });
   }
-  engine_ = std::make_unique<cp::Engine>(std::move(config), store_->base(), store_->disk(), sender_,
-                                         std::move(store_->recovered), Mode::kAp);
-  engine_->begin_turn(now_);
-  for (const MemberId peer : connected_) engine_->peer_connected(peer);
+  engine_ = table_.start(kLogStore, std::move(config), std::move(store)).cp();
   trace(Level::kInfo, "keyspace_log",
         config_.name + " joined the Raft group that manages keyspaces");
   begun_(now_);
@@ -257,15 +238,13 @@ void KeyspaceLog::ask(MemberChangeRequest change) {
   engine_->submit(std::move(request), [asks = asks_](const Reply&) { *asks = false; });
 }
 
-void KeyspaceLog::stop(std::move_only_function<void()> done) {
+void KeyspaceLog::stop() {
   stopping_ = true;
   for (Waiting& one : std::exchange(waiting_, {})) {
     one.answer(
         refused(Reason::kShuttingDown,
                 "refused: " + config_.name + " is shutting down. Not applied; use another node."));
   }
-  if (engine_) return engine_->stop(std::move(done));
-  done();
 }
 
 }  // namespace capstan::node

@@ -16,12 +16,12 @@
 #include <functional>
 #include <memory>
 #include <optional>
-#include <set>
 #include <vector>
 
 #include "ap/engine.h"
 #include "core/engine.h"
 #include "cp/engine.h"
+#include "node/group_table.h"
 #include "node/stores.h"
 #include "node/waiting.h"
 
@@ -30,16 +30,10 @@ namespace capstan::node {
 class KeyspaceLog {
  public:
   using Submit = std::function<void(Request&&, Answer)>;
-  // `own`: the engine of all other keys, configured by `config`. `begun` is told once there is an
-  // engine; `again` takes what had to wait. All outlive this.
-  KeyspaceLog(const EngineConfig& config, ap::Engine& own, Stores& stores, cp::Sender& sender,
+  // `config` is that of the default group. `begun` is told once there is an engine; `again` takes
+  // what had to wait. All outlive this.
+  KeyspaceLog(const EngineConfig& config, GroupTable& table, Stores& stores,
               std::function<void(Now)> begun, Submit again);
-
-  // Null: there is no log, or not yet.
-  cp::Engine* engine() const { return engine_.get(); }
-
-  // Whose name its writes bear; 0: there is no log here.
-  NodeId disk() const { return store_ ? store_->node : NodeId{}; }
 
   // It may have keyspaces, as far as this node has heard.
   bool in_use() const { return in_use_; }
@@ -57,14 +51,12 @@ class KeyspaceLog {
   void begin_turn(Now now);
   void tick();
   void end_turn();
-  void peer_connected(MemberId peer);
-  void peer_disconnected(MemberId peer);
-  void stop(std::move_only_function<void()> done);
+  void stop();
 
  private:
   void look();
   void look_whether_read();
-  void begin();
+  void begin(std::unique_ptr<Store> store);
   bool knows_rules() const;
   bool has_everybody() const;
   bool takes_keyspaces() const;
@@ -76,7 +68,7 @@ class KeyspaceLog {
   const EngineConfig& config_;
   ap::Engine& own_;
   Stores& stores_;
-  cp::Sender& sender_;
+  GroupTable& table_;
   std::function<void(Now)> begun_;
   Submit again_;
 
@@ -84,9 +76,7 @@ class KeyspaceLog {
   bool saw_it_wanted_ = false;    // before it was there: what it says came later
   bool is_read_ = false;          // as far as it says which keyspaces there are
   std::optional<Micros> since_;   // the first turn
-  std::unique_ptr<Store> store_;  // outlives the engine
-  std::unique_ptr<cp::Engine> engine_;
-  std::set<MemberId> connected_;
+  cp::Engine* engine_ = nullptr;  // owned by the table
   std::vector<Waiting> waiting_;
   std::shared_ptr<bool> asks_ = std::make_shared<bool>(false);  // for a change of members
   Now now_;

@@ -30,7 +30,12 @@ bool writes_of_client(const Request& request) {
 }
 
 // Without keys, and of no meaning in AP mode.
-bool is_about_log(const RequestBody& body) {
+bool is_about_log(const RequestBody& body, const cp::Engine& log) {
+  if (const auto* alarm = std::get_if<AlarmRequest>(&body)) {
+    // Health checks list the alarms. In an AP cluster, an empty list must not need a quorum.
+    return alarm->action != AlarmRequest::Action::kList || log.alarms().any(AlarmType::kNoSpace) ||
+           log.alarms().any(AlarmType::kCorrupt);
+  }
   return std::holds_alternative<KeyspaceRequest>(body) ||
          std::holds_alternative<OutcomeRequest>(body) ||
          std::holds_alternative<CompactRequest>(body);
@@ -55,42 +60,32 @@ Reply foreign_lease() {
 
 }  // namespace
 
-// Each engine speaks of its own messages only; these two lift them into the pair.
-struct Machine::CpSender final : cp::Sender {
-  explicit CpSender(PeerSender& to) : out(to) {}
-  void send(MemberId to, cp::Message message) override { out.send(to, std::move(message)); }
-  PeerSender& out;
-};
-struct Machine::ApSender final : ap::Sender {
-  explicit ApSender(PeerSender& to) : out(to) {}
-  void send(MemberId to, ap::Message message) override { out.send(to, std::move(message)); }
-  PeerSender& out;
-};
-
-Machine::Machine(MachineConfig config, Base& base, Disk& disk, PeerSender& sender,
+Machine::Machine(const MachineConfig& config, Base& base, Disk& disk, PeerSender& sender,
                  Recovered recovered, Stores* stores)
+    : Machine(config,
+              std::make_unique<BorrowedStore>(config.engine, base, disk, std::move(recovered)),
+              sender, stores) {}
+
+Machine::Machine(MachineConfig config, std::unique_ptr<Store> store, PeerSender& sender,
+                 Stores* stores)
     : config_(std::move(config)),
       rules_(config_.mode, config_.engine.epoch),
-      cp_sender_(std::make_unique<CpSender>(sender)),
-      ap_sender_(std::make_unique<ApSender>(sender)),
+      negotiator_(config_.engine.self, config_.versions),
+      groups_(sender, {config_.engine.quota_bytes, config_.ap_quota_bytes}),
       stores_(stores) {
+  config_.engine.cluster_version = [this] { return config_.versions.active; };
   KeyspaceSessions::From from{
       [this] { return log(); },
       [this](Request&& request, Answer answer) { submit(std::move(request), std::move(answer)); }};
   sessions_ = std::make_unique<KeyspaceSessions>(config_.engine, std::move(from));
+  groups_.start(default_group_id(config_.mode, config_.engine), config_.engine, std::move(store));
+  negotiate_version();
+  if (stores_ == nullptr) return;
   if (config_.mode == Mode::kCp) {
-    cp_ =
-        std::make_unique<cp::Engine>(config_.engine, base, disk, *cp_sender_, std::move(recovered));
-    engine_ = cp_.get();
-    if (stores_ != nullptr) begin_keyspaces({});
+    begin_keyspaces({});
   } else {
-    ap_ =
-        std::make_unique<ap::Engine>(config_.engine, base, disk, *ap_sender_, std::move(recovered));
-    engine_ = ap_.get();
-    if (stores_ == nullptr) return;
     keyspace_log_ = std::make_unique<KeyspaceLog>(
-        config_.engine, *ap_, *stores_, *cp_sender_, [this](Now now) { begin_keyspaces(now); },
-        again());
+        config_.engine, groups_, *stores_, [this](Now now) { begin_keyspaces(now); }, again());
   }
 }
 
@@ -104,51 +99,66 @@ std::function<void(Request&&, Answer)> Machine::again() {
 }
 
 void Machine::begin_keyspaces(Now now) {
-  groups_ = std::make_unique<KeyspaceGroups>(config_.engine, *log(), ap_.get(), *stores_,
-                                             *ap_sender_, again());
-  groups_->begin_turn(now);
+  keyspaces_ = std::make_unique<KeyspaceGroups>(config_.engine, groups_, *stores_, again());
+  keyspaces_->begin_turn(now);
 }
 
-cp::Engine* Machine::log() const { return keyspace_log_ ? keyspace_log_->engine() : cp_.get(); }
+cp::Engine* Machine::log() const {
+  const ReplicationGroup* group = groups_.find(kLogStore);
+  return group != nullptr ? group->cp() : nullptr;
+}
 
 NodeId Machine::log_disk() const {
-  return keyspace_log_ ? keyspace_log_->disk() : config_.engine.node;
+  if (const ReplicationGroup* group = groups_.find(kLogStore)) return group->store->node;
+  return keyspace_log_ ? NodeId{} : config_.engine.node;
 }
 
 Machine::~Machine() = default;
 
 void Machine::begin_turn(Now now) {
   sessions_->begin_turn(now);
-  engine_->begin_turn(now);
+  groups_.begin_turn(now);
   if (keyspace_log_) keyspace_log_->begin_turn(now);
-  if (groups_) groups_->begin_turn(now);
+  if (keyspaces_) keyspaces_->begin_turn(now);
 }
 void Machine::tick() {
-  engine_->tick();
+  negotiate_version();
+  groups_.tick();
   if (keyspace_log_) keyspace_log_->tick();
-  if (groups_) groups_->tick();
+  if (keyspaces_) keyspaces_->tick();
 }
 void Machine::end_turn() {
   sessions_->end_turn();
-  if (cp_) cp_->end_turn();
+  groups_.end_turn(Mode::kCp);
   if (keyspace_log_) keyspace_log_->end_turn();
-  if (groups_) groups_->end_turn();
-  if (ap_) ap_->end_turn();
-  if (!groups_) return;
+  if (keyspaces_) keyspaces_->end_turn();
+  groups_.end_turn(Mode::kAp);
+  if (!keyspaces_) return;
   accounts_.advance(*log(), config_.engine.self,
                     [this](const KeyspaceRule& rule) { return serves(rule); });
 }
-void Machine::peer_connected(MemberId peer) {
-  engine_->peer_connected(peer);
-  if (keyspace_log_) keyspace_log_->peer_connected(peer);
-  if (groups_) groups_->peer_connected(peer);
-}
+void Machine::peer_connected(MemberId peer) { groups_.peer_connected(peer); }
 void Machine::peer_disconnected(MemberId peer) {
-  engine_->peer_disconnected(peer);
-  if (keyspace_log_) keyspace_log_->peer_disconnected(peer);
-  if (groups_) groups_->peer_disconnected(peer);
+  negotiator_.disconnected(peer);
+  groups_.peer_disconnected(peer);
 }
-bool Machine::ready() const { return !stopping_ && engine_->ready(); }
+
+void Machine::peer_versions(MemberId peer, NodeVersions versions) {
+  negotiator_.announced(peer, versions);
+  negotiate_version();
+}
+
+void Machine::negotiate_version() {
+  if (!negotiator_.finished()) {
+    // The member list of an AP node is incomplete until it has joined.
+    if (config_.mode == Mode::kCp || default_engine().ready()) negotiator_.update(members());
+  }
+  if (config_.versions == negotiator_.versions()) return;
+  config_.versions = negotiator_.versions();
+  if (config_.on_activation) config_.on_activation(config_.versions.active);
+}
+
+bool Machine::ready() const { return !stopping_ && default_engine().ready(); }
 
 const KeyspaceRules& Machine::rules() const {
   const cp::Engine* agreed = log();
@@ -156,11 +166,11 @@ const KeyspaceRules& Machine::rules() const {
 }
 
 ap::Engine* Machine::ap_engine(Epoch epoch) const {
-  return groups_ ? groups_->find(epoch) : nullptr;
+  return keyspaces_ ? keyspaces_->find(epoch) : nullptr;
 }
 
 const ap::Engine* Machine::group_of(const KeyspaceRule& rule) const {
-  return is_own(rule) ? ap_.get() : ap_engine(rule.epoch);
+  return is_own(rule) ? ap_engine() : ap_engine(rule.epoch);
 }
 
 Engine* Machine::engine_of(Epoch epoch) const {
@@ -170,16 +180,7 @@ Engine* Machine::engine_of(Epoch epoch) const {
 }
 
 void Machine::receive(MemberId from, PeerMessage message) {
-  if (auto* cp = std::get_if<cp::Message>(&message)) {
-    if (log() != nullptr) log()->receive(from, std::move(*cp));
-    return;
-  }
-  auto& ap = std::get<ap::Message>(message);
-  if (ap_ != nullptr && ap.epoch == config_.engine.epoch) {
-    ap_->receive(from, std::move(ap));
-  } else if (groups_) {
-    groups_->receive(from, std::move(ap));
-  }
+  groups_.receive(from, std::move(message));
 }
 
 // A request that waited for a change of mode has been answered by the rule that holds since.
@@ -195,7 +196,7 @@ Reply&& Machine::stamped(Reply&& reply, Mode mode, Epoch epoch) const {
 
 // Or would a request have to wait?
 bool Machine::serves(const KeyspaceRule& rule) const {
-  return rule.mode == Mode::kCp || is_own(rule) || (groups_ && groups_->serves(rule.epoch));
+  return rule.mode == Mode::kCp || is_own(rule) || (keyspaces_ && keyspaces_->serves(rule.epoch));
 }
 
 Overtaken Machine::overtaken(const RequestBody& body) const {
@@ -347,8 +348,8 @@ void Machine::route(const KeyspaceRule& rule, Request&& request, Answer answer) 
   auto* session = std::get_if<SessionRequest>(&request.body);
   if (waits || (session != nullptr && (!request.epoch || rule.mode == Mode::kCp))) {
     // Else strangers could fill the node with what waits.
-    auto why = ap_ ? ap_->denied(request.caller, SessionRequest{})
-                   : cp_->denied(request.caller, SessionRequest{});
+    auto why = ap_engine() ? ap_engine()->denied(request.caller, SessionRequest{})
+                   : cp_engine()->denied(request.caller, SessionRequest{});
     if (why) return answer(refused(why->reason, std::move(why->detail)));
     if (waits) return sessions_->submit_after(std::move(request), std::move(answer));
     return sessions_->ask(std::move(*session), request.caller, std::move(answer));
@@ -356,7 +357,7 @@ void Machine::route(const KeyspaceRule& rule, Request&& request, Answer answer) 
   const auto* change = std::get_if<MemberChangeRequest>(&request.body);
   if (change != nullptr) {
     auto why = keyspace_log_ ? keyspace_log_->refusal(*change) : std::nullopt;
-    if (!why && groups_) why = groups_->refusal(*change);
+    if (!why && keyspaces_) why = keyspaces_->refusal(*change);
     if (why) return answer(refused(why->reason, std::move(why->detail)));
   }
   const bool about_keyspaces = std::holds_alternative<KeyspaceRequest>(request.body);
@@ -366,9 +367,9 @@ void Machine::route(const KeyspaceRule& rule, Request&& request, Answer answer) 
     return answer(std::move(only_own));
   }
   if (about_keyspaces) answer = with_obstacles(request, std::move(answer));
-  if (rule.mode == Mode::kCp || (is_about_log(request.body) && log() != nullptr)) {
-    const bool repeats = groups_ && !request.request_id.empty() && is_write(request.body) &&
-                         groups_->has_taken(request.request_id);
+  if (rule.mode == Mode::kCp || (log() != nullptr && is_about_log(request.body, *log()))) {
+    const bool repeats = keyspaces_ && !request.request_id.empty() && is_write(request.body) &&
+                         keyspaces_->has_taken(request.request_id);
     if (repeats) {
       Reply done;
       done.detail = "this request was already applied";
@@ -377,19 +378,19 @@ void Machine::route(const KeyspaceRule& rule, Request&& request, Answer answer) 
     }
     log()->submit(std::move(request), std::move(answer));
   } else if (is_own(rule)) {
-    engine_->submit(std::move(request), std::move(answer));
+    default_engine().submit(std::move(request), std::move(answer));
   } else {
-    groups_->submit(rule, std::move(request), std::move(answer));
+    keyspaces_->submit(rule, std::move(request), std::move(answer));
   }
 }
 
 std::unique_ptr<WatchStream> Machine::watch(WatchOptions options) {
-  if (stores_ == nullptr) return engine_->watch(std::move(options));
+  if (stores_ == nullptr) return default_engine().watch(std::move(options));
   // Until it hears of a log all keys are its own; if some are not, what watches them ends then.
   const auto known = [this] {
     return knows_keyspaces() || !keyspace_log_->in_use() ? &rules() : nullptr;
   };
-  std::unique_ptr<WatchStream> own = engine_->watch(options);
+  std::unique_ptr<WatchStream> own = default_engine().watch(options);
   return std::make_unique<KeyspaceWatches>(
       KeyspaceWatches::From{known, [this](Epoch epoch) { return engine_of(epoch); }},
       std::move(options), std::move(own));
@@ -399,13 +400,13 @@ void Machine::describes_itself(MemberId member, std::string name,
                                std::vector<std::string> client_urls) {
   const auto it = std::ranges::find(config_.engine.members, member, &Member::id);
   if (it != config_.engine.members.end() && !client_urls.empty()) it->client_urls = client_urls;
-  if (cp_ != nullptr) cp_->describes_itself(member, std::move(name), std::move(client_urls));
+  if (cp_engine() != nullptr) cp_engine()->describes_itself(member, std::move(name), std::move(client_urls));
 }
 
 // As people listed them; whoever came later behind.
 std::vector<Member> Machine::members() const {
   std::vector<Member> out =
-      cp_ != nullptr ? cp_->raft().config().members : ap_->members().present();
+      cp_engine() != nullptr ? cp_engine()->raft().config().members : ap_engine()->members().present();
   const auto place = [this](const Member& member) {
     return std::tuple(std::ranges::find(config_.order, member.id) - config_.order.begin(),
                       member.name.size(), member.name);
@@ -431,6 +432,8 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
   status.cluster = config_.engine.cluster;
   status.mode = rule.mode;
   status.version = kVersion;
+  status.cluster_version = number_of(versions().active);
+  status.max_cluster_version = number_of(versions().supported);
   for (Member& member : members()) {
     PeerStatus peer;
     peer.name = std::move(member.name);
@@ -438,21 +441,22 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
     peer.peer_address = std::move(member.peer);
     peer.client_urls = std::move(member.client_urls);
     peer.self = member.id == config_.engine.self;
-    peer.learner = cp_ != nullptr && cp_->raft().config().is_learner(member.id);
+    peer.learner = cp_engine() != nullptr && cp_engine()->raft().config().is_learner(member.id);
     peer.witness = member.witness;
     status.peers.push_back(std::move(peer));
   }
   const bool own = is_own(rule);
-  const Engine* engine = own ? engine_ : engine_of(rule.epoch);
+  const Engine* engine = own ? &default_engine() : engine_of(rule.epoch);
   if (engine != nullptr) engine->describe(status);
-  for (const KeyspaceRule& other : rules().all()) {
-    const ap::Engine* beside = own && !other.within ? ap_engine(other.epoch) : nullptr;
-    if (beside != nullptr && !is_own(other)) status.keys += beside->keys();
-  }
-  if (own && ap_ && log() != nullptr) {
-    StatusResult agreed;
-    log()->describe(agreed);
-    status.keys += agreed.keys;
+  if (!own) return status;
+  for (const ReplicationGroup& group : groups_.all()) {
+    if (group.retired || &group == &groups_.default_group()) continue;
+    StatusResult part;
+    group.engine->describe(part);
+    // A group that is still being filled from CP keys would count them twice.
+    const auto serves_it = [&](const KeyspaceRule& other) { return other.epoch == group.id; };
+    if (group.cp() || std::ranges::any_of(rules().all(), serves_it)) status.keys += part.keys;
+    status.divergence_alarm = status.divergence_alarm || part.divergence_alarm;
   }
   return status;
 }
@@ -460,17 +464,9 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
 void Machine::stop(std::move_only_function<void()> done) {
   stopping_ = true;
   sessions_->stop();
-  struct Left {
-    std::move_only_function<void()> done;
-    int count;
-  };
-  const int all = 1 + (groups_ ? 1 : 0) + (keyspace_log_ ? 1 : 0);
-  const auto one = [left = std::make_shared<Left>(std::move(done), all)] {
-    if (--left->count == 0) left->done();
-  };
-  if (keyspace_log_) keyspace_log_->stop(one);
-  if (groups_) groups_->stop(one);
-  engine_->stop(one);
+  if (keyspace_log_) keyspace_log_->stop();
+  if (keyspaces_) keyspaces_->stop();
+  groups_.stop(std::move(done));
 }
 
 }  // namespace capstan::node

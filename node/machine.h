@@ -33,15 +33,10 @@
 #include "core/reply.h"
 #include "core/request.h"
 #include "cp/message.h"
+#include "node/group_table.h"
 #include "node/stores.h"
+#include "node/version_negotiator.h"
 #include "node/write_accounts.h"
-
-namespace capstan::cp {
-class Engine;
-}
-namespace capstan::ap {
-class Engine;
-}
 
 namespace capstan::node {
 
@@ -49,29 +44,28 @@ class KeyspaceGroups;
 class KeyspaceLog;
 class KeyspaceSessions;
 
-using PeerMessage = std::variant<cp::Message, ap::Message>;
-
-// Where a turn's messages to other members go. Sending never fails from the machine's view: what
-// cannot be delivered is lost, as it would be on a wire.
-class PeerSender {
- public:
-  virtual ~PeerSender() = default;
-  virtual void send(MemberId to, PeerMessage message) = 0;
-};
-
 struct MachineConfig {
   Mode mode = Mode::kCp;
   EngineConfig engine;
   std::vector<MemberId> order;  // in which people listed the members of the start
   std::size_t pending_bytes_max = kPendingBytesMax;
+  std::uint64_t ap_quota_bytes = 0;  // `engine.quota_bytes` limits the CP data
+  NodeVersions versions = {ClusterVersion::kNewest, ClusterVersion::kNewest};
+  // Called when a newer cluster version becomes active, before any engine uses it.
+  std::function<void(ClusterVersion)> on_activation = {};
 };
+
+inline Epoch default_group_id(Mode mode, const EngineConfig& config) {
+  return mode == Mode::kCp ? kLogStore : config.epoch;
+}
 
 class Machine {
  public:
   // All that is referred to outlives the machine. Without `stores` there are no keyspaces beside
   // the cluster's own.
-  Machine(MachineConfig config, Base& base, Disk& disk, PeerSender& sender, Recovered recovered,
-          Stores* stores = nullptr);
+  Machine(MachineConfig config, std::unique_ptr<Store> store, PeerSender& sender, Stores* stores);
+  Machine(const MachineConfig& config, Base& base, Disk& disk, PeerSender& sender,
+          Recovered recovered, Stores* stores = nullptr);
   ~Machine();
   Machine(const Machine&) = delete;
   Machine& operator=(const Machine&) = delete;
@@ -82,6 +76,7 @@ class Machine {
   void receive(MemberId from, PeerMessage message);
   void peer_connected(MemberId peer);
   void peer_disconnected(MemberId peer);
+  void peer_versions(MemberId peer, NodeVersions versions);
   void end_turn();
 
   // Any request. `answer` is called exactly once, now or in a later turn; not after ~Machine().
@@ -105,7 +100,7 @@ class Machine {
 
   // Begins a backup; nullptr in AP.
   std::unique_ptr<BackupStream> backup(const Caller& caller, std::function<void()> ready) {
-    return engine_->backup(caller, std::move(ready));
+    return default_engine().backup(caller, std::move(ready));
   }
 
   // Learned later: what a member announced of itself.
@@ -119,6 +114,9 @@ class Machine {
   Mode mode() const { return config_.mode; }
   const KeyspaceRules& rules() const;
   const MachineConfig& config() const { return config_; }
+  const GroupTable& groups() const { return groups_; }
+  NodeVersions versions() const { return negotiator_.versions(); }
+  void set_quotas(Quotas quotas) { groups_.set_quotas(quotas); }
 
   // Orderly stop, see Engine::stop().
   void stop(std::move_only_function<void()> done);
@@ -130,14 +128,14 @@ class Machine {
   NodeId log_disk() const;  // in the ids of the writes that this node puts there
 
   // The engine of this mode, for the simulator's oracles; null for the other.
-  cp::Engine* cp_engine() { return cp_.get(); }
-  ap::Engine* ap_engine() { return ap_.get(); }
+  cp::Engine* cp_engine() const { return groups_.default_group().cp(); }
+  ap::Engine* ap_engine() const { return groups_.default_group().ap(); }
   // That of an AP keyspace, by its epoch; null: there is none here, or not yet.
   ap::Engine* ap_engine(Epoch epoch) const;
 
  private:
-  struct CpSender;
-  struct ApSender;
+  Engine& default_engine() const { return *groups_.default_group().engine; }
+  void negotiate_version();
 
   // `waited`: for a change of mode that is over now.
   void submit(Request&& request, Answer answer, bool waited);
@@ -160,14 +158,11 @@ class Machine {
 
   MachineConfig config_;
   KeyspaceRules rules_;  // until there is a log
-  std::unique_ptr<CpSender> cp_sender_;
-  std::unique_ptr<ApSender> ap_sender_;
-  std::unique_ptr<cp::Engine> cp_;
-  std::unique_ptr<ap::Engine> ap_;
-  Engine* engine_ = nullptr;  // the one of the two that exists
+  VersionNegotiator negotiator_;
+  GroupTable groups_;
   Stores* const stores_;
   std::unique_ptr<KeyspaceLog> keyspace_log_;  // AP
-  std::unique_ptr<KeyspaceGroups> groups_;
+  std::unique_ptr<KeyspaceGroups> keyspaces_;
   std::unique_ptr<KeyspaceSessions> sessions_;
   WriteAccounts accounts_;
   std::size_t pending_ = 0;  // submitted to the engine, not yet answered

@@ -1,6 +1,7 @@
 // What the front door asks of the node: requests, health, what others see.
 #include <algorithm>
 #include <charconv>
+#include <iterator>
 #include <utility>
 
 #include "core/trace.h"
@@ -13,8 +14,6 @@ namespace capstan::node {
 namespace {
 
 constexpr Micros kReminderInterval = 30 * kSecond;
-// A disk that has not answered for this long will not do so for this process.
-constexpr Micros kDeadDisk = 30 * kSecond;
 
 }  // namespace
 
@@ -105,6 +104,10 @@ void Node::Parts::ask(Request&& request, Answer answer) {
     if (about_members) {
       if (auto* status = status_in(reply.body)) {
         add_links(*status);
+        if (!keyspace) {
+          std::ranges::move(monitor.problems(*machine, stores.statuses()),
+                            std::back_inserter(status->errors));
+        }
         data_figures.tell(*status, keyspace, loop.now().monotonic);
       }
       if (auto* members = std::get_if<MembersResult>(&reply.body)) {
@@ -156,39 +159,9 @@ void Node::Parts::add_links(StatusResult& status) const {
     status.errors.push_back("lab: " + config.name + ' ' + fault_text(fault) + " for " +
                             seconds_text(fault.remaining) + " more");
   }
-  if (!disk->writes_allowed()) {
-    status.errors.push_back("disk full: writes are refused until space is freed");
-  }
 }
 
-net::Health Node::Parts::health() {
-  net::Health health;
-  const bool ready = machine->ready();
-  const cp::Engine* consistent = machine->cp_engine();
-  const bool room = disk->writes_allowed();
-  const bool space =
-      room && (consistent == nullptr || !consistent->alarms().any(AlarmType::kNoSpace));
-  const bool sound = consistent == nullptr || !consistent->alarms().stops_changes();
-  const std::optional<std::string> trouble =
-      consistent != nullptr ? consistent->trouble() : std::nullopt;
-  health.ready = ready && space && sound && !trouble;
-  health.live = consistent == nullptr || consistent->disk_stall() < kDeadDisk;
-  health.checks.push_back({"loop", true, ""});
-  health.checks.push_back(
-      {"disk", health.live,
-       health.live ? ""
-                   : "disk I/O has been stalled for " + seconds_text(consistent->disk_stall())});
-  health.checks.push_back({"progress", !trouble, trouble.value_or("")});
-  health.checks.push_back(
-      {config.mode == Mode::kCp ? "quorum" : "open", ready,
-       ready ? "" : config.name + " cannot commit a write now; see /api/v1/status"});
-  health.checks.push_back({"space", space,
-                           space  ? ""
-                           : room ? "the NOSPACE alarm is active; puts are refused"
-                                  : "the disk is full; writes are refused"});
-  if (!sound) health.checks.push_back({"sound", false, "the CORRUPT alarm is active"});
-  return health;
-}
+net::Health Node::Parts::health() { return monitor.assess(*machine, stores.statuses()); }
 
 std::string_view Node::Parts::name_of(NodeId node) const {
   const auto it = names.find(node);
@@ -256,14 +229,17 @@ void Node::Parts::watch_leader() {
 }
 
 void Node::Parts::watch_space() {
-  if (disk->writes_allowed() == had_space) return;
+  const std::vector<StoreStatus> all = stores.statuses();
+  const auto full = std::ranges::find_if(
+      all, [](const StoreStatus& store) { return !store.space_problem.empty(); });
+  if ((full == all.end()) == had_space) return;
   had_space = !had_space;
   if (had_space) {
     trace(Level::kInfo, "space_regained", "disk space is available again; accepting writes");
   } else {
     trace(Level::kWarn, "no_space",
           "the disk is nearly full; refusing writes until space is freed, still serving reads",
-          {{"data", config.data_dir}});
+          {{"data", full->path}, {"why", full->space_problem}});
   }
 }
 

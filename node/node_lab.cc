@@ -110,7 +110,7 @@ std::string Node::Parts::slow_disk(Micros by, Micros lasts) {
   if (lasts <= 0) lasts = kLabCutMax;
   disk_fault.delay = by;
   disk_fault.remaining = loop.now().monotonic + lasts;
-  disk->slow_down(by, lasts);
+  stores.slow_down(by, lasts);
   trace(Level::kWarn, "lab_disk",
         "disk writes on " + config.name + (by > 0 ? " are delayed" : " are no longer delayed"),
         {{"by", seconds_text(by)}});

@@ -10,6 +10,7 @@
 
 #include "cp/engine.h"
 #include "node/node_parts.h"
+#include "node/store_metrics.h"
 #include "node/version.h"
 
 namespace capstan::node {
@@ -296,7 +297,8 @@ std::string Node::Parts::metrics_text() {
   figures.write(out);
   out.gauge("capstan_requests_pending", "Requests in progress.", "",
             static_cast<double>(machine->pending()));
-  out.gauge("capstan_ready", "1 if this node can accept writes.", "", machine->ready() ? 1 : 0);
+  out.gauge("capstan_ready", "1 if this node can accept writes.", "",
+            machine->ready() && machine->knows_keyspaces() ? 1 : 0);
   out.gauge("capstan_members", "Configured members.", "", static_cast<double>(status.peers.size()));
   out.gauge("capstan_members_reachable", "Reachable members, including this node.", "",
             status.reachable);
@@ -310,8 +312,10 @@ std::string Node::Parts::metrics_text() {
     ap_metrics(out, status);
   }
   out.gauge("capstan_writes_allowed", "1 if there is enough disk space for writes.", "",
-            disk->writes_allowed() ? 1 : 0);
-  storage_metrics(out, status, disk->figures());
+            had_space ? 1 : 0);
+  out.gauge("capstan_cluster_version", "Active cluster version.", "", status.cluster_version);
+  storage_metrics(out, status, stores.disk_totals());
+  write_store_metrics(out, machine->groups(), stores.statuses());
 
   const net::PeerCounts links = peers->counts();
   peer_metrics(out, status, links);

@@ -2,11 +2,9 @@
 #pragma once
 
 #include <array>
-#include <atomic>
 #include <map>
 #include <memory>
 #include <string>
-#include <thread>
 
 #include "core/data_dir.h"
 #include "core/metrics.h"
@@ -16,13 +14,13 @@
 #include "net/uv_loop.h"
 #include "net/uv_timer.h"
 #include "node/data_figures.h"
+#include "node/health_monitor.h"
 #include "node/incident_log.h"
-#include "node/loop_disk.h"
 #include "node/machine.h"
 #include "node/node.h"
-#include "node/node_stores.h"
 #include "node/overview.h"
 #include "node/passwords.h"
+#include "node/store_manager.h"
 
 namespace capstan::node {
 
@@ -62,8 +60,9 @@ struct Node::Parts final : net::TurnUser, net::Handler, net::PeerEvents, PeerSen
   Parts(net::Loop& on, ServeConfig with)
       : loop(on),
         config(std::move(with)),
+        stores(on, config, [this](NodeId node) { names[node] = config.name; }),
         ticks(on),
-        scrubs(on),
+        maintenance(on),
         wanted_turn(on),
         blow(on),
         passwords(on),
@@ -72,9 +71,8 @@ struct Node::Parts final : net::TurnUser, net::Handler, net::PeerEvents, PeerSen
   ~Parts() override;
 
   // Start, step by step; each needs the ones before.
-  Status open_data();
-  Status begin_refill();
-  void make_machine();
+  Result<std::unique_ptr<Store>> open_data();
+  void make_machine(std::unique_ptr<Store> store);
   Status open_record();
   Status open_ports();
 
@@ -103,6 +101,9 @@ struct Node::Parts final : net::TurnUser, net::Handler, net::PeerEvents, PeerSen
   // net::PeerEvents
   void on_connected(MemberId peer, NodeId node) override;
   void on_disconnected(MemberId peer, const std::string& why) override;
+  void on_versions(MemberId peer, NodeVersions versions) override {
+    machine->peer_versions(peer, versions);
+  }
   void on_frame(MemberId from, net::FrameKind kind, ByteView payload) override;
   std::unique_ptr<BackupStream> on_copy_asked() override;
 
@@ -131,24 +132,23 @@ struct Node::Parts final : net::TurnUser, net::Handler, net::PeerEvents, PeerSen
   bool formed() const;
   Status check_list() const;
   void follow_members();
-  void scrub();
+  net::PeerOptions peer_options() const;
+  void maintain_stores();
+  void store_cluster_version(ClusterVersion version);
   void watch_quorum();
   void watch_leader();
   void watch_space();
 
   net::Loop& loop;
   ServeConfig config;
-  DataDir data;
-  std::unique_ptr<LoopDisk> disk;
-  std::unique_ptr<NodeStores> stores;
+  StoreManager stores;
+  HealthMonitor monitor;
   net::LabFault disk_fault;  // `remaining`: the moment when it is over
   std::unique_ptr<Machine> machine;
   std::unique_ptr<net::PeerTransport> peers;
   std::unique_ptr<net::Door> door;
-  net::Timer ticks, scrubs, wanted_turn;
+  net::Timer ticks, maintenance, wanted_turn;
   net::Timer blow;  // the lab's, to the node itself
-  std::atomic<bool> scrubs_now = false;
-  std::jthread scrubbing;
   Passwords passwords;
   Overview overview;
   bool turning = false;    // added to the loop's turn users
@@ -161,6 +161,7 @@ struct Node::Parts final : net::TurnUser, net::Handler, net::PeerEvents, PeerSen
   std::uint64_t bad_messages = 0;  // peer payloads that did not decode
   Now started;
   bool had_space = true;
+  Micros next_version_store = 0;  // Now::monotonic
   bool links_formed = false;
   std::uint64_t members_version = UINT64_MAX;
   bool was_ready = false;  // at least once since the start

@@ -13,7 +13,7 @@ namespace capstan::node {
 namespace {
 
 constexpr std::string_view kLive[] = {"log-level", "log-format", "quota-backend-bytes",
-                                      "free-bytes-min"};
+                                      "quota-ap-bytes", "free-bytes-min"};
 // Of a port that has TLS and keeps it.
 constexpr std::string_view kLiveFiles[] = {"cert-file", "key-file", "trusted-ca-file"};
 

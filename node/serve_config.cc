@@ -347,7 +347,7 @@ std::expected<void, UsageError> read_auto_compaction(const Parsed& parsed, Serve
                     : "a duration from 1s to 100000000d such as 1h30m, or 0 to keep all"));
   }
   if (*number > 0 && config.mode == Mode::kAp) {
-    return wrong(flag + " requires --mode=cp. AP mode keeps no revision history.");
+    config.notes.push_back("note: " + flag + " applies to CP keyspaces. AP data has no history.");
   }
   if (by_revision) {
     config.auto_compaction.keep_revisions = static_cast<std::uint64_t>(*number);
@@ -398,9 +398,18 @@ std::expected<void, UsageError> read_numbers(const Parsed& parsed, ServeConfig& 
   }
   config.quota_bytes = static_cast<std::uint64_t>(parsed.number("quota-backend-bytes"));
   if (config.quota_bytes > 0 && config.mode == Mode::kAp) {
-    return wrong(
-        "--quota-backend-bytes requires --mode=cp, because AP replicas accept writes "
-        "independently. Use --free-bytes-min to protect the disk.");
+    config.notes.push_back(
+        "note: --quota-backend-bytes applies to CP keyspaces. Use --quota-ap-bytes for AP data.");
+  }
+  config.ap_quota_bytes = static_cast<std::uint64_t>(parsed.number("quota-ap-bytes"));
+  if (parsed.has("max-cluster-version")) {
+    const std::int64_t version = parsed.number("max-cluster-version");
+    const int newest = number_of(ClusterVersion::kNewest);
+    if (version < 1 || version > newest) {
+      return std::unexpected(
+          parsed.invalid("max-cluster-version", "a version from 1 to " + std::to_string(newest)));
+    }
+    config.max_cluster_version = static_cast<ClusterVersion>(version);
   }
   if (parsed.text("auth-token") != "simple") {
     return wrong("--auth-token=" + parsed.text("auth-token") +

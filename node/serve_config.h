@@ -53,10 +53,12 @@ struct ServeConfig {
   Micros election_timeout = kElectionTimeout;
   Durability durability = Durability::kSync;
   std::size_t wal_segment_bytes = kWalSegmentBytes;
-  Micros scrub_interval = 3600 * kSecond;       // AP; 0: never
+  Micros scrub_interval = 3600 * kSecond;       // 0: never
   std::optional<std::uint64_t> free_bytes_min;  // empty: the default floor
   CompactionRule auto_compaction;
   std::uint64_t quota_bytes = 0;      // 0: none
+  std::uint64_t ap_quota_bytes = 0;   // for each AP store; 0: none
+  ClusterVersion max_cluster_version = ClusterVersion::kNewest;
   Micros token_ttl = kTokenTtl;       // CP: of those who logged in
   bool users_by_certificate = false;  // a client's certificate names its user
   bool record = false;                // incidents, in the data directory

@@ -1,10 +1,11 @@
 // Where the groups of AP keyspaces keep their data: each on a log and a base of its own, beside
-// those of the node. node/node_stores.cc has them in directories, tests/sim in simulated ones.
+// those of the node. StoreManager has them in directories, tests/sim in simulated ones.
 #pragma once
 
 #include <functional>
 #include <memory>
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "core/base.h"
@@ -14,8 +15,10 @@
 
 namespace capstan::node {
 
-// In place of an epoch: the log that a cluster of --mode=ap has for its keyspaces.
+// The ID of the store that holds all CP keys. The ID of an AP store is its keyspace's epoch.
 inline constexpr Epoch kLogStore{};
+
+inline Mode mode_of_store(Epoch id) { return id == kLogStore ? Mode::kCp : Mode::kAp; }
 
 // One that is open. Its engine goes before it does.
 class Store {
@@ -28,6 +31,25 @@ class Store {
   NodeId node;
   Incarnation incarnation = 1;
   Recovered recovered;
+  // If set, it replaces EngineConfig::base_failed.
+  std::function<void(const Error&)> read_failed;
+};
+
+// A store whose backend and disk belong to the caller.
+class BorrowedStore final : public Store {
+ public:
+  BorrowedStore(const EngineConfig& config, Base& base, Disk& disk, Recovered state)
+      : base_(base), disk_(disk) {
+    node = config.node;
+    incarnation = config.incarnation;
+    recovered = std::move(state);
+  }
+  Base& base() override { return base_; }
+  Disk& disk() override { return disk_; }
+
+ private:
+  Base& base_;
+  Disk& disk_;
 };
 
 class Stores {

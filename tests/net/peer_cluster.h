@@ -39,12 +39,16 @@ struct End : PeerEvents {
   void on_mismatch(const std::string& name, const std::string& sentence) override {
     mismatches.push_back(name + ": " + sentence);
   }
+  void on_versions(MemberId, NodeVersions versions) override { peer_versions = versions; }
+  void on_clock_offset(MemberId, Micros offset) override { clock_offsets.push_back(offset); }
   std::unique_ptr<BackupStream> on_copy_asked() override { return copy ? copy() : nullptr; }
   static std::string number(MemberId id) { return std::to_string(id.value); }
 
   std::unique_ptr<PeerTransport> links;
   std::string story, last_why;
   std::function<std::unique_ptr<BackupStream>()> copy;  // of its base
+  NodeVersions peer_versions;
+  std::vector<Micros> clock_offsets;
   bool aligned = true;
   std::vector<std::string> frames, mismatches;
 };

@@ -3,52 +3,15 @@
 
 #include <doctest/doctest.h>
 
-#include <deque>
 #include <optional>
 
 #include "core/limits.h"
 #include "core/memory_base.h"
 #include "node/version.h"
+#include "tests/node/manual_disk.h"
 
 namespace capstan::node {
 namespace {
-
-// A disk that is done when it is told to be.
-class ManualDisk final : public Disk {
- public:
-  void append(std::vector<Record>, std::move_only_function<void(std::uint64_t)> done) override {
-    waiting_.push_back([this, done = std::move(done)]() mutable { done(++position_); });
-  }
-  void checkpoint(Table::Frozen, std::move_only_function<void()> done) override {
-    waiting_.push_back(std::move(done));
-  }
-  void amend(Amendment, std::move_only_function<void()> done) override {
-    waiting_.push_back(std::move(done));
-  }
-  void release(std::uint64_t) override {}
-  void read_log(std::uint64_t, std::size_t,
-                std::move_only_function<void(std::vector<RecoveredRecord>)> done) override {
-    waiting_.push_back([done = std::move(done)]() mutable { done({}); });
-  }
-  void stage(std::vector<Change>, std::move_only_function<void()> done) override {
-    waiting_.push_back(std::move(done));
-  }
-  void install(std::move_only_function<void()> done) override {
-    waiting_.push_back(std::move(done));
-  }
-  void drop_staged() override {}
-  Durability durability() const override { return Durability::kSync; }
-  bool writes_allowed() const override { return true; }
-  std::uint64_t wal_bytes() const override { return 0; }
-
-  void finish_all() {
-    for (; !waiting_.empty(); waiting_.pop_front()) waiting_.front()();
-  }
-
- private:
-  std::deque<std::move_only_function<void()>> waiting_;
-  std::uint64_t position_ = 0;
-};
 
 // Stands in for the end of the process.
 struct BaseFailed {

@@ -406,7 +406,6 @@ TEST_CASE("over the quota: puts are refused with the way out, and it ends by its
   const std::string revision = deleted.out.substr(at, deleted.out.find(',', at) - at);
   CHECK(cluster.run({"compact", revision}).exit == 0);
   CHECK(cluster.run_until_ok({"put", "k", "v"}).exit == 0);
-  CHECK(cluster.run({"serve", "--mode=ap", "--quota-backend-bytes=1"}).exit == 2);
 }
 
 TEST_CASE("leases of etcdctl's in AP mode: granted, kept alive and revoked at any node; no locks") {

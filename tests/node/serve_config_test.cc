@@ -355,8 +355,27 @@ TEST_CASE(
         std::string::npos);
   CHECK(refused({"--auto-compaction-mode=revision", "--auto-compaction-retention=5m"})
             .find("expected a number of revisions") != std::string::npos);
-  CHECK(refused({"--auto-compaction-retention=8h"}, "ap").find("requires --mode=cp") !=
-        std::string::npos);
+}
+
+TEST_CASE("serve: an AP cluster accepts limits for its CP keyspaces and states their scope") {
+  const auto config = configured(
+      {"--auto-compaction-retention=8h", "--quota-backend-bytes=5", "--quota-ap-bytes=7"}, "ap");
+  REQUIRE(config);
+  CHECK(config->auto_compaction.keep_for == 8 * 3600 * kSecond);
+  CHECK(config->quota_bytes == 5);
+  CHECK(config->ap_quota_bytes == 7);
+  REQUIRE(config->notes.size() == 2);
+  for (const std::string& note : config->notes) CHECK(note.contains("applies to CP keyspaces"));
+}
+
+TEST_CASE("serve: --max-cluster-version must be a known version") {
+  CHECK(configured({})->max_cluster_version == ClusterVersion::kNewest);
+  CHECK(configured({"--max-cluster-version=1"})->max_cluster_version == ClusterVersion::k1);
+  for (const char* flag : {"--max-cluster-version=0", "--max-cluster-version=257"}) {
+    const auto config = configured({flag});
+    REQUIRE(!config);
+    CHECK(config.error().sentence.contains("expected a version from 1 to"));
+  }
 }
 
 TEST_CASE("serve: etcd's usual line is understood") {

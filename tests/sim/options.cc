@@ -137,6 +137,7 @@ Options draw_options(Mode mode, Rng& rng) {
   if (o.keyspaces && !cp) o.backup = false;
   if (o.keyspaces) o.sweep_changes = std::max<std::size_t>(o.sweep_changes, 50);
   o.fence_crash = o.keyspaces && rng.chance(0.6);
+  o.upgrade = rng.chance(0.15);
   return o;
 }
 
@@ -219,6 +220,7 @@ std::string to_text(const Options& o) {
   flag("dying", o.dying);
   flag("bursts", o.bursts);
   flag("restart", o.restart);
+  flag("upgrade", o.upgrade);
   flag("sync_error", o.sync_error);
   flag("keyspaces", o.keyspaces);
   flag("moves", o.moves);

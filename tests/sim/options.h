@@ -92,6 +92,7 @@ struct Options {
   bool cut = false, one_way = false, isolate = false, bridge = false, flap = false;
   bool pause = false, slow_process = false, clock = false, stall = false, dying = false;
   bool restart = false;
+  bool upgrade = false;  // some members support only cluster version 1 until they restart
   bool sync_error = false, no_space = false;
   bool hole = false;    // CP
   bool damage = false;  // AP: of the base, where the node notices

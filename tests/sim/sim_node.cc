@@ -151,6 +151,7 @@ void SimNode::start() {
   for (const SimMember& member : members_) {
     config.order.push_back(member.id);
   }
+  set_up_versions(config, identity);
   machine_ = std::make_unique<node::Machine>(std::move(config), *base_, *disk_, *this,
                                              std::move(recovered), &stores_);
   if (const cp::Engine* engine = machine_->cp_engine()) {
@@ -162,6 +163,31 @@ void SimNode::start() {
   net_->started(number_);
   tick_later();
   wake();
+}
+
+void SimNode::set_up_versions(node::MachineConfig& config, const Identity& identity) {
+  if (options_.upgrade) {
+    const bool old_binary = life_ == 1 && number_ < options_.nodes && number_ % 2 == 0;
+    config.versions = {old_binary ? ClusterVersion::k1 : ClusterVersion::kNewest,
+                       identity.cluster_version};
+  }
+  members_[static_cast<std::size_t>(number_)].versions = config.versions;
+  config.on_activation = [this, stored = identity](ClusterVersion version) mutable {
+    counters_.add("cluster version activated");
+    const bool first = std::ranges::none_of(
+        members_, [&](const SimMember& other) { return other.versions.active >= version; });
+    members_[static_cast<std::size_t>(number_)].versions.active = version;
+    for (const Member& member : first && machine_ ? machine_->members() : std::vector<Member>{}) {
+      const int index = index_of(member.id);
+      if (index < 0 || members_[static_cast<std::size_t>(index)].versions.supported >= version) {
+        continue;
+      }
+      world_.fail("every member supports the cluster version", name() + " ignored " + member.name);
+    }
+    stored.cluster_version = version;
+    // Like the server, the node continues if it cannot store the version.
+    if (!store_identity(*fs_->directory(kRoot), stored)) counters_.add("version not stored");
+  };
 }
 
 SimDisk::Host SimNode::host() {
@@ -436,7 +462,13 @@ void SimNode::deliver(int from, node::PeerMessage message) {
       [this, from, m = std::move(message)](node::Machine& machine) mutable {
         world_.note(Kind::kDeliver, static_cast<std::uint64_t>(from),
                     static_cast<std::uint64_t>(number_));
-        machine.receive(members_[static_cast<std::size_t>(from)].id, std::move(m));
+        const SimMember& sender = members_[static_cast<std::size_t>(from)];
+        if (sender.versions.active > machine.versions().active) {
+          machine.peer_versions(sender.id, sender.versions);
+        }
+        if (compatible(sender.versions, machine.versions())) {
+          machine.receive(sender.id, std::move(m));
+        }
       },
       from);
 }
@@ -446,6 +478,7 @@ void SimNode::link_up(int peer) {
       [this, peer](node::Machine& machine) {
         const SimMember& who = members_[static_cast<std::size_t>(peer)];
         if (options_.members) machine.describes_itself(who.id, who.name, {"http://" + who.name});
+        machine.peer_versions(who.id, who.versions);
         machine.peer_connected(who.id);
       },
       peer);

@@ -31,6 +31,7 @@ struct SimMember {
   MemberId id;
   std::string name;
   int renewals = 0;
+  NodeVersions versions = {};  // as its handshake would announce them
 };
 
 // Whoever does not say who it is.
@@ -126,6 +127,7 @@ class SimNode : public Port, public node::PeerSender {
   void refill_base(const std::vector<RecoveredRecord>& log);
   void die_of(const Error& error);
   void tear_down();
+  void set_up_versions(node::MachineConfig& config, const Identity& identity);
   WalOptions wal_options(const Identity& identity);
   EngineConfig engine_config(const Identity& identity) const;
   SimDisk::Host host();
