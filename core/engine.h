@@ -28,6 +28,7 @@
 
 namespace capstan {
 
+class ClockOffsets;  // core/clock_offsets.h
 class Auth;  // core/auth.h
 
 // What people and links need to know of a member; the protocols look at ids only.
@@ -83,6 +84,7 @@ struct EngineConfig {
   std::function<void(const std::string& message)> incompatible;
   // There is work for a turn that begins in so long. Without it the next tick will do.
   std::function<void(Micros delay)> wants_turn;
+  const ClockOffsets* clocks = nullptr;  // of the peers; null if they are not measured
   // Decides what this node may write and send. Members activate a version at different times, so
   // the result of a replicated command must depend only on the command.
   std::function<ClusterVersion()> cluster_version = [] { return ClusterVersion::kNewest; };

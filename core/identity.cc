@@ -108,12 +108,11 @@ Status check_identity(const Identity& have, const IdentityWanted& want, const st
                     "; use the original configuration, or give this node another --data-dir");
   };
   if (have.cluster_version > want.max_cluster_version) {
-    return fail(ErrorCode::kMismatch,
-                "the data directory " + path + " uses cluster version " +
-                    std::to_string(number_of(have.cluster_version)) +
-                    ", but this node supports up to " +
-                    std::to_string(number_of(want.max_cluster_version)) +
-                    "; upgrade capstan or raise --max-cluster-version");
+    return fail(ErrorCode::kMismatch, "the data directory " + path + " uses cluster version " +
+                                          std::to_string(number_of(have.cluster_version)) +
+                                          ", but this node supports up to " +
+                                          std::to_string(number_of(want.max_cluster_version)) +
+                                          "; upgrade capstan or raise --max-cluster-version");
   }
   if (have.mode != want.mode) {
     return mismatch("was created with --mode=" + std::string(to_text(have.mode)) +

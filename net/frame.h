@@ -31,7 +31,7 @@ enum class FrameKind : std::uint8_t {
   kRefuse = 3,  // why not, as a sentence
   kPing = 4,
   kPong = 5,
-  kCopy = 6,  // rows of a base, for who asked for a copy; empty: that was all
+  kCopy = 6,     // rows of a base, for who asked for a copy; empty: that was all
   kVersion = 7,  // the sender has activated a newer cluster version
   // the engines', opaque here
   kCp = 16,

@@ -7,6 +7,7 @@
 #include <string>
 #include <utility>
 
+#include "core/clock_offsets.h"
 #include "core/time.h"
 #include "core/types.h"
 #include "net/frame.h"
@@ -96,10 +97,10 @@ class Link : public StreamEvents {
   Micros opened;              // Now::monotonic
   bool ended_unseen = false;  // ended behind a cut: nobody may know yet
   std::string end_text;
-  NodeVersions versions = {};                      // of the peer
-  ClusterVersion announced = ClusterVersion::k1;   // to the peer, since the link came up
-  bool exchanges_clocks = false;                   // pings and pongs carry the wall clock
-  std::optional<Micros> clock_offset = {};         // the last measurement
+  NodeVersions versions = {};                               // of the peer
+  ClusterVersion announced = ClusterVersion::k1;            // to the peer, since the link came up
+  bool exchanges_clocks = false;                            // pings and pongs carry the wall clock
+  std::optional<ClockOffsets::Estimate> clock_offset = {};  // the last measurement
 
   void now_up() {
     stage = Stage::kUp;

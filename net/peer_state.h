@@ -154,6 +154,7 @@ struct PeerTransport::State final : LinkUser {
   Faults faults;
   Rng chance;  // which frames are lost
   Micros last_tick = 0;
+  Micros wall_origin = 0;  // the wall clock minus the monotonic clock, at the last tick
   Timer ticker;
   Timer releaser;  // runs while frames are held
 };

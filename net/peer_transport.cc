@@ -16,6 +16,7 @@ namespace {
 constexpr std::size_t kGuestsMax = 16;
 constexpr Micros kGuestSilence = 5 * kSecond;  // then it is forgotten
 constexpr Micros kMeasureFactor = 20;          // x heartbeat interval: the round trip is measured
+constexpr Micros kClockSampleIntervalMax = ClockOffsets::kSampleLifetime / 2;
 
 std::string millis(Micros time) { return std::to_string(time / kMillisecond) + " ms"; }
 
@@ -191,7 +192,8 @@ void PeerTransport::State::answer_ping(Peer& peer, ByteView payload) {
     put_u64(pong, static_cast<std::uint64_t>(clock.wall));
     // A ping gives no bound on its delay. If it suggests that a clock was stepped, measure now.
     const auto hint = measured_clock_offset(static_cast<Micros>(in.u64()), clock.monotonic, clock);
-    if (hint && std::abs(*hint - link.clock_offset.value_or(0)) > options.election_timeout) {
+    if (hint && link.clock_offset &&
+        std::abs(hint->offset - link.clock_offset->offset) > options.election_timeout) {
       peer.next_ping = std::min(peer.next_ping, now() + options.heartbeat_interval);
     }
   }
@@ -358,7 +360,11 @@ void PeerTransport::State::tick() {
   // If we slept, the peers' silence meanwhile is ours: what they sent may still be on its way here.
   const Micros slept = last_tick == 0 ? 0 : now() - last_tick - kTick;
   last_tick = now();
+  const Micros origin = loop.now().wall - now();
+  const bool stepped =
+      std::abs(origin - std::exchange(wall_origin, origin)) > options.election_timeout;
   for (auto& [id, peer] : peers) {
+    if (stepped) peer.next_ping = 0;
     if (slept > options.election_timeout / 4) {
       peer.silent_since = std::min(peer.silent_since + slept, now());
     }
@@ -394,7 +400,7 @@ void PeerTransport::State::tick_peer(Peer& peer) {
   const Micros interval = in_turn(options.heartbeat_interval * (rests(peer) ? kRestIntervals : 1));
   const Micros patience = peer.ours_to_dial ? interval : interval * 3 / 2;
   if (now() - peer.last_sent >= patience || now() >= peer.next_ping) {
-    peer.next_ping = now() + kMeasureFactor * interval;
+    peer.next_ping = now() + std::min(kMeasureFactor * interval, in_turn(kClockSampleIntervalMax));
     std::string sent_at;
     put_u64(sent_at, static_cast<std::uint64_t>(Loop::clock().monotonic));
     if (peer.link->exchanges_clocks) {

@@ -40,6 +40,7 @@
 #include <vector>
 
 #include "core/backup.h"
+#include "core/clock_offsets.h"
 #include "core/cluster_version.h"
 #include "core/limits.h"
 #include "core/result.h"
@@ -99,8 +100,8 @@ class PeerEvents {
   }
   // Called before on_connected(), and before the first frame that needs a newer version.
   virtual void on_versions(MemberId /*peer*/, NodeVersions /*versions*/) {}
-  // The peer's wall clock minus this node's. Network delay can only move it towards zero.
-  virtual void on_clock_offset(MemberId /*peer*/, Micros /*offset*/) {}
+  // Called before on_connected() and then every few seconds, unless the peer runs version 0.1.0.
+  virtual void on_clock_offset(MemberId /*peer*/, ClockOffsets::Estimate /*offset*/) {}
   // A node that is to join asks for a copy of the base. Null: there is none to give.
   virtual std::unique_ptr<BackupStream> on_copy_asked() { return nullptr; }
 };

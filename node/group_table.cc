@@ -46,9 +46,9 @@ const ReplicationGroup& GroupTable::start(Epoch id, EngineConfig config,
   } else {
     config.quota_bytes = quotas_.ap_bytes;
     config.epoch = id;
-    engine = std::make_unique<ap::Engine>(std::move(config), store->base(), store->disk(),
-                                          static_cast<ap::Sender&>(*this),
-                                          std::move(store->recovered));
+    engine =
+        std::make_unique<ap::Engine>(std::move(config), store->base(), store->disk(),
+                                     static_cast<ap::Sender&>(*this), std::move(store->recovered));
   }
   if (now_) engine->begin_turn(*now_);
   for (const MemberId peer : connected_) engine->peer_connected(peer);
@@ -64,7 +64,8 @@ void GroupTable::retire(Epoch id) {
 }
 
 void GroupTable::erase(Epoch id) {
-  groups_.remove_if([id](const ReplicationGroup& group) { return group.id == id && group.retired; });
+  groups_.remove_if(
+      [id](const ReplicationGroup& group) { return group.id == id && group.retired; });
 }
 
 const ReplicationGroup* GroupTable::find(Epoch id) const {

@@ -5,6 +5,7 @@
 
 #include "ap/engine.h"
 #include "core/router.h"
+#include "core/trace.h"
 #include "cp/engine.h"
 #include "cp/quorum.h"
 #include "node/terminal.h"
@@ -22,6 +23,25 @@ const KeyspaceRule* unopened_keyspace(const Machine& machine) {
     if (rule.mode == Mode::kAp && machine.ap_engine(rule.epoch) == nullptr) return &rule;
   }
   return nullptr;
+}
+
+std::string clock_problem(const Machine& machine) {
+  const ClockOffsets& clocks = machine.clocks();
+  const std::string& self = machine.config().engine.name;
+  const auto describe = [&](const std::string& name, Micros offset, const std::string& reference) {
+    return "the clock of " + name + " is " + seconds_text(std::abs(offset)) +
+           (offset > 0 ? " ahead of " : " behind ") + reference + "; --max-clock-offset is " +
+           seconds_text(clocks.max_offset());
+  };
+  const ClockOffsets::Assessment own = clocks.assess(machine.now());
+  if (own.verdict == ClockOffsets::Verdict::kOutvoted) {
+    return describe(self, -own.median, "the majority");
+  }
+  for (const Member& peer : machine.members()) {
+    if (!clocks.exceeds(peer.id, machine.now())) continue;
+    return describe(peer.name, clocks.estimate(peer.id, machine.now())->offset, self);
+  }
+  return {};
 }
 
 // One problem of each kind among all stores. An empty string means none.
@@ -53,7 +73,15 @@ StoreProblems problems_of(const std::vector<StoreStatus>& stores) {
 
 }  // namespace
 
-void HealthMonitor::observe(const Machine& machine, Micros now) {
+void HealthMonitor::observe(const Machine& machine) {
+  const bool had_alarm = clock_alarm();
+  clock_problem_ = clock_problem(machine);
+  if (clock_alarm() && !had_alarm) trace(Level::kWarn, "clock_offset", clock_problem_);
+  if (!clock_alarm() && had_alarm) {
+    trace(Level::kInfo, "clock_offset_cleared", "the clocks of the reachable members agree");
+  }
+
+  const Micros now = machine.now().monotonic;
   const bool loaded = machine.ready() && machine.knows_keyspaces();
   if (loaded && unopened_keyspace(machine) == nullptr) all_open_at_ = now;
   tolerates_opening_ = all_open_at_ && now - *all_open_at_ < kKeyspaceOpeningGrace;
@@ -114,17 +142,17 @@ net::Health HealthMonitor::assess(const Machine& machine,
 std::vector<std::string> HealthMonitor::problems(const Machine& machine,
                                                  const std::vector<StoreStatus>& stores) const {
   const StoreProblems found = problems_of(stores);
-  std::vector<std::string> all{found.closed, found.corrupted, found.full, found.stalled,
-                               keyspace_problem(machine)};
+  std::vector<std::string> all{found.closed,  found.corrupted,           found.full,
+                               found.stalled, keyspace_problem(machine), clock_problem_};
   std::erase(all, "");
   for (const ReplicationGroup& group : machine.groups().all()) {
     if (group.retired || &group == &machine.groups().default_group()) continue;
     if (group.mode() == Mode::kAp && !group.engine->ready()) continue;  // reported above
     StatusResult status;
     group.engine->describe(status);
-    const std::string subject = group.mode() == Mode::kCp
-                                    ? "CP keyspaces: "
-                                    : "AP keyspace of epoch " + std::to_string(group.id.value) + ": ";
+    const std::string subject =
+        group.mode() == Mode::kCp ? "CP keyspaces: "
+                                  : "AP keyspace of epoch " + std::to_string(group.id.value) + ": ";
     for (const std::string& error : status.errors) all.push_back(subject + error);
   }
   return all;
@@ -137,9 +165,8 @@ ReplicaState replica_state(const ReplicationGroup& group) {
   }
   const cp::Raft& raft = group.cp()->raft();
   const bool ready = group.engine->ready();
-  const bool others_suffice = cp::has_quorum(raft.config(), [&](MemberId voter) {
-    return voter != raft.self() && raft.connected(voter);
-  });
+  const bool others_suffice = cp::has_quorum(
+      raft.config(), [&](MemberId voter) { return voter != raft.self() && raft.connected(voter); });
   return {replicated, ready && others_suffice, ready};
 }
 

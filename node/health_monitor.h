@@ -16,8 +16,9 @@ namespace capstan::node {
 
 class HealthMonitor {
  public:
-  // Call this periodically, with the monotonic time.
-  void observe(const Machine& machine, Micros now);
+  // Call this periodically. It logs changes of the clock alarm.
+  void observe(const Machine& machine);
+  bool clock_alarm() const { return !clock_problem_.empty(); }
 
   net::Health assess(const Machine& machine, const std::vector<StoreStatus>& stores) const;
   // The problems for a status report, except those that the default group reports itself.
@@ -30,6 +31,7 @@ class HealthMonitor {
   // All nodes open a new keyspace together. That must not make them all unready.
   std::optional<Micros> all_open_at_;
   bool tolerates_opening_ = false;
+  std::string clock_problem_;
 };
 
 ReplicaState replica_state(const ReplicationGroup& group);

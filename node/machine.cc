@@ -73,6 +73,7 @@ Machine::Machine(MachineConfig config, std::unique_ptr<Store> store, PeerSender&
       negotiator_(config_.engine.self, config_.versions),
       groups_(sender, {config_.engine.quota_bytes, config_.ap_quota_bytes}),
       stores_(stores) {
+  config_.engine.clocks = &clocks_;
   config_.engine.cluster_version = [this] { return config_.versions.active; };
   KeyspaceSessions::From from{
       [this] { return log(); },
@@ -116,6 +117,7 @@ NodeId Machine::log_disk() const {
 Machine::~Machine() = default;
 
 void Machine::begin_turn(Now now) {
+  now_ = now;
   sessions_->begin_turn(now);
   groups_.begin_turn(now);
   if (keyspace_log_) keyspace_log_->begin_turn(now);
@@ -349,7 +351,7 @@ void Machine::route(const KeyspaceRule& rule, Request&& request, Answer answer) 
   if (waits || (session != nullptr && (!request.epoch || rule.mode == Mode::kCp))) {
     // Else strangers could fill the node with what waits.
     auto why = ap_engine() ? ap_engine()->denied(request.caller, SessionRequest{})
-                   : cp_engine()->denied(request.caller, SessionRequest{});
+                           : cp_engine()->denied(request.caller, SessionRequest{});
     if (why) return answer(refused(why->reason, std::move(why->detail)));
     if (waits) return sessions_->submit_after(std::move(request), std::move(answer));
     return sessions_->ask(std::move(*session), request.caller, std::move(answer));
@@ -400,13 +402,14 @@ void Machine::describes_itself(MemberId member, std::string name,
                                std::vector<std::string> client_urls) {
   const auto it = std::ranges::find(config_.engine.members, member, &Member::id);
   if (it != config_.engine.members.end() && !client_urls.empty()) it->client_urls = client_urls;
-  if (cp_engine() != nullptr) cp_engine()->describes_itself(member, std::move(name), std::move(client_urls));
+  if (cp_engine() != nullptr)
+    cp_engine()->describes_itself(member, std::move(name), std::move(client_urls));
 }
 
 // As people listed them; whoever came later behind.
 std::vector<Member> Machine::members() const {
-  std::vector<Member> out =
-      cp_engine() != nullptr ? cp_engine()->raft().config().members : ap_engine()->members().present();
+  std::vector<Member> out = cp_engine() != nullptr ? cp_engine()->raft().config().members
+                                                   : ap_engine()->members().present();
   const auto place = [this](const Member& member) {
     return std::tuple(std::ranges::find(config_.order, member.id) - config_.order.begin(),
                       member.name.size(), member.name);

@@ -26,6 +26,7 @@
 
 #include "ap/message.h"
 #include "core/base.h"
+#include "core/clock_offsets.h"
 #include "core/disk.h"
 #include "core/engine.h"
 #include "core/keyspace.h"
@@ -50,6 +51,7 @@ struct MachineConfig {
   std::vector<MemberId> order;  // in which people listed the members of the start
   std::size_t pending_bytes_max = kPendingBytesMax;
   std::uint64_t ap_quota_bytes = 0;  // `engine.quota_bytes` limits the CP data
+  Micros max_clock_offset = kDefaultMaxClockOffset;
   NodeVersions versions = {ClusterVersion::kNewest, ClusterVersion::kNewest};
   // Called when a newer cluster version becomes active, before any engine uses it.
   std::function<void(ClusterVersion)> on_activation = {};
@@ -77,6 +79,9 @@ class Machine {
   void peer_connected(MemberId peer);
   void peer_disconnected(MemberId peer);
   void peer_versions(MemberId peer, NodeVersions versions);
+  void peer_clock(MemberId peer, ClockOffsets::Estimate measured) {
+    clocks_.record(peer, measured.offset, now_, measured.error);
+  }
   void end_turn();
 
   // Any request. `answer` is called exactly once, now or in a later turn; not after ~Machine().
@@ -115,6 +120,8 @@ class Machine {
   const KeyspaceRules& rules() const;
   const MachineConfig& config() const { return config_; }
   const GroupTable& groups() const { return groups_; }
+  const ClockOffsets& clocks() const { return clocks_; }
+  Now now() const { return now_; }
   NodeVersions versions() const { return negotiator_.versions(); }
   void set_quotas(Quotas quotas) { groups_.set_quotas(quotas); }
 
@@ -159,6 +166,8 @@ class Machine {
   MachineConfig config_;
   KeyspaceRules rules_;  // until there is a log
   VersionNegotiator negotiator_;
+  ClockOffsets clocks_{config_.max_clock_offset};
+  Now now_;
   GroupTable groups_;
   Stores* const stores_;
   std::unique_ptr<KeyspaceLog> keyspace_log_;  // AP

@@ -71,7 +71,7 @@ void Node::Parts::maintain_stores() {
   for (const ReplicationGroup& group : machine->groups().all()) {
     if (!group.retired) stores.maintain(group.id, replica_state(group));
   }
-  monitor.observe(*machine, loop.now().monotonic);
+  monitor.observe(*machine);
   watch_space();
   if (loop.now().monotonic >= next_version_store) store_cluster_version(machine->versions().active);
 }
@@ -107,6 +107,7 @@ void Node::Parts::make_machine(std::unique_ptr<Store> store) {
     std::fprintf(stderr, "capstan serve: %s\n", message.c_str());
     _exit(kExitUsage);
   };
+  with.max_clock_offset = config.max_clock_offset;
   with.ap_quota_bytes = config.ap_quota_bytes;
   with.versions = {config.max_cluster_version, stores.identity().cluster_version};
   with.on_activation = [this](ClusterVersion version) {

@@ -319,6 +319,14 @@ std::string Node::Parts::metrics_text() {
 
   const net::PeerCounts links = peers->counts();
   peer_metrics(out, status, links);
+  out.gauge("capstan_clock_alarm", "1 if a clock offset exceeds --max-clock-offset.", "",
+            monitor.clock_alarm() ? 1 : 0);
+  for (const PeerStatus& peer : status.peers) {
+    const auto clock = machine->clocks().estimate(peer.id, machine->now());
+    if (!clock) continue;
+    out.gauge("capstan_peer_clock_offset_seconds", "The peer's wall clock minus this node's.",
+              label("peer", peer.name), seconds(clock->offset));
+  }
   out.counter("capstan_peer_bad_frames_total", "Malformed or corrupt frames and messages.", "",
               number(links.bad_frames + bad_messages));
   out.gauge("capstan_lab_faults_active", "Injected faults active on this node.", "",

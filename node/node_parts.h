@@ -104,6 +104,9 @@ struct Node::Parts final : net::TurnUser, net::Handler, net::PeerEvents, PeerSen
   void on_versions(MemberId peer, NodeVersions versions) override {
     machine->peer_versions(peer, versions);
   }
+  void on_clock_offset(MemberId peer, ClockOffsets::Estimate offset) override {
+    machine->peer_clock(peer, offset);
+  }
   void on_frame(MemberId from, net::FrameKind kind, ByteView payload) override;
   std::unique_ptr<BackupStream> on_copy_asked() override;
 

@@ -107,6 +107,8 @@ constexpr Option kOptions[] = {
      "reject puts to an AP keyspace above this data size; 0 disables", "serve"},
     {"max-cluster-version", OptionKind::kNumber, "N", "", "",
      "do not activate a newer cluster version, so that a downgrade stays possible", "serve"},
+    {"max-clock-offset", OptionKind::kDuration, "TIME", "1s", "ms",
+     "largest accepted difference between the members' clocks", "serve"},
     {"scrub-interval", OptionKind::kDuration, "TIME", "1h", "s",
      "time between disk corruption scans; 0 disables", "serve"},
     {"wal-segment-bytes", OptionKind::kBytes, "BYTES", "64MiB", "", "WAL segment size", "serve"},

@@ -377,6 +377,10 @@ std::expected<void, UsageError> read_numbers(const Parsed& parsed, ServeConfig& 
     return wrong("--election-timeout=" + ms(config.election_timeout) +
                  " is too long; the maximum is 50000 ms.");
   }
+  config.max_clock_offset = parsed.micros("max-clock-offset");
+  if (config.max_clock_offset < 100 * kMillisecond || config.max_clock_offset > 3600 * kSecond) {
+    return std::unexpected(parsed.invalid("max-clock-offset", "a duration from 100ms to 1h"));
+  }
   config.scrub_interval = parsed.micros("scrub-interval");
   config.record = parsed.on("record");
   config.record_bytes = static_cast<std::uint64_t>(parsed.number("record-bytes"));

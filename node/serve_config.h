@@ -13,6 +13,7 @@
 #include <string>
 #include <vector>
 
+#include "core/clock_offsets.h"
 #include "core/engine.h"
 #include "core/trace.h"
 #include "core/types.h"
@@ -58,6 +59,7 @@ struct ServeConfig {
   CompactionRule auto_compaction;
   std::uint64_t quota_bytes = 0;      // 0: none
   std::uint64_t ap_quota_bytes = 0;   // for each AP store; 0: none
+  Micros max_clock_offset = kDefaultMaxClockOffset;
   ClusterVersion max_cluster_version = ClusterVersion::kNewest;
   Micros token_ttl = kTokenTtl;       // CP: of those who logged in
   bool users_by_certificate = false;  // a client's certificate names its user

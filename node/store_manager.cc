@@ -137,8 +137,13 @@ DataDirOptions StoreManager::directory_options(Epoch id) const {
   const Mode mode = mode_of_store(id);
   DataDirOptions options;
   options.path = path_of(id);
-  options.want = {mode, config_.cluster, config_.name, config_.list_text, config_.self,
-                  config_.token_hash(), config_.max_cluster_version};
+  options.want = {mode,
+                  config_.cluster,
+                  config_.name,
+                  config_.list_text,
+                  config_.self,
+                  config_.token_hash(),
+                  config_.max_cluster_version};
   options.segment_bytes = config_.wal_segment_bytes;
   options.entropy = entropy();
   options.refills = config_.joins || config_.members.size() > (mode == Mode::kCp ? 2 : 1);

@@ -40,7 +40,9 @@ struct End : PeerEvents {
     mismatches.push_back(name + ": " + sentence);
   }
   void on_versions(MemberId, NodeVersions versions) override { peer_versions = versions; }
-  void on_clock_offset(MemberId, Micros offset) override { clock_offsets.push_back(offset); }
+  void on_clock_offset(MemberId, ClockOffsets::Estimate offset) override {
+    clock_offsets.push_back(offset);
+  }
   std::unique_ptr<BackupStream> on_copy_asked() override { return copy ? copy() : nullptr; }
   static std::string number(MemberId id) { return std::to_string(id.value); }
 
@@ -48,7 +50,7 @@ struct End : PeerEvents {
   std::string story, last_why;
   std::function<std::unique_ptr<BackupStream>()> copy;  // of its base
   NodeVersions peer_versions;
-  std::vector<Micros> clock_offsets;
+  std::vector<ClockOffsets::Estimate> clock_offsets;
   bool aligned = true;
   std::vector<std::string> frames, mismatches;
 };

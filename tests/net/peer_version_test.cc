@@ -46,7 +46,7 @@ TEST_CASE("peer versions: an older peer gets no frame after an activation and is
   CHECK_FALSE(c.connected(1, 2));
 }
 
-TEST_CASE("peer clocks: both ends measure in the handshake, and a slow link shows no offset") {
+TEST_CASE("peer clocks: both ends measure in the handshake, and the error covers the delay") {
   peer_test::Cluster c(2);
   start_with_versions(c, ClusterVersion::k2, ClusterVersion::k2);
   CHECK_FALSE(c[1].clock_offsets.empty());
@@ -55,10 +55,10 @@ TEST_CASE("peer clocks: both ends measure in the handshake, and a slow link show
 
   // The request left at monotonic time 100, which was wall time 5000.
   const Now answered{.monotonic = 400, .wall = 5300};
-  CHECK(measured_clock_offset(5000, 100, answered) == 0);
-  CHECK(measured_clock_offset(5300, 100, answered) == 0);
-  CHECK(measured_clock_offset(9300, 100, answered) == 4000);
-  CHECK(measured_clock_offset(1000, 100, answered) == -4000);
+  CHECK(measured_clock_offset(5000, 100, answered)->offset == -150);
+  CHECK(measured_clock_offset(5300, 100, answered)->offset == 150);
+  CHECK(measured_clock_offset(9150, 100, answered)->offset == 4000);
+  CHECK(measured_clock_offset(9150, 100, answered)->error == 150);
   CHECK_FALSE(measured_clock_offset(0, 100, answered));
   CHECK_FALSE(measured_clock_offset(INT64_MAX, 100, answered));
   CHECK_FALSE(measured_clock_offset(5000, 401, answered));

@@ -177,7 +177,7 @@ void SimNode::set_up_versions(node::MachineConfig& config, const Identity& ident
     const bool first = std::ranges::none_of(
         members_, [&](const SimMember& other) { return other.versions.active >= version; });
     members_[static_cast<std::size_t>(number_)].versions.active = version;
-    for (const Member& member : first && machine_ ? machine_->members() : std::vector<Member>{}) {
+    for (const Member& member : first&& machine_ ? machine_->members() : std::vector<Member>{}) {
       const int index = index_of(member.id);
       if (index < 0 || members_[static_cast<std::size_t>(index)].versions.supported >= version) {
         continue;
@@ -219,6 +219,7 @@ void SimNode::tear_down() {
   disk_.reset();
   wal_directory_.reset();
   inbox_.clear();
+  clock_measured_at_.clear();
   slow_until_ = 0;
   turn_scheduled_ = tick_due_ = paused_ = dying_ = stopping_ = false;
 }
@@ -429,11 +430,20 @@ void SimNode::turn() {
   in_turn_ = true;
   machine_->begin_turn(now());
   take_inbox();
+  for (const auto& [peer, at] : clock_measured_at_) {
+    if (world_.now() - at >= kSecond) measure_clock(peer);
+  }
   if (std::exchange(tick_due_, false)) machine_->tick();
   machine_->end_turn();
   in_turn_ = false;
   observer_.turned(number_);
   if (!inbox_.empty()) wake();
+}
+
+void SimNode::measure_clock(int peer) {
+  const SimMember& other = members_[static_cast<std::size_t>(peer)];
+  clock_measured_at_[peer] = world_.now();
+  machine_->peer_clock(other.id, {other.wall_offset - wall_offset_, options_.delay_max});
 }
 
 void SimNode::take_inbox() {
@@ -479,6 +489,7 @@ void SimNode::link_up(int peer) {
         const SimMember& who = members_[static_cast<std::size_t>(peer)];
         if (options_.members) machine.describes_itself(who.id, who.name, {"http://" + who.name});
         machine.peer_versions(who.id, who.versions);
+        measure_clock(peer);
         machine.peer_connected(who.id);
       },
       peer);
@@ -487,6 +498,7 @@ void SimNode::link_up(int peer) {
 void SimNode::link_down(int peer) {
   post(
       [this, peer](node::Machine& machine) {
+        clock_measured_at_.erase(peer);
         machine.peer_disconnected(members_[static_cast<std::size_t>(peer)].id);
       },
       peer);

@@ -9,6 +9,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -32,6 +33,7 @@ struct SimMember {
   std::string name;
   int renewals = 0;
   NodeVersions versions = {};  // as its handshake would announce them
+  Micros wall_offset = 0;
 };
 
 // Whoever does not say who it is.
@@ -89,7 +91,9 @@ class SimNode : public Port, public node::PeerSender {
   // No stall, no error to come, space enough.
   void heal_disk();
 
-  void shift_wall(Micros by) { wall_offset_ += by; }
+  void shift_wall(Micros by) {
+    members_[static_cast<std::size_t>(number_)].wall_offset = wall_offset_ += by;
+  }
   // Each turn begins up to `by` later than it could, until `until`.
   void slow_down(Micros by, Micros until) { slow_by_ = by, slow_until_ = until; }
   void drift(double share) { tick_ = static_cast<Micros>(kTick * (1.0 + share)); }
@@ -127,6 +131,7 @@ class SimNode : public Port, public node::PeerSender {
   void refill_base(const std::vector<RecoveredRecord>& log);
   void die_of(const Error& error);
   void tear_down();
+  void measure_clock(int peer);
   void set_up_versions(node::MachineConfig& config, const Identity& identity);
   WalOptions wal_options(const Identity& identity);
   EngineConfig engine_config(const Identity& identity) const;
@@ -159,6 +164,7 @@ class SimNode : public Port, public node::PeerSender {
   std::unique_ptr<SimDisk> disk_;
   std::unique_ptr<node::Machine> machine_;
   std::vector<std::pair<int, Task>> inbox_;  // by source
+  std::map<int, Micros> clock_measured_at_;  // of the connected peers
   bool turn_scheduled_ = false, in_turn_ = false, tick_due_ = false;
   bool paused_ = false, dying_ = false, stopping_ = false;
   bool impaired_at_start_ = false;
