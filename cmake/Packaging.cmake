@@ -2,6 +2,7 @@
 include(GNUInstallDirs)
 
 install(TARGETS capstan)
+install(PROGRAMS deploy/rolling-upgrade DESTINATION "${CMAKE_INSTALL_DATADIR}/capstan")
 
 # Installs the output of `capstan ARGN` as directory/name. The program runs at install time, so the
 # build itself never has to execute it.
@@ -42,8 +43,8 @@ set(CPACK_DEBIAN_PACKAGE_SECTION database)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 # postinst runs adduser, and the unit reloads with /bin/kill from procps.
 set(CPACK_DEBIAN_PACKAGE_DEPENDS "adduser, procps")
-# `capstan compare --net=netns` runs ip and iptables.
-set(CPACK_DEBIAN_PACKAGE_SUGGESTS "iproute2, iptables")
+# `capstan compare --net=netns` runs ip and iptables. rolling-upgrade is a Python script.
+set(CPACK_DEBIAN_PACKAGE_SUGGESTS "iproute2, iptables, python3")
 set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA conffiles postinst prerm postrm)
 list(TRANSFORM CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA PREPEND "${PROJECT_SOURCE_DIR}/deploy/debian/")
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)

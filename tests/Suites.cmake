@@ -197,6 +197,10 @@ foreach(script IN LISTS scripts)
   string(REGEX REPLACE "_test\\.py$" "" name ${script})
   capstan_script(${name} 60 COMMAND ${python} ${root}/tests/${script} ${program})
 endforeach()
+capstan_suite(operations/matrix_all LABELS integration long SECONDS 300 REALTIME ${realtime_slots}
+  COMMAND ${python} ${root}/tests/operations/matrix_test.py ${program} --all)
+capstan_suite(operations/upgrade_from_release LABELS integration long SECONDS 300 REALTIME 2
+  COMMAND ${python} ${root}/tests/operations/upgrade_test.py ${program} from_release)
 
 file(GLOB scripts RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS
   tools/*_test.py pages/*_test.py)

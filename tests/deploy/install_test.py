@@ -25,6 +25,7 @@ PACKAGED = {
     "usr/bin/capstan",
     "usr/lib/systemd/system/capstan.service",
     "usr/share/bash-completion/completions/capstan",
+    "usr/share/capstan/rolling-upgrade",
     "usr/share/doc/capstan/NEWS.gz",
     "usr/share/doc/capstan/changelog.gz",
     "usr/share/doc/capstan/copyright",
@@ -50,7 +51,8 @@ class Installation(unittest.TestCase):
         return result.stdout
 
     def check_prefix(self, prefix):
-        self.assertEqual(files_under(prefix), {"bin/capstan", *GENERATED})
+        self.assertEqual(files_under(prefix),
+                         {"bin/capstan", "share/capstan/rolling-upgrade", *GENERATED})
         for path, arguments in GENERATED.items():
             self.assertEqual((prefix / path).read_text(),
                              self.output(prefix / "bin/capstan", *arguments))
