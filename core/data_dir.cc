@@ -4,16 +4,22 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <chrono>
 #include <cstring>
+#include <filesystem>
 
-#include "core/gentle_sync.h"
+#include "core/foreign_files.h"
+#include "core/lmdb_file.h"
 #include "core/random.h"
+#include "core/trace.h"
 
 namespace capstan {
 
 namespace {
 
 constexpr const char* kIdentity = "identity";
+constexpr const char* kReserve = "identity.reserve";
+constexpr std::size_t kReserveBytes = 64 * 1024;
 constexpr const char* kCreating = "creating";
 constexpr const char* kRestoring = "restoring";
 constexpr const char* kDamaged = "damaged";
@@ -39,6 +45,7 @@ Status clear(Directory& root, Directory& wal) {
   const Result<std::vector<std::string>> names = wal.list();
   if (!names) return std::unexpected(names.error());
   for (const std::string& name : *names) {
+    if (!Wal::owns(name)) continue;
     if (Status removed = wal.remove(name); !removed) return removed;
   }
   for (const char* name : {kBase, kBaseLock}) {
@@ -74,16 +81,44 @@ Status set_base_aside(Directory& root) {
   return done ? root.sync() : done;
 }
 
+// Explains damage that no peer can repair.
+std::unexpected<Error> unrepairable(const std::string& path, const Error& error,
+                                    const std::string& other_remedy = {}) {
+  if (error.code != ErrorCode::kCorrupt) return std::unexpected(error);
+  return fail(error.code, "the data directory " + path + " is damaged (" + error.context +
+                              "), and there is no peer to rebuild it from. Restore a backup" +
+                              other_remedy);
+}
+
+Result<std::unique_ptr<Base>> open_checked_base(const DataDirOptions& options, bool fresh) {
+  if (!fresh) {
+    std::error_code error;  // the backend may be a symbolic link to another volume
+    const auto file = std::filesystem::weakly_canonical(options.path + "/" + kBase, error);
+    if (error) return fail(ErrorCode::kIo, options.path + "/" + kBase + ": " + error.message());
+    const Result<std::unique_ptr<Directory>> parent = open_directory(file.parent_path(), false);
+    if (!parent) return std::unexpected(parent.error());
+    const Status whole = lmdb::check_file(**parent, file.filename());
+    if (!whole) return std::unexpected(whole.error());
+  }
+  return open_lmdb_base(options.path, options.map_bytes);
+}
+
 // The base, or an empty one in the place of one that cannot be read.
 Result<std::unique_ptr<Base>> open_base(const DataDirOptions& options, DataDir& out) {
   Result<bool> damaged = has(*out.root, kDamaged);
   if (!damaged) return std::unexpected(damaged.error());
+  const Result<bool> aside = has(*out.root, kDamagedBase);
+  if (!aside) return std::unexpected(aside.error());
+  if (*damaged && *aside && !options.refills) {
+    return fail(ErrorCode::kCorrupt, "base.lmdb was quarantined as base.damaged");
+  }
   if (!*damaged || !options.refills) {
     if (Status past = remove_if_there(*out.root, kDamagedBase); !past) {
       return std::unexpected(past.error());
     }
-    Result<std::unique_ptr<Base>> base = open_lmdb_base(options.path, options.map_bytes);
+    Result<std::unique_ptr<Base>> base = open_checked_base(options, out.fresh);
     if (base || !options.refills || base.error().code != ErrorCode::kCorrupt) return base;
+    trace(Level::kError, "base_unreadable", options.path + ": " + base.error().context);
     if (Status marked = leave_mark(*out.root, kDamaged); !marked) {
       return std::unexpected(marked.error());
     }
@@ -91,6 +126,61 @@ Result<std::unique_ptr<Base>> open_base(const DataDirOptions& options, DataDir& 
   if (Status done = set_base_aside(*out.root); !done) return std::unexpected(done.error());
   out.damaged = options.path + "/" + kDamagedBase;
   return open_lmdb_base(options.path, options.map_bytes);
+}
+
+WalOptions wal_options_for(const DataDirOptions& options, const DataDir& data, std::uint64_t seed) {
+  const bool raft = options.want.mode == Mode::kCp;
+  // No WAL writes a batch per microsecond, so the time exceeds all earlier positions.
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  return {.cluster = data.identity.cluster,
+          .node = data.identity.node,
+          .segment_bytes = options.segment_bytes,
+          .salt_seed = seed,
+          // What an available node has behind its checkpoint nobody reads again.
+          .past = raft ? kWalPastSegments : 0,
+          .must_exist = !data.fresh,
+          .accepts_loss = options.refills || options.salvages,
+          .backend_lost = raft && !data.damaged.empty(),
+          .position_floor = static_cast<std::uint64_t>(now / std::chrono::microseconds(1))};
+}
+
+// Allocates as much of the reserve file as fits.
+Status fill_reserve(Directory& root) {
+  Result<std::unique_ptr<File>> file = root.open(kReserve);
+  if (!file && file.error().code == ErrorCode::kNotFound) file = root.create(kReserve);
+  const std::string filler(kReserveBytes, 'r');
+  const ByteView bytes(filler);
+  Status done = file ? (*file)->write(0, std::span(&bytes, 1)) : std::unexpected(file.error());
+  return !done && done.error().code == ErrorCode::kNoSpace ? Status() : done;
+}
+
+Status store_identity_using_reserve(DataDir& data) {
+  Status done = store_identity(*data.root, data.identity);
+  if (!done && done.error().code == ErrorCode::kNoSpace) {
+    done = remove_if_there(*data.root, kReserve);
+    if (done) done = data.root->sync();
+    if (done) done = store_identity(*data.root, data.identity);
+  }
+  return done ? fill_reserve(*data.root) : done;
+}
+
+Status leave_receipt(const std::filesystem::path& receipt) {
+  const Result<std::unique_ptr<Directory>> parent = open_directory(receipt.parent_path(), false);
+  if (!parent) return std::unexpected(parent.error());
+  return leave_mark(**parent, receipt.filename().c_str());
+}
+
+// Without an identity file, the directory must be new.
+Status check_first_start(const DataDirOptions& options, Directory& root) {
+  const Result<std::vector<std::string>> names = root.list();
+  if (!names) return std::unexpected(names.error());
+  const auto listed = [&](const char* name) { return std::ranges::count(*names, name) > 0; };
+  if (listed(kIdentity)) return {};
+  if (!options.refills && ::access(options.receipt.c_str(), F_OK) == 0) {
+    return unrepairable(options.path, {ErrorCode::kCorrupt, "its files are missing"},
+                        ", or delete " + options.receipt + " to continue without this data");
+  }
+  return check_no_foreign_files(options.path, listed(kCreating) || listed(kRestoring));
 }
 
 struct Found {
@@ -129,6 +219,7 @@ Result<DataDir> open_data_dir(const DataDirOptions& options) {
   Result<std::unique_ptr<Directory>> root = open_directory(options.path, true);
   if (!root) return std::unexpected(root.error());
   out.root = *std::move(root);
+  if (Status ok = check_first_start(options, *out.root); !ok) return std::unexpected(ok.error());
   Result<std::unique_ptr<FileLock>> lock = lock_file(options.path + "/lock");
   if (!lock && lock.error().code == ErrorCode::kBusy) {
     return fail(ErrorCode::kBusy, "the data directory " + options.path +
@@ -165,7 +256,9 @@ Result<DataDir> open_data_dir(const DataDirOptions& options) {
     if (Status same = check_identity(*identity, options.want, options.path); !same) {
       return std::unexpected(same.error());
     }
-    if (!found->log) return half_there(options.path, "an identity file", "WAL");
+    if (!found->log && !options.refills && !options.salvages) {
+      return half_there(options.path, "an identity file", "WAL");
+    }
     out.identity = *std::move(identity);
     if (!out.identity.member) {
       out.identity.member = options.want.member;
@@ -193,19 +286,18 @@ Result<DataDir> open_data_dir(const DataDirOptions& options) {
       return std::unexpected(cleared.error());
     }
   }
-  const GentleSync gentle;  // the others on this disk go on
-  // What an available node has behind its checkpoint nobody reads again.
-  const std::size_t past = options.want.mode == Mode::kAp ? 0 : kWalPastSegments;
-  Result<Wal::Recovery> log = Wal::open(*out.wal_directory, {.cluster = out.identity.cluster,
-                                                             .node = out.identity.node,
-                                                             .segment_bytes = options.segment_bytes,
-                                                             .salt_seed = draws.next(),
-                                                             .past = past});
-  if (!log) return std::unexpected(log.error());
-  out.log = *std::move(log);
   Result<std::unique_ptr<Base>> base = open_base(options, out);
-  if (!base) return std::unexpected(base.error());
+  if (!base && options.refills) return std::unexpected(base.error());
+  if (!base) return unrepairable(options.path, base.error());
   out.base = *std::move(base);
+  Result<Wal::Recovery> log =
+      Wal::open(*out.wal_directory, wal_options_for(options, out, draws.next()));
+  if (!log && options.refills) return std::unexpected(log.error());
+  if (!log) {
+    return unrepairable(options.path, log.error(),
+                        ", or recover the remainder with capstan restore-backup --from-data-dir");
+  }
+  out.log = *std::move(log);
   if (out.fresh && options.first_rows) {
     if (Status filled = options.first_rows(*out.base); !filled) {
       return std::unexpected(filled.error());
@@ -213,8 +305,10 @@ Result<DataDir> open_data_dir(const DataDirOptions& options) {
   }
 
   ++out.identity.incarnation;
-  Status stored = store_identity(*out.root, out.identity);
+  Status stored = store_identity_using_reserve(out);
   if (stored) stored = remove_if_there(*out.root, kCreating);
+  if (stored && (out.fresh || found->creating)) stored = out.root->sync();
+  if (stored && !options.receipt.empty()) stored = leave_receipt(options.receipt);
   if (!stored) return std::unexpected(stored.error());
   return out;
 }
@@ -225,12 +319,13 @@ Status end_restore(DataDir& data) {
   return data.root->sync();
 }
 
-void mark_damaged(int root, const char* why) {
+bool mark_damaged(int root, const char* why) {
   const int file = ::openat(root, kDamaged, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-  if (file < 0) return;
+  if (file < 0) return false;
+  // Only the name matters. The text is for operators and may not fit on a full disk.
   if (::write(file, why, std::strlen(why)) > 0) ::fsync(file);
   ::close(file);
-  ::fsync(root);
+  return ::fsync(root) == 0;
 }
 
 Status end_refill(DataDir& data) {

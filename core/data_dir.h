@@ -2,6 +2,7 @@
 //
 //   PATH/lock        held while the process lives
 //   PATH/identity    core/identity.h
+//   PATH/identity.reserve  space for replacing the identity file on a full disk
 //   PATH/wal/        core/wal.h
 //   PATH/base.lmdb   core/base.h
 //   PATH/restoring   there while a restore fills the others
@@ -10,8 +11,8 @@
 //
 // A first start leaves the mark "creating", makes the log and the base, then the identity, and
 // takes identity: a crash between leaves nothing that was ever acknowledged, and the next start
-// begins anew. Afterwards an identity without a log, or a log without an identity, is refused: a
-// disk that lost its memory must not speak under its old name.
+// begins anew. Afterwards a log without an identity is refused. So is a damaged or missing log or
+// base, unless peers can rebuild the store. In CP mode either loss leaves the log impaired.
 #pragma once
 
 #include <functional>
@@ -32,9 +33,13 @@ struct DataDirOptions {
   std::uint64_t map_bytes = kLmdbMapBytes;
   bool restores = false;      // a restore fills it; until end_restore() no node starts on it
   bool refills = false;       // other members have the data, too: a damaged base is set aside
+  bool salvages = false;      // accepts a damaged WAL without peers, to recover the remainder
   // What the base of a first start begins with, if anything. After a crash it is asked again.
   std::function<Status(Base& base)> first_rows = nullptr;
   std::uint64_t entropy = 0;  // draws the node id and the salts; must differ at every start
+  // Optional: a file outside of `path` that records the store's existence, so that the loss of the
+  // whole directory is detected. Delete it before deleting the store.
+  std::string receipt = {};
 };
 
 struct DataDir {
@@ -58,8 +63,9 @@ Result<DataDir> open_data_dir(const DataDirOptions& options);
 // All is in it: from now on a node may start there.
 Status end_restore(DataDir& data);
 
-// The next start, if it refills, sets the base aside. Safe in a signal handler.
-void mark_damaged(int root, const char* why);
+// The next start, if it refills, sets the base aside. Safe in a signal handler. Returns false if
+// the marker cannot be stored.
+bool mark_damaged(int root, const char* why);
 // What is to be kept of the damaged base is durable elsewhere: forgets it.
 Status end_refill(DataDir& data);
 

@@ -10,7 +10,8 @@
 //
 // LMDB keeps the memory that its largest commit took, until the file is closed. After a busy time
 // it is therefore opened anew (rest()): beside the old opening first, then one takes the other's
-// place between two reads.
+// place between two reads. The map grows in the same way.
+#include <fcntl.h>
 #include <lmdb.h>
 #include <sys/random.h>
 #include <sys/stat.h>
@@ -18,6 +19,7 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
 #include <cerrno>
 #include <cstring>
 #include <mutex>
@@ -27,9 +29,10 @@
 
 #include "core/base.h"
 #include "core/check.h"
-#include "core/gentle_sync.h"
+#include "core/lmdb_file.h"
 #include "core/lmdb_records.h"
 #include "core/lmdb_space.h"
+#include "core/lmdb_txn.h"
 #include "core/mapped_file.h"
 #include "core/thread_sanitizer.h"
 
@@ -41,41 +44,11 @@ using namespace lmdb;
 
 constexpr std::size_t kSpaces = static_cast<std::size_t>(Space::kCount);
 constexpr std::uint32_t kFormat = 1;
-constexpr std::uint64_t kMapBytesMin = 1ull << 30;
+constexpr std::uint64_t kMapBytesMin = 1ull << 20;
 constexpr std::size_t kBusyChanges = 4096;  // each may take a page: 16 MiB
 constexpr std::size_t kUnmapSlice = 16 * 1024 * 1024;
 
-thread_local const char* entered_directory = nullptr;
-struct Inside {
-  explicit Inside(const char* directory) : outer(std::exchange(entered_directory, directory)) {}
-  ~Inside() { entered_directory = outer; }
-  const char* const outer;
-  Inside(const Inside&) = delete;
-  Inside& operator=(const Inside&) = delete;
-};
-
 using Databases = std::array<MDB_dbi, kSpaces>;
-
-// Aborts unless committed.
-class WriteTxn {
- public:
-  explicit WriteTxn(MDB_env* env)
-      : inside_(static_cast<const char*>(mdb_env_get_userctx(env))),
-        code_(mdb_txn_begin(env, nullptr, 0, &txn_)) {}
-  ~WriteTxn() {
-    if (txn_ != nullptr) mdb_txn_abort(txn_);
-  }
-  WriteTxn(const WriteTxn&) = delete;
-  WriteTxn& operator=(const WriteTxn&) = delete;
-  int begun() const { return code_; }
-  MDB_txn* get() const { return txn_; }
-  int commit() { return mdb_txn_commit(std::exchange(txn_, nullptr)); }
-
- private:
-  const Inside inside_;
-  MDB_txn* txn_ = nullptr;
-  int code_;
-};
 
 // One opening of the file.
 struct Opened {
@@ -101,6 +74,7 @@ struct Opened {
   MDB_env* const env;
   LmdbSpace space;
   std::span<char> map;  // of the file; empty: not found
+  std::uint64_t map_bytes = 0;
   MDB_dbi main = 0;
   std::array<Databases, 2> databases{};
   std::uint64_t salt = 0;  // of the hashes of longer keys
@@ -124,6 +98,7 @@ class LmdbBase final : public Base {
   Status drop_staged() override;
   void let_go() const override;
   void rest() override;
+  Status reclaim() override;
   std::uint64_t bytes_used() const override {
     const std::scoped_lock lock(reading_lock_);
     return file_->space.bytes_allocated();
@@ -143,18 +118,26 @@ class LmdbBase final : public Base {
 
   explicit LmdbBase(const std::string& directory)
       : directory_(directory), path_(directory + "/base.lmdb") {}
-  Result<std::unique_ptr<Opened>> open_file();
+  Result<std::unique_ptr<Opened>> open_file(std::uint64_t map_bytes_min);
+  bool reopen(std::uint64_t map_bytes_min);
+  bool grow_map();
   enum class Staged : bool { kDropped, kKept };
   Status set_up(Opened& file, Staged staged);
   static void find_map(Opened& file);
-  Status finish(WriteTxn& txn);
+  // Runs `work` in a transaction and commits it, again with a larger map if necessary.
+  using Work = std::function<Status(MDB_txn* txn, std::size_t live)>;
+  Status transact(const Work& work);
+  Status transact_once(const Work& work);
+  Status set_live(MDB_txn* txn, std::uint64_t generation);
+  Status clear(MDB_txn* txn, std::size_t generation);
   Status write_change(Writing& writing, const ChangeRef& change);
   // Which generation a transaction sees as live.
   Result<std::size_t> live_in(MDB_txn* txn) const;
 
   std::string directory_;
   const std::string path_;
-  std::uint64_t map_bytes_ = 0;
+  std::uint64_t map_bytes_max_ = 0;
+  bool stale_staged_ = false;    // the disk was too full to drop an earlier process's snapshot
   std::size_t changes_max_ = 0;  // of a commit in this opening; the keeper's
   // The keeper changes it, under the lock; whoever else uses it holds the lock, or a view.
   std::unique_ptr<Opened> file_;
@@ -234,17 +217,18 @@ class LmdbView final : public BaseView {
 Result<std::unique_ptr<Base>> LmdbBase::open(const std::string& directory,
                                              std::uint64_t map_bytes) {
   std::unique_ptr<LmdbBase> base(new LmdbBase(directory));
-  base->map_bytes_ = map_bytes;
-  Result<std::unique_ptr<Opened>> file = base->open_file();
+  base->map_bytes_max_ = map_bytes;
+  Result<std::unique_ptr<Opened>> file = base->open_file(kMapBytesMin);
   if (!file) return std::unexpected(file.error());
-  if (Status ready = base->set_up(**file, Staged::kDropped); !ready) {
-    return std::unexpected(ready.error());
-  }
+  Status ready = base->set_up(**file, Staged::kDropped);
+  base->stale_staged_ = !ready && ready.error().code == ErrorCode::kNoSpace;
+  if (base->stale_staged_) ready = base->set_up(**file, Staged::kKept);  // writes nothing
+  if (!ready) return std::unexpected(ready.error());
   base->file_ = std::move(*file);
   return base;
 }
 
-Result<std::unique_ptr<Opened>> LmdbBase::open_file() {
+Result<std::unique_ptr<Opened>> LmdbBase::open_file(std::uint64_t map_bytes_min) {
   const Inside inside(directory_.c_str());
   const OpensUnseen unseen;
   // Read-ahead helps until the file no longer fits into memory.
@@ -254,16 +238,22 @@ Result<std::unique_ptr<Opened>> LmdbBase::open_file() {
   const bool exists = ::stat(path_.c_str(), &info) == 0;
   const bool large = exists && static_cast<std::uint64_t>(info.st_size) > memory / 2;
   const unsigned flags = MDB_NOSUBDIR | MDB_NOTLS | (large ? unsigned{MDB_NORDAHEAD} : 0u);
-  for (;; map_bytes_ /= 2) {
+  const auto least = std::max(map_bytes_min, static_cast<std::uint64_t>(info.st_size));
+  const std::uint64_t wanted = std::max(std::bit_ceil(least), address_space_share());
+  for (std::uint64_t bytes = std::min(wanted, map_bytes_max_);; bytes /= 2) {
     MDB_env* env = nullptr;
     if (int code = mdb_env_create(&env); code != 0) return failed("create", code);
     auto file = std::make_unique<Opened>(env);  // closes it on every way out
     mdb_env_set_userctx(env, directory_.data());
     mdb_env_set_maxdbs(env, 2 * kSpaces);
-    mdb_env_set_mapsize(env, map_bytes_);
+    mdb_env_set_mapsize(env, bytes);
+    file->map_bytes = bytes;
+    errno = 0;
     const int code = mdb_env_open(env, path_.c_str(), flags, 0600);
-    if (code == ENOMEM && map_bytes_ / 2 >= kMapBytesMin) continue;
+    if (code == ENOMEM && bytes / 2 >= least) continue;
     if (code != 0) return failed("open", code);
+    // A descriptor that survives exec would keep a quarantined file's space allocated.
+    if (int fd = -1; mdb_env_get_fd(env, &fd) == 0) ::fcntl(fd, F_SETFD, FD_CLOEXEC);
     // LMDB keeps its readers in a mapped file, and to begin a read writes there: on a disk that
     // hangs that would stop the loop. Nobody else may open our base while we have it (the data
     // directory is locked), so nobody else needs to see them.
@@ -278,15 +268,22 @@ void LmdbBase::let_go() const {
   dropping_ = std::jthread([map = file_->map] { drop_pages(map); });
 }
 
-// Readers are known to their own opening only, so none may be left in the old one.
 void LmdbBase::rest() {
-  if (changes_max_ < kBusyChanges) return;
-  Result<std::unique_ptr<Opened>> fresh = open_file();
-  if (!fresh || !set_up(**fresh, Staged::kKept)) return;  // it is only memory
+  if (changes_max_ >= kBusyChanges) reopen(file_->map_bytes);  // a failure only costs memory
+}
+
+bool LmdbBase::grow_map() {
+  return file_->map_bytes < map_bytes_max_ && reopen(2 * file_->map_bytes);
+}
+
+// Readers are known to their own opening only, so none may be left in the old one.
+bool LmdbBase::reopen(std::uint64_t map_bytes_min) {
+  Result<std::unique_ptr<Opened>> fresh = open_file(map_bytes_min);
+  if (!fresh || !set_up(**fresh, Staged::kKept)) return false;
   std::jthread dropping;
   {
     const std::scoped_lock lock(reading_lock_);
-    if (views_ > 0) return;
+    if (views_ > 0 || reading_ > 0) return false;
     if (reader_ != nullptr) mdb_txn_abort(std::exchange(reader_, nullptr));
     reader_txn_id_ = 0;
     dropping = std::move(dropping_);
@@ -300,6 +297,7 @@ void LmdbBase::rest() {
     drop_pages(map.first(bytes));
     map = map.subspan(bytes);
   }
+  return true;
 }
 
 Status LmdbBase::set_up(Opened& file, Staged staged) {
@@ -416,9 +414,27 @@ Result<std::unique_ptr<BaseView>> LmdbBase::view() const {
 
 // ---- writing ------------------------------------------------------------------------------------
 
-Status LmdbBase::finish(WriteTxn& txn) {
-  const GentleSync gentle;
+Status LmdbBase::transact(const Work& work) {
+  // Grow early, because an open view prevents it.
+  if (file_->used_map().size() > file_->map_bytes / 4 * 3) grow_map();
+  for (;;) {
+    const Status done = transact_once(work);
+    if (done || done.error().code != ErrorCode::kNoSpace) return done;
+    if (Status trimmed = file_->space.trim(); !trimmed) return trimmed;
+    if (!done.error().context.ends_with(mdb_strerror(MDB_MAP_FULL)) || !grow_map()) return done;
+  }
+}
+
+Status LmdbBase::transact_once(const Work& work) {
+  WriteTxn txn(file_->env);
+  if (txn.begun() != 0) return failed("begin", txn.begun());
+  const Result<std::size_t> live = live_in(txn.get());
+  if (!live) return std::unexpected(live.error());
+  Status done = stale_staged_ ? clear(txn.get(), 1 - *live) : Status();
+  if (done) done = work(txn.get(), *live);
+  if (!done) return done;
   if (int code = txn.commit(); code != 0) return failed("commit", code);
+  stale_staged_ = false;
   file_->space.committed();
   return {};
 }
@@ -482,13 +498,9 @@ Status LmdbBase::write_change(Writing& writing, const ChangeRef& change) {
 }
 
 Status LmdbBase::write(Generation to, const ChangeSource& changes) {
-  WriteTxn txn(file_->env);
-  if (txn.begun() != 0) return failed("begin", txn.begun());
-  const Result<std::size_t> live = live_in(txn.get());
-  if (!live) return std::unexpected(live.error());
-  Status status;
-  {
-    Writing writing{.txn = txn.get(), .generation = to == Generation::kLive ? *live : 1 - *live};
+  return transact([&](MDB_txn* txn, std::size_t live) {
+    Status status;
+    Writing writing{.txn = txn, .generation = to == Generation::kLive ? live : 1 - live};
     std::size_t count = 0;
     changes.each([&](const ChangeRef& change) {
       ++count;
@@ -496,41 +508,50 @@ Status LmdbBase::write(Generation to, const ChangeSource& changes) {
       return status.has_value();
     });
     changes_max_ = std::max(changes_max_, count);
+    return status;
+  });
+}
+
+Status LmdbBase::set_live(MDB_txn* txn, std::uint64_t generation) {
+  MDB_val key = val("generation"), value{sizeof generation, &generation};
+  const int code = mdb_put(txn, file_->main, &key, &value, 0);
+  return code == 0 ? Status() : failed("put", code);
+}
+
+Status LmdbBase::clear(MDB_txn* txn, std::size_t generation) {
+  for (MDB_dbi dbi : file_->databases[generation]) {
+    if (int code = mdb_drop(txn, dbi, 0); code != 0) return failed("drop", code);
   }
-  if (!status) return status;
-  return finish(txn);
+  return {};
 }
 
 Status LmdbBase::install() {
-  WriteTxn txn(file_->env);
-  if (txn.begun() != 0) return failed("begin", txn.begun());
-  const Result<std::size_t> live = live_in(txn.get());
-  if (!live) return std::unexpected(live.error());
-  std::uint64_t other = 1 - *live;
-  MDB_val key = val("generation"), value{sizeof other, &other};
-  if (int code = mdb_put(txn.get(), file_->main, &key, &value, 0); code != 0)
-    return failed("put", code);
-  for (MDB_dbi dbi : file_->databases[*live]) {
-    if (int code = mdb_drop(txn.get(), dbi, 0); code != 0) return failed("drop", code);
-  }
-  return finish(txn);
+  return transact([this](MDB_txn* txn, std::size_t live) {
+    const Status switched = set_live(txn, 1 - live);
+    return switched ? clear(txn, live) : switched;
+  });
 }
 
 Status LmdbBase::drop_staged() {
-  WriteTxn txn(file_->env);
-  if (txn.begun() != 0) return failed("begin", txn.begun());
-  const Result<std::size_t> live = live_in(txn.get());
-  if (!live) return std::unexpected(live.error());
-  for (MDB_dbi dbi : file_->databases[1 - *live]) {
-    if (int code = mdb_drop(txn.get(), dbi, 0); code != 0) return failed("drop", code);
+  return transact([this](MDB_txn* txn, std::size_t live) { return clear(txn, 1 - live); });
+}
+
+// Freed pages stay reserved for two more commits, so this makes two that change nothing.
+Status LmdbBase::reclaim() {
+  const Inside inside(directory_.c_str());
+  if (!file_->space.worth_reclaiming()) return {};
+  Status done;
+  for (int i = 0; i < 2 && done; ++i) {
+    done = transact([this](MDB_txn* txn, std::size_t live) { return set_live(txn, live); });
   }
-  return finish(txn);
+  if (done || done.error().code == ErrorCode::kNoSpace) file_->space.reclaim();
+  return done;
 }
 
 }  // namespace
 
-bool inside_base() { return entered_directory != nullptr; }
-const char* current_base_directory() { return entered_directory; }
+bool inside_base() { return Inside::directory() != nullptr; }
+const char* current_base_directory() { return Inside::directory(); }
 
 Result<std::unique_ptr<Base>> open_lmdb_base(const std::string& directory,
                                              std::uint64_t map_bytes) {

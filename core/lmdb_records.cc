@@ -92,6 +92,8 @@ class Walk {
 }  // namespace
 
 std::unexpected<Error> failed(const char* call, int code) {
+  // LMDB reports a short write as EIO, although no system call failed.
+  if (code == EIO && errno != EIO) code = ENOSPC;
   ErrorCode kind = ErrorCode::kIo;
   if (code == ENOSPC || code == EDQUOT || code == MDB_MAP_FULL) kind = ErrorCode::kNoSpace;
   for (const int damage : {MDB_CORRUPTED, MDB_PAGE_NOTFOUND, MDB_INVALID, MDB_PANIC,

@@ -27,6 +27,7 @@ inline constexpr std::size_t kPrefix = 480;
 inline constexpr std::size_t kStoredMax = kPrefix + sizeof(Hash128);
 static_assert(kStoredMax + 1 <= 511, "LMDB's own limit, with room for a bound above a group");
 
+// Reads errno, which the caller must clear before a call that writes.
 std::unexpected<Error> failed(const char* call, int code);
 
 inline MDB_val val(ByteView bytes) { return {bytes.size(), const_cast<char*>(bytes.data())}; }

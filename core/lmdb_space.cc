@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <lmdb.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -11,11 +12,14 @@
 #include <limits>
 #include <vector>
 
+#include "core/lmdb_records.h"
+
 namespace capstan {
 namespace {
 
 constexpr MDB_dbi kFreeList = 0;  // LMDB's own: transaction -> count, then the pages it freed
 constexpr std::uint64_t kWorthBytes = 16 * 1024 * 1024;
+constexpr std::uint64_t kWorthBytesWhenFull = 512 * 1024;
 constexpr std::size_t kRunPagesMin = 16;            // shorter ones only scatter the file
 constexpr std::size_t kPagesMax = 4 * 1024 * 1024;  // looked at in one go
 constexpr std::uint64_t kNobody = std::numeric_limits<std::uint64_t>::max();
@@ -85,7 +89,7 @@ std::uint64_t LmdbSpace::oldest_reader() const {
   return oldest;
 }
 
-std::uint64_t LmdbSpace::punch(MDB_txn* txn) {
+std::uint64_t LmdbSpace::punch(MDB_txn* txn, std::size_t run_pages_min) {
   MDB_envinfo info{};
   MDB_stat stat{};
   mdb_env_info(env_, &info);
@@ -99,7 +103,7 @@ std::uint64_t LmdbSpace::punch(MDB_txn* txn) {
   std::ranges::sort(free.pages);
   for (std::size_t from = 0, to = 0; from < free.pages.size(); from = to) {
     for (to = from + 1; to < free.pages.size() && free.pages[to] == free.pages[to - 1] + 1;) ++to;
-    if (to - from < kRunPagesMin) continue;
+    if (to - from < run_pages_min) continue;
     const auto begin = static_cast<off_t>(free.pages[from] * stat.ms_psize);
     const auto bytes = static_cast<off_t>((to - from) * stat.ms_psize);
     if (::fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, begin, bytes) == 0) continue;
@@ -121,11 +125,41 @@ void LmdbSpace::committed() {
   const std::uint64_t live = (pages - std::min(pages, free.count)) * stat.ms_psize;
   live_.store(live, std::memory_order_relaxed);
   if (!has_holes_) return;
-  const auto idle = [&] { return bytes_allocated() - std::min(bytes_allocated(), live); };
-  left_ = std::min(left_, idle());
-  if (idle() < left_ + std::max(kWorthBytes, live / 4)) return;
-  const std::uint64_t later = punch(txn.get()) * stat.ms_psize;
-  left_ = idle() - std::min(idle(), later);
+  const std::uint64_t idle = bytes_idle();
+  left_ = std::min(left_, idle);
+  unreclaimable_ = std::min(unreclaimable_, idle);
+  if (idle < left_ + std::max(kWorthBytes, live / 4)) return;
+  const std::uint64_t later = punch(txn.get(), kRunPagesMin) * stat.ms_psize;
+  left_ = std::max(bytes_idle(), later) - later;
+}
+
+std::uint64_t LmdbSpace::bytes_idle() const {
+  return std::max(bytes_allocated(), bytes_live()) - bytes_live();
+}
+
+bool LmdbSpace::worth_reclaiming() const {
+  return has_holes_ && bytes_idle() >= unreclaimable_ + kWorthBytesWhenFull;
+}
+
+void LmdbSpace::reclaim() {
+  const ReadTxn txn(env_);
+  if (txn.get() == nullptr) return;
+  MDB_stat stat{};
+  mdb_env_stat(env_, &stat);
+  const std::uint64_t later = punch(txn.get(), 1) * stat.ms_psize;
+  unreclaimable_ = std::max(bytes_idle(), later) - later;
+}
+
+Status LmdbSpace::trim() {
+  MDB_envinfo info{};
+  MDB_stat stat{};
+  int fd = -1;
+  int code = mdb_env_info(env_, &info);
+  if (code == 0) code = mdb_env_stat(env_, &stat);
+  if (code == 0) code = mdb_env_get_fd(env_, &fd);
+  if (code != 0) return lmdb::failed("truncate", code);
+  const auto bytes = static_cast<off_t>((info.me_last_pgno + 1) * stat.ms_psize);
+  return ::ftruncate(fd, bytes) == 0 ? Status() : lmdb::failed("truncate", errno);
 }
 
 std::uint64_t LmdbSpace::bytes_allocated() const {

@@ -19,6 +19,8 @@
 #include <atomic>
 #include <cstdint>
 
+#include "core/result.h"
+
 struct MDB_env;  // lmdb.h
 struct MDB_txn;
 
@@ -33,6 +35,11 @@ class LmdbSpace {
   // another commit; where the file system has no holes, this gives up for good.
   void committed();
 
+  // For a full disk, on the committing thread and outside of a write transaction.
+  bool worth_reclaiming() const;
+  void reclaim();  // punches short runs too
+  Status trim();   // removes the pages that a failed commit appended
+
   // On any thread. What the file takes on disk, and what of it the records take, as of the last
   // commit.
   std::uint64_t bytes_allocated() const;
@@ -43,12 +50,14 @@ class LmdbSpace {
   // False: LMDB could not be read; nothing was changed.
   bool read_free_list(MDB_txn* txn, FreeList& out, bool with_pages) const;
   std::uint64_t oldest_reader() const;
+  std::uint64_t bytes_idle() const;
   // How many pages were too young, or seen by a reader.
-  std::uint64_t punch(MDB_txn* txn);
+  std::uint64_t punch(MDB_txn* txn, std::size_t run_pages_min);
 
   MDB_env* env_;
   bool has_holes_ = true;
   std::uint64_t left_ = 0;  // bytes that would not go the last time: runs too short to be worth it
+  std::uint64_t unreclaimable_ = 0;  // bytes that reclaim() left, such as file system metadata
   std::atomic<std::uint64_t> live_ = 0;
 };
 

@@ -227,7 +227,8 @@ class PosixLock final : public FileLock {
 
 // mkdir -p, each new name made durable in its parent.
 Status make_path(const std::filesystem::path& path) {
-  if (path.empty() || std::filesystem::exists(path)) return {};
+  std::error_code unreachable;  // mkdir reports it
+  if (path.empty() || std::filesystem::exists(path, unreachable)) return {};
   const std::filesystem::path parent = path.parent_path();
   if (Status above = make_path(parent); !above) return above;
   if (::mkdir(path.c_str(), 0700) != 0 && errno != EEXIST) return failed("mkdir", path.string());

@@ -7,6 +7,7 @@
 
 #include "core/check.h"
 #include "core/mutants.h"
+#include "core/wal_manifest.h"
 #include "core/wal_state.h"
 
 namespace capstan {
@@ -34,6 +35,7 @@ Status write_zeros(File& file, std::uint64_t from, std::uint64_t to) {
     const ByteView slice = ByteView(zeros).substr(
         0, static_cast<std::size_t>(std::min<std::uint64_t>(to - from, zeros.size())));
     if (Status written = file.write(from, std::span(&slice, 1)); !written) return written;
+    if (Status synced = file.sync(); !synced) return synced;
     from += slice.size();
   }
   return {};
@@ -60,6 +62,7 @@ std::optional<std::uint64_t> Wal::State::segment_number(const std::string& name)
   return number_in(name, "", ".wal");
 }
 std::optional<std::uint64_t> Wal::State::past_number(const std::string& name) {
+  if (name == wal::kManifestName) return std::nullopt;
   return number_in(name, "", ".past");
 }
 std::optional<std::uint64_t> Wal::State::spare_number(const std::string& name) {
@@ -82,8 +85,7 @@ Result<std::unique_ptr<File>> Wal::State::take_blank(std::uint64_t bytes, std::s
   Result<std::unique_ptr<File>> file = directory.create(name);
   if (!file) return file;
   ++next_spare;
-  Status zeroed = write_zeros(**file, 0, bytes);
-  if (zeroed) zeroed = (*file)->sync();
+  const Status zeroed = write_zeros(**file, 0, bytes);
   if (!zeroed) {
     file->reset();
     if (Status removed = directory.remove(name); !removed) return std::unexpected(removed.error());
@@ -106,8 +108,9 @@ Result<std::unique_ptr<File>> Wal::State::make_segment(const wal::SegmentHeader&
   if (done) done = (*file)->sync();
   // Whole before it gets its name: a segment without a good header has rotted, never torn.
   if (done) done = directory.rename(blank, segment_name(header.sequence));
-  if (done && !mutants::no_directory_sync) done = directory.sync();
   if (!done) return std::unexpected(done.error());
+  if (!mutants::no_directory_sync) done = directory.sync();
+  if (!done) return give_up(done.error());
   return file;
 }
 
@@ -119,13 +122,24 @@ void Wal::State::activate(const wal::SegmentHeader& header, std::unique_ptr<File
   salt = header.salt;
 }
 
+std::unexpected<Error> Wal::State::give_up(const Error& error) {
+  failed = true;
+  return fail(ErrorCode::kIo, error.context);
+}
+
+Status Wal::State::record_segments(std::size_t released) {
+  wal::Manifest manifest{.oldest = segments[released].sequence,
+                         .newest = segments.back().sequence,
+                         .newest_first_batch = segments.back().first_group};
+  for (std::size_t i = released; i < segments.size(); ++i) manifest.bytes += segments[i].file_bytes;
+  const Status stored = wal::store_manifest(directory, manifest);
+  return stored ? stored : give_up(stored.error());
+}
+
 Status Wal::State::roll(std::size_t group_bytes) {
   // What the next header says about this segment's last group must be true of the disk.
   if (durable < last_group) {
-    if (Status synced = active->sync(); !synced) {
-      failed = true;
-      return synced;
-    }
+    if (Status synced = active->sync(); !synced) return give_up(synced.error());
     durable = last_group;
   }
   const std::size_t needed =
@@ -147,7 +161,7 @@ Status Wal::State::roll(std::size_t group_bytes) {
     return std::unexpected(file.error());
   }
   activate(header, *std::move(file), wal::kPage);
-  return {};
+  return record_segments(0);
 }
 
 // ---- appending ----------------------------------------------------------------------------------
@@ -160,6 +174,11 @@ Result<bool> Wal::exists(Directory& directory) {
   if (!names) return std::unexpected(names.error());
   return std::ranges::any_of(
       *names, [](const auto& name) { return State::segment_number(name).has_value(); });
+}
+
+bool Wal::owns(const std::string& name) {
+  return State::segment_number(name) || State::past_number(name) || State::spare_number(name) ||
+         name == State::kFillingName || name == wal::kManifestName;
 }
 
 std::size_t Wal::record_bytes(const Record& record) { return wal::encoded_bytes(record); }
@@ -207,8 +226,7 @@ Status Wal::sync() {
   CAPSTAN_ASSERT(!state_->failed);
   if (state_->durable == state_->last_group) return {};
   if (Status synced = state_->active->sync(); !synced && !mutants::sync_error_ignored) {
-    state_->failed = true;
-    return synced;
+    return state_->give_up(synced.error());
   }
   state_->durable = state_->last_group;
   return {};
@@ -229,21 +247,22 @@ Status Wal::seal() {
 Status Wal::release(std::uint64_t position) {
   State& s = *state_;
   CAPSTAN_ASSERT(!s.failed);
-  bool changed = false;
-  while (s.segments.size() > 1 && s.segments[1].first_group <= position) {
+  std::size_t count = 0;
+  while (count + 1 < s.segments.size() && s.segments[count + 1].first_group <= position) ++count;
+  if (count == 0) return {};
+  if (Status recorded = s.record_segments(count); !recorded) return recorded;
+  Status done;
+  for (; count > 0; --count) {
     const std::uint64_t oldest = s.segments.front().sequence;
-    const Status renamed =
-        s.directory.rename(State::segment_name(oldest), State::past_name(oldest));
-    if (!renamed) return renamed;
+    done = s.directory.rename(State::segment_name(oldest), State::past_name(oldest));
+    if (!done) break;
     s.past.push_back(s.segments.front());
     s.segments.pop_front();
-    changed = true;
   }
-  while (s.past.size() > s.options.past) {
-    if (Status recycled = s.recycle_past(); !recycled) return recycled;
-  }
+  while (done && s.past.size() > s.options.past) done = s.recycle_past();
   // Before a spare is written over: under its old name it would look like rot.
-  return changed ? s.directory.sync() : Status();
+  if (Status synced = s.directory.sync(); !synced) return s.give_up(synced.error());
+  return done;
 }
 
 Status Wal::State::recycle_past() {
@@ -276,8 +295,6 @@ Result<Wal::Spares> Wal::prepare_spares(std::size_t count) {
   }
   const std::uint64_t to = std::min<std::uint64_t>(s.filled + kFillSlice, s.options.segment_bytes);
   Status done = write_zeros(*s.filling, s.filled, to);
-  // Each slice is synced, so that no later sync of the log has to wait for 64 MiB of zeros.
-  if (done) done = s.filling->sync();
   if (done && to == s.options.segment_bytes) {
     s.filling = nullptr;
     done = s.directory.rename(State::kFillingName, State::spare_name(s.next_spare));
@@ -295,7 +312,10 @@ Result<Wal::Spares> Wal::prepare_spares(std::size_t count) {
   return no_space();
 }
 
-Status Wal::drop_past() {
+Status Wal::drop_past(std::size_t spares) {
+  while (!state_->past.empty() && state_->spares.size() < spares) {
+    if (Status recycled = state_->recycle_past(); !recycled) return recycled;
+  }
   while (!state_->past.empty()) {
     const std::string name = State::past_name(state_->past.front().sequence);
     if (Status removed = state_->directory.remove(name); !removed) return removed;
@@ -304,6 +324,22 @@ Status Wal::drop_past() {
   return {};
 }
 
+Status Wal::drop_spares(std::size_t keep) {
+  State& s = *state_;
+  for (; s.spares.size() > keep; s.spares.pop_back()) {
+    if (Status gone = s.directory.remove(State::spare_name(s.spares.back())); !gone) return gone;
+  }
+  if (s.filling == nullptr || s.spares.size() < keep) return {};
+  s.filling = nullptr;
+  return s.directory.remove(State::kFillingName);
+}
+
+std::uint64_t Wal::preallocated_bytes() const {
+  const State& s = *state_;
+  return s.groups_end() - s.offset + (s.spares.size() + s.past.size()) * s.options.segment_bytes;
+}
+
+std::size_t Wal::segment_bytes() const { return state_->options.segment_bytes; }
 std::size_t Wal::spares() const { return state_->spares.size(); }
 std::uint64_t Wal::position() const { return state_->last_group; }
 std::uint64_t Wal::bytes() const {

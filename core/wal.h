@@ -7,6 +7,7 @@
 //
 // open() tells a torn tail (a last group that was never acknowledged: cut) from rot (a bad group
 // that something behind it proves to have been durable: not cut; the log is impaired from there).
+// A truncated or missing segment (core/wal_manifest.h) counts as rot.
 // After a rot the log goes on in a new segment behind a gap, and stays impaired at every open until
 // release() has passed the gap: the engine refills what is missing, then checkpoints.
 // The sketch: one group costs its bytes once through memcpy and XXH3, and one pwrite + fdatasync,
@@ -34,6 +35,11 @@ struct WalOptions {
   std::size_t segment_bytes = kWalSegmentBytes;  // a multiple of 4 KiB, at least 16 KiB
   std::uint64_t salt_seed = 0;  // segments' salts are drawn from it; the caller's entropy or seed
   std::size_t past = kWalPastSegments;  // released segments that stay readable (core/wal_reader.h)
+  bool must_exist = false;              // a directory without segments has lost them
+  bool accepts_loss = true;             // false: newly found damage is kCorrupt and changes nothing
+  bool backend_lost = false;            // records a gap: released records are gone with the backend
+  // If the manifest is lost with the newest segment, positions resume above this value.
+  std::uint64_t position_floor = 0;
 };
 
 class Wal {
@@ -51,10 +57,12 @@ class Wal {
   enum class Spares { kReady, kFilling, kNoSpace };
 
   // Opens or creates the log in `directory` and replays it; what it returns is durable. Errors:
-  // kMismatch (another cluster, node or a newer format), kIo, kNoSpace.
+  // kMismatch (another cluster, node or a newer format), kCorrupt, kIo, kNoSpace.
   static Result<Recovery> open(Directory& directory, WalOptions options);
   // True if `directory` holds a log.
   static Result<bool> exists(Directory& directory);
+  // True if the WAL creates files of this name.
+  static bool owns(const std::string& name);
 
   // Writes one group, not yet durable. Returns its position. kTooLarge (above kWalGroupBytesMax)
   // and kNoSpace (no spare, and the disk is full) leave the log as it was; kIo is final.
@@ -70,12 +78,17 @@ class Wal {
   // them the newest stay readable until the next start, unless the disk is full; the others are
   // recycled.
   Status release(std::uint64_t position);
-  // Gives the disk back the released segments that are still readable.
-  Status drop_past();
+  // Gives the disk back the released segments that are still readable, after making up `spares`.
+  Status drop_past(std::size_t spares = 0);
+  // Deletes all but `keep` spare segments.
+  Status drop_spares(std::size_t keep);
   // Keeps `count` spare zero-filled segments. One call does one slice of at most 1 MiB; call again,
   // when idle, while it says kFilling.
   Result<Spares> prepare_spares(std::size_t count);
   std::size_t spares() const;
+  std::size_t segment_bytes() const;
+  // Bytes that can be appended without allocating disk space.
+  std::uint64_t preallocated_bytes() const;
   std::uint64_t bytes() const;     // of live segments
   std::uint64_t position() const;  // of the last group
 

@@ -6,6 +6,7 @@
 //   follow group g bad, and a later header   g was durable once: impaired from g
 //     says that g was durable
 //   group g bad, nothing says so      g was never acknowledged: cut
+//   a short or missing segment        impaired from its first lost group
 //   a gap an earlier start left       impaired from the gap, until it is released
 //
 // What was read may be in the disk's cache only (a process that died between write and sync), so
@@ -15,6 +16,7 @@
 
 #include "core/check.h"
 #include "core/mutants.h"
+#include "core/wal_manifest.h"
 #include "core/wal_state.h"
 
 namespace capstan {
@@ -22,7 +24,7 @@ namespace capstan {
 namespace {
 
 // How far the numbers of a gap jump, past any number that rot may have hidden.
-constexpr std::uint64_t kGapJump = 1u << 20;
+constexpr std::uint64_t kGapJump = wal::kSegmentBytesMax / wal::kSector;
 
 class Recoverer {
  public:
@@ -33,19 +35,46 @@ class Recoverer {
     std::uint64_t sequence = 0;
     std::optional<wal::SegmentHeader> header;
     std::uint64_t file_bytes = 0;
+    bool missing = false;
   };
 
   Status read(Directory& directory, std::vector<OnDisk> segments) {
     segments_ = std::move(segments);
+    const Result<std::optional<wal::Manifest>> manifest = wal::load_manifest(directory);
+    if (!manifest) return std::unexpected(manifest.error());
     for (OnDisk& segment : segments_) {
       if (Status ok = read_header(directory, segment); !ok) return ok;
+    }
+    if (*manifest) {
+      expect((*manifest)->oldest);
+      expect((*manifest)->newest);
+      highest_ = (*manifest)->newest_first_batch;
+    } else {
+      if (segments_.empty() && options_.must_exist) expect(1);
+      if (!segments_.empty() && !segments_.back().header) highest_ = options_.position_floor;
     }
     for (std::size_t i = 0; i < segments_.size(); ++i) {
       if (Status ok = read_segment(directory, i); !ok) return ok;
     }
+    // A gap recorded earlier must not hide a new loss in the segments before it.
+    if (out_.impaired && *manifest && bytes_in(**manifest) < (*manifest)->bytes) {
+      damage("wal: a segment is truncated or missing");
+    }
+    if (options_.backend_lost) damage("the LMDB backend was lost or corrupted");
     return {};
   }
 
+  // An empty file stands for each missing segment, so that later starts find the gap as well.
+  Status create_placeholders(Directory& directory) const {
+    for (const OnDisk& segment : segments_) {
+      if (!segment.missing) continue;
+      if (auto file = directory.create(segment.name); !file) return std::unexpected(file.error());
+      if (Status synced = directory.sync(); !synced) return synced;
+    }
+    return {};
+  }
+
+  bool empty() const { return segments_.empty(); }
   bool ends_in_gap() const { return in_gap_; }
   bool can_start_in_place() const {
     return !in_gap_ && !segments_.empty() &&
@@ -54,9 +83,8 @@ class Recoverer {
 
   // The segments as the log goes on with them. One without a good header is kept as long as the one
   // behind it.
-  std::deque<Wal::State::Segment> live() const {
+  std::deque<Wal::State::Segment> live(std::uint64_t first_group) const {
     std::deque<Wal::State::Segment> live;
-    std::uint64_t first_group = ~0ull;
     for (auto it = segments_.rbegin(); it != segments_.rend(); ++it) {
       if (it->header) first_group = it->header->first_group;
       live.push_front({it->sequence, first_group, it->file_bytes});
@@ -107,6 +135,24 @@ class Recoverer {
   }
 
  private:
+  void expect(std::uint64_t sequence) {
+    const auto at = std::ranges::lower_bound(segments_, sequence, {}, &OnDisk::sequence);
+    if (at != segments_.end() && at->sequence == sequence) return;
+    segments_.insert(at, OnDisk{.name = Wal::State::segment_name(sequence),
+                                .sequence = sequence,
+                                .header = {},
+                                .missing = true});
+  }
+
+  std::uint64_t bytes_in(const wal::Manifest& manifest) const {
+    std::uint64_t bytes = 0;
+    for (const OnDisk& one : segments_) {
+      if (one.sequence < manifest.oldest || one.sequence > manifest.newest) continue;
+      bytes += one.file_bytes;
+    }
+    return bytes;
+  }
+
   // The last segment's groups again, under the new salt, and a seal if the last one is not empty.
   void copy_groups(Start& start) const {
     std::string buffer;
@@ -171,7 +217,7 @@ class Recoverer {
     const OnDisk& segment = segments_[i];
     chained_.clear();
     if (!segment.header) {
-      damage("wal " + segment.name + ": no valid header");
+      damage("wal " + segment.name + (segment.missing ? " is missing" : ": no valid header"));
       return {};
     }
     enter(i);
@@ -229,6 +275,12 @@ class Recoverer {
     const bool last = i + 1 == segments_.size();
     const std::string where = "wal " + segments_[i].name + " at offset " + std::to_string(from);
     if (!in_gap_ && !last && continued_by(segments_[i + 1])) return {};
+    if (const OnDisk& segment = segments_[i]; segment.file_bytes != segment.header->segment_bytes) {
+      const bool shorter = segment.file_bytes < segment.header->segment_bytes;
+      damage("wal " + segment.name + (shorter ? " is truncated: " : " was modified: ") +
+             std::to_string(segment.file_bytes) + " bytes instead of " +
+             std::to_string(segment.header->segment_bytes));
+    }
     const bool before_gap = !last && segments_[i + 1].header && segments_[i + 1].header->gap_from;
     std::vector<std::size_t> whole;
     bool some = false;
@@ -321,6 +373,7 @@ Result<std::unique_ptr<File>> Wal::State::reuse_segment(const wal::SegmentHeader
   if (!file) return file;
   Status done = write_zeros(**file, end_of_groups, header.segment_bytes - wal::kPage);
   if (done) done = (*file)->sync();
+  if (done) done = directory.sync();  // the last process may have died before syncing the name
   if (!done) return std::unexpected(done.error());
   return file;
 }
@@ -341,25 +394,38 @@ Result<Wal::Recovery> Wal::open(Directory& directory, WalOptions options) {
   std::ranges::sort(found, {}, &Recoverer::OnDisk::sequence);
 
   Recovery out;
-  out.fresh = found.empty();
   Recoverer recoverer(out, options);
   if (Status read = recoverer.read(directory, std::move(found)); !read) {
     return std::unexpected(read.error());
+  }
+  out.fresh = recoverer.empty();
+  if (recoverer.ends_in_gap() && !options.accepts_loss) {
+    return fail(ErrorCode::kCorrupt, out.impaired->why);
   }
   // Only now, when the log is known to be ours, is anything changed.
   if (Status adopted = state->adopt_spares(*names); !adopted) {
     return std::unexpected(adopted.error());
   }
-  state->segments = recoverer.live();
+  if (Status created = recoverer.create_placeholders(directory); !created) {
+    return std::unexpected(created.error());
+  }
   Recoverer::Start start = recoverer.start(state->salts.next());
+  state->segments = recoverer.live(start.header.first_group);
   if (!out.fresh && !recoverer.ends_in_gap()) state->segments.pop_back();  // it gets replaced
-  Result<std::unique_ptr<File>> file = state->make_segment(start.header, start.groups);
+  const Result<SpaceInfo> space = directory.space();
+  if (!space) return std::unexpected(space.error());
+  // On a full disk, the copy would use up a spare that deletes need.
+  Result<std::unique_ptr<File>> file = fail(ErrorCode::kNoSpace, "no space for a WAL segment");
+  if (space->free_bytes >= options.segment_bytes || !recoverer.can_start_in_place()) {
+    file = state->make_segment(start.header, start.groups);
+  }
   if (!file && file.error().code == ErrorCode::kNoSpace && recoverer.can_start_in_place()) {
     start = recoverer.start_in_place();
     file = state->reuse_segment(start.header, wal::kPage + start.groups.size());
   }
   if (!file) return std::unexpected(file.error());
   state->activate(start.header, *std::move(file), wal::kPage + start.groups.size());
+  if (Status listed = state->record_segments(0); !listed) return std::unexpected(listed.error());
   state->last_group = start.last_group;
   state->durable = start.last_group;
   state->digest = start.digest;

@@ -13,7 +13,7 @@
 
 namespace capstan {
 
-// Zero bytes in slices.
+// Writes zeros and syncs each slice, so that other syncs on the disk do not wait for all of them.
 inline constexpr std::size_t kFillSlice = 1024 * 1024;
 Status write_zeros(File& file, std::uint64_t from, std::uint64_t to);
 
@@ -50,6 +50,10 @@ struct Wal::State {
                                               std::size_t end_of_groups);
   // Appends go to this segment from now on.
   void activate(const wal::SegmentHeader& header, std::unique_ptr<File> file, std::size_t offset);
+  // Writes the manifest, leaving out the `released` oldest segments.
+  Status record_segments(std::size_t released);
+  // Marks the WAL unusable. The result is kIo even for ENOSPC, because a retry is not safe.
+  std::unexpected<Error> give_up(const Error& error);
   Status roll(std::size_t group_bytes);
   // The oldest of `past` becomes a spare, or goes where there are enough.
   Status recycle_past();

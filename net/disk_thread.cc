@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "core/check.h"
+#include "core/disk_space.h"
 #include "core/wal_reader.h"
 #include "net/background.h"
 
@@ -30,6 +31,9 @@ constexpr std::size_t kGroupBytesTarget = 1024 * 1024;
 // Where nobody waits for the log, to wake for each few records would cost more than they do.
 constexpr auto kGather = std::chrono::milliseconds(1);
 constexpr auto kFullRetry = std::chrono::milliseconds(100);
+// A checkpoint that does not fit is expensive to try, and briefly takes all remaining space.
+constexpr auto kFullRetryMax = std::chrono::milliseconds(1600);
+constexpr Micros kCheckpointGrace = 60 * kSecond;
 constexpr int kExitDisk = 74;  // EX_IOERR
 
 // Afterwards nobody knows what the disk holds, so nothing may be answered any more, not even by a
@@ -41,6 +45,13 @@ constexpr int kExitDisk = 74;  // EX_IOERR
                what, error.context.c_str());
   std::fflush(stderr);
   ::_exit(kExitDisk);
+}
+
+// Ends the process on any error but a lack of space, for which it returns false.
+template <class T>
+bool fitted(const char* what, const Result<T>& result) {
+  if (!result && result.error().code != ErrorCode::kNoSpace) disk_failed(what, result.error());
+  return result.has_value();
 }
 
 Micros micros_of(Clock::time_point time) {
@@ -62,8 +73,9 @@ struct DiskThread::Shared {
         base(base),
         options(options),
         wake(std::move(wake)),
-        free_bytes_min(options.free_bytes_min),
-        free_share_min(options.free_share_min) {}
+        space(options.spares) {
+    space.set_reserve(options.free_bytes_min, options.free_share_min);
+  }
 
   struct Append {
     std::vector<Record> records;
@@ -83,8 +95,8 @@ struct DiskThread::Shared {
 
   // --- on the disk thread ---
   void disk_loop();
-  void write_batch(std::vector<Append> batch);
   // False: the disk is full and we are stopping.
+  bool write_batch(std::vector<Append> batch);
   bool write_group(std::span<const Record> group, std::uint64_t& position);
   void sync_log();
   void recycle();
@@ -94,7 +106,9 @@ struct DiskThread::Shared {
 
   // --- on the keeper thread ---
   void keeper_loop();
-  void run_job(KeeperJob job);
+  bool run_job(KeeperJob job);  // false: the disk is full and we are stopping
+  bool base_fitted(const char* what, const Status& status) const;
+  void reclaim();
 
   // --- anywhere ---
   void complete(std::vector<Completion> done);
@@ -110,20 +124,17 @@ struct DiskThread::Shared {
   // The disk thread's own.
   bool unsynced = false;
   bool unsealed = false;
-  bool try_spares = true;
   std::uint64_t released = 0;
   Clock::time_point unsynced_since, last_write, last_space_check;
 
+  // Shared by the pieces of one snapshot. The loop sets it when it drops them, so that a piece
+  // that does not fit stops blocking the queue.
+  std::shared_ptr<std::atomic<bool>> abandoned = std::make_shared<std::atomic<bool>>(false);
+
   Background background;  // for the keeper's work
 
-  std::atomic<std::uint64_t> free_bytes_min;
-  std::atomic<double> free_share_min;
-  std::atomic<bool> enough_free = true;    // of the disk
-  std::atomic<bool> spares_kept = true;    // there was room for them
-  std::atomic<bool> base_has_room = true;  // the last checkpoint fitted
-  std::atomic<bool> wal_has_room = true;   // the last batch fitted
+  DiskSpace space;
   std::atomic<std::uint64_t> wal_bytes = 0;
-  std::atomic<std::uint64_t> free_bytes = 0, total_bytes = 0, reserve_bytes = 0;
   std::atomic<Micros> wal_busy_since = 0, base_busy_since = 0;  // 0: not in I/O
 
   mutable std::mutex mutex;  // of all below
@@ -133,6 +144,7 @@ struct DiskThread::Shared {
   std::uint64_t release_below = 0;
   std::deque<KeeperJob> jobs;
   std::vector<Completion> completions;
+  bool reclaim_due = false;
   bool stopping = false;
   Figures figures;
   std::atomic<Micros> slow_by = 0, slow_until = 0;  // DiskThread::slow_down()
@@ -149,7 +161,7 @@ void DiskThread::Shared::disk_loop() {
     bool stop = false;
     {
       std::unique_lock lock(mutex);
-      const bool filling = try_spares && wal->spares() < options.spares;
+      const bool filling = space.needs_spare(*wal);
       const auto work = [&] { return stopping || !appends.empty() || release_below > released; };
       if (options.gathers) {
         gathering = true;
@@ -163,7 +175,7 @@ void DiskThread::Shared::disk_loop() {
     }
     wal_busy_since = micros_of(Clock::now());
     const bool idle = batch.empty();
-    if (!idle) write_batch(std::move(batch));
+    if (!idle && !write_batch(std::move(batch))) break;  // later records would follow a hole
     recycle();
     if (stop && idle) break;
     housekeeping(idle);
@@ -171,14 +183,11 @@ void DiskThread::Shared::disk_loop() {
     wal_busy_since = 0;
   }
   // A full disk may leave the last group without its seal; it was not acknowledged without a sync.
-  const Status sealed = wal->seal();
-  if (!sealed && sealed.error().code != ErrorCode::kNoSpace) {
-    disk_failed("closing the WAL", sealed.error());
-  }
+  fitted("closing the WAL", wal->seal());
 }
 
 // All that waits, as few groups as the target allows; each append is told the first of its groups.
-void DiskThread::Shared::write_batch(std::vector<Append> batch) {
+bool DiskThread::Shared::write_batch(std::vector<Append> batch) {
   std::vector<Record> group;
   std::size_t bytes = 0;
   struct Waiting {
@@ -212,13 +221,13 @@ void DiskThread::Shared::write_batch(std::vector<Append> batch) {
     waiting.push_back({std::move(append.done)});
     for (Record& record : append.records) {
       const std::size_t size = Wal::record_bytes(record);
-      if (!group.empty() && bytes + size > kGroupBytesTarget && !flush()) return;
+      if (!group.empty() && bytes + size > kGroupBytesTarget && !flush()) return false;
       bytes += size;
       group.push_back(std::move(record));
     }
     waiting.back().whole = true;
   }
-  flush();
+  return flush();
 }
 
 bool DiskThread::Shared::write_group(std::span<const Record> group, std::uint64_t& position) {
@@ -227,7 +236,7 @@ bool DiskThread::Shared::write_group(std::span<const Record> group, std::uint64_
   }
   for (;;) {
     Result<std::uint64_t> appended = wal->append(group);
-    wal_has_room = appended.has_value();
+    space.wal_written(*wal, appended.has_value());
     if (appended) {
       position = *appended;
       break;
@@ -235,7 +244,6 @@ bool DiskThread::Shared::write_group(std::span<const Record> group, std::uint64_
     if (appended.error().code != ErrorCode::kNoSpace) {
       disk_failed("writing the WAL", appended.error());
     }
-    spares_kept = try_spares = false;
     wal_busy_since = 0;
     {
       std::unique_lock lock(mutex);
@@ -244,6 +252,7 @@ bool DiskThread::Shared::write_group(std::span<const Record> group, std::uint64_
     }
     wal_busy_since = micros_of(Clock::now());
     recycle();  // a checkpoint may have made room meanwhile
+    check_space();
   }
   last_write = Clock::now();
   wal_busy_since = micros_of(last_write);
@@ -266,7 +275,7 @@ void DiskThread::Shared::recycle() {
     below = release_below;
   }
   if (below <= released) return;
-  if (Status done = wal->release(below); !done) disk_failed("recycling WAL segments", done.error());
+  fitted("recycling WAL segments", wal->release(below));  // or the next release does it
   released = below;
 }
 
@@ -285,37 +294,22 @@ void DiskThread::Shared::housekeeping(bool idle) {
   const bool syncs = options.durability != Durability::kNone;
   if (unsynced && syncs && now - unsynced_since >= microseconds(options.sync_interval)) sync_log();
   if (idle && unsealed && syncs && now - last_write >= microseconds(options.seal_after)) {
-    const Status sealed = wal->seal();
-    if (!sealed && sealed.error().code != ErrorCode::kNoSpace) {
-      disk_failed("sealing the WAL", sealed.error());
-    }
+    fitted("sealing the WAL", wal->seal());
     unsealed = unsynced = false;
   }
   if (now - last_space_check >= microseconds(options.space_check_interval)) check_space();
-  // Under load only if the next segment would have to be made while writes wait for it.
-  if (wal->spares() >= options.spares) {
-    spares_kept = true;
-  } else if (try_spares && (idle || wal->spares() == 0)) {
-    const Result<Wal::Spares> spares = wal->prepare_spares(options.spares);
-    if (!spares) disk_failed("preallocating WAL segments", spares.error());
-    try_spares = spares_kept = *spares != Wal::Spares::kNoSpace;
-  }
+  fitted("preallocating WAL segments", space.maintain_spares(*wal, idle));
 }
 
 void DiskThread::Shared::check_space() {
   last_space_check = Clock::now();
-  const Result<SpaceInfo> space = directory.space();
-  if (!space) disk_failed("checking free space", space.error());
-  const double share = free_share_min * static_cast<double>(space->total_bytes);
-  free_bytes = space->free_bytes;
-  total_bytes = space->total_bytes;
-  reserve_bytes = std::max(free_bytes_min.load(), static_cast<std::uint64_t>(share));
-  enough_free = free_bytes >= reserve_bytes;
-  try_spares = true;
-  if (enough_free) return;
-  if (const Status dropped = wal->drop_past(); !dropped) {
-    disk_failed("deleting old WAL segments", dropped.error());
-  }
+  const Result<SpaceInfo> volume = directory.space();
+  if (!volume) disk_failed("checking free space", volume.error());
+  fitted("deleting surplus WAL segments", space.measured(*volume, *wal));
+  if (space.writes_allowed()) return;
+  const std::scoped_lock lock(mutex);
+  reclaim_due = true;
+  keeper_wakes.notify_one();
 }
 
 Clock::time_point DiskThread::Shared::next_deadline() const {
@@ -334,7 +328,7 @@ void DiskThread::Shared::keeper_loop() {
     KeeperJob job;
     {
       std::unique_lock lock(mutex);
-      const auto work = [&] { return stopping || !jobs.empty(); };
+      const auto work = [&] { return stopping || reclaim_due || !jobs.empty(); };
       if (rested) {
         keeper_wakes.wait(lock, work);
       } else if (!keeper_wakes.wait_for(lock, microseconds(options.rest_after), work)) {
@@ -344,42 +338,58 @@ void DiskThread::Shared::keeper_loop() {
         reader.rest();
         continue;
       }
+      if (jobs.empty() && std::exchange(reclaim_due, false)) {
+        lock.unlock();
+        reclaim();
+        continue;
+      }
       if (jobs.empty()) return;
       job = std::move(jobs.front());
       jobs.pop_front();
     }
     rested = false;
-    if (job.run) run_job(std::move(job));
+    if (job.run && !run_job(std::move(job))) return;  // later jobs build on this one
   }
 }
 
-void DiskThread::Shared::run_job(KeeperJob job) {
-  for (;;) {
+bool DiskThread::Shared::base_fitted(const char* what, const Status& status) const {
+  if (!status && status.error().code != ErrorCode::kNoSpace && options.base_failed) {
+    options.base_failed(status.error());
+  }
+  return fitted(what, status);
+}
+
+void DiskThread::Shared::reclaim() {
+  base_busy_since = micros_of(Clock::now());
+  base_fitted("reclaiming space", base.reclaim());
+  base_busy_since = 0;
+}
+
+bool DiskThread::Shared::run_job(KeeperJob job) {
+  for (auto pause = kFullRetry;; pause = std::min(2 * pause, kFullRetryMax)) {
     const Clock::time_point start = Clock::now();
     background.begin(micros_of(start));
     base_busy_since = micros_of(start);
     const Status ran = job.run();
     base_busy_since = 0;
     background.end();
-    if (ran) {
-      base_has_room = true;
+    if (base_fitted(job.what, ran)) {
+      space.backend_written(true);
       if (job.took == nullptr) break;
       const std::scoped_lock lock(mutex);
       job.took->record(static_cast<std::uint64_t>(micros_since(start)));
       break;
     }
-    if (ran.error().code != ErrorCode::kNoSpace) {
-      if (options.base_failed) options.base_failed(ran.error());
-      disk_failed(job.what, ran.error());
-    }
-    base_has_room = false;
+    space.backend_written(false);
+    reclaim();
     std::unique_lock lock(mutex);
-    if (keeper_wakes.wait_for(lock, kFullRetry, [&] { return stopping; })) return;
+    if (keeper_wakes.wait_for(lock, pause, [&] { return stopping; })) return false;
   }
   std::vector<Completion> done;
   job.run = nullptr;
   if (job.done) done.push_back({std::move(job.done), std::move(job.garbage)});
   complete(std::move(done));
+  return true;
 }
 
 // ---- between the threads ------------------------------------------------------------------------
@@ -498,12 +508,14 @@ void DiskThread::read_log(std::uint64_t position, std::size_t bytes_max,
 void DiskThread::stage(std::vector<Change> changes, std::move_only_function<void()> done) {
   shared_->queue_job(
       {.what = "staging a snapshot",
-       .run = [&base = shared_->base, changes = std::move(changes)] { return base.stage(changes); },
+       .run = [&base = shared_->base, abandoned = shared_->abandoned,
+               rows = std::move(changes)] { return *abandoned ? Status() : base.stage(rows); },
        .done = std::move(done),
        .garbage = {}});
 }
 
 void DiskThread::install(std::move_only_function<void()> done) {
+  shared_->abandoned = std::make_shared<std::atomic<bool>>(false);
   shared_->queue_job({.what = "installing a snapshot",
                       .run = [&base = shared_->base] { return base.install(); },
                       .done = std::move(done),
@@ -511,6 +523,7 @@ void DiskThread::install(std::move_only_function<void()> done) {
 }
 
 void DiskThread::drop_staged() {
+  *std::exchange(shared_->abandoned, std::make_shared<std::atomic<bool>>(false)) = true;
   shared_->queue_job({.what = "dropping a staged snapshot",
                       .run = [&base = shared_->base] { return base.drop_staged(); },
                       .done = {},
@@ -518,39 +531,20 @@ void DiskThread::drop_staged() {
 }
 
 void DiskThread::set_free_min(std::uint64_t bytes, double share) {
-  shared_->free_bytes_min = bytes;
-  shared_->free_share_min = share;
+  shared_->space.set_reserve(bytes, share);
 }
 
 Durability DiskThread::durability() const { return shared_->options.durability; }
-bool DiskThread::writes_allowed() const {
-  return shared_->enough_free && shared_->spares_kept && shared_->base_has_room;
-}
-bool DiskThread::replication_allowed() const { return shared_->wal_has_room; }
-bool DiskThread::deletes_allowed() const { return shared_->wal_has_room; }
+bool DiskThread::writes_allowed() const { return shared_->space.writes_allowed(); }
+bool DiskThread::replication_allowed() const { return shared_->space.replication_allowed(); }
+bool DiskThread::deletes_allowed() const { return shared_->space.deletes_allowed(); }
+std::string DiskThread::space_problem() const { return shared_->space.problem(); }
 std::uint64_t DiskThread::wal_bytes() const { return shared_->wal_bytes; }
 
 Micros DiskThread::stalled_for() const {
+  const Micros wal = shared_->wal_busy_since, base = shared_->base_busy_since;
   const Micros now = micros_of(Clock::now());
-  Micros longest = 0;
-  for (const Micros since : {shared_->wal_busy_since.load(), shared_->base_busy_since.load()}) {
-    if (since != 0) longest = std::max(longest, now - since);
-  }
-  return longest;
-}
-
-std::string DiskThread::space_problem() const {
-  if (writes_allowed()) return {};
-  const Shared& s = *shared_;
-  const std::string text = std::to_string(s.free_bytes) + " bytes are free, and the reserve is " +
-                           std::to_string(s.reserve_bytes) + " bytes (--free-bytes-min)";
-  if (s.reserve_bytes + s.wal_bytes >= s.total_bytes) {
-    return text + "; a volume of " + std::to_string(s.total_bytes) +
-           " bytes can never meet this reserve, so lower it or enlarge the volume";
-  }
-  if (!s.enough_free) return text;
-  return text + (s.base_has_room ? "; a new WAL segment (--wal-segment-bytes) does not fit"
-                                 : "; the pending checkpoint does not fit");
+  return std::max(wal == 0 ? 0 : now - wal, base == 0 ? 0 : now - base - kCheckpointGrace);
 }
 
 void DiskThread::slow_down(Micros by, Micros lasts) {

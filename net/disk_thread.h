@@ -7,7 +7,7 @@
 //
 // Group commit without a timer: whatever arrives while one sync runs is the next group. A write or
 // sync error prints one sentence and ends the process with code 74; a full disk only turns
-// writes_allowed() false and makes what was begun wait until there is room.
+// writes_allowed() false and makes what was begun wait until there is room. See core/disk_space.h.
 #pragma once
 
 #include <functional>
@@ -74,7 +74,8 @@ class DiskThread : public Disk {
   std::uint64_t wal_bytes() const override;
 
   // How long the WAL thread or the checkpoint thread has been in its current I/O operation. 0 if
-  // both are idle or waiting for space. A whole checkpoint counts as one operation.
+  // both are idle or waiting for space. LMDB reports no progress, so the first minute of a
+  // checkpoint does not count.
   Micros stalled_for() const;
   // Why writes are refused, for operators. Empty if writes_allowed().
   std::string space_problem() const;

@@ -115,6 +115,54 @@ TEST_CASE(
   CHECK(!std::filesystem::exists(temp / "creating"));
 }
 
+TEST_CASE("data directory: a first start refuses other data and accepts unrelated files") {
+  const auto accepts = [](const char* name) {
+    const test::TempDir temp;
+    std::filesystem::create_directories(std::filesystem::path(temp / name).parent_path());
+    std::ofstream(temp / name).put('x');
+    const std::set<std::string> before = everything_in(temp.path());
+    const bool opened = open_data_dir(options(temp.path())).has_value();
+    CHECK(std::filesystem::file_size(temp / name) == 1);
+    if (!opened) CHECK(everything_in(temp.path()) == before);
+    return opened;
+  };
+  for (const char* name : {"wal/00000001", "wal/spare-1", "member/snap/db", "dump.rdb", "base.lmdb",
+                           "base.damaged", "keyspaces/1/x"}) {
+    CHECK_MESSAGE(!accepts(name), std::string(name));
+  }
+  for (const char* name : {"lost+found/x", "wal/lost+found/x", "server.toml", "tls/ca.pem"}) {
+    CHECK_MESSAGE(accepts(name), std::string(name));
+  }
+}
+
+TEST_CASE("data directory: a lost file is refused without peers and impairs a Raft member") {
+  for (const char* lost : {"base.lmdb", "wal", "wal/0000000000000001.wal"}) {
+    const test::TempDir temp;
+    DataDirOptions with = options(temp.path());
+    REQUIRE(open_data_dir(with));
+    std::filesystem::remove_all(temp / lost);
+    for (int start = 0; start < 2; ++start) CHECK(!open_data_dir(with));
+    with.refills = true;
+    for (int start = 0; start < 2; ++start) {
+      Result<DataDir> data = open_data_dir(with);
+      REQUIRE(data);
+      CHECK(data->log.impaired);
+      if (!data->damaged.empty()) REQUIRE(end_refill(*data));
+    }
+  }
+}
+
+TEST_CASE("data directory: a receipt reveals the loss of a whole store") {
+  const test::TempDir temp;
+  DataDirOptions with = options(temp / "store");
+  with.receipt = temp / "receipt";
+  REQUIRE(open_data_dir(with));
+  std::filesystem::remove_all(with.path);
+  CHECK(refusal(with) == ErrorCode::kCorrupt);
+  with.refills = true;
+  CHECK(open_data_dir(with));
+}
+
 TEST_CASE("posix file: uncached reads give what was written, at any offset and up to the end") {
   const test::TempDir temp;
   const auto directory = *open_directory(temp.path(), false);

@@ -11,7 +11,6 @@
 #include <vector>
 
 #include "core/base.h"
-#include "core/gentle_sync.h"
 #include "core/random.h"
 #include "tests/support/skip.h"
 #include "tests/support/temp_dir.h"
@@ -74,15 +73,16 @@ struct Filled {
 
 }  // namespace
 
-TEST_CASE("lmdb: a commit is written in slices, so that others on its disk can come in between") {
-  const test::TempDir directory;
-  const std::unique_ptr<Base> base = *open_lmdb_base(directory.path(), kSpaceMapBytes);
-  const unsigned long before = GentleSync::slices();
-  REQUIRE(base->commit({{Space::kNow, "k", std::string(2 << 20, 'v')}}).has_value());
-  CHECK(GentleSync::slices() >= before + 8);
-  const unsigned long after = GentleSync::slices();
-  ::fdatasync(0);  // whatever it is: nobody asked for gentleness
-  CHECK(GentleSync::slices() == after);
+TEST_CASE("lmdb space: reclaim returns a small deletion without further commits") {
+  Filled one;
+  if (!has_holes(one.directory)) return;
+  one.put(0, 1000, 'a');
+  one.erase(0, 900);
+  CHECK(one.base->bytes_used() > 3 * kMiB);
+  REQUIRE(one.base->reclaim());
+  CHECK(one.base->bytes_used() < kMiB);
+  one.restart();
+  CHECK(one.holds_all());
 }
 
 TEST_CASE("lmdb space: what is freed goes back to the file system, and all else stays") {

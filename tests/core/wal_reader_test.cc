@@ -8,10 +8,15 @@
 
 #include "core/random.h"
 #include "core/wal.h"
+#include "core/wal_manifest.h"
 #include "tests/support/fault_fs.h"
 
 namespace capstan {
 namespace {
+
+bool is_released_segment(const std::string& name) {
+  return name.ends_with(".past") && name != wal::kManifestName;
+}
 
 struct Written {
   std::string head;
@@ -76,8 +81,7 @@ TEST_CASE("wal reader: gives back what was written from any group on, or nothing
   // The disk gets everything back that only readers would want.
   REQUIRE(wal->release(wal->position()));
   REQUIRE(wal->drop_past());
-  CHECK(std::ranges::count_if(
-            fs.names("wal"), [](const std::string& name) { return name.ends_with(".past"); }) == 0);
+  CHECK(std::ranges::count_if(fs.names("wal"), is_released_segment) == 0);
 }
 
 TEST_CASE(
@@ -90,10 +94,7 @@ TEST_CASE(
   const Record record{RecordType::kEntry, "e", shared_bytes(std::string(30'000, 'x'))};
   for (int i = 0; i < 40; ++i) REQUIRE(wal->append(std::span(&record, 1)).has_value());
   REQUIRE(wal->release(wal->position()));
-  const auto past = [&] {
-    return std::ranges::count_if(fs.names("wal"),
-                                 [](const std::string& name) { return name.ends_with(".past"); });
-  };
+  const auto past = [&] { return std::ranges::count_if(fs.names("wal"), is_released_segment); };
   CHECK(past() == 3);
   WalReader reader(*directory);
   const std::uint64_t last = wal->position();

@@ -324,12 +324,13 @@ TEST_CASE("disk thread: below the free space asked for, writes are refused until
   DiskThreadOptions options = small_disk();
   options.spares = 0;
   auto wal = opened(*directory);
-  fs.set_capacity(kWalOptions.segment_bytes + options.free_bytes_min - 1);
+  const std::uint64_t used = directory->space()->total_bytes - directory->space()->free_bytes;
+  fs.set_capacity(used + options.free_bytes_min - 1);
   {
     const DiskThread disk(*directory, std::move(wal), base, options, [] {});
     CHECK(!disk.writes_allowed());
   }
-  fs.set_capacity(kWalOptions.segment_bytes + options.free_bytes_min);
+  fs.set_capacity(used + options.free_bytes_min);
   const DiskThread disk(*directory, opened(*directory), base, options, [] {});
   CHECK(disk.writes_allowed());
 }
@@ -357,6 +358,21 @@ TEST_CASE("disk thread: a full base holds its checkpoint back and lets it throug
   loop.run(disk, [&] { return done; });
   CHECK(disk.writes_allowed());
   CHECK(*base.get(Space::kNow, "k") == "v");
+}
+
+TEST_CASE("disk thread: a stop on a full disk writes nothing after the record that did not fit") {
+  FaultFs fs;
+  MemoryBase base;
+  const auto directory = fs.directory("wal");
+  auto wal = opened(*directory);
+  fs.set_capacity(kWalOptions.segment_bytes + 2000);
+  {
+    DiskThread disk(*directory, std::move(wal), base, small_disk(), [] {});
+    disk.append(records("large", kWalOptions.segment_bytes), [](std::uint64_t) {});
+    while (disk.deletes_allowed()) std::this_thread::yield();
+    disk.append(records("small"), [](std::uint64_t) {});
+  }
+  CHECK(heads(*directory).empty());
 }
 
 // Runs `body` in a child and returns its exit code.
