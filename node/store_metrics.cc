@@ -42,6 +42,10 @@ void write_store_metrics(MetricsText& out, const GroupTable& groups,
   gauge("capstan_store_corrupted", "1 if the last scrub found corruption that is not yet repaired.",
         [](const Series& s) { return !s.store.corruption.empty(); });
   for (const Series& s : all) {
+    out.counter("capstan_store_conflicts_total", "Writes to the store lost to a concurrent write.",
+                s.labels, static_cast<double>(s.group.conflicts));
+  }
+  for (const Series& s : all) {
     out.counter("capstan_store_scrubs_total", "Completed scrubs of the store.", s.labels,
                 static_cast<double>(s.store.scrubs));
   }

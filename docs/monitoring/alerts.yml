@@ -38,6 +38,20 @@ groups:
           summary: "{{ $labels.instance }}: replica digest mismatch, or a deleted key reappeared"
           description: "A replica is corrupted. Preserve its disk and see docs/operations.md."
 
+      - alert: CapstanStoreUnhealthy
+        expr: capstan_store_ready == 0 or capstan_store_corrupted == 1 or capstan_store_disk_stall_seconds > 5
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: store {{ $labels.store }} is unavailable, corrupted or stalled"
+
+      - alert: CapstanClockOffset
+        expr: capstan_clock_alarm == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: a member's clock is wrong; capstan status names it"
+
       - alert: CapstanBehind
         expr: capstan_complete_age_seconds > 60
         for: 1m

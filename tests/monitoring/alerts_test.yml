@@ -90,3 +90,20 @@ tests:
             exp_annotations:
               summary: "n1: 3 unknown outcomes"
               description: "Run capstan outcome ID to learn whether each write was applied."
+
+  - interval: 5s
+    input_series:
+      - {series: 'capstan_store_corrupted{instance="n1",store="2"}', values: 1x30}
+      - {series: 'capstan_store_ready{instance="n2",store="2"}', values: 0x3 1x27}
+      - {series: 'capstan_clock_alarm{instance="n1"}', values: 1x30}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: CapstanStoreUnhealthy
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: n1, store: "2"}
+            exp_annotations: {summary: "n1: store 2 is unavailable, corrupted or stalled"}
+      - eval_time: 2m
+        alertname: CapstanClockOffset
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1}
+            exp_annotations: {summary: "n1: a member's clock is wrong; capstan status names it"}
