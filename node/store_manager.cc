@@ -133,6 +133,10 @@ std::string StoreManager::path_of(Epoch id) const {
   return config_.data_dir + "/keyspaces/" + std::to_string(id.value);
 }
 
+std::string StoreManager::receipt_of(Epoch id) const {
+  return config_.data_dir + "/keyspace-" + std::to_string(id.value) + ".created";
+}
+
 DataDirOptions StoreManager::directory_options(Epoch id) const {
   const Mode mode = mode_of_store(id);
   DataDirOptions options;
@@ -148,6 +152,8 @@ DataDirOptions StoreManager::directory_options(Epoch id) const {
   options.entropy = entropy();
   options.refills = config_.joins || config_.members.size() > (mode == Mode::kCp ? 2 : 1);
   if (id == default_id_) return options;
+  options.receipt = receipt_of(id);
+  options.refills = open_.at(default_id_)->replicated.value_or(false) || options.refills;
   options.want.cluster = identity().cluster;
   options.want.member = identity().member;
   options.want.token_hash = identity().token_hash;
@@ -264,9 +270,10 @@ void StoreManager::keep_only(const std::vector<Epoch>& ids, Epoch last) {
 }
 
 void StoreManager::remove_directory(Epoch id) {
-  run_job([path = path_of(id)](const std::stop_token&) {
+  run_job([path = path_of(id), receipt = receipt_of(id)](const std::stop_token&) {
     std::error_code error;
-    std::filesystem::remove_all(path, error);
+    std::filesystem::remove(receipt, error);
+    if (!error) std::filesystem::remove_all(path, error);
     if (!error || error == std::errc::no_such_file_or_directory) return;
     trace(Level::kWarn, "keyspace_left", path + ": " + error.message());
   });

@@ -79,6 +79,7 @@ class StoreManager final : public Stores {
   };
 
   std::string path_of(Epoch id) const;
+  std::string receipt_of(Epoch id) const;
   DataDirOptions directory_options(Epoch id) const;
   net::DiskThreadOptions disk_options(Epoch id, std::optional<Durability> durability) const;
   std::unique_ptr<Store> adopt(Epoch id, DataDir data, std::optional<Durability> durability);

@@ -50,12 +50,11 @@ void mark_and_restart(const char* directory, const char* reason) {
                              reason, ". Quarantining it and rebuilding it from the peers.\n"}) {
       (void)!::write(STDERR_FILENO, text, std::strlen(text));
     }
-    mark_damaged(root, reason);
     sigset_t none;
     sigemptyset(&none);
     pthread_sigmask(SIG_SETMASK, &none, nullptr);
     // Without the marker, the new process would find the same corruption and restart forever.
-    if (exists("damaged")) ::execv("/proc/self/exe", restart_arguments.data());
+    if (mark_damaged(root, reason)) ::execv("/proc/self/exe", restart_arguments.data());
   }
   ::close(root);
 }

@@ -1,5 +1,6 @@
 """Scrub, repair, limits, metrics and readiness cover the store of every placement."""
 
+import shutil
 import signal
 import time
 
@@ -120,6 +121,18 @@ def a_store_that_cannot_open_is_reported_and_retried_once_a_second():
         (node.data / "keyspaces").unlink()
         node.wait_ready()
         eventually_equal(lambda: node.redis("SET", "a/k", "v"), "OK")
+
+
+@case([AP_IN_CP, CP_IN_AP])
+def the_only_replica_of_a_deleted_keyspace_store_does_not_start_empty(placement):
+    with Cluster.of(placement, size=1) as cluster:
+        (node,) = cluster.nodes
+        node.redis("SET", placement.prefix + "k", "v")
+        node.stop()
+        shutil.rmtree(node.store(placement))
+        node.start()
+        wait_until(lambda: "its files are missing" in node.http("/readyz")[1], "the report")
+        assert refusal(node, "GET", placement.prefix + "k")
 
 
 @case()
