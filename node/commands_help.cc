@@ -270,15 +270,17 @@ Removal is permanent. CP mode applies one change at a time, before it responds.
 AP mode has no voters and allows concurrent changes.
 
 )"},
-    {"backup", R"(capstan backup FILE [flags]    save a snapshot of a running node (CP)
+    {"backup", R"(capstan backup FILE [flags]    save all data of a running cluster
 
-The command is equivalent to etcdctl snapshot save. FILE appears only when it is
-complete and synced. AP keyspaces are omitted and named in the output. To
-include one, switch it to CP mode first.
+    capstan backup FILE             like etcdctl snapshot save
+    capstan backup --verify FILE    check a file and list its contents
+
+FILE appears only when it is complete and synced. A warning names unreachable
+members that may hold additional writes.
 
 )"},
     {"restore-backup",
-     R"(capstan restore-backup FILE [serve flags]    restore into a new cluster (CP)
+     R"(capstan restore-backup FILE [serve flags]    restore into a new cluster
 
     capstan restore-backup FILE --mode=cp --listen=HOST:PORT --data-dir=DIR
     capstan serve --mode=cp --listen=HOST:PORT --data-dir=DIR
@@ -286,6 +288,7 @@ include one, switch it to CP mode first.
 The command creates a data directory with a new cluster ID and reports possible
 data loss. Other members join with empty directories or restore the same file
 with the same member list. After permanent quorum loss, use --from-data-dir.
+--mode must match the source cluster.
 
 )"},
     {"lab", R"(capstan lab SUBCOMMAND ... [flags]    inject faults into nodes run with --lab
@@ -361,8 +364,8 @@ Cluster   serve            run a node
           keyspace         set the mode per key prefix
           switch-mode      migrate a keyspace online
           auth user role   manage authentication and permissions
-          backup           save a snapshot (CP)
-          restore-backup   restore into a new cluster (CP)
+          backup           save or verify a backup
+          restore-backup   restore into a new cluster
 Data      put get del      write, read and delete keys
           list watch       list keys and stream changes
           incr redis       use counters and Redis data types

@@ -64,6 +64,7 @@ void GroupTable::retire(Epoch id) {
 }
 
 void GroupTable::erase(Epoch id) {
+  if (before_erase_ && find(id) == nullptr) before_erase_(id);
   groups_.remove_if(
       [id](const ReplicationGroup& group) { return group.id == id && group.retired; });
 }

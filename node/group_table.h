@@ -76,6 +76,8 @@ class GroupTable final : private cp::Sender, private ap::Sender {
   void retire(Epoch id);
   // Destroys a retired group and closes its store.
   void erase(Epoch id);
+  // The observer must release its views of the store.
+  void before_erase(std::function<void(Epoch)> observer) { before_erase_ = std::move(observer); }
 
   // Includes retired groups.
   const std::list<ReplicationGroup>& all() const { return groups_; }
@@ -104,6 +106,7 @@ class GroupTable final : private cp::Sender, private ap::Sender {
   std::list<ReplicationGroup> groups_;
   std::set<MemberId> connected_;
   std::optional<Now> now_;
+  std::function<void(Epoch)> before_erase_;
 };
 
 }  // namespace capstan::node
