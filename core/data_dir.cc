@@ -9,6 +9,7 @@
 #include <filesystem>
 
 #include "core/foreign_files.h"
+#include "core/incarnation.h"
 #include "core/lmdb_file.h"
 #include "core/random.h"
 #include "core/trace.h"
@@ -304,7 +305,9 @@ Result<DataDir> open_data_dir(const DataDirOptions& options) {
     }
   }
 
-  ++out.identity.incarnation;
+  Incarnation& incarnation = out.identity.incarnation;
+  incarnation = out.identity.mode == Mode::kAp ? next_ap_incarnation(incarnation, draws.next())
+                                               : incarnation + 1;
   Status stored = store_identity_using_reserve(out);
   if (stored) stored = remove_if_there(*out.root, kCreating);
   if (stored && (out.fresh || found->creating)) stored = out.root->sync();
