@@ -2,9 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <cmath>
-#include <cstdio>
-#include <cstdlib>
 #include <map>
 #include <utility>
 
@@ -12,6 +9,7 @@
 #include "core/data_bounded.h"
 #include "core/data_elements.h"
 #include "core/data_expiry.h"
+#include "core/data_float.h"
 #include "core/data_joins.h"
 #include "core/data_json.h"
 #include "core/data_keys.h"
@@ -67,22 +65,12 @@ DataResult decrby(DataStore& store, const Args& args) {
 // As Redis prints it: no exponent, no zeros at the end.
 DataResult add_fraction(DataStore& store, const std::string& name, const std::string& by,
                         const char* not_a_number) {
-  const auto read = [](const std::string& text) -> std::optional<long double> {
-    if (!score_of(text)) return std::nullopt;
-    return std::strtold(text.c_str(), nullptr);
-  };
-  const auto more = read(by);
-  if (!more) return error("ERR value is not a valid float");
+  if (!score_of(by)) return error("ERR value is not a valid float");
   const std::optional<std::string> old = store.get(name);
-  const auto value = old ? read(*old) : 0.0L;
-  if (!value) return error(not_a_number);
-  const long double sum = *value + *more;
-  if (!std::isfinite(sum)) return error("ERR increment would produce NaN or Infinity");
-  // 4,933 digits before the point at most.
-  std::string text(5000, '\0');
-  text.resize(static_cast<std::size_t>(std::snprintf(text.data(), text.size(), "%.17Lf", sum)));
-  text.erase(text.find_last_not_of('0') + 1);
-  if (text.ends_with('.')) text.pop_back();
+  if (old && !score_of(*old)) return error(not_a_number);
+  const std::optional<std::string> sum = float_sum(old.value_or("0"), by);
+  if (!sum) return error("ERR increment would produce NaN or Infinity");
+  const std::string& text = *sum;
   const auto whole = integer(by);
   if (whole && old && integer(*old) && integer(text)) {
     store.add(name, *whole);

@@ -79,7 +79,8 @@ std::int64_t estimate(const Registers& registers) {
   for (unsigned rank = kRankMax - 1; rank >= 1; --rank) z = (z + with[rank]) * 0.5;
   z += kCount * sigma(with[0] / kCount);
   constexpr double kAlpha = 0.721347520444481703680;  // 1 / (2 ln 2)
-  return std::llround(kAlpha * kCount * kCount / z);
+  const double count = kAlpha * kCount * kCount / z;
+  return count < 0x1p63 ? std::llround(count) : INT64_MAX;  // overflow depends on the CPU
 }
 
 }  // namespace
