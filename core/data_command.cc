@@ -354,6 +354,8 @@ constexpr std::array kCommands = std::to_array<DataCommand>({
     {"part", 5, kReads, 1, 1, 1, 0, part},
     {"persist", 2, kAdds, 1, 1, 1, 0, persist},
     {"pexpire", -3, kAdds, 1, 1, 1, 0, pexpire},
+    {"pexpireat", -3, kAdds, 1, 1, 1, 0, pexpire},
+    {"pexpiretime", 2, kReads, 1, 1, 1, 0, pexpiretime},
     {"pfadd", -2, kAdds, 1, 1, 1, 1, pfadd},
     {"pfcount", -2, kReads, 1, -1, 1, 0, pfcount},
     {"pfmerge", -2, kAdds, 1, -1, 1, 1, pfmerge},

@@ -51,6 +51,11 @@ class DataStore {
   // Keys that end by themselves (core/expiry.h). Is there any?
   virtual bool expires() const = 0;
   virtual std::int64_t now() const = 0;  // ms
+  // Bounds on the true time while the members' clocks disagree. A new TTL counts from the latest.
+  virtual std::int64_t earliest_now() const { return now(); }
+  virtual std::int64_t latest_now() const { return now(); }
+  // Unix time minus now(), in ms. nullopt: the store has no absolute deadlines.
+  virtual std::optional<std::int64_t> unix_offset() const { return 0; }
   virtual std::optional<std::int64_t> moment(const std::string& key) const = 0;
   // kNever: it stays, whatever others say at the same time.
   virtual void set_moment(const std::string& key, std::int64_t moment) = 0;

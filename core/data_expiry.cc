@@ -5,11 +5,19 @@
 namespace capstan::data {
 namespace {
 
-// What `ms` from now is; nullopt: no such time. What is over already becomes a moment that is over.
-std::optional<std::int64_t> moment_in(const DataStore& store, const std::string& ms) {
-  const auto in = integer(ms);
-  if (!in || *in >= kNever - store.now() || *in <= -kNever) return std::nullopt;
-  return std::max<std::int64_t>(store.now() + *in, 0);
+// Converts a TTL or a Unix time to the store's time. nullopt: it is out of range.
+std::optional<std::int64_t> deadline_of(const DataStore& store, const std::string& ms,
+                                        bool absolute) {
+  const auto given = integer(ms);
+  if (!given) return std::nullopt;
+  std::int64_t origin = *given > 0 ? store.latest_now() : store.earliest_now();
+  if (absolute) origin = -store.unix_offset().value_or(0);
+  if (*given >= kNever - origin || *given <= -kNever) return std::nullopt;
+  return std::max<std::int64_t>(origin + *given, 0);
+}
+
+bool is_deadline_option(const DataStore& store, const std::string& word) {
+  return word == "px" || (word == "pxat" && store.unix_offset());
 }
 
 DataResult no_such_time() { return error("ERR invalid expire time"); }
@@ -64,7 +72,8 @@ void forget_moments(DataStore& store, const KeyBounds& bounds) {
 }
 
 bool counts_time(const DataRequest& request) {
-  constexpr std::string_view kCommands[] = {"end", "getex", "pexpire", "set"};
+  constexpr std::string_view kCommands[] = {"end",       "getex",       "pexpire",
+                                            "pexpireat", "pexpiretime", "set"};
   return !request.args.empty() &&
          std::ranges::find(kCommands, request.args[0]) != std::end(kCommands);
 }
@@ -83,8 +92,9 @@ DataResult set(DataStore& store, const Args& args) {
   std::optional<std::int64_t> moment;
   bool keeps_moment = false, if_absent = false, if_there = false, get = false;
   for (std::size_t i = 3; i < args.size(); ++i) {
-    if (args[i] == "px" && i + 1 < args.size()) {
-      if (!(moment = moment_in(store, args[++i]))) return no_such_time();
+    if (is_deadline_option(store, args[i]) && i + 1 < args.size()) {
+      const bool absolute = args[i] == "pxat";
+      if (!(moment = deadline_of(store, args[++i], absolute))) return no_such_time();
     } else if (args[i] == "keepttl") {
       keeps_moment = true;
     } else if (args[i] == "nx") {
@@ -115,7 +125,7 @@ DataResult set(DataStore& store, const Args& args) {
 
 DataResult pexpire(DataStore& store, const Args& args) {
   const std::string& key = args[1];
-  const auto moment = moment_in(store, args[2]);
+  const auto moment = deadline_of(store, args[2], args[0] == "pexpireat");
   if (!moment) return no_such_time();
   if (args.size() > 3 && !store.decides()) return cannot_decide();
   if (!store.get(key) && !has_collection(store, key)) return number(0);
@@ -128,7 +138,7 @@ DataResult pexpire(DataStore& store, const Args& args) {
                                          : !old || *moment < *old;
     if (!holds) return number(0);
   }
-  if (*moment <= store.now()) {
+  if (*moment <= store.earliest_now()) {
     each_row(store, key, [&](const std::string& name) { store.drop(name); });
   } else {
     store.set_moment(key, *moment);
@@ -142,6 +152,12 @@ DataResult pttl(DataStore& store, const Args& args) {
   return {moment ? std::max<std::int64_t>(*moment - store.now(), 0) : -1};
 }
 
+DataResult pexpiretime(DataStore& store, const Args& args) {
+  if (!store.get(args[1]) && !has_collection(store, args[1])) return {std::int64_t{-2}};
+  const auto moment = moment_of(store, args[1]);
+  return {moment ? *moment + store.unix_offset().value_or(0) : -1};
+}
+
 DataResult persist(DataStore& store, const Args& args) {
   const bool had = moment_of(store, args[1]).has_value();
   if (had) store.set_moment(args[1], kNever);
@@ -151,8 +167,8 @@ DataResult persist(DataStore& store, const Args& args) {
 DataResult getex(DataStore& store, const Args& args) {
   std::optional<std::string> value = store.get(args[1]);
   if (!value) return has_collection(store, args[1]) ? wrong_type() : DataResult();
-  if (args.size() == 4 && args[2] == "px") {
-    const auto moment = moment_in(store, args[3]);
+  if (args.size() == 4 && is_deadline_option(store, args[2])) {
+    const auto moment = deadline_of(store, args[3], args[2] == "pxat");
     if (!moment) return no_such_time();
     store.set_moment(args[1], *moment);
   } else if (args.size() == 3 && args[2] == "persist") {

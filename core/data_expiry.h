@@ -1,8 +1,9 @@
-// Redis's commands on keys that end by themselves (core/data_command.h, core/expiry.h). Times to
-// live are milliseconds from now: only the door knows what clock its client reads.
+// Redis's commands on keys that end by themselves (core/data_command.h, core/expiry.h).
 //
-//   SET key value [PX ms | KEEPTTL] [NX | XX] [GET]     PERSIST key    GETEX key [PX ms | PERSIST]
-//   PEXPIRE key ms [NX | XX | GT | LT]                  PTTL key
+//   SET key value [PX ms | PXAT unix-ms | KEEPTTL] [NX | XX] [GET]    PERSIST key
+//   GETEX key [PX ms | PXAT unix-ms | PERSIST]                        PTTL key
+//   PEXPIRE key ms [NX | XX | GT | LT]                                PEXPIRETIME key
+//   PEXPIREAT key unix-ms [NX | XX | GT | LT]
 //   END key...   takes away those whose moment has come; the store's own
 #pragma once
 
@@ -30,6 +31,7 @@ DataResult end(DataStore& store, const Args& args);
 DataResult getex(DataStore& store, const Args& args);
 DataResult persist(DataStore& store, const Args& args);
 DataResult pexpire(DataStore& store, const Args& args);
+DataResult pexpiretime(DataStore& store, const Args& args);
 DataResult pttl(DataStore& store, const Args& args);
 DataResult set(DataStore& store, const Args& args);
 

@@ -3,7 +3,7 @@
 // other, which is logged, merged and backed up as one, and what is due stands first in its order.
 //
 // Moments are milliseconds of the time of whoever holds them (DataStore::now): in CP mode that of
-// the leases, which the log tells, in AP mode the wall clock.
+// cp/expiry_clock.h, in AP mode the wall clock.
 #pragma once
 
 #include <cstdint>

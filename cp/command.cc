@@ -1,5 +1,6 @@
 #include "cp/command.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "core/check.h"
@@ -33,7 +34,8 @@ enum class Kind : std::uint8_t {
   kTxnInOrder = 16,
   kData = 17,
   kKeyspace = 18,
-  kKeyspaceStep = 19
+  kKeyspaceStep = 19,
+  kWallTime = 20
 };
 
 void put_kind(std::string& out, Kind kind) { put_u8(out, static_cast<std::uint8_t>(kind)); }
@@ -212,6 +214,7 @@ RequestOp decode_op(Reader& in, std::size_t depth) {
     case Kind::kOutcome:
     case Kind::kKeyspace:
     case Kind::kKeyspaceStep:
+    case Kind::kWallTime:
       break;  // not within a transaction
   }
   in.reject();
@@ -258,6 +261,13 @@ LeaseTime decode_time(Reader& in) {
   const std::uint64_t time = in.varint();
   if (time > static_cast<std::uint64_t>(kLeaseTimeMax)) in.reject();
   return {static_cast<Micros>(time)};
+}
+
+WallTime decode_wall_time(Reader& in) {
+  const std::uint64_t earliest = in.varint();
+  const std::uint64_t latest = in.varint();
+  if (std::max(earliest, latest) > static_cast<std::uint64_t>(kWallTimeMax)) in.reject();
+  return {static_cast<Micros>(earliest), static_cast<Micros>(latest)};
 }
 
 LeaseExpiry decode_expiry(Reader& in) {
@@ -433,6 +443,15 @@ std::string encode_command(const LeaseTime& time) {
   return out;
 }
 
+std::string encode_command(const WallTime& time) {
+  std::string out;
+  put_head(out, {}, {}, {});
+  put_kind(out, Kind::kWallTime);
+  put_varint(out, static_cast<std::uint64_t>(time.earliest));
+  put_varint(out, static_cast<std::uint64_t>(time.latest));
+  return out;
+}
+
 std::string encode_command(const LeaseExpiry& expiry) {
   std::string out;
   put_head(out, {}, {}, {});
@@ -503,6 +522,9 @@ std::optional<Command> decode_command(ByteView bytes) {
       break;
     case Kind::kKeyspaceStep:
       command.body = read_step(in);
+      break;
+    case Kind::kWallTime:
+      command.body = decode_wall_time(in);
       break;
     default:
       in.reject();

@@ -39,6 +39,14 @@ struct LeaseExpiry {
   std::uint64_t generation = 0;
 };
 
+// Bounds on the Unix time, from the leader (cp/quorum_clock.h). Requires cluster version 2.
+struct WallTime {
+  Micros earliest = 0;
+  Micros latest = 0;
+  friend bool operator==(const WallTime&, const WallTime&) = default;
+};
+inline constexpr Micros kWallTimeMax = Micros{1} << 60;
+
 // Views into the bytes it was decoded from. A change of members only travels so, from the node that
 // was asked to the leader; what the log gets is the configuration that follows.
 struct Command {
@@ -48,7 +56,8 @@ struct Command {
   Epoch knows{1};  // the latest of a keyspace that its node knew of
   std::variant<PutView, DeleteRangeRequest, TxnRequest, CompactRequest, LeaseGrantRequest,
                LeaseRevokeRequest, LeaseKeepAliveRequest, LeaseTime, LeaseExpiry, AlarmRequest,
-               MemberChangeRequest, AuthRequest, OutcomeRequest, KeyspaceRequest, KeyspaceStep>
+               MemberChangeRequest, AuthRequest, OutcomeRequest, KeyspaceRequest, KeyspaceStep,
+               WallTime>
       body;
 };
 
@@ -63,6 +72,7 @@ bool counts_time(const TxnRequest& txn);
 std::string encode_command(const WriteId& id, ByteView request_id, const RequestBody& body,
                            const std::optional<Principal>& who = {}, Epoch knows = {1});
 std::string encode_command(const LeaseTime& time);
+std::string encode_command(const WallTime& time);
 std::string encode_command(const LeaseExpiry& expiry);
 
 // A request, or the body of a command: what a node with no room for more refuses.

@@ -15,15 +15,7 @@
 namespace capstan::cp {
 namespace {
 
-// A write under way when the quorum goes is given this long to be saved by a heal.
-constexpr Micros kGraceAfterLoss = 500 * kMillisecond;
 constexpr Micros kRequestTimeout = 5 * kSecond;
-// More writes than were answered within a second would only wait; but a crowd that comes at once is
-// no overload yet.
-constexpr std::size_t kCrowd = 16 * 1024;
-constexpr std::uint64_t kLookAtCrowd = 10;  // ticks: it is not gone through in each
-// How many E a new request waits for an election while a quorum is in reach.
-constexpr Micros kClientPatience = 3;
 
 bool is_read(const RequestBody& body) {
   return std::holds_alternative<RangeRequest>(body) || std::holds_alternative<TxnRequest>(body) ||
@@ -144,6 +136,7 @@ void Engine::State::submit(Request&& request, Answer answer) {
       !std::holds_alternative<AlarmRequest>(request.body)) {
     return answer(refusal(Reason::kCorrupt, "refused: " + damage_text()));
   }
+  adapt_expiry_commands(request, answer);
   if (is_write(request.body)) return submit_write(std::move(request), std::move(answer));
   if (is_read(request.body)) return submit_read(std::move(request), std::move(answer));
   answer(refusal(Reason::kNotSupported,
@@ -304,11 +297,21 @@ void Engine::State::give_work() {
 
 // All commands of a turn share one entry up to kEntryBytesMax; a larger one goes alone.
 void Engine::State::give_writes_as_leader() {
+  std::string wall_command;  // is in every entry of this turn, because each may be refused
+  if ((lease_time_wanted || wall_time_term != raft->term()) && uses_wall_time()) {
+    if (const std::optional<WallTime> wall = wall_time()) {
+      put_bytes(wall_command, encode_command(*wall));
+      lease_time_wanted = true;
+    } else if (queued_writes_need_time()) {
+      return;
+    }
+  }
   std::string batch;
   std::vector<std::uint64_t> members;
   const auto flush = [&] {
     if (batch.empty()) return;
     const bool accepted = raft->propose(shared_bytes(std::exchange(batch, {}))).has_value();
+    if (accepted && !wall_command.empty()) wall_time_term = raft->term();
     for (std::uint64_t sequence : std::exchange(members, {})) {
       const auto at = writes.find(sequence);
       if (accepted) {
@@ -324,9 +327,13 @@ void Engine::State::give_writes_as_leader() {
   };
   const auto add = [&](const std::string& command) {
     if (!batch.empty() && batch.size() + command.size() + 5 > kEntryBytesMax) flush();
+    if (batch.empty()) batch = wall_command;
     put_bytes(batch, command);
   };
-  if (const auto time = lease_time_command()) add(*time);
+  if (const auto time = lease_time_command()) {
+    put_bytes(batch, *time);  // first, because ExpiryClock derives its offset from both clocks
+    batch += wall_command;
+  }
   const bool walls = std::exchange(wall_wanted, false);
   for (const std::string& command : std::exchange(forwarded, {})) {
     add(walls ? with_wall(command) : command);
@@ -398,7 +405,9 @@ void Engine::State::apply(const Entry& entry) {
                                                     std::uint64_t) { keyspaces_kept = version; }));
   }
   compare.applied(applied.index, machine.fingerprint(), now.monotonic);
-  if (new_term) offer_dead_writes_again(entry.term);
+  if (!new_term) return;
+  term_applied_at = now.monotonic;
+  offer_dead_writes_again(entry.term);
 }
 
 void Engine::State::answer_write(const Applied& applied_write, Index index) {
@@ -487,6 +496,7 @@ std::optional<Refusal> Engine::State::serve(const Read& read, Reply& out) {
 
 void Engine::State::serve_reads() {
   while (!indexed_reads.empty() && indexed_reads.begin()->first <= applied.index) {
+    if (indexed_reads.begin()->first && reads_wait_for_expiry()) return;
     const auto first = indexed_reads.extract(indexed_reads.begin());
     const bool local = !first.key();
     Read& read = first.mapped();
@@ -505,92 +515,6 @@ void Engine::State::serve_reads() {
       out.age_at_least = now.monotonic - std::max(leader_heard_at, started_at);
     }
     read.answer(std::move(out));
-  }
-}
-
-// Time passes for whoever waits.
-void Engine::State::expire() {
-  expire_writes();
-  expire_reads();
-}
-
-void Engine::State::expire_writes() {
-  if (ticks % kLookAtCrowd == 0) {
-    const std::size_t now_answered =
-        std::exchange(writes_answered, 0) * (kSecond / kTick) / kLookAtCrowd;
-    writes_a_second = (3 * writes_a_second + now_answered) / 4;
-  } else if (writes.size() > kCrowd) {
-    return;
-  }
-  const bool lost = lost_since >= 0;
-  const bool hopeless = lost && now.monotonic - lost_since >= kGraceAfterLoss;
-  const Micros patience = kClientPatience * election_timeout();
-  bool dropped = false;
-  for (auto at = writes.begin(); at != writes.end();) {
-    Write& write = at->second;
-    const Micros waited = now.monotonic - write.since;
-    const bool given = bool(write.given);
-    const bool late = now.monotonic >= write.deadline;
-    const bool drop = late || (given ? hopeless : lost || (waited >= patience && !raft->leader()));
-    if (!drop) {
-      ++at;
-      continue;
-    }
-    dropped = true;
-    Reply out;
-    if (given) {
-      out = unknown(write_id(at->first), late ? Reason::kTimeout : Reason::kLeaderLost, waited);
-    } else if (lost) {
-      out = refusal(no_quorum_reason(), "refused: " + no_quorum_text() + std::string(kNotApplied));
-    } else {
-      out = refusal(late ? Reason::kTimeout : Reason::kNoLeader,
-                    "refused: " + no_leader_text() + std::string(kNotApplied));
-    }
-    Answer answer = std::move(write.answer);
-    at = writes.erase(at);
-    answer(std::move(out));
-  }
-  if (dropped) {
-    std::erase_if(queue, [this](std::uint64_t sequence) { return !writes.contains(sequence); });
-  }
-}
-
-void Engine::State::expire_reads() {
-  const bool lost = lost_since >= 0;
-  const Micros patience = kClientPatience * election_timeout();
-  // Taken out first and answered after: an answer may bring the next request.
-  std::vector<Read> expired;
-  const auto expire_read = [&](Read& read) {
-    const bool late = now.monotonic >= read.deadline;
-    const bool waits_for_leader = !raft->leader() && now.monotonic - read.since >= patience;
-    if (!late && !lost && !waits_for_leader) return false;
-    expired.push_back(std::move(read));
-    return true;
-  };
-  std::erase_if(read_queue, expire_read);
-  for (auto at = asked_reads.begin(); at != asked_reads.end();) {
-    Asked& asked = at->second;
-    std::erase_if(asked.reads, expire_read);
-    if (!asked.reads.empty() && now.monotonic - asked.at >= kResendAfter) {
-      // Under the same number: where every answer takes longer than that, the first still counts.
-      asked.at = now.monotonic;
-      sender.send(known_leader, {raft->term(), ReadRequest{actor, at->first}});
-    }
-    at = asked.reads.empty() ? asked_reads.erase(at) : std::next(at);
-  }
-  for (auto& [round, asked] : round_reads) std::erase_if(asked.reads, expire_read);
-  // Behind the local ones: those ask nobody and are served at the end of this turn.
-  for (auto at = indexed_reads.upper_bound(Index{}); at != indexed_reads.end();) {
-    at = expire_read(at->second) ? indexed_reads.erase(at) : std::next(at);
-  }
-  for (Read& read : expired) {
-    const bool late = now.monotonic >= read.deadline;
-    const Reason reason = lost ? no_quorum_reason() : late ? Reason::kTimeout : Reason::kNoLeader;
-    const std::string why = lost              ? no_quorum_text()
-                            : !raft->leader() ? no_leader_text()
-                                              : "no leader confirmed the read within " +
-                                                    seconds_text(now.monotonic - read.since) + ".";
-    read.answer(refusal(reason, "refused: " + why + std::string(old_values())));
   }
 }
 

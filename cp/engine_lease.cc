@@ -90,19 +90,6 @@ void Engine::State::propose_expiries() {
   if (!batch.empty() && !raft->propose(shared_bytes(std::move(batch)))) expiring = proposed;
 }
 
-// Keys whose moment has come (core/expiry.h). A write like any other takes them away, and finds out
-// when its turn comes whether that is still so.
-void Engine::State::end_keys() {
-  if (!leads_leases() || lease_term != raft->term() || stopping || ending_keys) return;
-  std::optional<TxnRequest> end = machine.keyspaces().end_of_keys(lease_time);
-  if (!end) return;
-  Request request;
-  request.caller.node_itself = true;
-  request.body = *std::move(end);
-  ending_keys = true;
-  submit(std::move(request), [this](const Reply&) { ending_keys = false; });
-}
-
 // The planted bug only.
 bool Engine::State::over_by_own_clock(ByteView command) const {
   const std::optional<Command> decoded = decode_command(command);

@@ -25,6 +25,7 @@
 #include "cp/engine.h"
 #include "cp/log_ages.h"
 #include "cp/past_log.h"
+#include "cp/quorum_clock.h"
 #include "cp/snapshot.h"
 #include "cp/state_compare.h"
 #include "cp/state_machine.h"
@@ -34,6 +35,11 @@ namespace capstan::cp {
 
 inline constexpr Micros kResendAfter = 200 * kMillisecond;
 inline constexpr std::string_view kNotApplied = " Not applied; safe to retry.";
+// More writes than were answered within a second would only wait; but a crowd that comes at once is
+// no overload yet.
+inline constexpr std::size_t kCrowd = 16 * 1024;
+// How many E a new request waits for an election while a quorum is in reach.
+inline constexpr Micros kClientPatience = 3;
 
 struct Engine::State {
   struct Write;
@@ -67,6 +73,8 @@ struct Engine::State {
   void serve_reads();
   std::optional<Refusal> serve(const Read& read, Reply& out);
   void requeue_reads();
+
+  // ---- engine_timeouts.cc
   void expire();
   void expire_writes();
   void expire_reads();
@@ -93,9 +101,16 @@ struct Engine::State {
   std::optional<std::string> lease_time_command();
   std::string with_wall(const std::string& command) const;
   void propose_expiries();
-  void end_keys();
   bool over_by_own_clock(ByteView command) const;
   void read_lease(const LeaseTimeToLiveRequest& request, LeaseTimeToLiveResult& out) const;
+
+  // ---- engine_expiry.cc
+  bool uses_wall_time() const;
+  std::optional<WallTime> wall_time();
+  void adapt_expiry_commands(Request& request, Answer& answer) const;
+  bool queued_writes_need_time() const;
+  void end_keys();
+  bool reads_wait_for_expiry();
 
   // ---- engine_auth.cc
   const Auth& users() const { return config.users != nullptr ? *config.users : machine.auth(); }
@@ -418,6 +433,10 @@ struct Engine::State {
   bool wall_wanted = false;          // by what is to be given to the log next
   std::set<std::uint64_t> expiring;  // generations whose end was proposed in that term
   bool ending_keys = false;          // some are being taken away
+
+  QuorumClock quorum_clock;
+  Term wall_time_term;         // in which this leader has proposed the wall time
+  Micros term_applied_at = 0;  // when the first entry of the newest term was applied
 
   Tokens tokens{config.cluster, config.token_ttl};
   Index known_at_start;              // to be committed

@@ -284,14 +284,15 @@ std::optional<Refusal> Keyspaces::refusal(const KeyspaceRequest& change) const {
 }
 
 std::int64_t Keyspaces::clock_ahead(Micros wall) const {
-  return (wall - leases_.facts().time) / kMillisecond;
+  return mvcc_.clock().offset_ms().value_or((wall - leases_.facts().time) / kMillisecond);
 }
 
 // If the log's time has stood still since the change began, moments that were given later would be
 // off by that on the other side: then they are copied anew first.
 bool Keyspaces::set_clock(KeyspaceRule& rule, Micros wall) const {
   const std::int64_t ahead = clock_ahead(wall);
-  if (!mvcc_.moments().any() || std::abs(ahead - rule.clock_ahead) <= kClockOff) return false;
+  const std::int64_t tolerance = mvcc_.clock().absolute() ? 0 : kClockOff;
+  if (!mvcc_.moments().any() || std::abs(ahead - rule.clock_ahead) <= tolerance) return false;
   rule.clock_ahead = ahead;
   return true;
 }
@@ -430,7 +431,7 @@ std::optional<Refusal> Keyspaces::apply(const KeyspaceStep& step, const Actor& b
   store();
   if (step.kind == Kind::kArrive) {
     // What has ended behind the fence, and was gone for readers there, must not show again.
-    if (const auto end = end_of_keys(leases_.facts().time)) {
+    if (const auto end = end_of_keys(mvcc_.clock().now(leases_.facts().time))) {
       mvcc_.begin(true);
       TxnRun(mvcc_, leases_, *end).run();
       mvcc_.end();

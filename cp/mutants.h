@@ -49,6 +49,7 @@ enum class Mutant {
   kAppliedNotAsked = 52,              // a write is repeated in AP mode though the log has done it
   kOrphansDropped = 53,               // what a member alone had of a keyspace is not kept
   kReadBehindFence = 54,  // a member answers from its AP copy while the log may have more
+  kLeaderClockTrusted = 60,  // keys expire by the clock of the leader alone
 };
 
 struct Mutants {

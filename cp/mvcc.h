@@ -48,6 +48,7 @@
 #include "core/request.h"
 #include "core/table.h"
 #include "cp/command.h"
+#include "cp/expiry_clock.h"
 #include "cp/history.h"
 
 namespace capstan::cp {
@@ -106,6 +107,8 @@ class Mvcc {
   // Of keys that end by themselves: kept up by whoever writes these rows (cp/txn.cc).
   Moments& moments() { return moments_; }
   const Moments& moments() const { return moments_; }
+  ExpiryClock& clock() { return clock_; }
+  const ExpiryClock& clock() const { return clock_; }
   // For who listens at this node: likewise.
   KeyEvents& events() { return events_; }
 
@@ -226,6 +229,7 @@ class Mvcc {
 
   Table& table_;
   Moments moments_;
+  ExpiryClock clock_;
   KeyEvents events_;
   std::vector<std::shared_ptr<Changed>> changed_;
   Facts facts_;

@@ -119,6 +119,7 @@ StateMachine::Position StateMachine::load() {
   mvcc_.set_facts(row.facts);
   mvcc_.lose_changes();
   mvcc_.moments().load();
+  mvcc_.clock().load(table_);
   leases_.load(row.leases);
   alarms_.load();
   auth_.load();
@@ -155,6 +156,7 @@ StateMachine::Position StateMachine::parse(ByteView row) { return parse_row(row)
 
 void StateMachine::save(const Position& position) {
   outcomes_.save();
+  mvcc_.clock().save(table_);
   table_.put(Space::kMeta, kStateKey,
              row_of({position, mvcc_.facts(), leases_.facts(), requests_first_, requests_next_}));
 }
@@ -250,6 +252,8 @@ std::optional<Refusal> StateMachine::apply_lease(const Command& command, Term te
                                                  ReplyBody& out) {
   if (const auto* time = std::get_if<LeaseTime>(&command.body)) {
     leases_.tell_time(time->time);
+  } else if (const auto* wall = std::get_if<WallTime>(&command.body)) {
+    mvcc_.clock().apply(*wall, leases_.facts().time, mvcc_.moments().any());
   } else if (const auto* grant = std::get_if<LeaseGrantRequest>(&command.body)) {
     if (auto refusal = leases_.grant(*grant)) return refusal;
     out = LeaseGrantResult{grant->id, grant->ttl};

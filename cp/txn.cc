@@ -133,7 +133,11 @@ class MvccData final : public DataStore {
     return name;
   }
   bool expires() const override { return mvcc_.moments().any(); }
-  std::int64_t now() const override { return time_ / kMillisecond; }
+  std::int64_t now() const override { return mvcc_.clock().now(time_) / kMillisecond; }
+  std::int64_t latest_now() const override {
+    return mvcc_.clock().ttl_start(time_) / kMillisecond;
+  }
+  std::optional<std::int64_t> unix_offset() const override { return mvcc_.clock().offset_ms(); }
   std::optional<std::int64_t> moment(const std::string& key) const override {
     const std::optional<std::string> text = get(expiry_name(key));
     return text ? std::optional(std::stoll(*text)) : std::nullopt;

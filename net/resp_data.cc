@@ -1,7 +1,6 @@
 #include "net/resp_data.h"
 
 #include <algorithm>
-#include <chrono>
 #include <utility>
 
 #include "core/data_command.h"
@@ -63,11 +62,6 @@ void say_data(RespWriter& out, const DataResult& result, DataCommand::Shape shap
 
 std::unexpected<std::string> syntax_error() { return resp_error("ERR syntax error"); }
 
-std::int64_t wall_ms() {
-  using std::chrono::milliseconds, std::chrono::system_clock;
-  return std::chrono::duration_cast<milliseconds>(system_clock::now().time_since_epoch()).count();
-}
-
 // How clients say when: in seconds or in milliseconds, from now or on the wall clock.
 struct Unit {
   std::string_view option;
@@ -83,16 +77,16 @@ const Unit* unit_of(ByteView option) {
   return at == std::end(kUnits) ? nullptr : at;
 }
 
-// Milliseconds from now, as text. `may_be_over`: what lies in the past ends a key at once.
-std::expected<std::string, std::string> from_now(const Unit& unit, ByteView text, ByteView command,
-                                                 bool may_be_over) {
+// Milliseconds, as text. `may_be_over`: what lies in the past ends a key at once.
+std::expected<std::string, std::string> to_ms(const Unit& unit, ByteView text, ByteView command,
+                                              bool may_be_over) {
   const auto number = resp_number(text);
   if (!number) return not_a_number();
   constexpr std::int64_t kMost = kNever / 2;
   if ((!may_be_over && *number <= 0) || *number > kMost / unit.ms || *number < -kMost / unit.ms) {
     return resp_error("ERR invalid expire time in '" + std::string(command) + "' command");
   }
-  return std::to_string(*number * unit.ms - (unit.from_now ? 0 : wall_ms()));
+  return std::to_string(*number * unit.ms);
 }
 
 // SET key value [option...] and GETEX key [option...]
@@ -108,9 +102,9 @@ Planned plan_with_options(std::string name, const RespArgs& args) {
     }
     if (unit != nullptr) {
       if (++i == args.size()) return syntax_error();
-      auto ms = from_now(*unit, args[i], name, false);
+      auto ms = to_ms(*unit, args[i], name, false);
       if (!ms) return std::unexpected(std::move(ms.error()));
-      own.emplace_back("px");
+      own.emplace_back(unit->from_now ? "px" : "pxat");
       own.push_back(*std::move(ms));
     } else if (stays) {
       own.emplace_back(name == "set" ? "keepttl" : "persist");
@@ -132,9 +126,9 @@ Planned plan_with_options(std::string name, const RespArgs& args) {
 
 // EXPIRE and its kin: key, when, [NX | XX | GT | LT]
 Planned plan_expire(const Unit& unit, const std::string& name, const RespArgs& args) {
-  const auto ms = from_now(unit, args[2], name, true);
+  const auto ms = to_ms(unit, args[2], name, true);
   if (!ms) return std::unexpected(ms.error());
-  std::vector<std::string> own{"pexpire", std::string(args[1]), *ms};
+  std::vector<std::string> own{unit.from_now ? "pexpire" : "pexpireat", std::string(args[1]), *ms};
   bool nx = false, gt = false, lt = false;
   for (const ByteView option : std::span(args).subspan(3)) {
     const std::string_view words[] = {"nx", "xx", "gt", "lt"};
@@ -149,17 +143,16 @@ Planned plan_expire(const Unit& unit, const std::string& name, const RespArgs& a
     return resp_error("ERR NX and XX, GT or LT options at the same time are not compatible");
   }
   if (gt && lt) return resp_error("ERR GT and LT options at the same time are not compatible");
-  return data_plan("pexpire", {own.begin(), own.end()});
+  return data_plan(own.front(), {own.begin(), own.end()});
 }
 
 // TTL and its kin; -1 and -2 say that there is none, and why.
 RespPlan plan_ttl(const Unit& unit, const RespArgs& args) {
-  RespPlan plan = data_plan("pttl", args);
+  RespPlan plan = data_plan(unit.from_now ? "pttl" : "pexpiretime", args);
   plan.say = [unit](RespWriter& out, TxnResult& txn) {
-    std::int64_t ms =
+    const std::int64_t ms =
         std::get<std::int64_t>(std::get<DataResult>(txn.responses.at(0).result).value);
     if (ms < 0) return out.number(ms);
-    if (!unit.from_now) ms += wall_ms();
     out.number((ms + unit.ms / 2) / unit.ms);
   };
   return plan;
@@ -190,7 +183,7 @@ Planned plan_moment(const RespArgs& args) {
   const std::string name(find_resp_command(args[0])->name);
   if (name == "set" || name == "getex") return plan_with_options(name, args);
   if (name == "setex" || name == "psetex") {
-    auto ms = from_now(kUnits[name == "setex" ? 0 : 1], args[2], name, false);
+    auto ms = to_ms(kUnits[name == "setex" ? 0 : 1], args[2], name, false);
     if (!ms) return std::unexpected(std::move(ms.error()));
     return data_plan("set", {"set", args[1], args[3], "px", *ms});
   }

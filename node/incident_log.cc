@@ -25,7 +25,7 @@ void add_asked(const RequestOp& op, std::vector<IncidentLog::Asked>& out) {
     // Commands on numbers and collections: what changes a number, and what only looks.
     if (data->args.size() < 2) return;
     const std::string& name = data->args[0];
-    if (name == "persist" || name == "pexpire") return;  // when it ends is not done again
+    if (name == "persist" || name == "pexpire" || name == "pexpireat") return;  // not replayed
     if (name == "del") {
       for (std::size_t i = 1; i < data->args.size(); ++i) out.push_back({"del", data->args[i]});
       return;

@@ -165,7 +165,8 @@ TEST_CASE("router: of every command that adds it is known what it writes") {
     if (command.adds() && !written_by(command)) keeps_type.insert(command.name);
   }
   CHECK(keeps_type ==
-        std::set<std::string_view>{"copy", "getex", "persist", "pexpire", "rename", "renamenx"});
+        std::set<std::string_view>{"copy", "getex", "persist", "pexpire", "pexpireat", "rename",
+                                   "renamenx"});
   for (const std::string_view words : {"number", "string,hash,zset", "set,json,hyperloglog"}) {
     CHECK(to_text(*key_types_of(words)) == words);
   }

@@ -179,7 +179,8 @@ class CpRun {
     if (world().failed()) return;
     const auto none_left = [this] {
       return std::ranges::none_of(members_, [this](int node) {
-        const Micros soon = engine(node).leases().facts().time + 3'600 * kSecond;
+        const Micros lease_time = engine(node).leases().facts().time;
+        const Micros soon = engine(node).mvcc().clock().now(lease_time) + 3'600 * kSecond;
         return engine(node).keyspaces().end_of_keys(soon).has_value();
       });
     };
