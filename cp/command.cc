@@ -378,6 +378,20 @@ WriteId read_id(Reader& in, std::uint8_t format) {
   return id;
 }
 
+Kind read_command_head(Reader& in, Command& command) {
+  const std::uint8_t format = in.u8();
+  command.id = read_id(in, format);
+  command.request_id = in.bytes();
+  const bool epochs = format > kFormatsWithEpoch;
+  if (format - (epochs ? kFormatsWithEpoch : 0) == kFormatWithWho) {
+    Principal& who = command.who.emplace();
+    who.name = in.bytes();
+    who.since = in.varint();
+  }
+  if (epochs) command.knows = {in.varint()};
+  return static_cast<Kind>(in.u8());
+}
+
 }  // namespace
 
 PutView view_of(const PutRequest& put) {
@@ -465,17 +479,7 @@ std::string encode_command(const LeaseExpiry& expiry) {
 std::optional<Command> decode_command(ByteView bytes) {
   Reader in(bytes);
   Command command;
-  const std::uint8_t format = in.u8();
-  command.id = read_id(in, format);
-  command.request_id = in.bytes();
-  const bool epochs = format > kFormatsWithEpoch;
-  if (format - (epochs ? kFormatsWithEpoch : 0) == kFormatWithWho) {
-    Principal& who = command.who.emplace();
-    who.name = in.bytes();
-    who.since = in.varint();
-  }
-  if (epochs) command.knows = {in.varint()};
-  const auto kind = static_cast<Kind>(in.u8());
+  const Kind kind = read_command_head(in, command);
   switch (kind) {
     case Kind::kPut:
       command.body = decode_put(in);
@@ -531,6 +535,13 @@ std::optional<Command> decode_command(ByteView bytes) {
   }
   if (!in.done()) return std::nullopt;
   return command;
+}
+
+bool is_version_1_kind(ByteView bytes) {
+  Reader in(bytes);
+  Command command;
+  const Kind kind = read_command_head(in, command);
+  return in.ok() && kind >= Kind::kPut && kind <= Kind::kKeyspaceStep;
 }
 
 std::optional<WriteId> command_id(ByteView bytes) {

@@ -109,6 +109,9 @@ bool tells_wall(const Body& body) {
 // nullopt: not a command. Never reads past the end, never recurses past kTxnDepthMax.
 std::optional<Command> decode_command(ByteView bytes);
 
+// True if the command has a format and a kind of cluster version 1, whatever its body holds.
+bool is_version_1_kind(ByteView bytes);
+
 // The id alone, without decoding the rest.
 std::optional<WriteId> command_id(ByteView bytes);
 

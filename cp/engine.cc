@@ -56,6 +56,11 @@ Engine::State::State(EngineConfig c, Base& b, Disk& d, Sender& s, const Recovere
   lease_time = machine.leases().facts().time;
 
   Replayed replayed = replay(recovered, applied, position.config);
+  std::vector<Entry>& entries = replayed.state.entries;
+  if (const auto bad = std::ranges::find_if_not(entries, is_readable); bad != entries.end()) {
+    halt_at(bad->index);
+    replayed = replay({}, applied, position.config);
+  }
   past.reset(replayed.state.base);
   for (const Entry& entry : replayed.state.entries) {
     if (entry.index <= applied.index) past.applied(entry.id());
@@ -87,6 +92,7 @@ Engine::State::State(EngineConfig c, Base& b, Disk& d, Sender& s, const Recovere
 
 void Engine::State::receive(MemberId from, Message message) {
   heard_at[from] = now.monotonic;
+  if (halted || !admit(message)) return;
   raft->step(from, message);
   if (raft->leader() == from) leader_heard_at = now.monotonic;
   const Term term = message.term;
@@ -121,6 +127,7 @@ void Engine::State::say_hello() {
 }
 
 void Engine::State::tick() {
+  if (halted) return;
   ++ticks;
   if (started_at < 0) started_at = now.monotonic;
   raft->tick();
@@ -179,6 +186,7 @@ void Engine::State::end_watches(const Refusal& why) {
 }
 
 void Engine::State::end_turn() {
+  if (halted) return;
   if (raft->leader() != known_leader || raft->term() != known_term) {
     if (raft->term() != known_term) forwards.clear();
     known_leader = raft->leader();
@@ -189,6 +197,7 @@ void Engine::State::end_turn() {
   look_after_backup();
   give_work();
   carry_out(raft->take_ready(apply_limit()));
+  if (halted) return;
   const bool more = raft->handed_out() < std::min(raft->commit(), apply_limit()) && !installing;
   if (more && config.wants_turn) config.wants_turn(0);
   follow_members();
@@ -205,7 +214,10 @@ void Engine::State::carry_out(Ready ready) {
   write_out(ready);
   for (Outgoing& out : ready.send_now) sender.send(out.to, std::move(out.message));
   send_after_writes(std::move(ready.send_after_durable));
-  for (const Entry& entry : ready.committed) apply(entry);
+  for (const Entry& entry : ready.committed) {
+    apply(entry);
+    if (halted) return;
+  }
   if (ready.reads) {
     const auto [round, index] = *ready.reads;
     while (!round_reads.empty() && round_reads.begin()->first <= round) {

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "core/check.h"
+#include "core/data_command.h"
 #include "cp/command.h"
 #include "cp/engine_state.h"
 #include "cp/mutants.h"
@@ -23,6 +24,16 @@ bool is_read(const RequestBody& body) {
          std::holds_alternative<LeasesRequest>(body) ||
          std::holds_alternative<AlarmRequest>(body) || std::holds_alternative<AuthRequest>(body) ||
          std::holds_alternative<AuthenticateRequest>(body);
+}
+
+// The most frequent writes need no trial decoding.
+bool always_decodes(const RequestBody& body) {
+  const auto* txn = std::get_if<TxnRequest>(&body);
+  if (txn == nullptr) return std::holds_alternative<PutRequest>(body);
+  if (!txn->compare.empty() || !txn->failure.empty() || txn->success.size() != 1) return false;
+  const auto& op = txn->success.front().op;
+  const auto* data = std::get_if<DataRequest>(&op);
+  return data != nullptr ? command_of(*data) != nullptr : std::holds_alternative<PutRequest>(op);
 }
 
 }  // namespace
@@ -239,6 +250,11 @@ void Engine::State::submit_write(Request&& request, Answer answer) {
   if (write.command.size() > kRequestBytesMax + kKeyBytesMax) {
     return answer(refusal(Reason::kTooLarge, "refused: the request is larger than 1.5 MiB"));
   }
+  if (!always_decodes(request.body) && !decode_command(write.command)) {
+    return answer(refusal(Reason::kInvalid,
+                          "refused: the request has a field that is out of range, or too many "
+                          "operations in a nested transaction. Not applied."));
+  }
   write.answer = std::move(answer);
   write.since = now.monotonic;
   write.deadline = now.monotonic + (request.timeout > 0 ? std::min(request.timeout, kRequestTimeout)
@@ -392,7 +408,10 @@ void Engine::State::apply(const Entry& entry) {
     while (in.ok() && !in.done()) {
       const ByteView command = in.bytes();
       if (Mutants::on(Mutant::kExpiryByApplyClock) && !over_by_own_clock(command)) continue;
-      if (in.ok()) answer_write(machine.apply(command, entry.term), entry.index);
+      if (!in.ok()) return halt_at(entry.index);
+      const Applied result = machine.apply(command, entry.term);
+      if (result.undecodable) return halt_at(entry.index);
+      answer_write(result, entry.index);
     }
   }
   const bool new_term = entry.term > applied.term;

@@ -79,6 +79,10 @@ struct Engine::State {
   void expire_writes();
   void expire_reads();
 
+  // ---- engine_intake.cc
+  bool admit(Message& message);
+  void halt_at(Index index);
+
   // ---- engine_forward.cc
   void forward_writes();
   void resend_forwards(bool all);
@@ -454,6 +458,7 @@ struct Engine::State {
   std::optional<Move> moving;
 
   // Stop.
+  bool halted = false;  // at an undecodable entry
   bool stopping = false;
   Micros stop_deadline = 0;
   std::move_only_function<void()> stopped;

@@ -71,6 +71,13 @@ struct Suffix {
 
 }  // namespace
 
+bool is_readable(const Entry& entry) {
+  if (entry.kind == EntryKind::kCommands) return true;
+  if (entry.kind != EntryKind::kConfig || !entry.data) return false;
+  const std::optional<Config> config = decode_config(*entry.data);
+  return config && !config->voters.empty();
+}
+
 std::optional<HardState> decode_hard_state(ByteView bytes) {
   Reader in(bytes);
   if (in.u8() != kFormat) return std::nullopt;

@@ -24,6 +24,9 @@ Record entry_record(const Entry& entry);
 Record restart_record(EntryId base);
 Record commit_record(EntryId last);
 
+// False for an unknown kind or an invalid configuration. Commands are decoded when they are applied.
+bool is_readable(const Entry& entry);
+
 // What the head of a record says, for those who watch a disk; nullopt: it is none of ours.
 std::optional<HardState> decode_hard_state(ByteView head);
 std::optional<EntryId> decode_entry_id(ByteView head);

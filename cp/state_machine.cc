@@ -170,6 +170,9 @@ Applied StateMachine::apply(ByteView bytes, Term term) {
   if (!command) {
     Applied out;
     out.refusal = Refusal{Reason::kInvalid, "the Raft log entry is not a valid command"};
+    // A leader of release 0.1.0 logged some invalid client requests, and every member skipped
+    // them. No such leader exists after the first WallTime command.
+    out.undecodable = mvcc_.clock().absolute() || !is_version_1_kind(bytes);
     out.revision = revision();
     return out;
   }

@@ -31,6 +31,7 @@ struct Applied {
   std::optional<Refusal> refusal;  // nothing was changed
   Revision revision;               // of the store after it
   ReplyBody body;
+  bool undecodable = false;  // other members may have applied it, so the caller must stop
 };
 
 class StateMachine {
@@ -61,7 +62,7 @@ class StateMachine {
   // The row of a state that ends there and holds nothing: that of a witness.
   static Change nothing_at(const Position& position);
 
-  // Bytes that are no command change nothing, on every member alike.
+  // Bytes that are no command change nothing; see Applied::undecodable.
   // `term` is that of its entry.
   Applied apply(ByteView command, Term term);
 

@@ -242,12 +242,8 @@ cp::Append read_append(Checker& check, Term term, schema::CpAppend::Reader from)
   for (capnp::uint i = 0; check.ok() && i < list.size(); ++i) {
     const EntryId id{{check.number(list[i].getTerm())}, next(last.index)};
     check.require(id.term >= last.term && id.term <= term && id.term.value > 0);
-    check.require(list[i].getKind() <= static_cast<std::uint8_t>(cp::EntryKind::kConfig));
+    // The engine checks the kind and the data, because it must stop if they are committed.
     const ByteView data = bytes_of(list[i].getData());
-    if (list[i].getKind() == static_cast<std::uint8_t>(cp::EntryKind::kConfig)) {
-      const std::optional<cp::Config> config = cp::decode_config(data);
-      check.require(config && !config->voters.empty());
-    }
     if (!check.ok()) break;
     out.entries.push_back({id.term, id.index, static_cast<cp::EntryKind>(list[i].getKind()),
                            data.empty() ? nullptr : shared_bytes(std::string(data))});
