@@ -5,6 +5,7 @@
 
 #include "core/check.h"
 #include "core/element.h"
+#include "core/hash.h"
 #include "core/trace.h"
 #include "cp/engine_state.h"
 #include "cp/mutants.h"
@@ -30,6 +31,10 @@ Config initial_config(const EngineConfig& config) {
   return out;
 }
 
+std::uint64_t mixed_seed(const EngineConfig& config, ByteView purpose) {
+  return xxh3(purpose, config.seed ^ config.incarnation);
+}
+
 int ticks_of(Micros duration, int least) {
   return std::max(least, static_cast<int>((duration + kTick - 1) / kTick));
 }
@@ -46,6 +51,12 @@ Engine::State::State(EngineConfig c, Base& b, Disk& d, Sender& s, const Recovere
       table(b, config.base_failed),
       machine(table, own),
       rng(config.seed ^ config.self.value) {
+  // Any start but the first may be from a copy, and then repeats an incarnation. Random origins
+  // keep its numbers apart. A sequence stays below 2^53, so it is exact as a JSON number.
+  if (config.incarnation > 1) {
+    last_sequence = mixed_seed(config, "writes") >> 12;
+    last_forward = last_read = mixed_seed(config, "messages") >> 35 << kForwardSeriesBits;
+  }
   StateMachine::Position position = machine.load();
   if (position.config.voters.empty()) position.config = initial_config(config);
   // A build before records were kept wrote the voters alone.
@@ -76,6 +87,8 @@ Engine::State::State(EngineConfig c, Base& b, Disk& d, Sender& s, const Recovere
   RaftOptions options;
   options.self = config.self;
   options.life = actor;
+  options.start_nonce = mixed_seed(config, "start");
+  options.syncs_log = disk.durability() == Durability::kSync;
   options.log_window_bytes = config.log_window_bytes;
   options.heartbeat_ticks = ticks_of(config.heartbeat_interval, 1);
   options.election_ticks = ticks_of(config.election_timeout, options.heartbeat_ticks + 1);
@@ -111,19 +124,28 @@ void Engine::State::receive(MemberId from, Message message) {
   } else if (auto* reply = std::get_if<AppendReply>(&message.body)) {
     if (reply->rejected) on_append_refused(from, *reply);
   } else if (auto* hello = std::get_if<Hello>(&message.body)) {
-    compare.met(from, hello->life);
+    on_hello(from, *hello);
   } else if (auto* digest = std::get_if<StateDigest>(&message.body)) {
     compare.heard(from, *digest, now.monotonic);
   }
 }
 
+void Engine::State::on_hello(MemberId from, const Hello& hello) {
+  compare.met(from, hello.life);
+  // A restarted peer must see its mark before it sees a vote.
+  if (std::exchange(peer_starts[from], hello.own.nonce) != hello.own.nonce) say_hello_to(from);
+}
+
+void Engine::State::say_hello_to(MemberId peer) {
+  sender.send(peer, {raft->term(), raft->hello_to(peer)});
+}
+
 void Engine::State::say_hello() {
-  for (MemberId member : others) sender.send(member, {raft->term(), raft->hello()});
+  for (MemberId member : others) say_hello_to(member);
   // Whoever was started with an old list may be led by a member that is not on it.
   const MemberId leader = raft->leader();
   if (!leader || leader == config.self) return;
-  if (std::ranges::find(others, leader) == others.end())
-    sender.send(leader, {raft->term(), raft->hello()});
+  if (std::ranges::find(others, leader) == others.end()) say_hello_to(leader);
 }
 
 void Engine::State::tick() {
@@ -239,8 +261,9 @@ void Engine::State::carry_out(Ready ready) {
     if (!begin_catch_up(member)) snapshot_wanted.insert(member);
   }
   for (const Event& event : ready.events) {
-    trace(Level::kInfo, event.name, config.name + ": " + event.text);
-    if (event.name == "restored" || event.name == "formed") say_hello();
+    const bool rolled_back = event.name == "rolled_back";
+    trace(rolled_back ? Level::kWarn : Level::kInfo, event.name, config.name + ": " + event.text);
+    if (rolled_back || event.name == "restored" || event.name == "formed") say_hello();
   }
 }
 
@@ -380,7 +403,7 @@ std::unique_ptr<BackupStream> Engine::backup(const Caller& caller, std::function
 void Engine::peer_connected(MemberId peer) {
   state_->connected.insert(peer);
   state_->raft->peer_connected(peer);
-  state_->sender.send(peer, {state_->raft->term(), state_->raft->hello()});
+  state_->say_hello_to(peer);
   state_->connected_while_stuck(peer);
   if (peer == state_->raft->leader()) state_->resend_forwards(true);
 }

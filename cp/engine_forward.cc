@@ -75,14 +75,11 @@ void Engine::State::on_forward(MemberId from, Term term, const Forward& forward)
     taken.clear();
     taken_term = term;
   }
-  Taken& seen = taken[forward.origin.node];
-  // An earlier life of that process has nothing to say any more.
-  if (seen.incarnation > forward.origin.incarnation) return;
-  if (seen.incarnation < forward.origin.incarnation) seen = {forward.origin.incarnation, {}};
-  const std::uint64_t newest = seen.numbers.empty() ? 0 : *seen.numbers.rbegin();
+  std::set<std::uint64_t>& seen = taken[{forward.origin, forward.number >> kForwardSeriesBits}];
+  const std::uint64_t newest = seen.empty() ? 0 : *seen.rbegin();
   if (forward.number + kForwardWindow <= newest) return;
-  if (!seen.numbers.insert(forward.number).second) return;
-  while (seen.numbers.size() > kForwardWindow) seen.numbers.erase(seen.numbers.begin());
+  if (!seen.insert(forward.number).second) return;
+  while (seen.size() > kForwardWindow) seen.erase(seen.begin());
 
   Reason reason = Reason::kNone;
   std::string detail;

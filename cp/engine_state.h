@@ -40,6 +40,8 @@ inline constexpr std::string_view kNotApplied = " Not applied; safe to retry.";
 inline constexpr std::size_t kCrowd = 16 * 1024;
 // How many E a new request waits for an election while a quorum is in reach.
 inline constexpr Micros kClientPatience = 3;
+// The bits of a Forward number above these identify the start that sent it.
+inline constexpr int kForwardSeriesBits = 32;
 
 struct Engine::State {
   struct Write;
@@ -53,6 +55,8 @@ struct Engine::State {
   void tick();
   void end_turn();
   void carry_out(Ready ready);
+  void on_hello(MemberId from, const Hello& hello);
+  void say_hello_to(MemberId peer);
   void say_hello();
   void watch_time();
   void describe(StatusResult& status) const;
@@ -311,6 +315,7 @@ struct Engine::State {
   std::uint64_t ticks = 0;
   std::map<MemberId, Micros> heard_at;
   std::set<MemberId> connected;
+  std::map<MemberId, std::uint64_t> peer_starts;  // DiskMark::nonce
 
   // Members. What follows from the configurations is taken from Raft when they change.
   std::uint64_t members_version = UINT64_MAX;
@@ -337,13 +342,9 @@ struct Engine::State {
   std::size_t writes_a_second = 0;
   std::uint64_t last_forward = 0;
   std::map<std::uint64_t, Given> forwards;  // not resolved yet
-  // Leader: what followers forwarded, and the numbers taken in this term: by disk, not by member,
+  // Leader: what followers forwarded, and the numbers taken in this term: by start, not by member,
   // because a packet of a disk that has since been replaced may still arrive, and arrive twice.
-  struct Taken {
-    Incarnation incarnation = 0;
-    std::set<std::uint64_t> numbers;
-  };
-  std::map<NodeId, Taken> taken;
+  std::map<std::pair<Actor, std::uint64_t>, std::set<std::uint64_t>> taken;
   std::vector<std::string> forwarded;
   Term taken_term;
 

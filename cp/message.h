@@ -61,6 +61,15 @@ struct RollEntry {
 };
 using Roll = std::vector<RollEntry>;  // sorted by member
 
+// How far a member's data directory had advanced at some point (cp/peer_marks.h).
+struct DiskMark {
+  Actor life;
+  Incarnation start = 0;    // 0: no mark
+  std::uint64_t nonce = 0;  // random per start
+  Index committed;          // and durable there
+  friend bool operator==(const DiskMark&, const DiskMark&) = default;
+};
+
 // ---- Bodies -------------------------------------------------------------------------------------
 
 // Who speaks and in what standing; sent on connect and every few heartbeats to every member, so it
@@ -69,6 +78,9 @@ struct Hello {
   Standing standing = Standing::kFresh;
   Actor life;
   Roll roll;
+  DiskMark own = {};
+  DiskMark yours = {};      // the newest that the sender has seen of the receiver
+  Index acknowledged = {};  // by the receiver in this term, if the sender leads
 };
 
 struct VoteRequest {

@@ -50,6 +50,7 @@ enum class Mutant {
   kOrphansDropped = 53,               // what a member alone had of a keyspace is not kept
   kReadBehindFence = 54,  // a member answers from its AP copy while the log may have more
   kLeaderClockTrusted = 60,  // keys expire by the clock of the leader alone
+  kRollbackIgnored = 61,     // a member started from an old copy votes as if it were intact
 };
 
 struct Mutants {

@@ -37,12 +37,14 @@ Raft::Raft(RaftOptions options, RaftState state, Rng rng)
   commit_to(state.committed);
   if (Mutants::on(Mutant::kVoteForgotten)) hard_.vote = {};
   durable_roll_ = hard_.roll;
+  // After a rollback, the stored life can be ahead of the number of starts.
+  const Incarnation next_life = std::max(options_.life.incarnation, hard_.life.incarnation + 1);
   if (hard_.standing == Standing::kFresh) {
     hard_.life = {options_.life.node, 0};  // the same until something is written
     if (state.impaired) hard_.life = options_.life;
   }
   if (state.impaired) {
-    hard_.life = options_.life;
+    hard_.life = {options_.life.node, next_life};
     set_standing(Standing::kImpaired);
   }
   draw_timeout();
@@ -98,7 +100,10 @@ void Raft::step(MemberId from, const Message& message) {
   // A member we do not know may be one that came while we were away: who speaks at all is decided
   // where links are made, and only the configuration says who counts.
   if (from == options_.self) return;
-  if (const Hello* hello = std::get_if<Hello>(&message.body)) return on_hello(from, *hello);
+  if (const Hello* hello = std::get_if<Hello>(&message.body)) {
+    on_hello(from, *hello);
+    return check_rollback(from, message.term, *hello);
+  }
   if (message.term < hard_.term) return step_lower_term(from, message);
   if (message.term > hard_.term) {
     if (const VoteRequest* ask = std::get_if<VoteRequest>(&message.body)) {

@@ -57,6 +57,7 @@
 #include "core/random.h"
 #include "core/result.h"
 #include "cp/message.h"
+#include "cp/peer_marks.h"
 #include "cp/progress.h"
 #include "cp/quorum.h"
 #include "cp/raft_log.h"
@@ -73,6 +74,7 @@ struct HardState {
   Standing standing = Standing::kFresh;
   Actor life;
   Roll roll;
+  PeerMarks marks = {};
   friend bool operator==(const HardState&, const HardState&) = default;
 };
 
@@ -86,6 +88,8 @@ struct RaftOptions {
   std::size_t apply_bytes_max = kApplyBytesMax;          // handed out in one turn
   std::size_t unapplied_bytes_max = kUnappliedBytesMax;  // a follower acknowledges nothing behind
   std::size_t log_window_bytes = kLogWindowBytes;        // kept behind the last checkpoint
+  std::uint64_t start_nonce = 0;                         // see DiskMark
+  bool syncs_log = true;  // a persisted entry survives a power failure
 };
 
 // What the disk gave back, sorted out.
@@ -237,6 +241,7 @@ class Raft {
   // A leader that has committed an entry of its own term.
   bool established() const { return is_leader() && commit_ >= term_first_; }
   Hello hello() const { return {standing(), hard_.life, hard_.roll}; }
+  Hello hello_to(MemberId peer) const;  // with the disk marks
   const std::map<MemberId, Progress>& progress() const { return progress_; }
   // Another number whenever the newest configuration, or which of them is committed, changes.
   std::uint64_t config_version() const { return config_version_; }
@@ -316,6 +321,10 @@ class Raft {
   void start_round();
   void confirm_round();
   bool round_acknowledged(Round round) const;
+
+  // raft_rollback.cc
+  DiskMark own_mark() const;
+  void check_rollback(MemberId from, Term term, const Hello& hello);
 
   // raft_standing.cc
   void on_hello(MemberId from, const Hello& hello);

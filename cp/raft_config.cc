@@ -113,6 +113,7 @@ void Raft::config_committed() {
   }
   const auto gone = [this](const RollEntry& each) { return config().was_removed(each.member); };
   if (std::erase_if(hard_.roll, gone) > 0) hard_changed_ = true;
+  hard_.marks.forget_removed(config());
   std::erase_if(hellos_, [this](const auto& each) { return config().was_removed(each.first); });
 }
 

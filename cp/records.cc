@@ -131,6 +131,10 @@ Record hard_state_record(const HardState& hard) {
     put_u64(out, entry.member.value);
     put_life(entry.life);
   }
+  // Release 0.1.0 ignores the body.
+  if (std::string marks = hard.marks.encode(); !marks.empty()) {
+    record.body = shared_bytes(std::move(marks));
+  }
   return record;
 }
 
@@ -157,6 +161,7 @@ Replayed replay(const Recovered& recovered, EntryId base, const Config& config) 
     if (record.type == RecordType::kHardState) {
       hard = decode_hard_state(record.head);
       CAPSTAN_ASSERT(hard.has_value());
+      if (record.body) hard->marks = PeerMarks::decode(*record.body);
       hard_position = record.position;
     } else if (record.type == RecordType::kMark) {
       suffix.restart();

@@ -53,6 +53,12 @@ void write(schema::CpEntryId::Builder to, const EntryId& id) {
   to.setTerm(id.term.value);
   to.setIndex(id.index.value);
 }
+void write(schema::CpDiskMark::Builder to, const cp::DiskMark& mark) {
+  write(to.initLife(), mark.life);
+  to.setStart(mark.start);
+  to.setNonce(mark.nonce);
+  to.setCommitted(mark.committed.value);
+}
 template <class Builder>
 void write_roll(Builder to, const cp::Roll& roll) {
   auto list = to.initRoll(static_cast<capnp::uint>(roll.size()));
@@ -67,6 +73,9 @@ void write(schema::CpMessage::Builder to, const cp::Hello& hello) {
   out.setStanding(static_cast<std::uint8_t>(hello.standing));
   write(out.initLife(), hello.life);
   write_roll(out, hello.roll);
+  write(out.initOwn(), hello.own);
+  write(out.initYours(), hello.yours);
+  out.setAcknowledged(hello.acknowledged.value);
 }
 void write(schema::CpMessage::Builder to, const cp::VoteRequest& request) {
   auto out = to.initVoteRequest();
@@ -216,6 +225,9 @@ class Checker {
   EntryId id(schema::CpEntryId::Reader from) {
     return {{number(from.getTerm())}, {number(from.getIndex())}};
   }
+  cp::DiskMark mark(schema::CpDiskMark::Reader from) {
+    return {life(from.getLife()), from.getStart(), from.getNonce(), {number(from.getCommitted())}};
+  }
   template <class List>
   cp::Roll roll(List list) {
     cp::Roll out;
@@ -291,8 +303,12 @@ cp::Body read_body(Checker& check, Term term, schema::CpMessage::Reader from) {
     case schema::CpMessage::HELLO: {
       const auto in = from.getHello();
       check.require(in.getStanding() <= static_cast<std::uint8_t>(cp::Standing::kImpaired));
-      return cp::Hello{static_cast<cp::Standing>(in.getStanding()), check.life(in.getLife()),
-                       check.roll(in.getRoll())};
+      return cp::Hello{static_cast<cp::Standing>(in.getStanding()),
+                       check.life(in.getLife()),
+                       check.roll(in.getRoll()),
+                       check.mark(in.getOwn()),
+                       check.mark(in.getYours()),
+                       {check.number(in.getAcknowledged())}};
     }
     case schema::CpMessage::VOTE_REQUEST: {
       const auto in = from.getVoteRequest();

@@ -42,10 +42,20 @@ struct CpEntryId {
   index @1 :UInt64;
 }
 
+struct CpDiskMark {
+  life @0 :CpLife;
+  start @1 :UInt32;
+  nonce @2 :UInt64;
+  committed @3 :UInt64;
+}
+
 struct CpHello {
   standing @0 :UInt8;
   life @1 :CpLife;
   roll @2 :List(CpRollEntry);
+  own @3 :CpDiskMark;
+  yours @4 :CpDiskMark;
+  acknowledged @5 :UInt64;
 }
 
 struct CpVoteRequest {
