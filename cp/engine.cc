@@ -132,12 +132,15 @@ void Engine::State::receive(MemberId from, Message message) {
 
 void Engine::State::on_hello(MemberId from, const Hello& hello) {
   compare.met(from, hello.life);
+  note_disk_full(from, hello.disk_full);
   // A restarted peer must see its mark before it sees a vote.
   if (std::exchange(peer_starts[from], hello.own.nonce) != hello.own.nonce) say_hello_to(from);
 }
 
 void Engine::State::say_hello_to(MemberId peer) {
-  sender.send(peer, {raft->term(), raft->hello_to(peer)});
+  Hello hello = raft->hello_to(peer);
+  hello.disk_full = !disk.writes_allowed();
+  sender.send(peer, {raft->term(), std::move(hello)});
 }
 
 void Engine::State::say_hello() {
@@ -180,6 +183,7 @@ void Engine::State::tick() {
   send_missing();
   compact_by_rule();
   watch_quota();
+  watch_space();
   sweep();
   look_after_members();
   maybe_checkpoint();

@@ -212,11 +212,8 @@ void Engine::State::submit_write(Request&& request, Answer answer) {
     return answer(refusal(Reason::kNoSpace,
                           "refused: " + alarms_text(AlarmType::kNoSpace) + " Not applied."));
   }
-  if (needs_space && !disk.writes_allowed()) {
-    return answer(refusal(Reason::kNoSpace,
-                          "refused: the disk of " + config.name +
-                              " is nearly full. Not applied. Reads, deletes and compaction still "
-                              "work. Writes resume automatically when space is freed."));
+  if (std::optional<std::string> no_space = space_refusal(needs_space)) {
+    return answer(refusal(Reason::kNoSpace, *std::move(no_space)));
   }
   if (lost_since >= 0) {
     return answer(
@@ -256,6 +253,7 @@ void Engine::State::submit_write(Request&& request, Answer answer) {
                           "operations in a nested transaction. Not applied."));
   }
   write.answer = std::move(answer);
+  write.adds_data = needs_space;
   write.since = now.monotonic;
   write.deadline = now.monotonic + (request.timeout > 0 ? std::min(request.timeout, kRequestTimeout)
                                                         : kRequestTimeout);
@@ -294,6 +292,10 @@ void Engine::State::submit_read(Request&& request, Answer answer) {
   if (election_is_stuck()) {
     return read.answer(
         refusal(Reason::kNoLeader, "refused: " + no_leader_text() + std::string(old_values())));
+  }
+  if (replication_paused) {
+    return read.answer(refusal(
+        Reason::kRecovering, "refused: " + replication_paused_text() + std::string(old_values())));
   }
   read_queue.push_back(std::move(read));
 }

@@ -17,6 +17,7 @@ void Engine::State::forward_writes() {
   Forward forward{actor, 0, {}};
   Given given;
   std::size_t bytes = 0;
+  bool adding = false;
   const auto flush = [&] {
     if (forward.commands.empty()) return;
     forward.number = ++last_forward;
@@ -30,7 +31,9 @@ void Engine::State::forward_writes() {
     const auto at = writes.find(sequence);
     if (at == writes.end()) continue;
     const bool alone = at->second.change.has_value();
-    if (alone) flush();
+    // The leader refuses a batch as a whole, so deletes must not share one with refused puts.
+    const bool other_kind = std::exchange(adding, at->second.adds_data) != at->second.adds_data;
+    if (alone || (other_kind && !full_members.empty())) flush();
     if (bytes > 0 && bytes + at->second.command.size() > kEntryBytesMax) flush();
     bytes += at->second.command.size();
     at->second.given = raft->term();
@@ -92,11 +95,9 @@ void Engine::State::on_forward(MemberId from, Term term, const Forward& forward)
     if (!decoded || decoded->id.actor != forward.origin) {
       reason = Reason::kInvalid;
       detail = "refused: the leader cannot decode the command";
-    } else if (!disk.writes_allowed() && takes_space(decoded->body)) {
+    } else if (auto no_space = space_refusal(takes_space(decoded->body))) {
       reason = Reason::kNoSpace;
-      detail = "refused: the disk of " + config.name +
-               ", the leader, is nearly full. Not applied. Writes resume automatically when space "
-               "is freed.";
+      detail = *std::move(no_space);
     } else if (std::holds_alternative<MemberChangeRequest>(decoded->body)) {
       change = std::move(decoded);
     }

@@ -72,6 +72,7 @@ std::string Engine::State::heard_lately() const {
 
 std::optional<std::string> Engine::State::own_trouble() const {
   if (state_damaged) return "degraded: " + damage_text();
+  if (replication_paused) return "degraded: " + replication_paused_text();
   if (const Micros stall = disk_stall(); stall >= kGreyAfter) {
     return "degraded: the disk of " + config.name + " has not responded for " +
            seconds_text(stall) + ".";

@@ -37,6 +37,7 @@ void Engine::State::count_lease_time() {
     lease_time_wanted = true;
   }
   if (machine.leases().size() == 0 && !machine.mvcc().moments().any()) return;
+  if (!disk.replication_allowed()) return;  // the rest of the WAL is reserved for deletes
   lease_time_wanted = lease_time_wanted || lease_time - lease_time_told >= kTellTimeEvery;
 }
 

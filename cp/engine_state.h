@@ -87,6 +87,12 @@ struct Engine::State {
   bool admit(Message& message);
   void halt_at(Index index);
 
+  // ---- engine_space.cc
+  bool note_disk_full(MemberId member, bool full);
+  std::optional<std::string> space_refusal(bool adds_data) const;
+  std::string replication_paused_text() const;
+  void watch_space();
+
   // ---- engine_forward.cc
   void forward_writes();
   void resend_forwards(bool all);
@@ -280,6 +286,7 @@ struct Engine::State {
     Micros physical_by = 0;  // 0: however long it takes
     std::optional<MemberChangeRequest> change;
     bool begun = false;  // a change: its joint configuration is in force, so it will end
+    bool adds_data = false;
   };
   struct Read {
     RequestBody body;  // a range, a read-only transaction, a question about leases, users, ...
@@ -450,6 +457,9 @@ struct Engine::State {
 
   std::uint64_t quota_bytes = config.quota_bytes;
   Micros quota_looked_at = 0;
+  std::set<MemberId> full_members;  // by their own reports, this member included
+  bool replication_paused = false;  // this follower has no room for the leader's next entry
+  Micros full_disk_action_at = 0;
 
   struct Move {
     MemberId target;

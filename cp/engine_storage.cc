@@ -64,7 +64,9 @@ void Engine::State::send_after_writes(std::vector<Outgoing> messages) {
 // While a checkpoint is due, nothing is applied that our own disk does not hold yet: the base must
 // not get ahead of the log it rests on. While one is under way, no more than the disk takes away.
 Index Engine::State::apply_limit() const {
-  if (table.freezing() && !checkpoints.has_room(table.bytes(), now.monotonic)) return {};
+  // A full disk may never finish the checkpoint. The WAL's space bounds the memtable then.
+  const bool throttled = table.freezing() && disk.writes_allowed();
+  if (throttled && !checkpoints.has_room(table.bytes(), now.monotonic)) return {};
   if (!checkpoint_due || Mutants::on(Mutant::kCheckpointAheadOfLog)) return {UINT64_MAX};
   return raft->log().stable();
 }

@@ -81,6 +81,7 @@ struct Hello {
   DiskMark own = {};
   DiskMark yours = {};      // the newest that the sender has seen of the receiver
   Index acknowledged = {};  // by the receiver in this term, if the sender leads
+  bool disk_full = false;
 };
 
 struct VoteRequest {

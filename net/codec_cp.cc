@@ -76,6 +76,7 @@ void write(schema::CpMessage::Builder to, const cp::Hello& hello) {
   write(out.initOwn(), hello.own);
   write(out.initYours(), hello.yours);
   out.setAcknowledged(hello.acknowledged.value);
+  out.setDiskFull(hello.disk_full);
 }
 void write(schema::CpMessage::Builder to, const cp::VoteRequest& request) {
   auto out = to.initVoteRequest();
@@ -308,7 +309,8 @@ cp::Body read_body(Checker& check, Term term, schema::CpMessage::Reader from) {
                        check.roll(in.getRoll()),
                        check.mark(in.getOwn()),
                        check.mark(in.getYours()),
-                       {check.number(in.getAcknowledged())}};
+                       {check.number(in.getAcknowledged())},
+                       in.getDiskFull()};
     }
     case schema::CpMessage::VOTE_REQUEST: {
       const auto in = from.getVoteRequest();

@@ -56,6 +56,7 @@ struct CpHello {
   own @3 :CpDiskMark;
   yours @4 :CpDiskMark;
   acknowledged @5 :UInt64;
+  diskFull @6 :Bool;
 }
 
 struct CpVoteRequest {
