@@ -113,6 +113,9 @@ std::vector<Keyspaces::Area> Keyspaces::areas_of(const KeyspaceRule& rule) const
   std::vector<Area> keys, all;
   for (const KeyRange& range : ranges_of(rules_, rule)) {
     KeyBounds bounds(range);
+    // The empty key owns the expiry set of all keyspaces. Release 0.1.0 counts it as a key of the
+    // default keyspace, and entries that such a member may apply must have the same effect here.
+    if (bounds.from.empty() && mvcc_.clock().absolute()) bounds.from.push_back('\0');
     keys.push_back({std::move(bounds.from), std::move(bounds.to)});
   }
   all = keys;

@@ -117,6 +117,9 @@ void ModeSwitch::lead(const KeyspaceRule& rule, Now now) {
     step.kind = KeyspaceStep::Kind::kLeave;
     return steps_.say(std::move(step));
   }
+  // At cluster version 1, this step would delete the TTLs of all CP keyspaces.
+  const cp::Mvcc& mvcc = log_.mvcc();
+  if (rule.prefix.empty() && mvcc.moments().any() && !mvcc.clock().absolute()) return;
   if (rule.handed_over) {
     if (!log_.keyspaces().holds_any(rule)) {
       log_is_empty_ = log_.keyspaces().version();
