@@ -298,16 +298,18 @@ void encode(std::string& out, const MemberChangeRequest& change) {
   put_u8(out, static_cast<std::uint8_t>(change.action));
   put_u64(out, change.member.value);
   put_bytes(out, change.peer);
-  put_u8(out, static_cast<std::uint8_t>(change.learner | change.witness << 1));
+  put_u8(out,
+         static_cast<std::uint8_t>(change.learner | change.witness << 1 | change.confirmed << 2));
 }
 MemberChangeRequest decode_change(Reader& in) {
   MemberChangeRequest change;
   change.action = read_enum(in, MemberChangeRequest::Action::kPromote);
   change.member = {in.u64()};
   change.peer = in.bytes();
-  const std::uint8_t flags = read_flags(in, 3);
+  const std::uint8_t flags = read_flags(in, 7);
   change.learner = (flags & 1) != 0;
   change.witness = (flags & 2) != 0;
+  change.confirmed = (flags & 4) != 0;
   if (!change.member || change.peer.size() > kPeerAddressMax) in.reject();
   return change;
 }
