@@ -96,7 +96,7 @@ DataResult bounded_take(DataStore& store, const Args& args) {
   }
   if (!store.knows_itself()) {
     return error(
-        "TRYAGAIN refused: after an unclean shutdown, this node must sync with every member before "
+        "TRYAGAIN refused: after a restart, this node must sync with every member before "
         "it can decrement a bounded counter. Not applied");
   }
   if (now.here < *amount) {
