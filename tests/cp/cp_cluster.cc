@@ -2,6 +2,8 @@
 
 #include <doctest/doctest.h>
 
+#include "core/clock_offsets.h"
+
 namespace capstan::test {
 
 // ---- Disk ---------------------------------------------------------------------------------------
@@ -127,6 +129,8 @@ struct CpCluster::Node final : cp::Sender {
   int number;
   NodeId node;
   Incarnation incarnation = 0;
+  std::uint64_t restores = 0;
+  ClockOffsets clocks;
   std::unique_ptr<MemoryBase> base;
   std::unique_ptr<CpDisk> disk;
   std::unique_ptr<cp::Engine> engine;
@@ -199,6 +203,19 @@ void CpCluster::rot(int n) {
   node.impaired_position = from;
 }
 
+std::function<void()> CpCluster::copy_disk(int n) {
+  Node& node = *nodes_.at(n);
+  return [&node, incarnation = node.incarnation, contents = node.base->contents(),
+          records = node.disk->recovered(), position = node.disk->position()] {
+    REQUIRE(node.engine == nullptr);
+    ++node.restores;
+    node.incarnation = incarnation;
+    node.base = std::make_unique<MemoryBase>(contents);
+    node.disk = std::make_unique<CpDisk>(*node.base);
+    node.disk->adopt(records, position);
+  };
+}
+
 void CpCluster::start(int n) {
   Node& node = *nodes_.at(n);
   REQUIRE(node.engine == nullptr);
@@ -221,14 +238,18 @@ void CpCluster::start(int n) {
   config.wants_turn = [this](Micros) { ++turns_wanted; };
   config.auto_compaction = options_.auto_compaction;
   if (n == 1) config.quota_bytes = options_.quota_bytes;
-  config.seed = options_.seed;
+  config.seed = options_.seed + (node.restores << 32);
+  config.cluster_version = [this] { return version; };
+  config.incompatible = [this, n](const std::string& message) { halted[n] = message; };
+  node.clocks = ClockOffsets();
+  config.clocks = &node.clocks;
   Recovered recovered;
   recovered.records = node.disk->recovered();
   recovered.fresh = recovered.records.empty() && node.impaired.empty();
   recovered.impaired = node.impaired;
   recovered.impaired_position = recovered.impaired_last = node.impaired_position;
-  node.engine =
-      std::make_unique<cp::Engine>(config, *node.base, *node.disk, node, std::move(recovered));
+  node.engine = std::make_unique<cp::Engine>(config, *node.base, *node.disk, node,
+                                             std::move(recovered), options_.own);
   for (auto& [m, other] : nodes_) {
     if (m == n || !other->engine) continue;
     const auto connect = [](Node& to, int peer) {
@@ -263,13 +284,16 @@ void CpCluster::crash(int n) {
 }
 
 bool CpCluster::turn(Node& node, bool tick) {
-  node.engine->begin_turn(now_);
+  const Micros error = clock_errors[node.number];
+  const Now now{now_.monotonic, wall() + error};
+  node.engine->begin_turn(now);
   bool any = node.disk->work();
   for (auto& call : std::exchange(node.calls, {})) {
     call(*node.engine);
     any = true;
   }
   for (Packet& packet : std::exchange(node.inbox, {})) {
+    node.clocks.record(id(packet.from), clock_errors[packet.from] - error, now);
     node.engine->receive(id(packet.from), std::move(packet.message));
     any = true;
   }

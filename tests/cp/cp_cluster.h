@@ -36,6 +36,7 @@ class CpDisk final : public Disk {
   void drop_staged() override;
   Durability durability() const override { return Durability::kSync; }
   bool writes_allowed() const override { return space; }
+  bool replication_allowed() const override { return wal_space; }
   std::uint64_t wal_bytes() const override { return records_.size(); }
 
   // Carries out what is queued. False: there was nothing.
@@ -51,6 +52,7 @@ class CpDisk final : public Disk {
   bool held = false;  // nothing becomes durable
   bool checkpoints_held = false;
   bool space = true;
+  bool wal_space = true;
   bool past_kept = false;  // what was released can still be read
   int log_reads = 0;       // that found something
   int checkpoints = 0;
@@ -82,6 +84,7 @@ class CpCluster {
     CompactionRule auto_compaction = {};
     std::uint64_t quota_bytes = 0;  // of n1; the others have none
     int witness = 0;                // which of the first members; 0: none
+    Mode own = Mode::kCp;           // kAp: the Raft group of an AP cluster
   };
   explicit CpCluster(Options options);
   explicit CpCluster(int members) : CpCluster(Options{.members = members}) {}
@@ -118,6 +121,8 @@ class CpCluster {
   void change_base(int n, Space space, const std::string& key,
                    const std::function<void(std::string&)>& change);
   void rot(int n);  // while down: the last half of its log becomes unreadable
+  // Copies the durable state. The result puts the copy back while the member is down.
+  std::function<void()> copy_disk(int n);
 
   // Submits and returns the place the reply will be put.
   std::shared_ptr<std::optional<Reply>> submit(int n, Request request);
@@ -133,6 +138,10 @@ class CpCluster {
   Micros now() const { return now_.monotonic; }
   // Time passes and nobody turns.
   void skip(Micros duration) { now_.monotonic += duration; }
+  Micros wall() const { return 1'700'000'000 * kSecond + now_.monotonic; }
+  std::map<int, Micros> clock_errors;
+  ClusterVersion version = ClusterVersion::kNewest;
+  std::map<int, std::string> halted;  // see EngineConfig::incompatible
   int turns_wanted = 0;  // by any engine
   // Looks at, and may swallow, every message: return false to drop it.
   std::function<bool(int from, int to, const cp::Message&)> filter;

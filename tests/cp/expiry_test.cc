@@ -1,4 +1,4 @@
-// Keys that end by themselves in CP mode (core/expiry.h): their moments are in the time of leases.
+// Keys that end by themselves in CP mode (core/expiry.h).
 #include <doctest/doctest.h>
 
 #include <string>
@@ -21,6 +21,13 @@ std::int64_t number(const DataResult& result) { return std::get<std::int64_t>(re
 
 bool there(CpCluster& cluster, int n, const std::string& key) {
   return cluster.engine(n).mvcc().get(key).has_value();
+}
+
+constexpr Micros kClockError = 3 * 3'600 * kSecond;
+
+void stop_all_for(CpCluster& cluster, Micros downtime) {
+  for (int n = 1; n <= 3; ++n) cluster.crash(n);
+  cluster.skip(downtime);
 }
 
 }  // namespace
@@ -84,4 +91,84 @@ TEST_CASE("cp expiry: what takes a moment away, and what keeps it") {
   CHECK(there(cluster, 1, "put"));
   CHECK(there(cluster, 1, "deleted"));
   CHECK(!there(cluster, 1, "counted"));
+}
+
+TEST_CASE("cp expiry: downtime counts for keys and not for leases") {
+  CpCluster cluster(3);
+  cluster.elect();
+  run(cluster, 1, {"set", "far", "v", "pxat", "4000000000123"});
+  run(cluster, 1, {"set", "near", "v", "px", "5000"});
+  cluster.wait(cluster.submit(1, LeaseGrantRequest{.ttl = 5, .id = 1}));
+  stop_all_for(cluster, 60 * kSecond);
+  for (int n = 1; n <= 3; ++n) cluster.start(n);
+  const auto first_read = cluster.get(2, "near");
+  run(cluster, 1, {"set", "first write", "v", "px", "5000"});
+  CHECK(test::value_of(cluster.wait(first_read)) == "(none)");
+  cluster.run(100);
+  CHECK(there(cluster, 1, "first write"));
+  CHECK(number(run(cluster, 3, {"pexpiretime", "far"})) == 4'000'000'000'123);
+  CHECK(cluster.engine(1).leases().holds(1));
+}
+
+TEST_CASE("cp expiry: a wrong clock on the leader changes no deadline") {
+  for (const Micros error : {kClockError, -kClockError}) {
+    for (const bool third_is_down : {false, true}) {
+      CpCluster cluster(3);
+      const int leader = cluster.elect();
+      run(cluster, leader, {"set", "before", "v", "px", "60000"});
+      if (third_is_down) cluster.crash(leader % 3 + 1);
+      cluster.clock_errors[leader] = error;
+      cluster.run(1'100);  // longer than a clock sample lasts
+      CHECK(there(cluster, leader, "before"));
+      run(cluster, leader, {"set", "after", "v", "px", "500"});
+      CHECK(number(run(cluster, leader, {"pexpiretime", "after"})) == cluster.wall() / 1000 + 500);
+      cluster.run(60);
+      CHECK(!there(cluster, leader, "after"));
+    }
+  }
+}
+
+TEST_CASE("cp expiry: two members that start with different clocks expire nothing early") {
+  for (const Micros error : {kClockError, -kClockError}) {
+    CpCluster cluster(3);
+    cluster.elect();
+    run(cluster, 1, {"set", "before", "v", "px", "60000"});
+    stop_all_for(cluster, kSecond);
+    cluster.clock_errors[1] = error;
+    cluster.start(1);
+    cluster.start(2);
+    run(cluster, cluster.elect(), {"set", "during", "v", "px", "60000"});
+    cluster.start(3);
+    cluster.run(200);
+    CHECK(there(cluster, 1, "before"));
+    CHECK(there(cluster, 1, "during"));
+  }
+}
+
+TEST_CASE("cp expiry: the replicated time follows a corrected clock back") {
+  CpCluster cluster(1);
+  cluster.clock_errors[1] = kClockError;
+  run(cluster, cluster.elect(), {"set", "a", "v", "px", "60000"});
+  cluster.clock_errors[1] = 0;
+  run(cluster, 1, {"set", "b", "v", "pxat", std::to_string(cluster.wall() / 1000 + 500)});
+  CHECK(number(run(cluster, 1, {"pttl", "b"})) == 500);
+}
+
+TEST_CASE("cp expiry: deadlines of cluster version 1 carry over") {
+  CpCluster cluster({.members = 3, .checkpoint_table_bytes = 1});
+  cluster.version = ClusterVersion::k1;
+  const int leader = cluster.elect();
+  cluster.run(10);
+  const std::int64_t deadline = cluster.wall() / 1000 + 20'000;
+  run(cluster, leader, {"set", "k", "v", "pxat", std::to_string(deadline)});
+  CHECK(number(run(cluster, leader, {"pexpiretime", "k"})) == deadline);
+  cluster.run(70);
+  CHECK(!cluster.engine(leader).mvcc().clock().absolute());
+  cluster.version = ClusterVersion::k2;
+  CHECK(number(run(cluster, leader, {"pexpiretime", "k"})) == deadline);
+  stop_all_for(cluster, 18 * kSecond);
+  for (int n = 1; n <= 3; ++n) cluster.start(n);
+  CHECK(number(run(cluster, cluster.elect(), {"pexpiretime", "k"})) == deadline);
+  REQUIRE(cluster.run_until([&] { return !there(cluster, 1, "k"); }));
+  CHECK(cluster.wall() / 1000 == deadline);
 }

@@ -23,7 +23,7 @@ inline std::vector<Message> all_kinds() {
   chunk.changes.push_back({Space::kMeta, "m", ""});
   chunk.changes.push_back({Space::kGone, "gone", std::nullopt});
   return {
-      {{6}, Hello{Standing::kImpaired, life, roll}},
+      {{6}, Hello{Standing::kImpaired, life, roll, {life, 2, 3, {4}}, {life, 5, 6, {7}}, {8}, true}},
       {{6}, VoteRequest{true, true, last}},
       {{6}, VoteReply{true, true, life, roll}},
       {{6}, std::move(append)},
