@@ -15,6 +15,7 @@
 #include "tests/sim/listeners.h"
 #include "tests/sim/quota_check.h"
 #include "tests/sim/raft_oracle.h"
+#include "tests/sim/restart_check.h"
 #include "tests/sim/truth_keeper.h"
 #include "tests/sim/watchers.h"
 
@@ -75,6 +76,7 @@ class CpRun {
     check_swept();
     check_compared();
     QuotaCheck(cluster_, members_).run();
+    RestartCheck(cluster_, members_).run();
     check_survives();
   }
 
