@@ -57,6 +57,8 @@ class Engine final : public capstan::Engine {
   std::optional<std::string> trouble() const;
   Micros disk_stall() const;  // for how long the disk has not answered; 0: nothing waits for it
   void stop(std::move_only_function<void()> done) override;
+  // The applied state, for a backup. Reason::kRecovering means that a later call may succeed.
+  std::expected<std::unique_ptr<TableSnapshot>, Refusal> snapshot();
   void set_quota(std::uint64_t bytes);  // in place of the configuration's
 
   // For oracles and tests. The digest covers every change of the state since revision 1, in order,

@@ -443,7 +443,8 @@ std::optional<Refusal> Keyspaces::apply(const KeyspaceStep& step, const Actor& b
   return std::nullopt;
 }
 
-void Keyspaces::begin_anew(const std::vector<MemberId>& founders) {
+void Keyspaces::begin_anew(const std::vector<MemberId>& founders,
+                           const std::vector<Epoch>& restored) {
   carried_.clear();
   const KeyspaceRules before = rules_;
   for (const KeyspaceRule& was : before.all()) {
@@ -451,11 +452,15 @@ void Keyspaces::begin_anew(const std::vector<MemberId>& founders) {
       rules_.erase(was.prefix);
       continue;
     }
-    KeyspaceRule rule = without_change(was);
+    const bool has_store = std::ranges::find(restored, was.ap_epoch()) != restored.end();
+    // A node can serve the new store before the cutover entry is durable in its own WAL.
+    KeyspaceRule rule = !was.leaving ? without_change(was) : has_store ? left(was) : was;
+    rule.copies.clear();
     rule.without.clear();
     forget_settled(rule);
-    rule.within = {};
-    if (rule.mode == Mode::kAp) rule.founders = founders;
+    if (rule.ap_epoch()) rule.founders = founders;
+    // Without its store, a fenced keyspace starts from the rows that were copied to the log.
+    if (rule.mode == Mode::kAp && (has_store || was.fenced)) rule.handed_over = has_store;
     rules_.set(std::move(rule));
   }
   if (!before.only_own()) store();

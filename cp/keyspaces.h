@@ -46,9 +46,9 @@ class Keyspaces {
   std::optional<Refusal> apply(const KeyspaceRequest& change);
   // `by`: who put it there. What comes too late changes nothing.
   std::optional<Refusal> apply(const KeyspaceStep& step, const Actor& by);
-  // Of a new cluster that has this state from another: whoever held copies of AP keyspaces is not
-  // in it. They begin with these members, and with what the log still has of them.
-  void begin_anew(const std::vector<MemberId>& founders);
+  // Adapts restored rules to a new cluster. `restored` lists the AP epochs whose stores it has. A
+  // switch to AP mode continues, and a switch to CP mode is cancelled.
+  void begin_anew(const std::vector<MemberId>& founders, const std::vector<Epoch>& restored);
 
   const KeyspaceRules& rules() const { return rules_; }
   // No rule has had a later one. Of a rule that is not there now an epoch up to here is over.

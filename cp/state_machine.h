@@ -70,8 +70,16 @@ class StateMachine {
   void apply(const Config& config);
   // Of a cluster that is no more.
   void clear(const MemberAlarm& alarm);
-  void begin_keyspaces_anew(const std::vector<MemberId>& founders) {
-    keyspaces_.begin_anew(founders);
+  void begin_keyspaces_anew(const std::vector<MemberId>& founders,
+                            const std::vector<Epoch>& restored = {}) {
+    keyspaces_.begin_anew(founders, restored);
+  }
+  // Advances the revision of a restored store and marks all earlier revisions as compacted.
+  void bump_revision(std::uint64_t amount) {
+    Mvcc::Facts facts = mvcc_.facts();
+    facts.revision.value += amount;
+    facts.compacted = facts.revision;
+    mvcc_.set_facts(facts);
   }
 
   // Reads of the present state. A txn must be read-only.
