@@ -17,14 +17,11 @@ constexpr std::uint64_t kHandOverTicks = 50;  // stop() waits this long for peer
 // Of the latest changes so much is kept while nobody watches: for who has read and is about to.
 constexpr std::size_t kIdleRecentShare = 8;
 
-ReplicaOptions replica_options(const EngineConfig& config, const Disk& disk) {
+ReplicaOptions replica_options(const EngineConfig& config) {
   ReplicaOptions out;
   out.member = config.self;
   out.node = config.node;
   out.incarnation = config.incarnation;
-  // Only a synced mark is a mark: otherwise the disk may keep the end of one life and lose the
-  // beginning of the next.
-  out.keeps_actor = disk.durability() == Durability::kSync;
   out.list_keys_max = config.sync_list_keys;
   out.slice_bytes = config.sync_slice_bytes;
   out.table_bytes_max = config.checkpoint_table_bytes + config.checkpoint_table_bytes / 4;
@@ -57,7 +54,7 @@ Engine::State::State(EngineConfig c, Base& b, Disk& d, Sender& s)
       disk(d),
       sender(s),
       table(b, config.base_failed),
-      replica(replica_options(config, d), table),
+      replica(replica_options(config), table),
       members(config, replica, table),
       membership(membership_options(config)),
       requests(replica, table),
@@ -378,7 +375,8 @@ void Engine::State::take_beat(MemberId from, const Beat& beat) {
   names.learn(beat.actor.node, from);
   members.receive(from, beat);
   membership.receive(from, beat.life, beat.views);
-  if (replica.receive(from, beat)) {
+  const Actor actor = replica.actor();
+  if (replica.receive(from, beat) || replica.actor() != actor) {
     beats.greet(from);
     beat_now = true;
   }

@@ -33,8 +33,8 @@ class Members;
 
 class Engine final : public capstan::Engine {
  public:
-  // `recovered` belongs to this start; the references must outlive the engine. The actor id is kept
-  // only across a stop() that finished, otherwise config.incarnation makes a new one.
+  // `recovered` belongs to this start; the references must outlive the engine. The new actor has
+  // config.incarnation, which must come from next_ap_incarnation().
   Engine(EngineConfig config, Base& base, Disk& disk, Sender& sender, Recovered recovered);
   ~Engine() override;
 

@@ -124,7 +124,7 @@ void Episodes::begin(const Replica& replica, const Membership& membership) {
   episode.writes = {{replica.actor(), std::max(held, first_), {}}};
 }
 
-// An unclean start has made a new one.
+// A restart has made a new one.
 bool Episodes::follow_actor(const Replica& replica) {
   WriteRange& last = now_->writes.back();
   if (last.actor == replica.actor()) return false;

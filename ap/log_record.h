@@ -46,7 +46,7 @@ std::string head_of(RecordKind kind);  // kLocal, kRemote
 std::string head_brought_back(const std::string& row);
 std::string head_of_slice(const VersionVector& vector, const VersionVector& cover,
                           const VersionVector& trimmed, Stamp forgotten, const KeyDots& drops);
-// `start`: the incarnation of the start that ends here; the next one is one higher.
+// `start`: the incarnation of the start that ends here. Only release 0.1.0 reads it.
 std::string mark_clean(const Dot& last, Incarnation start);
 // kInUse, kSound, kAllHeeded.
 std::string mark_of(RecordKind kind, const Actor& actor);

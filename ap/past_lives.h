@@ -1,6 +1,6 @@
 // Lives that are over, under one name.
 //
-// Each start that was not clean begins a new life, and the old one stays in every version vector:
+// Each start begins a new life, and an old one that wrote stays in every version vector:
 // who asks whether its writes were seen must be told the truth for good. But what all members hold
 // of such lives need not be said with every write. It makes a list, the same at every member, and
 // its hash is its name. Beats carry the name; to who has said the same, a beat says it in the place

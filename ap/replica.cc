@@ -423,9 +423,11 @@ void Replica::derive(const std::string& key, const Cell* was, const Cell* is) {
 // becomes stable lets it go. What the group began with is in no index: it was always stable.
 void Replica::index(Bucket bucket, const std::string& key, const Cell* old, const Cell* cell) {
   const auto has = [](const Cell* of, const Dot& dot) {
-    bool found = false;
-    if (of != nullptr) of->each_dot([&](const Dot& one) { found |= one == dot; });
-    return found;
+    if (of == nullptr) return false;
+    if (of->tag.dot == dot) return true;
+    const CounterSlot* slot = of->counter.find(dot.actor);
+    return (slot != nullptr && slot->last == dot.sequence) ||
+           std::ranges::count(of->siblings.all(), dot, &Sibling::dot) > 0;
   };
   const bool gone = cell != nullptr && cell->has_gone();
   if (old != nullptr) {
@@ -559,12 +561,6 @@ Replica::Snapshot Replica::snapshot() const {
 
 Ready Replica::take_ready(bool pushes) {
   close_batch();
-  if (start_mark_ == 0 && !may_push_) {
-    // The actor goes on: say so on disk before anyone can see a dot of this life.
-    ready_.records.insert(ready_.records.begin(),
-                          Record{RecordType::kMark, mark_of(RecordKind::kInUse, actor_), nullptr});
-    start_mark_ = ready_number_ + 1;
-  }
   if (pushes) push();
   if (!ready_.records.empty()) {
     ready_.number = ++ready_number_;
@@ -581,7 +577,6 @@ void Replica::persisted(std::uint64_t number) {
     durable_.forgotten = forgotten;
     pending_.pop_front();
   }
-  if (!may_push_ && number >= start_mark_) may_push_ = true;
 }
 
 void Replica::mark_clean_stop() {
@@ -591,9 +586,12 @@ void Replica::mark_clean_stop() {
 }
 
 bool Replica::handed_over() const {
-  const Dot head{actor_, vector_.of(actor_)};
-  return !head || std::ranges::all_of(peers_, [&](const auto& entry) {
-    return !entry.second.direct || entry.second.said.vector.covers(head);
+  VersionVector own;
+  for (const auto& [actor, sequence] : vector_.entries()) {
+    if (actor.node == actor_.node) own.raise(actor, sequence);
+  }
+  return std::ranges::all_of(peers_, [&](const auto& entry) {
+    return !entry.second.direct || entry.second.said.vector.covers(own);
   });
 }
 

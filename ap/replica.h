@@ -9,7 +9,7 @@
 // which dot this node has seen; a bucket (1/256 of the keys) may be ahead of it in the middle of a
 // sync and then has a vector of its own. A cell holds the present content of a key and its dot.
 //
-//   I1  a dot names one write for ever: an unclean start takes a new actor
+//   I1  a dot names one write for ever: every start takes a new actor (core/incarnation.h)
 //   I2  two nodes with equal vectors hold equal live cells; their digests prove it at every beat
 //   I3  a vector covers a dot only if the cells hold it, or what came over it
 //   I4  a bucket that is ahead carries its own vector until the node's covers it
@@ -92,7 +92,6 @@ struct ReplicaOptions {
   NodeId node;
   Incarnation incarnation = 1;  // of this start, never used before
   std::vector<MemberId> peers;  // all other members
-  bool keeps_actor = true;      // a clean mark can be trusted to be on disk
   std::size_t slice_bytes = kSyncSliceBytes;
   // A sync asks for no more while the table holds more than this for the next checkpoint.
   std::size_t table_bytes_max = kCheckpointTableBytes + kCheckpointTableBytes / 4;
@@ -158,7 +157,7 @@ class Replica {
   // All there is to do since the previous call. With `pushes` false the pushes of own writes are
   // left for a later one.
   Ready take_ready(bool pushes = true);
-  bool has_pushes() const { return may_push_ && (open_ || !recent_.empty()); }
+  bool has_pushes() const { return open_ || !recent_.empty(); }
   // The records of Ready `number`, and all before, are durable.
   void persisted(std::uint64_t number);
 
@@ -166,7 +165,7 @@ class Replica {
   void save();
   // Keeps an episode (ap/episodes.h) as it is now, also through a crash.
   void note_episode(const std::string& encoded);
-  // No more writes: the next take_ready() has the mark that lets the next start keep the actor.
+  // No more writes: the next take_ready() has the last record of this start.
   void mark_clean_stop();
   // Every reachable peer has said that it holds all our writes durably.
   bool handed_over() const;
@@ -206,8 +205,8 @@ class Replica {
   //   cost  of each bucket and actor one look-up, and a step a key
   std::optional<std::uint64_t> keys_lacked_by(MemberId peer) const;
   MemberId member() const { return options_.member; }
-  // It holds all that this member ever wrote and anybody has: after a clean stop at once, else when
-  // it has met every peer since it started.
+  // It holds all that this member ever wrote and anybody has: it has met every peer since it
+  // started. Until then its directory could be an old copy.
   bool knows_itself() const;
   // How many members, this one included, are known to hold it durably.
   int holders(const Dot& dot) const;
@@ -444,7 +443,8 @@ class Replica {
   void send_sync(MemberId to, Body body, bool after_durable = false);
 
   // replica_group.cc
-  void check_usurped(const VersionVector& seen);
+  void check_usurped(const VersionVector& seen, const Actor& known_as = {});
+  Incarnation last_incarnation(const VersionVector& vector) const;
   bool begins_life(MemberId id, Peer& peer, const Actor& actor);
   bool from_past_life(MemberId from, const Actor& origin) const;
   void part(MemberId peer);
@@ -508,7 +508,7 @@ class Replica {
   // replica_recover.cc
   void replay(const RecoveredRecord& record, bool behind_gap);
   void rebuild_index();
-  void choose_actor(const Recovered& recovered);
+  void choose_actor();
 
   ReplicaOptions options_;
   Table& table_;
@@ -557,7 +557,6 @@ class Replica {
   // Own batches, for peers whose window was full; bounded, oldest first.
   std::deque<std::shared_ptr<const Delta>> recent_;
   std::size_t recent_bytes_ = 0;
-  bool may_push_ = true;
 
   std::map<MemberId, Peer> peers_;
   std::map<Actor, std::map<Sequence, Held>> pen_;
@@ -590,11 +589,7 @@ class Replica {
   Snapshot snapshot() const;
   std::deque<std::pair<std::uint64_t, Snapshot>> pending_;
   Snapshot durable_;
-  std::uint64_t start_mark_ = 0;  // Ready number whose durability lets pushes begin
   std::vector<std::pair<SyncSlice, SliceContext>> replayed_parts_;  // of a bucket, not yet whole
-  bool clean_at_end_ = false;  // replay: the last record was a clean mark
-  Dot clean_mark_;
-  Incarnation clean_start_ = 0;  // the start that wrote it
 };
 
 }  // namespace capstan::ap

@@ -6,6 +6,7 @@
 #include "ap/mutants.h"
 #include "ap/replica.h"
 #include "core/hash.h"
+#include "core/incarnation.h"
 
 namespace capstan::ap {
 
@@ -59,8 +60,9 @@ bool Replica::receive(MemberId from, const Beat& beat) {
   if (at == peers_.end()) return false;
   Peer& peer = at->second;
   const Actor before = peer.actor;
+  // First, because two restored nodes can each take the other for a retired actor.
+  check_usurped(beat.vector, beat.you);
   if (!begins_life(from, peer, beat.actor)) return false;
-  check_usurped(beat.vector);
   // A write made here from now on is later than what any peer has; it matters where a peer has
   // already forgotten the tombstones that a slow clock here would lose to.
   clock_.observe(beat.clock);
@@ -136,25 +138,35 @@ Beat Replica::beat(MemberId to) const {
   return out;
 }
 
-// A peer has seen dots of our actor that we never issued in this life: the disk was copied or
-// rolled back behind a clean mark. What was numbered twice cannot be mended here, but it ends now.
-void Replica::check_usurped(const VersionVector& seen) {
-  if (seen.of(actor_) <= vector_.of(actor_) || mutants::reuse_actor) return;
-  close_batch();
-  Incarnation highest = actor_.incarnation;
-  for (const VersionVector* vector : {&seen, static_cast<const VersionVector*>(&vector_)}) {
-    for (const auto& [actor, sequence] : vector->entries()) {
-      if (actor.node == actor_.node) highest = std::max(highest, actor.incarnation);
-    }
+Incarnation Replica::last_incarnation(const VersionVector& vector) const {
+  Incarnation last = 0;
+  for (const auto& [actor, sequence] : vector.entries()) {
+    if (actor.node == options_.node) last = actor.incarnation;
   }
-  actor_.incarnation = highest + 1;
+  return last;
+}
+
+// A peer that knows a higher incarnation of this node ignores the current one, so a node that
+// started from an old copy must move above it. Its writes so far keep their dots, and peers pull
+// them. A peer can know unissued dots of the current actor only if memory was rolled back too.
+void Replica::check_usurped(const VersionVector& seen, const Actor& known_as) {
+  if (mutants::reuse_actor) return;
+  const Incarnation highest = std::max({actor_.incarnation, last_incarnation(seen),
+                                        known_as.node == actor_.node ? known_as.incarnation : 0});
+  if (highest == actor_.incarnation && seen.of(actor_) <= vector_.of(actor_)) return;
+  close_batch();
+  actor_.incarnation = incarnation_above(highest, rng_.next());
   knows_itself_ = false;
-  for (auto& [id, peer] : peers_) peer.compared = false;
   recent_.clear();
   recent_bytes_ = 0;
-  for (auto& [id, peer] : peers_) peer.next = {1};
+  for (auto& [id, peer] : peers_) {
+    peer.compared = false;
+    peer.next = {1};
+    peer.in_flight.clear();
+    peer.in_flight_bytes = 0;
+  }
   event(true, "actor_usurped",
-        "the data directory is outdated: peers have writes from this node that it lacks. "
+        "the data directory is outdated: peers know a later start of this node. "
         "Continuing with a new incarnation");
 }
 

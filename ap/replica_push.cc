@@ -30,7 +30,6 @@ constexpr std::uint64_t kWindowTicksMax = 100;  // without any progress: what wa
 }  // namespace
 
 void Replica::push() {
-  if (!may_push_) return;
   // Exposed writes leave only for those who have heard of this life: no relay knows who has.
   if (peers_.size() < options_.push_all_max || !exposed_.empty()) {
     for (auto& [id, peer] : peers_) push_to(id, peer);

@@ -12,6 +12,7 @@
 #include "ap/saved_state.h"
 #include "core/check.h"
 #include "core/hash.h"
+#include "core/incarnation.h"
 
 namespace capstan::ap {
 void Replica::save() {
@@ -72,7 +73,7 @@ void Replica::recover(const Recovered& recovered) {
   replaying_ = false;
   sound_ = {};  // whatever the life before had heard, this one has heard nobody yet
   replayed_parts_.clear();
-  choose_actor(recovered);
+  choose_actor();
   if (!group_.empty()) group_hash_ = xxh3(group_);
   durable_ = snapshot();
 }
@@ -100,7 +101,6 @@ void Replica::rebuild_index() {
 void Replica::replay(const RecoveredRecord& record, bool behind_gap) {
   const Result<LogRecord> read = read_record(record);
   CAPSTAN_ASSERT(read);  // the log has checked its checksums
-  clean_at_end_ = read->kind == RecordKind::kClean;
   if (read->kind != RecordKind::kSlice || behind_gap) replayed_parts_.clear();
   switch (read->kind) {
     case RecordKind::kLocal:
@@ -137,8 +137,6 @@ void Replica::replay(const RecoveredRecord& record, bool behind_gap) {
       break;
     }
     case RecordKind::kClean:
-      clean_mark_ = read->dot;
-      clean_start_ = read->start;
       sound_ = {};
       break;
     case RecordKind::kInUse:
@@ -162,28 +160,13 @@ void Replica::replay(const RecoveredRecord& record, bool behind_gap) {
   }
 }
 
-// The actor of the life before goes on only if that life ended with a clean mark, the mark is the
-// very last thing on disk, it agrees with what was recovered, and it was written by the start just
-// before this one (else the disk is an old backup, and what came after it is missing). Otherwise
-// peers may hold dots of it that this disk has lost, and numbering on would name two writes alike.
-// (I1)
-void Replica::choose_actor(const Recovered& recovered) {
-  const bool clean = clean_at_end_ && options_.keeps_actor && recovered.impaired.empty() &&
-                     clean_mark_.actor.node == options_.node &&
-                     clean_start_ + 1 == options_.incarnation &&
-                     vector_.of(clean_mark_.actor) == clean_mark_.sequence;
-  if (clean) {
-    actor_ = clean_mark_.actor;
-    may_push_ = false;
-    knows_itself_ = true;
-  } else {
-    Incarnation incarnation = options_.incarnation;
-    for (const auto& [actor, sequence] : vector_.entries()) {
-      if (actor.node == options_.node) incarnation = std::max(incarnation, actor.incarnation + 1);
-    }
-    if (mutants::reuse_actor) incarnation = 1;
-    actor_ = {options_.node, incarnation};
-  }
+// Even a clean shutdown does not let the actor continue: the directory could be a copy, and the
+// original could have issued more dots. (I1)
+void Replica::choose_actor() {
+  const Incarnation last = last_incarnation(shown());
+  actor_ = {options_.node, options_.incarnation};
+  if (actor_.incarnation <= last) actor_.incarnation = incarnation_above(last, rng_.next());
+  if (mutants::reuse_actor) actor_.incarnation = 1;
   for (auto& [id, peer] : peers_) peer.next = next(vector_.of(actor_));
 }
 

@@ -91,7 +91,7 @@ TEST_CASE("bounded: two sides of a cut together never take more than there is") 
   }
 }
 
-TEST_CASE("bounded: a node that did not stop in order takes nothing before it has met all others") {
+TEST_CASE("bounded: a restarted node takes nothing before it has met all others") {
   EngineWorld world(3);
   add(world, 0, 10);
   world.run(20);
@@ -107,6 +107,9 @@ TEST_CASE("bounded: a node that did not stop in order takes nothing before it ha
   world.stop(0);
   world.cut({{0}, {1, 2}});
   world.start(0);
+  CHECK(take(world, 0, 1) == -1);  // its directory could be an old copy
+  world.heal();
+  world.run(100);
   CHECK(take(world, 0, 1) == 8);
 }
 

@@ -242,26 +242,22 @@ TEST_CASE("ap engine: a crash loses nothing acknowledged and never numbers two w
   CHECK(world.read(0, "k0") == "seen by others, lost here");
 }
 
-TEST_CASE("ap engine: a clean stop keeps the actor, once, and only on a synced disk") {
-  EngineWorld world(3);
-  world.put(0, "k", "1");
-  world.stop(0);
-  world.start(0);
-  Reply reply = world.put(0, "k", "2");
-  CHECK(reply.write_id.actor.incarnation == 1);
-  CHECK(reply.write_id.sequence == Sequence{2});
-  world.crash(0);
-  world.start(0);
-  CHECK(world.put(0, "k", "3").write_id.actor.incarnation == 3);
-
-  EngineWorld loose(3, Durability::kInterval);
-  loose.put(0, "k", "1");
-  loose.stop(0);
-  loose.start(0);
-  CHECK(loose.put(0, "k", "2").write_id.actor.incarnation == 2);
+TEST_CASE("ap engine: every start takes a new actor, even after a clean stop") {
+  for (const Durability durability : {Durability::kSync, Durability::kInterval}) {
+    EngineWorld world(3, durability);
+    world.put(0, "k", "1");
+    world.stop(0);
+    world.start(0);
+    const Reply reply = world.put(0, "k", "2");
+    CHECK(reply.write_id.actor.incarnation == 2);
+    CHECK(reply.write_id.sequence == Sequence{1});
+    world.crash(0);
+    world.start(0);
+    CHECK(world.put(0, "k", "3").write_id.actor.incarnation == 3);
+  }
 }
 
-TEST_CASE("ap engine: a kept actor shows no dot before the disk knows that it is in use") {
+TEST_CASE("ap engine: a dot that only a peer stored after a clean restart is not reused") {
   EngineWorld world(2);
   world.put(0, "k", "1");
   world.stop(0);
@@ -271,11 +267,13 @@ TEST_CASE("ap engine: a kept actor shows no dot before the disk knows that it is
   put.key = "k";
   put.value = "2";
   CHECK(!world.ask(0, put));
-  world.run(20);
-  CHECK(world.read(1, "k") == "1");
-  world.hold_disk(0, false);
-  world.run(20);
-  CHECK(world.read(1, "k") == "2");
+  world.run(50);
+  world.crash(0);
+  world.start(0);
+  world.put(0, "other", "3");
+  CHECK(world.run_until_equal(200) >= 0);
+  CHECK(world.read(0, "k") == "2");
+  CHECK(world.read(1, "other") == "3");
 }
 
 TEST_CASE("ap engine: tombstones go when every node has them, and stay while one is away") {

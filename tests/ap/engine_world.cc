@@ -5,6 +5,7 @@
 #include "ap/packed.h"
 #include "ap/refill.h"
 #include "core/check.h"
+#include "core/incarnation.h"
 #include "core/trace.h"
 #include "tests/support/copied_base.h"
 
@@ -167,13 +168,15 @@ void EngineWorld::wipe(std::size_t i) {
 }
 
 EngineWorld::Backup EngineWorld::back_up(std::size_t i) const {
-  return {nodes_[i]->base->contents(), nodes_[i]->log};
+  return {nodes_[i]->base->contents(), nodes_[i]->log, nodes_[i]->incarnation};
 }
 
 void EngineWorld::restore(std::size_t i, const Backup& backup) {
   CAPSTAN_ASSERT(!nodes_[i]->engine);
   nodes_[i]->base = std::make_unique<capstan::MemoryBase>(backup.base);
   nodes_[i]->log = backup.log;
+  // start() counts in steps of one, so that tests can name incarnations.
+  nodes_[i]->incarnation = next_ap_incarnation(backup.incarnation, rng_.next()) - 1;
 }
 
 void EngineWorld::damage(std::size_t i, const std::function<bool(ByteView key)>& lost) {

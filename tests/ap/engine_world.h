@@ -13,6 +13,7 @@
 
 #include "ap/engine.h"
 #include "core/memory_base.h"
+#include "core/random.h"
 
 namespace capstan::ap::test {
 
@@ -53,6 +54,7 @@ class EngineWorld {
   struct Backup {
     capstan::MemoryBase::Contents base;
     std::vector<RecoveredRecord> log;
+    Incarnation incarnation = 0;
   };
   Backup back_up(std::size_t node) const;
   void restore(std::size_t node, const Backup& backup);
@@ -79,6 +81,7 @@ class EngineWorld {
   bool passes(std::size_t a, std::size_t b) const;
 
   Durability durability_;
+  Rng rng_{1};
   std::vector<std::unique_ptr<Node>> nodes_;
   std::size_t first_ = 0;  // so many formed the cluster
   struct Frame {
