@@ -6,7 +6,6 @@
 #include "ap/engine_state.h"
 #include "ap/packed.h"
 #include "core/check.h"
-#include "core/element.h"
 #include "core/limits.h"
 #include "core/trace.h"
 
@@ -46,6 +45,18 @@ MembershipOptions membership_options(const EngineConfig& config) {
   return out;
 }
 
+// The memory that stays allocated until the records are durable, approximately.
+std::size_t pending_bytes(const Ready& ready) {
+  std::size_t bytes = 0;
+  for (const Record& record : ready.records) {
+    bytes += sizeof record + record.head.size() + (record.body ? record.body->size() : 0);
+  }
+  for (const auto& [to, body] : ready.send_after_durable) {
+    if (const auto* slice = std::get_if<SyncSlice>(&body)) bytes += slice->packed->size();
+  }
+  return bytes;
+}
+
 }  // namespace
 
 Engine::State::State(EngineConfig c, Base& b, Disk& d, Sender& s)
@@ -68,6 +79,7 @@ Engine::Engine(EngineConfig config, Base& base, Disk& disk, Sender& sender, Reco
   State& s = *state_;
   s.names.load();
   s.replica.recover(recovered);
+  if (!recovered.records.empty()) s.last_position = recovered.records.back().position;
   s.members.recover();
   s.follow_members();
   s.episodes.load(s.table, s.replica);
@@ -93,6 +105,7 @@ void Engine::tick() {
   s.follow_members();
   s.membership.tick();
   s.follow_membership();
+  s.watch_disk();
   s.replica.tick();
   s.end_keys();
   s.ask_if_due();
@@ -113,6 +126,7 @@ void Engine::receive(MemberId from, Message message) {
   if (!s.members.is_peer(from)) return s.members.met(from);
   s.membership.heard(from);
   s.follow_membership();
+  if (!s.disk_admits(message.body)) return;
 
   // Passed on without having been bytes (the simulator): unpack what came packed only.
   if (auto* relayed = std::get_if<Relayed>(&message.body);
@@ -228,7 +242,8 @@ void Engine::State::follow_episodes() {
 // One member does it, the others only what it leaves.
 void Engine::State::end_keys() {
   constexpr Micros kLeft = 5 * kSecond;
-  if (stop != Stop::kNo || holds_any() || !disk.writes_allowed() || refusal(true)) return;
+  if (stop != Stop::kNo || holds_any() || refusal(true)) return;
+  if (!disk.deletes_allowed() || backpressure.congested()) return;
   const bool first = present.front().id == config.self;
   requests.end_keys(replica.complete_until() - (first ? 0 : kLeft));
   if (first && ticks % (kSecond / kTick) == 0) requests.forget_lasting();
@@ -285,6 +300,7 @@ void Engine::State::append(Ready ready) {
     CAPSTAN_ASSERT(ready.changes.empty());
     // Nothing new for the disk; what is under way must come first.
     if (!groups.empty()) {
+      backpressure.attached(pending_bytes(ready));
       std::ranges::move(parked, std::back_inserter(groups.back().parked));
       std::ranges::move(ready.send_after_durable, std::back_inserter(groups.back().after_durable));
     } else {
@@ -296,7 +312,8 @@ void Engine::State::append(Ready ready) {
   }
   std::vector<Parked> answers = std::exchange(parked, {});
   parked.reserve(answers.size());  // the next turn has about as many
-  if (disk.durability() == Durability::kNone && has_room()) {
+  backpressure.appended(pending_bytes(ready));
+  if (disk.durability() == Durability::kNone && has_room() && !backpressure.congested()) {
     // Nothing is to stand behind an answer, so it need not wait.
     for (Parked& p : std::exchange(answers, {})) answer_write(p);
   }
@@ -328,6 +345,8 @@ void Engine::State::take_durable(std::uint64_t position) {
   CAPSTAN_ASSERT(!groups.empty());
   Group group = std::move(groups.front());
   groups.pop_front();
+  backpressure.completed();
+  last_position = position;
   replica.persisted(group.ready);
   // Who pushes much must hear soon that it may go on.
   unsaid_bytes += group.heard_bytes;
@@ -409,17 +428,26 @@ void Engine::State::pass_on(MemberId from, const Relayed& relayed) {
 }
 
 void Engine::State::checkpoint_if_due() {
+  // Deletes free space only at a checkpoint.
+  const bool urgent =
+      checkpoints_begun < checkpoints_wanted ||
+      (now.monotonic - checkpoint_began >= kSecond && (!disk.writes_allowed() || over_quota()));
+  if (urgent && awaits_position && groups.empty()) {  // a next batch may never come
+    awaits_position = false;
+    release_at = last_position;
+  }
   if (checkpoint_written && release_at) {
     disk.release(*release_at);
     checkpoint_written = false;
     release_at.reset();
   }
   if (table.freezing() || awaits_position || checkpoint_written) return;
-  const bool due =
-      checkpoints.due(table.bytes(), now.monotonic) || checkpoints_begun < checkpoints_wanted;
+  const bool due = checkpoints.due(table.bytes(), now.monotonic) || urgent;
   if (!due || table.bytes() == 0) return;
   checkpoints.begun(table.bytes(), now.monotonic);
   ++checkpoints_begun;
+  checkpoint_began = now.monotonic;
+  frozen_bytes = table.bytes();
   replica.save();
   names.save();
   // Groups under way hold what is frozen now; the first appended after them does not.
@@ -428,6 +456,7 @@ void Engine::State::checkpoint_if_due() {
   disk.checkpoint(table.freeze(), [this, weak = alive] {
     if (!*weak) return;
     table.thaw_done();
+    if (config.quota_bytes != 0) base_live_bytes = base.bytes_live();
     checkpoints.done(now.monotonic);
     ++checkpoints_ended;
     checkpoint_written = true;
@@ -445,74 +474,7 @@ void Engine::State::report(const std::vector<Event>& events) {
   }
 }
 
-// ---- Status and stop ----------------------------------------------------------------------------
-
-std::uint64_t Engine::keys() const { return state_->replica.keys() + collections(state_->table); }
-
-void Engine::describe(StatusResult& status) const {
-  const State& s = *state_;
-  status.role = "replica";
-  status.leader = s.config.self;
-  status.leader_name = s.config.name;
-  status.term = 1;
-  status.revision = s.replica.revision();
-  status.index = status.committed = status.applied = s.replica.revision().value;
-  status.voters = static_cast<int>(s.present.size());
-  status.quorum = 1;
-  status.reachable = 1;
-  for (PeerStatus& peer : status.peers) {
-    if (peer.id == s.config.self) {
-      peer.reachable = true;
-      peer.last_heard_ago = 0;
-      peer.match = s.replica.vector().of(s.replica.actor()).value;
-      continue;
-    }
-    peer.reachable = s.membership.reachable(peer.id);
-    if (peer.reachable) ++status.reachable;
-    if (const auto silent = s.membership.silent_ticks(peer.id)) {
-      peer.last_heard_ago = static_cast<Micros>(*silent) * kTick;
-    }
-    if (!s.members.counts(peer.id)) peer.state = "joining";
-    const VersionVector held = s.replica.held_by(peer.id);
-    peer.match = held.of(s.replica.actor()).value;
-    peer.lacks = held.lacks(s.replica.vector());
-    const std::optional<std::uint64_t> keys = s.replica.keys_lacked_by(peer.id);
-    peer.lacks_keys = keys ? static_cast<std::int64_t>(*keys) : -1;
-  }
-  const std::uint64_t alone = s.membership.alone_ticks();
-  status.alone_for = alone == 0 ? -1 : static_cast<Micros>(alone) * kTick;
-  status.durability = s.disk.durability();
-  status.keys = keys();
-  status.base_bytes = s.base.bytes_used();
-  status.base_live_bytes = s.base.bytes_live();
-  status.wal_bytes = s.disk.wal_bytes();
-  status.table_bytes = s.table.bytes();
-  status.conflicts = s.replica.books().total();
-  status.tombstones = s.replica.tombstones();
-  if (s.replica.complete_until() > 0) {
-    status.complete_age = std::max<Micros>(s.now.wall - s.replica.complete_until(), 0);
-  }
-  status.vector_text = s.names.text(s.replica.vector());
-  status.digest_text = s.names.hex(s.replica.digest().low ^ s.replica.digest().high);
-  status.divergence_alarm = s.replica.diverged();
-  status.returned = s.replica.returned();
-  const SyncBytes& bytes = s.replica.sync_bytes();
-  status.sync_bytes_in = bytes.in;
-  status.sync_bytes_out = bytes.out;
-  status.sync_ident_bytes = bytes.ident;
-  status.sync_payload_bytes = bytes.payload;
-  if (const std::optional<Refusal> why = s.refusal(true)) {
-    status.errors.push_back(why->detail.substr(std::string_view("refused: ").size()));
-  }
-  if (s.replica.diverged()) {
-    status.errors.push_back(
-        "equal version vectors with different contents: a replica is corrupted; compare the nodes");
-  }
-  if (s.replica.returned() > 0) {
-    status.errors.push_back(std::to_string(s.replica.returned()) +
-                            " deleted keys have reappeared; the server log lists them");
-  }
-}
+// ---- Stop ---------------------------------------------------------------------------------------
 
 void Engine::stop(std::move_only_function<void()> done) {
   State& s = *state_;

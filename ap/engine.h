@@ -59,6 +59,12 @@ class Engine final : public capstan::Engine {
   bool ready() const override;
   void stop(std::move_only_function<void()> done) override;
 
+  // Above the quota, clients cannot add data on this node. Replication continues. 0: no quota.
+  void set_quota(std::uint64_t bytes);
+  bool over_quota() const;
+  // The disk has stopped completing writes, so the engine refuses them (ap/backpressure.h).
+  bool stalled() const;
+
   // ---- Of a keyspace that comes from another mode, or returns to it (node/mode_switch.h)
   // What this copy holds, if all of it is durable and complete; equal reports, equal copies.
   std::optional<CopyReport> report() const;

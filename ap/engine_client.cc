@@ -62,10 +62,15 @@ void Engine::State::submit(Request&& request, Answer answer) {
     } else if (stop != State::Stop::kNo) {
       no = refused(Reason::kShuttingDown,
                    "refused: " + config.name + " is shutting down. Not applied. Use another node.");
-    } else if (!disk.writes_allowed()) {
-      no = refused(Reason::kNoSpace, "refused: the disk of " + config.name +
-                                         " is nearly full. Not applied. Reads still work. Writes "
-                                         "resume automatically when space is freed.");
+    } else if (std::optional<Refusal> why = disk_refusal(request.body)) {
+      no = refused(why->reason, std::move(why->detail));
+      if (is_done_once(request.body) && request_ids.find(request.request_id)) {
+        no->outcome = Outcome::kUnknown;
+        no->reason = Reason::kTimeout;
+        no->detail = "unknown: an earlier attempt of this request was applied, but " + config.name +
+                     " cannot confirm that it is durable.";
+        if (groups.empty()) no.reset();  // it is durable
+      }
     }
     if (no) {
       finish_reply(*no);

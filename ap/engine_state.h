@@ -4,6 +4,7 @@
 //   engine_client.cc   what clients ask
 //   engine_auth.cc     who they are, and whether they may
 //   engine_copy.cc     the base, for who is to join
+//   engine_disk.cc     backpressure, full disks and the quota
 #pragma once
 
 #include <deque>
@@ -15,6 +16,7 @@
 #include <vector>
 
 #include "ap/auth.h"
+#include "ap/backpressure.h"
 #include "ap/beats.h"
 #include "ap/engine.h"
 #include "ap/episodes.h"
@@ -35,6 +37,12 @@
 #include "core/watches.h"
 
 namespace capstan::ap {
+
+// Whether receiving the message can change cells.
+inline bool carries_writes(const Body& body) {
+  return std::holds_alternative<Delta>(body) || std::holds_alternative<Relayed>(body) ||
+         std::holds_alternative<SyncSlice>(body) || std::holds_alternative<Want>(body);
+}
 
 struct Engine::State {
   // A write that waits for the disk.
@@ -71,6 +79,12 @@ struct Engine::State {
   Executed execute(const RequestBody& body);
   std::unique_ptr<WatchStream> open_watches(WatchOptions options);
   void look_after_users();
+  // ---- engine_disk.cc
+  bool over_quota() const;
+  std::optional<Refusal> disk_refusal(const RequestBody& body) const;
+  bool takes_replication() const;
+  bool disk_admits(const Body& body) const;
+  void watch_disk();
 
   // Why this node cannot serve now, whatever is asked.
   std::optional<Refusal> refusal(bool writes) const;
@@ -125,6 +139,7 @@ struct Engine::State {
   FatesSearches searches{replica, table};
   RequestIds request_ids;
   Beats beats;
+  Backpressure backpressure;
 
   Now now;
   std::uint64_t ticks = 0;
@@ -148,6 +163,10 @@ struct Engine::State {
   // Checkpoint: after the frozen part is in the base, the log below the first group that was
   // appended after the freeze is not needed.
   CheckpointSchedule checkpoints{config};
+  Micros checkpoint_began = 0;
+  std::size_t frozen_bytes = 0;
+  std::uint64_t base_live_bytes = 0;  // sampled at each tick if there is a quota
+  std::uint64_t last_position = 0;    // of the newest durable WAL batch
   bool checkpoint_written = false;
   std::size_t groups_before_freeze = 0;
   bool awaits_position = false;

@@ -195,6 +195,7 @@ class Replica {
   bool filling() const { return refill_.filling; }
   bool keeps_back() const { return keeps_back_; }
   const SyncBytes& sync_bytes() const { return sync_bytes_; }
+  void pause_pulls(bool paused) { pulls_paused_ = paused; }
   bool pulling() const { return pull_.has_value(); }
   Books& books() { return books_; }
   const Books& books() const { return books_; }
@@ -563,6 +564,7 @@ class Replica {
   std::size_t pen_bytes_ = 0;
 
   std::optional<Pull> pull_;
+  bool pulls_paused_ = false;
   std::uint64_t pull_patience_ = 0;  // ticks without a slice; 0: the usual
   std::map<MemberId, Serve> serves_;
   std::uint64_t next_pull_tick_ = 0;

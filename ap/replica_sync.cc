@@ -95,7 +95,7 @@ void Replica::consider_pull() {
     pull_patience_ = std::min(2 * patience, kSilentTicksMax);
     pull_.reset();
   }
-  if (ticks_ < next_pull_tick_) return;
+  if (ticks_ < next_pull_tick_ || pulls_paused_) return;
   // A delta has waited too long: its sender has all that it depends on.
   for (const auto& [origin, held] : pen_) {
     const Held& first = held.begin()->second;

@@ -349,7 +349,7 @@ TEST_CASE("ap engine: writes wait for a disk that is slower, and memory has a bo
     }
     const auto before = world.status(1).peers[0].lacks;
     CHECK(before > 0);
-    CHECK(!write(0));
+    CHECK(world.put(0, "refused", "v").reason == Reason::kOverloaded);
     world.hold_checkpoints(0, false);
     world.run(2);
     CHECK(write(0));

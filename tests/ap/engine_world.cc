@@ -42,6 +42,7 @@ class FakeDisk final : public Disk {
   void drop_staged() override {}
   Durability durability() const override { return durability_; }
   bool writes_allowed() const override { return !full; }
+  bool replication_allowed() const override { return !exhausted; }
   std::uint64_t wal_bytes() const override { return log_.size(); }
 
   void complete() {
@@ -60,7 +61,7 @@ class FakeDisk final : public Disk {
 
   std::deque<Job> jobs;
   std::vector<std::move_only_function<void()>> checkpoints;
-  bool held = false, checkpoints_held = false, full = false;
+  bool held = false, checkpoints_held = false, full = false, exhausted = false;
 
  private:
   std::vector<RecoveredRecord>& log_;
@@ -223,6 +224,9 @@ void EngineWorld::hold_checkpoints(std::size_t node, bool held) {
   nodes_[node]->disk->checkpoints_held = held;
 }
 void EngineWorld::full_disk(std::size_t node, bool full) { nodes_[node]->disk->full = full; }
+void EngineWorld::exhaust_wal(std::size_t node, bool exhausted) {
+  nodes_[node]->disk->exhausted = exhausted;
+}
 
 void EngineWorld::turn(std::size_t i, bool tick) {
   Node& node = *nodes_[i];

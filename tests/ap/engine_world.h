@@ -27,6 +27,9 @@ class EngineWorld {
   Engine& engine(std::size_t i);
   // Sends a request and returns the answer, or nullopt while the disk has not answered.
   std::optional<Reply> ask(std::size_t node, RequestBody body, std::string request_id = {});
+  // As ask(). The result is filled in when the answer comes.
+  std::shared_ptr<std::optional<Reply>> submit(std::size_t node, RequestBody body,
+                                               std::string request_id = {});
   // As ask(), then runs until the answer is there.
   Reply get(std::size_t node, RequestBody body, std::string request_id = {});
   Reply put(std::size_t node, const std::string& key, const std::string& value);
@@ -46,6 +49,7 @@ class EngineWorld {
   void hold_disk(std::size_t node, bool held);
   void hold_checkpoints(std::size_t node, bool held);
   void full_disk(std::size_t node, bool full);
+  void exhaust_wal(std::size_t node, bool exhausted);  // withdraws Disk::replication_allowed()
   void crash(std::size_t node);  // what was not durable is lost; stays down
   // The same, and no link says so.
   void vanish(std::size_t node);
@@ -75,8 +79,6 @@ class EngineWorld {
 
  private:
   struct Node;
-  std::shared_ptr<std::optional<Reply>> submit(std::size_t node, RequestBody body,
-                                               std::string request_id);
   void turn(std::size_t node, bool tick);
   bool passes(std::size_t a, std::size_t b) const;
 
