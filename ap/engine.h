@@ -48,6 +48,16 @@ class Engine final : public capstan::Engine {
   // What this node's base holds, for one that is to join (ap/base_copy.h); the last piece is empty.
   // Null: not now. To be asked now and then; it may outlive the engine, and then says so.
   std::unique_ptr<BackupStream> copy();
+  // The current state, for a backup. Reason::kRecovering means that a later call may succeed.
+  std::expected<std::unique_ptr<TableSnapshot>, Refusal> snapshot();
+  struct PeerProgress {
+    std::string name;
+    bool reachable = false;
+    bool synced = false;           // at least once with the current membership
+    VersionVector announced = {};  // in its last heartbeat
+  };
+  // Covers the peers that can have accepted writes.
+  std::vector<PeerProgress> peer_progress() const;
   std::unique_ptr<WatchStream> watch(WatchOptions options) override;
   void receive(MemberId from, Message message);
   void peer_connected(MemberId peer) override;

@@ -17,8 +17,8 @@ void Shares::inherit(DataStore& store, const std::string& key) {
   if (!members_.inherits()) return;
   for (const auto& [name, part] : data::parts_of(store, key)) {
     const GroupMember* had = members_.group().find(member_of(name));
-    const bool removed = had != nullptr && had->standing == Standing::kRemoved;
-    if (part > 0 && (removed || name.empty())) {
+    // An unknown owner is CP mode, a member of an earlier epoch or one from before a restore.
+    if (part > 0 && (had == nullptr || had->standing == Standing::kRemoved)) {
       data::pass_on(store, key, name, store.member(), part);
     }
   }
