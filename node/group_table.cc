@@ -119,6 +119,7 @@ void GroupTable::set_quotas(Quotas quotas) {
   quotas_ = quotas;
   for (ReplicationGroup& group : groups_) {
     if (cp::Engine* engine = group.cp()) engine->set_quota(quotas.cp_bytes);
+    if (ap::Engine* engine = group.ap()) engine->set_quota(quotas.ap_bytes);
   }
 }
 

@@ -115,6 +115,16 @@ net::Health HealthMonitor::assess(const Machine& machine,
     }
     if (engine->alarms().stops_changes()) found.corrupted = "the CORRUPT alarm is active";
   }
+  for (const ReplicationGroup& group : machine.groups().all()) {
+    if (group.retired || group.mode() != Mode::kAp) continue;
+    const std::string name = "the AP keyspace of epoch " + std::to_string(group.id.value);
+    if (found.full.empty() && group.ap()->over_quota()) {
+      found.full = name + " exceeds --quota-ap-bytes; puts are refused";
+    }
+    if (found.stalled.empty() && group.ap()->stalled()) {
+      found.stalled = name + " is waiting for the disk; writes are refused";
+    }
+  }
   if (const cp::Engine* engine = machine.cp_engine()) {
     found.stalled = engine->trouble().value_or(found.stalled);
   }
