@@ -65,9 +65,11 @@ int watch_command(Args args) {
     const Json& problem = line.contains("error") ? line["error"] : Json();
     const Json& result = line.contains("result") ? line["result"] : Json::object();
     if (problem.is_object() || result.value("canceled", false)) {
-      cli->complain("watch ended: " + (problem.is_object()
-                                           ? problem.value("message", std::string("?"))
-                                           : result.value("cancel_reason", std::string("?"))));
+      const std::string oldest = result.value("compact_revision", std::string());
+      const std::string why =
+          oldest.empty() ? "?" : "the revision has been compacted; history begins at " + oldest;
+      cli->complain("watch ended: " + (problem.is_object() ? problem.value("message", why)
+                                                           : result.value("cancel_reason", why)));
       code = kExitRefused;
     }
     if (cli->json() || !result.contains("events")) return;
