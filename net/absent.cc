@@ -17,8 +17,7 @@ constexpr Row kRows[] = {
     {"/v3electionpb.Election/", "",
      "refused: elections require CP mode. In AP mode both sides of a partition could elect a "
      "leader. Not applied."},
-    {"/etcdserverpb.Maintenance/Snapshot",
-     "online backups are not supported in AP mode; stop a node and copy its data directory"},
+    {"/etcdserverpb.Maintenance/Snapshot", "this server does not provide backups"},
 };
 
 }  // namespace

@@ -17,6 +17,39 @@ int refuse(const std::string& sentence, int code) {
   return code;
 }
 
+void report_restore(const RestoreFrom& from, const Restored& done, const std::string& data_dir) {
+  const BackupManifest& source = done.source;
+  std::string position = "revision " + std::to_string(source.revision.value);
+  if (source.mode == Mode::kCp) {
+    position += " (term " + std::to_string(source.applied.term.value) + ", index " +
+                std::to_string(source.applied.index.value) + ")";
+  }
+  std::string talk = "Writes acknowledged after the restored revision are not included.";
+  if (!from.data_dir.empty()) {
+    talk += " This member may have been lagging: writes that were not replicated to it are lost.";
+  }
+  if (done.entries > 0) {
+    talk += " " + std::to_string(done.entries) +
+            " Raft log entries were replayed after its last checkpoint; the latest may be writes "
+            "whose outcome was unknown.";
+  }
+  if (from.revision_bump > 0) {
+    talk += " The revision is now " + std::to_string(source.revision.value + from.revision_bump) +
+            ", and earlier revisions are compacted.";
+  }
+  talk += " Do not restart any member of the old cluster. Give the other nodes empty data "
+          "directories, then ";
+  talk += from.data_dir.empty() ? "restore the same backup or use --join." : "use --join.";
+  for (const std::string& prefix : done.left_out) {
+    talk += "\nWARNING: The source has no AP data for " + printable(prefix) +
+            ". Writes made there in AP mode are not included.";
+  }
+  for (const std::string& warning : source.warnings) talk += "\nWARNING: " + warning;
+  std::printf("restored into %s: %s of cluster %s, as the new cluster %s\n", data_dir.c_str(),
+              position.c_str(), id_text(source.cluster).c_str(), id_text(done.cluster).c_str());
+  std::fprintf(stderr, "%s\n", talk.c_str());
+}
+
 }  // namespace
 
 int restore_command(Args args) {
@@ -33,13 +66,20 @@ int restore_command(Args args) {
     if (!path) return refuse("cannot expand " + words[0] + ": HOME is not set.", kExitUsage);
     from.backup = *path;
   }
+  const std::int64_t bump = parsed->number("bump-revision");
+  if (bump < 0) {
+    return refuse(parsed->invalid("bump-revision", "a positive number").sentence, kExitUsage);
+  }
+  if ((bump > 0) != parsed->on("mark-compacted")) {
+    return refuse("--bump-revision=N (above 0) and --mark-compacted must be used together.",
+                  kExitUsage);
+  }
+  from.revision_bump = static_cast<std::uint64_t>(bump);
   auto config = serve_config(*parsed);
   if (!config) return refuse(config.error().sentence, kExitUsage);
-  if (config->mode != Mode::kCp) {
-    return refuse(
-        "--mode=cp is required. To rebuild an AP node from its peers, start it with an empty data "
-        "directory.",
-        kExitUsage);
+  if (config->max_cluster_version < ClusterVersion::kNewest) {
+    return refuse("a restored cluster uses the newest formats; omit --max-cluster-version.",
+                  kExitUsage);
   }
   if (config->joins) {
     return refuse("a restore creates a new cluster: list all its members, including this node.",
@@ -58,30 +98,11 @@ int restore_command(Args args) {
         kExitUsage);
   }
   const auto done = restore(from, *config);
-  if (!done) return refuse(done.error(), kExitNo);
-  std::printf(
-      "restored into %s: revision %llu (term %llu, index %llu) of cluster %s, as the new "
-      "cluster %s\n",
-      config->data_dir.c_str(), static_cast<unsigned long long>(done->head.revision.value),
-      static_cast<unsigned long long>(done->head.last.term.value),
-      static_cast<unsigned long long>(done->head.last.index.value),
-      id_text(done->head.cluster).c_str(), id_text(done->cluster).c_str());
-  std::string talk = "Writes acknowledged after the restored revision are not included.";
-  if (!from.data_dir.empty()) {
-    talk += " This member may have been lagging: writes that were not replicated to it are lost. " +
-            std::to_string(done->entries) +
-            " Raft log entries were replayed after its last checkpoint; the latest may be writes "
-            "whose outcome was unknown.";
+  if (!done) {
+    const Error& error = done.error();
+    return refuse(error.context, error.code == ErrorCode::kInvalid ? kExitUsage : kExitNo);
   }
-  if (!done->left_out.empty()) {
-    talk += " The keys under " + listed(done->left_out) +
-            " are not included because they were in AP mode.";
-  }
-  if (!done->impaired.empty()) talk += " The source WAL was corrupted (" + done->impaired + ").";
-  talk +=
-      " Do not restart any member of the old cluster. Give the other nodes empty data directories, "
-      "then restore the same backup or use --join.";
-  std::fprintf(stderr, "%s\n", talk.c_str());
+  report_restore(from, *done, config->data_dir);
   return kExitDone;
 }
 

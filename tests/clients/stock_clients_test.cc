@@ -154,8 +154,7 @@ TEST_CASE("clients: etcdctl is told what a node does not do, and the way out") {
       CHECK(got.code != 0);
       CHECK(got.out.find(words) != std::string::npos);
     };
-    refused("snapshot save /dev/null",
-            "online backups are not supported in AP mode; stop a node and copy its data directory");
+    refused("snapshot save /dev/null", "this server does not provide backups");
   }
 }
 

@@ -123,32 +123,28 @@ TEST_CASE("capstan backup writes the same file, or none") {
   CHECK(fresh.run({"get", "large"}).out == large.substr(0, 100'000) + "\n");
 
   CHECK(cluster.run({"backup", fresh.directory / "no/such"}).exit == 2);
-  TestCluster available(Mode::kAp, 1);
-  available.start(0);
+  cluster.kill(0);
   const std::string none = fresh.directory / "none";
-  CHECK(available.run({"backup", none}).exit == 4);
+  CHECK(cluster.run({"backup", none}).exit != 0);
   CHECK(!std::filesystem::exists(none));
   CHECK(!std::filesystem::exists(none + ".part"));
 }
 
-TEST_CASE("a backup says which keyspaces it leaves out, and they serve where it is restored") {
+TEST_CASE("a backup includes AP keyspaces, and they serve where it is restored") {
   const TestCluster cluster(Mode::kCp, 3);
   REQUIRE(cluster.run_until_ok({"keyspace", "create", "likes/", "--mode=ap"}).exit == 0);
   REQUIRE(cluster.run_until_ok({"incr", "likes/7", "--by=5"}).exit == 0);
   REQUIRE(cluster.run_until_ok({"put", "k", "v"}).exit == 0);
   const NewNode fresh;
   const std::string file = fresh.directory / "backup";
-  CHECK(contains(cluster.run({"backup", file}).err,
-                 "WARNING: the backup excludes the keys under likes/."));
-  CHECK(contains(cluster.run({"backup", file, "--json"}).out, R"("left_out":["likes/"])"));
+  CHECK(contains(cluster.run({"backup", file, "--json"}).out, R"("left_out":[])"));
 
   const RunResult made = restore(fresh, file);
   CHECK(made.exit == 0);
-  CHECK(contains(made.err, "The keys under likes/ are not included because they were in AP mode."));
   NodeProcess node(fresh.flags(""));
   REQUIRE(!node.wait_ready().empty());
   CHECK(fresh.run({"get", "k"}).out == "v\n");
-  CHECK(fresh.run({"incr", "likes/7"}).out == "1\n");
+  CHECK(fresh.run({"incr", "likes/7"}).out == "6\n");
 }
 
 TEST_CASE("a backup that is damaged, cut or none is refused, and nothing is written") {
@@ -229,8 +225,8 @@ TEST_CASE("a majority is lost: the member that is left becomes a new cluster") {
 TEST_CASE("restore-backup says what it wants") {
   CHECK(contains(run_capstan({"restore-backup", "--mode=cp", "--listen=h1"}).err,
                  "expected one source"));
-  CHECK(contains(run_capstan({"restore-backup", "f", "--mode=ap", "--listen=h1"}).err,
-                 "--mode=cp is required"));
+  CHECK(contains(run_capstan({"restore-backup", "f", "--mode=ap", "--mark-compacted"}).err,
+                 "must be used together"));
 }
 
 }  // namespace capstan::node
