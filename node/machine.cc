@@ -120,12 +120,14 @@ void Machine::begin_turn(Now now) {
   now_ = now;
   sessions_->begin_turn(now);
   groups_.begin_turn(now);
+  backups_.begin_turn(now);
   if (keyspace_log_) keyspace_log_->begin_turn(now);
   if (keyspaces_) keyspaces_->begin_turn(now);
 }
 void Machine::tick() {
   negotiate_version();
   groups_.tick();
+  backups_.tick(knows_keyspaces());
   if (keyspace_log_) keyspace_log_->tick();
   if (keyspaces_) keyspaces_->tick();
 }
@@ -467,6 +469,7 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
 void Machine::stop(std::move_only_function<void()> done) {
   stopping_ = true;
   sessions_->stop();
+  backups_.stop();
   if (keyspace_log_) keyspace_log_->stop();
   if (keyspaces_) keyspaces_->stop();
   groups_.stop(std::move(done));

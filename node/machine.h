@@ -34,6 +34,7 @@
 #include "core/reply.h"
 #include "core/request.h"
 #include "cp/message.h"
+#include "node/backup_service.h"
 #include "node/group_table.h"
 #include "node/stores.h"
 #include "node/version_negotiator.h"
@@ -103,9 +104,8 @@ class Machine {
   // destructor.
   std::unique_ptr<WatchStream> watch(WatchOptions options);
 
-  // Begins a backup; nullptr in AP.
   std::unique_ptr<BackupStream> backup(const Caller& caller, std::function<void()> ready) {
-    return default_engine().backup(caller, std::move(ready));
+    return backups_.open(caller, std::move(ready));
   }
 
   // Learned later: what a member announced of itself.
@@ -173,6 +173,7 @@ class Machine {
   std::unique_ptr<KeyspaceLog> keyspace_log_;  // AP
   std::unique_ptr<KeyspaceGroups> keyspaces_;
   std::unique_ptr<KeyspaceSessions> sessions_;
+  BackupService backups_{config_.engine, groups_};
   WriteAccounts accounts_;
   std::size_t pending_ = 0;  // submitted to the engine, not yet answered
   std::size_t pending_bytes_ = 0;
