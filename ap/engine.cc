@@ -80,6 +80,7 @@ Engine::Engine(EngineConfig config, Base& base, Disk& disk, Sender& sender, Reco
   s.names.load();
   s.replica.recover(recovered);
   if (!recovered.records.empty()) s.last_position = recovered.records.back().position;
+  s.start_clock();
   s.members.recover();
   s.follow_members();
   s.episodes.load(s.table, s.replica);
@@ -94,8 +95,8 @@ void Engine::expect(std::span<const ByteView> keys) const {
 Engine::~Engine() { *state_->alive = false; }
 
 void Engine::begin_turn(Now now) {
-  state_->now = now;
-  state_->replica.begin_turn(now.wall);
+  state_->system_now = now;
+  state_->read_clock();
 }
 
 void Engine::tick() {
@@ -126,7 +127,7 @@ void Engine::receive(MemberId from, Message message) {
   if (!s.members.is_peer(from)) return s.members.met(from);
   s.membership.heard(from);
   s.follow_membership();
-  if (!s.disk_admits(message.body)) return;
+  if (!s.clock_admits(message.body) || !s.disk_admits(message.body)) return;
 
   // Passed on without having been bytes (the simulator): unpack what came packed only.
   if (auto* relayed = std::get_if<Relayed>(&message.body);
@@ -512,7 +513,8 @@ bool Engine::expires() const { return state_->replica.moments().any(); }
 
 Engine::Fingerprint Engine::fingerprint() const {
   const Replica& replica = state_->replica;
-  return {replica.vector(), replica.digest(), replica.ahead_hash(), replica.actor()};
+  return {replica.vector(), replica.digest(),        replica.ahead_hash(),
+          replica.actor(),  replica.trusted_stamp(), replica.provisional().is_open()};
 }
 
 }  // namespace capstan::ap

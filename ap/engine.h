@@ -140,6 +140,8 @@ class Engine final : public capstan::Engine {
     Hash128 digest;
     std::uint64_t ahead_hash = 0;  // of the buckets that are ahead of it; 0: none
     Actor actor;                   // who writes here now
+    Stamp clock = {};              // the HLC as peers see it
+    bool provisional = false;      // ap/provisional_writes.h
   };
   Fingerprint fingerprint() const;
   // Is anything kept of keys that end by themselves?

@@ -5,6 +5,7 @@
 //   engine_auth.cc     who they are, and whether they may
 //   engine_copy.cc     the base, for who is to join
 //   engine_disk.cc     backpressure, full disks and the quota
+//   engine_clock.cc    the replica's time and its first contact with a peer
 #pragma once
 
 #include <deque>
@@ -79,6 +80,10 @@ struct Engine::State {
   Executed execute(const RequestBody& body);
   std::unique_ptr<WatchStream> open_watches(WatchOptions options);
   void look_after_users();
+  // ---- engine_clock.cc
+  void start_clock();
+  void read_clock();
+  bool clock_admits(const Body& body);
   // ---- engine_disk.cc
   bool over_quota() const;
   std::optional<Refusal> disk_refusal(const RequestBody& body) const;
@@ -141,7 +146,10 @@ struct Engine::State {
   Beats beats;
   Backpressure backpressure;
 
-  Now now;
+  ReplicaClock clock{nullptr, 0};
+  Now system_now;
+  Now now;                                // with the wall time of `clock`
+  std::optional<Micros> first_heartbeat;  // monotonic
   std::uint64_t ticks = 0;
   std::vector<Member> present;  // as of members_version
   std::uint64_t members_version = 0;

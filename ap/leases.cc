@@ -48,7 +48,7 @@ std::optional<Reply> Leases::grant(const LeaseGrantRequest& request, LeaseGrantR
   const std::string name = name_of(out.id);
   if (store_.get(name)) data::end_key(store_, name);
   store_.put(name, std::to_string(out.ttl));
-  store_.set_moment(name, store_.now() + out.ttl * 1000);
+  store_.set_moment(name, store_.latest_now() + out.ttl * 1000);
   return std::nullopt;
 }
 
@@ -79,7 +79,7 @@ std::optional<Reply> Leases::revoke(std::int64_t id) {
 LeaseKeepAliveResult Leases::keep_alive(std::int64_t id) {
   if (!holds(id)) return {id, 0};
   const std::int64_t ttl = std::stoll(*store_.get(name_of(id)));
-  const std::int64_t ends = store_.now() + ttl * 1000;
+  const std::int64_t ends = store_.latest_now() + ttl * 1000;
   for (const std::string& key : keys_of(id)) store_.give(key, ends, id);
   store_.set_moment(name_of(id), ends);
   return {id, ttl};

@@ -47,10 +47,10 @@ std::string mark_clean(const Dot& last, Incarnation start) {
   return framed(RecordKind::kClean, inner);
 }
 
-std::string mark_of(RecordKind kind, const Actor& actor) {
+std::string mark_of(RecordKind kind, const Actor& actor, std::uint64_t number) {
   std::string inner;
   put_actor(inner, actor);
-  put_varint(inner, 0);
+  put_varint(inner, number);
   return framed(kind, inner);
 }
 

@@ -19,7 +19,7 @@ enum class RecordKind : std::uint8_t {
   kRemote = 2,  // kDelta: a batch of another origin
   kSlice = 3,   // kDelta: a slice of a sync and what it meant here
   kClean = 4,   // kMark: a clean stop: the actor's last dot; means something only at the very end
-  kInUse = 5,   // kMark: the actor of a clean stop goes on
+  kInUse = 5,   // kMark: provisional writes begin or end (replica_provisional.cc)
   kSound = 6,   // kMark: what the actor writes from here on is not exposed
   kAllHeeded = 7,     // kMark: nothing written before is, either
   kGroup = 8,         // kMark: who belongs to the cluster
@@ -34,7 +34,7 @@ struct LogRecord {
   Stamp forgotten;                       // kSlice, the same
   KeyDots drops;                         // kSlice
   Incarnation start = 0;                 // kClean
-  Dot dot;                               // kClean: may have sequence 0; other marks: 0
+  Dot dot;                               // kClean: may have sequence 0; others: their number
   std::string group;                     // kGroup (ap/group.h)
   VersionVector past_lives;              // kPastLives (ap/past_lives.h)
   std::string episode;                   // kEpisode
@@ -49,7 +49,7 @@ std::string head_of_slice(const VersionVector& vector, const VersionVector& cove
 // `start`: the incarnation of the start that ends here. Only release 0.1.0 reads it.
 std::string mark_clean(const Dot& last, Incarnation start);
 // kInUse, kSound, kAllHeeded.
-std::string mark_of(RecordKind kind, const Actor& actor);
+std::string mark_of(RecordKind kind, const Actor& actor, std::uint64_t number = 0);
 
 std::string mark_of_group(const std::string& group);
 std::string mark_past_lives(const VersionVector& list);

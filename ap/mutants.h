@@ -23,6 +23,7 @@ CAPSTAN_AP_MUTANT(gc_slot_early);     // I7  part of a counter goes before the r
 CAPSTAN_AP_MUTANT(old_slots_return);  // I3  part of a counter comes back from an old copy
 CAPSTAN_AP_MUTANT(keep_exposed);      // I9  a write older than a forgotten delete stays as it is
 CAPSTAN_AP_MUTANT(outlived_return);   // I9  ... or one that only an old copy had
+CAPSTAN_AP_MUTANT(trust_clock);       // a replica uses its wall clock without verifying it
 CAPSTAN_AP_MUTANT(any_node);          // a client is served where what it has seen is not there yet
 CAPSTAN_AP_MUTANT(end_wins);         // what a key's end takes away, it also takes from later writes
 CAPSTAN_AP_MUTANT(removal_early);    // what says "removed" goes while an addition may still come

@@ -60,6 +60,7 @@ std::optional<Cell> Replica::load(ByteView key) const {
 Dot Replica::begin_write(Bucket bucket) {
   if (open_bytes_ >= kBatchBytesMax) close_batch();
   const Dot dot{actor_, next(vector_.of(actor_))};
+  if (provisional_.is_open()) note_provisional(dot);
   if (!open_) {
     open_.emplace();
     open_->origin = actor_;
@@ -100,12 +101,14 @@ Dot Replica::write(const std::string& key, std::optional<std::string> value, con
   }
   const Dot dot = begin_write(bucket);
   Cell cell;
-  cell.tag = {how.stamp ? *how.stamp : clock_.draw(wall_), dot};
+  cell.tag = {how.stamp ? *how.stamp : clock_.draw(wall()), dot};
+  clock_.observe(cell.tag.stamp);
   note_exposed(cell.tag);
   cell.deletes = !value;
   if (value) cell.value = std::move(*value);
   if (old && old->has_register()) {
-    CAPSTAN_ASSERT(cell.tag > old->tag);  // the clock has observed all that was applied
+    // The clock has observed all that was applied. Only a correction lowers a timestamp.
+    CAPSTAN_ASSERT(cell.tag > old->tag || (how.stamp && provisional_.dots().covers(old->tag.dot)));
     books_.superseded(old->tag.dot);
   } else if (const auto gone = books_.revived(key)) {
     books_.superseded(gone->dot);
@@ -137,7 +140,7 @@ Dot Replica::reset(Bucket bucket, const std::string& key, const Cell& old, bool 
   Update update;
   update.counts = true;
   update.ends = ends;
-  update.stamp = clock_.draw(wall_);
+  update.stamp = clock_.draw(wall());
   take_counter(cell, dot, update);
   end_write(bucket, key, std::move(cell), old, std::move(update));
   return dot;
@@ -152,7 +155,7 @@ void Replica::reset(const std::string& key, const Counter& part) {
   cell.counter.reset(dot, part);
   Update update;
   update.counts = true;
-  update.stamp = clock_.draw(wall_);
+  update.stamp = clock_.draw(wall());
   update.counter.take(*cell.counter.find(actor_));
   for (const CounterSlot& slot : part.slots()) {
     update.counter.take(*cell.counter.find(slot.actor));
@@ -175,7 +178,7 @@ Dot Replica::add(const std::string& key, std::int64_t by) {
   cell.counter.add(dot, by);
   Update update;
   update.counts = true;
-  update.stamp = clock_.draw(wall_);
+  update.stamp = clock_.draw(wall());
   update.counter.take(*cell.counter.find(actor_));
   end_write(bucket, key, std::move(cell), old, std::move(update));
   return dot;
@@ -196,7 +199,7 @@ Dot Replica::assign(const std::string& key, std::optional<std::string> value, bo
   update.deletes = !value;
   update.ends = ends;
   if (value) update.value = *value;
-  update.stamp = clock_.draw(wall_);
+  update.stamp = clock_.draw(wall());
   cell.siblings.assign(dot, std::move(value));
   end_write(bucket, key, std::move(cell), old, std::move(update));
   return dot;
@@ -361,7 +364,9 @@ bool Replica::replaces(Source source, const std::string& key, const Cell& incomi
   clock_.observe(incoming.tag.stamp);
   const bool had = old && old->has_register();
   if (had && old->tag.dot == incoming.tag.dot) return false;
-  if (had && incoming.tag < old->tag) {
+  // Only the origin's disk, or a copy of it, can hold a write whose timestamp was later lowered.
+  if (had && incoming.tag < old->tag &&
+      (old->tag.dot.actor.node != options_.node || !saw(old->tag.dot))) {
     books_.lost(key, incoming, *old);
     return false;
   }
@@ -552,47 +557,6 @@ std::uint64_t Replica::ahead_hash() const {
   std::string bytes;
   put_ahead(bytes, AheadVectors(ahead_.begin(), ahead_.end()));
   return xxh3(bytes) | 1;
-}
-
-Replica::Snapshot Replica::snapshot() const {
-  return {vector_, digest_.sum(), ahead_hash(), forgotten_,
-          wall_,   group_hash_,   keeps_back_,  past_lives_.name()};
-}
-
-Ready Replica::take_ready(bool pushes) {
-  close_batch();
-  if (pushes) push();
-  if (!ready_.records.empty()) {
-    ready_.number = ++ready_number_;
-    pending_.emplace_back(ready_number_, snapshot());
-  }
-  ready_.told = key_events_.take();
-  return std::exchange(ready_, Ready{});
-}
-
-void Replica::persisted(std::uint64_t number) {
-  while (!pending_.empty() && pending_.front().first <= number) {
-    const Stamp forgotten = std::max(durable_.forgotten, pending_.front().second.forgotten);
-    durable_ = std::move(pending_.front().second);
-    durable_.forgotten = forgotten;
-    pending_.pop_front();
-  }
-}
-
-void Replica::mark_clean_stop() {
-  close_batch();
-  log_record(RecordType::kMark, mark_clean({actor_, vector_.of(actor_)}, options_.incarnation),
-             nullptr);
-}
-
-bool Replica::handed_over() const {
-  VersionVector own;
-  for (const auto& [actor, sequence] : vector_.entries()) {
-    if (actor.node == actor_.node) own.raise(actor, sequence);
-  }
-  return std::ranges::all_of(peers_, [&](const auto& entry) {
-    return !entry.second.direct || entry.second.said.vector.covers(own);
-  });
 }
 
 }  // namespace capstan::ap

@@ -34,7 +34,8 @@
 // checkpoint and comes back from it and from the log. The code stands in replica.cc (writes, gate,
 // apply), replica_push.cc, replica_sync.cc, replica_compare.cc, replica_stable.cc,
 // replica_exposed.cc, replica_past_lives.cc, replica_outlived.cc, replica_group.cc,
-// replica_books.cc, replica_refill.cc and replica_recover.cc.
+// replica_books.cc, replica_refill.cc, replica_provisional.cc, replica_durable.cc and
+// replica_recover.cc.
 //
 // The rules were found with a model that breaks them one by one; ap/mutants.h keeps the breakages.
 #pragma once
@@ -55,7 +56,9 @@
 #include "ap/changes.h"
 #include "ap/message.h"
 #include "ap/past_lives.h"
+#include "ap/provisional_writes.h"
 #include "ap/refill.h"
+#include "ap/replica_io.h"
 #include "core/disk.h"
 #include "core/engine.h"
 #include "core/expiry.h"
@@ -66,46 +69,7 @@
 
 namespace capstan::ap {
 
-struct Event {
-  bool alarm = false;  // an invariant or an assumption does not hold; otherwise just news
-  std::string name;    // stable, for the trace
-  std::string text;
-  std::string key = {};  // that it is about
-};
-
-struct Ready {
-  std::uint64_t number = 0;  // for persisted(); 0: there are no records
-  std::vector<Record> records;
-  std::vector<std::pair<MemberId, Body>> send_now;
-  // Once these records and all before are durable. What tells others of our state beyond our own
-  // writes (slices) must not be forgotten by us after they have built on it; and who asks for more
-  // of a sync has what came on disk, so the disk sets the pace.
-  std::vector<std::pair<MemberId, Body>> send_after_durable;
-  std::vector<Event> events;
-  Changes changes;              // that these records bring
-  std::vector<KeyEvent> told;   // of them, if somebody listens
-  std::size_t heard_bytes = 0;  // of what peers have pushed, among the records
-};
-
-struct ReplicaOptions {
-  MemberId member;
-  NodeId node;
-  Incarnation incarnation = 1;  // of this start, never used before
-  std::vector<MemberId> peers;  // all other members
-  std::size_t slice_bytes = kSyncSliceBytes;
-  // A sync asks for no more while the table holds more than this for the next checkpoint.
-  std::size_t table_bytes_max = kCheckpointTableBytes + kCheckpointTableBytes / 4;
-  std::size_t list_keys_max = kSyncListKeys;         // of a full join's list read in one turn
-  std::size_t push_all_max = kDirectPushMembersMax;  // members; of more, some pass deltas on
-  std::uint64_t seed = 0;
-};
-
-// Counted where messages are packed, without frame headers.
-struct SyncBytes {
-  std::uint64_t in = 0, out = 0;  // whole messages of level 1
-  std::uint64_t ident = 0;        // sent to find out what is missing: requests and vectors
-  std::uint64_t payload = 0;      // keys and values sent
-};
+struct LogRecord;
 
 class Replica {
  public:
@@ -114,7 +78,8 @@ class Replica {
   // Once, before anything else: reads the base through the table and replays the log.
   void recover(const Recovered& recovered);
 
-  void begin_turn(Micros wall) { wall_ = wall; }
+  void begin_turn(Micros wall) { time_ = {wall, wall, wall}; }
+  void begin_turn(const ClockReading& time) { time_ = time; }
   // 10 ms have passed.
   void tick();
 
@@ -133,6 +98,8 @@ class Replica {
   // The key has come to its end: deletes what is here, and nothing that was written anywhere
   // without having been seen here, however early. It must be live.
   Dot end(const std::string& key);
+  // As end(), but keeps this node's writes from `since` on.
+  void end_before(const std::string& key, const Dot& since);
   // Between requests, or where a long one may be parted: ends a batch that has grown large.
   void cut_if_large();
 
@@ -222,7 +189,19 @@ class Replica {
   // Met, and nothing more comes of it if it takes no writes.
   bool took_over(MemberId peer) const;
 
-  Micros wall() const { return wall_; }
+  // See ap/provisional_writes.h. Between open and close, pass in no heartbeat, delta or chunk.
+  void open_provisional() { provisional_.open(clock_.last()); }
+  const ProvisionalWrites& provisional() const { return provisional_; }
+  // Whether the current time shows that some were made with a wrong clock.
+  bool needs_correction(Micros tolerance) const;
+  // Directly before closing. `conclusive`: a majority or the only peer has verified the time.
+  void correct_provisional(Beat peer, Micros tolerance, bool conclusive);
+  void close_provisional();
+  // The HLC without the provisional writes.
+  Stamp trusted_stamp() const { return provisional_.any() ? provisional_.floor() : clock_.last(); }
+
+  const ClockReading& time() const { return time_; }
+  Micros wall() const { return time_.now; }
   // Every write that any member accepted before this time, by its own clock, is here.
   Micros complete_until() const;
   bool everywhere(const Dot& dot) const { return stable().covers(dot); }
@@ -474,6 +453,12 @@ class Replica {
   void heed(Peer& peer, const Beat& beat);
   void write_anew(const Beat& beat);
 
+  // replica_provisional.cc
+  void note_provisional(const Dot& dot);
+  void replay_provisional(const LogRecord& record);
+  void rewrite(const std::string& key, const Cell& cell, std::optional<Stamp> stamp);
+  void correct_deadline(const std::string& row, Micros tolerance);
+
   // replica_past_lives.cc
   bool is_over(const Actor& actor) const;
   void list_past_lives();
@@ -514,7 +499,7 @@ class Replica {
   ReplicaOptions options_;
   Table& table_;
   Rng rng_;
-  Micros wall_ = 0;
+  ClockReading time_;
   std::uint64_t ticks_ = 0;
 
   // What it knows. sequence_ is the last dot of actor_ and equals vector_.of(actor_).
@@ -522,6 +507,7 @@ class Replica {
   VersionVector vector_;
   std::map<Bucket, VersionVector> ahead_;
   Hlc clock_;
+  ProvisionalWrites provisional_;
   ChangeIndex index_;
   VersionVector trimmed_;  // what left the index; grows
   PastLives past_lives_;
@@ -592,6 +578,7 @@ class Replica {
   std::deque<std::pair<std::uint64_t, Snapshot>> pending_;
   Snapshot durable_;
   std::vector<std::pair<SyncSlice, SliceContext>> replayed_parts_;  // of a bucket, not yet whole
+  Actor replayed_provisional_;  // its writes are provisional at this point of the WAL
 };
 
 }  // namespace capstan::ap

@@ -60,6 +60,8 @@ class ReplicaData final : public DataStore {
   }
   bool expires() const override { return replica_.moments().any(); }
   std::int64_t now() const override { return replica_.wall() / kMillisecond; }
+  std::int64_t earliest_now() const override { return replica_.time().earliest / kMillisecond; }
+  std::int64_t latest_now() const override { return replica_.time().latest / kMillisecond; }
   std::optional<std::int64_t> moment(const std::string& key) const override {
     const std::optional<Moment> given = given_moment(key);
     return given ? std::optional(given->ms) : std::nullopt;

@@ -31,7 +31,9 @@ void Replica::note_exposed(const LwwTag& tag) {
   exposed_.raise(tag.dot.actor, tag.dot.sequence);
 }
 
-bool Replica::held_back(const Peer& peer) const { return !exposed_.empty() && !peer.compared; }
+bool Replica::held_back(const Peer& peer) const {
+  return provisional_.any() || (!exposed_.empty() && !peer.compared);
+}
 
 void Replica::heed(Peer& peer, const Beat& beat) {
   peer.heard = true;
@@ -69,10 +71,7 @@ void Replica::write_anew(const Beat& beat) {
   close_batch();
   recent_.clear();
   recent_bytes_ = 0;
-  for (const std::string& key : keys) {
-    const Cell cell = *load(key);
-    write(key, cell.deletes ? std::nullopt : std::optional(cell.value), {false});
-  }
+  for (const std::string& key : keys) rewrite(key, *load(key), std::nullopt);
   event(
       false, "clock_behind",
       "this node restarted with missing data and its clock behind: " + std::to_string(keys.size()) +

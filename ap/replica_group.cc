@@ -120,10 +120,10 @@ Beat Replica::beat(MemberId to) const {
   out.vector = durable_.vector;
   out.ahead_hash = durable_.ahead_hash;
   out.digest = durable_.digest;
-  out.clock = clock_.last();
+  out.clock = trusted_stamp();
   const bool all_durable = pending_.empty() && !open_ && ready_.records.empty();
   const std::uint64_t persisted = pending_.empty() ? ready_number_ : pending_.front().first - 1;
-  out.time = all_durable ? wall_ : durable_.time;
+  out.time = all_durable ? wall() : durable_.time;
   out.keeps_back = all_durable ? keeps_back_ : durable_.keeps_back;
   out.forgotten = durable_.forgotten;
   // Who reads this takes it that nothing of its past lives is to come any more.
@@ -150,7 +150,7 @@ Incarnation Replica::last_incarnation(const VersionVector& vector) const {
 // started from an old copy must move above it. Its writes so far keep their dots, and peers pull
 // them. A peer can know unissued dots of the current actor only if memory was rolled back too.
 void Replica::check_usurped(const VersionVector& seen, const Actor& known_as) {
-  if (mutants::reuse_actor) return;
+  if (mutants::reuse_actor || provisional_.is_open()) return;
   const Incarnation highest = std::max({actor_.incarnation, last_incarnation(seen),
                                         known_as.node == actor_.node ? known_as.incarnation : 0});
   if (highest == actor_.incarnation && seen.of(actor_) <= vector_.of(actor_)) return;

@@ -32,6 +32,7 @@ void Replica::save() {
   table_.put(Space::kMeta, kStateName, encode_state(state));
   if (!group_.empty()) table_.put(Space::kMeta, kGroupName, group_);
   past_lives_.save(table_);
+  provisional_.save(table_, vector_);
   books_.save();
 }
 
@@ -62,6 +63,8 @@ void Replica::recover(const Recovered& recovered) {
   if (const auto stored = table_.get(Space::kMeta, kGroupName)) group_ = *stored;
   const std::uint64_t from = recover_refill();
   past_lives_.load(table_);
+  provisional_.load(table_, vector_);
+  if (last_incarnation(provisional_.dots()) == 0) provisional_.close();  // another node's backup
   books_.load();
   moments_.load();
   replaying_ = true;
@@ -71,6 +74,7 @@ void Replica::recover(const Recovered& recovered) {
     replay(record, !recovered.impaired.empty() && record.position >= recovered.impaired_position);
   }
   replaying_ = false;
+  if (!recovered.impaired.empty()) provisional_.close();  // the first contact may be in the gap
   sound_ = {};  // whatever the life before had heard, this one has heard nobody yet
   replayed_parts_.clear();
   choose_actor();
@@ -102,6 +106,7 @@ void Replica::replay(const RecoveredRecord& record, bool behind_gap) {
   const Result<LogRecord> read = read_record(record);
   CAPSTAN_ASSERT(read);  // the log has checked its checksums
   if (read->kind != RecordKind::kSlice || behind_gap) replayed_parts_.clear();
+  replay_provisional(*read);
   switch (read->kind) {
     case RecordKind::kLocal:
     case RecordKind::kBroughtBack:
@@ -115,6 +120,12 @@ void Replica::replay(const RecoveredRecord& record, bool behind_gap) {
         note_exposed({delta->updates.front().stamp, {delta->origin, delta->last}});
       }
       if (read->kind == RecordKind::kBroughtBack) is_back(read->row);
+      if (read->kind == RecordKind::kLocal &&
+          (delta->origin == replayed_provisional_ || provisional_.dots().of(delta->origin))) {
+        provisional_.add({delta->origin, delta->last}, clock_.last());
+      } else {
+        provisional_.close();
+      }
       apply(*delta);
       break;
     }

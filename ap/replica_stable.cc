@@ -58,7 +58,7 @@ VersionVector Replica::stable() const {
 }
 
 Micros Replica::complete_until() const {
-  Micros time = wall_;
+  Micros time = wall();
   for (const auto& [id, peer] : peers_) time = std::min(time, peer.settled.time);
   return time;
 }

@@ -3,6 +3,7 @@
 #include <functional>
 #include <utility>
 
+#include "ap/deferred_expiry.h"
 #include "ap/leases.h"
 #include "ap/mutants.h"
 #include "core/data_command.h"
@@ -320,8 +321,7 @@ TxnResult Requests::txn(const TxnRequest& request, Executed& done) {
     } else if (const auto* nested = std::get_if<TxnRequest>(&op.op)) {
       response.result = txn(*nested, done);
     } else if (const auto* data = std::get_if<DataRequest>(&op.op)) {
-      ReplicaData store(replica_, table_, done);
-      response.result = run_data(store, *data);
+      response.result = run_deferring_expiry(replica_, table_, *data, done);
     }
     response.revision = replica_.revision();
     out.responses.push_back(std::move(response));

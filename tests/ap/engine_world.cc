@@ -5,6 +5,7 @@
 #include "ap/packed.h"
 #include "ap/refill.h"
 #include "core/check.h"
+#include "core/clock_offsets.h"
 #include "core/incarnation.h"
 #include "core/trace.h"
 #include "tests/support/copied_base.h"
@@ -85,6 +86,8 @@ struct EngineWorld::Node final : Sender {
   std::size_t index = 0;
   std::deque<Frame> arriving;  // in the order in which they were sent
   NodeId id;
+  Micros clock_error = 0;
+  ClockOffsets clocks;
   Incarnation incarnation = 0;
   std::vector<RecoveredRecord> log;
   std::uint64_t next_position = 1;
@@ -138,6 +141,8 @@ void EngineWorld::start(std::size_t i) {
   }
   config.checkpoint_interval = kSecond;
   config.seed = i;
+  node.clocks = ClockOffsets();
+  config.clocks = &node.clocks;
   Recovered recovered;
   recovered.records = node.log;
   recovered.fresh = node.log.empty();
@@ -228,15 +233,25 @@ void EngineWorld::exhaust_wal(std::size_t node, bool exhausted) {
   nodes_[node]->disk->exhausted = exhausted;
 }
 
+void EngineWorld::set_clock_error(std::size_t node, Micros error) {
+  nodes_[node]->clock_error = error;
+}
+
+Now EngineWorld::now(const Node& node) const {
+  return {static_cast<Micros>(ticks_) * kTick, true_time() + node.clock_error};
+}
+
 void EngineWorld::turn(std::size_t i, bool tick) {
   Node& node = *nodes_[i];
   if (!node.engine) return;
-  const Micros now = static_cast<Micros>(ticks_) * kTick;
-  node.engine->begin_turn({now, 1'000'000 * kSecond + now});
+  node.engine->begin_turn(now(node));
   while (!node.arriving.empty() && node.arriving.front().due <= ticks_) {
     const Frame frame = std::move(node.arriving.front());
     node.arriving.pop_front();
     if (!passes(frame.from, i)) continue;
+    const Micros offset = nodes_[frame.from]->clock_error - node.clock_error;
+    const auto known = node.clocks.estimate(id(frame.from), now(node));
+    if (!known || known->offset != offset) node.clocks.record(id(frame.from), offset, now(node));
     Result<Body> body = unpack(static_cast<Kind>(frame.kind), shared_bytes(frame.bytes));
     CAPSTAN_ASSERT(body);
     node.engine->receive(id(frame.from), Message{frame.epoch, std::move(*body)});
@@ -288,15 +303,14 @@ std::shared_ptr<std::optional<Reply>> EngineWorld::submit(std::size_t i, Request
                                                           std::string request_id) {
   Node& node = *nodes_[i];
   auto reply = std::make_shared<std::optional<Reply>>();
-  const Micros now = static_cast<Micros>(ticks_) * kTick;
-  node.engine->begin_turn({now, 1'000'000 * kSecond + now});
+  node.engine->begin_turn(now(node));
   Request request;
   request.body = std::move(body);
   request.request_id = std::move(request_id);
   node.engine->submit(std::move(request), [reply](Reply r) { *reply = std::move(r); });
   node.engine->end_turn();
   if (!node.disk->held) {
-    node.engine->begin_turn({now, 1'000'000 * kSecond + now});
+    node.engine->begin_turn(now(node));
     node.disk->complete();
     node.engine->end_turn();
   }

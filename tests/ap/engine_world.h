@@ -50,6 +50,8 @@ class EngineWorld {
   void hold_checkpoints(std::size_t node, bool held);
   void full_disk(std::size_t node, bool full);
   void exhaust_wal(std::size_t node, bool exhausted);  // withdraws Disk::replication_allowed()
+  void set_clock_error(std::size_t node, Micros error);  // of its wall clock
+  Micros true_time() const { return 1'000'000 * kSecond + static_cast<Micros>(ticks_) * kTick; }
   void crash(std::size_t node);  // what was not durable is lost; stays down
   // The same, and no link says so.
   void vanish(std::size_t node);
@@ -80,6 +82,7 @@ class EngineWorld {
  private:
   struct Node;
   void turn(std::size_t node, bool tick);
+  Now now(const Node& node) const;
   bool passes(std::size_t a, std::size_t b) const;
 
   Durability durability_;
