@@ -131,7 +131,7 @@ Reply Engine::State::too_many_wait() const {
 
 std::string Engine::State::who_has(const VersionVector& after) const {
   for (const Member& member : present) {
-    if (membership.reachable(member.id) && replica.held_by(member.id).covers(after)) {
+    if (membership.reachable(member.id) && covers_token(replica.held_by(member.id), after)) {
       return "Use " + member.name + ", which has caught up.";
     }
   }
@@ -144,8 +144,8 @@ void Engine::State::answer_session(const SessionRequest& request, Answer answer)
   if (sessions.waiting() >= kPendingRequestsMax) return answer(too_many_wait());
   auto say = [this, wish = *wish, answer = std::move(answer)](bool) mutable {
     Reply reply;
-    reply.body = sessions.state(wish);
-    if (!replica.vector().covers(wish.after)) reply.detail = who_has(wish.after);
+    reply.body = sessions.state(wish, config.cluster_version());
+    if (!covers_token(replica.vector(), wish.after)) reply.detail = who_has(wish.after);
     finish_reply(reply);
     answer(std::move(reply));
   };

@@ -11,7 +11,7 @@
 namespace capstan::ap {
 namespace {
 
-constexpr std::size_t kActorsMax = 65'536;  // each start that was not clean adds one
+constexpr std::size_t kActorsMax = 65'536;  // each start that writes adds one
 constexpr std::uint8_t kNamingFormat = 3;   // of a delta that names past lives
 
 std::uint64_t zigzag(std::int64_t v) {

@@ -12,6 +12,7 @@ namespace {
 
 constexpr Epoch kOwnGroup{1};  // where there never were keyspaces a token is its vector alone
 constexpr char kOfKeyspaces = 'k';
+constexpr std::uint64_t kSummaryFlag = std::uint64_t{1} << 55;  // in a sequence number
 
 }  // namespace
 
@@ -56,25 +57,59 @@ Reply no_token() {
                  "Not applied.");
 }
 
+VersionVector summarize_retired(const VersionVector& seen, const VersionVector& stable) {
+  VersionVector out;
+  const auto& entries = seen.entries();
+  for (auto first = entries.begin(); first != entries.end();) {
+    const auto end = std::find_if(first, entries.end(), [&](const VersionVector::Entry& entry) {
+      return entry.first.node != first->first.node;
+    });
+    auto rest = first;
+    std::uint64_t writes = 0;
+    for (; rest + 1 != end && stable.covers(Dot{rest->first, rest->second}); ++rest) {
+      writes += rest->second.value;
+    }
+    if (rest - first >= 2) {
+      out.raise((rest - 1)->first, {kSummaryFlag | writes});
+      first = rest;
+    }
+    for (; first != end; ++first) out.raise(first->first, first->second);
+  }
+  return out;
+}
+
+bool covers_token(const VersionVector& have, const VersionVector& token) {
+  return std::ranges::all_of(token.entries(), [&](const VersionVector::Entry& wanted) {
+    if (wanted.second.value < kSummaryFlag) return have.covers(Dot{wanted.first, wanted.second});
+    std::uint64_t writes = 0;
+    for (const auto& [actor, sequence] : have.entries()) {
+      if (actor.node == wanted.first.node && actor <= wanted.first) writes += sequence.value;
+    }
+    return have.of(wanted.first) && writes >= wanted.second.value - kSummaryFlag;
+  });
+}
+
 std::optional<Sessions::Wish> Sessions::wish(const SessionRequest& request) const {
   std::optional<Token> after = read_token(request.after);
   if (!after) return std::nullopt;
-  const Actor actor = replica_.actor();
-  return Wish{std::move(after->seen[epoch_]),
-              {actor, replica_.vector().of(actor)},
-              request.replicas,
-              request.age};
+  Dot written{replica_.actor(), {}};  // the newest write can be from an earlier start
+  for (const auto& [actor, sequence] : replica_.vector().entries()) {
+    if (actor.node == written.actor.node) written = {actor, sequence};
+  }
+  return Wish{std::move(after->seen[epoch_]), written, request.replicas, request.age};
 }
 
 bool Sessions::holds(const Wish& wish) const {
-  return (mutants::any_node || replica_.vector().covers(wish.after)) &&
+  return (mutants::any_node || covers_token(replica_.vector(), wish.after)) &&
          (wish.replicas <= 0 || replica_.holders(wish.written) >= wish.replicas) &&
          (wish.age < 0 || replica_.wall() - replica_.complete_until() <= wish.age);
 }
 
-SessionResult Sessions::state(const Wish& wish) const {
+SessionResult Sessions::state(const Wish& wish, ClusterVersion version) const {
+  VersionVector seen = replica_.shown();
+  if (version >= ClusterVersion::k2) seen = summarize_retired(seen, replica_.trimmed());
   return {.holds = holds(wish),
-          .token = token_text({epoch_, {{epoch_, replica_.shown()}}}),
+          .token = token_text({epoch_, {{epoch_, std::move(seen)}}}),
           .replicas = replica_.holders(wish.written),
           .age = std::max<Micros>(replica_.wall() - replica_.complete_until(), 0)};
 }

@@ -35,6 +35,13 @@ std::string token_text(const Token& token);
 std::optional<Token> read_token(const std::string& text);
 Reply no_token();
 
+// Shortens a token's vector. For each node, one entry replaces the oldest actors whose writes all
+// members have (`stable`), and counts those writes. A replica that has since lost some of them
+// counts fewer, unless it holds as many other writes of these actors that no member had.
+VersionVector summarize_retired(const VersionVector& seen, const VersionVector& stable);
+// Like have.covers(), for a vector that can contain such entries.
+bool covers_token(const VersionVector& have, const VersionVector& token);
+
 class Sessions {
  public:
   struct Wish {
@@ -50,7 +57,7 @@ class Sessions {
   // nullopt: the token is none.
   std::optional<Wish> wish(const SessionRequest& request) const;
   bool holds(const Wish& wish) const;
-  SessionResult state(const Wish& wish) const;
+  SessionResult state(const Wish& wish, ClusterVersion version) const;
 
   // `then(holds)` is called in advance(), once.
   void wait(Wish wish, Micros until, std::move_only_function<void(bool)> then);

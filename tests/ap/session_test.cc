@@ -86,4 +86,36 @@ TEST_CASE("ap session: a token is read as it was given, and nothing else is one"
   CHECK(world.get(0, SessionRequest{.after = "nonsense"}).reason == Reason::kInvalid);
 }
 
+TEST_CASE("ap session: tokens do not grow with restarts, and an old copy does not cover them") {
+  EngineWorld world(2);
+  EngineWorld::Backup copy;
+  std::string early;
+  for (int start = 0; start < 40; ++start) {
+    world.crash(0);
+    world.start(0);
+    world.put(0, "k", "v");
+    world.run(kSecondTicks);
+    if (start == 3) early = ask(world, 0, {}).token;
+    if (start == 20) copy = world.back_up(1);
+  }
+  const std::string token = ask(world, 0, {}).token;
+  CHECK(token.size() == early.size());
+  CHECK(ask(world, 1, {.after = token}).holds);
+  world.crash(1);
+  world.restore(1, copy);
+  world.start(1);
+  CHECK(ask(world, 1, {.after = early}).holds);
+  CHECK(!ask(world, 1, {.after = token}).holds);
+}
+
+TEST_CASE("ap session: a summary requires every write of the retired actors") {
+  const Actor a{{1}, 1}, b{{1}, 5}, c{{1}, 9};
+  const VersionVector seen{{a, {4}}, {b, {2}}, {c, {1}}};
+  const VersionVector summary = summarize_retired(seen, seen);
+  CHECK(summary.entries().size() == 2);
+  CHECK(covers_token(seen, summary));
+  CHECK(!covers_token({{a, {3}}, {b, {2}}, {c, {7}}}, summary));
+  CHECK(summarize_retired(seen, {{a, {4}}, {b, {1}}}) == seen);
+}
+
 }  // namespace capstan::ap::test
