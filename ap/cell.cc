@@ -3,7 +3,7 @@
 #include "ap/packed.h"
 #include "core/check.h"
 #include "core/coding.h"
-#include "core/data_command.h"
+#include "core/data_elements.h"
 #include "core/hash.h"
 
 namespace capstan::ap {
@@ -36,12 +36,30 @@ LwwTag read_tag(Reader& in) {
 
 }  // namespace
 
+std::string exact_sum_text(const std::string& text, WideSum by) {
+  const std::optional<std::int64_t> base = data::integer(text);
+  if (!base) {
+    const std::optional<double> score = score_of(text);
+    return score ? score_text(*score + static_cast<double>(by)) : text;
+  }
+  const WideSum sum = by + *base;
+  if (const auto narrow = static_cast<std::int64_t>(sum); narrow == sum) {
+    return std::to_string(narrow);
+  }
+  std::string digits;
+  for (WideSum rest = sum < 0 ? -sum : sum; rest != 0; rest /= 10) {
+    digits.push_back(static_cast<char>('0' + rest % 10));
+  }
+  if (sum < 0) digits.push_back('-');
+  return {digits.rbegin(), digits.rend()};
+}
+
 std::string text_of(const Cell& cell) {
   if (cell.siblings.live())
     return *std::ranges::max(cell.siblings.all(), {}, &Sibling::value).value;
   if (!cell.counter.live()) return cell.value;
   const bool has_base = cell.has_register() && !cell.deletes;
-  return sum_text(has_base ? cell.value : "0", cell.counter.value());
+  return exact_sum_text(has_base ? cell.value : "0", cell.counter.exact_value());
 }
 
 std::string encode_cell(const Cell& cell) {

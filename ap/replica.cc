@@ -164,10 +164,15 @@ void Replica::reset(const std::string& key, const Counter& part) {
 }
 
 Dot Replica::add(const std::string& key, std::int64_t by) {
-  const Bucket bucket = bucket_of(key);
-  const Dot dot = begin_write(bucket);
   const std::optional<Cell> old = load(key);
   Cell cell = old.value_or(Cell{});
+  if (!cell.counter.fits(actor_, by)) {  // the sum becomes the register, and the counter restarts
+    const Dot dot = write(key, exact_sum_text(text_of(cell), by));
+    move_expiry(key, content_of(old), dot);
+    return dot;
+  }
+  const Bucket bucket = bucket_of(key);
+  const Dot dot = begin_write(bucket);
   for (const CounterSlot& slot : cell.counter.slots()) {
     if (!slot.live()) {
       books_.superseded(slot.dot());

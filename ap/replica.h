@@ -457,6 +457,7 @@ class Replica {
   void note_provisional(const Dot& dot);
   void replay_provisional(const LogRecord& record);
   void rewrite(const std::string& key, const Cell& cell, std::optional<Stamp> stamp);
+  void move_expiry(const std::string& key, const Dot& from, const Dot& to);
   void correct_deadline(const std::string& row, Micros tolerance);
 
   // replica_past_lives.cc

@@ -53,9 +53,14 @@ bool Replica::needs_correction(Micros tolerance) const {
 void Replica::rewrite(const std::string& key, const Cell& cell, std::optional<Stamp> stamp) {
   const Dot dot = write(key, cell.deletes ? std::nullopt : std::optional(cell.value),
                         {.takes_counter = false, .stamp = stamp});
+  move_expiry(key, cell.tag.dot, dot);
+}
+
+// A TTL applies to one version of a register (ap/moment.h).
+void Replica::move_expiry(const std::string& key, const Dot& from, const Dot& to) {
   const std::optional<Cell> row = moments_.any() ? load(expiry_name(key)) : std::nullopt;
-  if (std::optional<Moment> expiry = row ? latest_moment(*row, cell.tag.dot) : std::nullopt) {
-    expiry->content = dot;
+  if (std::optional<Moment> expiry = row ? latest_moment(*row, from) : std::nullopt) {
+    expiry->content = to;
     assign(expiry_name(key), encode_moment(*expiry));
   }
 }

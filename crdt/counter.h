@@ -26,6 +26,8 @@
 
 namespace capstan {
 
+__extension__ using WideSum = __int128;
+
 struct CounterSlot {
   Actor actor;
   Sequence begun, last;    // the first and the newest update of this life
@@ -87,6 +89,19 @@ class Counter {
   }
 
   bool live() const { return std::ranges::any_of(slots_, &CounterSlot::live); }
+  // Concurrent additions can exceed 64 bits together. The sum is exact if each one fitted.
+  WideSum exact_value() const {
+    WideSum sum = 0;
+    for (const CounterSlot& slot : slots_) sum += WideSum{slot.total} - slot.taken;
+    return sum;
+  }
+  // Whether the actor's own total stays within 64 bits.
+  bool fits(const Actor& actor, std::int64_t by) const {
+    const CounterSlot* own = find(actor);
+    std::int64_t total = 0;
+    return own == nullptr || !own->live() || !__builtin_add_overflow(own->total, by, &total);
+  }
+  // Modulo 2^64.
   std::int64_t value() const {
     std::int64_t sum = 0;
     for (const CounterSlot& slot : slots_) sum = plus(sum, minus(slot.total, slot.taken));

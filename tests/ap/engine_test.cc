@@ -379,4 +379,28 @@ TEST_CASE("ap engine: with one link cut, writes arrive through the third node") 
   CHECK(world.read(2, "k") == "v");
 }
 
+TEST_CASE("ap engine: merged increments beyond 64 bits give the exact sum") {
+  EngineWorld world(2);
+  const std::string large = "4611686018427387909";  // 2^62 + 5
+  world.cut({{0}, {1}});
+  for (const std::size_t node : {0U, 1U}) {
+    world.run_data(node, {"incrby", "up", large});
+    world.run_data(node, {"decrby", "down", large});
+  }
+  world.heal();
+  REQUIRE(world.run_until_equal(200) >= 0);
+  CHECK(world.read(0, "up") == "9223372036854775818");
+  CHECK(world.read(1, "down") == "-9223372036854775818");
+  CHECK(!std::holds_alternative<std::int64_t>(world.run_data(0, {"incr", "up"}).value));
+
+  // Each node's own total overflows here, but the counter does not.
+  world.run_data(0, {"set", "n", "1", "px", "100000"});
+  for (int round = 0; round < 10; ++round) {
+    world.run_data(round % 2 == 0 ? 0 : 1, {round % 2 == 0 ? "incrby" : "decrby", "n", large});
+    REQUIRE(world.run_until_equal(200) >= 0);
+    CHECK(world.read(0, "n") == (round % 2 == 0 ? "4611686018427387910" : "1"));
+  }
+  CHECK(std::get<std::int64_t>(world.run_data(1, {"pttl", "n"}).value) > 0);
+}
+
 }  // namespace capstan::ap::test
