@@ -96,6 +96,8 @@ void ApOracle::witness(std::size_t operation, const Asked& asked, node::Machine&
   const ap::Engine::Fingerprint now = machine.ap_engine()->fingerprint();
   before.vector = now.vector;
   before.whole = now.ahead_hash == 0;
+  before.correctable = wrong_clocks_ && now.provisional;
+  before.stalled = machine.ap_engine()->stalled();
   Request look;
   look.body = RangeRequest{.range = {asked.op.key, ""}, .serializable = true};
   auto read = std::make_shared<std::optional<std::string>>();
@@ -180,7 +182,7 @@ void ApOracle::settle(const std::vector<std::unique_ptr<Asked>>& all,
       if (put && !shown) world_.fail("accounting", about(asked) + " survived and is not visible");
     } else if (superseded.contains(asked.op.write_id)) {
       counters_.add("writes superseded");
-      bool seen = false;
+      bool seen = before_.contains(x) && before_.at(x).correctable;
       for (std::size_t y = 0; y < all.size() && !seen; ++y) {
         seen = y != x && had_seen(y, *all[y], asked);
       }
@@ -250,8 +252,11 @@ void ApOracle::check_episodes(const std::vector<std::unique_ptr<Asked>>& all,
 }
 
 void ApOracle::check_promise(const std::vector<std::unique_ptr<Asked>>& all) {
-  for (const auto& asked : all) {
+  for (std::size_t x = 0; x < all.size(); ++x) {
+    const auto& asked = all[x];
+    const bool stalled = before_.contains(x) && before_.at(x).stalled;
     const bool excused =
+        (asked->op.reason == Reason::kOverloaded && stalled) ||
         asked->op.reason == Reason::kUnreachable || asked->op.reason == Reason::kRecovering ||
         asked->op.reason == Reason::kRemoved || asked->op.reason == Reason::kShuttingDown ||
         asked->op.reason == Reason::kNoSpace || asked->op.reason == Reason::kTimeout;

@@ -31,8 +31,12 @@ namespace capstan::sim {
 
 class ApOracle {
  public:
-  ApOracle(World& world, Counters& counters, Nodes& nodes)
-      : world_(world), counters_(counters), nodes_(nodes), last_(nodes.size()) {
+  ApOracle(World& world, Counters& counters, Nodes& nodes, bool wrong_clocks)
+      : world_(world),
+        counters_(counters),
+        nodes_(nodes),
+        wrong_clocks_(wrong_clocks),
+        last_(nodes.size()) {
     for (const auto& node : nodes) members_.push_back(node->number());
   }
 
@@ -66,6 +70,8 @@ class ApOracle {
   struct Before {
     VersionVector vector;
     bool whole = true;
+    bool correctable = false;  // the node may replace the write to correct its timestamp
+    bool stalled = false;      // the node's disk
     std::optional<std::string> value;
   };
   // Ids name members; a node that has not heard a disk's member yet writes the disk's number.
@@ -75,6 +81,7 @@ class ApOracle {
   World& world_;
   Counters& counters_;
   Nodes& nodes_;
+  bool wrong_clocks_;
   std::vector<std::optional<ap::Engine::Fingerprint>> last_;
   std::vector<int> members_;
   std::unordered_map<std::uint64_t, Hash128> digests_;  // by hash of vector and ahead

@@ -5,6 +5,7 @@
 
 #include "tests/sim/ap_oracle.h"
 #include "tests/sim/ap_sessions.h"
+#include "tests/sim/ap_single_fault.h"
 #include "tests/sim/ap_users.h"
 #include "tests/sim/ap_watchers.h"
 #include "tests/sim/cluster.h"
@@ -41,7 +42,7 @@ class ApRun {
  public:
   ApRun(std::uint64_t seed, Options options, Counters& counters)
       : cluster_(seed, options, counters, hooks()),
-        oracle_(cluster_.world, counters, cluster_.nodes),
+        oracle_(cluster_.world, counters, cluster_.nodes, options.clock),
         watchers_(cluster_),
         sessions_(cluster_),
         users_(cluster_),
@@ -79,6 +80,7 @@ class ApRun {
     check_users();
     check_returned();
     check_ended();
+    check_single_fault();
   }
 
  private:
@@ -320,6 +322,18 @@ class ApRun {
       return world().fail("ends", "a key that ended by itself is still kept");
     }
     cluster_.counters.add("all that ended is gone");
+  }
+
+  void check_single_fault() {
+    const auto upgraded = [this](int node) {
+      return cluster_.node(node).machine()->config().engine.cluster_version() >= ClusterVersion::k2;
+    };
+    if (world().failed() || members_.size() < 2 || cluster_.options.keyspaces) return;
+    if (world().seed() % 16 == 3) return check_hung_disk(cluster_, members_);
+    if (world().seed() % 4 == 2 && !cluster_.options.clock &&
+        std::ranges::all_of(members_, upgraded)) {
+      check_wrong_clock(cluster_, members_);
+    }
   }
 
   Cluster cluster_;
