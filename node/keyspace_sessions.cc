@@ -14,7 +14,7 @@ namespace {
 // Of a keyspace that has returned to the log.
 bool is_in_cut(const SwitchProof& proof, const VersionVector& seen) {
   Reader in(proof.copies.front().vector);
-  return ap::read_vector(in).covers(seen);
+  return ap::covers_token(ap::read_vector(in), seen);
 }
 
 }  // namespace
