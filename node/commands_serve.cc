@@ -9,6 +9,7 @@
 #include <memory>
 
 #include "net/uv_loop.h"
+#include "node/bootstrap.h"
 #include "node/commands.h"
 #include "node/exit_codes.h"
 #include "node/join.h"
@@ -70,7 +71,7 @@ int serve_command(Args args) {
   if (!at_terminal) std::signal(SIGHUP, SIG_IGN);
   auto parsed = parse_command("serve", args);
   if (!parsed) return complain(parsed.error().sentence, kExitUsage);
-  auto config = serve_config(*parsed);
+  auto config = restart_config(*parsed);
   if (!config) return complain(config.error().sentence, kExitUsage);
   set_trace_level(config->log_level);
   set_trace_format(config->log_format);
@@ -90,10 +91,7 @@ int serve_command(Args args) {
   }
 
   net::Loop loop;
-  if (config->joins) {
-    if (auto joined = join_cluster(loop, *config); !joined)
-      return complain(joined.error(), kExitNo);
-  }
+  if (auto joined = join_cluster(loop, *config); !joined) return complain(joined.error(), kExitNo);
   Result<std::unique_ptr<Node>> node = Node::start(loop, std::move(*config));
   if (!node) return complain(node.error().context, exit_of(node.error()));
 

@@ -138,8 +138,9 @@ net::Health HealthMonitor::assess(const Machine& machine,
   check("disk", found.dead);
   check("progress", found.stalled);
   check(machine.mode() == Mode::kCp ? "quorum" : "open",
-        machine.ready()
-            ? ""
+        machine.ready() ? ""
+        : machine.rejection()
+            ? machine.rejection()->detail
             : machine.config().engine.name + " cannot commit a write now; see /api/v1/status");
   check("space", found.full);
   if (!found.corrupted.empty()) check("sound", found.corrupted);

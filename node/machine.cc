@@ -114,17 +114,28 @@ NodeId Machine::log_disk() const {
   return keyspace_log_ ? NodeId{} : config_.engine.node;
 }
 
+MemberEngines Machine::member_engines() const {
+  return {[this] { return log(); }, [this] { return ap_engine(); },
+          [this](Epoch epoch) { return ap_engine(epoch); }};
+}
+
 Machine::~Machine() = default;
 
 void Machine::begin_turn(Now now) {
   now_ = now;
   sessions_->begin_turn(now);
+  removals_.begin_turn(now);
   groups_.begin_turn(now);
   backups_.begin_turn(now);
   if (keyspace_log_) keyspace_log_->begin_turn(now);
   if (keyspaces_) keyspaces_->begin_turn(now);
 }
 void Machine::tick() {
+  if (!stopping_) {
+    handover_.tick();
+    removals_.tick();
+    address_update_.tick();
+  }
   negotiate_version();
   groups_.tick();
   backups_.tick(knows_keyspaces());
@@ -135,6 +146,7 @@ void Machine::end_turn() {
   sessions_->end_turn();
   groups_.end_turn(Mode::kCp);
   if (keyspace_log_) keyspace_log_->end_turn();
+  if (keyspaces_) handover_.follow_membership();
   if (keyspaces_) keyspaces_->end_turn();
   groups_.end_turn(Mode::kAp);
   if (!keyspaces_) return;
@@ -162,7 +174,7 @@ void Machine::negotiate_version() {
   if (config_.on_activation) config_.on_activation(config_.versions.active);
 }
 
-bool Machine::ready() const { return !stopping_ && default_engine().ready(); }
+bool Machine::ready() const { return !stopping_ && !rejection_ && default_engine().ready(); }
 
 const KeyspaceRules& Machine::rules() const {
   const cp::Engine* agreed = log();
@@ -298,6 +310,9 @@ void Machine::submit(Request&& request, Answer answer, bool waited) {
   const auto refuse = [&](Reason reason, std::string detail) {
     answer(stamped(refused(reason, std::move(detail)), rule));
   };
+  if (rejection_ && is_write(request.body)) {
+    return refuse(rejection_->reason, "refused: " + rejection_->detail + " Not applied.");
+  }
   const bool about_node = std::holds_alternative<StatusRequest>(request.body) ||
                           std::holds_alternative<MembersRequest>(request.body);
   if (keyspace_log_ && !stopping_ && !about_node && keyspace_log_->holds(request.body)) {
@@ -363,6 +378,9 @@ void Machine::route(const KeyspaceRule& rule, Request&& request, Answer answer) 
     auto why = keyspace_log_ ? keyspace_log_->refusal(*change) : std::nullopt;
     if (!why && keyspaces_) why = keyspaces_->refusal(*change);
     if (why) return answer(refused(why->reason, std::move(why->detail)));
+    if (change->action == MemberChangeRequest::Action::kRemove) {
+      return removals_.submit(std::move(request), std::move(answer));
+    }
   }
   const bool about_keyspaces = std::holds_alternative<KeyspaceRequest>(request.body);
   if (about_keyspaces && log() == nullptr) {
@@ -383,6 +401,8 @@ void Machine::route(const KeyspaceRule& rule, Request&& request, Answer answer) 
     log()->submit(std::move(request), std::move(answer));
   } else if (is_own(rule)) {
     default_engine().submit(std::move(request), std::move(answer));
+  } else if (const auto& why = handover_.refusal(); why && is_write(request.body)) {
+    answer(refused(why->reason, why->detail));
   } else {
     keyspaces_->submit(rule, std::move(request), std::move(answer));
   }
@@ -453,6 +473,7 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
   const bool own = is_own(rule);
   const Engine* engine = own ? &default_engine() : engine_of(rule.epoch);
   if (engine != nullptr) engine->describe(status);
+  if (rejection_) status.errors.push_back(rejection_->detail);
   if (!own) return status;
   for (const ReplicationGroup& group : groups_.all()) {
     if (group.retired || &group == &groups_.default_group()) continue;
@@ -470,6 +491,7 @@ void Machine::stop(std::move_only_function<void()> done) {
   stopping_ = true;
   sessions_->stop();
   backups_.stop();
+  removals_.stop();
   if (keyspace_log_) keyspace_log_->stop();
   if (keyspaces_) keyspaces_->stop();
   groups_.stop(std::move(done));

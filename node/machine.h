@@ -34,8 +34,11 @@
 #include "core/reply.h"
 #include "core/request.h"
 #include "cp/message.h"
+#include "node/address_update.h"
 #include "node/backup_service.h"
 #include "node/group_table.h"
+#include "node/handover.h"
+#include "node/member_removals.h"
 #include "node/stores.h"
 #include "node/version_negotiator.h"
 #include "node/write_accounts.h"
@@ -56,6 +59,7 @@ struct MachineConfig {
   NodeVersions versions = {ClusterVersion::kNewest, ClusterVersion::kNewest};
   // Called when a newer cluster version becomes active, before any engine uses it.
   std::function<void(ClusterVersion)> on_activation = {};
+  std::string new_address = {};  // this node's peer address, if it has moved
 };
 
 inline Epoch default_group_id(Mode mode, const EngineConfig& config) {
@@ -113,6 +117,10 @@ class Machine {
 
   // Everyone who belongs to the cluster now.
   std::vector<Member> members() const;
+  bool announces_address() const { return address_update_.pending(); }
+  // A node that its peers reject is unready and refuses writes.
+  void set_rejection(std::optional<Refusal> why) { rejection_ = std::move(why); }
+  const std::optional<Refusal>& rejection() const { return rejection_; }
   StatusResult describe() const;
   bool ready() const;
   std::size_t pending() const { return pending_; }
@@ -143,6 +151,7 @@ class Machine {
  private:
   Engine& default_engine() const { return *groups_.default_group().engine; }
   void negotiate_version();
+  MemberEngines member_engines() const;
 
   // `waited`: for a change of mode that is over now.
   void submit(Request&& request, Answer answer, bool waited);
@@ -174,6 +183,10 @@ class Machine {
   std::unique_ptr<KeyspaceGroups> keyspaces_;
   std::unique_ptr<KeyspaceSessions> sessions_;
   BackupService backups_{config_.engine, groups_};
+  Handover handover_{config_.engine, member_engines()};
+  MemberRemovals removals_{config_.engine, member_engines()};
+  AddressUpdate address_update_{config_.engine, member_engines(), config_.new_address};
+  std::optional<Refusal> rejection_;
   WriteAccounts accounts_;
   std::size_t pending_ = 0;  // submitted to the engine, not yet answered
   std::size_t pending_bytes_ = 0;

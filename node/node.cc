@@ -45,7 +45,7 @@ Result<std::unique_ptr<Node>> Node::start(net::Loop& loop, ServeConfig config) {
   Result<std::unique_ptr<Store>> store = parts->open_data();
   if (!store) return std::unexpected(store.error());
   parts->make_machine(*std::move(store));
-  if (Status ok = parts->check_list(); !ok) return std::unexpected(ok.error());
+  if (Status ok = parts->record_bootstrap(); !ok) return std::unexpected(ok.error());
   if (Status ok = parts->open_record(); !ok) return std::unexpected(ok.error());
   if (Status ok = parts->open_ports(); !ok) return std::unexpected(ok.error());
   return std::unique_ptr<Node>(new Node(std::move(parts)));
@@ -126,6 +126,7 @@ void Node::Parts::make_machine(std::unique_ptr<Store> store) {
     with.order.push_back(member.id);
   }
   with.engine.joins = config.joins;
+  with.new_address = bootstrap.new_address();
   std::ranges::sort(with.engine.members, {}, &Member::id);
 
   started = net::Loop::clock();

@@ -3,10 +3,43 @@
 
 #include "ap/engine.h"
 #include "ap/members.h"
+#include "core/trace.h"
 #include "cp/engine.h"
 #include "node/node_parts.h"
 
 namespace capstan::node {
+namespace {
+
+net::PeerAddress link_address(const ConfiguredMember& member) {
+  const HostPort at = normal(member.peer);  // lists which mean the same are equal
+  return {member.id, member.name, at.host, static_cast<std::uint16_t>(at.port), member.witness};
+}
+
+std::vector<net::PeerAddress> link_addresses(const std::vector<Member>& members) {
+  std::vector<net::PeerAddress> list;
+  for (const Member& member : members) {
+    const std::optional<HostPort> at = address_of(member.peer);
+    if (!at) continue;
+    list.push_back(
+        {member.id, member.name, at->host, static_cast<std::uint16_t>(at->port), member.witness});
+  }
+  return list;
+}
+
+// False if the engine has taken its members from the flags.
+bool stores_membership(const Machine& machine, const std::vector<ConfiguredMember>& listed) {
+  const cp::Engine* log = machine.cp_engine();
+  if (log == nullptr) return machine.ap_engine()->members().kept();
+  if (log->checkpointed()) return true;
+  const cp::Raft& raft = log->raft();
+  const auto is_listed = [&](const Member& member) {
+    return std::ranges::count(listed, member.name, &ConfiguredMember::name) > 0;
+  };
+  return raft.config_index() && (raft.config_index() <= raft.commit() ||
+                                 std::ranges::all_of(raft.config().members, is_listed));
+}
+
+}  // namespace
 
 net::PeerOptions Node::Parts::peer_options() const {
   net::PeerOptions links;
@@ -21,10 +54,12 @@ net::PeerOptions Node::Parts::peer_options() const {
   for (const HostPort& at : config.listen_peer) {
     links.listen.push_back({at.host, static_cast<std::uint16_t>(at.port)});
   }
-  for (const ConfiguredMember& member : config.members) {
-    const HostPort at = normal(member.peer);  // lists which mean the same are equal
-    links.members.push_back(
-        {member.id, member.name, at.host, static_cast<std::uint16_t>(at.port), member.witness});
+  for (ConfiguredMember member : config.members) {
+    if (member.id == config.self) member.peer = bootstrap.address();
+    links.members.push_back(link_address(member));
+  }
+  for (const ConfiguredMember& member : bootstrap.listed()) {
+    links.hints.push_back(link_address(member));
   }
   links.heartbeat_interval = config.heartbeat_interval;
   links.election_timeout = config.election_timeout;
@@ -34,38 +69,66 @@ net::PeerOptions Node::Parts::peer_options() const {
 
 // The cluster exists, and keeps the list of its members itself.
 bool Node::Parts::formed() const {
-  if (const ap::Engine* available = machine->ap_engine()) return available->members().grown();
+  if (const ap::Engine* available = machine->ap_engine()) {
+    return bootstrap.accepted() || available->members().grown();
+  }
   return config.joins || machine->cp_engine()->raft().standing() != cp::Standing::kFresh;
 }
 
-// A list that is neither that of the first start nor the present one belongs to another cluster. As
-// long as nothing else says who the members are, it must be that of the first start.
-Status Node::Parts::check_list() const {
-  if (config.joins || config.cluster == stores.identity().cluster) return {};
-  std::vector<std::string> given, known;
-  std::string text;
-  for (const ConfiguredMember& member : config.members) given.push_back(member.name);
-  for (const Member& member : machine->members()) {
-    known.push_back(member.name);
-    text += (text.empty() ? "" : ", ") + member.name;
+// A restored directory, or one from release 0.1.0, has no bootstrap record. It needs either a
+// stored membership or the flags of its first start.
+Status Node::Parts::record_bootstrap() {
+  if (bootstrap.knows_first_members()) {
+    bootstrap.begin(stores.identity(), config.members);
+  } else if (stores_membership(*machine, config.members)) {
+    std::vector<ConfiguredMember> members{
+        *std::ranges::find(config.members, config.self, &ConfiguredMember::id)};
+    for (const Member& each : machine->members()) {
+      const std::optional<HostPort> at = address_of(each.peer);
+      // This node keeps its position, and is recorded even if it was removed.
+      if (each.id == config.self) std::ranges::rotate(members, members.begin() + 1);
+      if (each.id == config.self || !at) continue;
+      members.push_back({each.id, each.name, *at, each.client_urls, each.witness});
+    }
+    bootstrap.begin(stores.identity(), std::move(members));
+  } else if (!config.joins) {
+    return fail(ErrorCode::kMismatch,
+                "the data directory " + config.data_dir +
+                    " has no stored membership, and was created with another token or member list "
+                    "than the one given (" +
+                    config.list_text + "). Start it once with its original flags");
   }
-  std::ranges::sort(given);
-  std::ranges::sort(known);
-  const cp::Engine* consistent = machine->cp_engine();
-  const bool keeps_list = consistent != nullptr ? bool(consistent->checkpointed())
-                                                : machine->ap_engine()->members().kept();
-  if (given == known && keeps_list) return {};
-  return fail(ErrorCode::kMismatch,
-              "the data directory " + config.data_dir +
-                  " belongs to another cluster: its token or member list differs from the one "
-                  "given (" +
-                  config.list_text + "); its members are " + text +
-                  ". Start it with that configuration, or give this node another --data-dir");
+  return {};
+}
+
+void Node::Parts::follow_admission() {
+  const cp::Engine* log = machine->cp_engine();
+  // Leaders do not send to removed members, so a node that has a leader was not removed.
+  const bool removed =
+      log != nullptr && !log->ready() && (bootstrap.removed() || peers->reported_removed());
+  bootstrap.update({.accepted = links_formed || (log == nullptr && peers->has_link()),
+                    .removed = removed,
+                    .announced = !machine->announces_address()},
+                   loop.now().monotonic);
+  std::optional<Refusal> rejection;
+  if (removed) {
+    rejection = {Reason::kRemoved,
+                 config.name +
+                     " was removed from the cluster and should be stopped. To rejoin, add it "
+                     "again and start it with an empty data directory."};
+  } else if (const auto why = peers->rejection(); why && (log == nullptr || links_formed)) {
+    rejection = {Reason::kRecovering,
+                 config.name + " is rejected by its peers and accepts no writes: " + *why +
+                     ". Changing its token or member names requires an empty data directory."};
+  }
+  if (rejection && !machine->rejection()) trace(Level::kError, "rejected", rejection->detail);
+  machine->set_rejection(std::move(rejection));
 }
 
 // Links follow the members as the engine has them.
 void Node::Parts::follow_members() {
   if (!peers) return;
+  follow_admission();
   if (!links_formed && formed()) {
     links_formed = true;
     peers->set_formed();
@@ -76,17 +139,16 @@ void Node::Parts::follow_members() {
       consistent != nullptr ? consistent->members_version() : available->members().version();
   if (version == members_version) return;
   members_version = version;
-  std::vector<net::PeerAddress> list;
-  for (const Member& member :
-       consistent != nullptr ? consistent->linked() : available->members().linked()) {
-    const std::optional<HostPort> at = address_of(member.peer);
-    if (!at) continue;
-    list.push_back(
-        {member.id, member.name, at->host, static_cast<std::uint16_t>(at->port), member.witness});
+  if (available != nullptr) {
+    // Of a removed member of AP the links stay possible: it is the members who tell it.
+    return peers->set_members(link_addresses(available->members().linked()), {},
+                              link_addresses(available->members().probed()));
   }
-  // Of a removed member of AP the links stay possible: it is the members who tell it.
-  peers->set_members(
-      list, consistent != nullptr ? consistent->raft().config().removed : std::vector<MemberId>{});
+  // A member can connect until its removal is committed.
+  const std::vector<Member> linked = consistent->linked();
+  std::vector<MemberId> removed = consistent->raft().config().removed;
+  for (const Member& member : linked) std::erase(removed, member.id);
+  peers->set_members(link_addresses(linked), std::move(removed));
 }
 
 std::optional<Member> Node::Parts::member(std::string_view name) const {

@@ -13,6 +13,7 @@
 #include "net/peer_transport.h"
 #include "net/uv_loop.h"
 #include "net/uv_timer.h"
+#include "node/bootstrap.h"
 #include "node/data_figures.h"
 #include "node/health_monitor.h"
 #include "node/incident_log.h"
@@ -133,7 +134,8 @@ struct Node::Parts final : net::TurnUser, net::Handler, net::PeerEvents, PeerSen
   std::optional<Member> member(std::string_view name) const;
   std::optional<Member> member(MemberId id) const;
   bool formed() const;
-  Status check_list() const;
+  Status record_bootstrap();
+  void follow_admission();
   void follow_members();
   net::PeerOptions peer_options() const;
   void maintain_stores();
@@ -145,6 +147,7 @@ struct Node::Parts final : net::TurnUser, net::Handler, net::PeerEvents, PeerSen
   net::Loop& loop;
   ServeConfig config;
   StoreManager stores;
+  Bootstrap bootstrap{config};  // writes into the directory that `stores` locks
   HealthMonitor monitor;
   net::LabFault disk_fault;  // `remaining`: the moment when it is over
   std::unique_ptr<Machine> machine;

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "core/trace.h"
-#include "node/serve_config.h"
+#include "node/bootstrap.h"
 #include "node/terminal.h"
 #include "node/tls_flags.h"
 
@@ -36,7 +36,7 @@ void reload(Args args, Parsed& running, Node& node) {
   };
   auto next = parse_command("serve", args);
   if (!next) return failed(next.error());
-  const auto config = serve_config(*next);
+  const auto config = restart_config(*next);
   if (!config) return failed(config.error());
 
   std::vector<std::string> taken, kept;

@@ -521,7 +521,9 @@ void complete(const Parsed& parsed, ServeConfig& config) {
 
 }  // namespace
 
-std::uint64_t ServeConfig::token_hash() const { return xxh3(token, 0x746f6b656e); }
+std::uint64_t ServeConfig::token_hash() const {
+  return stored_token_hash.value_or(xxh3(token, 0x746f6b656e));
+}
 
 MemberId member_id(std::string_view token, std::string_view name) {
   const std::uint64_t hash = xxh3(std::string(token) + '\0' + std::string(name), 0x6d656d626572);
