@@ -34,6 +34,9 @@ Faults::Faults(World& world, const Options& options, Counters& counters, Nodes& 
   offer(options.no_space, "disk full", &Faults::strike_no_space);
   if (options.wipe) kinds_.emplace_back("wiped disk", [this] { strike_damage("wipe"); });
   if (options.rot) kinds_.emplace_back("rotten log", [this] { strike_damage("rot"); });
+  if (options.wipe || options.rot) {
+    kinds_.emplace_back("lost file", [this] { strike_damage("file"); });
+  }
   offer(options.backup, "restored backup", &Faults::strike_backup);
   offer(options.damage, "damaged base", &Faults::strike_base);
   offer(options.hole, "hole", &Faults::strike_hole);
@@ -131,6 +134,7 @@ void Faults::heal() {
   world_.note(Kind::kFault, 0, 0, 0, "everything heals");
   while (!cuts_.empty()) lift(cuts_.begin()->first);
   for (auto& node : nodes_) {
+    node->volume() = {};
     if (members_.absent(node->number())) continue;
     if (!node->running()) {
       node->start();
@@ -216,6 +220,10 @@ void Faults::strike_damage(const char* kind) {
   if (std::strcmp(kind, "wipe") == 0) {
     target.wipe();
     counters_.add("disk wiped");
+    damaged_[node] = true;
+    disks_were_lost_ = true;
+  } else if (std::strcmp(kind, "file") == 0) {
+    target.lose_file();
     damaged_[node] = true;
     disks_were_lost_ = true;
   } else if (target.rot()) {
@@ -368,7 +376,7 @@ void Faults::strike_clock() {
 void Faults::strike_stall() {
   SimNode& target = *nodes_[static_cast<std::size_t>(pick())];
   if (!target.running()) return;
-  target.disk()->stall(world_.now() + some(50 * kMillisecond, 3 * kSecond));
+  target.volume().stalled_until = world_.now() + some(50 * kMillisecond, 3 * kSecond);
 }
 
 // It hangs, and what it was given meanwhile is lost with the power.
@@ -452,10 +460,10 @@ void Faults::strike_no_space() {
   SimNode& target = *nodes_[static_cast<std::size_t>(pick())];
   if (!target.running()) return;
   counters_.add("disk full");
-  target.disk()->set_writes_allowed(false);
-  world_.after(some(50 * kMillisecond, 2 * kSecond), [&target, life = target.life()] {
-    if (target.life() == life) target.disk()->set_writes_allowed(true);
-  });
+  using Fill = Volume::Fill;
+  Volume& volume = target.volume();
+  volume.fill = static_cast<Fill>(world_.rng.faults.between(1, static_cast<int>(Fill::kWalWaits)));
+  world_.after(some(50 * kMillisecond, 2 * kSecond), [&volume] { volume.fill = Fill::kNone; });
 }
 
 }  // namespace capstan::sim

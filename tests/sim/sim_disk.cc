@@ -8,6 +8,7 @@ namespace capstan::sim {
 namespace {
 
 constexpr Micros kSealAfter = 10 * kMillisecond;
+constexpr Micros kSpaceRetry = 20 * kMillisecond;
 constexpr std::size_t kSpares = 1;
 
 std::size_t bytes_of(const std::vector<Record>& records) {
@@ -38,9 +39,10 @@ void SimDisk::later(Micros delay, Completion event) {
 
 Micros SimDisk::latency() {
   Micros wait = world_.rng.disk.between(options_.sync_min, options_.sync_max);
-  if (stalled_until_ > world_.now()) {
+  const Micros until = std::max(stalled_until_, host_.volume->stalled_until);
+  if (until > world_.now()) {
     counters_.add("sync stalled");
-    wait += stalled_until_ - world_.now();
+    wait += until - world_.now();
   }
   return wait;
 }
@@ -69,6 +71,14 @@ void SimDisk::pump() {
       });
     }
     return;
+  }
+  if (!deletes_allowed()) {
+    counters_.add("WAL waited for space");
+    busy_ = true;
+    return later(kSpaceRetry, [this] {
+      busy_ = false;
+      pump();
+    });
   }
   std::vector<Record> group;
   std::size_t taken = 0, bytes = 0;
@@ -160,6 +170,13 @@ void SimDisk::enqueue(Job job) {
 void SimDisk::keep() {
   if (keeping_ || jobs_.empty()) return;
   keeping_ = true;
+  if (fill() >= Volume::Fill::kCheckpointsWait) {
+    counters_.add("checkpoint waited for space");
+    return later(kSpaceRetry, [this] {
+      keeping_ = false;
+      keep();
+    });
+  }
   const Micros takes = world_.rng.disk.between(0, jobs_.front().takes) + latency();
   later(takes, [this] {
     Job job = std::move(jobs_.front());

@@ -28,12 +28,21 @@ namespace capstan::sim {
 inline constexpr ClusterId kCluster{0xc1a5};
 inline constexpr const char* kWal = "wal";  // the log's directory
 
+// The state that all stores of a node share.
+struct Volume {
+  // Each level includes the earlier ones (core/disk_space.h).
+  enum class Fill { kNone, kBelowReserve, kCheckpointsWait, kReplicationPaused, kWalWaits };
+  Fill fill = Fill::kNone;  // survives restarts
+  Micros stalled_until = 0;
+};
+
 class SimDisk : public Disk {
  public:
   using Completion = std::move_only_function<void()>;
 
   struct Host {
     int node = 0;
+    const Volume* volume = nullptr;
     // Runs a completion in a turn of the node.
     std::function<void(Completion)> post;
     // A write or sync failed: the process ends here.
@@ -57,12 +66,13 @@ class SimDisk : public Disk {
   void install(std::move_only_function<void()> done) override;
   void drop_staged() override;
   Durability durability() const override { return Durability::kSync; }
-  bool writes_allowed() const override { return writes_allowed_; }
+  bool writes_allowed() const override { return fill() < Volume::Fill::kBelowReserve; }
+  bool replication_allowed() const override { return fill() < Volume::Fill::kReplicationPaused; }
+  bool deletes_allowed() const override { return fill() < Volume::Fill::kWalWaits; }
   std::uint64_t wal_bytes() const override { return wal_->bytes(); }
 
   // Nothing completes until `until`.
   void stall(Micros until) { stalled_until_ = until; }
-  void set_writes_allowed(bool allowed) { writes_allowed_ = allowed; }
   // Records appended and not durable yet.
   std::size_t in_flight() const { return queue_.size() + writing_.size(); }
 
@@ -78,6 +88,7 @@ class SimDisk : public Disk {
     Completion done;
   };
 
+  Volume::Fill fill() const { return host_.volume->fill; }
   void pump();
   void die(const Error& error);
   void finish_group(std::uint64_t position);
@@ -103,7 +114,6 @@ class SimDisk : public Disk {
   std::uint64_t groups_ = 0;
   std::uint64_t release_ = 0;
   Micros stalled_until_ = 0;
-  bool writes_allowed_ = true;
 
   std::deque<Job> jobs_;
   bool keeping_ = false;

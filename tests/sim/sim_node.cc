@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "ap/engine.h"
-#include "ap/refill.h"
 #include "core/check.h"
 #include "core/hash.h"
 #include "cp/engine.h"
@@ -113,30 +112,15 @@ void SimNode::start() {
   ++identity.incarnation;
   starts_ = std::max(starts_, identity.incarnation);
   wal_directory_ = fs_->directory(kWal);
-  Result<Wal::Recovery> log = Wal::open(*wal_directory_, wal_options(identity));
+  Result<StoreDamage::Opened> log =
+      damage_.open(world_, counters_, options_.mode, *wal_directory_, wal_options(identity), base_);
   if (!log) return world_.fail("starts again", name() + ": " + log.error().context);
   if (Status stored = store_identity(*root, identity); !stored) {
     return world_.fail("starts again", name() + ": " + stored.error().context);
   }
 
-  if (damaged_) refill_base(log->records);
-  older_base_ = base_->contents();
-  Recovered recovered;
-  recovered.fresh = log->records.empty() && !log->impaired && base_->bytes_used() == 0;
-  recovered.records = std::move(log->records);
-  recovered.salvaged = std::move(log->salvaged);
-  if (log->impaired) {
-    recovered.impaired = log->impaired->why;
-    recovered.impaired_position = log->impaired->position;
-    recovered.impaired_last = log->impaired->last_position;
-  }
-  impaired_at_start_ = log->impaired.has_value();
-  if (must_be_impaired_ && !impaired_at_start_) {
-    world_.fail("rot is not a torn tail", name() + " cut a log that had rotted");
-  }
-  must_be_impaired_ = false;
-  if (impaired_at_start_) counters_.add("rotten log found at start");
-  if (log->torn_tail_cut) counters_.add("torn tail cut");
+  Recovered& recovered = log->recovered;
+  impaired_at_start_ = !recovered.impaired.empty();
   if (recovered.fresh && life_ > 1) counters_.add("started on an empty disk");
 
   world_.note(Kind::kStart, static_cast<std::uint64_t>(number_), identity.incarnation,
@@ -193,6 +177,7 @@ void SimNode::set_up_versions(node::MachineConfig& config, const Identity& ident
 SimDisk::Host SimNode::host() {
   SimDisk::Host host;
   host.node = number_;
+  host.volume = &volume_;
   host.post = [this, life = life_](SimDisk::Completion done) {
     if (life == life_) post([d = std::move(done)](node::Machine&) mutable { d(); }, kFromDisk);
   };
@@ -259,10 +244,8 @@ void SimNode::fail_next_sync() {
 
 void SimNode::heal_disk() {
   fs_->set_hook({});
-  if (disk_) {
-    disk_->stall(0);
-    disk_->set_writes_allowed(true);
-  }
+  volume_.stalled_until = 0;
+  if (disk_) disk_->stall(0);
 }
 
 void SimNode::stop_cleanly(std::move_only_function<void()> done) {
@@ -290,9 +273,7 @@ void SimNode::resume() {
 
 void SimNode::wipe() {
   CAPSTAN_ASSERT(!running());
-  damaged_.reset();
-  older_base_ = {};
-  must_be_impaired_ = false;  // what had rotted is gone with the rest
+  damage_ = {};
   fs_ = std::make_unique<test::FaultFs>();
   base_ = std::make_unique<MemoryBase>();
   stores_.wipe();
@@ -319,9 +300,7 @@ std::shared_ptr<const Backup> SimNode::back_up() const {
 
 void SimNode::restore(std::shared_ptr<const Backup> backup) {
   CAPSTAN_ASSERT(!running());
-  damaged_.reset();
-  older_base_ = {};
-  must_be_impaired_ = false;
+  damage_ = {};
   fs_ = std::make_unique<test::FaultFs>(backup->fs);
   fs_->set_hook({});
   fs_->crash(world_.rng.disk);
@@ -364,14 +343,14 @@ bool SimNode::rot() {
     fs_->flip(path, at + offset, mask);
     flipped = true;
   }
-  must_be_impaired_ = must_be_impaired_ || flipped;
+  if (flipped) damage_.expect_impaired();
   return flipped;
 }
 
 bool SimNode::damage_base(double lost) {
   CAPSTAN_ASSERT(!running());
   if (base_->bytes_used() == 0) return false;
-  damaged_ = lost;
+  damage_.corrupt_backend(lost);
   return true;
 }
 
@@ -380,25 +359,14 @@ bool SimNode::refills() const {
   return engine->filling() || engine->keeps_back();
 }
 
-// As node/node.cc does.
-void SimNode::refill_base(const std::vector<RecoveredRecord>& log) {
-  MemoryBase::Contents whole = base_->contents();
-  for (auto& rows : whole.live) {
-    std::erase_if(rows, [this](const auto&) { return world_.rng.disk.chance(*damaged_); });
-  }
-  damaged_.reset();
-  // What was replaced or erased may show again, before what is there now or behind it.
-  const MemoryBase::Contents none;
-  const MemoryBase::Contents& before = world_.rng.disk.chance(0.5) ? older_base_ : none;
-  const ap::WholeRecords each = [&](Space space, const Visitor& visit) {
-    for (const MemoryBase::Contents* contents : {&before, &std::as_const(whole), &before}) {
-      for (const auto& [key, value] : contents->live[static_cast<std::size_t>(space)]) {
-        if (!visit(key, value)) return;
-      }
-    }
-  };
-  base_ = std::make_unique<MemoryBase>();
-  CAPSTAN_ASSERT(base_->commit(ap::refill_rows(each, log)));
+void SimNode::lose_file() {
+  CAPSTAN_ASSERT(!running());
+  if (world_.rng.faults.chance(0.6) && stores_.lose_file()) return;
+  const Result<Identity> identity = load_identity(*fs_->directory(kRoot));
+  if (!identity) return;
+  const char* fault = damage_.strike(*fs_, wal_options(*identity), world_.rng.faults);
+  counters_.add(fault);
+  world_.note(Kind::kFault, static_cast<std::uint64_t>(number_), 0, 0, fault);
 }
 
 void SimNode::post(Task task, int source) {

@@ -85,10 +85,12 @@ class SimNode : public Port, public node::PeerSender {
   // The next start finds the base damaged, and each of its records lost with this chance. False:
   // there is nothing in it.
   bool damage_base(double lost);
+  // Damages a file of the default store or of a keyspace store.
+  void lose_file();
 
   // The process must end at that call, and must not believe its cache when it starts again.
   void fail_next_sync();
-  // No stall, no error to come, space enough.
+  // No stall, no error to come.
   void heal_disk();
 
   void shift_wall(Micros by) {
@@ -97,6 +99,7 @@ class SimNode : public Port, public node::PeerSender {
   // Each turn begins up to `by` later than it could, until `until`.
   void slow_down(Micros by, Micros until) { slow_by_ = by, slow_until_ = until; }
   void drift(double share) { tick_ = static_cast<Micros>(kTick * (1.0 + share)); }
+  Volume& volume() { return volume_; }
   SimDisk* disk() { return disk_.get(); }
 
   // Runs `task` in a turn of this life; a crash before drops it. Tasks of one source stay in order.
@@ -128,7 +131,6 @@ class SimNode : public Port, public node::PeerSender {
   void turn();
   void take_inbox();
   void tick_later();
-  void refill_base(const std::vector<RecoveredRecord>& log);
   void die_of(const Error& error);
   void tear_down();
   void measure_clock(int peer);
@@ -149,13 +151,12 @@ class SimNode : public Port, public node::PeerSender {
   // Survives crashes.
   std::unique_ptr<test::FaultFs> fs_ = std::make_unique<test::FaultFs>();
   std::unique_ptr<MemoryBase> base_ = std::make_unique<MemoryBase>();
-  MemoryBase::Contents older_base_;  // as the last start found it
+  StoreDamage damage_;
+  Volume volume_;
   SimStores stores_{world_, options_, counters_, [this] { return host(); }};
   Micros wall_offset_ = 0;
   Micros tick_ = kTick;
   Micros slow_by_ = 0, slow_until_ = 0;
-  bool must_be_impaired_ = false;
-  std::optional<double> damaged_;  // the base: the share of its records that is lost
   Incarnation starts_ = 0;
 
   // One life.

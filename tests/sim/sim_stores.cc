@@ -26,28 +26,47 @@ class OpenStore final : public node::Store {
 void SimStores::open(Epoch epoch, std::optional<Durability> /*durability*/, Opened opened) {
   Ground& ground = grounds_[epoch];
   if (!ground.node) ground.node = {world_.rng.nodes.next()};
-  auto store = std::make_unique<OpenStore>(*ground.base, ground.fs.directory(kWal));
+  std::unique_ptr<Directory> directory = ground.fs.directory(kWal);
+  Result<StoreDamage::Opened> log = ground.damage.open(
+      world_, counters_, node::mode_of_store(epoch), *directory, wal_options(ground), ground.base);
+  if (!log) return world_.fail("opens a keyspace", log.error().context);
+  auto store = std::make_unique<OpenStore>(*ground.base, std::move(directory));
   store->node = ground.node;
   store->incarnation = ++ground.starts;
-  WalOptions options;
-  options.cluster = kCluster;
-  options.node = ground.node;
-  options.segment_bytes = options_.segment_bytes;
-  options.salt_seed = world_.rng.nodes.next();
-  Result<Wal::Recovery> log = Wal::open(store->directory(), options);
-  if (!log) return world_.fail("opens a keyspace", log.error().context);
-  store->recovered.fresh = log->records.empty() && ground.base->bytes_used() == 0;
-  store->recovered.records = std::move(log->records);
+  store->recovered = std::move(log->recovered);
   SimDisk::Host host = host_();
   store->begin(std::make_unique<SimDisk>(world_, options_, counters_, host, store->directory(),
                                          std::move(log->wal), *ground.base));
   counters_.add("keyspaces opened");
-  if (log->torn_tail_cut) counters_.add("torn tail cut");
   world_.after(
       world_.rng.disk.between(1, 50 * kMillisecond),
       [host, store = std::move(store), opened = std::move(opened)]() mutable {
         host.post([s = std::move(store), o = std::move(opened)]() mutable { o(std::move(s)); });
       });
+}
+
+WalOptions SimStores::wal_options(const Ground& ground) {
+  return {.cluster = kCluster,
+          .node = ground.node,
+          .segment_bytes = options_.segment_bytes,
+          .salt_seed = world_.rng.nodes.next()};
+}
+
+bool SimStores::lose_file() {
+  if (grounds_.empty()) return false;
+  Rng& rng = world_.rng.faults;
+  const auto victim = std::next(grounds_.begin(), rng.between(0, std::ssize(grounds_) - 1));
+  const Epoch epoch = victim->first;
+  const char* fault = "store deleted";
+  if (rng.chance(0.15)) {
+    grounds_.erase(victim);
+  } else {
+    Ground& ground = victim->second;
+    fault = ground.damage.strike(ground.fs, wal_options(ground), rng);
+  }
+  counters_.add("keyspace store damaged");
+  world_.note(Kind::kFault, static_cast<std::uint64_t>(host_().node), epoch.value, 1, fault);
+  return true;
 }
 
 void SimStores::keep_only(const std::vector<Epoch>& epochs, Epoch last) {

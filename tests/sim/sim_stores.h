@@ -11,6 +11,7 @@
 #include "tests/sim/counters.h"
 #include "tests/sim/options.h"
 #include "tests/sim/sim_disk.h"
+#include "tests/sim/store_damage.h"
 #include "tests/sim/world.h"
 #include "tests/support/fault_fs.h"
 
@@ -29,6 +30,8 @@ class SimStores final : public node::Stores {
   // The node is down, and nothing of it is open. `abruptly`: as SimNode::crash().
   void crash(bool abruptly);
   void wipe() { grounds_.clear(); }
+  // Damages a file of one store, or deletes the store. Returns false if there is no store.
+  bool lose_file();
 
  private:
   // What lasts.
@@ -37,7 +40,10 @@ class SimStores final : public node::Stores {
     std::unique_ptr<MemoryBase> base = std::make_unique<MemoryBase>();
     NodeId node;
     Incarnation starts = 0;
+    StoreDamage damage;
   };
+
+  WalOptions wal_options(const Ground& ground);
 
   World& world_;
   const Options& options_;
