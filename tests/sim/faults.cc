@@ -376,7 +376,8 @@ void Faults::strike_clock() {
 void Faults::strike_stall() {
   SimNode& target = *nodes_[static_cast<std::size_t>(pick())];
   if (!target.running()) return;
-  target.volume().stalled_until = world_.now() + some(50 * kMillisecond, 3 * kSecond);
+  const Micros longest = options_.mode == Mode::kAp ? 8 * kSecond : 3 * kSecond;
+  target.volume().stalled_until = world_.now() + some(50 * kMillisecond, longest);
 }
 
 // It hangs, and what it was given meanwhile is lost with the power.

@@ -7,6 +7,7 @@
 #include "ap/engine.h"
 #include "core/check.h"
 #include "core/hash.h"
+#include "core/incarnation.h"
 #include "cp/engine.h"
 #include "tests/support/copied_base.h"
 
@@ -109,8 +110,9 @@ void SimNode::start() {
     identity.name = name();
     identity.node = {world_.rng.nodes.next()};
   }
-  ++identity.incarnation;
-  starts_ = std::max(starts_, identity.incarnation);
+  identity.incarnation = identity.mode == Mode::kAp
+                             ? next_ap_incarnation(identity.incarnation, world_.rng.nodes.next())
+                             : identity.incarnation + 1;
   wal_directory_ = fs_->directory(kWal);
   Result<StoreDamage::Opened> log =
       damage_.open(world_, counters_, options_.mode, *wal_directory_, wal_options(identity), base_);
@@ -281,7 +283,6 @@ void SimNode::wipe() {
 
 void SimNode::renew() {
   wipe();
-  starts_ = 0;
   SimMember& member = members_[static_cast<std::size_t>(number_)];
   member.id = {xxh3(member.name + " for the time " + std::to_string(++member.renewals))};
 }
@@ -306,11 +307,6 @@ void SimNode::restore(std::shared_ptr<const Backup> backup) {
   fs_->crash(world_.rng.disk);
   base_ = std::make_unique<MemoryBase>(backup->base);
   stores_.wipe();
-  const std::unique_ptr<Directory> root = fs_->directory(kRoot);
-  Result<Identity> identity = load_identity(*root);
-  if (!identity) return;
-  identity->incarnation = starts_;
-  CAPSTAN_ASSERT(store_identity(*root, *identity));
 }
 
 // The record is found by its bytes, so that this needs to know nothing of the log's format. The

@@ -75,8 +75,7 @@ class SimNode : public Port, public node::PeerSender {
   void renew();
   // Its first base is a copy of another's, if that has one (ap/base_copy.h).
   void begin_like(const SimNode& other);
-  // Of this node's own disk. A restored disk keeps its node id and counts its starts on from where
-  // the lost one was, as the tool that restores does: no life is lived twice.
+  // Of this node's own disk. Like a directory copy, it brings back its identity file.
   void restore(std::shared_ptr<const struct Backup> backup);
   std::shared_ptr<const struct Backup> back_up() const;
   // Flips one bit that was once durable and has a valid group behind it. False: nothing to rot.
@@ -157,7 +156,6 @@ class SimNode : public Port, public node::PeerSender {
   Micros wall_offset_ = 0;
   Micros tick_ = kTick;
   Micros slow_by_ = 0, slow_until_ = 0;
-  Incarnation starts_ = 0;
 
   // One life.
   std::uint64_t life_ = 0;

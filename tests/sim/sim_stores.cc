@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/incarnation.h"
+
 namespace capstan::sim {
 namespace {
 
@@ -26,13 +28,21 @@ class OpenStore final : public node::Store {
 void SimStores::open(Epoch epoch, std::optional<Durability> /*durability*/, Opened opened) {
   Ground& ground = grounds_[epoch];
   if (!ground.node) ground.node = {world_.rng.nodes.next()};
+  const Mode mode = node::mode_of_store(epoch);
+  if (mode == Mode::kAp && ground.starts > 0) {
+    ground.copy = std::make_unique<Ground>(
+        Ground{ground.fs, std::make_unique<MemoryBase>(ground.base->contents()), ground.node,
+               ground.starts, ground.damage, nullptr});
+  }
   std::unique_ptr<Directory> directory = ground.fs.directory(kWal);
-  Result<StoreDamage::Opened> log = ground.damage.open(
-      world_, counters_, node::mode_of_store(epoch), *directory, wal_options(ground), ground.base);
+  Result<StoreDamage::Opened> log =
+      ground.damage.open(world_, counters_, mode, *directory, wal_options(ground), ground.base);
   if (!log) return world_.fail("opens a keyspace", log.error().context);
   auto store = std::make_unique<OpenStore>(*ground.base, std::move(directory));
   store->node = ground.node;
-  store->incarnation = ++ground.starts;
+  ground.starts = mode == Mode::kAp ? next_ap_incarnation(ground.starts, world_.rng.nodes.next())
+                                    : ground.starts + 1;
+  store->incarnation = ground.starts;
   store->recovered = std::move(log->recovered);
   SimDisk::Host host = host_();
   store->begin(std::make_unique<SimDisk>(world_, options_, counters_, host, store->directory(),
@@ -60,6 +70,9 @@ bool SimStores::lose_file() {
   const char* fault = "store deleted";
   if (rng.chance(0.15)) {
     grounds_.erase(victim);
+  } else if (victim->second.copy && rng.chance(0.3)) {
+    fault = "old copy restored";
+    victim->second = std::move(*std::exchange(victim->second.copy, nullptr));
   } else {
     Ground& ground = victim->second;
     fault = ground.damage.strike(ground.fs, wal_options(ground), rng);

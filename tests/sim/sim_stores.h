@@ -30,7 +30,8 @@ class SimStores final : public node::Stores {
   // The node is down, and nothing of it is open. `abruptly`: as SimNode::crash().
   void crash(bool abruptly);
   void wipe() { grounds_.clear(); }
-  // Damages a file of one store, or deletes the store. Returns false if there is no store.
+  // Damages a file of one store, deletes the store, or puts back an old copy of an AP store.
+  // Returns false if there is no store.
   bool lose_file();
 
  private:
@@ -41,6 +42,7 @@ class SimStores final : public node::Stores {
     NodeId node;
     Incarnation starts = 0;
     StoreDamage damage;
+    std::unique_ptr<Ground> copy;  // taken before the last start
   };
 
   WalOptions wal_options(const Ground& ground);
