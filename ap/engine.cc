@@ -406,6 +406,7 @@ void Engine::State::take_beat(MemberId from, const Beat& beat) {
 // Somebody waits until all that was written before some moment is here, or a key has come to its
 // end: at rest the others would not say soon enough how late it is for them.
 void Engine::State::ask_if_due() {
+  if (present.empty()) return;  // the members removed each other
   const bool ends =
       present.front().id == config.self && replica.moments().maybe_due(now.wall / kMillisecond);
   if ((!ends && !sessions.await_age()) || !membership.all_reachable()) return;
