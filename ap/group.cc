@@ -8,12 +8,25 @@ namespace capstan::ap {
 namespace {
 
 constexpr std::uint8_t kGroupFormat = 1;
+constexpr std::uint8_t kGroupFormatWithDeparture = 2;
 constexpr std::size_t kTextMax = 1024;
 constexpr std::size_t kUrlsMax = 16;
 
 // Among equal versions any order will do that all agree on.
 auto word(const GroupMember& of) {
   return std::tie(of.version, of.member.name, of.member.peer, of.member.client_urls);
+}
+
+auto state_rank(const GroupMember& of) {
+  return std::tuple(of.standing == Standing::kRemoved, of.forced, of.reinstatements, of.standing,
+                    of.irrevocable);
+}
+
+std::uint8_t format_of(const Group& group) {
+  const bool extended = std::ranges::any_of(group.all(), [](const GroupMember& each) {
+    return each.reinstatements > 0 || each.irrevocable || each.forced;
+  });
+  return extended ? kGroupFormatWithDeparture : kGroupFormat;
 }
 
 std::string read_text(Reader& in) {
@@ -37,8 +50,13 @@ bool Group::merge(GroupMember theirs) {
     all_.insert(at, std::move(theirs));
     return true;
   }
-  const bool grows = at->standing < theirs.standing;
-  if (grows) at->standing = theirs.standing;
+  const bool grows = state_rank(*at) < state_rank(theirs);
+  if (grows) {
+    at->standing = theirs.standing;
+    at->reinstatements = theirs.reinstatements;
+    at->irrevocable = theirs.irrevocable;
+    at->forced = theirs.forced;
+  }
   if (word(theirs) <= word(*at)) return grows;
   at->member = std::move(theirs.member);
   at->version = theirs.version;
@@ -61,7 +79,8 @@ bool Group::raise(MemberId id, Standing standing) {
 
 std::string encode_group(const Group& group) {
   std::string out;
-  put_u8(out, kGroupFormat);
+  const std::uint8_t format = format_of(group);
+  put_u8(out, format);
   const LogFounder& log = group.log_founder();
   put_u8(out, log.disk ? 1 + static_cast<std::uint8_t>(log.stage)
                        : log.stage == LogFounder::Stage::kInUse);
@@ -77,13 +96,16 @@ std::string encode_group(const Group& group) {
     put_bytes(out, each.member.peer);
     put_varint(out, each.member.client_urls.size());
     for (const std::string& url : each.member.client_urls) put_bytes(out, url);
+    if (format == kGroupFormat) continue;
+    put_varint(out, each.reinstatements);
+    put_u8(out, static_cast<std::uint8_t>(each.irrevocable | each.forced << 1));
   }
   return out;
 }
 
 Group read_group(Reader& in) {
   Group group;
-  if (in.u8() != kGroupFormat) in.reject();
+  const std::uint8_t format = in.u8();
   using enum LogFounder::Stage;
   constexpr LogFounder::Stage kStages[] = {kWanted, kInUse, kSealed,
                                            kInUse};  // the last two with a disk
@@ -107,9 +129,16 @@ Group read_group(Reader& in) {
     for (std::uint64_t u = 0; u < urls && in.ok(); ++u) {
       each.member.client_urls.push_back(read_text(in));
     }
+    if (format == kGroupFormatWithDeparture) {
+      each.reinstatements = in.varint();
+      const std::uint8_t flags = read_flags(in, 3);
+      each.irrevocable = (flags & 1) != 0;
+      each.forced = (flags & 2) != 0;
+    }
     if (i > 0 && !(group.all().back().member.id < each.member.id)) in.reject();
     if (in.ok()) group.merge(std::move(each));
   }
+  if (format != format_of(group)) in.reject();
   return group;
 }
 

@@ -1,11 +1,14 @@
 // Who belongs to the cluster: replicated state of its own, which any node may change and all come
-// to agree on. No vote is needed, since nothing is ever taken back:
+// to agree on. No vote is needed, since each member's state only advances:
 //
-//   joining ──► member ──► leaving ──► removed        a standing only grows
+//   joining ──► member ──► leaving ──► removed
 //
 //   joining   known to some; serves nobody until all others know it (ap/members.h)
 //   leaving   takes no more writes, and hands over what it has
 //   removed   for good: whoever comes back is added anew, under another id
+//
+// If concurrent removals leave no member, one leaving member is reinstated. Its count of
+// reinstatements outranks every earlier state except removed.
 //
 // A log for keyspaces (node/keyspace_log.h) begins at one member, whom all must agree on first:
 //
@@ -13,7 +16,7 @@
 //                                                      this very group in view of each
 //   ──► in use: all vote in it, so it stands the loss of a disk; only now it may get keyspaces
 //
-// What is known of a member (its name and addresses) is its own word: of two versions the higher
+// What is known of a member (its name and addresses) is versioned: of two versions the higher
 // counts. Two groups merge member by member, so order and repetition do not matter.
 #pragma once
 
@@ -34,6 +37,10 @@ struct GroupMember {
   Member member;  // witness: never
   Standing standing = Standing::kMember;
   std::uint64_t version = 0;  // of name and addresses; 0: not its own word yet
+  // These fields require cluster version 2.
+  std::uint64_t reinstatements = 0;
+  bool irrevocable = false;  // leaving: it has begun to hand over keyspaces
+  bool forced = false;       // removed: by a minority, so it may have removed that minority too
   friend bool operator==(const GroupMember&, const GroupMember&) = default;
 };
 

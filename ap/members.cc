@@ -10,12 +10,42 @@
 namespace capstan::ap {
 namespace {
 
-constexpr ByteView kFlagsName = "ap.f";           // in Space::kMeta: the list of the last start
 constexpr std::uint64_t kHandOverTicksMax = 500;  // that a removal's answer waits
+constexpr std::uint64_t kProbeEveryTicks = kSecond / kTick;
+constexpr std::uint64_t kProbeForTicks = kProbeEveryTicks * 24 * 3600;
 
 bool is_present(const GroupMember& member) { return member.standing != Standing::kRemoved; }
 
+bool lists_as_removed(const Group& group, MemberId id) {
+  const GroupMember* known = group.find(id);
+  return known != nullptr && !is_present(*known);
+}
+
+// Sorted.
+std::vector<MemberId> remaining_members(const Group& group) {
+  std::vector<MemberId> ids;
+  for (const GroupMember& each : group.all()) {
+    if (is_present(each) && each.standing != Standing::kJoining) ids.push_back(each.member.id);
+  }
+  return ids;
+}
+
 }  // namespace
+
+Reply removal_cancelled(const std::string& name) {
+  return refused(Reason::kInvalid, "refused: all other members were removed at the same time, so " +
+                                       name + " remains a member. Do not stop it.");
+}
+
+Reply removal_pending(const std::string& name) {
+  Reply reply;
+  reply.outcome = Outcome::kUnknown;
+  reply.reason = Reason::kTimeout;
+  reply.detail = "unknown: " + name +
+                 " has not finished handing over its data. Keep it running until it disappears "
+                 "from the member list, or repeat the command with a longer timeout.";
+  return reply;
+}
 
 MemberId new_member_id(const Group& group, const std::string& peer) {
   // Two sides of a cut that add the same node add the same member.
@@ -44,49 +74,28 @@ void Members::recover() {
       }
     }
   }
-  follow_flags();
   describe_self();
+  must_leave_ = group_.find(config_.self)->irrevocable;
   changed(false);
 }
 
-// Where the list of this start names another address than the list of the last one did, people have
-// moved a member.
-void Members::follow_flags() {
-  Group now;
-  for (const Member& member : config_.members) now.merge({member, Standing::kMember, 0});
-  std::string bytes = encode_group(now);
-  const auto stored = table_.get(Space::kMeta, kFlagsName);
-  if (stored == bytes) return;
-  if (stored) {
-    Reader in(*stored);
-    const Group before = read_group(in);
-    for (const GroupMember& each : now.all()) {
-      const GroupMember* was = before.find(each.member.id);
-      const GroupMember* known = group_.find(each.member.id);
-      if (was == nullptr || known == nullptr || was->member.peer == each.member.peer) continue;
-      GroupMember moved = *known;
-      moved.member.peer = each.member.peer;
-      ++moved.version;
-      group_.merge(std::move(moved));
-    }
-  }
-  table_.put(Space::kMeta, kFlagsName, std::move(bytes));
-}
-
-// Nobody knows better where this node is.
+// The node decides its name and client URLs. Its peer address changes through update(), unless the
+// record still comes from a bootstrap list.
 void Members::describe_self() {
   const GroupMember* known = group_.find(config_.self);
   const auto self = std::ranges::find(config_.members, config_.self, &Member::id);
   CAPSTAN_ASSERT(known != nullptr && self != config_.members.end());
-  if (known->member == *self) return;
   GroupMember own = *known;
   own.member = *self;
+  if (known->version > 0) own.member.peer = known->member.peer;
+  if (own == *known) return;
   ++own.version;
   group_.merge(std::move(own));
 }
 
 void Members::changed(bool tell_all) {
   ++version_;
+  probe_until_ = ticks_ + kProbeForTicks;
   if (tell_all) {
     for (const GroupMember& each : group_.all()) {
       if (each.member.id != config_.self) send_to(each.member.id);
@@ -132,15 +141,29 @@ bool Members::known_to_all() const {
   return std::ranges::all_of(peers(), [this](MemberId id) { return replica_.met(id); });
 }
 
-bool Members::was_told() const {
-  const auto others = peers();
-  return kept_ || others.empty() ||
-         std::ranges::any_of(others, [this](MemberId id) { return replica_.met(id); });
+bool Members::known_to_any() const {
+  return std::ranges::any_of(peers(), [this](MemberId id) { return replica_.met(id); });
 }
+
+bool Members::was_told() const { return kept_ || peers().empty() || known_to_any(); }
 
 std::vector<Member> Members::linked() const {
   if (standing() == Standing::kRemoved) return {};
   return has_contacts_ ? config_.members : present();
+}
+
+std::vector<Member> Members::probed() const {
+  std::vector<Member> out;
+  if (ticks_ >= probe_until_ || standing() == Standing::kRemoved) return out;
+  for (const GroupMember& each : group_.all()) {
+    const auto reuses_address = [&](const GroupMember& other) {
+      return is_present(other) && other.member.peer == each.member.peer;
+    };
+    if (each.forced && std::ranges::none_of(group_.all(), reuses_address)) {
+      out.push_back(each.member);
+    }
+  }
+  return out;
 }
 
 std::vector<MemberId> Members::peers() const {
@@ -171,6 +194,7 @@ bool Members::grown() const {
 void Members::receive(MemberId from, const Group& theirs) {
   // Nobody adds itself. One that joins knows nobody yet, and hears everybody.
   if (group_.find(from) == nullptr && standing() != Standing::kJoining) return;
+  if (lists_as_removed(group_, from)) return receive_from_removed(from, theirs);
   const Standing before = standing();
   const bool news = group_.merge(theirs);
   if (news) {
@@ -185,6 +209,24 @@ void Members::receive(MemberId from, const Group& theirs) {
           {{"node", config_.name}});
   }
   if (group_ != theirs) send_to(from);
+}
+
+// A removed member cannot change the membership. The exception is a cluster that has split into two
+// disjoint ones: the smaller one gives up, or in a tie the one without the lowest member ID.
+void Members::receive_from_removed(MemberId from, const Group& theirs) {
+  if (lists_as_removed(theirs, from)) return;
+  if (!lists_as_removed(theirs, config_.self)) return send_to(from);
+  const std::vector<MemberId> here = remaining_members(group_), there = remaining_members(theirs);
+  // A member of both sides decides by the view that it receives first.
+  if (standing() == Standing::kRemoved || std::ranges::find_first_of(here, there) != here.end()) {
+    return;
+  }
+  if (here.size() != there.size() ? here.size() > there.size() : here < there) return send_to(from);
+  for (const Member& member : present()) group_.raise(member.id, Standing::kRemoved);
+  changed(true);
+  trace(Level::kError, "removed",
+        config_.name + " and " + name_of(*group_.find(from)) +
+            " removed each other during a partition. The other side continues as the cluster");
 }
 
 void Members::receive(MemberId from, const Beat& beat) {
@@ -246,11 +288,51 @@ void Members::follow(const std::vector<Member>& members, const std::vector<Membe
   if (news) changed(true);
 }
 
+void Members::leave() {
+  GroupMember own = *group_.find(config_.self);
+  if (!is_present(own) || own.irrevocable) return;
+  // A joining replica has acknowledged no writes.
+  own.standing = own.standing == Standing::kJoining ? Standing::kRemoved : Standing::kLeaving;
+  own.irrevocable = true;
+  group_.merge(std::move(own));
+  changed(true);
+}
+
+// A departure becomes irrevocable only after a staying member has seen it. If all members are
+// leaving, the last one to learn of its own removal can therefore always be reinstated.
+void Members::advance_departure() {
+  GroupMember own = *group_.find(config_.self);
+  if (own.irrevocable) {
+    must_leave_ = must_leave_ || known_to_any();
+    return;
+  }
+  if (config_.cluster_version() < ClusterVersion::k2) return;
+  if (somebody_stays(config_.self)) {
+    const bool seen = std::ranges::any_of(group_.all(), [this](const GroupMember& each) {
+      return each.standing == Standing::kMember && replica_.met(each.member.id);
+    });
+    if (seen && group_.log_founder().stage != LogFounder::Stage::kWanted) leave();
+    return;
+  }
+  const auto first = std::ranges::find_if(group_.all(), [](const GroupMember& each) {
+    return each.standing == Standing::kLeaving && !each.irrevocable;
+  });
+  const auto agrees = [this](MemberId id) { return !counts(id) || replica_.met(id); };
+  if (first->member.id != config_.self || !std::ranges::all_of(peers(), agrees)) return;
+  own.standing = Standing::kMember;
+  ++own.reinstatements;
+  group_.merge(std::move(own));
+  changed(true);
+  trace(Level::kWarn, "removal_cancelled",
+        config_.name + " remains a member, because all other members are leaving too");
+}
+
 void Members::part_from_leaving() {
+  if (!in_log_ && group_.log_founder().stage == LogFounder::Stage::kInUse) return;
   std::vector<MemberId> gone;
   for (const GroupMember& each : group_.all()) {
     const MemberId id = each.member.id;
-    const bool needed = std::ranges::find(in_log_, id) != in_log_.end();
+    const bool needed = in_log_ && std::ranges::find(*in_log_, id) != in_log_->end();
     if (each.standing == Standing::kLeaving && !needed && replica_.took_over(id)) {
       gone.push_back(id);
     }
@@ -263,6 +345,11 @@ void Members::part_from_leaving() {
 void Members::tick() {
   ++ticks_;
   if (standing() == Standing::kJoining) join_if_met();
+  if (standing() == Standing::kLeaving) advance_departure();
+  if (ticks_ == probe_until_) ++version_;
+  if (ticks_ % kProbeEveryTicks == 0) {
+    for (const Member& member : probed()) send_to(member.id);
+  }
   if (standing() == Standing::kMember) {
     part_from_leaving();
     seal_log();
@@ -272,11 +359,10 @@ void Members::tick() {
     const GroupMember& member = *group_.find(each.member);
     if (!is_present(member)) {
       answer(std::move(each.answer), each.member, "");
+    } else if (member.standing == Standing::kMember) {
+      answers_.emplace_back(removal_cancelled(name_of(member)), std::move(each.answer));
     } else if (ticks_ >= each.until) {
-      answer(
-          std::move(each.answer), each.member,
-          name_of(member) +
-              " no longer accepts writes and will leave automatically once its data is replicated");
+      answers_.emplace_back(removal_pending(name_of(member)), std::move(each.answer));
     } else {
       leaving_.push_back(std::move(each));
     }
@@ -321,12 +407,24 @@ void Members::change(const MemberChangeRequest& request, const Membership& there
   if (member == nullptr || !is_present(*member)) {
     return refuse(std::move(to), Reason::kMemberNotFound, "the member does not exist");
   }
-  if (request.action == Action::kUpdate) {
-    return refuse(std::move(to), Reason::kNotInAp,
-                  "in AP mode each node advertises its own address: restart " + name_of(*member) +
-                      " with its new --listen");
-  }
+  if (request.action == Action::kUpdate) return update(*member, request, std::move(to));
   remove(*member, there, request.force, std::move(to));
+}
+
+void Members::update(const GroupMember& member, const MemberChangeRequest& request, Answer to) {
+  for (const GroupMember& each : group_.all()) {
+    if (!request.confirmed && is_present(each) && &each != &member &&
+        each.member.peer == request.peer) {
+      return refuse(std::move(to), Reason::kPeerUrlExists,
+                    "the peer address " + request.peer + " is already used by " + name_of(each));
+    }
+  }
+  GroupMember moved = member;
+  moved.member.peer = request.peer;
+  moved.version += 2;  // outranks a concurrent describe_self(), which repeats the old address
+  group_.merge(std::move(moved));
+  changed(true);
+  answer(std::move(to), request.member, "");
 }
 
 void Members::add(const MemberChangeRequest& request, Answer to) {
@@ -395,7 +493,11 @@ void Members::remove(const GroupMember& member, const Membership& there, bool fo
                       ". Send the request to the majority side, or use --force if those members "
                       "are permanently lost");
   }
-  group_.raise(id, Standing::kRemoved);
+  GroupMember removed = member;
+  removed.standing = Standing::kRemoved;
+  removed.forced =
+      joined && !reaches_most(there) && config_.cluster_version() >= ClusterVersion::k2;
+  group_.merge(std::move(removed));
   changed(true);
   answer(std::move(to), id,
          name + " is unreachable: its unreplicated writes are lost" +

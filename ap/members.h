@@ -11,6 +11,9 @@
 // others do, so that two sides of a cut do not remove each other; what only it had is lost to the
 // others, and it is told when it comes back.
 //
+// Members can still remove each other. If all are leaving, the first one that has not begun to hand
+// over keyspaces stays. If both sides of a partition removed the other, the larger side stays.
+//
 // A view spreads with the beats: they carry its hash, and who sees another one sends its own.
 #pragma once
 
@@ -32,8 +35,8 @@ namespace capstan::ap {
 
 class Members {
  public:
-  Members(const EngineConfig& config, Replica& replica, Table& table)
-      : config_(config), replica_(replica), table_(table) {}
+  Members(const EngineConfig& config, Replica& replica, Table&)
+      : config_(config), replica_(replica) {}
 
   // Once, after the replica has come back: the group as it was kept, else as configured.
   void recover();
@@ -46,11 +49,15 @@ class Members {
   // The same, with addresses for links. One that was removed has none, one that joins those it was
   // told of.
   std::vector<Member> linked() const;
+  // Members that a minority removed by force. They are dialled for a day after the last start or
+  // membership change, to find out whether they continued as a separate cluster.
+  std::vector<Member> probed() const;
   // A log is to go with the cluster, and to begin here; everybody hears of it.
   void want_log();
   void use_log();  // of one that is sealed
   // Every other member has this very group in view.
   bool known_to_all() const;
+  bool known_to_any() const;
   // Those have a part in it still: who leaves stays until it has let go of him.
   void await(std::vector<MemberId> in_log) { in_log_ = std::move(in_log); }
   // Whom this node speaks with. One that joins knows the addresses of some before it knows more.
@@ -84,6 +91,11 @@ class Members {
   // member now and then.
   void follow(const std::vector<Member>& members, const std::vector<MemberId>& removed);
 
+  // Default group: this node is leaving and can no longer be reinstated, even after a crash.
+  bool must_leave() const { return must_leave_; }
+  // Keyspace: stops writes here. The state becomes removed once a member has stored this replica.
+  void leave();
+
   std::vector<std::pair<MemberId, Body>> take_messages();
   // To be answered once this turn's records are durable.
   std::vector<std::pair<Reply, Answer>> take_answers();
@@ -100,7 +112,9 @@ class Members {
   void join_if_met();
   void part_from_leaving();
   void seal_log();
-  void follow_flags();
+  void advance_departure();
+  void receive_from_removed(MemberId from, const Group& theirs);
+  void update(const GroupMember& member, const MemberChangeRequest& request, Answer to);
   void send_to(MemberId to);
   void answer(Answer to, MemberId member, std::string detail);
   void refuse(Answer to, Reason reason, std::string why);
@@ -112,17 +126,22 @@ class Members {
 
   const EngineConfig& config_;
   Replica& replica_;
-  Table& table_;
   Group group_;
   bool has_contacts_ = false;  // it joins, and has heard nobody yet
   std::uint64_t version_ = 0;
   std::uint64_t ticks_ = 0;
   bool kept_ = false;
   std::vector<Leaving> leaving_;
-  std::vector<MemberId> in_log_;
+  std::optional<std::vector<MemberId>> in_log_;  // nullopt: the log is not open yet
+  bool must_leave_ = false;
+  std::uint64_t probe_until_ = 0;  // tick
   std::vector<std::pair<Reply, Answer>> answers_;
   std::vector<std::pair<MemberId, Body>> out_;
 };
+
+// Replies to a removal whose member was reinstated, or is still handing over its data.
+Reply removal_cancelled(const std::string& name);
+Reply removal_pending(const std::string& name);
 
 // The id of the next member at this address.
 MemberId new_member_id(const Group& group, const std::string& peer);

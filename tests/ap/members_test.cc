@@ -38,6 +38,9 @@ TEST_CASE("group: views of one cluster merge to the same, in any order and howev
       GroupMember next =
           view.find(id) != nullptr ? *view.find(id) : GroupMember{{.id = id, .name = ""}, {}, 0};
       next.standing = std::max(next.standing, static_cast<Standing>(rng.below(4)));
+      next.reinstatements += rng.below(2);
+      next.irrevocable = rng.chance(0.2);
+      next.forced = rng.chance(0.2);
       next.version += rng.below(2);
       next.member.peer = "at" + std::to_string(rng.below(3));
       view.merge(next);
@@ -300,6 +303,56 @@ TEST_CASE("ap members: of a keyspace a log says who belongs, and who is left goe
   CHECK(world.put(n4, "k", "v").replicas_all == 2);
 }
 
+TEST_CASE("ap members: an updated address reaches all members and survives a restart") {
+  EngineWorld world(3);
+  world.run(20);
+  const auto update = [&](std::size_t member) {
+    return world.get(0, MemberChangeRequest{Action::kUpdate, EngineWorld::id(member), "new:1"});
+  };
+  CHECK(update(1).outcome == Outcome::kOk);
+  CHECK(update(2).reason == Reason::kPeerUrlExists);
+  world.run(20);
+  world.crash(1);
+  world.start(1);
+  world.run(50);
+  for (std::size_t i = 0; i < 3; ++i) CHECK(world.engine(i).members().present()[1].peer == "new:1");
+}
+
+TEST_CASE("ap members: if two members remove each other, the first stays with all writes") {
+  EngineWorld world(2);
+  world.run(20);
+  world.put(1, "k", "v");
+  world.ask(0, MemberChangeRequest{Action::kRemove, EngineWorld::id(1)});
+  const Reply reply = remove(world, 1, 0);
+  CHECK(reply.outcome == Outcome::kFailed);
+  CHECK(contains(reply.detail, "n1 remains a member"));
+  world.run(100);
+  CHECK(world.engine(0).members().standing() == Standing::kMember);
+  CHECK(world.engine(1).members().standing() == Standing::kRemoved);
+  CHECK(world.read(0, "k") == "v");
+}
+
+TEST_CASE("ap members: a removed member cannot remove members of the majority") {
+  for (const std::size_t forced : {1u, 2u}) {
+    CAPTURE(forced);
+    EngineWorld world(3);
+    world.run(20);
+    world.cut({{0}, {1, 2}});
+    world.run(3 * kSecondTicks);
+    CHECK(remove(world, 1, 0).outcome == Outcome::kOk);
+    for (std::size_t i = 1; i <= forced; ++i) {
+      const MemberChangeRequest request{
+          .action = Action::kRemove, .member = EngineWorld::id(i), .force = true};
+      CHECK(world.get(0, request).outcome == Outcome::kOk);
+    }
+    world.run(20);
+    world.heal();
+    world.run(3 * kSecondTicks);
+    CHECK(world.put(0, "k", "v").reason == Reason::kRemoved);
+    for (const std::size_t i : {1u, 2u}) CHECK(world.put(i, "k", "v").replicas_all == 2);
+  }
+}
+
 TEST_CASE("ap members: what is asked of a Raft cluster has no meaning, and says so") {
   EngineWorld world(3);
   const auto asked = [&](MemberChangeRequest request) {
@@ -307,8 +360,6 @@ TEST_CASE("ap members: what is asked of a Raft cluster has no meaning, and says 
   };
   CHECK(asked({.action = Action::kPromote, .member = EngineWorld::id(1)}) == Reason::kNotInAp);
   CHECK(asked({.action = Action::kAdd, .peer = "n9:1", .learner = true}) == Reason::kNotInAp);
-  CHECK(asked({.action = Action::kUpdate, .member = EngineWorld::id(1), .peer = "n9:1"}) ==
-        Reason::kNotInAp);
   CHECK(asked({.action = Action::kRemove, .member = {9}}) == Reason::kMemberNotFound);
 }
 
