@@ -42,6 +42,11 @@ struct PeerAsk::State final : LinkUser {
                      : refusal.empty() ? "no member responded"
                                        : refusal);
     }
+    if (once && !links.empty()) {
+      const auto failed = [](const auto& link) { return link->stage == Link::Stage::kOver; };
+      if (std::ranges::all_of(links, failed)) return give_up(refusal);
+      return ticker.start(kMillisecond, [this] { ask(); });
+    }
     if (giver != nullptr) return ticker.start(kAskEvery, [this] { ask(); });
     for (std::unique_ptr<Link>& link : links) {
       if (link->stage != Link::Stage::kOver) link->end(false);
@@ -52,7 +57,7 @@ struct PeerAsk::State final : LinkUser {
       link->dial(loop, at.host, at.port, tls);
       links.push_back(std::move(link));
     }
-    ticker.start(kAskEvery, [this] { ask(); });
+    ticker.start(once ? kMillisecond : kAskEvery, [this] { ask(); });
   }
 
   void give_up(const std::string& why) {
@@ -141,7 +146,7 @@ struct PeerAsk::State final : LinkUser {
   Link* giver = nullptr;  // of the copy
   std::vector<std::unique_ptr<Link>> links;
   std::string refusal;
-  bool over = false;
+  bool over = false, once = false;
   Timer ticker;
 };
 
@@ -152,5 +157,7 @@ PeerAsk::PeerAsk(Loop& loop, const PeerOptions& options, std::string name,
   state_->ticker.start(0, [s = state_.get()] { s->ask(); });
 }
 PeerAsk::~PeerAsk() = default;
+
+void PeerAsk::ask_only_once() { state_->once = true; }
 
 }  // namespace capstan::net

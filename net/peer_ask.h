@@ -35,6 +35,8 @@ class PeerAsk {
   using Rows = std::function<Status(ByteView piece)>;
   PeerAsk(Loop& loop, const PeerOptions& options, std::string name, std::vector<ListenAddress> at,
           Micros patience, Done done, Rows rows = nullptr);
+  // Gives up as soon as every address has failed or refused. Call it before the loop runs.
+  void ask_only_once();
   ~PeerAsk();
   PeerAsk(const PeerAsk&) = delete;
 

@@ -49,12 +49,46 @@ Hello PeerTransport::State::hello_to(MemberId to, bool knock) const {
   return hello;
 }
 
+std::optional<ListenAddress> PeerTransport::State::address_in(const Hello& hello) {
+  const std::size_t colon = hello.address.rfind(':');
+  if (colon == std::string::npos) return std::nullopt;
+  const long port = std::strtol(hello.address.c_str() + colon + 1, nullptr, 10);
+  if (port <= 0 || port > 65535) return std::nullopt;
+  return ListenAddress{hello.address.substr(0, colon), static_cast<std::uint16_t>(port)};
+}
+
+std::vector<ListenAddress> PeerTransport::State::addresses_of(const Peer& peer) const {
+  std::vector<ListenAddress> all{{peer.address.host, peer.address.port}};
+  const auto include = [&all](const ListenAddress& at) {
+    if (std::ranges::find(all, at) == all.end()) all.push_back(at);
+  };
+  const auto hint = std::ranges::find(options.hints, peer.address.name, &PeerAddress::name);
+  if (hint != options.hints.end()) include({hint->host, hint->port});
+  if (peer.announced) include(*peer.announced);
+  return all;
+}
+
+// Clusters with the same names and token have the same ID. A new node of another such cluster must
+// not merge its data into this one.
+std::optional<std::string> PeerTransport::State::unknown_address(const Peer& peer,
+                                                                 const Hello& theirs) const {
+  const std::optional<ListenAddress> at = address_in(theirs);
+  if (options.mode != Mode::kAp || theirs.formed || !at) return std::nullopt;
+  if (std::ranges::count(addresses_of(peer), *at) > 0) return std::nullopt;
+  return name + " does not know " + theirs.name + " at " + theirs.address +
+         ". If the member has moved, run capstan members update " + theirs.name + ' ' +
+         theirs.address;
+}
+
 void PeerTransport::State::attempt(Peer& peer) {
-  if (peer.attempts.size() >= kAttemptsMax) drop(*peer.attempts.front());
   peer.next_attempt = now() + in_turn(options.redial_interval);
-  auto link = std::make_unique<Link>(*this, Link::Stage::kDialled, peer.address.id, now());
-  link->dial(loop, peer.address.host, peer.address.port, options.tls);
-  peer.attempts.push_back(std::move(link));
+  const std::vector<ListenAddress> addresses = addresses_of(peer);
+  for (const ListenAddress& at : addresses) {
+    if (peer.attempts.size() >= kAttemptsMax * addresses.size()) drop(*peer.attempts.front());
+    auto link = std::make_unique<Link>(*this, Link::Stage::kDialled, peer.address.id, now());
+    link->dial(loop, at.host, at.port, options.tls);
+    peer.attempts.push_back(std::move(link));
+  }
 }
 
 void PeerTransport::State::link_connected(Link& link) {
@@ -76,13 +110,13 @@ void PeerTransport::State::tell_who_we_are(Link& link, const Hello& theirs) {
   Hello ours = hello_to({}, false);
   if (std::optional<std::string> why = mismatch(ours, theirs))
     return refuse(link, theirs.name, *why);
-  if (!options.formed) {
-    return refuse(
-        link, theirs.name,
-        name + " belongs to a cluster " +
-            (options.mode == Mode::kAp
-                 ? "that has not added a new member yet: run capstan members add HOST:PORT"
-                 : "that is not formed yet: start all initial members before joining"));
+  if (!options.formed) {  // not logged, because every node asks at its first start
+    link.send(FrameKind::kRefuse, options.cluster,
+              name + " belongs to a cluster " +
+                  (options.mode == Mode::kAp
+                       ? "that has not added a new member yet: run capstan members add HOST:PORT"
+                       : "that is not formed yet: start all initial members before joining"));
+    return drop(link, true);
   }
   for (const PeerAddress& member : members) {
     ours.known.push_back(
@@ -127,13 +161,14 @@ void PeerTransport::State::greeted_by_dialler(Link& link, const Hello& theirs) {
   Peer* peer = find(theirs.self);
   std::optional<std::string> why = mismatch(hello_to({}, false), theirs);
   if (!why && std::ranges::find(removed, theirs.self) != removed.end()) {
-    why = theirs.name +
-          " was removed from the cluster and should be stopped. To rejoin, add it again and start "
-          "it with an empty data directory";
+    why = theirs.name + std::string(kRefusalOfRemoved) +
+          " and should be stopped. To rejoin, add it again and start it with an empty data "
+          "directory";
   }
   if (!why && peer == nullptr) peer = admit_guest(theirs);
   if (!why && peer == nullptr) why = theirs.name + " is not in the member list of " + name;
   if (!why) why = second_disk(*peer, theirs);
+  if (!why) why = unknown_address(*peer, theirs);
   if (why) {
     if (peer != nullptr) peer->seen.mismatch = *why;
     return refuse(link, theirs.name, *why);
@@ -176,6 +211,7 @@ void PeerTransport::State::greeted_by_acceptor(Link& link, Peer& peer, const Hel
 
 void PeerTransport::State::heard_of(Peer& peer, const Hello& theirs) {
   peer.seen.client_urls = printable_urls(theirs);
+  peer.announced = address_in(theirs);
   if (peer.address.name.empty()) peer.address.name = theirs.name;
 }
 
@@ -219,6 +255,7 @@ void PeerTransport::State::adopt(Peer& peer, std::unique_ptr<Link> link) {
   peer.seen.node = peer.link->node;
   peer.seen.connected_since = peer.seen.last_heard = peer.silent_since = now();
   peer.seen.mismatch.clear();
+  rejections.connected(peer.address.id);
   ++peer.seen.connects;
   peer.next_ping = 0;
   peer.rests_from = now() + kSecond;
@@ -244,6 +281,7 @@ void PeerTransport::State::attempt_ended(Peer& peer, Link& link, CloseReason why
   } else {
     return;
   }
+  rejections.refused(peer.address.id, false, peer.seen.mismatch);
   say_mismatch(peer.address.name, peer.seen.mismatch);
 }
 

@@ -4,6 +4,7 @@
 
 #include "core/coding.h"
 #include "core/limits.h"
+#include "net/peer_rejection.h"
 
 namespace capstan::net {
 
@@ -171,11 +172,13 @@ std::optional<std::string> mismatch(const Hello& ours, const Hello& theirs) {
   }
   if (theirs.self == ours.self) {
     return theirs.node == ours.node
-               ? us + " connected to itself at another member's address: check --join"
+               ? us + " connected to itself at another member's address" +
+                     std::string(kRefusalOfWrongAddress)
                : "another node is also named " + us + ": give each node a unique name";
   }
   if (theirs.to && theirs.to != ours.self) {
-    return them + " expected a different member at the address of " + us + ": check --join";
+    return them + " expected a different member at the address of " + us +
+           std::string(kRefusalOfWrongAddress);
   }
   return std::nullopt;
 }

@@ -15,6 +15,7 @@
 #include "core/random.h"
 #include "net/peer_hello.h"
 #include "net/peer_link.h"
+#include "net/peer_rejection.h"
 #include "net/peer_transport.h"
 #include "net/uv_loop.h"
 #include "net/uv_tcp.h"
@@ -32,6 +33,7 @@ inline constexpr Micros kRestSilence = 3;  // x E
 struct PeerTransport::State final : LinkUser {
   struct Peer {
     PeerAddress address;
+    std::optional<ListenAddress> announced;  // in its last handshake
     bool guest = false;
     bool ours_to_dial = false;  // else we knock
     std::unique_ptr<Link> link;
@@ -72,6 +74,9 @@ struct PeerTransport::State final : LinkUser {
 
   // Handshake
   Hello hello_to(MemberId to, bool knock) const;
+  static std::optional<ListenAddress> address_in(const Hello& hello);
+  std::vector<ListenAddress> addresses_of(const Peer& peer) const;
+  std::optional<std::string> unknown_address(const Peer& peer, const Hello& theirs) const;
   void attempt(Peer& peer);
   void accepted(std::unique_ptr<TcpStream> stream);
   void tell_who_we_are(Link& link, const Hello& theirs);
@@ -140,6 +145,7 @@ struct PeerTransport::State final : LinkUser {
   std::map<MemberId, Peer> peers;
   std::vector<PeerAddress> members;  // as of now
   std::vector<MemberId> removed;
+  PeerRejections rejections;
   std::vector<std::unique_ptr<Link>> greeting;  // accepted, oldest first
   struct Given {
     std::unique_ptr<Link> link;

@@ -35,14 +35,13 @@ PeerTransport::State::Peer& PeerTransport::State::add(const PeerAddress& address
 }
 
 PeerTransport::State::Peer* PeerTransport::State::admit_guest(const Hello& hello) {
-  const std::size_t colon = hello.address.rfind(':');
-  if (!options.formed || !hello.formed || colon == std::string::npos) return nullptr;
+  const std::optional<ListenAddress> at = address_in(hello);
+  // An AP node learns of its removal by gossip, so it needs a link even if it has lost its disk.
+  if (!options.formed || (!hello.formed && options.mode != Mode::kAp) || !at) return nullptr;
   const auto guests =
       std::ranges::count_if(peers, [](const auto& each) { return each.second.guest; });
-  const int port = std::atoi(hello.address.c_str() + colon + 1);
-  if (static_cast<std::size_t>(guests) >= kGuestsMax || port <= 0 || port > 65535) return nullptr;
-  Peer& peer = add(
-      {hello.self, hello.name, hello.address.substr(0, colon), static_cast<std::uint16_t>(port)});
+  if (static_cast<std::size_t>(guests) >= kGuestsMax) return nullptr;
+  Peer& peer = add({hello.self, hello.name, at->host, at->port});
   peer.guest = true;
   peer.seen.last_heard = now();
   trace(Level::kInfo, "peer_guest", hello.name + " is not in this node's member list",
@@ -77,6 +76,7 @@ void PeerTransport::State::forget_if(const Which& which) {
       continue;
     }
     part(at->second);
+    rejections.forget(at->first);
     at = peers.erase(at);
   }
 }
@@ -88,15 +88,18 @@ void PeerTransport::State::forget_guests() {
 }
 
 void PeerTransport::set_members(const std::vector<PeerAddress>& members,
-                                std::vector<MemberId> removed) {
+                                std::vector<MemberId> removed,
+                                const std::vector<PeerAddress>& probed) {
   State& s = *state_;
   s.members = members;
   s.removed = std::move(removed);
   for (const PeerAddress& member : members) {
     if (member.id != s.options.self) s.add(member);
   }
-  s.forget_if([&members](const State::Peer& peer) {
+  for (const PeerAddress& member : probed) s.add(member);
+  s.forget_if([&](const State::Peer& peer) {
     return !peer.guest &&
+           std::ranges::find(probed, peer.address.id, &PeerAddress::id) == probed.end() &&
            std::ranges::find(members, peer.address.id, &PeerAddress::id) == members.end();
   });
 }
@@ -141,6 +144,9 @@ void PeerTransport::State::link_frame(Link& link, const Frame& frame, std::size_
   if (link.stage == Link::Stage::kDialled && frame.kind == FrameKind::kRefuse) {
     const std::string sentence = printable(frame.payload, 1000);
     peer->seen.mismatch = sentence;
+    if (std::ranges::find(members, link.peer, &PeerAddress::id) != members.end()) {
+      rejections.refused(link.peer, frame.cluster == options.cluster, sentence);
+    }
     drop(link);
     return say_mismatch(peer->address.name, sentence);
   }
@@ -480,6 +486,17 @@ bool PeerTransport::send(MemberId to, FrameKind kind, std::string payload) {
   state_->spoke(*peer, peer->protocol_out);
   state_->send_own(*peer, *peer->link, kind, std::move(payload));
   return true;
+}
+
+bool PeerTransport::has_link() const {
+  return std::ranges::any_of(state_->peers, [](const auto& each) { return !!each.second.link; });
+}
+
+bool PeerTransport::reported_removed() const { return state_->rejections.removed(); }
+
+std::optional<std::string> PeerTransport::rejection() const {
+  if (has_link()) return std::nullopt;
+  return state_->rejections.rejection(state_->options.formed, state_->members.size());
 }
 
 PeerState PeerTransport::state(MemberId id) const {

@@ -30,12 +30,16 @@
 // long as it speaks, at the address it says; what its words are worth is for the protocol to know.
 // Those that were removed are told so.
 //
+// A peer is dialled at its address in the membership, at the one in this node's flags and at the
+// one that it last announced, so links come back before the membership has recorded a move.
+//
 // Loop thread only. cost: a frame is one header of 32 bytes and one XXH3 pass on each side.
 #pragma once
 
 #include <array>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -64,6 +68,7 @@ struct PeerAddress {
 struct ListenAddress {
   std::string host;
   std::uint16_t port = 0;  // 0: any free one, see listen_ports()
+  friend bool operator==(const ListenAddress&, const ListenAddress&) = default;
 };
 
 struct PeerOptions {
@@ -74,6 +79,7 @@ struct PeerOptions {
   std::uint64_t token_hash = 0;      // of the cluster's token
   std::vector<PeerAddress> members;  // all configured, itself included, at their advertised address
   bool formed = false;               // members change by set_members(); lists are not compared
+  std::vector<PeerAddress> hints = {};  // additional addresses to dial, by name
   std::vector<ListenAddress> listen;
   std::shared_ptr<TlsContext> tls;       // of all links, both ways; null: plaintext
   std::vector<std::string> client_urls;  // told to every peer, for its list of members
@@ -147,13 +153,19 @@ class PeerTransport {
   bool send(MemberId to, FrameKind kind, std::string payload);
 
   // The members from now on, itself included or not, and those that were removed. Links of whoever
-  // is left out end, after what was sent to them; new members are dialled.
-  void set_members(const std::vector<PeerAddress>& members, std::vector<MemberId> removed);
+  // is left out end, after what was sent to them; new members are dialled, and so are `probed`.
+  void set_members(const std::vector<PeerAddress>& members, std::vector<MemberId> removed,
+                   const std::vector<PeerAddress>& probed = {});
   // From now on the cluster keeps its list itself.
   void set_formed();
   // Peers learn the version before any later frame. A peer that does not support it receives no
   // more frames and is disconnected.
   void activate(ClusterVersion version);
+
+  bool has_link() const;
+  // See net/peer_rejection.h.
+  bool reported_removed() const;
+  std::optional<std::string> rejection() const;
 
   PeerState state(MemberId peer) const;
   // Of one peer, over all its connections; of all together with MemberId{}.

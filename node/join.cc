@@ -16,6 +16,7 @@ namespace {
 
 constexpr Micros kPatience = 10 * kSecond;
 constexpr Micros kAskPatience = 2 * kSecond;
+constexpr Micros kRejoinPatience = 500 * kMillisecond;
 constexpr std::string_view kFormOne =
     " To create a new cluster instead, list all members, including this node.";
 
@@ -97,9 +98,36 @@ std::expected<net::WhoIsThere, std::string> ask(net::Loop& loop, const ServeConf
     answer = std::move(said);
     loop.stop();
   };
-  const net::PeerAsk ask(loop, who, config.name, std::move(at), kPatience, done, std::move(rows));
+  net::PeerAsk ask(loop, who, config.name, std::move(at),
+                   config.joins ? kPatience : kRejoinPatience, done, std::move(rows));
+  if (!config.joins) ask.ask_only_once();
   loop.run();
   return answer;
+}
+
+std::vector<ConfiguredMember> members_of(const net::WhoIsThere& answer) {
+  std::vector<ConfiguredMember> members;
+  for (const net::KnownMember& member : answer.members) {
+    const std::optional<HostPort> peer = address_of(member.address);
+    if (peer) members.push_back({member.id, member.name, *peer, {}, member.witness});
+  }
+  return members;
+}
+
+// Cluster and member IDs derive from the first member list. A member that lost its disk may have a
+// newer list, so it takes its IDs from a running cluster that lists its name and address.
+void rejoin_if_listed(net::Loop& loop, ServeConfig& config) {
+  const auto answer = ask(loop, config, peers_of(config));
+  if (!answer) return;
+  std::vector<ConfiguredMember> members = members_of(*answer);
+  const auto self = std::ranges::find_if(members, [&](const ConfiguredMember& member) {
+    return is_self(config, member.peer) && (member.name == config.name || member.name.empty());
+  });
+  if (self == members.end() || name_taken(config, members) || other_kind(config, members)) return;
+  if (answer->cluster == config.cluster && self->id == config.self) return;
+  config.joins = adopt(config, answer->cluster, std::move(members));
+  trace(Level::kInfo, "rejoining",
+        config.name + " has no data and is a member of a running cluster; joining that cluster");
 }
 
 std::expected<void, std::string> ask_peers(net::Loop& loop, ServeConfig& config) {
@@ -108,17 +136,10 @@ std::expected<void, std::string> ask_peers(net::Loop& loop, ServeConfig& config)
     return std::unexpected("cannot fetch the membership from any node in --initial-cluster: " +
                            answer.error() + ". Check that at least one is running.");
   }
-  std::vector<ConfiguredMember> members;
+  std::vector<ConfiguredMember> members = members_of(*answer);
   std::string known;
-  for (const net::KnownMember& member : answer->members) {
-    const std::optional<HostPort> peer = address_of(member.address);
-    if (!peer) continue;
-    known += (known.empty() ? "" : ", ") + member.name + " at " + member.address;
-    members.push_back({.id = member.id,
-                       .name = member.name,
-                       .peer = *peer,
-                       .client_urls = {},
-                       .witness = member.witness});
+  for (const ConfiguredMember& member : members) {
+    known += (known.empty() ? "" : ", ") + member.name + " at " + to_text(member.peer);
   }
   if (auto taken = name_taken(config, members)) return std::unexpected(*taken);
   if (auto other = other_kind(config, members)) return std::unexpected(*other);
@@ -219,6 +240,10 @@ std::expected<void, std::string> ask_clients(ServeConfig& config) {
 
 std::expected<void, std::string> join_cluster(net::Loop& loop, ServeConfig& config) {
   const Result<bool> known = has_identity(config.data_dir);
+  if (!config.joins) {
+    if (known && !*known && config.members.size() > 1) rejoin_if_listed(loop, config);
+    return {};
+  }
   if (!known) return std::unexpected(known.error().context);
   if (*known) return {};
   return config.join_through.empty() ? ask_peers(loop, config) : ask_clients(config);

@@ -13,7 +13,8 @@ namespace capstan::node {
 // Completes a `config` that joins and whose data directory is not there yet: the cluster's id, its
 // members and this node's own id among them. Through other nodes' client addresses (join_through)
 // the node is added, too, unless it was before. Waits up to ten seconds for somebody to answer, on
-// `loop`, which must not run yet.
+// `loop`, which must not run yet. Any other new node asks its peers once, and joins if they already
+// list it under another cluster or member ID.
 //
 // Errors: a sentence; nothing was written here, and at most the addition was made there.
 std::expected<void, std::string> join_cluster(net::Loop& loop, ServeConfig& config);
