@@ -12,6 +12,7 @@ namespace {
 
 constexpr std::uint8_t kConfigFormat = 1;
 constexpr std::uint8_t kFormatWithWitness = 2;  // the same, and behind it who is one
+constexpr std::uint8_t kFormatWithLeaving = 3;  // adds the leaving members
 
 bool has(const std::vector<MemberId>& sorted, MemberId member) {
   return std::ranges::binary_search(sorted, member);
@@ -61,6 +62,8 @@ bool Config::was_removed(MemberId member) const {
   return std::ranges::find(removed, member) != removed.end();
 }
 
+bool Config::is_leaving(MemberId member) const { return has(leaving, member); }
+
 std::vector<MemberId> Config::everyone() const {
   std::vector<MemberId> out;
   for (const auto* part : {&voters, &outgoing, &learners}) {
@@ -103,7 +106,7 @@ std::expected<Config, Refusal> changed(const Config& now, const MemberChangeRequ
   Config out = now;
   out.asked = asked;
   const auto member = std::ranges::lower_bound(out.members, id, {}, &Member::id);
-  if (request.action == Action::kAdd || request.action == Action::kUpdate) {
+  if (request.action == Action::kAdd || (request.action == Action::kUpdate && !request.confirmed)) {
     for (const Member& other : now.members) {
       if (other.id == id || other.peer != request.peer) continue;
       return no(Reason::kPeerUrlExists,
@@ -159,7 +162,11 @@ std::expected<Config, Refusal> changed(const Config& now, const MemberChangeRequ
       break;
     case Action::kRemove:
       out.removed.push_back(id);
-      if (out.removed.size() > kRemovedMax) out.removed.erase(out.removed.begin());
+      if (!request.confirmed) std::erase(out.leaving, id);
+      if (out.removed.size() > kRemovedMax) {
+        std::erase(out.leaving, out.removed.front());
+        out.removed.erase(out.removed.begin());
+      }
       if (now.is_learner(id)) {
         std::erase(out.learners, id);
         std::erase(out.joining, id);
@@ -169,8 +176,9 @@ std::expected<Config, Refusal> changed(const Config& now, const MemberChangeRequ
       if (now.voters.size() == 1) {
         return no(Reason::kInvalid, "the last voter cannot be removed.");
       }
-      if (std::ranges::none_of(now.voters,
-                               [&](MemberId v) { return v != id && !now.is_witness(v); })) {
+      if (std::ranges::none_of(now.voters, [&](MemberId v) {
+            return v != id && !now.is_witness(v) && !now.is_leaving(v);
+          })) {
         return no(Reason::kInvalid, "the last voter that stores data cannot be removed.");
       }
       out.outgoing = now.voters;
@@ -180,13 +188,21 @@ std::expected<Config, Refusal> changed(const Config& now, const MemberChangeRequ
   return out;
 }
 
+Config with_leaving(Config config, MemberId member, const WriteId& asked) {
+  insert(config.leaving, member);
+  config.asked = asked;
+  return config;
+}
+
 std::string encode_config(const Config& config) {
   std::string out;
   std::vector<MemberId> witnesses;
   for (const Member& member : config.members) {
     if (member.witness) witnesses.push_back(member.id);
   }
-  put_u8(out, witnesses.empty() ? kConfigFormat : kFormatWithWitness);
+  std::uint8_t format = witnesses.empty() ? kConfigFormat : kFormatWithWitness;
+  if (!config.leaving.empty()) format = kFormatWithLeaving;
+  put_u8(out, format);
   put_ids(out, config.voters);
   put_ids(out, config.outgoing);
   put_ids(out, config.learners);
@@ -204,14 +220,15 @@ std::string encode_config(const Config& config) {
   put_u64(out, config.asked.actor.node.value);
   put_varint(out, config.asked.actor.incarnation);
   put_varint(out, config.asked.sequence.value);
-  if (!witnesses.empty()) put_ids(out, witnesses);
+  if (format >= kFormatWithWitness) put_ids(out, witnesses);
+  if (format >= kFormatWithLeaving) put_ids(out, config.leaving);
   return out;
 }
 
 std::optional<Config> decode_config(ByteView bytes) {
   Reader in(bytes);
   const std::uint8_t format = in.u8();
-  if (format != kConfigFormat && format != kFormatWithWitness) return std::nullopt;
+  if (format < kConfigFormat || format > kFormatWithLeaving) return std::nullopt;
   Config out;
   if (!take_ids(in, kMembersMax, out.voters) || !take_ids(in, kMembersMax, out.outgoing) ||
       !take_ids(in, kMembersMax, out.learners) || !take_ids(in, kMembersMax, out.joining)) {
@@ -236,14 +253,19 @@ std::optional<Config> decode_config(ByteView bytes) {
   out.asked.actor.node = {in.u64()};
   out.asked.actor.incarnation = static_cast<Incarnation>(in.varint());
   out.asked.sequence = {in.varint()};
-  if (format == kFormatWithWitness) {
+  if (format >= kFormatWithWitness) {
     std::vector<MemberId> witnesses;
-    if (!take_ids(in, kMembersMax, witnesses) || witnesses.empty()) return std::nullopt;
+    if (!take_ids(in, kMembersMax, witnesses)) return std::nullopt;
+    if (format == kFormatWithWitness && witnesses.empty()) return std::nullopt;
     for (MemberId id : witnesses) {
       const auto at = std::ranges::lower_bound(out.members, id, {}, &Member::id);
       if (at == out.members.end() || at->id != id) return std::nullopt;
       at->witness = true;
     }
+  }
+  if (format >= kFormatWithLeaving &&
+      (!take_ids(in, kMembersMax + kRemovedMax, out.leaving) || out.leaving.empty())) {
+    return std::nullopt;
   }
   if (!in.done()) return std::nullopt;
   return out;

@@ -34,6 +34,9 @@ struct Config {
   std::vector<MemberId> removed = {};   // the newest kRemovedMax, in order; never used again
   std::vector<Member> members = {};     // sorted by id; of everyone in the first three
   WriteId asked = {};                   // the request that wanted it; 0: nobody waits for it
+  // Sorted. Members that hand over their AP keyspaces before their removal (node/handover.h). A
+  // removed member stays listed if it completed the handover. Requires cluster version 2.
+  std::vector<MemberId> leaving = {};
 
   bool joint() const { return !outgoing.empty(); }
   bool is_voter(MemberId member) const;  // in either half
@@ -41,6 +44,7 @@ struct Config {
   bool is_member(MemberId member) const { return is_voter(member) || is_learner(member); }
   bool is_witness(MemberId member) const;
   bool was_removed(MemberId member) const;
+  bool is_leaving(MemberId member) const;
   // Every voter and learner, sorted.
   std::vector<MemberId> everyone() const;
   // Those with data.
@@ -62,6 +66,9 @@ inline constexpr std::size_t kClientUrlsMax = 16;  // of a member
 //   errors  kMemberExists, kPeerUrlExists, kMemberNotFound, kNotLearner, kTooManyLearners, kInvalid
 std::expected<Config, Refusal> changed(const Config& now, const MemberChangeRequest& request,
                                        const WriteId& asked);
+
+// Marks a member as leaving. Everything else stays as it is.
+Config with_leaving(Config config, MemberId member, const WriteId& asked);
 
 std::string encode_config(const Config& config);
 // nullopt: malformed, or of a newer format. That somebody votes is for the caller to ask.

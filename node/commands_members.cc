@@ -3,6 +3,7 @@
 #include <iostream>
 #include <string>
 
+#include "net/json_api.h"
 #include "node/cli.h"
 #include "node/commands.h"
 
@@ -78,7 +79,11 @@ std::optional<PeerStatus> find(Cli& cli, const std::string& word, int* exit) {
 
 int carry_out(Cli& cli, RequestBody body, const std::string& done) {
   int exit = kExitDone;
-  const auto answer = cli.ask(std::move(body), &exit);
+  Request request;
+  request.body = std::move(body);
+  request.request_id = cli.flags().text("request-id");
+  request.timeout = cli.flags().micros("timeout");  // a removal waits this long for the handover
+  const auto answer = cli.ask("POST", "/api/v1/kv", net::encode_api_request(request), &exit);
   if (!answer) return exit;
   if (answer->reply.outcome != Outcome::kOk) return cli.refuse(*answer, false);
   if (cli.json()) {

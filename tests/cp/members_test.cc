@@ -59,6 +59,20 @@ TEST_CASE("config: what is written is read, and nothing else is") {
   CHECK(after.asked == config.asked);
 }
 
+TEST_CASE("config: a leaving member stays listed only if it confirms its removal") {
+  cp::Config both{.voters = ids({1, 2})};
+  for (int n : {1, 2}) both.members.push_back(CpCluster::member(n));
+  const cp::Config leaving = cp::with_leaving(both, CpCluster::id(2), {});
+  CHECK(cp::encode_config(both)[0] == 1);  // the format of release 0.1.0
+  CHECK(cp::decode_config(cp::encode_config(leaving)) == leaving);
+  CHECK(!cp::changed(leaving, remove(1), {}));  // no member would stay
+
+  MemberChangeRequest request = remove(2);
+  CHECK(cp::changed(leaving, request, {})->left().leaving.empty());
+  request.confirmed = true;
+  CHECK(cp::changed(leaving, request, {})->left().leaving == ids({2}));
+}
+
 TEST_CASE("members: one that is added takes the log, votes by itself, and is counted") {
   CpCluster cluster(3);
   const int leader = cluster.elect();

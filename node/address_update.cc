@@ -1,0 +1,34 @@
+#include "node/address_update.h"
+
+#include "ap/engine.h"
+#include "ap/members.h"
+#include "cp/engine.h"
+
+namespace capstan::node {
+
+void AddressUpdate::tick() {
+  constexpr std::uint64_t kRetryTicks = 5;
+  if (!pending() || *submitted_ || ++ticks_ % kRetryTicks != 0 || !knows_membership()) return;
+  const std::optional<Member> self = engines_.member(config_.self);
+  if (!self) return;
+  if (self->peer == address_) return address_.clear();
+  Request request;
+  request.caller.node_itself = true;
+  request.body = MemberChangeRequest{.action = MemberChangeRequest::Action::kUpdate,
+                                     .member = config_.self,
+                                     .peer = address_,
+                                     .confirmed = config_.cluster_version() >= ClusterVersion::k2};
+  *submitted_ = true;
+  engines_.owner().submit(std::move(request),
+                          [submitted = submitted_](const Reply&) { *submitted = false; });
+}
+
+bool AddressUpdate::knows_membership() const {
+  if (const ap::Engine* gossip = engines_.gossip()) {
+    return gossip->members().peers().empty() || gossip->members().known_to_any();
+  }
+  const cp::Engine& log = *engines_.log();
+  return log.ready() && log.applied() >= log.raft().config_index();
+}
+
+}  // namespace capstan::node
