@@ -23,12 +23,25 @@ constexpr std::size_t kChangesMax = 64;  // waiting at the leader
 // This close to the tip a learner is in step.
 constexpr std::uint64_t kLearnerLag = 1000;
 
+bool ends_handover(const MemberChangeRequest& request) {
+  return request.confirmed && request.action == MemberChangeRequest::Action::kRemove;
+}
+
+Refusal keyspaces_changed() {
+  return {Reason::kRecovering, "refused: the keyspaces changed during the handover."};
+}
+
 }  // namespace
 
 // ---- Asked for ----------------------------------------------------------------------------------
 
 void Engine::State::take_change(const Command& command, MemberId from, std::uint64_t number) {
   const auto& request = std::get<MemberChangeRequest>(command.body);
+  const bool outdated =
+      applied.term != raft->term() || command.knows < machine.keyspaces().last_epoch();
+  if (ends_handover(request) && outdated) {
+    return refuse_change({request, command.who, command.id, from, number}, keyspaces_changed());
+  }
   if (changes.size() < kChangesMax) {
     changes.push_back({request, command.who, command.id, from, number});
     return;
@@ -84,6 +97,23 @@ std::optional<Refusal> Engine::State::begin_change(const MemberChange& change) {
         Reason::kTooFewStarted,
         "refused: too few members are reachable to form a quorum after this change. Nothing "
         "changed. Start the unreachable members, or first remove those that are permanently lost."};
+  }
+  const KeyspaceRules& rules = machine.keyspaces().rules();
+  if (ends_handover(change.request) && std::ranges::any_of(rules.all(), &KeyspaceRule::fenced)) {
+    return keyspaces_changed();
+  }
+  // A member with AP keyspaces first becomes leaving, and confirms its removal after the handover.
+  // A second request removes it if it is unreachable. An AP cluster tracks this state by gossip.
+  const bool may_hold_writes =
+      rules.own().mode == Mode::kCp && !now_config.is_witness(member) &&
+      std::ranges::any_of(rules.all(), [](const KeyspaceRule& rule) {
+        return rule.ap_epoch() || !rule.without.empty();
+      });
+  if (change.request.action == Action::kRemove && !change.request.confirmed && may_hold_writes &&
+      config.cluster_version() >= ClusterVersion::k2 &&
+      (!now_config.is_leaving(member) || reaches(member))) {
+    propose_config(with_leaving(now_config, member, change.asked));
+    return std::nullopt;
   }
   const bool hand_over = change.request.action == Action::kRemove && member == config.self;
   if (hand_over && raft->transfer_leadership()) {

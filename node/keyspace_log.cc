@@ -206,15 +206,28 @@ void KeyspaceLog::follow_members() {
   using Action = MemberChangeRequest::Action;
   const cp::Raft& raft = engine_->raft();
   const cp::Config& config = raft.config();
-  own_.await(config.everyone());
+  std::vector<MemberId> awaited = config.everyone();
+  // A follower's configuration may not list a recently added member yet.
+  if (in_use_ && !raft.established()) {
+    for (const ap::GroupMember& each : own_.members().group().all()) {
+      const bool present = each.standing != ap::Standing::kRemoved;
+      if (present && !config.was_removed(each.member.id)) awaited.push_back(each.member.id);
+    }
+  }
+  own_.await(std::move(awaited));
   if (*asks_ || !raft.established()) return;
   const std::vector<ap::GroupMember>& group = own_.members().group().all();
   const auto leaves = [](const ap::GroupMember& each) {
     return each.standing >= ap::Standing::kLeaving;
   };
+  // From cluster version 2, a leaving member confirms its own removal (node/handover.h).
+  const bool confirms = config_.cluster_version() >= ClusterVersion::k2;
+  const auto is_gone = [&](const ap::GroupMember& each) {
+    return confirms ? each.standing == ap::Standing::kRemoved : leaves(each);
+  };
   for (const ap::GroupMember& each : group) {
     const MemberId id = each.member.id;
-    const bool goes = leaves(each) && id != config_.self && config.is_member(id);
+    const bool goes = is_gone(each) && id != config_.self && config.is_member(id);
     if (goes) return ask({Action::kRemove, id});
   }
   for (const ap::GroupMember& each : group) {
@@ -223,9 +236,13 @@ void KeyspaceLog::follow_members() {
     engine_->describes_itself(member.id, member.name, member.client_urls);
     const Member* record = config.record(member.id);
     if (record == nullptr) return ask({Action::kAdd, member.id, member.peer});
-    if (record->peer != member.peer) return ask({Action::kUpdate, member.id, member.peer});
+    if (record->peer == member.peer) continue;
+    return ask({.action = Action::kUpdate,
+                .member = member.id,
+                .peer = member.peer,
+                .confirmed = confirms});
   }
-  if (leaves(*own_.members().group().find(config_.self)) && config.voters.size() > 1) {
+  if (is_gone(*own_.members().group().find(config_.self)) && config.voters.size() > 1) {
     ask({Action::kRemove, config_.self});
   }
 }
