@@ -38,8 +38,10 @@ def directories(mode):
         cluster.checkpoint()
         model.write(cluster.nodes[1])
         model.verify(cluster)
-        cluster.nodes[0].stop()
-        cluster.kill()
+        # A leadership transfer would make this release delete the TTLs of CP keyspaces.
+        cluster.nodes[1].kill()
+        cluster.nodes[2].kill()
+        cluster.stop()
         pack(mode, cluster, model, [node.name for node in cluster.nodes])
 
 

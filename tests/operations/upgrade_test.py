@@ -4,6 +4,7 @@ The cases `from_release` run release 0.1.0 itself (see old_release.py), and are 
 In the other cases, PROGRAM with --max-cluster-version=1 is the old version.
 """
 
+import re
 import subprocess
 
 import old_release
@@ -82,7 +83,7 @@ def upgrade_under_load(mode, auth, old_program, old_flags):
 
             old(second)
             assert_equal(second.wait_exit(), 2)
-            assert "version" in second.log(since_start=True)
+            assert re.search("identity: format|cluster version", second.log(since_start=True))
             second.program, second.flags = options.program, []
             cluster.start()
         model.verify(cluster)
