@@ -4,13 +4,49 @@
 #include <utility>
 #include <vector>
 
-#include "core/memory_base.h"
-#include "cp/backup.h"
+#include "ap/engine.h"
+#include "core/element.h"
+#include "core/expiry.h"
+#include "cp/engine.h"
+#include "cp/state_machine.h"
+#include "tests/support/memory_node.h"
 
 namespace capstan::sim {
+namespace {
+
+// The strings without a TTL in all keyspaces except the default CP one.
+std::map<std::string, std::string> lasting_strings(const node::Machine& machine) {
+  std::map<std::string, std::string> values;
+  if (!machine.knows_keyspaces()) return values;
+  std::vector<std::string> expiring;
+  for (const KeyspaceRule& rule : machine.rules().all()) {
+    const auto add = [&](const std::string& name, const std::string& value) {
+      if (is_expiry(name)) expiring.push_back(key_of_row(name));
+      if (!is_element(name) && &machine.rules().of(name) == &rule) values[name] = value;
+      return true;
+    };
+    if (rule.mode == Mode::kCp) {
+      if (!rule.prefix.empty()) machine.log()->keyspaces().each_row(rule, "", add);
+    } else if (const auto* group = machine.groups().find(rule.within ? rule.within : rule.epoch)) {
+      group->ap()->each_cell("", [&](ByteView name, const ap::Cell& cell) {
+        // A counter can return to an earlier value, so two equal reads prove nothing.
+        const bool expires = group->ap()->find_row(expiry_name(name), [](const auto&) {});
+        if (cell.live() && cell.counter.empty() && !expires) add(std::string(name), cell.value);
+        return true;
+      });
+    }
+  }
+  for (const std::string& key : expiring) values.erase(key);
+  return values;
+}
+
+}  // namespace
 
 void Backups::start() {
-  if (cluster_.options.backups) later();
+  const Options& options = cluster_.options;
+  const bool in_ap_mode = options.mode == Mode::kAp &&
+                          cluster_.world.rng.backups.chance(options.keyspaces ? 0.7 : 0.2);
+  if (options.backups || in_ap_mode) later();
 }
 
 void Backups::later() {
@@ -27,6 +63,14 @@ void Backups::begin() {
   if (!node.running()) return later();
   life_ = node.life();
   node.post([this, number](node::Machine& machine) {
+    if (number != number_) return;
+    expected_ = lasting_strings(machine);
+    started_ = false;
+    applied_ = {};
+    for (const auto& other : cluster_.nodes) {
+      const cp::Engine* log = other->running() ? other->machine()->log() : nullptr;
+      if (log != nullptr) applied_ = std::max(applied_, log->applied());
+    }
     stream_ = machine.backup(
         kRootUser, [this, number] { cluster_.world.after(0, [this, number] { pull(number); }); });
   });
@@ -44,15 +88,23 @@ void Backups::begin() {
 void Backups::pull(std::uint64_t number) {
   SimNode& node = cluster_.node(node_);
   if (number != number_ || !node.running() || node.life() != life_) return;
-  node.post([this, number](node::Machine&) {
+  node.post([this, number](node::Machine& machine) {
     if (number != number_ || stream_ == nullptr) return;
     auto piece = stream_->next();
     if (!piece) return;
     if (!*piece || (*piece)->last) {
       ++number_;
       stream_.reset();
-      if (*piece) check();
+      const std::string violation = *piece ? check() : "";
+      if (!violation.empty()) {
+        cluster_.world.fail("backup", "from " + cluster_.node(node_).name() + ": " + violation);
+      }
       return later();
+    }
+    if (!std::exchange(started_, true)) {
+      std::erase_if(expected_, [after = lasting_strings(machine)](const auto& row) {
+        return !after.contains(row.first) || after.at(row.first) != row.second;
+      });
     }
     file_ += (*piece)->bytes;
     const Micros pause = cluster_.world.rng.backups.between(0, 50 * kMillisecond);
@@ -60,31 +112,52 @@ void Backups::pull(std::uint64_t number) {
   });
 }
 
-void Backups::check() {
-  std::vector<Change> rows;
-  cp::BackupReader reader;
-  const Status read = reader.feed(file_, [&rows](Change row) { rows.push_back(std::move(row)); });
-  if (!read || !reader.whole()) {
-    return cluster_.world.fail("backup", "a backup that came to its end cannot be read");
-  }
-  std::ranges::sort(rows, {}, [](const Change& row) { return std::pair(row.space, row.key); });
-  MemoryBase base;
-  if (!base.commit(rows)) return cluster_.world.fail("backup", "its rows do not fit a base");
+std::string Backups::check_history(const Base& base, Index index, Revision at) const {
   Table table(base);
   cp::StateMachine machine(table);
-  const std::uint64_t revision = machine.revision().value;
-  const bool placed = machine.load().applied == reader.head()->last &&
-                      reader.head()->revision == machine.revision();
+  const bool placed = machine.load().applied.index == index && at == machine.revision();
   RangeResult all;
   const bool answers = !machine.read(RangeRequest{.range = {"a", "z"}}, all);
   const auto same = [](const KeyValue& kv, const auto& row) { return kv == row.second; };
-  if (!placed || !answers || revision >= truth_.truth().size() ||
-      !std::ranges::equal(all.kvs, truth_.truth()[revision], same)) {
-    return cluster_.world.fail(
-        "backup", cluster_.node(node_).name() + " gave a backup at revision " +
-                      std::to_string(revision) + " that does not hold what was applied there");
+  if (placed && answers && at.value < truth_->truth().size() &&
+      std::ranges::equal(all.kvs, truth_->truth()[at.value], same)) {
+    return {};
+  }
+  return "it differs from the history at revision " + std::to_string(at.value);
+}
+
+std::string Backups::check() {
+  test::MemoryNode restored(cluster_.options.mode, 1'000'000);
+  const Result<node::BackupManifest> manifest = restored.restore(file_);
+  if (!manifest) return manifest.error().context;
+  const Index index = manifest->applied.index;
+  if (index && index < applied_ && manifest->warnings.empty()) {
+    return "it lacks committed Raft entries and has no warning";
+  }
+  if (truth_ != nullptr) {
+    std::string wrong = check_history(restored.bases[node::kLogStore], index, manifest->revision);
+    if (!wrong.empty()) return wrong;
+  }
+  restored.start();
+  if (!restored.settle()) return "the restored cluster does not serve every keyspace";
+  const node::Machine& machine = restored.machine();
+  for (const auto& [key, value] : expected_) {
+    const KeyspaceRule& rule = machine.rules().of(key);
+    std::optional<std::string> actual;
+    if (rule.mode == Mode::kCp) {
+      if (machine.log()->keyspaces().parked(rule) > 0) continue;  // it may be an unmerged orphan
+      actual = machine.log()->keyspaces().row(key);
+    } else {
+      machine.groups().find(rule.epoch)->ap()->find_row(
+          key, [&actual](const ap::Engine::Row& row) { actual = row.value; });
+    }
+    if (actual != value) return key + " is " + actual.value_or("missing") + " instead of " + value;
+    cluster_.counters.add(rule.prefix.empty()      ? "backup: default keys restored"
+                          : rule.mode == Mode::kCp ? "backup: CP keyspace keys restored"
+                                                   : "backup: AP keyspace keys restored");
   }
   cluster_.counters.add("backup read back");
+  return {};
 }
 
 }  // namespace capstan::sim

@@ -1,8 +1,12 @@
-// Somebody takes backups of nodes, at his own pace, while everything else strikes. Each that comes
-// to its end is read back: what it holds must be what the nodes held at its revision.
+// Takes backups of random nodes during faults and restores each complete one into a new cluster.
+//
+// The CP keys must equal the history at the backup's revision. Every keyspace must serve again and
+// hold each value that the node had both before and after the snapshot. A backup without warnings
+// must include all Raft entries that any node had applied when it was requested.
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <string>
 
@@ -14,7 +18,8 @@ namespace capstan::sim {
 
 class Backups {
  public:
-  Backups(Cluster& cluster, const TruthKeeper& truth) : cluster_(cluster), truth_(truth) {}
+  Backups(Cluster& cluster, const TruthKeeper& truth) : cluster_(cluster), truth_(&truth) {}
+  explicit Backups(Cluster& cluster) : cluster_(cluster) {}  // for an AP cluster
   void start();
   void stop() { stopped_ = true; }
 
@@ -22,10 +27,15 @@ class Backups {
   void begin();
   void pull(std::uint64_t number);
   void later();
-  void check();
+  // Each returns the first violation, or an empty string.
+  std::string check();
+  std::string check_history(const Base& base, Index index, Revision at) const;
 
   Cluster& cluster_;
-  const TruthKeeper& truth_;
+  const TruthKeeper* truth_ = nullptr;
+  std::map<std::string, std::string> expected_;
+  Index applied_;         // by any node, at the request
+  bool started_ = false;  // the first piece has arrived
   std::unique_ptr<BackupStream> stream_;
   std::string file_;
   int node_ = 0;

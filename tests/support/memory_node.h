@@ -1,0 +1,173 @@
+// A single-member cluster with keyspaces, in memory. It starts empty or from a backup.
+#pragma once
+
+#include <deque>
+#include <functional>
+#include <map>
+#include <optional>
+#include <utility>
+
+#include "core/check.h"
+#include "core/memory_base.h"
+#include "node/backup_format.h"
+#include "node/backup_loader.h"
+#include "node/machine.h"
+
+namespace capstan::test {
+
+class MemoryNode final : private node::Stores, private node::PeerSender {
+ public:
+  explicit MemoryNode(Mode mode, std::uint64_t id = 1) {
+    config.mode = mode;
+    config.engine.cluster = {id};
+    config.engine.self = {id};
+    config.engine.name = "m" + std::to_string(id);
+    config.engine.node = {id << 8 | 1};
+    config.engine.members = {{config.engine.self, config.engine.name, "127.0.0.1:2380"}};
+  }
+
+  // Call it before start(). `backup` has no trailing hash.
+  Result<node::BackupManifest> restore(ByteView backup, std::uint64_t revision_bump = 0) {
+    node::BackupDecoder check;
+    if (Status read = check.feed(backup); !read) return std::unexpected(read.error());
+    const std::optional<node::BackupManifest>& manifest = check.manifest();
+    if (!check.complete() || !manifest) return fail(ErrorCode::kMalformed, "it is truncated");
+    std::map<Epoch, Base*> backends;
+    for (const node::BackupStore& store : manifest->stores) backends[store.id] = &bases[store.id];
+    node::BackupLoader loader(config.mode, backends);
+    node::BackupDecoder decoder(std::bind_front(&node::BackupLoader::add, &loader));
+    if (Status read = decoder.feed(backup); !read) return std::unexpected(read.error());
+    const auto loaded = loader.finish(config.engine.members, revision_bump);
+    if (!loaded) return std::unexpected(loaded.error());
+    if (!loaded->left_out.empty()) return fail(ErrorCode::kNotFound, "it lacks a keyspace");
+    restored_entry_ = loaded->applied;
+    if (manifest->time > 0) now_.wall = manifest->time;
+    return *manifest;
+  }
+
+  void start() {
+    const Epoch id = config.mode == Mode::kCp ? node::kLogStore : config.engine.epoch;
+    machine_ = std::make_unique<node::Machine>(config, make_store(id),
+                                               static_cast<node::PeerSender&>(*this),
+                                               static_cast<node::Stores*>(this));
+  }
+  void crash() { machine_.reset(); }
+  node::Machine& machine() { return *machine_; }
+
+  // Runs one turn per tick until `done` holds. Returns false after `limit`.
+  bool run_until(const std::function<bool()>& done, Micros limit = 20 * kSecond) {
+    for (; !done(); limit -= kTick) {
+      if (limit <= 0) return false;
+      now_ = {now_.monotonic + kTick, now_.wall + kTick};
+      machine_->begin_turn(now_);
+      for (Task& task : std::exchange(tasks_, {})) task();
+      machine_->tick();
+      machine_->end_turn();
+    }
+    return true;
+  }
+
+  Reply ask(RequestBody body) {
+    Reply reply;
+    bool answered = false;
+    tasks_.emplace_back([&] {
+      Request request;
+      request.caller.node_itself = true;
+      request.body = std::move(body);
+      machine_->submit(std::move(request), [&](Reply&& result) {
+        reply = std::move(result);
+        answered = true;
+      });
+    });
+    const bool in_time = run_until([&] { return answered; });
+    CAPSTAN_ASSERT(in_time);
+    return reply;
+  }
+
+  // Runs until every keyspace serves and no mode switch is in progress.
+  bool settle() {
+    const auto serves = [this](const KeyspaceRule& rule) {
+      if (rule.is_changing() || rule.within) return false;
+      const auto* group =
+          machine_->groups().find(rule.mode == Mode::kCp ? node::kLogStore : rule.epoch);
+      return group != nullptr && group->engine->ready();
+    };
+    return run_until([&] {
+      return machine_->knows_keyspaces() && std::ranges::all_of(machine_->rules().all(), serves);
+    });
+  }
+
+  node::MachineConfig config;
+  std::map<Epoch, MemoryBase> bases;
+
+ private:
+  using Task = std::move_only_function<void()>;
+
+  // Has no WAL. Requests complete in the next turn.
+  class MemoryStore final : public node::Store, private Disk {
+   public:
+    MemoryStore(MemoryBase& base, std::deque<Task>& tasks) : base_(base), tasks_(tasks) {}
+    Base& base() override { return base_; }
+    Disk& disk() override { return *this; }
+
+   private:
+    void finish(const Status& status, Task done) {
+      CAPSTAN_ASSERT(status);
+      tasks_.push_back(std::move(done));
+    }
+    void append(std::vector<Record>, std::move_only_function<void(std::uint64_t)> done) override {
+      finish({}, [position = ++position_, done = std::move(done)]() mutable { done(position); });
+    }
+    void checkpoint(Table::Frozen frozen, Task done) override {
+      finish(base_.commit(*frozen), std::move(done));
+    }
+    void amend(Amendment change, Task done) override {
+      finish(base_.amend(change), std::move(done));
+    }
+    void release(std::uint64_t) override {}
+    void read_log(std::uint64_t, std::size_t,
+                  std::move_only_function<void(std::vector<RecoveredRecord>)> done) override {
+      finish({}, [done = std::move(done)]() mutable { done({}); });
+    }
+    void stage(std::vector<Change> rows, Task done) override {
+      finish(base_.stage(rows), std::move(done));
+    }
+    void install(Task done) override { finish(base_.install(), std::move(done)); }
+    void drop_staged() override {
+      finish(base_.drop_staged(), [] {});
+    }
+    Durability durability() const override { return Durability::kSync; }
+    bool writes_allowed() const override { return true; }
+    std::uint64_t wal_bytes() const override { return 0; }
+
+    MemoryBase& base_;
+    std::deque<Task>& tasks_;
+    std::uint64_t position_ = 1;
+  };
+
+  std::unique_ptr<node::Store> make_store(Epoch id) {
+    const bool restored = bases.contains(id);
+    auto store = std::make_unique<MemoryStore>(bases[id], tasks_);
+    store->node = config.engine.node;
+    store->recovered.fresh = !restored;
+    if (restored && id == node::kLogStore) {
+      for (Record& record : node::restored_wal(restored_entry_, config.engine.self, store->node)) {
+        store->recovered.records.push_back({record.type, std::move(record.head), record.body, 1});
+      }
+    }
+    return store;
+  }
+  void open(Epoch id, std::optional<Durability>, Opened opened) override {
+    tasks_.emplace_back(
+        [this, id, opened = std::move(opened)]() mutable { opened(make_store(id)); });
+  }
+  void keep_only(const std::vector<Epoch>&, Epoch) override {}
+  void send(MemberId, node::PeerMessage) override {}
+
+  Now now_{kSecond, 1'700'000'000 * kSecond};
+  cp::EntryId restored_entry_;
+  std::deque<Task> tasks_;
+  std::unique_ptr<node::Machine> machine_;
+};
+
+}  // namespace capstan::test
