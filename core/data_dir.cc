@@ -253,7 +253,9 @@ Result<DataDir> open_data_dir(const DataDirOptions& options) {
   Rng draws(options.entropy);
   if (found->identity) {
     Result<Identity> identity = load_identity(*out.root);
-    if (!identity) return std::unexpected(identity.error());
+    if (!identity) {
+      return fail(identity.error().code, options.path + ": " + identity.error().context);
+    }
     if (Status same = check_identity(*identity, options.want, options.path); !same) {
       return std::unexpected(same.error());
     }

@@ -15,7 +15,7 @@ namespace {
 constexpr std::size_t kPageFlagsAt = 10, kSlotsEndAt = 12, kPageDataAt = 16;
 constexpr std::size_t kNodeFlagsAt = 4, kKeySizeAt = 6, kKeyAt = 8;
 constexpr std::size_t kPageSizeAt = 40, kFreeRootAt = 80, kLastPageAt = 136, kTransactionAt = 144;
-constexpr std::size_t kMetaBytes = 152;
+constexpr std::size_t kVersionAt = 20, kMetaBytes = 152;
 constexpr std::uint32_t kMetaMagic = 0xBEEFC0DE;
 constexpr std::uint16_t kBranchPage = 1, kOverflowNode = 1;
 constexpr std::uint64_t kChildPageMask = (1ull << 48) - 1;
@@ -86,8 +86,9 @@ Result<std::string> newest_meta(File& file, const std::string& name) {
   const auto page_bytes = field<std::uint32_t>(*even, kPageSizeAt);
   Result<std::string> odd = file.read(page_bytes, kMetaBytes);
   if (!odd) return odd;
-  const auto valid = [page_bytes](ByteView meta) {
+  const auto valid = [&](ByteView meta) {
     return meta.size() == kMetaBytes && field<std::uint32_t>(meta, kPageDataAt) == kMetaMagic &&
+           field<std::uint32_t>(meta, kVersionAt) == field<std::uint32_t>(*even, kVersionAt) &&
            field<std::uint32_t>(meta, kPageSizeAt) == page_bytes;
   };
   if (valid(*even) && valid(*odd)) {

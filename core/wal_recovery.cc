@@ -229,6 +229,7 @@ class Recoverer {
     image_ = *std::move(image);
     // The last page is the header's copy, not groups. A file cut short has fewer.
     const std::uint64_t end = segment.header->segment_bytes - wal::kPage;
+    tail_zeroed_ = image_.find_first_not_of('\0', end) == std::string::npos;
     if (image_.size() > end) image_.resize(static_cast<std::size_t>(end));
     return walk(i);
   }
@@ -281,6 +282,7 @@ class Recoverer {
              std::to_string(segment.file_bytes) + " bytes instead of " +
              std::to_string(segment.header->segment_bytes));
     }
+    if (tail_zeroed_) damage("wal " + segments_[i].name + " ends in zeros instead of its header");
     const bool before_gap = !last && segments_[i + 1].header && segments_[i + 1].header->gap_from;
     std::vector<std::size_t> whole;
     bool some = false;
@@ -332,6 +334,7 @@ class Recoverer {
   Hash128 digest_;                   // of the one before it
   std::uint64_t highest_ = 0;        // number seen anywhere
   bool in_gap_ = false;
+  bool tail_zeroed_ = false;  // as after an interrupted copy into a preallocated file
 };
 
 }  // namespace

@@ -91,6 +91,15 @@ TEST_CASE("wal manifest: a missing or corrupted manifest is rebuilt") {
   CHECK(disk.open().impaired);
 }
 
+TEST_CASE("wal: a segment that was truncated and extended again is damaged") {
+  FourSegments disk;
+  const std::string path = "wal/0000000000000004.wal";
+  std::string image = disk.fs.image(path).substr(0, 6000);
+  image.resize(disk.options.segment_bytes);
+  disk.fs.set_image(path, image);
+  CHECK(disk.open().impaired);
+}
+
 TEST_CASE("wal: a sync that fails for lack of space is final") {
   FourSegments disk;
   const Wal::Recovery log = disk.open();

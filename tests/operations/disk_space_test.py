@@ -49,6 +49,11 @@ def fill(volume, leave=0):
         file.truncate(file.tell() - leave)
 
 
+def has_surplus(wal):
+    """A WAL needs its manifest, up to two live segments and two spares."""
+    return len(list(wal.iterdir())) > 5
+
+
 def put(node, placement, numbers):
     keys = [f"{placement.prefix}{number}" for number in numbers]
     for key in keys:
@@ -115,17 +120,16 @@ def replication_fills_one_disk(placement):
 
 @case(PLACEMENTS, sample=lambda placement: placement in (DEFAULT_CP, AP_IN_AP))
 def deleting_data_resumes_writes(placement):
-    with on_small_volumes(placement, size=1) as (cluster, (volume,)):
+    flags = [*FLAGS, "--free-bytes-min=4MiB"]
+    with on_small_volumes(placement, size=1, flags=flags) as (cluster, (volume,)):
         node, = cluster.nodes
         keys = put(node, placement, range(80))
         node.api("defragment", epoch=cluster.epoch(placement))
         wait_until(lambda: node.status(placement)["base_bytes"] > 8_000_000, "a checkpoint")
-        node.restart()
-        fill(volume, leave=10 * MIB)
-        wait_paused(node)
-        wait_until(lambda: len(list(volume.rglob("spare-*"))) <= 2 * len(list(volume.rglob("wal"))),
+        wait_until(lambda: fill(volume) or not any(has_surplus(wal) for wal in volume.rglob("wal")),
                    "the node to delete surplus segments")
-        fill(volume, leave=20 * MIB)
+        fill(volume)
+        wait_paused(node)
         wait_until(lambda: node.pipeline(("DEL", key) for key in keys[1:]), "the deletes")
         if placement.mode == "cp":
             node.api("compact", revision=node.status(placement)["revision"],

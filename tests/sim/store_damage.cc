@@ -24,8 +24,11 @@ const char* lose_wal_segments(test::FaultFs& fs, Rng& rng) {
   const std::string victim = segments[rng.below(segments.size())];
   if (rng.chance(0.5)) {
     const std::string path = std::string(kWal) + "/" + victim;
-    const std::string image = fs.image(path);
-    fs.set_image(path, image.substr(0, rng.below(image.size() + 1)));
+    std::string image = fs.image(path);
+    const std::size_t size = image.size();
+    image.resize(rng.below(size + 1));
+    if (rng.chance(0.2)) image.resize(size);
+    fs.set_image(path, image);
     return "WAL segment truncated";
   }
   if (rng.chance(0.8)) segments = {victim};
