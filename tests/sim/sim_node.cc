@@ -133,6 +133,7 @@ void SimNode::start() {
                                     std::move(log->wal), *base_);
   node::MachineConfig config;
   config.mode = options_.mode;
+  config.new_address = new_address;
   config.engine = engine_config(identity);
   for (const SimMember& member : members_) {
     config.order.push_back(member.id);

@@ -117,6 +117,8 @@ class SimNode : public Port, public node::PeerSender {
   bool impaired_at_start() const { return impaired_at_start_; }
   const std::string& stopped_because() const { return stopped_because_; }
 
+  std::string new_address;  // announced at every start; empty: the node has not moved
+
   // Port
   void deliver(int from, node::PeerMessage message) override;
   void link_up(int peer) override;
