@@ -6,6 +6,7 @@ namespace capstan::cp {
 namespace {
 
 constexpr std::uint8_t kPeerMarksFormat = 1;
+constexpr std::size_t kOwnStartsKept = 16;
 
 }  // namespace
 
@@ -35,7 +36,7 @@ void PeerMarks::forget_removed(const Config& config) {
 
 std::string PeerMarks::encode() const {
   std::string out;
-  if (marks_.empty()) return out;
+  if (marks_.empty() && own_nonces_.empty()) return out;
   put_u8(out, kPeerMarksFormat);
   put_varint(out, marks_.size());
   for (const auto& [peer, mark] : marks_) {
@@ -44,6 +45,11 @@ std::string PeerMarks::encode() const {
     put_varint(out, mark.life.incarnation);
     put_varint(out, mark.start);
     put_u64(out, mark.nonce);
+  }
+  put_varint(out, own_nonces_.size());
+  for (const auto& [start, nonce] : own_nonces_) {
+    put_varint(out, start);
+    put_u64(out, nonce);
   }
   return out;
 }
@@ -59,13 +65,23 @@ PeerMarks PeerMarks::decode(ByteView bytes) {
     mark.start = static_cast<Incarnation>(in.varint());
     mark.nonce = in.u64();
   }
+  for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
+    const auto start = static_cast<Incarnation>(in.varint());
+    out.started(start, in.u64());
+  }
   return in.done() ? out : PeerMarks{};
 }
 
-bool is_rolled_back(const DiskMark& own, Index last, const DiskMark& seen) {
-  if (seen.start == 0 || seen.life.node != own.life.node) return false;
-  if (seen.life != own.life) return seen.life > own.life;
-  return seen.start > own.start || (seen.start == own.start && seen.nonce != own.nonce) ||
+void PeerMarks::started(Incarnation start, std::uint64_t nonce) {
+  own_nonces_[start] = nonce;
+  if (own_nonces_.size() > kOwnStartsKept) own_nonces_.erase(own_nonces_.begin());
+}
+
+bool PeerMarks::is_rolled_back(const Actor& life, Index last, const DiskMark& seen) const {
+  if (seen.start == 0 || seen.life.node != life.node) return false;
+  if (seen.life != life) return seen.life > life;
+  const auto own = own_nonces_.lower_bound(seen.start);
+  return own == own_nonces_.end() || (own->first == seen.start && own->second != seen.nonce) ||
          seen.committed > last;
 }
 

@@ -22,6 +22,11 @@ class PeerMarks {
   DiskMark of(MemberId peer) const;
   void forget_removed(const Config& config);
 
+  // Remembers a start of this member. Only the most recent ones are kept.
+  void started(Incarnation start, std::uint64_t nonce);
+  // True if this member, in `life` and with a log up to `last`, cannot have produced `seen`.
+  bool is_rolled_back(const Actor& life, Index last, const DiskMark& seen) const;
+
   std::string encode() const;
   // Returns no marks for an unknown format.
   static PeerMarks decode(ByteView bytes);
@@ -29,9 +34,7 @@ class PeerMarks {
 
  private:
   std::map<MemberId, DiskMark> marks_;
+  std::map<Incarnation, std::uint64_t> own_nonces_;
 };
-
-// True if a directory that is at `own`, with a log up to `last`, cannot have produced `seen`.
-bool is_rolled_back(const DiskMark& own, Index last, const DiskMark& seen);
 
 }  // namespace capstan::cp

@@ -37,6 +37,10 @@ Raft::Raft(RaftOptions options, RaftState state, Rng rng)
   commit_to(state.committed);
   if (Mutants::on(Mutant::kVoteForgotten)) hard_.vote = {};
   durable_roll_ = hard_.roll;
+  if (options_.start_nonce != 0) {
+    hard_.marks.started(options_.life.incarnation, options_.start_nonce);
+    hard_changed_ = hard_.standing != Standing::kFresh;
+  }
   // After a rollback, the stored life can be ahead of the number of starts.
   const Incarnation next_life = std::max(options_.life.incarnation, hard_.life.incarnation + 1);
   if (hard_.standing == Standing::kFresh) {

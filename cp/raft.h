@@ -88,7 +88,7 @@ struct RaftOptions {
   std::size_t apply_bytes_max = kApplyBytesMax;          // handed out in one turn
   std::size_t unapplied_bytes_max = kUnappliedBytesMax;  // a follower acknowledges nothing behind
   std::size_t log_window_bytes = kLogWindowBytes;        // kept behind the last checkpoint
-  std::uint64_t start_nonce = 0;                         // see DiskMark
+  std::uint64_t start_nonce = 0;                         // see DiskMark; 0: no marks
   bool syncs_log = true;  // a persisted entry survives a power failure
 };
 

@@ -5,7 +5,7 @@
 namespace capstan::cp {
 
 DiskMark Raft::own_mark() const {
-  if (hard_.standing == Standing::kFresh) return {};
+  if (hard_.standing == Standing::kFresh || options_.start_nonce == 0) return {};
   return {hard_.life, options_.life.incarnation, options_.start_nonce,
           options_.syncs_log ? std::min(commit_, log_.stable()) : Index{}};
 }
@@ -25,7 +25,9 @@ void Raft::check_rollback(MemberId from, Term term, const Hello& hello) {
   // A later leader may have replaced acknowledged entries that were not committed.
   const bool lost_entries = counts() && term >= hard_.term && hello.yours.life == hard_.life &&
                             hello.acknowledged > log_.last_index();
-  if (!lost_entries && !is_rolled_back(own_mark(), log_.last_index(), hello.yours)) return;
+  if (!lost_entries && !hard_.marks.is_rolled_back(hard_.life, log_.last_index(), hello.yours)) {
+    return;
+  }
 
   hard_.life.incarnation = std::max({options_.life.incarnation, hard_.life.incarnation + 1,
                                      hello.yours.life.incarnation + 1});

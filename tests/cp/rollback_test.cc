@@ -13,11 +13,19 @@ TEST_CASE("peer marks: starts are durable, and log positions are not") {
   CHECK(marks.observe({1}, mark));
   CHECK(!marks.observe({1}, {mark.life, 3, 11, {20}}));
   CHECK(marks.of({1}) == mark);
-  CHECK(cp::is_rolled_back(mark, {49}, mark));
   const cp::DiskMark stored = cp::PeerMarks::decode(marks.encode()).of({1});
-  CHECK(!cp::is_rolled_back({mark.life, 4, 11, {}}, {49}, stored));
-  CHECK(cp::is_rolled_back({mark.life, 3, 11, {}}, {50}, stored));
-  CHECK(cp::is_rolled_back({mark.life, 2, 11, {}}, {50}, stored));
+
+  cp::PeerMarks original;
+  original.started(3, 99);
+  original.started(4, 11);
+  CHECK(original.is_rolled_back(mark.life, {49}, mark));
+  CHECK(!original.is_rolled_back(mark.life, {49}, stored));
+  cp::PeerMarks copy;
+  for (const Incarnation start : {2U, 3U, 4U}) {
+    copy = cp::PeerMarks::decode(copy.encode());
+    copy.started(start, 11);
+    CHECK(copy.is_rolled_back(mark.life, {50}, stored));
+  }
 }
 
 TEST_CASE("rollback: a copy that is used twice applies each new write under a new ID") {
