@@ -18,6 +18,14 @@ constexpr std::size_t kBatchBytes = kEntryBytesMax;
 constexpr std::size_t kSeenAtOnce = 5000;  // of the rows that are compared with the log's, a turn
 constexpr std::size_t kFewRows = 1000;     // may wait for the fence
 
+// A leaving member does not report its replica, so a fence would only pause clients.
+bool any_leaves(const ap::Group& group, const std::vector<MemberId>& members) {
+  return std::ranges::any_of(members, [&](MemberId id) {
+    const ap::GroupMember* known = group.find(id);
+    return known != nullptr && known->standing >= ap::Standing::kLeaving;
+  });
+}
+
 }  // namespace
 
 bool ModeSwitch::advance(const KeyspaceRule& rule, ap::Engine* engine,
@@ -85,6 +93,10 @@ void ModeSwitch::lead(const KeyspaceRule& rule, Now now) {
         (engine_ == nullptr || std::ranges::all_of(engine_->members().present(), hears));
     if (!all_there) {
       if (now.monotonic - since_ >= kReportsWithin) give_up(rule, "a member is unreachable");
+      return;
+    }
+    if (engine_ != nullptr && any_leaves(engine_->members().group(), step.members)) {
+      if (now.monotonic - since_ >= kReportsWithin) give_up(rule, "a member is being removed");
       return;
     }
     if (now.monotonic - since_ >= kCarriesAtMost) {
