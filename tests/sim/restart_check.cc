@@ -1,6 +1,7 @@
 #include "tests/sim/restart_check.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "cp/engine.h"
 
@@ -27,6 +28,7 @@ void RestartCheck::run() {
   if (!all_ready()) return;
   std::swap(members_.front(), members_[cluster_.world.rng.faults.below(members_.size())]);
   write_key(members_.front());
+  if (options.upgrade && !finish_upgrade()) return;
   const bool all_vote = members_.size() >= 3 && !options.members && !options.witness;
   if (all_vote && !ap) skew_leader();
   restart_all();
@@ -43,6 +45,25 @@ bool RestartCheck::create_keyspace() {
   return ask(members_.front(), create).outcome == Outcome::kOk &&
          cluster_.run_while_waiting(cluster_.world.now() + 5 * kSecond,
                                     [&] { return std::ranges::all_of(members_, is_cp); });
+}
+
+// A restart replaces the old binaries. Downtime still moves a deadline of cluster version 1, but the
+// key must keep its TTL. Returns true if deadlines are absolute afterwards.
+bool RestartCheck::finish_upgrade() {
+  crash(members_);
+  start(members_);
+  if (!all_ready()) return false;
+  wait(kSecond);
+  const int node = members_.front();
+  const bool absolute = cluster_.node(node).machine()->log()->mvcc().clock().absolute();
+  for (auto& [key, expected] : deadlines_) {
+    const std::int64_t before = std::exchange(expected, deadline(node, key));
+    const Micros tolerance = cluster_.options.clock ? kRestartTtl / 2 : kRestartPatience;
+    if (std::abs(expected - before) > tolerance / kMillisecond) {
+      cluster_.world.fail("restarts", key + " lost its TTL in the upgrade");
+    }
+  }
+  return absolute;
 }
 
 void RestartCheck::skew_leader() {

@@ -24,6 +24,7 @@ class RestartCheck {
 
  private:
   bool create_keyspace();
+  bool finish_upgrade();
   void skew_leader();
   void restart_all();
   void restore_copy();
