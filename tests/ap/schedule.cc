@@ -6,6 +6,7 @@
 
 #include "ap/packed.h"
 #include "core/check.h"
+#include "core/incarnation.h"
 
 namespace capstan::ap::test {
 namespace {
@@ -41,6 +42,7 @@ struct Schedule::Node {
   struct DiskImage {
     capstan::MemoryBase::Contents base;
     std::vector<RecoveredRecord> log;
+    Incarnation incarnation = 0;
   };
 
   std::size_t index = 0;
@@ -99,7 +101,7 @@ Schedule::~Schedule() = default;
 Replica& Schedule::replica(std::size_t i) { return *nodes_[i]->replica; }
 
 void Schedule::start(Node& node, Incarnation incarnation) {
-  node.incarnation = incarnation;
+  node.incarnation = node.disk.incarnation = incarnation;
   node.groups.clear();
   node.turn_writes.clear();
   node.replica.reset();
@@ -123,6 +125,10 @@ void Schedule::start(Node& node, Incarnation incarnation) {
   for (std::size_t i = 0; i < options_.nodes; ++i) {
     if (i != node.index) node.replica->peer_heard(id(i), true);
   }
+}
+
+Incarnation Schedule::after(Incarnation last) {
+  return options_.copies ? next_ap_incarnation(last, rng_.next()) : last + 1;
 }
 
 void Schedule::begin(Node& node) {
@@ -340,14 +346,15 @@ void Schedule::restore(std::size_t i) {
   Node& node = *nodes_[i];
   CAPSTAN_ASSERT(node.backup);
   node.disk = *node.backup;
-  start(node, node.incarnation + 1);
+  if (options_.copies) node.incarnation = node.disk.incarnation;
+  start(node, after(node.incarnation));
   ++counts_.restores;
 }
 
 void Schedule::wipe(std::size_t i) {
   Node& node = *nodes_[i];
   node.disk = {};
-  start(node, node.incarnation + 1);
+  start(node, after(node.incarnation));
   ++counts_.wipes;
 }
 
@@ -362,7 +369,7 @@ void Schedule::crash(std::size_t i) {
               std::back_inserter(node.disk.log));
     torn = std::move(first.writes);
   }
-  start(node, node.incarnation + 1);
+  start(node, after(node.incarnation));
   for (const Dot& dot : torn) {
     if (node.replica->vector().covers(dot)) on_disk(dot);
   }

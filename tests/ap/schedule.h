@@ -28,6 +28,7 @@ struct ScheduleOptions {
   bool crashes = true;
   bool wipes = false;  // also restores; then a disk's share of the books is lost with it
   std::size_t push_all_max = kDirectPushMembersMax;  // nodes; more pass writes on to each other
+  bool copies = false;  // with `wipes`: a restore also rolls back the identity file
 };
 
 class Schedule {
@@ -115,6 +116,7 @@ class Schedule {
   Dot note(std::size_t node, const std::string& key, std::optional<std::string> value,
            const std::function<Dot(Replica&)>& write);
   void note_written_anew(Node& node);
+  Incarnation after(Incarnation last);
   void turn(Node& node);
   void persist(Node& node, std::size_t groups);
   void start(Node& node, Incarnation incarnation);

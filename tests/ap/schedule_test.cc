@@ -56,4 +56,8 @@ TEST_CASE("schedules: they do where writes are passed on, as in a large group") 
   CHECK(run_all({.nodes = 3, .wipes = true, .push_all_max = 2}, count).relayed > count);
 }
 
+TEST_CASE("schedules: replicas agree although old copies roll back their incarnation") {
+  run_all({.nodes = 3, .wipes = true, .copies = true}, capstan::test::share_of(300));
+}
+
 }  // namespace capstan::ap::test
