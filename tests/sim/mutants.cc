@@ -28,6 +28,7 @@ const Named kApBugs[] = {
     {"gc_unsafe", &ap::mutants::gc_unsafe},
     {"gc_ack_only", &ap::mutants::gc_ack_only},
     {"no_horizon", &ap::mutants::no_horizon},
+    {"trust_clock", &ap::mutants::trust_clock},
     {"yes_wins", &ap::mutants::yes_wins},
 };
 
