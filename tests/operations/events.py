@@ -154,7 +154,7 @@ def member_remove_while_down(cluster, model, load):
         remove_dead_member(cluster, n3)
         n3.start(wait=False)
         wait_until(lambda: not n3.running or "removed" in str(n3.status()["errors"]),
-                   "n3 to report its removal")
+                   f"{n3} to report its removal")
         if n3.running:
             assert not n3.ready(), "the removed node is ready"
         if n3.running and not cluster.login:
@@ -203,7 +203,10 @@ def all_members_move(cluster, model, load):
 
 def backup_and_restore(cluster, model, load):
     backup = cluster.directory / "backup"
-    cluster.nodes[1].cli("backup", backup)
+    with load.on(cluster.nodes[2]):
+        acknowledged = load.snapshot()
+        cluster.nodes[2].cli("backup", backup)
+    load.roll_back_to(acknowledged)
     cluster.kill()
     for node in cluster.nodes:
         node.wipe()
@@ -212,10 +215,21 @@ def backup_and_restore(cluster, model, load):
 
 
 def one_surviving_directory(cluster, model, load):
-    survivor = cluster.nodes[1]
+    """The other two nodes first return on empty disks, which must not harm the survivor."""
+    *lost, survivor = cluster.nodes
     with load.on(survivor):
         model.write(survivor)
         cluster.kill()
+    for node in lost:
+        node.wipe()
+    for node in (survivor, *lost):
+        node.start()
+    cluster.wait_connected()
+    time.sleep(1)  # several election timeouts
+    for node in lost:
+        wait_until(lambda: not node.ready() or node.redis("GET", "d/string/no_ttl/shared"),
+                   f"{node} to serve or to be unready")
+    cluster.kill()
     first = cluster.new_node()
     cluster.nodes = [first]
     cluster.use_current_member_list()
@@ -285,7 +299,7 @@ def wal(cluster, model, load, placement, damage):
     model.put(n3, {placement.prefix + "marker": MARKER})
     model.write(n3)
     model.verify(cluster)
-    wait_until(lambda: n3.redis("WAIT", 1, 1000) >= 1, "n1 to store the writes")
+    wait_until(lambda: n3.redis("WAIT", 1, 1000) >= 1, f"{n1} to store the writes")
     cluster.kill()
     damage_marked_file(n3.wal_segments(placement), damage)
     n2.start()

@@ -37,6 +37,16 @@ class Load:
         for writer in writers:
             writer.result()
 
+    def snapshot(self):
+        return {slot: set(numbers) for slot, numbers in self._writes.copy().items()}
+
+    def roll_back_to(self, snapshot):
+        """Writes acknowledged after the snapshot may or may not be present from now on."""
+        for placement in self._placements:
+            for key in self._keys(placement):
+                self._writes[key, "unknown"] |= self._writes[key, "ok"] - snapshot[key, "ok"]
+                self._writes[key, "ok"] = snapshot[key, "ok"]
+
     def count(self, outcome):
         return sum(len(numbers) for (_, its), numbers in self._writes.items() if its == outcome)
 

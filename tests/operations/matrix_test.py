@@ -21,6 +21,11 @@ def survives(placements, auth, happen, *arguments):
         model.populate(cluster)
         model.write_expiring(cluster.nodes[0])
         cluster.wait_converged()
+        # Events hit the last node: the Raft leader with authentication, and a follower without.
+        for placement in placements:
+            if placement.mode == "cp":
+                leader = cluster.leader(placement)
+                cluster.nodes.sort(key=lambda node: node is leader, reverse=auth != "auth")
 
         happen(cluster, model, load, *arguments)
 
