@@ -8,6 +8,7 @@
 #include "tests/sim/ap_single_fault.h"
 #include "tests/sim/ap_users.h"
 #include "tests/sim/ap_watchers.h"
+#include "tests/sim/backups.h"
 #include "tests/sim/cluster.h"
 #include "tests/sim/history_check.h"
 #include "tests/sim/keyspace_users.h"
@@ -63,6 +64,7 @@ class ApRun {
     sessions_.start();
     users_.start();
     keyspace_users_.start();
+    backups_.start();
     cluster_.faults->start();
     world().run_until(cluster_.options.chaos);
     if (world().failed()) return;
@@ -72,6 +74,7 @@ class ApRun {
     sessions_.stop();
     users_.stop();
     keyspace_users_.stop();
+    backups_.stop();
     settle_members();
     check_convergence();
     check_keyspaces();
@@ -342,6 +345,7 @@ class ApRun {
   ApSessions sessions_;
   ApUsers users_;
   KeyspaceUsers keyspace_users_;
+  Backups backups_{cluster_};
   Listener listener_;
   std::vector<int> members_;
   std::vector<std::string> left_in_;  // of the set under kShut, by member
