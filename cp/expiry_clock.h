@@ -1,8 +1,9 @@
 // The replicated clock that key deadlines refer to. It is part of the state machine.
 //
-// At cluster version 1 it is the lease clock, which stops while the cluster has no leader. The first
-// WallTime command ties it to Unix time with a fixed offset. Stored deadlines therefore need no
-// rewriting, and never move afterwards. The offset is zero if no key had a deadline at that point.
+// At cluster version 1 it is the lease clock, which stops while the cluster has no leader. The
+// first WallTime command ties it to Unix time with a fixed offset. Stored deadlines therefore need
+// no rewriting, and never move afterwards. The offset is zero if no key had a deadline at that
+// point.
 //
 // The clock follows a large step backwards, so a wrong time does not outlast its correction.
 #pragma once

@@ -1,8 +1,8 @@
 // Detects a member that was started from an old copy of its data directory.
 //
 // Such a member has forgotten votes and entries, but its files look intact. Every member therefore
-// remembers the newest DiskMark of each peer and sends it back. A member that is behind its own mark
-// has been rolled back. The rollback is undetectable while no reachable peer has a newer mark.
+// remembers the newest DiskMark of each peer and sends it back. A member that is behind its own
+// mark has been rolled back. The rollback is undetectable while no reachable peer has a newer mark.
 //
 // Starts are stored durably. Log positions are kept only in memory, so that a whole cluster can
 // start from disk snapshots that were taken a few seconds apart.

@@ -29,8 +29,8 @@ void Raft::check_rollback(MemberId from, Term term, const Hello& hello) {
     return;
   }
 
-  hard_.life.incarnation = std::max({options_.life.incarnation, hard_.life.incarnation + 1,
-                                     hello.yours.life.incarnation + 1});
+  hard_.life.incarnation = std::max(
+      {options_.life.incarnation, hard_.life.incarnation + 1, hello.yours.life.incarnation + 1});
   // Every quorum of two voters includes the other one, which holds all committed entries. It could
   // not restore this member alone. A new term makes it forget the lost acknowledgements.
   const bool keeps_vote = counts() && is_voter(options_.self) && is_voter(from) &&

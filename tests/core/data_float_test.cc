@@ -38,10 +38,12 @@ std::optional<std::string> x87_sum(const std::string& left, const std::string& r
 
 TEST_CASE("float sum: agrees with the x87 unit") {
   std::vector<std::string> numbers{
-      "0",        "-0",       "+.5",         "1.",          "010",         "0x1.8p3",
-      "0X1e",     "0x1p-18",  "0x3p-18",     "5e-18",       "-5e-18",      "-1e-30",
-      "Infinity", "-INF",     "1e4932",      "-1e4932",     "1.19e4932",   "-1e-5000",
-      "4e-4951",  "-5e-4951", "-0x1p-16445", "-0x1p-16446", "-0x3p-16447", "1e99999999999999999999"};
+      "0",           "-0",          "+.5",         "1.",
+      "010",         "0x1.8p3",     "0X1e",        "0x1p-18",
+      "0x3p-18",     "5e-18",       "-5e-18",      "-1e-30",
+      "Infinity",    "-INF",        "1e4932",      "-1e4932",
+      "1.19e4932",   "-1e-5000",    "4e-4951",     "-5e-4951",
+      "-0x1p-16445", "-0x1p-16446", "-0x3p-16447", "1e99999999999999999999"};
   capstan::Rng rng{1};
   for (int i = 0; i < 120; ++i) {
     std::string number = std::to_string(rng.between(-999, 999));

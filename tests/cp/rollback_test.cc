@@ -95,8 +95,8 @@ TEST_CASE("rollback: a whole cluster starts from snapshots of different ages") {
 TEST_CASE("members: a power failure during the promotion of a second voter stops nothing") {
   CpCluster cluster(1);
   cluster.elect();
-  cluster.wait(cluster.submit(1, MemberChangeRequest{MemberChangeRequest::Action::kAdd,
-                                                     CpCluster::id(2), "n2:2380"}));
+  cluster.wait(cluster.submit(
+      1, MemberChangeRequest{MemberChangeRequest::Action::kAdd, CpCluster::id(2), "n2:2380"}));
   cluster.add_machine(2);
   cluster.start(2);
   cluster.filter = [&](int, int, const cp::Message& message) {

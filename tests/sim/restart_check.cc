@@ -47,8 +47,8 @@ bool RestartCheck::create_keyspace() {
                                     [&] { return std::ranges::all_of(members_, is_cp); });
 }
 
-// A restart replaces the old binaries. Downtime still moves a deadline of cluster version 1, but the
-// key must keep its TTL. Returns true if deadlines are absolute afterwards.
+// A restart replaces the old binaries. Downtime still moves a deadline of cluster version 1, but
+// the key must keep its TTL. Returns true if deadlines are absolute afterwards.
 bool RestartCheck::finish_upgrade() {
   crash(members_);
   start(members_);
