@@ -15,7 +15,9 @@ namespace {
 class SingleFault {
  public:
   SingleFault(Cluster& cluster, const std::vector<int>& members)
-      : cluster_(cluster), members_(members), first_(cluster.world.rng.clock.below(members.size())) {}
+      : cluster_(cluster),
+        members_(members),
+        first_(cluster.world.rng.clock.below(members.size())) {}
 
   SimNode& faulty() { return cluster_.node(members_[first_]); }
   SimNode& healthy() { return cluster_.node(members_[(first_ + 1) % members_.size()]); }
