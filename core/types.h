@@ -35,7 +35,7 @@ constexpr Number<Tag> next(Number<Tag> n) {
   return {n.value + 1};
 }
 
-// How many times this disk has been started without a clean stop before (AP) or at all (CP), from 1.
+// Grows at each start of this disk, from 1. AP stores take random steps (core/incarnation.h).
 using Incarnation = std::uint32_t;
 
 // Who may issue write ids: a disk in one of its lives. Never used twice, so that (actor, sequence)
