@@ -59,8 +59,10 @@ void DiskSpace::wal_written(const Wal& wal, bool fitted) {
 
 void DiskSpace::check_headroom(const Wal& wal) {
   const std::uint64_t segment = wal.segment_bytes();
-  headroom_ = free_bytes_ >= 2 * segment ||
-              wal.preallocated_bytes() >= std::min(kWalHeadroomBytes, segment / 4 * 3);
+  // Checkpoints and other stores compete for the free space, so only half of it counts.
+  const std::uint64_t new_segments = spare_may_fit_ ? free_bytes_ / 2 / segment : 0;
+  const std::uint64_t room = wal.preallocated_bytes() + new_segments * segment;
+  replication_bytes_ = room - std::min({room, kWalHeadroomBytes, segment / 4 * 3});
 }
 
 std::string DiskSpace::problem() const {

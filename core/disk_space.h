@@ -34,7 +34,10 @@ class DiskSpace {
   void backend_written(bool fitted) { backend_fits_ = fitted; }
 
   bool writes_allowed() const { return reserve_free_ && spares_kept_ && backend_fits_; }
-  bool replication_allowed() const { return wal_fits_ && (headroom_ || writes_allowed()); }
+  // `queued_bytes` have been accepted but are not in the WAL yet.
+  bool replication_allowed(std::uint64_t queued_bytes = 0) const {
+    return wal_fits_ && (queued_bytes < replication_bytes_ || writes_allowed());
+  }
   bool deletes_allowed() const { return wal_fits_; }
   // Why writes are paused, for operators. Empty if they are not.
   std::string problem() const;
@@ -48,7 +51,8 @@ class DiskSpace {
   std::atomic<double> reserve_share_min_ = 0;
   std::atomic<std::uint64_t> free_bytes_ = 0, total_bytes_ = 0, reserve_bytes_ = 0;
   std::atomic<bool> reserve_free_ = true, reserve_possible_ = true, spares_kept_ = true;
-  std::atomic<bool> wal_fits_ = true, backend_fits_ = true, headroom_ = true;
+  std::atomic<bool> wal_fits_ = true, backend_fits_ = true;
+  std::atomic<std::uint64_t> replication_bytes_ = 0;  // of the WAL that replication may still use
 };
 
 }  // namespace capstan

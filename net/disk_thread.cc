@@ -134,7 +134,7 @@ struct DiskThread::Shared {
   Background background;  // for the keeper's work
 
   DiskSpace space;
-  std::atomic<std::uint64_t> wal_bytes = 0;
+  std::atomic<std::uint64_t> wal_bytes = 0, queued_bytes = 0;
   std::atomic<Micros> wal_busy_since = 0, base_busy_since = 0;  // 0: not in I/O
 
   mutable std::mutex mutex;  // of all below
@@ -261,6 +261,7 @@ bool DiskThread::Shared::write_group(std::span<const Record> group, std::uint64_
   if (options.durability == Durability::kSync) sync_log();
   std::size_t bytes = 0;
   for (const Record& record : group) bytes += Wal::record_bytes(record);
+  queued_bytes -= bytes;
   const std::scoped_lock lock(mutex);
   ++figures.groups;
   figures.records += group.size();
@@ -297,7 +298,8 @@ void DiskThread::Shared::housekeeping(bool idle) {
     fitted("sealing the WAL", wal->seal());
     unsealed = unsynced = false;
   }
-  if (now - last_space_check >= microseconds(options.space_check_interval)) check_space();
+  const bool grew = wal->bytes() > wal_bytes;
+  if (grew || now - last_space_check >= microseconds(options.space_check_interval)) check_space();
   fitted("preallocating WAL segments", space.maintain_spares(*wal, idle));
 }
 
@@ -457,6 +459,9 @@ bool DiskThread::ready() const {
 
 void DiskThread::append(std::vector<Record> records,
                         std::move_only_function<void(std::uint64_t position)> done) {
+  std::size_t bytes = 0;
+  for (const Record& record : records) bytes += Wal::record_bytes(record);
+  shared_->queued_bytes += bytes;
   {
     const std::scoped_lock lock(shared_->mutex);
     shared_->appends.push_back({std::move(records), std::move(done)});
@@ -536,7 +541,9 @@ void DiskThread::set_free_min(std::uint64_t bytes, double share) {
 
 Durability DiskThread::durability() const { return shared_->options.durability; }
 bool DiskThread::writes_allowed() const { return shared_->space.writes_allowed(); }
-bool DiskThread::replication_allowed() const { return shared_->space.replication_allowed(); }
+bool DiskThread::replication_allowed() const {
+  return shared_->space.replication_allowed(shared_->queued_bytes);
+}
 bool DiskThread::deletes_allowed() const { return shared_->space.deletes_allowed(); }
 std::string DiskThread::space_problem() const { return shared_->space.problem(); }
 std::uint64_t DiskThread::wal_bytes() const { return shared_->wal_bytes; }

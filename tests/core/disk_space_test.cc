@@ -36,6 +36,7 @@ TEST_CASE_FIXTURE(SmallVolume, "disk space: writes, replication and deletes stop
   CHECK(!space.writes_allowed());
   CHECK(space.problem().contains("can never"));
   CHECK(space.replication_allowed());
+  CHECK(!space.replication_allowed(3 * kSegment));
   while (space.replication_allowed()) append();
   CHECK(space.deletes_allowed());
   while (space.deletes_allowed()) append();

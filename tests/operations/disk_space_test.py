@@ -19,7 +19,7 @@ FLAGS = ["--wal-segment-bytes=1MiB", "--free-bytes-min=24MiB"]
 def small_volume(node):
     """Puts the node on a tmpfs in a private mount namespace, and yields a path to its root."""
     node.data.mkdir()
-    script = 'mount -t tmpfs -o size=48m tmpfs "$0" && echo mounted && exec cat'
+    script = 'mount -t tmpfs -o size=96m tmpfs "$0" && echo mounted && exec cat'
     with subprocess.Popen(["unshare", "--map-root-user", "--mount", "sh", "-c", script, node.data],
                           stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
         if not holder.stdout.readline():
@@ -103,12 +103,13 @@ def another_program_fills_all_disks(placement):
 
 @case(PLACEMENTS, sample=lambda placement: placement in (DEFAULT_AP, CP_IN_AP))
 def replication_fills_one_disk(placement):
-    with on_small_volumes(placement, count=1) as (cluster, (volume,)):
+    flags = [*FLAGS, "--wal-segment-bytes=4MiB"]
+    with on_small_volumes(placement, count=1, flags=flags) as (cluster, (volume,)):
         n1, _, n3 = cluster.nodes
         early = put(n3, placement, ["read", "delete"])
         fill(volume, leave=2 * MIB)
         wait_paused(n3)
-        keys = put(n1, placement, range(150))
+        keys = put(n1, placement, range(250))
         assert VALUE in n3.cli("get", early[0], *["--stale"] * (placement.mode == "cp")).stdout
         if placement.mode == "ap":
             assert_equal(n3.redis("DEL", early[1]), 1)
