@@ -19,7 +19,7 @@ enum class RecordKind : std::uint8_t {
   kRemote = 2,  // kDelta: a batch of another origin
   kSlice = 3,   // kDelta: a slice of a sync and what it meant here
   kClean = 4,   // kMark: a clean stop: the actor's last dot; means something only at the very end
-  kInUse = 5,   // kMark: provisional writes begin or end (replica_provisional.cc)
+  kInUse = 5,   // kMark: one of the numbers below
   kSound = 6,   // kMark: what the actor writes from here on is not exposed
   kAllHeeded = 7,     // kMark: nothing written before is, either
   kGroup = 8,         // kMark: who belongs to the cluster
@@ -27,6 +27,11 @@ enum class RecordKind : std::uint8_t {
   kBroughtBack = 10,  // kDelta: as kLocal, of what a damaged base still held (ap/refill.h)
   kPastLives = 11,    // kMark: lives that are over, which deltas from here on may name
 };
+
+// Numbers in a kInUse record, which release 0.1.0 ignores. An even number ends the provisional
+// writes, and is the HLC at that point or 0.
+inline constexpr std::uint64_t kProvisionalBegins = 1;
+inline constexpr std::uint64_t kRebuildEnds = 3;
 
 struct LogRecord {
   RecordKind kind = RecordKind::kRemote;

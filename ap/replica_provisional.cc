@@ -12,12 +12,6 @@
 #include "ap/replica.h"
 
 namespace capstan::ap {
-namespace {
-
-// The number in a kInUse record is this value, or else the HLC at the first contact.
-constexpr std::uint64_t kProvisionalBegins = 1;
-
-}  // namespace
 
 void Replica::note_provisional(const Dot& dot) {
   if (provisional_.times().empty()) {
@@ -30,6 +24,7 @@ void Replica::note_provisional(const Dot& dot) {
 void Replica::replay_provisional(const LogRecord& record) {
   if (record.kind != RecordKind::kInUse && record.kind != RecordKind::kSound) return;
   const std::uint64_t number = record.dot.sequence.value;
+  if (number == kRebuildEnds) return;
   replayed_provisional_ = number == kProvisionalBegins ? record.dot.actor : Actor();
   if (number == kProvisionalBegins || !provisional_.any() ||
       record.dot.actor.incarnation < last_incarnation(provisional_.dots())) {

@@ -151,6 +151,10 @@ void Replica::replay(const RecoveredRecord& record, bool behind_gap) {
       sound_ = {};
       break;
     case RecordKind::kInUse:
+      if (read->dot.sequence.value == kRebuildEnds && refill_.filling && !behind_gap) {
+        refill_.filling = false;
+        table_.put(Space::kMeta, kRefillName, encode_refill(refill_));
+      }
       break;
     case RecordKind::kEpisode:
       keep_episode(table_, read->episode);

@@ -57,6 +57,7 @@ void Replica::end_filling() {
   if (std::ranges::none_of(peers_, some) && !std::ranges::all_of(peers_, same)) return;
   refill_.filling = false;
   table_.put(Space::kMeta, kRefillName, encode_refill(refill_));
+  log_record(RecordType::kMark, mark_of(RecordKind::kInUse, actor_, kRebuildEnds), nullptr);
   event(false, "filled", "this replica has been rebuilt from its peers");
 }
 

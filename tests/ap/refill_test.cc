@@ -359,4 +359,22 @@ TEST_CASE("scrub: a record that has vanished from the base, or come back, shows"
   CHECK(!check(contents));
 }
 
+TEST_CASE("ap refill: a rebuilt replica serves alone after a restart without a checkpoint") {
+  EngineWorld world(3);
+  world.put(0, "k", "v");
+  world.run(2 * kSecondTicks);
+  for (int round = 0; round < 2; ++round) {
+    world.crash(2);
+    world.damage(2);
+    world.start(2);
+    CHECK(world.engine(2).filling());
+    for (int tick = 0; tick < 90 && world.engine(2).filling(); ++tick) world.run(1);
+    world.run(2);
+    world.crash(2);
+    world.start(2);
+    REQUIRE(!world.engine(2).filling());
+    CHECK(world.read(2, "k") == "v");
+  }
+}
+
 }  // namespace capstan::ap::test
