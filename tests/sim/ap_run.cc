@@ -13,6 +13,7 @@
 #include "tests/sim/history_check.h"
 #include "tests/sim/keyspace_users.h"
 #include "tests/sim/listeners.h"
+#include "tests/sim/restart_check.h"
 
 namespace capstan::sim {
 
@@ -84,6 +85,7 @@ class ApRun {
     check_returned();
     check_ended();
     check_single_fault();
+    RestartCheck(cluster_, members_).run();
   }
 
  private:
