@@ -40,7 +40,7 @@ struct GroupMember {
   // These fields require cluster version 2.
   std::uint64_t reinstatements = 0;
   bool irrevocable = false;  // leaving: it has begun to hand over keyspaces
-  bool forced = false;       // removed: by a minority, so it may have removed that minority too
+  bool forced = false;       // removed: with --force, so it may have removed this side too
   friend bool operator==(const GroupMember&, const GroupMember&) = default;
 };
 

@@ -495,8 +495,7 @@ void Members::remove(const GroupMember& member, const Membership& there, bool fo
   }
   GroupMember removed = member;
   removed.standing = Standing::kRemoved;
-  removed.forced =
-      joined && !reaches_most(there) && config_.cluster_version() >= ClusterVersion::k2;
+  removed.forced = joined && force && config_.cluster_version() >= ClusterVersion::k2;
   group_.merge(std::move(removed));
   changed(true);
   answer(std::move(to), id,

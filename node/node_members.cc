@@ -119,7 +119,9 @@ void Node::Parts::follow_admission() {
   } else if (const auto why = peers->rejection(); why && (log == nullptr || links_formed)) {
     rejection = {Reason::kRecovering,
                  config.name + " is rejected by its peers and accepts no writes: " + *why +
-                     ". Changing its token or member names requires an empty data directory."};
+                     (links_formed ? "."
+                                   : ". If its token or member names are wrong, start it with the "
+                                     "right ones on an empty data directory.")};
   }
   if (rejection && !machine->rejection()) trace(Level::kError, "rejected", rejection->detail);
   machine->set_rejection(std::move(rejection));

@@ -336,6 +336,7 @@ TEST_CASE("ap members: a removed member cannot remove members of the majority") 
   for (const std::size_t forced : {1u, 2u}) {
     CAPTURE(forced);
     EngineWorld world(3);
+    world.get(0, MemberChangeRequest{Action::kUpdate, EngineWorld::id(0), "n1:2380"});
     world.run(20);
     world.cut({{0}, {1, 2}});
     world.run(3 * kSecondTicks);
