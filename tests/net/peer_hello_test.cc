@@ -43,12 +43,13 @@ TEST_CASE("hello: what is said comes back; what later versions add behind is ign
 TEST_CASE("hello: every truncation is refused, and no mutation does harm") {
   const Hello sent = hello("n1", 1);
   const std::string bytes = encode_hello(sent);
-  const std::size_t before_witness = bytes.size() - 9;            // no name, no id
+  const std::size_t before_versions = bytes.size() - 10;          // two versions, wall clock
+  const std::size_t before_witness = before_versions - 9;         // no name, no id
   const std::size_t before_members_changed = before_witness - 3;  // flags, address, nobody known
   for (std::size_t size = 0; size < bytes.size(); ++size) {
     CAPTURE(size);
     CHECK(decode_hello(ByteView(bytes).substr(0, size)).has_value() ==
-          (size == before_members_changed || size == before_witness));
+          (size == before_members_changed || size == before_witness || size == before_versions));
   }
   Rng rng(1);
   std::size_t decoded = 0;
