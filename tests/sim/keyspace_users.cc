@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "ap/engine.h"
+#include "ap/members.h"
 #include "core/expiry.h"
 #include "cp/engine.h"
 
@@ -157,7 +158,12 @@ void KeyspaceUsers::write(SimNode& node, std::size_t which) {
     request.epoch = rule.epoch;
   }
   request.body = PutRequest{.key = key, .value = key};
-  node.submit(std::move(request), [this, key, number = node.number()](const Reply& reply) {
+  const ap::Engine* gossip = node.machine()->ap_engine();
+  const bool removed = gossip != nullptr && gossip->members().standing() == ap::Standing::kRemoved;
+  node.submit(std::move(request), [this, key, removed, number = node.number()](const Reply& reply) {
+    if (removed && good(reply) && reply.mode == Mode::kAp) {
+      cluster_.world.fail("keyspaces", "a node that knew of its removal acknowledged " + key);
+    }
     if (reply.reason == Reason::kWrongEpoch) cluster_.counters.add("refused by the log: left it");
     if (!good(reply)) return;
     acknowledged_[key] = reply.epoch;
@@ -396,16 +402,17 @@ std::string KeyspaceUsers::check(const std::vector<int>& members) {
       std::ranges::any_of(machine(members[0])->rules().all(), is_ap)) {
     cluster_.counters.add("newcomers with an AP keyspace");
   }
-  // What one node alone had may have gone with its disk, or with the member.
+  // What one node alone had may have gone with its disk, or with an unreachable member.
   const Options& options = cluster_.options;
   Faults& faults = *cluster_.faults;
-  const bool loses = options.wipe || options.rot || faults.members().removed() ||
+  const bool loses = options.wipe || options.rot || faults.members().skipped_handover() ||
                      faults.disks_were_lost() || faults.books_were_lost();
   // Where keys go with their keyspace, they go in the middle of an epoch of those around it.
   if (!drops_) {
     if (std::string wrong = registers_.check(!loses, left_out_); !wrong.empty()) return wrong;
   }
   if (loses) return {};
+  if (faults.members().removed()) cluster_.counters.add("keyspaces checked after a handover");
   if (leaves_out_) merge_orphans(members[0]);
   const auto any = [&] { return members[rng_.below(members.size())]; };
   for (const auto& [key, epoch] : acknowledged_) {

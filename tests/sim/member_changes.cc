@@ -19,7 +19,9 @@ MemberChanges::MemberChanges(World& world, const Options& options, Counters& cou
       nodes_(nodes),
       net_(net),
       ap_(options.mode == Mode::kAp),
-      witnesses_(options.witness) {
+      witnesses_(options.witness),
+      keyspaces_(options.keyspaces),
+      damages_(options.damage || options.rot) {
   for (int i = options.nodes; i < static_cast<int>(nodes.size()); ++i) out_.insert(i);
 }
 
@@ -30,6 +32,8 @@ bool MemberChanges::absent(int node) const {
 int MemberChanges::pick() { return static_cast<int>(world_.rng.faults.below(nodes_.size())); }
 
 void MemberChanges::strike() {
+  if (world_.rng.faults.chance(0.1)) return move();
+  if (ap_ && world_.rng.faults.chance(0.04)) return remove_each_other();
   switch (world_.rng.faults.below(ap_ ? 4 : 5)) {
     case 0:
     case 1:
@@ -43,14 +47,15 @@ void MemberChanges::strike() {
 }
 
 bool MemberChanges::ask(MemberChangeRequest request,
-                        std::move_only_function<void(const Reply&)> then) {
-  SimNode& node = *nodes_[static_cast<std::size_t>(pick())];
+                        std::move_only_function<void(const Reply&)> then, int at) {
+  SimNode& node = *nodes_[static_cast<std::size_t>(at < 0 ? pick() : at)];
   if (!node.running()) return false;
   ++open_;
   auto settled = std::make_shared<bool>(false);
   const std::string what = node.name() + " is asked to " +
                            (request.action == MemberAction::kAdd      ? "add "
                             : request.action == MemberAction::kRemove ? "remove "
+                            : request.action == MemberAction::kUpdate ? "move "
                                                                       : "promote ") +
                            id_text(request.member);
   world_.note(Kind::kText, 0, 0, 0, what);
@@ -68,6 +73,14 @@ bool MemberChanges::ask(MemberChangeRequest request,
     settle(lost);
   });
   Request body;
+  // Most faults end within the grace period of a removal. A short timeout shortens that period.
+  const bool unreachable = std::ranges::any_of(nodes_, [&](const auto& other) {
+    return other->id() == request.member && other.get() != &node &&
+           !net_.linked(node.number(), other->number());
+  });
+  if (request.action == MemberAction::kRemove && unreachable && world_.rng.faults.chance(0.6)) {
+    body.timeout = 200 * kMillisecond;
+  }
   body.body = std::move(request);
   node.submit(std::move(body), [settle](const Reply& reply) { settle(reply); });
   return true;
@@ -84,6 +97,7 @@ void MemberChanges::add() {
   lost_ = lost_ || machine.life() > 0;
   net_.renewed(number);
   machine.renew();
+  machine.new_address.clear();
   MemberChangeRequest request{.action = MemberAction::kAdd, .member = machine.id()};
   request.peer = machine.name() + ":2380";
   if (!ap_) {
@@ -119,20 +133,97 @@ void MemberChanges::remove() {
   // In AP nobody stops two sides of a cut from removing each other: it is the same somebody here,
   // who leaves two.
   if (ap_ && nodes_.size() <= out_.size() + static_cast<std::size_t>(open_) + 2) return;
-  const MemberId id = nodes_[static_cast<std::size_t>(number)]->id();
-  ask({.action = MemberAction::kRemove, .member = id}, [this, number, id](const Reply& reply) {
+  SimNode& node = *nodes_[static_cast<std::size_t>(number)];
+  if (node.running() && !node.stopping() && world_.rng.faults.chance(0.1)) {
+    counters_.add("member stopped for its removal");
+    node.crash(false);
+    world_.after(2 * kSecond, [this, &node, life = node.life(), id = node.id()] {
+      if (!settled_ && !node.running() && node.life() == life && node.id() == id) node.start();
+    });
+  } else if (keyspaces_ && !net_.tap.drop && world_.rng.faults.chance(0.6)) {
+    return remove_with_backlog(number);
+  }
+  remove(number, pick());
+}
+
+// The member's keyspaces replicate nothing before and during its removal. This stands for a large
+// backlog, which the few simulated keys never build up.
+void MemberChanges::remove_with_backlog(int number) {
+  net_.tap.drop = [number](int from, int, const node::PeerMessage& message) {
+    const auto* gossip = std::get_if<ap::Message>(&message);
+    return from == number && gossip != nullptr && gossip->epoch > Epoch{1};
+  };
+  ++open_;
+  world_.after(500 * kMillisecond, [this, number] {
+    if (!out_.contains(number)) remove(number, pick());
+  });
+  world_.after(kSecond, [this] {
+    net_.tap.drop = nullptr;
+    --open_;
+  });
+}
+
+void MemberChanges::remove(int number, int at) {
+  SimNode& node = *nodes_[static_cast<std::size_t>(number)];
+  const MemberId id = node.id();
+  const auto answered = [this, &node, id](const Reply& reply) {
     removed_ = removed_ || reply.outcome != Outcome::kFailed;
+    if (reply.detail.contains("remains a member")) counters_.add("removal cancelled");
     if (reply.outcome == Outcome::kUnknown) {
       counters_.add("member removed, or not");
-      lost_ = lost_ || ap_;
+      if (ap_) lost_ = skipped_handover_ = true;
+      if (!ap_) undecided_.insert(id);
     }
     if (reply.outcome != Outcome::kOk) return;
-    lost_ = lost_ || !reply.detail.empty();
+    if (!reply.detail.empty()) lost_ = skipped_handover_ = true;
     counters_.add(reply.detail.empty() ? "member removed" : "member removed that was away");
     // Asked twice, it may be somebody new by now.
-    if (nodes_[static_cast<std::size_t>(number)]->id() != id) return;
-    out_.insert(number);
-  });
+    if (node.id() != id) return;
+    out_.insert(node.number());
+    if (!reply.detail.empty() || world_.rng.faults.chance(0.5)) return;
+    world_.after(0, [&node, id] {  // the operator may destroy it at once
+      if (node.id() == id && node.running()) node.crash(true);
+    });
+  };
+  ask({.action = MemberAction::kRemove, .member = id}, answered, at);
+}
+
+// Every member is asked at the same moment to remove itself.
+void MemberChanges::remove_each_other() {
+  if (open_ > 0 || damages_) return;  // the last member has no peer to repair it
+  for (const auto& node : nodes_) {
+    if (node->running() && node->machine()->versions().active < ClusterVersion::k2) return;
+  }
+  for (const auto& node : nodes_) {
+    if (!out_.contains(node->number())) remove(node->number(), node->number());
+  }
+}
+
+// A member restarts at a new address, with or without `members update`.
+void MemberChanges::move() {
+  SimNode& node = *nodes_[static_cast<std::size_t>(pick())];
+  if (out_.contains(node.number()) || !node.running() || node.stopping()) return;
+  node.new_address = node.name() + ":2480";
+  if (world_.rng.faults.chance(0.5)) {
+    ask({.action = MemberAction::kUpdate, .member = node.id(), .peer = node.new_address},
+        [](const Reply&) {});
+  }
+  counters_.add("member moved");
+  node.crash(false);
+  node.start();
+}
+
+bool MemberChanges::lists_addresses(const std::vector<int>& members) const {
+  for (const int at : members) {
+    for (const Member& listed : nodes_[static_cast<std::size_t>(at)]->machine()->members()) {
+      const bool outdated = std::ranges::any_of(nodes_, [&](const auto& node) {
+        return node->id() == listed.id && node->running() && !node->new_address.empty() &&
+               node->new_address != listed.peer;
+      });
+      if (outdated && !listed.witness) return false;  // a witness submits no requests
+    }
+  }
+  return true;
 }
 
 void MemberChanges::promote() {
@@ -152,7 +243,15 @@ void MemberChanges::promote() {
 
 std::vector<int> MemberChanges::settle() {
   const std::vector<int> members = ap_ ? settled_group() : settled_raft();
-  if (members.empty()) return {};
+  if (members.empty() || !lists_addresses(members)) return {};
+  settled_ = true;
+  for (const int member : members) {
+    const cp::Engine* log = nodes_[static_cast<std::size_t>(member)]->machine()->cp_engine();
+    for (const MemberId id : undecided_) {
+      const cp::Config& config = log->raft().config();
+      skipped_handover_ = skipped_handover_ || (config.was_removed(id) && !config.is_leaving(id));
+    }
+  }
   for (int i = 0; i < static_cast<int>(nodes_.size()); ++i) {
     if (std::ranges::find(members, i) != members.end()) continue;
     out_.insert(i);
@@ -171,7 +270,7 @@ void MemberChanges::remove_again(MemberId ghost) {
   ask({.action = MemberAction::kRemove, .member = ghost, .force = true},
       [this](const Reply& reply) {
         if (reply.outcome == Outcome::kOk) counters_.add("member removed again");
-        lost_ = true;
+        lost_ = skipped_handover_ = true;
       });
 }
 
@@ -237,6 +336,7 @@ std::vector<int> MemberChanges::settled_raft() const {
   std::size_t there = 0;
   for (int i = 0; i < static_cast<int>(nodes_.size()); ++i) {
     SimNode& node = *nodes_[static_cast<std::size_t>(i)];
+    if (newest->is_member(node.id()) && newest->is_leaving(node.id()) && node.running()) return {};
     if (newest->is_member(node.id()) && node.running()) members.push_back(i);
     if (newest->is_voter(node.id()) && node.running()) ++there;
   }

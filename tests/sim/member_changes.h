@@ -37,6 +37,8 @@ class MemberChanges {
   std::vector<int> settle();
   // AP: somebody was removed who may have had writes that nobody else has.
   bool lost() const { return lost_; }
+  // A member may have been removed without handing over its keyspaces.
+  bool skipped_handover() const { return skipped_handover_; }
   // Somebody was removed, or perhaps.
   bool removed() const { return removed_; }
   // AP: whom each node sees, for people.
@@ -46,12 +48,18 @@ class MemberChanges {
   void add();
   void copy_base(SimNode& to);
   void remove();
+  void remove(int number, int at);
+  void remove_with_backlog(int number);
+  void remove_each_other();
+  void move();
+  bool lists_addresses(const std::vector<int>& members) const;
   void promote();
   std::vector<int> settled_raft() const;
   std::vector<int> settled_group();
   void remove_again(MemberId ghost);
-  // False: the node that was drawn is down.
-  bool ask(MemberChangeRequest request, std::move_only_function<void(const Reply&)> then);
+  // Asks the node `at`, or a random one. False: that node is down.
+  bool ask(MemberChangeRequest request, std::move_only_function<void(const Reply&)> then,
+           int at = -1);
   int pick();
 
   World& world_;
@@ -60,9 +68,11 @@ class MemberChanges {
   SimNet& net_;
   const bool ap_;
   const bool witnesses_;  // some newcomers are to be one
+  const bool keyspaces_, damages_;
   std::set<int> out_;
   int open_ = 0;
-  bool lost_ = false, removed_ = false;
+  bool lost_ = false, removed_ = false, skipped_handover_ = false, settled_ = false;
+  std::set<MemberId> undecided_;  // CP: removals with an unknown outcome
 };
 
 }  // namespace capstan::sim
