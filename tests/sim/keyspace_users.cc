@@ -38,11 +38,13 @@ void KeyspaceUsers::later() {
     SimNode& node = cluster_.node(static_cast<int>(rng_.below(cluster_.nodes.size())));
     if (node.running()) {
       const std::uint64_t what = rng_.below(20);
+      // At cluster version 1, an AP cluster counts TTL rows as unfinished cleanup.
+      const bool writes_ttls = cluster_.options.mode == Mode::kCp || !cluster_.options.upgrade;
       if (what == 0) {
         change(node);
       } else if (what < 5 && !drops_) {
         add(node, rng_.below(kPrefixes.size()));
-      } else if (what < 8 && !drops_ && cluster_.options.mode == Mode::kCp) {
+      } else if (what < 8 && !drops_ && writes_ttls) {
         write_ending(node);
       } else if (what == 8 && !drops_) {
         write_sibling(node);
