@@ -139,9 +139,10 @@ void IncidentLog::write_loop() {
     }
     if (lines.empty() || failed_) continue;
     if (bytes_ > options_.bytes_max / 2) {
-      std::fclose(std::exchange(file_, nullptr));
-      std::rename(options_.path.c_str(), (options_.path + ".before").c_str());
-      failed_ = !begin_file(true);
+      failed_ = std::fclose(std::exchange(file_, nullptr)) != 0 ||
+                (std::rename(options_.path.c_str(), (options_.path + ".before").c_str()) != 0 &&
+                 errno != ENOENT) ||
+                !begin_file(true);
     }
     if (!failed_) {
       bytes_ += lines.size();
