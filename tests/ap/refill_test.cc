@@ -298,7 +298,8 @@ TEST_CASE("refill: who is told to leave first writes anew what only its damaged 
   const Reply asked =
       world.get(1, MemberChangeRequest{.action = MemberChangeRequest::Action::kRemove,
                                        .member = EngineWorld::id(0)});
-  CHECK(asked.detail.contains("once its data is replicated"));
+  CHECK(asked.outcome == Outcome::kUnknown);
+  CHECK(asked.detail.contains("has not finished handing over its data"));
   CHECK(increase(world, 1, 0) == 0);
   world.heal();
   world.run(300);
