@@ -10,10 +10,10 @@ std::expected<std::unique_ptr<TableSnapshot>, Refusal> Engine::snapshot() {
   State& s = *state_;
   if (auto refusal = s.refusal(false)) return std::unexpected(*std::move(refusal));
   if (s.replica.keeps_back()) {
-    return std::unexpected(Refusal{
-        Reason::kRecovering,
-        "refused: " + s.config.name +
-            " must reach every member to finish repairing its replica. Use another node."});
+    return std::unexpected(
+        Refusal{Reason::kRecovering,
+                "refused: " + s.config.name +
+                    " must reach every member to finish repairing its replica. Use another node."});
   }
   s.replica.save();
   s.names.save();

@@ -110,21 +110,22 @@ Status BackupEncoder::append_rows(std::string& out, std::size_t bytes) {
     rows.release_pages();
   }
   const auto space = static_cast<Space>(space_);
-  Status scanned = rows.scan(space, std::exchange(next_key_, {}), [&](ByteView key, ByteView value) {
-    if (out.size() >= bytes) {
-      next_key_ = key;
-      return false;
-    }
-    if (space == Space::kMeta && key == ap::kStateName) ap_state_ = ap::decode_state(value);
-    if (space == Space::kCell && !ap::is_tombstone(value)) {
-      ap_digests_[ap::bucket_of(key)].add(ap::hash_of(key, ap::decode_cell(value)));
-    }
-    put_u8(out, kBackupRow);
-    put_u8(out, space_);
-    put_bytes(out, key);
-    put_bytes(out, value);
-    return true;
-  });
+  Status scanned =
+      rows.scan(space, std::exchange(next_key_, {}), [&](ByteView key, ByteView value) {
+        if (out.size() >= bytes) {
+          next_key_ = key;
+          return false;
+        }
+        if (space == Space::kMeta && key == ap::kStateName) ap_state_ = ap::decode_state(value);
+        if (space == Space::kCell && !ap::is_tombstone(value)) {
+          ap_digests_[ap::bucket_of(key)].add(ap::hash_of(key, ap::decode_cell(value)));
+        }
+        put_u8(out, kBackupRow);
+        put_u8(out, space_);
+        put_bytes(out, key);
+        put_bytes(out, value);
+        return true;
+      });
   if (!scanned || !next_key_.empty()) return scanned;
   return ++space_ == static_cast<std::uint8_t>(Space::kCount) ? end_store() : Status();
 }

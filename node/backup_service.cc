@@ -139,8 +139,9 @@ class BackupService::Stream final : public BackupStream {
     const std::string& name = service_.config_.name;
     std::set<std::string> warnings;
     if (!passed_read_barrier()) {
-      warnings.insert(name + " could not confirm its CP data with a quorum. Other members may hold "
-                             "newer writes and keyspaces.");
+      warnings.insert(name +
+                      " could not confirm its CP data with a quorum. Other members may hold "
+                      "newer writes and keyspaces.");
     }
     for (const ReplicationGroup& group : service_.groups_.all()) {
       if (group.retired || group.mode() != Mode::kAp) continue;
@@ -190,8 +191,9 @@ class BackupService::Stream final : public BackupStream {
 
   Refusal not_ready(const std::string& why) const {
     return refusal(Reason::kRecovering,
-                   why + ". Retry, or use another node. If the other members are lost, use capstan "
-                         "restore-backup --from-data-dir.");
+                   why +
+                       ". Retry, or use another node. If the other members are lost, use capstan "
+                       "restore-backup --from-data-dir.");
   }
 
   // AP keyspaces come first, because their stores can close while the backup runs.

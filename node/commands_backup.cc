@@ -83,8 +83,8 @@ struct BackupFailure {
 
 int report_backup_failure(const Cli& cli, const BackupFailure& failure) {
   // Cli::complain() is silent with --json.
-  std::fprintf(stderr, "%s%s\n", cli.flags().on("verify") ? "" : "backup failed: ",
-               failure.text.c_str());
+  std::fprintf(stderr, "%s%s\n",
+               cli.flags().on("verify") ? "" : "backup failed: ", failure.text.c_str());
   return failure.exit;
 }
 

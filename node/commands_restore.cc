@@ -37,8 +37,9 @@ void report_restore(const RestoreFrom& from, const Restored& done, const std::st
     talk += " The revision is now " + std::to_string(source.revision.value + from.revision_bump) +
             ", and earlier revisions are compacted.";
   }
-  talk += " Do not restart any member of the old cluster. Give the other nodes empty data "
-          "directories, then ";
+  talk +=
+      " Do not restart any member of the old cluster. Give the other nodes empty data "
+      "directories, then ";
   talk += from.data_dir.empty() ? "restore the same backup or use --join." : "use --join.";
   for (const std::string& prefix : done.left_out) {
     talk += "\nWARNING: The source has no AP data for " + printable(prefix) +

@@ -128,8 +128,9 @@ Status OfflineBackup::add_cp_store() {
     ++replayed_entries_;
   }
   if (position.config.is_witness(identity_.member)) {
-    return fail(ErrorCode::kMismatch, path_ + " belongs to a witness, which holds no data; use the "
-                                              "directory of a data member");
+    return fail(ErrorCode::kMismatch, path_ +
+                                          " belongs to a witness, which holds no data; use the "
+                                          "directory of a data member");
   }
   if (!position.applied.index) return absent();
   rules_ = machine.keyspaces().rules();
@@ -180,8 +181,8 @@ Status OfflineBackup::add_keyspaces() {
   for (const KeyspaceRule& rule : rules_.all()) {
     if (rule.mode == Mode::kCp &&
         std::ranges::find(rule.without, identity_.member) != rule.without.end()) {
-      warn(rule.proof.from, "may hold unreported orphans of \"" + rule.prefix +
-                                "\", which are not restored.");
+      warn(rule.proof.from,
+           "may hold unreported orphans of \"" + rule.prefix + "\", which are not restored.");
     }
     if (!has_own_ap_store(rule)) continue;
     if (Status added = add_ap_store(rule); !added) return added;

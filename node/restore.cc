@@ -63,8 +63,8 @@ Status check_restore_flags(const BackupManifest& source, const ServeConfig& conf
 Result<DataDir> create_restored_store(Epoch id, const Restored& done, const ServeConfig& config) {
   DataDirOptions options;
   options.path = store_directory(config.data_dir, done.source, id);
-  options.want = {mode_of_store(id), done.cluster, config.name, "", config.self,
-                  config.token_hash()};
+  options.want = {mode_of_store(id), done.cluster,       config.name, "",
+                  config.self,       config.token_hash()};
   options.segment_bytes = config.wal_segment_bytes;
   if (id != kLogStore && id != done.source.default_store()) {
     options.segment_bytes = std::min(options.segment_bytes, kWalSegmentBytesKeyspace);

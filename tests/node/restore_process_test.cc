@@ -125,7 +125,7 @@ TEST_CASE("capstan backup writes the same file, or none") {
   CHECK(cluster.run({"backup", fresh.directory / "no/such"}).exit == 2);
   cluster.kill(0);
   const std::string none = fresh.directory / "none";
-  CHECK(cluster.run({"backup", none}).exit != 0);
+  CHECK(cluster.run({"backup", none}).exit == 7);
   CHECK(!std::filesystem::exists(none));
   CHECK(!std::filesystem::exists(none + ".part"));
 }

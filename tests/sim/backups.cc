@@ -44,8 +44,8 @@ std::map<std::string, std::string> lasting_strings(const node::Machine& machine)
 
 void Backups::start() {
   const Options& options = cluster_.options;
-  const bool in_ap_mode = options.mode == Mode::kAp &&
-                          cluster_.world.rng.backups.chance(options.keyspaces ? 0.7 : 0.2);
+  const bool in_ap_mode =
+      options.mode == Mode::kAp && cluster_.world.rng.backups.chance(options.keyspaces ? 0.7 : 0.2);
   if (options.backups || in_ap_mode) later();
 }
 
@@ -148,8 +148,9 @@ std::string Backups::check() {
       if (machine.log()->keyspaces().parked(rule) > 0) continue;  // it may be an unmerged orphan
       actual = machine.log()->keyspaces().row(key);
     } else {
-      machine.groups().find(rule.epoch)->ap()->find_row(
-          key, [&actual](const ap::Engine::Row& row) { actual = row.value; });
+      machine.groups().find(rule.epoch)->ap()->find_row(key, [&actual](const ap::Engine::Row& row) {
+        actual = row.value;
+      });
     }
     if (actual != value) return key + " is " + actual.value_or("missing") + " instead of " + value;
     cluster_.counters.add(rule.prefix.empty()      ? "backup: default keys restored"
