@@ -354,7 +354,9 @@ void Engine::State::describe(StatusResult& status) const {
   status.disk_stall = disk_stall();
   if (raft->standing() == Standing::kImpaired) {
     status.errors.push_back(config.name +
-                            " lost part of its Raft log and cannot vote until it has recovered");
+                            " lost part of its Raft log and cannot vote until it has recovered. "
+                            "If no quorum remains, recover from the newest directory with "
+                            "capstan restore-backup --from-data-dir");
   }
 }
 

@@ -220,6 +220,11 @@ class Raft {
   Term term() const { return hard_.term; }
   MemberId leader() const { return leader_; }  // 0: none known
   Standing standing() const { return restored_write_ != 0 ? Standing::kImpaired : hard_.standing; }
+  // The standing in the peer's last Hello, or nullopt if none has arrived.
+  std::optional<Standing> standing_of(MemberId peer) const {
+    const auto found = hellos_.find(peer);
+    return found == hellos_.end() ? std::nullopt : std::optional(found->second.standing);
+  }
   const HardState& hard_state() const { return hard_; }
   const RaftLog& log() const { return log_; }
   Index commit() const { return commit_; }

@@ -41,7 +41,9 @@ void Raft::check_rollback(MemberId from, Term term, const Hello& hello) {
   say("rolled_back",
       std::string("the data directory is older than a peer has seen it (restored copy or disk "
                   "snapshot); catching up") +
-          (keeps_vote ? "" : " as a non-voter"));
+          (keeps_vote ? ""
+                      : " as a non-voter. If no quorum remains, recover from the newest directory "
+                        "with capstan restore-backup --from-data-dir"));
 }
 
 }  // namespace capstan::cp
