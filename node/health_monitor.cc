@@ -176,9 +176,25 @@ ReplicaState replica_state(const ReplicationGroup& group) {
   }
   const cp::Raft& raft = group.cp()->raft();
   const bool ready = group.engine->ready();
-  const bool others_suffice = cp::has_quorum(
-      raft.config(), [&](MemberId voter) { return voter != raft.self() && raft.connected(voter); });
-  return {replicated, ready && others_suffice, ready};
+  const bool others_serve = cp::has_quorum(raft.config(), [&](MemberId voter) {
+    return voter != raft.self() && raft.connected(voter) &&
+           raft.standing_of(voter) == cp::Standing::kNormal;
+  });
+  // A member that is merely down is expected to return with its data.
+  const bool others_intact = cp::has_quorum(raft.config(), [&](MemberId voter) {
+    return voter != raft.self() &&
+           raft.standing_of(voter).value_or(cp::Standing::kNormal) == cp::Standing::kNormal;
+  });
+  // A leader can commit with only a witness, which stores no data.
+  const bool only_copy =
+      raft.established() && std::ranges::none_of(raft.progress(), [&](const auto& peer) {
+        return peer.first != raft.self() && !peer.second.witness &&
+               peer.second.match >= raft.commit();
+      });
+  return {.replicated = replicated,
+          .dispensable = ready && others_serve && !only_copy,
+          .rebuilt = ready,
+          .essential = !others_intact || only_copy};
 }
 
 }  // namespace capstan::node

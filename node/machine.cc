@@ -136,8 +136,8 @@ void Machine::tick() {
     removals_.tick();
     address_update_.tick();
   }
-  negotiate_version();
   groups_.tick();
+  negotiate_version();
   backups_.tick(knows_keyspaces());
   if (keyspace_log_) keyspace_log_->tick();
   if (keyspaces_) keyspaces_->tick();
@@ -166,8 +166,11 @@ void Machine::peer_versions(MemberId peer, NodeVersions versions) {
 
 void Machine::negotiate_version() {
   if (!negotiator_.finished()) {
-    // The member list of an AP node is incomplete until it has joined.
-    if (config_.mode == Mode::kCp || default_engine().ready()) negotiator_.update(members());
+    // A node that is joining or has lost its data may know only the first members.
+    const bool knows_members = cp_engine() != nullptr
+                                   ? cp_engine()->raft().standing() == cp::Standing::kNormal
+                                   : ap_engine()->ready() && ap_engine()->members().was_told();
+    if (knows_members) negotiator_.update(members());
   }
   if (config_.versions == negotiator_.versions()) return;
   config_.versions = negotiator_.versions();

@@ -25,13 +25,8 @@ namespace capstan::node {
 namespace {
 
 constexpr Micros kStoreRetryInterval = kSecond;
-
-[[noreturn]] void repair_or_exit(const std::string& path, const Error& error) {
-  restart_to_repair(path, error);
-  std::fprintf(stderr, "capstan serve: cannot read stored data in %s: %s. Exiting with code 74.\n",
-               path.c_str(), error.context.c_str());
-  _exit(kExitDisk);
-}
+// A member that has just reconnected may not have reported the loss of its data yet.
+constexpr Micros kRepairDelay = kSecond;
 
 // Returns false if a stop was requested.
 bool wait_to_retry(const std::stop_token& stop) {
@@ -68,6 +63,18 @@ void add_disk_totals(net::DiskThread::Figures& total, const net::DiskThread::Fig
 }  // namespace
 
 struct StoreManager::OpenStore {
+  // Any thread may call these two.
+  void repair(const Error& error) const {
+    if (!essential) restart_to_repair(path, error);
+  }
+  [[noreturn]] void repair_or_exit(const Error& error) const {
+    repair(error);
+    std::fprintf(stderr,
+                 "capstan serve: cannot read stored data in %s: %s. Exiting with code 74.\n",
+                 path.c_str(), error.context.c_str());
+    _exit(kExitDisk);
+  }
+
   Epoch id;
   std::string path;
   DataDir data;
@@ -77,6 +84,8 @@ struct StoreManager::OpenStore {
   std::optional<bool> replicated;  // as the marker on disk says
   bool rebuilding = false;
   bool updating_markers = false;
+  std::atomic<bool> essential = false;
+  Micros repair_not_before = 0;
 
   Micros next_scrub = 0;
   std::uint64_t scrubs = 0;
@@ -90,7 +99,7 @@ class StoreManager::Handle final : public Store {
     node = store.data.identity.node;
     incarnation = store.data.identity.incarnation;
     recovered = recovered_from(store.data);
-    read_failed = [path = store.path](const Error& error) { repair_or_exit(path, error); };
+    read_failed = [&store](const Error& error) { store.repair_or_exit(error); };
   }
   ~Handle() override { manager_.close(store_.id); }
   Base& base() override { return *store_.data.base; }
@@ -172,9 +181,6 @@ net::DiskThreadOptions StoreManager::disk_options(Epoch id,
     options.free_bytes_min = *free_bytes_min_;
     options.free_share_min = 0;
   }
-  options.base_failed = [path = path_of(id)](const Error& error) {
-    restart_to_repair(path, error);
-  };
   return options;
 }
 
@@ -231,7 +237,9 @@ std::unique_ptr<Store> StoreManager::adopt(Epoch id, DataDir data,
   store.next_scrub = now + half + static_cast<Micros>(entropy() >> 1) % (half + 1);
 
   auto handle = std::make_unique<Handle>(*this, store);
-  store.disk.emplace(loop_, store.data, disk_options(id, durability));
+  net::DiskThreadOptions options = disk_options(id, durability);
+  options.base_failed = [&store](const Error& error) { store.repair(error); };
+  store.disk.emplace(loop_, store.data, std::move(options));
   if (now < injected_until_) store.disk->slow_down(injected_delay_, injected_until_ - now);
   on_open_(handle->node);
   return handle;
@@ -298,7 +306,7 @@ void StoreManager::start_scrub(OpenStore& store) {
     const Mode mode = mode_of_store(store.id);
     const Status intact = scrub_backend(*store.data.base, mode, stop);
     // An AP replica that lacks a record would report it as deleted, so it must not continue.
-    if (!intact && mode == Mode::kAp) repair_or_exit(store.path, intact.error());
+    if (!intact && mode == Mode::kAp) store.repair_or_exit(intact.error());
     post([this, id = store.id, intact] {
       if (!open_.contains(id)) return;
       OpenStore& scrubbed = *open_.at(id);
@@ -315,10 +323,13 @@ void StoreManager::start_scrub(OpenStore& store) {
 
 void StoreManager::maintain(Epoch id, ReplicaState replica) {
   OpenStore& store = *open_.at(id);
+  const Micros now = loop_.now().monotonic;
+  store.essential = replica.essential;
+  if (!replica.dispensable) store.repair_not_before = now + kRepairDelay;
   if (store.updating_markers) return;
   const bool finished = store.rebuilding && replica.rebuilt;
   if (store.replicated == replica.replicated && !finished) {
-    if (store.corruption && replica.dispensable) restart_to_repair(store.path, *store.corruption);
+    if (store.corruption && now >= store.repair_not_before) store.repair(*store.corruption);
     return;
   }
   store.updating_markers = true;

@@ -27,6 +27,7 @@ struct ReplicaState {
   bool replicated = false;   // the other members could rebuild this replica
   bool dispensable = false;  // they are reachable, and the group works without this replica
   bool rebuilt = false;      // this replica holds the group's data
+  bool essential = false;    // the group could not recover if this replica were discarded now
 };
 
 struct StoreStatus {

@@ -197,8 +197,11 @@ foreach(script IN LISTS scripts)
   string(REGEX REPLACE "_test\\.py$" "" name ${script})
   capstan_script(${name} 60 COMMAND ${python} ${root}/tests/${script} ${program})
 endforeach()
-capstan_suite(operations/matrix_all LABELS integration long SECONDS 300 REALTIME ${realtime_slots}
-  COMMAND ${python} ${root}/tests/operations/matrix_test.py ${program} --all)
+foreach(name matrix lost_files disk_space)
+  capstan_suite(operations/${name}_all LABELS integration long SECONDS 300
+    REALTIME ${realtime_slots}
+    COMMAND ${python} ${root}/tests/operations/${name}_test.py ${program} --all)
+endforeach()
 capstan_suite(operations/upgrade_from_release LABELS integration long SECONDS 300 REALTIME 2
   COMMAND ${python} ${root}/tests/operations/upgrade_test.py ${program} from_release)
 

@@ -95,6 +95,46 @@ def a_repair_waits_until_the_quorum_can_spare_the_node(placement):
         expect_repair(n1, placement)
 
 
+@case(["wiped", "witness"])
+def a_repair_waits_for_a_peer_that_is_catching_up(setup):
+    flags = [SCRUB, "--witness=n3"] if setup == "witness" else [SCRUB]
+    with Cluster("cp", flags=flags, start=False) as cluster:
+        n1, n2, n3 = cluster.nodes
+        cluster.start(wait=False)
+        eventually_equal(lambda: n1.redis("SET", "k", VALUE), "OK")
+        n1.api("defragment")
+        wait_until(lambda: VALUE.encode() in (n1.data / "base.lmdb").read_bytes(), "a checkpoint")
+        n2.stop()
+        if setup == "wiped":
+            n2.wipe()
+        eventually_equal(lambda: n1.redis("SET", "late", "1"), "OK")
+        flip_a_bit(n1, DEFAULT_CP)
+        wait_until(lambda: "scrub_failed" in n1.log(), "a scrub")
+        cluster.partition(n1, n3)
+        n2.start()
+        n2.lab("disk", delay_micros=2_000_000, for_micros=2_000_000)
+        n1.lab("heal")
+        n3.lab("heal")
+        wait_until(lambda: n1.check_running() and "store_rebuilt" in n1.log(), "the repair")
+        for node in n1, n2:
+            eventually_equal(lambda: node.redis("MGET", "k", "late"), [VALUE, "1"])
+
+
+@case()
+def a_node_that_lost_its_member_list_activates_no_cluster_version():
+    with Cluster("cp", size=1, flags=["--max-cluster-version=1"]) as cluster:
+        founder = cluster.nodes[0]
+        cluster.add()
+        cluster.add()
+        wait_until((founder.data / "replicated").exists, "three voters")
+        founder.stop()
+        for file in founder.data / "base.lmdb", *founder.wal_segments(DEFAULT_CP):
+            file.unlink()
+        founder.flags = []
+        cluster.start(founder)
+        assert_equal([node.status()["cluster_version"] for node in cluster.nodes], [1, 1, 1])
+
+
 @case([DEFAULT_CP, AP_IN_CP])
 def the_only_replica_is_never_discarded(placement):
     with Cluster.of(placement, size=1) as cluster:
