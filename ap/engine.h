@@ -42,9 +42,6 @@ class Engine final : public capstan::Engine {
   void tick() override;
   void submit(Request&& request, Answer answer) override;
   void expect(std::span<const ByteView> keys) const;  // of Table::expect()
-  std::unique_ptr<BackupStream> backup(const Caller&, std::function<void()>) override {
-    return nullptr;
-  }
   // What this node's base holds, for one that is to join (ap/base_copy.h); the last piece is empty.
   // Null: not now. To be asked now and then; it may outlive the engine, and then says so.
   std::unique_ptr<BackupStream> copy();

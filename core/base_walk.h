@@ -1,4 +1,4 @@
-// The rows of a frozen view, in slices: what is sent to another node, and what goes into a backup.
+// The rows of a frozen view, in slices: what is sent to another node.
 #pragma once
 
 #include <cstddef>

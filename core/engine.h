@@ -118,11 +118,6 @@ class Engine {
   // Opens a stream of watches.
   virtual std::unique_ptr<WatchStream> watch(WatchOptions options) = 0;
 
-  // The state as of now, or a little later, as a backup; nullptr where this engine makes none. One
-  // at a time. `ready` takes a note only.
-  virtual std::unique_ptr<BackupStream> backup(const Caller& caller,
-                                               std::function<void()> ready) = 0;
-
   // Evidence from the transport: a connection to this member (re)opened, or closed or reset. A
   // close is a hint to look sooner, never a proof.
   virtual void peer_connected(MemberId peer) = 0;

@@ -220,7 +220,6 @@ void Engine::State::end_turn() {
     requeue_reads();
   }
   look_after_move();
-  look_after_backup();
   give_work();
   carry_out(raft->take_ready(apply_limit()));
   if (halted) return;
@@ -402,9 +401,6 @@ void Engine::submit(Request&& request, Answer answer) {
 }
 std::unique_ptr<WatchStream> Engine::watch(WatchOptions options) {
   return state_->open_watches(std::move(options));
-}
-std::unique_ptr<BackupStream> Engine::backup(const Caller& caller, std::function<void()> ready) {
-  return state_->open_backup(caller, std::move(ready));
 }
 void Engine::peer_connected(MemberId peer) {
   state_->connected.insert(peer);

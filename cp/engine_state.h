@@ -175,11 +175,6 @@ struct Engine::State {
   void learn_to_be_witness();
   Refusal witness_refusal() const;
 
-  // ---- engine_backup.cc
-  class Backup;
-  std::unique_ptr<BackupStream> open_backup(const Caller& caller, std::function<void()> ready);
-  void look_after_backup();
-
   // ---- engine_range.cc
   class LongRange;
   std::optional<Refusal> read_range(const Read& read, Reply& out);
@@ -391,7 +386,6 @@ struct Engine::State {
   std::map<MemberId, CatchUp> catch_ups;
   std::uint64_t last_log_read = 0;
 
-  Backup* backup = nullptr;  // the one there is; its client's
 
   // Long ranges; their clients'.
   std::vector<LongRange*> ranges;

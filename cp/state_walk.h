@@ -1,5 +1,5 @@
 // All rows of a CP state in a frozen view of the base, in slices: what is sent to a member that is
-// far behind, and what goes into a backup.
+// far behind.
 #pragma once
 
 #include <cstddef>

@@ -1,6 +1,7 @@
 // A voter that holds no data: what it is told, when, and what it says to clients.
 #include <doctest/doctest.h>
 
+#include "core/table_snapshot.h"
 #include "cp/config.h"
 #include "tests/cp/cp_cluster.h"
 #include "tests/cp/raft_builder.h"
@@ -123,10 +124,9 @@ TEST_CASE("witness: refuses clients, with the names of those who hold data") {
   REQUIRE(message.has_value());
   REQUIRE(message->end.has_value());
   CHECK(message->end->reason == Reason::kWitness);
-  const auto backup = cluster.engine(kWitness).backup({}, [] {});
-  const auto piece = backup->next();
-  REQUIRE(piece.has_value());
-  CHECK(piece->error().reason == Reason::kWitness);
+  const auto backup = cluster.engine(kWitness).snapshot();
+  REQUIRE(!backup.has_value());
+  CHECK(backup.error().reason == Reason::kWitness);
 
   StatusResult status;
   for (int n : {1, 2, 3}) status.peers.emplace_back().id = CpCluster::id(n);
