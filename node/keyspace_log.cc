@@ -74,8 +74,13 @@ void KeyspaceLog::begin(std::unique_ptr<Store> store) {
   // A founder whose disk was lost since comes back to a log that is there.
   const ap::LogFounder& founder = own_.members().group().log_founder();
   const bool same_disk = founder.disk ? founder.disk == config_.node : own_.members().kept();
-  config.joins = founder.member != config.self || !same_disk;
   config.members = own_.members().present();
+  // The founder may also have lost only this store, and must not bootstrap a second group. If a
+  // checkpoint has replaced the entries, the engine takes its members from there.
+  const bool may_be_lost =
+      founder.stage == ap::LogFounder::Stage::kInUse && config.members.size() > 1 &&
+      std::ranges::count(store->recovered.records, RecordType::kEntry, &RecoveredRecord::type) == 0;
+  config.joins = founder.member != config.self || !same_disk || may_be_lost;
   if (!config.joins) {
     std::erase_if(config.members, [&](const Member& each) { return each.id != config.self; });
   }

@@ -1,10 +1,11 @@
 """Member removal, rejected nodes, address changes and bootstrap flags."""
 
 import itertools
+import shutil
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import (AP_IN_AP, AP_IN_CP, MODES, Cluster, Refused, assert_equal, case,
+from cluster import (AP_IN_AP, AP_IN_CP, CP_IN_AP, MODES, Cluster, Refused, assert_equal, case,
                      eventually_equal, free_port, main, placements_of, wait_until)
 
 AP_KEYSPACES = [AP_IN_CP, AP_IN_AP]
@@ -145,6 +146,28 @@ def current_list_works_after_a_replacement(mode):
             cluster.start()
             assert_stored([node], keys)
             assert_replicates(cluster, f"wiped-{node}")
+
+
+@case(["old_copy", "deleted_store"])
+def founder_of_the_keyspace_log_does_not_bootstrap_it_again(loss):
+    with Cluster("ap") as cluster:
+        n1, n2, _ = cluster.nodes
+        n1.stop()
+        copy = n1.copy_data()
+        cluster.start()
+        cluster.wait_connected()
+        n1.cli("keyspace", "create", CP_IN_AP.prefix, "--mode=cp")
+        cluster.placements.append(CP_IN_AP)
+        cluster.wait_ready()
+        keys = assert_replicates(cluster, "before")
+        n1.stop()
+        if loss == "old_copy":
+            n1.restore_data(copy)
+        else:
+            shutil.rmtree(n1.store(CP_IN_AP))
+        cluster.start()
+        assert "cluster bootstrapped" not in n1.log(since_start=True)
+        assert_stored([n1, n2], keys + assert_replicates(cluster, "after"))
 
 
 @case(["token", "list"])
