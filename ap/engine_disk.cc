@@ -28,7 +28,7 @@ std::optional<Refusal> Engine::State::disk_refusal(const RequestBody& body) cons
   }
   if (over_quota() && needs_space(body)) {
     return Refusal{Reason::kNoSpace, "refused: the replica on " + config.name +
-                                         " is over its quota (--quota-backend-bytes). Not applied. "
+                                         " is over its quota (--quota-ap-bytes). Not applied. "
                                          "Delete keys or raise the quota."};
   }
   if (backpressure.overloaded()) {

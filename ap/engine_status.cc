@@ -67,7 +67,7 @@ void Engine::describe(StatusResult& status) const {
     status.errors.push_back("the disk is not completing writes: writes and replication are paused");
   }
   if (s.over_quota()) {
-    status.errors.push_back("the data is over its quota (--quota-backend-bytes): puts are refused");
+    status.errors.push_back("the data is over its quota (--quota-ap-bytes): puts are refused");
   }
   if (s.replica.diverged()) {
     status.errors.push_back(
