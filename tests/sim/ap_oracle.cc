@@ -40,8 +40,14 @@ void ApOracle::turned(int node) {
   ap::Engine::Fingerprint now =
       nodes_[static_cast<std::size_t>(node)]->machine()->ap_engine()->fingerprint();
   std::optional<ap::Engine::Fingerprint>& last = last_[static_cast<std::size_t>(node)];
+  if (!now.provisional && (!last || last->provisional)) {
+    const bool wrote = last ? now.vector.of(last->actor) > last->vector.of(last->actor)
+                            : bool(now.vector.of(now.actor));
+    const std::vector<std::size_t>& operations = provisional_[now.actor.node];
+    if (wrote) corrected_.insert(operations.begin(), operations.end());
+  }
   if (last && last->vector == now.vector && last->digest == now.digest &&
-      last->ahead_hash == now.ahead_hash) {
+      last->ahead_hash == now.ahead_hash && last->provisional == now.provisional) {
     return;
   }
   world_.note(Kind::kVector, static_cast<std::uint64_t>(node), now.digest.low, now.ahead_hash == 0);
@@ -96,7 +102,7 @@ void ApOracle::witness(std::size_t operation, const Asked& asked, node::Machine&
   const ap::Engine::Fingerprint now = machine.ap_engine()->fingerprint();
   before.vector = now.vector;
   before.whole = now.ahead_hash == 0;
-  before.correctable = wrong_clocks_ && now.provisional;
+  if (wrong_clocks_ && now.provisional) provisional_[now.actor.node].push_back(operation);
   before.stalled = machine.ap_engine()->stalled();
   Request look;
   look.body = RangeRequest{.range = {asked.op.key, ""}, .serializable = true};
@@ -182,7 +188,7 @@ void ApOracle::settle(const std::vector<std::unique_ptr<Asked>>& all,
       if (put && !shown) world_.fail("accounting", about(asked) + " survived and is not visible");
     } else if (superseded.contains(asked.op.write_id)) {
       counters_.add("writes superseded");
-      bool seen = before_.contains(x) && before_.at(x).correctable;
+      bool seen = corrected_.contains(x);
       for (std::size_t y = 0; y < all.size() && !seen; ++y) {
         seen = y != x && had_seen(y, *all[y], asked);
       }

@@ -31,7 +31,7 @@ namespace capstan::sim {
 
 class ApOracle {
  public:
-  ApOracle(World& world, Counters& counters, Nodes& nodes, bool wrong_clocks)
+  ApOracle(World& world, Counters& counters, Nodes& nodes, bool wrong_clocks = false)
       : world_(world),
         counters_(counters),
         nodes_(nodes),
@@ -70,8 +70,7 @@ class ApOracle {
   struct Before {
     VersionVector vector;
     bool whole = true;
-    bool correctable = false;  // the node may replace the write to correct its timestamp
-    bool stalled = false;      // the node's disk
+    bool stalled = false;  // the node's disk
     std::optional<std::string> value;
   };
   // Ids name members; a node that has not heard a disk's member yet writes the disk's number.
@@ -82,6 +81,8 @@ class ApOracle {
   Counters& counters_;
   Nodes& nodes_;
   bool wrong_clocks_;
+  std::map<NodeId, std::vector<std::size_t>> provisional_;  // operations before a first contact
+  std::set<std::size_t> corrected_;  // those whose node later wrote during a first contact
   std::vector<std::optional<ap::Engine::Fingerprint>> last_;
   std::vector<int> members_;
   std::unordered_map<std::uint64_t, Hash128> digests_;  // by hash of vector and ahead
