@@ -182,7 +182,9 @@ class CpRun {
     const auto none_left = [this] {
       return std::ranges::none_of(members_, [this](int node) {
         const Micros lease_time = engine(node).leases().facts().time;
-        const Micros soon = engine(node).mvcc().clock().now(lease_time) + 3'600 * kSecond;
+        // Deadlines are absolute, so they are further away after a majority of clocks steps back.
+        const Micros horizon = (cluster_.options.clock ? 3 : 3'600) * kSecond;
+        const Micros soon = engine(node).mvcc().clock().now(lease_time) + horizon;
         return engine(node).keyspaces().end_of_keys(soon).has_value();
       });
     };
