@@ -3,6 +3,7 @@
 // write accounted for.
 #include <algorithm>
 
+#include "core/expiry.h"
 #include "tests/sim/ap_oracle.h"
 #include "tests/sim/ap_sessions.h"
 #include "tests/sim/ap_single_fault.h"
@@ -38,6 +39,17 @@ std::string difference(const Dump& a, const Dump& b) {
     if (!a.contains(key)) text += " " + key + "=" + value + " is only in the second";
   }
   return text;
+}
+
+// KeyspaceUsers checks its own TTLs, some of which outlast the run.
+bool keeps_short_ttls(const ap::Engine& engine) {
+  bool own = false, others = false;
+  engine.each_row(std::string(expiry_set()), {}, [&](const ap::Engine::Row& row) {
+    if (!is_expiry(row.name)) return false;
+    (KeyspaceUsers::is_of(key_of_row(row.name)) ? others : own) = true;
+    return true;
+  });
+  return others ? own : engine.expires();
 }
 
 class ApRun {
@@ -320,7 +332,7 @@ class ApRun {
     if (first.fingerprint().ahead_hash != 0) return cluster_.counters.add("ahead for good");
     const auto none_left = [this] {
       return std::ranges::all_of(members_, [this](int node) {
-        return !cluster_.node(node).machine()->ap_engine()->expires();
+        return !keeps_short_ttls(*cluster_.node(node).machine()->ap_engine());
       });
     };
     if (!cluster_.run_while_waiting(world().now() + kEndedWithin, none_left, 10 * kMillisecond)) {
