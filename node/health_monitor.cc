@@ -89,7 +89,7 @@ void HealthMonitor::observe(const Machine& machine) {
 
 std::string HealthMonitor::keyspace_problem(const Machine& machine) const {
   const std::string& name = machine.config().engine.name;
-  if (!machine.knows_keyspaces()) {
+  if (machine.lacks_keyspaces()) {
     return name + " has not loaded the keyspace list and cannot serve keys";
   }
   if (const KeyspaceRule* rule = unopened_keyspace(machine); rule && !tolerates_opening_) {

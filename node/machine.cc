@@ -92,6 +92,8 @@ Machine::Machine(MachineConfig config, std::unique_ptr<Store> store, PeerSender&
 
 bool Machine::knows_keyspaces() const { return !keyspace_log_ || keyspace_log_->is_read(); }
 
+bool Machine::lacks_keyspaces() const { return !knows_keyspaces() && keyspace_log_->in_use(); }
+
 // Takes what had to wait for a change of mode, or for the log.
 std::function<void(Request&&, Answer)> Machine::again() {
   return [this](Request&& request, Answer answer) {
@@ -414,9 +416,7 @@ void Machine::route(const KeyspaceRule& rule, Request&& request, Answer answer) 
 std::unique_ptr<WatchStream> Machine::watch(WatchOptions options) {
   if (stores_ == nullptr) return default_engine().watch(std::move(options));
   // Until it hears of a log all keys are its own; if some are not, what watches them ends then.
-  const auto known = [this] {
-    return knows_keyspaces() || !keyspace_log_->in_use() ? &rules() : nullptr;
-  };
+  const auto known = [this] { return lacks_keyspaces() ? nullptr : &rules(); };
   std::unique_ptr<WatchStream> own = default_engine().watch(options);
   return std::make_unique<KeyspaceWatches>(
       KeyspaceWatches::From{known, [this](Epoch epoch) { return engine_of(epoch); }},

@@ -138,6 +138,8 @@ class Machine {
 
   // Else what is asked about keys waits for that.
   bool knows_keyspaces() const;
+  // The cluster is known to have keyspaces, but this node has not loaded them.
+  bool lacks_keyspaces() const;
   // The log that keyspaces are agreed on in; null: there is none.
   cp::Engine* log() const;
   NodeId log_disk() const;  // in the ids of the writes that this node puts there

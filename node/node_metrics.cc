@@ -298,7 +298,7 @@ std::string Node::Parts::metrics_text() {
   out.gauge("capstan_requests_pending", "Requests in progress.", "",
             static_cast<double>(machine->pending()));
   out.gauge("capstan_ready", "1 if this node can accept writes.", "",
-            machine->ready() && machine->knows_keyspaces() ? 1 : 0);
+            machine->ready() && !machine->lacks_keyspaces() ? 1 : 0);
   out.gauge("capstan_members", "Configured members.", "", static_cast<double>(status.peers.size()));
   out.gauge("capstan_members_reachable", "Reachable members, including this node.", "",
             status.reachable);

@@ -76,6 +76,7 @@ TEST_CASE_FIXTURE(ThreeGroups, "group table: only a retired group is erased") {
 TEST_CASE_FIXTURE(ThreeGroups, "group table: an AP message with the CP group's ID is dropped") {
   ap::Message message;
   message.epoch = kLogStore;
+  senders.clear();
   table.receive(peer, message);
   CHECK(senders.empty());
 }
