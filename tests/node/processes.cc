@@ -267,6 +267,7 @@ std::string TestCluster::endpoints() const {
 }
 
 void TestCluster::start(std::size_t i) {
+  nodes_[i].reset();  // a running process would still hold the ports
   nodes_[i] = std::make_unique<NodeProcess>(serve_args(i));
   if (nodes_[i]->wait_ready().empty()) FAIL("a node did not start: ", nodes_[i]->err());
 }
