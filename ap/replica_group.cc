@@ -51,6 +51,9 @@ void Replica::drop_held(const std::function<bool(const Actor&, const Held&)>& wh
 }
 
 bool Replica::receive(MemberId from, const Beat& beat) {
+  // First, because a restored node may be unable to use the rest: it may not know the list of
+  // retired actors, or may take a restored sender for a retired actor.
+  if (peers_.contains(from)) check_usurped(beat.vector, beat.you);
   if (beat.names_more) {
     Beat whole = beat;
     // Who takes this node for one that knows the name is to hear what it knows.
@@ -60,8 +63,6 @@ bool Replica::receive(MemberId from, const Beat& beat) {
   if (at == peers_.end()) return false;
   Peer& peer = at->second;
   const Actor before = peer.actor;
-  // First, because two restored nodes can each take the other for a retired actor.
-  check_usurped(beat.vector, beat.you);
   if (!begins_life(from, peer, beat.actor)) return false;
   // A write made here from now on is later than what any peer has; it matters where a peer has
   // already forgotten the tombstones that a slow clock here would lose to.
