@@ -32,6 +32,8 @@ enum class RecordKind : std::uint8_t {
 // writes, and is the HLC at that point or 0.
 inline constexpr std::uint64_t kProvisionalBegins = 1;
 inline constexpr std::uint64_t kRebuildEnds = 3;
+// A start that found a WAL gap logs a hash of its recovered vectors, with these bits set.
+inline constexpr std::uint64_t kGapRecovered = 5;
 
 struct LogRecord {
   RecordKind kind = RecordKind::kRemote;

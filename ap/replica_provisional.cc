@@ -24,7 +24,7 @@ void Replica::note_provisional(const Dot& dot) {
 void Replica::replay_provisional(const LogRecord& record) {
   if (record.kind != RecordKind::kInUse && record.kind != RecordKind::kSound) return;
   const std::uint64_t number = record.dot.sequence.value;
-  if (number == kRebuildEnds) return;
+  if (number % 2 == 1 && number != kProvisionalBegins) return;
   replayed_provisional_ = number == kProvisionalBegins ? record.dot.actor : Actor();
   if (number == kProvisionalBegins || !provisional_.any() ||
       record.dot.actor.incarnation < last_incarnation(provisional_.dots())) {

@@ -15,6 +15,31 @@
 #include "core/incarnation.h"
 
 namespace capstan::ap {
+namespace {
+
+std::uint64_t gap_recovery_number(const Replica& replica) {
+  std::string bytes;
+  put_vector(bytes, replica.vector());
+  put_u64(bytes, replica.ahead_hash());
+  return xxh3(bytes) | kGapRecovered;
+}
+
+// A gap stays in the WAL after the start that recovered from it. That start's records do not depend
+// on the missing ones, provided that replay has reached the same state or a later checkpoint.
+// Returns its incarnation if `record` is its first one and this holds, and otherwise 0.
+Incarnation start_after_gap(const RecoveredRecord& record, const Replica& replica,
+                            Incarnation checkpointed) {
+  if (record.type != RecordType::kMark) return 0;
+  const Result<LogRecord> mark = read_record(record);
+  if (!mark || mark->kind != RecordKind::kInUse) return 0;
+  const std::uint64_t number = mark->dot.sequence.value;
+  if ((number & kGapRecovered) != kGapRecovered) return 0;
+  const Incarnation start = mark->dot.actor.incarnation;
+  return checkpointed >= start || number == gap_recovery_number(replica) ? start : 0;
+}
+
+}  // namespace
+
 void Replica::save() {
   close_batch();
   SavedState state{.vector = vector_,
@@ -69,15 +94,26 @@ void Replica::recover(const Recovered& recovered) {
   moments_.load();
   replaying_ = true;
   rebuild_index();
+  const Incarnation checkpointed = std::max(sound_.incarnation, last_incarnation(vector_));
+  bool gap = !recovered.impaired.empty();
   for (const RecoveredRecord& record : recovered.records) {
     if (record.position < from) continue;  // told by a base that is no more
-    replay(record, !recovered.impaired.empty() && record.position >= recovered.impaired_position);
+    if (gap && record.position >= std::max(recovered.impaired_position, recovered.impaired_last)) {
+      const Incarnation start = start_after_gap(record, *this, checkpointed);
+      gap = start == 0;
+      if (last_incarnation(provisional_.dots()) < start) provisional_.close();
+    }
+    replay(record, gap && record.position >= recovered.impaired_position);
   }
   replaying_ = false;
-  if (!recovered.impaired.empty()) provisional_.close();  // the first contact may be in the gap
+  if (gap) provisional_.close();  // the first contact may be in the gap
   sound_ = {};  // whatever the life before had heard, this one has heard nobody yet
   replayed_parts_.clear();
   choose_actor();
+  if (gap) {
+    log_record(RecordType::kMark, mark_of(RecordKind::kInUse, actor_, gap_recovery_number(*this)),
+               nullptr);
+  }
   if (!group_.empty()) group_hash_ = xxh3(group_);
   durable_ = snapshot();
 }

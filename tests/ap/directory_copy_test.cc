@@ -52,4 +52,20 @@ TEST_CASE("ap copies: incarnations keep growing through a million starts") {
   CHECK(grows);
 }
 
+TEST_CASE("ap copies: a copy that predates the list of retired actors catches up") {
+  EngineWorld world(2);
+  const EngineWorld::Backup copy = world.back_up(0);
+  for (int start = 0; start < 8; ++start) {
+    world.crash(0);
+    world.restore(0, world.back_up(0));  // takes a random step
+    world.start(0);
+    world.put(0, "k", "v");
+    world.run(2 * kSecondTicks);
+  }
+  world.crash(0);
+  world.restore(0, copy);
+  world.start(0);
+  CHECK(world.run_until_equal(10 * kSecondTicks) >= 0);
+}
+
 }  // namespace capstan::ap::test

@@ -86,6 +86,7 @@ struct EngineWorld::Node final : Sender {
   std::size_t index = 0;
   std::deque<Frame> arriving;  // in the order in which they were sent
   NodeId id;
+  std::uint64_t gap_end = 0;  // the WAL below this position is lost
   Micros clock_error = 0;
   ClockOffsets clocks;
   Incarnation incarnation = 0;
@@ -145,6 +146,8 @@ void EngineWorld::start(std::size_t i) {
   config.clocks = &node.clocks;
   Recovered recovered;
   recovered.records = node.log;
+  if (node.gap_end != 0) recovered.impaired = "a segment is missing";
+  recovered.impaired_last = node.gap_end;
   recovered.fresh = node.log.empty();
   node.engine =
       std::make_unique<Engine>(config, *node.base, *node.disk, node, std::move(recovered));
@@ -162,6 +165,11 @@ void EngineWorld::crash(std::size_t i) {
       nodes_[other]->engine->peer_disconnected(id(i));
     }
   }
+}
+
+void EngineWorld::lose_wal(std::size_t i) {
+  nodes_[i]->log.clear();
+  nodes_[i]->gap_end = nodes_[i]->next_position;
 }
 
 void EngineWorld::wipe(std::size_t i) {

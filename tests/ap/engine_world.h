@@ -55,6 +55,7 @@ class EngineWorld {
   void crash(std::size_t node);  // what was not durable is lost; stays down
   // The same, and no link says so.
   void vanish(std::size_t node);
+  void lose_wal(std::size_t node);  // while down; every later start reports the gap
   void wipe(std::size_t node);  // while down: an empty disk, another node id
   // While down: its disk as a backup has it, and such a one put back.
   struct Backup {

@@ -378,4 +378,19 @@ TEST_CASE("ap refill: a rebuilt replica serves alone after a restart without a c
   }
 }
 
+TEST_CASE("ap refill: writes after the recovery from a WAL gap survive the next restart") {
+  EngineWorld world(3);
+  world.put(0, "k", "old");
+  world.run(5);
+  world.crash(2);
+  world.lose_wal(2);
+  world.start(2);
+  REQUIRE(world.run_until_equal(90) > 0);
+  world.cut({{0, 1}, {2}});
+  world.put(2, "k", "new");
+  world.crash(2);
+  world.start(2);
+  CHECK(world.read(2, "k") == "new");
+}
+
 }  // namespace capstan::ap::test
