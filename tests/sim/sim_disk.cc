@@ -9,6 +9,7 @@ namespace {
 
 constexpr Micros kSealAfter = 10 * kMillisecond;
 constexpr Micros kSpaceRetry = 20 * kMillisecond;
+constexpr Micros kStallPoll = 50 * kMillisecond;
 constexpr std::size_t kSpares = 1;
 
 std::size_t bytes_of(const std::vector<Record>& records) {
@@ -37,14 +38,19 @@ void SimDisk::later(Micros delay, Completion event) {
   });
 }
 
+Micros SimDisk::stall_left() const {
+  return std::max(stalled_until_, host_.volume->stalled_until) - world_.now();
+}
+
+void SimDisk::after_stall(Micros delay, Completion event) {
+  if (stall_left() <= 0) return later(delay, std::move(event));
+  later(std::min(stall_left(), kStallPoll),
+        [this, delay, e = std::move(event)]() mutable { after_stall(delay, std::move(e)); });
+}
+
 Micros SimDisk::latency() {
-  Micros wait = world_.rng.disk.between(options_.sync_min, options_.sync_max);
-  const Micros until = std::max(stalled_until_, host_.volume->stalled_until);
-  if (until > world_.now()) {
-    counters_.add("sync stalled");
-    wait += until - world_.now();
-  }
-  return wait;
+  if (stall_left() > 0) counters_.add("sync stalled");
+  return world_.rng.disk.between(options_.sync_min, options_.sync_max);
 }
 
 void SimDisk::append(std::vector<Record> records,
@@ -94,7 +100,7 @@ void SimDisk::pump() {
   if (!position) return die(position.error());
   busy_ = true;
   ++groups_;
-  later(latency(), [this, at = *position] { finish_group(at); });
+  after_stall(latency(), [this, at = *position] { finish_group(at); });
 }
 
 void SimDisk::finish_group(std::uint64_t position) {
@@ -112,7 +118,7 @@ void SimDisk::finish_group(std::uint64_t position) {
 void SimDisk::idle() {
   groups_ = 0;  // nothing to seal until the next group
   busy_ = true;
-  later(latency(), [this] {
+  after_stall(latency(), [this] {
     busy_ = false;
     if (Status s = wal_->seal(); !s) return die(s.error());
     if (auto spares = wal_->prepare_spares(kSpares); !spares) return die(spares.error());
@@ -178,7 +184,7 @@ void SimDisk::keep() {
     });
   }
   const Micros takes = world_.rng.disk.between(0, jobs_.front().takes) + latency();
-  later(takes, [this] {
+  after_stall(takes, [this] {
     Job job = std::move(jobs_.front());
     jobs_.pop_front();
     keeping_ = false;

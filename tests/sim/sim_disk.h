@@ -97,6 +97,9 @@ class SimDisk : public Disk {
   void keep();
   // Schedules `event` unless this disk is gone by then.
   void later(Micros delay, Completion event);
+  // Runs `event` after any stall, which can end early, and then after `delay`.
+  void after_stall(Micros delay, Completion event);
+  Micros stall_left() const;
   Micros latency();
 
   World& world_;
