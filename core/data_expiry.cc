@@ -10,10 +10,11 @@ std::optional<std::int64_t> deadline_of(const DataStore& store, const std::strin
                                         bool absolute) {
   const auto given = integer(ms);
   if (!given) return std::nullopt;
+  const std::int64_t unix_epoch = -store.unix_offset().value_or(0);
   std::int64_t origin = *given > 0 ? store.latest_now() : store.earliest_now();
-  if (absolute) origin = -store.unix_offset().value_or(0);
+  if (absolute) origin = unix_epoch;
   if (*given >= kNever - origin || *given <= -kNever) return std::nullopt;
-  return std::max<std::int64_t>(origin + *given, 0);
+  return std::max(origin + *given, unix_epoch);
 }
 
 bool is_deadline_option(const DataStore& store, const std::string& word) {

@@ -35,7 +35,7 @@ void each_ending(const Table& table, std::int64_t from, std::int64_t upto,
 
 void Moments::load() {
   any_ = expiring(table_) > 0;
-  next_ = 0;
+  next_ = -kNever;
 }
 
 void Moments::changed(const std::optional<std::string>& moment) {

@@ -37,14 +37,13 @@ void ExpiryClock::save(Table& table) const {
 }
 
 void ExpiryClock::apply(const WallTime& time, Micros lease_time, bool has_deadlines) {
-  const Micros before = now(lease_time);
-  if (time.earliest > time_.earliest || time_.earliest - time.earliest > kIgnoredStepBack) {
-    time_.earliest = time.earliest;
+  // Whole milliseconds divide exactly, also where a reading is negative.
+  const Micros earliest = time.earliest / kMillisecond * kMillisecond;
+  if (earliest > time_.earliest || time_.earliest - earliest > kIgnoredStepBack) {
+    time_.earliest = earliest;
   }
-  time_.latest = std::max(time.latest, time_.earliest);
-  // A negative reading shows that the offset came from clocks that were ahead.
-  if (absolute() && at(time_.latest) >= 0) return;
-  offset_ms_ = has_deadlines ? (time_.latest - before) / kMillisecond : 0;
+  time_.latest = std::max(time.latest / kMillisecond * kMillisecond, time_.earliest);
+  if (!absolute()) offset_ms_ = has_deadlines ? (time.latest - lease_time) / kMillisecond : 0;
 }
 
 }  // namespace capstan::cp

@@ -156,6 +156,7 @@ struct ModeSwitch::Batch {
   KeyspaceStep step;
   const KeyspaceRule& rule;
   std::set<std::string>& dropped;
+  std::int64_t deadline_min = 0;  // cluster version 1 has no negative deadlines
   std::size_t seen = 0, bytes = 0;
   std::string_view in_the_way = {};
 
@@ -177,7 +178,8 @@ struct ModeSwitch::Batch {
     }
     std::string moment;
     if (is_expiry(row.name)) {  // on the wall; it becomes one in the log's time
-      moment = std::to_string(std::max<std::int64_t>(std::stoll(row.value) - rule.clock_ahead, 0));
+      moment = std::to_string(
+          std::max<std::int64_t>(std::stoll(row.value) - rule.clock_ahead, deadline_min));
     }
     const std::string& value = moment.empty() ? row.value : moment;
     if (there == value) return;
@@ -207,7 +209,8 @@ bool ModeSwitch::carry(const KeyspaceRule& rule) {
   Batch batch{
       .step = {.kind = KeyspaceStep::Kind::kCarry, .prefix = rule.prefix, .about = rule.asked()},
       .rule = rule,
-      .dropped = carried_.dropped};
+      .dropped = carried_.dropped,
+      .deadline_min = log_.mvcc().clock().absolute() ? -kNever : 0};
   const bool only_changes = carried_.stage == Carried::Stage::kChanges;
   if (carried_.stage == Carried::Stage::kRows) {
     add_rows(batch, rule);

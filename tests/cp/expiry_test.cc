@@ -172,3 +172,21 @@ TEST_CASE("cp expiry: deadlines of cluster version 1 carry over") {
   REQUIRE(cluster.run_until([&] { return !there(cluster, 1, "k"); }));
   CHECK(cluster.wall() / 1000 == deadline);
 }
+
+TEST_CASE("cp expiry: a clock step to before the upgrade moves no deadline") {
+  CpCluster cluster({.members = 1, .checkpoint_table_bytes = 1});
+  cluster.version = ClusterVersion::k1;
+  run(cluster, cluster.elect(), {"set", "old", "v", "px", "60000"});
+  cluster.version = ClusterVersion::k2;
+  const std::int64_t deadline = number(run(cluster, 1, {"pexpiretime", "old"}));
+  cluster.clock_errors[1] = -kClockError;
+  run(cluster, 1, {"set", "new", "v", "px", "500"});
+  CHECK(number(run(cluster, 1, {"pttl", "new"})) == 500);
+  cluster.crash(1);
+  cluster.start(1);
+  cluster.run(100);
+  CHECK(!there(cluster, 1, "new"));
+  cluster.clock_errors[1] = 0;
+  cluster.run(200);
+  CHECK(number(run(cluster, 1, {"pexpiretime", "old"})) == deadline);
+}
