@@ -128,6 +128,17 @@ std::string bridge_lines(const std::vector<NodeView>& nodes) {
   return out;
 }
 
+// Nodes list the actors in the same order, but one that never met a disk prints its ID, not a name.
+std::string without_node_names(const std::string& vector_text) {
+  std::string out;
+  bool in_name = true;
+  for (const char c : vector_text) {
+    in_name = in_name ? c != ':' : c == ' ';
+    if (!in_name) out += c;
+  }
+  return out;
+}
+
 std::string verdict(const std::vector<NodeView>& nodes, const std::vector<int>& sides) {
   int answered = 0;
   const StatusResult* best = nullptr;
@@ -142,7 +153,13 @@ std::string verdict(const std::vector<NodeView>& nodes, const std::vector<int>& 
   if (best->mode == Mode::kCp) {
     out +=
         "  " + std::to_string(best->reachable) + " of " + std::to_string(best->voters) + " voters";
-    const int spare = best->reachable - best->quorum;
+    const auto recovering = std::ranges::count_if(best->peers, [&](const PeerStatus& peer) {
+      const auto node = std::ranges::find(nodes, peer.name, &NodeView::name);
+      return (peer.self || peer.reachable) && !peer.learner && node != nodes.end() &&
+             node->status && node->status->role == "recovering";
+    });
+    const int spare = best->reachable - static_cast<int>(recovering) - best->quorum;
+    if (recovering > 0) out += ", " + std::to_string(recovering) + " recovering";
     if (spare < 0) {
       out += ", no quorum: writes are refused";
     } else {
@@ -178,7 +195,8 @@ bool all_equal(const std::vector<NodeView>& nodes) {
     if (first == nullptr) first = &s;
     const bool same =
         s.mode == Mode::kAp
-            ? s.vector_text == first->vector_text && s.digest_text == first->digest_text
+            ? without_node_names(s.vector_text) == without_node_names(first->vector_text) &&
+                  s.digest_text == first->digest_text
             : s.revision == first->revision && s.applied == first->applied;
     if (!same) return false;
   }

@@ -442,7 +442,7 @@ TEST_CASE("a node without --lab refuses to be cut, with exit 8") {
   CHECK(contains(heal.err, "started without --lab"));
 }
 
-TEST_CASE("a data directory of another mode, name or cluster is refused with exit 2") {
+TEST_CASE("a data directory of another mode or name is refused with exit 2") {
   TestCluster cluster(Mode::kCp, 1);
   REQUIRE(cluster.run_until_ok({"put", "a", "b"}).exit == 0);
   cluster.node(0).signal(SIGTERM);
@@ -456,8 +456,11 @@ TEST_CASE("a data directory of another mode, name or cluster is refused with exi
   const RunResult mode = again(0, "--mode=ap");
   CHECK(mode.exit == 2);
   CHECK(contains(mode.err, "--mode=cp"));
-  const RunResult token = again(6, "--initial-cluster-token=other");
-  CHECK(token.exit == 2);
+  const RunResult name =
+      run_capstan({"serve", "--mode=cp", "--name=other", "--listen=" + cluster.address(0),
+                   "--data-dir=" + cluster.data_dir(0)});
+  CHECK(name.exit == 2);
+  CHECK(contains(name.err, "belongs to the member named n1"));
   cluster.start(0);
   CHECK(cluster.run_until_ok({"get", "a"}).out == "b\n");
   // the lock: a second process on the same data and ports

@@ -97,6 +97,23 @@ TEST_CASE("status: a node that does not answer is on no side and not counted as 
   CHECK(text.find("converged") == std::string::npos);
 }
 
+TEST_CASE("status: a lost disk that only one node knows by name is no divergence") {
+  auto nodes = views({{"n1", "replica", {"n2"}}, {"n2", "replica", {"n1"}}}, Mode::kAp);
+  nodes[0].status->vector_text = "n1:1=5 n2:1=1";
+  nodes[1].status->vector_text = "n1:1=5 99a1e4f1a0d5ee9b:1=1";
+  CHECK(status_table(nodes).contains("converged"));
+  nodes[1].status->vector_text = "n1:1=5 99a1e4f1a0d5ee9b:1=2";
+  CHECK(status_table(nodes).contains("divergent"));
+}
+
+TEST_CASE("status: recovering voters count in no quorum") {
+  const auto nodes = views({{"n1", "follower", {"n2", "n3"}},
+                            {"n2", "recovering", {"n1", "n3"}},
+                            {"n3", "recovering", {"n1", "n2"}}},
+                           Mode::kCp);
+  CHECK(status_table(nodes).contains("3 of 3 voters, 2 recovering, no quorum"));
+}
+
 TEST_CASE("status: AP nodes with equal vectors and unequal digests are not equal") {
   auto nodes = views({{"n1", "replica", {"n2"}}, {"n2", "replica", {"n1"}}}, Mode::kAp);
   nodes[0].status->vector_text = nodes[1].status->vector_text = "n1:1:5";

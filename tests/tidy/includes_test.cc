@@ -35,8 +35,8 @@ struct Library {
 const Library kLibraries[] = {
     {R"(uv\.h)", R"(net/uv_.*)"},
     {R"((capnp|kj)/.*|.*\.capnp\.h)", R"(net/codec_.*)"},
-    {R"(lmdb\.h)",
-     R"(core/lmdb_(base|records|space)\.cc|core/lmdb_records\.h|tests/core/lmdb_space_test\.cc)"},
+    {R"(lmdb\.h)", R"(core/lmdb_(base|records|space)\.cc|core/lmdb_(records|txn)\.h|)"
+                   R"(tests/core/lmdb_space_test\.cc)"},
     {R"(xxhash\.h)", R"(core/hash\.cc)"},
     {R"(absl/.*)", R"(ap/change_index\.h)"},
     {R"(spdlog/.*|fmt/.*)", R"(core/trace\.cc)"},
