@@ -93,7 +93,14 @@ void Replica::consider_pull() {
     const std::uint64_t patience = std::max(pull_patience_, kSilentTicksMin);
     if (ticks_ - pull_->progress <= patience) return;
     pull_patience_ = std::min(2 * patience, kSilentTicksMax);
+    // A peer with a hung disk sends heartbeats but no data, so the next peer gets a turn.
+    auto next = peers_.find(pull_->peer);
     pull_.reset();
+    for (std::size_t i = 1; i < peers_.size() && !pulls_paused_; ++i) {
+      if (++next == peers_.end()) next = peers_.begin();
+      const auto& [id, peer] = *next;
+      if (peer.direct && vector_.lacks(peer.said.vector) > 0) return start_pull(id, false);
+    }
   }
   if (ticks_ < next_pull_tick_ || pulls_paused_) return;
   // A delta has waited too long: its sender has all that it depends on.
