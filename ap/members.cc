@@ -358,7 +358,10 @@ void Members::tick() {
   for (Leaving& each : waiting) {
     const GroupMember& member = *group_.find(each.member);
     if (!is_present(member)) {
-      answer(std::move(each.answer), each.member, "");
+      answer(std::move(each.answer), each.member,
+             member.forced
+                 ? name_of(member) + " became unreachable: its unreplicated writes are lost"
+                 : "");
     } else if (member.standing == Standing::kMember) {
       answers_.emplace_back(removal_cancelled(name_of(member)), std::move(each.answer));
     } else if (ticks_ >= each.until) {
@@ -495,7 +498,9 @@ void Members::remove(const GroupMember& member, const Membership& there, bool fo
   }
   GroupMember removed = member;
   removed.standing = Standing::kRemoved;
-  removed.forced = joined && force && config_.cluster_version() >= ClusterVersion::k2;
+  // Cutting a handover short counts as force, so that requests which wait for it can report that.
+  removed.forced = joined && (force || member.standing == Standing::kLeaving) &&
+                   config_.cluster_version() >= ClusterVersion::k2;
   group_.merge(std::move(removed));
   changed(true);
   answer(std::move(to), id,

@@ -142,6 +142,9 @@ Reply MemberRemovals::completed(Removal& removal) const {
     status.learner = raft != nullptr && raft->raft().config().is_learner(member.id);
     status.witness = member.witness;
   }
+  if (raft == nullptr && engines_.gossip()->members().group().find(result.member)->forced) {
+    reply.detail = removal.member.name + " became unreachable: its unreplicated writes are lost";
+  }
   if (raft == nullptr || removal.member.witness || engines_.is_leaving(result.member)) return reply;
   if ((removal.may_hold_writes && !removal.responded) || engines_.has_ap_keyspaces()) {
     reply.detail = removal.member.name +

@@ -332,6 +332,17 @@ TEST_CASE("ap members: if two members remove each other, the first stays with al
   CHECK(world.read(0, "k") == "v");
 }
 
+TEST_CASE("ap members: a removal that cuts a handover short is marked on all members") {
+  EngineWorld world(3);
+  world.run(20);
+  world.vanish(2);
+  CHECK(!world.ask(0, MemberChangeRequest{Action::kRemove, EngineWorld::id(2)}));
+  world.run(3 * kSecondTicks);
+  CHECK(contains(remove(world, 1, 2).detail, "unreplicated writes are lost"));
+  world.run(20);
+  CHECK(world.engine(0).members().group().find(EngineWorld::id(2))->forced);
+}
+
 TEST_CASE("ap members: a removed member cannot remove members of the majority") {
   for (const std::size_t forced : {1u, 2u}) {
     CAPTURE(forced);
