@@ -281,6 +281,12 @@ std::vector<int> MemberChanges::settled_group() {
     const ap::Members& seen = node->machine()->ap_engine()->members();
     if (seen.standing() == ap::Standing::kRemoved) continue;
     if (seen.standing() == ap::Standing::kJoining) continue;  // perhaps never added
+    // Removing the last old binary activates a version that locks it out, so it is never told.
+    const auto locks_it_out = [&](const auto& other) {
+      return other->running() &&
+             !compatible(other->machine()->versions(), node->machine()->versions());
+    };
+    if (out_.contains(node->number()) && std::ranges::any_of(nodes_, locks_it_out)) continue;
     if (group != nullptr && seen.group() != *group) return {};
     group = &seen.group();
   }
