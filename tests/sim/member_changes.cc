@@ -283,10 +283,13 @@ std::vector<int> MemberChanges::settled_group() {
     if (seen.standing() == ap::Standing::kJoining) continue;  // perhaps never added
     // Removing the last old binary activates a version that locks it out, so it is never told.
     const auto locks_it_out = [&](const auto& other) {
-      return other->running() &&
-             !compatible(other->machine()->versions(), node->machine()->versions());
+      if (!other->running()) return false;
+      const node::Machine& machine = *other->machine();
+      const ap::GroupMember* known = machine.ap_engine()->members().group().find(node->id());
+      return known != nullptr && known->standing == ap::Standing::kRemoved &&
+             !compatible(machine.versions(), node->machine()->versions());
     };
-    if (out_.contains(node->number()) && std::ranges::any_of(nodes_, locks_it_out)) continue;
+    if (std::ranges::any_of(nodes_, locks_it_out)) continue;
     if (group != nullptr && seen.group() != *group) return {};
     group = &seen.group();
   }
