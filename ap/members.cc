@@ -389,7 +389,8 @@ std::optional<Refusal> Members::refusal(bool writes) const {
     return Refusal{Reason::kRemoved,
                    "refused: " + config_.name +
                        " was removed from the cluster and should be stopped. To rejoin, start it "
-                       "with --join and an empty data directory."};
+                       "on an empty data directory with --listen, and list only the other members "
+                       "in --join."};
   }
   if (now == Standing::kLeaving && writes && somebody_stays(config_.self)) {
     return Refusal{Reason::kShuttingDown, "refused: " + config_.name +
@@ -504,7 +505,7 @@ void Members::remove(const GroupMember& member, const Membership& there, bool fo
   group_.merge(std::move(removed));
   changed(true);
   answer(std::move(to), id,
-         name + " is unreachable: its unreplicated writes are lost" +
+         name + " is unreachable and was removed: its unreplicated writes are lost" +
              (joined ? "" : " if it had already joined"));
 }
 
