@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstdlib>
 #include <thread>
 
 #include "core/base_walk.h"
@@ -9,6 +10,7 @@
 #include "core/trace.h"
 #include "net/json_api.h"
 #include "net/peer_ask.h"
+#include "net/peer_wait.h"
 #include "node/api_client.h"
 
 namespace capstan::node {
@@ -130,6 +132,42 @@ void rejoin_if_listed(net::Loop& loop, ServeConfig& config) {
         config.name + " has no data and is a member of a running cluster; joining that cluster");
 }
 
+// The first member of a cluster that grew from one node lists no peer to ask. If it has lost its
+// disk, the other members are dialling it, and it must not found a second cluster.
+std::expected<void, std::string> rejoin_if_dialled(net::Loop& loop, ServeConfig& config) {
+  net::PeerOptions options;
+  options.mode = config.mode;
+  options.token_hash = config.token_hash();
+  options.tls = config.peer_tls;
+  for (const HostPort& at : config.listen_peer) {
+    options.listen.push_back({at.host, static_cast<std::uint16_t>(at.port)});
+  }
+  const auto hello = net::wait_for_dialler(loop, options, kRedialInterval * 9 / 4);
+  const std::size_t colon = hello ? hello->address.rfind(':') : std::string::npos;
+  if (colon == std::string::npos) return {};
+  const net::ListenAddress at{
+      hello->address.substr(0, colon),
+      static_cast<std::uint16_t>(std::strtoul(hello->address.c_str() + colon + 1, nullptr, 10))};
+  ServeConfig joining = config;
+  joining.joins = true;
+  joining.self = {};
+  const auto answer = ask(loop, joining, {at});
+  const std::string expected = config.name + " has no data, but " + hello->name + " at " +
+                              hello->address + " expects it as a member of a running cluster. ";
+  if (!answer) return std::unexpected(expected + "Joining failed: " + answer.error());
+  std::vector<ConfiguredMember> members = members_of(*answer);
+  const auto self = std::ranges::find(members, config.name, &ConfiguredMember::name);
+  if (self == members.end()) return {};
+  const std::string listed = to_text(self->peer);
+  if (!is_self(config, self->peer) || !adopt(joining, answer->cluster, std::move(members))) {
+    return std::unexpected(expected + "To rejoin, advertise the peer address " + listed +
+                           ". To create a new cluster, use another --initial-cluster-token.");
+  }
+  config = std::move(joining);
+  trace(Level::kInfo, "rejoining", expected + "Joining that cluster");
+  return {};
+}
+
 std::expected<void, std::string> ask_peers(net::Loop& loop, ServeConfig& config) {
   const auto answer = ask(loop, config, peers_of(config));
   if (!answer) {
@@ -241,7 +279,9 @@ std::expected<void, std::string> ask_clients(ServeConfig& config) {
 std::expected<void, std::string> join_cluster(net::Loop& loop, ServeConfig& config) {
   const Result<bool> known = has_identity(config.data_dir);
   if (!config.joins) {
-    if (known && !*known && config.members.size() > 1) rejoin_if_listed(loop, config);
+    if (!known || *known) return {};
+    if (config.members.size() == 1) return rejoin_if_dialled(loop, config);
+    rejoin_if_listed(loop, config);
     return {};
   }
   if (!known) return std::unexpected(known.error().context);

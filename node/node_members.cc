@@ -39,6 +39,25 @@ bool stores_membership(const Machine& machine, const std::vector<ConfiguredMembe
                                  std::ranges::all_of(raft.config().members, is_listed));
 }
 
+// Empty nodes can form a cluster before they reach a member that was restored from a backup. That
+// member has the same token and list, but a cluster ID that does not derive from them. A cluster
+// that has ever connected all its members is past version 1, so a restore cannot stop it.
+const ConfiguredMember* restored_peer(const ServeConfig& config, const Machine& machine,
+                                      const net::PeerTransport& peers) {
+  const NodeVersions versions = machine.versions();
+  if (versions.active > ClusterVersion::k1 || versions.supported == ClusterVersion::k1) {
+    return nullptr;
+  }
+  const auto found = std::ranges::find_if(config.members, [&](const ConfiguredMember& member) {
+    const net::PeerState peer = peers.state(member.id);
+    return peer.connects == 0 && peer.mismatch.contains(" is not in the same cluster as ");
+  });
+  if (found == config.members.end()) return nullptr;
+  std::vector<std::string> names(config.members.size());
+  std::ranges::transform(config.members, names.begin(), &ConfiguredMember::name);
+  return machine.config().engine.cluster == cluster_id(config.token, names) ? &*found : nullptr;
+}
+
 }  // namespace
 
 net::PeerOptions Node::Parts::peer_options() const {
@@ -116,6 +135,11 @@ void Node::Parts::follow_admission() {
                  config.name +
                      " was removed from the cluster and should be stopped. To rejoin, add it "
                      "again and start it with an empty data directory."};
+  } else if (const ConfiguredMember* restored = restored_peer(config, *machine, *peers)) {
+    rejection = {Reason::kRecovering,
+                 config.name + " started empty and accepts no writes, because " + restored->name +
+                     " belongs to a restored cluster. Restore the same backup on every listed "
+                     "member, or restore a one-member cluster and add the others."};
   } else if (const auto why = peers->rejection(); why && (log == nullptr || links_formed)) {
     rejection = {Reason::kRecovering,
                  config.name + " is rejected by its peers and accepts no writes: " + *why +

@@ -170,6 +170,37 @@ def founder_of_the_keyspace_log_does_not_bootstrap_it_again(loss):
         assert_stored([n1, n2], keys + assert_replicates(cluster, "after"))
 
 
+@case(MODES)
+def wiped_first_member_of_a_grown_cluster_rejoins(mode):
+    with Cluster(mode, size=1) as cluster:
+        n1, n2, _ = cluster.nodes[0], cluster.add(), cluster.add()
+        wait_until(lambda: "(learner)" not in n1.cli("members").stdout, "the promotions")
+        n1.redis("INCRBY", "n", 5)
+        cluster.wait_converged()
+        n1.wipe()
+        n1.start()
+        assert "rejoining" in n1.log(since_start=True)
+        assert_equal(wait_until(lambda: n1.redis("INCRBY", "n", 1000)), 1005)
+        eventually_equal(lambda: n2.redis("GET", "n"), "1005")
+
+
+@case
+def empty_nodes_beside_a_restored_member_refuse_writes():
+    with Cluster("ap") as cluster:
+        n1, n2, n3 = cluster.nodes
+        backup = cluster.directory / "backup"
+        n1.cli("backup", backup)
+        for node in cluster.nodes:
+            node.wipe()
+        cluster.run("restore-backup", backup, *n1.serve_flags())
+        cluster.start(n2, n3)
+        cluster.wait_connected()
+        n1.start()
+        for node in (n2, n3):
+            assert_rejected(node, "n1 belongs to a restored cluster")
+        wait_until(lambda: n1.redis("SET", "k", "v"), "a write at n1")
+
+
 @case(["token", "list"])
 def misconfigured_node_stops_only_itself(mistake):
     with Cluster("ap", size=2) as cluster:
