@@ -135,6 +135,11 @@ void Node::Parts::follow_admission() {
                  config.name +
                      " was removed from the cluster and should be stopped. To rejoin, add it "
                      "again and start it with an empty data directory."};
+  } else if (log == nullptr && machine->log() != nullptr &&
+             machine->ap_engine()->members().standing() == ap::Standing::kRemoved) {
+    // The CP keyspaces would only report a lost quorum.
+    rejection = {Reason::kRemoved,
+                 config.name + " was removed from the cluster and serves no keyspaces."};
   } else if (const ConfiguredMember* restored = restored_peer(config, *machine, *peers)) {
     rejection = {Reason::kRecovering,
                  config.name + " started empty and accepts no writes, because " + restored->name +
