@@ -29,11 +29,11 @@ class Linter:
     language: str
     command: str
     checks_tests: bool = True
-    per_file: bool = False  # slow enough to run in parallel
+    per_directory: bool = False
 
 
 LINTERS = [
-    Linter("c++", "clang-tidy-19 --quiet -p build-lint", per_file=True),
+    Linter("c++", "clang-tidy-19 --quiet -p build-lint", per_directory=True),
     Linter("c++", "clang-format-19 --dry-run --Werror"),
     Linter("shell", "shellcheck --external-sources"),
     Linter("python", "/usr/bin/python3 -m flake8 --max-line-length=100"),
@@ -57,12 +57,31 @@ def language_of(path: Path) -> str | None:
     return None
 
 
+def tidy_units(files: list[str]) -> list[list[str]]:
+    """Returns clang-tidy arguments that check each directory as one translation unit.
+
+    Nearly all of clang-tidy's time goes into library headers, which the files share.
+    """
+    directories: dict[Path, list[str]] = {}
+    for file in sorted(files, key=lambda name: name.endswith(".h")):
+        directories.setdefault(Path(file).parent, []).append(file)
+    units = []
+    for main, *others in sorted(directories.values(), key=len, reverse=True):
+        if main.endswith(".h"):  # a header that is the main file must not be included again
+            units += [[header] for header in (main, *others)]
+            continue
+        pattern = "|".join(re.escape(file) for file in (main, *others))
+        units.append([main, f"--header-filter=/({pattern})$",
+                      *(f"--extra-arg=-include{ROOT / file}" for file in others)])
+    return units
+
+
 def commands_for(files: list[str]) -> list[list[str]]:
     commands = []
     for linter in LINTERS:
         selected = [file for file in files if language_of(ROOT / file) == linter.language
                     and (linter.checks_tests or not file.startswith("tests/"))]
-        batches = [[file] for file in selected] if linter.per_file else [selected]
+        batches = tidy_units(selected) if linter.per_directory else [selected]
         commands += [linter.command.split() + batch for batch in batches if batch]
     return commands
 
