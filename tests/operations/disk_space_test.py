@@ -66,6 +66,15 @@ def wait_paused(node):
                f"{node} to pause writes")
 
 
+def backend_changed_at(node, placement):
+    return os.stat(f"/proc/{node.process.pid}/root{node.store(placement)}/base.lmdb").st_mtime_ns
+
+
+def wait_checkpoint_attempt(node, placement, changed_at):
+    wait_until(lambda: node.check_running() and backend_changed_at(node, placement) != changed_at,
+               f"{node} to try a checkpoint")
+
+
 def wait_readable(node, keys):
     eventually_equal(lambda: node.check_running() and
                      node.pipeline(("GET", key) for key in keys).count(VALUE), len(keys))
@@ -75,10 +84,12 @@ def wait_readable(node, keys):
 def another_program_fills_all_disks(placement):
     with on_small_volumes(placement) as (cluster, volumes):
         n1 = cluster.nodes[0]
+        changed_at = backend_changed_at(n1, placement)
         keys = put(n1, placement, range(25))
         cluster.wait_converged()
         for volume in volumes:
             fill(volume, leave=300_000)  # the checkpoint ends in a short write
+        wait_checkpoint_attempt(n1, placement, changed_at)
         for stop in (cluster.kill, cluster.stop, None):
             for node in cluster.nodes:
                 wait_paused(node)
@@ -106,10 +117,12 @@ def replication_fills_one_disk(placement):
     flags = [*FLAGS, "--wal-segment-bytes=4MiB"]
     with on_small_volumes(placement, count=1, flags=flags) as (cluster, (volume,)):
         n1, _, n3 = cluster.nodes
+        changed_at = backend_changed_at(n3, placement)
         early = put(n3, placement, ["read", "delete"])
         fill(volume, leave=2 * MIB)
         wait_paused(n3)
         keys = put(n1, placement, range(250))
+        wait_checkpoint_attempt(n3, placement, changed_at)
         assert VALUE in n3.cli("get", early[0], *["--stale"] * (placement.mode == "cp")).stdout
         if placement.mode == "ap":
             assert_equal(n3.redis("DEL", early[1]), 1)
