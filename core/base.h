@@ -122,8 +122,6 @@ class Base {
   virtual Status write(Generation to, const ChangeSource& changes) = 0;
 };
 
-// True while this thread is inside a call of a base on disk. Safe in a signal handler.
-bool inside_base();
 // The data directory of the LMDB backend that this thread is using or opening, otherwise null.
 // Safe in a signal handler.
 const char* current_base_directory();

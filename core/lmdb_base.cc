@@ -550,7 +550,6 @@ Status LmdbBase::reclaim() {
 
 }  // namespace
 
-bool inside_base() { return Inside::directory() != nullptr; }
 const char* current_base_directory() { return Inside::directory(); }
 
 Result<std::unique_ptr<Base>> open_lmdb_base(const std::string& directory,

@@ -4,10 +4,10 @@
 #include <utility>
 
 #include "ap/engine.h"
-#include "core/router.h"
 #include "core/trace.h"
 #include "cp/engine.h"
 #include "cp/quorum.h"
+#include "node/cross_range.h"
 #include "node/terminal.h"
 
 namespace capstan::node {

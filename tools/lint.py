@@ -72,6 +72,7 @@ def tidy_units(files: list[str]) -> list[list[str]]:
             continue
         pattern = "|".join(re.escape(file) for file in (main, *others))
         units.append([main, f"--header-filter=/({pattern})$",
+                      "--checks=-bugprone-suspicious-include",  # would report the next line
                       *(f"--extra-arg=-include{ROOT / file}" for file in others)])
     return units
 

@@ -52,7 +52,7 @@ DRIVERS = optimised("capstan node_tests lab_tests")
 TIERS = {
     "fast": [optimised("all")],
     "functional": [optimised("all")],
-    "long": [optimised("sim ap_schedules")],
+    "long": [optimised("capstan sim ap_schedules")],
     "bugs": [optimised("mutants")],
     "deploy": [optimised("capstan")],
     "address-unit": [address(UNIT_PROGRAMS)],

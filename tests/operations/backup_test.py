@@ -117,7 +117,8 @@ def backup_needs_root_and_keeps_users(mode):
                         "--dial-timeout=60s", "snapshot", "save", file],
                        check=True, capture_output=True)
         with restored(old, file) as new:
-            get = lambda login: str(new.nodes[0].redis("GET", "a", login=login, check=False))
+            def get(login):
+                return str(new.nodes[0].redis("GET", "a", login=login, check=False))
             assert_equal([get(login)[:6] for login in (True, False, ("ann", "secret"))],
                          ["1", "NOAUTH", "NOPERM"])
 

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "ap/backpressure.h"
+#include "ap/engine.h"
 
 namespace capstan::sim {
 namespace {
