@@ -328,6 +328,8 @@ void Members::advance_departure() {
 }
 
 void Members::part_from_leaving() {
+  // A rebuild ends on a peer's heartbeat, so it would never end after the last peer has left.
+  if (replica_.filling()) return;
   if (!in_log_ && group_.log_founder().stage == LogFounder::Stage::kInUse) return;
   std::vector<MemberId> gone;
   for (const GroupMember& each : group_.all()) {
