@@ -38,7 +38,7 @@ capstan_unit(capstan_fuzzed server FILES ../../net/json_request.cc ${fuzzed_net}
 capstan_unit(capstan_fuzzed core FILES ${fuzzed})
 target_compile_options(capstan_fuzzed PRIVATE -O1 -fsanitize=fuzzer-no-link)
 target_link_libraries(capstan_fuzzed PUBLIC capstan_warnings capstan_schema PkgConfig::NGHTTP2
-  OpenSSL::Crypto ${HTTP_PARSER} capstan_web)
+  PkgConfig::MPFR OpenSSL::Crypto ${HTTP_PARSER} capstan_web)
 
 add_custom_target(fuzzers)
 set(names wal frame codec_cp codec_ap grpc http resp)
