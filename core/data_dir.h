@@ -11,8 +11,8 @@
 //
 // A first start leaves the mark "creating", makes the log and the base, then the identity, and
 // takes identity: a crash between leaves nothing that was ever acknowledged, and the next start
-// begins anew. Afterwards a log without an identity is refused. So is a damaged or missing log or
-// base, unless peers can rebuild the store. In CP mode either loss leaves the log impaired.
+// starts over. Afterwards a WAL without an identity is refused. So is a damaged or missing WAL or
+// backend, unless peers can rebuild the store. A CP member does not vote until it is rebuilt.
 #pragma once
 
 #include <functional>

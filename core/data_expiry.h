@@ -1,4 +1,4 @@
-// Redis's commands on keys that end by themselves (core/data_command.h, core/expiry.h).
+// Redis's commands for expiring keys (core/data_command.h, core/expiry.h).
 //
 //   SET key value [PX ms | PXAT unix-ms | KEEPTTL] [NX | XX] [GET]    PERSIST key
 //   GETEX key [PX ms | PXAT unix-ms | PERSIST]                        PTTL key

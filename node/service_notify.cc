@@ -12,7 +12,7 @@ namespace capstan::node {
 namespace {
 
 void notify_service_manager(const std::string& state) {
-  // NOTIFY_SOCKET stays set for STOPPING=1 and for a node that re-executes itself (BaseGuard).
+  // NOTIFY_SOCKET stays set for STOPPING=1 and for a node that restarts to repair a store.
   const int result = sd_notify(/*unset_environment=*/0, state.c_str());
   if (result >= 0) return;
   trace(Level::kWarn, "notify_failed",

@@ -1,4 +1,4 @@
-// Keys that end by themselves in CP mode (core/expiry.h).
+// Expiring keys in CP mode (core/expiry.h).
 #include <doctest/doctest.h>
 
 #include <string>
