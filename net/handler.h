@@ -77,6 +77,8 @@ class PictureStream {
   virtual ~PictureStream() = default;
   // The latest, as one line of JSON; nullopt: it was taken before.
   virtual std::optional<std::string> next() = 0;
+  // Snapshots omit keyspaces unless this was last called with true.
+  virtual void show_keyspaces(bool /*shown*/) {}
 };
 // A request to a node that is in the picture, in the name of whoever asks this one.
 struct OtherCall {
@@ -85,6 +87,7 @@ struct OtherCall {
   std::string target;  // path and query
   std::string body;
   std::string token;  // of who has logged in
+  std::string certificate_name = {};
 };
 using OtherAnswer = std::move_only_function<void(int status, std::string body)>;
 
@@ -94,6 +97,12 @@ class Handler {
 
   // `answer` is called exactly once unless the node stops first.
   virtual void handle(Request&& request, Answer answer) = 0;
+
+  // Checks a request against this node's users and roles without running it.
+  virtual std::optional<Refusal> denied(const Caller&, const RequestBody&) { return std::nullopt; }
+  // A token with the rights of a verified client certificate, for requests that this node relays.
+  // Empty while authentication is disabled.
+  virtual std::string token_for_certificate(const std::string& /*name*/) { return {}; }
 
   // Of a request that is handled next, for doors whose protocol promises an order.
   virtual Overtaken overtaken(const RequestBody& body) const = 0;
