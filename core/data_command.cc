@@ -420,6 +420,15 @@ static_assert(std::ranges::is_sorted(kCommands, {}, &DataCommand::name));
 
 }  // namespace
 
+void DataStore::scan_index(Space space, ByteView from, ByteView to, bool backwards,
+                           const Visitor& visit) const {
+  if (backwards) {
+    table().scan_back(space, from, to, visit);
+  } else {
+    table().scan(space, from, to, visit);
+  }
+}
+
 std::string_view name_of(DataType type) {
   switch (type) {
     case DataType::kHash:

@@ -28,6 +28,8 @@ class DataStore {
   virtual ~DataStore() = default;
 
   virtual std::optional<std::string> get(const std::string& name) const = 0;
+  // Unlike get(), this does not count the value against the request's budget.
+  virtual bool has(const std::string& name) const { return get(name).has_value(); }
   virtual void put(const std::string& name, std::string value) = 0;
   // To the number that is there, or 0.
   virtual void add(const std::string& name, std::int64_t by) = 0;
@@ -67,6 +69,19 @@ class DataStore {
                      const NameVisitor& visit) const = 0;
   // Where the tallies and orders are.
   virtual const Table& table() const = 0;
+  // Scans the tallies or the orders.
+  virtual void scan_index(Space space, ByteView from, ByteView to, bool backwards,
+                          const Visitor& visit) const;
+
+  // Every row access is charged to the request's budget (core/data_budget.h). A command charges
+  // only the time and memory that it needs beyond the rows that it reads.
+  virtual void charge_work(std::size_t /*bytes*/) const {}
+  virtual void charge_memory(std::size_t /*bytes*/) const {}
+  // Runs `read`, which keeps none of the rows that it reads, and refunds their memory.
+  virtual void transiently(const std::function<void()>& read) const { read(); }
+  // Whether a chunked delete takes fewer rows if their names are long. False only for a Raft
+  // command without a budget, which must replay as in release 0.1.0.
+  virtual bool chunks_by_size() const { return true; }
 };
 
 struct DataCommand {

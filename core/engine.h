@@ -69,6 +69,7 @@ struct EngineConfig {
   std::size_t push_all_max = kDirectPushMembersMax;  // AP: the same
   Micros push_interval = kPushInterval;              // AP: the least, while writes go on
   WatchBounds watches;
+  RequestLimits request_limits = {};
   CompactionRule auto_compaction;
   std::uint64_t quota_bytes = 0;                   // CP: of what the keys take; 0: none
   Micros token_ttl = kTokenTtl;                    // of those who logged in

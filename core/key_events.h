@@ -55,6 +55,13 @@ class KeyEvents {
   // What follows is another command's.
   void next_command() { command_from_ = all_.size(); }
 
+  // A command that is rolled back drops the events that it added.
+  std::size_t size() const { return all_.size(); }
+  void truncate(std::size_t size) {
+    all_.resize(size);
+    next_command();
+  }
+
   std::vector<KeyEvent> take() {
     command_from_ = 0;
     return std::exchange(all_, {});

@@ -16,6 +16,15 @@ inline constexpr std::size_t kTxnOpsMax = 128;
 inline constexpr std::size_t kTxnOpsMaxInOrder = 65'536;  // Redis's clients join thousands
 inline constexpr std::size_t kTxnDepthMax = 8;
 
+// The budget of one request (core/request_budget.h).
+struct RequestLimits {
+  std::uint64_t read_bytes = std::uint64_t{512} << 20;
+  std::uint64_t reply_bytes = std::uint64_t{64} << 20;
+  std::uint64_t write_bytes = std::uint64_t{64} << 20;
+  friend bool operator==(const RequestLimits&, const RequestLimits&) = default;
+};
+inline constexpr std::uint64_t kRequestLimitMin = std::uint64_t{16} << 20;  // of each option
+
 // One loop turn shares one Raft entry up to here; a larger command goes alone.
 inline constexpr std::size_t kEntryBytesMax = 256 * 1024;
 
@@ -65,7 +74,7 @@ inline constexpr std::int64_t kLeaseTtlMin = 2;
 inline constexpr std::int64_t kLeaseTtlMax = 9'000'000'000;  // as etcd
 
 // Watches
-inline constexpr std::size_t kWatchBytesMax = 1024 * 1024 * 1024;  // per node, about; a million
+inline constexpr std::size_t kWatchBytesMax = 192 * 1024 * 1024;  // about 200,000 watches
 inline constexpr std::size_t kWatchAnswersMax = 200'000;  // of one stream, not taken by its reader
 inline constexpr Micros kWatchProgressInterval = 600 * kSecond;  // of quiet, if asked for
 

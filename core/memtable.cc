@@ -111,6 +111,7 @@ void Memtable::set(Space space, ByteView key, std::optional<ByteView> value) {
     if (!run_.empty() && run_.back().first >= key) {
       const auto at = std::ranges::lower_bound(run_, key, {}, &Run::value_type::first);
       CAPSTAN_ASSERT(at->first == key);
+      if (savepoint_) save_for_undo(*at->second, value);
       return store(*at->second, value);
     }
     CAPSTAN_ASSERT(value);
@@ -125,6 +126,8 @@ void Memtable::set(Space space, ByteView key, std::optional<ByteView> value) {
   if (slot.row == nullptr) {
     slot = {hash, new_row(space, key)};
     rows_.push_back(slot.row);
+  } else if (savepoint_) {
+    save_for_undo(*slot.row, value);
   }
   store(*slot.row, value);
 }
@@ -209,6 +212,67 @@ void Memtable::list(std::vector<ChangeRef>& out) const {
 void Memtable::pin_values() {
   for (Row* row : rows_) row->capacity = 0;
   for (const auto& [key, row] : run_) row->capacity = 0;
+}
+
+void Memtable::set_savepoint() {
+  CAPSTAN_ASSERT(!savepoint_);
+  savepoint_ = {rows_.size(), run_.size(), large_.size(), blocks_used_, room_, bytes_, next_};
+}
+
+void Memtable::release_savepoint() {
+  const bool large = undo_.capacity() * sizeof(Undo) + overwritten_.capacity() > kBlockBytes;
+  savepoint_.reset();
+  undo_.clear();
+  overwritten_.clear();
+  if (!large) return;
+  std::vector<Undo>().swap(undo_);
+  std::string().swap(overwritten_);
+}
+
+void Memtable::save_for_undo(Row& row, std::optional<ByteView> value) {
+  const bool in_place = value && value->size() <= row.capacity;
+  const auto overwritten = static_cast<std::uint32_t>(in_place ? value->size() : 0);
+  if (overwritten > 0) overwritten_.append(row.data, overwritten);
+  undo_.push_back({&row, row.data, row.size, row.capacity, overwritten, row.erased});
+}
+
+void Memtable::remove_newest_row() {
+  const Row& row = *rows_.back();
+  rows_.pop_back();
+  if (indexed_ > rows_.size()) {
+    index_[static_cast<std::size_t>(row.space)].erase(row.key);
+    indexed_ = rows_.size();
+  }
+  // Linear probing allows no gap between a row and its home slot, so later rows move back.
+  const std::size_t mask = slots_.size() - 1;
+  std::size_t gap = slot_of(hash_of(row.space, row.key), row.space, row.key);
+  for (std::size_t at = (gap + 1) & mask; slots_[at].row != nullptr; at = (at + 1) & mask) {
+    if (((at - slots_[at].hash) & mask) < ((at - gap) & mask)) continue;
+    slots_[gap] = slots_[at];
+    gap = at;
+  }
+  slots_[gap] = {};
+}
+
+void Memtable::roll_back() {
+  CAPSTAN_ASSERT(savepoint_);
+  const Savepoint saved = *savepoint_;
+  std::size_t offset = overwritten_.size();
+  for (; !undo_.empty(); undo_.pop_back()) {
+    const Undo& undo = undo_.back();
+    offset -= undo.overwritten;
+    if (undo.overwritten > 0) overwritten_.copy(undo.data, undo.overwritten, offset);
+    *undo.row = {undo.row->space, undo.erased, undo.row->key, undo.data, undo.size, undo.capacity};
+  }
+  while (rows_.size() > saved.rows) remove_newest_row();
+  run_.resize(saved.run);
+  large_.resize(saved.large);
+  if (blocks_used_ > saved.blocks_used + 1) blocks_.resize(saved.blocks_used + 1);
+  blocks_used_ = saved.blocks_used;
+  room_ = saved.room;
+  bytes_ = saved.bytes;
+  next_ = saved.next;
+  release_savepoint();
 }
 
 std::shared_ptr<Memtable> MemtableReuse::take() {

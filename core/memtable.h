@@ -1,6 +1,6 @@
 // One part of the table: what was written since some moment, found by hash and put in order only
-// when someone asks for order. Nothing is ever taken out (an erase is a row too), so rows never
-// move.
+// when someone asks for order. Only a rollback takes rows out (an erase is a row too), and rows
+// never move.
 //
 //   put ─► arena (rows, keys, values) ◄─ slots: open addressing, hash beside the pointer
 //                  ▲                  ◄─ run: the rows of history, which come in order
@@ -21,6 +21,7 @@
 #include <mutex>
 #include <optional>
 #include <span>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -63,6 +64,13 @@ class Memtable final : public ChangeSource {
   // Makes later writes allocate instead of overwriting the current values.
   void pin_values();
 
+  // Records the following writes until one of the other two calls. Savepoints do not nest, and
+  // pin_values() and clear() are not allowed meanwhile.
+  void set_savepoint();
+  void release_savepoint();
+  // Undoes the writes since the savepoint, frees their memory and releases the savepoint.
+  void roll_back();
+
   std::size_t bytes() const { return bytes_; }  // taken from the arena
   // Empty again. Keeps what memory its rows took, and no more.
   void clear();
@@ -72,6 +80,17 @@ class Memtable final : public ChangeSource {
     std::uint64_t hash = 0;
     Row* row = nullptr;
   };
+  struct Savepoint {
+    std::size_t rows, run, large, blocks_used, room, bytes;
+    char* next;
+  };
+  struct Undo {
+    Row* row;
+    char* data;
+    std::uint32_t size, capacity;
+    std::uint32_t overwritten;  // bytes of `data`, saved in overwritten_
+    bool erased;
+  };
   static constexpr std::size_t kSpaces = static_cast<std::size_t>(Space::kCount);
 
   char* allocate(std::size_t bytes);
@@ -79,6 +98,8 @@ class Memtable final : public ChangeSource {
   void store(Row& row, std::optional<ByteView> value);
   std::size_t slot_of(std::uint64_t hash, Space space, ByteView key) const;
   void grow();
+  void save_for_undo(Row& row, std::optional<ByteView> value);
+  void remove_newest_row();
 
   std::vector<std::unique_ptr<char[]>> blocks_;
   std::size_t blocks_used_ = 0;
@@ -90,6 +111,10 @@ class Memtable final : public ChangeSource {
   std::vector<Slot> slots_;
   std::vector<Row*> rows_;  // those in slots_, in the order they came
   Run run_;
+
+  std::optional<Savepoint> savepoint_;
+  std::vector<Undo> undo_;
+  std::string overwritten_;
 
   // The loop's own; the keeper never looks.
   mutable std::array<Index, kSpaces> index_;

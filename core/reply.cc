@@ -146,6 +146,8 @@ std::string_view to_text(Reason reason) {
       return "wrong_epoch";
     case Reason::kNotLab:
       return "not_lab";
+    case Reason::kLimitExceeded:
+      return "limit_exceeded";
   }
   CAPSTAN_ASSERT(false && "unhandled Reason value");
   return {};

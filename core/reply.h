@@ -93,6 +93,7 @@ enum class Reason : std::uint8_t {
   kNotSupported,          // not_supported  not in this build
   kWrongEpoch,            // wrong_epoch    the keyspace has changed its mode since, or is gone
   kNotLab,                // not_lab        fault injection on a node without --lab
+  kLimitExceeded,         // limit_exceeded over the request budget; detail names the limit
 };
 std::string_view to_text(Reason reason);
 

@@ -6,6 +6,7 @@
 #include <array>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -196,11 +197,14 @@ struct AuthenticateRequest {
   std::string password;
 };
 
+class ReplyGate;  // core/reply_gate.h
+
 // Whom a client says it is. Its name in a certificate counts where no token is given.
 struct Caller {
   std::string token = {};
   std::string certificate_name = {};
   bool node_itself = false;  // never set by a door: what a node does of its own accord
+  std::shared_ptr<ReplyGate> gate = {};  // of the client connection; null: no back-pressure
 };
 
 // ---- Keyspaces (core/keyspace.h) ----------------------------------------------------------------

@@ -8,6 +8,8 @@ namespace capstan {
 
 namespace {
 
+constexpr std::size_t kTableRowWork = 256;
+
 // Walks one range of active and frozen as one ordered list; where both have a key, active wins.
 // `Iterator` runs up or down, and `before` says which of two keys it meets first.
 template <class Iterator, class Before>
@@ -48,11 +50,12 @@ class Overlay {
 template <class Walk, class Before>
 class Merge {
  public:
-  Merge(Walk& memory, Before before, const Visitor& visit)
-      : memory_(memory), before_(before), visit_(visit) {}
+  Merge(Walk& memory, Before before, const Visitor& visit, std::uint64_t& work)
+      : memory_(memory), before_(before), visit_(visit), work_(work) {}
 
   // The next row of the base. False: the visitor has had enough.
   bool row(ByteView key, ByteView value) {
+    work_ += kTableRowWork + key.size() + value.size();
     while (!memory_.done() && before_(memory_.key(), key)) {
       if (!show_memory()) return false;
     }
@@ -67,6 +70,7 @@ class Merge {
  private:
   bool show_memory() {
     const Memtable::Row& row = memory_.row();
+    work_ += kTableRowWork + row.key.size() + (row.erased ? 0 : row.size);
     if (!row.erased) more_ = visit_(row.key, row.value());
     memory_.next();
     return more_;
@@ -74,6 +78,7 @@ class Merge {
   Walk& memory_;
   Before before_;
   const Visitor& visit_;
+  std::uint64_t& work_;
   bool more_ = true;
 };
 
@@ -83,6 +88,7 @@ void Table::put(Space space, ByteView key, ByteView value) { active_->set(space,
 void Table::erase(Space space, ByteView key) { active_->set(space, key, std::nullopt); }
 
 const Memtable::Row* Table::find(Space space, ByteView key) const {
+  work_ += kTableRowWork + key.size();
   const Memtable::Row* const row = active_->find(space, key);
   return row != nullptr || frozen_ == nullptr ? row : frozen_->find(space, key);
 }
@@ -95,6 +101,7 @@ std::optional<std::string> Table::get(Space space, ByteView key) const {
 
 std::optional<std::string> Table::get_from_base(Space space, ByteView key) const {
   Result<std::optional<std::string>> found = base_.get(space, key);
+  if (found && *found) work_ += (*found)->size();
   if (found) return *std::move(found);
   failed(found.error());
   return std::nullopt;
@@ -120,7 +127,7 @@ void Table::scan_over(const Rows& active, const Rows& frozen, Space space, ByteV
         typename Up::Side{first_from(rows, from), to.empty() ? rows.end() : first_from(rows, to)};
   };
   Up memory(side(active), side(frozen), std::less<ByteView>());
-  Merge merge(memory, std::less<ByteView>(), visit);
+  Merge merge(memory, std::less<ByteView>(), visit, work_);
   const Status scanned = base_.scan(
       space, from, to, [&](ByteView key, ByteView value) { return merge.row(key, value); });
   if (!scanned) return failed(scanned.error());
@@ -137,7 +144,7 @@ void Table::scan_back_over(const Rows& active, const Rows& frozen, Space space, 
                                std::make_reverse_iterator(first_from(rows, from))};
   };
   Down memory(side(active), side(frozen), std::greater<ByteView>());
-  Merge merge(memory, std::greater<ByteView>(), visit);
+  Merge merge(memory, std::greater<ByteView>(), visit, work_);
   const Status scanned = base_.scan_back(
       space, from, to, [&](ByteView key, ByteView value) { return merge.row(key, value); });
   if (!scanned) return failed(scanned.error());

@@ -40,6 +40,7 @@ class Table {
   template <class Show>
   void show(Space space, ByteView key, const Show& show) const {
     if (const Memtable::Row* row = find(space, key)) {
+      work_ += row->erased ? 0 : row->size;
       if (!row->erased) show(row->value());
     } else if (const std::optional<std::string> value = get_from_base(space, key)) {
       show(ByteView(*value));
@@ -54,6 +55,14 @@ class Table {
   // visitor.
   void scan(Space space, ByteView from, ByteView to, const Visitor& visit) const;
   void scan_back(Space space, ByteView from, ByteView to, const Visitor& visit) const;
+
+  // See Memtable. The savepoint must end before freeze(), snapshot() or reset().
+  void set_savepoint() { active_->set_savepoint(); }
+  void release_savepoint() { active_->release_savepoint(); }
+  void roll_back() { active_->roll_back(); }
+
+  // The bytes of all reads so far, plus a fixed cost for each row, deleted rows included.
+  std::uint64_t work() const { return work_; }
 
   // The current rows, without a checkpoint. The snapshot must not outlive the base.
   Result<std::unique_ptr<TableSnapshot>> snapshot();
@@ -85,6 +94,7 @@ class Table {
   std::shared_ptr<Memtable> active_ = parts_.take();
   std::shared_ptr<const Memtable> frozen_;
   std::function<void(const Error&)> base_failed_;
+  mutable std::uint64_t work_ = 0;
 };
 
 }  // namespace capstan

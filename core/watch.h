@@ -67,6 +67,7 @@ struct WatchBounds {
   std::size_t scan_changes = 4096;             // of history, in one turn and stream
   std::size_t hits = 32;                       // revisions remembered of one watch
   std::size_t recent_bytes = 8 * 1024 * 1024;  // AP: of the latest changes, kept for all watches
+  std::size_t revision_bytes = std::size_t{64} << 20;  // more events cancel the watch
 };
 
 struct WatchOptions {

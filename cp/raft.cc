@@ -267,6 +267,13 @@ Ready Raft::take_ready(Index apply_max) {
   return out;
 }
 
+void Raft::hand_back(Index applied) {
+  CAPSTAN_ASSERT(applied >= checkpointed_);
+  for (; handed_out_ > applied; --handed_out_.value) {
+    unapplied_bytes_ += log_.at(handed_out_).bytes();
+  }
+}
+
 void Raft::checkpointed(Index index) {
   CAPSTAN_ASSERT(index <= handed_out_);
   checkpointed_ = std::max(checkpointed_, index);

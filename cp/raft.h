@@ -188,6 +188,8 @@ class Raft {
   // committed entries up to `apply_max` only, and not more than a turn can do: is handed_out()
   // below both commit() and `apply_max` then, more is to be had at once.
   Ready take_ready(Index apply_max = {UINT64_MAX});
+  // The caller applied Ready::committed only up to `applied`. The rest is handed out again.
+  void hand_back(Index applied);
 
   // Evidence from the transport. Losing the leader's connection lets us ask for pre-votes within a
   // few ticks instead of an election timeout; it shortens the wait and changes no rule of voting.

@@ -142,13 +142,15 @@ constexpr std::array kRows{
         "The epoch in the request is out of date because the keyspace has switched mode."},
     Row{Reason::kNotLab, GrpcCode::kPermissionDenied, "",
         "Fault injection is disabled. Start the node with --lab."},
+    Row{Reason::kLimitExceeded, GrpcCode::kInvalidArgument, "",
+        "The request reads, writes or returns too much data."},
 };
 
 constexpr bool in_order() {
   for (std::size_t i = 0; i < kRows.size(); ++i) {
     if (static_cast<std::size_t>(kRows[i].reason) != i) return false;
   }
-  return kRows.back().reason == Reason::kNotLab;
+  return kRows.back().reason == Reason::kLimitExceeded;
 }
 static_assert(in_order(), "a row for every reason, in the order of the enum");
 

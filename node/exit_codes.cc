@@ -22,6 +22,7 @@ ExitCode exit_code(Outcome outcome, Reason reason) {
       return kExitNotFound;
     case Reason::kInvalid:
     case Reason::kTooLarge:
+    case Reason::kLimitExceeded:
     case Reason::kKeyMissing:
     case Reason::kValueProvided:
     case Reason::kLeaseProvided:

@@ -32,7 +32,7 @@ TEST_CASE("request: every outcome and reason has a word of its own") {
   }
   CHECK(words == std::set<std::string_view>{"ok", "ok-local", "failed", "unknown"});
   words.clear();
-  const int last = static_cast<int>(Reason::kNotLab);
+  const int last = static_cast<int>(Reason::kLimitExceeded);
   for (int i = 0; i <= last; ++i) words.insert(to_text(static_cast<Reason>(i)));
   CHECK(words.size() == static_cast<std::size_t>(last) + 1);
 }
