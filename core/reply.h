@@ -264,6 +264,10 @@ struct StatusResult {
   // and how long half and 99 of 100 of the last whole second's took at most.
   std::uint64_t reads = 0, writes = 0, refused = 0, unknown = 0;
   Micros half_within = 0, most_within = 0;
+  // Latency of the successful reads and writes in the last whole second; -1: there were none.
+  Micros read_p50 = -1, read_p99 = -1, write_p50 = -1, write_p99 = -1;
+  Micros uptime = 0;
+  std::uint64_t resident_bytes = 0;  // memory of the process; 0: unknown
   std::vector<std::string> errors;  // alarms and notes, as sentences
   int cluster_version = 1, max_cluster_version = 1;  // active, and supported by this node
 };
