@@ -204,12 +204,9 @@ struct Caller {
   std::string token = {};
   std::string certificate_name = {};
   bool node_itself = false;  // never set by a door: what a node does of its own accord
-<<<<<<< ours
   std::shared_ptr<ReplyGate> gate = {};  // of the client connection; null: no back-pressure
-=======
   // The token's age is ignored: it belongs to an open Redis connection, or the node has checked it.
   bool token_in_use = false;
->>>>>>> theirs
 };
 
 // ---- Keyspaces (core/keyspace.h) ----------------------------------------------------------------
