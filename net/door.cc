@@ -41,7 +41,13 @@ std::optional<Protocol> protocol_of_word(ByteView bytes) {
   if (find_resp_command(bytes.substr(0, end)) == nullptr) return Protocol::kHttp;
   if (bytes[end] != ' ') return Protocol::kResp;
   if (end + 1 == bytes.size()) return std::nullopt;
-  return bytes[end + 1] == '/' ? Protocol::kHttp : Protocol::kResp;
+  if (bytes[end + 1] == '/') return Protocol::kHttp;
+  // A URL can be a Redis key or an HTTP request target, so the end of the line decides.
+  const ByteView line = bytes.substr(0, bytes.find('\n'));
+  if (line.size() == bytes.size() && line.size() <= kHttpTargetBytesMax) return std::nullopt;
+  const bool is_http =
+      line.starts_with("GET ") && (line.ends_with(" HTTP/1.1\r") || line.ends_with(" HTTP/1.0\r"));
+  return is_http ? Protocol::kHttp : Protocol::kResp;
 }
 
 bool is_letter(char c) { return (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z'); }

@@ -43,6 +43,7 @@ struct DoorOptions {
   std::shared_ptr<TlsContext> tls;    // of every address; null: plaintext
   bool users_by_certificate = false;  // the name in a client's certificate is that of a user
   std::vector<std::string> names;     // of this host, by which its page may be asked for
+  std::vector<std::string> cors;      // other origins whose pages may send requests; "*": all
   std::string version = "0.1.0";      // Capstan's, for /version
   Mode mode = Mode::kCp;  // says what is refused for good and what is only not there yet
   std::size_t connections_max = kConnectionsMax;
