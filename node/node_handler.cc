@@ -8,6 +8,7 @@
 #include "cp/engine.h"
 #include "net/reasons.h"
 #include "node/node_parts.h"
+#include "node/process_memory.h"
 #include "node/terminal.h"
 
 namespace capstan::node {
@@ -109,6 +110,8 @@ void Node::Parts::ask(Request&& request, Answer answer) {
                             std::back_inserter(status->errors));
         }
         data_figures.tell(*status, keyspace, loop.now().monotonic);
+        status->uptime = loop.now().monotonic - started.monotonic;
+        status->resident_bytes = process_memory().resident_bytes;
       }
       if (auto* members = std::get_if<MembersResult>(&reply.body)) {
         add_links(members->members);
