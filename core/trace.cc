@@ -10,6 +10,8 @@
 #include <memory>
 #include <mutex>
 
+#include "core/escape.h"
+
 namespace capstan {
 
 namespace {
@@ -53,29 +55,10 @@ std::string utc_now() {
                      (now - seconds).count());
 }
 
-// As a JSON string or a quoted text value: the two agree on what needs a backslash.
-std::string in_quotes(std::string_view text) {
-  std::string out = "\"";
-  for (const char c : text) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (c == '"' || c == '\\') {
-      out += '\\';
-      out += c;
-    } else if (c == '\n') {
-      out += "\\n";
-    } else if (byte < 0x20 || byte == 0x7f) {
-      out += fmt::format("\\u{:04x}", byte);
-    } else {
-      out += c;
-    }
-  }
-  return out += '"';
-}
-
 // Bare when one word can be told from the next.
 std::string plain(std::string_view text) {
   const bool bare = !text.empty() && text.find_first_of(" \"\\=\n\t\r") == std::string_view::npos;
-  return bare ? std::string(text) : in_quotes(text);
+  return bare ? std::string(text) : quote_json(text);
 }
 
 std::string text_line(Level level, std::string_view event, std::string_view text,
@@ -84,15 +67,15 @@ std::string text_line(Level level, std::string_view event, std::string_view text
   if (!text.empty()) line += fmt::format("  {}", text);
   for (const TraceField& field : fields)
     line += fmt::format("  {}={}", field.name, plain(field.value));
-  return line;
+  return escape_controls(line);
 }
 
 std::string json_line(Level level, std::string_view event, std::string_view text,
                       std::initializer_list<TraceField> fields) {
   std::string line = fmt::format(R"({{"time":"{}","level":"{}","event":{},"text":{})", utc_now(),
-                                 word(level), in_quotes(event), in_quotes(text));
+                                 word(level), quote_json(event), quote_json(text));
   for (const TraceField& field : fields) {
-    line += fmt::format(",{}:{}", in_quotes(field.name), in_quotes(field.value));
+    line += fmt::format(",{}:{}", quote_json(field.name), quote_json(field.value));
   }
   return line += '}';
 }

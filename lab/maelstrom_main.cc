@@ -43,8 +43,8 @@ constexpr Option kOptions[] = {
      "maelstrom", false, node::kAnyCase},
     {"mode", OptionKind::kText, "cp|ap", "", "", "override the workload's default mode",
      "maelstrom"},
-    {"data-dir", OptionKind::kText, "DIR", "", "",
-     "persistent data directory, for --nemesis kill (default: temporary)", "maelstrom"},
+    {"data-dir", OptionKind::kText, "DIR", "", "", "persistent data directory (default: temporary)",
+     "maelstrom"},
     {"election-timeout", OptionKind::kDuration, "MS", "250", "ms",
      "Raft election timeout; at least 10 times Maelstrom's --latency", "maelstrom"},
 };

@@ -11,6 +11,7 @@
 #include "core/key_range.h"
 #include "net/json_api.h"
 #include "net/json_text.h"
+#include "node/output.h"
 #include "node/tls_flags.h"
 
 namespace capstan::node {
@@ -19,9 +20,14 @@ namespace {
 constexpr Micros kAskAllPatience = 2 * kSecond;
 constexpr Micros kElsewhereWait = 4 * kMillisecond;
 
-void write_all(std::FILE* to, const std::string& text) {
-  std::fwrite(text.data(), 1, text.size(), to);
-  std::fflush(to);
+constexpr char kNotUtf8[] = "names, passwords, addresses and IDs must be valid UTF-8.";
+
+std::optional<std::string> encode_if_utf8(const Request& request) {
+  try {
+    return net::encode_api_request(request);
+  } catch (const nlohmann::json::type_error&) {
+    return std::nullopt;
+  }
 }
 
 std::string with_newline(std::string text) {
@@ -36,7 +42,7 @@ std::expected<Cli, int> Cli::open(std::string_view command, std::span<const std:
   cli.command_ = command;
   auto parsed = parse_command(command, args);
   if (!parsed) {
-    write_all(stderr, "capstan " + cli.command_ + ": " + parsed.error().sentence + "\n");
+    write_text(stderr, "capstan " + cli.command_ + ": " + parsed.error().sentence + "\n");
     return std::unexpected(int{kExitUsage});
   }
   cli.flags_ = std::move(*parsed);
@@ -67,16 +73,16 @@ std::string Cli::shown(const std::string& bytes) const {
   return out_.terminal ? printable(bytes) : bytes;
 }
 
-void Cli::print(const std::string& text) const { write_all(stdout, with_newline(text)); }
+void Cli::print(const std::string& text) const { write_text(stdout, with_newline(text)); }
 void Cli::talk(const std::string& text) const {
-  if (!quiet() && !json()) write_all(stderr, with_newline(text));
+  if (!quiet() && !json()) write_text(stderr, with_newline(text));
 }
 void Cli::complain(const std::string& text) const {
-  if (!json()) write_all(stderr, with_newline(text));
+  if (!json()) write_text(stderr, with_newline(text));
 }
 
 int Cli::usage(const std::string& sentence) const {
-  write_all(stderr, "capstan " + command_ + ": " + sentence + "\n");
+  write_text(stderr, "capstan " + command_ + ": " + sentence + "\n");
   return kExitUsage;
 }
 
@@ -210,7 +216,10 @@ std::optional<ApiAnswer> Cli::ask(RequestBody body, int* exit) {
   Request request;
   request.body = std::move(body);
   request.request_id = flags_.text("request-id");
-  return ask("POST", "/api/v1/kv", net::encode_api_request(request), exit);
+  const std::optional<std::string> json = encode_if_utf8(request);
+  if (json) return ask("POST", "/api/v1/kv", *json, exit);
+  *exit = usage(kNotUtf8);
+  return std::nullopt;
 }
 
 std::vector<Asked> Cli::ask_each(const std::vector<PeerStatus>& members, const std::string& method,
@@ -240,7 +249,9 @@ std::optional<ApiAnswer> Cli::log_in(const Endpoint& at) {
                                                  : colon != std::string::npos
                                                      ? user.substr(colon + 1)
                                                      : read_secret("Password for " + user + ": ")};
-  ApiAnswer answer = client_->ask({at, "POST", "/api/v1/kv", net::encode_api_request(request)});
+  const std::optional<std::string> json = encode_if_utf8(request);
+  if (!json) std::exit(usage(kNotUtf8));
+  ApiAnswer answer = client_->ask({at, "POST", "/api/v1/kv", *json});
   if (const auto* login = std::get_if<AuthenticateResult>(&answer.reply.body)) {
     client_->set_token(login->token);
     logged_in_ = true;

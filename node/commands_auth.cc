@@ -15,7 +15,8 @@ namespace {
 using Action = AuthRequest::Action;
 
 int say(Cli& cli, const ApiAnswer& answer, const std::string& result) {
-  if (answer.reply.outcome != Outcome::kOk) return cli.refuse(answer, false);
+  const Outcome outcome = answer.reply.outcome;
+  if (outcome == Outcome::kFailed || outcome == Outcome::kUnknown) return cli.refuse(answer, false);
   if (cli.json()) {
     cli.print(answer.json);
   } else if (!result.empty()) {
@@ -28,7 +29,9 @@ int carry_out(Cli& cli, AuthRequest request, const std::string& done) {
   int exit = kExitDone;
   const auto answer = cli.ask(std::move(request), &exit);
   if (!answer) return exit;
-  return say(cli, *answer, outcome_sign(answer->reply.outcome, cli.out_ink()) + done);
+  const Outcome outcome = answer->reply.outcome;
+  const std::string scope = outcome == Outcome::kOkLocal ? "ok (local): " : "";
+  return say(cli, *answer, outcome_sign(outcome, cli.out_ink()) + scope + done);
 }
 
 // A question; `text` makes its answer readable.
@@ -38,12 +41,12 @@ int look(Cli& cli, AuthRequest request, Text text) {
   const auto answer = cli.ask(std::move(request), &exit);
   if (!answer) return exit;
   const auto* result = std::get_if<AuthResult>(&answer->reply.body);
-  return result == nullptr ? cli.refuse(*answer, true) : say(cli, *answer, text(*result));
+  return result == nullptr ? cli.refuse(*answer, true) : say(cli, *answer, text(cli, *result));
 }
 
-std::string lines_of(const AuthResult& result) {
+std::string lines_of(const Cli& cli, const AuthResult& result) {
   std::string text;
-  for (const std::string& name : result.names) text += name + "\n";
+  for (const std::string& name : result.names) text += cli.shown(name) + "\n";
   return text;
 }
 
@@ -107,7 +110,7 @@ int auth_command(Args args) {
                      "authentication disabled: all clients have full access");
   }
   if (verb == "status") {
-    return look(*cli, {.action = Action::kStatus}, [](const AuthResult& result) {
+    return look(*cli, {.action = Action::kStatus}, [](const Cli&, const AuthResult& result) {
       return std::string(result.enabled ? "on" : "off") + "\trevision " +
              std::to_string(result.revision);
     });
@@ -159,8 +162,9 @@ int role_command(Args args) {
     AuthRequest request{.role = words[1]};
     if (verb == "show") {
       request.action = Action::kRole;
-      return look(*cli, std::move(request),
-                  [&](const AuthResult& result) { return permissions_text(result, cli->plain()); });
+      return look(*cli, std::move(request), [&](const Cli&, const AuthResult& result) {
+        return permissions_text(result, cli->plain());
+      });
     }
     if (verb == "add" || verb == "delete") {
       request.action = verb == "add" ? Action::kAddRole : Action::kDeleteRole;

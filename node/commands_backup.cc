@@ -20,6 +20,7 @@
 #include "node/backup_file.h"
 #include "node/cli.h"
 #include "node/commands.h"
+#include "node/output.h"
 #include "node/stores.h"
 
 namespace capstan::node {
@@ -83,8 +84,7 @@ struct BackupFailure {
 
 int report_backup_failure(const Cli& cli, const BackupFailure& failure) {
   // Cli::complain() is silent with --json.
-  std::fprintf(stderr, "%s%s\n",
-               cli.flags().on("verify") ? "" : "backup failed: ", failure.text.c_str());
+  write_text(stderr, (cli.flags().on("verify") ? "" : "backup failed: ") + failure.text + "\n");
   return failure.exit;
 }
 

@@ -7,6 +7,7 @@
 #include "core/limits.h"
 #include "node/cli.h"
 #include "node/commands.h"
+#include "node/output.h"
 
 namespace capstan::node {
 namespace {
@@ -102,7 +103,7 @@ int keep_alive(Cli& cli, std::int64_t id) {
       ttl = kept->ttl;
       lives_until = sent + std::chrono::seconds(ttl);
       say(cli, *answer, id_text(id) + "\t" + std::to_string(ttl) + " s", "");
-      if (cli.flags().on("once")) return kExitDone;
+      if (cli.flags().on("once") || output_failed()) return kExitDone;
     } else {
       const int code = answer ? cli.refuse(*answer, false) : exit;
       if (cli.flags().on("once") || !lives_until || Clock::now() >= *lives_until) return code;

@@ -32,7 +32,8 @@ int plan_command(Args args) {
   const std::string would = plan_text(*status, *cut);
   cli->print(
       cli->json()
-          ? nlohmann::json{{"v", 1}, {"outcome", "ok"}, {"type", "plan"}, {"text", would}}.dump()
+          ? nlohmann::json{{"v", 1}, {"outcome", "ok"}, {"type", "plan"}, {"text", would}}.dump(
+                -1, ' ', false, nlohmann::json::error_handler_t::replace)
           : would);
   return kExitDone;
 }

@@ -12,7 +12,7 @@ namespace capstan::node {
 namespace {
 
 // A value a line, as redis-cli prints where nobody looks.
-std::string lines_of(const DataResult& result) {
+std::string lines_of(const Cli& cli, const DataResult& result) {
   return std::visit(Overloaded{
                         [](std::monostate) { return std::string(); },
                         [](std::int64_t number) { return std::to_string(number); },
@@ -20,13 +20,13 @@ std::string lines_of(const DataResult& result) {
                           char text[32];
                           return std::string(text, std::to_chars(text, text + 32, score).ptr);
                         },
-                        [](const std::string& bytes) { return bytes; },
+                        [&](const std::string& bytes) { return cli.shown(bytes); },
                         [](const DataWord& word) { return word.text; },
                         [](const DataError& problem) { return problem.text; },
-                        [](const std::vector<DataResult>& all) {
+                        [&](const std::vector<DataResult>& all) {
                           std::string out;
                           for (const DataResult& one : all)
-                            out += (out.empty() ? "" : "\n") + lines_of(one);
+                            out += (out.empty() ? "" : "\n") + lines_of(cli, one);
                           return out;
                         },
                     },
@@ -52,7 +52,7 @@ int run(Cli& cli, std::vector<std::string> args) {
     cli.complain(outcome_sign(Outcome::kFailed, ink_of(2, cli.flags().on("no-color"))) +
                  problem->text);
   } else if (result != nullptr && !std::holds_alternative<std::monostate>(result->value)) {
-    cli.print(lines_of(*result));
+    cli.print(lines_of(cli, *result));
   }
   if (problem != nullptr) return kExitRefused;
   const bool nothing = result == nullptr || std::holds_alternative<std::monostate>(result->value);

@@ -6,6 +6,7 @@
 #include "core/request.h"
 #include "node/commands.h"
 #include "node/exit_codes.h"
+#include "node/output.h"
 #include "node/restore.h"
 #include "node/terminal.h"
 
@@ -13,7 +14,7 @@ namespace capstan::node {
 namespace {
 
 int refuse(const std::string& sentence, int code) {
-  std::fprintf(stderr, "capstan restore-backup: %s\n", sentence.c_str());
+  write_text(stderr, "capstan restore-backup: " + sentence + "\n");
   return code;
 }
 
@@ -48,7 +49,7 @@ void report_restore(const RestoreFrom& from, const Restored& done, const std::st
   for (const std::string& warning : source.warnings) talk += "\nWARNING: " + warning;
   std::printf("restored into %s: %s of cluster %s, as the new cluster %s\n", data_dir.c_str(),
               position.c_str(), id_text(source.cluster).c_str(), id_text(done.cluster).c_str());
-  std::fprintf(stderr, "%s\n", talk.c_str());
+  write_text(stderr, talk + "\n");
 }
 
 }  // namespace

@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "core/escape.h"
 #include "net/json_api.h"
 #include "node/cli.h"
 #include "node/commands.h"
@@ -41,7 +42,8 @@ class FullScreen {
   // In place of what was there.
   void show(const std::string& text) const {
     std::string out = "\x1b[H";
-    for (const char c : text) out += c == '\n' ? std::string("\x1b[K\n") : std::string(1, c);
+    for (const char c : escape_controls(text, "\n"))
+      out += c == '\n' ? std::string("\x1b[K\n") : std::string(1, c);
     out += "\x1b[J";
     std::fwrite(out.data(), 1, out.size(), stdout);
     std::fflush(stdout);

@@ -8,6 +8,7 @@
 #include "net/uv_loop.h"
 #include "node/cli.h"
 #include "node/commands.h"
+#include "node/output.h"
 
 namespace capstan::node {
 namespace {
@@ -82,6 +83,7 @@ int watch_command(Args args) {
                                     nullptr, false);
       if (line.is_object()) take(line);
     }
+    if (output_failed()) loop.stop();
   };
   http->call(std::move(call), [&](Result<net::HttpResponse> response) {
     if (!response) {

@@ -12,6 +12,7 @@
 #include "node/exit_codes.h"
 #include "node/manual.h"
 #include "node/options.h"
+#include "node/output.h"
 #include "node/service_notify.h"
 #include "node/version.h"
 
@@ -71,8 +72,8 @@ constexpr Command kCommands[] = {
 };
 
 int print(const std::string& text) {
-  std::fwrite(text.data(), 1, text.size(), stdout);
-  return 0;
+  capstan::node::write_text(stdout, text);
+  return capstan::node::finish_output(capstan::node::kExitDone);
 }
 
 int unknown(const std::string& word, const char* what) {
@@ -141,8 +142,11 @@ int main(int argc, char** argv) {
       if (word == "--") break;
       if (asks_help(word)) return help(first);
     }
-    if (command.run != capstan::node::serve_command) capstan::node::disable_service_notifications();
-    return command.run(rest);
+    // A server's exit code describes the node, and its crash should leave a core dump.
+    if (command.run == capstan::node::serve_command) return command.run(rest);
+    capstan::node::disable_service_notifications();
+    capstan::node::report_uncaught_exceptions();
+    return capstan::node::finish_output(command.run(rest));
   }
   return unknown(first, "command");
 }

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cstdlib>
 #include <iostream>
+#include <system_error>
 
 namespace capstan::node {
 namespace {
@@ -101,10 +102,13 @@ std::string listed(const std::vector<std::string>& names) {
   return out;
 }
 
+// main() reports the exception.
 std::string read_stdin() {
   std::string out;
   char buffer[65536];
-  for (ssize_t n; (n = read(STDIN_FILENO, buffer, sizeof buffer)) > 0;) {
+  for (ssize_t n; (n = read(STDIN_FILENO, buffer, sizeof buffer)) != 0;) {
+    if (n < 0)
+      throw std::system_error(errno, std::generic_category(), "cannot read standard input");
     out.append(buffer, static_cast<std::size_t>(n));
   }
   return out;

@@ -110,8 +110,7 @@ hello 2 SETNAME <name>
 ping|echo <value>
 select <start>
 client SETNAME <name>
-client INFO
-client LIST
+client GETNAME
 command DOCS {get}
 config GET {<pattern>}
 info {all}
