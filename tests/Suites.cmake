@@ -144,9 +144,15 @@ endforeach()
 # An input may take 5 s and allocate 64 MiB at a time. The process limit leaves room for ASan's
 # quarantine of 256 MiB. libFuzzer's default exit code for a finding is 77, which means "skipped".
 foreach(name IN LISTS CAPSTAN_FUZZERS)
+  set(program ${name})
+  set(settings RUNS=100000)
+  if(name MATCHES "(.+)_engines")  # each input starts a node
+    set(program ${CMAKE_MATCH_1})
+    set(settings RUNS=10000 CAPSTAN_FUZZ_ENGINES=1)
+  endif()
   capstan_suite(fuzz/${name} SECONDS 60 EXIT_CODE
-    COMMAND env -u ASAN_OPTIONS -u UBSAN_OPTIONS
-      sh -c [[exec "$0" "$@" -runs="${CAPSTAN_FUZZ_RUNS:-100000}"]] $<TARGET_FILE:${name}_fuzz>
+    COMMAND env -u ASAN_OPTIONS -u UBSAN_OPTIONS ${settings}
+      sh -c [[exec "$0" "$@" -runs="${CAPSTAN_FUZZ_RUNS:-$RUNS}"]] $<TARGET_FILE:${program}_fuzz>
       -seed=1 -timeout=5 -malloc_limit_mb=64 -rss_limit_mb=512 -error_exitcode=1
       -artifact_prefix=${logs}/ -print_final_stats=1)
   if(DEFINED ENV{CAPSTAN_FUZZ_RUNS})

@@ -118,6 +118,7 @@ bool FakeHandler::go_on() {
 
 void FakeHandler::handle(Request&& request, Answer answer) {
   ++handled;
+  if (execute) return execute(std::move(request), std::move(answer));
   if (defer_answers) {
     waiting_.emplace_back(std::move(request), std::move(answer));
     return;

@@ -38,6 +38,9 @@ class FakeHandler final : public net::Handler {
   std::vector<Request> requests;
   std::uint64_t handled = 0;
 
+  // If set, it answers all requests instead of the map.
+  std::function<void(Request&&, Answer)> execute;
+
   // What watch() opens; to be set where somebody watches.
   std::function<std::unique_ptr<WatchStream>(WatchOptions)> open_watch;
 

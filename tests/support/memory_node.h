@@ -67,6 +67,9 @@ class MemoryNode final : private node::Stores, private node::PeerSender {
     return true;
   }
 
+  // Runs `task` inside the next turn.
+  void post(std::move_only_function<void()> task) { tasks_.push_back(std::move(task)); }
+
   Reply ask(RequestBody body) {
     Reply reply;
     bool answered = false;
