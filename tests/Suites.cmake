@@ -203,6 +203,11 @@ foreach(script IN LISTS scripts)
   string(REGEX REPLACE "_test\\.py$" "" name ${script})
   capstan_script(${name} 60 COMMAND ${python} ${root}/tests/${script} ${program})
 endforeach()
+foreach(mode cp ap)
+  capstan_suite(operations/extreme_${mode} LABELS integration long SECONDS 600
+    REALTIME ${realtime_slots}
+    COMMAND ${python} ${root}/tests/operations/extreme_test.py ${program} full/${mode})
+endforeach()
 foreach(name matrix lost_files disk_space ap_replica)
   capstan_suite(operations/${name}_all LABELS integration long SECONDS 300
     REALTIME ${realtime_slots}
