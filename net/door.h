@@ -7,9 +7,9 @@
 // With a TlsContext these are the first bytes inside of TLS. Who speaks plaintext there is told so,
 // and so is who speaks TLS where there is none (net/tls_refusal.h).
 //
-// Bounded in every direction: connections, bytes waiting to be written per connection, bytes of
-// incomplete requests over all connections, time to say the first word. What clients send in one
-// turn of the loop is answered with at most one write per connection and turn.
+// Bounded in every direction: connections (net/surplus_client.h), their memory
+// (net/client_budget.h), time to say the first word. What clients send in one turn of the loop is
+// answered with at most one write per connection and turn.
 #pragma once
 
 #include <array>
@@ -24,6 +24,7 @@
 #include "core/result.h"
 #include "core/time.h"
 #include "core/types.h"
+#include "net/client_budget.h"
 #include "net/grpc_messages.h"
 #include "net/handler.h"
 #include "net/reasons.h"
@@ -32,6 +33,9 @@ namespace capstan::net {
 
 class Loop;
 class TlsContext;
+
+// Connections beyond DoorOptions::connections_max that stay open until they can be told why.
+inline constexpr std::size_t kSurplusConnectionsMax = 16;
 
 struct DoorAddress {
   std::string host;
@@ -47,6 +51,7 @@ struct DoorOptions {
   std::string version = "0.1.0";      // Capstan's, for /version
   Mode mode = Mode::kCp;  // says what is refused for good and what is only not there yet
   std::size_t connections_max = kConnectionsMax;
+  std::size_t memory_bytes_max = kClientMemoryDefault;
   std::size_t buffered_bytes_max = 256 * 1024 * 1024;  // of incomplete requests, all connections
   std::size_t waiting_out_bytes_max = 1024 * 1024 * 1024;  // of replies nobody takes, likewise
   Micros first_word_timeout = 10 * kSecond;                // from accept to knowing the protocol
@@ -67,6 +72,8 @@ struct DoorCounts {
   std::uint64_t tls_refused = 0;        // of these: no TLS with them, or plaintext, or TLS without
   std::uint64_t buffered_bytes = 0;     // of incomplete requests
   std::uint64_t waiting_out_bytes = 0;  // of replies not yet handed to a socket
+  std::uint64_t evicted = 0;            // connections closed by the memory budget
+  MemoryUsage memory = {};
 };
 
 class Door {
@@ -80,6 +87,8 @@ class Door {
   // Ports as bound, in the order of DoorOptions::listen.
   virtual std::vector<std::uint16_t> ports() const = 0;
   virtual DoorCounts counts() const = 0;
+  // Replaces DoorOptions::connections_max. Open connections stay.
+  virtual void set_connections_max(std::size_t count) = 0;
 
   // Produces and hands to the sockets what the answers of this turn gave. The door calls it itself
   // after each turn of the loop; a node that ends its turn later calls it then.

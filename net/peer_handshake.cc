@@ -11,10 +11,10 @@
 namespace capstan::net {
 namespace {
 
-constexpr std::size_t kAttemptsMax = 8;    // under way to one peer
-constexpr std::size_t kGreetingMax = 128;  // accepted and not yet links
+constexpr std::size_t kAttemptsMax = 8;  // under way to one peer
 constexpr Micros kMismatchEvery = 5 * kSecond;
 constexpr Micros kCopyPatience = 30 * kSecond;  // between two pieces, or for its end
+constexpr std::size_t kCopiesMax = 16;
 constexpr int kPiecesATick = 2;
 constexpr std::size_t kSaidMax = 64;  // names whose mismatch is remembered
 constexpr std::string_view kSameTls =
@@ -99,7 +99,11 @@ void PeerTransport::State::link_connected(Link& link) {
 }
 
 void PeerTransport::State::accepted(std::unique_ptr<TcpStream> stream) {
-  if (greeting.size() >= kGreetingMax) drop(*greeting.front());
+  if (greeting.size() >= options.handshakes_max) {
+    // A member sends its hello at once, so silent connections go first.
+    const auto silent = std::ranges::find_if(greeting, [](const auto& each) { return !each->peer; });
+    drop(silent != greeting.end() ? **silent : *greeting.front());
+  }
   auto link = std::make_unique<Link>(*this, Link::Stage::kAccepted, MemberId{}, now());
   link->take(std::move(stream));
   greeting.push_back(std::move(link));
@@ -128,6 +132,13 @@ void PeerTransport::State::tell_who_we_are(Link& link, const Hello& theirs) {
 }
 
 void PeerTransport::State::give_copy(Link& link) {
+  if (given.size() >= kCopiesMax) {
+    const auto sent = std::ranges::find_if(given, [](const Given& each) {
+      return !each.rows && each.link->queued_bytes() == 0;
+    });
+    if (sent == given.end()) return drop(link);
+    drop(*sent->link);
+  }
   link.stage = Link::Stage::kGives;
   std::unique_ptr<BackupStream> rows;  // for members alone
   if (find(link.peer) != nullptr) rows = events.on_copy_asked();

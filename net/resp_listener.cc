@@ -162,10 +162,7 @@ std::optional<std::string> RespListener::take(WatchMessage message) {
   std::erase_if(message.events, [&](const WatchEvent& event) {
     return event.kv.mod_revision.value > watch->second;
   });
-  if (next_ == events_.size()) {
-    events_.clear();
-    next_ = 0;
-  }
+  for (const WatchEvent& event : message.events) event_bytes_ += sizeof event + event.kv.key.size();
   std::ranges::move(message.events, std::back_inserter(events_));
   return std::nullopt;
 }
@@ -177,6 +174,8 @@ std::optional<std::string> RespListener::tell(RespWriter& out, const std::string
       tell(events_[next_++], out);
       continue;
     }
+    events_ = std::vector<WatchEvent>();
+    next_ = event_bytes_ = 0;
     std::optional<WatchMessage> message = stream_->next();
     if (!message) break;
     if (auto end = take(*std::move(message))) return end;

@@ -38,6 +38,9 @@ class RespListener {
   static void say_nothing_left(const RespArgs& args, RespWriter& out);
 
   bool empty() const { return channels_.empty() && patterns_.empty(); }
+  std::size_t memory_bytes() const {
+    return bytes_ + 64 * (channels_.size() + patterns_.size()) + event_bytes_;
+  }
 
   // Appends what is to be told, about `bytes` of it. An error: it was the last.
   std::optional<std::string> tell(RespWriter& out, const std::string& said, std::size_t bytes);
@@ -61,6 +64,7 @@ class RespListener {
   std::int64_t last_ = 0;
   std::vector<WatchEvent> events_;  // taken, and from next_ on not told yet
   std::size_t next_ = 0;
+  std::size_t event_bytes_ = 0;
 };
 
 }  // namespace capstan::net

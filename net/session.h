@@ -8,6 +8,7 @@
 
 #include <cstddef>
 #include <functional>
+#include <memory>
 #include <string>
 #include <utility>
 
@@ -29,6 +30,7 @@ struct DoorContext {
   RespCursors resp_cursors = {};
   // Runs what it is given in a turn to come: others have theirs before.
   std::function<void(std::move_only_function<void()>)> later = [](auto task) { task(); };
+  ClientBudget budget{options.memory_bytes_max};
 
   // Bytes of incomplete requests are drawn from one budget. False: it is used up.
   bool take_buffer(std::size_t bytes) {
@@ -41,13 +43,31 @@ struct DoorContext {
   bool out_is_full() const { return counts.waiting_out_bytes > options.waiting_out_bytes_max; }
 };
 
+// Whether a write can have a large reply, for ClientAccount::begin_request().
+inline bool returns_data(const RequestBody& write) {
+  if (const auto* put = std::get_if<PutRequest>(&write)) return put->prev_kv;
+  if (const auto* erase = std::get_if<DeleteRangeRequest>(&write)) return erase->prev_kv;
+  return std::holds_alternative<TxnRequest>(write);
+}
+
+// Frees the capacity that a large message has left in a buffer, because only its size is charged.
+inline void trim_buffer(std::string& buffer) {
+  if (buffer.capacity() > 4096 + 4 * buffer.size()) buffer.shrink_to_fit();
+}
+
 class Session {
  public:
   // `wake` is called when produce() would have something to say, from receive() or from an answer;
   // it must only take a note.
   Session(DoorContext& context, std::function<void()> wake)
-      : context_(context), wake_(std::move(wake)) {}
-  virtual ~Session() = default;
+      : context_(context),
+        wake_(std::move(wake)),
+        account_(std::make_shared<ClientAccount>(context.budget, wake_)) {}
+  virtual ~Session() {
+    give_buffer(account_->usage()[MemoryUse::kInput]);
+    release_output(output_bytes_);
+    account_->detach();
+  }
   Session(const Session&) = delete;
 
   // Whose certificate the connection showed; before the first byte.
@@ -64,20 +84,59 @@ class Session {
   virtual bool full() const { return false; }
   // Says that no new request is welcome; finished() follows when those in flight are answered.
   virtual void shut() = 0;
+  // The client has closed its sending side, or has gone; the two look alike. True: the session
+  // answers the complete requests, cancels those that wait indefinitely, and then is finished().
+  // False: close the connection now.
+  virtual bool end_input() { return false; }
   // About ten times a second.
   virtual void tick() = 0;
   virtual std::size_t requests_in_flight() const = 0;
 
+  // Ask it before starting a request or producing a message of a stream.
+  ClientAccount& account() const { return *account_; }
+
  protected:
+  // Charges for input. False: the request must be refused. All charges end with the session.
+  bool take_buffer(std::size_t bytes) {
+    if (!context_.take_buffer(bytes)) return false;
+    account_->add(MemoryUse::kInput, static_cast<std::ptrdiff_t>(bytes));
+    return true;
+  }
+  void give_buffer(std::size_t bytes) {
+    context_.give_buffer(bytes);
+    account_->add(MemoryUse::kInput, -static_cast<std::ptrdiff_t>(bytes));
+  }
+  // Charges for one encoded reply, until its memory is freed. Empties it if the account is closed.
+  void hold_output(std::string& reply) {
+    const auto bytes = static_cast<std::ptrdiff_t>(reply.size());
+    account_->add_output(bytes);
+    if (account_->closed()) {
+      account_->add_output(-bytes);
+      std::string().swap(reply);
+    }
+    output_bytes_ += reply.size();
+    context_.counts.waiting_out_bytes += reply.size();
+  }
+  void release_output(std::size_t bytes) {
+    account_->add_output(-static_cast<std::ptrdiff_t>(bytes));
+    output_bytes_ -= bytes;
+    context_.counts.waiting_out_bytes -= bytes;
+  }
+  std::size_t output_bytes() const { return output_bytes_; }
+
   DoorContext& context() { return context_; }
   const DoorContext& context() const { return context_; }
   void wake() { wake_(); }
   // Who asks with this token, or with none.
-  Caller caller(std::string token) const { return {std::move(token), certificate_name_}; }
+  Caller caller(std::string token) const {
+    return {.token = std::move(token), .certificate_name = certificate_name_, .gate = account_};
+  }
 
  private:
   DoorContext& context_;
   std::function<void()> wake_;
+  std::shared_ptr<ClientAccount> account_;
+  std::size_t output_bytes_ = 0;
   std::string certificate_name_;
 };
 

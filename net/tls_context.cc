@@ -223,13 +223,18 @@ SSL_CTX* TlsContext::State::fresh() {
   const FileMarks now = marks_of(options);
   bool changed = false;
   for (std::size_t i = 0; i < now.size(); ++i) changed = changed || !same(now[i], marks[i]);
-  if (!changed) return ssl.get();
+  // Unchanged files can become usable, for example when the certificate's validity begins.
+  const auto time = std::chrono::steady_clock::now();
+  if (!changed && (failure.empty() || time < retry_at)) return ssl.get();
+  retry_at = time + std::chrono::seconds(1);
   marks = now;
   if (Result<SslContextPtr> made = make(options)) {
     ssl = std::move(*made);
+    failure.clear();
     trace(Level::kInfo, "tls_reloaded", "new connections use the reloaded TLS files",
           {{"certificate", options.certificate.path}, {"authority", options.authority.path}});
-  } else {
+  } else if (changed || failure != made.error().context) {
+    failure = made.error().context;
     trace(Level::kError, "tls_reload_failed",
           made.error().context + " The previously loaded files remain in use.");
   }

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include <array>
+#include <chrono>
 #include <memory>
 #include <string>
 
@@ -36,8 +37,10 @@ struct TlsContext::State {
   TlsOptions options;
   SslContextPtr ssl;
   FileMarks marks;  // of the files as they were last read, fit or not
+  std::string failure;  // of the last reload; empty: it succeeded
+  std::chrono::steady_clock::time_point retry_at;
 
-  // What a new connection uses; reads the files again if they have changed.
+  // What a new connection uses; reads the files again if they have changed or failed to load.
   SSL_CTX* fresh();
 };
 

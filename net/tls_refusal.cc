@@ -20,24 +20,33 @@ void put_h2_frame(std::string& out, char type, ByteView payload) {
 
 }  // namespace
 
+std::string http2_refusal(std::size_t code, std::string_view text) {
+  constexpr char kSettings = 4, kGoAway = 7;
+  std::string payload, out;
+  put_big_endian(payload, 0, 4);  // no stream was looked at
+  put_big_endian(payload, code, 4);
+  payload += text;
+  put_h2_frame(out, kSettings, {});
+  put_h2_frame(out, kGoAway, payload);
+  return out;
+}
+
+std::string http_refusal(std::string_view status, std::string_view text) {
+  const std::string body = std::string(text) + ".\n";
+  return "HTTP/1.1 " + std::string(status) +
+         "\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: " +
+         std::to_string(body.size()) + "\r\nConnection: close\r\n\r\n" + body;
+}
+
 std::string plaintext_answer(ByteView first) {
   constexpr std::string_view kPreface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-  constexpr char kSettings = 4, kGoAway = 7;
   constexpr std::size_t kInadequateSecurity = 12;
   const std::size_t shared = std::min(first.size(), kPreface.size());
   if (shared >= 3 && first.substr(0, shared) == kPreface.substr(0, shared)) {
-    std::string payload, out;
-    put_big_endian(payload, 0, 4);  // no stream was looked at
-    put_big_endian(payload, kInadequateSecurity, 4);
-    payload += kTlsPortText;
-    put_h2_frame(out, kSettings, {});
-    put_h2_frame(out, kGoAway, payload);
-    return out;
+    return http2_refusal(kInadequateSecurity, kTlsPortText);
   }
   if (first.empty() || first[0] < 'A' || first[0] > 'Z') return {};
-  const std::string body = std::string(kTlsPortText) + ".\n";
-  return "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: " +
-         std::to_string(body.size()) + "\r\nConnection: close\r\n\r\n" + body;
+  return http_refusal("400 Bad Request", kTlsPortText);
 }
 
 bool is_tls_hello(ByteView first) { return first.starts_with('\x16'); }

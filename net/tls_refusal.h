@@ -22,4 +22,8 @@ bool is_tls_hello(ByteView first);
 // The answer to it where there is no TLS: an alert, so that the caller does not wait.
 std::string tls_refusal_alert();
 
+// All that a server sends on a connection that it refuses: a GOAWAY frame, or an HTTP/1.1 response.
+std::string http2_refusal(std::size_t code, std::string_view text);
+std::string http_refusal(std::string_view status, std::string_view text);
+
 }  // namespace capstan::net

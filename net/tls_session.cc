@@ -326,7 +326,10 @@ std::string TlsSession::certificate_name() const {
   const X509* shown = SSL_get0_peer_certificate(state_->ssl.get());
   if (shown == nullptr) return {};
   const X509_NAME* subject = X509_get_subject_name(shown);
-  const int at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
+  int at = -1;  // the last common name is the most specific one, and the one that etcd uses
+  for (int next = 0; (next = X509_NAME_get_index_by_NID(subject, NID_commonName, at)) >= 0;) {
+    at = next;
+  }
   if (at < 0) return {};
   unsigned char* text = nullptr;
   const int size =

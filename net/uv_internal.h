@@ -13,6 +13,8 @@
 
 #include "core/check.h"
 #include "net/uv_loop.h"
+#include "net/uv_resolver.h"
+#include "net/uv_tcp.h"
 #include "net/uv_timer.h"
 
 namespace capstan::net {
@@ -74,6 +76,8 @@ struct Loop::State {
   std::map<int, Signal*> signals;
   std::vector<char> read_buffer;   // of all streams, one callback at a time
   std::vector<char> plain_buffer;  // of all with TLS; empty until the first
+  std::unique_ptr<Resolver> resolver;
+  std::vector<TcpStream::State*> lingering;  // oldest first
 
   std::mutex posted_mutex;  // guards `posted`, the one thing other threads touch
   std::vector<Task> posted;

@@ -27,6 +27,7 @@ Loop::Loop() : state_(std::make_unique<State>()) {
   std::signal(SIGPIPE, SIG_IGN);
   State& s = *state_;
   s.read_buffer.resize(kReadBufferBytes);
+  s.resolver = std::make_unique<Resolver>(*this);
   CAPSTAN_ASSERT(uv_loop_init(&s.uv) == 0);
   uv_prepare_init(&s.uv, &s.before_poll);
   uv_check_init(&s.uv, &s.after_poll);
@@ -45,6 +46,7 @@ Loop::Loop() : state_(std::make_unique<State>()) {
 
 Loop::~Loop() {
   State& s = *state_;
+  s.resolver.reset();
   while (!s.signals.empty()) on_signal(s.signals.begin()->first, nullptr);
   s.deferred.clear();  // what they hold may own streams, which close now
   s.dirty.clear();
@@ -59,7 +61,7 @@ Loop::~Loop() {
     uv_close(handle, nullptr);
   }
   uv_walk(&s.uv, close_lingering, nullptr);
-  uv_run(&s.uv, UV_RUN_DEFAULT);  // closes, and look-ups that nobody waits for any more
+  uv_run(&s.uv, UV_RUN_DEFAULT);  // completes the closes
   CAPSTAN_ASSERT(s.timers.empty());
   CAPSTAN_ASSERT(uv_loop_close(&s.uv) == 0);
 }

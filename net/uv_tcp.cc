@@ -1,5 +1,10 @@
 #include "net/uv_tcp.h"
 
+#include <linux/sockios.h>
+#include <poll.h>
+#include <sys/ioctl.h>
+
+#include <algorithm>
 #include <utility>
 
 #include "net/uv_tcp_state.h"
@@ -42,7 +47,7 @@ void close_lingering(uv_handle_t* handle, void*) noexcept {
 // ---- Stream: reading ----------------------------------------------------------------------------
 
 void TcpStream::State::start_reading() {
-  if (reading || paused || phase != Phase::kOpen || events == nullptr) return;
+  if (reading || paused || wire_ended || phase != Phase::kOpen || events == nullptr) return;
   reading = true;
   uv_read_start(
       as_stream(handle),
@@ -50,8 +55,9 @@ void TcpStream::State::start_reading() {
         const State& self = *state_of(uv);
         std::vector<char>& shared = self.loop.read_buffer;
         const bool little = self.modest && self.loop.turn_is_long();
-        *buffer =
-            uv_buf_init(shared.data(), static_cast<unsigned>(little ? kLittle : shared.size()));
+        std::size_t size = little ? kLittle : shared.size();
+        if (self.events != nullptr) size = std::min(size, self.events->read_limit());
+        *buffer = uv_buf_init(shared.data(), static_cast<unsigned>(size));
       },
       [](uv_stream_t* uv, ssize_t size, const uv_buf_t* buffer) noexcept {
         State& self = *state_of(reinterpret_cast<uv_handle_t*>(uv));
@@ -73,6 +79,11 @@ void TcpStream::State::start_reading() {
           self.events->on_bytes(bytes);
           return;
         }
+        if (size == UV_EOF && self.half_close && !self.handshaking()) {
+          self.wire_ended = true;
+          self.stop_reading();
+          return self.tls ? self.deliver_tls() : self.end_input();
+        }
         const int code = static_cast<int>(size);
         const CloseReason why = size == UV_EOF ? CloseReason::kEnd : reason_of(code);
         const std::string text = size == UV_EOF ? self.remote + " closed the connection"
@@ -86,6 +97,18 @@ void TcpStream::State::start_reading() {
 void TcpStream::State::read_on_later() {
   stop_reading();
   loop.defer([self = shared_from_this()] { self->start_reading(); });
+}
+
+void TcpStream::State::end_input() {
+  wire_ended = true;
+  stop_reading();
+  if (!std::exchange(input_ended, true)) events->on_input_end();
+}
+
+int TcpStream::State::descriptor() const {
+  uv_os_fd_t fd = -1;
+  if (handle != nullptr) uv_fileno(as_handle(handle), &fd);
+  return fd;
 }
 
 void TcpStream::State::stop_reading() {
@@ -220,6 +243,8 @@ void TcpStream::State::fail_later(CloseReason why, std::string text) {
 // with bytes unread would reset the connection, and the last reply with it.
 void TcpStream::State::shut_down() {
   phase = Phase::kLingering;
+  if (loop.lingering.size() >= kLingeringMax) loop.lingering.front()->close(false);
+  loop.lingering.push_back(this);
   uv_shutdown(&shutdown_request, as_stream(handle), [](uv_shutdown_t*, int) noexcept {});
   linger = std::make_unique<Timer>(owner_loop);
   linger->start(reading ? kLinger : 0, [weak = weak_from_this()] {
@@ -233,6 +258,7 @@ void TcpStream::State::shut_down() {
 
 void TcpStream::State::close(bool abort) {
   if (phase == Phase::kClosed) return;
+  if (phase == Phase::kLingering) std::erase(loop.lingering, this);
   phase = Phase::kClosed;
   reading = false;
   if (linger) linger->cancel();
@@ -303,8 +329,30 @@ void TcpStream::resume_reading() {
   State& s = *state_;
   s.paused = false;
   s.start_reading();
-  if (!s.tls || !s.tls->session || !s.tls->session->has_input()) return;
+  if (!s.tls || !s.tls->session || !(s.tls->session->has_input() || s.wire_ended)) return;
   s.loop.defer([self = s.shared_from_this()] { self->deliver_tls(); });
+}
+
+void TcpStream::allow_half_close() { state_->half_close = true; }
+
+bool TcpStream::broken() const {
+  pollfd socket{.fd = state_->descriptor(), .events = 0, .revents = 0};
+  return poll(&socket, 1, 0) == 1;  // POLLERR and POLLHUP are always reported
+}
+
+std::size_t TcpStream::unacknowledged_bytes() const {
+  int bytes = 0;
+  return ioctl(state_->descriptor(), SIOCOUTQ, &bytes) == 0 ? static_cast<std::size_t>(bytes) : 0;
+}
+
+void TcpStream::close_with(ByteView text) {
+  State& s = *state_;
+  if (s.phase == Phase::kFinishing) s.flush();
+  if (s.phase == Phase::kOpen && !s.tls && s.counts.bytes_out == 0) {
+    send(s.descriptor(), text.data(), text.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
+  }
+  s.events = nullptr;
+  s.close(false);
 }
 
 void TcpStream::finish() {

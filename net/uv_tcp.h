@@ -30,6 +30,9 @@ namespace capstan::net {
 
 class TlsContext;
 
+// Finished streams of one loop that keep their descriptor until the other side has closed too.
+inline constexpr std::size_t kLingeringMax = 32;
+
 enum class CloseReason {
   kEnd,            // the other side closed in order
   kReset,          // the other side, or a firewall, reset it
@@ -49,6 +52,10 @@ class StreamEvents {
   virtual void on_bytes(ByteView bytes) = 0;
   // `text` for people: "connect 127.0.0.1:2380: connection refused".
   virtual void on_close(CloseReason why, const std::string& text) = 0;
+  // After allow_half_close(): the other side has sent everything, and may still be reading.
+  virtual void on_input_end() {}
+  // The most that the next read may take from the socket.
+  virtual std::size_t read_limit() const { return SIZE_MAX; }
   // The queue has fallen below half of what want_drained() asked for.
   virtual void on_drained() {}
   // Accepted for TLS, but the other side began in plaintext, with `bytes`. What is written within
@@ -97,18 +104,28 @@ class TcpStream {
   // little.
   void be_modest();
   void resume_reading();
+  // The end of the input calls on_input_end() and leaves the stream open for writing.
+  void allow_half_close();
+  // Whether the connection was reset or has timed out. A stream that neither reads nor writes does
+  // not notice that by itself.
+  bool broken() const;
+  // Bytes in the kernel that the other side has not acknowledged.
+  std::size_t unacknowledged_bytes() const;
 
   // Writes what is queued, then closes; on_close(kFinished) follows. Reading stops now.
   void finish();
   // Makes the close an abortive one: the other side learns of it at once, the queue is dropped. No
   // on_close() follows.
   void reset();
+  // Frees the descriptor at once, after one attempt to send `text` if the stream is plaintext and
+  // has sent nothing. No on_close() follows.
+  void close_with(ByteView text);
 
   bool open() const;       // neither closed nor closing
   bool connected() const;  // open, and the connection stands
   // "10.0.0.2:51034"; empty before the connection stands.
   const std::string& remote() const;
-  // The common name in the certificate the other side showed; empty: it showed none.
+  // The last common name in the certificate the other side showed; empty: it showed none.
   std::string certificate_name() const;
   const StreamCounts& counts() const;
 

@@ -1,5 +1,6 @@
 // Where streams come from: names looked up, addresses dialled, connections accepted.
-#include <cstring>
+#include <netinet/tcp.h>
+
 #include <utility>
 
 #include "net/uv_tcp_state.h"
@@ -28,23 +29,20 @@ std::uint16_t port_of(const sockaddr_storage& address) {
                    : reinterpret_cast<const sockaddr_in&>(address).sin_port);
 }
 
-// IPv4 first: `localhost` means 127.0.0.1 to etcd and to those who copy its command lines.
-Addresses addresses_of(const addrinfo* list) {
-  Addresses out;
-  for (const int family : {AF_INET, AF_INET6}) {
-    for (const addrinfo* info = list; info != nullptr; info = info->ai_next) {
-      if (info->ai_family != family || info->ai_addrlen > sizeof(sockaddr_storage)) continue;
-      std::memcpy(&out.emplace_back(), info->ai_addr, info->ai_addrlen);
-    }
-  }
-  return out;
+sockaddr_storage with_port(sockaddr_storage address, std::uint16_t port) {
+  (address.ss_family == AF_INET6 ? reinterpret_cast<sockaddr_in6&>(address).sin6_port
+                                 : reinterpret_cast<sockaddr_in&>(address).sin_port) = htons(port);
+  return address;
 }
 
-addrinfo stream_hints() {
-  addrinfo hints{};
-  hints.ai_family = AF_UNSPEC;
-  hints.ai_socktype = SOCK_STREAM;
-  return hints;
+// A host that has vanished is noticed after two minutes. libuv's interval depends on its version.
+void enable_keepalive(uv_tcp_t& tcp) {
+  constexpr int kIdleSeconds = 60, kIntervalSeconds = 15, kProbes = 4;
+  uv_os_fd_t fd = -1;
+  if (uv_fileno(reinterpret_cast<uv_handle_t*>(&tcp), &fd) != 0) return;
+  uv_tcp_keepalive(&tcp, 1, kIdleSeconds);
+  setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &kIntervalSeconds, sizeof kIntervalSeconds);
+  setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &kProbes, sizeof kProbes);
 }
 
 // A numeric address needs no look-up.
@@ -53,11 +51,6 @@ bool parse_numeric(const std::string& host, std::uint16_t port, sockaddr_storage
   return uv_ip4_addr(host.c_str(), port, reinterpret_cast<sockaddr_in*>(&out)) == 0 ||
          uv_ip6_addr(host.c_str(), port, reinterpret_cast<sockaddr_in6*>(&out)) == 0;
 }
-
-struct LookUp {
-  uv_getaddrinfo_t request{};
-  std::shared_ptr<TcpStream::State> stream;
-};
 
 // A dial to a free port of this machine may be given that very port to dial from, and connects to
 // itself; that is "nobody there" (and would keep the real owner from binding it).
@@ -86,6 +79,7 @@ void TcpStream::State::adopt() {
     remote = address_text(address);
   }
   uv_tcp_nodelay(&handle->uv, 1);
+  enable_keepalive(handle->uv);
 }
 
 // ---- Dialling -----------------------------------------------------------------------------------
@@ -97,7 +91,7 @@ std::unique_ptr<TcpStream> TcpStream::connect(Loop& loop, const std::string& hos
   if (tls) state->tls = std::make_unique<TlsLayer>(std::move(tls), host);
   state->events = &events;
   state->phase = Phase::kConnecting;
-  state->target = host + ':' + std::to_string(port);
+  state->target = (host.contains(':') ? '[' + host + ']' : host) + ':' + std::to_string(port);
   state->look_up(host, port);
   return std::make_unique<TcpStream>(std::move(state));
 }
@@ -109,24 +103,14 @@ void TcpStream::State::look_up(const std::string& host, std::uint16_t port) {
     dial_next();
     return;
   }
-  auto* look_up = new LookUp{.request = {}, .stream = shared_from_this()};
-  look_up->request.data = look_up;
-  const addrinfo hints = stream_hints();
-  const int code = uv_getaddrinfo(
-      &loop.uv, &look_up->request,
-      [](uv_getaddrinfo_t* request, int status, addrinfo* list) noexcept {
-        const std::unique_ptr<LookUp> done(static_cast<LookUp*>(request->data));
-        if (status == 0) done->stream->addresses = addresses_of(list);
-        uv_freeaddrinfo(list);
-        done->stream->last_error = status;
-        if (done->stream->phase == Phase::kConnecting) done->stream->dial_next();
-      },
-      host.c_str(), std::to_string(port).c_str(), &hints);
-  if (code < 0) {
-    delete look_up;
-    last_error = code;
+  loop.resolver->resolve(host, weak_from_this(), [this, port](const Resolved& found) {
+    if (phase != Phase::kConnecting) return;
+    if (!found) {
+      return fail_later(CloseReason::kCannotConnect, "connect " + target + ": " + found.error());
+    }
+    for (const sockaddr_storage& address : *found) addresses.push_back(with_port(address, port));
     dial_next();
-  }
+  });
 }
 
 // Tries the next address; when there is none left, gives up with the last error.
@@ -206,14 +190,9 @@ Result<std::unique_ptr<TcpListener>> TcpListener::listen(Loop& loop, const std::
   const std::string what = "listen " + host + ':' + std::to_string(port) + ": ";
   sockaddr_storage address{};
   if (!parse_numeric(host, port, address)) {
-    addrinfo* list = nullptr;
-    const addrinfo hints = stream_hints();
-    const int code = getaddrinfo(host.c_str(), std::to_string(port).c_str(), &hints, &list);
-    if (code != 0) return fail(ErrorCode::kNotFound, what + gai_strerror(code));
-    const Addresses found = addresses_of(list);
-    freeaddrinfo(list);
-    if (found.empty()) return fail(ErrorCode::kNotFound, what + "no address found");
-    address = found.front();
+    const Resolved found = resolve_blocking(host);
+    if (!found) return fail(ErrorCode::kNotFound, what + found.error());
+    address = with_port(found->front(), port);
   }
   auto state = std::make_shared<State>(loop);
   auto* handle = new TcpHandle;

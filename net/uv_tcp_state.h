@@ -96,6 +96,9 @@ struct TcpStream::State : Flushable, std::enable_shared_from_this<TcpStream::Sta
   bool reading = false;
   bool modest = false;
   bool paused = false;
+  bool half_close = false;   // allowed
+  bool wire_ended = false;   // with half_close: the socket is not read any more
+  bool input_ended = false;  // ... and the owner was told
   bool will_flush = false;
   bool failing = false;        // on_close() is due in the next turn
   bool finish_wanted = false;  // finish() came while dialling
@@ -131,6 +134,8 @@ struct TcpStream::State : Flushable, std::enable_shared_from_this<TcpStream::Sta
   void start_reading();
   void stop_reading();
   void read_on_later();
+  void end_input();
+  int descriptor() const;  // -1: none
   void enqueue(Piece piece, std::size_t bytes);
   void want_flush();
   void flush() noexcept override;

@@ -81,10 +81,13 @@ void TcpStream::State::deliver_tls() {
   want_flush();  // reading may have answered: an alert, a new key
   if (phase != Phase::kOpen || events == nullptr) return;
   if (session.stage() == TlsSession::Stage::kEnded) {
+    if (half_close) return end_input();
     fail(CloseReason::kEnd, remote + " closed the connection");
   } else if (session.stage() == TlsSession::Stage::kFailed) {
     const bool unseen = session.refused() && !tls->decrypted;
     fail_tls(unseen ? CloseReason::kNoTls : CloseReason::kReset, session.why());
+  } else if (wire_ended && !paused) {
+    end_input();  // without close_notify; the owner's framing detects a truncated request
   }
 }
 

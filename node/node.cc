@@ -41,6 +41,7 @@ Node::Node(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
 Node::~Node() = default;
 
 Result<std::unique_ptr<Node>> Node::start(net::Loop& loop, ServeConfig config) {
+  raise_descriptor_limit();
   auto parts = std::make_unique<Parts>(loop, std::move(config));
   Result<std::unique_ptr<Store>> store = parts->open_data();
   if (!store) return std::unexpected(store.error());
@@ -100,6 +101,9 @@ void Node::Parts::make_machine(std::unique_ptr<Store> store) {
   with.engine.election_timeout = config.election_timeout;
   with.engine.auto_compaction = config.auto_compaction;
   with.engine.quota_bytes = config.quota_bytes;
+  with.engine.request_limits = config.request_limits;
+  with.engine.watches.revision_bytes =
+      std::max(config.request_limits.reply_bytes, config.request_limits.write_bytes);
   with.engine.token_ttl = config.token_ttl;
   if (config.mode == Mode::kAp) with.engine.checkpoint_table_bytes = kApCheckpointTableBytes;
   with.engine.seed = entropy();
@@ -166,6 +170,8 @@ Status Node::Parts::open_ports() {
 
   net::DoorOptions front;
   front.mode = config.mode;
+  front.memory_bytes_max = config.max_client_memory;
+  front.buffered_bytes_max = config.max_client_memory / 4 * 3;
   front.tls = config.client_tls;
   front.users_by_certificate = config.users_by_certificate;
   for (const std::string& url : config.advertise_client) {
@@ -177,7 +183,26 @@ Status Node::Parts::open_ports() {
   Result<std::unique_ptr<net::Door>> opened = net::Door::open(loop, *this, std::move(front));
   if (!opened) return std::unexpected(port_error(opened.error(), true));
   door = std::move(*opened);
+  limit_clients();
   return {};
+}
+
+DescriptorBudget Node::Parts::descriptors() const {
+  return divide_descriptors(descriptor_limit(), machine->members().size(), config.max_clients);
+}
+
+void Node::Parts::limit_clients() {
+  const DescriptorBudget budget = descriptors();
+  if (!door || std::exchange(clients_max, budget.clients) == budget.clients) return;
+  door->set_connections_max(clients_max);
+  if (clients_max == config.max_clients && budget.reserve_fits) return;
+  const std::size_t needed =
+      divide_descriptors(SIZE_MAX, machine->members().size(), 0).reserved + config.max_clients;
+  trace(Level::kWarn, "low_file_limit",
+        "the open file limit of " + std::to_string(descriptor_limit()) + " allows " +
+            std::to_string(clients_max) + " client connections" +
+            (budget.reserve_fits ? "" : " and is too low for many keyspaces or members") +
+            "; raise the hard limit to " + std::to_string(needed));
 }
 
 Node::Parts::~Parts() {

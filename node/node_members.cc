@@ -70,6 +70,7 @@ net::PeerOptions Node::Parts::peer_options() const {
   links.token_hash = config.token_hash();
   links.client_urls = config.advertise_client;
   links.tls = config.peer_tls;
+  links.handshakes_max = descriptors().peer_handshakes;
   for (const HostPort& at : config.listen_peer) {
     links.listen.push_back({at.host, static_cast<std::uint16_t>(at.port)});
   }
@@ -170,6 +171,7 @@ void Node::Parts::follow_members() {
       consistent != nullptr ? consistent->members_version() : available->members().version();
   if (version == members_version) return;
   members_version = version;
+  limit_clients();
   if (available != nullptr) {
     // Of a removed member of AP the links stay possible: it is the members who tell it.
     return peers->set_members(link_addresses(available->members().linked()), {},

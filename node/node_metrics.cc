@@ -6,6 +6,7 @@
 #include <array>
 #include <cstdio>
 #include <ctime>
+#include <set>
 #include <utility>
 
 #include "cp/engine.h"
@@ -47,6 +48,36 @@ void process_metrics(MetricsText& out, Now started) {
     while (readdir(fds) != nullptr) ++open;
     closedir(fds);
     out.gauge("process_open_fds", "Open file descriptors.", "", open - 2);
+  }
+  out.gauge("process_max_fds", "Limit on open file descriptors.", "", number(descriptor_limit()));
+}
+
+void client_limit_metrics(MetricsText& out, const net::DoorCounts& front, std::size_t clients_max,
+                          std::size_t memory_max) {
+  out.gauge("capstan_client_connections_max", "Limit on client connections.", "",
+            number(clients_max));
+  out.counter("capstan_client_connections_refused_total",
+              "Client connections refused because the limit was reached.", "",
+              number(front.turned_away));
+  out.counter("capstan_client_connections_evicted_total",
+              "Client connections closed to stay within the memory limit.", "",
+              number(front.evicted));
+  out.gauge("capstan_client_memory_max_bytes", "Memory limit for all client connections.", "",
+            number(memory_max));
+  for (const auto& [use, name] : {std::pair{net::MemoryUse::kInput, "input"},
+                                  {net::MemoryUse::kState, "state"},
+                                  {net::MemoryUse::kPending, "pending"},
+                                  {net::MemoryUse::kOutput, "output"}}) {
+    out.gauge("capstan_client_memory_bytes", "Memory charged to client connections.",
+              label("use", name), number(front.memory[use]));
+  }
+}
+
+// A member has no name until it starts, and a replacement can have the name of its predecessor.
+void make_peer_labels_unique(std::vector<PeerStatus>& peers) {
+  std::set<std::string> taken;
+  for (PeerStatus& peer : peers) {
+    if (peer.name.empty() || !taken.insert(peer.name).second) peer.name = id_text(peer.id);
   }
 }
 
@@ -288,6 +319,7 @@ std::string Node::Parts::metrics_text() {
   MetricsText out;
   StatusResult status = machine->describe();
   add_links(status);
+  make_peer_labels_unique(status.peers);
   Micros minority = not_ready_total;
   if (not_ready_since >= 0) minority += loop.now().monotonic - not_ready_since;
 
@@ -341,6 +373,7 @@ std::string Node::Parts::metrics_text() {
   out.counter("capstan_tls_refused_total",
               "Client connections closed because TLS failed or only one side used it.", "",
               number(front.tls_refused));
+  client_limit_metrics(out, front, clients_max, config.max_client_memory);
   grpc_metrics(out, front);
   process_metrics(out, started);
   return out.take();

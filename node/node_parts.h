@@ -15,6 +15,7 @@
 #include "net/uv_timer.h"
 #include "node/bootstrap.h"
 #include "node/data_figures.h"
+#include "node/descriptor_budget.h"
 #include "node/health_monitor.h"
 #include "node/incident_log.h"
 #include "node/machine.h"
@@ -76,6 +77,8 @@ struct Node::Parts final : net::TurnUser, net::Handler, net::PeerEvents, PeerSen
   void make_machine(std::unique_ptr<Store> store);
   Status open_record();
   Status open_ports();
+  DescriptorBudget descriptors() const;
+  void limit_clients();
 
   // net::TurnUser
   void begin_turn(Now now) override;
@@ -153,6 +156,7 @@ struct Node::Parts final : net::TurnUser, net::Handler, net::PeerEvents, PeerSen
   std::unique_ptr<Machine> machine;
   std::unique_ptr<net::PeerTransport> peers;
   std::unique_ptr<net::Door> door;
+  std::size_t clients_max = 0;
   net::Timer ticks, maintenance, wanted_turn;
   net::Timer blow;  // the lab's, to the node itself
   Passwords passwords;

@@ -17,6 +17,7 @@
 #include "core/engine.h"
 #include "core/trace.h"
 #include "core/types.h"
+#include "net/client_budget.h"
 #include "net/tls_context.h"
 #include "node/addresses.h"
 #include "node/options.h"
@@ -59,6 +60,9 @@ struct ServeConfig {
   CompactionRule auto_compaction;
   std::uint64_t quota_bytes = 0;      // 0: none
   std::uint64_t ap_quota_bytes = 0;   // for each AP store; 0: none
+  RequestLimits request_limits = {};
+  std::size_t max_clients = kConnectionsMax;
+  std::size_t max_client_memory = net::kClientMemoryDefault;
   Micros max_clock_offset = kDefaultMaxClockOffset;
   ClusterVersion max_cluster_version = ClusterVersion::kNewest;
   Micros token_ttl = kTokenTtl;       // CP: of those who logged in
