@@ -40,10 +40,10 @@ Hello PeerTransport::State::hello_to(MemberId to, bool knock) const {
               .versions = options.versions,
               .wall = Loop::clock().wall};
   for (const PeerAddress& member : options.members) {
-    const std::string at = member.host + ':' + std::to_string(member.port);
-    if (member.id == options.self) hello.address = at;
+    const std::string port = ':' + std::to_string(member.port);
+    if (member.id == options.self) hello.address = member.host + port;
     if (member.witness) hello.witness = member.name;
-    hello.members.push_back({member.name, at});
+    hello.members.push_back({member.name, comparable_host(member.host) + port});
   }
   std::sort(hello.members.begin(), hello.members.end());
   return hello;
@@ -74,7 +74,9 @@ std::optional<std::string> PeerTransport::State::unknown_address(const Peer& pee
                                                                  const Hello& theirs) const {
   const std::optional<ListenAddress> at = address_in(theirs);
   if (options.mode != Mode::kAp || theirs.formed || !at) return std::nullopt;
-  if (std::ranges::count(addresses_of(peer), *at) > 0) return std::nullopt;
+  for (const ListenAddress& known : addresses_of(peer)) {
+    if (known.port == at->port && comparable_host(known.host) == comparable_host(at->host)) return {};
+  }
   return name + " does not know " + theirs.name + " at " + theirs.address +
          ". If the member has moved, run capstan members update " + theirs.name + ' ' +
          theirs.address;
@@ -86,7 +88,8 @@ void PeerTransport::State::attempt(Peer& peer) {
   for (const ListenAddress& at : addresses) {
     if (peer.attempts.size() >= kAttemptsMax * addresses.size()) drop(*peer.attempts.front());
     auto link = std::make_unique<Link>(*this, Link::Stage::kDialled, peer.address.id, now());
-    link->dial(loop, at.host, at.port, options.tls);
+    const bool by_ip = peer.certified_by_ip && at.host == "localhost";
+    link->dial(loop, by_ip ? "127.0.0.1" : at.host, at.port, options.tls);
     peer.attempts.push_back(std::move(link));
   }
 }
@@ -284,6 +287,12 @@ void PeerTransport::State::attempt_ended(Peer& peer, Link& link, CloseReason why
                                          const std::string& text) {
   drop(link);
   if (deaf_to(peer.address.id)) return;
+  if (why == CloseReason::kNoTls && text.contains(" not for ")) {
+    // Release 0.1.0 dialled localhost as 127.0.0.1, so a certificate may name only that address.
+    const std::string names = text.substr(text.find(" not for "));
+    peer.certified_by_ip = names.starts_with(" not for localhost,") && names.contains("127.0.0.1");
+    if (peer.certified_by_ip) return;
+  }
   if (why == CloseReason::kPlaintext) {
     peer.seen.mismatch = name + " uses TLS for peer connections, but " + peer.address.name +
                          " responded in plaintext" + std::string(kSameTls);

@@ -35,6 +35,7 @@ struct PeerTransport::State final : LinkUser {
     PeerAddress address;
     std::optional<ListenAddress> announced;  // in its last handshake
     bool guest = false;
+    bool certified_by_ip = false;  // listed as localhost, with a certificate for 127.0.0.1
     bool ours_to_dial = false;  // else we knock
     std::unique_ptr<Link> link;
     // Frames that the lab's delay keeps from the link, oldest first.

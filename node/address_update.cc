@@ -3,6 +3,7 @@
 #include "ap/engine.h"
 #include "ap/members.h"
 #include "cp/engine.h"
+#include "node/addresses.h"
 
 namespace capstan::node {
 
@@ -11,7 +12,10 @@ void AddressUpdate::tick() {
   if (!pending() || *submitted_ || ++ticks_ % kRetryTicks != 0 || !knows_membership()) return;
   const std::optional<Member> self = engines_.member(config_.self);
   if (!self) return;
-  if (self->peer == address_) return address_.clear();
+  // Release 0.1.0 stored the comparison form of a host name. That difference is not a move.
+  const std::optional<HostPort> at = address_of(address_);
+  const bool respelled = at && at->host != "::1" && self->peer == to_text(normal(*at));
+  if (self->peer == address_ || respelled) return address_.clear();
   Request request;
   request.caller.node_itself = true;
   request.body = MemberChangeRequest{.action = MemberChangeRequest::Action::kUpdate,

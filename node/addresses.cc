@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <charconv>
 
+#include "net/peer_hello.h"
+
 namespace capstan::node {
 
 std::optional<HostPort> address_of(std::string_view text) {
@@ -78,10 +80,7 @@ std::vector<std::string> split(std::string_view text, char by) {
 }
 
 HostPort normal(HostPort address) {
-  std::ranges::transform(address.host, address.host.begin(), [](char c) {
-    return static_cast<char>(c >= 'A' && c <= 'Z' ? c + 32 : c);
-  });
-  if (address.host == "localhost" || address.host == "::1") address.host = "127.0.0.1";
+  address.host = net::comparable_host(address.host);
   return address;
 }
 

@@ -31,6 +31,7 @@ std::optional<Endpoint> endpoint_of(std::string text, bool tls = false);
 std::optional<Endpoint> client_address(const PeerStatus& member);
 
 // One machine has several names for itself; two members may not hide behind two of them.
+// Only for comparison: an address is stored, dialled and verified as written.
 HostPort normal(HostPort address);
 bool any_address(const std::string& host);  // 0.0.0.0 or ::
 // " (localhost is 127.0.0.1)", for a sentence about two spellings of one address; else nothing.

@@ -77,7 +77,7 @@ std::expected<ServeConfig, UsageError> restart_config(const Parsed& parsed) {
 Bootstrap::Bootstrap(ServeConfig& config)
     : path_(config.data_dir),
       listed_(config.members),
-      address_(normal(std::ranges::find(listed_, config.name, &ConfiguredMember::name)->peer)),
+      address_(std::ranges::find(listed_, config.name, &ConfiguredMember::name)->peer),
       announces_(config.mode == Mode::kAp && config.peer_address_given) {
   record_.address = address_;
   record_.joined = config.joins;

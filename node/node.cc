@@ -125,7 +125,7 @@ void Node::Parts::make_machine(std::unique_ptr<Store> store) {
     if (!wanted_turn.armed()) wanted_turn.start(delay, [] {});
   };
   for (const ConfiguredMember& member : config.members) {
-    with.engine.members.push_back({member.id, member.name, node::to_text(normal(member.peer)),
+    with.engine.members.push_back({member.id, member.name, node::to_text(member.peer),
                                    member.client_urls, member.witness});
     with.order.push_back(member.id);
   }

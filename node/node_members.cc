@@ -11,7 +11,7 @@ namespace capstan::node {
 namespace {
 
 net::PeerAddress link_address(const ConfiguredMember& member) {
-  const HostPort at = normal(member.peer);  // lists which mean the same are equal
+  const HostPort& at = member.peer;
   return {member.id, member.name, at.host, static_cast<std::uint16_t>(at.port), member.witness};
 }
 

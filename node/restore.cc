@@ -106,7 +106,7 @@ Result<Restored> restore_source(const RestoreSource& source, const ServeConfig& 
   if (!status) return std::unexpected(status.error());
   std::vector<Member> members;
   for (const ConfiguredMember& member : config.members) {
-    members.push_back({member.id, member.name, to_text(normal(member.peer)), member.client_urls});
+    members.push_back({member.id, member.name, to_text(member.peer), member.client_urls});
   }
   const Result<BackupLoader::Loaded> loaded = loader.finish(std::move(members), bump);
   if (!loaded) return std::unexpected(loaded.error());
