@@ -121,6 +121,13 @@ void judge(const ModeRun& run, const PlanOptions& plan, ModeFigures& figures) {
   figures.linearizable = check_reads_of_numbers(history, stock);
 }
 
+Verdict worse(Verdict a, Verdict b) {
+  if (a == Verdict::kNo || b == Verdict::kNo) return Verdict::kNo;
+  return a == Verdict::kUnknown || b == Verdict::kUnknown ? Verdict::kUnknown : Verdict::kYes;
+}
+
+}  // namespace
+
 ModeFigures mode_figures(const ModeRun& run, const PlanOptions& plan) {
   const Sides& sides = plan.sides;
   ModeFigures figures{.mode = run.mode};
@@ -154,13 +161,6 @@ ModeFigures mode_figures(const ModeRun& run, const PlanOptions& plan) {
   }
   return figures;
 }
-
-Verdict worse(Verdict a, Verdict b) {
-  if (a == Verdict::kNo || b == Verdict::kNo) return Verdict::kNo;
-  return a == Verdict::kUnknown || b == Verdict::kUnknown ? Verdict::kUnknown : Verdict::kYes;
-}
-
-}  // namespace
 
 Figures figures_of(const RunRecord& record) {
   Figures figures{.cp = mode_figures(record.cp, record.plan),

@@ -8,8 +8,10 @@
 
 #include "lab/accounts.h"
 #include "lab/convergence.h"
+#include "lab/latency.h"
 #include "lab/linearizable.h"
 #include "lab/run_record.h"
+#include "lab/visibility.h"
 
 namespace capstan::lab {
 
@@ -21,19 +23,53 @@ struct SideFigures {
   std::uint64_t writes = 0, accepted = 0, refused = 0, unknown = 0;
   std::uint64_t sold_out =
       0;  // of the refused: bounded numbers of which nothing was sure to be left
-  std::uint64_t reads = 0, reads_answered = 0;
+  std::uint64_t reads = 0, reads_answered = 0, reads_refused = 0;
+  // Acknowledged only after the heal. These count as neither accepted nor answered.
+  std::uint64_t writes_late = 0, reads_late = 0;
   Micros refusal_p99 = -1;     // from request to refusal; -1: none refused
   Micros unknown_max = -1;     // from request to the answer "unknown"; -1: none
   Micros longest_silence = 0;  // without any accepted write
   Micros longest_wait = 0;     // of an accepted write, for its answer
 };
 
+// Latency of acknowledged operations.
+struct ReadWriteLatency {
+  Latency writes = {}, reads = {};
+};
+
+// The healthy part of a run (operations that ended before the first fault), or the part under
+// faults (operations that started during one).
+struct PhaseFigures {
+  ReadWriteLatency latency = {};
+  std::vector<ReadWriteLatency> nodes = {};  // by node
+  SideFigures total = {};                    // all nodes together
+  StaleReads stale = {};
+  Visibility visibility = {};
+};
+
+struct FaultFigures {
+  FaultWindow window = {};
+  std::vector<SideFigures> sides = {};
+  StaleReads stale = {};
+};
+
+// The operations of all nodes that ended in [at, at + kTimelineStep).
+inline constexpr Micros kTimelineStep = 100 * kMillisecond;
+struct TimelineStep {
+  Micros at = 0;
+  std::uint64_t writes_accepted = 0, writes_failed = 0;  // failed: refused or unknown
+  std::uint64_t reads_answered = 0, reads_failed = 0, reads_stale = 0;
+};
+
 struct ModeFigures {
   Mode mode = Mode::kCp;
-  std::vector<SideFigures> sides{};  // in the order of the plan
-  SideFigures alone{};               // the first of them
-  SideFigures together{};            // all others, taken together
-  StaleReads stale{};                // during the cut
+  PhaseFigures healthy = {}, faulted = {};
+  std::vector<FaultFigures> faults = {};    // empty for a run without a fault
+  std::vector<TimelineStep> timeline = {};  // the whole steps before the end of the load
+  std::vector<SideFigures> sides{};         // of the first fault, in the order of the plan
+  SideFigures alone{};                      // the first of them
+  SideFigures together{};                   // all others, taken together
+  StaleReads stale{};                       // during the cut
   std::uint64_t keys_with_two_values = 0;
   Micros write_p50 = 0, write_p99 = 0;  // of accepted writes, the whole run
   Micros read_p50 = 0, read_p99 = 0;
@@ -55,8 +91,11 @@ struct Figures {
   Verdict cut_was_real = Verdict::kYes;
   // All checks that a mode promises; problems of the run itself make it unknown at best.
   Verdict verdict = Verdict::kYes;
+  // Sentences that say why timings may mislead. They do not change the verdict.
+  std::vector<std::string> warnings = {};
 };
 
+ModeFigures mode_figures(const ModeRun& run, const PlanOptions& plan);
 Figures figures_of(const RunRecord& record);
 
 // 0, 1 or 5.

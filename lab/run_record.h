@@ -28,6 +28,20 @@ struct DivergenceSample {
   std::uint64_t keys = 0;
 };
 
+// One injected fault. All nodes had confirmed it by `from`, and its heal was ordered at `to`.
+struct FaultWindow {
+  Fault fault = Fault::kCut;
+  Sides sides = {};  // the fault hits the first side
+  Micros from = 0, to = 0;
+};
+
+// The data type of the keys that start with `prefix`. The longest matching prefix applies.
+struct KeyType {
+  std::string prefix = {};
+  ValueType type = ValueType::kRegister;
+  std::int64_t stock = 0;  // the initial value of a number that the load decrements
+};
+
 // One cluster of the two.
 struct ModeRun {
   Mode mode = Mode::kCp;
@@ -37,6 +51,13 @@ struct ModeRun {
   Micros cut_at = 0;
   Micros heal_at = 0;
   Micros load_end = 0;
+  // A timeline of faults, in time order. If it is empty, the run has the plan's single fault from
+  // cut_at to heal_at, or no fault if those are equal. Read it through fault_windows().
+  std::vector<FaultWindow> faults = {};
+  std::vector<KeyType> key_types = {};  // other keys have the plan's type
+  Micros round_trip = 0;                // the longest configured round trip between two nodes
+  // For each planned operation, how long after its planned time the load generator sent it.
+  std::vector<Micros> send_delays = {};
 
   std::vector<DivergenceSample> divergence{};
   // Just before the heal every key was read at every node, as clients read: keys for which two
@@ -53,6 +74,12 @@ struct ModeRun {
   std::string durability{};
   std::vector<std::string> problems{};  // a node died, a sample failed: sentences
 };
+
+// The faults of a run, in time order. Empty for a run without a fault.
+inline std::vector<FaultWindow> fault_windows(const ModeRun& run, const PlanOptions& plan) {
+  if (!run.faults.empty() || run.heal_at <= run.cut_at) return run.faults;
+  return {{.fault = plan.fault, .sides = plan.sides, .from = run.cut_at, .to = run.heal_at}};
+}
 
 struct RunRecord {
   PlanOptions plan{};
