@@ -16,7 +16,7 @@ std::string value_text(const std::optional<std::string>& value) {
   return value ? *value : std::string("(absent)");
 }
 
-constexpr std::string_view kKinds[] = {"get", "put", "delete", "add", "take", "insert"};
+constexpr std::string_view kKinds[] = {"get", "put", "delete", "add", "take", "insert", "cas"};
 nlohmann::json optional_json(const std::optional<std::string>& value) {
   return value ? nlohmann::json(*value) : nlohmann::json(nullptr);
 }
@@ -32,6 +32,11 @@ nlohmann::json to_json(const Operation& op) {
   if (op.revision != 0) line["revision"] = op.revision;
   if (op.kind == OpKind::kGet && op.acknowledged()) line["read"] = optional_json(op.read);
   if (op.saw_previous) line["previous"] = optional_json(op.previous);
+  if (op.kind == OpKind::kCas) {
+    line["expected"] = optional_json(op.expected);
+    line["value"] = op.value;
+    if (op.acknowledged()) line["swapped"] = op.swapped;
+  }
   return line;
 }
 
@@ -47,6 +52,10 @@ std::string describe(const Operation& op, Micros origin) {
   std::string text = std::string(to_text(op.kind)) + ' ' + op.key;
   if (op.names_value()) text += " = " + op.value;
   if (op.kind == OpKind::kGet && op.acknowledged()) text += " -> " + value_text(op.read);
+  if (op.kind == OpKind::kCas) {
+    text += " from " + value_text(op.expected) + " to " + op.value;
+    if (!op.swapped) text += " (comparison failed)";
+  }
   if (op.saw_previous) text += " (replacing " + value_text(op.previous) + ")";
   text += " at n" + std::to_string(op.node + 1) + ", " + seconds(op.start, origin) + " - ";
   text += op.end == Operation::kNever ? std::string("no response") : seconds(op.end, origin);

@@ -24,6 +24,7 @@ enum class OpKind : std::uint8_t {
   kAdd,     // 1, to a number
   kTake,    // 1, from a number that never falls below 0
   kInsert,  // a value beside others, in place of `previous`
+  kCas,     // compare-and-set: writes `value` if the key holds `expected` (capstan check only)
 };
 std::string_view to_text(OpKind kind);
 
@@ -50,6 +51,8 @@ struct Operation {
   // Put or delete asked to return what it replaced, and answered: a read and a write in one step.
   bool saw_previous = false;
   std::optional<std::string> previous{};  // nullopt: the key was absent
+  std::optional<std::string> expected{};  // cas; nullopt: the key must be absent
+  bool swapped = true;                    // acknowledged cas: false if the comparison failed
 
   bool is_write() const { return kind != OpKind::kGet; }
   bool counts() const { return kind == OpKind::kAdd || kind == OpKind::kTake; }
