@@ -19,6 +19,8 @@
 
 CAPSTAN_FILE(index, "index.html");
 CAPSTAN_FILE(style, "style.css");
+CAPSTAN_FILE(theme, "theme.css");
+CAPSTAN_FILE(report, "report.css");
 CAPSTAN_FILE(app, "app.js");
 CAPSTAN_FILE(model, "model.js");
 CAPSTAN_FILE(ring, "ring.js");
@@ -47,6 +49,8 @@ const File* file(std::string_view name) {
   static const File kFiles[] = {
       {"index.html", "text/html; charset=utf-8", CAPSTAN_BYTES(index)},
       {"style.css", "text/css; charset=utf-8", CAPSTAN_BYTES(style)},
+      {"theme.css", "text/css; charset=utf-8", CAPSTAN_BYTES(theme)},
+      {"report.css", "text/css; charset=utf-8", CAPSTAN_BYTES(report)},
       {"app.js", kScript, CAPSTAN_BYTES(app)},
       {"model.js", kScript, CAPSTAN_BYTES(model)},
       {"ring.js", kScript, CAPSTAN_BYTES(ring)},
