@@ -8,14 +8,14 @@
 namespace capstan::lab {
 namespace {
 
-// Draws keys: uniformly, or the i-th hottest with weight 1 / i^0.99 (Zipf).
+// Draws keys: uniformly, or the i-th hottest with weight 1 / i^skew (Zipf).
 class KeyDraw {
  public:
-  KeyDraw(std::uint32_t keys, bool zipf) : keys_(keys) {
+  KeyDraw(std::uint32_t keys, bool zipf, double skew) : keys_(keys) {
     if (!zipf) return;
     double sum = 0;
     for (std::uint32_t i = 1; i <= keys; ++i) {
-      sum += 1.0 / std::pow(i, 0.99);
+      sum += 1.0 / std::pow(i, skew);
       reached_.push_back(sum);
     }
   }
@@ -39,7 +39,7 @@ class KeyDraw {
 };
 
 constexpr std::string_view kFaults[] = {"cut",       "deaf", "mute",  "bridge", "mtu-hole",
-                                        "slow-disk", "flap", "pause", "kill"};
+                                        "slow-disk", "flap", "pause", "kill",   "none"};
 
 }  // namespace
 
@@ -90,10 +90,25 @@ std::string fault_text(const PlanOptions& options) {
       return first + " is paused";
     case Fault::kKill:
       return first + " is killed";
+    case Fault::kNone:
+      return "no fault";
     case Fault::kCut:
       break;
   }
   return to_text(options.sides);
+}
+
+std::string flag_duration(Micros duration) {
+  if (duration % kSecond == 0) return std::to_string(duration / kSecond) + "s";
+  if (duration % kMillisecond == 0) return std::to_string(duration / kMillisecond) + "ms";
+  return std::to_string(duration) + "us";
+}
+
+bool bridge_separates(const Sides& sides, std::uint32_t nodes) {
+  for (std::uint32_t node = 1; node + 1 < nodes; ++node) {
+    if (side_of(sides, node) != side_of(sides, 0)) return true;
+  }
+  return false;
 }
 
 std::int64_t stock_at_each_node(const PlanOptions& options) {
@@ -112,7 +127,7 @@ PlanOptions quick(PlanOptions options) {
 std::vector<PlannedOperation> plan_load(const PlanOptions& options) {
   constexpr OpKind kWrites[] = {OpKind::kPut, OpKind::kAdd, OpKind::kInsert, OpKind::kInsert,
                                 OpKind::kTake};
-  const KeyDraw keys(options.keys, options.zipf);
+  const KeyDraw keys(options.keys, options.zipf, options.skew);
   Rng rng{options.seed};
   std::vector<PlannedOperation> plan;
   const auto stream = [&](std::uint32_t node, OpKind kind, std::uint32_t per_second) {

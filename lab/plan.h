@@ -12,6 +12,7 @@
 
 #include "core/time.h"
 #include "lab/history.h"
+#include "lab/link_latency.h"
 #include "lab/sides.h"
 
 namespace capstan::lab {
@@ -27,6 +28,7 @@ enum class Fault : std::uint8_t {
   kFlap,      // cut and healed in turns, half a second each
   kPause,     // its processes stand still
   kKill,      // they are killed, and started again in the end
+  kNone,      // no fault: cut_at and heal_at equal load_end
 };
 // As reports call it: "cut", "deaf", ...
 std::string_view to_text(Fault fault);
@@ -54,6 +56,10 @@ enum class Network : std::uint8_t {
 };
 inline constexpr std::string_view kNetworks[] = {"loopback", "netns", "virtual"};
 
+inline constexpr double kDefaultSkew = 0.99;
+inline constexpr std::uint32_t kLabNodesMax = 7;
+inline constexpr Micros kLoadDurationMax = 3600 * kSecond;
+
 struct PlanOptions {
   std::uint64_t seed = 7;
   std::uint32_t nodes = 3;
@@ -72,7 +78,17 @@ struct PlanOptions {
   Micros cut_at = 3 * kSecond;
   Micros heal_at = 11 * kSecond;
   Micros load_end = 14 * kSecond;
+  double skew = kDefaultSkew;  // the exponent, if `zipf`
+  LinkLatency links = {};
+  Durability durability = Durability::kSync;
+  std::string command = {};  // "capstan compare --seed 7 --quick": repeats the run
 };
+
+// An exact duration in the syntax of flags: "2s", "1500ms", "250us".
+std::string flag_duration(Micros duration);
+
+// True if a partial partition separates any two nodes. The last node is the bridge.
+bool bridge_separates(const Sides& sides, std::uint32_t nodes);
 
 // What can be asked for by name, beside the usual cut.
 struct Scenario {
