@@ -12,25 +12,7 @@ constexpr Micros kSampleInterval = 250 * kMillisecond;
 constexpr Micros kHealSampleInterval = 20 * kMillisecond;
 constexpr Micros kOnItsWay = 100 * kMillisecond;  // a younger value may still be travelling
 constexpr Micros kSettlePatience = 8 * kSecond;   // after the last answer
-constexpr Micros kFlapInterval = 500 * kMillisecond;
 constexpr Micros kMinute = 60 * kSecond;
-
-Nodes::Way way_of(Fault fault) {
-  switch (fault) {
-    case Fault::kDeaf:
-      return Nodes::Way::kIn;
-    case Fault::kMute:
-      return Nodes::Way::kOut;
-    case Fault::kBridge:
-      return Nodes::Way::kBridge;
-    case Fault::kHole:
-      return Nodes::Way::kHole;
-    case Fault::kSlowDisk:
-      return Nodes::Way::kSlowDisk;
-    default:
-      return Nodes::Way::kBoth;
-  }
-}
 
 bool is_on(const Side& side, const std::string& name) {
   return std::ranges::any_of(side, [&](std::uint32_t node) { return node_name(node) == name; });
@@ -243,7 +225,7 @@ void Arena::heal(Micros now) {
 void Arena::settle(Micros now) {
   if (finished_ || asking_finals_ || clients_->open() > 0) return;
   if (settle_until_ < 0) settle_until_ = now + kSettlePatience;
-  const bool sees_equal = run_.equal_after >= 0 || now > settle_until_;
+  const bool sees_equal = !healed_ || run_.equal_after >= 0 || now > settle_until_;
   if (!sees_equal) return;
   run_.load_end = load_ended_;
   ask_finals();

@@ -24,7 +24,7 @@ namespace {
 std::string errno_text(const std::string& call) { return call + ": " + std::strerror(errno); }
 
 // Between fork and exec: only calls that are safe there.
-[[noreturn]] void become(char* const* argv, int output, pid_t parent) {
+[[noreturn]] void become(char* const* argv, char* const* envp, int output, pid_t parent) {
   prctl(PR_SET_PDEATHSIG, SIGKILL);
   if (getppid() != parent) _exit(127);  // it died before we asked
   setpgid(0, 0);
@@ -36,7 +36,7 @@ std::string errno_text(const std::string& call) { return call + ": " + std::stre
   if (null >= 0) dup2(null, STDIN_FILENO);
   dup2(output, STDOUT_FILENO);
   dup2(output, STDERR_FILENO);
-  execv(argv[0], argv);
+  execve(argv[0], argv, envp);
   _exit(127);
 }
 
@@ -75,11 +75,17 @@ Result<std::unique_ptr<ChildProcess>> ChildProcess::start(const std::vector<std:
   std::vector<char*> argv;
   for (const std::string& arg : args) argv.push_back(const_cast<char*>(arg.c_str()));
   argv.push_back(nullptr);
+  std::vector<char*> envp;
+  for (char** variable = environ; *variable != nullptr; ++variable) {
+    const std::string_view text = *variable;
+    if (!text.starts_with("CAPSTAN_") && !text.starts_with("ETCD_")) envp.push_back(*variable);
+  }
+  envp.push_back(nullptr);
   const int output = open(output_path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
   if (output < 0) return fail(ErrorCode::kIo, errno_text("open " + output_path));
   const pid_t parent = getpid();
   const pid_t pid = fork();
-  if (pid == 0) become(argv.data(), output, parent);
+  if (pid == 0) become(argv.data(), envp.data(), output, parent);
   close(output);
   if (pid < 0) return fail(ErrorCode::kIo, errno_text("fork"));
   return std::unique_ptr<ChildProcess>(new ChildProcess(pid));

@@ -15,6 +15,7 @@ namespace capstan::lab {
 
 // A process of its own group (a Ctrl-C at the terminal reaches only us), which the kernel kills
 // when this process dies, however it dies. stdout and stderr go to one file, stdin is /dev/null.
+// It does not inherit CAPSTAN_* or ETCD_* variables, which would reconfigure a lab node.
 class ChildProcess {
  public:
   // args[0] is the program's path.

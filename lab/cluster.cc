@@ -12,9 +12,9 @@ namespace {
 
 constexpr char kHost[] = "127.0.0.1";
 // A lab's data live for seconds on whatever disk there is: small segments, and no floor of free
-// space that a small machine could be below.
+// space that a small machine could be below. The empty configuration file hides capstan.toml.
 constexpr const char* kLabFlags[] = {"--lab", "--wal-segment-bytes=4MiB", "--free-bytes-min=64MiB",
-                                     "--log-level=warn"};
+                                     "--log-level=warn", "--config=/dev/null"};
 
 // The end of a text, whole lines, for a sentence about why something died.
 std::string last_lines(const std::string& text, std::size_t bytes_max) {
@@ -43,10 +43,32 @@ std::int64_t sum_of_family(std::string_view text, std::string_view family) {
   return sum;
 }
 
+std::vector<net::LabCommand> link_delays(const ClusterOptions& options, std::uint32_t node) {
+  constexpr Micros kWholeRun = 1000 * kLoadDurationMax;
+  std::vector<net::LabCommand> commands;
+  for (std::uint32_t peer = 0; peer < options.nodes; ++peer) {
+    const Micros delay = options.links.between(node, peer) / 2;
+    if (delay == 0) continue;
+    commands.push_back({.kind = net::LabCommand::Kind::kDelay,
+                        .to = {node_name(peer)},
+                        .delay = delay,
+                        .for_micros = kWholeRun});
+  }
+  return commands;
+}
+
 }  // namespace
 
 Cluster::Cluster(net::Loop& loop, ClusterOptions options)
-    : loop_(loop), options_(std::move(options)), http_(net::HttpClient::create(loop)) {}
+    : loop_(loop), options_(std::move(options)), http_(net::HttpClient::create(loop)) {
+  for (std::uint32_t node = 0; node < options_.nodes; ++node) {
+    faults_.push_back(std::make_unique<FaultSender>(
+        loop, std::bind_front(&Cluster::post_fault, this, node), link_delays(options_, node)));
+  }
+  if (const Micros timeout = options_.links.election_timeout(); timeout != kElectionTimeout) {
+    options_.serve_flags.push_back("--election-timeout=" + flag_duration(timeout));
+  }
+}
 
 Micros Cluster::now() const { return net::Loop::clock().monotonic; }
 
@@ -133,6 +155,7 @@ Status Cluster::restart(std::uint32_t node) {
   Result<std::unique_ptr<ChildProcess>> process = ChildProcess::start(at.command, at.output);
   if (!process) return std::unexpected(process.error());
   at.process = std::move(*process);
+  faults_[node]->runs_again();
   return {};
 }
 
@@ -152,6 +175,9 @@ std::string Cluster::trouble() {
     if (ending.empty()) continue;
     return node.name + ' ' + ending + "; last output:\n" + last_lines(file_text(node.output), 600);
   }
+  for (const auto& sender : faults_) {
+    if (!sender->failure().empty()) return sender->failure();
+  }
   return "";
 }
 
@@ -159,6 +185,7 @@ void Cluster::end() {
   for (Node& node : nodes_) {
     if (node.process) node.process->signal(SIGKILL);
   }
+  for (const auto& sender : faults_) sender->killed();
   nodes_.clear();
 }
 
@@ -222,8 +249,8 @@ void Cluster::count_ready(std::function<void(std::uint32_t)> done) {
   };
   auto count = std::make_shared<Count>(options_.nodes, 0, std::move(done));
   for (std::uint32_t node = 0; node < options_.nodes; ++node) {
-    call(node, "GET", "/readyz", "", [count](Result<net::HttpResponse> response) {
-      if (response && response->status == 200) ++count->ready;
+    call(node, "GET", "/readyz", "", [this, node, count](Result<net::HttpResponse> response) {
+      if (response && response->status == 200 && faults_[node]->settle()) ++count->ready;
       if (--count->left == 0) count->done(count->ready);
     });
   }
@@ -266,23 +293,38 @@ void Cluster::lab_all(std::function<net::LabCommand(std::uint32_t node)> command
   };
   auto waiting = std::make_shared<Waiting>(options_.nodes, "", std::move(done));
   for (std::uint32_t node = 0; node < options_.nodes; ++node) {
-    net::LabCommand order = command(node);
-    order.token = options_.lab_token;
-    call(node, "POST", "/api/v1/lab", net::encode_api_lab_command(order),
-         [waiting, name = nodes_[node].name](Result<net::HttpResponse> response) {
-           std::string failure;
-           if (!response) {
-             failure = response.error().context;
-           } else if (Result<net::LabReply> reply = net::decode_api_lab_reply(response->body);
-                      !reply) {
-             failure = reply.error().context;
-           } else if (reply->outcome != Outcome::kOk) {
-             failure = reply->detail;
-           }
-           if (!failure.empty()) waiting->failure = name + ": fault injection failed: " + failure;
-           if (--waiting->left == 0) waiting->done(waiting->failure);
-         });
+    faults_[node]->send(command(node), [waiting](std::string failure) {
+      if (!failure.empty()) waiting->failure = std::move(failure);
+      if (--waiting->left == 0) waiting->done(waiting->failure);
+    });
   }
+}
+
+void Cluster::post_fault(std::uint32_t node, net::LabCommand command, FaultSender::Done done) {
+  command.token = options_.lab_token;
+  call(node, "POST", "/api/v1/lab", net::encode_api_lab_command(command),
+       [done = std::move(done), node](Result<net::HttpResponse> response) {
+         const std::string failed = node_name(node) + ": fault injection failed: ";
+         if (!response) return done(failed + response.error().context);
+         const Result<net::LabReply> reply = net::decode_api_lab_reply(response->body);
+         if (!reply) return done(failed + reply.error().context);
+         done(reply->outcome == Outcome::kOk ? "" : failed + reply->detail);
+       });
+}
+
+void Cluster::pause(std::uint32_t node) {
+  nodes_[node].process->signal(SIGSTOP);
+  faults_[node]->paused();
+}
+
+void Cluster::resume(std::uint32_t node) {
+  nodes_[node].process->signal(SIGCONT);
+  faults_[node]->runs_again();
+}
+
+void Cluster::kill(std::uint32_t node) {
+  nodes_[node].process->signal(SIGKILL);
+  faults_[node]->killed();
 }
 
 void Cluster::let_lead(std::uint32_t node, std::function<void(bool)> done) {

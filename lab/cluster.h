@@ -14,6 +14,7 @@
 #include "core/request.h"
 #include "core/result.h"
 #include "lab/child_process.h"
+#include "lab/fault_sender.h"
 #include "lab/hosts.h"
 #include "lab/nodes.h"
 #include "net/handler.h"
@@ -38,6 +39,7 @@ struct ClusterOptions {
   // What a node's command line begins with: a program that runs it. Empty: it runs by itself.
   std::function<std::vector<std::string>(std::uint32_t node)> under{};
   Hosts* hosts = nullptr;  // one a node, which outlive it; null: the loopback
+  LinkLatency links = {};  // in force once count_ready() has counted every node
 };
 
 class Cluster final : public Nodes {
@@ -95,9 +97,9 @@ class Cluster final : public Nodes {
   void cut(const Sides& sides, Way way, Micros for_micros,
            std::function<void(std::string)> done) override;
   void heal(std::function<void(std::string)> done) override;
-  void pause(std::uint32_t node) override { nodes_[node].process->signal(SIGSTOP); }
-  void resume(std::uint32_t node) override { nodes_[node].process->signal(SIGCONT); }
-  void kill(std::uint32_t node) override { nodes_[node].process->signal(SIGKILL); }
+  void pause(std::uint32_t node) override;
+  void resume(std::uint32_t node) override;
+  void kill(std::uint32_t node) override;
 
  private:
   struct Node {
@@ -113,6 +115,7 @@ class Cluster final : public Nodes {
             net::HttpCallback done);
   void lab_all(std::function<net::LabCommand(std::uint32_t node)> command,
                std::function<void(std::string)> done);
+  void post_fault(std::uint32_t node, net::LabCommand command, FaultSender::Done done);
   void cut_hosts(const Sides& sides, Way way, std::function<void(std::string)> done);
   std::vector<NodeAddress> client_addresses() const;
   void conflicts_after(Epoch keyspace, std::uint32_t node, std::uint64_t after,
@@ -123,6 +126,7 @@ class Cluster final : public Nodes {
   ClusterOptions options_;
   std::unique_ptr<net::HttpClient> http_;
   std::vector<Node> nodes_;
+  std::vector<std::unique_ptr<FaultSender>> faults_;  // by node
 };
 
 }  // namespace capstan::lab

@@ -1,10 +1,7 @@
 #include "lab/comparison.h"
 
-#include <unistd.h>
-
 #include <algorithm>
 #include <array>
-#include <csignal>
 #include <memory>
 #include <utility>
 
@@ -15,6 +12,7 @@
 #include "lab/half.h"
 #include "lab/hosts.h"
 #include "lab/replay.h"
+#include "lab/signals.h"
 #include "lab/virtual_cluster.h"
 #include "net/uv_loop.h"
 #include "net/uv_timer.h"
@@ -39,6 +37,8 @@ class Comparison {
       arenas_[nodes == &cp ? 0 : 1] = std::make_unique<Arena>(
           *nodes, run, options.plan, [this](Event event) { say(std::move(event)); });
       run.mode = nodes->mode();
+      run.round_trip = options.plan.links.longest();
+      if (options.plan.fault == Fault::kNone) run.cut_at = run.heal_at = options.plan.load_end;
     }
   }
 
@@ -103,21 +103,22 @@ void Comparison::drive(Micros now) {
   for (; next_ < plan_.size() && plan_[next_].at <= now; ++next_) {
     for (const auto& arena : arenas_) arena->begin(plan_[next_]);
   }
-  if (!cut_ && now >= plan.cut_at) {
+  const bool has_fault = plan.fault != Fault::kNone;
+  if (has_fault && !cut_ && now >= plan.cut_at) {
     cut_ = true;
     say({now, plan.fault == Fault::kCut ? "CUT" : "FAULT", fault_text(plan)});
     for (const auto& arena : arenas_) arena->cut(now, 2 * (plan.heal_at - plan.cut_at) + kSecond);
   }
-  if (!probed_ && now >= plan.heal_at - kProbeBeforeHeal) {
+  if (has_fault && !probed_ && now >= plan.heal_at - kProbeBeforeHeal) {
     probed_ = true;
     for (const auto& arena : arenas_) arena->probe_two_values(now);
   }
-  if (!healed_ && now >= plan.heal_at) {
+  if (has_fault && !healed_ && now >= plan.heal_at) {
     healed_ = true;
     say({now, "HEAL", ""});
     for (const auto& arena : arenas_) arena->heal(now);
   }
-  if (!load_ended_ && next_ == plan_.size()) {
+  if (!load_ended_ && next_ == plan_.size() && (healed_ || !has_fault)) {
     load_ended_ = true;
     for (const auto& arena : arenas_) arena->end_load(now);
   }
@@ -156,28 +157,6 @@ class Viewer {
   std::unique_ptr<net::HttpClient> http_;
 };
 
-// SIGINT and SIGTERM end a run; the second one the process, and the kernel ends the nodes with it.
-class Signals {
- public:
-  Signals(net::Loop& loop, std::function<void()> first) : loop_(loop) {
-    for (const int number : {SIGINT, SIGTERM}) {
-      loop_.on_signal(number, [this, first] {
-        if (std::exchange(came_, true)) _exit(130);
-        first();
-      });
-    }
-  }
-  ~Signals() {
-    for (const int number : {SIGINT, SIGTERM}) loop_.on_signal(number, nullptr);
-  }
-  Signals(const Signals&) = delete;
-  Signals& operator=(const Signals&) = delete;
-
- private:
-  net::Loop& loop_;
-  bool came_ = false;
-};
-
 ComparisonResult run_on_processes(const ComparisonOptions& options) {
   const auto failed = [](const Error& error) {
     return ComparisonResult{ComparisonEnd::kFailed, error.context, {}};
@@ -208,7 +187,8 @@ ComparisonResult run_on_processes(const ComparisonOptions& options) {
                              .executable = options.executable,
                              .directory = (*directory)->path() + '/' + std::string(to_text(mode)),
                              .serve_flags = options.serve_flags,
-                             .hosts = hosts.get()});
+                             .hosts = hosts.get(),
+                             .links = options.plan.links});
   };
   for (const Mode mode : {Mode::kCp, Mode::kAp}) {
     const Status made = make_directory((*directory)->path() + '/' + std::string(to_text(mode)));
@@ -259,10 +239,8 @@ ComparisonResult run_on_processes(const ComparisonOptions& options) {
 
 ComparisonResult run_in_virtual_time(const ComparisonOptions& options) {
   VirtualTime time;
-  VirtualCluster cp(time,
-                    {.mode = Mode::kCp, .nodes = options.plan.nodes, .seed = options.plan.seed});
-  VirtualCluster ap(time,
-                    {.mode = Mode::kAp, .nodes = options.plan.nodes, .seed = options.plan.seed});
+  VirtualCluster cp(time, virtual_options(Mode::kCp, options.plan));
+  VirtualCluster ap(time, virtual_options(Mode::kAp, options.plan));
   Comparison comparison(options, cp, ap);
   while (comparison.tick()) time.run_until(time.now() + kMillisecond);
   return comparison.take();

@@ -70,4 +70,23 @@ class Nodes {
   virtual Status restart(std::uint32_t node) = 0;
 };
 
+inline constexpr Micros kFlapInterval = 500 * kMillisecond;
+
+inline Nodes::Way way_of(Fault fault) {
+  switch (fault) {
+    case Fault::kDeaf:
+      return Nodes::Way::kIn;
+    case Fault::kMute:
+      return Nodes::Way::kOut;
+    case Fault::kBridge:
+      return Nodes::Way::kBridge;
+    case Fault::kHole:
+      return Nodes::Way::kHole;
+    case Fault::kSlowDisk:
+      return Nodes::Way::kSlowDisk;
+    default:
+      return Nodes::Way::kBoth;
+  }
+}
+
 }  // namespace capstan::lab

@@ -46,6 +46,10 @@ struct VirtualCluster::Node final : node::PeerSender {
   void wake(Micros delay = kWakeUp);
   void turn();
   void tick();
+  void slow_disk(Micros delay) {
+    disk_delay = delay;
+    if (disk) disk->slow_down(delay);
+  }
   void take(std::uint32_t from, const std::string& frame);
 
   VirtualCluster& cluster;
@@ -60,6 +64,7 @@ struct VirtualCluster::Node final : node::PeerSender {
   std::uint64_t life = 0;
   bool paused = false, tick_due = false;
   Micros next_turn = -1;
+  Micros disk_delay = 0;  // survives a restart
   std::vector<Task> inbox;
   std::set<std::shared_ptr<Call>> calls;
   std::int64_t peer_bytes = 0;
@@ -70,7 +75,10 @@ void VirtualCluster::Node::start() {
   ++incarnation;
   disk = std::make_unique<VirtualDisk>(cluster.time_, cluster.rng_, log, base,
                                        [this](Task done) { post(std::move(done)); });
+  disk->set_durability(cluster.options_.durability);
+  disk->slow_down(disk_delay);
   node::MachineConfig config;
+  config.engine.election_timeout = cluster.options_.links.election_timeout();
   config.mode = cluster.options_.mode;
   config.engine.cluster = {1};
   config.engine.self = {number + 1};
@@ -170,7 +178,7 @@ void VirtualCluster::look(std::uint32_t a, std::uint32_t b) {
   if (audible(a, b)) {
     if (!l.up) dial(a, b);
   } else if (l.up) {
-    time_.after(kElectionTimeout, [this, a, b, change] {
+    time_.after(options_.links.election_timeout(), [this, a, b, change] {
       if (link(a, b).changes == change) close(a, b);
     });
   }
@@ -185,8 +193,8 @@ void VirtualCluster::look_around(std::uint32_t node) {
 void VirtualCluster::dial(std::uint32_t a, std::uint32_t b) {
   Link& l = link(a, b);
   if (std::exchange(l.dialling, true)) return;
-  time_.after(rng_.between(kFrameMin, l.connection == 0 ? kFrameMax : kRedialInterval), [this, a,
-                                                                                         b] {
+  const Micros wait = rng_.between(kFrameMin, l.connection == 0 ? kFrameMax : kRedialInterval);
+  time_.after(wait + options_.links.between(a, b), [this, a, b] {
     Link& mine = link(a, b);
     mine.dialling = false;
     if (mine.up || !audible(a, b)) return;
@@ -213,9 +221,10 @@ void VirtualCluster::send(std::uint32_t from, std::uint32_t to, const std::strin
   nodes_[from]->peer_bytes += static_cast<std::int64_t>(frame.size());
   nodes_[to]->peer_bytes += static_cast<std::int64_t>(frame.size());
   if (way.hole && frame.size() > kHoleBytes) return;
-  way.last_arrival = std::max(way.last_arrival, now() + rng_.between(kFrameMin, kFrameMax));
+  const Micros transit = options_.links.between(from, to) / 2 + rng_.between(kFrameMin, kFrameMax);
+  way.last_arrival = std::max(way.last_arrival, now() + transit);
   time_.at(way.last_arrival, [this, from, to, frame, connection = link(from, to).connection] {
-    if (link(from, to).connection != connection || nodes_[to]->machine == nullptr) return;
+    if (link(from, to).connection != connection || !link(from, to).up) return;
     nodes_[to]->post([this, from, to, frame] { nodes_[to]->take(from, frame); });
   });
 }
@@ -227,8 +236,7 @@ void VirtualCluster::block(std::uint32_t from, std::uint32_t to, bool blocked) {
 void VirtualCluster::cut(const Sides& sides, Way way, Micros,
                          std::function<void(std::string)> done) {
   for (std::uint32_t from = 0; from < size(); ++from) {
-    if (way == Way::kSlowDisk && side_of(sides, from) == 0)
-      nodes_[from]->disk->slow_down(kSlowDisk);
+    if (way == Way::kSlowDisk && side_of(sides, from) == 0) nodes_[from]->slow_disk(kSlowDisk);
     for (std::uint32_t to = 0; to < size(); ++to) {
       if (!parts(sides, way, from, to)) continue;
       if (way == Way::kHole) {
@@ -244,7 +252,7 @@ void VirtualCluster::cut(const Sides& sides, Way way, Micros,
 
 void VirtualCluster::heal(std::function<void(std::string)> done) {
   for (std::uint32_t from = 0; from < size(); ++from) {
-    if (nodes_[from]->disk) nodes_[from]->disk->slow_down(0);
+    nodes_[from]->slow_disk(0);
     for (std::uint32_t to = 0; to < size(); ++to) {
       ways_[pair(from, to)].hole = false;
       if (from != to) block(from, to, false);
@@ -342,12 +350,14 @@ void VirtualCluster::peer_bytes(std::uint32_t node, std::function<void(std::int6
 // ---- Clients ------------------------------------------------------------------------------------
 
 std::unique_ptr<RecordedClients> VirtualCluster::clients(Micros origin) {
-  return std::make_unique<RecordedClients>(
-      size(),
-      [this](std::uint32_t node, RequestBody body, Micros patience, ClientCallback done) {
-        ask_as_client(node, std::move(body), patience, std::move(done));
-      },
-      [this, origin] { return now() - origin; });
+  return std::make_unique<RecordedClients>(size(), asker(),
+                                           [this, origin] { return now() - origin; });
+}
+
+Ask VirtualCluster::asker() {
+  return [this](std::uint32_t node, RequestBody body, Micros patience, ClientCallback done) {
+    ask_as_client(node, std::move(body), patience, std::move(done));
+  };
 }
 
 void VirtualCluster::ask_as_client(std::uint32_t node, RequestBody body, Micros patience,

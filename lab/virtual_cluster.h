@@ -1,7 +1,8 @@
 // A cluster in simulated time: the machines that `capstan serve` runs, with network, disks and
 // clock kept by this process. Two clusters with one seed, asked the same, do the same to the byte.
 //
-//   network   a frame takes 0.1 to 0.3 ms, and frames of a link arrive in order; one that two nodes
+//   network   a frame takes 0.1 to 0.3 ms plus half the configured round-trip time.
+//             Frames of a link arrive in order; a link that two nodes
 //             cannot use for as long as an election timeout is closed, and made anew when they can
 //   disk      lab/virtual_disk.h
 //   clients   are 50 us away from every node, and are never cut off from any
@@ -23,7 +24,12 @@ struct VirtualClusterOptions {
   Mode mode = Mode::kCp;
   std::uint32_t nodes = 3;
   std::uint64_t seed = 0;
+  LinkLatency links = {};
+  Durability durability = Durability::kSync;
 };
+inline VirtualClusterOptions virtual_options(Mode mode, const PlanOptions& plan) {
+  return {mode, plan.nodes, plan.seed, plan.links, plan.durability};
+}
 
 class VirtualCluster final : public Nodes {
  public:
@@ -36,6 +42,7 @@ class VirtualCluster final : public Nodes {
   const std::string& name(std::uint32_t node) const override;
   Micros now() const override { return time_.now(); }
   std::unique_ptr<RecordedClients> clients(Micros origin) override;
+  Ask asker();
 
   void count_ready(std::function<void(std::uint32_t)> done) override;
   void let_lead(std::uint32_t node, std::function<void(bool)> done) override;

@@ -10,6 +10,8 @@ namespace {
 // A sync, and a piece of work of the keeper.
 constexpr Micros kSyncMin = 100, kSyncMax = 300;
 constexpr Micros kJob = 2 * kMillisecond;
+constexpr Micros kUnsyncedWrite = 10;
+constexpr Micros kVirtualSyncInterval = 100 * kMillisecond;
 
 }  // namespace
 
@@ -25,10 +27,19 @@ void VirtualDisk::append(std::vector<Record> records,
   if (!writes_) write();
 }
 
+// A periodic sync delays the writes behind it. Unsynced writes survive the end of a process.
+Micros VirtualDisk::write_time() {
+  if (durability_ == Durability::kNone) return kUnsyncedWrite;
+  if (durability_ == Durability::kInterval && time_.now() < next_sync_) return kUnsyncedWrite;
+  const Micros sync = slower_by_ + rng_.between(kSyncMin, kSyncMax);
+  next_sync_ = time_.now() + sync + kVirtualSyncInterval;
+  return sync;
+}
+
 // All that waits is one group.
 void VirtualDisk::write() {
   writes_ = true;
-  later(slower_by_ + rng_.between(kSyncMin, kSyncMax),
+  later(write_time(),
         [this, group = std::exchange(waiting_, {})]() mutable {
           const std::uint64_t position = ++log_.position;
           for (Append& append : group) {

@@ -42,9 +42,10 @@ class VirtualDisk final : public Disk {
   void stage(std::vector<Change> changes, Completion done) override;
   void install(Completion done) override;
   void drop_staged() override;
-  // Each write to the log takes so much longer.
+  // Each sync of the log takes so much longer.
   void slow_down(Micros by) { slower_by_ = by; }
-  Durability durability() const override { return Durability::kSync; }
+  void set_durability(Durability durability) { durability_ = durability; }
+  Durability durability() const override { return durability_; }
   bool writes_allowed() const override { return true; }
   std::uint64_t wal_bytes() const override { return 0; }
 
@@ -59,6 +60,7 @@ class VirtualDisk final : public Disk {
   };
   void later(Micros delay, Completion event);
   void write();
+  Micros write_time();
   void keep(Job job);
   void work();
 
@@ -71,6 +73,8 @@ class VirtualDisk final : public Disk {
   std::vector<Append> waiting_;
   bool writes_ = false;
   Micros slower_by_ = 0;
+  Durability durability_ = Durability::kSync;
+  Micros next_sync_ = 0;  // with Durability::kInterval
   std::deque<Job> jobs_;  // of the keeper
   bool works_ = false;
 };
