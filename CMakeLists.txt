@@ -28,6 +28,8 @@ find_package(absl REQUIRED)
 find_package(spdlog REQUIRED)
 find_package(OpenSSL 3.0 REQUIRED)
 find_library(HTTP_PARSER http_parser REQUIRED)
+find_file(DYGRAPHS_JS dygraph.min.js PATH_SUFFIXES share/javascript/dygraphs REQUIRED
+  DOC "The dashboard's chart library (Debian: libjs-dygraphs)")
 if(NOT CAPSTAN_SANITIZE)  # a sanitizer provides its own allocator
   pkg_check_modules(JEMALLOC REQUIRED IMPORTED_TARGET jemalloc)
   set(CAPSTAN_ALLOCATOR PkgConfig::JEMALLOC)
@@ -68,8 +70,9 @@ target_compile_options(capstan_ap PRIVATE -fno-exceptions)
 capstan_library(capstan_web)
 target_sources(capstan_web PRIVATE web/files.cc)
 file(GLOB pages CONFIGURE_DEPENDS web/*.html web/*.css web/*.js web/*.svg)
-set_source_files_properties(web/files.cc PROPERTIES OBJECT_DEPENDS "${pages}"
-  COMPILE_DEFINITIONS CAPSTAN_WEB="${CMAKE_SOURCE_DIR}/web/")
+set_source_files_properties(web/files.cc PROPERTIES OBJECT_DEPENDS "${pages};${DYGRAPHS_JS}")
+target_compile_definitions(capstan_web PRIVATE CAPSTAN_WEB="${CMAKE_SOURCE_DIR}/web/"
+  CAPSTAN_DYGRAPHS="${DYGRAPHS_JS}")
 # The assembler embeds the pages, so a compiler cache would not notice that one has changed.
 set_target_properties(capstan_web PROPERTIES CXX_COMPILER_LAUNCHER "")
 
