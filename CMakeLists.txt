@@ -24,6 +24,7 @@ pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
 pkg_check_modules(EDIT REQUIRED IMPORTED_TARGET libedit)
 pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 pkg_check_modules(SIMDJSON REQUIRED IMPORTED_TARGET simdjson)
+pkg_check_modules(HIREDIS REQUIRED IMPORTED_TARGET hiredis)
 find_package(absl REQUIRED)
 find_package(spdlog REQUIRED)
 find_package(OpenSSL 3.0 REQUIRED)
@@ -97,10 +98,11 @@ capstan_unit(capstan_node server FILES node/*.cc EXCEPT ${command_line} node/mai
   LOCAL kFewRows)
 capstan_unit(capstan_node command_line COLD FILES ${command_line} LOCAL Plan)
 
-capstan_library(capstan_lab capstan_node capstan_web PRIVATE PkgConfig::EDIT PkgConfig::SIMDJSON)
+capstan_library(capstan_lab capstan_node capstan_web PRIVATE PkgConfig::EDIT PkgConfig::SIMDJSON
+  PkgConfig::HIREDIS)
 capstan_unit(capstan_lab load_and_checkers FILES lab/accounts.cc lab/additions.cc lab/bench_load.cc
-  lab/causal.cc lab/elements.cc lab/history_read.cc lab/last_reads.cc lab/linearizable.cc
-  lab/recorded_clients.cc lab/revisions.cc lab/virtual_*.cc)
+  lab/causal.cc lab/elements.cc lab/history_*.cc lab/last_reads.cc lab/linearizable.cc
+  lab/recorded_clients.cc lab/revisions.cc lab/virtual_*.cc lab/bench_client*.cc lab/bench_requests*.cc)
 capstan_unit(capstan_lab commands COLD FILES lab/*.cc
   LOCAL Json kOptions Settings settings_of kStartPatience kSettlePatience
         check_main:complain maelstrom_main:complain replay_main:complain scorecard:number)
