@@ -4,13 +4,16 @@
 #include <cstdio>
 #include <filesystem>
 #include <fstream>
+#include <map>
+#include <nlohmann/json.hpp>
 #include <string>
 
 #include "lab/causal.h"
 #include "lab/commands.h"
 #include "lab/counterexample.h"
 #include "lab/figures.h"
-#include "lab/history.h"
+#include "lab/history_file.h"
+#include "lab/history_record.h"
 #include "lab/last_reads.h"
 #include "lab/linearizable.h"
 #include "lab/revisions.h"
@@ -30,6 +33,7 @@ constexpr Option kOptions[] = {
      "acknowledged write is lost)",
      "check", false, node::kAnyCase},
     {"svg", OptionKind::kText, "FILE", "", "", "draw the counterexample", "check"},
+    {"json", OptionKind::kSwitch, "", "", "", "print the result as JSON", "check"},
 };
 
 // More than that is no pleasure to shrink, nor to wait for.
@@ -71,9 +75,7 @@ Judged judge_linearizable(const History& history) {
   }
   judged.why = "no linearization exists for these operations on " + result.key + ':';
   if (judged.guilty.size() <= kShrunkMost) {
-    judged.guilty = smallest(std::move(judged.guilty), [](const History& rest) {
-      return check_linearizable(rest).verdict == Verdict::kNo;
-    });
+    judged.guilty = smallest_nonlinearizable(std::move(judged.guilty));
   }
   return judged;
 }
@@ -112,20 +114,109 @@ constexpr Promise kPromises[] = {{"linearizable", judge_linearizable, true},
                                  {"convergence", judge_convergence, false},
                                  {"accounts", judge_accounts, false}};
 
+// Rejects a history that breaks an assumption of the checker, which would give a wrong verdict.
+Status check_assumptions(const HistoryFile& file, std::string_view property) {
+  if (property == "linearizable") return {};
+  const std::string flag = "--for=" + std::string(property);
+  if (file.is_jepsen()) {
+    return fail(ErrorCode::kInvalid, "Jepsen histories support only --for=linearizable");
+  }
+  if (property == "convergence") return {};
+  if (property == "causal" && file.line_without_client != 0) {
+    return error_at_line(file.line_without_client, flag + " requires the field \"client\"");
+  }
+  std::map<std::pair<std::string_view, std::string_view>, std::size_t> written;
+  for (std::size_t i = 0; i < file.operations.size(); ++i) {
+    const Operation& op = file.operations[i];
+    const std::size_t line = file.lines[i].first;
+    if (op.outcome == Outcome::kFailed) continue;
+    if (op.kind == OpKind::kCas || (op.kind == OpKind::kDelete && property == "causal")) {
+      return error_at_line(line, flag + " does not support " + std::string(to_text(op.kind)));
+    }
+    if (property == "revisions" && op.kind == OpKind::kDelete && op.acknowledged() &&
+        op.revision != 0 && !op.saw_previous) {
+      return error_at_line(line, flag + " requires the field \"previous\" in a delete");
+    }
+    if (op.kind != OpKind::kPut) continue;
+    if (const auto [first, added] = written.try_emplace({op.key, op.value}, line); !added) {
+      return error_at_line(line, "\"value\" repeats line " + std::to_string(first->second) + "; " +
+                                     flag + " requires unique values");
+    }
+  }
+  return {};
+}
+
+HistoryFile::Lines source_lines(const HistoryFile& file, const Operation& op) {
+  const auto found = std::ranges::find_if(file.operations, [&](const Operation& other) {
+    return other.start == op.start && other.end == op.end && other.client == op.client &&
+           other.kind == op.kind && other.key == op.key && other.value == op.value &&
+           other.read == op.read;
+  });
+  if (found == file.operations.end()) return {};
+  return file.lines[static_cast<std::size_t>(found - file.operations.begin())];
+}
+
+// Jepsen's events name no node, and only their order counts.
+std::string describe_jepsen(const Operation& op) {
+  const std::string action = op.kind == OpKind::kGet ? "read " + op.read.value_or("nil")
+                             : op.kind == OpKind::kPut
+                                 ? "write " + op.value
+                                 : "cas [" + op.expected.value_or("nil") + ' ' + op.value + ']';
+  return action + ", process " + std::to_string(op.client) + ": " +
+         std::string(to_text(op.outcome));
+}
+
+void print_check_result(const HistoryFile& file, const std::string& property, const Judged& judged,
+                        bool as_json) {
+  const std::string verdict(judged.verdict == Verdict::kUnknown ? "undecided"
+                                                                : to_text(judged.verdict));
+  std::string text =
+      property + ": " + verdict + ", " + std::to_string(file.operations.size()) + " operations\n";
+  if (!judged.why.empty()) text += judged.why + '\n';
+  auto counterexample = nlohmann::ordered_json::array();
+  for (const Operation& op : judged.guilty) {
+    if (judged.guilty.size() > kShrunkMost) break;
+    const auto [first, last] = source_lines(file, op);
+    const std::string description =
+        file.is_jepsen() ? describe_jepsen(op) : describe(op, judged.guilty.front().start);
+    text += "  " + description +
+            (first == last ? " (line " : " (lines " + std::to_string(first) + '-') +
+            std::to_string(last) + ")\n";
+    counterexample.push_back(
+        {{"line", first}, {"end_line", last}, {"key", op.key}, {"text", description}});
+  }
+  if (as_json) {
+    const nlohmann::ordered_json json{{"v", 1},
+                                      {"kind", "check"},
+                                      {"format", file.format},
+                                      {"property", property},
+                                      {"verdict", to_text(judged.verdict)},
+                                      {"operations", file.operations.size()},
+                                      {"reason", judged.why},
+                                      {"counterexample", counterexample}};
+    text = json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + '\n';
+  }
+  std::fwrite(text.data(), 1, text.size(), stdout);
+}
+
 }  // namespace
 
 std::string check_help() {
   return "capstan check FILE [FLAGS]\n\n"
-         "Checks a history for a consistency property and prints a minimal counterexample\n"
+         "Checks a history for a consistency property and prints a reduced counterexample\n"
          "if it fails. Use - to read standard input.\n\n"
          "  capstan compare --history\n"
          "  capstan check out/compare-7.cp.jsonl\n"
-         "  capstan check out/compare-7.ap.jsonl --for=accounts --svg=why.svg\n\n"
-         "Each line is a JSON object: client, node, op (get, put, delete, add, take,\n"
-         "insert), key, value, start_us, end_us (integers), outcome (ok, ok-local, failed,\n"
-         "unknown), read, previous (the replaced value), revision (CP only). Each put must\n"
-         "write a unique string. Reads started after the last write give the final state.\n\n"
-         "Exit code: 0 passed, 1 failed, 5 undecided.\n\n"
+         "  capstan check out/compare-7.ap.jsonl --for=accounts --svg=why.svg\n"
+         "  capstan check store/latest/history.edn --json\n\n"
+         "Each line is a JSON object: client, node, op (get, put, delete, cas, add, take,\n"
+         "insert), key, value, start_us, end_us, outcome (ok, ok-local, failed, unknown),\n"
+         "read (null if absent), previous (the replaced value), revision (CP only). A cas\n"
+         "has expected and swapped (true or false). Every key starts absent. Reads started\n"
+         "after the last write give the final state.\n\n"
+         "Jepsen register histories (read, write, cas) are recognized in EDN, JSON and log\n"
+         "form.\n\n"
+         "Exit code: 0 passed, 1 failed, 2 invalid input, 5 undecided.\n\n"
          "Flags\n" +
          node::options_help(kOptions, "check");
 }
@@ -144,22 +235,23 @@ int check_main(std::span<const std::string> args) {
   const std::string path = path_arguments(*parsed).front();
   const std::string text = read_all(path);
   if (text.empty()) return complain(path + " is empty or cannot be read.");
-  const Result<History> history = from_jsonl(text);
-  if (!history) return complain(path + ": " + history.error().context + '.');
+  const Result<HistoryFile> input = read_history(text);
+  if (!input) return complain(path + ": " + input.error().context + '.');
+  const History& history = input->operations;
+  if (history.empty()) return complain(path + " contains no operations.");
+  for (const std::string& field : input->ignored_fields) {
+    std::fprintf(stderr, "capstan check: warning: %s: the unknown field \"%s\" is ignored.\n",
+                 path.c_str(), field.c_str());
+  }
   const auto merges = [](const Operation& op) { return op.counts() || op.kind == OpKind::kInsert; };
-  if (judge->of_registers && std::ranges::any_of(*history, merges))
+  if (judge->of_registers && std::ranges::any_of(history, merges))
     return complain(path +
                     " contains counter or set operations; use --for=convergence or accounts.");
-  const Judged judged = judge->judge(*history);
-  std::printf("%s: %s, %zu operations\n", promise.c_str(),
-              judged.verdict == Verdict::kUnknown ? "undecided"
-                                                  : std::string(to_text(judged.verdict)).c_str(),
-              history->size());
-  if (!judged.why.empty()) std::printf("%s\n", judged.why.c_str());
-  const Micros origin = judged.guilty.empty() ? 0 : judged.guilty.front().start;
-  if (judged.guilty.size() <= kShrunkMost) {
-    for (const Operation& op : judged.guilty) std::printf("  %s\n", describe(op, origin).c_str());
+  if (const Status ok = check_assumptions(*input, promise); !ok) {
+    return complain(path + ": " + ok.error().context + '.');
   }
+  const Judged judged = judge->judge(history);
+  print_check_result(*input, promise, judged, parsed->on("json"));
   if (parsed->has("svg") && !judged.guilty.empty()) {
     std::ofstream file(parsed->text("svg"), std::ios::trunc);
     file << timeline_svg(judged.guilty, "Failed check: " + promise);

@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "lab/linearizable.h"
 #include "lab/svg_chart.h"
 
 namespace capstan::lab {
@@ -14,7 +15,7 @@ namespace {
 bool makes_sense(const History& history) {
   std::set<std::string_view> written;
   for (const Operation& op : history) {
-    if (op.kind == OpKind::kPut) written.insert(op.value);
+    if (op.kind == OpKind::kPut || op.kind == OpKind::kCas) written.insert(op.value);
   }
   return std::ranges::all_of(history, [&](const Operation& op) {
     return (!op.read || written.contains(*op.read)) &&
@@ -27,11 +28,97 @@ std::string short_text(const Operation& op) {
     return seen ? seen->substr(0, 16) : std::string("(absent)");
   };
   if (op.kind == OpKind::kGet) return "get: " + value(op.read);
+  if (op.kind == OpKind::kCas) {
+    return "cas " + value(op.expected) + " to " + value(op.value) + (op.swapped ? "" : ": false");
+  }
   return (op.kind == OpKind::kPut ? "put " + op.value.substr(0, 16) : std::string("delete")) +
          (op.saw_previous ? " replacing " + value(op.previous) : "");
 }
 
+// The writes of one key that may have taken effect.
+class PossibleWrites {
+ public:
+  explicit PossibleWrites(const History& history) {
+    for (const Operation& op : history) {
+      if (!op.is_write() || op.outcome == Outcome::kFailed || !op.swapped) continue;
+      by_value_[op.kind == OpKind::kDelete ? std::nullopt : std::optional(op.value)].push_back(&op);
+      if (!op.acknowledged()) continue;
+      Micros& start = latest_start_.try_emplace(op.end, op.start).first->second;
+      start = std::max(start, op.start);
+    }
+    Micros latest = INT64_MIN;
+    for (auto& [end, start] : latest_start_) start = latest = std::max(latest, start);
+  }
+
+  // A write that was acknowledged before the returned time was overwritten before `op` started.
+  Micros horizon(const Operation& op) const {
+    const auto after = latest_start_.lower_bound(op.start);
+    return after == latest_start_.begin() ? INT64_MIN : std::prev(after)->second;
+  }
+
+  // The writes that started by `until` and whose value `op` may have observed.
+  std::vector<const Operation*> sources(const Operation& op, Micros horizon, Micros until) const {
+    std::vector<const Operation*> found;
+    const auto add = [&](const std::vector<const Operation*>& writes) {
+      std::ranges::copy_if(writes, std::back_inserter(found), [&](const Operation* write) {
+        return write->start <= until && (!write->acknowledged() || write->end >= horizon);
+      });
+    };
+    const bool cas = op.kind == OpKind::kCas;
+    if (!op.swapped) {
+      for (const auto& [value, writes] : by_value_) {
+        if (value != op.expected) add(writes);
+      }
+    } else if (cas || !op.is_write() || op.saw_previous) {
+      const auto writes = by_value_.find(cas ? op.expected : op.is_write() ? op.previous : op.read);
+      if (writes != by_value_.end()) add(writes->second);
+    }
+    return found;
+  }
+
+ private:
+  std::map<std::optional<std::string>, std::vector<const Operation*>> by_value_;
+  std::map<Micros, Micros> latest_start_;  // of the writes acknowledged up to a time
+};
+
+// Adds the unknown writes that the acknowledged operations in `rest` may depend on. Returns an
+// empty history if they may depend on an acknowledged write that is not in `rest`.
+History with_sources(const History& rest, const PossibleWrites& all) {
+  const PossibleWrites kept(rest);
+  History out = rest;
+  Micros last_end = INT64_MIN;
+  for (const Operation& op : rest) last_end = std::max(last_end, op.end);
+  std::set<const Operation*> added;
+  for (std::size_t i = 0; i < out.size(); ++i) {
+    const Micros horizon = all.horizon(out[i]), until = i < rest.size() ? out[i].end : last_end;
+    std::size_t acknowledged = 0;
+    for (const Operation* source : all.sources(out[i], horizon, until)) {
+      if (source->acknowledged()) {
+        ++acknowledged;
+      } else if (added.insert(source).second) {
+        out.push_back(*source);
+      }
+    }
+    if (acknowledged != kept.sources(out[i], horizon, until).size()) return {};
+  }
+  return out;
+}
+
 }  // namespace
+
+History smallest_nonlinearizable(History history) {
+  // smallest() drops operations from the front, so this order finds the earliest violation.
+  std::ranges::stable_sort(history, std::greater{}, &Operation::start);
+  const PossibleWrites all(history);
+  History acknowledged;
+  std::ranges::copy_if(history, std::back_inserter(acknowledged), &Operation::acknowledged);
+  const auto fails = [&](const History& rest) {
+    return check_linearizable(with_sources(rest, all)).verdict == Verdict::kNo;
+  };
+  History shown = with_sources(smallest(std::move(acknowledged), fails), all);
+  std::ranges::stable_sort(shown, {}, &Operation::start);
+  return shown;
+}
 
 History smallest(History history, const std::function<bool(const History&)>& fails) {
   const bool sensible = makes_sense(history);  // else a value out of nowhere is what is wrong
@@ -65,7 +152,10 @@ History smallest(History history, const std::function<bool(const History&)>& fai
     rest[i].previous.reset();
     if (still_fails(rest)) history = std::move(rest);
   }
-  leave_out(1);
+  for (std::size_t before = 0; before != history.size();) {
+    before = history.size();
+    leave_out(1);
+  }
   return history;
 }
 

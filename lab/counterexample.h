@@ -16,6 +16,10 @@ namespace capstan::lab {
 //   source    Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", TSE 2002
 History smallest(History history, const std::function<bool(const History&)>& fails);
 
+// Shrinks the non-linearizable history of one key. Every write that a remaining operation may have
+// observed stays, so that shrinking creates no violation of its own when values repeat.
+History smallest_nonlinearizable(History history);
+
 // A lane a client, time to the right, a bar an operation; stands alone in a file.
 std::string timeline_svg(const History& history, const std::string& title);
 

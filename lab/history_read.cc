@@ -1,122 +1,163 @@
-// Histories as they were recorded may have millions of lines, so this is the one place where JSON
-// is read fast.
+// Recognizes the format of a history and parses JSON. Histories may have millions of lines, so this
+// file uses simdjson.
 #include <simdjson.h>
 
 #include <algorithm>
-#include <limits>
+#include <charconv>
 #include <string>
 #include <utility>
 
-#include "lab/history.h"
+#include "lab/history_edn.h"
+#include "lab/history_file.h"
+#include "lab/history_jepsen.h"
+#include "lab/history_native.h"
 
 namespace capstan::lab {
 namespace {
 
-using simdjson::ondemand::value;
-
-constexpr Outcome kOutcomes[] = {Outcome::kOk, Outcome::kOkLocal, Outcome::kFailed,
-                                 Outcome::kUnknown};
-constexpr OpKind kKinds[] = {OpKind::kGet, OpKind::kPut,  OpKind::kDelete,
-                             OpKind::kAdd, OpKind::kTake, OpKind::kInsert};
-
-std::string text_in(value field) {
-  std::string_view text;
-  return field.get_string().get(text) == simdjson::SUCCESS ? std::string(text) : std::string();
+// Reuses the memory of `to`.
+void copy_json(simdjson::dom::element from, Datum& to) {
+  using simdjson::dom::element_type;
+  std::size_t count = 0;
+  const auto add_item = [&](std::string_view name, simdjson::dom::element value) {
+    if (count == to.items.size()) to.items.emplace_back();
+    to.items[count].name = name;
+    copy_json(value, to.items[count++]);
+  };
+  const auto set_number = [&](auto... number) {
+    char digits[400];  // fits any double in fixed notation
+    to.type = Datum::Type::kNumber;
+    to.text.assign(digits, std::to_chars(digits, std::end(digits), number...).ptr);
+  };
+  to.text.clear();
+  switch (from.type()) {
+    case element_type::OBJECT:
+      to.type = Datum::Type::kMap;
+      for (const auto field : simdjson::dom::object(from)) add_item(field.key, field.value);
+      break;
+    case element_type::ARRAY:
+      to.type = Datum::Type::kList;
+      for (const auto item : simdjson::dom::array(from)) add_item("", item);
+      break;
+    case element_type::STRING:
+      to.type = Datum::Type::kString;
+      to.text = from.get_string().value();
+      break;
+    case element_type::INT64:
+      set_number(from.get_int64().value());
+      break;
+    case element_type::UINT64:
+      set_number(from.get_uint64().value());
+      break;
+    case element_type::DOUBLE:
+      set_number(from.get_double().value(), std::chars_format::fixed);
+      break;
+    case element_type::BOOL:
+      to.type = Datum::Type::kBoolean;
+      to.text = from.get_bool().value() ? "true" : "false";
+      break;
+    default:
+      to.type = Datum::Type::kNull;
+  }
+  to.items.resize(count);
 }
-std::optional<std::string> text_or_null(value field) {
-  std::string_view text;
-  if (field.get_string().get(text) != simdjson::SUCCESS) return std::nullopt;
-  return std::string(text);
-}
-template <class Number>
-void take(value field, Number& to) {
-  std::int64_t number = 0;
-  if (field.get_int64().get(number) == simdjson::SUCCESS) to = static_cast<Number>(number);
-}
 
-constexpr std::string_view kNotAnObject = "expected a JSON object";
-
-// Returns why the object is not a valid operation, or an empty string.
-std::string_view read(simdjson::ondemand::object object, Operation& op) {
-  bool known_kind = false, known_outcome = false, began = false;
-  for (auto field : object) {
-    std::string_view name;
-    value at;
-    if (field.unescaped_key().get(name) != simdjson::SUCCESS ||
-        field.value().get(at) != simdjson::SUCCESS) {
-      return kNotAnObject;
-    }
-    if (name == "client") {
-      take(at, op.client);
-    } else if (name == "node") {
-      take(at, op.node);
-    } else if (name == "key") {
-      op.key = text_in(at);
-    } else if (name == "value") {
-      op.value = text_in(at);
-    } else if (name == "start_us") {
-      take(at, op.start);
-      began = true;
-    } else if (name == "end_us") {
-      take(at, op.end);
-    } else if (name == "reason") {
-      take(at, op.reason);
-    } else if (name == "write_id") {
-      op.write_id = text_in(at);
-    } else if (name == "revision") {
-      take(at, op.revision);
-    } else if (name == "read") {
-      op.read = text_or_null(at);
-    } else if (name == "previous") {
-      op.saw_previous = true;
-      op.previous = text_or_null(at);
-    } else if (name == "op") {
-      const std::string word = text_in(at);
-      const auto* kind = std::ranges::find(kKinds, word, [](OpKind one) { return to_text(one); });
-      known_kind = kind != std::end(kKinds);
-      if (known_kind) op.kind = *kind;
-    } else if (name == "outcome") {
-      const std::string word = text_in(at);
-      const auto* outcome =
-          std::ranges::find(kOutcomes, word, [](Outcome one) { return capstan::to_text(one); });
-      known_outcome = outcome != std::end(kOutcomes);
-      if (known_outcome) op.outcome = *outcome;
+// Returns the position of the brace that closes the object at `at`, or npos. Advances `line`.
+std::size_t closing_brace(std::string_view text, std::size_t at, std::size_t& line) {
+  for (std::size_t depth = 0; at < text.size(); ++at) {
+    if (text[at] == '"') {
+      while (++at < text.size() && text[at] != '"') at += text[at] == '\\' ? 1 : 0;
+    } else if (text[at] == '{') {
+      ++depth;
+    } else if (text[at] == '}') {
+      if (--depth == 0) return at;
+    } else if (is_line_end(text, at)) {
+      ++line;
     }
   }
-  if (!known_kind) return "\"op\" must be get, put, delete, add, take or insert";
-  if (!known_outcome) return "\"outcome\" must be ok, ok-local, failed or unknown";
-  return began ? "" : "the required field \"start_us\" is missing";
+  return std::string_view::npos;
+}
+
+// Parses a sequence of objects in any layout, which may be enclosed in an array.
+Status parse_json_records(std::string_view text, const RecordSink& sink) {
+  simdjson::dom::parser parser;
+  Datum record;
+  bool in_array = false;
+  std::size_t line = 1;
+  for (std::size_t at = 0; at < text.size(); ++at) {
+    if (is_line_end(text, at)) ++line;
+    if (std::string_view(" \t\r\n,").contains(text[at])) continue;
+    if (in_array ? text[at] == ']' && record.type == Datum::Type::kMap : text[at] == '[') {
+      in_array = !in_array;
+      continue;
+    }
+    const std::size_t first_line = line, from = at;
+    at = text[at] == '{' ? closing_brace(text, at, line) : std::string_view::npos;
+    if (at == std::string_view::npos) return error_at_line(first_line, "expected a JSON object");
+    const std::string_view object = text.substr(from, at + 1 - from);
+    const bool needs_padding = text.size() - at <= simdjson::SIMDJSON_PADDING;
+    simdjson::dom::element parsed;
+    if (const auto error = parser.parse(object.data(), object.size(), needs_padding).get(parsed)) {
+      std::string why = simdjson::error_message(error);
+      if (why.ends_with('.')) why.pop_back();
+      return error_at_line(first_line, "invalid JSON: " + why);
+    }
+    copy_json(parsed, record);
+    if (Status ok = sink(record, first_line); !ok) return ok;
+  }
+  if (in_array) return error_at_line(line, "the closing ] is missing");
+  return {};
+}
+
+struct HistorySyntax {
+  std::string_view jepsen_format;
+  Status (*parse)(std::string_view text, const RecordSink& sink);
+};
+
+HistorySyntax syntax_of(std::string_view text) {
+  const auto first_not_of = [&](const char* skipped) {
+    const std::size_t at = text.find_first_not_of(skipped);
+    return at == std::string_view::npos ? std::string_view() : text.substr(at);
+  };
+  const std::string_view start = first_not_of(" \t\r\n[(");
+  if (start.starts_with(';') || start.starts_with("#jepsen") || start.starts_with("#knossos") ||
+      start.starts_with("#_") ||
+      (start.starts_with('{') && first_not_of(" \t\r\n[({").starts_with(':'))) {
+    return {"jepsen-edn", parse_edn_records};
+  }
+  if (!start.starts_with('{') && (text.contains(" :invoke") || text.contains("\t:invoke"))) {
+    return {"jepsen-log", parse_log_records};
+  }
+  return {"jepsen-json", parse_json_records};
 }
 
 }  // namespace
 
-Result<History> from_jsonl(std::string_view text) {
-  // It looks further than a line goes, so the last ones are read where there is room behind them.
-  const std::size_t last = text.size() - std::min(text.size(), simdjson::SIMDJSON_PADDING);
-  const std::size_t tail = last == 0 ? 0 : text.rfind('\n', last - 1) + 1;
-  const simdjson::padded_string room(text.substr(tail));
-  simdjson::ondemand::parser parser;
-  History history;
-  history.reserve(static_cast<std::size_t>(std::ranges::count(text, '\n')) + 1);
-  std::size_t line_number = 0;
-  for (std::size_t at = 0, end = 0; at < text.size(); at = end + 1) {
-    ++line_number;
-    end = std::min(text.find('\n', at), text.size());
-    if (end == at) continue;
-    const char* bytes = at < tail ? text.data() + at : room.data() + at - tail;
-    simdjson::ondemand::document line;
-    simdjson::ondemand::object object;
-    const bool is_object =
-        parser.iterate(bytes, end - at, end - at + simdjson::SIMDJSON_PADDING).get(line) ==
-            simdjson::SUCCESS &&
-        line.get_object().get(object) == simdjson::SUCCESS;
-    const std::string_view error = is_object ? read(object, history.emplace_back()) : kNotAnObject;
-    if (!error.empty()) {
-      return fail(ErrorCode::kMalformed,
-                  "line " + std::to_string(line_number) + ": " + std::string(error));
-    }
+Result<HistoryFile> read_history(std::string_view text) {
+  if (text.starts_with("\xef\xbb\xbf")) text.remove_prefix(3);
+  if (text.substr(0, 4).contains('\0')) {
+    return error_at_line(1, "the file is UTF-16 or binary; save it as UTF-8 text");
   }
-  return history;
+  const HistorySyntax syntax = syntax_of(text);
+  NativeHistoryBuilder native;
+  JepsenHistoryBuilder jepsen;
+  bool is_jepsen = syntax.parse != parse_json_records, first = true;
+  const Status parsed = syntax.parse(text, [&](const Datum& record, std::size_t line) {
+    if (std::exchange(first, false) && record.find("op") == nullptr) {
+      is_jepsen = is_jepsen || record.find("f") != nullptr || record.find("process") != nullptr;
+    }
+    return is_jepsen ? jepsen.add(record, line) : native.add(record, line);
+  });
+  if (!parsed) return std::unexpected(parsed.error());
+  HistoryFile file = is_jepsen ? std::move(jepsen).finish() : std::move(native).finish();
+  file.format = is_jepsen ? syntax.jepsen_format : "capstan";
+  return file;
+}
+
+Result<History> from_jsonl(std::string_view text) {
+  Result<HistoryFile> file = read_history(text);
+  if (!file) return std::unexpected(file.error());
+  return std::move(file->operations);
 }
 
 }  // namespace capstan::lab

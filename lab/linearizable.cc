@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <map>
+#include <tuple>
 #include <unordered_map>
 #include <unordered_set>
+#include <utility>
 
 #include "core/hash.h"
 #include "core/random.h"
@@ -20,6 +22,8 @@ struct Step {
   bool demands = false, writes = false;
   ValueIndex demanded = kAbsent, written = kAbsent;
   bool must_happen = true;  // false: outcome unknown
+  bool rejects = false;     // a failed comparison: any value but `demanded` fits
+  bool awaits() const { return demands && must_happen; }
 };
 
 // The operations of one key that say something, as steps.
@@ -43,6 +47,11 @@ class KeySteps {
 
  private:
   void note_observed(const Operation& op) {
+    if (op.kind == OpKind::kCas && op.outcome != Outcome::kFailed) {
+      any_value_observed_ = any_value_observed_ || !op.swapped;
+      observed_.insert(index_of(op.expected));
+      if (!op.expected) absent_seen_until_ = Operation::kNever;
+    }
     if (!op.acknowledged()) return;
     const bool observes = op.kind == OpKind::kGet || op.saw_previous;
     if (!observes) return;
@@ -58,6 +67,7 @@ class KeySteps {
   // An unknown write nobody saw the effect of can be left out: any order that holds it still holds
   // without it.
   bool matters(const Operation& op) {
+    if (any_value_observed_) return true;
     if (op.kind == OpKind::kDelete) return absent_seen_until_ >= op.start;
     return observed_.contains(index_of(op.value));
   }
@@ -67,6 +77,11 @@ class KeySteps {
     if (op.kind == OpKind::kGet) {
       step.demands = true;
       step.demanded = index_of(op.read);
+    } else if (op.kind == OpKind::kCas) {
+      step.demands = step.writes = op.swapped;
+      step.rejects = !op.swapped;
+      step.demanded = index_of(op.expected);
+      step.written = index_of(op.value);
     } else {
       step.writes = true;
       step.written = op.kind == OpKind::kPut ? index_of(op.value) : kAbsent;
@@ -78,8 +93,10 @@ class KeySteps {
 
   void add_unknown(const Operation& op) {
     steps_.push_back({.op = &op,
+                      .demands = op.kind == OpKind::kCas,
                       .writes = true,
-                      .written = op.kind == OpKind::kPut ? index_of(op.value) : kAbsent,
+                      .demanded = index_of(op.expected),
+                      .written = op.kind == OpKind::kDelete ? kAbsent : index_of(op.value),
                       .must_happen = false});
   }
 
@@ -95,6 +112,7 @@ class KeySteps {
   std::vector<std::string> names_{"(absent)"};
   std::unordered_set<ValueIndex> observed_;
   Micros absent_seen_until_ = INT64_MIN;
+  bool any_value_observed_ = false;
 };
 
 // Depth-first search over the orders of one key's steps.
@@ -109,7 +127,7 @@ class Search {
       : steps_(steps), steps_left_(steps_max), writers_(values), demanders_(values) {
     for (const Step& step : steps) {
       if (step.writes) ++writers_[step.written];
-      if (step.demands) ++demanders_[step.demanded];
+      if (step.awaits()) ++demanders_[step.demanded];
     }
     Rng rng{0x6c696e};
     marks_.reserve(steps.size());
@@ -154,8 +172,19 @@ class Search {
   // nowhere. Found here, and not when that someone's time is over, it saves most of the search.
   bool still_awaited(const Step& replacing) const {
     if (value_ == kAbsent || writers_[value_] > 1) return false;
-    const bool itself = replacing.demands && replacing.demanded == value_;
+    const bool itself = replacing.awaits() && replacing.demanded == value_;
     return demanders_[value_] > (itself ? 1u : 0u);
+  }
+  // An unknown write is only needed directly before a step that observes its effect. Unknown writes
+  // with the same effect are interchangeable, so they are placed in the order of their starts.
+  bool is_redundant(std::size_t index) const {
+    const Step& step = steps_[index];
+    if (!step.demands && !step.rejects && !placed_.empty() &&
+        !steps_[events_[placed_.back().event].step].must_happen) {
+      return true;
+    }
+    if (step.must_happen) return false;
+    return step.written == value_ || (twins_[index] != kNone && !is_placed_[twins_[index]]);
   }
   // Undoes placements up to the last one that had an alternative; false when there is none.
   bool go_back(std::size_t& cursor);
@@ -165,8 +194,8 @@ class Search {
     stuck_ = step;
     stuck_value_ = value_;
   }
-  Hash128 state_key() const {
-    const std::uint64_t salt = (value_ + 1ull) * 0x9e3779b97f4a7c15ull;
+  Hash128 state_key(const Step& last) const {
+    const std::uint64_t salt = (2ull * value_ + (last.must_happen ? 1 : 2)) * 0x9e3779b97f4a7c15ull;
     return {set_.low ^ salt, set_.high + salt};
   }
 
@@ -177,6 +206,8 @@ class Search {
   std::vector<Hash128> marks_;  // one random word a step: the placed set is their XOR
   std::vector<Event> events_;
   std::vector<Placed> placed_;
+  std::vector<bool> is_placed_;     // by step
+  std::vector<std::size_t> twins_;  // by step: the previous unknown write with the same effect
   std::unordered_set<Hash128, SeenHash> seen_;
   Hash128 set_;
   ValueIndex value_ = kAbsent;
@@ -204,6 +235,9 @@ void Search::link_events() {
   });
   events_.resize(moments.size() + 1);
   std::vector<std::size_t> calls(steps_.size(), 0);
+  std::map<std::tuple<bool, ValueIndex, ValueIndex>, std::size_t> last_unknown;
+  twins_.assign(steps_.size(), kNone);
+  is_placed_.assign(steps_.size(), false);
   for (std::size_t i = 0; i < moments.size(); ++i) {
     const std::size_t at = i + 1;
     events_[at] = {.step = moments[i].step, .is_return = moments[i].is_return};
@@ -212,6 +246,11 @@ void Search::link_events() {
       ++returns_left_;
     } else {
       calls[moments[i].step] = at;
+      const Step& step = steps_[moments[i].step];
+      if (step.must_happen) continue;
+      const auto last =
+          last_unknown.try_emplace({step.demands, step.demanded, step.written}, kNone);
+      twins_[moments[i].step] = std::exchange(last.first->second, moments[i].step);
     }
   }
   for (std::size_t i = 0; i < events_.size(); ++i) {
@@ -224,12 +263,14 @@ bool Search::try_place(std::size_t event) {
   const std::size_t index = events_[event].step;
   const Step& step = steps_[index];
   if (step.demands && step.demanded != value_) return false;
+  if (step.rejects && step.demanded == value_) return false;
+  if (is_redundant(index)) return false;
   if (step.writes && still_awaited(step)) return false;
   const ValueIndex before = value_;
   set_.low ^= marks_[index].low;
   set_.high ^= marks_[index].high;
   if (step.writes) value_ = step.written;
-  if (!seen_.insert(state_key()).second) {
+  if (!seen_.insert(state_key(step)).second) {
     set_.low ^= marks_[index].low;
     set_.high ^= marks_[index].high;
     value_ = before;
@@ -237,7 +278,8 @@ bool Search::try_place(std::size_t event) {
   }
   // A read that fits now may always go now: it changes nothing and constrains nothing behind it.
   placed_.push_back({event, before, !step.writes});
-  if (step.demands) --demanders_[step.demanded];
+  is_placed_[index] = true;
+  if (step.awaits()) --demanders_[step.demanded];
   take_out(event);
   if (events_[event].partner != 0) {
     take_out(events_[event].partner);
@@ -256,11 +298,12 @@ bool Search::go_back(std::size_t& cursor) {
       ++returns_left_;
     }
     put_back(last.event);
+    is_placed_[event.step] = false;
     set_.low ^= marks_[event.step].low;
     set_.high ^= marks_[event.step].high;
     value_ = last.value_before;
     const Step& step = steps_[event.step];
-    if (step.demands) ++demanders_[step.demanded];
+    if (step.awaits()) ++demanders_[step.demanded];
     if (last.forced) continue;
     cursor = event.after;
     return true;
@@ -309,7 +352,8 @@ std::string tell(const std::string& key, const std::vector<const Operation*>& op
   const auto writer = [&](ValueIndex value) -> std::string {
     if (value == kAbsent) return "(absent)";
     for (const Operation* op : ops) {
-      if (op->kind == OpKind::kPut && op->value == key_steps.name_of(value)) {
+      if ((op->kind == OpKind::kPut || op->kind == OpKind::kCas) &&
+          op->value == key_steps.name_of(value)) {
         return describe(*op, origin);
       }
     }

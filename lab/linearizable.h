@@ -1,5 +1,5 @@
-// Is a recorded history linearizable, key by key? A register per key with put, get, delete, and
-// puts and deletes that return what they replaced.
+// Is a recorded history linearizable, key by key? A register per key with put, get, delete,
+// compare-and-set, and puts and deletes that return what they replaced. Values may repeat.
 //
 // Linearizability is local [HW §3.3], so each key is judged alone. Per key we look for an order of
 // its operations that respects real time and in which every read returns the last value written:
