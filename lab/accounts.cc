@@ -43,6 +43,7 @@ class KeyBooks {
     if (op.kind == OpKind::kPut) writers_.emplace(op.value, &op);
     if (!op.acknowledged()) {
       any_unknown_ = true;
+      unanswered_.push_back(&op);
       return;
     }
     highest_revision_ = std::max(highest_revision_, op.revision);
@@ -55,6 +56,9 @@ class KeyBooks {
       highest = std::max(highest, parts->sequence);
     }
   }
+
+  // A conflict log holds this value, so its write was applied.
+  void add_lost_value(const std::string& value) { observed_.insert(value); }
 
   void settle(const std::string& key, Accounts& accounts) {
     if (!nodes_.empty()) {
@@ -80,6 +84,7 @@ class KeyBooks {
   bool superseded(const Operation& op) const;
   bool superseded_in_the_same_life(const Operation& op) const;
   bool superseded_cp(const Operation& op) const;
+  bool claim_unanswered_successor(const Operation& op);
   bool in_a_conflict_log(const Operation& op) const {
     return !op.write_id.empty() && std::ranges::any_of(nodes_, [&](const FinalState& node) {
       return node.lost_ids.contains(op.write_id);
@@ -113,6 +118,7 @@ class KeyBooks {
   const Evidence& evidence_;
   const Stored* final_ = nullptr;
   std::vector<const Operation*> writes_;  // acknowledged and unknown
+  std::vector<const Operation*> unanswered_;  // not yet claimed as the successor of a write
   std::unordered_map<std::string, const Operation*> writers_;
   std::unordered_set<std::string> failed_values_;
   std::unordered_set<std::string> observed_;  // values somebody read or replaced
@@ -161,6 +167,15 @@ bool KeyBooks::superseded_in_the_same_life(const Operation& op) const {
   return highest != blind_sequence_.end() && highest->second > parts->sequence;
 }
 
+bool KeyBooks::claim_unanswered_successor(const Operation& op) {
+  const auto successor = std::ranges::find_if(unanswered_, [&](const Operation* other) {
+    return other->node < nodes_.size() && nodes_[other->node].superseded_ids.contains(op.write_id);
+  });
+  if (successor == unanswered_.end()) return false;
+  unanswered_.erase(successor);
+  return true;
+}
+
 void KeyBooks::settle_acknowledged(const Operation& op, Accounts& accounts) {
   // A delete that found nothing writes nothing; AP gives it no id.
   if (mode_ == Mode::kAp && op.kind == OpKind::kDelete && op.write_id.empty()) return;
@@ -192,7 +207,8 @@ void KeyBooks::settle_acknowledged(const Operation& op, Accounts& accounts) {
     accounts.lost_writes.push_back(op);
     if (!body_kept(op))
       no(accounts, describe(op) + " was lost but its value is not in the conflict log");
-  } else if (mode_ == Mode::kAp && superseded_in_the_same_life(op)) {
+  } else if (mode_ == Mode::kAp &&
+             (superseded_in_the_same_life(op) || claim_unanswered_successor(op))) {
     ++accounts.superseded;
   } else if (mode_ == Mode::kAp && any_unknown_) {
     ++accounts.undecided;
@@ -230,8 +246,16 @@ void KeyBooks::settle_unknown(const Operation& op, Accounts& accounts) {
 Accounts settle_accounts(Mode mode, const History& history, std::span<const FinalState> nodes,
                          const Evidence& evidence) {
   std::map<std::string, KeyBooks> books;
+  std::unordered_set<std::string_view> lost_values;
+  for (const FinalState& node : nodes) {
+    for (const auto& [id, value] : node.lost_bodies) lost_values.insert(value);
+  }
   for (const Operation& op : history) {
-    books.try_emplace(op.key, mode, nodes, evidence).first->second.add(op);
+    KeyBooks& key_books = books.try_emplace(op.key, mode, nodes, evidence).first->second;
+    key_books.add(op);
+    if (op.kind == OpKind::kPut && lost_values.contains(op.value)) {
+      key_books.add_lost_value(op.value);
+    }
   }
   if (!nodes.empty()) {
     for (const auto& [key, stored] : nodes.front().dump) {
@@ -249,7 +273,23 @@ Accounts settle_accounts(Mode mode, const History& history, std::span<const Fina
   return accounts;
 }
 
+StaleReads count_marked_reads(const History& history, const std::vector<bool>& stale, Micros from,
+                              Micros to) {
+  StaleReads result;
+  for (std::size_t i = 0; i < history.size(); ++i) {
+    const Operation& op = history[i];
+    if (op.is_write() || !op.acknowledged() || op.start < from || op.start >= to) continue;
+    ++result.reads;
+    result.stale += stale[i] ? 1 : 0;
+  }
+  return result;
+}
+
 StaleReads count_stale_reads(const History& history, Micros from, Micros to) {
+  return count_marked_reads(history, find_stale_reads(history), from, to);
+}
+
+std::vector<bool> find_stale_reads(const History& history) {
   struct Key {
     std::vector<const Operation*> acknowledged;  // writes, by end
     std::vector<Micros> latest_start;            // of acknowledged[0..i]
@@ -274,11 +314,10 @@ StaleReads count_stale_reads(const History& history, Micros from, Micros to) {
       key.latest_start.push_back(latest = std::max(latest, op->start));
     }
   }
-  StaleReads result;
-  for (const Operation& op : history) {
-    if (op.kind != OpKind::kGet || !op.acknowledged() || op.start < from || op.start >= to)
-      continue;
-    ++result.reads;
+  std::vector<bool> result(history.size());
+  for (std::size_t i = 0; i < history.size(); ++i) {
+    const Operation& op = history[i];
+    if (op.is_write() || !op.acknowledged()) continue;
     const auto at = keys.find(op.key);
     if (at == keys.end()) continue;
     const Key& key = at->second;
@@ -291,7 +330,7 @@ StaleReads count_stale_reads(const History& history, Micros from, Micros to) {
         std::ranges::lower_bound(key.acknowledged, op.start, {},
                                  [](const Operation* w) { return w->end; }) -
         key.acknowledged.begin());
-    if (finished > 0 && key.latest_start[finished - 1] > written_until) ++result.stale;
+    result[i] = finished > 0 && key.latest_start[finished - 1] > written_until;
   }
   return result;
 }

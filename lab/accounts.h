@@ -17,6 +17,8 @@
 //   same life  only where y did not say what it replaced and no conflict log names x: both ids
 //              are of the same node and incarnation, and y's sequence is higher. It is the weakest:
 //              x may have lost to a third write before y came
+//   ledger     AP, only where y's client got no reply: the ledger of the node that y was sent to
+//              lists x as superseded. Each such y explains at most one x
 // A write that was replaced by one who had seen it and is also named in a conflict log is
 // superseded: its client's value was replaced on purpose, and what lost the race is the successor.
 //
@@ -74,5 +76,9 @@ struct StaleReads {
   std::uint64_t stale = 0;
 };
 StaleReads count_stale_reads(const History& history, Micros from, Micros to);
+// One entry per operation: true for such a read.
+std::vector<bool> find_stale_reads(const History& history);
+StaleReads count_marked_reads(const History& history, const std::vector<bool>& stale, Micros from,
+                              Micros to);
 
 }  // namespace capstan::lab

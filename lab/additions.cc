@@ -98,16 +98,18 @@ Accounts settle_additions(Mode mode, const History& history, std::span<const Fin
   return accounts;
 }
 
-StaleReads count_short_reads(const History& history, Micros from, Micros to, std::int64_t stock) {
+std::vector<bool> find_short_reads(const History& history, std::int64_t stock) {
   const Additions additions(history);
-  StaleReads result;
+  std::vector<bool> stale;
   for (const Operation& op : history) {
-    if (op.kind != OpKind::kGet || !op.acknowledged() || op.start < from || op.start >= to)
-      continue;
-    ++result.reads;
-    result.stale += seen_by(op, stock) < additions.acknowledged_before(op) ? 1 : 0;
+    stale.push_back(!op.is_write() && op.acknowledged() &&
+                    seen_by(op, stock) < additions.acknowledged_before(op));
   }
-  return result;
+  return stale;
+}
+
+StaleReads count_short_reads(const History& history, Micros from, Micros to, std::int64_t stock) {
+  return count_marked_reads(history, find_short_reads(history, stock), from, to);
 }
 
 LinearizableResult check_reads_of_numbers(const History& history, std::int64_t stock) {

@@ -32,6 +32,7 @@ struct FinalState {
   std::set<std::string> merged_ids{};        // AP: its books: parts of numbers, sets, flags
   // AP: the bodies kept in its conflict log, by the loser's id. Empty: not asked for.
   std::map<std::string, std::string> lost_bodies{};
+  std::set<std::string> superseded_ids{};  // AP: replaced by a causally later write
 };
 
 struct ConvergenceResult {

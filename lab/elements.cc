@@ -115,16 +115,17 @@ Accounts settle_elements(Mode mode, const History& history, std::span<const Fina
   return accounts;
 }
 
-StaleReads count_lacking_reads(const History& history, Micros from, Micros to) {
+std::vector<bool> find_lacking_reads(const History& history) {
   const Values values(history);
-  StaleReads result;
+  std::vector<bool> stale;
   for (const Operation& op : history) {
-    if (op.kind != OpKind::kGet || !op.acknowledged() || op.start < from || op.start >= to)
-      continue;
-    ++result.reads;
-    result.stale += values.lacking(op) != nullptr ? 1 : 0;
+    stale.push_back(!op.is_write() && op.acknowledged() && values.lacking(op) != nullptr);
   }
-  return result;
+  return stale;
+}
+
+StaleReads count_lacking_reads(const History& history, Micros from, Micros to) {
+  return count_marked_reads(history, find_lacking_reads(history), from, to);
 }
 
 LinearizableResult check_reads_of_elements(const History& history) {

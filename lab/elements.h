@@ -24,6 +24,7 @@ Accounts settle_elements(Mode mode, const History& history, std::span<const Fina
 // As count_stale_reads(): reads that lacked a value which was acknowledged before they began, and
 // which nobody had begun to replace before they ended.
 StaleReads count_lacking_reads(const History& history, Micros from, Micros to);
+std::vector<bool> find_lacking_reads(const History& history);
 
 // Necessary for linearizability, and not enough for it: no read lacked such a value, nor saw one
 // whose write began after it ended.

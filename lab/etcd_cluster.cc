@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "core/limits.h"
 #include "net/uv_loop.h"
 
 namespace capstan::lab {
@@ -75,7 +76,10 @@ Status EtcdCluster::start() {
                     "--advertise-client-urls=" + clients,
                     "--listen-peer-urls=" + loopback(static_cast<std::uint16_t>(node.port + 1)),
                     "--initial-advertise-peer-urls=" + loopback(node.proxy->port()),
-                    "--initial-cluster=" + members};
+                    "--initial-cluster=" + members,
+                    "--heartbeat-interval=" + std::to_string(kHeartbeatInterval / kMillisecond),
+                    "--election-timeout=" + std::to_string(kElectionTimeout / kMillisecond),
+                    "--pre-vote=true"};
     if (Status started = restart(i); !started) return started;
   }
   return {};

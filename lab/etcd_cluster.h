@@ -1,5 +1,5 @@
 // Real etcd nodes on this machine, as a comparison needs them beside ours: the same clients, the
-// same cut, by proxies between its members.
+// same cut, by proxies between its members. They use Capstan's default Raft timeouts and pre-vote.
 #pragma once
 
 #include <cstdint>

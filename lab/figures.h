@@ -24,12 +24,13 @@ struct SideFigures {
   std::uint64_t sold_out =
       0;  // of the refused: bounded numbers of which nothing was sure to be left
   std::uint64_t reads = 0, reads_answered = 0, reads_refused = 0;
-  // Acknowledged only after the heal. These count as neither accepted nor answered.
+  // Acknowledged after the heal by a node that had stopped acknowledging such requests. These count
+  // as neither accepted nor answered.
   std::uint64_t writes_late = 0, reads_late = 0;
   Micros refusal_p99 = -1;     // from request to refusal; -1: none refused
   Micros unknown_max = -1;     // from request to the answer "unknown"; -1: none
   Micros longest_silence = 0;  // without any accepted write
-  Micros longest_wait = 0;     // of an accepted write, for its answer
+  Micros longest_wait = 0;     // of an acknowledged write, for its answer
 };
 
 // Latency of acknowledged operations.
@@ -70,6 +71,7 @@ struct ModeFigures {
   SideFigures alone{};                      // the first of them
   SideFigures together{};                   // all others, taken together
   StaleReads stale{};                       // during the cut
+  StaleReads stale_overall = {};
   std::uint64_t keys_with_two_values = 0;
   Micros write_p50 = 0, write_p99 = 0;  // of accepted writes, the whole run
   Micros read_p50 = 0, read_p99 = 0;
@@ -95,6 +97,9 @@ struct Figures {
   std::vector<std::string> warnings = {};
 };
 
+// The figures that need no checker. `stale` marks the stale reads of the run's history.
+ModeFigures client_figures(const ModeRun& run, const PlanOptions& plan,
+                           const std::vector<bool>& stale);
 ModeFigures mode_figures(const ModeRun& run, const PlanOptions& plan);
 Figures figures_of(const RunRecord& record);
 

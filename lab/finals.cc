@@ -58,6 +58,7 @@ void ask_finals(Nodes& nodes, RecordedClients& clients, std::function<void(Final
       if (books) {
         state.survived_ids = {books->survived.begin(), books->survived.end()};
         state.lost_ids = {books->lost.begin(), books->lost.end()};
+        state.superseded_ids = {books->superseded.begin(), books->superseded.end()};
         state.merged_ids = {books->merged.begin(), books->merged.end()};
       }
       round->got();

@@ -12,9 +12,55 @@ Json side_json(const SideFigures& side) {
   Json json{{"writes", side.writes},   {"accepted", side.accepted},
             {"refused", side.refused}, {"unknown", side.unknown},
             {"reads", side.reads},     {"reads_answered", side.reads_answered}};
+  json["reads_refused"] = side.reads_refused;
+  json["writes_delayed"] = side.writes_late;
+  json["reads_delayed"] = side.reads_late;
   if (side.refusal_p99 >= 0) json["refusal_us_p99"] = side.refusal_p99;
   if (side.unknown_max >= 0) json["unknown_us_max"] = side.unknown_max;
   json["longest_silence_us"] = side.longest_silence;
+  return json;
+}
+
+Json percentiles_json(const Latency& latency) {
+  Json json{{"count", latency.count()}};
+  if (latency.count() == 0) return json;
+  json["p50_us"] = latency.p50();
+  json["p99_us"] = latency.p99();
+  json["max_us"] = latency.max();
+  return json;
+}
+
+Json read_write_json(const ReadWriteLatency& latency) {
+  return {{"writes", percentiles_json(latency.writes)}, {"reads", percentiles_json(latency.reads)}};
+}
+
+Json phase_figures_json(const PhaseFigures& phase) {
+  Json json = side_json(phase.total);
+  json["stale_reads"] = phase.stale.stale;
+  json["latency"] = read_write_json(phase.latency);
+  for (std::uint32_t node = 0; node < phase.nodes.size(); ++node) {
+    json["latency_by_node"][node_name(node)] = read_write_json(phase.nodes[node]);
+  }
+  json["t_visibility"] = Json::array();
+  for (const VisibilityBucket& bucket : phase.visibility.buckets) {
+    json["t_visibility"].push_back({{"from_us", bucket.from},
+                                    {"to_us", bucket.to},
+                                    {"reads", bucket.reads},
+                                    {"stale", bucket.stale},
+                                    {"probability", bucket.probability()}});
+  }
+  if (phase.visibility.stale_until >= 0) json["stale_until_us"] = phase.visibility.stale_until;
+  return json;
+}
+
+Json fault_figures_json(const FaultFigures& fault) {
+  Json json{{"fault", to_text(fault.window.fault)},
+            {"from_us", fault.window.from},
+            {"to_us", fault.window.to},
+            {"stale_reads", fault.stale.stale}};
+  for (const SideFigures& side : fault.sides) {
+    json["sides"][names_of(side.nodes, "_")] = side_json(side);
+  }
   return json;
 }
 
@@ -72,6 +118,11 @@ Json mode_json(const ModeRun& run, const ModeFigures& f, const Sides& sides) {
   json["write_us_p99"] = f.write_p99;
   json["read_us_p50"] = f.read_p50;
   json["read_us_p99"] = f.read_p99;
+  json["healthy"] = phase_figures_json(f.healthy);
+  if (!f.faults.empty()) json["faulted"] = phase_figures_json(f.faulted);
+  json["faults"] = Json::array();
+  for (const FaultFigures& fault : f.faults) json["faults"].push_back(fault_figures_json(fault));
+  json["send_delay"] = percentiles_json(Latency(run.send_delays));
   if (!run.leader_at_cut.empty()) json["leader_at_cut"] = run.leader_at_cut;
   if (f.correct_after >= 0) {
     json[names_of(cut_off(sides), "_") + "_writes_again_after_us"] = f.correct_after;
@@ -100,6 +151,8 @@ Json mode_json(const ModeRun& run, const ModeFigures& f, const Sides& sides) {
 
 std::string report_json(const RunRecord& record, const Figures& figures) {
   const PlanOptions& plan = record.plan;
+  const std::int64_t stock =
+      plan.type == ValueType::kBounded ? stock_at_each_node(plan) * plan.nodes : 0;
   Json events = Json::array();
   for (const Event& event : record.events) {
     events.push_back({{"at_us", event.at}, {"who", event.who}, {"text", event.text}});
@@ -123,7 +176,12 @@ std::string report_json(const RunRecord& record, const Figures& figures) {
                     {"cut", cut_text(plan.sides)},
                     {"fault", to_text(plan.fault)},
                     {"leader", plan.leader ? node_name(*plan.leader) : ""},
-                    {"type", to_text(plan.type)}}},
+                    {"type", to_text(plan.type)},
+                    {"initial_value", stock},
+                    {"skew", plan.zipf ? plan.skew : 0.0},
+                    {"rtt_us", plan.links.rtt},
+                    {"durability", capstan::to_text(plan.durability)}}},
+                  {"warnings", figures.warnings},
                   {"cut_was_real", to_text(figures.cut_was_real)},
                   {"cp", mode_json(record.cp, figures.cp, plan.sides)},
                   {plan.against_etcd ? "etcd" : "ap", mode_json(record.ap, figures.ap, plan.sides)},

@@ -33,13 +33,7 @@ struct FaultWindow {
   Fault fault = Fault::kCut;
   Sides sides = {};  // the fault hits the first side
   Micros from = 0, to = 0;
-};
-
-// The data type of the keys that start with `prefix`. The longest matching prefix applies.
-struct KeyType {
-  std::string prefix = {};
-  ValueType type = ValueType::kRegister;
-  std::int64_t stock = 0;  // the initial value of a number that the load decrements
+  bool contains(Micros time) const { return time >= from && time < to; }
 };
 
 // One cluster of the two.
@@ -54,7 +48,6 @@ struct ModeRun {
   // A timeline of faults, in time order. If it is empty, the run has the plan's single fault from
   // cut_at to heal_at, or no fault if those are equal. Read it through fault_windows().
   std::vector<FaultWindow> faults = {};
-  std::vector<KeyType> key_types = {};  // other keys have the plan's type
   Micros round_trip = 0;                // the longest configured round trip between two nodes
   // For each planned operation, how long after its planned time the load generator sent it.
   std::vector<Micros> send_delays = {};
@@ -77,7 +70,8 @@ struct ModeRun {
 
 // The faults of a run, in time order. Empty for a run without a fault.
 inline std::vector<FaultWindow> fault_windows(const ModeRun& run, const PlanOptions& plan) {
-  if (!run.faults.empty() || run.heal_at <= run.cut_at) return run.faults;
+  if (!run.faults.empty()) return run.faults;
+  if (plan.fault == Fault::kNone || run.heal_at <= run.cut_at) return {};
   return {{.fault = plan.fault, .sides = plan.sides, .from = run.cut_at, .to = run.heal_at}};
 }
 

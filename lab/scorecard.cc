@@ -3,11 +3,13 @@
 #include <algorithm>
 #include <cstdio>
 
+#include "lab/recorded_clients.h"
+
 namespace capstan::lab {
 namespace {
 
 constexpr std::size_t kWidth = 81;
-constexpr std::size_t kCpWidth = 16, kApWidth = 14;
+constexpr std::size_t kApWidth = 14, kCellGap = 2;
 
 std::string formatted(const char* format, double number) {
   char text[48];
@@ -20,19 +22,15 @@ std::string right(std::string text, std::size_t width) {
   return text;
 }
 
-// A label, and one cell for each mode. Long cells push into the label's blank space.
-std::string text_row(const ScoreRow& row) {
-  const auto& [label, cp, ap] = row;
-  std::string line = label;
-  const std::string cells = right(cp, kCpWidth) + right(ap.empty() ? "" : " " + ap, kApWidth);
-  const std::size_t first = cells.find_first_not_of(' ');
-  const std::size_t blank = first == std::string::npos ? cells.size() : first;
-  const std::size_t room = kWidth > cells.size() ? kWidth - cells.size() : 0;
-  if (line.size() < room) line.append(room - line.size(), ' ');
-  const std::size_t overrun = std::min(line.size() - std::min(line.size(), room), blank);
-  line += cells.substr(overrun);
-  line.erase(line.find_last_not_of(' ') + 1);
-  return line + '\n';
+// A label, and one right-aligned cell for each mode. The cells move to the next line if the label
+// leaves no room for them.
+std::string text_row(const ScoreRow& row, std::size_t ap_width) {
+  if (row.cp.empty() && row.ap.empty()) return row.label + '\n';
+  const std::string cells = row.cp + right(row.ap, ap_width);
+  if (row.label.size() + cells.size() >= kWidth) {
+    return row.label + '\n' + right(cells, kWidth) + '\n';
+  }
+  return row.label + right(cells, kWidth - row.label.size()) + '\n';
 }
 
 std::string of(std::uint64_t part, std::uint64_t whole) {
@@ -104,34 +102,127 @@ std::string accounted_text(const Accounts& a) {
 
 using Rows = std::vector<ScoreRow>;
 
+std::string percentiles_text(const Latency& latency) {
+  return latency.count() == 0 ? "-" : two_durations(latency.p50(), latency.p99());
+}
+
+void add_latency_rows(const PhaseFigures& cp, const PhaseFigures& ap, bool by_node, Rows& rows) {
+  const auto add = [&](const char* label, Latency ReadWriteLatency::* kind) {
+    rows.push_back({label, percentiles_text(cp.latency.*kind), percentiles_text(ap.latency.*kind)});
+    for (std::uint32_t node = 0; by_node && node < cp.nodes.size(); ++node) {
+      rows.push_back({"    at " + node_name(node), percentiles_text(cp.nodes[node].*kind),
+                      percentiles_text(ap.nodes[node].*kind)});
+    }
+  };
+  add("  write latency p50 / p99", &ReadWriteLatency::writes);
+  add("  read latency p50 / p99", &ReadWriteLatency::reads);
+}
+
+std::string stale_share_text(const Visibility& visibility, Micros from, Micros to) {
+  StaleReads sum;
+  for (const VisibilityBucket& bucket : visibility.buckets) {
+    if (bucket.from < from || bucket.from >= to) continue;
+    sum.reads += bucket.reads;
+    sum.stale += bucket.stale;
+  }
+  if (sum.reads == 0) return "-";
+  const double percent = 100.0 * static_cast<double>(sum.stale) / static_cast<double>(sum.reads);
+  return formatted("%.1f", percent) + " % of " + number(sum.reads);
+}
+
+// The t-visibility curve in three ranges. Their bounds are bucket bounds around the last stale
+// read.
+void add_visibility_rows(const Visibility& cp, const Visibility& ap, Rows& rows) {
+  const Visibility& slower = cp.stale_until > ap.stale_until ? cp : ap;
+  const auto last = std::ranges::find_if(slower.buckets, [&](const VisibilityBucket& bucket) {
+    return bucket.from <= slower.stale_until && slower.stale_until < bucket.to;
+  });
+  if (last == slower.buckets.end()) return;
+  const auto add = [&](const std::string& range, Micros from, Micros to) {
+    rows.push_back({"    " + range + " after a remote write", stale_share_text(cp, from, to),
+                    stale_share_text(ap, from, to)});
+  };
+  if (last->from > 0) add("under " + duration_text(last->from), 0, last->from);
+  add(duration_text(last->from) + " to " + duration_text(last->to), last->from, last->to);
+  add("over " + duration_text(last->to), last->to, Operation::kNever);
+}
+
+void add_healthy_rows(const RunRecord& record, const Figures& figures, Rows& rows) {
+  const PhaseFigures &cp = figures.cp.healthy, &ap = figures.ap.healthy;
+  const bool whole_run = figures.cp.faults.empty();
+  const bool detailed = whole_run || record.cp.round_trip > 0;
+  rows.push_back({"healthy cluster"});
+  if (whole_run) {
+    rows.push_back({"  writes accepted", of(cp.total.accepted, cp.total.writes),
+                    of(ap.total.accepted, ap.total.writes)});
+    rows.push_back({"  reads answered", of(cp.total.reads_answered, cp.total.reads),
+                    of(ap.total.reads_answered, ap.total.reads)});
+  }
+  add_latency_rows(cp, ap, detailed, rows);
+  rows.push_back({"  stale reads", stale_text(cp.stale), stale_text(ap.stale)});
+  if (detailed) add_visibility_rows(cp.visibility, ap.visibility, rows);
+  rows.push_back(
+      {"  durability of an acknowledged write", record.cp.durability, record.ap.durability});
+}
+
 // What a side was answered. One with a majority is asked how long nothing went through, one without
 // how it was told so.
 void side_rows(const SideFigures& cp, const SideFigures& ap, std::size_t name_width, Rows& rows) {
   std::string name = names_of(cp.nodes);
   name.resize(name_width, ' ');
-  const std::string blank(name_width, ' ');
+  const std::string indent(name_width + 2, ' ');
+  const auto add_if_any = [&](const char* label, std::uint64_t SideFigures::* count) {
+    if (cp.*count + ap.*count == 0) return;
+    rows.push_back({indent + label, number(cp.*count), number(ap.*count)});
+  };
   rows.push_back(
       {"  " + name + "writes accepted", of(cp.accepted, cp.writes), of(ap.accepted, ap.writes)});
+  add_if_any("  delayed until the heal", &SideFigures::writes_late);
   if (cp.majority) {
-    rows.push_back({"  " + blank + "  longest write outage", duration_text(cp.longest_silence),
+    rows.push_back({indent + "  longest write outage", duration_text(cp.longest_silence),
                     duration_text(ap.longest_silence)});
-    return;
+  } else {
+    rows.push_back({indent + "  refused / unknown", slash(cp.refused, cp.unknown),
+                    slash(ap.refused, ap.unknown)});
+    rows.push_back({indent + "  refusal latency p99", duration_text(cp.refusal_p99),
+                    duration_text(ap.refusal_p99)});
   }
-  rows.push_back({"  " + blank + "  refused / unknown", slash(cp.refused, cp.unknown),
-                  slash(ap.refused, ap.unknown)});
-  rows.push_back({"  " + blank + "  refusal latency p99", duration_text(cp.refusal_p99),
-                  duration_text(ap.refusal_p99)});
+  add_if_any("  refused as sold out", &SideFigures::sold_out);
+  rows.push_back({indent + "reads answered", of(cp.reads_answered, cp.reads),
+                  of(ap.reads_answered, ap.reads)});
+  add_if_any("  delayed until the heal", &SideFigures::reads_late);
+  add_if_any("  refused", &SideFigures::reads_refused);
 }
 
-void during_the_cut(Fault fault, const ModeFigures& cp, const ModeFigures& ap, Rows& rows) {
-  rows.push_back({fault == Fault::kCut ? "during the partition" : "during the fault"});
-  std::size_t name_width = 10;
-  for (const SideFigures& side : cp.sides) {
-    name_width = std::max(name_width, names_of(side.nodes).size() + 2);
+// "partition: n1 | n2 n3"
+std::string fault_heading(PlanOptions plan, const FaultWindow& window) {
+  plan.fault = window.fault;
+  plan.sides = window.sides;
+  return (window.fault == Fault::kCut ? "partition: " : "fault: ") + fault_text(plan);
+}
+
+void during_the_cut(const PlanOptions& plan, const ModeFigures& cp, const ModeFigures& ap,
+                    Rows& rows) {
+  const bool several = cp.faults.size() > 1;
+  for (std::size_t n = 0; n < cp.faults.size(); ++n) {
+    const FaultFigures& fault = cp.faults[n];
+    const FaultWindow& window = fault.window;
+    if (several) {
+      rows.push_back({fault_heading(plan, window) + ", " + duration_text(window.from) + " to " +
+                      duration_text(window.to)});
+    } else {
+      rows.push_back({window.fault == Fault::kCut ? "during the partition" : "during the fault"});
+    }
+    std::size_t name_width = 10;
+    for (const SideFigures& side : fault.sides) {
+      name_width = std::max(name_width, names_of(side.nodes).size() + 2);
+    }
+    for (std::size_t i = 0; i < fault.sides.size(); ++i) {
+      side_rows(fault.sides[i], ap.faults[n].sides[i], name_width, rows);
+    }
   }
-  for (std::size_t i = 0; i < cp.sides.size(); ++i) {
-    side_rows(cp.sides[i], ap.sides[i], name_width, rows);
-  }
+  if (several) rows.push_back({"during all faults"});
+  add_latency_rows(cp.faulted, ap.faulted, false, rows);
   rows.push_back({"  stale reads", stale_text(cp.stale), stale_text(ap.stale)});
   rows.push_back(
       {"  divergent keys", keys_text(cp.keys_with_two_values), keys_text(ap.keys_with_two_values)});
@@ -145,12 +236,20 @@ std::string again_label(const Sides& sides) {
          " writable / converged";
 }
 
-void after_the_heal(const Sides& sides, const ModeFigures& cp, const ModeFigures& ap, Rows& rows) {
+void after_the_heal(const ModeFigures& cp, const ModeFigures& ap, Rows& rows) {
   const auto again = [](const ModeFigures& mode) {
     return duration_text(mode.correct_after) + " / " + duration_text(mode.equal_after);
   };
   rows.push_back({"after the heal"});
-  rows.push_back({again_label(sides), again(cp), again(ap)});
+  const auto last = std::ranges::max_element(
+      cp.faults, {}, [](const FaultFigures& fault) { return fault.window.to; });
+  rows.push_back({again_label(last->window.sides), again(cp), again(ap)});
+  rows.push_back(
+      {"  reconciliation traffic", bytes_text(cp.reconcile_bytes), bytes_text(ap.reconcile_bytes)});
+}
+
+void add_ledger_rows(const ModeFigures& cp, const ModeFigures& ap, Rows& rows) {
+  rows.push_back({"whole run"});
   rows.push_back({"  acknowledged writes", number(cp.accounts.acknowledged),
                   number(ap.accounts.acknowledged)});
   rows.push_back({"    survived / superseded / merged / expired", fates_text(cp.accounts),
@@ -159,8 +258,6 @@ void after_the_heal(const Sides& sides, const ModeFigures& cp, const ModeFigures
       {"    lost to a concurrent write", number(cp.accounts.lost), number(ap.accounts.lost)});
   rows.push_back({"  unknown outcome: applied / not applied", unknown_text(cp.accounts),
                   unknown_text(ap.accounts)});
-  rows.push_back(
-      {"  reconciliation traffic", bytes_text(cp.reconcile_bytes), bytes_text(ap.reconcile_bytes)});
 }
 
 void checks(ValueType type, const Figures& figures, Rows& rows) {
@@ -220,6 +317,7 @@ std::string event_line(const Event& event) {
 }
 
 std::string repeat_command(const PlanOptions& plan) {
+  if (!plan.command.empty()) return plan.command;
   const PlanOptions standard;
   std::string text = "capstan compare --seed " + std::to_string(plan.seed);
   if (plan.nodes != standard.nodes) text += " --nodes " + std::to_string(plan.nodes);
@@ -244,11 +342,20 @@ std::string repeat_command(const PlanOptions& plan) {
 
 // Both give up the same; what differs is when a client hears of it.
 static std::string etcd_sentence(const Figures& figures) {
-  const auto told_after = [](const ModeFigures& mode) {
-    return duration_text(std::max(mode.alone.refusal_p99, mode.alone.unknown_max));
+  const auto failures = [](const std::string& name, const SideFigures& side) {
+    const Micros longest = std::max(side.refusal_p99, side.unknown_max);
+    // The client's timer has a resolution of milliseconds and can start before the request.
+    if (longest > kClientPatience - 100 * kMillisecond) {
+      return name + " left writes unanswered until the client's " + duration_text(kClientPatience) +
+             " timeout.";
+    }
+    if (longest >= 0)
+      return name + " reported failed writes within " + duration_text(longest) + '.';
+    return name + " reported no failure and delayed " + counted(side.writes_late, "write") +
+           " until the heal.";
   };
-  return "Failed writes returned within " + told_after(figures.cp) + " with Capstan and " +
-         told_after(figures.ap) + " with etcd.";
+  return failures("Capstan", figures.cp.alone) + ' ' + failures("etcd", figures.ap.alone) +
+         " Both used the same heartbeat interval, election timeout and client timeout.";
 }
 
 static std::string in_the_end(ValueType type, const Accounts& ap) {
@@ -271,8 +378,33 @@ static std::string in_the_end(ValueType type, const Accounts& ap) {
   return "";
 }
 
+static std::string healthy_sentences(const RunRecord& record, const Figures& figures) {
+  const auto median = [](const ModeFigures& mode) {
+    const Micros p50 = mode.healthy.latency.writes.p50();
+    return p50 < 0 ? "-" : formatted("%.1f ms", static_cast<double>(p50) / kMillisecond);
+  };
+  std::string out = "Without a fault, the median write took " + median(figures.cp) + " in CP and " +
+                    median(figures.ap) + " in " + record.other() + '.';
+  if (record.plan.against_etcd) return out;
+  const PhaseFigures& ap = figures.ap.healthy;
+  out += " In AP, " + of(ap.stale.stale, ap.stale.reads) + " reads were stale";
+  if (ap.visibility.stale_until >= 0) {
+    out += ", up to " + duration_text(ap.visibility.stale_until) + " after a write";
+  }
+  return out + ", and " + in_the_end(record.plan.type, figures.ap.accounts);
+}
+
+static std::string timeline_sentences(const RunRecord& record, const Figures& figures) {
+  const SideFigures &cp = figures.cp.faulted.total, &ap = figures.ap.faulted.total;
+  return "During " + counted(figures.cp.faults.size(), "fault") + ", CP accepted " +
+         of(cp.accepted, cp.writes) + " writes and lost none. " + record.other() + " accepted " +
+         of(ap.accepted, ap.writes) + ", and " + in_the_end(record.plan.type, figures.ap.accounts);
+}
+
 std::string verdict_sentences(const RunRecord& record, const Figures& figures) {
   if (figures.verdict != Verdict::kYes) return "";
+  if (figures.cp.faults.empty()) return wrapped(healthy_sentences(record, figures));
+  if (!record.cp.faults.empty()) return wrapped(timeline_sentences(record, figures));
   const Micros cut = record.cp.heal_at - record.cp.cut_at;
   const std::string seconds = formatted("%.1f s", static_cast<double>(cut) / kSecond);
   if (record.plan.fault == Fault::kSlowDisk) {
@@ -338,34 +470,45 @@ std::string broken_promises(const RunRecord& record, const Figures& figures) {
 }
 
 std::string score_title(const RunRecord& record) {
-  const Micros cut = record.plan.heal_at - record.plan.cut_at;
-  return "Same load and seed, " +
-         std::string(record.plan.fault == Fault::kCut ? "partition: " : "fault: ") +
-         fault_text(record.plan) + " for " +
-         formatted("%.1f s", static_cast<double>(cut) / kSecond);
+  const PlanOptions& plan = record.plan;
+  const std::vector<FaultWindow> faults = fault_windows(record.cp, plan);
+  std::string title = "Same load and seed, ";
+  if (faults.empty()) {
+    title += "no fault";
+  } else if (!record.cp.faults.empty()) {
+    title += counted(faults.size(), "fault");
+  } else {
+    title += fault_heading(plan, faults.front()) + " for " +
+             formatted("%.1f s", static_cast<double>(plan.heal_at - plan.cut_at) / kSecond);
+  }
+  if (record.cp.round_trip == 0) return title;
+  return title + formatted(", RTT %g ms", static_cast<double>(record.cp.round_trip) / kMillisecond);
 }
 
 std::vector<ScoreRow> score_rows(const RunRecord& record, const Figures& figures) {
   const ModeFigures& cp = figures.cp;
   const ModeFigures& ap = figures.ap;
   Rows rows;
-  during_the_cut(record.plan.fault, cp, ap, rows);
-  rows.push_back({"whole run"});
-  rows.push_back({"  write latency p50 / p99", two_durations(cp.write_p50, cp.write_p99),
-                  two_durations(ap.write_p50, ap.write_p99)});
-  rows.push_back(
-      {"  durability of an acknowledged write", record.cp.durability, record.ap.durability});
-  after_the_heal(record.plan.sides, cp, ap, rows);
+  add_healthy_rows(record, figures, rows);
+  if (!cp.faults.empty() && cp.faults.size() == ap.faults.size()) {
+    during_the_cut(record.plan, cp, ap, rows);
+    after_the_heal(cp, ap, rows);
+  }
+  add_ledger_rows(cp, ap, rows);
   checks(record.plan.type, figures, rows);
   return rows;
 }
 
 std::string scorecard(const RunRecord& record, const Figures& figures) {
-  std::string out = text_row({score_title(record), "CP", record.other()});
+  const Rows rows = score_rows(record, figures);
+  std::size_t ap_width = kApWidth;
+  for (const ScoreRow& row : rows) ap_width = std::max(ap_width, row.ap.size() + kCellGap);
+  std::string out = text_row({score_title(record), "CP", record.other()}, ap_width);
   out += std::string(kWidth, '-') + '\n';
-  for (const ScoreRow& row : score_rows(record, figures)) out += text_row(row);
+  for (const ScoreRow& row : rows) out += text_row(row, ap_width);
   const std::string broken = broken_promises(record, figures);
   out += '\n' + (broken.empty() ? verdict_sentences(record, figures) : broken);
+  for (const std::string& warning : figures.warnings) out += '\n' + wrapped("Warning: " + warning);
   return out;
 }
 

@@ -1,15 +1,17 @@
 // t-visibility (Bailis et al., "Probabilistically Bounded Staleness"): the probability that a read
-// which starts t after a write was acknowledged does not reflect that write.
+// which starts t after a write was acknowledged is stale.
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <vector>
 
 #include "core/time.h"
+#include "lab/history.h"
 
 namespace capstan::lab {
 
-// Pairs of a write and a later read of the same key at another node, with t in [from, to).
+// The reads with t in [from, to). Bounds have one significant digit.
 struct VisibilityBucket {
   Micros from = 0, to = 0;
   std::uint64_t reads = 0, stale = 0;
@@ -18,7 +20,12 @@ struct VisibilityBucket {
 
 struct Visibility {
   std::vector<VisibilityBucket> buckets = {};  // in time order; empty buckets are omitted
-  Micros stale_until = -1;                     // the largest t of a stale pair; -1: none
+  Micros stale_until = -1;                     // the largest t of a stale read; -1: none
 };
+
+// Measures t from the latest acknowledged write to the read's key. Counts the answered, `included`
+// reads for which that write went to another node. `stale` has one entry per operation.
+Visibility measure_visibility(const History& history, const std::vector<bool>& stale,
+                              const std::function<bool(const Operation&)>& included);
 
 }  // namespace capstan::lab

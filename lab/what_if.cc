@@ -45,18 +45,12 @@ WhatIf compare_again(PlanOptions plan, WhatIfOptions options) {
     out.failure = result.failure;
     return out;
   }
-  RunRecord& record = result.record;
-  for (ModeRun* run : {&record.cp, &record.ap}) {  // judged as a whole
-    run->cut_at = 0;
-    run->heal_at = run->load_end;
-  }
-  const Figures figures = figures_of(record);
-  const ModeRun& run = options.mode == Mode::kCp ? record.cp : record.ap;
-  const ModeFigures& judged = options.mode == Mode::kCp ? figures.cp : figures.ap;
+  const ModeRun& run = options.mode == Mode::kCp ? result.record.cp : result.record.ap;
+  const ModeFigures judged = mode_figures(run, plan);
   out.counts = counts_of(run.history);
-  out.stale = judged.stale;
+  out.stale = judged.stale_overall;
   out.accounts = judged.accounts;
-  out.equal_after = run.equal_after;
+  out.equal_after = judged.equal_after;
   return out;
 }
 
