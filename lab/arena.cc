@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "lab/divergence.h"
-
 namespace capstan::lab {
 namespace {
 
@@ -102,21 +100,6 @@ void Arena::dump_all(bool stale, std::function<void(std::vector<std::unique_ptr<
   }
 }
 
-std::uint64_t Arena::differences(const std::vector<std::unique_ptr<Dump>>& dumps,
-                                 Micros settled) const {
-  const auto begun = [this](const std::string& value) { return clients_->begun(value); };
-  switch (plan_.type) {
-    case ValueType::kCounter:
-    case ValueType::kBounded:
-      return settled_differences_of_numbers(
-          dumps, [&](const std::string& key) { return clients_->added_since(key, settled); });
-    case ValueType::kSet:
-      return settled_differences_of_sets(dumps, settled, begun);
-    default:
-      return settled_differences(dumps, settled, begun);
-  }
-}
-
 void Arena::sample(Micros now) {
   sampling_ = true;
   dump_all(true, [this, now](std::vector<std::unique_ptr<Dump>> dumps) {
@@ -129,8 +112,8 @@ void Arena::sample(Micros now) {
 
 void Arena::sampled(Micros asked, const std::vector<std::unique_ptr<Dump>>& dumps) {
   const bool after_heal = healed_ && asked >= run_.heal_at;
-  const Micros settled = after_heal ? run_.heal_at : asked - kOnItsWay;
-  const std::uint64_t keys = differences(dumps, settled);
+  const Micros settled = after_heal ? run_.heal_at : asked - kOnItsWay - run_.round_trip;
+  const std::uint64_t keys = divergence_.count(clients_->history(), dumps, settled);
   run_.divergence.push_back({asked, keys});
   if (cut_done_ && !healed_) differed_ = keys;
   if (!after_heal || run_.equal_after >= 0 || keys > 0) return;
@@ -198,10 +181,11 @@ void Arena::cut(Micros now, Micros for_micros) {
 }
 
 void Arena::probe_two_values(Micros now) {
-  // On a slow machine a write may be on its way for longer.
-  const Micros settled = clients_->oldest_open(now) - kOnItsWay;
-  dump_all(false, [this, settled](std::vector<std::unique_ptr<Dump>> dumps) {
-    run_.keys_with_two_values = differences(dumps, settled);
+  const Micros settled = now - kOnItsWay - run_.round_trip;
+  const Side stopped = stands_still() ? sides_[0] : Side();
+  dump_all(false, [this, settled, stopped](std::vector<std::unique_ptr<Dump>> dumps) {
+    for (const std::uint32_t node : stopped) dumps[node].reset();  // answered after the heal
+    run_.keys_with_two_values = divergence_.count(clients_->history(), dumps, settled);
   });
   ask_bytes_across([this](std::int64_t bytes) { bytes_at_heal_ = bytes; });
 }

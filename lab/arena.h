@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "lab/divergence_meter.h"
 #include "lab/finals.h"
 #include "lab/nodes.h"
 #include "lab/plan.h"
@@ -27,6 +28,7 @@ class Arena {
         majority_(majority_side(sides_)),
         said_refusal_(sides_.size()),
         stock_(nodes, plan),
+        divergence_(stock_at_each_node(plan) * plan.nodes),
         say_(std::move(say)) {}
 
   Nodes& nodes() { return nodes_; }
@@ -36,7 +38,10 @@ class Arena {
   bool is_ready() { return ready_ == nodes_.size() && leads_ && stock_.is_there(); }
 
   void begin_load(Micros origin);
-  void begin(const PlannedOperation& op) { clients_->begin(op); }
+  void begin(const PlannedOperation& op) {
+    run_.send_delays.push_back(time() - op.at);
+    clients_->begin(op);
+  }
   // Called every millisecond from the start of the load on.
   void watch(Micros now);
   void cut(Micros now, Micros for_micros);
@@ -52,8 +57,6 @@ class Arena {
  private:
   void note(const Operation& op);
   void sample(Micros now);
-  // Keys that have not the same value everywhere, though nothing of that is on its way.
-  std::uint64_t differences(const std::vector<std::unique_ptr<Dump>>& dumps, Micros settled) const;
   void sampled(Micros asked, const std::vector<std::unique_ptr<Dump>>& dumps);
   void ask_leader();
   void ask_bytes_across(std::function<void(std::int64_t)> done);
@@ -75,6 +78,7 @@ class Arena {
   const std::optional<std::size_t> majority_;  // of the sides
   std::vector<bool> said_refusal_;             // by side
   Stock stock_;
+  DivergenceMeter divergence_;
   std::function<void(Event)> say_;
   std::unique_ptr<RecordedClients> clients_;
   Micros origin_ = 0;

@@ -180,10 +180,8 @@ void RecordedClients::begin(const PlannedOperation& planned) {
   op.key = planned.key;
   op.value = planned.value;
   op.start = clock_();
-  open_since_.insert(op.start);
+  ++open_;
   if (op.is_write()) keys_.insert(op.key);
-  if (op.names_value()) begun_[op.value] = op.start;
-  if (op.counts()) added_[op.key].push_back(op.start);
   if (op.kind == OpKind::kInsert && type_ == ValueType::kSiblings) return insert_beside(index);
   RequestBody body;
   if (op.kind == OpKind::kPut) {
@@ -234,15 +232,9 @@ void RecordedClients::insert_beside(std::size_t index) {
        });
 }
 
-std::int64_t RecordedClients::added_since(const std::string& key, Micros time) const {
-  const auto at = added_.find(key);
-  if (at == added_.end()) return 0;
-  return at->second.end() - std::ranges::lower_bound(at->second, time);
-}
-
 void RecordedClients::answered(std::size_t index, const ClientReply& reply) {
   Operation& op = history_[index];
-  open_since_.erase(open_since_.find(op.start));
+  --open_;
   op.outcome = reply.outcome;
   op.reason = reply.reason;
   if (op.acknowledged() && error_in(reply) != nullptr) {
@@ -269,13 +261,6 @@ void RecordedClients::answered(std::size_t index, const ClientReply& reply) {
 void RecordedClients::forget() {
   history_.clear();
   keys_.clear();
-  begun_.clear();
-  added_.clear();
-}
-
-Micros RecordedClients::begun(const std::string& value) const {
-  const auto at = begun_.find(value);
-  return at == begun_.end() ? INT64_MIN : at->second;
 }
 
 void RecordedClients::run(std::uint32_t node, const DataCommands& commands, bool stale,

@@ -8,7 +8,6 @@
 #include <optional>
 #include <set>
 #include <string>
-#include <unordered_map>
 #include <vector>
 
 #include "lab/convergence.h"
@@ -60,19 +59,12 @@ class RecordedClients {
   // Called with each operation when its answer is recorded.
   std::function<void(const Operation&)> on_answer;
 
-  std::size_t open() const { return open_since_.size(); }
-  // When the oldest of them began; `otherwise`: none is open.
-  Micros oldest_open(Micros otherwise) const {
-    return open_since_.empty() ? otherwise : *open_since_.begin();
-  }
+  std::size_t open() const { return open_; }
+  const History& history() const { return history_; }  // includes the open operations
   // Nothing may be open.
   History take() { return std::move(history_); }
   // Drops what was recorded, for a load that nobody judges. Nothing may be open.
   void forget();
-  // When the write of this value began; INT64_MIN if none did.
-  Micros begun(const std::string& value) const;
-  // How many additions to this key have begun since then.
-  std::int64_t added_since(const std::string& key, Micros time) const;
 
   // Every key and value of a node. `stale`: its own state, whatever it may promise. nullptr: it did
   // not answer, or refused.
@@ -91,13 +83,11 @@ class RecordedClients {
   ValueType type_ = ValueType::kRegister;
   std::function<Micros()> clock_;
   History history_;
-  std::multiset<Micros> open_since_;
+  std::size_t open_ = 0;
   // A client that does not know what became of its operation never acts again; others are reused.
   std::vector<std::vector<std::uint32_t>> idle_clients_;
   std::uint32_t clients_ = 0;
   std::set<std::string> keys_;  // that were written
-  std::unordered_map<std::string, Micros> begun_;
-  std::unordered_map<std::string, std::vector<Micros>> added_;  // by key, when they began
 };
 
 }  // namespace capstan::lab

@@ -195,15 +195,19 @@ void VirtualCluster::dial(std::uint32_t a, std::uint32_t b) {
   if (std::exchange(l.dialling, true)) return;
   const Micros wait = rng_.between(kFrameMin, l.connection == 0 ? kFrameMax : kRedialInterval);
   time_.after(wait + options_.links.between(a, b), [this, a, b] {
-    Link& mine = link(a, b);
-    mine.dialling = false;
-    if (mine.up || !audible(a, b)) return;
-    mine.up = true;
-    ++mine.connection;
-    for (const auto& [one, other] : {std::pair{a, b}, std::pair{b, a}}) {
-      nodes_[one]->post([this, one, other] { nodes_[one]->machine->peer_connected({other + 1}); });
-    }
+    link(a, b).dialling = false;
+    connect(a, b);
   });
+}
+
+void VirtualCluster::connect(std::uint32_t a, std::uint32_t b) {
+  Link& l = link(a, b);
+  if (l.up || !audible(a, b)) return;
+  l.up = true;
+  ++l.connection;
+  for (const auto& [one, other] : {std::pair{a, b}, std::pair{b, a}}) {
+    nodes_[one]->post([this, one, other] { nodes_[one]->machine->peer_connected({other + 1}); });
+  }
 }
 
 void VirtualCluster::close(std::uint32_t a, std::uint32_t b) {

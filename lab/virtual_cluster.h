@@ -58,6 +58,10 @@ class VirtualCluster final : public Nodes {
   void heal(std::function<void(std::string)> done) override;
   // Frames from one to the other vanish, or arrive again.
   void block(std::uint32_t from, std::uint32_t to, bool blocked);
+  // Connects two nodes that can reach each other now, without waiting for the next dial.
+  void connect(std::uint32_t a, std::uint32_t b);
+  // Submits a request without a client's delay or timeout.
+  void ask(std::uint32_t node, RequestBody body, Answer answer);
   void pause(std::uint32_t node) override;
   void resume(std::uint32_t node) override;
   void kill(std::uint32_t node) override;
@@ -86,7 +90,6 @@ class VirtualCluster final : public Nodes {
   void dial(std::uint32_t a, std::uint32_t b);
   void close(std::uint32_t a, std::uint32_t b);
   void send(std::uint32_t from, std::uint32_t to, const std::string& frame);
-  void ask(std::uint32_t node, RequestBody body, Answer answer);
   void ask_as_client(std::uint32_t node, RequestBody body, Micros patience, ClientCallback done);
   ClientReply as_client_sees(Reply reply) const;
 
