@@ -75,7 +75,7 @@ set_source_files_properties(web/files.cc PROPERTIES OBJECT_DEPENDS "${pages};${D
 target_compile_definitions(capstan_web PRIVATE CAPSTAN_WEB="${CMAKE_SOURCE_DIR}/web/"
   CAPSTAN_DYGRAPHS="${DYGRAPHS_JS}")
 # The assembler embeds the pages, so a compiler cache would not notice that one has changed.
-set_target_properties(capstan_web PROPERTIES CXX_COMPILER_LAUNCHER "")
+set_target_properties(capstan_web PROPERTIES CXX_COMPILER_LAUNCHER "" UNITY_BUILD OFF)
 
 capstan_library(capstan_net capstan_cp capstan_ap PRIVATE capstan_web capstan_schema
   PkgConfig::UV PkgConfig::NGHTTP2 OpenSSL::SSL ${HTTP_PARSER})
