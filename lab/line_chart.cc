@@ -138,7 +138,7 @@ class LineChartPainter {
       left_ = std::max(left_, 34 + svg_text_width(tick.label));
     draw_legend();
     if (!chart.shaded.empty()) top_ += kShadeHeader;
-    bottom_ = top_ + std::clamp(width_ * 0.38, 170.0, 270.0);
+    bottom_ = top_ + std::clamp(width_ * 0.38, 170.0, 230.0);
     for (const ShadedInterval& interval : chart.shaded) draw_shade(interval);
     draw_axes();
     for (std::size_t i = 0; i < chart.series.size(); ++i) draw_series(i);

@@ -13,20 +13,9 @@ using Json = nlohmann::ordered_json;
 
 constexpr long long kIntervalMs = 350;
 
-constexpr const char* kOfNode[] = {"keys",
-                                   "role",
-                                   "term",
-                                   "applied",
-                                   "digest",
-                                   "voters",
-                                   "quorum",
-                                   "reachable",
-                                   "reads",
-                                   "writes",
-                                   "refused",
-                                   "unknown",
-                                   "half_within_micros",
-                                   "most_within_micros"};
+constexpr const char* kOfNode[] = {"keys",   "role",    "term",   "applied",   "digest",
+                                   "vector", "voters",  "quorum", "reachable", "reads",
+                                   "writes", "refused", "unknown"};
 constexpr const char* kOfPeer[] = {
     "name", "self", "reachable", "lacks_keys", "round_trip_micros", "last_heard_ago_micros"};
 
@@ -58,7 +47,8 @@ Json shortened(const Json& node) {
 // not load others.
 std::string bundled() {
   std::string out;
-  for (const std::string_view name : {"model.js", "lanes.js", "ring.js", "view.js", "replay.js"}) {
+  for (const std::string_view name :
+       {"dom.js", "model.js", "lanes.js", "ring.js", "view.js", "replay.js"}) {
     std::string_view text = web::file(name)->bytes;
     while (!text.empty()) {
       std::string_view line = text.substr(0, text.find('\n') + 1);
@@ -68,14 +58,6 @@ std::string bundled() {
       out += line;
     }
   }
-  return out;
-}
-
-// Within a shadow tree the page is its host.
-std::string style() {
-  std::string out(web::file("style.css")->bytes);
-  for (std::size_t at = 0; (at = out.find(":root", at)) != std::string::npos;)
-    out.replace(at, 5, ":host");
   return out;
 }
 
@@ -125,7 +107,8 @@ std::string replay_html(const std::vector<std::string>& pictures) {
     // Nothing in it may end the script that it is in.
     for (const char c : picture) data += c == '<' ? std::string("\\u003c") : std::string(1, c);
   }
-  return "<div id=\"replay\"></div><template id=\"replay-style\"><style>" + style() +
+  return "<div id=\"replay\"></div><template id=\"replay-style\"><style>" +
+         std::string(web::file("style.css")->bytes) +
          "</style></template>\n<script type=\"application/json\" id=\"pictures\">" + data +
          "]</script>\n<script type=\"module\">\n" + bundled() + "</script>\n";
 }

@@ -6,6 +6,9 @@
 
 #include "lab/replay.h"
 #include "lab/report.h"
+#include "lab/report_headlines.h"
+#include "lab/report_overlays.h"
+#include "lab/report_page.h"
 #include "lab/report_plots.h"
 #include "lab/scorecard.h"
 #include "lab/svg_chart.h"
@@ -16,76 +19,12 @@ namespace {
 constexpr std::size_t kLostInSight = 8;  // the others unfold
 constexpr std::size_t kLostShown = 200;
 
-// Colours by meaning. Outcomes: ok blue, ok-local teal, refused purple, unknown orange, lost red.
-// Sides have none of these: n1 is ink, the others are green and dashed. Both schemes keep the
-// contrast of text above 4.5 : 1.
-constexpr char kStyle[] = R"css(
-:root { color-scheme: light dark; --ink: #1d2430; --paper: #ffffff; --faint: #5b6472; --grid: #d9dee6;
-  --cut: #f3ead2; --on-cut: #6b5617; --others: #4f7a12; --ok: #1456b8; --local: #0b7a75;
-  --refused: #a3238e; --unknown: #9a5600; --lost: #b00020; }
-@media (prefers-color-scheme: dark) { :root { --ink: #e7ebf2; --paper: #12161d; --faint: #a4aebd;
-  --grid: #2b3340; --cut: #2f2a19; --on-cut: #d8c58c; --others: #a5cf66; --ok: #7fb2ff; --local: #4fc9c1;
-  --refused: #f08adf; --unknown: #f0ac4e; --lost: #ff8a8a; } }
-@media print { :root { color-scheme: light; --ink: #000; --paper: #fff; --faint: #444; --grid: #ccc;
-  --cut: #eee; --on-cut: #333; --others: #4f7a12; --ok: #1456b8; --local: #0b7a75; --refused: #a3238e;
-  --unknown: #9a5600; --lost: #b00020; } }
-* { box-sizing: border-box; }
-body { font: 15px/1.5 system-ui, sans-serif; color: var(--ink); background: var(--paper);
-  max-width: 62rem; margin: 2rem auto; padding: 0 1rem; overflow-wrap: anywhere; }
-h1 { font-size: 1.5rem; line-height: 1.25; margin: 0; }
-h2 { font-size: 1.15rem; margin: 2.4rem 0 .4rem; } h3 { font-size: .95rem; margin: 1rem 0 .2rem; }
-p.verdict { font-size: 1.15rem; } .faint { color: var(--faint); } p.under { margin: .5rem 0; }
-.bad { color: var(--lost); font-weight: 600; } .yes { font-weight: 600; }
-table { border-collapse: collapse; width: 100%; } caption { text-align: left; color: var(--faint); }
-th, td { text-align: left; padding: .16rem .6rem .16rem 0; border-bottom: 1px solid var(--grid);
-  vertical-align: baseline; }
-td.n, th.n { text-align: right; font-variant-numeric: tabular-nums; width: 22%;
-  padding: .16rem 0 .16rem .6rem; }
-table.story td { border: 0; } table.story td.n { width: 4rem; white-space: nowrap; }
-table.story td:nth-child(2) { width: 4.5rem; padding-left: 1rem; font-weight: 600; }
-th.group { padding-top: .8rem; } td.in1 { padding-left: 1rem; } td.in2 { padding-left: 2rem; }
-table.lost { table-layout: fixed; } table.lost th:first-child { width: 22%; }
-code, pre { font-family: ui-monospace, monospace; font-size: .85rem; }
-pre { white-space: pre-wrap; margin: .4rem 0; } summary { cursor: pointer; color: var(--faint); }
-ul.plain { list-style: none; padding: 0; } ul.plain li { margin: .35rem 0; }
-.pair { display: grid; grid-template-columns: repeat(auto-fit, minmax(min(100%, 22rem), 1fr));
-  gap: 0 1.5rem; }
-figure { margin: 0; max-width: 36rem; min-width: 0; }
-figcaption { color: var(--faint); font-size: .9rem; margin-top: .2rem; }
-svg { display: block; width: 100%; height: auto; }
-svg.diagram { max-width: 30rem; margin: 0 auto; }
-svg.inline { display: inline-block; width: .95em; height: .95em; vertical-align: -.1em;
-  margin-right: .3em; }
-svg text { font: 12.5px system-ui, sans-serif; fill: var(--faint); }
-svg path { fill: none; stroke-width: 1.8; stroke-linecap: round; stroke-linejoin: round; }
-svg path.full { fill: currentColor; stroke: none; }
-.grid { stroke: var(--grid); stroke-width: 1; } .cut { fill: var(--cut); }
-svg rect.cut + text { fill: var(--on-cut); }
-.split { stroke: var(--on-cut); stroke-width: 1.5; stroke-dasharray: 2 4; }
-path.n1 { stroke: var(--ink); } path.others { stroke: var(--others); stroke-dasharray: 5 4; }
-path.apart { stroke: var(--ink); }
-svg .ok { color: var(--ok); } svg .ok-local { color: var(--local); } svg .refused { color: var(--refused); }
-svg .unknown { color: var(--unknown); } svg .lost { color: var(--lost); }
-path.ok, path.ok-local, path.refused { stroke: currentColor; }
-svg text.sign { font-weight: 800; fill: currentColor; }
-.box { fill: var(--paper); stroke: var(--ink); stroke-width: 1.2; }
-.arrow { stroke: var(--ink); stroke-width: 1.2; } svg .boxtext { fill: var(--ink); }
-svg .boxnumber { fill: currentColor; font-weight: 700; }
-@media (max-width: 30rem) { body { font-size: 14px; margin: 1rem auto; } td.n, th.n { width: 28%; }
-  td.n { font-size: .8rem; }
-  table.story td.n { width: 3.2rem; } code, pre { font-size: .8rem; }
-  td.in2 { padding-left: 1.6rem; } }
-@media print { h2 { margin-top: 1.6rem; } body { font-size: 10pt; margin: 0; max-width: none; padding: 0; }
-  .pair { grid-template-columns: 1fr 1fr; } figure, tr, li { break-inside: avoid; }
-  h2, h3 { break-after: avoid; } .cut { print-color-adjust: exact; -webkit-print-color-adjust: exact; } }
-)css";
-
-std::string section(const std::string& title, const std::string& body) {
-  return "<section><h2>" + escaped(title) + "</h2>\n" + body + "</section>\n";
+std::string html_card(const std::string& html) {
+  return "<div class=\"card\">" + html + "</div>\n";
 }
 
-std::string faint(const std::string& text) {
-  return "<p class=\"faint under\">" + escaped(text) + "</p>\n";
+std::string html_folded(const std::string& title, const std::string& html) {
+  return "<details><summary>" + escaped(title) + "</summary>\n" + html + "</details>\n";
 }
 
 // What was done to both, so that nobody has to guess what "the same load" was.
@@ -95,38 +34,56 @@ std::string plan_sentence(const RunRecord& record) {
   const std::string nodes = plan.mixed
                                 ? count + " nodes with keys of both modes"
                                 : count + " CP and " + count + ' ' + record.other() + " nodes";
-  return "Capstan " + record.version + ", seed " + std::to_string(plan.seed) + ": " + nodes +
-         ". Each node received " + std::to_string(plan.writes_per_second) + " writes/s and " +
+  std::string network;
+  if (const Micros rtt = plan.links.longest(); rtt > 0) {
+    network = (plan.links.regions.empty() ? " Round trip: " : " Longest round trip: ") +
+              report_latency_text(rtt) + '.';
+  }
+  if (plan.net == Network::kVirtual) network += " Times are simulated.";
+  return "Seed " + std::to_string(plan.seed) + ": " + nodes + ". Each node received " +
+         std::to_string(plan.writes_per_second) + " writes/s and " +
          std::to_string(2 * plan.writes_per_second) + " reads/s over " + std::to_string(plan.keys) +
-         " keys" + (plan.mixed ? " per mode." : ".");
+         " keys" + (plan.mixed ? " per mode." : ".") + network;
 }
 
 // ---- The table ----------------------------------------------------------------------------------
 
-// On a narrow screen it may be broken after a slash.
-std::string cell(const std::string& text) {
-  std::string out;
-  for (const char c : escaped(text)) {
-    out += c;
-    if (c == '/') out += "<wbr>";
+// Two tables side by side, split at the first heading past the middle.
+std::string table_html(const RunRecord& record, const Figures& figures) {
+  const std::vector<ScoreRow> rows = score_rows(record, figures);
+  const ReportTable empty{.columns = {"Figure", "CP", record.other()}};
+  std::vector<ReportTable> tables{empty};
+  for (const ScoreRow& row : rows) {
+    const bool heading = row.cp.empty() && row.ap.empty() && !row.label.starts_with(' ');
+    if (heading && 2 * tables.back().rows.size() >= rows.size()) tables.push_back(empty);
+    tables.back().rows.push_back(heading ? std::vector{row.label}
+                                         : std::vector{row.label, row.cp, row.ap});
   }
-  return "<td class=\"n\">" + out + "</td>";
+  std::string out = report_note(score_title(record)) + "<div class=\"pair\">";
+  for (const ReportTable& table : tables) out += report_table(table);
+  return out + "</div>\n";
 }
 
-std::string table_html(const RunRecord& record, const Figures& figures) {
-  std::string out = "<table><caption>" + escaped(score_title(record)) +
-                    "</caption><thead><tr><td></td><th class=\"n\">CP</th><th class=\"n\">" +
-                    record.other() + "</th></tr></thead><tbody>\n";
-  for (const ScoreRow& row : score_rows(record, figures)) {
-    if (row.cp.empty() && row.ap.empty() && !row.label.starts_with(' ')) {
-      out += "<tr><th class=\"group\" colspan=\"3\">" + escaped(row.label) + "</th></tr>\n";
-      continue;
+std::string node_latency_html(const RunRecord& record, const Figures& figures) {
+  ReportTable table{.caption = "Latency by node, p50 / p99",
+                    .columns = {"Node", "CP writes", record.other() + " writes", "CP reads",
+                                record.other() + " reads"}};
+  const auto both = [](const Latency& latency) {
+    return latency.count() == 0
+               ? "-"
+               : report_latency_text(latency.p50()) + " / " + report_latency_text(latency.p99());
+  };
+  const auto add = [&](const char* heading, const PhaseFigures& cp, const PhaseFigures& ap) {
+    table.rows.push_back({heading});
+    for (std::uint32_t node = 0; node < std::min(cp.nodes.size(), ap.nodes.size()); ++node) {
+      table.rows.push_back({"  " + node_name(node) + ' ' + record.plan.links.region_of(node),
+                            both(cp.nodes[node].writes), both(ap.nodes[node].writes),
+                            both(cp.nodes[node].reads), both(ap.nodes[node].reads)});
     }
-    const std::size_t indent = std::min(row.label.find_first_not_of(' '), row.label.size());
-    out += "<tr><td class=\"" + std::string(indent > 2 ? "in2" : "in1") + "\">" +
-           escaped(row.label.substr(indent)) + "</td>" + cell(row.cp) + cell(row.ap) + "</tr>\n";
-  }
-  return out + "</tbody></table>\n";
+  };
+  add("healthy cluster", figures.cp.healthy, figures.ap.healthy);
+  if (!figures.cp.faults.empty()) add("during a fault", figures.cp.faulted, figures.ap.faulted);
+  return report_table(table);
 }
 
 // ---- What was lost, what clients saw, the checks ------------------------------------------------
@@ -174,7 +131,7 @@ std::string lost_html(const std::string& name, const ModeRun& run, const Account
            lost_rows(lost.subspan(in_sight, shown - in_sight), conflicts) + "</details>\n";
   }
   if (lost.size() > shown) {
-    out += faint(std::to_string(lost.size() - shown) + " more are in the JSON report.");
+    out += report_note(std::to_string(lost.size() - shown) + " more are in the JSON report.");
   }
   return out;
 }
@@ -248,70 +205,88 @@ std::string checks_html(const RunRecord& record, const Figures& figures) {
                           std::to_string(accounts.lost) + " lost and logged",
                       accounts.detail);
   }
+  if (figures.cp.faults.empty()) return out + "</ul>\n";
   out += check_line(
       "Both: did the fault have an effect", figures.cut_was_real,
       "CP did not accept " + std::to_string(figures.cp.alone.refused + figures.cp.alone.unknown) +
-          " writes at " + names_of(record.plan.sides.front()) + "; in " + record.other() + " " +
+          " writes at " + names_of(figures.cp.alone.nodes) + "; in " + record.other() + " " +
           std::to_string(figures.ap.keys_with_two_values) + " keys diverged",
       "");
   return out + "</ul>\n";
 }
 
 std::string story_html(const RunRecord& record) {
-  std::string out = "<table class=\"story\"><tbody>\n";
+  ReportTable table{.columns = {"Time", "Source", "Event"}, .text_columns = 3};
   for (const Event& event : record.events) {
     char at[32];
     std::snprintf(at, sizeof at, "%.1f s", static_cast<double>(event.at) / kSecond);
-    out += "<tr><td class=\"n\">" + std::string(at) + "</td><td>" + escaped(event.who) +
-           "</td><td>" + escaped(event.text) + "</td></tr>\n";
+    table.rows.push_back({at, event.who, event.text});
   }
-  return out + "</tbody></table>\n";
+  return report_table(table);
 }
 
-std::string verdict_paragraph(const RunRecord& record, const Figures& figures) {
-  const std::string broken = broken_promises(record, figures);
-  if (broken.empty()) {
-    return "<p class=\"verdict\">" + escaped(verdict_sentences(record, figures)) + "</p>\n";
+std::string details_html(const RunRecord& record, const Figures& figures) {
+  std::string out = html_folded("Event log", story_html(record));
+  if (!has_planned_fault(record)) return out;
+  out += html_folded("Writes accepted per second, by side", accepted_plots(record, figures));
+  out += html_folded("Write latency by side, maximum per 0.2 s", latency_plots(record, figures));
+  if (is_usual_cut(record.plan)) {
+    out +=
+        html_folded("The CAP trade-off in this run", html_card(exercise_diagram(record, figures)));
   }
-  return "<p class=\"verdict bad\">A check failed or was undecided.</p>\n<pre>" + escaped(broken) +
-         "</pre>\n";
+  return out +
+         html_folded("Sample requests during the fault",
+                     html_card(client_view(record, record.cp) + client_view(record, record.ap)));
+}
+
+std::string compare_report_title(const RunRecord& record) {
+  const std::vector<FaultWindow> faults = fault_windows(record.cp, record.plan);
+  const std::string systems = "CP and " + record.other();
+  if (faults.empty()) return systems + " without a fault";
+  if (faults.size() > 1) return systems + " under " + std::to_string(faults.size()) + " faults";
+  if (faults[0].fault == Fault::kCut) return systems + " under a network partition";
+  return systems + " under a fault: " + fault_shading(record.cp, record.plan)[0].label;
 }
 
 }  // namespace
 
 std::string report_html(const RunRecord& record, const Figures& figures) {
-  const std::string title =
-      std::string("CP and ") + record.other() +
-      (record.plan.fault == Fault::kCut ? " under a network partition" : " under the same fault");
-  std::string out =
-      "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><meta name=\"viewport\" "
-      "content=\"width=device-width, initial-scale=1\"><title>Capstan: " +
-      title + ", seed " + std::to_string(record.plan.seed) + "</title><style>" + kStyle +
-      "</style></head><body>\n";
-  out += "<h1>" + title + "</h1>\n";
-  out += verdict_paragraph(record, figures) + faint(plan_sentence(record));
-  out += section("Scorecard", table_html(record, figures));
-  if (const std::string replay = replay_html(record.pictures); !replay.empty())
-    out += section("Playback", replay);
-  out += section("Write outcomes by node", lanes_plots(record, figures));
-  out += section("Writes accepted per second", accepted_plots(record, figures));
-  out += section("Write latency, maximum per 0.2 s", latency_plots(record, figures));
-  out += section("Keys that differ between replicas", divergence_plots(record));
-  out += section("Lost writes", lost_html("CP", record.cp, figures.cp.accounts) +
-                                    lost_html(record.other(), record.ap, figures.ap.accounts));
-  if (is_usual_cut(record.plan)) {
-    out += section("The CAP trade-off in this run", exercise_diagram(record, figures));
-  }
-  out += section("Event log", story_html(record));
-  out += section("Sample requests during the fault",
-                 client_view(record, record.cp) + client_view(record, record.ap));
-  out += section("Checks", checks_html(record, figures));
-  out += section("Reproduce this run",
-                 "<pre>" + escaped(repeat_command(record.plan)) + "</pre>" +
-                     faint("Capstan " + record.version +
-                           (record.machine.empty() ? "" : ", " + record.machine) +
-                           ". The results come from a single run."));
-  return out + "</body></html>\n";
+  const std::string broken = broken_promises(record, figures);
+  ReportPage page{
+      .title = compare_report_title(record),
+      .subtitle = plan_sentence(record),
+      .verdict =
+          broken.empty() ? verdict_sentences(record, figures) : "A check failed or was undecided.",
+      .failed = !broken.empty(),
+      .warnings = figures.warnings,
+      .headlines = compare_headlines(record, figures),
+      .lead_html = broken.empty() ? "" : "<pre class=\"card\">" + escaped(broken) + "</pre>\n",
+      .command = repeat_command(record.plan),
+      .footer = "Capstan " + record.version +
+                (record.machine.empty() ? "" : ", " + record.machine) +
+                ". The results come from a single run."};
+
+  // Without a fault both systems accept the whole load, so latency leads instead of throughput.
+  std::vector rates{write_rate_overlay(record, figures), read_rate_overlay(record, figures)};
+  std::vector latencies{write_latency_overlay(record, figures),
+                        read_latency_overlay(record, figures)};
+  std::vector<LineChart>& leading = figures.cp.faults.empty() ? latencies : rates;
+  page.lead_html += chart_figure(leading.front());
+  leading.erase(leading.begin());
+  if (!figures.cp.faults.empty()) rates.push_back(divergence_overlay(record));
+
+  page.sections = {
+      {"Latency", chart_grid(latencies) + node_latency_html(record, figures)},
+      {"Staleness",
+       chart_grid({stale_rate_overlay(record, figures), visibility_overlay(record, figures)})},
+      {"Availability", lanes_plots(record, figures) + chart_grid(rates)},
+      {"Scorecard", table_html(record, figures)},
+      {"Playback", replay_html(record.pictures)},
+      {"Lost writes", html_card(lost_html("CP", record.cp, figures.cp.accounts) +
+                                lost_html(record.other(), record.ap, figures.ap.accounts))},
+      {"Checks", html_card(checks_html(record, figures))},
+      {"Details", details_html(record, figures)}};
+  return report_page(page);
 }
 
 }  // namespace capstan::lab

@@ -40,9 +40,9 @@ std::string page_headline(const Headline& headline) {
 // Scaling a chart down to a phone would make its text illegible, so the page holds two layouts.
 std::string page_chart(const LineChart& chart, int width) {
   constexpr int kPhoneWidth = 350;
-  return "<figure class=\"card\">" + page_element("h3", "", chart.title) + "<div class=\"wide\">" +
-         line_chart_element(chart, width) + "</div><div class=\"narrow\">" +
-         line_chart_element(chart, kPhoneWidth) + "</div>" +
+  return "<figure class=\"card\">" + page_element("p", "title", chart.title) +
+         "<div class=\"wide\">" + line_chart_element(chart, width) +
+         "</div><div class=\"narrow\">" + line_chart_element(chart, kPhoneWidth) + "</div>" +
          page_element("figcaption", "", chart.caption) + "</figure>\n";
 }
 
@@ -97,7 +97,7 @@ std::string report_page(const ReportPage& page) {
 }
 
 std::string report_table(const ReportTable& table) {
-  std::string out = "<div class=\"card scroll\"><table>" +
+  std::string out = "<div class=\"card scroll\" tabindex=\"0\"><table>" +
                     page_element("caption", "", table.caption) + "<thead>" +
                     page_table_row(table, table.columns, "th") + "</thead><tbody>\n";
   for (const auto& row : table.rows) out += page_table_row(table, row, "td");

@@ -5,6 +5,7 @@
 #include <map>
 #include <vector>
 
+#include "lab/report_overlays.h"
 #include "lab/scorecard.h"
 #include "lab/svg_chart.h"
 #include "node/terminal.h"
@@ -53,15 +54,12 @@ Chart chart_of(const RunRecord& record, const ModeRun& run, const std::string& t
           .summary = "",
           .unit = std::move(unit),
           .seconds = seconds_shown(record),
-          .cut_from = seconds(run.cut_at),
-          .cut_to = seconds(run.heal_at),
-          .cut_text =
-              (record.plan.fault == Fault::kCut ? "partition: " : "") + fault_text(record.plan)};
+          .cuts = fault_shading(run, record.plan)};
 }
 
 std::string figure(const std::string& name, const Chart& chart) {
-  return "<figure><h3>" + name + "</h3>" + svg(chart) + "<figcaption>" + escaped(chart.summary) +
-         "</figcaption></figure>\n";
+  return "<figure class=\"card\"><h3>" + name + "</h3>" + svg(chart) + "<figcaption>" +
+         escaped(chart.summary) + "</figcaption></figure>\n";
 }
 
 std::string pair(const RunRecord& record, Chart cp, Chart ap) {
@@ -91,14 +89,16 @@ Chart lanes_chart(const RunRecord& record, const ModeRun& run, const ModeFigures
   for (std::uint32_t node = 0; node < record.plan.nodes; ++node) {
     chart.lanes.push_back(node_name(node));
   }
-  chart.splits = splits(record.plan.sides);
-  const SideFigures& alone = figures.alone;
-  chart.summary =
-      "During the " + std::string(record.plan.fault == Fault::kCut ? "partition, " : "fault, ") +
-      listed(record.plan.sides.front()) + " accepted " + part_of(alone.accepted, alone.writes) +
-      " writes (" + std::to_string(alone.refused) + " refused, " + std::to_string(alone.unknown) +
-      " unknown); " + listed(others(record)) + " accepted " +
-      part_of(figures.together.accepted, figures.together.writes) + ".";
+  if (has_planned_fault(record)) {
+    chart.splits = splits(record.plan.sides);
+    const SideFigures& alone = figures.alone;
+    chart.summary =
+        "During the " + std::string(record.plan.fault == Fault::kCut ? "partition, " : "fault, ") +
+        listed(record.plan.sides.front()) + " accepted " + part_of(alone.accepted, alone.writes) +
+        " writes (" + std::to_string(alone.refused) + " refused, " + std::to_string(alone.unknown) +
+        " unknown); " + listed(others(record)) + " accepted " +
+        part_of(figures.together.accepted, figures.together.writes) + ".";
+  }
   const Micros slot = std::max<Micros>(run.load_end / kSlots, 1);
   std::map<std::pair<Micros, std::uint32_t>, Sign> worst;
   for (const Operation& op : run.history) {
@@ -182,23 +182,6 @@ Chart latency_chart(const RunRecord& record, const ModeRun& run, const ModeFigur
   return chart;
 }
 
-// ---- Divergence ---------------------------------------------------------------------------------
-
-Chart divergence_chart(const RunRecord& record, const ModeRun& run) {
-  Chart chart = chart_of(record, run, "keys that differ between replicas over time", "keys");
-  chart.summary = "Clients could read divergent values for " +
-                  std::to_string(run.keys_with_two_values) +
-                  (run.keys_with_two_values == 1 ? " key." : " keys.");
-  if (run.mode == Mode::kCp && is_usual_cut(record.plan)) {
-    chart.summary += " n1 lags behind and refuses reads unless the client asks for a stale read.";
-  }
-  chart.series = {{"", "apart"}};
-  for (const DivergenceSample& sample : run.divergence) {
-    chart.series[0].points.emplace_back(seconds(sample.at), static_cast<double>(sample.keys));
-  }
-  return chart;
-}
-
 // ---- The diagram of the exercise ----------------------------------------------------------------
 
 std::string whole(double v) { return std::to_string(static_cast<int>(v)); }
@@ -231,6 +214,10 @@ std::string arrow(double x1, double y1, double x2, double y2) {
 
 }  // namespace
 
+bool has_planned_fault(const RunRecord& record) {
+  return record.cp.faults.empty() && record.cp.heal_at > record.cp.cut_at;
+}
+
 bool is_usual_cut(const PlanOptions& plan) {
   return plan.sides == PlanOptions{}.sides && plan.fault == Fault::kCut &&
          plan.type == ValueType::kRegister && !plan.against_etcd;
@@ -253,7 +240,7 @@ Sign sign_of(Outcome outcome) {
 std::string lanes_plots(const RunRecord& record, const Figures& figures) {
   return pair(record, lanes_chart(record, record.cp, figures.cp),
               lanes_chart(record, record.ap, figures.ap)) +
-         "<p class=\"faint under\">Each symbol shows the worst outcome in its interval. ok-local: "
+         "<p class=\"note\">Each symbol shows the worst outcome in its interval. ok-local: "
          "accepted by this node while a peer was unreachable. refused: not applied. unknown: may "
          "or may not have been applied.</p>\n";
 }
@@ -266,10 +253,6 @@ std::string accepted_plots(const RunRecord& record, const Figures& figures) {
 std::string latency_plots(const RunRecord& record, const Figures& figures) {
   return pair(record, latency_chart(record, record.cp, figures.cp),
               latency_chart(record, record.ap, figures.ap));
-}
-
-std::string divergence_plots(const RunRecord& record) {
-  return pair(record, divergence_chart(record, record.cp), divergence_chart(record, record.ap));
 }
 
 std::string exercise_diagram(const RunRecord& record, const Figures& figures) {

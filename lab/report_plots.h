@@ -21,8 +21,8 @@ std::string accepted_plots(const RunRecord& record, const Figures& figures);
 // How long answers to writes took, on a logarithmic axis, refused and unknown ones as their signs.
 std::string latency_plots(const RunRecord& record, const Figures& figures);
 
-// Keys that differ between nodes.
-std::string divergence_plots(const RunRecord& record);
+// True if the run had exactly the fault that its plan describes. The plots by side require this.
+bool has_planned_fault(const RunRecord& record);
 
 // n1 cut off from n2 and n3, texts, both modes: what the exercise's diagram tells of.
 bool is_usual_cut(const PlanOptions& plan);

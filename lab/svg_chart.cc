@@ -87,12 +87,12 @@ std::string line_at(const char* style, double x1, double x2, double y) {
 }
 
 // The cut reaches up between legend and plot, where no value can cover its words.
-std::string cut(const Chart& chart, const Axes& axes) {
-  const double from = axes.x(chart.cut_from), to = axes.x(chart.cut_to);
+std::string cut(const Chart& chart, const ShadedInterval& interval, const Axes& axes) {
+  const double from = axes.x(interval.from), to = axes.x(interval.to);
   std::string out = "<rect class=\"cut\" x=\"" + number(from) + "\" y=\"" + number(kTop - 18) +
                     "\" width=\"" + number(to - from) + "\" height=\"" +
                     number(axes.height() + 18) + "\"/>";
-  out += text_at((from + to) / 2, kTop - 5, "middle", chart.cut_text);
+  if (chart.cuts.size() == 1) out += text_at((from + to) / 2, kTop - 5, "middle", interval.label);
   for (const std::size_t above : chart.splits) {
     out += line_at("split", from, to, kTop + kLaneHeight * static_cast<double>(above));
   }
@@ -100,7 +100,8 @@ std::string cut(const Chart& chart, const Axes& axes) {
 }
 
 std::string frame(const Chart& chart, const Axes& axes) {
-  std::string out = cut(chart, axes);
+  std::string out;
+  for (const ShadedInterval& interval : chart.cuts) out += cut(chart, interval, axes);
   for (double tick : axes.ticks()) {
     out += line_at("grid", kLeft, kChartWidth - kRight, axes.y(tick)) +
            text_at(kLeft - 6, axes.y(tick) + 4, "end", tick_text(tick));
@@ -113,7 +114,7 @@ std::string frame(const Chart& chart, const Axes& axes) {
   for (const double mark : chart.marks) {
     out += text_at(axes.x(mark), axes.bottom() + 17, "middle", tick_text(mark));
   }
-  const double step = chart.seconds > 8 ? 2 : 1;
+  const double step = std::max(1.0, std::ceil(chart.seconds / 8));
   for (double t = 0; t <= chart.seconds && chart.marks.empty(); t += step) {
     out += text_at(axes.x(t), axes.bottom() + 17, "middle", tick_text(t) + " s");
   }

@@ -10,6 +10,8 @@
 #include <utility>
 #include <vector>
 
+#include "lab/line_chart.h"
+
 namespace capstan::lab {
 
 // `text` made harmless inside HTML and its attributes. Control characters become U+FFFD.
@@ -27,7 +29,7 @@ std::string inline_sign(Sign sign);
 
 struct ChartSeries {
   std::string name;
-  std::string style;                                // CSS class of a line: n1, others, apart
+  std::string style;                                // CSS class of a line: n1, others
   std::optional<Sign> sign{};                       // its points one by one instead of a line
   std::vector<std::pair<double, double>> points{};  // seconds, value or lane; ascending
 };
@@ -39,8 +41,7 @@ struct Chart {
   double seconds = 0;  // of the horizontal one
   // Where that is numbered, if it is not of seconds.
   std::vector<double> marks{};
-  double cut_from = 0, cut_to = 0;
-  std::string cut_text{};             // above the shaded part
+  std::vector<ShadedInterval> cuts{};
   bool logarithmic = false;           // values below `least` are drawn at it
   double least = 0.1;                 //
   double top = 0;                     // the vertical axis reaches at least this

@@ -1,4 +1,4 @@
-// The dashboard's files, as they lie in this folder, within the program.
+// The files of this folder and the system's copy of dygraphs, embedded in the program.
 #pragma once
 
 #include <string_view>

@@ -1,16 +1,11 @@
 // One key as every node has it: value, who wrote it and when, and what it answers to a write.
+import { element } from './dom.js';
 import { duration, having } from './model.js';
 
 const SIGNS = { ok: ['●', 'ok'], 'ok-local': ['◐', 'local'], failed: ['×', 'refused'], unknown: ['?', 'unknown'] };
 const INTERVAL_MS = 500;
 
 const text = (value) => (typeof value === 'string' ? value : value?.base64 ? `base64 ${value.base64}` : '');
-
-function element(name, properties = {}, ...children) {
-  const out = Object.assign(document.createElement(name), properties);
-  out.append(...children);
-  return out;
-}
 
 export class Keys {
   constructor(post) {
@@ -21,7 +16,12 @@ export class Keys {
     this.cards = new Map();
     document.querySelector('#ask').addEventListener('submit', (event) => event.preventDefault());
     this.key.addEventListener('input', () => this.#forget());
-    setInterval(() => this.#look(), INTERVAL_MS);
+    // Polling would distort the traffic charts, so it waits until the panel is in view or used.
+    const panel = document.querySelector('#keys');
+    panel.addEventListener('focusin', () => (this.used = true));
+    new IntersectionObserver((changes) => (this.inView = changes.at(-1).isIntersecting))
+      .observe(this.list);
+    setInterval(() => (this.used || this.inView) && this.#look(), INTERVAL_MS);
   }
 
   show(clusters) {
@@ -70,15 +70,18 @@ export class Keys {
   }
 
   async #ask(card, key) {
-    const ask = card.mode === 'cp' ? { op: 'get', key, serializable: true } : { op: 'explain', key };
-    const answer = await this.post(card.mode, card.name, 'kv', ask);
+    const send = (request) => this.post(card.mode, card.name, 'kv', request);
+    const explained = card.mode === 'ap' ? await send({ op: 'explain', key }) : null;
+    // A key of an AP cluster may belong to a CP keyspace.
+    const isCp = !explained || explained.mode === 'cp';
+    const answer = isCp ? await send({ op: 'get', key, serializable: true }) : explained;
     if (key !== this.key.value) return;
     const { held, about } = card;
     card.part = null;
     if (answer.outcome === 'failed' || answer.outcome === 'unknown') {
       held.textContent = '';
       about.textContent = answer.detail;
-    } else if (card.mode === 'cp') {
+    } else if (isCp) {
       const found = answer.kvs?.[0];
       const age = answer.age_at_least_micros > 0 ? `, at least ${duration(answer.age_at_least_micros)} old` : '';
       held.textContent = found ? text(found.value) : '–';

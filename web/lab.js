@@ -1,6 +1,7 @@
 // Orders to the lab. What a link suffers is told to the nodes at its ends, of every cluster alike, and
 // ends by itself after a minute.
 import { inForce } from './model.js';
+import { recall, remember } from './session.js';
 
 const FOR_MICROS = 60e6;
 const INTERVAL_MS = 1000;
@@ -21,10 +22,10 @@ export class Lab {
     this.post = post;
     const token = new URLSearchParams(location.hash.slice(1)).get('token');
     if (token) {
-      sessionStorage.setItem('token', token);
+      remember('token', token);
       history.replaceState(null, '', location.pathname);
     }
-    this.token = sessionStorage.getItem('token') ?? '';
+    this.token = recall('token') ?? '';
     for (const id of ['lab', 'apart', 'lab-says', 'others', 'fault', 'where', 'much', 'amount', 'unit', 'in-force']) {
       this[id] = document.querySelector(`#${id}`);
     }

@@ -1,41 +1,45 @@
 // A lane a node, time to the right: what its clients were answered. Above the line what was accepted,
 // below it what was refused or left unknown; the time of a cut is shaded.
 
-const COLUMNS = 50;
-const PICTURES = 3; // a column: 0.6 s
-const LANE = 34;
-const NAMES = 30;
+const COLUMNS = 30;
+const LANE = 36;
+const AXIS = 20;
 
 export class Lanes {
-  constructor() {
+  // Shows a recorded run of `runMs` in full. Without it, shows the last 30 seconds.
+  constructor(runMs) {
+    this.live = runMs === undefined;
+    this.columnMs = this.live ? 1000 : 500 * Math.ceil((runMs + 1) / 500 / COLUMNS);
+    this.count = this.live ? COLUMNS : Math.floor(runMs / this.columnMs) + 1;
     this.canvas = document.createElement('canvas');
     this.canvas.setAttribute('role', 'img');
     this.columns = [];
-    this.pictures = 0;
   }
 
   take(cluster) {
-    if (this.pictures++ % PICTURES === 0) this.columns.push({ cut: false, nodes: new Map() });
-    if (this.columns.length > COLUMNS) this.columns.shift();
+    const slot = Math.floor(cluster.at / this.columnMs);
+    this.first = this.live ? slot - this.count + 1 : 0;
+    this.columns = this.columns.filter((one) => one.slot >= this.first && one.slot <= slot);
+    if (this.columns.at(-1)?.slot !== slot) this.columns.push({ slot, cut: false, nodes: {} });
     const column = this.columns.at(-1);
     column.cut ||= cluster.isCut();
     for (const { name, now } of cluster.nodes) {
-      const sum = column.nodes.get(name) ?? { writes: 0, refused: 0, unknown: 0 };
+      const sum = column.nodes[name] ?? { writes: 0, refused: 0, unknown: 0 };
       for (const what of Object.keys(sum)) sum[what] += now[what] ?? 0;
-      column.nodes.set(name, sum);
+      column.nodes[name] = sum;
     }
   }
 
   draw(cluster) {
     const names = cluster.nodes.map((node) => node.name);
     const { canvas } = this;
-    canvas.style.height = `${names.length * LANE + 4}px`;
+    canvas.style.height = `${names.length * LANE + AXIS}px`;
     const scale = window.devicePixelRatio || 1;
     const width = canvas.clientWidth;
     const height = canvas.clientHeight;
     if (canvas.width !== Math.round(width * scale)) canvas.width = Math.round(width * scale);
     if (canvas.height !== Math.round(height * scale)) canvas.height = Math.round(height * scale);
-    const title = `Write outcomes in the last ${COLUMNS * 0.6} s. `;
+    const title = 'Request outcomes over time. ';
     canvas.setAttribute('aria-label', title + cluster.nodes.map((node) =>
       `${node.name}: ${node.total.writes ?? 0} accepted, ${node.total.refused ?? 0} refused, ${node.total.unknown ?? 0} unknown since this page was opened`).join('. '));
     const pen = canvas.getContext('2d');
@@ -43,24 +47,34 @@ export class Lanes {
     const colour = (name) => style.getPropertyValue(name);
     pen.setTransform(scale, 0, 0, scale, 0, 0);
     pen.clearRect(0, 0, width, height);
-    const step = (width - NAMES) / COLUMNS;
-    const size = Math.min(step * 0.42, 4);
-    const left = (i) => width - (this.columns.length - i) * step;
+    pen.font = `11px ${style.fontFamily}`;
+    const longest = Math.max(...names.map((name) => pen.measureText(name).width));
+    const margin = Math.min(width / 3, longest + 10);
+    const step = (width - margin) / this.count;
+    const size = Math.min(step * 0.3, 3.5);
+    const left = (i) => margin + (this.columns[i].slot - this.first) * step;
     this.columns.forEach((column, i) => {
       if (!column.cut) return;
       pen.fillStyle = colour('--cut');
-      pen.fillRect(left(i), 0, step + 0.5, height);
+      pen.fillRect(left(i), 0, step + 1, height - AXIS + 3);
     });
-    pen.font = '12px system-ui, sans-serif';
+    pen.fillStyle = colour('--faint');
+    const seconds = (this.count * this.columnMs) / 1000;
+    for (const [part, align] of [[1, 'right'], [0.5, 'center'], [0, 'left']]) {
+      const ago = part === 1 ? 'now' : `${(1 - part) * seconds} s ago`;
+      pen.textAlign = align;
+      pen.fillText(this.live ? ago : `${part * seconds} s`, margin + part * (width - margin),
+        height - 3);
+    }
     pen.lineWidth = 1.6;
     names.forEach((name, lane) => {
       const middle = lane * LANE + LANE / 2 + 2;
       pen.fillStyle = colour('--ink');
-      pen.fillText(name, 0, middle + 4);
+      pen.fillText(name, 0, middle + 4, margin - 6);
       pen.fillStyle = colour('--grid');
-      pen.fillRect(NAMES, middle, width - NAMES, 1);
+      pen.fillRect(margin, middle, width - margin, 1);
       this.columns.forEach((column, i) => {
-        const sum = column.nodes.get(name);
+        const sum = column.nodes[name];
         if (!sum) return;
         const x = left(i) + step / 2;
         if (sum.writes > 0) {

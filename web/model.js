@@ -37,6 +37,22 @@ export function having(key, clusters) {
 
 const COUNTED = ['reads', 'writes', 'refused', 'unknown'];
 
+// A replica's progress as a version vector. The Raft log is a vector with a single entry.
+function progressOf(mode, status) {
+  if (mode === 'cp') return new Map([['log', status?.applied ?? 0]]);
+  const entries = [...(status?.vector ?? '').matchAll(/([^\s,=]+)=(\d+)/g)];
+  return new Map(entries.map(([, actor, count]) => [actor, Number(count)]));
+}
+const covers = (a, b) => [...b.progress].every(([actor, n]) => (a.progress.get(actor) ?? 0) >= n);
+
+// Under load, replicas are never sampled in the same state. Two replicas keep up with each other if
+// they advance and each has what the other had in the previous snapshot.
+function keepUp(a, b, previous) {
+  const [oldA, oldB] = [a, b].map(({ name }) => previous.find((node) => node.name === name));
+  if (!oldA || !oldB || (covers(oldA, a) && covers(oldB, b))) return false;
+  return covers(a, oldB) && covers(b, oldA);
+}
+
 // One cluster over time, or its part in a keyspace.
 export class Cluster {
   constructor(mode, keyspace = '') {
@@ -64,7 +80,8 @@ export class Cluster {
     for (const a of here) {
       for (const b of here) {
         const pair = a + ' ' + b;
-        const equal = this.node(a).holds === this.node(b).holds;
+        const equal = this.node(a).holds === this.node(b).holds ||
+          keepUp(this.node(a), this.node(b), before.nodes);
         this.apart.set(pair, equal ? 0 : (this.apart.get(pair) ?? 0) + 1);
       }
     }
@@ -115,7 +132,9 @@ export class Cluster {
       words.push('All sides accept writes.');
     }
     if (this.same.length === 1) {
-      words.push(`All responding replicas have ${this.#inSync()}.`);
+      const busy = this.nodes.some((node) => node.perSecond.writes > 0);
+      const proviso = busy ? ', except for writes in flight' : '';
+      words.push(`All responding replicas have ${this.#inSync()}${proviso}.`);
     } else if (this.same.length > 1 && this.mode === 'cp') {
       words.push(this.#lag());
     } else if (this.same.length > 1) {
@@ -125,6 +144,18 @@ export class Cluster {
       words.push(`Replicas have diverged${extent}: ${sides}.`);
     }
     return words.join(' ');
+  }
+
+  // How far a responding node trails the others, or '' if it keeps up.
+  lagOf(node) {
+    const ahead = this.same.filter((names) => !names.includes(node.name)).flat()
+      .map((name) => this.node(name));
+    const count = Math.max(0, ...ahead.map((other) =>
+      (this.mode === 'cp' ? other.holds - node.holds : other.peers.get(node.name)?.lacks ?? 0)));
+    if (this.mode === 'cp')
+      return count > 0 ? `${count} ${count === 1 ? 'entry' : 'entries'} behind` : '';
+    if (count > 0) return `lacks ${count} ${count === 1 ? 'write' : 'writes'}`;
+    return ahead.every((other) => covers(node, other)) ? '' : 'diverged';
   }
 
   #inSync() {
@@ -148,13 +179,15 @@ export class Cluster {
       leads: status?.role === 'leader',
       refuses: !silent && this.mode === 'cp' && status.reachable < status.quorum,
       holds: this.mode === 'cp' ? status?.applied : status?.digest,
+      progress: progressOf(this.mode, status),
       now: {}, total: {}, perSecond: {},
     };
     if (status === null) return out;
     const counts = { at, ...Object.fromEntries(COUNTED.map((name) => [name, status[name]])) };
     const past = this.counts.get(node.name) ?? [];
     const restarted = past.length > 0 && COUNTED.some((name) => counts[name] < past.at(-1)[name]);
-    const recent = restarted ? [] : past.slice(-RATE_PICTURES);
+    // Requests that a node served while it was not responding do not belong to this instant.
+    const recent = restarted || this.node(node.name)?.silent ? [] : past.slice(-RATE_PICTURES);
     if (restarted || !this.first.has(node.name)) this.first.set(node.name, counts);
     this.counts.set(node.name, [...recent, counts]);
     const last = recent.at(-1) ?? counts;

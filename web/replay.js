@@ -1,6 +1,7 @@
 // A run again: its recorded pictures, drawn as the dashboard had them. Goes into the report, whose page
 // brings the pictures and the style.
-import { View, isMode } from './view.js';
+import { Lanes } from './lanes.js';
+import { View, arrange, isMode } from './view.js';
 
 const host = document.querySelector('#replay');
 const pictures = JSON.parse(document.querySelector('#pictures').textContent);
@@ -23,8 +24,8 @@ let timer = null;
 function show(moment) {
   if (moment < shown || shown < 0) {
     views = pictures[0].groups.filter((group) => isMode(group.mode))
-      .map((group) => new View(group, () => {}));
-    groups.replaceChildren(...views.map((view) => view.section));
+      .map((group) => new View(group, () => {}, new Lanes(pictures.at(-1).at)));
+    arrange(groups, views);
     shown = -1;
   }
   while (shown < moment) {
@@ -51,4 +52,6 @@ slider.addEventListener('input', () => {
   stop();
   show(Number(slider.value));
 });
+window.addEventListener('resize', () => show(shown));
+matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => show(shown));
 show(Math.floor(pictures.length / 2));

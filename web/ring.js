@@ -3,8 +3,7 @@
 import { components } from './model.js';
 
 const SVG = 'http://www.w3.org/2000/svg';
-const WIDTH = 420;
-const HEIGHT = 230;
+const RADIUS = 20;
 
 function shape(name, attributes, text) {
   const out = document.createElementNS(SVG, name);
@@ -13,15 +12,22 @@ function shape(name, attributes, text) {
   return out;
 }
 
+// A node's centre relative to the middle of the ring, and the offset of its label. Labels lie
+// outside the ring, clear of the links.
 function place(index, count) {
-  const angle = (2 * Math.PI * index) / count - Math.PI / 2;
-  return [WIDTH / 2 + 135 * Math.cos(angle), HEIGHT / 2 + 10 + 72 * Math.sin(angle)];
+  const angle = (2 * Math.PI * index) / count - (count === 2 ? Math.PI : Math.PI / 2);
+  const size = 56 + 7 * Math.max(count - 3, 0);
+  const [dx, dy] = [Math.cos(angle), Math.sin(angle)];
+  const sideways = count > 3 && Math.abs(dy) < 0.7;
+  const label =
+    sideways ? [Math.sign(dx) * (RADIUS + 38), 0] : [0, (dy < -0.1 ? -1 : 1) * (RADIUS + 11)];
+  return [1.45 * size * dx, size * dy, ...label];
 }
 
 export class Ring {
   // `onCut` gets the names on one side of the line.
   constructor(onCut) {
-    this.svg = shape('svg', { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, class: 'ring', role: 'img' });
+    this.svg = shape('svg', { class: 'ring', role: 'img' });
     this.drawn = shape('g', {});
     this.knife = shape('line', { class: 'knife', visibility: 'hidden' });
     this.svg.append(this.drawn, this.knife);
@@ -34,6 +40,8 @@ export class Ring {
     this.sharp = sharp;
     const { nodes } = cluster;
     this.places = new Map(nodes.map((node, i) => [node.name, place(i, nodes.length)]));
+    this.svg.classList.toggle('sharp', sharp);
+    this.#fit();
     this.svg.setAttribute('aria-label', `${cluster.title} nodes. ${cluster.verdict()}`);
     const out = [];
     nodes.forEach((a, i) => {
@@ -46,18 +54,28 @@ export class Ring {
       }
     });
     for (const node of nodes) {
-      const [x, y] = this.places.get(node.name);
+      const [x, y, labelX, labelY] = this.places.get(node.name);
       const side = Math.min(cluster.same.findIndex((names) => names.includes(node.name)), 6);
       const kind = ['node', node.silent ? 'silent' : `same-${Math.max(side, 0)}`];
       if (node.leads && !node.refuses) kind.push('leads');
       if (node.refuses) kind.push('refuses');
-      const serving = node.leads ? 'leader' : 'writable';
+      const behind = cluster.mode === 'cp' && cluster.lagOf(node) !== '';
+      const serving = behind ? 'behind' : node.status?.role;
       const role = node.silent ? 'no response' : node.refuses ? 'no quorum' : serving;
-      out.push(shape('circle', { cx: x, cy: y, r: 25, class: kind.join(' ') }));
+      out.push(shape('circle', { cx: x, cy: y, r: RADIUS, class: kind.join(' ') }));
       out.push(shape('text', { x, y: y + 5 }, node.name));
-      out.push(shape('text', { x, y: y + 40, class: 'role' }, role));
+      out.push(shape('text', { x: x + labelX, y: y + labelY + 4, class: 'role' }, role));
     }
     this.drawn.replaceChildren(...out);
+  }
+
+  #fit() {
+    const places = [...this.places.values()];
+    const half = Math.max(110, ...places.map(([x, , labelX]) => Math.abs(x + labelX) + 40));
+    const top = Math.min(...places.map(([, y]) => y)) - RADIUS - 22;
+    const bottom = Math.max(...places.map(([, y]) => y)) + RADIUS + 22;
+    this.svg.setAttribute('viewBox', `${-half} ${top} ${2 * half} ${bottom - top}`);
+    this.svg.setAttribute('width', 2 * half);
   }
 
   #listen(onCut) {

@@ -1,3 +1,4 @@
+import { colorOf, fill, setText } from './dom.js';
 import { Cluster, duration } from './model.js';
 import { Lanes } from './lanes.js';
 import { Ring } from './ring.js';
@@ -8,21 +9,26 @@ const PROMISES = {
 };
 export const isMode = (mode) => mode in PROMISES;
 
+export function arrange(container, views) {
+  const clusters = views.map((view) => view.cluster);
+  for (const { section, cluster } of views)
+    section.style.setProperty('--accent', `var(${colorOf(cluster, clusters)})`);
+  container.replaceChildren(...views.map((view) => view.section));
+}
+
 // One cluster, drawn; `onCut` gets the nodes on one side of a line across its ring.
 export class View {
-  constructor({ mode, keyspace }, onCut) {
+  constructor({ mode, keyspace }, onCut, lanes = new Lanes()) {
     this.cluster = new Cluster(mode, keyspace);
     this.ring = new Ring(onCut);
-    this.lanes = new Lanes();
+    this.lanes = lanes;
     const { title } = this.cluster;
     this.section = document.createElement('section');
     this.section.className = 'group';
     this.section.innerHTML = `<h2></h2><p class="verdict"></p>
-      <p class="legend">Writes: <span class="accepted"></span> accepted
-      <b class="refused">×</b> refused <b class="unknown">?</b> unknown</p>
-      <div class="scroll" tabindex="0"><table><thead><tr><th>node<th>writes/s<th>reads/s
-      <th>refused/s<th>unknown<th>p50<th>p99</thead>
-      <tbody></tbody></table></div><dl class="books"></dl>
+      <div class="topology"><div><p class="legend"><span class="accepted"></span> write accepted
+      <b class="refused">×</b> refused <b class="unknown">?</b> unknown</p></div></div>
+      <dl class="books"></dl>
       <details><summary>Peer connectivity</summary>
       <div class="scroll" tabindex="0"><table class="heard"></table></div></details>`;
     const promise = Object.assign(document.createElement('small'), { textContent: PROMISES[mode] });
@@ -30,10 +36,11 @@ export class View {
     this.section.querySelector('.accepted').append(Object.assign(document.createElement('b'), mode === 'cp'
       ? { textContent: '●', className: 'ok' } : { textContent: '○', className: 'local' }));
     for (const scroll of this.section.querySelectorAll('.scroll')) {
-      scroll.setAttribute('aria-label', `${title} statistics`);
+      scroll.setAttribute('aria-label', `${title} peer connectivity`);
       scroll.setAttribute('role', 'region');
     }
-    this.section.querySelector('.verdict').after(this.ring.svg, this.lanes.canvas);
+    this.section.querySelector('.topology').prepend(this.ring.svg);
+    this.section.querySelector('.legend').before(this.lanes.canvas);
   }
 
   shows({ mode, keyspace = '' }) {
@@ -49,14 +56,9 @@ export class View {
 
   draw(open) {
     const { cluster } = this;
-    this.section.querySelector('.verdict').textContent = cluster.verdict();
+    setText(this.section.querySelector('.verdict'), cluster.verdict());
     this.ring.draw(cluster, open);
     this.lanes.draw(cluster);
-    const rate = (value) => (value === undefined ? '–' : value < 10 ? value.toFixed(1) : Math.round(value));
-    fill(this.section.querySelector('tbody'), cluster.nodes.map(({ name, status, perSecond, total }) => [name,
-      rate(perSecond.writes), rate(perSecond.reads), rate(perSecond.refused), total.unknown ?? '–',
-      ...[status?.half_within_micros, status?.most_within_micros].map((time) =>
-        status?.most_within_micros > 0 ? duration(time) : '–')]));
     const names = cluster.nodes.map((node) => node.name);
     fill(this.section.querySelector('.heard'), [['from … to', ...names], ...cluster.nodes.map((from) => [from.name,
       ...names.map((name) => {
@@ -67,16 +69,4 @@ export class View {
         return peer.round_trip_micros < 0 ? 'reachable' : duration(peer.round_trip_micros);
       })])]);
   }
-}
-
-function fill(table, rows) {
-  while (table.rows.length > rows.length) table.deleteRow(-1);
-  rows.forEach((cells, i) => {
-    const row = table.rows[i] ?? table.insertRow();
-    while (row.cells.length > cells.length) row.deleteCell(-1);
-    cells.forEach((text, j) => {
-      const cell = row.cells[j] ?? row.insertCell();
-      if (cell.textContent !== String(text)) cell.textContent = text;
-    });
-  });
 }

@@ -7,6 +7,8 @@
 #include <vector>
 
 #include "lab/plan.h"
+#include "lab/report_headlines.h"
+#include "lab/report_overlays.h"
 #include "lab/svg_chart.h"
 #include "lab_fixture.h"
 
@@ -71,10 +73,11 @@ TEST_CASE(
   const std::string html = report_html(record, figures_of(record));
   std::size_t last = 0;
   for (const char* part :
-       {"<h1>", "class=\"verdict\">CP did not accept 2 of 2 writes sent to n1", "Scorecard",
-        "Write outcomes by node", "Writes accepted per second", "Write latency",
-        "Keys that differ between replicas", "Lost writes", "The CAP trade-off", "Event log",
-        "Sample requests", "Checks", "capstan compare --seed 7"}) {
+       {"<h1>", "class=\"verdict\">CP did not accept 2 of 2 writes sent to n1",
+        "class=\"headlines\"", "Writes accepted per second", "Write latency distribution",
+        "Probability of a stale read", "write outcomes by node",
+        "Keys that differ between replicas", "<h2>Scorecard", "<h2>Lost writes", "<h2>Checks",
+        "Event log", "The CAP trade-off", "Sample requests", "capstan compare --seed 7"}) {
     CAPTURE(part);
     const std::size_t at = html.find(part);
     REQUIRE(at != std::string::npos);
@@ -86,11 +89,12 @@ TEST_CASE(
 TEST_CASE("report: every plot is there for CP and then AP, the cut shaded and its sides named") {
   const RunRecord record = small_record();
   const std::string html = report_html(record, figures_of(record));
-  const auto labels = pictures(html);
-  const char* plots[] = {"write outcomes", "writes accepted per second", "write latency",
-                         "keys that differ"};
-  REQUIRE(labels.size() == 9);  // and the diagram
-  for (std::size_t i = 0; i < 4; ++i) {
+  auto labels = pictures(html);
+  CHECK(labels.size() == 21);  // 7 overlays in 2 layouts, 3 pairs and the diagram
+  std::erase_if(labels, [](const std::string& label) { return label.find("P: ") != 1; });
+  const char* plots[] = {"write outcomes", "writes accepted per second", "write latency"};
+  REQUIRE(labels.size() == 6);
+  for (std::size_t i = 0; i < 3; ++i) {
     CAPTURE(plots[i]);
     CHECK(labels[2 * i].starts_with("CP: " + std::string(plots[i])));
     CHECK(labels[2 * i + 1].starts_with("AP: " + std::string(plots[i])));
@@ -98,12 +102,13 @@ TEST_CASE("report: every plot is there for CP and then AP, the cut shaded and it
   CHECK(
       labels[0].ends_with("During the partition, n1 accepted 0 of 2 writes (1 refused, 1 unknown); "
                           "n2 and n3 accepted 1 of 1."));
-  CHECK(count_of(html, "<rect class=\"cut\"") == 8);
-  CHECK(count_of(html, ">partition: n1 | n2 n3</text>") == 8);
+  CHECK(count_of(html, "<rect class=\"cut\"") == 6);
+  CHECK(count_of(html, "<rect class=\"shade\"") == 8);
+  CHECK(count_of(html, ">partition: n1 | n2 n3</text>") == 14);
   CHECK(count_of(html, ">ms</text>") == 2);
-  CHECK(count_of(html, ">writes/s</text>") == 2);
+  CHECK(count_of(html, ">writes/s</text>") == 4);
   CHECK(count_of(html, ">keys</text>") == 2);
-  CHECK(count_of(html, ">14 s</text>") == 8);
+  CHECK(count_of(html, ">14 s</text>") == 6);
 }
 
 TEST_CASE("report: an answer has its own sign and colour, and a node its lane") {
@@ -137,8 +142,72 @@ TEST_CASE("report: CP and AP are drawn on one scale, that of the larger") {
   RunRecord record = small_record();
   record.ap.divergence = {{3 * kSecond, 0}, {9 * kSecond, 700}};
   const std::string html = report_html(record, figures_of(record));
-  CHECK(between(html, "aria-label=\"CP: keys", "</svg>").find(">800</text>") != std::string::npos);
-  CHECK(between(html, "aria-label=\"AP: keys", "</svg>").find(">800</text>") != std::string::npos);
+  const std::string chart = between(html, "aria-label=\"Keys that differ", "</svg>");
+  for (const char* text : {">800<", ">CP behind<", ">AP diverged<"}) CHECK(chart.contains(text));
+}
+
+TEST_CASE("report: the headline figures match the history") {
+  const RunRecord record = small_record();
+  Figures figures = figures_of(record);
+  const auto headlines = [&] {
+    std::string text;
+    for (const Headline& headline : compare_headlines(record, figures))
+      text +=
+          headline.label + ' ' + headline.values[0].value + ' ' + headline.values[1].value + ';';
+    return text;
+  };
+  CHECK(headlines() ==
+        "Writes accepted 33.3% 100%;Reads answered 100% 100%;Stale reads 0% 100%;"
+        "Writes lost 0 1;Write latency 1.0 ms 0.20 ms;");
+  figures.cp.faulted.total = {.writes = 100'000, .accepted = 1};
+  figures.ap.faulted.total = {.writes = 100'000, .accepted = 99'999};
+  CHECK(headlines().starts_with("Writes accepted <0.1% >99.9%;Reads answered - -;"));
+}
+
+TEST_CASE("report: the overlays plot rates, percentiles and probabilities") {
+  const RunRecord record = small_record();
+  Figures figures = figures_of(record);
+  for (TimelineStep& step : figures.cp.timeline) step.writes_accepted = 60;
+  CHECK(write_rate_overlay(record, figures).series[0].points.at(3).y == doctest::Approx(600));
+
+  std::vector<Micros> samples;
+  for (Micros ms = 1; ms <= 100; ++ms) samples.push_back(ms * kMillisecond);
+  figures.cp.healthy.latency.writes = Latency(samples);
+  const LineChart latency = write_latency_overlay(record, figures);
+  CHECK(latency.x.ticks[2].label == "p99");
+  CHECK(latency.series[0].points.back().x == latency.x.ticks[2].value);
+  CHECK(latency.series[0].points.back().y == 99);
+
+  figures.ap.healthy.visibility.buckets = {
+      {1000, 2000, 10, 10}, {2000, 3000, 10, 5}, {3000, 4000, 50, 0}};
+  const LineSeries stale = visibility_overlay(record, figures).series[2];
+  REQUIRE(stale.points.size() == 2);
+  CHECK(stale.points[0].x == 2);
+  CHECK(stale.points[0].y == 75);
+  CHECK(stale.points[1].y == 0);
+}
+
+TEST_CASE("report: a run without a fault leads with latency and shades nothing") {
+  RunRecord record = small_record();
+  record.plan.fault = Fault::kNone;
+  for (ModeRun* run : {&record.cp, &record.ap}) run->cut_at = run->heal_at = run->load_end;
+  const std::string html = report_html(record, figures_of(record));
+  CHECK(html.contains("<h1>CP and AP without a fault"));
+  CHECK(pictures(html).at(0).starts_with("Write latency distribution"));
+  for (const char* absent : {"<rect", "uring the", "did the fault"}) CHECK(!html.contains(absent));
+}
+
+TEST_CASE("report: the first screen shades each fault of a timeline and shows warnings") {
+  RunRecord record = small_record();
+  record.cp.faults = record.ap.faults = {{Fault::kCut, {{0}, {1, 2}}, 3 * kSecond, 7 * kSecond},
+                                         {Fault::kKill, {{2}, {0, 1}}, 9 * kSecond, 11 * kSecond}};
+  Figures figures = figures_of(record);
+  figures.warnings = {"The machine was busy."};
+  const std::string screen = between(report_html(record, figures), "<header>", "</svg>");
+  CHECK(count_of(screen, "<rect class=\"shade\"") == 2);
+  for (const char* text :
+       {"under 2 faults", "n1 | n2 n3</text>", "n3 is killed</text>", "was busy"})
+    CHECK(screen.contains(text));
 }
 
 TEST_CASE("report: every check says yes, no or undecided, and on what evidence") {
@@ -195,11 +264,11 @@ TEST_CASE("report: the page stands alone and needs no script") {
   const RunRecord record = small_record();
   const std::string html = report_html(record, figures_of(record));
   CHECK(html.starts_with("<!doctype html>"));
-  for (const char* elsewhere :
-       {"src=", "href=", "url(h", "@import", "<script", "http:", "https:"}) {
+  for (const char* elsewhere : {"src=", "url(h", "@import", "<script", "http:", "https:"}) {
     CAPTURE(elsewhere);
     CHECK(html.find(elsewhere) == std::string::npos);
   }
+  CHECK(count_of(html, "href=") == count_of(html, "href=\"#"));
   CHECK(html.find("prefers-color-scheme: dark") != std::string::npos);
   CHECK(html.find("n2:1:1") != std::string::npos);  // the lost write by its id
 }
@@ -294,7 +363,8 @@ TEST_CASE("chart: on the same scale, equal values stand at equal heights") {
 }
 
 TEST_CASE("chart: names and units of any kind are text") {
-  Chart chart{.title = "<b>", .summary = "\"'", .unit = "<b>", .seconds = 1, .cut_text = "<b>"};
+  Chart chart{
+      .title = "<b>", .summary = "\"'", .unit = "<b>", .seconds = 1, .cuts = {{0, 1, "<b>"}}};
   chart.series = {{"<b>", "n1", {}, {{0, 1}}}};
   chart.lanes = {"<b>"};
   CHECK(count_of(svg(chart), "<b>") == 0);

@@ -1,11 +1,15 @@
 // The dashboard in a real browser, on real nodes: node tests/web/dashboard.mjs PROGRAM [DIRECTORY].
 // Leaves pictures of it in DIRECTORY. Its modules are looked for in NODE_PATH.
+// ONLY=REGEX selects tests by name.
+import { deepStrictEqual } from 'node:assert';
 import { execFileSync, execSync, spawn } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import http from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 
 const [program, pictures] = process.argv.slice(2);
 const executablePath = execSync('command -v chromium || true').toString().trim();
@@ -23,6 +27,7 @@ if (!axe || !executablePath) {
 let passed = 0;
 let failed = 0;
 async function test(name, run) {
+  if (!new RegExp(process.env.ONLY ?? '').test(name)) return;
   try {
     await run();
     ++passed;
@@ -55,16 +60,19 @@ const browser = await chromium.launch({
   args: ['--disable-background-networking', '--disable-component-update', '--disable-sync', '--no-first-run', '--disable-quic'],
 });
 
-async function open(address, options = {}) {
+async function open(address, options = {}, groups = 2) {
   const page = await (await browser.newContext({ viewport: { width: 1200, height: 1230 }, ...options })).newPage();
   page.troubles = [];
   page.on('pageerror', (error) => page.troubles.push(error.message));
+  page.on('console', (message) => {
+    if (/Content.Security.Policy/.test(message.text())) page.troubles.push(message.text());
+  });
   page.on('request', (request) => {
-    const own = request.url().startsWith(new URL(address).origin);
+    const own = request.url().startsWith(new URL('.', address).href);
     if (!own) page.troubles.push(`asked for ${request.url()}`);
   });
   await page.goto(address);
-  await page.locator('.group').nth(1).waitFor();
+  await page.locator('.group').nth(groups - 1).waitFor();
   return page;
 }
 // Waits for a text, as a reader would.
@@ -74,11 +82,49 @@ const write = async (page, node, value) => {
   await page.getByRole('button', { name: `Write to ${node}` }).click();
 };
 const card = (node) => `.answer:has(h3:text("${node}"))`;
+const nodeRow = (node) => `#nodes tr:has(td:text-is("${node}"))`;
+const reportIn = (directory) =>
+  join(directory, readdirSync(directory).find((name) => name.endsWith('.html')));
+async function kv(mode, request) {
+  const reply = await fetch(`${origin}/api/v1/at/${mode}/n1/kv`,
+    { method: 'POST', body: JSON.stringify(request) });
+  check(reply.ok, await reply.text());
+}
+async function listKeys(page, prefix, status) {
+  await page.getByLabel('Prefix').fill(prefix);
+  await page.getByRole('button', { name: 'List keys' }).click();
+  return listedKeys(page, status);
+}
+async function listedKeys(page, status) {
+  await sees(page, '#browser [role=status]', status);
+  return page.locator('#browser li span').allTextContents();
+}
+async function freeAddresses(count) {
+  const servers = Array.from({ length: count }, () => http.createServer().listen(0, '127.0.0.1'));
+  await Promise.all(servers.map((server) => once(server, 'listening')));
+  const addresses = servers.map((server) => `127.0.0.1:${server.address().port}`);
+  await Promise.all(servers.map((server) => once(server.close(), 'close')));
+  return addresses;
+}
+async function logIn(page, user, password) {
+  await page.getByLabel('User').fill(user);
+  await page.getByLabel('Password').fill(password);
+  await page.getByRole('button', { name: 'Log in' }).click();
+  await page.locator('#login').waitFor({ state: 'hidden' });
+}
+async function checkPhoneLayout(page) {
+  const width = await page.evaluate(() => document.documentElement.scrollWidth);
+  check(width <= 390, `${width} px wide`);
+  await page.evaluate(axe);
+  const { violations } = await page.evaluate(() => window.axe.run());
+  deepStrictEqual(violations.map(({ id, nodes }) => [id, nodes[0].html]), []);
+}
 
 await test('a partition: CP refuses on the small side, AP has two values, and then they agree', async () => {
   const page = await open(url);
   await write(page, 'CP n2', 'before');
   await sees(page, card('CP n1'), 'before');
+  await page.evaluate(() => scrollTo(0, 0));
   // One draws a line above n2 and n3, below n1.
   const ring = await page.locator('svg.ring').first().boundingBox();
   const height = ring.y + ring.height * 0.5;
@@ -105,7 +151,11 @@ await test('a partition: CP refuses on the small side, AP has two values, and th
   const cpEvents = await page.locator('#story li').filter({ hasText: 'CP: ' }).allTextContents();
   const cpText = [await page.locator(cpVerdict).textContent(), ...cpEvents].join('\n');
   check(!/diverged|converged/.test(cpText), `CP lag is described as divergence: ${cpText}`);
-  await sees(page, '.group thead', /p50\s*p99/);
+  await sees(page, '#nodes thead', /Write p50\s*Write p99\s*Read p50\s*Read p99/);
+  await sees(page, nodeRow('CP n1'), /no quorum\d+ entr(y|ies) behind/);
+  await sees(page, nodeRow('AP n1'), /lacks \d+ write/);
+  await page.getByLabel('Node to read from').selectOption({ label: 'CP n1' });
+  deepStrictEqual(await listKeys(page, 'greet', 'may be stale'), ['greeting']);
   if (pictures) await page.screenshot({ path: `${pictures}/dashboard.png` });
   await page.getByRole('button', { name: 'Heal' }).click();
   await sees(page, '#banner:not(.cut)', 'No partition');
@@ -117,7 +167,114 @@ await test('a partition: CP refuses on the small side, AP has two values, and th
   const books = await page.locator('.books dd').allTextContents();
   const [sum, ...parts] = books.map(Number);
   check(sum > 0 && sum === parts.reduce((a, b) => a + b), `the books do not add up: ${books}`);
+
+  // The charts and the events survive a reload.
+  await page.getByLabel('Time range').selectOption('300');
+  const chartStart = () => page.locator('.plot').first().getAttribute('aria-label');
+  const eventLines = () => page.locator('#story li').allTextContents();
+  const [start, events] = [await chartStart(), await eventLines()];
+  await page.reload();
+  deepStrictEqual(await chartStart(), start);
+  deepStrictEqual((await eventLines()).slice(-events.length), events);
+  await sees(page, '.dygraph-axis-label-x', /^\d\d:\d\d:\d\d$/);
   check(page.troubles.length === 0, page.troubles.join('\n'));
+});
+
+await test('the model: rates, gaps, lag under load and byte escapes', async () => {
+  const page = await open(url);
+  const result = await page.evaluate(async () => {
+    const { Cluster } = await import('./web/model.js');
+    const { Timeline } = await import('./web/timeline.js');
+    const { escapeBytes, prefixEnd, unescapeBytes } = await import('./web/bytes.js');
+    // Each node accepts 10 writes per snapshot. n2 has applied trailing(i) of the 10 * i of n1.
+    const run = (mode, trailing) => {
+      const [cluster, timeline] = [new Cluster(mode), new Timeline()];
+      for (const i of [0, 1, 2, 3, 4, 5, 50]) {
+        const nodes = [10 * i, trailing(i)].map((applied, n) => ({
+          name: `n${n + 1}`, silent_ms: 0, reply: { status: {
+            applied, digest: applied, vector: `n1:1=${applied}`, writes: 10 * i, reads: 0,
+            refused: 0, unknown: 0, write_p99_micros: 100 + n, read_p99_micros: -1 } } }));
+        cluster.take({ nodes }, 1e6 + 200 * i);
+        timeline.take([cluster], 1e6 + 200 * i);
+      }
+      return { lag: cluster.nodes.map((node) => cluster.lagOf(node)), ...timeline.state };
+    };
+    const pairs = Array.from({ length: 0x4000 }, (_, i) =>
+      String.fromCharCode(0xc0 + (i >> 8), i & 0xff)).join('');
+    return {
+      busy: ['cp', 'ap'].map((mode) => run(mode, (i) => Math.max(0, 10 * i - 3)).lag),
+      stuck: ['cp', 'ap'].map((mode) => run(mode, () => 0).lag),
+      samples: run('cp', () => 0).samples.map(({ groups: { CP } }) =>
+        (CP ? [CP.writes, CP.write_p99, CP.read_p99] : 'gap')),
+      roundTrip: unescapeBytes(escapeBytes(pairs)) === pairs,
+      escaped: escapeBytes('\xef\xbb\xbf\xc3\xa9\\\n\xe2\x80\xae'),
+      ends: ['a', 'a\xff', '\xff', ''].map(prefixEnd),
+    };
+  });
+  deepStrictEqual(result, {
+    busy: [['', ''], ['', '']],
+    stuck: [['', '500 entries behind'], ['', 'diverged']],
+    samples: ['gap', [100, 101, null], 'gap'],
+    roundTrip: true,
+    escaped: String.raw`\xef\xbb\xbfé\\\x0a\xe2\x80\xae`,
+    ends: ['b', 'b', '', ''],
+  });
+});
+
+await test('the key browser pages through binary keys and shows each data type', async () => {
+  const page = await open(url);
+  const bytes = Array.from({ length: 20 }, (_, i) => 0xec + i);
+  const base64 = (...values) => ({ base64: Buffer.from(values).toString('base64') });
+  const typed = [
+    [['hset', 't/hash', '<b>', 'v'], /^<b>: v$/], [['sadd', 't/set', 'm'], /^m$/],
+    [['zadd', 't/zset', '1.5', 'm'], /^m: 1.5$/], [['incrby', 't/count', '7'], /^7\s/],
+    [['json.set', 't/json', '$', '{"a":1}'], '{"a":1}'], [['pfadd', 't/hll', 'a', 'b'], 'about 2'],
+    [['max.set', 't/max', '9'], /^MAX.GET: 9$/], [['mv.set', 't/mv', 'x'], /^MV.GET: .*x$/],
+    [['bounded.add', 't/stock', '5'], /^BOUNDED.GET: 5/]];
+  for (const mode of ['cp', 'ap']) {
+    await page.getByLabel('Node to read from').selectOption({ label: `${mode.toUpperCase()} n1` });
+    await kv(mode, { op: 'txn', in_order: true, success: [
+      ...bytes.map((byte) => ({ op: 'put', key: base64(0x62, 0, byte), value: base64(byte, 0) })),
+      ...typed.map(([args]) => ({ op: 'command', args }))] });
+    const first = await listKeys(page, 'b\\x00', 'Keys 1 to 15');
+    await page.locator('#next').click();
+    deepStrictEqual([...first, ...await listedKeys(page, 'Keys 16 to 20')],
+      bytes.map((byte) => `b\\x00\\x${byte.toString(16)}`));
+    check(await page.locator('#next').isDisabled(), 'a page follows the last one');
+    await page.locator('#browser li button').last().click();
+    await sees(page, '#browser pre', /^\\xff\\x00\s+2 bytes/);
+    await page.locator('#previous').click();
+    deepStrictEqual(await listedKeys(page, 'Keys 1 to 15'), first);
+    await listKeys(page, 't/', `Keys 1 to ${typed.length}.`);
+    for (const [[, key], content] of typed) {
+      await page.locator('#browser li button', { hasText: key }).dispatchEvent('click');
+      await sees(page, '#browser pre', content);
+    }
+  }
+  await listKeys(page, '\\q', 'Invalid escape');
+  await listKeys(page, 'absent', 'No keys.');
+  deepStrictEqual(page.troubles, []);
+});
+
+await test('the dashboard works under the path prefix of a proxy, and reconnects', async () => {
+  const proxy = http.createServer((request, response) => {
+    if (!request.url.startsWith('/capstan/')) return response.writeHead(404).end();
+    const upstream = http.request(origin + request.url.slice('/capstan'.length),
+      { method: request.method, headers: request.headers, agent: false },
+      (reply) => reply.pipe(response.writeHead(reply.statusCode, reply.headers)));
+    request.pipe(upstream).on('error', () => response.destroy());
+    response.on('close', () => upstream.destroy());
+  }).unref();
+  await new Promise((listening) => proxy.listen(0, '127.0.0.1', listening));
+  const page = await open(`http://127.0.0.1:${proxy.address().port}/capstan/${new URL(url).hash}`);
+  await write(page, 'AP n1', 'by proxy');
+  await sees(page, card('AP n2') + ' .held', 'by proxy');
+  const { port } = proxy.address();
+  proxy.close().closeAllConnections();
+  await sees(page, '#banner', 'Reconnecting');
+  proxy.listen(port, '127.0.0.1');
+  await sees(page, '#banner', 'No partition');
+  deepStrictEqual(page.troubles, []);
 });
 
 await test('links are slow or lossy, a node stands still, one is killed: all for a time that is shown', async () => {
@@ -206,8 +363,56 @@ await test('where users are enabled the page asks who looks', async () => {
   await page.locator('#login').waitFor({ state: 'hidden' });
   await write(page, 'CP n3', 'by root');
   await sees(page, card('CP n2') + ' .held', 'by root');
+
+  // A user with overlapping permissions sees each readable key once, also in an AP keyspace.
+  for (const command of ['keyspace create p/b --mode=ap', 'put p/a1 1', 'put p/a2 1', 'put p/b1 1',
+    'put p/c 1', 'put p/d 1', 'role add some', 'role grant some read p/a --prefix',
+    'role grant some readwrite p/a2 p/c', 'role grant some write p/c', 'role grant some read p/d',
+    'user add ann:secret', 'user grant ann some']) cp(...command.split(' '), '--user=root:sesame');
+  await page.getByRole('button', { name: 'Log out' }).click();
+  await logIn(page, 'ann', 'secret');
+  deepStrictEqual(await listedKeys(page, 'that you may read'), ['p/a1', 'p/a2', 'p/b1', 'p/d']);
+  deepStrictEqual(await listKeys(page, 'p/c', 'No keys.'), []);
   cp('auth', 'disable', '--user=root:sesame');
 });
+
+for (const mode of ['cp', 'ap']) {
+  await test(`one login covers all keyspaces of a cluster in ${mode} mode`, async () => {
+    const directory = mkdtempSync(join(tmpdir(), 'keyspaces-'));
+    const [address, peer] = await freeAddresses(2);
+    const server = spawn(program, ['serve', '--name=n1', `--mode=${mode}`,
+      `--data-dir=${directory}`,
+      `--listen-client-urls=http://${address}`, `--advertise-client-urls=http://${address}`,
+      `--listen-peer-urls=http://${peer}`, `--initial-advertise-peer-urls=http://${peer}`,
+      `--initial-cluster=n1=http://${peer}`], { stdio: 'ignore' });
+    const exited = new Promise((ended) => server.on('exit', ended));
+    try {
+      const ready = () => fetch(`http://${address}/readyz`).then(({ ok }) => ok, () => false);
+      for (let i = 0; i < 400 && !(await ready()); ++i) await delay(50);
+      for (const command of ['keyspace create a/ --mode=ap', 'keyspace create c/ --mode=cp',
+        'put a/k in-a/k', 'put c/k in-c/k', 'put k in-k', 'user add root:sesame',
+        'user grant root root', 'auth enable'])
+        execFileSync(program, [...command.split(' '), `--endpoints=${address}`]);
+      const page = await open(`http://${address}/`, {}, 1);
+      await logIn(page, 'root', 'sesame');
+      await page.locator(nodeRow('AP a/ n1')).waitFor();
+      const keys = await listedKeys(page, 'Keys 1 to 3');
+      deepStrictEqual(keys, ['a/k', 'c/k', 'k']);
+      for (const key of keys) {
+        await page.locator(`#browser li span:text-is("${key}")`).click();
+        await sees(page, '#browser pre', `in-${key}`);
+        await page.locator('#key').fill(key);
+        await sees(page, '.held', `in-${key}`);
+      }
+      check(await page.locator('#login').isHidden(), 'the page asks for a second login');
+      deepStrictEqual(page.troubles, []);
+    } finally {
+      server.kill();
+      await exited;
+      rmSync(directory, { recursive: true });
+    }
+  });
+}
 
 await test('a key and a value that are markup are text', async () => {
   const page = await open(url);
@@ -223,11 +428,7 @@ await test('a phone: nothing is cut off; nothing is out of reach of a screen rea
   for (const colorScheme of ['light', 'dark']) {
     const page = await open(url, { viewport: { width: 390, height: 800 }, colorScheme });
     await sees(page, '.group', /is leader in term/);
-    const width = await page.evaluate(() => document.documentElement.scrollWidth);
-    check(width <= 390, `${width} px wide`);
-    await page.evaluate(axe);
-    const { violations } = await page.evaluate(() => window.axe.run());
-    check(violations.length === 0, JSON.stringify(violations.map(({ id, nodes }) => [id, nodes[0].html])));
+    await checkPhoneLayout(page);
   }
 });
 
@@ -260,16 +461,24 @@ await test('50 who look do not hold up the node', async () => {
 await test('the report: from a file, every plot without scripts, and with them the run again', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'report-'));
   execFileSync(program, ['compare', '--quick', `--out=${directory}`]);
-  const address = `file://${directory}/compare-7.html`;
+  const address = `file://${reportIn(directory)}`;
   const still = await (await browser.newContext({ javaScriptEnabled: false })).newPage();
   await still.goto(address);
-  const plots = await still.locator('figure svg').count();
-  check(plots === 8, `${plots} plots`);
-  const page = await (await browser.newContext({ viewport: { width: 1100, height: 1700 } })).newPage();
+  const plots = await still.locator('figure').count();
+  check(plots === 13, `${plots} plots`);
+  const page = await (await browser.newContext({ viewport: { width: 1440, height: 900 } })).newPage();
   const troubles = [];
   page.on('pageerror', (error) => troubles.push(error.message));
   page.on('request', (request) => request.url() === address || troubles.push(`asked for ${request.url()}`));
   await page.goto(address);
+  deepStrictEqual(await page.locator('header .headlines .card').count(), 5);
+  // Warnings about an overloaded machine may push the chart down.
+  await page.locator('.warning').evaluateAll((all) => all.forEach((one) => one.remove()));
+  const lead = await page.locator('header figure').boundingBox();
+  check(lead.y + lead.height <= 900, `the first chart ends at ${lead.y + lead.height} px`);
+  if (pictures) await page.screenshot({ path: `${pictures}/report.png` });
+  await page.getByRole('link', { name: 'Playback' }).click();
+  await page.locator('#playback:target').waitFor();
   const moment = page.getByRole('slider', { name: 'Playback position' });
   await sees(page, '.group', /No quorum on n1: 1 of 3 voters reachable/);
   await moment.fill('0');
@@ -277,17 +486,9 @@ await test('the report: from a file, every plot without scripts, and with them t
   await moment.fill(await moment.getAttribute('max'));
   await sees(page, '.group', /All responding replicas have (caught up|converged)/);
   check(troubles.length === 0, troubles.join('\n'));
-  if (pictures) {
-    await page.evaluate(() => {
-      for (const part of document.querySelectorAll('section')) {
-        part.hidden = !/^(Write outcomes by node|Writes accepted)/
-          .test(part.querySelector('h2').textContent);
-      }
-    });
-    await page.setViewportSize({ width: 1000, height: 1000 });
-    await page.screenshot({ path: `${pictures}/report.png` });
-  }
-  check(statSync(`${directory}/compare-7.html`).size < 400e3, 'larger than 400 KB');
+  await page.setViewportSize({ width: 390, height: 800 });
+  await checkPhoneLayout(page);
+  check(statSync(reportIn(directory)).size < 400e3, 'larger than 400 KB');
   rmSync(directory, { recursive: true });
 });
 
@@ -311,7 +512,7 @@ await test('keys of both modes in one cluster: each half live and in the report'
   await live.close();
   check((await over) === 0, 'a promise was broken');
   const report = await (await browser.newContext()).newPage();
-  await report.goto(`file://${directory}/compare-7.html`);
+  await report.goto(`file://${reportIn(directory)}`);
   await sees(report, bank, /No quorum on n1: 1 of 3 voters reachable/);
   await sees(report, likes, 'All sides accept writes.');
   rmSync(directory, { recursive: true });
