@@ -29,7 +29,7 @@ start() { # name, port, command to start it with...
   echo $! >"$dir/$name_.pid"
 }
 metric() { curl -s "127.0.0.1:$1/metrics" | awk -v name="$2" '$1 == name { print $2; exit }'; }
-bench() { "$program" bench --endpoints="$join" --leader --warmup=1s "$@"; }
+bench() { "$program" bench --endpoints="$join" --leader --warmup=1s "$@" || [ $? = 1 ]; } # 1: requests failed
 fill() { bench --clients=16 --inflight=64 --duration="$1" >/dev/null; }
 now() { date +%s%N | cut -c1-13; } # milliseconds
 

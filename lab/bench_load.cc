@@ -1,330 +1,279 @@
 #include "lab/bench_load.h"
 
-#include <sys/resource.h>
-#include <time.h>
-
 #include <algorithm>
-#include <csignal>
-#include <memory>
-#include <nlohmann/json.hpp>
+#include <ctime>
+#include <deque>
 #include <utility>
 
-#include "core/random.h"
-#include "net/grpc_client.h"
-#include "net/http_client.h"
-#include "net/uv_loop.h"
+#include "lab/bench_client.h"
 #include "net/uv_timer.h"
 
 namespace capstan::lab {
 namespace {
 
 constexpr Micros kConnectPatience = 5 * kSecond;
-constexpr Micros kDrainPatience = 2 * kSecond;
-constexpr std::uint32_t kPreloadInflight = 256;
+constexpr std::uint32_t kPreloadInflightMin = 256, kPreloadInflightMax = 1024;
+constexpr std::size_t kErrorMessagesMax = 20;
+// At higher rates requests leave in small batches, because each wake-up costs CPU time.
+constexpr Micros kSendIntervalMin = 100;
 
-Micros clock_micros() {
+// net::Loop::clock() without its second reading, of the wall clock.
+Micros clock_micros(clockid_t clock = CLOCK_BOOTTIME) {
   timespec t;
-  clock_gettime(CLOCK_MONOTONIC, &t);
+  clock_gettime(clock, &t);
   return static_cast<Micros>(t.tv_sec) * kSecond + t.tv_nsec / 1000;
 }
 
-double cpu_seconds() {
-  rusage usage;
-  getrusage(RUSAGE_SELF, &usage);
-  const auto seconds = [](const timeval& t) {
-    return static_cast<double>(t.tv_sec) + static_cast<double>(t.tv_usec) * 1e-6;
-  };
-  return seconds(usage.ru_utime) + seconds(usage.ru_stime);
-}
-
-class Bench {
+class Bench final : private BenchClient::Listener {
  public:
-  explicit Bench(const BenchPlan& plan) : plan_(plan), rng_(plan.seed), timer_(loop_) {
-    put_.value.resize(plan.value_bytes);
-    for (char& c : put_.value) c = static_cast<char>('!' + rng_.below(90));
-    get_.serializable = plan.serializable;
-  }
+  Bench(BenchLoop& loop, const BenchPlan& plan, BenchRequests& requests)
+      : loop_(loop), plan_(plan), requests_(requests), connect_timer_(loop.events()) {}
   Result<BenchResult> run();
 
  private:
-  enum class Phase { kConnecting, kPreloading, kRunning, kDraining };
-  struct Connection {
-    std::unique_ptr<net::GrpcClient> client;
-    std::uint32_t open = 0;
-  };
-  // One request that may be open; kept and reused, so that a callback is one pointer.
+  enum class Phase { kConnecting, kPreloading, kWarmingUp, kMeasuring, kDraining };
+  // Room for one open operation. Slot i uses connection i modulo the number of connections.
   struct Slot {
-    Bench* bench = nullptr;
-    std::uint32_t connection = 0;
-    Micros from = 0;  // when it was due
-    Micros sent = 0;
-    bool is_put = false;
+    BenchRequest request = {};
+    Micros due = 0, sent = 0, idle_since = 0;
   };
 
-  void on_ready();
-  void begin_preload();
-  void preload_next(std::uint32_t connection);
-  void begin_load();
-  void on_tick();
-  void issue(Slot& slot, Micros from);
-  void answered(Slot& slot, const net::GrpcReply& reply);
-  void count(const Slot& slot, const net::GrpcReply& reply, Micros now);
-  void end_part(Micros now);
-  void begin_drain();
-  void finish() { loop_.stop(); }
-  bool measured(Micros at) const { return at >= window_begin_ && at < window_end_; }
-  void set_key(std::string& key, std::uint64_t n) const { key = bench_key(n, plan_.key_bytes); }
+  bool connect(std::size_t count);
+  bool preload();
+  void measure();
+  bool wait(const std::function<bool()>& done) {
+    return loop_.run_until([&] { return failure_ || done(); }) && !failure_;
+  }
+  void abort(const Error& why) {
+    if (!failure_) failure_ = why;
+    loop_.wake();
+  }
 
+  void on_ready() override {
+    ++ready_;
+    loop_.wake();
+  }
+  void on_closed(const Error& why) override {
+    phase_ <= Phase::kPreloading ? abort(why) : note_error("lost a connection to " + why.context);
+  }
+  void on_reply(std::uint32_t id, const BenchReply& reply) override;
+  void on_alarm();
+
+  bool send(std::uint32_t id);
+  void preload_next(std::uint32_t id);
+  void issue(std::uint32_t id, Micros due, Micros now);
+  void issue_due(Micros now);
+  void count(const Slot& slot, const BenchReply& reply, Micros now);
+  void note_error(const std::string& message);
+  void add_cpu_times(double sign);
+  void end_part(Micros now);
+  void end_window();
+  bool measured(Micros at) const { return at >= window_begin_ && at < window_end_; }
+  Micros next_due() const { return begin_ + static_cast<Micros>(issued_ * 1'000'000 / plan_.rate); }
+  static double seconds(Micros time) { return static_cast<double>(time) / kSecond; }
+
+  BenchLoop& loop_;
   const BenchPlan& plan_;
-  Rng rng_;
-  net::Loop loop_;
-  net::Timer timer_;
-  std::vector<Connection> connections_;
-  std::vector<std::unique_ptr<Slot>> slots_;
-  std::vector<Slot*> idle_;  // fixed rate
-  PutRequest put_;
-  RangeRequest get_;
+  BenchRequests& requests_;
+  net::Timer connect_timer_;
+  PreciseAlarm alarm_;
+  std::vector<std::unique_ptr<BenchClient>> connections_;
+  std::vector<Slot> slots_;
+  std::deque<std::uint32_t> idle_;  // fixed rate; a queue, so that all connections get load
   Phase phase_ = Phase::kConnecting;
-  std::uint32_t ready_ = 0;
-  std::uint64_t preloaded_ = 0, preload_begun_ = 0;
+  std::size_t ready_ = 0;
   std::uint64_t open_ = 0;
   Micros begin_ = 0, window_begin_ = 0, window_end_ = 0;
-  std::uint64_t due_ = 0;  // fixed rate: requests begun
-  double cpu_begin_ = -1;
+  std::uint64_t issued_ = 0;  // fixed rate
   BenchPart part_;
   Micros part_begin_ = 0;
-  std::string failure_;
+  std::optional<Error> failure_;
   BenchResult result_;
 };
 
 Result<BenchResult> Bench::run() {
-  loop_.on_signal(SIGINT, [this] {
-    result_.interrupted = true;
-    finish();
-  });
-  connections_.resize(plan_.clients);
-  for (std::uint32_t i = 0; i < plan_.clients; ++i) {
-    const BenchEndpoint& at = plan_.endpoints[i % plan_.endpoints.size()];
-    const std::string name = at.host + ':' + std::to_string(at.port);
-    connections_[i].client = net::GrpcClient::connect(
-        loop_, at.host, at.port,
-        [this, name](net::GrpcClient::State state, const std::string& why) {
-          if (state == net::GrpcClient::State::kReady) return on_ready();
-          if (phase_ != Phase::kConnecting) return;
-          failure_ = name + ": " + why;
-          finish();
-        },
-        at.tls ? plan_.tls : nullptr);
+  if (const Status ok = alarm_.open(loop_.events(), [this] { on_alarm(); }); !ok) {
+    return std::unexpected(ok.error());
   }
-  timer_.start(kConnectPatience, [this] {
-    failure_ = "could not establish all connections within 5 s";
-    finish();
-  });
-  loop_.run();
-  timer_.cancel();
-  loop_.on_signal(SIGINT, nullptr);
-  connections_.clear();
-  if (!failure_.empty()) return fail(ErrorCode::kNotFound, failure_);
+  // One connection per endpoint logs in first, so that each server hashes the password only once.
+  const std::size_t first = std::min<std::size_t>(plan_.endpoints.size(), plan_.clients);
+  if (connect(first) && connect(plan_.clients) && preload()) measure();
+  if (failure_) return std::unexpected(*failure_);
+  result_.latency.all.merge(result_.latency.puts);
+  result_.latency.all.merge(result_.latency.gets);
   return std::move(result_);
 }
 
-void Bench::on_ready() {
-  if (phase_ != Phase::kConnecting || ++ready_ < plan_.clients) return;
-  timer_.cancel();
-  plan_.preload ? begin_preload() : begin_load();
+bool Bench::connect(std::size_t count) {
+  for (std::size_t i = connections_.size(); i < count; ++i) {
+    connections_.push_back(BenchClient::connect(
+        loop_.events(), plan_, plan_.endpoints[i % plan_.endpoints.size()], *this));
+  }
+  connect_timer_.start(kConnectPatience, [this] {
+    abort({ErrorCode::kNotFound, "could not establish all connections within 5 s"});
+  });
+  const bool connected = wait([&] { return ready_ == count; });
+  connect_timer_.cancel();
+  return connected;
 }
 
-void Bench::begin_preload() {
+bool Bench::preload() {
   phase_ = Phase::kPreloading;
-  const std::uint64_t each = std::max<std::uint64_t>(1, kPreloadInflight / plan_.clients);
-  for (std::uint64_t round = 0; round < each; ++round) {
-    for (std::uint32_t i = 0; i < plan_.clients; ++i) preload_next(i);
+  slots_.resize(
+      std::clamp(plan_.clients * plan_.inflight, kPreloadInflightMin, kPreloadInflightMax));
+  for (std::uint32_t id = 0; id < slots_.size(); ++id) preload_next(id);
+  return wait([this] { return open_ == 0; });
+}
+
+void Bench::preload_next(std::uint32_t id) {
+  if (requests_.next_preload(slots_[id].request) && !send(id)) {
+    abort({ErrorCode::kNotFound, "preload: the connection is closed"});
   }
 }
 
-void Bench::preload_next(std::uint32_t connection) {
-  if (preload_begun_ == plan_.keys) return;
-  set_key(put_.key, preload_begun_++);
-  connections_[connection].client->put(
-      put_, {.deadline = plan_.deadline, .request_id = {}},
-      [this, connection](net::GrpcReply reply) {
-        if (phase_ != Phase::kPreloading) return;
-        if (reply.outcome != Outcome::kOk && reply.outcome != Outcome::kOkLocal) {
-          failure_ = "preload: " + reply.message;
-          return finish();
-        }
-        if (++preloaded_ == plan_.keys) return begin_load();
-        preload_next(connection);
-      });
-}
-
-void Bench::begin_load() {
-  phase_ = Phase::kRunning;
+void Bench::measure() {
+  phase_ = Phase::kWarmingUp;
+  slots_.resize(std::size_t{plan_.clients} * plan_.inflight);
   begin_ = clock_micros();
-  window_begin_ = begin_ + plan_.warmup;
+  part_begin_ = window_begin_ = begin_ + plan_.warmup;
   window_end_ = window_begin_ + plan_.duration;
-  part_begin_ = window_begin_;
-  const std::uint64_t slots = static_cast<std::uint64_t>(plan_.clients) * plan_.inflight;
-  for (std::uint64_t i = 0; i < slots; ++i) {
-    auto slot = std::make_unique<Slot>();
-    slot->bench = this;
-    slot->connection = static_cast<std::uint32_t>(i % plan_.clients);
-    slots_.push_back(std::move(slot));
+  for (std::uint32_t id = 0; id < slots_.size(); ++id) {
+    plan_.rate == 0 ? issue(id, begin_, begin_) : idle_.push_back(id);
   }
-  timer_.every(kMillisecond, [this] { on_tick(); });
-  if (plan_.rate == 0) {
-    for (const auto& slot : slots_) issue(*slot, clock_micros());
-  } else {
-    for (auto slot = slots_.rbegin(); slot != slots_.rend(); ++slot) idle_.push_back(slot->get());
+  on_alarm();
+  wait([this] { return phase_ == Phase::kDraining && open_ == 0; });
+  if (phase_ == Phase::kMeasuring) {  // interrupted
+    window_end_ = std::min(window_end_, clock_micros());
+    end_window();
   }
 }
 
-void Bench::on_tick() {
+void Bench::on_alarm() {
   const Micros now = clock_micros();
-  if (cpu_begin_ < 0 && now >= window_begin_) cpu_begin_ = cpu_seconds();
-  if (phase_ == Phase::kDraining) {
-    if (open_ == 0 || now > window_end_ + kDrainPatience) finish();
-    return;
+  if (phase_ == Phase::kWarmingUp && now >= window_begin_) {
+    phase_ = Phase::kMeasuring;
+    add_cpu_times(-1);
   }
-  if (plan_.part > 0 && now - part_begin_ >= plan_.part) end_part(now);
-  if (now >= window_end_) return begin_drain();
-  if (plan_.rate == 0) return;
-  while (!idle_.empty()) {
-    const Micros due = begin_ + static_cast<Micros>(due_ * 1'000'000 / plan_.rate);
-    if (due > now) return;
-    ++due_;
-    Slot& slot = *idle_.back();
-    idle_.pop_back();
-    issue(slot, due);
-  }
+  if (plan_.part > 0 && now >= std::min(part_begin_ + plan_.part, window_end_)) end_part(now);
+  if (plan_.rate > 0) issue_due(now);
+  if (now >= window_end_) return end_window();
+  Micros next = phase_ == Phase::kWarmingUp ? window_begin_ : window_end_;
+  if (plan_.part > 0) next = std::min(next, part_begin_ + plan_.part);
+  if (plan_.rate > 0) next = std::min(next, std::max(next_due(), now + kSendIntervalMin));
+  alarm_.set(next);
 }
 
-void Bench::issue(Slot& slot, Micros from) {
-  slot.from = from;
-  slot.sent = clock_micros();
-  slot.is_put = plan_.operation == BenchOperation::kPut ||
-                (plan_.operation == BenchOperation::kMixed &&
-                 rng_.below(100) >= static_cast<std::uint64_t>(plan_.get_percent));
+bool Bench::send(std::uint32_t id) {
+  BenchClient& connection = *connections_[id % plan_.clients];
+  if (!connection.ready()) return false;
   ++open_;
-  Connection& connection = connections_[slot.connection];
-  const net::GrpcCallOptions options{.deadline = plan_.deadline, .request_id = {}};
-  auto done = [&slot](net::GrpcReply reply) { slot.bench->answered(slot, reply); };
-  if (slot.is_put) {
-    set_key(put_.key, rng_.below(plan_.keys));
-    connection.client->put(put_, options, std::move(done));
-  } else {
-    set_key(get_.range.key, rng_.below(plan_.keys));
-    connection.client->range(get_, options, std::move(done));
+  connection.send(id, slots_[id].request);
+  return true;
+}
+
+// The slot of a closed connection is not used again.
+void Bench::issue(std::uint32_t id, Micros due, Micros now) {
+  Slot& slot = slots_[id];
+  slot.due = due;
+  slot.sent = now;
+  requests_.next(slot.request);
+  if (!send(id)) count(slot, {Outcome::kFailed, "the connection is closed"}, now);
+}
+
+void Bench::issue_due(Micros now) {
+  for (; !idle_.empty(); idle_.pop_front(), ++issued_) {
+    const Micros due = next_due();
+    if (due > now || due >= window_end_) return;
+    const Micros lag = now - std::max(due, slots_[idle_.front()].idle_since);
+    if (measured(due)) result_.latency.send_lag.record(static_cast<std::uint64_t>(lag));
+    issue(idle_.front(), due, now);
   }
 }
 
-void Bench::answered(Slot& slot, const net::GrpcReply& reply) {
-  const Micros now = clock_micros();
+void Bench::on_reply(std::uint32_t id, const BenchReply& reply) {
   --open_;
-  count(slot, reply, now);
-  if (phase_ != Phase::kRunning) return;
-  if (plan_.rate != 0) {
-    idle_.push_back(&slot);
-  } else if (now < window_end_) {
-    if (connections_[slot.connection].client->state() == net::GrpcClient::State::kReady) {
-      issue(slot, now);
-    }
+  const bool ok = reply.outcome == Outcome::kOk || reply.outcome == Outcome::kOkLocal;
+  if (open_ == 0 && (phase_ == Phase::kPreloading || phase_ == Phase::kDraining)) loop_.wake();
+  if (phase_ == Phase::kPreloading) {
+    if (!ok) return abort({ErrorCode::kNotFound, "preload: " + std::string(reply.text)});
+    return preload_next(id);
   }
-}
-
-// A second's work is what was answered in it. Fixed rate: latency and what went wrong are those of
-// the requests due in the window, whenever the answer came.
-void Bench::count(const Slot& slot, const net::GrpcReply& reply, Micros now) {
-  const bool due = measured(plan_.rate == 0 ? now : slot.from);
-  const auto took = static_cast<std::uint64_t>(std::max<Micros>(0, now - slot.from));
-  if (reply.outcome == Outcome::kOk || reply.outcome == Outcome::kOkLocal) {
-    if (measured(now)) ++result_.ok;
-    if (measured(now) && plan_.part > 0) part_.latency.record(took);
-    if (due) (slot.is_put ? result_.latency.puts : result_.latency.gets).record(took);
+  Slot& slot = slots_[id];
+  const Micros now = clock_micros();
+  if (ok && std::exchange(slot.request.then_update, false)) {
+    slot.request.action = WorkloadAction::kUpdate;
+    slot.request.operand = reply.text;
+    if (!send(id)) count(slot, {Outcome::kFailed, "the connection is closed"}, now);
     return;
   }
-  if (!due) return;
+  count(slot, reply, now);
+  if (now >= window_end_) return;
+  if (plan_.rate == 0) return issue(id, now, now);
+  slot.idle_since = now;
+  idle_.push_back(id);
+  issue_due(now);
+}
+
+// Throughput counts the replies in the window. At a fixed rate, latency is that of the requests due
+// in the window, whenever the reply came. Every error after the warm-up counts.
+void Bench::count(const Slot& slot, const BenchReply& reply, Micros now) {
+  result_.answered_in_ap_mode |= reply.ap_mode;
+  const auto took = static_cast<std::uint64_t>(now - slot.due);
+  if (reply.outcome == Outcome::kOk || reply.outcome == Outcome::kOkLocal) {
+    if (measured(now)) {
+      ++result_.ok;
+      if (reply.declined) ++result_.declined;
+      if (plan_.part > 0) part_.latency.record(took);
+    }
+    if (measured(plan_.rate == 0 ? now : slot.due)) {
+      (is_read(slot.request.action) ? result_.latency.gets : result_.latency.puts).record(took);
+    }
+    return;
+  }
+  if (now < window_begin_) return;
   if (reply.outcome == Outcome::kFailed) {
     result_.latency.refused.record(static_cast<std::uint64_t>(now - slot.sent));
   }
   ++part_.not_ok;
   ++(reply.outcome == Outcome::kFailed ? result_.failed : result_.unknown);
-  if (result_.errors.size() < 20 || result_.errors.contains(reply.message)) {
-    ++result_.errors[reply.message];
+  note_error(std::string(reply.text));
+}
+
+void Bench::note_error(const std::string& message) {
+  if (result_.errors.size() < kErrorMessagesMax || result_.errors.contains(message)) {
+    ++result_.errors[message];
   }
 }
 
+void Bench::add_cpu_times(double sign) {
+  result_.cpu_seconds += sign * seconds(clock_micros(CLOCK_PROCESS_CPUTIME_ID));
+  if (plan_.server_cpu_seconds) result_.server_cpu_seconds += sign * plan_.server_cpu_seconds();
+}
+
 void Bench::end_part(Micros now) {
-  const auto seconds = [](Micros time) { return static_cast<double>(time) / kSecond; };
   part_.from = seconds(part_begin_ - window_begin_);
-  part_.seconds = seconds(now - part_begin_);
+  part_.seconds = seconds(std::min(now, window_end_) - part_begin_);
   plan_.on_part(std::exchange(part_, {}));
   part_begin_ = now;
 }
 
-void Bench::begin_drain() {
+void Bench::end_window() {
   phase_ = Phase::kDraining;
-  result_.cpu_seconds = cpu_seconds() - cpu_begin_;
-  result_.seconds = static_cast<double>(plan_.duration) / kSecond;
-  if (plan_.rate == 0) return finish();
-  const auto elapsed = static_cast<std::uint64_t>(window_end_ - begin_);
-  const std::uint64_t all_due = elapsed * plan_.rate / 1'000'000;
-  // What was due and never left has waited until now at the least; leaving it out would flatter.
-  for (; due_ < all_due; ++due_) {
-    const Micros due = begin_ + static_cast<Micros>(due_ * 1'000'000 / plan_.rate);
-    if (!measured(due)) continue;
+  loop_.wake();
+  add_cpu_times(1);
+  result_.seconds = seconds(window_end_ - window_begin_);
+  // A request that was due and never sent has waited until now at least.
+  for (; plan_.rate > 0 && next_due() < window_end_; ++issued_) {
+    if (!measured(next_due())) continue;
     ++result_.never_sent;
-    result_.latency.all.record(static_cast<std::uint64_t>(window_end_ - due));
+    result_.latency.all.record(static_cast<std::uint64_t>(window_end_ - next_due()));
   }
 }
 
 }  // namespace
 
-std::string bench_key(std::uint64_t n, std::uint32_t bytes) {
-  std::string key(bytes, '0');
-  for (std::size_t at = bytes; at > 0 && n > 0; n /= 10)
-    key[--at] = static_cast<char>('0' + n % 10);
-  return key;
-}
-
-Result<BenchResult> run_bench(const BenchPlan& plan) {
-  Result<BenchResult> result = Bench(plan).run();
-  if (result) {
-    result->latency.all.merge(result->latency.puts);
-    result->latency.all.merge(result->latency.gets);
-  }
-  return result;
-}
-
-Result<BenchEndpoint> find_leader(const std::vector<BenchEndpoint>& endpoints,
-                                  const std::shared_ptr<net::TlsContext>& tls) {
-  net::Loop loop;
-  const auto http = net::HttpClient::create(loop);
-  std::size_t left = endpoints.size();
-  std::optional<BenchEndpoint> leader;
-  for (const BenchEndpoint& at : endpoints) {
-    net::HttpCall call;
-    call.host = at.host;
-    call.port = at.port;
-    if (at.tls) call.tls = tls;
-    call.method = "POST";
-    call.path = "/v3/maintenance/status";
-    call.body = "{}";
-    http->call(std::move(call), [&, at](Result<net::HttpResponse> response) {
-      if (response) {
-        const auto json = nlohmann::json::parse(response->body, nullptr, false);
-        if (json.is_object() && json.contains("leader") && json.contains("header") &&
-            json["header"].is_object() && json["header"].contains("member_id") &&
-            json["header"]["member_id"] == json["leader"]) {
-          leader = at;
-        }
-      }
-      if (--left == 0) loop.stop();
-    });
-  }
-  loop.run();
-  if (!leader) return fail(ErrorCode::kNotFound, "none of the endpoints is the leader");
-  return *leader;
+Result<BenchResult> run_bench(BenchLoop& loop, const BenchPlan& plan, BenchRequests& requests) {
+  return Bench(loop, plan, requests).run();
 }
 
 }  // namespace capstan::lab

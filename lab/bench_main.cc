@@ -1,143 +1,25 @@
-#include <algorithm>
 #include <cstdio>
+#include <filesystem>
+#include <fstream>
 #include <nlohmann/json.hpp>
 
+#include <unistd.h>
+
+#include "lab/bench_gateway.h"
 #include "lab/bench_load.h"
+#include "lab/bench_report.h"
 #include "lab/commands.h"
-#include "lab/user_input.h"
-#include "node/addresses.h"
 #include "node/exit_codes.h"
-#include "node/options.h"
-#include "node/tls_flags.h"
 
 namespace capstan::lab {
 namespace {
 
-using node::Option;
-using node::OptionKind;
-using node::UsageError;
-
-constexpr Option kOptions[] = {
-    {"endpoints", OptionKind::kText, "HOST:PORT,...", "127.0.0.1:2379", "",
-     "endpoints to spread connections over; https:// enables TLS", "bench"},
-    {"cacert", OptionKind::kText, "FILE", "", "", "CA certificates in PEM (default: system CAs)",
-     "bench"},
-    {"cert", OptionKind::kText, "FILE", "", "", "TLS client certificate", "bench"},
-    {"key", OptionKind::kText, "FILE", "", "", "private key for --cert", "bench"},
-    {"insecure-skip-tls-verify", OptionKind::kSwitch, "", "", "",
-     "do not verify server certificates (insecure)", "bench"},
-    {"leader", OptionKind::kSwitch, "", "", "", "send only to the leader", "bench"},
-    {"op", OptionKind::kText, "put|get|mixed", "put", "", "request type", "bench"},
-    {"get-percent", OptionKind::kNumber, "N", "50", "", "percentage of gets in --op=mixed",
-     "bench"},
-    {"consistency", OptionKind::kText, "l|s", "l", "", "linearizable or serializable (local) reads",
-     "bench"},
-    {"clients", OptionKind::kNumber, "N", "64", "", "number of connections", "bench"},
-    {"inflight", OptionKind::kNumber, "N", "1", "", "open requests per connection", "bench"},
-    {"rate", OptionKind::kNumber, "N", "0", "", "total requests per second; 0: closed loop",
-     "bench"},
-    {"keys", OptionKind::kNumber, "N", "100000", "", "number of distinct keys", "bench"},
-    {"key-bytes", OptionKind::kBytes, "SIZE", "16", "", "key size", "bench"},
-    {"value-bytes", OptionKind::kBytes, "SIZE", "256", "", "value size", "bench"},
-    {"duration", OptionKind::kDuration, "TIME", "5s", "s", "measurement time", "bench"},
-    {"warmup", OptionKind::kDuration, "TIME", "1s", "s", "unmeasured warm-up time", "bench"},
-    {"every", OptionKind::kDuration, "TIME", "0s", "s", "progress report interval; 0: off",
-     "bench"},
-    {"preload", OptionKind::kSwitch, "", "", "", "write every key once first", "bench"},
-    {"seed", OptionKind::kNumber, "N", "1", "", "random seed", "bench"},
-    {"json", OptionKind::kSwitch, "", "", "", "print JSON Lines", "bench"},
-};
-
-struct Settings {
-  BenchPlan plan;
-  std::shared_ptr<net::TlsContext> gateway_tls;  // as the plan's, for HTTP/1.1
-  bool leader = false;
-  bool json = false;
-};
-
-std::expected<Settings, UsageError> settings_of(std::span<const std::string> args) {
-  const auto parsed = node::parse_command(kOptions, "bench", args);
-  if (!parsed) return std::unexpected(parsed.error());
-  const auto wrong = [](std::string text) { return std::unexpected(UsageError{std::move(text)}); };
-  if (!parsed->words.empty()) return wrong(unexpected_argument(*parsed));
-  Settings settings;
-  BenchPlan& plan = settings.plan;
-  std::string list = parsed->text("endpoints");
-  for (std::size_t from = 0; from <= list.size();) {
-    const std::size_t comma = std::min(list.find(',', from), list.size());
-    const auto endpoint =
-        node::endpoint_of(list.substr(from, comma - from), node::asks_for_tls(*parsed));
-    if (!endpoint) return std::unexpected(parsed->invalid("endpoints", "HOST:PORT[,...]"));
-    plan.endpoints.push_back({.host = endpoint->host,
-                              .port = static_cast<std::uint16_t>(endpoint->port),
-                              .tls = endpoint->tls});
-    from = comma + 1;
-  }
-  if (std::ranges::any_of(plan.endpoints, &BenchEndpoint::tls)) {
-    auto grpc = node::client_tls(*parsed, "h2"), gateway = node::client_tls(*parsed);
-    if (!grpc) return std::unexpected(grpc.error());
-    if (!gateway) return std::unexpected(gateway.error());
-    plan.tls = std::move(*grpc);
-    settings.gateway_tls = std::move(*gateway);
-  }
-  const std::string op = parsed->text("op");
-  if (op != "put" && op != "get" && op != "mixed") {
-    return std::unexpected(parsed->invalid("op", "put, get or mixed"));
-  }
-  plan.operation = op == "put"   ? BenchOperation::kPut
-                   : op == "get" ? BenchOperation::kGet
-                                 : BenchOperation::kMixed;
-  const std::string consistency = parsed->text("consistency");
-  if (consistency != "l" && consistency != "s") {
-    return std::unexpected(parsed->invalid("consistency", "l (linearizable) or s (serializable)"));
-  }
-  plan.serializable = consistency == "s";
-
-  struct Range {
-    const char* name;
-    std::int64_t low, high;
-  };
-  for (const Range& range :
-       {Range{"get-percent", 0, 100}, Range{"clients", 1, 10'000}, Range{"inflight", 1, 10'000},
-        Range{"rate", 0, 10'000'000}, Range{"keys", 1, 1'000'000'000},
-        Range{"key-bytes", 1, 60'000}, Range{"value-bytes", 0, 1'500'000}}) {
-    const std::int64_t number = parsed->number(range.name);
-    if (number < range.low || number > range.high) {
-      return std::unexpected(parsed->invalid(
-          range.name, std::to_string(range.low) + " to " + std::to_string(range.high)));
-    }
-  }
-  plan.get_percent = static_cast<int>(parsed->number("get-percent"));
-  plan.clients = static_cast<std::uint32_t>(parsed->number("clients"));
-  plan.inflight = static_cast<std::uint32_t>(parsed->number("inflight"));
-  plan.rate = static_cast<std::uint64_t>(parsed->number("rate"));
-  plan.keys = static_cast<std::uint64_t>(parsed->number("keys"));
-  plan.key_bytes = static_cast<std::uint32_t>(parsed->number("key-bytes"));
-  plan.value_bytes = static_cast<std::uint32_t>(parsed->number("value-bytes"));
-  plan.duration = parsed->micros("duration");
-  plan.warmup = parsed->micros("warmup");
-  if (plan.duration <= 0)
-    return std::unexpected(parsed->invalid("duration", "a positive duration"));
-  plan.part = parsed->micros("every");
-  plan.preload = parsed->on("preload");
-  plan.seed = static_cast<std::uint64_t>(parsed->number("seed"));
-  settings.leader = parsed->on("leader");
-  settings.json = parsed->on("json");
-  return settings;
-}
-
-std::string what(const BenchPlan& plan) {
-  std::string text = plan.operation == BenchOperation::kPut   ? "put"
-                     : plan.operation == BenchOperation::kGet ? "get"
-                                                              : "mixed";
-  if (plan.operation != BenchOperation::kPut) {
-    text += plan.serializable ? " (serializable)" : " (linearizable)";
-  }
-  return text;
-}
-
-double per_second(const BenchResult& result) {
-  return result.seconds > 0 ? static_cast<double>(result.ok) / result.seconds : 0;
+// Names a consistency level only if the replies show it.
+std::string what(const BenchPlan& plan, const BenchResult& result) {
+  std::string name = bench_load_name(plan);
+  if (plan.protocol != BenchProtocol::kGrpc || result.latency.gets.count() == 0) return name;
+  if (result.answered_in_ap_mode) return name + " (AP, local)";
+  return name + (plan.serializable ? " (serializable)" : " (linearizable)");
 }
 
 nlohmann::ordered_json latency_json(const Histogram& h) {
@@ -149,7 +31,7 @@ nlohmann::ordered_json latency_json(const Histogram& h) {
 std::string json_text(const BenchPlan& plan, const BenchResult& result) {
   nlohmann::ordered_json json{{"v", 1},
                               {"kind", "bench"},
-                              {"op", what(plan)},
+                              {"op", what(plan, result)},
                               {"endpoints", plan.endpoints.size()},
                               {"clients", plan.clients},
                               {"inflight", plan.inflight},
@@ -162,13 +44,21 @@ std::string json_text(const BenchPlan& plan, const BenchResult& result) {
                               {"failed", result.failed},
                               {"unknown", result.unknown},
                               {"never_sent", result.never_sent},
-                              {"per_second", per_second(result)},
+                              {"per_second", result.per_second()},
                               {"generator_cpu_seconds", result.cpu_seconds},
                               {"latency", latency_json(result.latency.all)},
                               {"latency_put", latency_json(result.latency.puts)},
                               {"latency_get", latency_json(result.latency.gets)},
                               {"latency_refused", latency_json(result.latency.refused)},
-                              {"errors", result.errors}};
+                              {"errors", result.errors},
+                              {"protocol", to_text(plan.protocol)},
+                              {"declined", result.declined},
+                              {"send_lag", latency_json(result.latency.send_lag)},
+                              {"generator_limited", result.generator_limited()}};
+  if (plan.workload) {
+    json["keys"] = json["key_bytes"] = json["value_bytes"] = nullptr;
+    json["data"] = bench_data_text(plan);
+  }
   return json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + '\n';
 }
 
@@ -208,18 +98,15 @@ std::string plain_text(const BenchPlan& plan, const BenchResult& result) {
   char text[400];
   const std::string pace =
       plan.rate == 0 ? "closed loop" : std::to_string(plan.rate) + "/s offered";
-  std::snprintf(text, sizeof text,
-                "%s   %u clients x %u in flight, %s, %llu keys of %u B, %u B values, %.1f s\n",
-                what(plan).c_str(), plan.clients, plan.inflight, pace.c_str(),
-                static_cast<unsigned long long>(plan.keys), plan.key_bytes, plan.value_bytes,
-                result.seconds);
+  std::snprintf(text, sizeof text, "%s   %u clients x %u in flight, %s, %s, %.1f s\n",
+                what(plan, result).c_str(), plan.clients, plan.inflight, pace.c_str(),
+                bench_data_text(plan).c_str(), result.seconds);
   std::string out = text;
   std::snprintf(text, sizeof text,
                 "%.0f/s ok   %llu ok, %llu failed, %llu unknown   generator %.0f %% of a core\n",
-                per_second(result), static_cast<unsigned long long>(result.ok),
+                result.per_second(), static_cast<unsigned long long>(result.ok),
                 static_cast<unsigned long long>(result.failed),
-                static_cast<unsigned long long>(result.unknown),
-                result.seconds > 0 ? 100 * result.cpu_seconds / result.seconds : 0.0);
+                static_cast<unsigned long long>(result.unknown), 100 * result.generator_cores());
   out += text;
   out += line("put", result.latency.puts) + line("get", result.latency.gets) +
          line("refused", result.latency.refused);
@@ -227,48 +114,96 @@ std::string plain_text(const BenchPlan& plan, const BenchResult& result) {
     out += line("all", result.latency.all) + "backlog: " + std::to_string(result.never_sent) +
            " scheduled requests were never sent; \"all\" includes their wait until the run ended\n";
   }
+  if (result.declined > 0) {
+    out += std::to_string(result.declined) +
+           " of the ok operations were refusals by a bounded counter\n";
+  }
+  if (result.generator_limited()) {
+    out +=
+        "warning: the load generator could not keep up, so the server may be faster than shown\n";
+  }
   for (const auto& [message, count] : result.errors) {
     out += std::to_string(count) + " x " + message + '\n';
   }
   return out;
 }
 
-}  // namespace
-
-std::string bench_help() {
-  return "capstan bench [FLAGS]\n\n"
-         "Measures the throughput and latency of Capstan or etcd over the etcd v3 API.\n\n"
-         "  capstan bench --clients 16 --inflight 64\n"
-         "  capstan bench --op get --preload --leader --endpoints a:2379,b:2379,c:2379\n"
-         "  capstan bench --rate 5000 --duration 1m --every 1s\n\n"
-         "Flags\n" +
-         node::options_help(kOptions, "bench");
+int bench_error(const std::string& message, int code) {
+  std::fprintf(stderr, "capstan bench: %s\n", message.c_str());
+  return code;
 }
 
-int bench_main(std::span<const std::string> args) {
-  auto settings = settings_of(args);
-  if (!settings) {
-    std::fprintf(stderr, "capstan bench: %s\n", settings.error().sentence.c_str());
-    return node::kExitUsage;
-  }
-  BenchPlan& plan = settings->plan;
-  if (settings->leader) {
-    const Result<BenchEndpoint> leader = find_leader(plan.endpoints, settings->gateway_tls);
-    if (!leader) {
-      std::fprintf(stderr, "capstan bench: %s\n", leader.error().context.c_str());
-      return node::kExitUnreachable;
+Result<BenchResult> measure_endpoints(BenchLoop& loop, BenchSettings& settings) {
+  BenchPlan& plan = settings.plan;
+  if (!plan.user.empty() && (plan.protocol != BenchProtocol::kResp || settings.leader)) {
+    if (const Status ok = fetch_tokens(loop, plan, settings.gateway_tls); !ok) {
+      return std::unexpected(ok.error());
     }
+  }
+  if (settings.leader) {
+    const Result<BenchEndpoint> leader = find_leader(loop, plan.endpoints, settings.gateway_tls);
+    if (!leader) return std::unexpected(leader.error());
     plan.endpoints = {*leader};
   }
-  plan.on_part = [json = settings->json](const BenchPart& part) { print_part(part, json); };
-  const Result<BenchResult> result = run_bench(plan);
+  plan.on_part = [json = settings.json](const BenchPart& part) { print_part(part, json); };
+  BenchRequests requests(plan);
+  return run_bench(loop, plan, requests);
+}
+
+int bench_endpoints(BenchLoop& loop, BenchSettings& settings) {
+  const Result<BenchResult> result = measure_endpoints(loop, settings);
   if (!result) {
-    std::fprintf(stderr, "capstan bench: %s\n", result.error().context.c_str());
-    return node::kExitUnreachable;
+    const bool denied = result.error().code == ErrorCode::kInvalid;
+    return bench_error(result.error().context,
+                       denied ? node::kExitNotAllowed : node::kExitUnreachable);
   }
-  const std::string text = settings->json ? json_text(plan, *result) : plain_text(plan, *result);
-  std::fwrite(text.data(), 1, text.size(), stdout);
-  return result->interrupted ? node::kExitInterrupted : node::kExitDone;
+  std::fputs((settings.json ? json_text : plain_text)(settings.plan, *result).c_str(), stdout);
+  return result->errors.empty() ? node::kExitDone : node::kExitNo;
+}
+
+int bench_local_clusters(BenchLoop& loop, const BenchSettings& settings) {
+  const std::string out = std::filesystem::path(settings.report_stem).parent_path();
+  std::error_code error;
+  std::filesystem::create_directories(out, error);
+  if (!error && ::access(out.c_str(), W_OK) != 0) error = {errno, std::generic_category()};
+  if (error)
+    return bench_error("cannot write to " + out + ": " + error.message(), node::kExitUsage);
+
+  const Result<BenchSweep> sweep = run_bench_sweep(loop, settings, [](const std::string& progress) {
+    std::fprintf(stderr, "%s\n", progress.c_str());
+  });
+  if (loop.interrupted())
+    return bench_error("interrupted; all nodes were stopped", node::kExitInterrupted);
+  if (!sweep) return bench_error(sweep.error().context, node::kExitUnknown);
+
+  const BenchReport report(settings, *sweep);
+  std::fputs((settings.json ? report.json() : '\n' + report.text() + '\n').c_str(), stdout);
+  std::fflush(stdout);
+  for (const auto& [extension, content] :
+       {std::pair(".html", report.html()), std::pair(".json", report.json()),
+        std::pair(".svg", report.svg())}) {
+    const std::string path = settings.report_stem + extension;
+    std::ofstream file(path, std::ios::trunc);
+    file << content;
+    file.close();
+    if (!file) return bench_error("cannot write " + path, node::kExitUsage);
+    std::fprintf(settings.json ? stderr : stdout, "wrote %s\n", path.c_str());
+  }
+  return report.has_errors() ? node::kExitNo : node::kExitDone;
+}
+
+}  // namespace
+
+int bench_main(std::span<const std::string> args) {
+  auto settings = read_bench_settings(args);
+  if (!settings) return bench_error(settings.error().sentence, node::kExitUsage);
+  for (const std::string& warning : settings->warnings) {
+    std::fprintf(stderr, "capstan bench: warning: %s\n", warning.c_str());
+  }
+  BenchLoop loop;
+  const int code = settings->systems.empty() ? bench_endpoints(loop, *settings)
+                                             : bench_local_clusters(loop, *settings);
+  return loop.interrupted() ? node::kExitInterrupted : code;
 }
 
 }  // namespace capstan::lab

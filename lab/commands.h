@@ -12,8 +12,9 @@ namespace capstan::lab {
 //             130 interrupted
 int compare_main(std::span<const std::string> args);
 
-// `capstan bench`: load on any etcd-v3 endpoints.
-//   returns   0 measured, 2 wrong usage, 7 nobody answered, 130 interrupted
+// `capstan bench`: load on etcd or Redis endpoints, or a comparison of local clusters.
+//   returns   0 measured, 1 requests failed, 2 wrong usage, 5 could not run, 7 unreachable,
+//             8 login refused, 130 interrupted
 int bench_main(std::span<const std::string> args);
 
 // `capstan demo`: nodes of both modes and a prompt.

@@ -40,6 +40,7 @@ struct Call {
   int status = kNoStatus;
   std::string message, detail, write_id;
   std::string outcome, reason;
+  Mode mode = Mode::kCp;
 
   void clear() {
     std::string kept_out = std::move(out), kept_in = std::move(in);
@@ -91,6 +92,7 @@ Outcome outcome_of(const Call& call, Reason reason) {
 GrpcReply reply_of(Call& call) {
   GrpcReply reply;
   reply.grpc_status = call.status;
+  reply.mode = call.mode;
   reply.message = percent_decoded(call.message);
   reply.detail = percent_decoded(call.detail);
   reply.write_id = std::move(call.write_id);
@@ -126,6 +128,7 @@ class GrpcClientImpl final : public GrpcClient, public StreamEvents, public Turn
                     GrpcCallback done) override {
     start(GrpcMethod::kDeleteRange, request, std::move(options), std::move(done));
   }
+  void set_token(std::string token) override { token_ = std::move(token); }
   State state() const override { return state_; }
   std::size_t in_flight() const override { return live_.size(); }
   void close() override { end("the client closed the connection"); }
@@ -178,6 +181,7 @@ class GrpcClientImpl final : public GrpcClient, public StreamEvents, public Turn
   Loop& loop_;
   const std::string authority_;
   const std::string_view scheme_;
+  std::string token_;
   std::move_only_function<void(State, const std::string&)> on_state_;
   nghttp2_session* h2_ = nullptr;
   std::unique_ptr<TcpStream> stream_;
@@ -292,6 +296,7 @@ void GrpcClientImpl::submit(Call& call, const GrpcCallOptions& options) {
   if (!options.request_id.empty()) {
     headers[count++] = header("capstan-request-id", options.request_id, false);
   }
+  if (!token_.empty()) headers[count++] = header("token", token_, false);
   nghttp2_data_provider provider{};
   provider.read_callback = read_request;
   call.stream = nghttp2_submit_request(h2_, nullptr, headers.data(), count, &provider, &call);
@@ -462,6 +467,7 @@ int GrpcClientImpl::on_header(nghttp2_session*, const nghttp2_frame* frame,
     const std::string_view what = name.substr(8);
     if (what == "outcome") call->outcome = value;
     if (what == "reason") call->reason = value;
+    if (what == "mode" && value == to_text(Mode::kAp)) call->mode = Mode::kAp;
     if (what == "detail") call->detail = value;
     if (what == "write-id") call->write_id = value;
   }

@@ -37,6 +37,7 @@ struct GrpcReply {
   std::vector<KeyValue> kvs;  // range; prev_kv of a put
   std::int64_t count = 0;     // range: keys; delete: deleted
   bool more = false;
+  Mode mode = Mode::kCp;  // of the keyspace that answered
 };
 using GrpcCallback = std::move_only_function<void(GrpcReply)>;
 
@@ -65,6 +66,9 @@ class GrpcClient {
   virtual void range(const RangeRequest& request, GrpcCallOptions options, GrpcCallback done) = 0;
   virtual void delete_range(const DeleteRangeRequest& request, GrpcCallOptions options,
                             GrpcCallback done) = 0;
+
+  // Sends this login token with all later calls.
+  virtual void set_token(std::string token) = 0;
 
   virtual State state() const = 0;
   virtual std::size_t in_flight() const = 0;

@@ -1,0 +1,240 @@
+"""`capstan bench` counts what the servers did, reports failures and leaves nothing behind."""
+
+import contextlib
+import json
+import os
+import shutil
+import signal
+import socket
+import subprocess
+import tempfile
+import threading
+import time
+from pathlib import Path
+from xml.etree import ElementTree
+
+from cases import Skip, options
+from cluster import (AP_IN_CP, CP_IN_AP, DEADLINE, HOST, MODES, Cluster, assert_equal, case, main,
+                     wait_until)
+
+ROOT = Path(__file__).resolve().parents[2]
+SHORT = ["--duration=200ms", "--warmup=0s", "--clients=3", "--json"]
+PROTOCOLS = ["--protocol=grpc", "--protocol=resp"]
+
+
+def measure(node, *flags):
+    return json.loads(node.cli("bench", *SHORT, "--inflight=100", "--rate=500", *flags).stdout)
+
+
+def workload(directory, text):
+    (directory / "w.toml").write_text(text)
+    return f"--workload={directory}/w.toml"
+
+
+def dataset(name, kind, mix, more=""):
+    return f'[[data]]\nname = "{name}"\ntype = "{kind}"\nkeys = 1\nmix = {{ {mix} }}\n{more}\n'
+
+
+class Sandbox(contextlib.ExitStack):
+    """Runs the command with a TMPDIR and a PATH of its own."""
+
+    def __init__(self):
+        super().__init__()
+        self.path = Path(self.enter_context(tempfile.TemporaryDirectory()))
+        self.tmp = self.path / "tmp"
+        self.tmp.mkdir()
+
+    def start(self, *flags):
+        env = {**os.environ, "TMPDIR": str(self.tmp), "PATH": str(self.path)}
+        process = self.enter_context(subprocess.Popen(
+            [options.program, "bench", *flags], cwd=self.path, env=env, text=True,
+            stdout=subprocess.PIPE, stderr=subprocess.PIPE))
+        self.callback(process.kill)
+        return process
+
+    def finish(self, process, code):
+        out, err = process.communicate(timeout=6 * DEADLINE)
+        assert process.returncode == code, (process.returncode, out, err)
+        assert_equal((list(self.tmp.iterdir()), self.servers()), ([], []))
+        return json.loads(out) if out.startswith("{") else out + err
+
+    def run(self, *flags, code=0):
+        return self.finish(self.start(*flags), code)
+
+    def servers(self):
+        """The processes that log to the temporary directory."""
+        found = []
+        for pid in filter(str.isdigit, os.listdir("/proc")):
+            with contextlib.suppress(OSError):
+                if os.readlink(f"/proc/{pid}/fd/1").startswith(str(self.tmp)):
+                    found.append(int(pid))
+        return found
+
+
+@case([AP_IN_CP, CP_IN_AP])
+def counts_and_labels_match_the_server(placement):
+    with Cluster.of(placement, size=1) as cluster:
+        node, name = cluster.nodes[0], placement.prefix.rstrip("/")
+        labels = {"cp": "(linearizable)", "ap": "(AP, local)"}
+        assert_equal(measure(node, "--op=get")["op"], "get " + labels[cluster.mode])
+
+        def run(kind, mix, more="", *flags):
+            for key in node.redis("KEYS", name + "/*"):
+                node.redis("DEL", key)
+            file = workload(cluster.directory, dataset(name, kind, mix, more))
+            result = measure(node, file, *flags)
+            assert_equal(result["latency"]["count"], 100)  # 500/s for 200 ms
+            return result, node.redis("KEYS", name + "/*")
+
+        assert_equal(run("register", "scan = 1")[0]["op"], "w " + labels[placement.mode])
+        for protocol in PROTOCOLS:
+            assert_equal(len(run("register", "insert = 1", "", protocol)[1]), 101)
+            assert_equal(run("register", "delete = 1", "", protocol)[1], [])
+        assert_equal(len(run("register", "read-modify-write = 1", "", "--preload=false")[1]), 1)
+        _, [key] = run("counter", "decrement = 1", "initial = 1000\namount = 3")
+        assert_equal(int(node.redis("GET", key)), 700)
+        result, [key] = run("set", "add = 1, read = 1")
+        assert_equal(node.redis("SCARD", key), result["latency_put"]["count"])
+        _, [key] = run("bounded", "decrement = 1", "initial = 5")
+        assert_equal(node.redis("BOUNDED.GET", key), [0, 0])
+        _, [key] = run("siblings", "update = 1", "", "--clients=1", "--inflight=1")
+        assert_equal(len(node.redis("MV.GET", key)[1:]), 1)
+        run("set", "add = 1", dataset("posts", "register", "scan = 1"))  # both protocols
+
+
+@case(MODES)
+def login(mode):
+    with Cluster(mode, size=1, auth=True) as cluster:
+        node = cluster.nodes[0]
+        for protocol in PROTOCOLS:
+            assert_equal(measure(node, protocol, "--leader")["latency_put"]["count"], 100)
+            for flags, codes in (["--user=root:wrong"], [8]), ([], [1, 8]):
+                done = cluster.run("bench", *SHORT, protocol, f"--endpoints={node.address}", *flags,
+                                   check=False)
+                assert done.returncode in codes, done
+
+
+@contextlib.contextmanager
+def resp_server(answer):
+    """Serves one connection. `answer(n)` gives the reply to the n-th request, or None to close."""
+    def serve():
+        connection, _ = listener.accept()
+        with connection, connection.makefile("rb") as lines:
+            commands = (line for line in lines if line in (b"PING\r\n", b"GET\r\n"))
+            for n, _ in enumerate(commands):
+                if (reply := answer(n) if n else b"+PONG\r\n") is None:
+                    return
+                connection.sendall(reply)
+
+    with socket.create_server((HOST, 0)) as listener:
+        threading.Thread(target=serve, daemon=True).start()
+        yield [*SHORT, f"--endpoints={HOST}:{listener.getsockname()[1]}", "--protocol=resp",
+               "--op=get", "--clients=1"]
+
+
+@case
+def failures_are_counted_and_exit_with_1():
+    for reply, field in [(b"-OOM\r\n", "failed"), (b"-UNKNOWN\r\n", "unknown"), (None, "unknown"),
+                         (b"not RESP\r\n", "unknown")]:
+        with Sandbox() as box, resp_server(lambda _: reply) as flags:
+            result = box.run(*flags, code=1)
+            assert result["ok"] == 0 and result[field] > 0, result
+
+
+@case
+def a_silent_server_times_out():
+    with Sandbox() as box, resp_server(lambda _: b"") as flags:
+        assert_equal(box.run(*flags, code=1)["unknown"], 1)
+
+
+@case(["server", "generator"])
+def a_stall_delays_every_request_that_was_due(stalled):
+    def answer(n):
+        if n == 1:
+            if stalled == "generator":
+                process.send_signal(signal.SIGSTOP)
+            time.sleep(0.8)
+            process.send_signal(signal.SIGCONT)
+        return b"$-1\r\n"
+
+    with Sandbox() as box, resp_server(answer) as flags:
+        process = box.start(*flags, "--rate=100", "--duration=1s",
+                            f"--inflight={1 if stalled == 'server' else 100}")
+        result = box.finish(process, 0)
+        assert result["latency"]["p50_us"] > 280_000, result  # due at 0.5 s, answered after 0.8 s
+        assert_equal(result["generator_limited"], stalled == "generator")
+
+
+@case
+def rounds_alternate_and_cp_pays_the_round_trip():
+    with Sandbox() as box:
+        out = box.run("--compare", "--quick", "--duration=200ms", "--warmup=0s", "--inflight=1",
+                      "--rate=50", "--rtt=40ms", "--repeat=2", "--out=a/b")
+        order = [line.split("]")[1].split()[0] for line in out.splitlines() if "peak:" in line]
+        assert_equal(order, ["CP", "AP", "CP", "AP"])
+        page, data, chart = sorted((box.path / "a/b").iterdir())
+        assert "Peak throughput" in page.read_text() and "p99 range" in out
+        assert ElementTree.parse(chart).getroot().tag.endswith("svg")
+        cp = json.loads(data.read_text())["systems"][0]["common"]
+        low, high = sorted(run["p50_ms"] for run in cp["runs"])
+        assert_equal(cp["p50_ms"], {"median": (low + high) / 2, "min": low, "max": high})
+        assert low >= 40, cp
+
+
+@case
+def against_etcd_and_redis():
+    etcd = shutil.which("etcd", path=f"{os.environ['PATH']}:{ROOT}/build/etcd/usr/bin")
+    redis = shutil.which("redis-check-rdb")  # the server, under another name
+    if not (etcd and redis):
+        raise Skip("etcd or Redis is not installed")
+    with Sandbox() as box:
+        (box.path / "etcd").symlink_to(etcd)
+        (box.path / "redis-server").symlink_to(redis)
+        report = box.run("--compare", "--quick", *SHORT, "--against=etcd,redis", "--inflight=4",
+                         "--workload=ycsb-a", "--keys=50")
+        assert_equal([(system["name"], system["protocol"]) for system in report["systems"]],
+                     [("CP", "grpc"), ("AP", "grpc"), ("etcd", "grpc"), ("AP (RESP)", "resp"),
+                      ("Redis", "resp")])
+        for system in report["systems"]:
+            points = system["common"], system["peak"], *system["sweep"]
+            assert any(point["cpu_us_per_op"]["median"] for point in points), system
+
+
+@case(["SIGINT", "SIGTERM", "crash"])
+def nothing_is_left_after(event):
+    with Sandbox() as box:
+        process = box.start("--compare", "--duration=300ms", "--warmup=0s", "--inflight=1")
+        wait_until(lambda: len(box.servers()) == 3)
+        if event != "SIGTERM":  # which arrives during the start
+            next(line for line in process.stderr if line.startswith("["))
+        if event == "crash":
+            os.kill(box.servers()[0], signal.SIGKILL)
+            assert "terminated by signal 9" in box.finish(process, 5)
+        else:
+            process.send_signal(getattr(signal, event))
+            box.finish(process, 130)
+
+
+@case
+def settings_are_used_or_refused():
+    with Sandbox() as box:
+        faulty = workload(box.path, dataset("d", "set", "add = 1") + '[network]\nrtt = "9ms"\n'
+                          '[[fault]]\nkind = "kill"\nnodes = "n1"\nat = "1s"\nfor = "1s"')
+        for flags, message in [
+                ("--repeat=2", "--repeat requires --compare"), ("--rtt=1ms", "requires --compare"),
+                (faulty, "w.toml:9: faults and invariants require capstan compare"),
+                (faulty + " --scenario=none", "[network] requires --compare"),
+                ("--workload=ycsb-e --protocol=resp", "scan requires gRPC"),
+                ("--workload=ycsb-a --op=get", "--op cannot be used with --workload"),
+                ("--compare --user=a", "--user cannot be used with --compare"),
+                ("--compare --against=mongo", "expected etcd, redis"),
+                ("--compare --against=redis", "install the redis-server package"),
+                ("--compare --against=etcd --protocol=resp", "requires gRPC"),
+                ("--compare --against=etcd --durability=none", "requires --durability=sync"),
+                ("--compare --against=etcd --rtt=1ms", "requires --rtt=0"),
+                ("--compare --out=w.toml/x", "cannot write to w.toml/x")]:
+            output = box.run(*flags.split(), code=2)
+            assert message in output, output
+
+
+main(jobs=3)
