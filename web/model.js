@@ -2,6 +2,7 @@
 // here touches the page, so that tests can ask it.
 
 const LATE_MS = 1500; // a node that has said nothing for this long is not there
+const OUTDATED_MS = 300; // a status this old has missed a poll
 const DIFFER_PICTURES = 3; // nodes are asked one after the other, so one difference means nothing
 const RATE_PICTURES = 5; // a second
 
@@ -53,6 +54,16 @@ function keepUp(a, b, previous) {
   return covers(a, oldB) && covers(b, oldA);
 }
 
+// Peers notice a crash before LATE_MS has passed. The node's last status still claims working links
+// then, which must not be mistaken for a partition.
+function hasVanished(node, nodes) {
+  const reaches = (from, to) =>
+    from.reply?.status.peers?.some((peer) => peer.name === to.name && peer.reachable);
+  const current = nodes.filter((other) => other.reply && other.silent_ms <= OUTDATED_MS);
+  return node.silent_ms > OUTDATED_MS && current.some((other) => reaches(node, other)) &&
+    !current.some((other) => reaches(other, node));
+}
+
 // One cluster over time, or its part in a keyspace.
 export class Cluster {
   constructor(mode, keyspace = '') {
@@ -74,7 +85,7 @@ export class Cluster {
     const deaf = at - (this.at ?? at);
     this.at = at;
     this.epoch = group.epoch;
-    this.nodes = group.nodes.map((node) => this.#seen(node, at, deaf));
+    this.nodes = group.nodes.map((node) => this.#seen(node, at, deaf, group.nodes));
     const here = this.nodes.filter((node) => !node.silent).map((node) => node.name);
     this.sides = components(here, (a, b) => this.hears(a, b) && this.hears(b, a));
     for (const a of here) {
@@ -86,7 +97,8 @@ export class Cluster {
       }
     }
     this.same = components(here, (a, b) => this.apart.get(a + ' ' + b) < DIFFER_PICTURES);
-    this.leader = this.nodes.find((node) => node.leads && !node.refuses)?.name ?? '';
+    this.leader = this.nodes.filter((node) => node.leads && !node.refuses)
+      .sort((a, b) => b.status.term - a.status.term)[0]?.name ?? '';
     return before.nodes.length > 0 ? this.#news(before) : [];
   }
 
@@ -170,13 +182,13 @@ export class Cluster {
     return `${subject(behind)} behind on the Raft log.`;
   }
 
-  #seen(node, at, deaf) {
+  #seen(node, at, deaf, nodes) {
     const status = node.reply?.status ?? null;
-    const silent = status === null || node.silent_ms - deaf > LATE_MS;
+    const silent = status === null || node.silent_ms - deaf > LATE_MS || hasVanished(node, nodes);
     const out = {
       name: node.name || node.address, address: node.address, silent, status,
       peers: new Map((status?.peers ?? []).filter((peer) => !peer.self).map((peer) => [peer.name, peer])),
-      leads: status?.role === 'leader',
+      leads: !silent && status.role === 'leader',
       refuses: !silent && this.mode === 'cp' && status.reachable < status.quorum,
       holds: this.mode === 'cp' ? status?.applied : status?.digest,
       progress: progressOf(this.mode, status),

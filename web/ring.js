@@ -49,7 +49,7 @@ export class Ring {
         const [x1, y1] = this.places.get(a.name);
         const [x2, y2] = this.places.get(b.name);
         const heard = Number(cluster.hears(a.name, b.name)) + Number(cluster.hears(b.name, a.name));
-        const kind = ['link broken', 'link oneway', 'link'][heard];
+        const kind = ['link broken', 'link oneway', 'link'][a.silent || b.silent ? 0 : heard];
         out.push(shape('line', { x1, y1, x2, y2, class: kind }));
       }
     });
@@ -57,7 +57,7 @@ export class Ring {
       const [x, y, labelX, labelY] = this.places.get(node.name);
       const side = Math.min(cluster.same.findIndex((names) => names.includes(node.name)), 6);
       const kind = ['node', node.silent ? 'silent' : `same-${Math.max(side, 0)}`];
-      if (node.leads && !node.refuses) kind.push('leads');
+      if (node.name === cluster.leader) kind.push('leads');
       if (node.refuses) kind.push('refuses');
       const behind = cluster.mode === 'cp' && cluster.lagOf(node) !== '';
       const serving = behind ? 'behind' : node.status?.role;

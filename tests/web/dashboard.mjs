@@ -221,6 +221,24 @@ await test('the model: rates, gaps, lag under load and byte escapes', async () =
   });
 });
 
+await test('the model: a killed leader is neither the leader nor a partition', async () => {
+  const page = await open(url);
+  const seen = await page.evaluate(async () => {
+    const { Cluster } = await import('./web/model.js');
+    const names = ['n1', 'n2', 'n3'];
+    return [600, 5000].map((silence) => {
+      const cluster = new Cluster('cp');
+      cluster.take({ nodes: names.map((name, i) => ({
+        name, silent_ms: i === 0 ? silence : 0, reply: { status: {
+          role: i < 2 ? 'leader' : 'follower', term: i === 0 ? 1 : 2,
+          peers: names.map((peer, j) =>
+            ({ name: peer, self: i === j, reachable: i === 0 || j > 0 })) } } })) }, 0);
+      return [cluster.leader, cluster.isCut(), cluster.node('n1').silent];
+    });
+  });
+  deepStrictEqual(seen, [['n2', false, true], ['n2', false, true]]);
+});
+
 await test('the key browser pages through binary keys and shows each data type', async () => {
   const page = await open(url);
   const bytes = Array.from({ length: 20 }, (_, i) => 0xec + i);
