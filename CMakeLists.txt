@@ -24,10 +24,13 @@ pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
 pkg_check_modules(EDIT REQUIRED IMPORTED_TARGET libedit)
 pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 pkg_check_modules(SIMDJSON REQUIRED IMPORTED_TARGET simdjson)
+pkg_check_modules(HIREDIS REQUIRED IMPORTED_TARGET hiredis)
 find_package(absl REQUIRED)
 find_package(spdlog REQUIRED)
 find_package(OpenSSL 3.0 REQUIRED)
 find_library(HTTP_PARSER http_parser REQUIRED)
+find_file(DYGRAPHS_JS dygraph.min.js PATH_SUFFIXES share/javascript/dygraphs REQUIRED
+  DOC "The dashboard's chart library (Debian: libjs-dygraphs)")
 if(NOT CAPSTAN_SANITIZE)  # a sanitizer provides its own allocator
   pkg_check_modules(JEMALLOC REQUIRED IMPORTED_TARGET jemalloc)
   set(CAPSTAN_ALLOCATOR PkgConfig::JEMALLOC)
@@ -68,10 +71,11 @@ target_compile_options(capstan_ap PRIVATE -fno-exceptions)
 capstan_library(capstan_web)
 target_sources(capstan_web PRIVATE web/files.cc)
 file(GLOB pages CONFIGURE_DEPENDS web/*.html web/*.css web/*.js web/*.svg)
-set_source_files_properties(web/files.cc PROPERTIES OBJECT_DEPENDS "${pages}"
-  COMPILE_DEFINITIONS CAPSTAN_WEB="${CMAKE_SOURCE_DIR}/web/")
+set_source_files_properties(web/files.cc PROPERTIES OBJECT_DEPENDS "${pages};${DYGRAPHS_JS}")
+target_compile_definitions(capstan_web PRIVATE CAPSTAN_WEB="${CMAKE_SOURCE_DIR}/web/"
+  CAPSTAN_DYGRAPHS="${DYGRAPHS_JS}")
 # The assembler embeds the pages, so a compiler cache would not notice that one has changed.
-set_target_properties(capstan_web PROPERTIES CXX_COMPILER_LAUNCHER "")
+set_target_properties(capstan_web PROPERTIES CXX_COMPILER_LAUNCHER "" UNITY_BUILD OFF)
 
 capstan_library(capstan_net capstan_cp capstan_ap PRIVATE capstan_web capstan_schema
   PkgConfig::UV PkgConfig::NGHTTP2 OpenSSL::SSL ${HTTP_PARSER})
@@ -94,10 +98,11 @@ capstan_unit(capstan_node server FILES node/*.cc EXCEPT ${command_line} node/mai
   LOCAL kFewRows)
 capstan_unit(capstan_node command_line COLD FILES ${command_line} LOCAL Plan)
 
-capstan_library(capstan_lab capstan_node capstan_web PRIVATE PkgConfig::EDIT PkgConfig::SIMDJSON)
+capstan_library(capstan_lab capstan_node capstan_web PRIVATE PkgConfig::EDIT PkgConfig::SIMDJSON
+  PkgConfig::HIREDIS)
 capstan_unit(capstan_lab load_and_checkers FILES lab/accounts.cc lab/additions.cc lab/bench_load.cc
-  lab/causal.cc lab/elements.cc lab/history_read.cc lab/last_reads.cc lab/linearizable.cc
-  lab/recorded_clients.cc lab/revisions.cc lab/virtual_*.cc)
+  lab/causal.cc lab/elements.cc lab/history_*.cc lab/last_reads.cc lab/linearizable.cc
+  lab/recorded_clients.cc lab/revisions.cc lab/virtual_*.cc lab/bench_client*.cc lab/bench_requests*.cc)
 capstan_unit(capstan_lab commands COLD FILES lab/*.cc
   LOCAL Json kOptions Settings settings_of kStartPatience kSettlePatience
         check_main:complain maelstrom_main:complain replay_main:complain scorecard:number)

@@ -1,7 +1,8 @@
 // A cluster in simulated time: the machines that `capstan serve` runs, with network, disks and
 // clock kept by this process. Two clusters with one seed, asked the same, do the same to the byte.
 //
-//   network   a frame takes 0.1 to 0.3 ms, and frames of a link arrive in order; one that two nodes
+//   network   a frame takes 0.1 to 0.3 ms plus half the configured round-trip time.
+//             Frames of a link arrive in order; a link that two nodes
 //             cannot use for as long as an election timeout is closed, and made anew when they can
 //   disk      lab/virtual_disk.h
 //   clients   are 50 us away from every node, and are never cut off from any
@@ -23,7 +24,12 @@ struct VirtualClusterOptions {
   Mode mode = Mode::kCp;
   std::uint32_t nodes = 3;
   std::uint64_t seed = 0;
+  LinkLatency links = {};
+  Durability durability = Durability::kSync;
 };
+inline VirtualClusterOptions virtual_options(Mode mode, const PlanOptions& plan) {
+  return {mode, plan.nodes, plan.seed, plan.links, plan.durability};
+}
 
 class VirtualCluster final : public Nodes {
  public:
@@ -36,6 +42,7 @@ class VirtualCluster final : public Nodes {
   const std::string& name(std::uint32_t node) const override;
   Micros now() const override { return time_.now(); }
   std::unique_ptr<RecordedClients> clients(Micros origin) override;
+  Ask asker();
 
   void count_ready(std::function<void(std::uint32_t)> done) override;
   void let_lead(std::uint32_t node, std::function<void(bool)> done) override;
@@ -51,6 +58,10 @@ class VirtualCluster final : public Nodes {
   void heal(std::function<void(std::string)> done) override;
   // Frames from one to the other vanish, or arrive again.
   void block(std::uint32_t from, std::uint32_t to, bool blocked);
+  // Connects two nodes that can reach each other now, without waiting for the next dial.
+  void connect(std::uint32_t a, std::uint32_t b);
+  // Submits a request without a client's delay or timeout.
+  void ask(std::uint32_t node, RequestBody body, Answer answer);
   void pause(std::uint32_t node) override;
   void resume(std::uint32_t node) override;
   void kill(std::uint32_t node) override;
@@ -79,7 +90,6 @@ class VirtualCluster final : public Nodes {
   void dial(std::uint32_t a, std::uint32_t b);
   void close(std::uint32_t a, std::uint32_t b);
   void send(std::uint32_t from, std::uint32_t to, const std::string& frame);
-  void ask(std::uint32_t node, RequestBody body, Answer answer);
   void ask_as_client(std::uint32_t node, RequestBody body, Micros patience, ClientCallback done);
   ClientReply as_client_sees(Reply reply) const;
 

@@ -2,6 +2,7 @@
 // here touches the page, so that tests can ask it.
 
 const LATE_MS = 1500; // a node that has said nothing for this long is not there
+const OUTDATED_MS = 300; // a status this old has missed a poll
 const DIFFER_PICTURES = 3; // nodes are asked one after the other, so one difference means nothing
 const RATE_PICTURES = 5; // a second
 
@@ -37,6 +38,32 @@ export function having(key, clusters) {
 
 const COUNTED = ['reads', 'writes', 'refused', 'unknown'];
 
+// A replica's progress as a version vector. The Raft log is a vector with a single entry.
+function progressOf(mode, status) {
+  if (mode === 'cp') return new Map([['log', status?.applied ?? 0]]);
+  const entries = [...(status?.vector ?? '').matchAll(/([^\s,=]+)=(\d+)/g)];
+  return new Map(entries.map(([, actor, count]) => [actor, Number(count)]));
+}
+const covers = (a, b) => [...b.progress].every(([actor, n]) => (a.progress.get(actor) ?? 0) >= n);
+
+// Under load, replicas are never sampled in the same state. Two replicas keep up with each other if
+// they advance and each has what the other had in the previous snapshot.
+function keepUp(a, b, previous) {
+  const [oldA, oldB] = [a, b].map(({ name }) => previous.find((node) => node.name === name));
+  if (!oldA || !oldB || (covers(oldA, a) && covers(oldB, b))) return false;
+  return covers(a, oldB) && covers(b, oldA);
+}
+
+// Peers notice a crash before LATE_MS has passed. The node's last status still claims working links
+// then, which must not be mistaken for a partition.
+function hasVanished(node, nodes) {
+  const reaches = (from, to) =>
+    from.reply?.status.peers?.some((peer) => peer.name === to.name && peer.reachable);
+  const current = nodes.filter((other) => other.reply && other.silent_ms <= OUTDATED_MS);
+  return node.silent_ms > OUTDATED_MS && current.some((other) => reaches(node, other)) &&
+    !current.some((other) => reaches(other, node));
+}
+
 // One cluster over time, or its part in a keyspace.
 export class Cluster {
   constructor(mode, keyspace = '') {
@@ -58,18 +85,20 @@ export class Cluster {
     const deaf = at - (this.at ?? at);
     this.at = at;
     this.epoch = group.epoch;
-    this.nodes = group.nodes.map((node) => this.#seen(node, at, deaf));
+    this.nodes = group.nodes.map((node) => this.#seen(node, at, deaf, group.nodes));
     const here = this.nodes.filter((node) => !node.silent).map((node) => node.name);
     this.sides = components(here, (a, b) => this.hears(a, b) && this.hears(b, a));
     for (const a of here) {
       for (const b of here) {
         const pair = a + ' ' + b;
-        const equal = this.node(a).holds === this.node(b).holds;
+        const equal = this.node(a).holds === this.node(b).holds ||
+          keepUp(this.node(a), this.node(b), before.nodes);
         this.apart.set(pair, equal ? 0 : (this.apart.get(pair) ?? 0) + 1);
       }
     }
     this.same = components(here, (a, b) => this.apart.get(a + ' ' + b) < DIFFER_PICTURES);
-    this.leader = this.nodes.find((node) => node.leads && !node.refuses)?.name ?? '';
+    this.leader = this.nodes.filter((node) => node.leads && !node.refuses)
+      .sort((a, b) => b.status.term - a.status.term)[0]?.name ?? '';
     return before.nodes.length > 0 ? this.#news(before) : [];
   }
 
@@ -115,7 +144,9 @@ export class Cluster {
       words.push('All sides accept writes.');
     }
     if (this.same.length === 1) {
-      words.push(`All responding replicas have ${this.#inSync()}.`);
+      const busy = this.nodes.some((node) => node.perSecond.writes > 0);
+      const proviso = busy ? ', except for writes in flight' : '';
+      words.push(`All responding replicas have ${this.#inSync()}${proviso}.`);
     } else if (this.same.length > 1 && this.mode === 'cp') {
       words.push(this.#lag());
     } else if (this.same.length > 1) {
@@ -125,6 +156,18 @@ export class Cluster {
       words.push(`Replicas have diverged${extent}: ${sides}.`);
     }
     return words.join(' ');
+  }
+
+  // How far a responding node trails the others, or '' if it keeps up.
+  lagOf(node) {
+    const ahead = this.same.filter((names) => !names.includes(node.name)).flat()
+      .map((name) => this.node(name));
+    const count = Math.max(0, ...ahead.map((other) =>
+      (this.mode === 'cp' ? other.holds - node.holds : other.peers.get(node.name)?.lacks ?? 0)));
+    if (this.mode === 'cp')
+      return count > 0 ? `${count} ${count === 1 ? 'entry' : 'entries'} behind` : '';
+    if (count > 0) return `lacks ${count} ${count === 1 ? 'write' : 'writes'}`;
+    return ahead.every((other) => covers(node, other)) ? '' : 'diverged';
   }
 
   #inSync() {
@@ -139,22 +182,24 @@ export class Cluster {
     return `${subject(behind)} behind on the Raft log.`;
   }
 
-  #seen(node, at, deaf) {
+  #seen(node, at, deaf, nodes) {
     const status = node.reply?.status ?? null;
-    const silent = status === null || node.silent_ms - deaf > LATE_MS;
+    const silent = status === null || node.silent_ms - deaf > LATE_MS || hasVanished(node, nodes);
     const out = {
       name: node.name || node.address, address: node.address, silent, status,
       peers: new Map((status?.peers ?? []).filter((peer) => !peer.self).map((peer) => [peer.name, peer])),
-      leads: status?.role === 'leader',
+      leads: !silent && status.role === 'leader',
       refuses: !silent && this.mode === 'cp' && status.reachable < status.quorum,
       holds: this.mode === 'cp' ? status?.applied : status?.digest,
+      progress: progressOf(this.mode, status),
       now: {}, total: {}, perSecond: {},
     };
     if (status === null) return out;
     const counts = { at, ...Object.fromEntries(COUNTED.map((name) => [name, status[name]])) };
     const past = this.counts.get(node.name) ?? [];
     const restarted = past.length > 0 && COUNTED.some((name) => counts[name] < past.at(-1)[name]);
-    const recent = restarted ? [] : past.slice(-RATE_PICTURES);
+    // Requests that a node served while it was not responding do not belong to this instant.
+    const recent = restarted || this.node(node.name)?.silent ? [] : past.slice(-RATE_PICTURES);
     if (restarted || !this.first.has(node.name)) this.first.set(node.name, counts);
     this.counts.set(node.name, [...recent, counts]);
     const last = recent.at(-1) ?? counts;
