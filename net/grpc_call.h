@@ -15,9 +15,19 @@
 #include "core/types.h"
 #include "net/grpc_messages.h"
 #include "net/grpc_stream.h"
+#include "net/http_message.h"
 #include "net/reasons.h"
 
 namespace capstan::net {
+
+// The state of a request for an HTTP route.
+struct HttpExchange {
+  HttpRequest request = {};
+  bool head = false;
+  bool woken = false;  // listed in woken_http_
+  std::unique_ptr<HttpStream> stream = {};
+  std::unique_ptr<HttpLater> later = {};
+};
 
 // One request on its stream, from its first header until the stream closes.
 struct Call {
@@ -46,6 +56,9 @@ struct Call {
   std::size_t sent = 0;              // of out
   bool wants_leader = false;         // metadata of a watch
   std::unique_ptr<GrpcStream> talk;  // then the response goes on until it ends
+
+  std::unique_ptr<HttpExchange> http;  // null for gRPC
+  std::size_t header_budget = 0;       // of DoorContext, held until the stream closes
 
   // Back to a fresh one, but for the room of the strings that small messages reuse.
   void clear() {

@@ -2,6 +2,7 @@
 
 #include <google/protobuf/util/json_util.h>
 
+#include <nlohmann/json.hpp>
 #include <utility>
 
 #include "core/check.h"
@@ -9,13 +10,45 @@
 
 namespace capstan::net {
 
-Status from_json(google::protobuf::Message& message, ByteView json) {
+namespace {
+
+// Removes the line breaks from all fields of type bytes.
+void unwrap_base64(nlohmann::ordered_json& json, const google::protobuf::Descriptor& type) {
+  if (json.is_array()) {
+    for (auto& element : json) unwrap_base64(element, type);
+  }
+  if (!json.is_object()) return;
+  for (auto at = json.begin(); at != json.end(); ++at) {
+    const auto* field = type.FindFieldByName(at.key());
+    if (field == nullptr) field = type.FindFieldByCamelcaseName(at.key());
+    if (field == nullptr) continue;
+    if (field->message_type() != nullptr) unwrap_base64(*at, *field->message_type());
+    if (field->type() == google::protobuf::FieldDescriptor::TYPE_BYTES && at->is_string()) {
+      std::erase_if(at->get_ref<std::string&>(), [](char c) { return c == '\r' || c == '\n'; });
+    }
+  }
+}
+
+Status from_strict_json(google::protobuf::Message& message, ByteView json) {
   google::protobuf::util::JsonParseOptions options;
   options.ignore_unknown_fields = false;
   const auto status =
       google::protobuf::util::JsonStringToMessage({json.data(), json.size()}, &message, options);
   if (status.ok()) return {};
   return fail(ErrorCode::kMalformed, std::string(status.message()));
+}
+
+}  // namespace
+
+// etcd accepts line-wrapped base64, and protobuf does not.
+Status from_json(google::protobuf::Message& message, ByteView json) {
+  Status strict = from_strict_json(message, json);
+  if (strict || !json.contains('\\')) return strict;
+  auto parsed = nlohmann::ordered_json::parse(json, nullptr, /*allow_exceptions=*/false);
+  if (parsed.is_discarded()) return strict;
+  unwrap_base64(parsed, *message.GetDescriptor());
+  message.Clear();
+  return from_strict_json(message, parsed.dump());
 }
 
 Status from_protobuf(google::protobuf::Message& message, ByteView bytes) {

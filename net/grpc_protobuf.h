@@ -22,6 +22,7 @@ M* new_message(google::protobuf::Arena* arena) {
 // errors  kMalformed  with what is wrong; JSON with the library's own account of it
 using ParseMessage = Status (*)(google::protobuf::Message&, ByteView);
 Status from_protobuf(google::protobuf::Message& message, ByteView bytes);
+// The text must have passed check_json_limits().
 Status from_json(google::protobuf::Message& message, ByteView json);
 
 // Appends a gRPC message: prefix and bytes. `bytes` is what ByteSizeLong() has just said.

@@ -15,6 +15,7 @@
 #include "net/grpc_range.h"
 #include "net/grpc_session.h"
 #include "net/grpc_text.h"
+#include "net/http_origin.h"
 #include "net/reasons.h"
 #include "net/reply_text.h"
 
@@ -64,6 +65,7 @@ GrpcSession::~GrpcSession() {
   for (Call* call : live_) {
     count_end(*call, GrpcCode::kCanceled);
     give_back(*call);
+    context().give_buffer(call->header_budget);
   }
   add_pending(-static_cast<std::ptrdiff_t>(pending_out_bytes_));
   nghttp2_session_del(h2_);
@@ -101,6 +103,7 @@ void GrpcSession::receive(ByteView bytes) {
 }
 
 void GrpcSession::produce(std::string& out, std::size_t room) {
+  if (!woken_http_.empty()) resume_http();
   const std::size_t end = out.size() + room;
   while (out.size() < end) {
     const std::uint8_t* data = nullptr;
@@ -124,6 +127,7 @@ void GrpcSession::shut() {
   nghttp2_submit_goaway(h2_, NGHTTP2_FLAG_NONE, nghttp2_session_get_last_proc_stream_id(h2_),
                         NGHTTP2_NO_ERROR, nullptr, 0);
   for (Call* call : live_) {
+    if (call->http) stop_http(*call);
     if (!call->talk) continue;
     const GrpcStatus status = grpc_status_of(Outcome::kFailed, Reason::kShuttingDown);
     end_talk(*call, {status.code, std::string(status.text), Reason::kShuttingDown});
@@ -157,6 +161,10 @@ void GrpcSession::tick() {
       if (next_deadline_ == 0 || call->deadline < next_deadline_) next_deadline_ = call->deadline;
       continue;
     }
+    if (call->http) {
+      reject_http(*call, 408, "timed out reading the request");
+      continue;
+    }
     if (call->talk) {
       end_talk(*call, {GrpcCode::kDeadlineExceeded, "context deadline exceeded", Reason::kTimeout});
       continue;
@@ -173,6 +181,11 @@ void GrpcSession::tick() {
 // ---- Calls --------------------------------------------------------------------------------------
 
 void GrpcSession::open_call(std::int32_t stream) {
+  arriving_.method.clear();
+  arriving_.authority.clear();
+  arriving_.http.reset();
+  arriving_.bytes = 0;
+  arriving_.malformed = false;
   if (spare_.empty()) {
     calls_.push_back(std::make_unique<Call>());
     spare_.push_back(calls_.back().get());
@@ -187,6 +200,7 @@ void GrpcSession::open_call(std::int32_t stream) {
 
 void GrpcSession::close_call(Call& call) {
   count_end(call, GrpcCode::kCanceled);  // before it was answered
+  context().give_buffer(call.header_budget);
   give_back(call);
   add_pending(-static_cast<std::ptrdiff_t>(call.out.size() - call.sent));
   live_[call.place] = live_.back();
@@ -245,7 +259,31 @@ void GrpcSession::take_header(Call& call, std::string_view name, std::string_vie
   }
 }
 
+// A call keeps some of its headers. The stream limit alone bounds small ones.
+bool GrpcSession::charge_headers(Call& call) {
+  constexpr std::size_t kUnchargedBytes = 1024;
+  if (arriving_.bytes <= kUnchargedBytes) return true;
+  if (arriving_.bytes <= kHeaderListBytesMax && context().take_buffer(arriving_.bytes)) {
+    call.header_budget = arriving_.bytes;
+    return true;
+  }
+  std::string().swap(call.token);
+  std::string().swap(call.after);
+  return false;
+}
+
 void GrpcSession::headers_done(Call& call) {
+  const bool charged = charge_headers(call);
+  const bool oversized = arriving_.bytes > kHeaderListBytesMax;
+  if (arriving_.http && !arriving_.authority.empty()) {
+    arriving_.http->request.host = arriving_.authority;
+  }
+  if (!call.is_grpc && !call.path.empty() && arriving_.http) {
+    open_http(call);
+    if (oversized) reject_http(call, 431, http_limit_text("header section", kHeaderListBytesMax));
+    if (!charged) reject_http(call, 503, "too many requests");
+    return;
+  }
   if (!call.is_post || !call.is_grpc) {
     nghttp2_submit_rst_stream(h2_, NGHTTP2_FLAG_NONE, call.stream, NGHTTP2_PROTOCOL_ERROR);
     call.answered = true;
@@ -255,6 +293,15 @@ void GrpcSession::headers_done(Call& call) {
   if (call.timeout != 0) {
     call.deadline = context().now + call.timeout;
     if (next_deadline_ == 0 || call.deadline < next_deadline_) next_deadline_ = call.deadline;
+  }
+  if (oversized) {
+    return refuse(call, GrpcCode::kResourceExhausted,
+                  http_limit_text("metadata", kHeaderListBytesMax), Reason::kTooLarge);
+  }
+  if (arriving_.http) {
+    if (const auto why = browser_refusal(context().options, arriving_.http->request)) {
+      return refuse(call, GrpcCode::kPermissionDenied, *why, Reason::kInvalid);
+    }
   }
   if (call.bad_header) {
     return refuse(call, GrpcCode::kInternal, "malformed grpc-timeout or capstan-* metadata",
@@ -266,7 +313,7 @@ void GrpcSession::headers_done(Call& call) {
                   "grpc: Decompressor is not installed for grpc-encoding \"" + call.encoding + "\"",
                   Reason::kInvalid);
   }
-  if (pending_out_bytes_ > kClientWriteQueueBytesMax || context().out_is_full()) {
+  if (!charged || pending_out_bytes_ > kClientWriteQueueBytesMax || context().out_is_full()) {
     const GrpcStatus status = grpc_status_of(Outcome::kFailed, Reason::kOverloaded);
     return refuse(call, status.code, status.text, Reason::kOverloaded);
   }
@@ -276,6 +323,7 @@ void GrpcSession::headers_done(Call& call) {
 void GrpcSession::take_data(Call& call, ByteView bytes) {
   if (call.talk) return take_talk(call, bytes);
   if (call.answered || bytes.empty()) return;
+  if (call.http) return take_http_data(call, bytes);
   if (!context().take_buffer(bytes.size())) {
     const GrpcStatus status = grpc_status_of(Outcome::kFailed, Reason::kOverloaded);
     return refuse(call, status.code, status.text, Reason::kOverloaded);
@@ -295,6 +343,7 @@ void GrpcSession::request_done(Call& call) {
   call.request_ended = true;
   if (call.talk) return call.talk->half_closed();
   if (call.answered || call.handled) return;
+  if (call.http) return dispatch_http(call);
   if (call.body.size() < kGrpcPrefixBytes) {
     return refuse(call, GrpcCode::kInternal, "the request contains no message", Reason::kInvalid);
   }
@@ -428,8 +477,8 @@ void GrpcSession::refuse(Call& call, GrpcCode code, std::string_view message, Re
   give_back(call);
   call.body.clear();
   const ReplyText text(reply, call.writes, context().handler);
-  const std::string encoded = percent_encoded(message.substr(0, kDetailBytesMax));
-  const std::string detail = percent_encoded(ByteView(reply.detail).substr(0, kDetailBytesMax));
+  const std::string encoded = percent_encoded(message, kDetailBytesMax);
+  const std::string detail = percent_encoded(reply.detail, kDetailBytesMax);
   HeaderBlock headers;
   headers.constant(":status", "200");
   headers.constant("content-type", "application/grpc");
@@ -476,10 +525,18 @@ int GrpcSession::on_header(nghttp2_session*, const nghttp2_frame* frame, const s
                            std::size_t name_bytes, const std::uint8_t* value,
                            std::size_t value_bytes, std::uint8_t, void* self) {
   if (frame->hd.type != NGHTTP2_HEADERS || frame->headers.cat != NGHTTP2_HCAT_REQUEST) return 0;
-  Call* call = static_cast<GrpcSession*>(self)->call_of(frame->hd.stream_id);
+  auto& session = *static_cast<GrpcSession*>(self);
+  Call* call = session.call_of(frame->hd.stream_id);
   if (call == nullptr) return 0;
-  take_header(*call, {reinterpret_cast<const char*>(name), name_bytes},
-              {reinterpret_cast<const char*>(value), value_bytes});
+  // Header compression lets one byte repeat a large header.
+  session.arriving_.bytes += name_bytes + value_bytes;
+  if (session.arriving_.bytes > 4 * kHeaderListBytesMax) {
+    return NGHTTP2_ERR_CALLBACK_FAILURE;
+  }
+  const std::string_view key(reinterpret_cast<const char*>(name), name_bytes);
+  const std::string_view text(reinterpret_cast<const char*>(value), value_bytes);
+  take_header(*call, key, text);
+  session.take_http_header(*call, key, text);
   return 0;
 }
 
@@ -509,9 +566,8 @@ int GrpcSession::on_data(nghttp2_session*, std::uint8_t, std::int32_t stream,
 // without a reset the stream would wait for its end. Not earlier: a reset that is queued keeps
 // nghttp2 from sending the refusal.
 int GrpcSession::on_frame_sent(nghttp2_session* h2, const nghttp2_frame* frame, void* self) {
-  if (frame->hd.type != NGHTTP2_HEADERS || (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) == 0) {
-    return 0;
-  }
+  const bool can_end = frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA;
+  if (!can_end || (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) == 0) return 0;
   const Call* call = static_cast<GrpcSession*>(self)->call_of(frame->hd.stream_id);
   if (call == nullptr || call->request_ended) return 0;
   return nghttp2_submit_rst_stream(h2, NGHTTP2_FLAG_NONE, frame->hd.stream_id, NGHTTP2_NO_ERROR);

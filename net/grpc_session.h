@@ -20,7 +20,8 @@
 
 namespace capstan::net {
 
-inline constexpr std::size_t kDetailBytesMax = 4096;
+// Applies to grpc-message and to capstan-detail, after encoding. Clients accept 8 KiB of metadata.
+inline constexpr std::size_t kDetailBytesMax = 3072;
 
 class GrpcSession final : public Session, public std::enable_shared_from_this<GrpcSession> {
  public:
@@ -90,6 +91,19 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
   void go_on(std::int32_t stream);  // of a call that may have something to say
   void ask_for_health();
 
+  // ---- grpc_http.cc: HTTP routes
+  void take_http_header(const Call& call, std::string_view name, std::string_view value);
+  void open_http(Call& call);
+  void take_http_data(Call& call, ByteView bytes);
+  void dispatch_http(Call& call);
+  void reject_http(Call& call, int status, const std::string& why);
+  void answer_http(Call& call, HttpReply reply);
+  void wake_http(std::int32_t stream);
+  void resume_http();
+  void stop_http(Call& call);
+  static ReadBody read_http;
+
+  bool charge_headers(Call& call);
   void add_pending(std::ptrdiff_t bytes) {
     pending_out_bytes_ += static_cast<std::size_t>(bytes);
     context().counts.waiting_out_bytes += static_cast<std::uint64_t>(bytes);
@@ -107,6 +121,14 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
   std::vector<Call*> live_;                   // every open stream's, in no order
   std::vector<std::unique_ptr<Call>> calls_;  // owns all ever made
   std::vector<Call*> spare_;
+  // The header block that is arriving. HTTP/2 does not interleave header blocks.
+  struct {
+    std::string method, authority;
+    std::unique_ptr<HttpExchange> http;  // only for an Origin or a path that is not a gRPC method
+    std::size_t bytes = 0;
+    bool malformed = false;
+  } arriving_;
+  std::vector<std::int32_t> woken_http_;
   Call* last_ = nullptr;
   bool write_id_named_ = false;        // in the table that compresses headers
   std::size_t pending_out_bytes_ = 0;  // of answered calls, not yet produced

@@ -112,8 +112,8 @@ ssize_t GrpcSession::read_talk(nghttp2_session* h2, std::int32_t stream, std::ui
   if (call.sent == call.out.size() && call.talk->ended()) {
     const GrpcStream::End& end = *call.talk->ended();
     session.count_end(call, end.code);
-    const std::string message = percent_encoded(ByteView(end.text).substr(0, kDetailBytesMax));
-    const std::string detail = percent_encoded(ByteView(end.detail).substr(0, kDetailBytesMax));
+    const std::string message = percent_encoded(end.text, kDetailBytesMax);
+    const std::string detail = percent_encoded(end.detail, kDetailBytesMax);
     HeaderBlock trailers;
     trailers.constant("grpc-status", status_text(end.code));
     trailers.add("grpc-message", message);

@@ -15,12 +15,13 @@ int hex_digit(char c) {
 
 }  // namespace
 
-std::string percent_encoded(std::string_view text) {
+std::string percent_encoded(std::string_view text, std::size_t bytes_max) {
   constexpr char kHex[] = "0123456789ABCDEF";
   std::string out;
-  out.reserve(text.size());
+  std::size_t character_start = 0;
   for (char c : text) {
     const auto byte = static_cast<unsigned char>(c);
+    if ((byte & 0xc0) != 0x80) character_start = out.size();
     if (byte >= 0x20 && byte <= 0x7e && c != '%') {
       out.push_back(c);
     } else {
@@ -28,6 +29,7 @@ std::string percent_encoded(std::string_view text) {
       out.push_back(kHex[byte >> 4]);
       out.push_back(kHex[byte & 15]);
     }
+    if (out.size() > bytes_max) return out.substr(0, character_start);
   }
   return out;
 }

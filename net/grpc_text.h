@@ -12,7 +12,8 @@
 namespace capstan::net {
 
 // grpc-message: everything but printable ASCII, and '%' itself, becomes %XX.
-std::string percent_encoded(std::string_view text);
+// The result ends before the first UTF-8 character that would exceed `bytes_max`.
+std::string percent_encoded(std::string_view text, std::size_t bytes_max = SIZE_MAX);
 // Lenient, as the specification asks: a broken escape stays as it is.
 std::string percent_decoded(std::string_view text);
 

@@ -1,11 +1,10 @@
 #include "net/http_client.h"
 
-#include <http_parser.h>
-
 #include <algorithm>
 #include <map>
 #include <utility>
 
+#include "net/http_reader.h"
 #include "net/uv_loop.h"
 #include "net/uv_tcp.h"
 #include "net/uv_timer.h"
@@ -15,7 +14,6 @@ namespace capstan::net {
 namespace {
 
 constexpr std::size_t kResponseBytesMax = 64 * 1024 * 1024;
-constexpr std::size_t kHeaderBytesMax = 256 * 1024;
 constexpr std::size_t kIdleAnAddress = 8;
 
 // What a kept connection may be used for again.
@@ -63,13 +61,6 @@ class Link final : public StreamEvents {
   void on_close(CloseReason why, const std::string& text) override;
 
  private:
-  static const http_parser_settings& settings();
-  int take_name(ByteView bytes);
-  int take_value(ByteView bytes);
-  int take_body(ByteView bytes);
-  int headers_done();
-  int response_done();
-  int bounded(std::size_t bytes);
   void write_request();
   void fail_call(ErrorCode code, std::string context);
   void finish(Result<HttpResponse> result, bool reusable);
@@ -83,47 +74,21 @@ class Link final : public StreamEvents {
 
   HttpCall call_;
   HttpCallback done_;  // null: idle
-  http_parser parser_{};
+  std::unique_ptr<HttpReader> reader_;
   HttpResponse response_;
-  std::string name_, value_;
-  std::size_t bytes_in_ = 0;
-  bool in_value_ = false;
-  bool complete_ = false;
+  std::string unparsed_;
+  bool heard_ = false;  // a part of the response has arrived
 };
-
-template <auto method>
-int on_piece(http_parser* parser, const char* at, std::size_t size) {
-  return (static_cast<Link*>(parser->data)->*method)(ByteView(at, size));
-}
-template <auto method>
-int on_mark(http_parser* parser) {
-  return (static_cast<Link*>(parser->data)->*method)();
-}
-
-const http_parser_settings& Link::settings() {
-  static const http_parser_settings shared = [] {
-    http_parser_settings made;
-    http_parser_settings_init(&made);
-    made.on_header_field = on_piece<&Link::take_name>;
-    made.on_header_value = on_piece<&Link::take_value>;
-    made.on_headers_complete = on_mark<&Link::headers_done>;
-    made.on_body = on_piece<&Link::take_body>;
-    made.on_message_complete = on_mark<&Link::response_done>;
-    return made;
-  }();
-  return shared;
-}
 
 void Link::start(HttpCall call, HttpCallback done) {
   call_ = std::move(call);
   done_ = std::move(done);
   response_ = {};
-  name_.clear();
-  value_.clear();
-  bytes_in_ = 0;
-  in_value_ = complete_ = false;
-  http_parser_init(&parser_, HTTP_RESPONSE);
-  parser_.data = this;
+  unparsed_.clear();
+  heard_ = false;
+  reader_ = HttpReader::for_responses([this](std::string_view name, std::string_view value) {
+    response_.headers.emplace_back(name, value);
+  });
   if (call_.timeout > 0) {
     timer_.start(call_.timeout, [this] {
       fail_call(ErrorCode::kBusy,
@@ -137,7 +102,9 @@ void Link::start(HttpCall call, HttpCallback done) {
 }
 
 void Link::write_request() {
-  std::string out = call_.method + ' ' + call_.path + " HTTP/1.1\r\nHost: " + address_.host + ':' +
+  const bool bare_ipv6 = address_.host.contains(':') && !address_.host.starts_with('[');
+  const std::string host = bare_ipv6 ? '[' + address_.host + ']' : address_.host;
+  std::string out = call_.method + ' ' + call_.path + " HTTP/1.1\r\nHost: " + host + ':' +
                     std::to_string(address_.port) + "\r\n";
   for (const auto& [name, value] : call_.headers) out += name + ": " + value + "\r\n";
   if (!call_.body.empty()) out += "Content-Type: application/json\r\n";
@@ -151,17 +118,32 @@ void Link::write_request() {
 
 void Link::on_bytes(ByteView bytes) {
   if (!done_) return finish(fail(ErrorCode::kMalformed, "unsolicited response"), false);
-  const std::size_t taken = http_parser_execute(&parser_, &settings(), bytes.data(), bytes.size());
-  const http_errno error = HTTP_PARSER_ERRNO(&parser_);
-  if (complete_) {
-    const bool reusable =
-        http_should_keep_alive(&parser_) != 0 && error == HPE_PAUSED && taken == bytes.size();
-    return finish(std::move(response_), reusable);
-  }
-  if (error != HPE_OK) {
-    const bool large = bytes_in_ > kResponseBytesMax;
-    fail_call(large ? ErrorCode::kTooLarge : ErrorCode::kMalformed,
-              large ? "the response is too large" : http_errno_description(error));
+  heard_ = true;
+  ByteView input = unparsed_.empty() ? bytes : ByteView(unparsed_.append(bytes));
+  while (true) {
+    const HttpEvent event = reader_->next(input);
+    switch (event.kind) {
+      case HttpEvent::Kind::kNeedMore:
+        unparsed_ = std::string(input);
+        return;
+      case HttpEvent::Kind::kError:
+        return fail_call(ErrorCode::kMalformed, std::string(event.text));
+      case HttpEvent::Kind::kHead:
+        response_.status = reader_->head().status;
+        break;
+      case HttpEvent::Kind::kBody:
+        if (call_.on_body) {
+          call_.on_body(event.text);
+        } else if (response_.body.append(event.text).size() > kResponseBytesMax) {
+          return fail_call(ErrorCode::kTooLarge, "the response is too large");
+        }
+        break;
+      case HttpEvent::Kind::kEnd:
+        if (response_.status >= 200) {
+          return finish(std::move(response_), reader_->head().keep_alive && input.empty());
+        }
+        response_ = {};  // an interim response; the final one follows
+    }
   }
 }
 
@@ -171,62 +153,17 @@ void Link::on_close(CloseReason why, const std::string& text) {
   if (no_tls && done_) return finish(fail(ErrorCode::kMismatch, text), false);
   if (!done_) return finish(fail(ErrorCode::kIo, text), false);
   // A response without a length ends with the connection.
-  if (why == CloseReason::kEnd) http_parser_execute(&parser_, &settings(), nullptr, 0);
-  if (complete_) return finish(std::move(response_), false);
+  if (why == CloseReason::kEnd && reader_->ends_at_close()) {
+    return finish(std::move(response_), false);
+  }
   // A kept connection that the server had closed meanwhile, the usual race of keep-alive: one more
   // try on a fresh one. Not for what may change data: nobody knows that the server never saw it.
-  if (reused_ && bytes_in_ == 0 && call_.method == "GET") {
+  if (reused_ && !heard_ && call_.method == "GET") {
     stream_.reset();
     connected_ = false;
     return start(std::move(call_), std::move(done_));
   }
   fail_call(ErrorCode::kIo, text);
-}
-
-int Link::bounded(std::size_t bytes) {
-  bytes_in_ += bytes;
-  return bytes_in_ > kResponseBytesMax ? 1 : 0;
-}
-
-int Link::take_name(ByteView bytes) {
-  if (in_value_) headers_done();
-  for (char c : bytes) {
-    name_.push_back(c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c);
-  }
-  return bounded(bytes.size());
-}
-
-int Link::take_value(ByteView bytes) {
-  in_value_ = true;
-  value_.append(bytes);
-  return bounded(bytes.size());
-}
-
-int Link::headers_done() {
-  if (in_value_)
-    response_.headers.emplace_back(std::exchange(name_, {}), std::exchange(value_, {}));
-  in_value_ = false;
-  return bytes_in_ > kHeaderBytesMax ? 1 : 0;
-}
-
-int Link::take_body(ByteView bytes) {
-  if (call_.on_body) {
-    call_.on_body(bytes);
-    return 0;
-  }
-  response_.body.append(bytes);
-  return bounded(bytes.size());
-}
-
-int Link::response_done() {
-  if (parser_.status_code == 100) {  // an invitation to go on; the answer follows
-    response_ = {};
-    return 0;
-  }
-  response_.status = static_cast<int>(parser_.status_code);
-  complete_ = true;
-  http_parser_pause(&parser_, 1);
-  return 0;
 }
 
 void Link::fail_call(ErrorCode code, std::string context) {

@@ -3,19 +3,15 @@
 //
 //   GET  /  /web/FILE                         the page, from web/
 //   GET  /api/v1/events                       server-sent events, each a picture
-//   any  /api/v1/at/MODE/NODE/PATH            /api/v1/PATH of that node
+//   GET, POST /api/v1/at/MODE/NODE/PATH       /api/v1/PATH of that node
 #pragma once
-
-#include <string_view>
 
 #include "net/http_routes.h"
 
 namespace capstan::net {
 
-bool is_for_browsers(std::string_view path);
-void route_page(DoorContext& context, HttpRequest request, HttpAnswer answer);
-
-// A page asks that this node has not served: somebody else's, open in a browser that reaches it.
-bool is_foreign_page(const DoorContext& context, const HttpRequest& request);
+HttpHandler serve_file;
+HttpHandler serve_events;
+HttpHandler serve_relay;
 
 }  // namespace capstan::net

@@ -1,543 +1,222 @@
 #include "net/http_routes.h"
 
-#include <algorithm>
-#include <charconv>
-#include <memory>
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "core/range_stream.h"
-#include "net/absent.h"
-#include "net/asker.h"
-#include "net/backup_call.h"
-#include "net/grpc_messages.h"
-#include "net/grpc_service_messages.h"
+#include "net/http_api.h"
+#include "net/http_gateway.h"
+#include "net/http_origin.h"
 #include "net/http_pages.h"
+#include "net/http_probes.h"
+#include "net/http_replies.h"
 #include "net/json_api.h"
-#include "net/ready_note.h"
-#include "net/reasons.h"
-#include "net/reply_text.h"
+#include "net/json_limits.h"
 
 namespace capstan::net {
 
 namespace {
 
-HttpReply text_reply(int status, std::string body) {
-  return {.status = status, .content_type = "text/plain; charset=utf-8", .body = std::move(body)};
-}
+// The permission that a route requires while authentication is enabled.
+enum class RouteAccess : std::uint8_t {
+  kPublic,
+  kLogin,
+  kPerKey,  // depends on the body; the engine that runs the request checks it (core/access.h)
+  kReadAll,
+  kRoot,
+  kLabToken,  // is part of the body; Handler::lab() checks it
+};
+constexpr std::string_view kRouteAccessNames[] = {"public",   "login", "per-key",
+                                                  "read-all", "root",  "lab-token"};
 
-// ---- Probes -------------------------------------------------------------------------------------
+struct HttpRoute {
+  // The constructor keeps a row without a permission from compiling.
+  constexpr HttpRoute(std::string_view verb, std::string_view pattern, RouteAccess required,
+                      HttpHandler& handler)
+      : method(verb), path(pattern), access(required), serve(handler) {}
 
-// As Kubernetes' own: one line a check with ?verbose, "ok" without, the failing ones always.
-HttpReply probe(const Health& health, bool passed, std::string_view name, bool verbose) {
-  std::string body;
-  for (const HealthCheck& check : health.checks) {
-    if (check.ok && !verbose) continue;
-    body += check.ok ? "[+]" : "[-]";
-    body += check.name;
-    body += check.ok ? " ok" : " failed: " + check.detail;
-    body += '\n';
+  // The first placeholder matches the rest of the path.
+  bool matches(std::string_view given) const {
+    return path.ends_with('}') ? given.starts_with(path.substr(0, path.find('{'))) : given == path;
   }
-  if (passed) {
-    if (!verbose) return text_reply(200, "ok\n");
-    return text_reply(200, body + std::string(name) + " check passed\n");
+
+  std::string_view method;  // GET includes HEAD
+  std::string_view path;
+  RouteAccess access;
+  HttpHandler& serve;
+};
+
+HttpHandler serve_route_list;
+
+constexpr HttpRoute kHttpRoutes[] = {
+    {"POST", "/api/v1/kv", RouteAccess::kPerKey, serve_operation},
+    {"POST", "/v3/kv/put", RouteAccess::kPerKey, serve_gateway},
+    {"POST", "/v3/kv/range", RouteAccess::kPerKey, serve_gateway},
+    {"POST", "/v3/kv/txn", RouteAccess::kPerKey, serve_gateway},
+    {"POST", "/v3/kv/deleterange", RouteAccess::kPerKey, serve_gateway},
+    {"POST", "/v3/kv/compaction", RouteAccess::kLogin, serve_gateway},
+    {"POST", "/v3/watch", RouteAccess::kPerKey, serve_watch},
+    {"POST", "/v3/lease/revoke", RouteAccess::kPerKey, serve_gateway},
+    {"POST", "/v3/lease/timetolive", RouteAccess::kPerKey, serve_gateway},
+    {"POST", "/v3/lease/grant", RouteAccess::kLogin, serve_gateway},
+    {"POST", "/v3/lease/leases", RouteAccess::kLogin, serve_gateway},
+    {"POST", "/v3/lease/keepalive", RouteAccess::kLogin, serve_keep_alive},
+    {"POST", "/v3/lock/lock", RouteAccess::kPerKey, serve_lock_or_election},
+    {"POST", "/v3/lock/unlock", RouteAccess::kPerKey, serve_lock_or_election},
+    {"POST", "/v3/election/campaign", RouteAccess::kPerKey, serve_lock_or_election},
+    {"POST", "/v3/election/proclaim", RouteAccess::kPerKey, serve_lock_or_election},
+    {"POST", "/v3/election/resign", RouteAccess::kPerKey, serve_lock_or_election},
+    {"POST", "/v3/election/leader", RouteAccess::kPerKey, serve_lock_or_election},
+    {"POST", "/v3/election/observe", RouteAccess::kPerKey, serve_lock_or_election},
+    {"POST", "/v3/maintenance/alarm", RouteAccess::kPerKey, serve_gateway},
+    {"POST", "/v3/maintenance/status", RouteAccess::kPublic, serve_gateway},
+    {"POST", "/v3/maintenance/transfer-leadership", RouteAccess::kPublic, serve_gateway},
+    {"POST", "/v3/maintenance/defragment", RouteAccess::kRoot, serve_gateway},
+    {"POST", "/v3/maintenance/hash", RouteAccess::kRoot, serve_gateway},
+    {"POST", "/v3/maintenance/snapshot", RouteAccess::kRoot, serve_snapshot},
+    {"POST", "/v3/cluster/member/list", RouteAccess::kPublic, serve_gateway},
+    {"POST", "/v3/cluster/member/add", RouteAccess::kRoot, serve_gateway},
+    {"POST", "/v3/cluster/member/remove", RouteAccess::kRoot, serve_gateway},
+    {"POST", "/v3/cluster/member/update", RouteAccess::kRoot, serve_gateway},
+    {"POST", "/v3/cluster/member/promote", RouteAccess::kRoot, serve_gateway},
+    {"POST", "/v3/auth/user/get", RouteAccess::kLogin, serve_gateway},
+    {"POST", "/v3/auth/role/get", RouteAccess::kLogin, serve_gateway},
+    {"POST", "/v3/auth/authenticate", RouteAccess::kPublic, serve_gateway},
+    {"POST", "/v3/auth/status", RouteAccess::kPublic, serve_gateway},
+    {"POST", "/v3/auth/enable", RouteAccess::kRoot, serve_gateway},
+    {"POST", "/v3/auth/disable", RouteAccess::kRoot, serve_gateway},
+    {"POST", "/v3/auth/user/add", RouteAccess::kRoot, serve_gateway},
+    {"POST", "/v3/auth/user/list", RouteAccess::kRoot, serve_gateway},
+    {"POST", "/v3/auth/user/delete", RouteAccess::kRoot, serve_gateway},
+    {"POST", "/v3/auth/user/changepw", RouteAccess::kRoot, serve_gateway},
+    {"POST", "/v3/auth/user/grant", RouteAccess::kRoot, serve_gateway},
+    {"POST", "/v3/auth/user/revoke", RouteAccess::kRoot, serve_gateway},
+    {"POST", "/v3/auth/role/add", RouteAccess::kRoot, serve_gateway},
+    {"POST", "/v3/auth/role/list", RouteAccess::kRoot, serve_gateway},
+    {"POST", "/v3/auth/role/delete", RouteAccess::kRoot, serve_gateway},
+    {"POST", "/v3/auth/role/grant", RouteAccess::kRoot, serve_gateway},
+    {"POST", "/v3/auth/role/revoke", RouteAccess::kRoot, serve_gateway},
+    {"POST", "/api/v1/lab", RouteAccess::kLabToken, serve_lab},
+    {"GET", "/api/v1/status", RouteAccess::kPublic, serve_status},
+    {"GET", "/api/v1/members", RouteAccess::kPublic, serve_members},
+    {"GET", "/api/v1/session", RouteAccess::kLogin, serve_session},
+    {"GET", "/api/v1/books", RouteAccess::kLogin, serve_ledger},
+    {"GET", "/api/v1/heal-report", RouteAccess::kLogin, serve_heal_report},
+    {"GET", "/api/v1/conflicts", RouteAccess::kReadAll, serve_conflicts},
+    {"GET", "/api/v1/routes", RouteAccess::kPublic, serve_route_list},
+    {"GET", "/api/v1/events", RouteAccess::kPublic, serve_events},
+    {"GET", "/api/v1/at/{mode}/{node}/{path}", RouteAccess::kPerKey, serve_relay},
+    {"POST", "/api/v1/at/{mode}/{node}/{path}", RouteAccess::kPerKey, serve_relay},
+    {"GET", "/health", RouteAccess::kPublic, serve_health},
+    {"GET", "/livez", RouteAccess::kPublic, serve_probe},
+    {"GET", "/readyz", RouteAccess::kPublic, serve_probe},
+    {"GET", "/version", RouteAccess::kPublic, serve_version},
+    {"GET", "/metrics", RouteAccess::kPublic, serve_metrics},
+    {"GET", "/", RouteAccess::kPublic, serve_file},
+    {"GET", "/web/{file}", RouteAccess::kPublic, serve_file},
+};
+
+void serve_route_list(DoorContext&, HttpRequest&&, HttpAnswer&& answer) {
+  nlohmann::ordered_json json;
+  for (const HttpRoute& route : kHttpRoutes) {
+    auto& row = json["http"].emplace_back();
+    row["method"] = route.method;
+    row["path"] = route.path;
+    row["permission"] = kRouteAccessNames[std::to_underlying(route.access)];
   }
-  return text_reply(503, body + std::string(name) + " check failed\n");
-}
-
-HttpReply version(const DoorContext& context) {
-  return {.body = nlohmann::ordered_json{{"etcdserver", kEtcdVersion},
-                                         {"etcdcluster", "3.4.0"},
-                                         {"capstan", context.options.version}}
-                      .dump()};
-}
-
-// ---- etcd's gateway -----------------------------------------------------------------------------
-
-HttpReply gateway_error(GrpcCode code, std::string_view message) {
-  const nlohmann::ordered_json json{
-      {"error", message}, {"message", message}, {"code", static_cast<int>(code)}};
-  return {.status = http_status_of(code),
-          .body = json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace)};
-}
-
-HttpReply absent(const DoorContext& context, GrpcMethod method) {
-  const Absence absence = absence_of(grpc_path_of(method), context.options.mode);
-  return gateway_error(absence.code, absence.sentence);
-}
-
-// An empty body is an empty message.
-ByteView json_of(const HttpRequest& request) {
-  return request.body.empty() ? ByteView("{}") : ByteView(request.body);
-}
-
-// Header values must stay on one line and in ASCII.
-std::string header_safe(std::string_view text) {
-  std::string out(text);
-  for (char& c : out) {
-    if (c < 0x20 || c > 0x7e) c = '?';
+  for (const std::string_view op : api_operations()) json["ops"].emplace_back()["op"] = op;
+  for (std::size_t method = 1; method < kGrpcMethods; ++method) {
+    json["grpc"].emplace_back()["path"] = grpc_path_of(static_cast<GrpcMethod>(method));
   }
+  answer({.body = json.dump()});
+}
+
+// Each level is checked with a request that needs exactly that permission.
+std::optional<Refusal> route_refusal(Handler& handler, RouteAccess access, const Caller& caller) {
+  switch (access) {
+    case RouteAccess::kPublic:
+    case RouteAccess::kPerKey:
+    case RouteAccess::kLabToken:
+      return std::nullopt;
+    case RouteAccess::kLogin:
+      return handler.denied(caller, BooksRequest{});
+    case RouteAccess::kReadAll:
+      return handler.denied(caller, ConflictsRequest{});
+    case RouteAccess::kRoot:
+      break;
+  }
+  return handler.denied(caller, HashRequest{});
+}
+
+std::optional<Refusal> input_refusal(const HttpRequest& request) {
+  if (!request.epoch) {
+    return Refusal{Reason::kInvalid, "Capstan-Epoch must be a number (0 matches any epoch)"};
+  }
+  if (request.request_id.size() > kRequestIdBytesMax) {
+    return Refusal{Reason::kInvalid, http_limit_text("Capstan-Request-Id", kRequestIdBytesMax)};
+  }
+  if (const Status bounded = check_json_limits(request.body); !bounded) {
+    return Refusal{Reason::kInvalid, bounded.error().context};
+  }
+  return std::nullopt;
+}
+
+// An error in the format of the API that the path belongs to.
+HttpReply route_error(const Handler& handler, std::string_view path, const Refusal& why,
+                      int status = 0) {
+  const Reply reply = refused(why.reason, why.detail);
+  HttpReply out = path.starts_with("/v3/")    ? gateway_error(reply)
+                  : path.starts_with("/api/") ? api_error(why.reason, why.detail)
+                                              : text_reply(400, why.detail + '\n');
+  out.headers = capstan_headers(reply, false, handler);
+  if (status != 0) out.status = status;
   return out;
 }
 
-std::string capstan_headers(const Reply& reply, bool writes, const Handler& handler) {
-  const ReplyText text(reply, writes, handler);
-  std::string out = "Capstan-Outcome: " + std::string(to_text(reply.outcome)) + "\r\n";
-  if (reply.reason != Reason::kNone) {
-    out += "Capstan-Reason: " + std::string(to_text(reply.reason)) + "\r\n";
+// `allowed` lists the methods of the path, and is empty if the path does not exist.
+HttpReply no_route(const std::string& path, const std::string& allowed) {
+  const bool api = path.starts_with("/api/v1/");
+  if (allowed.empty()) {
+    if (api) return api_error(Reason::kInvalid, "no such path: " + path, 404);
+    return text_reply(404, path.starts_with("/v3/") ? "Not Found\n" : "404 page not found\n");
   }
-  if (reply.epoch) {
-    out += "Capstan-Mode: " + std::string(to_text(reply.mode)) +
-           "\r\nCapstan-Epoch: " + std::string(text.epoch.view()) + "\r\n";
-  }
-  if (!text.write_id.empty()) out += "Capstan-Write-Id: " + header_safe(text.write_id) + "\r\n";
+  HttpReply out = api ? api_error(Reason::kInvalid, allowed + " is required for this path", 405)
+                      : text_reply(405, "Method Not Allowed\n");
+  out.headers = "Allow: " + allowed + "\r\n";
   return out;
 }
 
-Asker asker_of(DoorContext& context, const HttpRequest& request) {
-  return {context.handler, request.caller};
-}
-
-// ---- Ranges too long to be held -----------------------------------------------------------------
-
-class RangeBody final : public HttpStream {
- public:
-  // How it is written: head, "kvs" with a row for each key, tail.
-  struct Form {
-    std::string head;
-    bool names_none;  // "kvs":[] where there are none; else nothing
-    std::string (*row)(KeyValue& kv);
-    std::string (*tail)(bool more, std::int64_t count);
-  };
-
-  RangeBody(ReadyNote note, std::shared_ptr<RangeStream> range, Form form)
-      : note_(std::move(note)), range_(std::move(range)), form_(std::move(form)) {}
-
-  std::optional<std::string> next() override {
-    if (range_ == nullptr) return std::nullopt;
-    auto slice = range_->next();
-    if (!slice) return std::nullopt;
-    if (!*slice) {
-      stop();
-      return std::nullopt;
-    }
-    std::string out = std::exchange(form_.head, {});
-    constexpr std::string_view kOpen = ",\"kvs\":[";
-    for (KeyValue& kv : (*slice)->kvs) {
-      out += std::exchange(any_, true) ? "," : kOpen;
-      out += form_.row(kv);
-    }
-    if ((*slice)->last) {
-      if (!any_ && form_.names_none) out += kOpen;
-      if (any_ || form_.names_none) out += ']';
-      out += form_.tail((*slice)->more, (*slice)->count);
-      range_.reset();
-    }
-    return out;
-  }
-  bool ended() const override { return range_ == nullptr; }
-  bool broken() const override { return broken_; }
-  void stop() override {
-    broken_ = range_ != nullptr;
-    range_.reset();
-  }
-  void on_ready(std::function<void()> ready) override { note_.give_to(std::move(ready)); }
-
- private:
-  ReadyNote note_;
-  std::shared_ptr<RangeStream> range_;
-  Form form_;
-  bool any_ = false;
-  bool broken_ = false;
-};
-
-GrpcStatus stopping() { return grpc_status_of(Outcome::kFailed, Reason::kShuttingDown); }
-
-// Messages as lines, as etcd's gateway writes them.
-class Lines : public HttpStream {
- public:
-  explicit Lines(ReadyNote note) : note_(std::move(note)) {}
-
-  std::optional<std::string> next() final {
-    if (!over_) {
-      if (std::optional<std::string> json = message()) return "{\"result\":" + *json + "}\n";
-    }
-    return std::exchange(last_, std::nullopt);
-  }
-  bool ended() const final { return over_ && !last_; }
-  void stop() final {
-    if (!over_) end(stopping().code, stopping().text);
-  }
-  void on_ready(std::function<void()> ready) final { note_.give_to(std::move(ready)); }
-
- protected:
-  // The next message as JSON; nullopt: nothing now, or end() was called.
-  virtual std::optional<std::string> message() = 0;
-  // Nothing more is wanted.
-  virtual void close() = 0;
-
-  void end() {
-    over_ = true;
-    close();
-  }
-  void end(GrpcCode code, std::string_view text) {
-    const nlohmann::ordered_json error{{"grpc_code", static_cast<int>(code)},
-                                       {"http_code", http_status_of(code)},
-                                       {"message", text}};
-    last_ = nlohmann::ordered_json{{"error", error}}.dump(
-                -1, ' ', false, nlohmann::json::error_handler_t::replace) +
-            '\n';
-    end();
-  }
-
- private:
-  ReadyNote note_;
-  std::optional<std::string> last_;
-  bool over_ = false;
-};
-
-class WatchLines final : public Lines {
- public:
-  WatchLines(ReadyNote note, std::unique_ptr<WatchStream> stream)
-      : Lines(std::move(note)), stream_(std::move(stream)) {}
-
- private:
-  std::optional<std::string> message() override {
-    std::optional<WatchMessage> message = stream_->next();
-    if (!message) return std::nullopt;
-    if (message->end) {
-      const GrpcStatus status = grpc_status_of(Outcome::kFailed, message->end->reason);
-      end(status.code, status.text);
-      return std::nullopt;
-    }
-    if (message->canceled) end();  // it was the only one
-    return encode_watch_json(*message);
-  }
-  void close() override { stream_.reset(); }
-
-  std::unique_ptr<WatchStream> stream_;
-};
-
-// One watch a request: what else etcd's stream takes needs a client that goes on talking.
-void route_watch(DoorContext& context, const HttpRequest& request, HttpAnswer answer) {
-  Result<WatchAsked> asked = decode_watch_json(request.body);
-  if (!asked) return answer(gateway_error(GrpcCode::kInvalidArgument, asked.error().context));
-  auto* create = std::get_if<WatchRequest>(&*asked);
-  if (create == nullptr) {
-    return answer(gateway_error(GrpcCode::kInvalidArgument,
-                                "a watch over HTTP/1.1 requires exactly one create_request"));
-  }
-  const ReadyNote note;
-  std::unique_ptr<WatchStream> stream = asker_of(context, request).watch({.ready = note.giver()});
-  stream->create(std::move(*create));
-  HttpReply reply;
-  reply.stream = std::make_unique<WatchLines>(note, std::move(stream));
-  answer(std::move(reply));
-}
-
-// ---- Backups ------------------------------------------------------------------------------------
-
-class BackupLines final : public Lines {
- public:
-  BackupLines(ReadyNote note, std::unique_ptr<BackupStream> stream)
-      : Lines(std::move(note)), call_(std::move(stream)) {}
-
- private:
-  std::optional<std::string> message() override {
-    auto piece = call_->next();
-    if (!piece) return std::nullopt;
-    if (*piece) return encode_snapshot_json((*piece)->header, (*piece)->blob);
-    if (piece->error().code == GrpcCode::kOk) {
-      end();
-    } else {
-      end(piece->error().code, piece->error().text);
-    }
-    return std::nullopt;
-  }
-  void close() override { call_.reset(); }
-
-  std::optional<BackupCall> call_;
-};
-
-void route_backup(DoorContext& context, const HttpRequest& request, HttpAnswer answer) {
-  const ReadyNote note;
-  std::unique_ptr<BackupStream> stream = asker_of(context, request).backup(note.giver());
-  if (stream == nullptr) return answer(absent(context, GrpcMethod::kSnapshot));
-  HttpReply reply;
-  reply.stream = std::make_unique<BackupLines>(note, std::move(stream));
-  answer(std::move(reply));
-}
-
-// ---- Locks and elections ------------------------------------------------------------------------
-
-class ObserveLines final : public Lines {
- public:
-  ObserveLines(ReadyNote note, std::unique_ptr<ServiceCall> call)
-      : Lines(std::move(note)), call_(std::move(call)) {}
-
- private:
-  std::optional<std::string> message() override {
-    std::optional<ServiceMessage> message = call_->next();
-    if (!message) return std::nullopt;
-    if (*message) return encode_service_json(GrpcMethod::kObserve, **message);
-    end(message->error().code, message->error().text);
-    return std::nullopt;
-  }
-  void close() override { call_.reset(); }
-
-  std::unique_ptr<ServiceCall> call_;
-};
-
-// The one reply of a call, in its time.
-class ServiceLater final : public HttpLater {
- public:
-  ServiceLater(GrpcMethod method, ReadyNote note, std::unique_ptr<ServiceCall> call)
-      : method_(method), note_(std::move(note)), call_(std::move(call)) {}
-
-  std::optional<HttpReply> take() override {
-    if (call_ == nullptr) return gateway_error(stopping().code, stopping().text);
-    std::optional<ServiceMessage> message = call_->next();
-    if (!message) return std::nullopt;
-    if (*message) return HttpReply{.body = encode_service_json(method_, **message)};
-    HttpReply out = gateway_error(message->error().code, message->error().text);
-    out.headers = "Capstan-Reason: " + std::string(to_text(message->error().reason)) + "\r\n";
-    return out;
-  }
-  void stop() override { call_.reset(); }
-  void on_ready(std::function<void()> ready) override { note_.give_to(std::move(ready)); }
-
- private:
-  const GrpcMethod method_;
-  ReadyNote note_;
-  std::unique_ptr<ServiceCall> call_;
-};
-
-void route_service(DoorContext& context, GrpcMethod method, const HttpRequest& request,
-                   HttpAnswer answer) {
-  if (context.options.mode == Mode::kAp) return answer(absent(context, method));
-  Result<ServiceRequest> asked = decode_service_json(method, json_of(request));
-  if (!asked) return answer(gateway_error(GrpcCode::kInvalidArgument, asked.error().context));
-  const ReadyNote note;
-  auto call = open_service(asker_of(context, request), std::move(*asked), note.giver());
-  HttpReply reply;
-  if (method == GrpcMethod::kObserve) {
-    reply.stream = std::make_unique<ObserveLines>(note, std::move(call));
-  } else {
-    reply.later = std::make_unique<ServiceLater>(method, note, std::move(call));
-  }
-  answer(std::move(reply));
-}
-
-void route_gateway(DoorContext& context, GrpcMethod method, HttpRequest request,
-                   HttpAnswer answer) {
-  if (method == GrpcMethod::kWatch) return route_watch(context, request, std::move(answer));
-  if (method == GrpcMethod::kSnapshot) return route_backup(context, request, std::move(answer));
-  if (is_of_services(method)) return route_service(context, method, request, std::move(answer));
-  if (method == GrpcMethod::kUnknown) return answer(text_reply(404, "Not Found\n"));
-  Result<RequestBody> body = decode_etcd_json(method, json_of(request));
-  if (!body) return answer(gateway_error(GrpcCode::kInvalidArgument, body.error().context));
-  const bool writes = is_write(*body);
-  const ReadyNote note;
-  context.handler.handle(
-      {.body = std::move(*body),
-       .request_id = std::move(request.request_id),
-       .epoch = *request.epoch,
-       .caller = std::move(request.caller),
-       .after = std::move(request.after),
-       .more_ready = note.giver()},
-      [method, writes, note, &handler = context.handler,
-       answer = std::move(answer)](Reply reply) mutable {
-        HttpReply out;
-        if (reply.range != nullptr) {
-          out.headers = capstan_headers(reply, writes, handler);
-          out.stream =
-              std::make_unique<RangeBody>(note, std::move(reply.range),
-                                          RangeBody::Form{range_head_json(reply.header), false,
-                                                          range_row_json, range_tail_json});
-        } else if (reply.outcome == Outcome::kOk || reply.outcome == Outcome::kOkLocal) {
-          out.headers = capstan_headers(reply, writes, handler);
-          out.body = encode_etcd_json(method, reply);
-          // One message of what is a stream over gRPC.
-          if (method == GrpcMethod::kLeaseKeepAlive) out.body = "{\"result\":" + out.body + "}\n";
-        } else {
-          out = gateway_error(grpc_status_of(reply.outcome, reply.reason).code,
-                              grpc_message_of(reply));
-          out.headers = capstan_headers(reply, writes, handler);
-        }
-        answer(std::move(out));
-      });
-}
-
-// ---- Capstan's API ------------------------------------------------------------------------------
-
-HttpReply api_error(Reason reason, const std::string& detail, int status = 0) {
-  const nlohmann::ordered_json json{
-      {"v", 1}, {"outcome", "failed"}, {"reason", to_text(reason)}, {"detail", detail}};
-  return {.status = status != 0 ? status : http_status_of(Outcome::kFailed, reason),
-          .body = json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace)};
-}
-
-// "limit" in "after=3&limit=7" -> 7; absent or no number -> otherwise.
-// As it stands; empty: it is not there.
-std::string_view query_text(std::string_view query, std::string_view name) {
-  while (!query.empty()) {
-    const std::size_t end = std::min(query.find('&'), query.size());
-    const std::string_view field = query.substr(0, end);
-    query.remove_prefix(std::min(end + 1, query.size()));
-    if (field.starts_with(name) && field.size() > name.size() && field[name.size()] == '=') {
-      return field.substr(name.size() + 1);
-    }
-  }
-  return {};
-}
-
-std::uint64_t query_number(std::string_view query, std::string_view name, std::uint64_t otherwise) {
-  const std::string_view digits = query_text(query, name);
-  std::uint64_t value = 0;
-  const auto got = std::from_chars(digits.data(), digits.data() + digits.size(), value);
-  return got.ec == std::errc{} && got.ptr == digits.data() + digits.size() ? value : otherwise;
-}
-
-Request asking(RequestBody body, const HttpRequest& by) {
-  Request request;
-  request.body = std::move(body);
-  request.caller = by.caller;
-  request.epoch = {query_number(by.query, "epoch", by.epoch->value)};
-  return request;
-}
-
-void ask(DoorContext& context, Request request, HttpAnswer answer) {
-  const bool writes = is_write(request.body);
-  const ReadyNote note;
-  request.more_ready = note.giver();
-  context.handler.handle(std::move(request), [writes, note, &handler = context.handler,
-                                              answer = std::move(answer)](Reply reply) mutable {
-    HttpReply out{.status = http_status_of(reply.outcome, reply.reason),
-                  .headers = capstan_headers(reply, writes, handler)};
-    if (reply.range == nullptr) {
-      out.body = encode_api_reply(reply, handler);
-    } else {
-      out.stream = std::make_unique<RangeBody>(
-          note, std::move(reply.range),
-          RangeBody::Form{range_head_api(reply, handler), true, range_row_api, range_tail_api});
-    }
-    answer(std::move(out));
-  });
-}
-
-void route_lab(DoorContext& context, const HttpRequest& request, HttpAnswer answer) {
-  Result<LabCommand> command = decode_api_lab(request.body);
-  if (!command) return answer(api_error(Reason::kInvalid, command.error().context));
-  context.handler.lab(std::move(*command), [answer = std::move(answer)](LabReply reply) mutable {
-    answer({.status = http_status_of(reply.outcome, reply.reason), .body = encode_api_lab(reply)});
-  });
-}
-
-void route_api(DoorContext& context, std::string_view path, HttpRequest request,
-               HttpAnswer answer) {
-  const bool get = request.method == "GET", post = request.method == "POST";
-  if (post && is_foreign_page(context, request)) {
-    return answer(api_error(Reason::kInvalid,
-                            "refused: cross-origin request from " + request.origin +
-                                ". Only pages served by this node are allowed. Nothing changed.",
-                            403));
-  }
-  const bool asks = path == "status" || path == "members" || path == "conflicts" ||
-                    path == "books" || path == "heal-report" || path == "session";
-  if (path != "kv" && path != "lab" && !asks) {
-    return answer(api_error(Reason::kInvalid, "no such path: /api/v1/" + std::string(path), 404));
-  }
-  if (asks ? !get : !post) {
-    return answer(api_error(
-        Reason::kInvalid, std::string(asks ? "GET" : "POST") + " is required for this path", 405));
-  }
-  if (path == "lab") return route_lab(context, request, std::move(answer));
-  if (path == "status") return ask(context, asking(StatusRequest{}, request), std::move(answer));
-  if (path == "members") return ask(context, asking(MembersRequest{}, request), std::move(answer));
-  if (path == "books") return ask(context, asking(BooksRequest{}, request), std::move(answer));
-  if (path == "heal-report") {
-    return context.handler.heal_report(
-        std::move(request.caller.token), {query_number(request.query, "epoch", 0)},
-        [answer = std::move(answer)](int status, std::string body) mutable {
-          answer({.status = status, .body = std::move(body)});
-        });
-  }
-  if (path == "session") {
-    constexpr std::uint64_t kMost = 1'000'000'000;
-    const auto number = [&](std::string_view name) {
-      return static_cast<int>(std::min(query_number(request.query, name, 0), kMost));
-    };
-    const bool bounded = !query_text(request.query, "max_age_ms").empty();
-    const SessionRequest body{.after = std::string(query_text(request.query, "after")),
-                              .replicas = number("replicas"),
-                              .age = bounded ? number("max_age_ms") * kMillisecond : -1,
-                              .wait = number("wait_ms") * kMillisecond};
-    return ask(context, asking(body, request), std::move(answer));
-  }
-  if (path == "conflicts") {
-    const ConflictsRequest body{.after = query_number(request.query, "after", 0),
-                                .limit = query_number(request.query, "limit", 1000)};
-    return ask(context, asking(body, request), std::move(answer));
-  }
-  Result<Request> decoded = decode_api_request(request.body);
-  if (!decoded) return answer(api_error(Reason::kInvalid, decoded.error().context));
-  decoded->caller = std::move(request.caller);
-  if (!decoded->epoch) decoded->epoch = *request.epoch;
-  decoded->after = std::move(request.after);
-  if (decoded->request_id.empty()) decoded->request_id = std::move(request.request_id);
-  ask(context, std::move(*decoded), std::move(answer));
-}
-
-bool has_flag(std::string_view query, std::string_view name) {
-  return query == name || query.starts_with(std::string(name) + '=') ||
-         query.starts_with(std::string(name) + '&') ||
-         query.find('&' + std::string(name)) != std::string_view::npos;
+// etcd also serves the gateway under /v3beta, and leases under /kv/lease.
+void resolve_path_aliases(std::string& path) {
+  if (path.starts_with("/v3beta/")) path.erase(3, 4);
+  if (path.starts_with("/v3/kv/lease/")) path.erase(3, 3);
 }
 
 }  // namespace
 
-void route_http(DoorContext& context, HttpRequest request, HttpAnswer answer) {
-  if (is_for_browsers(request.path))
-    return route_page(context, std::move(request), std::move(answer));
-  if (!request.epoch) {
-    return answer(
-        api_error(Reason::kInvalid, "Capstan-Epoch must be a number (0 matches any epoch)"));
+void route_http(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
+  Handler& handler = context.handler;
+  resolve_path_aliases(request.path);
+  if (auto why = browser_refusal(context.options, request)) {
+    return answer(route_error(handler, request.path, {Reason::kInvalid, std::move(*why)}, 403));
   }
-  const std::string path = request.path;
-  constexpr std::string_view kApi = "/api/v1/";
-  if (path.starts_with(kApi)) {
-    return route_api(context, std::string_view(path).substr(kApi.size()), std::move(request),
-                     std::move(answer));
+  if (is_cors_origin(context.options, request.origin)) {
+    answer = with_cors_headers(request.origin, std::move(answer));
+    if (request.method == "OPTIONS") return answer(cors_preflight_reply());
   }
-  if (path.starts_with("/v3/") || path.starts_with("/v3beta/")) {
-    if (request.method != "POST") return answer(text_reply(405, "Method Not Allowed\n"));
-    return route_gateway(context, gateway_method_of(path), std::move(request), std::move(answer));
+  if (request.method == "HEAD") request.method.assign("GET");  // the server omits the body
+  std::string allowed;
+  for (const HttpRoute& route : kHttpRoutes) {
+    if (!route.matches(request.path)) continue;
+    if (route.method != request.method) {
+      allowed.append(allowed.empty() ? "" : ", ").append(route.method);
+      continue;
+    }
+    std::optional<Refusal> why = route_refusal(handler, route.access, request.caller);
+    if (!why) why = input_refusal(request);
+    if (why) return answer(route_error(handler, request.path, *why));
+    return route.serve(context, std::move(request), std::move(answer));
   }
-  const bool reads = request.method == "GET" || request.method == "HEAD";
-  const bool probes = path == "/health" || path == "/livez" || path == "/readyz";
-  if (!probes && path != "/version" && path != "/metrics") {
-    return answer(text_reply(404, "404 page not found\n"));
-  }
-  if (!reads) return answer(text_reply(405, "Method Not Allowed\n"));
-  if (path == "/version") return answer(version(context));
-  if (path == "/metrics") {
-    return answer({.content_type = "text/plain; version=0.0.4; charset=utf-8",
-                   .body = context.handler.metrics_text()});
-  }
-  const Health health = context.handler.health();
-  if (path == "/health") {
-    // etcd's: one may look away from an alarm.
-    const bool any_space = request.query.find("exclude=NOSPACE") != std::string::npos;
-    const bool ready = std::ranges::all_of(health.checks, [any_space](const HealthCheck& check) {
-      return check.ok || (any_space && check.name == "space");
-    });
-    // A string, as etcd writes it.
-    return answer({.status = ready ? 200 : 503,
-                   .body = ready ? R"({"health":"true"})" : R"({"health":"false"})"});
-  }
-  const bool live = path == "/livez";
-  answer(probe(health, live ? health.live : health.ready, live ? "livez" : "readyz",
-               has_flag(request.query, "verbose")));
+  answer(no_route(request.path, allowed));
 }
 
 }  // namespace capstan::net

@@ -44,6 +44,8 @@
 #pragma once
 
 #include <string>
+#include <string_view>
+#include <vector>
 
 #include "core/reply.h"
 #include "core/request.h"
@@ -55,6 +57,10 @@ namespace capstan::net {
 
 // ---- The server's half --------------------------------------------------------------------------
 
+// Every `op` of /api/v1/kv. The decoder rejects all others.
+const std::vector<std::string_view>& api_operations();
+
+// The text must have passed check_json_limits().
 // errors  kMalformed  not JSON;  kInvalid  JSON that asks for nothing sensible. Both with a
 // sentence.
 Result<Request> decode_api_request(ByteView json);

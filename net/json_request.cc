@@ -265,9 +265,10 @@ std::vector<MemberId> member_ids(Fields& fields, const char* name) {
   const Json* list = fields.find(name);
   if (list == nullptr) return members;
   bool good = list->is_array();
-  for (const Json& each : good ? *list : Json::array()) {
+  for (std::size_t i = 0; good && i < list->size(); ++i) {
+    const Json& each = (*list)[i];
     const auto id = each.is_string() ? id_of_text(each.get<std::string>()) : std::nullopt;
-    good = good && id;
+    good = id.has_value();
     members.push_back({static_cast<std::uint64_t>(id.value_or(0))});
   }
   if (!good) fields.complain(std::string(name) + " must be a list of member ids");
@@ -322,7 +323,13 @@ void assign_op(Fields& fields, std::size_t depth, Variant& to) {
   } else if (op == "txn") {
     to = txn_request(fields, depth);
   } else if constexpr (std::is_same_v<Variant, RequestBody>) {
-    if (op == "compact") {
+    if (std::ranges::find(api_operations(), op) == api_operations().end()) {
+      std::string known;
+      for (std::string_view each : api_operations()) {
+        known.append(known.empty() ? "" : ", ").append(each);
+      }
+      fields.complain("op must be one of " + known);
+    } else if (op == "compact") {
       to = CompactRequest{fields.number("revision"), fields.flag("physical")};
     } else if (op == "hash") {
       to = HashRequest{fields.number("revision")};
@@ -369,15 +376,7 @@ void assign_op(Fields& fields, std::size_t depth, Variant& to) {
     } else if (const auto at = std::ranges::find(kAuthOps, op); at != kAuthOps.end()) {
       to = auth_request(fields, static_cast<AuthRequest::Action>(at - kAuthOps.begin()));
     } else {
-      std::string known =
-          "op must be one of get, put, delete, txn, compact, hash, lease_grant, lease_revoke, "
-          "lease_keep_alive, lease_time_to_live, leases, move_leader, defragment, alarm, "
-          "member_add, member_remove, member_update, member_promote, keyspace_create, "
-          "keyspace_drop, keyspace_switch, keyspaces, keyspace_orphans, keyspace_merge_orphans, "
-          "keyspace_drop_orphans, keyspace_obstacles, keyspace_certificates, range, outcome, "
-          "explain, episodes, fates, authenticate";
-      for (std::string_view each : kAuthOps) known += ", " + std::string(each);
-      fields.complain(std::move(known));
+      fields.complain("op " + op + " is not implemented");
     }
   } else if (op == "command") {
     to = DataRequest{fields.all_bytes("args")};
@@ -401,6 +400,23 @@ Result<Json> parsed(ByteView text) {
 }
 
 }  // namespace
+
+const std::vector<std::string_view>& api_operations() {
+  static const std::vector<std::string_view> all = [] {
+    std::vector<std::string_view> ops;
+    for (const char* op :
+         {"get", "put", "delete", "txn", "compact", "hash", "lease_grant", "lease_revoke",
+          "lease_keep_alive", "lease_time_to_live", "leases", "move_leader", "defragment", "alarm"}) {
+      ops.emplace_back(op);
+    }
+    ops.insert(ops.end(), kMemberOps.begin(), kMemberOps.end());
+    ops.insert(ops.end(), kKeyspaceOps.begin(), kKeyspaceOps.end());
+    ops.insert(ops.end(), {"range", "outcome", "explain", "episodes", "fates", "authenticate"});
+    ops.insert(ops.end(), kAuthOps.begin(), kAuthOps.end());
+    return ops;
+  }();
+  return all;
+}
 
 Result<Request> decode_api_request(ByteView text) {
   const Result<Json> json = parsed(text);

@@ -64,14 +64,14 @@ std::string base64_encoded(ByteView bytes) {
 }
 
 std::optional<std::string> base64_decoded(std::string_view text) {
-  while (!text.empty() && text.back() == '=') text.remove_suffix(1);
-  if (text.size() % 4 == 1) return std::nullopt;
+  text = text.substr(0, text.find_last_not_of("=\r\n") + 1);
   std::string out;
   out.reserve(text.size() / 4 * 3 + 2);
   std::uint32_t bits = 0;
   int held = 0;
   for (char c : text) {
     const int value = value_of(c);
+    if (value < 0 && (c == '\r' || c == '\n')) continue;
     if (value < 0) return std::nullopt;
     bits = (bits << 6) | static_cast<std::uint32_t>(value);
     held += 6;
@@ -80,6 +80,7 @@ std::optional<std::string> base64_decoded(std::string_view text) {
       out.push_back(static_cast<char>(bits >> held));
     }
   }
+  if (held == 6) return std::nullopt;  // one character is less than a byte
   return out;
 }
 

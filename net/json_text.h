@@ -13,7 +13,7 @@ namespace capstan::net {
 bool is_utf8(ByteView bytes);
 // The standard alphabet with padding.
 std::string base64_encoded(ByteView bytes);
-// Both alphabets, padding optional; nullopt for anything else.
+// Both alphabets, padding optional, line breaks ignored; nullopt for anything else.
 std::optional<std::string> base64_decoded(std::string_view text);
 
 // Fates in their order (core/request.h), of which an answer has very many: "400S3R" is 400

@@ -4,7 +4,9 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "net/http_relay.h"
 #include "net/json_api.h"
+#include "net/reasons.h"
 #include "net/uv_loop.h"
 #include "node/heal_inquiry.h"
 #include "node/serve_config.h"
@@ -16,14 +18,17 @@ constexpr Micros kInterval = 200 * kMillisecond;
 constexpr Micros kStatusPatience = kSecond;
 constexpr Micros kRelayPatience = 5 * kSecond;  // as the command line
 constexpr std::size_t kKeyspacesShown = 4;
+constexpr std::size_t kRelaysMax = 32;                    // each holds a connection
+constexpr std::size_t kRelayBytesMax = 64 * 1024 * 1024;  // of all incomplete responses
 
 std::string json_of(const std::string& text) {
   return nlohmann::json(text).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
 
-std::string error_json(const std::string& detail) {
-  return "{\"v\":1,\"outcome\":\"failed\",\"reason\":\"unreachable\",\"detail\":" +
-         json_of(detail) + '}';
+std::string error_json(const std::string& detail, Reason reason = Reason::kUnreachable,
+                       Outcome outcome = Outcome::kFailed) {
+  return "{\"v\":1,\"outcome\":\"" + std::string(to_text(outcome)) + "\",\"reason\":\"" +
+         std::string(to_text(reason)) + "\",\"detail\":" + json_of(detail) + '}';
 }
 
 }  // namespace
@@ -37,13 +42,15 @@ class Overview::Look final : public net::PictureStream {
 
   std::optional<std::string> next() override {
     if (std::exchange(taken_, latest_->number) == latest_->number) return std::nullopt;
-    return latest_->picture;
+    return keyspaces_shown_ ? latest_->picture : latest_->public_picture;
   }
+  void show_keyspaces(bool shown) override { keyspaces_shown_ = shown; }
 
  private:
   const std::shared_ptr<Latest> latest_;
   const std::list<std::function<void()>>::iterator at_;
   std::uint64_t taken_ = 0;
+  bool keyspaces_shown_ = false;
 };
 
 Overview::Overview(net::Loop& loop, net::Handler& self, const ServeConfig& config, Rules rules)
@@ -72,11 +79,15 @@ std::unique_ptr<net::PictureStream> Overview::look(std::function<void()> ready) 
   return std::make_unique<Look>(latest_, std::move(ready));
 }
 
-net::HttpCall Overview::call_to(const Endpoint& at) const {
+net::HttpCall Overview::call_to(const Endpoint& at, const Caller& caller) const {
   net::HttpCall call;
   call.host = at.host;
   call.port = static_cast<std::uint16_t>(at.port);
   if (at.tls) call.tls = config_.client_tls;
+  // In plaintext this node shows no certificate, and must not reveal a token for the caller's.
+  if (at.tls || !caller.token.empty()) {
+    call.headers.emplace_back("Authorization", net::relay_token(self_, caller));
+  }
   return call;
 }
 
@@ -127,7 +138,7 @@ void Overview::ask_status(const Seen& seen, Epoch epoch, std::function<void(std:
     });
   }
   if (!seen.at) return done("");
-  net::HttpCall call = call_to(*seen.at);
+  net::HttpCall call = call_to(*seen.at, Caller{});
   call.path = "/api/v1/status?epoch=" + std::to_string(epoch.value);
   call.timeout = kStatusPatience;
   http_->call(std::move(call), [done = std::move(done)](Result<net::HttpResponse> response) {
@@ -157,13 +168,14 @@ void Overview::heard(Group& group, Seen& seen, std::string json) {
   group.nodes = std::move(nodes);
 }
 
-void Overview::publish() {
+std::string Overview::picture(bool with_keyspaces) const {
   const Now now = loop_.now();
   std::string out = "{\"at\":" + std::to_string(now.wall / kMillisecond) +
                     ",\"lab\":" + (config_.lab ? "true" : "false") +
                     ",\"token\":" + (config_.lab_token.empty() ? "false" : "true") +
-                    ",\"groups\":[";
+                    (with_keyspaces ? "" : ",\"keyspaces_hidden\":true") + ",\"groups\":[";
   for (const auto& group : groups_) {
+    if (!with_keyspaces && !group->keyspace.empty()) continue;
     if (out.back() != '[') out += ',';
     out += "{\"mode\":\"" + group->mode + '"';
     if (!group->keyspace.empty()) {
@@ -181,7 +193,12 @@ void Overview::publish() {
     }
     out += "]}";
   }
-  latest_->picture = out + "]}";
+  return out + "]}";
+}
+
+void Overview::publish() {
+  latest_->picture = picture(true);
+  latest_->public_picture = groups_.back()->keyspace.empty() ? latest_->picture : picture(false);
   ++latest_->number;
   const auto viewers = latest_->viewers;
   for (const auto& ready : viewers) ready();
@@ -204,14 +221,58 @@ void Overview::heal_report(std::string token, std::vector<PeerStatus> members,
     client.set_token(std::move(token));
     HealInquiry inquiry(client, members, std::move(keyspaces));
     const std::vector<Cut> cuts = inquiry.cuts();
-    std::string body =
-        cuts.empty() ? json_of(HealReport{}) : json_of(inquiry.report(cuts.back(), stop));
+    HealReport report = cuts.empty() ? HealReport{} : inquiry.report(cuts.back(), stop);
+    report.silent = inquiry.silent();
+    int status = 200;
+    std::string body = json_of(report);
+    // Totals from no member at all would read as "nothing was lost".
+    if (const auto& refusal = inquiry.refused(); !inquiry.anybody()) {
+      status = refusal ? net::http_status_of(refusal->reply.outcome, refusal->reply.reason) : 502;
+      body = refusal ? refusal->json : error_json("no member responded");
+    }
     // Where the node stops, nobody waits any more.
     if (stop.stop_requested()) return;
-    loop.post([reporting, body = std::move(body), answer = std::move(answer)]() mutable {
+    loop.post([reporting, status, body = std::move(body), answer = std::move(answer)]() mutable {
       *reporting = false;
-      answer(200, std::move(body));
+      answer(status, std::move(body));
     });
+  });
+}
+
+void Overview::relay(const Endpoint& to, net::OtherCall call, net::OtherAnswer answer) {
+  if (relays_ == kRelaysMax) {
+    return answer(429, error_json("the limit of " + std::to_string(kRelaysMax) +
+                                      " relayed requests is reached; retry shortly",
+                                  Reason::kOverloaded));
+  }
+  ++relays_;
+  net::HttpCall http = call_to(to, {std::move(call.token), std::move(call.certificate_name)});
+  const bool may_write = call.method == "POST";
+  http.method = std::move(call.method);
+  http.path = std::move(call.target);
+  http.body = std::move(call.body);
+  http.timeout = kRelayPatience;
+  const auto body = std::make_shared<std::optional<std::string>>("");  // nullopt: too large
+  http.on_body = [this, body](std::string_view piece) {
+    if (!*body) return;
+    (*body)->append(piece);
+    relay_bytes_ += piece.size();
+    if (relay_bytes_ > kRelayBytesMax) relay_bytes_ -= std::exchange(*body, std::nullopt)->size();
+  };
+  if (!http_) http_ = net::HttpClient::create(loop_);
+  http_->call(std::move(http), [this, body, may_write, node = call.node, answer = std::move(answer)](
+                                   Result<net::HttpResponse> response) mutable {
+    --relays_;
+    if (*body) relay_bytes_ -= (*body)->size();
+    if (response && *body) return answer(response->status, std::move(**body));
+    const bool sent = response || (response.error().code != ErrorCode::kNotFound &&
+                                   response.error().code != ErrorCode::kMismatch);
+    const std::string why =
+        response ? "relayed responses exceed the limit of " + std::to_string(kRelayBytesMax) +
+                       " bytes; ask " + node + " directly"
+                 : "no response from " + node + ": " + response.error().context;
+    answer(502, error_json(why, Reason::kUnreachable,
+                           sent && may_write ? Outcome::kUnknown : Outcome::kFailed));
   });
 }
 
@@ -220,18 +281,7 @@ void Overview::ask(net::OtherCall call, net::OtherAnswer answer) {
     if (group->mode != call.mode) continue;
     for (const std::shared_ptr<Seen>& seen : group->nodes) {
       if (seen->name != call.node || !seen->at) continue;
-      net::HttpCall http = call_to(*seen->at);
-      http.method = std::move(call.method);
-      http.path = std::move(call.target);
-      http.body = std::move(call.body);
-      http.timeout = kRelayPatience;
-      if (!call.token.empty()) http.headers.emplace_back("Authorization", std::move(call.token));
-      if (!http_) http_ = net::HttpClient::create(loop_);
-      return http_->call(std::move(http), [answer = std::move(answer), node = call.node](
-                                              Result<net::HttpResponse> response) mutable {
-        if (response) return answer(response->status, std::move(response->body));
-        answer(502, error_json("no response from " + node + ": " + response.error().context));
-      });
+      return relay(*seen->at, std::move(call), std::move(answer));
     }
   }
   answer(404,

@@ -61,6 +61,7 @@ class Overview {
   struct Latest {
     std::uint64_t number = 0;
     std::string picture;
+    std::string public_picture;  // without keyspaces
     std::list<std::function<void()>> viewers;
   };
   class Look;
@@ -71,7 +72,9 @@ class Overview {
   void ask_status(const Seen& seen, Epoch epoch, std::function<void(std::string)> done);
   void heard(Group& group, Seen& seen, std::string json);
   void publish();
-  net::HttpCall call_to(const Endpoint& at) const;
+  std::string picture(bool with_keyspaces) const;
+  net::HttpCall call_to(const Endpoint& at, const Caller& caller) const;
+  void relay(const Endpoint& to, net::OtherCall call, net::OtherAnswer answer);
 
   net::Loop& loop_;
   net::Handler& self_;
@@ -81,6 +84,8 @@ class Overview {
   std::unique_ptr<net::HttpClient> http_;
   net::Timer timer_;
   std::size_t waiting_ = 0;
+  std::size_t relays_ = 0;
+  std::size_t relay_bytes_ = 0;
   std::shared_ptr<Latest> latest_ = std::make_shared<Latest>();
   std::shared_ptr<bool> reporting_ = std::make_shared<bool>(false);
   std::jthread reporter_;  // asks and waits, which the loop must not

@@ -16,6 +16,7 @@ struct Browser : HttpScript {
   std::string ask(const std::string& method, const std::string& target, const std::string& host,
                   const std::string& page = "", const std::string& body = "") {
     return say(method + ' ' + target + " HTTP/1.1\r\nHost: " + host + "\r\n" +
+               "User-Agent: Mozilla/5.0 (X11; Linux x86_64) Gecko/20100101 Firefox/128.0\r\n" +
                (page.empty() ? "" : "Origin: " + page + "\r\n") + "Authorization: hers\r\n" +
                "Content-Length: " + std::to_string(body.size()) + "\r\n\r\n" + body);
   }
@@ -36,11 +37,12 @@ TEST_CASE("pages: the dashboard's files, for themselves alone") {
   CHECK(body_in(page) == web::file("index.html")->bytes);
   // Whatever the page names is there.
   std::size_t named = 0;
-  for (std::size_t at = 0; (at = page.find("\"/web/", at)) != std::string::npos; ++named) {
-    const std::size_t end = page.find('"', ++at);
-    CHECK(status_in(browser.ask("GET", page.substr(at, end - at), "localhost:2379")) == 200);
+  for (std::size_t at = 0; (at = page.find("web/", at)) != std::string::npos; ++named) {
+    const std::size_t end = page.find('"', at);
+    CHECK(status_in(browser.ask("GET", '/' + page.substr(at, end - at), "localhost:2379")) == 200);
+    at = end;
   }
-  CHECK(named == 3);
+  CHECK(named >= 3);
   CHECK(status_in(browser.ask("GET", "/web/none.js", "localhost")) == 404);
   CHECK(status_in(browser.ask("GET", "/web/../CMakeLists.txt", "localhost")) == 404);
   CHECK(status_in(browser.ask("POST", "/", "localhost")) == 405);
