@@ -28,9 +28,9 @@ pkg_check_modules(HIREDIS REQUIRED IMPORTED_TARGET hiredis)
 find_package(absl REQUIRED)
 find_package(spdlog REQUIRED)
 find_package(OpenSSL 3.0 REQUIRED)
-find_library(HTTP_PARSER http_parser REQUIRED)
 find_file(DYGRAPHS_JS dygraph.min.js PATH_SUFFIXES share/javascript/dygraphs REQUIRED
   DOC "The dashboard's chart library (Debian: libjs-dygraphs)")
+find_path(BEAST_INCLUDE boost/beast/http/basic_parser.hpp REQUIRED)  # header-only
 if(NOT CAPSTAN_SANITIZE)  # a sanitizer provides its own allocator
   pkg_check_modules(JEMALLOC REQUIRED IMPORTED_TARGET jemalloc)
   set(CAPSTAN_ALLOCATOR PkgConfig::JEMALLOC)
@@ -78,12 +78,14 @@ target_compile_definitions(capstan_web PRIVATE CAPSTAN_WEB="${CMAKE_SOURCE_DIR}/
 set_target_properties(capstan_web PROPERTIES CXX_COMPILER_LAUNCHER "" UNITY_BUILD OFF)
 
 capstan_library(capstan_net capstan_cp capstan_ap PRIVATE capstan_web capstan_schema
-  PkgConfig::UV PkgConfig::NGHTTP2 OpenSSL::SSL ${HTTP_PARSER})
+  PkgConfig::UV PkgConfig::NGHTTP2 OpenSSL::SSL)
+target_include_directories(capstan_net SYSTEM PRIVATE ${BEAST_INCLUDE})
+capstan_unit(capstan_net http_reader FILES net/http_reader.cc)
 set(http_client net/http_client.cc net/json_reply_read.cc net/json_request_write.cc)
 capstan_unit(capstan_net peer FILES net/codec_cp.cc net/peer_*.cc net/tls_*.cc net/uv_*.cc
   net/grpc_client*.cc)
 set(CAPSTAN_NET_LOCALS grpc_service_messages:decode grpc_service_messages:decoded reasons:Row
-  reasons:kRows faults:listed http_server:lower resp_text:hex_digit service_claim:hex)
+  reasons:kRows faults:listed resp_text:hex_digit service_claim:hex)
 # json_request.cc comes first, because net/frame.h hides an overload of to_text that it calls.
 capstan_unit(capstan_net server FILES net/json_request.cc net/*.cc EXCEPT ${http_client}
   LOCAL ${CAPSTAN_NET_LOCALS})

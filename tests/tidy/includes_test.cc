@@ -41,7 +41,7 @@ const Library kLibraries[] = {
     {R"(absl/.*)", R"(ap/change_index\.h)"},
     {R"(spdlog/.*|fmt/.*)", R"(core/trace\.cc)"},
     {R"(nghttp2/.*|google/protobuf/.*|.*\.pb\.h)", R"(net/grpc_.*)"},
-    {R"(http_parser\.h)", R"(net/http_.*)"},
+    {R"(boost/.*)", R"(net/http_reader\.cc)"},
     {R"(simdjson\.h)", R"(lab/history_read\.cc)"},
     {R"(histedit\.h|editline/.*)", R"(lab/line_editor\.cc)"},
     {R"(CLI/.*|toml\+\+/.*|toml\.hpp)", R"(node/options.*\.cc)"},
