@@ -25,6 +25,7 @@ class Backpressure {
   void completed();
   void tick();
 
+  std::size_t bytes() const { return bytes_; }
   // No pending batch has completed for kStallTimeout.
   bool stalled() const { return waited_ >= kStallTimeout; }
   // The replica must ignore replication, and must not acknowledge writes ahead of the disk.

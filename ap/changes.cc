@@ -11,6 +11,8 @@ namespace {
 
 constexpr std::uint8_t kIs = 1, kWas = 2;  // there is a value now, there was one before
 constexpr std::size_t kLineBytes = 64, kFetchedBytes = 1024;
+// Deleting a large range must not load all its values. Later events have no previous value.
+constexpr std::size_t kDeletedBytesMax = std::size_t{64} << 20;
 
 void put_side(std::string& out, const Cell& cell) {
   put_varint(out, cell.create.value);
@@ -69,6 +71,9 @@ void Changes::add(Revision revision, ByteView key, const Cell* was, const Cell* 
   if (is != nullptr && !is->live()) is = nullptr;
   if (was == nullptr && is == nullptr) return;
   CAPSTAN_ASSERT(all_.empty() || all_.back().first < revision);
+  if (deleted_bytes_ > kDeletedBytesMax) was = nullptr;
+  const std::size_t new_bytes = is != nullptr ? is->value.size() : 0;
+  if (was != nullptr) deleted_bytes_ += std::max(was->value.size(), new_bytes) - new_bytes;
   std::string packed;
   constexpr std::size_t kNumbers = 24;  // of a side, about
   packed.reserve(key.size() + (is ? is->value.size() + kNumbers : 0) +

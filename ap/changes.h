@@ -22,12 +22,15 @@ class Changes {
 
   bool empty() const { return all_.empty(); }
   std::size_t bytes() const { return bytes_; }  // that it takes, about
+  // The bytes of previous values, minus those of the values that replaced them.
+  std::size_t deleted_bytes() const { return deleted_bytes_; }
   // Those from `from` on; false: `visit` has had enough.
   bool each(Revision from, const WatchHistory::Visitor& visit) const;
 
  private:
   std::vector<std::pair<Revision, std::string>> all_;
   std::size_t bytes_ = 0;
+  std::size_t deleted_bytes_ = 0;
 };
 
 }  // namespace capstan::ap

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "ap/replica_data.h"
+#include "core/data_budget.h"
 #include "core/data_elements.h"
 
 namespace capstan::ap {
@@ -42,13 +43,13 @@ KeyUse use_of_key(const DataCommand& command, const DataCommand::Args& args, std
 }  // namespace
 
 DataResult run_deferring_expiry(Replica& replica, const Table& table, const DataRequest& request,
-                                Executed& done) {
+                                RequestBudget& budget, Executed& done) {
   ReplicaData store(replica, table, done);
   if (replica.time().earliest == replica.time().now || !store.expires()) {
-    return run_data(store, request);
+    return run_data(budget, store, request);
   }
   const DataCommand& command = *command_of(request);
-  if (command.kind == DataCommand::Kind::kReads) return run_data(store, request);
+  if (command.kind == DataCommand::Kind::kReads) return run_data(budget, store, request);
   DataRequest guarded = request;
   command.each_key(guarded.args, [&](std::string& key) {
     const std::optional<std::int64_t> deadline = store.moment(key);
@@ -58,7 +59,7 @@ DataResult run_deferring_expiry(Replica& replica, const Table& table, const Data
     if (use == KeyUse::kUpdates) store.give(key, kSuspended, *deadline);
     if (use == KeyUse::kNeedsExisting) key = kElementArea;  // absent, as for a read
   });
-  return run_data(store, guarded);
+  return run_data(budget, store, guarded);
 }
 
 void resolve_deferred_expiry(Replica& replica, const Table& table) {

@@ -15,7 +15,7 @@ namespace capstan::ap {
 
 // Replaces run_data() on a replica.
 DataResult run_deferring_expiry(Replica& replica, const Table& table, const DataRequest& request,
-                                Executed& done);
+                                RequestBudget& budget, Executed& done);
 
 // Decides every suspended TTL by the replica's current time.
 void resolve_deferred_expiry(Replica& replica, const Table& table);

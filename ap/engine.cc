@@ -54,7 +54,8 @@ std::size_t pending_bytes(const Ready& ready) {
   for (const auto& [to, body] : ready.send_after_durable) {
     if (const auto* slice = std::get_if<SyncSlice>(&body)) bytes += slice->packed->size();
   }
-  return bytes;
+  // The record of a delete is small, but its watch event holds the deleted value.
+  return bytes + ready.changes.deleted_bytes();
 }
 
 }  // namespace
@@ -68,7 +69,7 @@ Engine::State::State(EngineConfig c, Base& b, Disk& d, Sender& s)
       replica(replica_options(config), table),
       members(config, replica, table),
       membership(membership_options(config)),
-      requests(replica, table),
+      requests(replica, table, config.request_limits),
       shares(replica, table, members, membership),
       sessions(replica, config.epoch),
       names(table),
@@ -96,6 +97,7 @@ Engine::~Engine() { *state_->alive = false; }
 
 void Engine::begin_turn(Now now) {
   state_->system_now = now;
+  state_->requests.begin_turn(state_->backpressure.bytes());
   state_->read_clock();
 }
 

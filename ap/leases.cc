@@ -52,12 +52,12 @@ std::optional<Reply> Leases::grant(const LeaseGrantRequest& request, LeaseGrantR
   return std::nullopt;
 }
 
-std::vector<std::string> Leases::keys_of(std::int64_t id) const {
+std::vector<std::string> Leases::keys_of(std::int64_t id, RequestBudget* budget) const {
   std::vector<std::string> keys;
   const std::string from = member_name(id, {});
   store_.names(from, end_of_collection(from), [&](ByteView name) {
     keys.emplace_back(name.substr(from.size()));
-    return true;
+    return budget == nullptr || budget->hold(kElementCost + keys.back().size());
   });
   std::erase_if(keys, [&](const std::string& key) {
     const std::optional<Moment> moment = store_.given_moment(key);
@@ -85,23 +85,24 @@ LeaseKeepAliveResult Leases::keep_alive(std::int64_t id) {
   return {id, ttl};
 }
 
-LeaseTimeToLiveResult Leases::time_to_live(const LeaseTimeToLiveRequest& request) const {
+LeaseTimeToLiveResult Leases::time_to_live(const LeaseTimeToLiveRequest& request,
+                                           RequestBudget& budget) const {
   LeaseTimeToLiveResult out;
   out.id = request.id;
   if (!holds(request.id)) return out;
   const std::string name = name_of(request.id);
   out.granted_ttl = std::stoll(*store_.get(name));
   out.ttl = (store_.moment(name).value_or(store_.now()) - store_.now()) / 1000;
-  if (request.keys) out.keys = keys_of(request.id);
+  if (request.keys) out.keys = keys_of(request.id, &budget);
   return out;
 }
 
-LeasesResult Leases::all() const {
+LeasesResult Leases::all(RequestBudget& budget) const {
   std::vector<std::pair<std::int64_t, std::int64_t>> found;  // end, id
   store_.names(leases(), end_of_collection(leases()), [&](ByteView name) {
     const auto id = static_cast<std::int64_t>(Reader(name.substr(leases().size())).u64_be());
     if (holds(id)) found.emplace_back(store_.moment(std::string(name)).value_or(0), id);
-    return true;
+    return budget.hold(kElementCost);
   });
   std::ranges::sort(found);
   LeasesResult out;

@@ -26,9 +26,10 @@ class Leases {
   std::optional<Reply> grant(const LeaseGrantRequest& request, LeaseGrantResult& out);
   std::optional<Reply> revoke(std::int64_t id);
   LeaseKeepAliveResult keep_alive(std::int64_t id);
-  LeaseTimeToLiveResult time_to_live(const LeaseTimeToLiveRequest& request) const;
-  LeasesResult all() const;
-  std::vector<std::string> keys_of(std::int64_t id) const;
+  LeaseTimeToLiveResult time_to_live(const LeaseTimeToLiveRequest& request,
+                                     RequestBudget& budget) const;
+  LeasesResult all(RequestBudget& budget) const;
+  std::vector<std::string> keys_of(std::int64_t id, RequestBudget* budget = nullptr) const;
 
   // `key` was just put under the lease, which is there.
   void hang(const std::string& key, std::int64_t id);

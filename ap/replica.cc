@@ -58,6 +58,7 @@ std::optional<Cell> Replica::load(ByteView key) const {
 
 // The next dot, and the batch it goes into, which says what had been seen before it.
 Dot Replica::begin_write(Bucket bucket) {
+  CAPSTAN_ASSERT(trial_ == nullptr);
   if (open_bytes_ >= kBatchBytesMax) close_batch();
   const Dot dot{actor_, next(vector_.of(actor_))};
   if (provisional_.is_open()) note_provisional(dot);
@@ -93,6 +94,7 @@ Dot Replica::write(const std::string& key, std::optional<std::string> value) {
 }
 
 Dot Replica::write(const std::string& key, std::optional<std::string> value, const How& how) {
+  if (trial_ != nullptr) return trial_write(key, std::move(value), false);
   const Bucket bucket = bucket_of(key);
   const std::optional<Cell> old = load(key);
   if (!value && how.takes_counter && old && !old->has_register()) {
@@ -171,6 +173,12 @@ Dot Replica::add(const std::string& key, std::int64_t by) {
     move_expiry(key, content_of(old), dot);
     return dot;
   }
+  if (trial_ != nullptr) {
+    const Dot dot{actor_, next(vector_.of(actor_))};
+    trial_->check_row(key.size(), 0);
+    cell.counter.add(dot, by);
+    return trial_store(key, cell, dot);
+  }
   const Bucket bucket = bucket_of(key);
   const Dot dot = begin_write(bucket);
   for (const CounterSlot& slot : cell.counter.slots()) {
@@ -194,6 +202,7 @@ Dot Replica::assign(const std::string& key, std::optional<std::string> value) {
 }
 
 Dot Replica::assign(const std::string& key, std::optional<std::string> value, bool ends) {
+  if (trial_ != nullptr) return trial_write(key, std::move(value), true);
   const Bucket bucket = bucket_of(key);
   const Dot dot = begin_write(bucket);
   const std::optional<Cell> old = load(key);
@@ -211,6 +220,7 @@ Dot Replica::assign(const std::string& key, std::optional<std::string> value, bo
 }
 
 Dot Replica::end(const std::string& key) {
+  if (trial_ != nullptr) return trial_write(key, std::nullopt, false);
   const std::optional<Cell> old = load(key);
   CAPSTAN_ASSERT(old && old->live());
   old->each_dot([&](const Dot& dot) { books_.expired(dot); });
@@ -221,7 +231,7 @@ Dot Replica::end(const std::string& key) {
 }
 
 void Replica::cut_if_large() {
-  if (open_bytes_ >= kEntryBytesMax) close_batch();
+  if (open_bytes_ >= kEntryBytesMax && trial_ == nullptr) close_batch();
 }
 
 // Ends the batch: it becomes one record and one message. Called before anything remote is applied,
@@ -415,6 +425,11 @@ void Replica::derive(const std::string& key, const Cell* was, const Cell* is) {
     return;
   }
   if ((was_live || live) && is_about_users(key)) ++changes_of_users_;
+  derive_element(key, was, is);
+}
+
+void Replica::derive_element(const std::string& key, const Cell* was, const Cell* is) {
+  const bool was_live = was != nullptr && was->live(), live = is != nullptr && is->live();
   const bool ordered = has_order(key);
   if (was_live == live && !ordered) return;
   const bool ends = is_expiry(key);

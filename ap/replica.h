@@ -65,6 +65,7 @@
 #include "core/hlc.h"
 #include "core/key_events.h"
 #include "core/random.h"
+#include "core/request_budget.h"
 #include "core/table.h"
 
 namespace capstan::ap {
@@ -102,6 +103,8 @@ class Replica {
   void end_before(const std::string& key, const Dot& since);
   // Between requests, or where a long one may be parted: ends a batch that has grown large.
   void cut_if_large();
+  // Runs `request` and then discards its writes. A row that is too large exceeds `budget`.
+  void run_trial(RequestBudget& budget, const std::function<void()>& request);
 
   // The cell, tombstones included.
   std::optional<Cell> load(ByteView key) const;
@@ -223,6 +226,10 @@ class Replica {
   const Moments& moments() const { return moments_; }
 
  private:
+  Dot trial_write(const std::string& key, std::optional<std::string> value, bool as_sibling);
+  Dot trial_store(const std::string& key, const Cell& cell, const Dot& dot);
+  void derive_element(const std::string& key, const Cell* was, const Cell* is);
+
   // A peer as this replica sees it. Never a queue: a cursor, and what it has said.
   struct Peer {
     bool direct = false;
@@ -519,6 +526,7 @@ class Replica {
   std::uint64_t keys_ = 0, tombstones_ = 0;
   Books books_;
   Moments moments_;
+  RequestBudget* trial_ = nullptr;  // during run_trial()
   KeyEvents key_events_;
   std::uint64_t changes_of_users_ = 0;
   std::optional<std::set<std::string>> changed_;  // while somebody wants to know

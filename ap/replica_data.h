@@ -25,6 +25,11 @@ class ReplicaData final : public DataStore {
     const std::optional<Cell> cell = replica_.load(name);
     return cell && cell->live() ? std::optional(text_of(*cell)) : std::nullopt;
   }
+  bool has(const std::string& name) const override {
+    bool live = false;
+    table_.show(Space::kCell, name, [&](ByteView cell) { live = !is_tombstone(cell); });
+    return live;
+  }
   void put(const std::string& name, std::string value) override {
     wrote(replica_.write(name, std::move(value)));
   }

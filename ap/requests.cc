@@ -6,6 +6,7 @@
 #include "ap/deferred_expiry.h"
 #include "ap/leases.h"
 #include "ap/mutants.h"
+#include "core/data_budget.h"
 #include "core/data_command.h"
 #include "core/data_expiry.h"
 #include "core/element.h"
@@ -35,7 +36,7 @@ bool is_about_leases(const RequestBody& body) {
 
 }  // namespace
 
-Executed Requests::execute(const RequestBody& body) {
+Executed Requests::run(const RequestBody& body) {
   Executed done;
   std::optional<Reply> no;
   if (const auto* request = std::get_if<RangeRequest>(&body)) {
@@ -77,7 +78,6 @@ Executed Requests::execute(const RequestBody& body) {
     no = refused(Reason::kInvalid, "refused: not a key-value request.");
   }
   if (no) done.reply = std::move(*no);
-  replica_.cut_if_large();
   return done;
 }
 
@@ -208,17 +208,18 @@ std::optional<Reply> Requests::run_lease(const RequestBody& body, Executed& done
   if (const auto* keep = std::get_if<LeaseKeepAliveRequest>(&body)) {
     done.reply.body = leases.keep_alive(keep->id);
   } else if (const auto* ask = std::get_if<LeaseTimeToLiveRequest>(&body)) {
-    done.reply.body = leases.time_to_live(*ask);
+    done.reply.body = leases.time_to_live(*ask, budget_);
   } else {
-    done.reply.body = leases.all();
+    done.reply.body = leases.all(budget_);
   }
   return std::nullopt;
 }
 
 // ---- Doing --------------------------------------------------------------------------------------
 
-void Requests::scan(const KeyBounds& bounds, const Visitor& visit) const {
+void Requests::scan(const KeyBounds& bounds, const Visitor& visit) {
   const auto live = [&](ByteView key, ByteView bytes) {
+    if (!budget_.read(kElementCost + key.size())) return false;
     return is_tombstone(bytes) || has_ended(key) || visit(key, bytes);
   };
   if (bounds.single) {
@@ -234,18 +235,23 @@ bool Requests::has_ended(ByteView key) const {
   return data::has_ended(ReplicaData(replica_, table_, nothing), std::string(key));
 }
 
-RangeResult Requests::range(const RangeRequest& request) const {
+RangeResult Requests::range(const RangeRequest& request) {
+  const std::uint64_t held = budget_.held();
   RangeResult out;
   const std::size_t keep_max = rows_to_keep(request);
   scan(KeyBounds(request.range), [&](ByteView key, ByteView bytes) {
     ++out.count;
     if (request.count_only || out.kvs.size() >= keep_max) return true;
     KeyValue kv = to_kv(key, decode_cell(bytes));
-    if (request.keys_only && request.sort_target != SortTarget::kValue) kv.value.clear();
-    if (passes_filters(request, kv)) out.kvs.push_back(std::move(kv));
-    return true;
+    if (request.keys_only && request.sort_target != SortTarget::kValue)
+      std::string().swap(kv.value);
+    if (!passes_filters(request, kv)) return true;
+    out.kvs.push_back(std::move(kv));
+    return budget_.hold(result_bytes(out.kvs.back()));
   });
+  if (budget_.exceeded()) return {};
   out.more = sort_and_limit(request, out.kvs, std::identity());
+  if (out.more) out.kvs.shrink_to_fit();
   if (replica_.moments().any()) {
     Executed nothing;
     const ReplicaData store(replica_, table_, nothing);
@@ -254,8 +260,10 @@ RangeResult Requests::range(const RangeRequest& request) const {
       if (moment && moment->ms < kNever) kv.lease = moment->lease;
     }
   }
-  if (request.keys_only) {
-    for (KeyValue& kv : out.kvs) kv.value.clear();
+  budget_.release_to(held);
+  for (KeyValue& kv : out.kvs) {
+    if (request.keys_only) std::string().swap(kv.value);
+    budget_.hold(result_bytes(kv));
   }
   return out;
 }
@@ -267,7 +275,7 @@ PutResult Requests::put(const PutRequest& request, Executed& done) {
   std::optional<Moment> moment;
   if (replica_.moments().any()) {
     if (has_ended(request.key)) {
-      data::end_key(store, request.key);
+      run_within(budget_, store, [&](DataStore& rows) { data::end_key(rows, request.key); });
     } else if (request.ignore_lease) {
       moment = store.given_moment(request.key);
     }
@@ -279,6 +287,8 @@ PutResult Requests::put(const PutRequest& request, Executed& done) {
       if (request.prev_kv) out.prev = to_kv(request.key, std::move(*old));
     }
   }
+  if (out.prev) budget_.hold(result_bytes(*out.prev));
+  if (!budget_.write(request.key.size() + value.size())) return out;
   const Dot dot = replica_.write(request.key, std::move(value));
   if (request.lease != 0) Leases(store).hang(request.key, request.lease);
   if (moment && moment->ms < kNever) store.give(request.key, moment->ms, moment->lease);
@@ -292,12 +302,16 @@ DeleteRangeResult Requests::erase(const DeleteRangeRequest& request, Executed& d
   std::vector<std::string> keys;
   scan(KeyBounds(request.range), [&](ByteView key, ByteView bytes) {
     keys.emplace_back(key);
-    if (request.prev_kv) out.prevs.push_back(to_kv(key, decode_cell(bytes)));
-    return true;
+    if (request.prev_kv) {
+      budget_.hold(result_bytes(out.prevs.emplace_back(to_kv(key, decode_cell(bytes)))));
+    }
+    return budget_.write(key.size());
   });
   ReplicaData store(replica_, table_, done);
   for (const std::string& key : keys) {
-    data::forget_moments(store, KeyBounds({key, {}}));
+    if (budget_.exceeded()) break;
+    const KeyBounds bounds({key, {}});
+    run_within(budget_, store, [&](DataStore& rows) { data::forget_moments(rows, bounds); });
     done.last = replica_.write(key, std::nullopt);
     done.wrote = true;
     // A transaction stays whole; a large plain delete need not travel as one batch.
@@ -311,6 +325,7 @@ TxnResult Requests::txn(const TxnRequest& request, Executed& done) {
   TxnResult out;
   out.succeeded = true;
   for (const RequestOp& op : request.success) {
+    if (!budget_.read(kLookupCost)) break;
     ResponseOp response;
     if (const auto* range_op = std::get_if<RangeRequest>(&op.op)) {
       response.result = range(*range_op);
@@ -321,7 +336,9 @@ TxnResult Requests::txn(const TxnRequest& request, Executed& done) {
     } else if (const auto* nested = std::get_if<TxnRequest>(&op.op)) {
       response.result = txn(*nested, done);
     } else if (const auto* data = std::get_if<DataRequest>(&op.op)) {
-      response.result = run_deferring_expiry(replica_, table_, *data, done);
+      DataResult result = run_deferring_expiry(replica_, table_, *data, budget_, done);
+      budget_.hold(result_bytes(result));
+      response.result = std::move(result);
     }
     response.revision = replica_.revision();
     out.responses.push_back(std::move(response));

@@ -15,20 +15,30 @@
 #include "core/key_range.h"
 #include "core/reply.h"
 #include "core/request.h"
+#include "core/request_budget.h"
 
 namespace capstan::ap {
 
 class Requests {
  public:
-  Requests(Replica& replica, const Table& table) : replica_(replica), table_(table) {}
+  Requests(Replica& replica, const Table& table, const RequestLimits& limits = {})
+      : replica_(replica), table_(table), limits_(limits) {}
 
-  // Range, Put, DeleteRange or Txn.
+  // `backlog_bytes` of earlier writes are waiting for the disk.
+  void begin_turn(std::size_t backlog_bytes);
+
+  // Range, Put, DeleteRange or Txn. A request that exceeds the limits changes nothing.
   Executed execute(const RequestBody& body);
   // Takes away keys that ended by themselves (core/expiry.h) before then.
   void end_keys(Micros upto);
   void forget_lasting();
 
  private:
+  // Stops early if budget_ is exceeded.
+  Executed run(const RequestBody& body);
+  bool drops_collection(const std::string& key, bool replaces) const;
+  bool drops_collection(const TxnRequest& txn) const;
+
   // What cannot mean anything here; nullopt: may be carried out.
   std::optional<Reply> refuse(const RangeRequest& request) const;
   std::optional<Reply> refuse(const PutRequest& request) const;
@@ -38,14 +48,18 @@ class Requests {
   bool has_ended(ByteView key) const;
   bool forget_beaten(const data::Removal& removal, std::size_t& left);
   // Every live key in the bounds, ascending, with its cell.
-  void scan(const KeyBounds& bounds, const Visitor& visit) const;
-  RangeResult range(const RangeRequest& request) const;
+  void scan(const KeyBounds& bounds, const Visitor& visit);
+  RangeResult range(const RangeRequest& request);
   PutResult put(const PutRequest& request, Executed& done);
   DeleteRangeResult erase(const DeleteRangeRequest& request, Executed& done);
   TxnResult txn(const TxnRequest& request, Executed& done);
 
   Replica& replica_;
   const Table& table_;
+  const RequestLimits limits_;
+  RequestBudget budget_;  // of the running request
+  std::size_t backlog_bytes_ = 0;
+  std::uint64_t work_before_turn_ = 0;
   std::string lasting_from_;  // where forget_lasting() goes on; empty: at the beginning
 };
 

@@ -45,7 +45,7 @@ DataResult add_to(DataStore& store, const std::string& name, std::int64_t by,
 }
 
 DataResult count(DataStore& store, const std::string& key, std::int64_t by) {
-  if (!store.get(key) && has_collection(store, key)) return wrong_type();
+  if (!store.has(key) && has_collection(store, key)) return wrong_type();
   return add_to(store, key, by, "ERR value is not an integer or out of range");
 }
 DataResult incr(DataStore& store, const Args& args) { return count(store, args[1], 1); }
@@ -81,7 +81,7 @@ DataResult add_fraction(DataStore& store, const std::string& name, const std::st
 }
 
 DataResult incrbyfloat(DataStore& store, const Args& args) {
-  if (!store.get(args[1]) && has_collection(store, args[1])) return wrong_type();
+  if (!store.has(args[1]) && has_collection(store, args[1])) return wrong_type();
   return add_fraction(store, args[1], args[2], "ERR value is not a valid float");
 }
 DataResult hincrbyfloat(DataStore& store, const Args& args) {
@@ -138,7 +138,7 @@ DataResult del(DataStore& store, const Args& args) {
 DataResult del_some(DataStore& store, const Args& args) {
   std::size_t gone = 0, left = kRowsAtOnce;
   for (const std::string& key : std::span(args).subspan(1)) {
-    const bool there = store.get(key) || has_collection(store, key);
+    const bool there = store.has(key) || has_collection(store, key);
     const auto drop = [&](const std::string& name) { store.drop(name); };
     if (!each_row_of_some(store, key, left, drop)) return {std::vector{number(gone)}};
     gone += there ? 1 : 0;
@@ -149,11 +149,11 @@ DataResult del_some(DataStore& store, const Args& args) {
 DataResult exists(DataStore& store, const Args& args) {
   return number(static_cast<std::size_t>(std::count_if(
       args.begin() + 1, args.end(),
-      [&](const std::string& key) { return store.get(key) || has_collection(store, key); })));
+      [&](const std::string& key) { return store.has(key) || has_collection(store, key); })));
 }
 
 DataResult type(DataStore& store, const Args& args) {
-  if (store.get(args[1])) return {DataWord{"string"}};
+  if (store.has(args[1])) return {DataWord{"string"}};
   for (const DataType type : kDataTypes) {
     if (Elements(store, args[1], type).size() > 0) return {DataWord{std::string(name_of(type))}};
   }
@@ -173,18 +173,18 @@ DataResult list(DataStore& store, const Args& args) {
   });
   std::string last;
   std::size_t seen = 0;
-  store.table().scan(Space::kTally, collections_from(from), to.empty() ? "" : collections_from(to),
-                     [&](ByteView name, ByteView) {
-                       Collection found = collection_of(name);
-                       const bool own = found.key.empty() || is_element(found.key);
-                       if (own || has_ended(store, found.key)) {
-                         return true;
-                       }
-                       if (found.key != last) ++seen;
-                       if (seen > limit) return false;
-                       keys.emplace(last = std::move(found.key), name_of(found.type));
-                       return true;
-                     });
+  const auto take_collection = [&](ByteView name, ByteView) {
+    Collection found = collection_of(name);
+    const bool own = found.key.empty() || is_element(found.key);
+    if (own || has_ended(store, found.key)) return true;
+    if (found.key != last) ++seen;
+    if (seen > limit) return false;
+    store.charge_memory(kRowCost + found.key.size());
+    keys.emplace(last = std::move(found.key), name_of(found.type));
+    return true;
+  };
+  store.scan_index(Space::kTally, collections_from(from), to.empty() ? "" : collections_from(to),
+                   false, take_collection);
   std::vector<DataResult> all;
   for (const auto& [key, type] : keys) {
     if (all.size() == 2 * limit) break;
@@ -196,6 +196,7 @@ DataResult list(DataStore& store, const Args& args) {
 
 // PART key type from limit: elements of a collection and their values, in turns.
 DataResult part(DataStore& store, const Args& args) {
+  if (args[2].empty()) return error("ERR syntax error");
   const Elements elements(store, args[1], static_cast<DataType>(args[2].at(0)));
   if (!elements.usable()) return wrong_type();
   auto left = static_cast<std::size_t>(integer(args[4]).value_or(0));
@@ -220,7 +221,7 @@ DataResult set_fields(DataStore& store, const Args& args, bool counts) {
   std::size_t added = 0;
   for (std::size_t i = 2; i < args.size(); i += 2) {
     const std::string name = hash.at(args[i]);
-    if (!store.get(name)) ++added;
+    if (!store.has(name)) ++added;
     store.put(name, args[i + 1]);
   }
   return counts ? number(added) : DataResult{DataWord{"OK"}};
@@ -233,7 +234,7 @@ DataResult hsetnx(DataStore& store, const Args& args) {
   const Elements hash(store, args[1], DataType::kHash);
   if (!hash.usable()) return wrong_type();
   const std::string name = hash.at(args[2]);
-  if (store.get(name)) return number(0);
+  if (store.has(name)) return number(0);
   store.put(name, args[3]);
   return number(1);
 }

@@ -13,6 +13,7 @@
 #include "core/element.h"
 #include "core/expiry.h"
 #include "core/limits.h"
+#include "core/request_budget.h"
 
 namespace capstan::data {
 
@@ -20,6 +21,8 @@ using Args = DataCommand::Args;
 
 // What takes away more goes on in another turn.
 inline constexpr std::size_t kRowsAtOnce = 4096;
+// A row counts once more for each so many bytes of its name.
+inline constexpr std::size_t kChunkRowBytes = 512;
 
 inline DataResult error(std::string text) { return {DataError{std::move(text)}}; }
 inline DataResult wrong_type() {
@@ -112,7 +115,7 @@ inline DataResult size_of(DataStore& store, const Args& args, DataType type) {
 inline DataResult has(DataStore& store, const Args& args, DataType type) {
   const Elements elements(store, args[1], type);
   if (!elements.usable()) return wrong_type();
-  return number(store.get(elements.at(args[2])) ? 1 : 0);
+  return number(store.has(elements.at(args[2])) ? 1 : 0);
 }
 inline DataResult names_of(DataStore& store, const Args& args, DataType type) {
   const Elements elements(store, args[1], type);
@@ -127,7 +130,7 @@ inline DataResult remove(DataStore& store, const Args& args, DataType type) {
   std::size_t removed = 0;
   for (std::size_t i = 2; i < args.size(); ++i) {
     const std::string name = elements.at(args[i]);
-    if (!store.get(name)) continue;
+    if (!store.has(name)) continue;
     store.erase(name);
     ++removed;
   }
@@ -138,8 +141,8 @@ inline DataResult remove(DataStore& store, const Args& args, DataType type) {
 // them. Was the key there?
 template <class Visit>
 bool each_row(DataStore& store, const std::string& key, const Visit& visit) {
-  if (store.expires() && store.get(expiry_name(key))) visit(expiry_name(key));
-  bool any = store.get(key).has_value();
+  if (store.expires() && store.has(expiry_name(key))) visit(expiry_name(key));
+  bool any = store.has(key);
   if (any) visit(key);
   for (const DataType type : kDataTypes) {
     const Elements elements(store, key, type);
@@ -164,10 +167,10 @@ bool each_row_of_some(DataStore& store, const std::string& key, std::size_t& lef
     if (left > 0) {
       store.names(elements.name(), elements.end(), [&](ByteView name) {
         some.emplace_back(name);
-        return some.size() < left;
+        left -= std::min(left, 1 + (store.chunks_by_size() ? name.size() / kChunkRowBytes : 0));
+        return left > 0;
       });
     }
-    left -= some.size();
     for (const std::string& name : some) visit(name);
     if (elements.size() > 0) return false;
   }

@@ -44,7 +44,7 @@ bool end_some(DataStore& store, const std::string& key, std::size_t& left) {
 }
 
 void stay(DataStore& store, const std::string& key) {
-  if (store.expires() && store.get(expiry_name(key))) store.erase(expiry_name(key));
+  if (store.expires() && store.has(expiry_name(key))) store.erase(expiry_name(key));
 }
 
 void put_keeping_moment(DataStore& store, const std::string& key, std::string value) {
@@ -58,12 +58,12 @@ void forget_moments(DataStore& store, const KeyBounds& bounds) {
   std::vector<std::string> rows;
   const auto look_at = [&](ByteView row) {
     const std::string key(row.substr(expiry_set().size()));
-    if (store.get(key)) rows.emplace_back(row);
+    if (store.has(key)) rows.emplace_back(row);
     return true;
   };
   if (bounds.single) {
     const std::string row = expiry_name(bounds.from);
-    if (store.get(row)) look_at(row);
+    if (store.has(row)) look_at(row);
   } else {
     const std::string end = end_of_collection(expiry_set());
     store.names(expiry_name(bounds.from), bounds.to.empty() ? end : expiry_name(bounds.to),
@@ -129,7 +129,7 @@ DataResult pexpire(DataStore& store, const Args& args) {
   const auto moment = deadline_of(store, args[2], args[0] == "pexpireat");
   if (!moment) return no_such_time();
   if (args.size() > 3 && !store.decides()) return cannot_decide();
-  if (!store.get(key) && !has_collection(store, key)) return number(0);
+  if (!store.has(key) && !has_collection(store, key)) return number(0);
   const auto old = moment_of(store, key);
   for (std::size_t i = 3; i < args.size(); ++i) {
     // Without a moment a key lives longest.
@@ -148,13 +148,13 @@ DataResult pexpire(DataStore& store, const Args& args) {
 }
 
 DataResult pttl(DataStore& store, const Args& args) {
-  if (!store.get(args[1]) && !has_collection(store, args[1])) return {std::int64_t{-2}};
+  if (!store.has(args[1]) && !has_collection(store, args[1])) return {std::int64_t{-2}};
   const auto moment = moment_of(store, args[1]);
   return {moment ? std::max<std::int64_t>(*moment - store.now(), 0) : -1};
 }
 
 DataResult pexpiretime(DataStore& store, const Args& args) {
-  if (!store.get(args[1]) && !has_collection(store, args[1])) return {std::int64_t{-2}};
+  if (!store.has(args[1]) && !has_collection(store, args[1])) return {std::int64_t{-2}};
   const auto moment = moment_of(store, args[1]);
   return {moment ? *moment + store.unix_offset().value_or(0) : -1};
 }

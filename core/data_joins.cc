@@ -37,6 +37,8 @@ struct Weighing {
 std::optional<Scored> scores_in(DataStore& store, const std::string& key) {
   const Elements sorted(store, key, DataType::kSortedSet), set(store, key, DataType::kSet);
   Scored scored;
+  store.charge_memory(kRowCost * sorted.size());  // the nodes of two maps
+  store.charge_memory(kRowCost * set.size());
   if (sorted.usable()) {
     sorted.each([&](ByteView element, ByteView score) {
       scored.emplace(element, score_of(std::string(score)).value_or(0));
@@ -64,6 +66,7 @@ std::optional<Scored> join_scores(DataStore& store, const Weighing& how,
         if (!fresh) at->second = how.both(at->second, score);
       }
     } else {
+      store.charge_work(kElementCost * all.size());
       for (auto at = all.begin(); at != all.end();) {
         const auto other = one->find(at->first);
         const bool in_both = other != one->end();

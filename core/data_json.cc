@@ -21,6 +21,15 @@ std::string text_of(const Json& value) {
   return value.dump(-1, ' ', false, Json::error_handler_t::replace);
 }
 
+// The memory that a parsed row needs beyond its text. A control byte of a name is printed as six.
+std::size_t parsed_overhead(ByteView name, ByteView value) {
+  const auto is_control = [](char c) { return static_cast<unsigned char>(c) < ' '; };
+  const auto begins_element = [](char c) { return c == ',' || c == '[' || c == '{' || c == ':'; };
+  const auto elements = value.starts_with('[') ? std::ranges::count_if(value, begins_element) : 0;
+  return kElementCost * static_cast<std::size_t>(elements + 1) +
+         5 * static_cast<std::size_t>(std::ranges::count_if(name, is_control));
+}
+
 // ---- The rows of a document ---------------------------------------------------------------------
 
 class Document {
@@ -39,6 +48,9 @@ class Document {
     std::vector<std::pair<Json*, Json>> beside;
     const std::string from = rows_.at(place);
     store_.scan(from, end_of_collection(from), [&](ByteView name, ByteView value) {
+      const std::size_t overhead = parsed_overhead(name.substr(from.size()), value);
+      store_.charge_memory(overhead);
+      store_.charge_work(2 * (overhead + value.size()));
       if (!all) all.emplace();
       Json* at = &*all;
       for (Reader in(name.substr(from.size())); in.ok() && !in.done();) {
@@ -198,7 +210,12 @@ std::expected<Place, std::string> read_place(const std::string& text) {
   Place place{{}, {}, {}, path->steps.size(), path->lists};
   auto step = path->steps.begin();
   for (; step != path->steps.end() && std::holds_alternative<std::string>(*step); ++step) {
-    place.around.push_back(place.name);
+    // No row is this deep or this long. Keeping all such prefixes would take quadratic memory.
+    const bool may_exist =
+        place.around.size() <= 2 * kDocumentDepthMax && place.name.size() <= kKeyBytesMax;
+    const bool is_parent =
+        step + 1 == path->steps.end() || !std::holds_alternative<std::string>(step[1]);
+    if (may_exist || is_parent) place.around.push_back(place.name);
     put_name(place.name, std::get<std::string>(*step));
   }
   place.in_array.assign(step, path->steps.end());
@@ -338,17 +355,17 @@ DataResult json_get(DataStore& store, const Args& args) {
   }
   std::vector<std::string> paths(args.begin() + static_cast<std::ptrdiff_t>(first), args.end());
   if (paths.empty()) paths.emplace_back(".");
-  std::vector<Place> places;
+  bool lists = false;
   for (const std::string& path : paths) {
-    auto place = read_place(path);
+    store.charge_work(kElementCost * path.size());
+    const auto place = read_place(path);
     if (!place) return error(place.error());
-    places.push_back(*std::move(place));
+    lists = lists || place->lists;
   }
   if (!document.has("")) return {};
-  const bool lists = std::ranges::any_of(places, &Place::lists);
   Json all = Json::object();
   for (std::size_t i = 0; i < paths.size(); ++i) {
-    std::optional<Json> value = read_at(document, places[i]);
+    std::optional<Json> value = read_at(document, *read_place(paths[i]));
     if (!value && !lists) return no_such_place(paths[i]);
     if (lists) value = value ? Json::array({*std::move(value)}) : Json::array();
     if (paths.size() == 1) return {text_of(*value)};
@@ -361,8 +378,11 @@ DataResult json_get(DataStore& store, const Args& args) {
 DataResult json_mget(DataStore& store, const Args& args) {
   std::vector<DataResult> all;
   for (const std::string& key : std::span(args).subspan(2)) {
-    DataResult one = json_get(store, {args[0], key, args[1]});
+    DataResult one;
+    store.charge_work(args[1].size());
+    store.transiently([&] { one = json_get(store, {args[0], key, args[1]}); });
     all.push_back(std::holds_alternative<DataError>(one.value) ? DataResult{} : std::move(one));
+    store.charge_memory(result_bytes(all.back()));
   }
   return {std::move(all)};
 }

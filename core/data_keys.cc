@@ -13,7 +13,7 @@ struct Row {
 };
 
 bool has_any(const DataStore& store, const std::string& key) {
-  return store.get(key) || has_collection(store, key);
+  return store.has(key) || has_collection(store, key);
 }
 
 // Everything under `from`, in place of everything under `to`. An error: nothing has changed.

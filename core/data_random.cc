@@ -22,6 +22,14 @@ class Descent {
       : store_(store), elements_(elements), rng_(rng) {}
 
   std::string draw() {
+    std::string drawn;
+    store_.transiently([&] { drawn = descend(); });
+    store_.charge_memory(kElementCost + drawn.size());
+    return drawn;
+  }
+
+ private:
+  std::string descend() {
     std::string prefix = elements_.name(), end = elements_.end();
     for (std::size_t depth = 0; depth < kDepthMax; ++depth) {
       const std::vector<std::string> ways = ways_on(prefix, end);
@@ -36,7 +44,6 @@ class Descent {
     return element(last[rng_.below(last.size())]);
   }
 
- private:
   std::string element(const std::string& name) const {
     return name.substr(elements_.name().size());
   }
@@ -113,6 +120,7 @@ std::vector<std::string> draw_again(const DataStore& store, const Elements& elem
   Descent descent(store, elements, rng);
   while (drawn.size() < count) {
     drawn.push_back(many ? descent.draw() : all[rng.below(all.size())]);
+    if (!many) store.charge_memory(kElementCost + drawn.back().size());
   }
   return drawn;
 }

@@ -65,7 +65,7 @@ DataResult read_extreme(DataStore& store, const Args& args, char kind) {
 DataResult turn(DataStore& store, const Args& args, char kind, char other) {
   const Elements key(store, args[1], DataType::kRegister);
   if (!key.usable()) return wrong_type();
-  if (store.get(named(key, other))) store.erase(named(key, other));
+  if (store.has(named(key, other))) store.erase(named(key, other));
   store.keep(named(key, kind));
   return {DataWord{"OK"}};
 }
@@ -105,7 +105,7 @@ DataResult mv_set(DataStore& store, const Args& args) {
   // Also what has not come here yet.
   for (const std::string& name : replaced) store.erase(named(key, kValue, name));
   std::string name = store.unique_name();
-  while (store.get(named(key, kValue, name))) name += '+';  // twice in one transaction
+  while (store.has(named(key, kValue, name))) name += '+';  // twice in one transaction
   store.put(named(key, kValue, name), args[2]);
   return {DataWord{"OK"}};
 }
@@ -133,8 +133,8 @@ DataResult flag_get(DataStore& store, const Args& args) {
   if (!key.usable()) return wrong_type();
   const bool disable_wins = args.size() > 2;
   if (disable_wins && args[2] != "disablewins") return error("ERR syntax error");
-  const bool enabled = store.get(named(key, kEnabled)).has_value();
-  return number(enabled && !(disable_wins && store.get(named(key, kDisabled))) ? 1 : 0);
+  const bool enabled = store.has(named(key, kEnabled));
+  return number(enabled && !(disable_wins && store.has(named(key, kDisabled))) ? 1 : 0);
 }
 
 DataResult max_set(DataStore& store, const Args& args) { return raise(store, args, kHighest); }

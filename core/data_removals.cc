@@ -72,7 +72,7 @@ bool counts(ByteView seen, const std::string& words) {
 }
 
 bool is_removed(const DataStore& store, const std::string& additions) {
-  return !store.decides() && store.expires() && store.get(expiry_name(additions)).has_value();
+  return !store.decides() && store.expires() && store.has(expiry_name(additions));
 }
 
 std::vector<std::string> rows_of(const DataStore& store, const std::string& additions) {

@@ -82,18 +82,16 @@ void walk(const DataStore& store, const Elements& set, const Scores& scores, boo
     visit(found);
     return --most > 0;
   };
-  if (backwards) {
-    store.table().scan_back(Space::kOrder, from, to, one);
-  } else {
-    store.table().scan(Space::kOrder, from, to, one);
-  }
+  store.scan_index(Space::kOrder, from, to, backwards, one);
 }
 
 std::vector<Found> select(const DataStore& store, const Elements& set, const Scores& scores,
                           bool backwards, std::size_t skip, std::size_t most) {
   std::vector<Found> all;
-  walk(store, set, scores, backwards, skip, most,
-       [&](const Ordered& found) { all.push_back({std::string(found.element), found.score}); });
+  walk(store, set, scores, backwards, skip, most, [&](const Ordered& found) {
+    store.charge_memory(kElementCost + found.element.size());
+    all.push_back({std::string(found.element), found.score});
+  });
   return all;
 }
 
@@ -111,6 +109,7 @@ std::vector<Found> by_place(const DataStore& store, const Elements& set, std::in
 
 DataResult told(const std::vector<Found>& all, bool with_scores) {
   std::vector<DataResult> out;
+  out.reserve(all.size() * (with_scores ? 2 : 1));
   for (const Found& found : all) {
     out.push_back({found.element});
     if (with_scores) out.push_back({found.score});
@@ -303,7 +302,7 @@ DataResult zrem(DataStore& store, const Args& args) {
   std::size_t gone = 0;
   for (std::size_t i = 2; i < args.size(); ++i) {
     const std::string name = set.at(args[i]);
-    if (!store.get(name)) continue;
+    if (!store.has(name)) continue;
     store.erase(name);
     ++gone;
   }

@@ -20,7 +20,7 @@ std::optional<std::set<std::string>> join_sets(DataStore& store, std::span<const
       set.each_name([&](ByteView element) { elements.emplace(element); });
     } else {
       std::erase_if(elements, [&](const std::string& element) {
-        return store.get(set.at(element)).has_value() != (how == Joined::kInAll);
+        return store.has(set.at(element)) != (how == Joined::kInAll);
       });
     }
   }
@@ -31,6 +31,7 @@ DataResult told_sets(DataStore& store, const Args& args, Joined how) {
   const auto elements = join_sets(store, std::span(args).subspan(1), how);
   if (!elements) return wrong_type();
   std::vector<DataResult> all;
+  all.reserve(elements->size());
   for (const std::string& element : *elements) all.push_back({element});
   return {std::move(all)};
 }
@@ -56,7 +57,7 @@ DataResult sadd(DataStore& store, const Args& args) {
   std::size_t added = 0;
   for (const std::string& element : std::span(args).subspan(2)) {
     const std::string name = set.at(element);
-    if (!store.get(name)) ++added;
+    if (!store.has(name)) ++added;
     store.keep(name);
   }
   return number(added);
@@ -78,7 +79,7 @@ DataResult smismember(DataStore& store, const Args& args) {
   if (!set.usable()) return wrong_type();
   std::vector<DataResult> all;
   for (const std::string& element : std::span(args).subspan(2)) {
-    all.push_back(number(store.get(set.at(element)) ? 1 : 0));
+    all.push_back(number(store.has(set.at(element)) ? 1 : 0));
   }
   return {std::move(all)};
 }
@@ -87,7 +88,7 @@ DataResult smove(DataStore& store, const Args& args) {
   const Elements from(store, args[1], DataType::kSet), into(store, args[2], DataType::kSet);
   if (!from.usable() || !into.usable()) return wrong_type();
   const std::string& element = args[3];
-  if (!store.get(from.at(element))) return number(0);
+  if (!store.has(from.at(element))) return number(0);
   if (args[1] == args[2]) return number(1);
   if (is_too_long(into, element)) return too_long();
   store.erase(from.at(element));

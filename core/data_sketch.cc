@@ -99,21 +99,23 @@ DataResult pfadd(DataStore& store, const Args& args) {
 }
 
 DataResult pfcount(DataStore& store, const Args& args) {
+  store.charge_work(kRegisters);
   Registers registers(kRegisters);
   for (std::size_t i = 1; i < args.size(); ++i) {
     const Elements sketch(store, args[i], DataType::kSketch);
     if (!sketch.usable()) return wrong_type();
-    read_into(sketch, registers);
+    store.transiently([&] { read_into(sketch, registers); });
   }
   return {estimate(registers)};
 }
 
 DataResult pfmerge(DataStore& store, const Args& args) {
+  store.charge_work(kRegisters);
   Registers registers(kRegisters);
   for (std::size_t i = 1; i < args.size(); ++i) {
     const Elements sketch(store, args[i], DataType::kSketch);
     if (!sketch.usable()) return wrong_type();
-    read_into(sketch, registers);
+    store.transiently([&] { read_into(sketch, registers); });
   }
   const Elements into(store, args[1], DataType::kSketch);
   store.keep(into.at(""));

@@ -3,12 +3,15 @@
 #include <algorithm>
 #include <charconv>
 #include <iterator>
+#include <map>
 #include <set>
 #include <utility>
 #include <vector>
 
 #include "core/data_command.h"
+#include "core/data_json.h"
 #include "core/element.h"
+#include "core/json_path.h"
 #include "core/key_range.h"
 #include "core/limits.h"
 #include "core/overloaded.h"
@@ -71,11 +74,31 @@ Problem check(const PutRequest& r) {
   return std::nullopt;
 }
 
+// A slightly too deep path gets the command's own error. A much deeper one must not enter the Raft
+// log, because release 0.1.0 needs quadratic memory for it.
+Problem check_json_paths(const DataRequest& r) {
+  constexpr std::size_t kStepsMax = 2 * data::kDocumentDepthMax;
+  const std::size_t first = r.args[0] == "json.mget" ? 1 : 2;
+  const std::size_t end =
+      r.args[0] == "json.get" ? r.args.size() : std::min(first + 1, r.args.size());
+  for (std::size_t i = first; i < end; ++i) {
+    if (r.args[i].size() <= kStepsMax) continue;
+    const auto path = read_json_path(r.args[i]);
+    if (!path || path->steps.size() <= kStepsMax) continue;
+    return Refusal{Reason::kLimitExceeded,
+                   "the JSON path has " + std::to_string(path->steps.size()) +
+                       " steps; a document can have at most " +
+                       std::to_string(data::kDocumentDepthMax) + " levels of nesting"};
+  }
+  return std::nullopt;
+}
+
 Problem check(const DataRequest& r) {
   const DataCommand* command = command_of(r);
   if (command == nullptr)
     return Refusal{Reason::kInvalid, "unknown command or wrong number of arguments"};
   Problem bad;
+  if (command->name.starts_with("json.")) bad = check_json_paths(r);
   command->each_key(r.args, [&](const std::string& key) {
     if (!bad) bad = check_key(key);
   });
@@ -232,9 +255,18 @@ Problem check_txn(const TxnRequest& txn, std::size_t ops_max, std::size_t depth,
 // What one branch writes.
 struct Writes {
   std::set<std::string> puts;
-  std::vector<KeyBounds> deletes;
+  std::map<std::string, std::string> deletes;  // [from, to); no range contains another
+
   bool deletes_key(const std::string& key) const {
-    return std::ranges::any_of(deletes, [&](const KeyBounds& b) { return b.contains(key); });
+    const auto after = deletes.upper_bound(key);
+    return after != deletes.begin() && key < std::prev(after)->second;
+  }
+  void add_delete(const std::string& from, const std::string& to) {
+    const auto after = deletes.upper_bound(from);
+    if (from >= to || (after != deletes.begin() && std::prev(after)->second >= to)) return;
+    auto at = deletes.lower_bound(from);
+    while (at != deletes.end() && at->second <= to) at = deletes.erase(at);
+    deletes.emplace(from, to);
   }
 };
 
@@ -248,7 +280,8 @@ Problem collect_writes(const TxnRequest& txn, const std::vector<RequestOp>& ops,
   if (txn.in_order) return std::nullopt;
   for (const RequestOp& op : ops) {
     if (const auto* erase = std::get_if<DeleteRangeRequest>(&op.op)) {
-      out.deletes.emplace_back(erase->range);
+      const KeyBounds bounds(erase->range);
+      out.add_delete(bounds.from, bounds.single ? bounds.from + '\0' : bounds.to);
     }
   }
   for (const RequestOp& op : ops) {
@@ -263,8 +296,8 @@ Problem collect_writes(const TxnRequest& txn, const std::vector<RequestOp>& ops,
       if (out.puts.contains(key) || out.deletes_key(key)) return duplicate_key(key);
     }
     out.puts.merge(both);
-    std::ranges::move(then.deletes, std::back_inserter(out.deletes));
-    std::ranges::move(otherwise.deletes, std::back_inserter(out.deletes));
+    for (const auto& [from, to] : then.deletes) out.add_delete(from, to);
+    for (const auto& [from, to] : otherwise.deletes) out.add_delete(from, to);
   }
   for (const RequestOp& op : ops) {
     const auto* put = std::get_if<PutRequest>(&op.op);

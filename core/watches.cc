@@ -30,6 +30,7 @@ struct Watches::Watch {
   bool scans = false;
   std::uint64_t next = 0;
   std::vector<std::uint64_t> hits;
+  bool overflowed = false;  // the last collected revision is too large, and incomplete
 
   std::uint64_t unseen() const { return scans ? next : hits.front(); }  // while due
 };
@@ -154,7 +155,8 @@ void Watches::Stream::create(WatchRequest request) {
   }
   if (all_->bytes_ > kWatchBytesMax) {
     return refuse("refused: the " + std::to_string(all_->count()) +
-                  " watches on this node have reached the memory limit; use another node");
+                  " watches on this node have reached the memory limit of " +
+                  std::to_string(kWatchBytesMax) + " bytes; use another node");
   }
   if (request.id == 0) {
     while (watches_.contains(next_id_)) ++next_id_;
@@ -242,6 +244,22 @@ std::optional<WatchMessage> Watches::Stream::next() {
       watch.due = watch.scans = false;
     } else {
       due_.push_back(id);
+    }
+    if (watch.overflowed) {
+      const std::uint64_t revision = out.events.back().kv.mod_revision.value;
+      std::erase_if(out.events, [&](const WatchEvent& event) {
+        return event.kv.mod_revision.value == revision;
+      });
+      forget(at);
+      WatchMessage last = message(id);
+      last.canceled = true;
+      last.cancel_reason =
+          "refused: the events of revision " + std::to_string(revision) + " exceed the limit of " +
+          std::to_string(all_->bounds_.revision_bytes) +
+          " bytes (--max-reply-bytes). Watch without prev_kv, or read the keys again";
+      if (out.events.empty()) return last;
+      said_.push_back(std::move(last));
+      return out;
     }
     if (out.events.empty()) continue;
     watch.quiet_since = all_->now_;
@@ -372,7 +390,7 @@ void Watches::make_due(Watch& watch) {
 bool Watches::collect(Watch& watch, std::vector<WatchEvent>& events, std::size_t& budget) {
   std::size_t bytes = 0;
   const auto take = [&](const WatchHistory::Change& change) {
-    if (!watch.bounds.contains(change.key)) return;
+    if (watch.overflowed || !watch.bounds.contains(change.key)) return;
     if (change.deleted ? watch.request.no_delete : watch.request.no_put) return;
     WatchEvent event;
     event.deleted = change.deleted;
@@ -381,6 +399,7 @@ bool Watches::collect(Watch& watch, std::vector<WatchEvent>& events, std::size_t
     bytes += 64 + event.kv.key.size() + event.kv.value.size();
     if (event.prev) bytes += event.prev->key.size() + event.prev->value.size();
     events.push_back(std::move(event));
+    watch.overflowed = bytes > bounds_.message_bytes + bounds_.revision_bytes;
   };
   if (!watch.scans) {
     std::size_t done = 0;
@@ -388,7 +407,7 @@ bool Watches::collect(Watch& watch, std::vector<WatchEvent>& events, std::size_t
       const Revision revision{watch.hits[done++]};
       history_.changes(revision, revision, [&](const WatchHistory::Change& change) {
         take(change);
-        return true;
+        return !watch.overflowed;
       });
     }
     budget -= std::min(budget, done);
@@ -407,7 +426,7 @@ bool Watches::collect(Watch& watch, std::vector<WatchEvent>& events, std::size_t
     }
     budget -= std::min<std::size_t>(budget, 1);
     take(change);
-    return true;
+    return !watch.overflowed;
   });
   return all;
 }

@@ -15,6 +15,11 @@ constexpr std::uint8_t kCommandFormat = 1;
 constexpr std::uint8_t kFormatWithWho = 2;     // behind the request id
 constexpr std::uint8_t kFormatsWithEpoch = 2;  // added to one of these: behind that
 
+// Either may precede the kind. The second is followed by the three limits.
+constexpr std::uint8_t kWithStandardLimits = 21;
+constexpr std::uint8_t kWithOwnLimits = 22;
+constexpr RequestLimits kStandardLimits{512 << 20, 64 << 20, 64 << 20};
+
 enum class Kind : std::uint8_t {
   kPut = 1,
   kDelete = 2,
@@ -391,7 +396,18 @@ Kind read_command_head(Reader& in, Command& command) {
     who.since = in.varint();
   }
   if (epochs) command.knows = {in.varint()};
-  return static_cast<Kind>(in.u8());
+  const std::uint8_t kind = in.u8();
+  if (kind == kWithStandardLimits) command.limits = kStandardLimits;
+  if (kind == kWithOwnLimits) command.limits = RequestLimits{in.varint(), in.varint(), in.varint()};
+  return static_cast<Kind>(command.limits ? in.u8() : kind);
+}
+
+void put_limits(std::string& out, const RequestLimits& limits) {
+  if (limits == kStandardLimits) return put_u8(out, kWithStandardLimits);
+  put_u8(out, kWithOwnLimits);
+  put_varint(out, limits.read_bytes);
+  put_varint(out, limits.reply_bytes);
+  put_varint(out, limits.write_bytes);
 }
 
 }  // namespace
@@ -401,11 +417,13 @@ PutView view_of(const PutRequest& put) {
 }
 
 std::string encode_command(const WriteId& id, ByteView request_id, const RequestBody& body,
-                           const std::optional<Principal>& who, Epoch knows) {
+                           const std::optional<Principal>& who, Epoch knows,
+                           const std::optional<RequestLimits>& limits) {
   std::string out;
   const auto* put = std::get_if<PutRequest>(&body);
   if (put != nullptr) out.reserve(48 + request_id.size() + put->key.size() + put->value.size());
   put_head(out, id, request_id, who, knows);
+  if (limits) put_limits(out, *limits);
   if (put != nullptr) {
     put_kind(out, Kind::kPut);
     encode(out, view_of(*put));
@@ -543,7 +561,7 @@ bool is_version_1_kind(ByteView bytes) {
   Reader in(bytes);
   Command command;
   const Kind kind = read_command_head(in, command);
-  return in.ok() && kind >= Kind::kPut && kind <= Kind::kKeyspaceStep;
+  return in.ok() && !command.limits && kind >= Kind::kPut && kind <= Kind::kKeyspaceStep;
 }
 
 std::optional<WriteId> command_id(ByteView bytes) {

@@ -12,6 +12,7 @@
 
 #include "core/auth.h"
 #include "core/coding.h"
+#include "core/limits.h"
 #include "core/overloaded.h"
 #include "core/request.h"
 #include "core/time.h"
@@ -54,12 +55,16 @@ struct Command {
   ByteView request_id;
   std::optional<Principal> who = {};
   Epoch knows{1};  // the latest of a keyspace that its node knew of
+  std::optional<RequestLimits> limits = {};  // see cp/command_budget.h
   std::variant<PutView, DeleteRangeRequest, TxnRequest, CompactRequest, LeaseGrantRequest,
                LeaseRevokeRequest, LeaseKeepAliveRequest, LeaseTime, LeaseExpiry, AlarmRequest,
                MemberChangeRequest, AuthRequest, OutcomeRequest, KeyspaceRequest, KeyspaceStep,
                WallTime>
       body;
 };
+
+// See core/request_cost.h.
+std::uint64_t command_cost(const Command& command);
 
 // True if a branch holds a put.
 bool puts_something(const TxnRequest& txn);
@@ -68,9 +73,10 @@ bool counts_time(const TxnRequest& txn);
 
 // `body` is a write (core/request.h, is_write; asserted), of a lease's grant with its id and a time
 // to live within the limits. Whether a compaction is physical is no part of it: that concerns only
-// the node that was asked.
+// the node that was asked. `limits` requires cluster version 2.
 std::string encode_command(const WriteId& id, ByteView request_id, const RequestBody& body,
-                           const std::optional<Principal>& who = {}, Epoch knows = {1});
+                           const std::optional<Principal>& who = {}, Epoch knows = {1},
+                           const std::optional<RequestLimits>& limits = {});
 std::string encode_command(const LeaseTime& time);
 std::string encode_command(const WallTime& time);
 std::string encode_command(const LeaseExpiry& expiry);

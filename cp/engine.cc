@@ -239,10 +239,8 @@ void Engine::State::carry_out(Ready ready) {
   write_out(ready);
   for (Outgoing& out : ready.send_now) sender.send(out.to, std::move(out.message));
   send_after_writes(std::move(ready.send_after_durable));
-  for (const Entry& entry : ready.committed) {
-    apply(entry);
-    if (halted) return;
-  }
+  apply_committed(ready.committed);
+  if (halted) return;
   if (ready.reads) {
     const auto [round, index] = *ready.reads;
     while (!round_reads.empty() && round_reads.begin()->first <= round) {

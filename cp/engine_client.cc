@@ -7,6 +7,7 @@
 
 #include "core/check.h"
 #include "core/data_command.h"
+#include "core/request_cost.h"
 #include "cp/command.h"
 #include "cp/engine_state.h"
 #include "cp/mutants.h"
@@ -17,6 +18,8 @@ namespace capstan::cp {
 namespace {
 
 constexpr Micros kRequestTimeout = 5 * kSecond;
+// An entry is applied without a pause, so it may cost no more than one large request.
+constexpr std::uint64_t kEntryCostMax = RequestLimits().write_bytes;
 
 bool is_read(const RequestBody& body) {
   return std::holds_alternative<RangeRequest>(body) || std::holds_alternative<TxnRequest>(body) ||
@@ -241,9 +244,12 @@ void Engine::State::submit_write(Request&& request, Answer answer) {
   lease_time_wanted = lease_time_wanted || tells_life(request.body);
   wall_wanted = wall_wanted || tells_wall(request.body);
   const std::uint64_t sequence = ++last_sequence;
+  const std::optional<RequestLimits> limits = limits_to_log(request);
   Write write;
-  write.command = encode_command(write_id(sequence), request.request_id, request.body,
-                                 who.value_or(std::nullopt), machine.keyspaces().last_epoch());
+  write.cost = worst_case_cost(request.body);
+  write.command =
+      encode_command(write_id(sequence), request.request_id, request.body,
+                     who.value_or(std::nullopt), machine.keyspaces().last_epoch(), limits);
   if (write.command.size() > kRequestBytesMax + kKeyBytesMax) {
     return answer(refusal(Reason::kTooLarge, "refused: the request is larger than 1.5 MiB"));
   }
@@ -251,6 +257,9 @@ void Engine::State::submit_write(Request&& request, Answer answer) {
     return answer(refusal(Reason::kInvalid,
                           "refused: the request has a field that is out of range, or too many "
                           "operations in a nested transaction. Not applied."));
+  }
+  if (!limits && !request.caller.node_itself) {
+    if (const auto no = refuse_before_log(write)) return answer(refusal(no->reason, no->detail));
   }
   write.answer = std::move(answer);
   write.adds_data = needs_space;
@@ -308,12 +317,13 @@ void Engine::State::give_work() {
     if (!raft->transferring()) give_writes_as_leader();
   } else {
     forwarded.clear();  // of a term in which we no longer lead
+    forwarded_costs.clear();
     if (raft->leader() && !queue.empty()) forward_writes();
   }
   give_reads();
 }
 
-// All commands of a turn share one entry up to kEntryBytesMax; a larger one goes alone.
+// All commands of a turn share one entry up to kEntryBytesMax and kEntryCostMax.
 void Engine::State::give_writes_as_leader() {
   std::string wall_command;  // is in every entry of this turn, because each may be refused
   if ((lease_time_wanted || wall_time_term != raft->term()) && uses_wall_time()) {
@@ -326,7 +336,9 @@ void Engine::State::give_writes_as_leader() {
   }
   std::string batch;
   std::vector<std::uint64_t> members;
+  std::uint64_t batch_cost = 0;
   const auto flush = [&] {
+    batch_cost = 0;
     if (batch.empty()) return;
     const bool accepted = raft->propose(shared_bytes(std::exchange(batch, {}))).has_value();
     if (accepted && !wall_command.empty()) wall_time_term = raft->term();
@@ -343,19 +355,22 @@ void Engine::State::give_writes_as_leader() {
       }
     }
   };
-  const auto add = [&](const std::string& command) {
+  const auto add = [&](const std::string& command, std::uint64_t cost) {
+    if (batch_cost > 0 && batch_cost + cost > kEntryCostMax) flush();
     if (!batch.empty() && batch.size() + command.size() + 5 > kEntryBytesMax) flush();
     if (batch.empty()) batch = wall_command;
     put_bytes(batch, command);
+    batch_cost += cost;
   };
   if (const auto time = lease_time_command()) {
     put_bytes(batch, *time);  // first, because ExpiryClock derives its offset from both clocks
     batch += wall_command;
   }
   const bool walls = std::exchange(wall_wanted, false);
-  for (const std::string& command : std::exchange(forwarded, {})) {
-    add(walls ? with_wall(command) : command);
+  for (std::size_t i = 0; const std::string& command : std::exchange(forwarded, {})) {
+    add(walls ? with_wall(command) : command, forwarded_costs[i++]);
   }
+  forwarded_costs.clear();
   for (std::uint64_t sequence : std::exchange(queue, {})) {
     const auto at = writes.find(sequence);
     if (at == writes.end()) continue;  // answered meanwhile
@@ -364,7 +379,7 @@ void Engine::State::give_writes_as_leader() {
       take_change(*decode_command(at->second.command), {}, 0);
       continue;
     }
-    add(walls ? with_wall(at->second.command) : at->second.command);
+    add(walls ? with_wall(at->second.command) : at->second.command, at->second.cost);
     members.push_back(sequence);
   }
   flush();
@@ -407,13 +422,14 @@ void Engine::State::apply(const Entry& entry) {
   if (entry.kind == EntryKind::kConfig) apply_config(raft->config_at(entry.index));
   if (entry.bytes() > 0 && entry.kind == EntryKind::kCommands) {
     Reader in(*entry.data);
+    const Answerer self{actor, config.request_limits};
     while (in.ok() && !in.done()) {
       const ByteView command = in.bytes();
       if (Mutants::on(Mutant::kExpiryByApplyClock) && !over_by_own_clock(command)) continue;
       if (!in.ok()) return halt_at(entry.index);
-      const Applied result = machine.apply(command, entry.term);
+      Applied result = machine.apply(command, entry.term, &self);
       if (result.undecodable) return halt_at(entry.index);
-      answer_write(result, entry.index);
+      answer_write(std::move(result), entry.index);
     }
   }
   const bool new_term = entry.term > applied.term;
@@ -431,7 +447,7 @@ void Engine::State::apply(const Entry& entry) {
   offer_dead_writes_again(entry.term);
 }
 
-void Engine::State::answer_write(const Applied& applied_write, Index index) {
+void Engine::State::answer_write(Applied&& applied_write, Index index) {
   if (applied_write.id.actor != actor) return;
   writes_wait_since = -1;
   ++writes_answered;
@@ -451,7 +467,17 @@ void Engine::State::answer_write(const Applied& applied_write, Index index) {
   Reply out = reply();
   out.header.revision = applied_write.revision;
   out.write_id = applied_write.first ? applied_write.first : applied_write.id;
-  out.body = applied_write.body;
+  if (applied_write.reply_too_large) {
+    // No protocol can report success without the results, and `failed` would invite a retry.
+    out.outcome = Outcome::kUnknown;
+    out.reason = Reason::kLimitExceeded;
+    out.detail =
+        "the write was applied, but its results exceed the read limit or the reply limit of " +
+        std::to_string(config.request_limits.reply_bytes) + " bytes. Do not retry it.";
+    return write.answer(std::move(out));
+  }
+  out.body = std::move(applied_write.body);
+  reply_bytes_built += result_bytes(out.body);
   out.replicas_all = static_cast<int>(raft->config().voters.size());
   out.replicas_have = static_cast<int>(raft->quorum());
   if (raft->is_leader()) {
@@ -493,10 +519,12 @@ std::optional<Refusal> Engine::State::serve(const Read& read, Reply& out) {
   }
   if (std::holds_alternative<RangeRequest>(body)) return read_range(read, out);
   if (const auto* txn = std::get_if<TxnRequest>(&body)) {
-    return machine.read(*txn, out.body.emplace<TxnResult>());
+    return machine.read(*txn, out.body.emplace<TxnResult>(),
+                        limits_for_read(body, config.request_limits));
   }
+  RequestBudget budget(config.request_limits);
   if (const auto* lease = std::get_if<LeaseTimeToLiveRequest>(&body)) {
-    read_lease(*lease, out.body.emplace<LeaseTimeToLiveResult>());
+    read_lease(*lease, budget, out.body.emplace<LeaseTimeToLiveResult>());
   } else if (const auto* auth = std::get_if<AuthRequest>(&body)) {
     return machine.auth().answer(*auth, out.body.emplace<AuthResult>());
   } else if (const auto* login = std::get_if<AuthenticateRequest>(&body)) {
@@ -507,16 +535,22 @@ std::optional<Refusal> Engine::State::serve(const Read& read, Reply& out) {
   } else {
     CAPSTAN_ASSERT(std::holds_alternative<LeasesRequest>(body));
     auto& ids = out.body.emplace<LeasesResult>().ids;
-    machine.leases().each_ending(kLeaseTimeMax, [&ids](std::int64_t id, std::uint64_t) {
+    machine.leases().each_ending(kLeaseTimeMax, [&](std::int64_t id, std::uint64_t) {
       ids.push_back(id);
-      return true;
+      return budget.hold(kElementCost);
     });
   }
+  if (budget.exceeded()) return budget.refusal();
   return std::nullopt;
 }
 
 void Engine::State::serve_reads() {
+  const WorkDone before = work_done();
   while (!indexed_reads.empty() && indexed_reads.begin()->first <= applied.index) {
+    if (must_yield(before)) {
+      if (config.wants_turn) config.wants_turn(0);
+      return;
+    }
     if (indexed_reads.begin()->first && reads_wait_for_expiry()) return;
     const auto first = indexed_reads.extract(indexed_reads.begin());
     const bool local = !first.key();
@@ -535,6 +569,7 @@ void Engine::State::serve_reads() {
     if (local && !hears_leader()) {
       out.age_at_least = now.monotonic - std::max(leader_heard_at, started_at);
     }
+    reply_bytes_built += result_bytes(out.body);
     read.answer(std::move(out));
   }
 }

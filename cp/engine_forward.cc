@@ -88,8 +88,11 @@ void Engine::State::on_forward(MemberId from, Term term, const Forward& forward)
   std::string detail;
   bool needs_time = false;
   std::optional<Command> change;
+  std::vector<std::uint64_t> costs;
+  costs.reserve(forward.commands.size());
   for (const std::string& command : forward.commands) {
     std::optional<Command> decoded = decode_command(command);
+    costs.push_back(decoded ? command_cost(*decoded) : 0);
     wall_wanted = wall_wanted || (decoded && tells_wall(decoded->body));
     needs_time = needs_time || (decoded && tells_life(decoded->body));
     if (!decoded || decoded->id.actor != forward.origin) {
@@ -117,6 +120,7 @@ void Engine::State::on_forward(MemberId from, Term term, const Forward& forward)
   }
   if (change) return take_change(*change, from, forward.number);
   for (const std::string& command : forward.commands) forwarded.push_back(command);
+  forwarded_costs.insert(forwarded_costs.end(), costs.begin(), costs.end());
   lease_time_wanted = lease_time_wanted || needs_time;
 }
 

@@ -99,14 +99,14 @@ bool Engine::State::over_by_own_clock(ByteView command) const {
   return !lease || lease->ends <= lease_time;
 }
 
-void Engine::State::read_lease(const LeaseTimeToLiveRequest& request,
+void Engine::State::read_lease(const LeaseTimeToLiveRequest& request, RequestBudget& budget,
                                LeaseTimeToLiveResult& out) const {
   out.id = request.id;
   const std::optional<Leases::Lease> lease = machine.leases().find(request.id);
   if (!lease) return;
   out.ttl = std::max<Micros>(lease->ends - lease_time, 0) / kSecond;
   out.granted_ttl = lease->ttl;
-  if (request.keys) out.keys = machine.mvcc().keys_of(request.id);
+  if (request.keys) out.keys = machine.mvcc().keys_of(request.id, &budget);
 }
 
 }  // namespace capstan::cp

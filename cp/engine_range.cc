@@ -8,6 +8,7 @@
 
 #include "core/key_range.h"
 #include "core/range_stream.h"
+#include "core/request_cost.h"
 #include "cp/engine_state.h"
 #include "cp/mutants.h"
 
@@ -93,7 +94,8 @@ class Engine::State::LongRange final : public RangeStream {
 std::optional<Refusal> Engine::State::read_range(const Read& read, Reply& out) {
   const auto& request = std::get<RangeRequest>(read.body);
   if (!read.more_ready || request.range.end.empty() || wants_sort(request)) {
-    return machine.read(request, out.body.emplace<RangeResult>());
+    return machine.read(request, out.body.emplace<RangeResult>(),
+                        limits_for_read(read.body, config.request_limits));
   }
   if (auto refusal = machine.mvcc().check_revision(request.revision)) return refusal;
   Mvcc::RangeWalk walk = machine.mvcc().begin_range(request);

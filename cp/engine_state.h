@@ -72,11 +72,21 @@ struct Engine::State {
   void give_writes_as_leader();
   void give_reads();
   void apply(const Entry& entry);
-  void answer_write(const Applied& applied, Index index);
+  void answer_write(Applied&& applied, Index index);
   void offer_dead_writes_again(Term applied_term);
   void serve_reads();
   std::optional<Refusal> serve(const Read& read, Reply& out);
   void requeue_reads();
+
+  // ---- engine_budget.cc
+  struct WorkDone {
+    std::uint64_t read = 0, written = 0, replied = 0;
+  };
+  std::optional<RequestLimits> limits_to_log(const Request& request) const;
+  std::optional<Refusal> refuse_before_log(const Write& write);
+  WorkDone work_done() const;
+  bool must_yield(const WorkDone& since) const;
+  void apply_committed(const std::vector<Entry>& entries);
 
   // ---- engine_timeouts.cc
   void expire();
@@ -116,7 +126,8 @@ struct Engine::State {
   std::string with_wall(const std::string& command) const;
   void propose_expiries();
   bool over_by_own_clock(ByteView command) const;
-  void read_lease(const LeaseTimeToLiveRequest& request, LeaseTimeToLiveResult& out) const;
+  void read_lease(const LeaseTimeToLiveRequest& request, RequestBudget& budget,
+                  LeaseTimeToLiveResult& out) const;
 
   // ---- engine_expiry.cc
   bool uses_wall_time() const;
@@ -282,6 +293,7 @@ struct Engine::State {
     std::optional<MemberChangeRequest> change;
     bool begun = false;  // a change: its joint configuration is in force, so it will end
     bool adds_data = false;
+    std::uint64_t cost = 0;  // core/request_cost.h
   };
   struct Read {
     RequestBody body;  // a range, a read-only transaction, a question about leases, users, ...
@@ -348,6 +360,7 @@ struct Engine::State {
   // because a packet of a disk that has since been replaced may still arrive, and arrive twice.
   std::map<std::pair<Actor, std::uint64_t>, std::set<std::uint64_t>> taken;
   std::vector<std::string> forwarded;
+  std::vector<std::uint64_t> forwarded_costs;  // of each command in `forwarded`
   Term taken_term;
 
   // Reads.
@@ -360,6 +373,7 @@ struct Engine::State {
 
   // Application. Invariant: applied <= raft commit.
   EntryId applied;
+  std::uint64_t reply_bytes_built = 0;
   std::function<void(const Entry&)> observer;
 
   // Disk.

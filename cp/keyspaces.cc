@@ -436,7 +436,8 @@ std::optional<Refusal> Keyspaces::apply(const KeyspaceStep& step, const Actor& b
     // What has ended behind the fence, and was gone for readers there, must not show again.
     if (const auto end = end_of_keys(mvcc_.clock().now(leases_.facts().time))) {
       mvcc_.begin(true);
-      TxnRun(mvcc_, leases_, *end).run();
+      CommandBudget unlimited(std::nullopt, false);
+      TxnRun(mvcc_, leases_, *end, unlimited).run();
       mvcc_.end();
     }
   }

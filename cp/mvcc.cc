@@ -66,7 +66,31 @@ Revision Mvcc::end() {
   }
   facts_.revision = revision();
   changes_ = subs_ = 0;
+  before_.reset();
   return facts_.revision;
+}
+
+void Mvcc::begin_undoable(bool rewrites) {
+  begin(rewrites);
+  keys_before_ = facts_.keys;
+  events_before_ = events_.size();
+  table_.set_savepoint();
+}
+
+void Mvcc::commit() {
+  table_.release_savepoint();
+  end();
+}
+
+// changed_ and cut_links_ may keep additional keys, which does not affect any result.
+void Mvcc::roll_back() {
+  table_.roll_back();
+  facts_.digest = digest_before_;
+  facts_.keys = keys_before_;
+  changes_ = subs_ = 0;
+  before_.reset();
+  events_.truncate(events_before_);
+  moments_.load();
 }
 
 std::string Mvcc::append(ByteView key, const Tip& tip, std::optional<VersionHead> head,
@@ -323,13 +347,20 @@ std::optional<KeyValue> Mvcc::get(ByteView key) const {
   return read({key, row.head, row.tip.at, std::nullopt});
 }
 
-std::vector<std::string> Mvcc::keys_of(std::int64_t lease) const {
+std::optional<KeyValue> Mvcc::get_metadata(ByteView key) const {
+  const auto bytes = table_.get(Space::kNow, key);
+  if (!bytes) return std::nullopt;
+  const NowRow row = parse_now(*bytes);
+  return key_value(key, row.head, row.tip.at);
+}
+
+std::vector<std::string> Mvcc::keys_of(std::int64_t lease, RequestBudget* budget) const {
   const std::string prefix = lease_key(lease);
   std::vector<std::string> keys;
   table_.scan(Space::kLeaseKey, prefix, {}, [&](ByteView key, ByteView) {
     if (!key.starts_with(prefix)) return false;
     keys.emplace_back(key.substr(prefix.size()));
-    return true;
+    return budget == nullptr || budget->hold(kElementCost + keys.back().size());
   });
   return keys;
 }
@@ -449,9 +480,15 @@ std::optional<std::string> Mvcc::each_at(const KeyBounds& bounds, Revision at, s
 }
 
 RangeResult Mvcc::range(const RangeRequest& request) const {
-  const KeyBounds bounds(request.range);
+  RequestBudget unlimited;
+  return range(request, unlimited, true);
+}
+
+RangeResult Mvcc::range(const RangeRequest& request, RequestBudget& budget, bool keeps) const {
+  KeyBounds bounds(request.range);
   RangeResult result;
-  if (bounds.empty()) return result;
+  if (bounds.empty() || !budget.read(kLookupCost)) return result;
+  const std::uint64_t held = budget.held();
   const std::size_t keep_max = rows_to_keep(request);
   // Rows that are only counted are not copied, and a value is read only if it is returned.
   struct Row {
@@ -461,6 +498,8 @@ RangeResult Mvcc::range(const RangeRequest& request) const {
   std::vector<Row> kept;
   const auto take = [&](const Version& version) {
     ++result.count;
+    const std::size_t old_value = version.value ? kLookupCost + version.value->size() : 0;
+    if (!budget.read(kElementCost + version.key.size() + old_value)) return false;
     if (request.count_only || kept.size() >= keep_max) return true;
     Row row{key_value(version.key, version.head, version.place), version.place};
     if (!passes_filters(request, row.kv)) return true;
@@ -469,27 +508,39 @@ RangeResult Mvcc::range(const RangeRequest& request) const {
       row.unread.reset();
     }
     kept.push_back(std::move(row));
-    return true;
+    return budget.hold(result_bytes(kept.back().kv));
   };
-  const auto read_value = [this](Row& row) {
-    if (row.unread) row.kv.value = value_at(row.kv.key, *row.unread);
+  const auto read_value = [&](Row& row) -> std::size_t {
+    if (!row.unread || budget.exceeded()) return 0;
+    row.kv.value = value_at(row.kv.key, *row.unread);
     row.unread.reset();
+    budget.read(kLookupCost + row.kv.value.size());
+    return row.kv.value.size();
   };
   const bool now =
       request.revision <= 0 || static_cast<std::uint64_t>(request.revision) >= revision().value;
   if (now) {
     each_now(bounds, take);
   } else {
-    each_at(bounds, {static_cast<std::uint64_t>(request.revision)}, SIZE_MAX, take);
+    const Revision at{static_cast<std::uint64_t>(request.revision)};
+    while (auto next = each_at(bounds, at, kRangeSliceKeys, take)) {
+      if (budget.exceeded()) break;
+      bounds.from = *std::move(next);
+    }
   }
-  if (request.count_only) return result;
-  if (request.sort_target == SortTarget::kValue) std::ranges::for_each(kept, read_value);
+  if (request.sort_target == SortTarget::kValue) {
+    for (Row& row : kept) budget.hold(read_value(row));
+  }
+  if (request.count_only || budget.exceeded()) return result;
   result.more = sort_and_limit(request, kept, &Row::kv);
-  result.kvs.reserve(kept.size());
+  budget.release_to(held);
+  if (keeps) result.kvs.reserve(kept.size());
   for (Row& row : kept) {
     if (!request.keys_only) read_value(row);
-    if (request.keys_only) row.kv.value.clear();
-    result.kvs.push_back(std::move(row.kv));
+    if (request.keys_only) std::string().swap(row.kv.value);
+    KeyValue kv = std::move(row.kv);
+    if (!budget.hold(result_bytes(kv))) break;
+    if (keeps) result.kvs.push_back(std::move(kv));
   }
   return result;
 }

@@ -46,6 +46,7 @@
 #include "core/limits.h"
 #include "core/reply.h"
 #include "core/request.h"
+#include "core/request_budget.h"
 #include "core/table.h"
 #include "cp/command.h"
 #include "cp/expiry_clock.h"
@@ -122,6 +123,10 @@ class Mvcc {
   void erase_keys_of(std::int64_t lease);
   // The revision after it: one more if anything changed.
   Revision end();
+  // Like begin(), but ends with commit() or roll_back().
+  void begin_undoable(bool rewrites);
+  void commit();
+  void roll_back();
 
   // Store revision as a reader inside the command sees it.
   Revision revision() const { return {facts_.revision.value + (changes_ > 0 ? 1 : 0)}; }
@@ -145,6 +150,9 @@ class Mvcc {
   std::optional<Refusal> check_revision(std::int64_t revision) const;
   // After check_revision(). Filters, then sort, then limit, as etcd.
   RangeResult range(const RangeRequest& request) const;
+  // Stops when the budget is exceeded. The result stays charged, even if `keeps` is false and the
+  // rows are left out of it.
+  RangeResult range(const RangeRequest& request, RequestBudget& budget, bool keeps) const;
   // A range read in slices, all at one revision; between two of them anything may be written, and
   // compacted, but what `at` needs must not have been swept.
   struct RangeWalk {
@@ -169,7 +177,10 @@ class Mvcc {
   std::vector<KeyValue> range_slice(const RangeRequest& request, RangeWalk& walk,
                                     RangeBudget budget) const;
   std::optional<KeyValue> get(ByteView key) const;
-  std::vector<std::string> keys_of(std::int64_t lease) const;
+  // The same without the value.
+  std::optional<KeyValue> get_metadata(ByteView key) const;
+  // Stops when `budget` is exceeded.
+  std::vector<std::string> keys_of(std::int64_t lease, RequestBudget* budget = nullptr) const;
   enum class Values : bool { kLeftOut, kRead };
   // Every change of the revisions [from, upto], in order, until `visit` returns false.
   using ChangeVisitor = std::function<bool(Place, const ChangeView&)>;
@@ -248,6 +259,8 @@ class Mvcc {
   };
   std::optional<std::map<std::string, Before, std::less<>>> before_;  // if keys may be rewritten
   std::uint64_t digest_before_ = 0;
+  std::uint64_t keys_before_ = 0;
+  std::size_t events_before_ = 0;
 };
 
 }  // namespace capstan::cp

@@ -54,6 +54,12 @@ bool has_error(const ReplyBody& body) {
          });
 }
 
+// Other commands touch a fixed number of rows, or cannot be refused.
+bool has_budget(const Command& command) {
+  return std::holds_alternative<TxnRequest>(command.body) ||
+         std::holds_alternative<DeleteRangeRequest>(command.body);
+}
+
 struct Row {
   StateMachine::Position position;
   Mvcc::Facts facts;
@@ -165,7 +171,7 @@ Change StateMachine::nothing_at(const Position& position) {
   return {Space::kMeta, std::string(kStateKey), row_of({position, {}, {}, 0, 0})};
 }
 
-Applied StateMachine::apply(ByteView bytes, Term term) {
+Applied StateMachine::apply(ByteView bytes, Term term, const Answerer* answerer) {
   const std::optional<Command> command = decode_command(bytes);
   if (!command) {
     Applied out;
@@ -188,7 +194,7 @@ Applied StateMachine::apply(ByteView bytes, Term term) {
   if (outcomes_.settled(command->id) && !Mutants::on(Mutant::kSettledStillApplied)) {
     out.refusal = settled_refusal();
   } else {
-    apply_body(*command, term, out);
+    apply_body(*command, term, answerer, out);
   }
   out.revision = revision();
   if (out.refusal) return out;
@@ -199,7 +205,40 @@ Applied StateMachine::apply(ByteView bytes, Term term) {
   return out;
 }
 
-void StateMachine::apply_body(const Command& command, Term term, Applied& out) {
+void StateMachine::run_undoable(const Command& command, CommandBudget& budget, Applied& out) {
+  const auto* txn = std::get_if<TxnRequest>(&command.body);
+  mvcc_.begin_undoable(txn != nullptr && txn->in_order);
+  if (txn == nullptr) {
+    out.body = erase_keys(mvcc_, leases_, std::get<DeleteRangeRequest>(command.body), budget);
+  } else {
+    TxnRun run(mvcc_, leases_, *txn, budget);
+    if (!command.request_id.empty()) run.report_all_errors();
+    if (!(out.refusal = run.check())) out.body = run.run();
+  }
+  if (budget.effects().exceeded()) {
+    out.refusal = budget.effects().refusal();
+    out.body = {};
+  } else {
+    out.reply_too_large = budget.reply().exceeded();
+  }
+}
+
+std::optional<Refusal> StateMachine::try_within(ByteView bytes, const RequestLimits& limits) {
+  const std::optional<Command> command = decode_command(bytes);
+  if (!command || !has_budget(*command) || access_refusal(auth_, mvcc_, *command)) {
+    return std::nullopt;
+  }
+  if (!command->request_id.empty() && recall(*command)) return std::nullopt;
+  CommandBudget budget(limits, false);
+  Applied trial;
+  run_undoable(*command, budget, trial);
+  mvcc_.roll_back();
+  return budget.effects().exceeded() ? trial.refusal : std::nullopt;
+}
+
+void StateMachine::apply_body(const Command& command, Term term, const Answerer* answerer,
+                              Applied& out) {
+  const bool answers = answerer == nullptr || answerer->actor == command.id.actor;
   if (std::holds_alternative<MemberChangeRequest>(command.body)) return;  // no leader logs one
   if (!Mutants::on(Mutant::kAccessCheckedWhenTaken) &&
       (out.refusal = access_refusal(auth_, mvcc_, command))) {
@@ -213,10 +252,14 @@ void StateMachine::apply_body(const Command& command, Term term, Applied& out) {
   if (const auto* put = std::get_if<PutView>(&command.body)) {
     if ((out.refusal = check_put(mvcc_, leases_, *put))) return;
     mvcc_.begin();
-    out.body = put_key(mvcc_, leases_, *put);
-  } else if (const auto* erase = std::get_if<DeleteRangeRequest>(&command.body)) {
-    mvcc_.begin();
-    out.body = erase_keys(mvcc_, leases_, *erase);
+    PutView write = *put;
+    write.prev_kv = put->prev_kv && answers;
+    out.body = put_key(mvcc_, leases_, write);
+  } else if (has_budget(command)) {
+    CommandBudget budget(command.limits, answers,
+                         answerer != nullptr ? answerer->limits : RequestLimits());
+    run_undoable(command, budget, out);
+    return out.refusal ? mvcc_.roll_back() : mvcc_.commit();
   } else if (const auto* compact = std::get_if<CompactRequest>(&command.body)) {
     if (!(out.refusal = mvcc_.compact(compact->revision))) out.body = CompactResult{};
     return;
@@ -239,11 +282,6 @@ void StateMachine::apply_body(const Command& command, Term term, Applied& out) {
   } else if (const auto* step = std::get_if<KeyspaceStep>(&command.body)) {
     out.refusal = keyspaces_.apply(*step, command.id.actor);
     return;
-  } else if (const auto* txn = std::get_if<TxnRequest>(&command.body)) {
-    TxnRun run(mvcc_, leases_, *txn);
-    if ((out.refusal = run.check())) return;
-    mvcc_.begin(txn->in_order);
-    out.body = run.run();
   } else {
     out.refusal = apply_lease(command, term, out.body);
     return;
@@ -283,17 +321,24 @@ void StateMachine::end_lease(std::int64_t id) {
   leases_.remove(id);
 }
 
-std::optional<Refusal> StateMachine::read(const RangeRequest& request, RangeResult& out) const {
+std::optional<Refusal> StateMachine::read(const RangeRequest& request, RangeResult& out,
+                                          const RequestLimits& limits) const {
   if (auto refusal = mvcc_.check_revision(request.revision)) return refusal;
-  out = mvcc_.range(request);
+  RequestBudget budget(limits);
+  out = mvcc_.range(request, budget, true);
+  if (budget.exceeded()) return budget.refusal();
   return std::nullopt;
 }
 
-std::optional<Refusal> StateMachine::read(const TxnRequest& request, TxnResult& out) {
+std::optional<Refusal> StateMachine::read(const TxnRequest& request, TxnResult& out,
+                                          const RequestLimits& limits) {
   CAPSTAN_ASSERT(!is_write(request));
-  TxnRun run(mvcc_, leases_, request);
+  CommandBudget budget(limits, true);
+  budget.effects().observe(table_);
+  TxnRun run(mvcc_, leases_, request, budget);
   if (auto refusal = run.check()) return refusal;
   out = run.run();
+  if (budget.effects().exceeded()) return budget.effects().refusal();
   return std::nullopt;
 }
 

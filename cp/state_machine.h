@@ -14,6 +14,7 @@
 
 #include "cp/alarm.h"
 #include "cp/auth.h"
+#include "cp/command_budget.h"
 #include "cp/keyspaces.h"
 #include "cp/lease.h"
 #include "cp/message.h"
@@ -32,6 +33,13 @@ struct Applied {
   Revision revision;               // of the store after it
   ReplyBody body;
   bool undecodable = false;  // other members may have applied it, so the caller must stop
+  bool reply_too_large = false;  // the command had no limits and was applied; `body` is incomplete
+};
+
+// The node that applies a command. It builds replies only for its own commands.
+struct Answerer {
+  Actor actor;
+  RequestLimits limits = {};  // of a reply to a command without limits
 };
 
 class StateMachine {
@@ -63,8 +71,10 @@ class StateMachine {
   static Change nothing_at(const Position& position);
 
   // Bytes that are no command change nothing; see Applied::undecodable.
-  // `term` is that of its entry.
-  Applied apply(ByteView command, Term term);
+  // `term` is that of its entry. Without `answerer`, every reply is built.
+  Applied apply(ByteView command, Term term, const Answerer* answerer = nullptr);
+  // Runs a command within `limits` and rolls it back. Returns only a refusal for its budget.
+  std::optional<Refusal> try_within(ByteView command, const RequestLimits& limits);
 
   // A configuration: the alarms of those that were removed go with them, and none comes later.
   void apply(const Config& config);
@@ -83,8 +93,10 @@ class StateMachine {
   }
 
   // Reads of the present state. A txn must be read-only.
-  std::optional<Refusal> read(const RangeRequest& request, RangeResult& out) const;
-  std::optional<Refusal> read(const TxnRequest& request, TxnResult& out);
+  std::optional<Refusal> read(const RangeRequest& request, RangeResult& out,
+                              const RequestLimits& limits = {}) const;
+  std::optional<Refusal> read(const TxnRequest& request, TxnResult& out,
+                              const RequestLimits& limits = {});
 
   // What is compacted is removed by whoever drives this, a slice at a time (Mvcc::sweep_slice).
   void begin_sweep(Revision target) { mvcc_.begin_sweep(target); }
@@ -113,7 +125,9 @@ class StateMachine {
   const Keyspaces& keyspaces() const { return keyspaces_; }
 
  private:
-  void apply_body(const Command& command, Term term, Applied& out);
+  void apply_body(const Command& command, Term term, const Answerer* answerer, Applied& out);
+  // Runs a transaction or a delete. The caller commits or rolls back.
+  void run_undoable(const Command& command, CommandBudget& budget, Applied& out);
   OutcomeResult decide(const Command& command, const OutcomeRequest& request);
   std::optional<Refusal> apply_lease(const Command& command, Term term, ReplyBody& out);
   void end_lease(std::int64_t id);

@@ -6,14 +6,19 @@
 #include <utility>
 
 #include "core/coding.h"
+#include "core/data_budget.h"
 #include "core/data_command.h"
 #include "core/data_expiry.h"
 #include "core/element.h"
+#include "core/request_cost.h"
 
 namespace capstan::cp {
 namespace {
 
 using Problem = std::optional<Refusal>;
+
+// For each read whose result is no longer needed. A command reports errors before it reads much.
+constexpr RequestLimits kErrorSearchRest{256 << 10, 256 << 10, 0};
 
 template <class T>
 bool holds(CompareResult result, const T& is, const T& than) {
@@ -48,18 +53,22 @@ bool holds(const Compare& compare, const KeyValue* kv) {
   return false;
 }
 
-bool holds(const Mvcc& mvcc, const Compare& compare) {
+bool holds(const Mvcc& mvcc, const Compare& compare, RequestBudget& budget) {
+  if (!budget.read(kLookupCost)) return false;
   const KeyBounds bounds(compare.range);
+  const bool by_value = compare.target == CompareTarget::kValue;
+  const auto holds_for = [&](const KeyValue& kv) {
+    return budget.read(kLookupCost + kv.key.size() + kv.value.size()) && holds(compare, &kv);
+  };
   if (bounds.single) {
-    const auto kv = mvcc.get(bounds.from);
-    return holds(compare, kv ? &*kv : nullptr);
+    const auto kv = by_value ? mvcc.get(bounds.from) : mvcc.get_metadata(bounds.from);
+    return kv ? holds_for(*kv) : holds(compare, nullptr);
   }
   bool any = false, all = true;
-  const bool by_value = compare.target == CompareTarget::kValue;
   mvcc.each(bounds, by_value ? Mvcc::Values::kRead : Mvcc::Values::kLeftOut,
             [&](const KeyValue& kv) {
               any = true;
-              return all = holds(compare, &kv);
+              return all = holds_for(kv);
             });
   return any ? all : holds(compare, nullptr);
 }
@@ -93,6 +102,10 @@ class MvccData final : public DataStore {
     std::optional<KeyValue> kv = mvcc_.get(name);
     return kv ? std::optional(std::move(kv->value)) : std::nullopt;
   }
+  bool has(const std::string& name) const override {
+    return mvcc_.table().get(Space::kNow, name).has_value();
+  }
+  bool chunks_by_size() const override { return false; }
   void put(const std::string& name, std::string value) override {
     put(name, std::move(value), How::kPut);
   }
@@ -107,7 +120,7 @@ class MvccData final : public DataStore {
     put(name, sum_text(get(name).value_or("0"), by), How::kAdded);
   }
   void keep(const std::string& name) override {
-    if (!mvcc_.get(name)) put(name, "");
+    if (!has(name)) put(name, "");
   }
   void erase(const std::string& name) override { erase(name, How::kErased); }
   void drop(const std::string& name) override { erase(name, How::kDropped); }
@@ -157,9 +170,14 @@ class MvccData final : public DataStore {
   void changes(const std::string& name, const std::optional<std::string>& value, How how) {
     KeyEvents& events = mvcc_.events();
     if (!is_element(name)) {
-      return events.changed(mvcc_.table(), name, events.wanted() && mvcc_.get(name), how);
+      return events.changed(mvcc_.table(), name, events.wanted() && has(name), how);
     }
-    const std::optional<std::string> was = get(name);
+    std::optional<std::string> was;
+    if (has_order(name)) {
+      was = get(name);
+    } else if (has(name)) {
+      was.emplace();
+    }
     element_changed(mvcc_.table(), name, was, value);
     if (is_expiry(name)) mvcc_.moments().changed(value);
     events.changed(mvcc_.table(), name, was.has_value(), how);
@@ -175,6 +193,15 @@ void tell_gone(Mvcc& mvcc, const std::vector<std::string>& keys, KeyEvents::How 
 }
 
 }  // namespace
+
+std::uint64_t command_cost(const Command& command) {
+  if (const auto* put = std::get_if<PutView>(&command.body)) {
+    return worst_case_put_cost(put->key, put->value, put->prev_kv || put->ignore_value);
+  }
+  if (const auto* txn = std::get_if<TxnRequest>(&command.body)) return worst_case_cost(*txn);
+  const auto* erase = std::get_if<DeleteRangeRequest>(&command.body);
+  return erase != nullptr ? worst_case_cost(*erase) : 0;
+}
 
 bool puts_something(const TxnRequest& txn) {
   return any_op(txn, [](const RequestOp& op) {
@@ -205,7 +232,7 @@ bool is_serializable(const TxnRequest& txn) {
 
 std::optional<Refusal> check_put(const Mvcc& mvcc, const Leases& leases, const PutView& put) {
   if (put.lease != 0 && !leases.holds(put.lease)) return no_lease(put.lease);
-  if ((put.ignore_value || put.ignore_lease) && !mvcc.get(put.key)) {
+  if ((put.ignore_value || put.ignore_lease) && !mvcc.get_metadata(put.key)) {
     return Refusal{Reason::kKeyNotFound,
                    "key not found; ignore_value and ignore_lease require an existing key"};
   }
@@ -230,11 +257,23 @@ void erase_keys_of(Mvcc& mvcc, const Leases& leases, std::int64_t lease) {
   mvcc.erase_keys_of(lease);
 }
 
-DeleteRangeResult erase_keys(Mvcc& mvcc, const Leases& leases, const DeleteRangeRequest& request) {
+DeleteRangeResult erase_keys(Mvcc& mvcc, const Leases& leases, const DeleteRangeRequest& request,
+                             CommandBudget& budget) {
+  const KeyBounds bounds(request.range);
+  RequestBudget& effects = budget.effects();
+  DeleteRangeResult result;
+  if (effects.limited()) {
+    mvcc.each(bounds, Mvcc::Values::kLeftOut,
+              [&](const KeyValue& kv) { return effects.write(kv.key.size()); });
+  }
+  if (request.prev_kv && budget.runs_reads()) {
+    result.prevs = mvcc.range({.range = request.range}, budget.reply(), budget.keeps_results()).kvs;
+  }
   if (mvcc.moments().any()) {
     MvccData store(mvcc, leases);
-    data::forget_moments(store, KeyBounds(request.range));
+    run_within(effects, store, [&](DataStore& rows) { data::forget_moments(rows, bounds); });
   }
+  if (effects.exceeded()) return result;
   if (mvcc.events().wanted()) {
     std::vector<std::string> keys;
     mvcc.each(KeyBounds(request.range), Mvcc::Values::kLeftOut, [&](const KeyValue& kv) {
@@ -243,7 +282,8 @@ DeleteRangeResult erase_keys(Mvcc& mvcc, const Leases& leases, const DeleteRange
     });
     tell_gone(mvcc, keys, KeyEvents::How::kErased);
   }
-  return mvcc.erase(request);
+  result.deleted = mvcc.erase({.range = request.range}).deleted;
+  return result;
 }
 
 void put_row(Mvcc& mvcc, const Leases& leases, const std::string& name, std::string value) {
@@ -254,14 +294,14 @@ void erase_row(Mvcc& mvcc, const Leases& leases, const std::string& name) {
   MvccData(mvcc, leases).erase(name);
 }
 
-TxnRun::TxnRun(Mvcc& mvcc, const Leases& leases, const TxnRequest& txn)
-    : mvcc_(mvcc), leases_(leases), txn_(txn) {
+TxnRun::TxnRun(Mvcc& mvcc, const Leases& leases, const TxnRequest& txn, CommandBudget& budget)
+    : mvcc_(mvcc), leases_(leases), txn_(txn), budget_(budget) {
   decide(txn);
 }
 
 void TxnRun::decide(const TxnRequest& txn) {
-  const bool success =
-      std::ranges::all_of(txn.compare, [this](const Compare& c) { return holds(mvcc_, c); });
+  const bool success = std::ranges::all_of(
+      txn.compare, [this](const Compare& c) { return holds(mvcc_, c, budget_.effects()); });
   path_.push_back(success);
   if (txn.in_order) return;
   for (const RequestOp& op : branch_of(txn, success)) {
@@ -270,6 +310,7 @@ void TxnRun::decide(const TxnRequest& txn) {
 }
 
 std::optional<Refusal> TxnRun::check() const {
+  if (budget_.effects().exceeded()) return budget_.effects().refusal();
   std::size_t step = 0;
   return check(txn_, step);
 }
@@ -300,23 +341,57 @@ TxnResult TxnRun::run(const TxnRequest& txn, std::size_t& step) {
   TxnResult result;
   result.succeeded = path_[step++];
   for (const RequestOp& op : branch_of(txn, result.succeeded)) {
+    if (budget_.effects().exceeded()) break;
     ResponseOp response;
     mvcc_.events().next_command();
     if (const auto* nested = std::get_if<TxnRequest>(&op.op)) {
-      response.result = txn.in_order ? TxnRun(mvcc_, leases_, *nested).run() : run(*nested, step);
+      response.result =
+          txn.in_order ? TxnRun(mvcc_, leases_, *nested, budget_).run() : run(*nested, step);
     } else if (const auto* range = std::get_if<RangeRequest>(&op.op)) {
-      response.result = mvcc_.range(*range);
+      if (budget_.runs_reads()) {
+        response.result = mvcc_.range(*range, budget_.reply(), budget_.keeps_results());
+      }
     } else if (const auto* put = std::get_if<PutRequest>(&op.op)) {
-      response.result = put_key(mvcc_, leases_, view_of(*put));
+      response.result = run(*put);
     } else if (const auto* erase = std::get_if<DeleteRangeRequest>(&op.op)) {
-      response.result = erase_keys(mvcc_, leases_, *erase);
+      response.result = erase_keys(mvcc_, leases_, *erase, budget_);
     } else if (const auto* data = std::get_if<DataRequest>(&op.op)) {
-      MvccData store(mvcc_, leases_);
-      response.result = run_data(store, *data);
+      response.result = run(*data);
     }
     response.revision = mvcc_.revision();
     result.responses.push_back(std::move(response));
   }
+  return result;
+}
+
+PutResult TxnRun::run(const PutRequest& request) {
+  PutView put = view_of(request);
+  const std::optional<KeyValue> kept = put.ignore_value ? mvcc_.get(put.key) : std::nullopt;
+  const std::size_t value_bytes = kept ? kept->value.size() : put.value.size();
+  if (!budget_.effects().write(put.key.size() + value_bytes)) return {};
+  put.prev_kv = put.prev_kv && budget_.runs_reads();
+  PutResult result = put_key(mvcc_, leases_, put);
+  if (result.prev) budget_.reply().hold(result_bytes(*result.prev));
+  if (!budget_.keeps_results()) result.prev.reset();
+  return result;
+}
+
+DataResult TxnRun::run(const DataRequest& request) {
+  MvccData store(mvcc_, leases_);
+  DataResult result;
+  if (budget_.effects().limited() || command_of(request)->kind != DataCommand::Kind::kReads) {
+    result = run_data(budget_.effects(), store, request);
+  } else if (reports_all_errors_) {
+    // Every member must see the same error, so the limits cannot be those of this node.
+    RequestBudget fixed(error_search_.exceeded() ? kErrorSearchRest : RequestLimits());
+    result = run_data(fixed, store, request);
+    error_search_.hold(fixed.exceeded() ? kUnboundedCost : result_bytes(result));
+    if (fixed.exceeded()) budget_.reply().hold(kUnboundedCost);
+  } else if (budget_.runs_reads()) {
+    result = run_data(budget_.reply(), store, request);
+  }
+  budget_.reply().hold(result_bytes(result));
+  if (!budget_.keeps_results() && !std::holds_alternative<DataError>(result.value)) return {};
   return result;
 }
 

@@ -4,12 +4,13 @@
 // A transaction is decided on the state before it: every compare of every nested one first, which
 // fixes the path; then what may fail on that path; then the operations in order, in one revision.
 // So it happens whole or not at all. One that is to run in order (TxnRequest::in_order) decides
-// those within it when their turn comes; nothing in it can fail.
+// those within it when their turn comes; only its budget can make it fail.
 #pragma once
 
 #include <optional>
 #include <vector>
 
+#include "cp/command_budget.h"
 #include "cp/lease.h"
 #include "cp/mvcc.h"
 
@@ -22,21 +23,31 @@ bool is_serializable(const TxnRequest& txn);
 // One transaction against one state.
 class TxnRun {
  public:
-  TxnRun(Mvcc& mvcc, const Leases& leases, const TxnRequest& txn);
+  // Stops early if budget.effects() is exceeded. The caller must then roll back.
+  TxnRun(Mvcc& mvcc, const Leases& leases, const TxnRequest& txn, CommandBudget& budget);
 
   // What on the chosen path cannot be done; then nothing may be run.
   std::optional<Refusal> check() const;
   // Between mvcc.begin() and mvcc.end() if it writes.
   TxnResult run();
 
+  // A skipped read must still report its error, because the error decides whether a request ID is
+  // remembered.
+  void report_all_errors() { reports_all_errors_ = true; }
+
  private:
   void decide(const TxnRequest& txn);
   std::optional<Refusal> check(const TxnRequest& txn, std::size_t& step) const;
   TxnResult run(const TxnRequest& txn, std::size_t& step);
+  PutResult run(const PutRequest& request);
+  DataResult run(const DataRequest& request);
 
   Mvcc& mvcc_;
   const Leases& leases_;
   const TxnRequest& txn_;
+  CommandBudget& budget_;
+  bool reports_all_errors_ = false;
+  RequestBudget error_search_{RequestLimits()};
   std::vector<bool> path_;  // success or failure, of each transaction met, outer first
 };
 
@@ -50,6 +61,7 @@ void erase_keys_of(Mvcc& mvcc, const Leases& leases, std::int64_t lease);
 // Rows as they lie there, those within keys too.
 void put_row(Mvcc& mvcc, const Leases& leases, const std::string& name, std::string value);
 void erase_row(Mvcc& mvcc, const Leases& leases, const std::string& name);
-DeleteRangeResult erase_keys(Mvcc& mvcc, const Leases& leases, const DeleteRangeRequest& request);
+DeleteRangeResult erase_keys(Mvcc& mvcc, const Leases& leases, const DeleteRangeRequest& request,
+                             CommandBudget& budget);
 
 }  // namespace capstan::cp

@@ -9,6 +9,7 @@
 #include "core/data_command.h"
 #include "core/key_range.h"
 #include "core/overloaded.h"
+#include "core/request_budget.h"
 #include "net/json_text.h"
 #include "net/resp_data.h"
 #include "net/resp_sets.h"
@@ -19,6 +20,7 @@ namespace {
 using Kind = RespCommand::Kind;
 
 constexpr std::size_t kKeysAtOnce = 4096;
+constexpr std::size_t kKeysReplyBytesMax = RequestLimits().reply_bytes;
 
 // ---- What is asked ------------------------------------------------------------------------------
 
@@ -202,23 +204,36 @@ Planned plan_keys(const RespArgs& args) {
   plan.ask = ask_for_keys(from, end, 2'000'000'000);
   plan.say = [pattern](RespWriter& out, TxnResult& txn) {
     std::vector<std::string> keys;
-    for (auto& [key, type] : listed(std::get<DataResult>(txn.responses.at(0).result))) {
-      if (matches_glob(pattern, key)) keys.push_back(std::move(key));
+    auto& result = std::get<DataResult>(txn.responses.at(0).result);
+    if (const auto* error = std::get_if<DataError>(&result.value)) return out.error(error->text);
+    GlobMatcher glob(pattern);
+    for (auto& [key, type] : listed(result)) {
+      if (glob.matches(key)) keys.push_back(std::move(key));
     }
+    if (glob.exceeded()) return out.error(GlobMatcher::limit_error());
     out.array(keys.size());
     for (const std::string& key : keys) out.bulk(key);
   };
   RespPieces pieces{ask_for_keys(from, end, kKeysAtOnce), nullptr};
-  pieces.next = [pattern, end = end, all = std::vector<DataResult>()](
-                    TxnResult& answer) mutable -> std::optional<TxnRequest> {
-    auto& some = std::get<std::vector<DataResult>>(
-        std::get<DataResult>(answer.responses.at(0).result).value);
+  pieces.next =
+      [glob = GlobMatcher(pattern), end = end, bytes = std::size_t{0},
+       all = std::vector<DataResult>()](TxnResult& answer) mutable -> std::optional<TxnRequest> {
+    auto& result = std::get<DataResult>(answer.responses.at(0).result);
+    auto& some = std::get<std::vector<DataResult>>(result.value);
     const bool more = some.size() == 2 * kKeysAtOnce;
     const std::string last = more ? std::get<std::string>(some[some.size() - 2].value) : "";
     for (std::size_t i = 0; i + 1 < some.size(); i += 2) {
-      if (!matches_glob(pattern, std::get<std::string>(some[i].value))) continue;
+      if (!glob.matches(std::get<std::string>(some[i].value))) continue;
+      bytes += kElementCost + std::get<std::string>(some[i].value).size();
       all.push_back(std::move(some[i]));
       all.push_back(std::move(some[i + 1]));
+    }
+    if (glob.exceeded() || bytes > kKeysReplyBytesMax) {
+      result.value =
+          DataError{glob.exceeded() ? GlobMatcher::limit_error()
+                                    : "ERR refused: the reply of KEYS exceeds the limit of " +
+                                          std::to_string(kKeysReplyBytesMax) + " bytes. Use SCAN"};
+      return std::nullopt;
     }
     if (more) return ask_for_keys(last + '\0', end, kKeysAtOnce);
     some = std::move(all);

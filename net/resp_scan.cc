@@ -66,9 +66,11 @@ std::expected<RespQuestion, std::string> ask_to_scan(const RespArgs& args, char 
           next = cursors.add(std::move(found.back().first));
           found.pop_back();
         }
+        GlobMatcher glob(pattern);
         std::erase_if(found, [&](const auto& one) {
-          return (!wanted.empty() && wanted != one.second) || !matches_glob(pattern, one.first);
+          return (!wanted.empty() && wanted != one.second) || !glob.matches(one.first);
         });
+        if (glob.exceeded()) return out.error(GlobMatcher::limit_error());
         const bool values = within == 'h' || within == 'z';
         out.array(2);
         out.bulk(std::to_string(next));

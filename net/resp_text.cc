@@ -102,7 +102,10 @@ RespRequest::Found RespRequest::read_array(ByteView bytes) {
       return fail("invalid bulk length");
     }
     const auto length = static_cast<std::size_t>(size);
-    if (at + length > 2 * kRequestBytesMax) return fail("the request is too large");
+    if (at + length > 2 * kRequestBytesMax) {
+      return fail("the request is too large; the limit is " + std::to_string(kRequestBytesMax) +
+                  " bytes");
+    }
     if (bytes.size() - at < length + 2) return Found::kNothing;
     args_.push_back(bytes.substr(at, length));
     at += length + 2;
@@ -209,14 +212,13 @@ bool in_set(ByteView pattern, std::size_t& at, char c) {
   return found != not_in;
 }
 
-}  // namespace
-
 // The last * takes one byte more each time what follows it does not fit; earlier ones need not be
 // tried again.
-bool matches_glob(ByteView pattern, ByteView text) {
+bool match_in_steps(ByteView pattern, ByteView text, std::int64_t& steps_left) {
   std::size_t p = 0, t = 0;
   std::size_t star = ByteView::npos, star_text = 0;
   while (t < text.size()) {
+    if (--steps_left < 0) return false;
     bool fits = false;
     if (p < pattern.size()) {
       if (pattern[p] == '*') {
@@ -230,6 +232,7 @@ bool matches_glob(ByteView pattern, ByteView text) {
       } else if (pattern[p] == '[') {
         after = p;
         fits = in_set(pattern, after, text[t]);
+        steps_left -= static_cast<std::int64_t>(after - p);
       } else {
         const bool escaped = pattern[p] == '\\' && after < pattern.size();
         fits = pattern[escaped ? after++ : p] == text[t];
@@ -245,8 +248,31 @@ bool matches_glob(ByteView pattern, ByteView text) {
       return false;
     }
   }
-  while (p < pattern.size() && pattern[p] == '*') ++p;
-  return p == pattern.size();
+  while (p < pattern.size() && pattern[p] == '*' && --steps_left >= 0) ++p;
+  return p == pattern.size() && steps_left >= 0;
+}
+
+}  // namespace
+
+bool matches_glob(ByteView pattern, ByteView text) {
+  std::int64_t unlimited = INT64_MAX;
+  return match_in_steps(pattern, text, unlimited);
+}
+
+GlobMatcher::GlobMatcher(std::string pattern)
+    : pattern_(std::move(pattern)),
+      steps_left_(static_cast<std::int64_t>(kStepsPerByte * pattern_.size())) {}
+
+bool GlobMatcher::matches(ByteView text) {
+  if (exceeded()) return false;
+  constexpr std::size_t kShortText = 32;
+  steps_left_ += static_cast<std::int64_t>(kStepsPerByte * std::max(text.size(), kShortText));
+  return match_in_steps(pattern_, text, steps_left_);
+}
+
+std::string GlobMatcher::limit_error() {
+  return "ERR refused: the pattern exceeds the limit of " + std::to_string(kStepsPerByte) +
+         " matching steps for each byte of the keys. Use a shorter pattern";
 }
 
 std::string glob_prefix(ByteView pattern) {

@@ -75,6 +75,21 @@ class RespWriter {
 // Redis's patterns: * ? [a-c] [^a] and \ before what is meant as it stands.
 //   cost  |text| x |pattern| at worst
 bool matches_glob(ByteView pattern, ByteView text);
+// Matches one pattern against many texts in time linear in their total length.
+class GlobMatcher {
+ public:
+  static constexpr std::size_t kStepsPerByte = 64;
+
+  explicit GlobMatcher(std::string pattern);
+  // Returns false from the call that exceeds the limit on.
+  bool matches(ByteView text);
+  bool exceeded() const { return steps_left_ < 0; }
+  static std::string limit_error();
+
+ private:
+  std::string pattern_;
+  std::int64_t steps_left_;
+};
 // What every match begins with.
 std::string glob_prefix(ByteView pattern);
 

@@ -10,6 +10,7 @@
 
 #include "core/data_elements.h"
 #include "core/key_range.h"
+#include "core/request_budget.h"
 #include "core/router.h"
 
 namespace capstan::node {
@@ -67,9 +68,14 @@ struct Gathered {
   Answer answer;
   Responses parts;
   std::size_t missing;  // groups
+  RequestBudget budget;
   Reply reply;          // that of the log, if it has a part; the first refusal
 
   void take(Reply& of_group, const std::vector<std::size_t>& places) {
+    if (!budget.hold(result_bytes(of_group.body))) {
+      Refusal why = budget.refusal();
+      of_group = refused(why.reason, std::move(why.detail));
+    }
     const bool good = of_group.outcome == Outcome::kOk;
     if (good) {
       auto& responses = std::get<TxnResult>(of_group.body).responses;
@@ -86,7 +92,8 @@ struct Gathered {
 
 template <class Whole>
 void read_parts(const KeyspaceRules& rules, const Whole& whole, const KeyRange& keys,
-                const Request& request, Answer answer, const Submit& submit) {
+                const Request& request, Answer answer, const Submit& submit,
+                const RequestLimits& limits) {
   const std::vector<RangePart> parts = parts_of(rules, keys);
   struct Asked {
     TxnRequest txn;
@@ -101,7 +108,7 @@ void read_parts(const KeyspaceRules& rules, const Whole& whole, const KeyRange& 
   }
   const auto all = std::make_shared<Gathered>(
       [whole](Responses found) { return joined(whole, std::move(found)); }, std::move(answer),
-      Responses(parts.size()), groups.size());
+      Responses(parts.size()), groups.size(), RequestBudget(limits));
   for (auto& [group, asked] : groups) {
     Request one;
     one.body = std::move(asked.txn);
@@ -119,10 +126,11 @@ bool can_cross(const RequestBody& body) {
   return std::holds_alternative<RangeRequest>(body) || list_in(body) != nullptr;
 }
 
-void read_across(const KeyspaceRules& rules, Request&& request, Answer answer,
-                 const Submit& submit) {
+void read_across(const KeyspaceRules& rules, Request&& request, Answer answer, const Submit& submit,
+                 const RequestLimits& limits) {
   if (const DataRequest* list = list_in(request.body)) {
-    return read_parts(rules, *list, listed_range(*list), request, std::move(answer), submit);
+    return read_parts(rules, *list, listed_range(*list), request, std::move(answer), submit,
+                      limits);
   }
   const auto& range = std::get<RangeRequest>(request.body);
   if (range.revision > 0) {
@@ -131,7 +139,7 @@ void read_across(const KeyspaceRules& rules, Request&& request, Answer answer,
                               " because the range spans keyspaces with independent revisions. Read "
                               "each keyspace separately."));
   }
-  read_parts(rules, range, range.range, request, std::move(answer), submit);
+  read_parts(rules, range, range.range, request, std::move(answer), submit, limits);
 }
 
 }  // namespace capstan::node

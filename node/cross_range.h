@@ -8,6 +8,7 @@
 #include <string>
 
 #include "core/keyspace.h"
+#include "core/limits.h"
 #include "core/reply.h"
 #include "core/request.h"
 
@@ -23,7 +24,7 @@ bool can_cross(const RequestBody& body);
 
 // `submit` takes the parts, now.
 using Submit = std::function<void(Request&&, Answer)>;
-void read_across(const KeyspaceRules& rules, Request&& request, Answer answer,
-                 const Submit& submit);
+void read_across(const KeyspaceRules& rules, Request&& request, Answer answer, const Submit& submit,
+                 const RequestLimits& limits = {});
 
 }  // namespace capstan::node

@@ -346,7 +346,8 @@ void Machine::submit(Request&& request, Answer answer, bool waited) {
   if (no && no->reason == Reason::kNotSupported && can_cross(request.body)) {
     return read_across(
         rules(), std::move(request), std::move(answer),
-        [this](Request&& part, Answer then) { submit(std::move(part), std::move(then)); });
+        [this](Request&& part, Answer then) { submit(std::move(part), std::move(then)); },
+        config_.engine.request_limits);
   }
   if (no) return refuse(no->reason, std::move(no->detail));
   if (pending_ >= kPendingRequestsMax) {

@@ -14,6 +14,7 @@
 #include "tests/sim/history_check.h"
 #include "tests/sim/keyspace_users.h"
 #include "tests/sim/listeners.h"
+#include "tests/sim/oversized_writer.h"
 #include "tests/sim/restart_check.h"
 
 namespace capstan::sim {
@@ -61,7 +62,8 @@ class ApRun {
         sessions_(cluster_),
         users_(cluster_),
         keyspace_users_(cluster_),
-        listener_(cluster_) {}
+        listener_(cluster_),
+        oversized_(cluster_, seed) {}
 
   World& world() { return cluster_.world; }
   std::uint64_t struck() const { return cluster_.faults->struck(); }
@@ -77,6 +79,7 @@ class ApRun {
     sessions_.start();
     users_.start();
     keyspace_users_.start();
+    oversized_.start();
     backups_.start();
     cluster_.faults->start();
     world().run_until(cluster_.options.chaos);
@@ -361,6 +364,7 @@ class ApRun {
   KeyspaceUsers keyspace_users_;
   Backups backups_{cluster_};
   Listener listener_;
+  OversizedWriter oversized_;
   std::vector<int> members_;
   std::vector<std::string> left_in_;  // of the set under kShut, by member
 };

@@ -13,6 +13,7 @@
 #include "tests/sim/keyspace_users.h"
 #include "tests/sim/lease_holders.h"
 #include "tests/sim/listeners.h"
+#include "tests/sim/oversized_writer.h"
 #include "tests/sim/quota_check.h"
 #include "tests/sim/raft_oracle.h"
 #include "tests/sim/restart_check.h"
@@ -45,7 +46,8 @@ class CpRun {
         guarded_keys_(cluster_),
         inquirer_(cluster_),
         keyspace_users_(cluster_),
-        listener_(cluster_) {}
+        listener_(cluster_),
+        oversized_(cluster_, seed) {}
 
   World& world() { return cluster_.world; }
   std::uint64_t struck() const { return cluster_.faults->struck(); }
@@ -60,6 +62,7 @@ class CpRun {
     guarded_keys_.start();
     inquirer_.start();
     keyspace_users_.start();
+    oversized_.start();
     world().after(world().rng.faults.between(0, kSecond), [this] { cluster_.faults->start(); });
     world().run_until(cluster_.options.chaos);
     if (world().failed()) return;
@@ -484,6 +487,7 @@ class CpRun {
   Inquirer inquirer_;
   KeyspaceUsers keyspace_users_;
   Listener listener_;
+  OversizedWriter oversized_;
   std::vector<int> members_;    // who must go on after the heal
   std::optional<int> witness_;  // and beside them
   std::size_t reached_ = 0;

@@ -10,6 +10,7 @@
 #include "core/incarnation.h"
 #include "cp/engine.h"
 #include "tests/support/copied_base.h"
+#include "tests/sim/oversized_writer.h"
 
 namespace capstan::sim {
 
@@ -80,6 +81,7 @@ EngineConfig SimNode::engine_config(const Identity& identity) const {
   config.range_slice_keys = options_.range_slice_keys;
   config.compare_interval = options_.compare_interval;
   if (number_ < options_.quotas) config.quota_bytes = kSimQuotaBytes;
+  if (number_ % 2 == 0) config.request_limits = kSimRequestLimits;
   config.auto_compaction = options_.auto_compaction;
   config.seed = world_.rng.nodes.next();
   return config;
