@@ -48,9 +48,9 @@ std::string permission_row(const std::string& role_id, char what, const KeyRange
 }
 
 // What stands of all that was said of a row at the same time; nullopt: no.
-std::optional<std::string> verdict(const Cell& cell) {
+std::optional<std::string> verdict(const Siblings& values) {
   std::optional<std::string> latest;
-  for (const Sibling& one : cell.siblings.all()) {
+  for (const Sibling& one : values.all()) {
     if (!one.value) continue;
     if (*one.value != kNo) {
       latest = std::max(latest, one.value);
@@ -65,14 +65,79 @@ std::optional<std::string> verdict(const Cell& cell) {
 
 bool is_about_users(ByteView name) { return name.starts_with(rows()); }
 
+// ---- Saved rows ---------------------------------------------------------------------------------
+
+MergedAuth::Rows MergedAuth::stored_rows() const {
+  Rows all;
+  table_.scan(Space::kCell, rows(), end_of_collection(rows()), [&](ByteView name, ByteView row) {
+    if (is_tombstone(row)) return true;
+    Siblings& values = all.emplace_hint(all.end(), name, decode_cell(row).siblings)->second;
+    values.drop([](const Sibling& one) { return !one.value; });
+    return true;
+  });
+  return all;
+}
+
+// Returns whether the restored rows made a difference.
+bool MergedAuth::merge_restored(Rows& into) const {
+  if (!restored_) return false;
+  for (const auto& [name, values] : restored_->rows) into.try_emplace(name);
+  bool differs = false;
+  for (auto& [name, values] : into) {
+    const auto saved = restored_->rows.find(name);
+    const VersionVector seen = replica_.bucket_vector(bucket_of(name));
+    differs |= values.merge(
+        saved == restored_->rows.end() ? Siblings() : saved->second,
+        [this](const Dot& dot) { return restored_->vector.covers(dot); },
+        [&seen](const Dot& dot) { return seen.covers(dot); });
+  }
+  std::erase_if(into, [](const auto& row) { return row.second.empty(); });
+  return differs;
+}
+
+void MergedAuth::save(std::string& out) const {
+  Rows all = stored_rows();
+  merge_restored(all);
+  put_vector(out, restored_ ? joined(restored_->vector, replica_.vector()) : replica_.vector());
+  for (const auto& [name, values] : all) {
+    for (const Sibling& one : values.all()) {
+      put_bytes(out, name);
+      put_dot(out, one.dot);
+      put_bytes(out, one.value.value_or(kNo));
+    }
+  }
+}
+
+bool MergedAuth::restore(Reader& in) {
+  Restored saved{read_vector(in), {}};
+  while (in.ok() && !in.done()) {
+    Siblings& values = saved.rows[std::string(in.bytes())];
+    values.take({read_dot(in), std::string(in.bytes())});
+  }
+  if (!in.ok()) return false;
+  restored_ = std::move(saved);
+  review_restored();
+  return true;
+}
+
+void MergedAuth::review_restored() {
+  if (!restored_) return;
+  Rows all = stored_rows();
+  const bool differs = merge_restored(all);
+  if (!replica_.filling() && (!differs || replica_.knows_itself())) restored_.reset();
+  if (!restored_ || all != in_force_) followed_.reset();
+}
+
 // ---- What the rows say --------------------------------------------------------------------------
 
 void MergedAuth::follow() {
   const std::uint64_t changes = replica_.changes_of_users();
   if (followed_ == changes) return;
+  // Restored rows can change the rules without a new revision of the replica.
+  const bool is_first = !followed_ && names_.empty();
+  revision_ = std::max(replica_.revision().value, is_first ? 0 : revision_ + 1);
   followed_ = changes;
   enabled_ = false;
-  revision_ = replica_.revision().value;
   key_.clear();
   users_.clear();
   roles_.clear();
@@ -81,10 +146,10 @@ void MergedAuth::follow() {
   passwords_.clear();
   names_ = {{kRootId, std::string(kRoot)}};
   forget_rights();
-  table_.scan(Space::kCell, rows(), end_of_collection(rows()), [this](ByteView name, ByteView row) {
-    if (!is_tombstone(row)) take(name, decode_cell(row));
-    return true;
-  });
+  Rows all = stored_rows();
+  merge_restored(all);
+  for (const auto& [name, values] : all) take(name, values);
+  in_force_ = restored_ ? std::move(all) : Rows();
   if (enabled_) users_[std::string(kRoot)].roles.emplace(kRoot);
   for (const auto& [name, password] : passwords_) {
     User& user = users_[name];
@@ -93,8 +158,8 @@ void MergedAuth::follow() {
   }
 }
 
-void MergedAuth::take(ByteView name, const Cell& cell) {
-  const std::optional<std::string> said = verdict(cell);
+void MergedAuth::take(ByteView name, const Siblings& values) {
+  const std::optional<std::string> said = verdict(values);
   bool means = said.has_value();
   if (means) {
     ByteView row = name.substr(rows().size());
@@ -159,8 +224,15 @@ bool MergedAuth::take_grant(ByteView row) {
 // ---- Changes ------------------------------------------------------------------------------------
 
 Executed MergedAuth::apply(const AuthRequest& change) {
+  review_restored();
   follow();
   Executed done;
+  if (restored_) {
+    done.reply = refused(Reason::kRecovering,
+                         "refused: this node is recovering its users and roles from its peers. Not "
+                         "applied. Use another node, or try again shortly.");
+    return done;
+  }
   if (change.action == AuthRequest::Action::kEnable && change.secret.size() != kAuthKeyBytes) {
     done.reply =
         refused(Reason::kInvalid, "refused: enabling authentication requires a token signing key");

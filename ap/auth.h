@@ -39,11 +39,13 @@
 
 #include "ap/executed.h"
 #include "core/auth.h"
+#include "core/coding.h"
 #include "core/table.h"
+#include "crdt/siblings.h"
+#include "crdt/version_vector.h"
 
 namespace capstan::ap {
 
-struct Cell;
 class Replica;
 
 // Is this one of the rows?
@@ -58,8 +60,24 @@ class MergedAuth final : public Auth {
   // By its client. What was refused has changed nothing.
   Executed apply(const AuthRequest& change);
 
+  // Appends the rows in force and their version vector.
+  void save(std::string& out) const;
+  // Merges saved rows over those of the replica, which may have lost some. Changes are refused
+  // until the replica has the rows again or has synced with every peer.
+  bool restore(Reader& in);
+  // Call this periodically, because the replica can catch up without changing a row.
+  void review_restored();
+
  private:
-  void take(ByteView name, const Cell& cell);
+  using Rows = std::map<std::string, Siblings>;
+  struct Restored {
+    VersionVector vector;
+    Rows rows;
+  };
+  Rows stored_rows() const;
+  bool merge_restored(Rows& into) const;
+
+  void take(ByteView name, const Siblings& values);
   void take_on(const std::string& said);
   bool take_permission(ByteView row, const std::string& said);
   bool take_grant(ByteView row);
@@ -78,6 +96,8 @@ class MergedAuth final : public Auth {
 
   Replica& replica_;
   const Table& table_;
+  std::optional<Restored> restored_;
+  Rows in_force_;                                 // only while restored_ is set
   std::optional<std::uint64_t> followed_;         // Replica::changes_of_users() then
   std::set<std::string> said_;                    // rows that say yes, and mean something
   std::vector<std::string> idle_;                 // the others

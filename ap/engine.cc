@@ -110,6 +110,7 @@ void Engine::tick() {
   s.follow_membership();
   s.watch_disk();
   s.replica.tick();
+  s.follow_admission();
   s.end_keys();
   s.ask_if_due();
   s.searches.advance();
@@ -127,6 +128,7 @@ void Engine::receive(MemberId from, Message message) {
   }
   // Nothing counts of who was removed, or is not known yet.
   if (!s.members.is_peer(from)) return s.members.met(from);
+  if (!s.auth_admits(from, message.body)) return;
   s.membership.heard(from);
   s.follow_membership();
   if (!s.clock_admits(message.body) || !s.disk_admits(message.body)) return;
@@ -272,6 +274,7 @@ void Engine::end_turn() {
   s.send_all(s.members.take_messages());
   s.send_all(s.shares.take_messages());
   s.send_all(s.membership.take_messages());
+  s.users();  // heartbeats state whether a login is required
   s.beat_if_due();
   s.append(std::move(ready));
   if (s.stop == State::Stop::kMark) s.stop = State::Stop::kMarked;
@@ -378,6 +381,7 @@ Beat Engine::State::beat_to(MemberId peer) const {
   Beat beat = replica.beat(peer);
   beat.life = membership.life();
   beat.views = membership.views();
+  beat.login = login_requirement();
   return beat;
 }
 

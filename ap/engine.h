@@ -19,6 +19,7 @@
 #include <utility>
 #include <vector>
 
+#include "ap/auth_admission.h"
 #include "ap/message.h"
 #include "ap/ports.h"
 #include "ap/request_ids.h"
@@ -124,6 +125,14 @@ class Engine final : public capstan::Engine {
   // Those of this cluster, as of the last turn; and why one of them may not do that.
   const Auth& users() const;
   std::optional<Refusal> denied(const Caller& caller, const RequestBody& body);
+  // For the default group, before its first turn: the last result of saved_users(), if there is
+  // one.
+  void restore_users(const std::optional<std::string>& saved);
+  // Nullopt while a joining or damaged replica does not know them.
+  std::optional<std::string> saved_users() const;
+  // Why this node cannot check permissions now.
+  std::optional<Refusal> users_unknown() const;
+  const AuthAdmission& admission() const;
 
   // A damaged copy that the others are still filling.
   bool filling() const;

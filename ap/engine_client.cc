@@ -40,7 +40,10 @@ void Engine::State::submit(Request&& request, Answer answer) {
       answer(std::move(reply));
     });
   }
-  if (std::optional<Refusal> why = refusal(is_write(request.body))) {
+  // The other keyspaces need logins while this replica is being rebuilt.
+  const bool logs_in = replica.filling() && knows_users() &&
+                       std::holds_alternative<AuthenticateRequest>(request.body);
+  if (std::optional<Refusal> why = refusal(is_write(request.body)); why && !logs_in) {
     Reply no = refused(why->reason, std::move(why->detail));
     finish_reply(no);
     return answer(std::move(no));
@@ -104,6 +107,7 @@ std::optional<Refusal> Engine::State::refusal(bool writes) const {
                                             " was corrupted and is being rebuilt from its peers. "
                                             "Not applied. Use another node, or try again shortly."};
   }
+  if (!admission.serves() && members.standing() != Standing::kRemoved) return admission_refusal();
   return members.refusal(writes);
 }
 

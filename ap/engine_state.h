@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "ap/auth.h"
+#include "ap/auth_admission.h"
 #include "ap/backpressure.h"
 #include "ap/beats.h"
 #include "ap/engine.h"
@@ -65,7 +66,9 @@ struct Engine::State {
 
   State(EngineConfig config, Base& base, Disk& disk, Sender& sender);
 
-  void send(MemberId to, Body body) { sender.send(to, Message{config.epoch, std::move(body)}); }
+  void send(MemberId to, Body body) {
+    if (!admission.quarantined()) sender.send(to, Message{config.epoch, std::move(body)});
+  }
   void send_all(std::vector<std::pair<MemberId, Body>> messages) {
     for (auto& [to, body] : messages) send(to, std::move(body));
   }
@@ -80,6 +83,10 @@ struct Engine::State {
   Executed execute(const RequestBody& body);
   std::unique_ptr<WatchStream> open_watches(WatchOptions options);
   void look_after_users();
+  bool auth_admits(MemberId from, const Body& body);
+  void follow_admission();
+  Refusal admission_refusal() const;
+  Beat::Login login_requirement() const;
   // ---- engine_clock.cc
   void start_clock();
   void read_clock();
@@ -132,6 +139,8 @@ struct Engine::State {
   Shares shares;
   Sessions sessions;
   MergedAuth auth{replica, table};
+  AuthAdmission admission;
+  bool has_saved_users = false;
   std::uint64_t auth_revision = 0;  // that the watches were asked about
   Tokens tokens{config.cluster, config.token_ttl};
   Rng nonces{config.seed + 2};

@@ -102,6 +102,9 @@ struct Beat {
   bool names_more = false;       // and that name stands for the rest of `vector`
   std::uint32_t life = 0;        // the sender's own
   std::vector<MemberView> views;
+  // Whether the cluster requires a login (ap/auth_admission.h). Sent from cluster version 2.
+  enum class Login : std::uint8_t { kUnknown, kNotRequired, kRequired };
+  Login login = Login::kUnknown;
   friend bool operator==(const Beat&, const Beat&) = default;
 };
 

@@ -25,7 +25,8 @@ std::string pack_small(const Beat& b) {
   put_u64(out, b.forgotten.value);
   put_u8(out, b.you.node ? 1 : 0);
   if (b.you.node) put_actor(out, b.you);
-  put_u8(out, static_cast<std::uint8_t>(b.exposed | b.keeps_back << 1 | b.names_more << 2));
+  put_u8(out, static_cast<std::uint8_t>(b.exposed | b.keeps_back << 1 | b.names_more << 2 |
+                                        static_cast<int>(b.login) << 3));
   put_u64(out, static_cast<std::uint64_t>(b.time));
   put_u64(out, b.group);
   put_u64(out, b.past_lives);
@@ -56,7 +57,8 @@ Result<Body> unpack_beat(Reader& in) {
   b.forgotten = read_stamp(in);
   if (read_flag(in)) b.you = read_actor(in);
   const std::uint8_t flags = in.u8();
-  if (flags > 7) in.reject();
+  b.login = static_cast<Beat::Login>(flags >> 3);
+  if (b.login > Beat::Login::kRequired) in.reject();
   b.exposed = (flags & 1) != 0;
   b.keeps_back = (flags & 2) != 0;
   b.names_more = (flags & 4) != 0;

@@ -1,11 +1,28 @@
 #include "core/access.h"
 
+#include <algorithm>
 #include <utility>
 #include <variant>
 
+#include "core/command_access.h"
 #include "core/data_command.h"
+#include "core/router.h"
 
 namespace capstan {
+namespace {
+
+bool has_reading_option(const command_access::Row& row, const DataCommand::Args& args) {
+  if (row.reading_option.empty()) return false;
+  const auto lower = [](char c) { return c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c; };
+  for (const std::string& arg : std::span(args).subspan(row.options_from)) {
+    if (std::ranges::equal(arg, row.reading_option, {}, lower)) return true;
+    // The members after ZADD's first score can have any name.
+    if (row.name == "zadd" && arg.find_first_of("0123456789") != std::string::npos) break;
+  }
+  return false;
+}
+
+}  // namespace
 
 using Denied = AccessCheck::Denied;
 
@@ -36,6 +53,28 @@ Denied AccessCheck::operator()(const TxnRequest& r) const {
 }
 
 Denied AccessCheck::operator()(const DataRequest& r) const {
+  if (rules_ < ClusterVersion::k2) return version_1_command(r);
+  const DataCommand* command = command_of(r);
+  if (command == nullptr) return auth_.must_be_root(who_);
+  if (command->name == "list") {
+    KeyRange range = listed_range(r);
+    if (range.key.empty()) range.key.push_back('\0');
+    return auth_.must_read(who_, range);
+  }
+  if (command->first_key == 0) return auth_.must_be_root(who_);
+  const command_access::Row& row =
+      command_access::kRows[static_cast<std::size_t>(command - data_commands().data())];
+  Permission::Kind needed = has_reading_option(row, r.args) ? command_access::kBoth : row.first_key;
+  Denied no;
+  command->each_key(r.args, [&](const std::string& key) {
+    if (!no && lets_read(needed)) no = auth_.must_read(who_, {key, ""});
+    if (!no && lets_write(needed)) no = auth_.must_write(who_, {key, ""});
+    needed = row.other_keys;
+  });
+  return no;
+}
+
+Denied AccessCheck::version_1_command(const DataRequest& r) const {
   const DataCommand* command = command_of(r);
   if (command == nullptr) return std::nullopt;
   // One that names no key looks at all of them.
@@ -69,9 +108,11 @@ Denied AccessCheck::operator()(const AuthRequest& r) const {
 
 Denied AccessCheck::writes_keys_of(std::int64_t lease) const {
   if (Denied no = auth_.must_be_known(who_)) return no;
+  if (writable_leases_.contains(lease)) return std::nullopt;
   for (const std::string& key : keys_of_(lease)) {
     if (Denied no = auth_.must_write(who_, {key, ""})) return no;
   }
+  writable_leases_.insert(lease);
   return std::nullopt;
 }
 

@@ -4,12 +4,13 @@
 //   a put with a lease    all keys of the lease must be writable: it may outlive them
 //   revoking a lease      likewise
 //   previous values       must be readable
+//   a data command        see core/command_access.h
 //   a transaction         all it compares, and both branches
 //   lost writes (AP)      all keys must be readable
 //   only root             users and roles (own ones may be looked at), members, keyspaces, alarms,
 //                         hashes
 //   nobody need be known  who leads, alarms as they are, whether auth is on, logging in
-//   anybody known         the rest: leases, compaction
+//   anybody known         leases, compaction, sessions, write outcomes
 //
 // Source etcd 3.4, server/etcdserver/apply_auth.go; there nobody need be known for
 //        leases, compaction and alarms, and nested transactions are not looked into
@@ -17,10 +18,12 @@
 
 #include <functional>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "core/auth.h"
+#include "core/cluster_version.h"
 #include "core/reply.h"
 #include "core/request.h"
 
@@ -28,13 +31,16 @@ namespace capstan {
 
 using KeysOfLease = std::function<std::vector<std::string>(std::int64_t lease)>;
 
-// To be asked while auth is on. A visitor of RequestBody.
+// To be asked while auth is on. A visitor of RequestBody. It has no default case, so a request type
+// without a declared permission does not compile.
 class AccessCheck {
  public:
   using Denied = std::optional<Refusal>;
 
-  AccessCheck(const Auth& auth, const KeysOfLease& keys_of, const std::optional<Principal>& who)
-      : auth_(auth), keys_of_(keys_of), who_(who) {}
+  // Raft entries of cluster version 1 must replay with the data command rules of that version.
+  AccessCheck(const Auth& auth, const KeysOfLease& keys_of, const std::optional<Principal>& who,
+              ClusterVersion rules = ClusterVersion::kNewest)
+      : auth_(auth), keys_of_(keys_of), who_(who), rules_(rules) {}
 
   Denied operator()(std::monostate) const { return std::nullopt; }
   Denied operator()(const RangeRequest& r) const { return auth_.must_read(who_, r.range); }
@@ -61,19 +67,27 @@ class AccessCheck {
 
   Denied operator()(const AuthenticateRequest&) const { return std::nullopt; }
   Denied operator()(const MoveLeaderRequest&) const { return std::nullopt; }
-  Denied operator()(const StatusRequest&) const { return std::nullopt; }
+  Denied operator()(const StatusRequest& r) const {
+    return r.needs_login ? logged_in() : std::nullopt;
+  }
   Denied operator()(const MembersRequest&) const { return std::nullopt; }
 
-  // Leases, compaction.
-  template <class Rest>
-  Denied operator()(const Rest&) const {
-    return auth_.must_be_known(who_);
-  }
+  Denied operator()(const BooksRequest&) const { return logged_in(); }
+  Denied operator()(const CompactRequest&) const { return logged_in(); }
+  Denied operator()(const EpisodesRequest&) const { return logged_in(); }
+  Denied operator()(const FatesRequest&) const { return logged_in(); }
+  Denied operator()(const LeaseGrantRequest&) const { return logged_in(); }
+  Denied operator()(const LeaseKeepAliveRequest&) const { return logged_in(); }
+  Denied operator()(const LeasesRequest&) const { return logged_in(); }
+  Denied operator()(const OutcomeRequest&) const { return logged_in(); }
+  Denied operator()(const SessionRequest&) const { return logged_in(); }
 
  protected:
   Denied put(ByteView key, bool prev_kv, std::int64_t lease) const;
 
  private:
+  Denied logged_in() const { return auth_.must_be_known(who_); }
+  Denied version_1_command(const DataRequest& r) const;
   Denied reads_all() const {
     return auth_.must_read(who_, {std::string(1, '\0'), std::string(1, '\0')});
   }
@@ -82,6 +96,8 @@ class AccessCheck {
   const Auth& auth_;
   const KeysOfLease& keys_of_;
   const std::optional<Principal>& who_;
+  ClusterVersion rules_;
+  mutable std::set<std::int64_t> writable_leases_;
 };
 
 }  // namespace capstan

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "core/check.h"
+#include "core/command_access.h"
 #include "core/data_bounded.h"
 #include "core/data_elements.h"
 #include "core/data_expiry.h"
@@ -418,6 +419,7 @@ constexpr std::array kCommands = std::to_array<DataCommand>({
     {"zunionstore", -4, kGathers, 2, -1, 1, 0, zunionstore},
 });
 static_assert(std::ranges::is_sorted(kCommands, {}, &DataCommand::name));
+static_assert(command_access::declares_all(kCommands), "add a row to core/command_access.h");
 
 }  // namespace
 

@@ -10,7 +10,6 @@
 namespace capstan {
 namespace {
 
-constexpr std::uint8_t kTokenFormat = 1;
 constexpr std::size_t kMacBytes = 16;
 constexpr std::size_t kTokenTextMax = 1024;
 constexpr std::size_t kSeenMax = 65'536;  // then the old ones are looked for
@@ -26,7 +25,7 @@ Who Tokens::principal_of(const Auth& auth, const Caller& caller, Now now) {
   if (!auth.enabled()) return std::nullopt;
   if (caller.node_itself) return Principal{};
   if (!caller.token.empty()) {
-    std::optional<Principal> who = check(auth.key(), caller.token, now);
+    std::optional<Principal> who = check(auth.key(), caller.token, now, caller.token_in_use);
     if (who) return who;
     return std::unexpected(
         Refusal{Reason::kInvalidToken, "the token has expired or is not valid for this cluster"});
@@ -35,14 +34,20 @@ Who Tokens::principal_of(const Auth& auth, const Caller& caller, Now now) {
   return Principal{caller.certificate_name};
 }
 
+// In base64, a first byte of 2 gives "A" and then one of the 16 digits from "g".
+bool Tokens::is_unconfirmed(ByteView token) {
+  return token.size() > 1 && token[0] == 'A' && token[1] >= 'g' && token[1] <= 'v';
+}
+
 std::optional<Refusal> Tokens::log_in(const Auth& auth, const std::string& user, Now now,
-                                      std::uint64_t nonce, AuthenticateResult& out) const {
+                                      std::uint64_t nonce, AuthenticateResult& out,
+                                      Kind kind) const {
   if (!auth.enabled()) return Refusal{Reason::kAuthNotEnabled, "authentication is not enabled"};
   std::optional<Auth::Login> login = auth.login(user);
   if (!login || login->hash.empty()) {
     return Refusal{Reason::kAuthFailed, "the user name or password is incorrect"};
   }
-  out.token = issue(auth.key(), login->principal, now, nonce);
+  out.token = issue(auth.key(), login->principal, now, nonce, kind);
   out.hash = std::move(login->hash);
   return std::nullopt;
 }
@@ -60,9 +65,9 @@ std::string Tokens::mac(const std::string& key, ByteView bytes) const {
 }
 
 std::string Tokens::issue(const std::string& key, const Principal& who, Now now,
-                          std::uint64_t nonce) const {
+                          std::uint64_t nonce, Kind kind) const {
   std::string bytes;
-  put_u8(bytes, kTokenFormat);
+  put_u8(bytes, static_cast<std::uint8_t>(kind));
   put_varint(bytes, who.since);
   put_varint(bytes, static_cast<std::uint64_t>(now.wall / kMillisecond));
   put_u64(bytes, nonce);
@@ -74,7 +79,8 @@ std::string Tokens::issue(const std::string& key, const Principal& who, Now now,
   return text;
 }
 
-std::optional<Principal> Tokens::check(const std::string& key, const std::string& token, Now now) {
+std::optional<Principal> Tokens::check(const std::string& key, const std::string& token, Now now,
+                                       bool ignores_age) {
   if (key_ != key) {
     seen_.clear();
     key_ = key;
@@ -97,14 +103,15 @@ std::optional<Principal> Tokens::check(const std::string& key, const std::string
   const std::string good = mac(key, said);
   if (sodium_memcmp(good.data(), bytes.data() + said.size(), kMacBytes) != 0) return std::nullopt;
   Reader in(said);
-  const std::uint8_t format = in.u8();
+  const Kind kind{in.u8()};
+  if (kind != Kind::kConfirmed && kind != Kind::kUnconfirmed) in.reject();
   Principal who;
   who.since = in.varint();
   const Micros issued = static_cast<Micros>(in.varint()) * kMillisecond;
   in.u64();
   who.name = in.bytes();
-  if (!in.done() || format != kTokenFormat || who.name.empty()) return std::nullopt;
-  if (now.wall - issued >= ttl_) return std::nullopt;
+  if (!in.done() || who.name.empty()) return std::nullopt;
+  if (!ignores_age && now.wall - issued >= ttl_) return std::nullopt;
   if (seen_.size() >= kSeenMax) forget_old(now.monotonic);
   seen_[token] = {who, now.monotonic};
   return who;

@@ -1,7 +1,7 @@
 // Tokens of those who logged in: signed, not stored. Any member that knows the key, which is part
 // of the replicated state while auth is on, can tell whether one is good.
 //
-//   token   base64url of: format u8, since varint, issued (ms since 1970) varint, nonce u64, name,
+//   token   base64url of: kind u8, since varint, issued (ms since 1970) varint, nonce u64, name,
 //           16 bytes BLAKE2b of what stands before under the key and the cluster's id
 //
 // One lives kTokenTtl from its issue, and at a member that is shown it within that time for as long
@@ -35,15 +35,20 @@ class Tokens {
 
   // Whom a client says it is, if it proves it.
   Who principal_of(const Auth& auth, const Caller& caller, Now now);
+  // An unconfirmed token comes from a login without a quorum, so its password may be outdated.
+  enum class Kind : std::uint8_t { kConfirmed = 1, kUnconfirmed = 2 };
+  static bool is_unconfirmed(ByteView token);
   // A token for who knows the password, and the hash of that.
   std::optional<Refusal> log_in(const Auth& auth, const std::string& user, Now now,
-                                std::uint64_t nonce, AuthenticateResult& out) const;
+                                std::uint64_t nonce, AuthenticateResult& out,
+                                Kind kind = Kind::kConfirmed) const;
 
-  std::string issue(const std::string& key, const Principal& who, Now now,
-                    std::uint64_t nonce) const;
+  std::string issue(const std::string& key, const Principal& who, Now now, std::uint64_t nonce,
+                    Kind kind = Kind::kConfirmed) const;
   // Nullopt: it is not one of `key`, or too old. Whether the user is still the one it was is not
   // looked at.
-  std::optional<Principal> check(const std::string& key, const std::string& token, Now now);
+  std::optional<Principal> check(const std::string& key, const std::string& token, Now now,
+                                 bool ignores_age = false);
 
  private:
   struct Seen {

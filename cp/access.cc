@@ -17,22 +17,23 @@ class CommandCheck : public AccessCheck {
 
 template <class Body>
 std::optional<Refusal> check(const Auth& auth, const Mvcc& mvcc,
-                             const std::optional<Principal>& who, const Body& body) {
+                             const std::optional<Principal>& who, const Body& body,
+                             ClusterVersion rules) {
   if (!auth.enabled()) return std::nullopt;
   const KeysOfLease keys_of = [&mvcc](std::int64_t lease) { return mvcc.keys_of(lease); };
-  return std::visit(CommandCheck(auth, keys_of, who), body);
+  return std::visit(CommandCheck(auth, keys_of, who, rules), body);
 }
 
 }  // namespace
 
 std::optional<Refusal> access_refusal(const Auth& auth, const Mvcc& mvcc, const Command& command) {
-  return check(auth, mvcc, command.who, command.body);
+  return check(auth, mvcc, command.who, command.body, log_access_rules(mvcc));
 }
 
 std::optional<Refusal> access_refusal(const Auth& auth, const Mvcc& mvcc,
                                       const std::optional<Principal>& who,
                                       const RequestBody& body) {
-  return check(auth, mvcc, who, body);
+  return check(auth, mvcc, who, body, ClusterVersion::kNewest);
 }
 
 }  // namespace capstan::cp

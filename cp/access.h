@@ -9,6 +9,11 @@
 
 namespace capstan::cp {
 
+// The first WallTime command marks the position in the log at which cluster version 2 begins.
+inline ClusterVersion log_access_rules(const Mvcc& mvcc) {
+  return mvcc.clock().absolute() ? ClusterVersion::k2 : ClusterVersion::k1;
+}
+
 std::optional<Refusal> access_refusal(const Auth& auth, const Mvcc& mvcc, const Command& command);
 std::optional<Refusal> access_refusal(const Auth& auth, const Mvcc& mvcc,
                                       const std::optional<Principal>& who, const RequestBody& body);

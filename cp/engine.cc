@@ -422,6 +422,11 @@ void Engine::stop(std::move_only_function<void()> done) {
   state_->stopped = std::move(done);
   state_->stop_deadline = state_->now.monotonic + kSecond;
   state_->raft->transfer_leadership();
+  // Serializable reads resume from here after a restart without a quorum.
+  if (applied() > std::max(checkpointed(), state_->known_at_start) &&
+      state_->disk.writes_allowed()) {
+    state_->disk.append({commit_record(state_->applied)}, [](std::uint64_t) {});
+  }
 }
 
 const Raft& Engine::raft() const { return *state_->raft; }

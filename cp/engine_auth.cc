@@ -3,6 +3,7 @@
 
 #include "cp/access.h"
 #include "cp/engine_state.h"
+#include "cp/records.h"
 
 namespace capstan::cp {
 
@@ -27,7 +28,10 @@ std::unique_ptr<WatchStream> Engine::State::open_watches(WatchOptions options) {
   if (state_damaged) {
     return watches.open_ended(std::move(options), {Reason::kCorrupt, damage_text()});
   }
-  auto why_not = [this, who = principal_of(options.caller)](const KeyRange& range) {
+  auto why_not = [this, caller = options.caller,
+                  who = principal_of(options.caller)](const KeyRange& range) mutable {
+    // The stream may have been opened before this node had the current signing key.
+    if (!who || !*who) who = principal_of(caller);
     if (users().enabled() && (!who || users().must_read(*who, range))) {
       return std::string(kWatchDenied);
     }
@@ -42,7 +46,13 @@ std::unique_ptr<WatchStream> Engine::State::open_watches(WatchOptions options) {
 
 void Engine::State::look_after_auth() {
   const std::pair now_at{users().revision(), machine.keyspaces().version()};
-  if (std::exchange(watched_under, now_at) == now_at) return;
+  const auto before = std::exchange(watched_under, now_at);
+  if (before == now_at) return;
+  // A restart without a quorum applies the log up to the last commit record.
+  if (before.first != 0 && before.first != now_at.first && config.users == nullptr &&
+      applied.index > known_at_start) {
+    disk.append({commit_record(applied)}, [](std::uint64_t) {});
+  }
   watches.recheck();
   listeners.recheck();
 }

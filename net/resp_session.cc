@@ -125,14 +125,13 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
   if (name == "watch") return watch(args);
   if (name == "wait") return question(ask_to_wait(args, in_log_at_));
   if (name == "dbsize") {
-    return ask(Kind::kRead, StatusRequest{}, [](RespWriter& out, Reply& reply) {
+    return ask(Kind::kRead, StatusRequest{.needs_login = true}, [](RespWriter& out, Reply& reply) {
       out.number(static_cast<std::int64_t>(status_in(reply.body)->keys));
     });
   }
   CAPSTAN_ASSERT(name == "info");
-  ask(Kind::kRead, StatusRequest{}, [this](RespWriter& out, Reply& reply) {
-    say_info(out, *status_in(reply.body), context());
-  });
+  ask(Kind::kRead, StatusRequest{.needs_login = true},
+      [this](RespWriter& out, Reply& reply) { say_info(out, *status_in(reply.body), context()); });
 }
 
 void RespSession::run_plan(RespPlan plan, Kind kind) {

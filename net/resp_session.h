@@ -50,6 +50,13 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
     bool ready = false;
   };
 
+  // A Redis login lasts as long as its connection.
+  Caller caller(std::string token) const {
+    Caller logged_in = Session::caller(std::move(token));
+    logged_in.token_in_use = true;
+    return logged_in;
+  }
+
   std::size_t read(ByteView bytes);
   RespRequest::Found read_ahead(ByteView bytes, std::size_t& count);
   bool hold(std::size_t bytes);

@@ -54,7 +54,9 @@ std::string_view origin_of(Source source) {
 }
 
 std::string toml_value(const Option& option, const Parsed& parsed) {
-  if (option.name == "lab-token") return "\"***\"";
+  if (option.name == "lab-token" || option.name == "user" || option.name == "password") {
+    return "\"***\"";
+  }
   if (option.kind == OptionKind::kSwitch) return parsed.on(option.name) ? "true" : "false";
   if (option.kind == OptionKind::kNumber) return std::to_string(parsed.number(option.name));
   std::ostringstream text;

@@ -91,7 +91,9 @@ int serve_command(Args args) {
   }
 
   net::Loop loop;
-  if (auto joined = join_cluster(loop, *config); !joined) return complain(joined.error(), kExitNo);
+  if (auto joined = join_cluster(loop, *config, join_login(*parsed)); !joined) {
+    return complain(joined.error(), kExitNo);
+  }
   Result<std::unique_ptr<Node>> node = Node::start(loop, std::move(*config));
   if (!node) return complain(node.error().context, exit_of(node.error()));
 

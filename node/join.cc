@@ -235,7 +235,30 @@ std::optional<std::vector<ConfiguredMember>> members_of(const ApiAnswer& answer)
   return out;
 }
 
-std::expected<void, std::string> ask_clients(ServeConfig& config) {
+// Returns the refusal if the credentials are wrong. Other failures show in the next request.
+std::optional<std::string> log_in_to_join(ApiClient& client, const Endpoint& at,
+                                          const AuthenticateRequest& login) {
+  if (login.user.empty()) return std::nullopt;
+  Request request;
+  request.body = login;
+  const ApiAnswer answer = client.ask({at, "POST", "/api/v1/kv", net::encode_api_request(request)});
+  if (const auto* result = std::get_if<AuthenticateResult>(&answer.reply.body)) {
+    client.set_token(result->token);
+  }
+  if (answer.reply.reason != Reason::kAuthFailed) return std::nullopt;
+  return "cannot log in to " + to_text(at) + " as " + login.user + ": " + answer.reply.detail;
+}
+
+std::optional<std::string> join_denied(const Reply& reply, const AuthenticateRequest& login) {
+  const bool anonymous = reply.reason == Reason::kUserEmpty && login.user.empty();
+  if (!anonymous && reply.reason != Reason::kPermissionDenied) return std::nullopt;
+  return "cannot join: " + reply.detail +
+         ". Pass a user with the root role in --user=NAME:PASSWORD or CAPSTAN_USER, or run capstan "
+         "members add first.";
+}
+
+std::expected<void, std::string> ask_clients(ServeConfig& config,
+                                             const AuthenticateRequest& login) {
   // Nodes of one cluster have TLS alike.
   ApiClient client(kAskPatience, config.client_tls);
   std::string why = "no response";
@@ -246,6 +269,7 @@ std::expected<void, std::string> ask_clients(ServeConfig& config) {
   do {
     for (const HostPort& address : config.join_through) {
       const Endpoint at{address, config.client_tls != nullptr};
+      if (auto wrong = log_in_to_join(client, at, login)) return std::unexpected(*wrong);
       // Added before, by an earlier start or by somebody: then it is that one.
       for (const ApiCall& call :
            {ApiCall{at, "GET", "/api/v1/members", ""},
@@ -255,6 +279,7 @@ std::expected<void, std::string> ask_clients(ServeConfig& config) {
           why = to_text(at) + ": " + answer.why;
           break;
         }
+        if (auto denied = join_denied(answer.reply, login)) return std::unexpected(*denied);
         auto members = members_of(answer);
         if (members) {
           if (auto other = other_mode(config, answer.reply.mode)) return std::unexpected(*other);
@@ -276,7 +301,15 @@ std::expected<void, std::string> ask_clients(ServeConfig& config) {
 
 }  // namespace
 
-std::expected<void, std::string> join_cluster(net::Loop& loop, ServeConfig& config) {
+AuthenticateRequest join_login(const Parsed& flags) {
+  const std::string user = flags.text("user");
+  const std::size_t colon = user.find(':');
+  const bool has_both = colon != std::string::npos && !flags.has("password");
+  return {user.substr(0, colon), has_both ? user.substr(colon + 1) : flags.text("password")};
+}
+
+std::expected<void, std::string> join_cluster(net::Loop& loop, ServeConfig& config,
+                                              const AuthenticateRequest& login) {
   const Result<bool> known = has_identity(config.data_dir);
   if (!config.joins) {
     if (!known || *known) return {};
@@ -286,7 +319,7 @@ std::expected<void, std::string> join_cluster(net::Loop& loop, ServeConfig& conf
   }
   if (!known) return std::unexpected(known.error().context);
   if (*known) return {};
-  return config.join_through.empty() ? ask_peers(loop, config) : ask_clients(config);
+  return config.join_through.empty() ? ask_peers(loop, config) : ask_clients(config, login);
 }
 
 Status copy_base(net::Loop& loop, const ServeConfig& config, Base& base) {

@@ -17,7 +17,10 @@ namespace capstan::node {
 // list it under another cluster or member ID.
 //
 // Errors: a sentence; nothing was written here, and at most the addition was made there.
-std::expected<void, std::string> join_cluster(net::Loop& loop, ServeConfig& config);
+std::expected<void, std::string> join_cluster(net::Loop& loop, ServeConfig& config,
+                                              const AuthenticateRequest& login = {});
+// The credentials in --user and --password, with which a node adds itself.
+AuthenticateRequest join_login(const Parsed& flags);
 
 // Fills the base of such a node with a copy of another's (ap/base_copy.h), on `loop` likewise.
 // Where nobody gives one it stays empty, and the members send what they have in another way.

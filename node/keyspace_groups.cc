@@ -31,10 +31,11 @@ Epoch group_of(const KeyspaceRule& rule) {
 }  // namespace
 
 KeyspaceGroups::KeyspaceGroups(const EngineConfig& config, GroupTable& table, Stores& stores,
-                               Submit again)
+                               const Auth& users, Submit again)
     : config_(config),
       log_(*table.find(kLogStore)->cp()),
       own_(table.default_group().ap()),
+      users_(users),
       stores_(stores),
       table_(table),
       again_(std::move(again)) {}
@@ -281,7 +282,7 @@ void KeyspaceGroups::begin(Group& group, const KeyspaceRule& rule) {
 
 EngineConfig KeyspaceGroups::config_of(const KeyspaceRule& rule) const {
   EngineConfig config = config_;
-  if (config.users == nullptr) config.users = own_ != nullptr ? &own_->users() : &log_.auth();
+  if (config.users == nullptr) config.users = &users_;
   config.seed += rule.epoch.value;
   config.joins = std::ranges::find(rule.founders, config.self) == rule.founders.end();
   // The others it began with, as far as they are still there; and this node, whoever knows it yet.

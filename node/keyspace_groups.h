@@ -38,7 +38,8 @@ class KeyspaceGroups {
   // `config` is that of the default group. `table` must contain the CP group. All outlive this.
   // `again` takes requests whose keyspace has left these groups while they waited.
   using Submit = std::function<void(Request&&, Answer)>;
-  KeyspaceGroups(const EngineConfig& config, GroupTable& table, Stores& stores, Submit again);
+  KeyspaceGroups(const EngineConfig& config, GroupTable& table, Stores& stores, const Auth& users,
+                 Submit again);
   ~KeyspaceGroups();
 
   void begin_turn(Now now);
@@ -91,6 +92,7 @@ class KeyspaceGroups {
   const EngineConfig& config_;
   cp::Engine& log_;
   ap::Engine* own_;
+  const Auth& users_;
   Stores& stores_;
   GroupTable& table_;
   Submit again_;

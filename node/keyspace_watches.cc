@@ -8,6 +8,26 @@
 #include "node/cross_range.h"
 
 namespace capstan::node {
+namespace {
+
+class EndedWatchStream final : public WatchStream {
+ public:
+  explicit EndedWatchStream(Refusal why) { last_.emplace().end = std::move(why); }
+  void create(WatchRequest) override {}
+  void cancel(std::int64_t) override {}
+  void ask_progress() override {}
+  std::optional<WatchMessage> next() override { return std::exchange(last_, std::nullopt); }
+
+ private:
+  std::optional<WatchMessage> last_;
+};
+
+}  // namespace
+
+std::unique_ptr<WatchStream> ended_watch_stream(const WatchOptions& options, Refusal why) {
+  options.ready();
+  return std::make_unique<EndedWatchStream>(std::move(why));
+}
 
 void KeyspaceWatches::refuse(std::string why) {
   WatchMessage no;
@@ -32,6 +52,7 @@ void KeyspaceWatches::create(WatchRequest request) {
                   parts[1].rule->prefix +
                   "\", which have independent revisions; watch each separately");
   }
+  if (auto why = from_.refusal(rule, options_.caller)) return refuse(std::move(why->detail));
   if (rule.group() == rules->own().group()) return own_->create(std::move(request));
   Engine* engine = from_.engine_of(rule.epoch);
   if (engine == nullptr) {

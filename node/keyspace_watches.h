@@ -18,6 +18,9 @@
 
 namespace capstan::node {
 
+// A stream whose only message is its end.
+std::unique_ptr<WatchStream> ended_watch_stream(const WatchOptions& options, Refusal why);
+
 class KeyspaceWatches final : public WatchStream {
  public:
   // What is found lives as long as the machine; a group may be over before. `rules`: null while
@@ -25,6 +28,7 @@ class KeyspaceWatches final : public WatchStream {
   struct From {
     std::function<const KeyspaceRules*()> rules;
     std::function<Engine*(Epoch)> engine_of;
+    std::function<std::optional<Refusal>(const KeyspaceRule&, const Caller&)> refusal;
   };
   KeyspaceWatches(From from, WatchOptions options, std::unique_ptr<WatchStream> own)
       : from_(std::move(from)), options_(std::move(options)), own_(std::move(own)) {}

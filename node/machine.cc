@@ -9,6 +9,7 @@
 #include "core/limits.h"
 #include "core/request_check.h"
 #include "core/router.h"
+#include "core/trace.h"
 #include "cp/engine.h"
 #include "node/cross_range.h"
 #include "node/keyspace_groups.h"
@@ -39,6 +40,12 @@ bool is_about_log(const RequestBody& body, const cp::Engine& log) {
   return std::holds_alternative<KeyspaceRequest>(body) ||
          std::holds_alternative<OutcomeRequest>(body) ||
          std::holds_alternative<CompactRequest>(body);
+}
+
+// Only the default group stores users.
+bool is_about_users(const RequestBody& body) {
+  return std::holds_alternative<AuthRequest>(body) ||
+         std::holds_alternative<AuthenticateRequest>(body);
 }
 
 Refusal stale_epoch(const KeyspaceRule& rule, Epoch named) {
@@ -80,6 +87,9 @@ Machine::Machine(MachineConfig config, std::unique_ptr<Store> store, PeerSender&
       [this](Request&& request, Answer answer) { submit(std::move(request), std::move(answer)); }};
   sessions_ = std::make_unique<KeyspaceSessions>(config_.engine, std::move(from));
   groups_.start(default_group_id(config_.mode, config_.engine), config_.engine, std::move(store));
+  access_ = std::make_unique<AccessGate>(
+      config_.engine, groups_.default_group(), std::exchange(config_.access, {}),
+      [this](Request&& request, Answer answer) { submit(std::move(request), std::move(answer)); });
   negotiate_version();
   if (stores_ == nullptr) return;
   if (config_.mode == Mode::kCp) {
@@ -102,7 +112,8 @@ std::function<void(Request&&, Answer)> Machine::again() {
 }
 
 void Machine::begin_keyspaces(Now now) {
-  keyspaces_ = std::make_unique<KeyspaceGroups>(config_.engine, groups_, *stores_, again());
+  keyspaces_ = std::make_unique<KeyspaceGroups>(config_.engine, groups_, *stores_, access_->rules(),
+                                                again());
   keyspaces_->begin_turn(now);
 }
 
@@ -125,6 +136,7 @@ Machine::~Machine() = default;
 
 void Machine::begin_turn(Now now) {
   now_ = now;
+  access_->begin_turn(now);
   sessions_->begin_turn(now);
   removals_.begin_turn(now);
   groups_.begin_turn(now);
@@ -140,13 +152,18 @@ void Machine::tick() {
   }
   groups_.tick();
   negotiate_version();
-  backups_.tick(knows_keyspaces());
+  access_->tick();
+  warn_of_open_peer_port();
+  backups_.tick(knows_keyspaces() && access_->store_is_current());
   if (keyspace_log_) keyspace_log_->tick();
   if (keyspaces_) keyspaces_->tick();
 }
 void Machine::end_turn() {
   sessions_->end_turn();
+  // The CP keyspaces of an AP cluster must see this turn's changes before they notify watchers.
+  if (config_.mode == Mode::kAp) access_->follow();
   groups_.end_turn(Mode::kCp);
+  if (config_.mode == Mode::kCp) access_->follow();
   if (keyspace_log_) keyspace_log_->end_turn();
   if (keyspaces_) handover_.follow_membership();
   if (keyspaces_) keyspaces_->end_turn();
@@ -179,7 +196,35 @@ void Machine::negotiate_version() {
   if (config_.on_activation) config_.on_activation(config_.versions.active);
 }
 
-bool Machine::ready() const { return !stopping_ && !rejection_ && default_engine().ready(); }
+bool Machine::ready() const {
+  return !stopping_ && !rejection_ && default_engine().ready() && access_->store_is_current();
+}
+
+void Machine::warn_of_open_peer_port() {
+  if (config_.authenticates_peers || warned_of_peers_ || !access_->rules().enabled()) return;
+  warned_of_peers_ = true;
+  trace(Level::kWarn, "peers_not_authenticated",
+        "authentication is enabled, but any host that reaches the peer port can read and change "
+        "all data. Set --peer-cert-file, --peer-key-file and --peer-trusted-ca-file");
+}
+
+std::optional<Refusal> Machine::denied(const Caller& caller, const RequestBody& body) {
+  if (cp_engine() != nullptr && cp_engine()->is_witness()) {
+    return Refusal{Reason::kWitness, "refused: " + config_.engine.name +
+                                         " is a witness and stores no users. Use another node."};
+  }
+  if (auto why = access_->local_refusal({Mode::kAp, true}, caller)) return why;
+  return access_->denied(caller, body);
+}
+
+std::unique_ptr<BackupStream> Machine::backup(Caller caller, std::function<void()> ready) {
+  access_->touch(caller);
+  // A backup contains CP keys, so a login without a quorum does not count.
+  if (Tokens::is_unconfirmed(caller.token) && access_->local_refusal({Mode::kCp, true}, caller)) {
+    caller.token.clear();
+  }
+  return backups_.open(caller, std::move(ready));
+}
 
 const KeyspaceRules& Machine::rules() const {
   const cp::Engine* agreed = log();
@@ -221,7 +266,7 @@ bool Machine::serves(const KeyspaceRule& rule) const {
 }
 
 Overtaken Machine::overtaken(const RequestBody& body) const {
-  if (!knows_keyspaces()) return Overtaken::kByAny;
+  if (!knows_keyspaces() || access_->may_delay()) return Overtaken::kByAny;
   const KeyspaceRules& known = rules();
   Touched touched(known);
   if (!known.only_own()) std::visit(touched, body);
@@ -255,7 +300,7 @@ const KeyspaceRule* Machine::rule_for(const Request& request, std::optional<Refu
     const auto named = std::ranges::find(known.all(), request.epoch, &KeyspaceRule::epoch);
     if (touched.rule() != nullptr) {
       rule = touched.rule();
-    } else if (named != known.all().end()) {
+    } else if (named != known.all().end() && !is_about_users(request.body)) {
       rule = &*named;
     }
     if (touched.minds_types()) no = refuse_type(known, request.body);
@@ -309,6 +354,19 @@ Answer Machine::with_obstacles(const Request& request, Answer answer) const {
   };
 }
 
+void Machine::answer_about_node(const KeyspaceRule& rule, const Request& request, Answer answer) {
+  Reply reply;
+  StatusResult status = describe(rule);
+  reply.header.revision = status.revision;
+  reply.header.term = {status.term};
+  if (std::holds_alternative<StatusRequest>(request.body)) {
+    reply.body = std::make_shared<StatusResult>(std::move(status));
+  } else {
+    reply.body = MembersResult{std::move(status.peers)};
+  }
+  answer(stamped(std::move(reply), rule));
+}
+
 void Machine::submit(Request&& request, Answer answer, bool waited) {
   std::optional<Refusal> no;
   const KeyspaceRule& rule = *rule_for(request, no);
@@ -318,27 +376,26 @@ void Machine::submit(Request&& request, Answer answer, bool waited) {
   if (rejection_ && is_write(request.body)) {
     return refuse(rejection_->reason, "refused: " + rejection_->detail + " Not applied.");
   }
-  const bool about_node = std::holds_alternative<StatusRequest>(request.body) ||
-                          std::holds_alternative<MembersRequest>(request.body);
-  if (keyspace_log_ && !stopping_ && !about_node && keyspace_log_->holds(request.body)) {
-    return keyspace_log_->hold(std::move(request), std::move(answer));
-  }
-  if (about_node) {
+  // The refusal would name keyspaces.
+  if (no) no = access_->denied(request.caller, KeyspaceRequest{}).value_or(*no);
+  if (std::holds_alternative<StatusRequest>(request.body) ||
+      std::holds_alternative<MembersRequest>(request.body)) {
+    if (!no) no = access_->denied(request.caller, request.body);
     if (no) return refuse(no->reason, std::move(no->detail));
-    Reply reply;
-    StatusResult status = describe(rule);
-    reply.header.revision = status.revision;
-    reply.header.term = {status.term};
-    if (std::holds_alternative<StatusRequest>(request.body)) {
-      reply.body = std::make_shared<StatusResult>(std::move(status));
-    } else {
-      reply.body = MembersResult{std::move(status.peers)};
-    }
-    return answer(stamped(std::move(reply), rule));
+    return answer_about_node(rule, request, std::move(answer));
   }
   if (stopping_) {
     return refuse(Reason::kShuttingDown, "refused: " + config_.engine.name +
                                              " is shutting down. Not applied; use another node.");
+  }
+  // A request about the log can name the epoch of an AP keyspace.
+  const bool to_log = cp_engine() != nullptr && is_about_log(request.body, *cp_engine());
+  if (!access_->admit({to_log ? Mode::kCp : rule.mode, is_own(rule), rule.epoch}, request,
+                      answer)) {
+    return;
+  }
+  if (keyspace_log_ && keyspace_log_->holds(request.body)) {
+    return keyspace_log_->hold(std::move(request), std::move(answer));
   }
   if (std::optional<Refusal> bad = check_request(request.body)) {
     return refuse(bad->reason, "refused: " + bad->detail + ". Not applied.");
@@ -368,13 +425,17 @@ void Machine::submit(Request&& request, Answer answer, bool waited) {
 
 // To whoever carries it out.
 void Machine::route(const KeyspaceRule& rule, Request&& request, Answer answer) {
+  // No engine checks the permissions for these replies.
+  const auto answer_here = [&](Reply reply) {
+    auto why = access_->denied(request.caller, request.body);
+    answer(why ? refused(why->reason, std::move(why->detail)) : std::move(reply));
+  };
   const bool waits =
       !request.after.empty() && !std::holds_alternative<AuthenticateRequest>(request.body);
   auto* session = std::get_if<SessionRequest>(&request.body);
   if (waits || (session != nullptr && (!request.epoch || rule.mode == Mode::kCp))) {
     // Else strangers could fill the node with what waits.
-    auto why = ap_engine() ? ap_engine()->denied(request.caller, SessionRequest{})
-                           : cp_engine()->denied(request.caller, SessionRequest{});
+    auto why = access_->denied(request.caller, SessionRequest{});
     if (why) return answer(refused(why->reason, std::move(why->detail)));
     if (waits) return sessions_->submit_after(std::move(request), std::move(answer));
     return sessions_->ask(std::move(*session), request.caller, std::move(answer));
@@ -383,7 +444,7 @@ void Machine::route(const KeyspaceRule& rule, Request&& request, Answer answer) 
   if (change != nullptr) {
     auto why = keyspace_log_ ? keyspace_log_->refusal(*change) : std::nullopt;
     if (!why && keyspaces_) why = keyspaces_->refusal(*change);
-    if (why) return answer(refused(why->reason, std::move(why->detail)));
+    if (why) return answer_here(refused(why->reason, std::move(why->detail)));
     if (change->action == MemberChangeRequest::Action::kRemove) {
       return removals_.submit(std::move(request), std::move(answer));
     }
@@ -392,7 +453,7 @@ void Machine::route(const KeyspaceRule& rule, Request&& request, Answer answer) 
   if (about_keyspaces && log() == nullptr) {
     Reply only_own;
     only_own.body = KeyspacesResult{rules().all()};
-    return answer(std::move(only_own));
+    return answer_here(std::move(only_own));
   }
   if (about_keyspaces) answer = with_obstacles(request, std::move(answer));
   if (rule.mode == Mode::kCp || (log() != nullptr && is_about_log(request.body, *log()))) {
@@ -402,7 +463,7 @@ void Machine::route(const KeyspaceRule& rule, Request&& request, Answer answer) 
       Reply done;
       done.detail = "this request was already applied";
       done.body = answer_to_repeated(request.body);
-      return answer(std::move(done));
+      return answer_here(std::move(done));
     }
     log()->submit(std::move(request), std::move(answer));
   } else if (is_own(rule)) {
@@ -415,12 +476,21 @@ void Machine::route(const KeyspaceRule& rule, Request&& request, Answer answer) 
 }
 
 std::unique_ptr<WatchStream> Machine::watch(WatchOptions options) {
+  access_->touch(options.caller);
+  // Without keyspaces no watch could succeed, and clients retry a stream that has ended.
+  const Mode needed = rules().only_own() ? config_.mode : Mode::kAp;
+  if (auto why = access_->local_refusal({needed, true}, options.caller)) {
+    return ended_watch_stream(options, *std::move(why));
+  }
   if (stores_ == nullptr) return default_engine().watch(std::move(options));
+  const auto refusal = [this](const KeyspaceRule& rule, const Caller& caller) {
+    return access_->local_refusal({rule.mode, is_own(rule)}, caller);
+  };
   // Until it hears of a log all keys are its own; if some are not, what watches them ends then.
   const auto known = [this] { return lacks_keyspaces() ? nullptr : &rules(); };
   std::unique_ptr<WatchStream> own = default_engine().watch(options);
   return std::make_unique<KeyspaceWatches>(
-      KeyspaceWatches::From{known, [this](Epoch epoch) { return engine_of(epoch); }},
+      KeyspaceWatches::From{known, [this](Epoch epoch) { return engine_of(epoch); }, refusal},
       std::move(options), std::move(own));
 }
 
@@ -493,6 +563,7 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
 
 void Machine::stop(std::move_only_function<void()> done) {
   stopping_ = true;
+  access_->stop();
   sessions_->stop();
   backups_.stop();
   removals_.stop();

@@ -34,6 +34,7 @@
 #include "core/reply.h"
 #include "core/request.h"
 #include "cp/message.h"
+#include "node/access_gate.h"
 #include "node/address_update.h"
 #include "node/backup_service.h"
 #include "node/group_table.h"
@@ -60,6 +61,8 @@ struct MachineConfig {
   // Called when a newer cluster version becomes active, before any engine uses it.
   std::function<void(ClusterVersion)> on_activation = {};
   std::string new_address = {};  // this node's peer address, if it has moved
+  SavedAccess access = {};
+  bool authenticates_peers = true;  // otherwise enabling authentication logs a warning
 };
 
 inline Epoch default_group_id(Mode mode, const EngineConfig& config) {
@@ -108,9 +111,11 @@ class Machine {
   // destructor.
   std::unique_ptr<WatchStream> watch(WatchOptions options);
 
-  std::unique_ptr<BackupStream> backup(const Caller& caller, std::function<void()> ready) {
-    return backups_.open(caller, std::move(ready));
-  }
+  std::unique_ptr<BackupStream> backup(Caller caller, std::function<void()> ready);
+
+  // Checks a request that needs a login, without running it. It fails if the users are unknown.
+  std::optional<Refusal> denied(const Caller& caller, const RequestBody& body);
+  const AccessGate& access() const { return *access_; }
 
   // Learned later: what a member announced of itself.
   void describes_itself(MemberId member, std::string name, std::vector<std::string> client_urls);
@@ -157,6 +162,8 @@ class Machine {
 
   // `waited`: for a change of mode that is over now.
   void submit(Request&& request, Answer answer, bool waited);
+  void answer_about_node(const KeyspaceRule& rule, const Request& request, Answer answer);
+  void warn_of_open_peer_port();
   void route(const KeyspaceRule& rule, Request&& request, Answer answer);
   Answer with_obstacles(const Request& request, Answer answer) const;
   Answer accounted(const Request& request, const KeyspaceRule& rule, std::size_t bytes, bool waited,
@@ -180,6 +187,8 @@ class Machine {
   ClockOffsets clocks_{config_.max_clock_offset};
   Now now_;
   GroupTable groups_;
+  std::unique_ptr<AccessGate> access_;
+  bool warned_of_peers_ = false;
   Stores* const stores_;
   std::unique_ptr<KeyspaceLog> keyspace_log_;  // AP
   std::unique_ptr<KeyspaceGroups> keyspaces_;

@@ -11,6 +11,7 @@
 #include "cp/engine.h"
 #include "net/codec_ap.h"
 #include "net/codec_cp.h"
+#include "node/access_file.h"
 #include "node/entropy.h"
 #include "node/exit_codes.h"
 #include "node/join.h"
@@ -130,6 +131,8 @@ void Node::Parts::make_machine(std::unique_ptr<Store> store) {
     with.order.push_back(member.id);
   }
   with.engine.joins = config.joins;
+  with.access = open_access_file(config.data_dir, stores.identity().node);
+  with.authenticates_peers = config.authenticates_peers;
   with.new_address = bootstrap.new_address();
   std::ranges::sort(with.engine.members, {}, &Member::id);
 

@@ -34,10 +34,21 @@ bool Node::Parts::hashes_first(Request& request, Answer& answer) {
                                           std::to_string(kPasswordBytesMax) + " bytes"));
     return true;
   }
+  // Only a known user may occupy the queue. The engine checks for the root role.
+  if (auto why = machine->denied(request.caller, LeasesRequest{});
+      why && (why->reason == Reason::kUserEmpty || why->reason == Reason::kInvalidToken)) {
+    answer(refused(why->reason, std::move(why->detail)));
+    return true;
+  }
   std::string password = std::exchange(auth->secret, {});
   auto waiting =
       std::make_shared<std::pair<Request, Answer>>(std::move(request), std::move(answer));
   const bool taken = passwords.hash(std::move(password), [this, waiting](std::string hash) {
+    if (hash.empty()) {
+      return waiting->second(refused(
+          Reason::kOverloaded,
+          "refused: hashing a password needs 64 MiB of free memory. Not applied; safe to retry."));
+    }
     std::get<AuthRequest>(waiting->first.body).secret = std::move(hash);
     ask(std::move(waiting->first), std::move(waiting->second));
   });
@@ -51,7 +62,6 @@ Answer Node::Parts::if_password_is_right(std::string password, Answer answer) {
     auto* login = std::get_if<AuthenticateResult>(&reply.body);
     if (login == nullptr || reply.outcome != Outcome::kOk) return answer(std::move(reply));
     std::string hash = std::exchange(login->hash, {});
-    if (password.size() > kPasswordBytesMax) password.clear();
     auto waiting = std::make_shared<std::pair<Reply, Answer>>(std::move(reply), std::move(answer));
     const bool taken =
         passwords.verify(std::move(password), std::move(hash), [waiting](bool right) {

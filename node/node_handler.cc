@@ -22,6 +22,12 @@ void Node::Parts::handle(Request&& request, Answer answer) {
   if (hashes_first(request, answer)) return;
   if (!names_a_write(request, answer)) return;
   if (auto* login = std::get_if<AuthenticateRequest>(&request.body)) {
+    // A waiting login must stay small, because any client can send one.
+    if (login->user.size() > kAuthNameMax || login->password.size() > kPasswordBytesMax) {
+      return answer(refused(Reason::kAuthFailed, "refused: invalid user name or password"));
+    }
+    std::string().swap(request.after);
+    std::string().swap(request.request_id);
     answer = if_password_is_right(std::exchange(login->password, {}), std::move(answer));
   }
   ask(std::move(request), std::move(answer));

@@ -94,6 +94,12 @@ struct Node::Parts final : net::TurnUser, net::Handler, net::PeerEvents, PeerSen
   std::unique_ptr<BackupStream> backup(const Caller& caller, std::function<void()> ready) override {
     return machine->backup(caller, std::move(ready));
   }
+  std::optional<Refusal> denied(const Caller& caller, const RequestBody& body) override {
+    return machine->denied(caller, body);
+  }
+  std::string token_for_certificate(const std::string& name) override {
+    return machine->access().token_for_certificate(name);
+  }
   net::Health health() override;
   std::string metrics_text() override;
   void lab(net::LabCommand command, net::LabAnswer answer) override;

@@ -18,7 +18,7 @@ constexpr std::string_view kTalk =
 constexpr std::string_view kLogIn =
     "put get del list watch backup incr redis txn compact lease outcome conflicts restore explain "
     "heal-report "
-    "members keyspace switch-mode auth user role";
+    "members keyspace switch-mode auth user role serve";
 
 constexpr Option kOptions[] = {
     // serve
@@ -206,7 +206,7 @@ constexpr Option kOptions[] = {
     {"insecure-skip-tls-verify", OptionKind::kSwitch, "", "", "",
      "do not verify server certificates (insecure)", kTalk},
     {"user", OptionKind::kText, "NAME[:PASSWORD]", "", "",
-     "log in; prompts if no password is given", kLogIn},
+     "log in (serve: to add itself with --join); clients prompt for a missing password", kLogIn},
     {"password", OptionKind::kText, "PASSWORD", "", "", "password for --user", kLogIn},
     {"node", OptionKind::kText, "NAME", "", "", "send the request to this member",
      "put get del list watch backup incr redis txn compact lease outcome restore status keyspace "

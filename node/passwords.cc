@@ -23,7 +23,7 @@ std::string hashed(const std::string& password) {
   const int failed =
       crypto_pwhash_str(out.data(), password.data(), password.size(),
                         crypto_pwhash_OPSLIMIT_INTERACTIVE, crypto_pwhash_MEMLIMIT_INTERACTIVE);
-  CAPSTAN_ASSERT(failed == 0);  // no 64 MiB: the node has other worries
+  if (failed != 0) return {};
   out.resize(out.find('\0'));
   return out;
 }

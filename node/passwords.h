@@ -27,7 +27,7 @@ class Passwords {
   Passwords(const Passwords&) = delete;
 
   // `done` is called on the loop's thread, in a later turn or, by verify(), at once. False: too
-  // many wait, and it will not be called.
+  // many wait, and it will not be called. The hash is empty if memory ran out.
   [[nodiscard]] bool hash(std::string password, std::move_only_function<void(std::string)> done);
   [[nodiscard]] bool verify(std::string password, std::string hash,
                             std::move_only_function<void(bool)> done);

@@ -425,6 +425,7 @@ std::expected<void, UsageError> read_numbers(const Parsed& parsed, ServeConfig& 
                  " is out of range; expected a duration from 1s to 366d.");
   }
   config.token_ttl = ttl * kSecond;
+  config.authenticates_peers = parsed.has("peer-trusted-ca-file");
   config.users_by_certificate = parsed.on("client-cert-auth");
   config.lab = parsed.on("lab");
   config.lab_token = parsed.text("lab-token");

@@ -50,6 +50,7 @@ struct ServeConfig {
   // nodes' client addresses alone, at those, which are asked to add this node, too.
   bool joins = false;
   std::vector<HostPort> join_through;
+  bool authenticates_peers = false;
   std::string list_text;  // n1=127.0.0.1:2380,... sorted: equal on nodes that agree
   Micros heartbeat_interval = kHeartbeatInterval;
   Micros election_timeout = kElectionTimeout;

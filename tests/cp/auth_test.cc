@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "core/token.h"
+#include "cp/auth_snapshot.h"
 #include "tests/cp/cp_cluster.h"
 #include "tests/cp/machine_store.h"
 #include "tests/support/request_ops.h"
@@ -206,6 +207,38 @@ TEST_CASE("auth: what each change needs") {
   CHECK(store.refused(CompactRequest{.revision = 3}, Principal{"alice"}) == Reason::kNone);
   CHECK(store.refused(CompactRequest{.revision = 4}, Principal{"eve"}) == denied);
   CHECK(store.refused(CompactRequest{.revision = 4}, Principal{}) == Reason::kNone);
+}
+
+TEST_CASE("auth: entries from before cluster version 2 replay with their own rules") {
+  AuthStore store;
+  store.begin();
+  const TxnRequest increment{{}, {{DataRequest{{"incr", "a"}}}}, {}, true};
+  CHECK(store.as("alice", increment) == Reason::kNone);
+  store.machine.apply(encode_command(WallTime{kSecond, kSecond}), Term{1});
+  CHECK(store.as("alice", increment) == Reason::kPermissionDenied);
+}
+
+TEST_CASE("auth: a snapshot of the rules decodes whole or not at all") {
+  AuthStore store;
+  store.begin();
+  AuthSnapshot saved, read;
+  saved.assign(store.machine.auth());
+  const std::string bytes = saved.encode();
+  for (std::size_t size = 0; size < bytes.size(); ++size) CHECK(!read.decode(bytes.substr(0, size)));
+  REQUIRE(read.decode(bytes));
+  CHECK(read.key() == kSigningKey);
+  CHECK(!read.must_write(store.user("alice"), {"a", "c"}));
+  CHECK(read.must_read(store.user("alice"), {"a", ""}));
+}
+
+TEST_CASE("token: its text shows whether a quorum confirmed the login") {
+  const Tokens tokens({1}, kTokenTtl);
+  for (std::uint64_t since = 0; since < 300; ++since) {
+    for (const auto kind : {Tokens::Kind::kConfirmed, Tokens::Kind::kUnconfirmed}) {
+      CHECK(Tokens::is_unconfirmed(tokens.issue(kSigningKey, {"u", since}, {}, 0, kind)) ==
+            (kind == Tokens::Kind::kUnconfirmed));
+    }
+  }
 }
 
 TEST_CASE("auth: a checkpoint holds all of it, and the fingerprint every change") {

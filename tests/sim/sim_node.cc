@@ -141,6 +141,14 @@ void SimNode::start() {
     config.order.push_back(member.id);
   }
   set_up_versions(config, identity);
+  // The schedules that change users (guarded_keys.cc, ap_users.cc).
+  if (options_.auth || (options_.mode == Mode::kAp && world_.seed() % 4 == 2)) {
+    config.access.rules = saved_access_;
+    config.access.save = [this](ByteView rules) {
+      saved_access_ = rules;
+      return Status();
+    };
+  }
   machine_ = std::make_unique<node::Machine>(std::move(config), *base_, *disk_, *this,
                                              std::move(recovered), &stores_);
   if (const cp::Engine* engine = machine_->cp_engine()) {
@@ -279,6 +287,7 @@ void SimNode::resume() {
 void SimNode::wipe() {
   CAPSTAN_ASSERT(!running());
   damage_ = {};
+  saved_access_.reset();
   fs_ = std::make_unique<test::FaultFs>();
   base_ = std::make_unique<MemoryBase>();
   stores_.wipe();
@@ -299,12 +308,14 @@ void SimNode::begin_like(const SimNode& other) {
 }
 
 std::shared_ptr<const Backup> SimNode::back_up() const {
-  return std::make_shared<const Backup>(*fs_, base_->contents());
+  return std::make_shared<const Backup>(*fs_, base_->contents(), saved_access_);
 }
 
 void SimNode::restore(std::shared_ptr<const Backup> backup) {
   CAPSTAN_ASSERT(!running());
   damage_ = {};
+  saved_access_ = backup->access;
+  enforced_revision_ = 0;
   fs_ = std::make_unique<test::FaultFs>(backup->fs);
   fs_->set_hook({});
   fs_->crash(world_.rng.disk);
@@ -403,8 +414,22 @@ void SimNode::turn() {
   if (std::exchange(tick_due_, false)) machine_->tick();
   machine_->end_turn();
   in_turn_ = false;
+  check_enforced_rules();
   observer_.turned(number_);
   if (!inbox_.empty()) wake();
+}
+
+// Holds across crashes, damage and empty disks.
+void SimNode::check_enforced_rules() {
+  const node::AccessGate& access = machine_->access();
+  if (!options_.auth || options_.mode != Mode::kCp || machine_->log()->is_witness() ||
+      access.local_refusal({Mode::kAp, false}, {})) {
+    return;
+  }
+  if (access.rules().revision() < enforced_revision_) {
+    world_.fail("auth", name() + " enforces older users and roles than before");
+  }
+  if (access.rules().enabled()) enforced_revision_ = access.rules().revision();
 }
 
 void SimNode::measure_clock(int peer) {

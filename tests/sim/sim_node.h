@@ -131,6 +131,7 @@ class SimNode : public Port, public node::PeerSender {
   void wake();
   void turn();
   void take_inbox();
+  void check_enforced_rules();
   void tick_later();
   void die_of(const Error& error);
   void tear_down();
@@ -152,6 +153,8 @@ class SimNode : public Port, public node::PeerSender {
   // Survives crashes.
   std::unique_ptr<test::FaultFs> fs_ = std::make_unique<test::FaultFs>();
   std::unique_ptr<MemoryBase> base_ = std::make_unique<MemoryBase>();
+  std::optional<std::string> saved_access_;
+  std::uint64_t enforced_revision_ = 0;
   StoreDamage damage_;
   Volume volume_;
   SimStores stores_{world_, options_, counters_, [this] { return host(); }};
@@ -175,6 +178,7 @@ class SimNode : public Port, public node::PeerSender {
 struct Backup {
   test::FaultFs fs;
   MemoryBase::Contents base;
+  std::optional<std::string> access = {};
 };
 
 }  // namespace capstan::sim
