@@ -4,6 +4,8 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -18,14 +20,24 @@ struct Incident {
   std::vector<std::string> nodes{};
   Micros length = 0;
 
-  // All times count from the first that was recorded.
-  std::vector<PlannedOperation> load{};  // by time
+  // All times count from the first request. Earlier changes have negative times.
+  struct Request {
+    PlannedOperation op = {};
+    std::vector<std::string> command = {};  // a redacted data command; deadlines are relative
+    std::string range_end = {};             // of a range delete
+    bool expiry = false;                    // it only changes a TTL
+    bool refused = false;                   // in the recording, before it was executed
+  };
+  std::vector<Request> load{};  // by time
   struct Change {
     Micros at = 0;
     std::uint32_t a = 0, b = 0;  // the same: this node itself
-    bool works = false;          // the two hear each other, or the node runs
+    bool works = false;          // `a` hears `b`, or the node runs
   };
   std::vector<Change> changes{};  // by time
+  std::map<std::uint32_t, Micros> removals = {};  // when a node left the cluster
+  std::set<std::uint32_t> recorded_nodes = {};    // the nodes whose files were given
+  bool lacks_commands = false;                    // a file has format version 1
   // Of a comparison, in place of load and changes.
   std::optional<PlanOptions> plan{};
 
@@ -40,7 +52,17 @@ struct Incident {
 
 // The texts of the files, each of one node, or the numbers of one comparison
 // (`out/compare-7.json`).
-//   errors  kMalformed, with a sentence: it is none of these; kMismatch: of different clusters
-Result<Incident> read_incident(const std::vector<std::string>& files);
+// `names` has their paths. Requests for keys without `prefix` are skipped.
+//   errors  kMalformed, as "FILE:LINE: cause"
+Result<Incident> read_incident(const std::vector<std::string>& files,
+                               const std::vector<std::string>& names = {},
+                               const std::string& prefix = "");
+
+// A period in which a member was down or unreachable. A heal or the member's removal ends it.
+struct IncidentOutage {
+  Micros from = 0;
+  std::optional<Micros> to = {};
+};
+std::vector<IncidentOutage> outages_in(const Incident& incident);
 
 }  // namespace capstan::lab

@@ -26,8 +26,13 @@ constexpr Option kOptions[] = {
      "comma-separated list of cp, ap and ap:counter, which replays writes as increments (default: "
      "the other mode)",
      "replay", false, node::kAnyCase},
+    {"prefix", OptionKind::kText, "PREFIX", "", "",
+     "replay only the keys with this prefix, such as one keyspace", "replay"},
     {"json", OptionKind::kSwitch, "", "", "", "print JSON", "replay"},
 };
+
+constexpr WriteFate kReplayedFates[] = {WriteFate::kSurvived, WriteFate::kSuperseded,
+                                        WriteFate::kMerged, WriteFate::kLost, WriteFate::kExpired};
 
 int complain(const std::string& sentence) {
   std::fprintf(stderr, "capstan replay: %s\n", sentence.c_str());
@@ -50,20 +55,28 @@ std::vector<WhatIfOptions> modes_in(const std::string& text) {
   return out;
 }
 
-// Who was out of reach of whom, in the words of the first and the last change.
+// Who was out of reach of whom, and when.
 std::string what_happened(const Incident& incident) {
   if (const auto& plan = incident.plan) {
+    if (plan->fault == Fault::kNone) return "no fault";
     return fault_text(*plan) + " from " + duration_text(plan->cut_at) + " to " +
            duration_text(plan->heal_at);
   }
-  Micros first = -1, last = -1;
-  for (const Incident::Change& change : incident.changes) {
-    if (!change.works && first < 0) first = change.at;
-    if (change.works && first >= 0) last = change.at;
+  constexpr std::size_t kListedMax = 4;
+  const std::vector<IncidentOutage> outages = outages_in(incident);
+  std::string text = outages.empty() ? "all nodes were reachable" : "nodes were unreachable";
+  for (std::size_t i = 0; i < std::min(outages.size(), kListedMax); ++i) {
+    const auto& [from, to] = outages[i];
+    text += (i == 0 ? " from " : ", from ") + duration_text(from) + " to " +
+            (to ? duration_text(*to) : "the end");
   }
-  if (first < 0) return "all nodes were reachable";
-  return "nodes were unreachable from " + duration_text(first) +
-         (last < 0 ? " to the end" : " to " + duration_text(last));
+  if (outages.size() > kListedMax)
+    text += " (" + std::to_string(outages.size()) + " outages in all)";
+  for (const auto& [node, at] : incident.removals) {
+    text +=
+        "; " + incident.nodes[node] + " was removed at " + duration_text(std::max<Micros>(at, 0));
+  }
+  return text;
 }
 
 class Table {
@@ -81,7 +94,7 @@ class Table {
   std::string text;
 
  private:
-  static constexpr std::size_t kLabel = 42, kCell = 13;
+  static constexpr std::size_t kLabel = 42, kCell = 14;
   std::size_t columns_;
 };
 
@@ -117,6 +130,17 @@ std::string told(const Incident& incident, const std::vector<WhatIf>& runs) {
   accounted("accepted writes lost to concurrent writes", &Accounts::lost);
   accounted("accepted writes merged", &Accounts::merged);
   accounted("accepted writes unaccounted for", &Accounts::unaccounted);
+  const auto healed = [](const WhatIf& run) { return !run.heal_reports.empty(); };
+  if (std::ranges::any_of(runs, healed)) {
+    row("writes in the last partition (heal-report)", unknown_then, [&](const WhatIf& run) {
+      return healed(run) ? std::to_string(run.heal_reports.back().cut.count()) : "-";
+    });
+    for (const WriteFate fate : kReplayedFates) {
+      row("  " + std::string(to_text(fate)), unknown_then, [&](const WhatIf& run) {
+        return healed(run) ? std::to_string(run.heal_reports.back().count(fate)) : "-";
+      });
+    }
+  }
   row("time to converge after the last heal", unknown_then,
       [](const WhatIf& run) { return duration_text(run.equal_after); });
   return table.text;
@@ -137,6 +161,7 @@ nlohmann::ordered_json json_of(const Incident& incident, const std::vector<WhatI
                               {"length_us", incident.length},
                               {"conditional_writes", incident.conditional},
                               {"left_out", incident.left_out},
+                              {"lacks_commands", incident.lacks_commands},
                               {"recorded", counts(incident.counts)},
                               {"runs", nlohmann::ordered_json::array()}};
   for (const WhatIf& run : runs) {
@@ -149,6 +174,16 @@ nlohmann::ordered_json json_of(const Incident& incident, const std::vector<WhatI
                 {"lost", run.accounts.lost},
                 {"unaccounted", run.accounts.unaccounted},
                 {"equal_after_us", run.equal_after}});
+    one["expired"] = run.accounts.expired;
+    one["heal_reports"] = nlohmann::ordered_json::array();
+    for (const node::HealReport& report : run.heal_reports) {
+      nlohmann::ordered_json& entry = one["heal_reports"].emplace_back();
+      entry["writes"] = report.cut.count();
+      for (const WriteFate fate : kReplayedFates) {
+        entry[std::string(to_text(fate))] = report.count(fate);
+      }
+      entry["unaccounted"] = report.count(WriteFate::kNowhere);
+    }
     json["runs"].push_back(std::move(one));
   }
   return json;
@@ -175,15 +210,20 @@ int replay_main(std::span<const std::string> args) {
   if (parsed->words.empty()) {
     return complain("expected the data directories of nodes that ran with serve --record.");
   }
-  std::vector<std::string> files;
+  std::vector<std::string> files, names;
   for (std::string path : path_arguments(*parsed)) {
     if (std::filesystem::is_directory(path)) path += "/incident.jsonl";
     // What came before, where the file had to begin anew.
-    std::string text = file_text(path + ".before") + file_text(path);
-    if (text.empty()) return complain(path + " is empty or cannot be read.");
-    files.push_back(std::move(text));
+    const std::size_t before = files.size();
+    for (const std::string& name : {path + ".before", path}) {
+      std::string text = file_text(name);
+      if (text.empty()) continue;
+      files.push_back(std::move(text));
+      names.push_back(name);
+    }
+    if (files.size() == before) return complain(path + " is empty or cannot be read.");
   }
-  const Result<Incident> incident = read_incident(files);
+  const Result<Incident> incident = read_incident(files, names, parsed->text("prefix"));
   if (!incident) return complain("invalid recording: " + incident.error().context + '.');
   std::vector<WhatIfOptions> modes{{.mode = incident->mode == Mode::kCp ? Mode::kAp : Mode::kCp}};
   if (parsed->has("as")) modes = modes_in(parsed->text("as"));
@@ -207,7 +247,12 @@ int replay_main(std::span<const std::string> args) {
            "; " + what_happened(*incident) + "\n\n" + told(*incident, runs);
     if (incident->conditional > 0) {
       text += '\n' + std::to_string(incident->conditional) +
-              " conditional writes were replayed as plain writes. AP mode would refuse them.\n";
+              " conditional writes were replayed without conditions. AP mode refuses them.\n";
+    }
+    if (incident->lacks_commands) {
+      text +=
+          "\nRelease 0.1.0 recorded updates of sets, hashes and other collections as\n"
+          "whole-key writes. AP losses of such updates are overstated.\n";
     }
     if (incident->left_out > 0) {
       text += '\n' + std::to_string(incident->left_out) + " requests were not recorded.\n";

@@ -124,6 +124,10 @@ void VirtualCluster::Node::turn() {
   next_turn = -1;
   machine->begin_turn({.monotonic = cluster.now() + (number + 1) * 1'000 * kSecond,
                        .wall = cluster.now() + kWallOrigin});
+  // Without a clock measurement, a starting AP replica delays replication for a second.
+  for (std::uint32_t peer = 0; peer < cluster.size(); ++peer) {
+    if (cluster.link(number, peer).up) machine->peer_clock({peer + 1}, {0, kFrameMax});
+  }
   for (Task& task : std::exchange(inbox, {})) task();
   if (std::exchange(tick_due, false)) machine->tick();
   machine->end_turn();

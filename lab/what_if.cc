@@ -5,10 +5,11 @@
 #include <set>
 #include <utility>
 
+#include "core/data_command.h"
 #include "lab/additions.h"
 #include "lab/comparison.h"
 #include "lab/figures.h"
-#include "lab/finals.h"
+#include "lab/replayed_commands.h"
 #include "lab/virtual_cluster.h"
 
 namespace capstan::lab {
@@ -16,9 +17,12 @@ namespace {
 
 constexpr Micros kStartsWithin = 20 * kSecond;
 constexpr Micros kSettlePatience = 30 * kSecond;
+// Simulated time before the first request and after the last, in which nodes notice an outage.
+constexpr Micros kReplayMargin = 3 * kSecond;
+// A node records when it received its last message. The replayed message must arrive too.
+constexpr Micros kLastMessageGrace = kMillisecond;
 
-Incident::Counts counts_of(const History& history) {
-  Incident::Counts counts;
+Incident::Counts counts_of(const History& history, Incident::Counts counts = {}) {
   for (const Operation& op : history) {
     if (op.kind == OpKind::kGet) {
       ++counts.reads;
@@ -54,6 +58,28 @@ WhatIf compare_again(PlanOptions plan, WhatIfOptions options) {
   return out;
 }
 
+// The keys that data commands or range deletes touch.
+std::set<std::string> keys_with_commands(const Incident& incident) {
+  std::set<std::string> plain, keys;
+  for (const Incident::Request& request : incident.load) plain.insert(request.op.key);
+  for (const Incident::Request& request : incident.load) {
+    const std::string& end = request.range_end;
+    if (request.command.empty() && end.empty()) continue;
+    keys.insert(request.op.key);
+    if (!request.command.empty()) {
+      find_data_command(request.command[0])->each_key(request.command, [&](const std::string& key) {
+        keys.insert(key);
+      });
+    }
+    const bool unbounded = end == std::string(1, '\0');
+    for (auto key = plain.lower_bound(request.op.key);
+         key != plain.end() && (unbounded || *key < end);) {
+      keys.insert(plain.extract(key++));
+    }
+  }
+  return keys;
+}
+
 class Rerun {
  public:
   Rerun(const Incident& incident, WhatIfOptions options)
@@ -61,7 +87,10 @@ class Rerun {
         cluster_(time_, {.mode = options.mode,
                          .nodes = static_cast<std::uint32_t>(incident.nodes.size()),
                          .seed = 1}),
-        out_{.options = options} {}
+        commands_(cluster_),
+        out_{.options = options} {
+    for (std::uint32_t node = 0; node < cluster_.size(); ++node) members_.insert(node);
+  }
 
   WhatIf run();
 
@@ -72,7 +101,29 @@ class Rerun {
   void settle();
   bool has_all_before(Micros moment, std::uint64_t committed);
   std::uint64_t committed();
-  void judge(const History& history, const Finals& finals);
+  void remove(std::uint32_t node);
+  void request_removal(std::uint32_t node, std::size_t attempt);
+  void note_connectivity();
+  void judge(const History& history);
+  void judge_by_ledger(const History& history);
+  void report_heals();
+  Dump final_dump();
+  // The final status of every write in the members' ledgers, by write ID.
+  std::map<std::string, WriteFate> ledger();
+  // Returns the members' replies by name, and fails the run if one is missing.
+  template <class Body>
+  std::map<std::string, Body> ask_members(const RequestBody& request) {
+    auto bodies = std::make_shared<std::map<std::string, Body>>();
+    for (const std::uint32_t node : members_) {
+      cluster_.ask(node, request, [bodies, name = incident_.nodes[node]](Reply reply) {
+        if (auto* body = std::get_if<Body>(&reply.body)) bodies->emplace(name, std::move(*body));
+      });
+    }
+    if (!run_while_waiting(kSettlePatience, [&] { return bodies->size() == members_.size(); })) {
+      out_.failure = "a node did not report its final state";
+    }
+    return std::exchange(*bodies, {});
+  }
   // Runs until `done` holds, looking every millisecond.
   bool run_while_waiting(Micros patience, const std::function<bool()>& done) {
     for (const Micros until = time_.now() + patience; !done();) {
@@ -85,11 +136,13 @@ class Rerun {
   const Incident& incident_;
   VirtualTime time_;
   VirtualCluster cluster_;
+  ReplayedCommands commands_;
   std::unique_ptr<RecordedClients> clients_;
+  std::set<std::uint32_t> members_;
+  std::uint64_t still_refused_ = 0;
   std::set<std::pair<std::uint32_t, std::uint32_t>> apart_;
   Micros healed_ = -1;           // the last time
   std::uint64_t committed_ = 0;  // CP: then, by whomever
-  bool judged_ = false;
   WhatIf out_;
 };
 
@@ -105,45 +158,95 @@ WhatIf Rerun::run() {
   }
   clients_ = cluster_.clients(time_.now());
   schedule();
-  time_.run_until(time_.now() + incident_.length);
+  const Micros length = std::min(incident_.length, incident_.load.back().op.at + kReplayMargin);
+  time_.run_until(time_.now() + kReplayMargin + length + kLastMessageGrace);
   settle();
-  ask_finals(cluster_, *clients_, [this](Finals finals) { judge(clients_->take(), finals); });
-  if (!run_while_waiting(kSettlePatience, [this] { return judged_; })) {
-    out_.failure = "a node did not report its final state";
+  const History history = clients_->take();
+  judge(history);
+  if (cluster_.mode() == Mode::kAp) {
+    judge_by_ledger(history);
+    report_heals();
   }
   return std::move(out_);
 }
 
 void Rerun::schedule() {
+  const auto delay = [this](Micros at) {
+    return kReplayMargin +
+           std::clamp(at, -kReplayMargin, incident_.load.back().op.at + kReplayMargin);
+  };
+  const bool counts = out_.options.counts;
+  const std::set<std::string> command_keys = keys_with_commands(incident_);
   // Who counts under a key means a number by all that happens to it.
   std::set<std::string> numbers;
-  for (const PlannedOperation& op : incident_.load) {
-    if (op.kind == OpKind::kAdd) numbers.insert(op.key);
+  for (const Incident::Request& request : incident_.load) {
+    if (request.op.kind == OpKind::kAdd) numbers.insert(request.op.key);
   }
-  for (PlannedOperation op : incident_.load) {
-    if (out_.options.counts || numbers.contains(op.key)) {
-      if (op.kind == OpKind::kDelete) continue;  // a number is not deleted
+  for (const Incident::Request& request : incident_.load) {
+    PlannedOperation op = request.op;
+    // AP mode does not refuse a write because of an outage, so it would refuse this one again.
+    if (request.refused && op.kind != OpKind::kGet && incident_.mode == Mode::kAp &&
+        cluster_.mode() == Mode::kAp && !counts) {
+      ++still_refused_;
+      continue;
+    }
+    if (!counts && command_keys.contains(op.key)) {
+      time_.after(delay(op.at), [this, &request] { commands_.begin(request); });
+      continue;
+    }
+    if (counts || numbers.contains(op.key)) {
+      if (op.kind == OpKind::kDelete || request.expiry) continue;  // a number is not deleted
       if (op.kind == OpKind::kPut) op.kind = OpKind::kAdd;
     }
-    time_.after(op.at, [this, op] { clients_->begin(op); });
+    time_.after(delay(op.at), [this, op] { clients_->begin(op); });
   }
   for (const Incident::Change& one : incident_.changes) {
-    time_.after(one.at, [this, one] { change(one); });
+    time_.after(delay(one.at) + kLastMessageGrace, [this, one] { change(one); });
+  }
+  for (const auto& removal : incident_.removals) {
+    time_.after(delay(removal.second) + kLastMessageGrace,
+                [this, removal] { remove(removal.first); });
   }
 }
 
 void Rerun::change(const Incident::Change& change) {
+  const auto [at, a, b, works] = change;
   // Both ends have noted it, one perhaps later than the other.
-  const std::pair<std::uint32_t, std::uint32_t> pair = std::minmax(change.a, change.b);
-  if (change.works ? apart_.erase(pair) == 0 : !apart_.insert(pair).second) return;
-  if (change.a != change.b) {
-    cluster_.block(change.a, change.b, !change.works);
-    cluster_.block(change.b, change.a, !change.works);
-  } else if (!change.works) {
-    cluster_.kill(change.a);
-  } else if (!cluster_.restart(change.a)) {
-    out_.failure = incident_.nodes[change.a] + " did not restart";
+  const std::pair<std::uint32_t, std::uint32_t> pair = std::minmax(a, b);
+  if (works && apart_.erase(pair) == 0) return;
+  if (!works) apart_.insert(pair);
+  if (a != b) {
+    cluster_.block(b, a, !works);
+    if (works || !incident_.recorded_nodes.contains(b)) cluster_.block(a, b, !works);
+    cluster_.connect(a, b);
+  } else if (!works) {
+    cluster_.kill(a);
+  } else if (!cluster_.restart(a)) {
+    out_.failure = incident_.nodes[a] + " did not restart";
   }
+  note_connectivity();
+}
+
+void Rerun::remove(std::uint32_t node) {
+  if (members_.size() == 1) return;
+  members_.erase(node);
+  request_removal(node, 0);
+  const auto involved = [&](const auto& pair) { return pair.first == node || pair.second == node; };
+  if (std::erase_if(apart_, involved) > 0) note_connectivity();
+}
+
+// Tries the members in turn, because CP mode needs one that reaches a quorum.
+void Rerun::request_removal(std::uint32_t node, std::size_t attempt) {
+  const MemberChangeRequest request{
+      .action = MemberChangeRequest::Action::kRemove, .member = {node + 1}, .force = true};
+  const auto turn = static_cast<std::ptrdiff_t>(attempt % members_.size());
+  cluster_.ask(*std::next(members_.begin(), turn), request, [this, node, attempt](Reply reply) {
+    if (reply.outcome == Outcome::kOk || reply.outcome == Outcome::kOkLocal) return;
+    time_.after(kElectionTimeout, [this, node, attempt] { request_removal(node, attempt + 1); });
+  });
+}
+
+void Rerun::note_connectivity() {
   out_.equal_after = -1;
   if (!apart_.empty()) return;
   healed_ = time_.now();
@@ -172,7 +275,7 @@ std::uint64_t Rerun::committed() {
 
 bool Rerun::has_all_before(Micros moment, std::uint64_t committed) {
   bool all = true;
-  for (std::uint32_t node = 0; node < cluster_.size(); ++node) {
+  for (const std::uint32_t node : members_) {
     cluster_.status(node, [&](Result<StatusResult> status) {
       const bool has = status && (out_.options.mode == Mode::kCp
                                       ? status->applied >= committed
@@ -187,7 +290,7 @@ bool Rerun::has_all_before(Micros moment, std::uint64_t committed) {
 // Whoever is still apart comes together now: else nothing could be said of what is left.
 void Rerun::settle() {
   for (const auto& [a, b] : std::set(apart_)) change({.at = 0, .a = a, .b = b, .works = true});
-  run_while_waiting(kSettlePatience, [this] { return clients_->open() == 0; });
+  run_while_waiting(kSettlePatience, [this] { return clients_->open() + commands_.open() == 0; });
   const Micros end = time_.now();
   run_while_waiting(kSettlePatience,
                     [this, end, most = committed()] { return has_all_before(end, most); });
@@ -208,8 +311,14 @@ void add(Accounts& sum, const Accounts& more) {
   if (sum.verdict == Verdict::kYes || more.verdict == Verdict::kNo) sum.verdict = more.verdict;
 }
 
-void Rerun::judge(const History& history, const Finals& finals) {
-  out_.counts = counts_of(history);
+void Rerun::judge(const History& history) {
+  const ReplayedCommands::Totals& commands = commands_.totals();
+  out_.counts = counts_of(history, commands.counts);
+  out_.counts.refused += still_refused_;
+  out_.stale = {commands.counts.read, commands.stale_reads};
+  out_.accounts.survived = commands.counts.accepted - commands.overwritten;
+  out_.accounts.superseded = commands.overwritten;
+  const Dump dump = cluster_.mode() == Mode::kCp ? final_dump() : Dump();
   // Texts and numbers have accounts of different kinds.
   std::set<std::string> numbers;
   for (const Operation& op : history) {
@@ -220,19 +329,78 @@ void Rerun::judge(const History& history, const Finals& finals) {
     std::ranges::copy_if(history, std::back_inserter(part),
                          [&](const Operation& op) { return numbers.contains(op.key) == number; });
     if (part.empty()) continue;
-    std::vector<FinalState> nodes = finals.nodes;
-    for (FinalState& node : nodes) {
-      std::erase_if(node.dump,
-                    [&](const auto& row) { return numbers.contains(row.first) != number; });
-    }
-    add(out_.accounts, number ? settle_additions(out_.options.mode, part, nodes)
-                              : settle_accounts(out_.options.mode, part, nodes));
     const StaleReads stale =
         number ? count_short_reads(part, 0, INT64_MAX) : count_stale_reads(part, 0, INT64_MAX);
     out_.stale.reads += stale.reads;
     out_.stale.stale += stale.stale;
+    if (cluster_.mode() != Mode::kCp) continue;
+    std::vector<FinalState> nodes(1);
+    for (const Operation& op : part) {
+      if (const auto row = dump.find(op.key); row != dump.end()) nodes[0].dump.insert(*row);
+    }
+    add(out_.accounts, number ? settle_additions(Mode::kCp, part, nodes)
+                              : settle_accounts(Mode::kCp, part, nodes));
   }
-  judged_ = finals.whole;
+}
+
+Dump Rerun::final_dump() {
+  auto dump = std::make_shared<std::unique_ptr<Dump>>();
+  clients_->dump(*members_.begin(), true, [dump](std::unique_ptr<Dump> got) { dump->swap(got); });
+  if (run_while_waiting(kSettlePatience, [&] { return *dump != nullptr; }))
+    return std::move(**dump);
+  out_.failure = "a node did not report its final state";
+  return {};
+}
+
+std::map<std::string, WriteFate> Rerun::ledger() {
+  std::map<std::string, WriteFate> fates;
+  const auto note = [&](const std::vector<std::string>& ids, WriteFate fate) {
+    for (const std::string& id : ids) {
+      WriteFate& first = fates.try_emplace(id, fate).first->second;
+      first = std::min(first, fate);
+    }
+  };
+  for (const auto& [name, books] : ask_members<BooksResult>(BooksRequest{})) {
+    note(books.survived, WriteFate::kSurvived);
+    note(books.expired, WriteFate::kExpired);
+    note(books.superseded, WriteFate::kSuperseded);
+    note(books.lost, WriteFate::kLost);
+    note(books.merged, WriteFate::kMerged);
+  }
+  return fates;
+}
+
+// Counts like heal-report: a command makes one write for each element that it changes.
+void Rerun::judge_by_ledger(const History& history) {
+  std::map<std::string, WriteFate> fates = ledger();
+  for (const std::string& id : commands_.totals().write_ids) fates.emplace(id, WriteFate::kNowhere);
+  for (const Operation& op : history) {
+    if (op.acknowledged() && !op.write_id.empty()) fates.emplace(op.write_id, WriteFate::kNowhere);
+  }
+  std::map<WriteFate, std::uint64_t> counts;
+  for (const auto& [id, fate] : fates) ++counts[fate];
+  out_.accounts.survived = counts[WriteFate::kSurvived];
+  out_.accounts.expired = counts[WriteFate::kExpired];
+  out_.accounts.superseded = counts[WriteFate::kSuperseded];
+  out_.accounts.lost = counts[WriteFate::kLost];
+  out_.accounts.merged = counts[WriteFate::kMerged];
+  out_.accounts.unaccounted = counts[WriteFate::kNowhere];
+}
+
+void Rerun::report_heals() {
+  for (const node::Cut& cut : node::cuts_of(ask_members<EpisodesResult>(EpisodesRequest{}))) {
+    node::HealReport report{.cut = cut};
+    for (const FatesRequest& question : node::questions_of(cut)) {
+      std::vector<FatesResult> answers;
+      for (auto& [name, fates] : ask_members<FatesResult>(question)) {
+        answers.push_back(std::move(fates));
+      }
+      if (!node::add_answers(question, answers, report)) {
+        out_.failure = "a node returned an incomplete write ledger";
+      }
+    }
+    if (cut.count() > 0) out_.heal_reports.push_back(std::move(report));
+  }
 }
 
 }  // namespace

@@ -6,6 +6,7 @@
 
 #include "lab/accounts.h"
 #include "lab/incident.h"
+#include "node/heal_report.h"
 
 namespace capstan::lab {
 
@@ -22,6 +23,7 @@ struct WhatIf {
   Incident::Counts counts{};
   StaleReads stale{};   // of the whole time
   Accounts accounts{};  // of the acknowledged writes
+  std::vector<node::HealReport> heal_reports = {};  // AP recordings: one per partition
   // From the last moment at which two nodes were apart until every node had all that was written
   // before; -1: they never were, or not within half a minute.
   Micros equal_after = -1;

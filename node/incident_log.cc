@@ -1,12 +1,15 @@
 #include "node/incident_log.h"
 
+#include <algorithm>
 #include <cerrno>
 #include <chrono>
 #include <cstring>
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "core/data_command.h"
 #include "core/trace.h"
+#include "node/command_redaction.h"
 
 namespace capstan::node {
 namespace {
@@ -20,28 +23,82 @@ std::string line_of(const Json& json) {
   return json.dump(-1, ' ', false, Json::error_handler_t::replace) + '\n';
 }
 
-void add_asked(const RequestOp& op, std::vector<IncidentLog::Asked>& out) {
-  if (const auto* data = std::get_if<DataRequest>(&op.op)) {
-    // Commands on numbers and collections: what changes a number, and what only looks.
-    if (data->args.size() < 2) return;
-    const std::string& name = data->args[0];
-    if (name == "persist" || name == "pexpire" || name == "pexpireat") return;  // not replayed
-    if (name == "del") {
-      for (std::size_t i = 1; i < data->args.size(); ++i) out.push_back({"del", data->args[i]});
-      return;
-    }
-    if (name == "getex") return out.push_back({"get", data->args[1]});
-    const bool adds = name.starts_with("incr") || name.starts_with("decr");
-    RequestBody alone = TxnRequest{};
-    std::get<TxnRequest>(alone).success.push_back(op);
-    out.push_back({adds ? "add" : is_write(alone) ? "put" : "get", data->args[1]});
-  } else if (const auto* get = std::get_if<RangeRequest>(&op.op)) {
-    out.push_back({"get", get->range.key});
-  } else if (const auto* put = std::get_if<PutRequest>(&op.op)) {
-    out.push_back({"put", put->key});
-  } else if (const auto* erase = std::get_if<DeleteRangeRequest>(&op.op)) {
-    out.push_back({"del", erase->range.key});
+// JSON strings must be UTF-8. Percent-encoding keeps other keys distinct.
+std::string recordable(const std::string& key) {
+  const auto is_ascii = [](char c) { return static_cast<unsigned char>(c) < 0x80; };
+  const auto dumped = [&](auto on_error) { return Json(key).dump(-1, ' ', false, on_error); };
+  if (std::ranges::all_of(key, is_ascii) ||
+      dumped(Json::error_handler_t::ignore) == dumped(Json::error_handler_t::replace)) {
+    return key;
   }
+  std::string out;
+  for (const char c : key) {
+    char escape[4];
+    std::snprintf(escape, sizeof escape, "%%%02X", static_cast<unsigned char>(c));
+    out += is_ascii(c) ? std::string_view(&c, 1) : std::string_view(escape);
+  }
+  return out;
+}
+
+void add_asked_command(const DataRequest& data, std::vector<IncidentLog::Asked>& out) {
+  const DataCommand* command = command_of(data);
+  if (command == nullptr) return;
+  const std::string_view name = command->name;
+  const std::string& key = data.args[std::max<std::size_t>(command->added_key(), 1)];
+  if (command->kind == DataCommand::Kind::kReads || (name == "getex" && data.args.size() == 2)) {
+    return out.push_back({"get", key});
+  }
+  if (name == "del" || name == "del.some") {
+    return command->each_key(data.args, [&](const std::string& each) {
+      out.push_back({"del", each, {data.args[0], each}});
+    });
+  }
+  const bool adds = name.starts_with("incr") || name.starts_with("decr");
+  const bool expires = name.starts_with("pexpire") || name == "persist" || name == "getex";
+  out.push_back({adds ? "add" : expires ? "expire" : "put", key, redact_command(data.args)});
+}
+
+std::vector<IncidentLog::Asked> asked_in_txn(const TxnRequest& txn);
+
+std::vector<IncidentLog::Asked> asked_in_op(const auto& op) {
+  if (const auto* txn = std::get_if<TxnRequest>(&op)) return asked_in_txn(*txn);
+  std::vector<IncidentLog::Asked> out;
+  if (const auto* get = std::get_if<RangeRequest>(&op)) {
+    out.push_back({"get", get->range.key});
+  } else if (const auto* put = std::get_if<PutRequest>(&op)) {
+    out.push_back({"put", put->key});
+  } else if (const auto* erase = std::get_if<DeleteRangeRequest>(&op)) {
+    out.push_back({.what = "del", .key = erase->range.key, .range_end = erase->range.end});
+  }
+  return out;
+}
+
+std::vector<IncidentLog::Asked> asked_in_txn(const TxnRequest& txn) {
+  const bool conditional = !txn.compare.empty() && is_write(txn);
+  std::vector<IncidentLog::Asked> out;
+  for (std::size_t i = 0; i < txn.success.size(); ++i) {
+    const auto& op = txn.success[i].op;
+    std::vector<IncidentLog::Asked> inner = asked_in_op(op);
+    if (const auto* data = std::get_if<DataRequest>(&op)) add_asked_command(*data, inner);
+    for (IncidentLog::Asked& one : inner) {
+      if (conditional && one.what == "get") continue;
+      if (conditional) one.what = "if";
+      one.position.insert(one.position.begin(), i);
+      out.push_back(std::move(one));
+    }
+  }
+  return out;
+}
+
+bool returned_data_error(const Reply& reply, const std::vector<std::size_t>& position) {
+  const auto* txn = std::get_if<TxnResult>(&reply.body);
+  const DataResult* data = nullptr;
+  for (const std::size_t index : position) {
+    if (txn == nullptr || index >= txn->responses.size()) return false;
+    data = std::get_if<DataResult>(&txn->responses[index].result);
+    txn = std::get_if<TxnResult>(&txn->responses[index].result);
+  }
+  return data != nullptr && std::holds_alternative<DataError>(data->value);
 }
 
 }  // namespace
@@ -69,7 +126,7 @@ IncidentLog::~IncidentLog() {
 // torn.
 Status IncidentLog::begin_file(bool goes_on) {
   file_ = std::fopen(options_.path.c_str(), "ab");
-  Json json{{"v", 1},
+  Json json{{"v", 2},
             {"incident", options_.node},
             {"mode", to_text(options_.mode)},
             {"members", options_.members}};
@@ -86,30 +143,41 @@ Status IncidentLog::begin_file(bool goes_on) {
 }
 
 std::vector<IncidentLog::Asked> IncidentLog::asked_in(const RequestBody& body) {
-  std::vector<Asked> out;
-  if (const auto* txn = std::get_if<TxnRequest>(&body)) {
-    for (const RequestOp& op : txn->success) add_asked(op, out);
-    if (txn->compare.empty() || !is_write(body)) return out;
-    std::erase_if(out, [](const Asked& one) { return one.what == "get"; });
-    for (Asked& one : out) one.what = "if";
-  } else if (const auto* get = std::get_if<RangeRequest>(&body)) {
-    add_asked({*get}, out);
-  } else if (const auto* put = std::get_if<PutRequest>(&body)) {
-    add_asked({*put}, out);
-  } else if (const auto* erase = std::get_if<DeleteRangeRequest>(&body)) {
-    add_asked({*erase}, out);
-  }
-  return out;
+  return asked_in_op(body);
 }
 
 void IncidentLog::answered(const std::vector<Asked>& asked, Outcome outcome, Micros at,
                            Micros took) {
+  Reply reply;
+  reply.outcome = outcome;
+  answered(asked, reply, at, took);
+}
+
+void IncidentLog::answered(const std::vector<Asked>& asked, const Reply& reply, Micros at,
+                           Micros took) {
   for (const Asked& one : asked) {
-    add(line_of({{"at", at},
-                 {"took", took},
-                 {"op", one.what},
-                 {"key", one.key},
-                 {"outcome", to_text(outcome)}}));
+    Json line{{"at", at},
+              {"took", took},
+              {"op", one.what},
+              {"key", recordable(one.key)},
+              {"outcome", to_text(reply.outcome)}};
+    for (const std::string& argument : one.command) line["command"].push_back(recordable(argument));
+    if (!one.range_end.empty()) line["range_end"] = recordable(one.range_end);
+    if (returned_data_error(reply, one.position)) line["error"] = true;
+    add(line_of(line));
+  }
+}
+
+void IncidentLog::set_members(const std::vector<Member>& members, Micros at) {
+  std::vector<std::string> gone = std::exchange(members_, {});
+  for (const Member& member : members) {
+    if (member.name.empty()) continue;  // it has not started yet
+    members_.push_back(member.name);
+    if (std::erase(gone, member.name) > 0) continue;
+    add(line_of({{"at", at}, {"member", member.name}, {"removed", false}}));
+  }
+  for (const std::string& name : gone) {
+    add(line_of({{"at", at}, {"member", name}, {"removed", true}}));
   }
 }
 

@@ -1,6 +1,6 @@
 // What clients ask of this node and how it ends, and which members it hears: a file for
-// `capstan replay`, which asks the same of the other mode. Keys are in it, values are not. Its
-// format is in docs/formats.md.
+// `capstan replay`, which asks the same of the other mode. Keys are in it, values are not
+// (node/command_redaction.h). Its format is in docs/formats.md.
 //
 // A thread of its own writes, so that a disk that hangs stops nobody; what it cannot take in time
 // is left out, and said to be. Of more than half of `bytes_max` the file becomes FILE.before, in
@@ -41,22 +41,31 @@ class IncidentLog {
   // The reads and writes of keys in a request, each a word and a key; none: it is about something
   // else.
   struct Asked {
-    std::string_view what;  // get, put, del, add; if: a write that depends on what is there
+    std::string_view what;  // get, put, del, add, expire; if: a conditional write
     std::string key;
+    std::vector<std::string> command = {};   // of a data command that writes, redacted
+    std::string range_end = {};              // of a range delete
+    std::vector<std::size_t> position = {};  // in the nested transactions
   };
   static std::vector<Asked> asked_in(const RequestBody& body);
   // Times in microseconds: `at` of the wall clock, when it came.
   void answered(const std::vector<Asked>& asked, Outcome outcome, Micros at, Micros took);
+  // Also marks the data commands that returned an error.
+  void answered(const std::vector<Asked>& asked, const Reply& reply, Micros at, Micros took);
   void hears(const std::string& member, bool heard, Micros at);
+  // Records the differences from the previous member list.
+  void set_members(const std::vector<Member>& members, Micros at);
 
  private:
-  explicit IncidentLog(Options options) : options_(std::move(options)) {}
+  explicit IncidentLog(Options options)
+      : options_(std::move(options)), members_(options_.members) {}
   Status begin_file(bool goes_on);  // the same start of the node as the file before
   void add(const std::string& line);
   void write_loop();
 
   const Options options_;
-  std::FILE* file_ = nullptr;  // the thread's, as all up to here
+  std::vector<std::string> members_;  // used only by the caller's thread
+  std::FILE* file_ = nullptr;         // the thread's, like the next two
   std::uint64_t bytes_ = 0;
   bool failed_ = false;
 

@@ -88,7 +88,7 @@ Answer Node::Parts::recorded(const RequestBody& body, Answer answer) {
   if (asked.empty()) return answer;
   return [this, asked = std::move(asked), came = loop.now(),
           answer = std::move(answer)](Reply reply) mutable {
-    incidents->answered(asked, reply.outcome, came.wall, loop.now().monotonic - came.monotonic);
+    incidents->answered(asked, reply, came.wall, loop.now().monotonic - came.monotonic);
     answer(std::move(reply));
   };
 }

@@ -172,6 +172,7 @@ void Node::Parts::follow_members() {
   if (version == members_version) return;
   members_version = version;
   limit_clients();
+  if (incidents) incidents->set_members(machine->members(), loop.now().wall);
   if (available != nullptr) {
     // Of a removed member of AP the links stay possible: it is the members who tell it.
     return peers->set_members(link_addresses(available->members().linked()), {},

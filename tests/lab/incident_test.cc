@@ -31,7 +31,7 @@ TEST_CASE("incident: a comparison is done again as it was planned") {
   const Result<Incident> other =
       read_incident({json.substr(0, at) + "flood" + json.substr(at + 9)});
   REQUIRE(!other);
-  CHECK(other.error().context == "the plan has an unsupported type or fault: siblings, flood");
+  CHECK(other.error().context.contains(R"(: field "fault" is "flood"; expected one of cut, )"));
 }
 
 // Two nodes' records as they may lie there: each with its own list of members, one that began a new

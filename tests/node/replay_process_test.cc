@@ -76,7 +76,7 @@ TEST_CASE("replay: what cannot be replayed is told in a sentence") {
   std::ofstream(file) << "no incident\nat all\n";
   const RunResult read = run_capstan({"replay", file});
   CHECK(read.exit == 2);
-  CHECK(contains(read.err, "invalid recording: a line is not a JSON object"));
+  CHECK(contains(read.err, "some.txt:1: expected one JSON object per line"));
   CHECK(contains(run_capstan({"replay", file, "--as=both"}).err, "invalid recording"));
 }
 
@@ -131,7 +131,7 @@ TEST_CASE("incidents: of each request what it does to keys, and no value") {
   CHECK(said(StatusRequest{}).empty());
   txn.compare.clear();
   txn.success = {{DataRequest{{"del", "a", "b"}}}, {DataRequest{{"pexpire", "a", "100"}}}};
-  CHECK(said(txn) == "del a;del b;");
+  CHECK(said(txn) == "del a;del b;expire a;");
 }
 
 }  // namespace

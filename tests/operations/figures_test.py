@@ -1,0 +1,133 @@
+"""Checks the figures and verdicts of `capstan compare` against lab/recount.py and known results.
+
+`virtual/` selects every scenario and type on ten seeds in virtual time. `real/` selects each once
+on real processes.
+"""
+
+import json
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+from cases import Skip, case, main, options
+
+RECOUNT = Path(__file__).parents[2] / "lab" / "recount.py"
+SCENARIOS = ["default", "none", "minority-leader", "minority-follower", "deaf", "deaf-leader",
+             "mute", "mute-leader", "bridge", "mtu-hole", "slow-disk", "flap", "pause", "kill",
+             "2|2|1"]
+TYPES = ["register", "counter", "set", "siblings", "bounded"]
+LIGHT = ["--rate=30", "--keys=20"]
+VIRTUAL = "--net=virtual"
+
+
+def run(*command):
+    return subprocess.run(command, capture_output=True, text=True, timeout=300)
+
+
+def compare(*flags, recount=True, tamper=None):
+    """Returns the report and the scorecard of a run that passed all checks."""
+    with tempfile.TemporaryDirectory(prefix="capstan-test-") as out:
+        done = run(options.program, "compare", "--quick", f"--out={out}", *flags,
+                   *["--history"] * recount)
+        assert done.returncode == 0, f"exit code {done.returncode}\n{done.stdout}{done.stderr}"
+        [path] = Path(out).glob("*.json")
+        report = json.loads(path.read_text())
+        assert report["cp"]["keys_with_two_values"] == 0, done.stdout
+        if tamper:
+            tamper(report)
+            path.write_text(json.dumps(report))
+        if recount:
+            counted = run(sys.executable, "-S", RECOUNT, path)
+            assert counted.returncode == bool(tamper), counted.stdout + counted.stderr
+            assert not counted.stderr, counted.stderr
+        return report, done.stdout
+
+
+def reach_verdicts(scenario, kind, seeds, *flags):
+    flags = [*flags, *LIGHT, f"--type={kind}", *[f"--scenario={scenario}"] * (scenario != "default")]
+    if scenario == "mtu-hole" and kind in ("counter", "bounded"):
+        done = run(options.program, "compare", *flags)
+        assert done.returncode == 2 and "requires large values" in done.stderr, done
+        return
+    for seed in seeds:
+        compare(*flags, f"--seed={seed}", recount=seed == seeds[0])
+
+
+@case(SCENARIOS, TYPES, sample=lambda s, kind: kind == TYPES[(SCENARIOS.index(s) + 3) % len(TYPES)])
+def virtual(scenario, kind):
+    reach_verdicts(scenario, kind, range(1, 11) if options.all or options.names else [1], VIRTUAL)
+
+
+@case(SCENARIOS, TYPES, sample=lambda *run: run == ("kill", "register"))
+def real(scenario, kind):
+    reach_verdicts(scenario, kind, [7])
+
+
+@case
+def recount_detects_a_wrong_figure():
+    compare(VIRTUAL, *LIGHT, tamper=lambda report: report["ap"]["n1"].update(accepted=1))
+
+
+@case(["register", "counter", "siblings"])
+def hot_keys_diverge(kind):
+    report, _ = compare(VIRTUAL, "--rate=80", "--keys=3", f"--type={kind}", recount=False)
+    assert report["ap"]["keys_with_two_values"] == 3, report["ap"]["keys_with_two_values"]
+    samples = report["ap"]["differing_keys_by_us"]
+    assert not any(keys for at, keys in samples if at < report["ap"]["cut_at_us"]), samples
+
+
+@case
+def paused_node_serves_nothing():
+    report, _ = compare(VIRTUAL, *LIGHT, "--scenario=pause", recount=False)
+    for mode in ("cp", "ap"):
+        n1 = report[mode]["n1"]
+        assert n1["accepted"] == n1["reads_answered"] == 0, n1
+        assert report[mode]["keys_with_two_values"] == 0
+    assert report["ap"]["n1"]["writes_delayed"] > 0
+
+
+@case
+def election_does_not_affect_healthy_latency():
+    report, _ = compare(VIRTUAL, *LIGHT, "--scenario=minority-leader", recount=False)
+    healthy, faulted = (report["cp"][name]["latency"]["writes"] for name in ("healthy", "faulted"))
+    assert healthy["max_us"] < 5_000 < faulted["max_us"], (healthy, faulted)
+    assert report["warnings"] == []
+
+
+@case
+def staleness_ends_after_half_a_round_trip():
+    report, text = compare(VIRTUAL, *LIGHT, "--scenario=none", "--rtt=90ms", "--type=set")
+    for bucket in report["ap"]["healthy"]["t_visibility"]:
+        if bucket["from_us"] != 40_000:
+            assert bucket["probability"] == (bucket["from_us"] < 40_000), bucket
+    assert "under 40.0 ms after a remote write" in text and "at n3" in text, text
+
+
+@case(sample=lambda: False)
+def stalled_generator_causes_a_warning():
+    with tempfile.TemporaryDirectory(prefix="capstan-test-") as out, subprocess.Popen(
+            [options.program, "compare", "--quick", f"--out={out}", *LIGHT],
+            stdout=subprocess.PIPE, text=True) as process:
+        assert any("load:" in line for line in process.stdout)
+        process.send_signal(signal.SIGSTOP)
+        time.sleep(0.4)
+        process.send_signal(signal.SIGCONT)
+        assert "Warning: The load generator could not keep up" in process.stdout.read()
+
+
+@case(["default", "kill", "pause"], sample=lambda _: False)
+def etcd_gets_the_same_fault(scenario):
+    if not shutil.which("etcd"):
+        raise Skip("etcd is not installed")
+    report, text = compare(*LIGHT, "--against=etcd",
+                           *[f"--scenario={scenario}"] * (scenario != "default"))
+    for system in ("cp", "etcd"):
+        assert report[system]["leader_at_cut"] == "n1", text
+        assert report[system]["n1"]["accepted"] == 0, text
+
+
+main(jobs=2)
