@@ -104,7 +104,10 @@ capstan_library(capstan_lab capstan_node capstan_web PRIVATE PkgConfig::EDIT Pkg
   PkgConfig::HIREDIS)
 capstan_unit(capstan_lab load_and_checkers FILES lab/accounts.cc lab/additions.cc lab/bench_load.cc
   lab/causal.cc lab/elements.cc lab/history_*.cc lab/last_reads.cc lab/linearizable.cc
-  lab/recorded_clients.cc lab/revisions.cc lab/virtual_*.cc lab/bench_client*.cc lab/bench_requests*.cc)
+  lab/recorded_clients.cc lab/revisions.cc lab/virtual_*.cc lab/workload.cc
+  lab/bench_client*.cc lab/bench_requests*.cc)
+capstan_unit(capstan_lab workload_file COLD FILES lab/workload_file.cc)
+capstan_unit(capstan_lab workloads COLD FILES lab/workload_*.cc lab/sweep.cc lab/compare_*.cc)
 capstan_unit(capstan_lab commands COLD FILES lab/*.cc
   LOCAL Json kOptions Settings settings_of kStartPatience kSettlePatience
         check_main:complain maelstrom_main:complain replay_main:complain scorecard:number)

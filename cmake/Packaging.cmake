@@ -3,6 +3,7 @@ include(GNUInstallDirs)
 
 install(TARGETS capstan)
 install(PROGRAMS deploy/rolling-upgrade DESTINATION "${CMAKE_INSTALL_DATADIR}/capstan")
+install(DIRECTORY examples DESTINATION "${CMAKE_INSTALL_DATADIR}/capstan")
 
 # Installs the output of `capstan ARGN` as directory/name. The program runs at install time, so the
 # build itself never has to execute it.

@@ -22,7 +22,7 @@ int bench_main(std::span<const std::string> args);
 //             the last command returned
 int demo_main(std::span<const std::string> args);
 
-// `capstan learn`: the exercise in nine lessons.
+// `capstan learn`: the exercise in ten lessons.
 //   returns   0 left, or done; with --grade: 0 all lessons of all files are done, else 1; 130, 1, 2
 //             as the demo
 int learn_main(std::span<const std::string> args);

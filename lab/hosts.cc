@@ -18,21 +18,26 @@ const std::vector<std::string> kUnshare{"/usr/bin/unshare", "--user", "--map-roo
 
 std::string host_name(std::uint32_t host) { return "n" + std::to_string(host + 1); }
 
-// The tools keep their files in /run, which is not ours.
+// The tools keep their files in /run, which is not ours. A later run of the same process reuses
+// the bridge and the hosts.
 constexpr char kFirst[] =
     "set -e\n"
+    "if ! ip link show lab >/dev/null 2>&1; then\n"
     "mount -t tmpfs none /run\n"
     "ip link set lo up\n"
     "ip link add lab type bridge\n"
     "ip address add 10.77.0.254/24 dev lab\n"
-    "ip link set lab up\n";
+    "ip link set lab up\n"
+    "fi\n";
 constexpr char kEach[] =
+    "if [ ! -e /run/netns/$host ]; then\n"
     "ip netns add $host\n"
     "ip link add $host type veth peer name eth0 netns $host\n"
     "ip link set $host master lab up\n"
     "ip -n $host address add $address/24 dev eth0\n"
     "ip -n $host link set eth0 up\n"
     "ip -n $host link set lo up\n"
+    "fi\n"
     "ip netns exec $host iptables -w -L -n >/dev/null\n";
 
 }  // namespace

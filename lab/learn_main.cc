@@ -231,7 +231,7 @@ std::optional<int> Teacher::give(std::size_t number) {
 
 std::string learn_help() {
   return "capstan learn [N] [FLAGS]\n\n"
-         "Teaches the CAP theorem in nine short lessons on local clusters. Resumes from\n"
+         "Teaches the CAP theorem in ten short lessons on local clusters. Resumes from\n"
          "the progress file, or starts at lesson N. The prompt accepts every capstan\n"
          "command; show completes the current step for you.\n\n"
          "  capstan learn 3\n"
@@ -255,13 +255,12 @@ int learn_main(std::span<const std::string> args) {
   std::size_t next = 0;
   while (next + 1 < lessons().size() && record->whole(next)) ++next;
   if (!parsed->words.empty()) {
-    const std::string& word = parsed->words[0];
-    if (parsed->words.size() > 1 || word.size() != 1 || word[0] < '1' ||
-        word[0] > static_cast<char>('0' + lessons().size())) {
+    const std::int64_t number = node::integer_value(parsed->words[0]).value_or(0);
+    if (parsed->words.size() > 1 || number < 1 || number > std::ssize(lessons())) {
       return complain("capstan learn: expected one lesson number between 1 and " +
                       std::to_string(lessons().size()) + '.');
     }
-    next = static_cast<std::size_t>(word[0] - '1');
+    next = static_cast<std::size_t>(number - 1);
   }
 
   leave_on_signals();

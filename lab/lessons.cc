@@ -31,6 +31,9 @@ bool cuts_n1_off(const Did& did) {
   return cut && cut->size() == 2 && std::ranges::find(*cut, Side{0}) != cut->end();
 }
 bool heals(const Did& did) { return is(did, "lab") && has(did, "heal"); }
+bool times_put(const Did& did, Mode mode) {
+  return is(did, "put") && did.mode == mode && (has(did, "--verbose") || has(did, "-v"));
+}
 bool says_cp(const Did& did) { return is(did, "cp"); }
 bool says_ap(const Did& did) { return is(did, "ap"); }
 
@@ -238,6 +241,32 @@ common prefix their own mode.)",
             [](const Did& did) { return is(did, "keyspace") && has(did, "scores"); },
             R"(Only the CP keys refused writes. An application can choose between consistency
 and availability separately for each kind of data.)"},
+       }},
+      {"PACELC: the cost of consistency without a partition",
+       R"(CAP describes only partitions. PACELC adds the rest of the time: during a
+Partition a store trades Availability against Consistency. Else it trades
+Latency against Consistency.)",
+       {},
+       {
+           {"Delay every message by 40 ms, as if the nodes were on different continents.",
+            "lab delay 40ms n1 / n2 / n3 --for 1h",
+            [](const Did& did) { return is(did, "lab") && has(did, "delay"); },
+            "A round trip between two nodes now takes 80 ms. No message is lost."},
+           {"Time a CP write.", "put city Paris --verbose",
+            [](const Did& did) { return times_put(did, Mode::kCp); },
+            R"(The leader waits one round trip for a majority: 80 ms. A follower must also
+forward the write and wait for the result, so it needs two: 160 ms.)"},
+           {"Switch to the AP cluster.", "use ap",
+            [](const Did& did) { return is(did, "use") && did.mode == Mode::kAp; }, ""},
+           {"Time the same write.", "put city Paris --verbose",
+            [](const Did& did) { return times_put(did, Mode::kAp); },
+            R"(The node answers without waiting for a peer. The write reaches the other nodes
+after half a round trip, so their reads are stale for 40 ms.)"},
+           {"Writes must take under 10 ms on every continent. Which mode: CP or AP?", "ap", says_ap,
+            R"(AP. Faster hardware cannot shorten the distance to a majority. To plot latency
+and stale reads against the round-trip time, run:
+capstan compare --scenario none --sweep rtt)",
+            "Compare the two timings, and try again."},
        }},
   };
   return kLessons;

@@ -31,7 +31,7 @@ void VirtualDisk::append(std::vector<Record> records,
 Micros VirtualDisk::write_time() {
   if (durability_ == Durability::kNone) return kUnsyncedWrite;
   if (durability_ == Durability::kInterval && time_.now() < next_sync_) return kUnsyncedWrite;
-  const Micros sync = slower_by_ + rng_.between(kSyncMin, kSyncMax);
+  const Micros sync = rng_.between(kSyncMin, kSyncMax);
   next_sync_ = time_.now() + sync + kVirtualSyncInterval;
   return sync;
 }
@@ -39,7 +39,7 @@ Micros VirtualDisk::write_time() {
 // All that waits is one group.
 void VirtualDisk::write() {
   writes_ = true;
-  later(write_time(),
+  later(slower_by_ + write_time(),
         [this, group = std::exchange(waiting_, {})]() mutable {
           const std::uint64_t position = ++log_.position;
           for (Append& append : group) {

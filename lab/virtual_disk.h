@@ -42,7 +42,7 @@ class VirtualDisk final : public Disk {
   void stage(std::vector<Change> changes, Completion done) override;
   void install(Completion done) override;
   void drop_staged() override;
-  // Each sync of the log takes so much longer.
+  // Each write to the log takes so much longer.
   void slow_down(Micros by) { slower_by_ = by; }
   void set_durability(Durability durability) { durability_ = durability; }
   Durability durability() const override { return durability_; }

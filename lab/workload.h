@@ -96,6 +96,7 @@ struct Workload {
   std::optional<std::uint32_t> nodes = {};
   LinkLatency links = {};
   std::vector<TimedFault> faults = {};  // ordered by start
+  bool preset = false;                  // built in; says nothing about the cluster or its faults
 };
 
 // `source` is "ycsb-a" to "ycsb-f" or the path of a TOML file. An error names the file, the line

@@ -42,8 +42,10 @@ std::optional<Workload> ycsb_workload(std::string_view name) {
   Dataset data{.name = "user", .distribution = preset->distribution, .value_bytes = {1000, 1000}};
   data.mix[static_cast<std::size_t>(preset->read)] = preset->read_percent;
   data.mix[static_cast<std::size_t>(preset->write)] = 100 - preset->read_percent;
-  return Workload{
-      .name = std::string(name), .description = std::string(preset->description), .data = {data}};
+  return Workload{.name = std::string(name),
+                  .description = std::string(preset->description),
+                  .data = {data},
+                  .preset = true};
 }
 
 std::vector<std::string_view> actions_of_type(ValueType type) {
@@ -191,9 +193,6 @@ Invariant read_invariant(const WorkloadField& table, const Dataset& data) {
   const auto rule = static_cast<InvariantRule>(field.keyword(kInvariantRules));
   if (rule == InvariantRule::kNonNegative && data.type != ValueType::kBounded) {
     field.reject("the rule non-negative requires type = \"bounded\".");
-  }
-  if (!data.is_number() && data.type != ValueType::kSet) {
-    field.reject("the rule no-lost-update requires the type counter, bounded or set.");
   }
   return {table["name"] ? table["name"].text() : field.text(), rule};
 }

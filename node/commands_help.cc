@@ -340,7 +340,7 @@ std::string first_page() {
 
   capstan compare               compare both modes under a network partition
   capstan demo                  start local clusters with an interactive prompt
-  capstan learn                 study the CAP theorem in nine lessons
+  capstan learn                 study the CAP theorem in ten lessons
   capstan serve --mode=ap --name=n1 --join=HOST1,HOST2,HOST3
                                 run a node (give every node the same --join)
   capstan put greeting hello && capstan get greeting
@@ -356,7 +356,7 @@ std::string all_commands() {
 
 Start     compare          compare both modes under the same fault
           demo             start local clusters with an interactive prompt
-          learn            study the CAP theorem in nine lessons
+          learn            study the CAP theorem in ten lessons
 Cluster   serve            run a node
           status           show reachability, leader and convergence
           top              show node status and request rates every second

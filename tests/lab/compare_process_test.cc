@@ -88,13 +88,13 @@ TEST_CASE("compare: of keys of both modes in one cluster each half keeps its own
   const auto [code, said] = run_whole(args, directory->path());
   INFO(said);
   REQUIRE(code == 0);
-  const auto json = nlohmann::json::parse(file_text(out + "/compare-3.json"), nullptr, false);
+  const auto json = nlohmann::json::parse(file_text(out + "/compare-3-mixed.json"), nullptr, false);
   REQUIRE(json.is_object());
   CHECK(json["cp"]["checks"]["linearizable"]["verdict"] == "yes");
   CHECK(json["cp"]["n1"]["accepted"].get<int>() < json["cp"]["n1"]["writes"].get<int>());
   CHECK(json["ap"]["n1"]["accepted"] == json["ap"]["n1"]["writes"]);
   CHECK(json["ap"]["keys_with_two_values"].get<int>() > 0);
-  const auto halves = last_picture(file_text(out + "/compare-3.html"));
+  const auto halves = last_picture(file_text(out + "/compare-3-mixed.html"));
   REQUIRE(halves.size() == 2);
   CHECK(halves[0]["mode"] == "cp");
   CHECK(halves[1]["mode"] == "ap");
@@ -130,10 +130,12 @@ TEST_CASE("compare: with five nodes AP takes every write on every side, CP only 
     const char* cut;
     std::vector<const char*> sides;  // by their names in the report
     std::vector<bool> cp_goes_on;
+    const char* stem;
   };
   const Row rows[] = {
-      {"n1,n2 / n3,n4 / n5", {"n1_n2", "n3_n4", "n5"}, {false, false, false}},
-      {"n1,n2 / n3,n4,n5", {"n1_n2", "n3_n4_n5"}, {false, true}},
+      {"n1,n2 / n3,n4 / n5", {"n1_n2", "n3_n4", "n5"}, {false, false, false},
+       "/compare-3-5nodes-n1n2_n3n4_n5"},
+      {"n1,n2 / n3,n4,n5", {"n1_n2", "n3_n4_n5"}, {false, true}, "/compare-3-5nodes-n1n2_n3n4n5"},
   };
   for (const Row& row : rows) {
     CAPTURE(row.cut);
@@ -144,7 +146,7 @@ TEST_CASE("compare: with five nodes AP takes every write on every side, CP only 
     const auto [code, said] = run_whole(args, directory->path());
     INFO(said);
     REQUIRE(code == 0);
-    const auto json = nlohmann::json::parse(file_text(out + "/compare-3.json"), nullptr, false);
+    const auto json = nlohmann::json::parse(file_text(out + row.stem + ".json"), nullptr, false);
     REQUIRE(json.is_object());
     for (std::size_t i = 0; i < row.sides.size(); ++i) {
       CAPTURE(row.sides[i]);
@@ -169,7 +171,7 @@ TEST_CASE("compare: with five nodes AP takes every write on every side, CP only 
               accounts["lost"].get<int>() ==
           accounts["acknowledged"].get<int>());
     CHECK(json["ap"].contains("equal_again_after_us"));
-    const std::string page = file_text(out + "/compare-3.html");
+    const std::string page = file_text(out + row.stem + ".html");
     CHECK(page.find(">n5</text>") != std::string::npos);
     CHECK(page.find("The CAP trade-off") == std::string::npos);  // which has n1 | n2 n3
   }
@@ -183,7 +185,8 @@ TEST_CASE("compare: of numbers that both sides add to nothing is lost") {
   const auto [code, said] = run_whole(args, directory->path());
   INFO(said);
   REQUIRE(code == 0);
-  const auto json = nlohmann::json::parse(file_text(out + "/compare-3.json"), nullptr, false);
+  const auto json =
+      nlohmann::json::parse(file_text(out + "/compare-3-counter.json"), nullptr, false);
   REQUIRE(json.is_object());
   const auto& accounts = json["ap"]["accounts"];
   CHECK(json["ap"]["n1"]["accepted"] == json["ap"]["n1"]["writes"]);
@@ -192,7 +195,7 @@ TEST_CASE("compare: of numbers that both sides add to nothing is lost") {
   CHECK(accounts["lost"] == 0);
   CHECK(json["cp"]["n1"]["accepted"] == 0);
   CHECK(json["cp"]["keys_with_two_values"] == 0);
-  RunningProgram judge({"check", out + "/compare-3.ap.jsonl"}, directory->path());
+  RunningProgram judge({"check", out + "/compare-3-counter.ap.jsonl"}, directory->path());
   CHECK(judge.wait() == 2);
 }
 
@@ -210,7 +213,8 @@ TEST_CASE("compare: other faults than a cut, and the accounts close") {
     const auto [code, said] = run_whole(args, directory->path());
     INFO(said);
     REQUIRE(code == 0);
-    const auto json = nlohmann::json::parse(file_text(out + "/compare-3.json"), nullptr, false);
+    const auto json =
+        nlohmann::json::parse(file_text(out + "/compare-3-" + scenario + ".json"), nullptr, false);
     REQUIRE(json.is_object());
     CHECK(json["plan"]["fault"] == scenario);
     CHECK(json["cp"]["n1"]["accepted"].get<int>() < json["cp"]["n1"]["writes"].get<int>());
@@ -355,7 +359,7 @@ TEST_CASE("compare: against a real etcd, the same cut leaves the same side witho
   }
   INFO(compare.out);
   REQUIRE(compare.code == 0);
-  const auto json = nlohmann::json::parse(file_text(out + "/compare-3.json"), nullptr, false);
+  const auto json = nlohmann::json::parse(file_text(out + "/compare-3-etcd.json"), nullptr, false);
   REQUIRE(json.is_object());
   for (const char* store : {"cp", "etcd"}) {
     CAPTURE(store);

@@ -13,8 +13,8 @@
 namespace capstan::lab {
 namespace {
 
-TEST_CASE("learn: nine lessons, each step done by its own line and by nothing else") {
-  CHECK(lessons().size() == 9);
+TEST_CASE("learn: ten lessons, each step done by its own line and by nothing else") {
+  CHECK(lessons().size() == 10);
   for (const Lesson& lesson : lessons()) {
     for (const Step& step : lesson.steps) {
       CAPTURE(step.task);
@@ -50,7 +50,7 @@ TEST_CASE("learn: who has everything shown gets through, and the file says so") 
   }
   const test::Said graded = run(learn + " --grade capstan-learn.json none.json");
   CHECK(graded.code == 1);
-  CHECK(graded.out.find("capstan-learn.json  1  2  3  4  5  6  7  8  9   39 of 39 steps, 39 "
+  CHECK(graded.out.find("capstan-learn.json  1  2  3  4  5  6  7  8  9  10   44 of 44 steps, 44 "
                         "using show\n") != std::string::npos);
   CHECK(graded.out.find("none.json: not a capstan learn progress file") != std::string::npos);
 
@@ -65,7 +65,8 @@ TEST_CASE("learn: who has everything shown gets through, and the file says so") 
   std::ofstream(scratch->path() + "/other.json") << text;
   const test::Said caught = run(learn + " --grade other.json");
   CHECK(caught.code == 1);
-  CHECK(caught.out == "other.json  1  2  .  4  5  6  7  8  9   35 of 39 steps, 35 using show\n");
+  CHECK(caught.out ==
+        "other.json  1  2  .  4  5  6  7  8  9  10   40 of 44 steps, 40 using show\n");
   CHECK(run("ls -d capstan-demo-* 2>/dev/null").out.empty());
 }
 

@@ -51,7 +51,7 @@ TEST_CASE("input: learn accepts a leading program name and a one-sided partition
 }
 
 TEST_CASE("input: learn accepts a keyspace mode in any case") {
-  CHECK(lessons().back().steps.front().done(
+  CHECK(lessons()[8].steps.front().done(
       {{"keyspace", "create", "likes/", "--mode=AP"}, Mode::kCp, "", 0}));
 }
 
@@ -76,10 +76,10 @@ TEST_CASE("input: compare, check and replay accept any case and home-relative pa
   INFO(compare.out);
   REQUIRE(compare.code == 0);
   CHECK(compare.out.contains("partition: n2 | n1 n3"));
-  CHECK(home.run("check '~/reports/compare-7.ap.jsonl' --for=Linearizable '--svg=~/a.svg'").code ==
-        1);
+  const std::string stem = "~/reports/compare-7-minority-leader-n2_n1n3";
+  CHECK(home.run("check '" + stem + ".ap.jsonl' --for=Linearizable '--svg=~/a.svg'").code == 1);
   CHECK(home.has("a.svg"));
-  CHECK(home.run("replay '~/reports/compare-7.json' '--as=CP, AP:Counter'").code == 0);
+  CHECK(home.run("replay '" + stem + ".json' '--as=CP, AP:Counter'").code == 0);
   CHECK_FALSE(home.has("~"));
 }
 
