@@ -254,6 +254,12 @@ void put(Json& to, const BoxedStatus& boxed) {
                   {"unknown", s.unknown},
                   {"half_within_micros", s.half_within},
                   {"most_within_micros", s.most_within},
+                  {"read_p50_micros", s.read_p50},
+                  {"read_p99_micros", s.read_p99},
+                  {"write_p50_micros", s.write_p50},
+                  {"write_p99_micros", s.write_p99},
+                  {"uptime_micros", s.uptime},
+                  {"resident_bytes", s.resident_bytes},
                   {"errors", s.errors}};
 }
 

@@ -177,6 +177,12 @@ StatusResult status_of(const Json& json) {
   from.take("unknown", s.unknown);
   from.take("half_within_micros", s.half_within);
   from.take("most_within_micros", s.most_within);
+  from.take("read_p50_micros", s.read_p50);
+  from.take("read_p99_micros", s.read_p99);
+  from.take("write_p50_micros", s.write_p50);
+  from.take("write_p99_micros", s.write_p99);
+  from.take("uptime_micros", s.uptime);
+  from.take("resident_bytes", s.resident_bytes);
   from.take("errors", s.errors);
   return s;
 }

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "net/uv_loop.h"
+
 namespace capstan::node {
 namespace {
 
@@ -42,6 +44,11 @@ void DataFigures::Figures::record(bool wrote, Outcome outcome, std::uint64_t too
     second = now;
   }
   this_second.record(took);
+  if (outcome == Outcome::kUnknown || outcome == Outcome::kFailed) return;
+  // `now` is the start of the loop iteration, so `took` is 0 for a request answered within one.
+  (wrote ? write_latency : read_latency).record(now, [&] {
+    return static_cast<Micros>(took) + net::Loop::clock().monotonic - now;
+  });
 }
 
 void DataFigures::Figures::tell(StatusResult& status, Micros now) const {
@@ -49,6 +56,10 @@ void DataFigures::Figures::tell(StatusResult& status, Micros now) const {
   status.writes = writes;
   status.refused = refused;
   status.unknown = unknown;
+  status.read_p50 = read_latency.quantile(0.5, now);
+  status.read_p99 = read_latency.quantile(0.99, now);
+  status.write_p50 = write_latency.quantile(0.5, now);
+  status.write_p99 = write_latency.quantile(0.99, now);
   if (now - second >= 2 * kSecond) return;  // nobody asked anything since
   const Histogram& whole = now - second >= kSecond ? this_second : last_second;
   status.half_within = static_cast<Micros>(whole.quantile(0.5));

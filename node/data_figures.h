@@ -8,6 +8,7 @@
 #include "core/keyspace.h"
 #include "core/metrics.h"
 #include "core/reply.h"
+#include "node/recent_latency.h"
 
 namespace capstan::node {
 
@@ -27,6 +28,7 @@ class DataFigures {
     std::uint64_t reads = 0, writes = 0, refused = 0, unknown = 0;
     Histogram this_second = {}, last_second = {};
     Micros second = 0;  // when this one began
+    RecentLatency read_latency = {}, write_latency = {};
   };
   Figures all_;
   std::map<Epoch, Figures> groups_;  // of AP keyspaces; 0: the log's
