@@ -39,4 +39,49 @@ void Engine::State::apply_committed(const std::vector<Entry>& entries) {
   }
 }
 
+void Engine::State::serve_reads() {
+  const WorkDone before = work_done();
+  held_reads.release([&](Read& read) {
+    answer_read(read);
+    return !must_yield(before);
+  });
+  bool yields = must_yield(before);
+  const WorkDone after_held = work_done();  // held reads must not starve new ones
+  while (!indexed_reads.empty() && indexed_reads.begin()->first <= applied.index) {
+    if (indexed_reads.begin()->first && reads_wait_for_expiry()) break;
+    const auto first = indexed_reads.extract(indexed_reads.begin());
+    Read& read = first.mapped();
+    ReplyGate* gate = read.caller.gate.get();
+    // Connections take turns in held_reads, so one expensive pipeline does not delay the others.
+    const bool spent = must_yield(after_held);
+    yields = yields || spent;
+    if (gate != nullptr && (spent || held_reads.must_hold(gate))) {
+      held_reads.hold(gate, std::move(read));
+    } else {
+      answer_read(read);
+      if (spent) break;
+    }
+  }
+  if (yields && config.wants_turn) config.wants_turn(0);
+}
+
+void Engine::State::answer_read(Read& read) {
+  std::optional<Refusal> problem;
+  Reply out = reply();
+  if (installing) {
+    problem = {Reason::kRecovering,
+               "refused: " + config.name + " is installing a snapshot; try again shortly."};
+  } else if (read.caller.gate && read.caller.gate->admit_reply() == ReplyGate::State::kClosed) {
+    problem = {Reason::kUnreachable, "refused: the client has disconnected."};
+  } else {
+    problem = serve(read, out);
+  }
+  if (problem) return read.answer(refusal(problem->reason, problem->detail));
+  if (read.local && !hears_leader()) {
+    out.age_at_least = now.monotonic - std::max(leader_heard_at, started_at);
+  }
+  reply_bytes_built += result_bytes(out.body);
+  read.answer(std::move(out));
+}
+
 }  // namespace capstan::cp

@@ -287,6 +287,7 @@ void Engine::State::submit_read(Request&& request, Answer answer) {
   read.caller = std::move(request.caller);
   read.answer = std::move(answer);
   read.more_ready = std::move(request.more_ready);
+  read.local = local;
   read.since = now.monotonic;
   read.deadline = now.monotonic + (request.timeout > 0 ? std::min(request.timeout, kRequestTimeout)
                                                        : kRequestTimeout);
@@ -542,36 +543,6 @@ std::optional<Refusal> Engine::State::serve(const Read& read, Reply& out) {
   }
   if (budget.exceeded()) return budget.refusal();
   return std::nullopt;
-}
-
-void Engine::State::serve_reads() {
-  const WorkDone before = work_done();
-  while (!indexed_reads.empty() && indexed_reads.begin()->first <= applied.index) {
-    if (must_yield(before)) {
-      if (config.wants_turn) config.wants_turn(0);
-      return;
-    }
-    if (indexed_reads.begin()->first && reads_wait_for_expiry()) return;
-    const auto first = indexed_reads.extract(indexed_reads.begin());
-    const bool local = !first.key();
-    Read& read = first.mapped();
-    if (installing) {
-      read.answer(
-          refusal(Reason::kRecovering,
-                  "refused: " + config.name + " is installing a snapshot; try again shortly."));
-      continue;
-    }
-    Reply out = reply();
-    if (const std::optional<Refusal> problem = serve(read, out)) {
-      read.answer(refusal(problem->reason, problem->detail));
-      continue;
-    }
-    if (local && !hears_leader()) {
-      out.age_at_least = now.monotonic - std::max(leader_heard_at, started_at);
-    }
-    reply_bytes_built += result_bytes(out.body);
-    read.answer(std::move(out));
-  }
 }
 
 }  // namespace capstan::cp

@@ -23,6 +23,7 @@
 #include "cp/auto_compaction.h"
 #include "cp/command.h"
 #include "cp/engine.h"
+#include "cp/held_reads.h"
 #include "cp/log_ages.h"
 #include "cp/past_log.h"
 #include "cp/quorum_clock.h"
@@ -75,6 +76,7 @@ struct Engine::State {
   void answer_write(Applied&& applied, Index index);
   void offer_dead_writes_again(Term applied_term);
   void serve_reads();
+  void answer_read(Read& read);
   std::optional<Refusal> serve(const Read& read, Reply& out);
   void requeue_reads();
 
@@ -300,6 +302,7 @@ struct Engine::State {
     Caller caller;
     Answer answer;
     std::function<void()> more_ready;  // Request's
+    bool local = false;                // serializable
     Micros since = 0;
     Micros deadline = 0;
   };
@@ -370,6 +373,7 @@ struct Engine::State {
   std::uint64_t last_read = 0;
   std::map<std::uint64_t, Asked> asked_reads;  // follower
   std::multimap<Index, Read> indexed_reads;
+  HeldReads<Read> held_reads;
 
   // Application. Invariant: applied <= raft commit.
   EntryId applied;

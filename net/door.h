@@ -53,7 +53,6 @@ struct DoorOptions {
   std::size_t connections_max = kConnectionsMax;
   std::size_t memory_bytes_max = kClientMemoryDefault;
   std::size_t buffered_bytes_max = 256 * 1024 * 1024;  // of incomplete requests, all connections
-  std::size_t waiting_out_bytes_max = 1024 * 1024 * 1024;  // of replies nobody takes, likewise
   Micros first_word_timeout = 10 * kSecond;                // from accept to knowing the protocol
   Micros http_request_timeout = 10 * kSecond;  // from a request's first byte to its last
   Micros http_idle_timeout = 120 * kSecond;    // a kept-alive connection without a request

@@ -40,6 +40,7 @@ struct Call {
   bool handled = false;        // the handler has it
   bool answered = false;       // a response was submitted
   bool writes = false;
+  bool waits = false;       // for the memory budget
   bool counted = false;     // how it ended
   bool bad_header = false;  // a capstan-* or grpc-timeout header that makes no sense
   std::string path;         // only if the method is unknown
@@ -62,7 +63,7 @@ struct Call {
 
   // Back to a fresh one, but for the room of the strings that small messages reuse.
   void clear() {
-    constexpr std::size_t kKeep = 16 * 1024;  // a large message must not stay in the pool
+    constexpr std::size_t kKeep = 512;  // a large message must not stay in the pool
     std::string kept_body = std::move(body), kept_out = std::move(out);
     kept_body.clear();
     kept_out.clear();

@@ -65,24 +65,24 @@ void GrpcSession::take_http_data(Call& call, ByteView bytes) {
   if (body.size() + bytes.size() > kHttpBodyBytesMax) {
     return reject_http(call, 413, http_limit_text("body", kHttpBodyBytesMax));
   }
-  if (!context().take_buffer(bytes.size())) return reject_http(call, 503, "too many requests");
+  if (!take_input(bytes.size())) return reject_http(call, 503, "too many requests");
   call.budget += bytes.size();
   body.append(bytes);
 }
 
 void GrpcSession::dispatch_http(Call& call) {
-  if (pending_out_bytes_ > kClientWriteQueueBytesMax || context().out_is_full()) {
-    return reject_http(call, 503, "too many unread responses");
-  }
   give_back(call);
   call.handled = true;
   call.deadline = 0;
   HttpRequest request = std::exchange(call.http->request, {});
   request.caller = caller(std::move(request.caller.token));
+  const auto charge = account().begin_request(request.body.size(), request.method == "POST");
   route_http(context(), std::move(request),
-             [weak = weak_from_this(), stream = call.stream](HttpReply reply) {
+             [weak = weak_from_this(), stream = call.stream, charge](HttpReply reply) {
                const auto self = weak.lock();
-               Call* open = self ? self->call_of(stream) : nullptr;
+               if (!self) return;
+               self->account().end_request(charge, reply.body.size());
+               Call* open = self->call_of(stream);
                if (open != nullptr) self->answer_http(*open, std::move(reply));
              });
 }
@@ -118,7 +118,7 @@ void GrpcSession::answer_http(Call& call, HttpReply reply) {
     if (http.stream) http.stream->on_ready(ready);
   }
   call.answered = true;
-  add_pending(std::ssize(call.out));
+  hold_output(call.out);
   nghttp2_data_provider provider{};
   provider.source.ptr = &call;
   provider.read_callback = read_http;
@@ -160,21 +160,17 @@ ssize_t GrpcSession::read_http(nghttp2_session*, std::int32_t, std::uint8_t* to,
   Call& call = *static_cast<Call*>(source->ptr);
   auto& session = *static_cast<GrpcSession*>(self);
   std::unique_ptr<HttpStream>& body = call.http->stream;
-  while (call.sent == call.out.size() && body) {
+  while (call.out.empty() && body) {
+    if (!session.admit_message(call)) return NGHTTP2_ERR_DEFERRED;
     std::optional<std::string> piece = body->next();
     if (body->broken()) return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;  // resets the stream
-    std::string().swap(call.out);
-    call.sent = 0;
     if (!piece && !body->ended()) return NGHTTP2_ERR_DEFERRED;
     if (piece) call.out = std::move(*piece);
-    session.add_pending(std::ssize(call.out));
+    session.hold_output(call.out);
     if (body->ended()) body.reset();
   }
-  const std::size_t bytes = std::min(room, call.out.size() - call.sent);
-  std::memcpy(to, call.out.data() + call.sent, bytes);
-  call.sent += bytes;
-  session.add_pending(-static_cast<std::ptrdiff_t>(bytes));
-  if (call.sent == call.out.size() && !body) *flags |= NGHTTP2_DATA_FLAG_EOF;
+  const std::size_t bytes = session.copy_output(call, to, room);
+  if (call.out.empty() && !body) *flags |= NGHTTP2_DATA_FLAG_EOF;
   return static_cast<ssize_t>(bytes);
 }
 

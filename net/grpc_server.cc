@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "core/check.h"
+#include "core/request_budget.h"
 #include "net/absent.h"
 #include "net/grpc_messages.h"
 #include "net/grpc_range.h"
@@ -28,7 +29,7 @@ constexpr std::uint32_t kStreamWindowBytes = 1024 * 1024;
 // What a connection may have under way to us: more would only lie in buffers, until its sender has
 // given up and cannot know whether it was read.
 constexpr std::int32_t kConnectionWindowBytes = 256 * 1024;
-constexpr std::uint32_t kHeaderListBytesMax = 64 * 1024;
+constexpr std::uint32_t kHeaderListBytesMax = kHttpHeaderBytesMax;
 constexpr Micros kSilenceBeforePing = 120 * kSecond;
 constexpr Micros kPingTimeout = 20 * kSecond;
 // Cancelling is a normal end of a call; thousands a second are an attack (CVE-2023-44487).
@@ -39,6 +40,8 @@ constexpr std::uint64_t kResetsPerSecond = 1000;
 
 GrpcSession::GrpcSession(DoorContext& context, std::function<void()> wake)
     : Session(context, std::move(wake)), last_heard_(this->context().now) {
+  account().set_output_window(
+      kClientWriteQueueBytesMax);  // one unread stream must not block others
   nghttp2_option* option = nullptr;
   CAPSTAN_ASSERT(nghttp2_option_new(&option) == 0);
   nghttp2_option_set_stream_reset_rate_limit(option, kResetsBurst, kResetsPerSecond);
@@ -62,12 +65,7 @@ GrpcSession::GrpcSession(DoorContext& context, std::function<void()> wake)
 }
 
 GrpcSession::~GrpcSession() {
-  for (Call* call : live_) {
-    count_end(*call, GrpcCode::kCanceled);
-    give_back(*call);
-    context().give_buffer(call->header_budget);
-  }
-  add_pending(-static_cast<std::ptrdiff_t>(pending_out_bytes_));
+  for (Call* call : live_) count_end(*call, GrpcCode::kCanceled);
   nghttp2_session_del(h2_);
 }
 
@@ -103,6 +101,7 @@ void GrpcSession::receive(ByteView bytes) {
 }
 
 void GrpcSession::produce(std::string& out, std::size_t room) {
+  resume_admitted();
   if (!woken_http_.empty()) resume_http();
   const std::size_t end = out.size() + room;
   while (out.size() < end) {
@@ -152,6 +151,7 @@ void GrpcSession::watch_silence() {
 
 void GrpcSession::tick() {
   watch_silence();
+  free_idle_calls();
   if (watches_health_) ask_for_health();
   if (next_deadline_ == 0 || context().now < next_deadline_) return;
   next_deadline_ = 0;
@@ -179,36 +179,6 @@ void GrpcSession::tick() {
 }
 
 // ---- Calls --------------------------------------------------------------------------------------
-
-void GrpcSession::open_call(std::int32_t stream) {
-  arriving_.method.clear();
-  arriving_.authority.clear();
-  arriving_.http.reset();
-  arriving_.bytes = 0;
-  arriving_.malformed = false;
-  if (spare_.empty()) {
-    calls_.push_back(std::make_unique<Call>());
-    spare_.push_back(calls_.back().get());
-  }
-  Call* call = spare_.back();
-  spare_.pop_back();
-  call->stream = stream;
-  call->place = live_.size();
-  live_.push_back(call);
-  nghttp2_session_set_stream_user_data(h2_, stream, call);
-}
-
-void GrpcSession::close_call(Call& call) {
-  count_end(call, GrpcCode::kCanceled);  // before it was answered
-  context().give_buffer(call.header_budget);
-  give_back(call);
-  add_pending(-static_cast<std::ptrdiff_t>(call.out.size() - call.sent));
-  live_[call.place] = live_.back();
-  live_[call.place]->place = call.place;
-  live_.pop_back();
-  call.clear();
-  spare_.push_back(&call);
-}
 
 void GrpcSession::take_header(Call& call, std::string_view name, std::string_view value) {
   switch (name.size()) {
@@ -259,19 +229,6 @@ void GrpcSession::take_header(Call& call, std::string_view name, std::string_vie
   }
 }
 
-// A call keeps some of its headers. The stream limit alone bounds small ones.
-bool GrpcSession::charge_headers(Call& call) {
-  constexpr std::size_t kUnchargedBytes = 1024;
-  if (arriving_.bytes <= kUnchargedBytes) return true;
-  if (arriving_.bytes <= kHeaderListBytesMax && context().take_buffer(arriving_.bytes)) {
-    call.header_budget = arriving_.bytes;
-    return true;
-  }
-  std::string().swap(call.token);
-  std::string().swap(call.after);
-  return false;
-}
-
 void GrpcSession::headers_done(Call& call) {
   const bool charged = charge_headers(call);
   const bool oversized = arriving_.bytes > kHeaderListBytesMax;
@@ -313,7 +270,7 @@ void GrpcSession::headers_done(Call& call) {
                   "grpc: Decompressor is not installed for grpc-encoding \"" + call.encoding + "\"",
                   Reason::kInvalid);
   }
-  if (!charged || pending_out_bytes_ > kClientWriteQueueBytesMax || context().out_is_full()) {
+  if (!charged) {
     const GrpcStatus status = grpc_status_of(Outcome::kFailed, Reason::kOverloaded);
     return refuse(call, status.code, status.text, Reason::kOverloaded);
   }
@@ -324,7 +281,7 @@ void GrpcSession::take_data(Call& call, ByteView bytes) {
   if (call.talk) return take_talk(call, bytes);
   if (call.answered || bytes.empty()) return;
   if (call.http) return take_http_data(call, bytes);
-  if (!context().take_buffer(bytes.size())) {
+  if (!take_input(bytes.size())) {
     const GrpcStatus status = grpc_status_of(Outcome::kFailed, Reason::kOverloaded);
     return refuse(call, status.code, status.text, Reason::kOverloaded);
   }
@@ -342,7 +299,10 @@ void GrpcSession::take_data(Call& call, ByteView bytes) {
 void GrpcSession::request_done(Call& call) {
   call.request_ended = true;
   if (call.talk) return call.talk->half_closed();
-  if (call.answered || call.handled) return;
+  if (!call.answered && !call.handled && admit_call(call)) dispatch(call);
+}
+
+void GrpcSession::dispatch(Call& call) {
   if (call.http) return dispatch_http(call);
   if (call.body.size() < kGrpcPrefixBytes) {
     return refuse(call, GrpcCode::kInternal, "the request contains no message", Reason::kInvalid);
@@ -364,6 +324,7 @@ void GrpcSession::hand_over(Call& call, ByteView message) {
   Result<RequestBody> body = decode_etcd_request(call.method, message);
   give_back(call);
   call.body.clear();
+  trim_buffer(call.body);
   if (!body) {
     const bool malformed = body.error().code == ErrorCode::kMalformed;
     return refuse(call, malformed ? GrpcCode::kInternal : GrpcCode::kInvalidArgument,
@@ -381,11 +342,14 @@ void GrpcSession::hand_over(Call& call, ByteView message) {
                   .after = std::move(call.after)};
   const auto* range = std::get_if<RangeRequest>(&request.body);
   if (range != nullptr && !range->range.end.empty()) request.more_ready = ready_of(call);
-  context().handler.handle(std::move(request),
-                           [weak = weak_from_this(), stream = call.stream](Reply&& reply) {
-                             if (const auto self = weak.lock())
-                               self->answer(stream, std::move(reply));
-                           });
+  const auto charge = begin_request(request.body, call.writes);
+  context().handler.handle(
+      std::move(request), [weak = weak_from_this(), stream = call.stream, charge](Reply&& reply) {
+        const auto self = weak.lock();
+        if (!self) return;
+        self->account().end_request(charge, charge.returns_data ? result_bytes(reply.body) : 0);
+        self->answer(stream, std::move(reply));
+      });
 }
 
 void GrpcSession::refuse_absent(Call& call) {
@@ -433,6 +397,7 @@ void GrpcSession::answer(std::int32_t stream, Reply&& reply) {
     return respond(*call, headers, read_talk);
   }
   if (!encode_etcd_reply(call->method, reply, call->out)) {
+    call->out.clear();
     reply.reason = Reason::kTooLarge;
     return refuse(*call, GrpcCode::kResourceExhausted, "the response is larger than 2 GiB",
                   std::move(reply));
@@ -444,7 +409,7 @@ void GrpcSession::answer(std::int32_t stream, Reply&& reply) {
 // With the message, or what of it there is, in call.out.
 void GrpcSession::respond(Call& call, const HeaderBlock& headers, ReadBody* read) {
   call.answered = true;
-  add_pending(static_cast<std::ptrdiff_t>(call.out.size()));
+  hold_output(call.out);
   nghttp2_data_provider provider{};
   provider.source.ptr = &call;
   provider.read_callback = read;
@@ -460,6 +425,7 @@ void GrpcSession::answer_health(Call& call, ByteView message) {
   if (!*known) return refuse(call, GrpcCode::kNotFound, "unknown service", Reason::kInvalid);
   give_back(call);
   call.body.clear();
+  trim_buffer(call.body);
   HeaderBlock headers;
   headers.constant(":status", "200");
   headers.constant("content-type", "application/grpc");
@@ -476,6 +442,7 @@ void GrpcSession::refuse(Call& call, GrpcCode code, std::string_view message, Re
   count_end(call, code);
   give_back(call);
   call.body.clear();
+  trim_buffer(call.body);
   const ReplyText text(reply, call.writes, context().handler);
   const std::string encoded = percent_encoded(message, kDetailBytesMax);
   const std::string detail = percent_encoded(reply.detail, kDetailBytesMax);
@@ -499,11 +466,8 @@ ssize_t GrpcSession::read_response(nghttp2_session* h2, std::int32_t stream, std
                                    std::size_t room, std::uint32_t* flags,
                                    nghttp2_data_source* source, void* self) {
   Call& call = *static_cast<Call*>(source->ptr);
-  const std::size_t bytes = std::min(room, call.out.size() - call.sent);
-  std::memcpy(to, call.out.data() + call.sent, bytes);
-  call.sent += bytes;
-  static_cast<GrpcSession*>(self)->add_pending(-static_cast<std::ptrdiff_t>(bytes));
-  if (call.sent == call.out.size()) {
+  const std::size_t bytes = static_cast<GrpcSession*>(self)->copy_output(call, to, room);
+  if (call.out.empty()) {
     *flags |= NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;
     HeaderBlock trailers;
     trailers.constant("grpc-status", "0");

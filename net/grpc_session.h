@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <string>
@@ -31,6 +32,7 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
   void receive(ByteView bytes) override;
   void produce(std::string& out, std::size_t room) override;
   bool finished() const override;
+  bool full() const override;
   void shut() override;
   void tick() override;
   std::size_t requests_in_flight() const override { return live_.size(); }
@@ -61,12 +63,11 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
     return last_;
   }
   void watch_silence();
-  void open_call(std::int32_t stream);
-  void close_call(Call& call);
   static void take_header(Call& call, std::string_view name, std::string_view value);
   void headers_done(Call& call);
   void take_data(Call& call, ByteView bytes);
   void request_done(Call& call);
+  void dispatch(Call& call);
   void hand_over(Call& call, ByteView message);
   void answer_health(Call& call, ByteView message);
   void respond(Call& call, const HeaderBlock& headers, ReadBody* read);
@@ -103,11 +104,17 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
   void stop_http(Call& call);
   static ReadBody read_http;
 
+  // ---- grpc_budget.cc: the connection's share of the memory budget
   bool charge_headers(Call& call);
-  void add_pending(std::ptrdiff_t bytes) {
-    pending_out_bytes_ += static_cast<std::size_t>(bytes);
-    context().counts.waiting_out_bytes += static_cast<std::uint64_t>(bytes);
-  }
+  bool take_input(std::size_t bytes);
+  bool admit_call(Call& call);
+  bool admit_message(Call& call);
+  void resume_admitted();
+  std::size_t copy_output(Call& call, std::uint8_t* to, std::size_t room);
+  void open_call(std::int32_t stream);
+  void close_call(Call& call);
+  void free_idle_calls();
+
   // How the call ended, once.
   void count_end(Call& call, GrpcCode code) {
     if (std::exchange(call.counted, true) || !call.is_grpc) return;
@@ -115,7 +122,7 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
                                    [static_cast<std::size_t>(code)];
   }
   Asker asker_of(const Call& call) { return {context().handler, caller(call.token)}; }
-  void give_back(Call& call) { context().give_buffer(std::exchange(call.budget, 0)); }
+  void give_back(Call& call) { give_buffer(std::exchange(call.budget, 0)); }
 
   nghttp2_session* h2_ = nullptr;
   std::vector<Call*> live_;                   // every open stream's, in no order
@@ -129,9 +136,10 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
     bool malformed = false;
   } arriving_;
   std::vector<std::int32_t> woken_http_;
+  std::deque<Call*> waiting_calls_;     // complete requests that the budget has not admitted
+  std::vector<Call*> waiting_streams_;  // likewise, for their next message
   Call* last_ = nullptr;
   bool write_id_named_ = false;        // in the table that compresses headers
-  std::size_t pending_out_bytes_ = 0;  // of answered calls, not yet produced
   Micros last_heard_;                  // anything at all
   bool ping_sent_ = false;             // since then
   Micros next_deadline_ = 0;           // of live_, or earlier; 0: none

@@ -60,7 +60,7 @@ void GrpcSession::take_talk(Call& call, ByteView bytes) {
   call.talk->receive(bytes);
   give_back(call);
   const std::size_t kept = call.talk->buffered();
-  if (context().take_buffer(kept)) {
+  if (take_input(kept)) {
     call.budget = kept;
   } else {
     const GrpcStatus status = grpc_status_of(Outcome::kFailed, Reason::kOverloaded);
@@ -96,20 +96,14 @@ ssize_t GrpcSession::read_talk(nghttp2_session* h2, std::int32_t stream, std::ui
                                void* self) {
   Call& call = *static_cast<Call*>(source->ptr);
   auto& session = *static_cast<GrpcSession*>(self);
-  if (call.sent == call.out.size()) {
-    call.out.clear();
-    call.sent = 0;
-    if (call.talk->produce(call.out)) {
-      session.add_pending(static_cast<std::ptrdiff_t>(call.out.size()));
-    } else if (!call.talk->ended()) {
-      return NGHTTP2_ERR_DEFERRED;
-    }
+  if (call.out.empty()) {
+    if (!session.admit_message(call)) return NGHTTP2_ERR_DEFERRED;
+    const bool produced = call.talk->produce(call.out);
+    session.hold_output(call.out);
+    if (!produced && !call.talk->ended()) return NGHTTP2_ERR_DEFERRED;
   }
-  const std::size_t bytes = std::min(room, call.out.size() - call.sent);
-  std::memcpy(to, call.out.data() + call.sent, bytes);
-  call.sent += bytes;
-  session.add_pending(-static_cast<std::ptrdiff_t>(bytes));
-  if (call.sent == call.out.size() && call.talk->ended()) {
+  const std::size_t bytes = session.copy_output(call, to, room);
+  if (call.out.empty() && call.talk->ended()) {
     const GrpcStream::End& end = *call.talk->ended();
     session.count_end(call, end.code);
     const std::string message = percent_encoded(end.text, kDetailBytesMax);

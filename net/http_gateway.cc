@@ -249,7 +249,8 @@ void serve_watch(DoorContext& context, HttpRequest&& request, HttpAnswer&& answe
   const ReadyNote note;
   std::unique_ptr<WatchStream> stream = asker_of(context, request).watch({.ready = note.giver()});
   for (WatchRequest& watch : watches) stream->create(std::move(watch));
-  answer({.stream = std::make_unique<WatchLines>(note, std::move(stream), watches.size())});
+  answer({.stream = std::make_unique<WatchLines>(note, std::move(stream), watches.size()),
+          .unbounded = true});
 }
 
 void serve_keep_alive(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
@@ -283,6 +284,8 @@ void serve_lock_or_election(DoorContext& context, HttpRequest&& request, HttpAns
   const ReadyNote note;
   auto call = open_service(asker_of(context, request), std::move(*asked), note.giver());
   HttpReply reply;
+  reply.unbounded = method == GrpcMethod::kLock || method == GrpcMethod::kCampaign ||
+                    method == GrpcMethod::kObserve;
   if (method == GrpcMethod::kObserve) {
     reply.stream = std::make_unique<ObserveLines>(note, std::move(call));
   } else {

@@ -79,6 +79,7 @@ struct HttpReply {
   std::string body = {};
   std::unique_ptr<HttpStream> stream = {};  // replaces the body
   std::unique_ptr<HttpLater> later = {};    // replaces all other fields
+  bool unbounded = false;                   // the stream or the wait can last indefinitely
 };
 using HttpAnswer = std::move_only_function<void(HttpReply)>;
 

@@ -76,8 +76,9 @@ void serve_relay(DoorContext& context, HttpRequest&& request, HttpAnswer&& answe
 
 void serve_events(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
   answer({.content_type = "text/event-stream",
-          .headers = "Cache-Control: no-store\r\n",
-          .stream = std::make_unique<Events>(context.handler, std::move(request.caller))});
+          .headers = "Cache-Control: no-store\r\nX-Accel-Buffering: no\r\n",
+          .stream = std::make_unique<Events>(context.handler, std::move(request.caller)),
+          .unbounded = true});
 }
 
 void serve_file(DoorContext&, HttpRequest&& request, HttpAnswer&& answer) {

@@ -19,14 +19,12 @@ class HttpSession final : public Session, public std::enable_shared_from_this<Ht
  public:
   HttpSession(DoorContext& context, std::function<void()> wake)
       : Session(context, std::move(wake)), last_active_(this->context().now) {}
-  ~HttpSession() override {
-    give_back();
-    add_waiting(-static_cast<std::ptrdiff_t>(waiting_out_bytes_));
-  }
 
   void receive(ByteView bytes) override;
   void produce(std::string& out, std::size_t room) override;
   bool finished() const override;
+  bool full() const override;
+  bool end_input() override;
   void shut() override;
   void tick() override;
   std::size_t requests_in_flight() const override { return pipe_.size(); }
@@ -40,6 +38,7 @@ class HttpSession final : public Session, public std::enable_shared_from_this<Ht
     bool keep_alive = true;
     bool head = false;
     bool http_1_0 = false;  // has no chunks: a stream ends with the connection
+    bool unbounded = false;
     std::string bytes = {};
     std::unique_ptr<HttpStream> stream = {};
     std::unique_ptr<HttpLater> later = {};  // until it is ready
@@ -59,11 +58,13 @@ class HttpSession final : public Session, public std::enable_shared_from_this<Ht
   void answer(std::uint64_t number, HttpReply reply);
   void take_later();
   bool take_chunk(Slot& slot);
-  void add_waiting(std::ptrdiff_t bytes) {
-    waiting_out_bytes_ += static_cast<std::uint64_t>(bytes);
-    context().counts.waiting_out_bytes += static_cast<std::uint64_t>(bytes);
+  void send_replies(std::string& out, std::size_t room);
+  void cancel_unbounded_waits();
+  void update_account() {
+    account().set_needs_reply(!pipe_.empty() && pipe_.front().bytes.empty());
   }
-  void give_back() { context().give_buffer(std::exchange(budget_, 0)); }
+  bool held_up() const { return complete_ || (!in_request_ && !unparsed_.empty()); }
+  void give_back() { give_buffer(std::exchange(budget_, 0)); }
   // The last thing this connection will say.
   void say_and_close(HttpReply reply);
   void push_slot(bool keep_alive);
@@ -75,6 +76,8 @@ class HttpSession final : public Session, public std::enable_shared_from_this<Ht
   std::size_t header_bytes_ = 0;
   bool expects_continue_ = false;
   bool in_request_ = false;
+  bool complete_ = false;  // waits for the memory budget
+  bool input_ended_ = false;
   HttpRequest request_;
   std::size_t budget_ = 0;
   Micros request_since_ = 0;
@@ -82,7 +85,6 @@ class HttpSession final : public Session, public std::enable_shared_from_this<Ht
   std::deque<Slot> pipe_;
   std::uint64_t next_number_ = 1;
   std::string continue_;                 // "100 Continue", ahead of everything
-  std::uint64_t waiting_out_bytes_ = 0;  // of ready slots, in the door's count too
   std::size_t sent_ = 0;                 // of pipe_.front().bytes
   Micros last_active_ = 0;
   bool deaf_ = false;  // nothing more is parsed: the last answer is on its way
@@ -108,6 +110,11 @@ void HttpSession::receive(ByteView bytes) {
 void HttpSession::parse() {
   ByteView input = unparsed_;
   while (!deaf_) {
+    if (complete_) {
+      if (!account().admit_request()) break;
+      request_done();
+      continue;
+    }
     if (!in_request_) {
       // Empty lines between requests are allowed; they must not start the clock.
       input.remove_prefix(std::min(input.find_first_not_of("\r\n"), input.size()));
@@ -122,14 +129,14 @@ void HttpSession::parse() {
   unparsed_.erase(0, unparsed_.size() - input.size());
   if (!deaf_ && !charge_input()) reject(503, "too many requests");
   if (deaf_) unparsed_.clear();
-  if (unparsed_.empty() && unparsed_.capacity() > kHttpTargetBytesMax) unparsed_.shrink_to_fit();
+  trim_buffer(unparsed_);
 }
 
 // Charges all input that this connection holds to the node's budget.
 bool HttpSession::charge_input() {
-  give_back();
   const std::size_t held = unparsed_.size() + header_bytes_ + request_.body.size();
-  if (held > 0 && !context().take_buffer(held)) return false;
+  if (held > budget_ && !take_buffer(held - budget_)) return false;
+  if (held < budget_) give_buffer(budget_ - held);
   budget_ = held;
   return true;
 }
@@ -142,7 +149,8 @@ void HttpSession::take_header(std::string_view name, std::string_view value) {
 
 void HttpSession::take_event(const HttpEvent& event) {
   if (event.kind == HttpEvent::Kind::kError) return reject(event.status, event.text);
-  if (event.kind == HttpEvent::Kind::kEnd) return request_done();
+  complete_ = event.kind == HttpEvent::Kind::kEnd;
+  if (complete_) return;
   const HttpHead& head = reader_->head();
   if (head.content_length > kHttpBodyBytesMax ||
       request_.body.size() + event.text.size() > kHttpBodyBytesMax) {
@@ -162,7 +170,7 @@ void HttpSession::request_done() {
   request_.caller = caller(std::move(request_.caller.token));
   HttpRequest request = std::exchange(request_, {});
   header_bytes_ = 0;
-  in_request_ = false;
+  in_request_ = complete_ = false;
   ++context().counts.http_requests;
 
   const bool keep_alive = head.keep_alive;
@@ -171,12 +179,15 @@ void HttpSession::request_done() {
   pipe_.back().http_1_0 = head.http_1_0;
   if (!keep_alive) deaf_ = true;
   const std::uint64_t number = pipe_.back().number;
-  if (context().out_is_full()) {
-    return answer(number, text_reply(503, "too many unread responses\n"));
-  }
-  route_http(context(), std::move(request), [weak = weak_from_this(), number](HttpReply reply) {
-    if (const auto self = weak.lock()) self->answer(number, std::move(reply));
-  });
+  const auto charge = account().begin_request(request.body.size(), request.method == "POST");
+  update_account();
+  route_http(context(), std::move(request),
+             [weak = weak_from_this(), number, charge](HttpReply reply) {
+               const auto self = weak.lock();
+               if (!self) return;
+               self->account().end_request(charge, reply.body.size());
+               self->answer(number, std::move(reply));
+             });
 }
 
 // ---- Bytes out ----------------------------------------------------------------------------------
@@ -207,6 +218,7 @@ void HttpSession::answer(std::uint64_t number, HttpReply reply) {
   const auto ready = [weak = weak_from_this()] {
     if (const auto self = weak.lock()) self->wake();
   };
+  slot.unbounded = reply.unbounded;
   if (reply.later != nullptr) {
     slot.later = std::move(reply.later);
     slot.later->on_ready(ready);
@@ -229,8 +241,9 @@ void HttpSession::answer(std::uint64_t number, HttpReply reply) {
   if (slot.keep_alive && slot.http_1_0) slot.bytes += "Connection: keep-alive\r\n";
   if (!slot.keep_alive) slot.bytes += "Connection: close\r\n";
   slot.bytes += "\r\n";
-  if (!slot.head) slot.bytes += reply.body;
-  add_waiting(std::ssize(slot.bytes));
+  if (!slot.head) slot.bytes = std::move(reply.body.insert(0, slot.bytes));
+  hold_output(slot.bytes);
+  update_account();
   if (reply.stream != nullptr && !slot.head) {
     slot.stream = std::move(reply.stream);
     slot.stream->on_ready(ready);
@@ -251,6 +264,8 @@ void HttpSession::take_later() {
 
 // The next chunk of an answer that goes on; false: nothing now.
 bool HttpSession::take_chunk(Slot& slot) {
+  update_account();
+  if (!account().admit_output()) return false;
   std::optional<std::string> piece = slot.stream->next();
   if (slot.stream->broken()) {
     deaf_ = true;
@@ -258,8 +273,6 @@ bool HttpSession::take_chunk(Slot& slot) {
     return false;
   }
   if (!piece && !slot.stream->ended()) return false;
-  sent_ = 0;
-  slot.bytes.clear();
   if (piece && slot.http_1_0) {
     slot.bytes = std::move(*piece);
   } else if (piece && !piece->empty()) {
@@ -272,33 +285,62 @@ bool HttpSession::take_chunk(Slot& slot) {
     if (!slot.http_1_0) slot.bytes += "0\r\n\r\n";
     slot.stream.reset();
   }
-  add_waiting(std::ssize(slot.bytes));
+  hold_output(slot.bytes);
   return true;
 }
 
 void HttpSession::produce(std::string& out, std::size_t room) {
   take_later();
+  if (input_ended_) cancel_unbounded_waits();
   out += std::exchange(continue_, {});
+  send_replies(out, room);
+  update_account();
+  if (held_up()) parse();
+}
+
+void HttpSession::send_replies(std::string& out, std::size_t room) {
   const std::size_t end = out.size() + room;
   while (out.size() < end && !pipe_.empty() && pipe_.front().ready) {
     Slot& slot = pipe_.front();
     const ByteView rest = ByteView(slot.bytes).substr(sent_, end - out.size());
     out.append(rest);
     sent_ += rest.size();
-    add_waiting(-std::ssize(rest));
     if (sent_ < slot.bytes.size()) return;
+    release_output(std::exchange(sent_, 0));
+    std::string().swap(slot.bytes);
     if (slot.stream != nullptr) {
       if (!take_chunk(slot)) return;
       continue;
     }
-    sent_ = 0;
     last_active_ = context().now;
     pipe_.pop_front();
   }
-  if (!unparsed_.empty()) parse();  // there is room in the pipe again
 }
 
-bool HttpSession::finished() const { return deaf_ && pipe_.empty(); }
+bool HttpSession::finished() const {
+  return pipe_.empty() && (deaf_ || (input_ended_ && !held_up()));
+}
+
+// Reading continues during a watch or a lock, so that the end of the connection cancels it.
+bool HttpSession::full() const {
+  return held_up() && unparsed_.size() > kHttpHeaderBytesMax &&
+         (pipe_.empty() || !pipe_.front().unbounded);
+}
+
+bool HttpSession::end_input() {
+  input_ended_ = true;
+  cancel_unbounded_waits();
+  return true;
+}
+
+// The client may be gone, so it must not go on to acquire a lock.
+void HttpSession::cancel_unbounded_waits() {
+  const auto first = std::ranges::find_if(pipe_, &Slot::unbounded);
+  if (first == pipe_.end()) return;
+  for (auto slot = first; slot != pipe_.end(); ++slot) release_output(slot->bytes.size());
+  pipe_.erase(first, pipe_.end());
+  deaf_ = true;
+}
 
 void HttpSession::shut() {
   deaf_ = true;
@@ -316,6 +358,7 @@ void HttpSession::tick() {
   const Micros now = context().now;
   const DoorOptions& options = context().options;
   if (deaf_) return;
+  if (complete_ || account().waits_for_input()) request_since_ = now;  // the node is the cause
   if (in_request_ && pipe_.size() < kHttpPipelineMax &&
       now - request_since_ > options.http_request_timeout) {
     reject(408, "timed out reading the request");

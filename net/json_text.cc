@@ -3,6 +3,8 @@
 #include <array>
 #include <cstdint>
 
+#include "core/escape.h"
+
 namespace capstan::net {
 
 namespace {
@@ -18,28 +20,11 @@ int value_of(char c) {
   return -1;
 }
 
-// How many bytes the sequence at `at` takes; 0: not well formed.
-std::size_t sequence_at(ByteView bytes, std::size_t at) {
-  const auto byte = [&](std::size_t i) { return static_cast<std::uint8_t>(bytes[at + i]); };
-  const std::uint8_t lead = byte(0);
-  if (lead < 0x80) return 1;
-  const std::size_t size = lead >= 0xf0 ? 4 : lead >= 0xe0 ? 3 : 2;
-  if (lead < 0xc2 || lead > 0xf4 || at + size > bytes.size()) return 0;
-  for (std::size_t i = 1; i < size; ++i) {
-    if ((byte(i) & 0xc0) != 0x80) return 0;
-  }
-  if (lead == 0xe0 && byte(1) < 0xa0) return 0;  // overlong
-  if (lead == 0xed && byte(1) > 0x9f) return 0;  // surrogate
-  if (lead == 0xf0 && byte(1) < 0x90) return 0;  // overlong
-  if (lead == 0xf4 && byte(1) > 0x8f) return 0;  // above U+10FFFF
-  return size;
-}
-
 }  // namespace
 
 bool is_utf8(ByteView bytes) {
   for (std::size_t at = 0; at < bytes.size();) {
-    const std::size_t size = sequence_at(bytes, at);
+    const std::size_t size = utf8_sequence_size(bytes.substr(at));
     if (size == 0) return false;
     at += size;
   }

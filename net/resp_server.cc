@@ -88,9 +88,10 @@ void RespSession::receive(ByteView bytes) {
 
 // Draws from the door's budget for what is not read yet.
 bool RespSession::hold(std::size_t bytes) {
-  if (bytes > budget_ && !context().take_buffer(bytes - budget_)) return false;
-  if (bytes < budget_) context().give_buffer(budget_ - bytes);
+  if (bytes > budget_ && !take_buffer(bytes - budget_)) return false;
+  if (bytes < budget_) give_buffer(budget_ - bytes);
   budget_ = bytes;
+  trim_buffer(unread_);
   return true;
 }
 
@@ -105,14 +106,14 @@ std::size_t RespSession::read(ByteView bytes) {
       const RespArgs& args = requests_[i].args();
       if (!args.empty()) {
         const RespCommand* command = find_resp_command(args[0]);
-        held_up_ = command != nullptr && must_wait(*command);
-        if (held_up_) return at;
+        held_up_ = must_wait(command) || !account().admit_request();
+        if (held_up_) break;
         ++context().counts.resp_requests;
         run(command, args);
       }
       at += requests_[i].size();
     }
-    if (found == RespRequest::Found::kNothing) break;
+    if (held_up_ || found == RespRequest::Found::kNothing) break;
     if (found == RespRequest::Found::kError && !deaf_) {
       ++context().counts.protocol_errors;
       deaf_ = true;
@@ -139,29 +140,33 @@ RespRequest::Found RespSession::read_ahead(ByteView bytes, std::size_t& count) {
   return found;
 }
 
-bool RespSession::must_wait(const RespCommand& command) const {
-  if (pipe_.size() >= kRespPipelineMax || waiting_out_bytes_ >= kRespWaitingBytes ||
-      context().out_is_full()) {
-    return !pipe_.empty();
-  }
-  if (asked_ == 0) return false;
+bool RespSession::must_wait(const RespCommand* command) const {
+  if (pipe_.size() >= kRespPipelineMax) return true;
+  if (asked_ == 0 || command == nullptr) return false;
   // One that belongs to the connection may change what the next means, or ask anything.
-  if (command.kind == Kind::kSession || asked_kind_ == Kind::kSession) return true;
-  return overtaken_ >= (command.kind == asked_kind_ ? Overtaken::kByAny : Overtaken::kByOtherKind);
+  if (command->kind == Kind::kSession || asked_kind_ == Kind::kSession) return true;
+  return overtaken_ >= (command->kind == asked_kind_ ? Overtaken::kByAny : Overtaken::kByOtherKind);
 }
 
 // ---- Answers ------------------------------------------------------------------------------------
 
 void RespSession::finish(Slot& slot) {
   slot.ready = true;
-  waiting_out_bytes_ += slot.said.size();
-  context().counts.waiting_out_bytes += slot.said.size();
+  hold_output(slot.said);
+  update_account();
   wake();
+}
+
+void RespSession::update_account() {
+  account().set_needs_reply(!pipe_.empty() && !pipe_.front().ready);
+  account().set(MemoryUse::kState, transaction_memory_ + std::min(queued_bytes_, kRequestBytesMax) +
+                                       (listener_ ? listener_->memory_bytes() : 0));
 }
 
 void RespSession::ask(Kind kind, RequestBody body, Say say, Next next) {
   const std::uint64_t number = first_ + pipe_.size();
-  pipe_.emplace_back();
+  pipe_.emplace_back().charge = begin_request(body, kind == Kind::kWrite);
+  update_account();
   if (asked_++ == 0) overtaken_ = Overtaken::kByNone;
   overtaken_ = std::max(overtaken_, context().handler.overtaken(body));
   asked_kind_ = kind;
@@ -209,6 +214,7 @@ void RespSession::answer(std::uint64_t number, Reply& reply, Say say, Next next)
   } else {
     out.error(error_of(reply));
   }
+  account().end_request(slot.charge, slot.said.size());
   finish(slot);
 }
 
@@ -217,6 +223,7 @@ void RespSession::produce(std::string& out, std::size_t room) {
   do {
     give(out, end);
   } while (out.size() < end && hear());
+  update_account();
   if (!held_up_) return;
   unread_.erase(0, read(unread_));
   hold(unread_.size());
@@ -229,9 +236,8 @@ void RespSession::give(std::string& out, std::size_t end) {
     const ByteView rest = ByteView(said).substr(sent_, end - out.size());
     out += rest;
     sent_ += rest.size();
-    waiting_out_bytes_ -= rest.size();
-    context().counts.waiting_out_bytes -= rest.size();
     if (sent_ < said.size()) return;
+    release_output(said.size());
     sent_ = 0;
     pipe_.pop_front();
     ++first_;
@@ -257,7 +263,9 @@ void RespSession::tick() {
 }
 
 std::shared_ptr<Session> make_resp_session(DoorContext& context, std::function<void()> wake) {
-  return std::make_shared<RespSession>(context, std::move(wake));
+  auto session = std::make_shared<RespSession>(context, std::move(wake));
+  session->account().set_output_window(kRespWaitingBytes);
+  return session;
 }
 
 }  // namespace capstan::net

@@ -94,7 +94,7 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
                 [](RespWriter& out, Reply&) { out.simple("OK"); });
   }
   if (name == "unwatch") {
-    watched_.clear();
+    end_multi();
     return say_ok();
   }
   if (name == "hello") return hello(args);
@@ -173,6 +173,7 @@ void RespSession::queue(const RespCommand& command, const RespArgs& args) {
                      std::to_string(kRequestBytesMax) + " bytes");
   }
   queued_writes_ |= command.kind == Kind::kWrite;
+  transaction_memory_ += sizeof(RespPlan) + structure_bytes(plan->ask);
   queued_.push_back(std::move(*plan));
   say([](RespWriter& out) { out.simple("QUEUED"); });
 }
@@ -241,6 +242,7 @@ void RespSession::watch(const RespArgs& args) {
         const auto& txn = std::get<TxnResult>(reply.body);
         for (std::size_t i = 0; i < keys.size(); ++i) {
           const auto& range = std::get<RangeResult>(txn.responses.at(i).result);
+          transaction_memory_ += sizeof(watched_[0]) + keys[i].size();
           watched_.emplace_back(keys[i],
                                 range.kvs.empty() ? Revision{} : range.kvs[0].mod_revision);
         }
@@ -305,7 +307,8 @@ void RespSession::listen(const RespArgs& args, bool begins) {
 // Puts what it has subscribed to behind the answers that are there, unless many wait. Was there
 // anything?
 bool RespSession::hear() {
-  if (!listener_ || deaf_ || waiting_out_bytes_ >= kRespHeardBytes) return false;
+  if (!listener_ || deaf_ || input_ended_ || output_bytes() >= kRespHeardBytes) return false;
+  if (!account().admit_output()) return false;
   std::string said;
   RespWriter out(said, version_);
   const std::optional<std::string> end = listener_->tell(out, said, kRespHeardBytes);

@@ -28,14 +28,11 @@ namespace capstan::net {
 class RespSession final : public Session, public std::enable_shared_from_this<RespSession> {
  public:
   using Session::Session;
-  ~RespSession() override {
-    hold(0);
-    context().counts.waiting_out_bytes -= waiting_out_bytes_;
-  }
 
   void receive(ByteView bytes) override;
   void produce(std::string& out, std::size_t room) override;
-  bool finished() const override { return deaf_ && pipe_.empty(); }
+  bool finished() const override { return (deaf_ || (input_ended_ && !held_up_)) && pipe_.empty(); }
+  bool end_input() override { return input_ended_ = true; }
   bool full() const override { return held_up_ && unread_.size() > 64 * 1024; }
   void shut() override;
   void tick() override;
@@ -48,6 +45,7 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   struct Slot {
     std::string said;
     bool ready = false;
+    ClientAccount::Pending charge = {};
   };
 
   // A Redis login lasts as long as its connection.
@@ -60,7 +58,8 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   std::size_t read(ByteView bytes);
   RespRequest::Found read_ahead(ByteView bytes, std::size_t& count);
   bool hold(std::size_t bytes);
-  bool must_wait(const RespCommand& command) const;
+  bool must_wait(const RespCommand* command) const;
+  void update_account();
   void run(const RespCommand* command, const RespArgs& args);
   void run_plan(RespPlan plan, Kind kind);
   void queue(const RespCommand& command, const RespArgs& args);
@@ -100,9 +99,10 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   void exec();
   void end_multi() {
     multi_ = spoilt_ = false;
-    queued_.clear();
-    queued_bytes_ = 0;
+    queued_ = std::vector<RespPlan>();
+    queued_bytes_ = transaction_memory_ = 0;
     watched_.clear();
+    watched_.shrink_to_fit();
   }
 
   std::string unread_;
@@ -112,7 +112,6 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   std::deque<Slot> pipe_;    // in order of arrival
   std::uint64_t first_ = 0;  // number of pipe_.front()
   std::size_t sent_ = 0;     // of pipe_.front().said
-  std::size_t waiting_out_bytes_ = 0;
   // What the node has not answered yet, and the kind of the last of it.
   std::size_t asked_ = 0;
   Kind asked_kind_ = Kind::kRead;
@@ -128,6 +127,8 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   bool queued_writes_ = false;
   std::vector<RespPlan> queued_;
   std::size_t queued_bytes_ = 0;
+  std::size_t transaction_memory_ = 0;  // of queued_ and watched_
+  bool input_ended_ = false;
   std::vector<std::pair<std::string, Revision>> watched_;
   std::optional<RespListener> listener_;  // while it has subscribed to anything
   bool deaf_ = false;                     // nothing more is read: the last answer is on its way

@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "core/request.h"
+#include "core/request_check.h"
 #include "core/time.h"
 #include "core/types.h"
 #include "net/door.h"
@@ -39,8 +40,6 @@ struct DoorContext {
     return true;
   }
   void give_buffer(std::size_t bytes) { counts.buffered_bytes -= bytes; }
-  // Too much waits for clients that do not read: time to refuse more work.
-  bool out_is_full() const { return counts.waiting_out_bytes > options.waiting_out_bytes_max; }
 };
 
 // Whether a write can have a large reply, for ClientAccount::begin_request().
@@ -48,6 +47,21 @@ inline bool returns_data(const RequestBody& write) {
   if (const auto* put = std::get_if<PutRequest>(&write)) return put->prev_kv;
   if (const auto* erase = std::get_if<DeleteRangeRequest>(&write)) return erase->prev_kv;
   return std::holds_alternative<TxnRequest>(write);
+}
+
+// The memory of a decoded transaction, without its keys and values.
+inline std::size_t structure_bytes(const TxnRequest& txn) {
+  std::size_t bytes = txn.compare.size() * sizeof(Compare);
+  for (const auto* branch : {&txn.success, &txn.failure}) {
+    for (const RequestOp& op : *branch) {
+      bytes += sizeof op;
+      if (const auto* nested = std::get_if<TxnRequest>(&op.op)) bytes += structure_bytes(*nested);
+      if (const auto* data = std::get_if<DataRequest>(&op.op)) {
+        bytes += data->args.size() * sizeof(std::string);
+      }
+    }
+  }
+  return bytes;
 }
 
 // Frees the capacity that a large message has left in a buffer, because only its size is charged.
@@ -121,6 +135,12 @@ class Session {
     account_->add_output(-static_cast<std::ptrdiff_t>(bytes));
     output_bytes_ -= bytes;
     context_.counts.waiting_out_bytes -= bytes;
+  }
+  // Charges for a request until ClientAccount::end_request().
+  ClientAccount::Pending begin_request(const RequestBody& body, bool writes) {
+    const auto* txn = std::get_if<TxnRequest>(&body);
+    return account_->begin_request(request_bytes(body) + (txn ? structure_bytes(*txn) : 0),
+                                   writes && returns_data(body));
   }
   std::size_t output_bytes() const { return output_bytes_; }
 

@@ -180,6 +180,8 @@ Status Node::Parts::open_ports() {
   for (const std::string& url : config.advertise_client) {
     if (const auto at = endpoint_of(url)) front.names.push_back(at->host);
   }
+  front.names.insert(front.names.end(), config.host_whitelist.begin(), config.host_whitelist.end());
+  front.cors = config.cors;
   for (const HostPort& at : config.listen_client) {
     front.listen.push_back({at.host, static_cast<std::uint16_t>(at.port)});
   }

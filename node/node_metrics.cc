@@ -9,6 +9,7 @@
 #include <set>
 #include <utility>
 
+#include "core/escape.h"
 #include "cp/engine.h"
 #include "node/node_parts.h"
 #include "node/store_metrics.h"
@@ -17,8 +18,9 @@
 namespace capstan::node {
 namespace {
 
-std::string label(std::string_view name, std::string_view value) {
-  return std::string(name) + "=\"" + std::string(value) + "\"";
+// A member that was added but has never started has no name yet.
+std::string peer_label(const PeerStatus& peer) {
+  return metric_label("peer", peer.name.empty() ? id_text(peer.id) : peer.name);
 }
 
 double seconds(Micros t) { return static_cast<double>(t) / 1e6; }
@@ -69,7 +71,7 @@ void client_limit_metrics(MetricsText& out, const net::DoorCounts& front, std::s
                                   {net::MemoryUse::kPending, "pending"},
                                   {net::MemoryUse::kOutput, "output"}}) {
     out.gauge("capstan_client_memory_bytes", "Memory charged to client connections.",
-              label("use", name), number(front.memory[use]));
+              metric_label("use", name), number(front.memory[use]));
   }
 }
 
@@ -112,15 +114,15 @@ void RequestFigures::record(Op op, const Reply& reply, Micros duration) {
 void RequestFigures::write(MetricsText& out) const {
   for (const auto& [key, count] : counts_) {
     out.counter("capstan_requests_total", "Completed requests by operation and outcome.",
-                label("op", to_text(key.op)) + "," +
-                    label("outcome", capstan::to_text(key.outcome)) + "," +
-                    label("reason", capstan::to_text(key.reason)),
+                metric_label("op", to_text(key.op)) + "," +
+                    metric_label("outcome", capstan::to_text(key.outcome)) + "," +
+                    metric_label("reason", capstan::to_text(key.reason)),
                 number(count));
   }
   for (std::uint8_t op = 0; op < kOps; ++op) {
     if (micros_[op].count() == 0) continue;
     out.histogram_seconds("capstan_request_duration_seconds", "Request latency in seconds.",
-                          label("op", to_text(static_cast<Op>(op))), micros_[op]);
+                          metric_label("op", to_text(static_cast<Op>(op))), micros_[op]);
   }
   out.counter("capstan_unknown_outcomes_total", "Requests whose outcome was unknown.", "",
               number(unknown_));
@@ -146,8 +148,8 @@ void cp_metrics(MetricsText& out, const StatusResult& status, Micros minority) {
   for (const PeerStatus& peer : status.peers) {
     if (peer.self) continue;
     out.gauge("capstan_peer_state_equal",
-              "1 if the peer's state matched this node's at the last comparison.",
-              label("peer", peer.name), peer.state == "equal" ? 1 : 0);
+              "1 if the peer's state matched this node's at the last comparison.", peer_label(peer),
+              peer.state == "equal" ? 1 : 0);
   }
   out.gauge("capstan_compacted_revision", "Last compaction revision, or 0 if none.", "",
             number(status.compacted.value));
@@ -205,10 +207,10 @@ void grpc_metrics(MetricsText& out, const net::DoorCounts& front) {
     for (std::size_t code = 0; code < net::kGrpcCodes; ++code) {
       if (front.grpc_handled[i][code] == 0) continue;
       out.counter("grpc_server_handled_total", "Completed gRPC calls.",
-                  label("grpc_code", kCodes[code]) + "," +
-                      label("grpc_method", path.substr(slash + 1)) + "," +
-                      label("grpc_service", path.substr(1, slash - 1)) + "," +
-                      label("grpc_type", type_of(method)),
+                  metric_label("grpc_code", kCodes[code]) + "," +
+                      metric_label("grpc_method", path.substr(slash + 1)) + "," +
+                      metric_label("grpc_service", path.substr(1, slash - 1)) + "," +
+                      metric_label("grpc_type", type_of(method)),
                   number(front.grpc_handled[i][code]));
     }
   }
@@ -221,8 +223,8 @@ void grpc_metrics(MetricsText& out, const net::DoorCounts& front) {
 }
 
 void ap_metrics(MetricsText& out, const StatusResult& status) {
-  out.counter("capstan_conflicts_total", "Writes lost to a concurrent write.", label("rule", "lww"),
-              number(status.conflicts));
+  out.counter("capstan_conflicts_total", "Writes lost to a concurrent write.",
+              metric_label("rule", "lww"), number(status.conflicts));
   out.gauge("capstan_tombstones", "Tombstones not yet acknowledged by every member.", "",
             number(status.tombstones));
   out.gauge("capstan_complete_age_seconds", "Staleness bound: this replica has all older writes.",
@@ -230,20 +232,20 @@ void ap_metrics(MetricsText& out, const StatusResult& status) {
   for (const PeerStatus& peer : status.peers) {
     if (peer.self) continue;
     out.gauge("capstan_peer_lacks_writes", "Writes not yet replicated to the peer.",
-              label("peer", peer.name), number(peer.lacks));
+              peer_label(peer), number(peer.lacks));
   }
   for (const PeerStatus& peer : status.peers) {
     if (peer.self || peer.lacks_keys < 0) continue;
     out.gauge("capstan_divergent_keys", "Keys with updates not yet replicated to the peer.",
-              label("peer", peer.name), static_cast<double>(peer.lacks_keys));
+              peer_label(peer), static_cast<double>(peer.lacks_keys));
   }
   out.counter("capstan_returned_keys_total",
               "Keys resurrected after a fully replicated delete. Must be 0.", "",
               number(status.returned));
   out.counter("capstan_antientropy_bytes_total", "Anti-entropy traffic in bytes.",
-              label("direction", "in"), number(status.sync_bytes_in));
+              metric_label("direction", "in"), number(status.sync_bytes_in));
   out.counter("capstan_antientropy_bytes_total", "Anti-entropy traffic in bytes.",
-              label("direction", "out"), number(status.sync_bytes_out));
+              metric_label("direction", "out"), number(status.sync_bytes_out));
 }
 
 void storage_metrics(MetricsText& out, const StatusResult& status,
@@ -277,26 +279,26 @@ void storage_metrics(MetricsText& out, const StatusResult& status,
 void peer_metrics(MetricsText& out, const StatusResult& status, const net::PeerCounts& links) {
   for (const PeerStatus& peer : status.peers) {
     if (peer.self) continue;
-    out.gauge("capstan_peer_reachable", "1 if the peer is reachable.", label("peer", peer.name),
+    out.gauge("capstan_peer_reachable", "1 if the peer is reachable.", peer_label(peer),
               peer.reachable ? 1 : 0);
   }
   for (const PeerStatus& peer : status.peers) {
     if (peer.self || peer.last_heard_ago < 0) continue;
     out.gauge("capstan_peer_last_heard_seconds", "Time since the last message from the peer.",
-              label("peer", peer.name), seconds(peer.last_heard_ago));
+              peer_label(peer), seconds(peer.last_heard_ago));
   }
   for (const PeerStatus& peer : status.peers) {
     if (peer.self || peer.round_trip < 0) continue;
-    out.gauge("capstan_peer_rtt_seconds", "Round-trip time to the peer.", label("peer", peer.name),
+    out.gauge("capstan_peer_rtt_seconds", "Round-trip time to the peer.", peer_label(peer),
               seconds(peer.round_trip));
   }
   for (const net::FrameKind kind : {net::FrameKind::kCp, net::FrameKind::kAp}) {
     const net::KindCounts& counts = links.kinds[static_cast<std::size_t>(kind)];
-    const std::string of = label("kind", net::to_text(kind)) + ",";
+    const std::string of = metric_label("kind", net::to_text(kind)) + ",";
     out.counter("capstan_peer_bytes_total", "Replication traffic in bytes.",
-                of + label("direction", "in"), number(counts.bytes_in));
+                of + metric_label("direction", "in"), number(counts.bytes_in));
     out.counter("capstan_peer_bytes_total", "Replication traffic in bytes.",
-                of + label("direction", "out"), number(counts.bytes_out));
+                of + metric_label("direction", "out"), number(counts.bytes_out));
   }
   std::uint64_t own_in = 0, own_out = 0;
   for (std::size_t kind = 0; kind < static_cast<std::size_t>(net::FrameKind::kCp); ++kind) {
@@ -304,13 +306,13 @@ void peer_metrics(MetricsText& out, const StatusResult& status, const net::PeerC
     own_out += links.kinds[kind].bytes_out;
   }
   out.counter("capstan_peer_link_bytes_total", "Handshake and heartbeat traffic in bytes.",
-              label("direction", "in"), number(own_in));
+              metric_label("direction", "in"), number(own_in));
   out.counter("capstan_peer_link_bytes_total", "Handshake and heartbeat traffic in bytes.",
-              label("direction", "out"), number(own_out));
+              metric_label("direction", "out"), number(own_out));
   out.counter("capstan_peer_frames_dropped_total", "Frames that could not be queued.",
-              label("why", "not_connected"), number(links.dropped_not_connected));
+              metric_label("why", "not_connected"), number(links.dropped_not_connected));
   out.counter("capstan_peer_frames_dropped_total", "Frames that could not be queued.",
-              label("why", "queue_full"), number(links.dropped_queue_full));
+              metric_label("why", "queue_full"), number(links.dropped_queue_full));
 }
 
 }  // namespace
@@ -323,9 +325,10 @@ std::string Node::Parts::metrics_text() {
   Micros minority = not_ready_total;
   if (not_ready_since >= 0) minority += loop.now().monotonic - not_ready_since;
 
-  out.gauge("capstan_build_info", "Version of this build.", label("version", kVersion), 1);
+  out.gauge("capstan_build_info", "Version of this build.", metric_label("version", kVersion), 1);
   out.gauge("capstan_node_info", "Name and mode of this node.",
-            label("node", config.name) + "," + label("mode", to_text(config.mode)), 1);
+            metric_label("node", config.name) + "," + metric_label("mode", to_text(config.mode)),
+            1);
   figures.write(out);
   out.gauge("capstan_requests_pending", "Requests in progress.", "",
             static_cast<double>(machine->pending()));
@@ -357,19 +360,19 @@ std::string Node::Parts::metrics_text() {
     const auto clock = machine->clocks().estimate(peer.id, machine->now());
     if (!clock) continue;
     out.gauge("capstan_peer_clock_offset_seconds", "The peer's wall clock minus this node's.",
-              label("peer", peer.name), seconds(clock->offset));
+              peer_label(peer), seconds(clock->offset));
   }
   out.counter("capstan_peer_bad_frames_total", "Malformed or corrupt frames and messages.", "",
               number(links.bad_frames + bad_messages));
   out.gauge("capstan_lab_faults_active", "Injected faults active on this node.", "",
             static_cast<double>(faults_now().size()));
   const net::DoorCounts front = door->counts();
-  out.gauge("capstan_client_connections", "Open client connections.", label("protocol", "grpc"),
-            number(front.open_grpc));
-  out.gauge("capstan_client_connections", "Open client connections.", label("protocol", "http"),
-            number(front.open_http));
-  out.gauge("capstan_client_connections", "Open client connections.", label("protocol", "resp"),
-            number(front.open_resp));
+  out.gauge("capstan_client_connections", "Open client connections.",
+            metric_label("protocol", "grpc"), number(front.open_grpc));
+  out.gauge("capstan_client_connections", "Open client connections.",
+            metric_label("protocol", "http"), number(front.open_http));
+  out.gauge("capstan_client_connections", "Open client connections.",
+            metric_label("protocol", "resp"), number(front.open_resp));
   out.counter("capstan_tls_refused_total",
               "Client connections closed because TLS failed or only one side used it.", "",
               number(front.tls_refused));

@@ -5,6 +5,7 @@
 
 #include "core/hash.h"
 #include "core/limits.h"
+#include "node/options_clients.h"
 #include "node/tls_flags.h"
 
 namespace capstan::node {
@@ -443,32 +444,6 @@ std::expected<void, UsageError> read_numbers(const Parsed& parsed, ServeConfig& 
   return read_auto_compaction(parsed, config);
 }
 
-std::expected<void, UsageError> read_limits(const Parsed& parsed, ServeConfig& config) {
-  static_assert(kRequestLimitMin == net::kClientMemoryMin);
-  for (const auto& [flag, value] : {std::pair{"max-read-bytes", &config.request_limits.read_bytes},
-                                    {"max-reply-bytes", &config.request_limits.reply_bytes},
-                                    {"max-write-bytes", &config.request_limits.write_bytes},
-                                    {"max-client-memory", &config.max_client_memory}}) {
-    *value = static_cast<std::size_t>(parsed.number(flag));
-    if (*value < kRequestLimitMin || *value > (std::size_t{1} << 40)) {
-      return std::unexpected(parsed.invalid(flag, "a size from 16MiB to 1024GiB"));
-    }
-  }
-  if (!parsed.has("max-client-memory")) {
-    config.max_client_memory =
-        std::max(config.max_client_memory, 4 * config.request_limits.reply_bytes);
-  } else if (config.max_client_memory < 2 * config.request_limits.reply_bytes) {
-    config.notes.push_back(
-        "note: --max-client-memory is less than twice --max-reply-bytes. A reply that does not fit "
-        "closes its connection.");
-  }
-  if (parsed.number("max-clients") < 1) {
-    return std::unexpected(parsed.invalid("max-clients", "a number of at least 1"));
-  }
-  config.max_clients = static_cast<std::size_t>(parsed.number("max-clients"));
-  return {};
-}
-
 std::expected<void, UsageError> read_witness(const Parsed& parsed, ServeConfig& config) {
   if (!parsed.has("witness")) return {};
   const std::string name = parsed.text("witness");
@@ -572,7 +547,7 @@ static Checked<ServeConfig> read_serve_config(const Parsed& parsed) {
   }
   if (auto ok = read_choices(parsed, config); !ok) return std::unexpected(ok.error());
   if (auto ok = read_numbers(parsed, config); !ok) return std::unexpected(ok.error());
-  if (auto ok = read_limits(parsed, config); !ok) return std::unexpected(ok.error());
+  if (auto ok = read_client_options(parsed, config); !ok) return std::unexpected(ok.error());
   auto client_tls = port_tls(parsed, kClientPort);
   if (!client_tls) return std::unexpected(client_tls.error());
   config.client_tls = std::move(*client_tls);

@@ -62,6 +62,7 @@ struct ServeConfig {
   std::uint64_t quota_bytes = 0;      // 0: none
   std::uint64_t ap_quota_bytes = 0;   // for each AP store; 0: none
   RequestLimits request_limits = {};
+  std::vector<std::string> cors = {}, host_whitelist = {};
   std::size_t max_clients = kConnectionsMax;
   std::size_t max_client_memory = net::kClientMemoryDefault;
   Micros max_clock_offset = kDefaultMaxClockOffset;

@@ -424,20 +424,22 @@ TEST_CASE("grpc: incomplete requests draw on one budget and are refused past it"
   CHECK(script.context.counts.buffered_bytes == 0);
 }
 
-TEST_CASE("grpc: replies nobody takes are bounded, and new calls are refused meanwhile") {
+TEST_CASE("grpc: replies nobody takes are bounded, and new calls wait meanwhile") {
   H2Script script;
-  script.options.waiting_out_bytes_max = 150'000;
+  script.session->account().set_output_window(150'000);
   script.greet();
   script.say(h2_call(1, kPut, put_message("k", std::string(100'000, 'x'))));
   script.say(h2_call(3, kRange, pb_bytes(1, "k")));
   script.say(h2_call(5, kRange, pb_bytes(1, "k")));
   CHECK(script.context.counts.waiting_out_bytes > 130'000);
   script.say(h2_call(7, kRange, pb_bytes(1, "k")));
-  CHECK(status_of(script.say(h2_call(9, kRange, pb_bytes(1, "k"))), 9) == "8");
+  CHECK(status_of(script.say(h2_call(9, kRange, pb_bytes(1, "k"))), 9) == "");
+  CHECK(script.handler.handled == 3);
   script.say(h2_frame(kWindowUpdate, 0, 0, h2_number(1'000'000)));
-  for (const std::uint32_t stream : {3u, 5u, 7u}) {
+  for (const std::uint32_t stream : {3u, 5u, 7u, 9u}) {
     script.say(h2_frame(kWindowUpdate, 0, stream, h2_number(1'000'000)));
   }
+  CHECK(script.handler.handled == 5);
   CHECK(script.context.counts.waiting_out_bytes == 0);
   script.say(h2_call(11, kRange, pb_bytes(1, "k")));
   script.session.reset();
