@@ -61,7 +61,7 @@ install_npm_modules() { # SOURCE DESTINATION
 
 # Installing a server's package would start it as a service, so the package is only unpacked.
 unpack() ( # DIRECTORY PACKAGE PROGRAM
-  [ -e "$1/usr/bin/$3" ] && return
+  { [ -e "$1/usr/bin/$3" ] || [ -e "$1/usr/sbin/$3" ]; } && return
   echo "unpacking $2 into $1"
   exec >>"$log" 2>&1
   package=$2 program=$3
@@ -69,7 +69,7 @@ unpack() ( # DIRECTORY PACKAGE PROGRAM
   # Private package lists work without root where the system has none.
   set -- -o "Dir::State::Lists=$PWD/lists" -o "Dir::Cache=$PWD/cache"
   { apt-get download "$package" || { apt-get "$@" update && apt-get "$@" download "$package"; }; } &&
-    dpkg -x "$package"_*.deb . && rm -rf lists cache "$package"_*.deb && [ -e "usr/bin/$program" ]
+    dpkg -x "$package"_*.deb . && rm -rf lists cache "$package"_*.deb && ls usr/*bin/"$program"
 )
 
 unavailable() { echo "cannot download $1, so the tests that need it will be skipped; see $log"; }
@@ -86,6 +86,7 @@ for list; do
     test)
       install_npm_modules tests/node/npm build/npm || unavailable 'an npm module'
       [ -e /usr/bin/etcd ] || unpack build/etcd etcd-server etcd || unavailable etcd
+      [ -e /usr/sbin/nginx ] || unpack build/nginx nginx nginx || unavailable nginx
       # Debian 13 ships promtool in a package of its own.
       unpack build/prometheus prometheus promtool || unpack build/prometheus promtool promtool ||
         unavailable promtool

@@ -180,6 +180,17 @@ await test('a partition: CP refuses on the small side, AP has two values, and th
   check(page.troubles.length === 0, page.troubles.join('\n'));
 });
 
+await test('the charts and the node table show measurements', async () => {
+  const page = await open(url);
+  for (const mode of ['CP', 'AP']) {
+    await sees(page, '.series li', new RegExp(`${mode} writes [1-9]`));
+    for (const chart of ['Write latency', 'Read latency'])
+      await sees(page, `figure:has-text("${chart}") li`, new RegExp(`${mode} p50 [1-9]`));
+    // Disk, memory, uptime and version.
+    await sees(page, nodeRow(`${mode} n2`), /\d [kM]B[\d.]+ MB[\d.]+ (s|min)\d+\.\d+\.\d+/);
+  }
+});
+
 await test('the model: rates, gaps, lag under load and byte escapes', async () => {
   const page = await open(url);
   const result = await page.evaluate(async () => {

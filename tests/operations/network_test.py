@@ -1,0 +1,154 @@
+"""Clusters work with host names, IPv6, failing DNS and certificates."""
+
+import json
+import signal
+import socket
+import ssl
+import subprocess
+import time
+
+from cluster import (HOST, MODES, Cluster, Skip, assert_equal, case, eventually_equal, main,
+                     wait_until)
+
+
+class Authority:
+    def __init__(self, directory):
+        self.directory, self.file = directory, directory / "ca.pem"
+        (directory / "index").touch()
+        (directory / "ca.cnf").write_text(
+            "[ca]\ndefault_ca=c\n[c]\ndatabase=index\nnew_certs_dir=.\nrand_serial=yes\npolicy=p\n"
+            "default_md=sha256\ncopy_extensions=copy\nunique_subject=no\n[p]\ncommonName=supplied\n")
+        self._openssl("req -x509 -newkey ed25519 -nodes -subj /CN=ca -keyout ca.key -out ca.pem")
+
+    def _openssl(self, command):
+        subprocess.run(["openssl", *command.split()], cwd=self.directory, check=True,
+                       capture_output=True)
+
+    def issue(self, name, subject, hosts=f"IP:{HOST}", valid_in=-60):
+        """Returns a file with the certificate and its key."""
+        self._openssl(f"req -newkey ed25519 -nodes -subj {subject} -addext subjectAltName={hosts} "
+                      "-keyout key -out request")
+        start = time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + valid_in))
+        self._openssl("ca -batch -notext -preserveDN -config ca.cnf -cert ca.pem -keyfile ca.key "
+                      f"-days 1 -startdate {start} -in request -out issued")
+        issued = self.directory / "issued"
+        issued.write_text(issued.read_text() + (self.directory / "key").read_text())
+        return issued.rename(self.directory / f"{name}.pem")
+
+    def serve_clients(self, cluster, certificate, *flags):
+        for node in cluster.nodes:
+            node.flags += [f"--listen-client-urls=https://{node.address}", *flags,
+                           f"--cert-file={certificate}", f"--key-file={certificate}"]
+            node.start(wait=False)
+
+    def curl(self, node, path, *arguments):
+        """Returns the body, then the HTTP version and status."""
+        return subprocess.run(
+            ["curl", "-s", "--noproxy", "*", "-m", "30", "-w", " %{http_version} %{http_code}",
+             "--cacert", self.file, *arguments, f"https://{node.address}{path}"],
+            capture_output=True, text=True, check=False).stdout
+
+
+def name_peers(cluster, host, listen=HOST, scheme="http"):
+    urls = {node: f"{scheme}://{host.format(node)}:{node.port + 1}" for node in cluster.nodes}
+    for node, url in urls.items():
+        node.member_flags = [
+            "--initial-cluster=" + ",".join(f"{peer}={at}" for peer, at in urls.items()),
+            f"--initial-advertise-peer-urls={url}",
+            f"--listen-peer-urls={scheme}://{listen}:{node.port + 1}"]
+
+
+def check_replication(cluster):
+    cluster.nodes[0].redis("SET", "k", "v")
+    eventually_equal(lambda: cluster.nodes[1].redis("GET", "k"), "v")
+
+
+@case(MODES)
+def peers_on_ipv6_loopback(mode):
+    with Cluster(mode, start=False) as cluster:
+        name_peers(cluster, "[::1]", listen="[::1]")
+        cluster.bootstrap()
+        check_replication(cluster)
+
+
+@case(MODES)
+def peer_certificates_for_localhost(mode):
+    with Cluster(mode, start=False) as cluster:
+        authority = Authority(cluster.directory)
+        pair = authority.issue("peer", "/CN=peer", "DNS:localhost")
+        name_peers(cluster, "localhost", scheme="https")
+        for node in cluster.nodes:
+            node.flags = [f"--peer-cert-file={pair}", f"--peer-key-file={pair}",
+                          f"--peer-trusted-ca-file={authority.file}"]
+        cluster.bootstrap()
+        check_replication(cluster)
+
+
+@case(["cp"], sample=lambda _: False)
+def one_name_that_times_out_delays_nothing_else(mode):
+    with Cluster(mode, start=False) as cluster, socket.socket(type=socket.SOCK_DGRAM) as silent:
+        try:
+            silent.bind(("127.0.0.153", 53))
+            subprocess.run(["unshare", "-m", "true"], check=True)
+        except (OSError, subprocess.CalledProcessError) as error:
+            raise Skip(f"a private name server needs root: {error}") from error
+        hosts, resolver = cluster.directory / "hosts", cluster.directory / "resolv.conf"
+        hosts.write_text(f"{HOST} n1.test n2.test n3.test\n")
+        resolver.write_text("nameserver 127.0.0.153\noptions timeout:30 attempts:5\n")
+        name_peers(cluster, "{}.test")
+        for node in cluster.nodes:
+            node.prefix = ["unshare", "-m", "sh", "-ec", f"mount --bind {hosts} /etc/hosts; "
+                           f'mount --bind {resolver} /etc/resolv.conf; exec "$@"', "sh"]
+        cluster.bootstrap()
+        n1, n2, n3 = cluster.nodes
+        hosts.write_text(f"{HOST} n1.test n2.test\n")
+        n3.kill()
+        silent.settimeout(30)
+        assert b"n3" in silent.recv(512)
+        time.sleep(3)  # lookups would pile up
+        n2.signal(signal.SIGSTOP)
+        time.sleep(3)  # the link times out
+        n2.signal(signal.SIGCONT)
+        wait_until(lambda: n1.redis("SET", "k", "v"))
+        assert_equal(n1.stop(), 0)
+
+
+@case
+def an_early_certificate_is_used_once_valid():
+    with Cluster("ap", size=1, start=False) as cluster:
+        node, authority = cluster.nodes[0], Authority(cluster.directory)
+        name_peers(cluster, HOST)
+        authority.serve_clients(cluster, authority.issue("server", "/CN=old"))
+        wait_until(lambda: ssl.get_server_certificate((HOST, node.port)))
+        renewed = authority.issue("server", "/CN=new", valid_in=2).read_text()
+        wait_until(lambda: ssl.get_server_certificate((HOST, node.port)) in renewed)
+        assert authority.curl(node, "/health", "--http2").endswith(" 2 200")
+
+
+@case(MODES, ["relay", "two_names"], sample=lambda mode, way: mode == "cp" or way == "relay")
+def a_certificate_gives_only_its_own_rights(mode, way):
+    with Cluster(mode, size=2, start=False) as cluster:
+        name_peers(cluster, HOST)
+        cluster.bootstrap()
+        n1, authority = cluster.nodes[0], Authority(cluster.directory)
+        n1.redis("SET", "k", "secret")
+        n1.api("user_add", user="alice", password="p")
+        cluster.enable_auth()
+        cluster.stop()
+        root = authority.issue("root", "/CN=root")
+        alice = authority.issue("alice", "/CN=alice" if way == "relay" else "/CN=root/CN=alice")
+        authority.serve_clients(cluster, root, "--client-cert-auth",
+                                f"--trusted-ca-file={authority.file}")
+        path = f"/api/v1/at/{mode}/n2/kv" if way == "relay" else "/api/v1/kv"
+        get = ["--http1.1", "-d", json.dumps({"op": "get", "key": "k"})]
+
+        def root_can_read():  # the relay learns the addresses while a client follows the events
+            authority.curl(n1, "/api/v1/events", "--http1.1", "--cert", root, "-m", "0.5")
+            return "secret" in authority.curl(n1, path, "--cert", root, *get)
+
+        wait_until(root_can_read)
+        reply = authority.curl(n1, path, "--cert", alice, *get)
+        assert reply.endswith(" 403") and "secret" not in reply, reply
+
+
+main(jobs=2)
