@@ -51,8 +51,8 @@ class Generator:
         self.seconds = collections.Counter()
         self.recent = collections.deque(maxlen=12)
         self.entries = list(self._walk_tables(cluster.nodes[0]))
-        # An entry without a variable argument offers little to explore.
-        self.weights = [1 if re.search("<(?!revision|password)", label) else 0.05
+        # An entry without a variable argument offers little to explore, and hashing is slow.
+        self.weights = [1 if "<" in label and "<password>" not in label else 0.05
                         for label, _ in self.entries]
         self.large = {}
         for placement in cluster.placements:

@@ -38,7 +38,7 @@ def deep_json_is_refused(node):
     body = '{"op":"keyspace_switch","prefix":"a","mode":"cp","without":'
     for path in ("/api/v1/kv", "/api/v1/lab", "/v3/kv/txn"):
         reply = exchange(node, f"POST {path} HTTP/1.0", body + "[" * 100_000 + "]" * 100_000 + "}")
-        assert " 400 " in reply and "64 levels" in reply, reply
+        assert " 400 " in reply and "64 nesting levels" in reply, reply
 
 
 @node_case

@@ -7,8 +7,8 @@ import ssl
 import subprocess
 import time
 
-from cluster import (HOST, MODES, Cluster, Skip, assert_equal, case, eventually_equal, main,
-                     wait_until)
+from cluster import (DEADLINE, HOST, MODES, Cluster, Skip, assert_equal, case, eventually_equal,
+                     main, wait_until)
 
 
 class Authority:
@@ -122,7 +122,27 @@ def an_early_certificate_is_used_once_valid():
         wait_until(lambda: ssl.get_server_certificate((HOST, node.port)))
         renewed = authority.issue("server", "/CN=new", valid_in=2).read_text()
         wait_until(lambda: ssl.get_server_certificate((HOST, node.port)) in renewed)
-        assert authority.curl(node, "/health", "--http2").endswith(" 2 200")
+
+
+@case
+def health_answers_a_client_that_offers_only_http_2():
+    def frame(kind, flags, stream, payload=b""):
+        return len(payload).to_bytes(3) + bytes([kind, flags]) + stream.to_bytes(4) + payload
+
+    with Cluster("ap", size=1, start=False) as cluster:
+        node, authority = cluster.nodes[0], Authority(cluster.directory)
+        name_peers(cluster, HOST)
+        authority.serve_clients(cluster, authority.issue("server", "/CN=server"))
+        wait_until(lambda: authority.curl(node, "/health").endswith(" 200"))
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        tls.load_verify_locations(authority.file)
+        tls.set_alpn_protocols(["h2"])
+        plain = socket.create_connection((HOST, node.port), DEADLINE)
+        with tls.wrap_socket(plain, server_hostname=HOST) as connection:
+            get = b"\x82\x87\x04\x07/health"  # method, scheme and path (RFC 7541, appendix A)
+            connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0)
+                               + frame(1, 5, 1, get))
+            wait_until(lambda: b'{"health":"true"}' in connection.recv(65536))
 
 
 @case(MODES, ["relay", "two_names"], sample=lambda mode, way: mode == "cp" or way == "relay")

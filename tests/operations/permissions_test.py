@@ -9,6 +9,7 @@ import functools
 import http.client
 import json
 import re
+import shutil
 import subprocess
 import tempfile
 from collections import namedtuple
@@ -17,12 +18,14 @@ import redis
 
 import grpc_calls
 from api_samples import GRPC, KEY_SLOTS, OPS, REDIS, Values, api_body, gateway_body
-from cluster import (AP_IN_AP, DEADLINE, HOST, PLACEMENTS, Cluster, Refused, assert_equal, case,
+from cluster import (DEADLINE, HOST, PLACEMENTS, Cluster, Refused, assert_equal, case,
                      main, wait_until)
 
 SECRET, NUMBER = "planted-secret", 735190246000
 LEAKS = (SECRET, base64.b64encode(SECRET.encode()).decode(), str(NUMBER)[:9], "$argon2")
 DENIAL = re.compile("NOAUTH|NOPERM|permission.denied|user_empty|user name is empty")
+# A cluster of the other mode checks the permissions of these features.
+NOT_IN_MODE = {"cp": "write ledger exist only in AP mode", "ap": "(locks|elections) require CP mode"}
 
 PUBLIC, LOGIN, READ, WRITE, ROOT = (frozenset(rights.split()) for rights in (
     "", "login", "login read", "login write", "login root"))
@@ -84,6 +87,7 @@ def redis_write_needs():
     """Asks Redis whether a write-only user may run each form that it knows."""
     with tempfile.TemporaryDirectory() as directory, subprocess.Popen(
             ["redis-server", "--port", "0", "--unixsocket", f"{directory}/socket"],
+            executable=shutil.which("redis-server") or "redis-check-rdb",  # the same program
             cwd=directory, stdout=subprocess.DEVNULL) as server:
         try:
             client = redis.Redis(unix_socket_path=f"{directory}/socket")
@@ -118,6 +122,7 @@ class Target:
         api("lease_grant", lease=lease, ttl=3600)
         api("put", key="leased/" + SECRET, value=SECRET, lease=lease)
         self.plant()
+        self.http("/api/v1/events", None, None)  # the relay learns its addresses from this stream
 
     def plant(self):
         lines = f"""SET string {SECRET}; SET string/leader {SECRET}; SET counter {NUMBER}
@@ -204,11 +209,13 @@ class Target:
                 yield over_http(path.replace("{file}", "view.js"), body, ROUTE_LEVELS[level])
 
 
-def check(probe, user):
+def check(placement, probe, user):
     """Returns what is wrong with the reply."""
     reply, rights = probe.send(user), USERS[user]
     problems = []
-    if bool(DENIAL.search(reply)) == (probe.needs <= rights):
+    refused_for_all = any(re.search(NOT_IN_MODE[mode], reply)
+                          for mode in (placement.mode, placement.cluster_mode))
+    if not refused_for_all and bool(DENIAL.search(reply)) == (probe.needs <= rights):
         problems.append("denied" if probe.needs <= rights else "not denied")
     if not READ <= probe.needs <= rights and any(leak in reply for leak in LEAKS):
         problems.append("leaked")
@@ -229,17 +236,17 @@ def check_all(placement, flags=()):
         problems, before = [], target.state()
         for pair in pairs:
             if not may_change(*pair):
-                problems += check(*pair)
+                problems += check(placement, *pair)
         after = target.state()
         for probe, user in pairs:
             if may_change(probe, user):
-                problems += check(probe, user)
+                problems += check(placement, probe, user)
                 target.plant()
         assert not problems, "\n".join(["", *problems])
         assert_equal(after, before)
 
 
-@case(PLACEMENTS, sample=lambda placement: placement is not AP_IN_AP)
+@case(PLACEMENTS, sample=lambda placement: not placement.is_keyspace)
 def every_request_needs_its_permission(placement):
     check_all(placement)
 
