@@ -1,13 +1,17 @@
 #!/usr/bin/env python3
 """Checks that `capstan bench` agrees with redis-benchmark and h2load within 15%.
 
-The generators take turns on one CP node, with the same requests and concurrency. The default run
+The generators take turns on a CP leader, with the same requests and concurrency. The default run
 takes about a minute and needs an idle machine. Debian packages: redis-tools, nghttp2-client.
+
+The nodes share one core and the generator has another, so that the nodes limit the rate. On shared
+cores, the generator that needs less CPU time would measure a higher rate.
 """
 
 import argparse
 import contextlib
 import json
+import os
 import re
 import resource
 import shutil
@@ -24,6 +28,7 @@ from pathlib import Path
 TOLERANCE = 0.15
 HOST, PORT = "127.0.0.1", 25300
 KEY, VALUE = b"0" * 16, b"v" * 100
+CORES = sorted(os.sched_getaffinity(0))
 
 
 @dataclass
@@ -48,29 +53,35 @@ def run(*command: object) -> tuple[str, float]:
 
 
 @contextlib.contextmanager
-def fresh_node(program: str) -> Iterator[Path]:
-    with tempfile.TemporaryDirectory() as directory:
+def fresh_cluster(program: str, nodes: int) -> Iterator[Path]:
+    """Starts a CP cluster whose leader listens on PORT."""
+    addresses = [f"{HOST}:{PORT + 10 * i}" for i in range(nodes)]
+    with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
         log = Path(directory, "log")
-        command = [program, "serve", "--mode=cp", "--name=n1", f"--listen={HOST}:{PORT}",
-                   f"--join={HOST}:{PORT}", f"--data-dir={directory}/n1", "--config=/dev/null"]
-        with log.open("w") as out, subprocess.Popen(command, stdout=out, stderr=out) as node:
-            try:
-                deadline = time.monotonic() + 60
-                while " ready: " not in log.read_text():
-                    if node.poll() is not None or time.monotonic() > deadline:
-                        sys.exit(f"the node did not start:\n{log.read_text()}")
-                    time.sleep(0.05)
-                yield Path(directory)
-            finally:
-                node.kill()
+        out = stack.enter_context(log.open("a"))
+        os.sched_setaffinity(0, CORES[:1])  # child processes inherit it
+        for i, address in enumerate(addresses, 1):
+            node = stack.enter_context(subprocess.Popen(
+                [program, "serve", "--mode=cp", f"--name=n{i}", f"--listen={address}",
+                 f"--join={','.join(addresses)}", f"--data-dir={directory}/n{i}",
+                 "--config=/dev/null", f"--election-timeout={'500ms' if i == 1 else '10s'}"],
+                stdout=out, stderr=out))
+            stack.callback(node.kill)
+        os.sched_setaffinity(0, CORES[-1:])
+        deadline = time.monotonic() + 30
+        while "n1 can commit writes" not in log.read_text():
+            if time.monotonic() > deadline:
+                sys.exit(f"the cluster did not start:\n{log.read_text()}")
+            time.sleep(0.05)
+        yield Path(directory)
 
 
 def capstan_bench(program: str, load: Load, seconds: float) -> Sample:
     # h2load repeats one request body, so all generators use one key.
     output, _ = run(program, "bench", f"--endpoints={HOST}:{PORT}", f"--op={load.op}", "--keys=1",
                     f"--protocol={'grpc' if load.tool == 'h2load' else 'resp'}", "--preload",
-                    f"--clients={load.clients}", f"--inflight={load.inflight}", "--warmup=0s",
-                    f"--value-bytes={len(VALUE)}", f"--duration={seconds}s", "--json")
+                    f"--clients={load.clients}", f"--inflight={load.inflight}", "--warmup=50ms",
+                    f"--value-bytes={len(VALUE)}", f"--duration={seconds}s", "--json", "--leader")
     result = json.loads(output)
     return Sample(result["per_second"], 1e6 * result["generator_cpu_seconds"] / result["ok"])
 
@@ -99,9 +110,9 @@ def h2load(load: Load, requests: int, directory: Path) -> Sample:
     return Sample(float(found[1]), cpu / requests)
 
 
-def agrees(program: str, load: Load, rounds: int, seconds: float) -> bool:
+def agrees(program: str, load: Load, nodes: int, rounds: int, seconds: float) -> bool:
     ours, theirs = [], []
-    with fresh_node(program) as directory:
+    with fresh_cluster(program, nodes) as directory:
         capstan_bench(program, load, seconds)  # warm-up
         for _ in range(rounds):
             ours.append(capstan_bench(program, load, seconds))
@@ -121,8 +132,9 @@ def agrees(program: str, load: Load, rounds: int, seconds: float) -> bool:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", nargs="?", default="build/capstan")
+    parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--rounds", type=int, default=7)
-    parser.add_argument("--seconds", type=float, default=0.5, help="length of one run")
+    parser.add_argument("--seconds", type=float, default=0.4, help="length of one run")
     args = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     tools = "redis-benchmark", "h2load"
@@ -130,7 +142,7 @@ def main() -> int:
         if not shutil.which(program):
             parser.error(f"{program} was not found")
     print(f"{'tool':15} {'load':11}  capstan/s  CPU us     tool/s  CPU us  ratio")
-    results = [agrees(args.program, Load(tool, op, *shape), args.rounds, args.seconds)
+    results = [agrees(args.program, Load(tool, op, *shape), args.nodes, args.rounds, args.seconds)
                for tool in tools for op in ("put", "get") for shape in ((50, 1), (16, 64))]
     return 0 if all(results) else 1
 
