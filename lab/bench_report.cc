@@ -96,10 +96,16 @@ LineChart bench_chart(const BenchSweep& sweep, const std::string& label,
   LineChart chart{.title = label + " against throughput",
                   .x = {.label = "Throughput", .unit = kBenchRate.unit},
                   .y = {.label = label, .unit = metric.unit, .logarithmic = true}};
+  const auto peak_of = [](const BenchCurve& curve) {
+    return over_rounds(curve.peak, kBenchRate).median;
+  };
+  const auto [slowest, fastest] = std::ranges::minmax_element(sweep.curves, {}, peak_of);
+  chart.x.logarithmic = peak_of(*fastest) > 4 * peak_of(*slowest);
   for (const BenchCurve& curve : sweep.curves) {
     LineSeries series{
         .name = curve.system.name, .color = bench_color(curve.system), .markers = true};
     for (const BenchPoint* point : curve.points()) {
+      if (is_saturated(*point)) continue;  // its latency only reflects the length of the run
       const RoundSpread y = over_rounds(*point, metric);
       series.points.push_back({over_rounds(*point, kBenchRate).median, y.median, y.min, y.max});
     }
@@ -281,7 +287,8 @@ ReportTable BenchReport::table() const {
 LineChart BenchReport::latency_chart() const {
   LineChart chart = bench_chart(sweep_, "Median latency", kBenchP50);
   chart.caption =
-      "Lower and further right is better. The last point of each curve is its closed-loop peak.";
+      "Lower and further right is better. The last point of each curve is its closed-loop peak. "
+      "Loads that a system did not sustain are omitted.";
   if (settings_.repeat > 1) chart.caption += " Bars span the rounds.";
   return chart;
 }
