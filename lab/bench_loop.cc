@@ -24,7 +24,11 @@ BenchLoop::BenchLoop() {
 }
 
 bool BenchLoop::run_until(const std::function<bool()>& done) {
-  while (!interrupted_ && !done()) loop_.run();
+  while (!interrupted_ && !done()) {
+    running_ = true;
+    loop_.run();
+    running_ = false;
+  }
   return !interrupted_;
 }
 

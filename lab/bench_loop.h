@@ -20,12 +20,15 @@ class BenchLoop {
 
   // Evaluates `done` at the start and after each wake(). Returns false if interrupted.
   bool run_until(const std::function<bool()>& done);
-  void wake() { loop_.stop(); }
+  void wake() {
+    if (running_) loop_.stop();  // a pending stop would keep ~Loop from closing its handles
+  }
   bool sleep(Micros time);
 
  private:
   net::Loop loop_;
   bool interrupted_ = false;
+  bool running_ = false;
 };
 
 // A timer with microsecond resolution. net::Timer rounds up to milliseconds, which would add more

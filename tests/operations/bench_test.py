@@ -147,6 +147,17 @@ def a_silent_server_times_out():
         assert_equal(box.run(*flags, code=1)["unknown"], 1)
 
 
+@case
+def an_interrupted_measurement_is_reported():
+    with Sandbox() as box, resp_server(lambda _: b"$-1\r\n") as flags:
+        process = box.start(*flags, "--duration=1h", "--rate=1", "--every=100ms")
+        process.stdout.readline()
+        process.send_signal(signal.SIGINT)
+        result = json.loads(process.stdout.readlines()[-1])
+        assert 0.1 <= result["seconds"] < 3600, result
+        box.finish(process, 130)
+
+
 @case(["server", "generator"])
 def a_stall_delays_every_request_that_was_due(stalled):
     def answer(n):
