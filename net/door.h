@@ -51,6 +51,7 @@ struct DoorOptions {
   std::string version = "0.1.0";      // Capstan's, for /version
   Mode mode = Mode::kCp;  // says what is refused for good and what is only not there yet
   std::size_t connections_max = kConnectionsMax;
+  std::size_t reply_bytes_max = RequestLimits().reply_bytes;
   std::size_t memory_bytes_max = kClientMemoryDefault;
   std::size_t buffered_bytes_max = 256 * 1024 * 1024;  // of incomplete requests, all connections
   Micros first_word_timeout = 10 * kSecond;                // from accept to knowing the protocol

@@ -69,6 +69,7 @@ void append_message(const google::protobuf::Message& message, std::size_t bytes,
 
 std::string as_json(const google::protobuf::Message& message) {
   std::string out;
+  out.reserve(message.ByteSizeLong() / 5 * 7);  // base64; doubling would need three times as much
   google::protobuf::util::JsonPrintOptions options;
   options.preserve_proto_field_names = true;
   const auto status = google::protobuf::util::MessageToJsonString(message, &out, options);

@@ -6,6 +6,7 @@
 #include "net/http_relay.h"
 #include "net/http_replies.h"
 #include "net/json_api.h"
+#include "net/json_reply_limit.h"
 
 namespace capstan::net {
 
@@ -15,8 +16,10 @@ void submit_api_request(DoorContext& context, Request request, HttpAnswer answer
   const bool writes = is_write(request.body);
   const ReadyNote note;
   request.more_ready = note.giver();
-  context.handler.handle(std::move(request), [writes, note, &handler = context.handler,
+  context.handler.handle(std::move(request), [writes, limit = context.options.reply_bytes_max, note,
+                                              &handler = context.handler,
                                               answer = std::move(answer)](Reply reply) mutable {
+    limit_json_reply(reply, writes, JsonBytes::kTextIfUtf8, limit);
     HttpReply out{.status = http_status_of(reply.outcome, reply.reason),
                   .headers = capstan_headers(reply, writes, handler)};
     if (reply.range == nullptr) {

@@ -11,6 +11,7 @@
 #include "net/grpc_service_messages.h"
 #include "net/http_replies.h"
 #include "net/json_limits.h"
+#include "net/json_reply_limit.h"
 #include "net/service_step.h"
 
 namespace capstan::net {
@@ -213,8 +214,9 @@ void serve_gateway(DoorContext& context, HttpRequest&& request, HttpAnswer&& ans
        .caller = std::move(request.caller),
        .after = std::move(request.after),
        .more_ready = note.giver()},
-      [method, writes, note, &handler = context.handler,
+      [method, writes, limit = context.options.reply_bytes_max, note, &handler = context.handler,
        answer = std::move(answer)](Reply reply) mutable {
+        limit_json_reply(reply, writes, JsonBytes::kBase64, limit);
         HttpReply out;
         if (reply.range != nullptr) {
           out.headers = capstan_headers(reply, writes, handler);

@@ -241,7 +241,7 @@ void HttpSession::answer(std::uint64_t number, HttpReply reply) {
   if (slot.keep_alive && slot.http_1_0) slot.bytes += "Connection: keep-alive\r\n";
   if (!slot.keep_alive) slot.bytes += "Connection: close\r\n";
   slot.bytes += "\r\n";
-  if (!slot.head) slot.bytes = std::move(reply.body.insert(0, slot.bytes));
+  if (!slot.head) slot.bytes += reply.body;
   hold_output(slot.bytes);
   update_account();
   if (reply.stream != nullptr && !slot.head) {

@@ -61,7 +61,8 @@ Loop::~Loop() {
     uv_close(handle, nullptr);
   }
   uv_walk(&s.uv, close_lingering, nullptr);
-  uv_run(&s.uv, UV_RUN_DEFAULT);  // completes the closes
+  // Completes the closes. A stop() from outside run() makes the first call return at once.
+  if (uv_run(&s.uv, UV_RUN_DEFAULT) != 0) uv_run(&s.uv, UV_RUN_DEFAULT);
   CAPSTAN_ASSERT(s.timers.empty());
   CAPSTAN_ASSERT(uv_loop_close(&s.uv) == 0);
 }

@@ -382,7 +382,7 @@ Testing   lab              inject network, disk and process faults
           check            check a history against a consistency model
           replay           replay a recorded incident in either mode
           maelstrom        run a node for Jepsen's Maelstrom
-          bench            benchmark any etcd v3 endpoint
+          bench            measure throughput and latency
 Other     config           validate and print the configuration
           completion       print a shell completion script
           version          print the version

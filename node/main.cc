@@ -1,5 +1,6 @@
 // The program: which subcommand, and nothing else.
 #include <fcntl.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include <csignal>
@@ -23,6 +24,17 @@ const char* malloc_conf = "background_thread:true,dirty_decay_ms:1000,muzzy_deca
 }
 
 namespace {
+
+// jemalloc keeps freed memory mapped, and RLIMIT_DATA counts mappings. This function runs before
+// the first allocation, when jemalloc reads its settings.
+[[gnu::no_sanitize_address, gnu::no_sanitize_thread]] void unmap_freed_memory_if_limited() {
+  rlimit data;
+  if (getrlimit(RLIMIT_DATA, &data) == 0 && data.rlim_cur != RLIM_INFINITY) {
+    malloc_conf =
+        "background_thread:true,dirty_decay_ms:100,muzzy_decay_ms:0,retain:false,narenas:1";
+  }
+}
+[[gnu::used, gnu::section(".preinit_array")]] void (*run_first)() = unmap_freed_memory_if_limited;
 
 using capstan::node::Args;
 

@@ -11,6 +11,7 @@
 #include "cp/engine.h"
 #include "net/codec_ap.h"
 #include "net/codec_cp.h"
+#include "net/uv_memory.h"
 #include "node/access_file.h"
 #include "node/entropy.h"
 #include "node/exit_codes.h"
@@ -106,7 +107,10 @@ void Node::Parts::make_machine(std::unique_ptr<Store> store) {
   with.engine.watches.revision_bytes =
       std::max(config.request_limits.reply_bytes, config.request_limits.write_bytes);
   with.engine.token_ttl = config.token_ttl;
-  if (config.mode == Mode::kAp) with.engine.checkpoint_table_bytes = kApCheckpointTableBytes;
+  // The active and the frozen memtable and LMDB's dirty pages can each reach eight times this size.
+  if (config.mode == Mode::kAp && net::process_memory_limit() > 32 * kApCheckpointTableBytes) {
+    with.engine.checkpoint_table_bytes = kApCheckpointTableBytes;
+  }
   with.engine.seed = entropy();
   with.engine.incompatible = [](const std::string& message) {
     std::fprintf(stderr, "capstan serve: %s\n", message.c_str());
@@ -173,6 +177,7 @@ Status Node::Parts::open_ports() {
 
   net::DoorOptions front;
   front.mode = config.mode;
+  front.reply_bytes_max = config.request_limits.reply_bytes;
   front.memory_bytes_max = config.max_client_memory;
   front.buffered_bytes_max = config.max_client_memory / 4 * 3;
   front.tls = config.client_tls;

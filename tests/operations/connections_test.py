@@ -12,6 +12,7 @@ from cluster import (DEADLINE, HOST, MODES, Cluster, assert_equal, case, eventua
                      wait_until)
 
 VALUE = "v" * 1_000_000
+GET = {"op": "get", "key": "k"}
 RANGE = "/etcdserverpb.KV/Range"
 
 
@@ -107,6 +108,14 @@ def incomplete_requests_do_not_block_other_clients(mode):
         for _ in range(400):
             connect(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1500000\r\n" + VALUE.encode())
         assert_equal(node.redis("SET", "k", VALUE), "OK")
+
+
+@case(MODES)
+def escaping_does_not_multiply_a_reply(mode):
+    with limited_node(mode) as (node, _):
+        node.redis("SET", "k", "\1" * 1_000_000)  # six bytes each in JSON
+        status, text = node.http("/api/v1/kv", {"op": "txn", "success": [GET] * 60})
+        assert status == 400 and "--max-reply-bytes" in text, text[:200]
 
 
 @case(MODES)
