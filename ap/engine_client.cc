@@ -5,6 +5,8 @@
 #include "ap/account_replies.h"
 #include "ap/engine_state.h"
 #include "core/limits.h"
+#include "core/reply_gate.h"
+#include "core/request_budget.h"
 
 namespace capstan::ap {
 namespace {
@@ -14,6 +16,18 @@ bool is_done_once(const RequestBody& body) {
   return std::holds_alternative<PutRequest>(body) ||
          std::holds_alternative<DeleteRangeRequest>(body) ||
          std::holds_alternative<TxnRequest>(body) || std::holds_alternative<AuthRequest>(body);
+}
+
+// A large reply that waits for the disk counts towards its connection's memory.
+void charge_while_parked(const Caller& caller, const Reply& reply, Answer& answer) {
+  constexpr std::ptrdiff_t kUnchargedBytes = 1024;
+  const auto bytes = static_cast<std::ptrdiff_t>(result_bytes(reply.body));
+  if (bytes <= kUnchargedBytes || !caller.gate) return;
+  caller.gate->add_output(bytes);
+  answer = [gate = caller.gate, bytes, answer = std::move(answer)](Reply&& durable) mutable {
+    gate->add_output(-bytes);
+    answer(std::move(durable));
+  };
 }
 
 }  // namespace
@@ -98,6 +112,7 @@ void Engine::State::submit(Request&& request, Answer answer) {
   }
   request_ids.remember(request.request_id, done.last);
   finish_reply(done.reply);
+  charge_while_parked(request.caller, done.reply, answer);
   parked.push_back({std::move(done.reply), done.last, std::move(answer)});
 }
 

@@ -404,9 +404,9 @@ Result<Json> parsed(ByteView text) {
 const std::vector<std::string_view>& api_operations() {
   static const std::vector<std::string_view> all = [] {
     std::vector<std::string_view> ops;
-    for (const char* op :
-         {"get", "put", "delete", "txn", "compact", "hash", "lease_grant", "lease_revoke",
-          "lease_keep_alive", "lease_time_to_live", "leases", "move_leader", "defragment", "alarm"}) {
+    for (const char* op : {"get", "put", "delete", "txn", "compact", "hash", "lease_grant",
+                           "lease_revoke", "lease_keep_alive", "lease_time_to_live", "leases",
+                           "move_leader", "defragment", "alarm"}) {
       ops.emplace_back(op);
     }
     ops.insert(ops.end(), kMemberOps.begin(), kMemberOps.end());

@@ -75,7 +75,8 @@ std::optional<std::string> PeerTransport::State::unknown_address(const Peer& pee
   const std::optional<ListenAddress> at = address_in(theirs);
   if (options.mode != Mode::kAp || theirs.formed || !at) return std::nullopt;
   for (const ListenAddress& known : addresses_of(peer)) {
-    if (known.port == at->port && comparable_host(known.host) == comparable_host(at->host)) return {};
+    if (known.port == at->port && comparable_host(known.host) == comparable_host(at->host))
+      return {};
   }
   return name + " does not know " + theirs.name + " at " + theirs.address +
          ". If the member has moved, run capstan members update " + theirs.name + ' ' +
@@ -104,7 +105,8 @@ void PeerTransport::State::link_connected(Link& link) {
 void PeerTransport::State::accepted(std::unique_ptr<TcpStream> stream) {
   if (greeting.size() >= options.handshakes_max) {
     // A member sends its hello at once, so silent connections go first.
-    const auto silent = std::ranges::find_if(greeting, [](const auto& each) { return !each->peer; });
+    const auto silent =
+        std::ranges::find_if(greeting, [](const auto& each) { return !each->peer; });
     drop(silent != greeting.end() ? **silent : *greeting.front());
   }
   auto link = std::make_unique<Link>(*this, Link::Stage::kAccepted, MemberId{}, now());
@@ -136,9 +138,8 @@ void PeerTransport::State::tell_who_we_are(Link& link, const Hello& theirs) {
 
 void PeerTransport::State::give_copy(Link& link) {
   if (given.size() >= kCopiesMax) {
-    const auto sent = std::ranges::find_if(given, [](const Given& each) {
-      return !each.rows && each.link->queued_bytes() == 0;
-    });
+    const auto sent = std::ranges::find_if(
+        given, [](const Given& each) { return !each.rows && each.link->queued_bytes() == 0; });
     if (sent == given.end()) return drop(link);
     drop(*sent->link);
   }
@@ -287,10 +288,11 @@ void PeerTransport::State::attempt_ended(Peer& peer, Link& link, CloseReason why
                                          const std::string& text) {
   drop(link);
   if (deaf_to(peer.address.id)) return;
-  if (why == CloseReason::kNoTls && text.contains(" not for ")) {
+  if (why == CloseReason::kNoTls && text.contains(" not valid for ")) {
     // Release 0.1.0 dialled localhost as 127.0.0.1, so a certificate may name only that address.
-    const std::string names = text.substr(text.find(" not for "));
-    peer.certified_by_ip = names.starts_with(" not for localhost,") && names.contains("127.0.0.1");
+    const std::string names = text.substr(text.find(" not valid for "));
+    peer.certified_by_ip =
+        names.starts_with(" not valid for localhost;") && names.contains("127.0.0.1");
     if (peer.certified_by_ip) return;
   }
   if (why == CloseReason::kPlaintext) {

@@ -86,7 +86,7 @@ struct PeerOptions {
   Micros heartbeat_interval = kHeartbeatInterval;
   Micros election_timeout = kElectionTimeout;  // E
   Micros redial_interval = kRedialInterval;
-  std::size_t handshakes_max = 128;  // accepted connections that are not links yet
+  std::size_t handshakes_max = 128;                  // accepted connections that are not links yet
   std::size_t queue_bytes_max = kPeerQueueBytesMax;  // per link
   NodeVersions versions = {};
 };

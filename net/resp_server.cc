@@ -169,6 +169,8 @@ void RespSession::ask(Kind kind, RequestBody body, Say say, Next next) {
   update_account();
   if (asked_++ == 0) overtaken_ = Overtaken::kByNone;
   overtaken_ = std::max(overtaken_, context().handler.overtaken(body));
+  // A command in pieces gathers its reply outside the budget, so only one runs at a time.
+  if (next && kind == Kind::kRead) overtaken_ = Overtaken::kByAny;
   asked_kind_ = kind;
   send(number, std::move(body), std::move(say), std::move(next));
 }
@@ -179,7 +181,6 @@ void RespSession::send(std::uint64_t number, RequestBody body, Say say, Next nex
   if (epoch_ && names_keys(body)) request.epoch = epoch_;
   request.body = std::move(body);
   request.caller = caller(token_);
-  token_shown_ = context().now;
   context().handler.handle(std::move(request),
                            [weak = weak_from_this(), number, writes, say = std::move(say),
                             next = std::move(next)](Reply&& reply) mutable {
@@ -250,16 +251,6 @@ void RespSession::shut() {
   unread_.clear();
   hold(0);
   wake();
-}
-
-// A token is good for a while after it was shown; a Redis client logs in once for each connection.
-void RespSession::tick() {
-  if (token_.empty() || asked_ > 0 || context().now - token_shown_ < kTokenTtl / 3) return;
-  token_shown_ = context().now;
-  Request request;
-  request.body = AuthRequest{};
-  request.caller = caller(token_);
-  context().handler.handle(std::move(request), [](Reply) {});
 }
 
 std::shared_ptr<Session> make_resp_session(DoorContext& context, std::function<void()> wake) {

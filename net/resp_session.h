@@ -35,7 +35,7 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   bool end_input() override { return input_ended_ = true; }
   bool full() const override { return held_up_ && unread_.size() > 64 * 1024; }
   void shut() override;
-  void tick() override;
+  void tick() override {}
   std::size_t requests_in_flight() const override { return pipe_.size(); }
 
  private:
@@ -119,7 +119,6 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
 
   int version_ = 2;
   std::string name_, token_;
-  Micros token_shown_ = 0;
   Reply last_write_;  // without its body; for CAPSTAN OUTCOME
   int in_log_at_ = INT_MAX;  // so many nodes are known to have all that it wrote in CP mode
   Epoch epoch_;              // of CAPSTAN EPOCH

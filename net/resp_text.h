@@ -31,7 +31,7 @@ class RespRequest {
   const std::string& error() const { return error_; }  // afterwards the stream makes no sense
   // Keeps no memory for as many arguments as few requests have.
   void trim() {
-    if (args_.capacity() > 1000) args_ = {};
+    if (args_.capacity() > 1000) args_ = std::vector<ByteView>();
   }
 
  private:

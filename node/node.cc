@@ -130,8 +130,8 @@ void Node::Parts::make_machine(std::unique_ptr<Store> store) {
     if (!wanted_turn.armed()) wanted_turn.start(delay, [] {});
   };
   for (const ConfiguredMember& member : config.members) {
-    with.engine.members.push_back({member.id, member.name, node::to_text(member.peer),
-                                   member.client_urls, member.witness});
+    with.engine.members.push_back(
+        {member.id, member.name, node::to_text(member.peer), member.client_urls, member.witness});
     with.order.push_back(member.id);
   }
   with.engine.joins = config.joins;

@@ -260,20 +260,21 @@ void Overview::relay(const Endpoint& to, net::OtherCall call, net::OtherAnswer a
     if (relay_bytes_ > kRelayBytesMax) relay_bytes_ -= std::exchange(*body, std::nullopt)->size();
   };
   if (!http_) http_ = net::HttpClient::create(loop_);
-  http_->call(std::move(http), [this, body, may_write, node = call.node, answer = std::move(answer)](
-                                   Result<net::HttpResponse> response) mutable {
-    --relays_;
-    if (*body) relay_bytes_ -= (*body)->size();
-    if (response && *body) return answer(response->status, std::move(**body));
-    const bool sent = response || (response.error().code != ErrorCode::kNotFound &&
-                                   response.error().code != ErrorCode::kMismatch);
-    const std::string why =
-        response ? "relayed responses exceed the limit of " + std::to_string(kRelayBytesMax) +
-                       " bytes; ask " + node + " directly"
-                 : "no response from " + node + ": " + response.error().context;
-    answer(502, error_json(why, Reason::kUnreachable,
-                           sent && may_write ? Outcome::kUnknown : Outcome::kFailed));
-  });
+  http_->call(
+      std::move(http), [this, body, may_write, node = call.node,
+                        answer = std::move(answer)](Result<net::HttpResponse> response) mutable {
+        --relays_;
+        if (*body) relay_bytes_ -= (*body)->size();
+        if (response && *body) return answer(response->status, std::move(**body));
+        const bool sent = response || (response.error().code != ErrorCode::kNotFound &&
+                                       response.error().code != ErrorCode::kMismatch);
+        const std::string why =
+            response ? "relayed responses exceed the limit of " + std::to_string(kRelayBytesMax) +
+                           " bytes; ask " + node + " directly"
+                     : "no response from " + node + ": " + response.error().context;
+        answer(502, error_json(why, Reason::kUnreachable,
+                               sent && may_write ? Outcome::kUnknown : Outcome::kFailed));
+      });
 }
 
 void Overview::ask(net::OtherCall call, net::OtherAnswer answer) {

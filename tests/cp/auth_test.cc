@@ -224,7 +224,8 @@ TEST_CASE("auth: a snapshot of the rules decodes whole or not at all") {
   AuthSnapshot saved, read;
   saved.assign(store.machine.auth());
   const std::string bytes = saved.encode();
-  for (std::size_t size = 0; size < bytes.size(); ++size) CHECK(!read.decode(bytes.substr(0, size)));
+  for (std::size_t size = 0; size < bytes.size(); ++size)
+    CHECK(!read.decode(bytes.substr(0, size)));
   REQUIRE(read.decode(bytes));
   CHECK(read.key() == kSigningKey);
   CHECK(!read.must_write(store.user("alice"), {"a", "c"}));

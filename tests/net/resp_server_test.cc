@@ -207,15 +207,7 @@ TEST_CASE("resp: who has logged in stays so, for as long as the connection lives
   CHECK(asked.password == "secret");
   script.say("get k");
   CHECK(script.handler.requests.back().caller.token == "a.token");
-
-  // The token ends when it is not shown for a while.
-  script.context.now += kTokenTtl / 2;
-  script.session->tick();
-  CHECK(std::holds_alternative<AuthRequest>(script.handler.requests.back().body));
-  CHECK(script.handler.requests.back().caller.token == "a.token");
-  const std::uint64_t before = script.handler.handled;
-  script.session->tick();
-  CHECK(script.handler.handled == before);
+  CHECK(script.handler.requests.back().caller.token_in_use);  // so it does not expire
 
   CHECK(script.say("reset") == "+RESET\r\n");
   script.say("get k");

@@ -71,11 +71,11 @@ def peers_on_ipv6_loopback(mode):
         check_replication(cluster)
 
 
-@case(MODES)
-def peer_certificates_for_localhost(mode):
+@case(MODES, ["DNS:localhost", f"IP:{HOST}"])  # release 0.1.0 required the second
+def peer_certificates_for_localhost(mode, hosts):
     with Cluster(mode, start=False) as cluster:
         authority = Authority(cluster.directory)
-        pair = authority.issue("peer", "/CN=peer", "DNS:localhost")
+        pair = authority.issue("peer", "/CN=peer", hosts)
         name_peers(cluster, "localhost", scheme="https")
         for node in cluster.nodes:
             node.flags = [f"--peer-cert-file={pair}", f"--peer-key-file={pair}",

@@ -73,7 +73,13 @@ AuthRequest ApUsers::draw() {
 
 void ApUsers::carry_out(int node, AuthRequest request, std::function<void(const Reply&)> then) {
   if (!cluster_.node(node).running()) return;
-  cluster_.node(node).post([this, request, then = std::move(then)](node::Machine& machine) {
+  cluster_.node(node).post([this, node, request, then = std::move(then)](node::Machine& machine) {
+    // The checks need the version vector at the moment when the change runs.
+    if (machine.access().may_delay()) {
+      return cluster_.world.after(kTick, [this, node, request, then] {
+        if (!stopped_) carry_out(node, request, then);
+      });
+    }
     const ap::Engine::Fingerprint now = machine.ap_engine()->fingerprint();
     const std::size_t number = changes_.size();
     changes_.push_back({request, now.vector, now.ahead_hash != 0, std::nullopt});

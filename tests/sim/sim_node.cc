@@ -9,8 +9,8 @@
 #include "core/hash.h"
 #include "core/incarnation.h"
 #include "cp/engine.h"
-#include "tests/support/copied_base.h"
 #include "tests/sim/oversized_writer.h"
+#include "tests/support/copied_base.h"
 
 namespace capstan::sim {
 
