@@ -182,7 +182,8 @@ void Reader::read_request(IncidentFields& fields, Micros at) {
   Incident::Request request{
       .op = {.at = at, .node = node_, .kind = kOpKinds[op], .key = fields.text("key")},
       .expiry = kOps[op] == "expire",
-      .refused = outcome == "failed"};
+      .refused = outcome == "failed",
+      .needs_consensus = fields.has("reason") && fields.text("reason") == "not_in_ap"};
   if (fields.has("range_end")) request.range_end = fields.text("range_end");
   if (fields.has("command") || request.expiry) {
     request.command = fields.texts("command");

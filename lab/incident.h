@@ -27,6 +27,7 @@ struct Incident {
     std::string range_end = {};             // of a range delete
     bool expiry = false;                    // it only changes a TTL
     bool refused = false;                   // in the recording, before it was executed
+    bool needs_consensus = false;           // an AP store refused it for that reason
   };
   std::vector<Request> load{};  // by time
   struct Change {

@@ -164,6 +164,8 @@ WhatIf Rerun::run() {
   const History history = clients_->take();
   judge(history);
   if (cluster_.mode() == Mode::kAp) {
+    // Nodes clean up TTLs and remove-wins sets after a heal, which supersedes some merged writes.
+    time_.run_until(time_.now() + kReplayMargin);
     judge_by_ledger(history);
     report_heals();
   }
@@ -185,8 +187,9 @@ void Rerun::schedule() {
   for (const Incident::Request& request : incident_.load) {
     PlannedOperation op = request.op;
     // AP mode does not refuse a write because of an outage, so it would refuse this one again.
-    if (request.refused && op.kind != OpKind::kGet && incident_.mode == Mode::kAp &&
-        cluster_.mode() == Mode::kAp && !counts) {
+    const bool ap_refused =
+        request.needs_consensus || (request.refused && incident_.mode == Mode::kAp);
+    if (ap_refused && op.kind != OpKind::kGet && cluster_.mode() == Mode::kAp && !counts) {
       ++still_refused_;
       continue;
     }
@@ -373,12 +376,25 @@ std::map<std::string, WriteFate> Rerun::ledger() {
 // Counts like heal-report: a command makes one write for each element that it changes.
 void Rerun::judge_by_ledger(const History& history) {
   std::map<std::string, WriteFate> fates = ledger();
-  for (const std::string& id : commands_.totals().write_ids) fates.emplace(id, WriteFate::kNowhere);
+  std::map<std::string, std::int64_t> last_acknowledged;  // by NAME:INCARNATION
+  const auto split = [](const std::string& id) {
+    const std::size_t colon = id.rfind(':');
+    return std::pair(id.substr(0, colon), number_in(id.substr(colon + 1)));
+  };
+  const auto acknowledge = [&](const std::string& id) {
+    fates.emplace(id, WriteFate::kNowhere);
+    const auto [writer, sequence] = split(id);
+    last_acknowledged[writer] = std::max(last_acknowledged[writer], sequence);
+  };
+  for (const std::string& id : commands_.totals().write_ids) acknowledge(id);
   for (const Operation& op : history) {
-    if (op.acknowledged() && !op.write_id.empty()) fates.emplace(op.write_id, WriteFate::kNowhere);
+    if (op.acknowledged() && !op.write_id.empty()) acknowledge(op.write_id);
   }
   std::map<WriteFate, std::uint64_t> counts;
-  for (const auto& [id, fate] : fates) ++counts[fate];
+  for (const auto& [id, fate] : fates) {
+    const auto [writer, sequence] = split(id);
+    if (sequence <= last_acknowledged[writer]) ++counts[fate];  // later writes are the cleanup
+  }
   out_.accounts.survived = counts[WriteFate::kSurvived];
   out_.accounts.expired = counts[WriteFate::kExpired];
   out_.accounts.superseded = counts[WriteFate::kSuperseded];

@@ -163,6 +163,7 @@ void IncidentLog::answered(const std::vector<Asked>& asked, const Reply& reply, 
               {"outcome", to_text(reply.outcome)}};
     for (const std::string& argument : one.command) line["command"].push_back(recordable(argument));
     if (!one.range_end.empty()) line["range_end"] = recordable(one.range_end);
+    if (reply.reason != Reason::kNone) line["reason"] = to_text(reply.reason);
     if (returned_data_error(reply, one.position)) line["error"] = true;
     add(line_of(line));
   }

@@ -62,32 +62,43 @@ def run_script(node, key, script):
 def agrees_with_heal_report(placement):
     with Cluster.of(placement, flags=["--record"]) as cluster:
         n1, n2, _ = cluster.nodes
+        for node in (n1, n2):  # a node may decrement only after it has synced with every member
+            node.redis("BOUNDED.ADD", placement.prefix + "ready", 1)
+            wait_until(lambda: node.redis("BOUNDED.GET", placement.prefix + "ready")[1] > 0)
+        for node in cluster.nodes:  # heal-report includes earlier writes that are still unconfirmed
+            wait_until(lambda: not any(peer["lacks"] for peer in node.status(placement)["peers"]))
         isolate(cluster, n1)
         for name, scripts in CONCURRENT.items():
             for node, script in zip((n1, n2), scripts):
-                run_script(node, f"{placement.prefix}{name}/k", script)
-        n1.redis("SMEMBERS", placement.prefix + "set/k")
+                run_script(node, f"{placement.prefix}t/{name}/k", script)
+        n1.redis("SMEMBERS", placement.prefix + "t/set/k")
         cluster.heal()
         cluster.wait_converged()
         time.sleep(0.1)  # keeps the next read clear of the replayed reconciliation
-        n1.redis("SMEMBERS", placement.prefix + "set/k")
+        n1.redis("SMEMBERS", placement.prefix + "t/set/k")
 
         def settled_report():
             keyspace = placement.prefix if placement.is_keyspace else ""
             report = json.loads(n1.cli("heal-report", "--json", f"--keyspace={keyspace}").stdout)
             return report["settled"] and {status: report[status] for status in STATUSES}
 
-        expected = wait_until(settled_report)
+        def agreed_report():  # the cleanup after a heal changes the report for about two seconds
+            report = settled_report()
+            assert_equal(replay(*arguments)["runs"][0]["heal_reports"], [report])
+            return report
+
+        directories = [node.data for node in cluster.nodes]
+        arguments = [*directories, "--as=ap", "--json", f"--prefix={placement.prefix}t/"]
+        expected = wait_until(agreed_report)
         assert expected["lost"] > 0 and expected["merged"] > 0, expected
         cluster.stop()
-        directories = [node.data for node in cluster.nodes]
-        result = replay(*directories, "--as=ap", "--json", f"--prefix={placement.prefix}")
+        result = replay(*arguments)
         [run] = result["runs"]
         assert_equal(run["heal_reports"], [expected])
         assert_equal([run[name] for name in STATUSES[1:]], [expected[name] for name in STATUSES[1:]])
         assert_equal([run[name] for name in ("accepted", "refused")],
                      [result["recorded"][name] for name in ("accepted", "refused")])
-        [sets] = replay(*directories, "--as=ap", "--json", f"--prefix={placement.prefix}set/")["runs"]
+        [sets] = replay(*directories, "--as=ap", "--json", f"--prefix={placement.prefix}t/set/")["runs"]
         assert_equal((sets["lost"], sets["reads"], sets["stale_reads"]), (0, 2, 1))
         assert not any("secret" in (path / "incident.jsonl").read_text() for path in directories)
 
