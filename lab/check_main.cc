@@ -20,6 +20,7 @@
 #include "lab/user_input.h"
 #include "node/exit_codes.h"
 #include "node/options.h"
+#include "node/output.h"
 
 namespace capstan::lab {
 namespace {
@@ -196,7 +197,7 @@ void print_check_result(const HistoryFile& file, const std::string& property, co
                                       {"counterexample", counterexample}};
     text = json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + '\n';
   }
-  std::fwrite(text.data(), 1, text.size(), stdout);
+  node::write_text(stdout, text);
 }
 
 }  // namespace

@@ -18,14 +18,12 @@
 #include "lab/scorecard.h"
 #include "node/exit_codes.h"
 #include "node/options.h"
+#include "node/output.h"
 
 namespace capstan::lab {
 namespace {
 
-void print(std::FILE* stream, const std::string& text) {
-  std::fwrite(text.data(), 1, text.size(), stream);
-  std::fflush(stream);
-}
+void print(std::FILE* stream, const std::string& text) { node::write_text(stream, text); }
 
 // The contents of the output files, by extension.
 using OutputFiles = std::map<std::string, std::string>;

@@ -16,6 +16,7 @@
 #include "node/entropy.h"
 #include "node/exit_codes.h"
 #include "node/options.h"
+#include "node/output.h"
 
 namespace capstan::lab {
 namespace {
@@ -48,8 +49,7 @@ void greet(const Stage& stage, const std::string& lab_token) {
       "      lab heal\n\n"
       "Type help to list the capstan commands. This prompt also accepts use cp, use ap,\n"
       "node n1 (to select a node) and quit.\n\n";
-  std::fwrite(text.data(), 1, text.size(), stdout);
-  std::fflush(stdout);
+  node::write_text(stdout, text);
 }
 
 }  // namespace

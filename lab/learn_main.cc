@@ -22,6 +22,7 @@
 #include "node/entropy.h"
 #include "node/exit_codes.h"
 #include "node/options.h"
+#include "node/output.h"
 #include "node/words.h"
 
 namespace capstan::lab {
@@ -37,10 +38,7 @@ constexpr Option kOptions[] = {
     {"grade", OptionKind::kSwitch, "", "", "", "grade the given progress files", "learn"},
 };
 
-void say(const std::string& text) {
-  std::fwrite(text.data(), 1, text.size(), stdout);
-  std::fflush(stdout);
-}
+void say(const std::string& text) { node::write_text(stdout, text); }
 
 // ---- What was done ------------------------------------------------------------------------------
 

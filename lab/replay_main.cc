@@ -14,6 +14,7 @@
 #include "lab/what_if.h"
 #include "node/exit_codes.h"
 #include "node/options.h"
+#include "node/output.h"
 
 namespace capstan::lab {
 namespace {
@@ -258,7 +259,7 @@ int replay_main(std::span<const std::string> args) {
       text += '\n' + std::to_string(incident->left_out) + " requests were not recorded.\n";
     }
   }
-  std::fwrite(text.data(), 1, text.size(), stdout);
+  node::write_text(stdout, text);
   return node::kExitDone;
 }
 

@@ -295,6 +295,7 @@ std::string duration_text(Micros micros) {
   if (micros < 0) return "-";
   const double ms = static_cast<double>(micros) / kMillisecond;
   if (ms < 100) return formatted("%.1f ms", ms);
+  if (ms < 999.5) return formatted("%.0f ms", ms);
   if (ms < 10'000) return formatted("%.1f s", ms / 1000);
   return formatted("%.0f s", ms / 1000);
 }

@@ -263,7 +263,7 @@ std::string SweepReport::html() const {
   const std::size_t last = sweep_.values.size() - 1;
   ReportPage page{.title = "CP and AP: " + std::string(sweep_.axis.name) + " sweep",
                   .subtitle = std::string(sweep_.axis.label) + " from " + sweep_.value_text(0) +
-                              " to " + sweep_.value_text(last),
+                              " to " + sweep_.value_text(last) + "; " + machine_,
                   .verdict = conclusion(),
                   .failed = verdict_ != Verdict::kYes,
                   .warnings = warnings_,

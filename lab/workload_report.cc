@@ -287,6 +287,7 @@ std::string workload_html(const WorkloadReport& report) {
                   .footer = "Capstan " + std::string(node::kVersion) + ", " + report.machine};
   for (const std::string& line : workload_setup(report.workload, report.plan))
     page.subtitle += (page.subtitle.empty() ? "" : "; ") + line;
+  page.subtitle += "; " + report.machine;
   std::string notes;
   for (const WorkloadFigures& f : report.columns) {
     page.verdict += deployment_summary(f) + ' ';

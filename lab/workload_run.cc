@@ -52,6 +52,7 @@ class WorkloadDriver {
     kPreload,
     kReplicate,
     kElect,
+    kSettle,
     kLoad,
     kConverge,
     kInspect,
@@ -62,6 +63,8 @@ class WorkloadDriver {
     phase_ = phase;
     deadline_ = nodes_.now() + kPhaseTimeout + (phase == Phase::kLoad ? plan_.load_end : 0);
     if (phase == Phase::kLoad) origin_ = nodes_.now();
+    // A new leader probes its followers and commits an entry first. That is not healthy latency.
+    if (phase == Phase::kSettle) next_poll_ = nodes_.now() + 2 * plan_.links.longest();
   }
   // The callback of a poll, which enters `next` if the poll succeeded.
   std::function<void(bool)> then(Phase next) {
@@ -98,9 +101,9 @@ class WorkloadDriver {
 
 bool WorkloadDriver::tick() {
   constexpr const char* kAwaited[] = {
-      "the nodes to start",  "the initial data to load", "the initial data to replicate",
-      "the leader transfer", "the last operations",      "the replicas to converge",
-      "the final reads"};
+      "the nodes to start",       "the initial data to load", "the initial data to replicate",
+      "the leader transfer",      "the new leader",           "the last operations",
+      "the replicas to converge", "the final reads"};
   if (phase_ == Phase::kDone || !failure_.empty()) return false;
   if (nodes_.now() > deadline_) {
     failure_ = std::string("timed out waiting for ") + kAwaited[static_cast<std::size_t>(phase_)] +
@@ -128,7 +131,9 @@ void WorkloadDriver::poll() {
     case Phase::kReplicate:
       return ask_converged(then(nodes_.mode() == Mode::kCp ? Phase::kElect : Phase::kLoad));
     case Phase::kElect:
-      return nodes_.let_lead(plan_.leader.value_or(0), then(Phase::kLoad));
+      return nodes_.let_lead(plan_.leader.value_or(0), then(Phase::kSettle));
+    case Phase::kSettle:
+      return enter(Phase::kLoad);
     case Phase::kConverge:
       return ask_converged(then(Phase::kInspect));
     case Phase::kInspect:

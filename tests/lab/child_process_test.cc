@@ -6,7 +6,7 @@
 #include <filesystem>
 
 #include "lab/bench_load.h"
-#include "lab/divergence.h"
+#include "lab/divergence_meter.h"
 #include "run_compare.h"
 
 namespace capstan::lab {
@@ -61,17 +61,38 @@ TEST_CASE("scratch directory: gone with all that is in it") {
 
 TEST_CASE("divergence: a difference counts unless one of its values may still be on its way") {
   const auto dump = [](Dump content) { return std::make_unique<Dump>(std::move(content)); };
-  const auto begun = [](const std::string& value) { return static_cast<Micros>(std::stol(value)); };
+  History history;
+  const auto put = [&](const char* key, Micros at, std::optional<std::string> previous = {}) {
+    history.push_back({.kind = OpKind::kPut,
+                       .key = key,
+                       .value = std::to_string(at),
+                       .start = at,
+                       .end = at,
+                       .outcome = Outcome::kOkLocal,
+                       .saw_previous = true,
+                       .previous = std::move(previous)});
+  };
+  put("a", 1);
+  put("a", 2);
+  put("b", 1);
+  put("b", 9, "1");
+  put("c", 5);
+  put("d", 3);
+  put("e", 2);
+  DivergenceMeter meter;
   std::vector<std::unique_ptr<Dump>> dumps;
   dumps.push_back(dump({{"a", {"1", 0}}, {"b", {"1", 0}}, {"c", {"5", 0}}, {"e", {"2", 7}}}));
   dumps.push_back(nullptr);  // did not answer
   dumps.push_back(dump({{"a", {"2", 0}}, {"b", {"9", 0}}, {"d", {"3", 0}}, {"e", {"2", 8}}}));
   // a differs; b differs by a young value; c and d are on one side only; e is equal.
-  CHECK(settled_differences(dumps, 8, begun) == 3);
-  CHECK(settled_differences(dumps, 10, begun) == 4);
-  CHECK(settled_differences(dumps, 4, begun) == 2);
+  CHECK(meter.count(history, dumps, 8) == 3);
+  CHECK(meter.count(history, dumps, 10) == 4);
+  CHECK(meter.count(history, dumps, 4) == 2);
+  put("a", 11, "1");  // a recent write does not hide the older difference
+  (*dumps[0])["a"].value = "11";
+  CHECK(meter.count(history, dumps, 10) == 4);
   dumps.resize(1);
-  CHECK(settled_differences(dumps, 10, begun) == 0);
+  CHECK(meter.count(history, dumps, 10) == 0);
 }
 
 TEST_CASE("bench: keys are numbers of a fixed width") {

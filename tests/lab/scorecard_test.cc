@@ -10,24 +10,31 @@ namespace {
 constexpr char kWant[] =
     R"(Same load and seed, partition: n1 | n2 n3 for 8.0 s              CP            AP
 ---------------------------------------------------------------------------------
+healthy cluster
+  write latency p50 / p99                              1.0 / 1.0 ms  0.2 / 0.2 ms
+  read latency p50 / p99                                          -             -
+  stale reads                                                     0             0
+  durability of an acknowledged write                          sync          sync
 during the partition
   n1        writes accepted                                  0 of 2        1 of 1
               refused / unknown                               1 / 1         0 / 0
               refusal latency p99                            0.4 ms             -
+            reads answered                                   0 of 0        0 of 0
   n2 n3     writes accepted                                  1 of 1        1 of 1
               longest write outage                            6.0 s         6.0 s
+            reads answered                                   1 of 1        2 of 2
+  write latency p50 / p99                              1.0 / 1.0 ms  0.2 / 0.2 ms
+  read latency p50 / p99                               0.5 / 0.5 ms  0.5 / 0.5 ms
   stale reads                                                     0     2 (100 %)
   divergent keys                                                  0         1 key
-whole run
-  write latency p50 / p99                              1.0 / 1.0 ms  0.2 / 0.2 ms
-  durability of an acknowledged write                          sync          sync
 after the heal
-  time until n1 is writable / converged               0.1 s / 0.2 s     - / 0.2 s
+  time until n1 is writable / converged             100 ms / 200 ms    - / 200 ms
+  reconciliation traffic                                      52 KB         800 B
+whole run
   acknowledged writes                                             3             3
     survived / superseded / merged / expired                1/2/0/0       1/1/0/0
     lost to a concurrent write                                    0             1
   unknown outcome: applied / not applied                      0 / 1             -
-  reconciliation traffic                                      52 KB         800 B
 checks
   linearizable                                                  yes  not required
   replicas converged                                            yes           yes
@@ -209,7 +216,7 @@ TEST_CASE("scorecard: a cut into three sides has rows for each, and none is call
            "\n n1 n2 writes accepted 0 of 2 2 of 2\n refused / unknown 1 / 1 0 / 0\n",
            "\n n3 n4 writes accepted 0 of 1 1 of 1\n refused / unknown 1 / 0 0 / 0\n",
            "\n n5 writes accepted 0 of 0 1 of 1\n refused / unknown 0 / 0 0 / 0\n",
-           "\n time until all are writable / converged 0.5 s / 0.2 s",  // n5 is the last to
+           "\n time until all are writable / converged 500 ms / 200 ms",  // n5 is the last to
            "\nNo side had a majority for 8.0 s. CP accepted 0 of 3 writes and lost no\n",
            "\nacknowledged write. AP accepted every write;",
        }) {
@@ -268,7 +275,8 @@ TEST_CASE("scorecard: durations and sizes carry their unit") {
   CHECK(duration_text(-1) == "-");
   CHECK(duration_text(400) == "0.4 ms");
   CHECK(duration_text(31'000) == "31.0 ms");
-  CHECK(duration_text(900'000) == "0.9 s");
+  CHECK(duration_text(162'400) == "162 ms");
+  CHECK(duration_text(999'600) == "1.0 s");
   CHECK(duration_text(12'000'000) == "12 s");
   CHECK(bytes_text(812) == "812 B");
   CHECK(bytes_text(52'400) == "52 KB");
