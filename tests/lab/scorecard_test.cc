@@ -28,7 +28,7 @@ during the partition
   stale reads                                                     0     2 (100 %)
   divergent keys                                                  0         1 key
 after the heal
-  time until n1 is writable / converged             100 ms / 200 ms    - / 200 ms
+  time until n1 is writable / converged             101 ms / 180 ms    - / 180 ms
   reconciliation traffic                                      52 KB         800 B
 whole run
   acknowledged writes                                             3             3
@@ -216,7 +216,7 @@ TEST_CASE("scorecard: a cut into three sides has rows for each, and none is call
            "\n n1 n2 writes accepted 0 of 2 2 of 2\n refused / unknown 1 / 1 0 / 0\n",
            "\n n3 n4 writes accepted 0 of 1 1 of 1\n refused / unknown 1 / 0 0 / 0\n",
            "\n n5 writes accepted 0 of 0 1 of 1\n refused / unknown 0 / 0 0 / 0\n",
-           "\n time until all are writable / converged 500 ms / 200 ms",  // n5 is the last to
+           "\n time until all are writable / converged 501 ms / 180 ms",  // n5 is the last to
            "\nNo side had a majority for 8.0 s. CP accepted 0 of 3 writes and lost no\n",
            "\nacknowledged write. AP accepted every write;",
        }) {
