@@ -38,10 +38,18 @@ void KeyspaceWatches::refuse(std::string why) {
   options_.ready();
 }
 
+void KeyspaceWatches::end_stream(Refusal why) {
+  said_.emplace_back().end = std::move(why);
+  ended_ = true;
+  options_.ready();
+}
+
 void KeyspaceWatches::create(WatchRequest request) {
+  if (ended_) return;
   const KeyspaceRules* rules = from_.rules();
   if (rules == nullptr) {
-    return refuse("refused: the keyspace list is not loaded yet; retry shortly");
+    return end_stream(
+        {Reason::kRecovering, "refused: the keyspace list is not loaded yet; retry shortly"});
   }
   KeyRange range = request.range;
   if (range.key.empty()) range.key = std::string(1, '\0');
@@ -52,11 +60,12 @@ void KeyspaceWatches::create(WatchRequest request) {
                   parts[1].rule->prefix +
                   "\", which have independent revisions; watch each separately");
   }
-  if (auto why = from_.refusal(rule, options_.caller)) return refuse(std::move(why->detail));
+  if (auto why = from_.refusal(rule, options_.caller)) return end_stream(*std::move(why));
   if (rule.group() == rules->own().group()) return own_->create(std::move(request));
   Engine* engine = from_.engine_of(rule.epoch);
   if (engine == nullptr) {
-    return refuse("refused: \"" + rule.prefix + "\" is not open on this node yet; retry shortly");
+    return end_stream({Reason::kRecovering, "refused: \"" + rule.prefix +
+                                                "\" is not open on this node yet; retry shortly"});
   }
   const auto [at, is_new] = others_.try_emplace(rule.epoch);
   Other& other = at->second;
@@ -87,6 +96,7 @@ std::optional<WatchMessage> KeyspaceWatches::next() {
     said_.pop_front();
     return message;
   }
+  if (ended_) return std::nullopt;
   if (std::optional<WatchMessage> message = own_->next()) return message;
   for (auto at = others_.begin(); at != others_.end();) {
     auto& [epoch, other] = *at;

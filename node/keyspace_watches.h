@@ -46,6 +46,9 @@ class KeyspaceWatches final : public WatchStream {
   };
 
   void refuse(std::string why);
+  // For temporary conditions. Clients reconnect after the end of a stream, but they abandon a
+  // refused watch.
+  void end_stream(Refusal why);
   std::optional<WatchMessage> next_of(Epoch epoch, Other& other);
 
   From from_;
@@ -53,6 +56,7 @@ class KeyspaceWatches final : public WatchStream {
   std::unique_ptr<WatchStream> own_;
   std::map<Epoch, Other> others_;
   std::deque<WatchMessage> said_;  // by the stream itself
+  bool ended_ = false;
 };
 
 }  // namespace capstan::node

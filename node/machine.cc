@@ -477,7 +477,7 @@ void Machine::route(const KeyspaceRule& rule, Request&& request, Answer answer) 
 
 std::unique_ptr<WatchStream> Machine::watch(WatchOptions options) {
   access_->touch(options.caller);
-  // Without keyspaces no watch could succeed, and clients retry a stream that has ended.
+  // Without keyspaces, no watch on this stream could succeed.
   const Mode needed = rules().only_own() ? config_.mode : Mode::kAp;
   if (auto why = access_->local_refusal({needed, true}, options.caller)) {
     return ended_watch_stream(options, *std::move(why));

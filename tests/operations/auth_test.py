@@ -4,6 +4,7 @@ import json
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import grpc_calls
 from cluster import (AP_IN_AP, AP_IN_CP, DEFAULT_AP, DEFAULT_CP, MODES, PLACEMENTS,
                      ROOT_LOGIN, Cluster, Refused, assert_equal, case, eventually_equal, main,
                      placements_of, wait_until)
@@ -94,6 +95,24 @@ def a_restart_keeps_the_rules(placement, fault):
         assert_equal(n3.redis("GET", key), SECRET)
         wait_until(lambda: n3.api("user_grant", user="alice", role="app"))
         eventually_equal(lambda: n3.redis("GET", key, login=ALICE), SECRET)
+
+
+@case([DEFAULT_CP, AP_IN_CP])
+def a_recovering_node_lets_a_watch_retry(placement):
+    """etcd clients reconnect after UNAVAILABLE, but abandon a watch that was cancelled."""
+    with Cluster.of(placement) as cluster:
+        node, watch = cluster.nodes[2], "/etcdserverpb.Watch/Watch"
+        cluster.checkpoint(node)
+        cluster.enable_auth()
+        token = log_in(node, ROOT_LOGIN)
+        lost_wal(node)
+        cluster.kill()
+        node.start()
+        create = grpc_calls.encode(watch, {"create_request": {"key": b"cp-key"}})
+        with grpc_calls.channel(node) as channel:
+            assert_equal(grpc_calls.call(channel, watch, [create], token)[0], "UNAVAILABLE")
+            cluster.start()
+            eventually_equal(lambda: grpc_calls.call(channel, watch, [create], token)[0], "OK")
 
 
 @case
