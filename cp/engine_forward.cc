@@ -118,6 +118,7 @@ void Engine::State::on_forward(MemberId from, Term term, const Forward& forward)
     sender.send(from, {term, ForwardRefused{forward.origin, forward.number, reason, detail}});
     return;
   }
+  raft->member_awaits_commit(from);
   if (change) return take_change(*change, from, forward.number);
   for (const std::string& command : forward.commands) forwarded.push_back(command);
   forwarded_costs.insert(forwarded_costs.end(), costs.begin(), costs.end());

@@ -60,6 +60,8 @@ struct Progress {
   bool heard = false;  // at all, in this term
   std::uint64_t heard_tick = 0;
   Index commit_sent;
+  Index awaited;            // its clients wait for commits up to here
+  bool awaits_new = false;  // awaited moves to the end of the log at the next take_ready()
   Index match_before;       // at the last heartbeat
   bool witness = false;     // is sent no commands
   bool waited_for = false;  // holds data, and confirms what it is sent: the witness waits for it

@@ -181,6 +181,10 @@ class Raft {
   // one. Leader only (asserted).
   Round join_read_round();
 
+  // Clients of `member` wait for the entries that are proposed before the next take_ready(). The
+  // leader then announces their commit at once, and not with its next append or heartbeat.
+  void member_awaits_commit(MemberId member);
+
   // Every write up to `number`, and what was handed out with it, is on stable storage.
   void persisted(WriteNumber number);
 

@@ -168,7 +168,12 @@ void Raft::commit_to(Index index) {
   if (std::ranges::any_of(configs_, passed)) config_committed();
 }
 
+void Raft::member_awaits_commit(MemberId member) {
+  if (const auto at = progress_.find(member); at != progress_.end()) at->second.awaits_new = true;
+}
+
 void Raft::replicate(MemberId to, Progress& progress) {
+  if (std::exchange(progress.awaits_new, false)) progress.awaited = log_.last_index();
   const bool recent =
       progress.heard && tick_ - progress.heard_tick < std::uint64_t(options_.election_ticks);
   const Index upto = progress.witness ? witness_limit() : log_.last_index();
@@ -202,7 +207,7 @@ void Raft::replicate(MemberId to, Progress& progress) {
   }
   // With nothing under way to carry it, the commit index travels alone, at once.
   if (progress.state == Progress::State::kReplicate && progress.commit_sent < commit_ &&
-      progress.inflight.empty()) {
+      (progress.inflight.empty() || progress.commit_sent < progress.awaited)) {
     send_heartbeat(to, progress);
   }
 }

@@ -610,6 +610,23 @@ TEST_CASE("replication: a lost acknowledgement is asked for again, though nothin
   CHECK(asked == 1);
 }
 
+TEST_CASE("replication: a member whose clients wait learns of a commit while appends are in flight") {
+  Raft raft = established_leader({.term = 2});
+  raft.step(k2, acknowledge(k2, raft.term(), raft.log().last_index()));
+  raft.member_awaits_commit(k2);
+  REQUIRE(raft.propose(shared_bytes("forwarded")));
+  const Index forwarded = raft.log().last_index();
+  raft.persisted(raft.take_ready().write);
+  REQUIRE(raft.propose(shared_bytes("later")));
+  raft.persisted(raft.take_ready().write);
+
+  raft.step(k3, acknowledge(k3, raft.term(), forwarded));
+  const std::vector<Outgoing> sent = raft.take_ready().send_now;
+  REQUIRE(sent.size() == 1);
+  CHECK(sent[0].to == k2);
+  CHECK(std::get<Heartbeat>(sent[0].message.body).commit == forwarded);
+}
+
 TEST_CASE("replication: who does not get to apply acknowledges nothing more, until it does") {
   Raft raft = member({.term = 5});
   const SharedBytes data = shared_bytes(std::string(1024 * 1024, 'v'));
