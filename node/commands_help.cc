@@ -81,6 +81,7 @@ constexpr Page kPages[] = {
 Unnamed members in --join are called n1, n2, ... in order. etcd's URL flags and
 --initial-cluster are an alternative to --listen and --join. All client
 protocols share one port. A port with a certificate accepts only TLS.
+A new node needs --user=NAME:PASSWORD to join a cluster that requires a login.
 
 SIGTERM shuts the node down gracefully. SIGHUP reloads the log level and format,
 the disk limits and the TLS files. Other settings require a restart.

@@ -210,7 +210,7 @@ constexpr Option kOptions[] = {
     {"insecure-skip-tls-verify", OptionKind::kSwitch, "", "", "",
      "do not verify server certificates (insecure)", kTalk},
     {"user", OptionKind::kText, "NAME[:PASSWORD]", "", "",
-     "log in (serve: to add itself with --join); clients prompt for a missing password", kLogIn},
+     "log in; prompts if no password is given", kLogIn},
     {"password", OptionKind::kText, "PASSWORD", "", "", "password for --user", kLogIn},
     {"node", OptionKind::kText, "NAME", "", "", "send the request to this member",
      "put get del list watch backup incr redis txn compact lease outcome restore status keyspace "

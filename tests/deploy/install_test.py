@@ -20,7 +20,9 @@ GENERATED = {
     "share/zsh/site-functions/_capstan": ("completion", "zsh"),
     "share/fish/vendor_completions.d/capstan.fish": ("completion", "fish"),
 }
+EXAMPLES = {f"share/capstan/examples/{name}.toml" for name in ("bank", "inventory", "social-feed")}
 PACKAGED = {
+    *(f"usr/{path}" for path in EXAMPLES),
     "etc/capstan/server.toml",
     "usr/bin/capstan",
     "usr/lib/systemd/system/capstan.service",
@@ -52,7 +54,7 @@ class Installation(unittest.TestCase):
 
     def check_prefix(self, prefix):
         self.assertEqual(files_under(prefix),
-                         {"bin/capstan", "share/capstan/rolling-upgrade", *GENERATED})
+                         {"bin/capstan", "share/capstan/rolling-upgrade", *EXAMPLES, *GENERATED})
         for path, arguments in GENERATED.items():
             self.assertEqual((prefix / path).read_text(),
                              self.output(prefix / "bin/capstan", *arguments))

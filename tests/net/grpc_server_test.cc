@@ -308,14 +308,16 @@ TEST_CASE("grpc: what is not one whole message of the method is refused") {
   CHECK(status_of(script.say(h2_call(stream, kPut, put_message("k", "v"))), stream) == "0");
 }
 
-TEST_CASE("grpc: what does not claim to be gRPC is reset") {
+TEST_CASE("grpc: a request without the gRPC content type is served as HTTP") {
   H2Script script;
   script.greet();
   const Headers get{
       {":method", "GET"}, {":scheme", "http"}, {":path", "/health"}, {":authority", "x"}};
   const auto frames = script.say(h2_frame(kHeaders, kEndHeaders | kEndStream, 1, h2_headers(get)));
-  REQUIRE(frames.size() == 1);
-  CHECK(frames[0].type == kResetStream);
+  REQUIRE(frames.size() == 2);
+  CHECK(frames[0].type == kHeaders);
+  CHECK(frames[1].type == kData);
+  CHECK(frames[1].payload.contains("\"health\":"));
   CHECK(status_of(script.say(h2_call(3, kPut, put_message("k", "v"))), 3) == "0");
 }
 

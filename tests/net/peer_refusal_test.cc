@@ -61,7 +61,7 @@ TEST_CASE("peers: another mode, token, address, cluster or name is said, and no 
                   "was started with --mode=");
   expect_mismatch([](Cluster&, PeerOptions& two) { two.token_hash = 6; },
                   "different cluster tokens");
-  expect_mismatch([](Cluster&, PeerOptions& two) { two.members[1].host = "localhost"; },
+  expect_mismatch([](Cluster&, PeerOptions& two) { two.members[1].host = "127.0.0.2"; },
                   "=127.0.0.1:");
   expect_mismatch([](Cluster&, PeerOptions& two) { two.cluster = ClusterId{78}; },
                   "is not in the same cluster as");

@@ -84,7 +84,8 @@ TEST_CASE("resp: a stream that makes no sense is refused as soon as that can be 
   const std::string mega = "$1000000\r\n" + std::string(1'000'000, 'x') + "\r\n";
   std::string all = "*100\r\n";
   while (all.size() <= 2 * kRequestBytesMax) all += mega;
-  CHECK(error_of(all) == "ERR Protocol error: the request is too large");
+  CHECK(error_of(all) ==
+        "ERR Protocol error: the request is too large; the limit is 1572864 bytes");
 }
 
 TEST_CASE("resp: replies in both versions of the protocol") {

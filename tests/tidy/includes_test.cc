@@ -44,10 +44,12 @@ const Library kLibraries[] = {
     {R"(boost/.*)", R"(net/http_reader\.cc)"},
     {R"(simdjson\.h)", R"(lab/history_read\.cc)"},
     {R"(histedit\.h|editline/.*)", R"(lab/line_editor\.cc)"},
-    {R"(CLI/.*|toml\+\+/.*|toml\.hpp)", R"(node/options.*\.cc)"},
+    {R"(CLI/.*|toml\+\+/.*|toml\.hpp)", R"(node/options.*\.cc|lab/workload_file\.cc)"},
     {R"(openssl/.*)", R"(net/(tls_.*|sha256\.cc))"},
     {R"(sodium\.h)", R"(core/token\.cc|node/(passwords|node_auth)\.cc)"},
-    {R"(nlohmann/.*)", R"((net|node|lab)/.*\.cc|core/data_json\.cc)"},
+    {R"(hiredis\.h)", R"(lab/bench_client_resp\.cc)"},
+    {R"(nlohmann/json_fwd\.hpp)", R"(lab/incident_fields\.h)"},
+    {R"(nlohmann/(?!json_fwd).*)", R"((net|node|lab)/.*\.cc|core/data_json\.cc)"},
 };
 
 struct Include {
