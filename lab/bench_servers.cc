@@ -24,7 +24,7 @@ constexpr Micros kServerStartTimeout = 60 * kSecond;
 Result<std::string> server_program(BenchStore store) {
   std::error_code error;
   if (store == BenchStore::kCp || store == BenchStore::kAp) {
-    const std::string self = std::filesystem::read_symlink("/proc/self/exe", error).string();
+    std::string self = std::filesystem::read_symlink("/proc/self/exe", error).string();
     if (error) return fail(ErrorCode::kIo, "/proc/self/exe: " + error.message());
     return self;
   }
@@ -33,7 +33,7 @@ Result<std::string> server_program(BenchStore store) {
   const char* path = std::getenv("PATH");
   std::istringstream directories(path == nullptr ? "" : path);
   for (std::string directory; std::getline(directories, directory, ':');) {
-    const std::string file = directory + '/' + name;
+    std::string file = directory + '/' + name;
     if (std::filesystem::is_regular_file(file, error) && ::access(file.c_str(), X_OK) == 0) {
       return file;
     }

@@ -124,6 +124,13 @@ const DataError* error_in(const ClientReply& reply) {
 
 }  // namespace
 
+TxnRequest single_command(std::vector<std::string> args) {
+  TxnRequest txn;
+  txn.in_order = true;
+  txn.success.emplace_back().op = DataRequest{std::move(args)};
+  return txn;
+}
+
 std::vector<DataResult> data_in(ReplyBody body) {
   std::vector<DataResult> out;
   if (auto* txn = std::get_if<TxnResult>(&body)) {

@@ -30,6 +30,8 @@ struct ClientReply : net::GrpcReply {
   std::vector<DataResult> data{};
 };
 std::vector<DataResult> data_in(ReplyBody body);
+// The request that runs one data command.
+TxnRequest single_command(std::vector<std::string> args);
 // What such a command read of a key; nullopt: nothing is there.
 std::optional<std::string> content_of(ValueType type, const DataResult& read);
 

@@ -9,13 +9,6 @@
 namespace capstan::lab {
 namespace {
 
-TxnRequest single_command(std::vector<std::string> args) {
-  TxnRequest txn;
-  txn.in_order = true;
-  txn.success.emplace_back().op = DataRequest{std::move(args)};
-  return txn;
-}
-
 RequestBody replayed_write(const Incident::Request& request) {
   const std::string& key = request.op.key;
   if (!request.command.empty()) return single_command(request.command);

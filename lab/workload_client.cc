@@ -10,13 +10,6 @@ namespace {
 
 constexpr std::size_t kPreloadBatchBytes = std::size_t{128} * 1024;
 
-TxnRequest single_command(std::vector<std::string> args) {
-  TxnRequest txn;
-  txn.in_order = true;
-  txn.success.emplace_back().op = DataRequest{std::move(args)};
-  return txn;
-}
-
 std::int64_t signed_amount(const WorkloadOperation& op) {
   return op.action == WorkloadAction::kDecrement ? -op.count : op.count;
 }

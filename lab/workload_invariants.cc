@@ -8,7 +8,7 @@ namespace capstan::lab {
 namespace {
 
 // The acknowledged and unknown writes of one key, ordered by start.
-using KeyWrites = std::vector<const ExecutedOperation*>;
+using WritesToKey = std::vector<const ExecutedOperation*>;
 
 struct KeyViolations {
   std::int64_t count = 0;
@@ -22,8 +22,8 @@ bool is_decrement(const ExecutedOperation* op) {
   return op->planned.action == WorkloadAction::kDecrement;
 }
 
-KeyViolations overdrafts(const Dataset& data, const KeyWrites& writes) {
-  KeyWrites by_end = writes;
+KeyViolations overdrafts(const Dataset& data, const WritesToKey& writes) {
+  WritesToKey by_end = writes;
   std::ranges::stable_sort(by_end, {}, &ExecutedOperation::end);
   KeyViolations found;
   std::int64_t supplied = data.initial, taken = 0;
@@ -42,7 +42,7 @@ KeyViolations overdrafts(const Dataset& data, const KeyWrites& writes) {
 }
 
 // A number in a register reflects exactly the writes from which its final value descends.
-std::int64_t lost_rewrites(const KeyWrites& writes, std::string ancestor) {
+std::int64_t lost_rewrites(const WritesToKey& writes, std::string ancestor) {
   std::map<std::string, const ExecutedOperation*> others;
   for (const ExecutedOperation* op : writes) others[op->id] = op;
   while (const auto kept = others.extract(ancestor)) {
@@ -53,7 +53,7 @@ std::int64_t lost_rewrites(const KeyWrites& writes, std::string ancestor) {
 }
 
 // A counter does not name its writes. Returns the fewest that explain a wrong sum.
-std::int64_t lost_amounts(const Dataset& data, const KeyWrites& writes, std::int64_t actual) {
+std::int64_t lost_amounts(const Dataset& data, const WritesToKey& writes, std::int64_t actual) {
   std::int64_t lowest = data.initial, highest = data.initial;
   for (const ExecutedOperation* op : writes) {
     const std::int64_t change = is_decrement(op) ? -op->planned.count : op->planned.count;
@@ -64,7 +64,7 @@ std::int64_t lost_amounts(const Dataset& data, const KeyWrites& writes, std::int
   return (error + data.amount.high - 1) / data.amount.high;
 }
 
-std::int64_t lost_values(const Dataset& data, const KeyWrites& writes, const KeyContent& last) {
+std::int64_t lost_values(const Dataset& data, const WritesToKey& writes, const KeyContent& last) {
   std::set<std::string> accounted;
   for (const std::string& value : last.values) accounted.insert(write_id_in(value));
   for (const ExecutedOperation* op : writes)
@@ -80,7 +80,7 @@ std::int64_t lost_values(const Dataset& data, const KeyWrites& writes, const Key
   return lost;
 }
 
-KeyViolations lost_updates(const Dataset& data, const KeyWrites& writes, const KeyContent& last) {
+KeyViolations lost_updates(const Dataset& data, const WritesToKey& writes, const KeyContent& last) {
   const std::int64_t lost = !data.is_number()     ? lost_values(data, writes, last)
                             : last.writer.empty() ? lost_amounts(data, writes, last.number)
                                                   : lost_rewrites(writes, last.writer);
@@ -93,7 +93,7 @@ KeyViolations lost_updates(const Dataset& data, const KeyWrites& writes, const K
 
 Violations count_violations(InvariantRule rule, const Workload& workload, std::uint32_t dataset,
                             const WorkloadRun& run) {
-  std::map<std::string, KeyWrites> by_key;
+  std::map<std::string, WritesToKey> by_key;
   for (const ExecutedOperation& op : run.operations) {
     if (op.planned.dataset != dataset || is_read(op.planned.action)) continue;
     if (is_acknowledged(&op) || op.completion == Completion::kUnknown)

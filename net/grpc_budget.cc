@@ -1,6 +1,5 @@
 // Keeps the streams of an HTTP/2 connection within the memory budget (net/client_budget.h).
 #include <algorithm>
-#include <cstring>
 #include <utility>
 
 #include "net/grpc_session.h"
@@ -113,7 +112,7 @@ void GrpcSession::resume_admitted() {
 // The whole of call.out stays charged until its last byte is copied. It is empty afterwards.
 std::size_t GrpcSession::copy_output(Call& call, std::uint8_t* to, std::size_t room) {
   const std::size_t bytes = std::min(room, call.out.size() - call.sent);
-  std::memcpy(to, call.out.data() + call.sent, bytes);
+  call.out.copy(reinterpret_cast<char*>(to), bytes, call.sent);
   call.sent += bytes;
   if (call.sent == call.out.size()) {
     release_output(std::exchange(call.sent, 0));

@@ -96,7 +96,8 @@ def oversized_writes_change_nothing(placement):
             ("stored key limit", [("SET", p.ljust(65_536, "k"), "v", "EX", 100)]),
             ("stored key limit", [("RW.ADD", p + "rw", "\0" * 60_000)]),
         ]:
-            refused(node, text, lambda: multi(node, [("SET", p + "mark", "1", "EX", 999), *commands]))
+            refused(node, text,
+                    lambda: multi(node, [("SET", p + "mark", "1", "EX", 999), *commands]))
         store(node, [("SET", p + "after", "1")])
         probes = [("EXISTS", p + "mark", p + "c0", p + "j"), ("STRLEN", p + "big"),
                   ("SCARD", p + "set"), ("GET", p + "after")]
@@ -158,7 +159,8 @@ def large_data_can_be_deleted(placement):
 def range_across_keyspaces_has_one_limit():
     with capped(AP_IN_CP, size=1) as cluster:
         node = cluster.nodes[0]
-        store(node, [("SETRANGE", f"{p}{i}", 1_000_000, "x") for p in ("a/", "ab") for i in range(35)])
+        store(node, [("SETRANGE", f"{p}{i}", 1_000_000, "x")
+                     for p in ("a/", "ab") for i in range(35)])
         refused(node, REPLY_LIMIT, lambda: node.json("/v3/kv/range", prefix_range("a")))
         assert_equal(node.json("/v3/kv/range", prefix_range("a") | {"limit": 1})["count"], "70")
 
@@ -218,7 +220,8 @@ def log_from_release_that_crashed_it(poison):
                          ("JSON.SET", "j", DEEP_PATH, "1")])
         assert node.wait_exit() != 0
         with Cluster("cp", size=1, start=False) as restored:
-            restored.run(*CAP[1:], options.program, "restore-backup", f"--from-data-dir={node.data}",
+            restored.run(*CAP[1:], options.program, "restore-backup",
+                         f"--from-data-dir={node.data}",
                          *restored.nodes[0].serve_flags(), program=CAP[0])
             restored.start()
             assert_equal(restored.nodes[0].redis("MGET", "acknowledged", "mark"), ["1", "1"])

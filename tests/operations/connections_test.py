@@ -27,7 +27,8 @@ READS = {"redis": b"GET k\r\n", "http": post("/api/v1/kv", op="get", key="k")}
 @contextlib.contextmanager
 def limited_node(mode, *limits, flags=()):
     """Yields the node and a function that opens a socket and sends what fits into it."""
-    with Cluster(mode, size=1, flags=flags, start=False) as cluster, contextlib.ExitStack() as stack:
+    with (Cluster(mode, size=1, flags=flags, start=False) as cluster,
+          contextlib.ExitStack() as stack):
         node, = cluster.nodes
         node.prefix = ["prlimit", f"--data={1 << 30}", "--core=0", *limits]
         cluster.bootstrap()
@@ -148,7 +149,8 @@ def members_without_a_name_have_distinct_series():
         node, = cluster.nodes
         for _ in range(2):
             node.cli("members", "add", cluster.new_node().peer_address)
-        series = [x.rsplit(" ", 1)[0] for x in node.http("/metrics")[1].splitlines() if "peer=" in x]
+        lines = node.http("/metrics")[1].splitlines()
+        series = [x.rsplit(" ", 1)[0] for x in lines if "peer=" in x]
         assert series and len(series) == len(set(series)), series
 
 

@@ -17,7 +17,8 @@ class Authority:
         (directory / "index").touch()
         (directory / "ca.cnf").write_text(
             "[ca]\ndefault_ca=c\n[c]\ndatabase=index\nnew_certs_dir=.\nrand_serial=yes\npolicy=p\n"
-            "default_md=sha256\ncopy_extensions=copy\nunique_subject=no\n[p]\ncommonName=supplied\n")
+            "default_md=sha256\ncopy_extensions=copy\nunique_subject=no\n"
+            "[p]\ncommonName=supplied\n")
         self._openssl("req -x509 -newkey ed25519 -nodes -subj /CN=ca -keyout ca.key -out ca.pem")
 
     def _openssl(self, command):

@@ -41,7 +41,9 @@ def replay(*arguments, code=0):
     done = subprocess.run([options.program, "replay", *arguments], capture_output=True, text=True,
                           timeout=300)
     assert done.returncode == code, done
-    return done.stderr if code else json.loads(done.stdout) if "--json" in arguments else done.stdout
+    if code:
+        return done.stderr
+    return json.loads(done.stdout) if "--json" in arguments else done.stdout
 
 
 def isolate(cluster, isolated):
@@ -95,10 +97,12 @@ def agrees_with_heal_report(placement):
         result = replay(*arguments)
         [run] = result["runs"]
         assert_equal(run["heal_reports"], [expected])
-        assert_equal([run[name] for name in STATUSES[1:]], [expected[name] for name in STATUSES[1:]])
+        assert_equal([run[name] for name in STATUSES[1:]],
+                     [expected[name] for name in STATUSES[1:]])
         assert_equal([run[name] for name in ("accepted", "refused")],
                      [result["recorded"][name] for name in ("accepted", "refused")])
-        [sets] = replay(*directories, "--as=ap", "--json", f"--prefix={placement.prefix}t/set/")["runs"]
+        [sets] = replay(*directories, "--as=ap", "--json",
+                        f"--prefix={placement.prefix}t/set/")["runs"]
         assert_equal((sets["lost"], sets["reads"], sets["stale_reads"]), (0, 2, 1))
         assert not any("secret" in (path / "incident.jsonl").read_text() for path in directories)
 

@@ -133,15 +133,18 @@ def lost_increments_equal_the_shortfall():
 
 
 def assert_write_latency(phase, expected_ms):
-    for (node, latency), expected in zip(phase["latency_by_node"].items(), expected_ms, strict=True):
+    by_node = phase["latency_by_node"]
+    for (node, latency), expected in zip(by_node.items(), expected_ms, strict=True):
         writes = latency["writes"]
         assert expected * 1000 <= writes["p50_us"], (node, writes)
         assert writes["max_us"] <= expected * 1000 + OVERHEAD_US, (node, writes)
 
 
-@case([20, 80, 400], [3, 5], ["builtin", "file"], sample=lambda rtt, nodes, _: (rtt == 20) == (nodes == 5))
+@case([20, 80, 400], [3, 5], ["builtin", "file"],
+      sample=lambda rtt, nodes, _: (rtt == 20) == (nodes == 5))
 def latency_and_visibility_match_theory(rtt, nodes, load):
-    flags = (VIRTUAL, "--scenario=none", f"--rtt={rtt}ms", f"--nodes={nodes}", "--duration=3s", "--rate=100", "--keys=20")
+    flags = (VIRTUAL, "--scenario=none", f"--rtt={rtt}ms", f"--nodes={nodes}", "--duration=3s",
+             "--rate=100", "--keys=20")
     report = (run_file(REGISTERS, *flags) if load == "file" else Compare(*flags)).json
     cp, ap = report["cp"]["healthy"], report["ap_lww" if load == "file" else "ap"]["healthy"]
     assert_write_latency(cp, [rtt] + [2 * rtt] * (nodes - 1))
@@ -191,7 +194,8 @@ def sweeps_show_the_expected_trends():
         assert 2 * refused < long - short < 4 * refused, (short, long)  # 3 s of one node's writes
         flat, skewed = means("skew=0,1.5", "stale_reads_percent", ap, *load)
         assert 2 * flat < skewed, (flat, skewed)
-        two, five = means("nodes=2,5", "refused_writes", "cp", "--scenario=minority-follower", *load)
+        two, five = means("nodes=2,5", "refused_writes", "cp",
+                          "--scenario=minority-follower", *load)
         assert two > 1.5 * five, (two, five)  # neither half of two nodes has a majority
 
 
