@@ -237,6 +237,11 @@ bool ClientAccount::admit_request() {
   return false;
 }
 
+bool ClientAccount::admit_probe() {
+  return (!closed_ && usage_[MemoryUse::kOutput] == 0 && usage_[MemoryUse::kPending] == 0) ||
+         admit_request();
+}
+
 bool ClientAccount::admit_output() {
   if (closed_) return false;
   if (output_obstacle() == Obstacle::kNone) return true;

@@ -117,6 +117,8 @@ class ClientAccount final : public ReplyGate {
 
   // After a false result, `wake` is called when the result may have changed.
   bool admit_request();
+  // A health check has a small reply. It need not wait for the node, which would look dead.
+  bool admit_probe();
   bool admit_output();  // the next message of a stream
   bool admit_input();
   State admit_reply() override;

@@ -81,7 +81,11 @@ bool GrpcSession::full() const {
 }
 
 bool GrpcSession::admit_call(Call& call) {
-  if (waiting_calls_.empty() && account().admit_request()) return true;
+  const bool is_probe = call.http ? is_monitoring_target(call.http->request.path)
+                                  : call.method == GrpcMethod::kHealthCheck;
+  if (is_probe ? account().admit_probe() : waiting_calls_.empty() && account().admit_request()) {
+    return true;
+  }
   if (!std::exchange(call.waits, true)) waiting_calls_.push_back(&call);
   return false;
 }

@@ -135,7 +135,8 @@ void Link::on_bytes(ByteView bytes) {
         if (call_.on_body) {
           call_.on_body(event.text);
         } else if (response_.body.append(event.text).size() > kResponseBytesMax) {
-          return fail_call(ErrorCode::kTooLarge, "the response is too large");
+          return fail_call(ErrorCode::kTooLarge, "the response exceeds the client's limit of " +
+                                                     std::to_string(kResponseBytesMax) + " bytes");
         }
         break;
       case HttpEvent::Kind::kEnd:

@@ -66,6 +66,11 @@ std::string http_limit_text(std::string_view part, std::size_t bytes) {
   return "the " + std::string(part) + " exceeds the limit of " + std::to_string(bytes) + " bytes";
 }
 
+bool is_monitoring_target(std::string_view target) {
+  const std::string_view path = target.substr(0, target.find('?'));
+  return path == "/metrics" || path == "/health" || path == "/livez" || path == "/readyz";
+}
+
 std::string http_lower(std::string_view text) {
   std::string out(text);
   for (char& c : out) {

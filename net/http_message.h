@@ -86,6 +86,8 @@ using HttpAnswer = std::move_only_function<void(HttpReply)>;
 HttpReply text_reply(int status, std::string body);
 // "the PART exceeds the limit of N bytes"
 std::string http_limit_text(std::string_view part, std::size_t bytes);
+// Whether a request target names a health check or the metrics.
+bool is_monitoring_target(std::string_view target);
 std::string http_lower(std::string_view text);
 
 }  // namespace capstan::net

@@ -111,7 +111,8 @@ void HttpSession::parse() {
   ByteView input = unparsed_;
   while (!deaf_) {
     if (complete_) {
-      if (!account().admit_request()) break;
+      const bool is_probe = is_monitoring_target(reader_->head().target);
+      if (!(is_probe ? account().admit_probe() : account().admit_request())) break;
       request_done();
       continue;
     }

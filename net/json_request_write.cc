@@ -1,4 +1,5 @@
 // Requests of /api/v1 as the command line and the lab write them; net/json_api.h has the shapes.
+#include <algorithm>
 #include <nlohmann/json.hpp>
 #include <string>
 #include <utility>
@@ -13,8 +14,14 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 
+// JSON needs six bytes for a control character, which could exceed the limit of an HTTP body.
+bool is_compact_as_text(ByteView bytes) {
+  const auto controls = std::ranges::count_if(bytes, [](unsigned char c) { return c < 0x20; });
+  return controls <= 1024 + std::ssize(bytes) / 16;
+}
+
 Json bytes_json(ByteView bytes) {
-  if (is_utf8(bytes)) return std::string(bytes);
+  if (is_utf8(bytes) && is_compact_as_text(bytes)) return std::string(bytes);
   return Json{{"base64", base64_encoded(bytes)}};
 }
 

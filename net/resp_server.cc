@@ -106,7 +106,9 @@ std::size_t RespSession::read(ByteView bytes) {
       const RespArgs& args = requests_[i].args();
       if (!args.empty()) {
         const RespCommand* command = find_resp_command(args[0]);
-        held_up_ = must_wait(command) || !account().admit_request();
+        const bool is_probe = args.size() == 1 && is_word(args[0], "ping");
+        held_up_ =
+            must_wait(command) || !(is_probe ? account().admit_probe() : account().admit_request());
         if (held_up_) break;
         ++context().counts.resp_requests;
         run(command, args);

@@ -89,8 +89,10 @@ RespRequest::Found RespRequest::read_array(ByteView bytes) {
   std::int64_t count = 0;
   const Number counted = read_number(bytes, at, count);
   if (counted == Number::kMissing) return Found::kNothing;
-  if (counted == Number::kBad || count > static_cast<std::int64_t>(kRespArgsMax)) {
-    return fail("invalid multibulk length");
+  if (counted == Number::kBad) return fail("invalid multibulk length");
+  if (count > static_cast<std::int64_t>(kRespArgsMax)) {
+    return fail("invalid multibulk length; the limit is " + std::to_string(kRespArgsMax) +
+                " arguments");
   }
   for (std::int64_t i = 0; i < count; ++i) {
     if (at == bytes.size()) return Found::kNothing;
@@ -98,8 +100,10 @@ RespRequest::Found RespRequest::read_array(ByteView bytes) {
     std::int64_t size = 0;
     const Number sized = read_number(bytes, at, size);
     if (sized == Number::kMissing) return Found::kNothing;
-    if (sized == Number::kBad || size < 0 || size > static_cast<std::int64_t>(kRequestBytesMax)) {
-      return fail("invalid bulk length");
+    if (sized == Number::kBad || size < 0) return fail("invalid bulk length");
+    if (size > static_cast<std::int64_t>(kRequestBytesMax)) {
+      return fail("invalid bulk length; the limit is " + std::to_string(kRequestBytesMax) +
+                  " bytes");
     }
     const auto length = static_cast<std::size_t>(size);
     if (at + length > 2 * kRequestBytesMax) {

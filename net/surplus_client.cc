@@ -1,12 +1,10 @@
 #include "net/surplus_client.h"
 
+#include "net/http_message.h"
 #include "net/tls_refusal.h"
 
 namespace capstan::net {
 namespace {
-
-// Redis clients recognize this text.
-constexpr std::string_view kMaxClientsText = "max number of clients reached";
 
 std::string surplus_text(std::size_t limit) {
   return std::string(kMaxClientsText) + ": this node accepts " + std::to_string(limit) +
@@ -28,8 +26,7 @@ std::string surplus_grpc_reply(std::size_t limit) {
 
 bool is_monitoring_request(ByteView bytes) {
   if (!bytes.starts_with("GET ") || bytes.find("\r\n\r\n") != bytes.size() - 4) return false;
-  const ByteView path = bytes.substr(4, bytes.find_first_of(" ?", 4) - 4);
-  return path == "/metrics" || path == "/health" || path == "/livez" || path == "/readyz";
+  return is_monitoring_target(bytes.substr(4, bytes.find(' ', 4) - 4));
 }
 
 }  // namespace capstan::net

@@ -3,10 +3,14 @@
 
 #include <cstddef>
 #include <string>
+#include <string_view>
 
 #include "core/types.h"
 
 namespace capstan::net {
+
+// Redis clients and the command line recognize this text.
+inline constexpr std::string_view kMaxClientsText = "max number of clients reached";
 
 // The refusal in each protocol. `limit` is the number of slots.
 std::string surplus_resp_reply();

@@ -1,9 +1,11 @@
 #include "node/api_client.h"
 
+#include <nlohmann/json.hpp>
 #include <utility>
 
 #include "net/http_client.h"
 #include "net/json_api.h"
+#include "net/surplus_client.h"
 #include "net/tls_refusal.h"
 #include "net/uv_loop.h"
 
@@ -20,6 +22,7 @@ ApiAnswer::Failure failure_of(ErrorCode code) {
 void take(ApiAnswer& into, const std::string& path, Result<net::HttpResponse> response) {
   if (!response) {
     into.failure = failure_of(response.error().code);
+    into.oversized = response.error().code == ErrorCode::kTooLarge;
     into.why = response.error().context;
     return;
   }
@@ -27,6 +30,16 @@ void take(ApiAnswer& into, const std::string& path, Result<net::HttpResponse> re
     into.failure = ApiAnswer::Failure::kTls;
     into.why = net::kTlsPortText;
     return;
+  }
+  // The HTTP server sends these refusals as plain text, before it looks at the request.
+  const std::string_view line = ByteView(response->body).substr(0, response->body.find('\n'));
+  if (response->status == 503 && line.starts_with(net::kMaxClientsText)) {
+    into.failure = ApiAnswer::Failure::kNobody;
+    into.why = line.substr(0, line.find_last_not_of('.') + 1);
+    return;
+  }
+  if (response->status == 413 && !line.starts_with('{')) {
+    return set_reply(into, refused(Reason::kTooLarge, "refused: " + std::string(line)));
   }
   into.json = response->body;
   const auto foreign = [&](const Error& error) {
@@ -49,6 +62,16 @@ void take(ApiAnswer& into, const std::string& path, Result<net::HttpResponse> re
 }
 
 }  // namespace
+
+void set_reply(ApiAnswer& answer, Reply reply) {
+  const nlohmann::json object{{"v", 1},
+                              {"outcome", to_text(reply.outcome)},
+                              {"reason", to_text(reply.reason)},
+                              {"detail", reply.detail}};
+  answer.json = object.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+  answer.reply = std::move(reply);
+  answer.failure = ApiAnswer::Failure::kNone;
+}
 
 struct ApiClient::State {
   State(Micros patience, std::shared_ptr<net::TlsContext> with)

@@ -36,6 +36,7 @@ struct ApiAnswer {
                // looked at
   };
   Failure failure = Failure::kNone;
+  bool oversized = false;  // kSilent, because the reply exceeded the client's limit
   std::string why;  // a sentence without the address
   Endpoint at;
   std::string json;  // as it came
@@ -44,6 +45,9 @@ struct ApiAnswer {
   net::LabReply lab;  // of /api/v1/lab
   Micros took = 0;
 };
+
+// Replaces the reply of `answer`, and its JSON, with one that the client has determined itself.
+void set_reply(ApiAnswer& answer, Reply reply);
 
 class ApiClient {
  public:

@@ -7,6 +7,7 @@
 #include <cstdlib>
 #include <iterator>
 #include <nlohmann/json.hpp>
+#include <utility>
 
 #include "core/key_range.h"
 #include "net/json_api.h"
@@ -23,6 +24,7 @@ constexpr Micros kElsewhereWait = 4 * kMillisecond;
 constexpr char kNotUtf8[] = "names, passwords, addresses and IDs must be valid UTF-8.";
 
 std::optional<std::string> encode_if_utf8(const Request& request) {
+  if (!net::is_utf8(request.request_id)) return std::nullopt;
   try {
     return net::encode_api_request(request);
   } catch (const nlohmann::json::type_error&) {
@@ -169,8 +171,11 @@ std::optional<std::vector<KeyspaceRule>> Cli::ap_keyspaces(const std::vector<Pee
   return found;
 }
 
-std::optional<ApiAnswer> Cli::ask(const std::string& method, const std::string& path,
-                                  const std::string& body, int* exit) {
+std::optional<ApiAnswer> Cli::get(const std::string& path, int* exit) {
+  return send({{}, "GET", path, ""}, false, exit);
+}
+
+std::optional<ApiAnswer> Cli::send(ApiCall call, bool is_write, int* exit) {
   std::vector<Endpoint> targets;
   if (flags_.has("node")) {
     const std::string name = flags_.text("node");
@@ -194,30 +199,39 @@ std::optional<ApiAnswer> Cli::ask(const std::string& method, const std::string& 
     if (!all) return std::nullopt;
     targets = *all;
   }
-  const bool is_write = method == "POST";
+  const auto attempt = [&] {
+    std::optional<ApiAnswer> problem = log_in(call.at);
+    return problem ? *std::move(problem) : client_->ask(call);
+  };
   ApiAnswer answer;
   for (const Endpoint& at : targets) {
-    if (auto problem = log_in(at)) {
-      answer = std::move(*problem);
-    } else {
-      answer = client_->ask({at, method, path, body});
+    call.at = at;
+    answer = attempt();
+    // A long-running command can outlast its token.
+    if (answer.reply.reason == Reason::kInvalidToken && std::exchange(logged_in_, false)) {
+      answer = attempt();
     }
     // only where surely nothing was done may the next one be tried
     const bool nothing_sent =
         answer.failure == ApiAnswer::Failure::kNobody || answer.failure == ApiAnswer::Failure::kTls;
     if (!nothing_sent && answer.reply.reason != Reason::kWitness) break;
   }
+  if (answer.oversized && !is_write) {
+    set_reply(answer, refused(Reason::kLimitExceeded, answer.why + ". Read the data in pages."));
+  }
   if (answer.failure == ApiAnswer::Failure::kNone) return answer;
   *exit = unreachable(answer, is_write);
   return std::nullopt;
 }
 
-std::optional<ApiAnswer> Cli::ask(RequestBody body, int* exit) {
+std::optional<ApiAnswer> Cli::ask(RequestBody body, int* exit, Micros timeout) {
   Request request;
+  request.timeout = timeout;
   request.body = std::move(body);
   request.request_id = flags_.text("request-id");
-  const std::optional<std::string> json = encode_if_utf8(request);
-  if (json) return ask("POST", "/api/v1/kv", *json, exit);
+  if (std::optional<std::string> json = encode_if_utf8(request)) {
+    return send({{}, "POST", "/api/v1/kv", *std::move(json)}, is_write(request.body), exit);
+  }
   *exit = usage(kNotUtf8);
   return std::nullopt;
 }
@@ -243,12 +257,14 @@ std::optional<ApiAnswer> Cli::log_in(const Endpoint& at) {
   if (logged_in_ || !flags_.has("user")) return std::nullopt;
   const std::string user = flags_.text("user");
   const std::size_t colon = user.find(':');
+  if (!password_) {
+    password_ = flags_.has("password")       ? flags_.text("password")
+                : colon != std::string::npos ? user.substr(colon + 1)
+                                             : read_secret("Password for " + user + ": ");
+  }
   Request request;
-  request.body =
-      AuthenticateRequest{user.substr(0, colon), flags_.has("password") ? flags_.text("password")
-                                                 : colon != std::string::npos
-                                                     ? user.substr(colon + 1)
-                                                     : read_secret("Password for " + user + ": ")};
+  request.body = AuthenticateRequest{user.substr(0, colon), *password_};
+  client_->set_token("");
   const std::optional<std::string> json = encode_if_utf8(request);
   if (!json) std::exit(usage(kNotUtf8));
   ApiAnswer answer = client_->ask({at, "POST", "/api/v1/kv", *json});
@@ -295,11 +311,9 @@ int Cli::unreachable(const ApiAnswer& answer, bool is_write) const {
       break;
   }
   if (json()) {
-    const nlohmann::json object{{"v", 1},
-                                {"outcome", to_text(reply.outcome)},
-                                {"reason", to_text(reply.reason)},
-                                {"detail", reply.detail}};
-    print(object.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+    ApiAnswer own;
+    set_reply(own, std::move(reply));
+    print(own.json);
   } else {
     complain(outcome_sign(reply.outcome, err_) + reply.detail);
   }
@@ -389,9 +403,10 @@ int Cli::refuse(const ApiAnswer& answer, bool is_read) {
   // the way out, as far as the sentence has not said it
   const bool misses_others = reply.reason == Reason::kNoQuorum || reply.reason == Reason::kNoLeader;
   if (misses_others && text.find("--node") == std::string::npos) {
-    complain(elsewhere(answer) +
-             (is_read ? "For a local, possibly stale read, use --stale."
-                      : "For a local, possibly stale read, use capstan get --stale."));
+    const char* local = !is_read ? "For a local, possibly stale read, use capstan get --stale."
+                        : flags_.on("stale") ? ""
+                                             : "For a local, possibly stale read, use --stale.";
+    if (const std::string hint = elsewhere(answer) + local; !hint.empty()) complain(hint);
   }
   return code;
 }

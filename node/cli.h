@@ -36,10 +36,10 @@ class Cli {
 
   // Asks the member of --node, else the first of --endpoints that answers. Nullopt: nobody did, and
   // it has been said; leave with `*exit`.
-  std::optional<ApiAnswer> ask(const std::string& method, const std::string& path,
-                               const std::string& body, int* exit);
-  // The same of /api/v1/kv, under --request-id where the command has it.
-  std::optional<ApiAnswer> ask(RequestBody body, int* exit);
+  std::optional<ApiAnswer> get(const std::string& path, int* exit);
+  // The same of /api/v1/kv, under --request-id where the command has it. `timeout` is for the
+  // server; 0 selects its default.
+  std::optional<ApiAnswer> ask(RequestBody body, int* exit, Micros timeout = 0);
   // Every configured member as the first endpoint that answers knows them.
   std::optional<std::vector<PeerStatus>> members(int* exit);
   // The same to ask each of them through client(): logged in, if --user says so. A token is good at
@@ -79,12 +79,14 @@ class Cli {
  private:
   Cli() = default;
   std::optional<std::vector<Endpoint>> endpoints(int* exit) const;
+  std::optional<ApiAnswer> send(ApiCall call, bool is_write, int* exit);
   // Logs in there, once, if --user says so. Nullopt: it did, or need not; else what came back.
   std::optional<ApiAnswer> log_in(const Endpoint& at);
   // The way out of a refusal for want of a quorum, as a sentence; empty: none is known.
   std::string elsewhere(const ApiAnswer& answer);
 
   bool logged_in_ = false;
+  std::optional<std::string> password_;  // kept, so that a second login does not prompt
   std::string command_;
   Parsed flags_;
   std::shared_ptr<net::TlsContext> tls_;

@@ -225,7 +225,7 @@ int save_backup(Cli& cli, const std::string& path) {
     return cli.usage(path + " is not a regular file.");
   }
   int exit = kExitDone;
-  const auto there = cli.ask("GET", "/api/v1/status", "", &exit);  // also logs in
+  const auto there = cli.get("/api/v1/status", &exit);  // also logs in
   if (!there) return exit;
   const auto keyspaces = cli.ask(KeyspaceRequest{}, &exit);
   if (!keyspaces) return exit;

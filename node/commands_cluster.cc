@@ -41,7 +41,7 @@ int show_status(Cli& cli, Epoch keyspace) {
   if (keyspace) path += "?epoch=" + std::to_string(keyspace.value);
   int exit = kExitDone;
   if (cli.flags().has("node")) {
-    const auto answer = cli.ask("GET", path, "", &exit);
+    const auto answer = cli.get(path, &exit);
     if (!answer) return exit;
     if (cli.json()) {
       cli.print(answer->json);

@@ -39,7 +39,8 @@ std::string alone_note(Cli& cli, const ApiAnswer& answer) {
   if (status == nullptr || status->mode != Mode::kAp || status->alone_for < 0) return {};
   std::vector<std::string> missing;
   for (const PeerStatus& peer : status->peers) {
-    if (!peer.self && !peer.reachable) missing.push_back(peer.name);
+    if (peer.self || peer.reachable) continue;
+    missing.push_back(peer.name.empty() ? id_text(peer.id) : peer.name);
   }
   if (missing.empty()) return {};
   return "; " + status->name + "'s view, " + listed(missing) + " unreachable for " +
@@ -135,16 +136,28 @@ int get_command(Args args) {
   const std::int64_t limit = cli->flags().number("limit");
   const bool paged = prefix && !cli->json();
   std::int64_t left = limit > 0 ? limit : INT64_MAX;
+  std::int64_t page_keys = kPageKeys;
   bool found = false, more = true;
-  for (bool first = true; more && left > 0; first = false) {
-    range.limit = paged ? std::min(left, kPageKeys) : limit;
+  bool pins_revision = range.revision == 0;
+  while (more && left > 0) {
+    const bool first = !found;
+    range.limit = paged ? std::min(left, page_keys) : limit;
     int exit = kExitDone;
     const auto answer = cli->ask(range, &exit);
     if (!answer) return exit;
     const Reply& reply = answer->reply;
-    if (reply.outcome == Outcome::kFailed || reply.outcome == Outcome::kUnknown) {
-      return cli->refuse(*answer, true);
+    if (paged && reply.reason == Reason::kLimitExceeded && range.limit > 1) {
+      page_keys = (range.limit + 7) / 8;
+      continue;
     }
+    // A range that includes AP keys has no common revision.
+    if (pins_revision && range.revision != 0 &&
+        (reply.reason == Reason::kNotInAp || reply.reason == Reason::kNotSupported)) {
+      pins_revision = false;
+      range.revision = 0;
+      continue;
+    }
+    if (!succeeded(reply.outcome)) return cli->refuse(*answer, true);
     const auto* result = std::get_if<RangeResult>(&reply.body);
     const std::vector<KeyValue> none;
     const std::vector<KeyValue>& kvs = result != nullptr ? result->kvs : none;
@@ -168,8 +181,7 @@ int get_command(Args args) {
     if (cli->verbose() && !kvs.empty()) say_details(*cli, *answer, kvs);
     if (!more) break;
     range.range.key = kvs.back().key + '\0';
-    const bool has_history = reply.header.term.value > 0;  // CP
-    if (has_history && range.revision == 0) {
+    if (pins_revision && reply.mode == Mode::kCp && range.revision == 0) {
       range.revision = static_cast<std::int64_t>(reply.header.revision.value);
     }
   }

@@ -12,7 +12,7 @@
 namespace capstan::node {
 namespace {
 
-bool is_ok(const ApiAnswer& answer) { return answer.reply.outcome == Outcome::kOk; }
+bool is_ok(const ApiAnswer& answer) { return succeeded(answer.reply.outcome); }
 
 // What went well is said on stdout, as the answer itself with --json.
 int say(Cli& cli, const ApiAnswer& answer, const std::string& result, const std::string& talk) {

@@ -3,7 +3,6 @@
 #include <iostream>
 #include <string>
 
-#include "net/json_api.h"
 #include "node/cli.h"
 #include "node/commands.h"
 
@@ -19,7 +18,7 @@ std::string called(const PeerStatus& member) {
 int list_members(Cli& cli) {
   int exit = kExitDone;
   if (cli.json()) {
-    const auto answer = cli.ask("GET", "/api/v1/members", "", &exit);
+    const auto answer = cli.get("/api/v1/members", &exit);
     if (answer) cli.print(answer->json);
     return exit;
   }
@@ -79,11 +78,8 @@ std::optional<PeerStatus> find(Cli& cli, const std::string& word, int* exit) {
 
 int carry_out(Cli& cli, RequestBody body, const std::string& done) {
   int exit = kExitDone;
-  Request request;
-  request.body = std::move(body);
-  request.request_id = cli.flags().text("request-id");
-  request.timeout = cli.flags().micros("timeout");  // a removal waits this long for the handover
-  const auto answer = cli.ask("POST", "/api/v1/kv", net::encode_api_request(request), &exit);
+  // A removal waits this long for the handover.
+  const auto answer = cli.ask(std::move(body), &exit, cli.flags().micros("timeout"));
   if (!answer) return exit;
   if (answer->reply.outcome != Outcome::kOk) return cli.refuse(*answer, false);
   if (cli.json()) {
@@ -105,7 +101,7 @@ int add(Cli& cli, const std::string& address) {
                    "added: the " + std::string(witness ? "witness" : "member") + " at " +
                        request.peer +
                        (learner ? " is a learner; promote it once it has caught up"
-                                : " becomes a voter once it has caught up") +
+                                : " becomes a full member once it has caught up") +
                        ". Start it: capstan serve --name=NAME " +
                        (witness ? "--witness=NAME " : "") + "--initial-cluster-state=existing ...");
 }

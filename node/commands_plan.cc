@@ -18,7 +18,7 @@ int plan_command(Args args) {
     return cli->usage(
         "expected a partition: capstan plan cut n1 / n2,n3, or capstan plan oneway n1 n2");
   int exit = kExitDone;
-  const auto answer = cli->ask("GET", "/api/v1/status", "", &exit);
+  const auto answer = cli->get("/api/v1/status", &exit);
   if (!answer) return exit;
   const auto* status = status_in(answer->reply.body);
   if (status == nullptr) return cli->refuse(*answer, true);

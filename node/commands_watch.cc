@@ -45,7 +45,7 @@ int watch_command(Args args) {
   if (cli->words().size() != 1) return cli->usage("expected one key: capstan watch KEY [--prefix]");
   // Also finds out who answers, and logs in.
   int exit = kExitDone;
-  const auto there = cli->ask("GET", "/api/v1/status", "", &exit);
+  const auto there = cli->get("/api/v1/status", &exit);
   if (!there) return exit;
   const KeyRange range = cli->range_of(cli->words()[0]);
   Json create{{"key", net::base64_encoded(range.key)}};

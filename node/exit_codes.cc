@@ -3,7 +3,7 @@
 namespace capstan::node {
 
 ExitCode exit_code(Outcome outcome, Reason reason) {
-  if (outcome == Outcome::kOk || outcome == Outcome::kOkLocal) return kExitDone;
+  if (succeeded(outcome)) return kExitDone;
   if (outcome == Outcome::kUnknown) return kExitUnknown;
   switch (reason) {
     case Reason::kUnreachable:

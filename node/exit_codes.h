@@ -21,6 +21,9 @@ enum ExitCode : int {
   kExitInterrupted = 130,
 };
 
+inline bool succeeded(Outcome outcome) {
+  return outcome == Outcome::kOk || outcome == Outcome::kOkLocal;
+}
 ExitCode exit_code(Outcome outcome, Reason reason);
 
 }  // namespace capstan::node

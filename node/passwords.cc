@@ -7,8 +7,10 @@
 #include <deque>
 #include <mutex>
 #include <thread>
+#include <unordered_map>
 #include <unordered_set>
 #include <utility>
+#include <vector>
 
 #include "core/check.h"
 #include "net/uv_loop.h"
@@ -78,6 +80,8 @@ struct Passwords::State {
   std::array<unsigned char, crypto_generichash_KEYBYTES> key{};
   std::unordered_set<std::string> verified;               // loop thread only
   std::shared_ptr<char> life = std::make_shared<char>();  // likewise
+  // The callers of each check in progress, by note_of(). Loop thread only.
+  std::unordered_map<std::string, std::vector<std::move_only_function<void(bool)>>> checking;
 
   std::thread thread;
   std::mutex mutex;
@@ -111,17 +115,22 @@ bool Passwords::verify(std::string password, std::string hash,
     done(true);
     return true;
   }
-  return state_->give([state = state_.get(), note = std::move(note), password = std::move(password),
-                       hash = std::move(hash), done = std::move(done)]() mutable {
+  auto check = [state = state_.get(), note, password = std::move(password),
+                hash = std::move(hash)]() mutable {
     const bool good = crypto_pwhash_str_verify(hash.c_str(), password.data(), password.size()) == 0;
-    return [state, good, note = std::move(note), done = std::move(done)]() mutable {
+    return [state, good, note = std::move(note)]() mutable {
+      const auto callers = state->checking.extract(note);
       if (good) {
         if (state->verified.size() >= kRememberedMax) state->verified.clear();
         state->verified.insert(std::move(note));
       }
-      done(good);
+      for (auto& tell : callers.mapped()) tell(good);
     };
-  });
+  };
+  // The connections of a pool log in together, and share one check.
+  if (!state_->checking.contains(note) && !state_->give(std::move(check))) return false;
+  state_->checking[std::move(note)].push_back(std::move(done));
+  return true;
 }
 
 }  // namespace capstan::node

@@ -91,6 +91,20 @@ def unread_replies_do_not_exhaust_memory(mode, protocol, clients):
             assert node.redis("GET", "k") == VALUE, f"beside {len(unread)} unread connections"
 
 
+@case(MODES, sample=lambda mode: mode == "ap")
+def probes_do_not_queue_behind_unread_replies(mode):
+    """Without the exemption, each probe waits until the node has closed all 60 connections."""
+    with (limited_node(mode, flags=["--max-client-memory=16MiB"]) as (node, connect),
+          grpc_calls.channel(node) as channel):
+        node.pipeline(("HSET", "h", field, VALUE) for field in range(12))
+        for _ in range(60):
+            connect(b"HGETALL h\r\n")
+        assert_equal(node.redis("PING"), "PONG")
+        assert_equal(node.http("/livez")[0], 200)
+        assert_equal(grpc_calls.call(channel, "/grpc.health.v1.Health/Check", [b""])[0], "OK")
+        assert node.metrics()["capstan_client_connections_evicted_total"] < 30
+
+
 @case(MODES)
 def a_client_that_reads_gets_every_large_reply(mode):
     with limited_node(mode, flags=["--max-client-memory=16MiB"]) as (node, connect):

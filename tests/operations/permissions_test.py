@@ -18,8 +18,8 @@ import redis
 
 import grpc_calls
 from api_samples import GRPC, KEY_SLOTS, OPS, REDIS, Values, api_body, gateway_body
-from cluster import (DEADLINE, HOST, PLACEMENTS, Cluster, Refused, assert_equal, case,
-                     main, wait_until)
+from cluster import (DEADLINE, HOST, PLACEMENTS, ROOT_LOGIN, Cluster, Placement, Refused,
+                     assert_equal, case, main, wait_until)
 
 SECRET, NUMBER = "planted-secret", 735190246000
 LEAKS = (SECRET, base64.b64encode(SECRET.encode()).decode(), str(NUMBER)[:9], "$argon2")
@@ -32,8 +32,6 @@ PUBLIC, LOGIN, READ, WRITE, ROOT = (frozenset(rights.split()) for rights in (
     "", "login", "login read", "login write", "login root"))
 BOTH, READ_ALL = READ | WRITE, LOGIN | {"read all"}
 USERS = {None: PUBLIC, "nobody": LOGIN, "reader": READ, "writer": WRITE}
-ROUTE_LEVELS = {"public": PUBLIC, "lab-token": PUBLIC, "login": LOGIN, "read-all": READ_ALL,
-                "root": ROOT}
 Probe = namedtuple("Probe", "name needs send")  # send(user) returns the reply as text
 
 
@@ -53,6 +51,12 @@ REDIS_NEEDS = table(
 ) | {"scan <cursor> TYPE hash": READ_ALL, "zadd <zset> INCR <float> <member>": BOTH,
      "capstan OUTCOME": PUBLIC, "capstan EXPLAIN <key>": READ, "capstan KEYSPACE <key>": LOGIN,
      "capstan TOKEN": LOGIN}
+
+ROUTE_NEEDS = table(
+    (PUBLIC, "/ /web/{file} /health /livez /readyz /version /metrics /api/v1/status /api/v1/lab "
+             "/api/v1/members /api/v1/routes /api/v1/events"),
+    (LOGIN, "/api/v1/session /api/v1/books /api/v1/heal-report"),
+    (READ_ALL, "/api/v1/conflicts"))
 
 # JSON operations and gRPC methods. The samples name other users and roles than the caller's.
 CALL_NEEDS = table(
@@ -181,7 +185,6 @@ class Target:
 
     def call_probes(self, routes):
         relay = f"/api/v1/at/{self.mode}/{self.node}/"
-        declared = {(row["method"], row["path"]): row["permission"] for row in routes["http"]}
         covered = {("POST", "/api/v1/kv"), ("POST", "/api/v1/at/{mode}/{node}/{path}")}
 
         def over_http(path, body, needs):
@@ -200,14 +203,14 @@ class Target:
                 if gateway := GRPC[path].gateway:
                     covered.add(("POST", gateway))
                     yield over_http(gateway, gateway_body(filled), needs)
-        for (method, path), level in declared.items():
+        for method, path in ((row["method"], row["path"]) for row in routes["http"]):
             if (method, path) in covered:
                 continue
             if path.startswith("/api/v1/at/"):
                 yield over_http(relay + "conflicts", None, READ_ALL)
             else:
                 body = None if method == "GET" else {"/api/v1/lab": {"op": "show"}}[path]
-                yield over_http(path.replace("{file}", "view.js"), body, ROUTE_LEVELS[level])
+                yield over_http(path.replace("{file}", "view.js"), body, ROUTE_NEEDS[path])
 
 
 def check(placement, probe, user):
@@ -255,6 +258,18 @@ def every_request_needs_its_permission(placement):
 @case(PLACEMENTS[:1], sample=lambda _: False)
 def the_same_during_a_rolling_upgrade(placement):
     check_all(placement, ["--max-cluster-version=1"])
+
+
+@case(["cp", "ap"])
+def public_routes_hide_keyspace_prefixes(mode):
+    placement = Placement("secret", mode, "ap", SECRET + "/", True)
+    with Cluster.of(placement, size=1, auth=True) as cluster:
+        target = Target(cluster, placement)
+        target.tokens["root"] = target.node.api("authenticate", user=ROOT_LOGIN[0],
+                                                password=ROOT_LOGIN[1])["token"]
+        wait_until(lambda: SECRET in target.http("/api/v1/events", None, "root"))
+        for path in (path for path, needs in ROUTE_NEEDS.items() if needs == PUBLIC):
+            assert SECRET not in target.http(path, None, None), path
 
 
 @case

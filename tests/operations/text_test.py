@@ -101,7 +101,8 @@ def unreadable_input_stores_nothing():
 def arguments_that_are_not_utf8_do_not_abort():
     with Cluster("cp", size=1) as cluster:
         node, = cluster.nodes
-        for command in ("role add X", "user add u:X", "get k --user=X:p", "outcome X"):
+        for command in ("role add X", "user add u:X", "get k --user=X:p", "outcome X",
+                        "members add X:1", "put k v --request-id=X"):
             done = node.cli(*command.replace("X", LATIN_1).split(), check=False)
             assert done.returncode == 2 and "UTF-8" in done.stderr, done
         node.cli("keyspace", "create", LATIN_1, "--mode=ap")
