@@ -185,9 +185,10 @@ void Raft::tick() {
   const bool evidence = evidence_tick_ != 0 && tick_ >= evidence_tick_;
   if (!evidence && tick_ < timeout_tick_) return;
   if (!counts() || installing_ || !may_campaign()) return draw_timeout();
+  const bool lost_leader = evidence_tick_ != 0 && evidence_lasts_;
   campaign(true, false);
   // A connection that broke is asked about again soon: the others may not have seen it break yet.
-  const bool again = evidence && evidence_lasts_ && role_ == Role::kPreCandidate;
+  const bool again = lost_leader && role_ == Role::kPreCandidate;
   evidence_tick_ = again ? tick_ + 4 : 0;
 }
 

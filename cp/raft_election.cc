@@ -84,6 +84,14 @@ void Raft::on_vote_request(MemberId from, Term term, const VoteRequest& request)
     if (evidence_tick_ != 0) {
       // Step aside for whoever asked first; step in for one that cannot win against us.
       evidence_tick_ = tick_ + (granted ? 6 : 1);
+      // On slow links both members ask before either hears the other, and would split the vote.
+      // The one with the worse log or the higher ID withdraws until its election timeout. That
+      // later campaign never withdraws, so a rival that cannot win causes only one delay.
+      const bool outranked = request.last > log_.last() || from < options_.self;
+      if (granted && outranked && role_ == Role::kPreCandidate) {
+        become_follower(hard_.term, {});
+        evidence_tick_ = 0;
+      }
     }
     return;
   }

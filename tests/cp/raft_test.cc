@@ -140,6 +140,26 @@ TEST_CASE(
   CHECK(reply.hint == EntryId{{1}, {2}});
 }
 
+TEST_CASE("raft: of two early pre-candidates with equal logs, the higher ID withdraws") {
+  for (const auto& [self, rival] : {std::pair{k2, k3}, std::pair{k3, k2}}) {
+    Raft raft = member({.self = self, .term = 3});
+    raft.peer_connected(k1);
+    raft.step(k1, heartbeat(3));
+    raft.peer_disconnected(k1);
+    for (int i = 0; i < 3; ++i) raft.tick();
+    REQUIRE(raft.role() == Role::kPreCandidate);
+    raft.step(rival, ask(4, raft.log().last(), true));
+    CHECK(raft.role() == (self == k2 ? Role::kPreCandidate : Role::kFollower));
+  }
+}
+
+TEST_CASE("raft: a pre-candidate that has not lost a connection does not withdraw") {
+  Raft raft = member({.self = k3, .term = 3});
+  while (raft.role() == Role::kFollower) raft.tick();
+  raft.step(k2, ask(4, raft.log().last(), true));
+  CHECK(raft.role() == Role::kPreCandidate);
+}
+
 TEST_CASE("raft 5.3: a conflict drops what follows; a late duplicate drops nothing") {
   Raft raft = member({.term = 5, .log_terms = {1, 1, 4, 4}});
   raft.step(k2, append(5, {{1}, {2}}, {5}));
