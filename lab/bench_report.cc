@@ -84,6 +84,16 @@ bool is_saturated(const BenchPoint& point) {
   });
 }
 
+// At the real peak, requests queue. If latency has barely risen, more open requests would do more.
+bool is_window_limited(const BenchCurve& curve) {
+  return over_rounds(curve.peak, kBenchP50).median <
+         1.25 * over_rounds(curve.common, kBenchP50).median;
+}
+
+std::string peak_text(const BenchCurve& curve) {
+  return (is_window_limited(curve) ? "at least " : "") + metric_with_unit(curve.peak, kBenchRate);
+}
+
 SeriesColor bench_color(const BenchSystem& system) {
   if (system.store == BenchStore::kEtcd) return SeriesColor::kGreen;
   if (system.store == BenchStore::kRedis) return SeriesColor::kPurple;
@@ -161,10 +171,10 @@ std::string BenchReport::setup() const {
 std::string BenchReport::summary() const {
   if (has_errors()) return "Requests failed, so these figures are not comparable.";
   const BenchCurve &cp = sweep_.curves[0], &ap = sweep_.curves[1];
-  return "CP peaked at " + metric_with_unit(cp.peak, kBenchRate) + " and AP at " +
-         metric_with_unit(ap.peak, kBenchRate) + ". With " + std::to_string(cp.common.offered) +
-         " ops/s offered, the median latency was " + metric_with_unit(cp.common, kBenchP50) +
-         " in CP and " + metric_with_unit(ap.common, kBenchP50) + " in AP.";
+  return "CP reached " + peak_text(cp) + " and AP " + peak_text(ap) + ". With " +
+         std::to_string(cp.common.offered) + " ops/s offered, the median latency was " +
+         metric_with_unit(cp.common, kBenchP50) + " in CP and " +
+         metric_with_unit(ap.common, kBenchP50) + " in AP.";
 }
 
 std::vector<std::string> BenchReport::conditions() const {
@@ -202,11 +212,6 @@ std::vector<std::string> BenchReport::conditions() const {
   if (settings_.repeat > 1)
     lines.back() +=
         " Figures are medians of " + std::to_string(settings_.repeat) + " alternating rounds.";
-  if (settings_.topology.links.longest() > 0) {
-    lines.emplace_back(
-        "With link latency, the number of open requests can limit CP's peak; --inflight raises "
-        "it.");
-  }
   return lines;
 }
 
@@ -232,6 +237,10 @@ std::vector<std::string> BenchReport::warnings() const {
   std::vector<std::string> lines = errors();
   bool limited = false, saturated = false, declined = false;
   for (const BenchCurve& curve : sweep_.curves) {
+    if (is_window_limited(curve)) {
+      lines.push_back("The number of open requests limited the peak of " + curve.system.name +
+                      ". Raise --clients or --inflight.");
+    }
     for (const BenchPoint* point : curve.points()) {
       limited = limited || is_generator_limited(*point);
       saturated = saturated || is_saturated(*point);
@@ -359,6 +368,9 @@ std::string BenchReport::html() const {
     page.headlines.push_back(std::move(card));
   };
   add_card("Peak throughput", &BenchCurve::peak, kBenchRate);
+  for (std::size_t i = 0; i < sweep_.curves.size(); ++i) {
+    page.headlines.back().values[i].value = peak_text(sweep_.curves[i]);
+  }
   add_card("p50 latency at " + first.common.label(), &BenchCurve::common, kBenchP50);
   add_card("p99 latency at " + first.common.label(), &BenchCurve::common, kBenchP99);
   add_card("CPU per operation at peak", &BenchCurve::peak, kBenchCpu);

@@ -333,6 +333,11 @@ void BenchFlags::read_schedule() {
   const Micros quarter = step / 4 / kMillisecond * kMillisecond;
   const bool file_has_duration = plan_.workload && plan_.workload->duration;
   if (!flags_.has("duration") && (quick || !file_has_duration)) plan_.duration = 3 * quarter;
+  // Enough open requests for about 100,000 writes per second at two round trips each.
+  const Micros open = settings_.topology.links.longest() / 5 / plan_.clients;
+  if (!flags_.has("inflight") && open > plan_.inflight) {
+    plan_.inflight = static_cast<std::uint32_t>(std::min<Micros>(open, 1024));
+  }
   // Replies must flow before the measurement starts, and a CP write takes up to two round trips.
   if (!flags_.has("warmup"))
     plan_.warmup = std::max(quarter, 3 * settings_.topology.links.longest());
@@ -399,7 +404,8 @@ std::string bench_help() {
          "  capstan bench --rate 5000 --duration 1m --every 1s --protocol resp\n\n"
          "--compare starts a CP and an AP cluster in turn, for about 30 s each. It\n"
          "measures each at --rate, at its peak and at fractions of its peak. Its defaults\n"
-         "are --clients=16 --inflight=64 --keys=10000 --rate=1000 --duration=3s.\n\n"
+         "are --clients=16 --inflight=64 --keys=10000 --rate=1000 --duration=3s.\n"
+         "With link latency, the default of --inflight rises to at most 1024.\n\n"
          "Exit code: 0 measured, 1 requests failed, 5 the comparison could not run,\n"
          "7 unreachable, 8 login refused.\n\n"
          "Flags\n" +

@@ -118,6 +118,12 @@ std::expected<WorkloadReport, RunFailure> record_deployments(const Experiment& e
     histories->emplace(infix + ".operations.jsonl", operations_jsonl(*run));
     if (!run->history.empty()) histories->emplace(infix + ".jsonl", to_jsonl(run->history));
   }
+  if (!report.workload.faults.empty() &&
+      std::ranges::none_of(report.columns, &WorkloadFigures::shows_fault)) {
+    report.columns.front().warnings.emplace_back(
+        "No fault had a visible effect. mtu-hole needs large values, and slow-disk needs synced "
+        "writes.");
+  }
   return report;
 }
 

@@ -8,7 +8,8 @@ namespace {
 
 std::string seconds(Micros t, Micros origin) {
   char text[32];
-  std::snprintf(text, sizeof text, "%.4f", static_cast<double>(t - origin) / kSecond);
+  const int decimals = (t - origin) % 100 == 0 ? 4 : 6;
+  std::snprintf(text, sizeof text, "%.*f", decimals, static_cast<double>(t - origin) / kSecond);
   return text;
 }
 

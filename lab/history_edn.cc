@@ -2,9 +2,12 @@
 
 #include <algorithm>
 #include <utility>
+#include <vector>
 
 namespace capstan::lab {
 namespace {
+
+constexpr const char* kExpectedEvent = "expected PROCESS :TYPE :F VALUE";
 
 bool is_decimal(std::string_view word) {
   return !word.empty() && word.find_first_not_of("0123456789") == std::string_view::npos;
@@ -147,6 +150,27 @@ std::string_view log_event(std::string_view line) {
   return {};
 }
 
+// Whether a line that log_event() rejects still resembles an event. Skipping such a line could turn
+// a violation into a pass.
+bool is_damaged_event(std::string_view line) {
+  constexpr std::string_view kTypes[] = {"invoke", "ok", "fail", "info"};
+  constexpr std::string_view kFunctions[] = {"read", "write", "cas", "get", "put"};
+  if (line.contains(":nemesis")) return false;
+  std::vector<std::string_view> words;
+  for (std::size_t at = 0; at < line.size();) {
+    const std::size_t end = std::min(line.find_first_of(" \t,:", at), line.size());
+    const std::string_view word = line.substr(at, end - at);
+    if (!word.empty() && word != "-") words.push_back(word);
+    at = end + 1;
+  }
+  const auto type_then_function = [&](std::string_view one, std::string_view next) {
+    return std::ranges::count(kTypes, one) > 0 && std::ranges::count(kFunctions, next) > 0;
+  };
+  const bool truncated =
+      words.size() > 1 && words[words.size() - 2] == "jepsen.util" && is_decimal(words.back());
+  return truncated || std::ranges::adjacent_find(words, type_then_function) != words.end();
+}
+
 }  // namespace
 
 Status parse_edn_records(std::string_view text, const RecordSink& sink) {
@@ -169,13 +193,14 @@ Status parse_edn_records(std::string_view text, const RecordSink& sink) {
 Status parse_log_records(std::string_view text, const RecordSink& sink) {
   for (std::size_t at = 0, line = 1; at < text.size(); ++line) {
     const std::size_t end = std::min(text.find_first_of("\r\n", at), text.size());
-    const std::string_view event = log_event(text.substr(at, end - at));
+    const std::string_view whole = text.substr(at, end - at), event = log_event(whole);
     at = end + (text.substr(end).starts_with("\r\n") ? 2 : 1);
+    if (event.empty() && is_damaged_event(whole)) return error_at_line(line, kExpectedEvent);
     if (event.empty()) continue;
     EdnParser parser(event, line);
     Datum record{.type = Datum::Type::kMap};
     for (const char* name : {"process", "type", "f", "value"}) {
-      if (parser.at_end()) return error_at_line(line, "expected PROCESS :TYPE :F VALUE");
+      if (parser.at_end()) return error_at_line(line, kExpectedEvent);
       Result<Datum> field = parser.value();
       if (!field) return std::unexpected(field.error());
       field->name = name;

@@ -184,6 +184,7 @@ def recount(history: list[Request], report: Json, mode: str) -> Json:
                               [node for side in sides for node in side])
     for kind, times in latency(load).items():
         result |= {f"{kind[:-1]}_us_{p}": times[f"{p}_us"] or 0 for p in ("p50", "p99")}
+    result["stale_reads"] = sum(r.stale for r in load)
     return result | {"accounts": ledger(writes, final, plan, mode)}
 
 

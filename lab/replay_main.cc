@@ -255,6 +255,11 @@ int replay_main(std::span<const std::string> args) {
           "\nRelease 0.1.0 recorded updates of sets, hashes and other collections as\n"
           "whole-key writes. AP losses of such updates are overstated.\n";
     }
+    for (std::uint32_t node = 0; !incident->plan && node < incident->nodes.size(); ++node) {
+      if (incident->recorded_nodes.contains(node)) continue;
+      text += "\nNo recording of " + incident->nodes[node] +
+              " was given, so its requests and their conflicts are missing.\n";
+    }
     if (incident->left_out > 0) {
       text += '\n' + std::to_string(incident->left_out) + " requests were not recorded.\n";
     }

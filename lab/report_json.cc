@@ -113,6 +113,7 @@ Json mode_json(const ModeRun& run, const ModeFigures& f, const Sides& sides) {
   for (const SideFigures& side : f.sides) json[names_of(side.nodes, "_")] = side_json(side);
   json["reads_during_cut"] = f.stale.reads;
   json["stale_reads_during_cut"] = f.stale.stale;
+  json["stale_reads"] = f.stale_overall.stale;
   json["keys_with_two_values"] = f.keys_with_two_values;
   json["write_us_p50"] = f.write_p50;
   json["write_us_p99"] = f.write_p99;

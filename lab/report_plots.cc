@@ -103,7 +103,9 @@ Chart lanes_chart(const RunRecord& record, const ModeRun& run, const ModeFigures
   std::map<std::pair<Micros, std::uint32_t>, Sign> worst;
   for (const Operation& op : run.history) {
     if (!op.is_write() || op.node >= chart.lanes.size() || op.start < 0) continue;
-    Sign& sign = worst[{std::min(op.start / slot, kSlots - 1), op.node}];
+    // A frozen node acknowledges a write when it resumes, not when the write was sent.
+    const Micros at = op.acknowledged() ? op.end : op.start;
+    Sign& sign = worst[{std::min(at / slot, kSlots - 1), op.node}];
     sign = std::max(sign, sign_of(op.outcome));
   }
   for (Sign sign : {Sign::kOk, Sign::kLocal, Sign::kRefused, Sign::kUnknown}) {

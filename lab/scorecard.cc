@@ -61,6 +61,10 @@ std::string counted(std::uint64_t n, const char* what) {
   return number(n) + ' ' + what + (n == 1 ? "" : "s");
 }
 
+std::string writes_of(std::uint64_t part, std::uint64_t whole) {
+  return number(part) + " of " + counted(whole, "write");
+}
+
 // Broken into lines at blanks.
 std::string wrapped(const std::string& text) {
   std::string out;
@@ -178,16 +182,18 @@ void side_rows(const SideFigures& cp, const SideFigures& ap, std::size_t name_wi
   rows.push_back(
       {"  " + name + "writes accepted", of(cp.accepted, cp.writes), of(ap.accepted, ap.writes)});
   add_if_any("  delayed until the heal", &SideFigures::writes_late);
+  if (!cp.majority || cp.refused + cp.unknown + ap.refused + ap.unknown > 0) {
+    rows.push_back({indent + "  refused / unknown", slash(cp.refused, cp.unknown),
+                    slash(ap.refused, ap.unknown)});
+  }
+  add_if_any("    no stock or no local rights", &SideFigures::sold_out);
   if (cp.majority) {
     rows.push_back({indent + "  longest write outage", duration_text(cp.longest_silence),
                     duration_text(ap.longest_silence)});
   } else {
-    rows.push_back({indent + "  refused / unknown", slash(cp.refused, cp.unknown),
-                    slash(ap.refused, ap.unknown)});
     rows.push_back({indent + "  refusal latency p99", duration_text(cp.refusal_p99),
                     duration_text(ap.refusal_p99)});
   }
-  add_if_any("  refused as sold out", &SideFigures::sold_out);
   rows.push_back({indent + "reads answered", of(cp.reads_answered, cp.reads),
                   of(ap.reads_answered, ap.reads)});
   add_if_any("  delayed until the heal", &SideFigures::reads_late);
@@ -250,6 +256,9 @@ void after_the_heal(const ModeFigures& cp, const ModeFigures& ap, Rows& rows) {
 
 void add_ledger_rows(const ModeFigures& cp, const ModeFigures& ap, Rows& rows) {
   rows.push_back({"whole run"});
+  if (!cp.faults.empty()) {
+    rows.push_back({"  stale reads", stale_text(cp.stale_overall), stale_text(ap.stale_overall)});
+  }
   rows.push_back({"  acknowledged writes", number(cp.accounts.acknowledged),
                   number(ap.accounts.acknowledged)});
   rows.push_back({"    survived / superseded / merged / expired", fates_text(cp.accounts),
@@ -417,33 +426,36 @@ std::string verdict_sentences(const RunRecord& record, const Figures& figures) {
                    " in AP, which waits for the local disk.");
   }
   const bool bridge = record.plan.fault == Fault::kBridge;
-  SideFigures given_up, ap;  // sums
-  for (const SideFigures& side : figures.cp.sides) {
-    if (side.majority && !bridge) continue;
-    given_up.writes += side.writes;
-    given_up.accepted += side.accepted;
+  const bool has_majority = majority_side(record.plan.sides) && !bridge;
+  const std::string minority = names_of(cut_off(record.plan.sides), ", ");
+  const auto availability = [&](const ModeFigures& mode, const std::string& when) {
+    const SideFigures& all = mode.faulted.total;
+    if (all.accepted == all.writes) return " accepted every write" + when;
+    if (!has_majority) return " accepted " + writes_of(all.accepted, all.writes) + when;
+    const SideFigures& most = *std::ranges::find_if(mode.sides, &SideFigures::majority);
+    const std::uint64_t sent = all.writes - most.writes, accepted = all.accepted - most.accepted;
+    std::string text =
+        " did not accept " + writes_of(sent - accepted, sent) + " sent to " + minority + when;
+    if (most.accepted == most.writes) return text;
+    return text + ", nor " + of(most.writes - most.accepted, most.writes) + " sent to the others,";
+  };
+  std::string out, when;
+  if (has_majority) {
+    when = " during the " + seconds + (record.plan.fault == Fault::kCut ? " partition" : " fault");
+  } else {
+    out = (bridge ? "Only " + node_name(record.plan.nodes - 1) + " could reach all nodes"
+                  : std::string("No side had a majority")) +
+          " for " + seconds + ". ";
   }
-  for (const SideFigures& side : figures.ap.sides) {
-    ap.writes += side.writes;
-    ap.accepted += side.accepted;
-  }
-  std::string out =
-      majority_side(record.plan.sides) && !bridge
-          ? "CP did not accept " + of(given_up.writes - given_up.accepted, given_up.writes) +
-                (given_up.writes == 1 ? " write" : " writes") + " sent to " +
-                names_of(cut_off(record.plan.sides), ", ") + " during the " + seconds +
-                (record.plan.fault == Fault::kCut ? " partition" : " fault")
-          : (bridge ? "Only " + node_name(record.plan.nodes - 1) + " could reach all nodes"
-                    : std::string("No side had a majority")) +
-                " for " + seconds + ". CP accepted " + of(given_up.accepted, given_up.writes) +
-                (given_up.writes == 1 ? " write" : " writes");
-  out += " and lost no acknowledged write. ";
+  out += "CP" + availability(figures.cp, when) + " and lost no acknowledged write. ";
   if (record.plan.against_etcd) return wrapped(out + etcd_sentence(figures));
-  out += ap.accepted == ap.writes ? std::string("AP accepted every write")
-                                  : "AP accepted " + of(ap.accepted, ap.writes) + " writes";
-  out += "; " + counted(figures.ap.keys_with_two_values, "key") + " diverged, and " +
-         in_the_end(record.plan.type, figures.ap.accounts);
-  return wrapped(out);
+  out += "AP" + availability(figures.ap, "");
+  if (out.ends_with(',')) out.pop_back();
+  out += "; ";
+  if (const std::uint64_t keys = figures.ap.keys_with_two_values; keys > 0) {
+    out += counted(keys, "key") + " diverged, and ";
+  }
+  return wrapped(out + in_the_end(record.plan.type, figures.ap.accounts));
 }
 
 std::string broken_promises(const RunRecord& record, const Figures& figures) {

@@ -143,7 +143,8 @@ void SweepReport::record(std::size_t point, const Sample& sample) {
   put({"lost_writes", "Lost writes", ""}, sample.lost);
   put({"refused_writes", "Refused writes", ""}, sample.refused_writes);
   put({"refused_reads", "Refused reads", ""}, sample.refused_reads);
-  put({"stale_reads_percent", "Stale reads", "%"}, 100 * sample.stale.stale, sample.stale.reads);
+  put({"stale_reads_percent", "Stale reads in the whole run", "%"}, 100 * sample.stale.stale,
+      sample.stale.reads);
   put({"write_p50_ms", "Healthy write p50", "ms"}, sample.healthy.writes.p50(), kMillisecond);
   put({"write_p99_ms", "Healthy write p99", "ms"}, sample.healthy.writes.p99(), kMillisecond);
   put({"read_p50_ms", "Healthy read p50", "ms"}, sample.healthy.reads.p50(), kMillisecond);
@@ -232,6 +233,7 @@ std::string SweepReport::text() const {
 std::string SweepReport::json() const {
   using nlohmann::ordered_json;
   ordered_json out{{"v", 1},
+                   {"kind", "sweep"},
                    {"sweep", sweep_.axis.name},
                    {"unit", sweep_.axis.unit},
                    {"values", sweep_.values},

@@ -185,12 +185,15 @@ void WorkloadClient::write(std::size_t index, const KeyContent& seen) {
   const WorkloadOperation& op = executed.planned;
   const Dataset& data = data_of(index);
   executed.id = write_id_in(op.value());
-  if (data.is_number() && !seen.writer.empty()) executed.parents.push_back(seen.writer);
+  if (data.type != ValueType::kSet && !seen.writer.empty()) executed.parents.push_back(seen.writer);
   if (data.type == ValueType::kSiblings) {
     for (const std::string& value : seen.values) executed.parents.push_back(write_id_in(value));
   }
-  const auto done = [this, index](const ClientReply& reply) {
-    if (data_of(index).type == ValueType::kRegister && !reply.kvs.empty()) {
+  // A read-modify-write means to replace only the value that it read.
+  const bool blind =
+      data.type == ValueType::kRegister && op.action != WorkloadAction::kReadModifyWrite;
+  const auto done = [this, index, blind](const ClientReply& reply) {
+    if (blind && !reply.kvs.empty()) {
       operations_[index].parents.push_back(write_id_in(reply.kvs.front().value));
     }
     finish(index, reply, completion_of(reply));

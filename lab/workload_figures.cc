@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "lab/nodes.h"
 #include "lab/scorecard.h"
 
 namespace capstan::lab {
@@ -58,7 +59,7 @@ void check_guarantees(const Workload& workload, const WorkloadRun& run, Workload
   for (std::uint32_t dataset = 0; dataset < workload.data.size(); ++dataset) {
     const Dataset& data = workload.data[dataset];
     const bool guaranteed =
-        run.deployment == Deployment::kCp ||
+        (run.deployment == Deployment::kCp && data.weight(WorkloadAction::kReadModifyWrite) == 0) ||
         (run.deployment == Deployment::kApCrdt && data.type != ValueType::kRegister);
     for (const InvariantRule rule : {InvariantRule::kNonNegative, InvariantRule::kNoLostUpdate}) {
       if (rule == InvariantRule::kNonNegative && data.type != ValueType::kBounded) continue;
@@ -103,6 +104,16 @@ std::string deployment_label(Deployment deployment) {
 
 std::string deployment_key(Deployment deployment) {
   return std::array{"cp", "ap_lww", "ap_crdt"}[static_cast<std::size_t>(deployment)];
+}
+
+bool WorkloadFigures::shows_fault() const {
+  for (const CompletionCounts* counts : {&writes, &reads}) {
+    if (counts->of(Completion::kRefused) + counts->of(Completion::kUnknown) > 0) return true;
+  }
+  const auto slowest = [](const WorkloadPhase& phase) {
+    return std::max(phase.latency.writes.max(), phase.latency.reads.max());
+  };
+  return slowest(faulted) > slowest(healthy) + Nodes::kSlowDisk / 2;
 }
 
 WorkloadFigures workload_figures(const Workload& workload, const PlanOptions& plan,

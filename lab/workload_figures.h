@@ -51,6 +51,9 @@ struct WorkloadFigures {
   Verdict verdict = Verdict::kYes;
   std::vector<std::string> problems = {};  // the reasons for any other verdict
   std::vector<std::string> warnings = {};
+
+  // Whether requests failed, or were delayed during a fault.
+  bool shows_fault() const;
 };
 
 std::string deployment_label(Deployment deployment);  // "AP LWW"

@@ -194,7 +194,7 @@ Invariant read_invariant(const WorkloadField& table, const Dataset& data) {
   if (rule == InvariantRule::kNonNegative && data.type != ValueType::kBounded) {
     field.reject("the rule non-negative requires type = \"bounded\".");
   }
-  return {table["name"] ? table["name"].text() : field.text(), rule};
+  return {table["name"] ? table["name"].text() : field.text() + " in " + data.name, rule};
 }
 
 void read_mix(const WorkloadField& table, Dataset& data) {

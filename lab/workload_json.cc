@@ -103,6 +103,7 @@ ordered_json workload_plan_json(const Workload& workload, const PlanOptions& pla
 
 std::string workload_json(const WorkloadReport& report) {
   ordered_json json{{"v", 1},
+                    {"kind", "workload"},
                     {"workload", report.workload.name},
                     {"verdict", to_text(report.verdict())},
                     {"command", report.plan.command},

@@ -147,6 +147,16 @@ std::vector<std::string> violation_examples(const WorkloadFigures& f) {
   return lines;
 }
 
+// Empty if the workload has no such operation.
+std::string read_modify_write_note(const Workload& workload) {
+  const bool used = std::ranges::any_of(workload.data, [](const Dataset& data) {
+    return data.weight(WorkloadAction::kReadModifyWrite) > 0;
+  });
+  return used ? "A read-modify-write is a get and a put, so it is not atomic in either mode. In "
+                "CP, compare-and-set would prevent its lost updates."
+              : "";
+}
+
 std::string timed_fault_text(const TimedFault& fault, PlanOptions plan) {
   plan.fault = fault.kind;
   plan.sides = *parse_sides(fault.nodes, plan.nodes);
@@ -269,6 +279,8 @@ std::string workload_text(const WorkloadReport& report) {
   if (!lww_visibility(report).buckets.empty())
     text += plain_table(lww_visibility_table(report)) + '\n';
   for (const WorkloadFigures& f : report.columns) text += plain_paragraph(deployment_summary(f));
+  if (const std::string note = read_modify_write_note(report.workload); !note.empty())
+    text += plain_paragraph(note);
   for (const WorkloadFigures& f : report.columns) {
     for (const std::string& line : violation_examples(f)) text += plain_paragraph(line);
     for (const std::string& line : f.warnings) text += plain_paragraph("Warning: " + line);
@@ -295,6 +307,7 @@ std::string workload_html(const WorkloadReport& report) {
     page.warnings.insert(page.warnings.end(), f.warnings.begin(), f.warnings.end());
     for (const std::string& line : violation_examples(f)) notes += report_paragraph(line);
   }
+  page.verdict += read_modify_write_note(report.workload);
   if (report.columns.back().deployment == Deployment::kApCrdt) {
     notes += report_note(
         "CP and AP CRDT use the atomic commands of each data type. AP LWW keeps the data in "

@@ -6,6 +6,8 @@
 #include <array>
 #include <charconv>
 #include <cstring>
+#include <list>
+#include <optional>
 #include <utility>
 
 #include "core/check.h"
@@ -25,6 +27,11 @@ constexpr std::int32_t kConnectionWindowBytes = 64 * 1024 * 1024;
 constexpr std::size_t kReplyBytesMax = std::size_t{1} << 30;
 constexpr std::size_t kProduceBytes = 256 * 1024;
 constexpr int kNoStatus = -1;
+// nghttp2 searches its queue to cancel a request, so further calls wait outside of it.
+constexpr std::size_t kQueuedFramesMax = 1024;
+
+struct Call;
+using WaitingCalls = std::list<std::pair<Call*, GrpcCallOptions>>;
 
 struct Call {
   std::int32_t stream = 0;
@@ -33,6 +40,7 @@ struct Call {
   bool left = false;    // its end is with the kernel or on its way there
   Micros deadline = 0;  // monotonic; 0: none
   GrpcCallback done;
+  std::optional<WaitingCalls::iterator> waiting;
   std::string out;       // the request
   std::size_t sent = 0;  // of out
   std::string in;        // the reply
@@ -162,6 +170,8 @@ class GrpcClientImpl final : public GrpcClient, public StreamEvents, public Turn
   template <class Request>
   void start(GrpcMethod method, const Request& request, GrpcCallOptions options, GrpcCallback done);
   void submit(Call& call, const GrpcCallOptions& options);
+  bool has_room() const { return nghttp2_session_get_outbound_queue_size(h2_) < kQueuedFramesMax; }
+  bool submit_waiting();
   void finish(Call& call, GrpcReply reply);
   GrpcReply unanswered(const Call& call, Reason reason, std::string why) const;
   void deliver();
@@ -190,6 +200,7 @@ class GrpcClientImpl final : public GrpcClient, public StreamEvents, public Turn
   std::vector<Call*> live_;
   std::vector<std::unique_ptr<Call>> calls_;  // owns all ever made
   std::vector<Call*> spare_;
+  WaitingCalls waiting_;
   Call* last_ = nullptr;
   // Finished, and their callers not yet told: they are told outside of nghttp2.
   std::vector<std::pair<GrpcCallback, GrpcReply>> finished_;
@@ -270,7 +281,11 @@ void GrpcClientImpl::start(GrpcMethod method, const Request& request, GrpcCallOp
     call.deadline = (in_turn_ ? now_ : loop_.now().monotonic) + options.deadline;
     expire_at(call.deadline);
   }
-  submit(call, options);
+  if (waiting_.empty() && has_room()) {
+    submit(call, options);
+  } else {
+    call.waiting = waiting_.emplace(waiting_.end(), &call, std::move(options));
+  }
   if (!in_turn_ && !flush_deferred_) {
     flush_deferred_ = true;
     loop_.defer([this, alive = alive_] {
@@ -306,6 +321,18 @@ void GrpcClientImpl::submit(Call& call, const GrpcCallOptions& options) {
   }
 }
 
+// Returns whether it submitted any.
+bool GrpcClientImpl::submit_waiting() {
+  const std::size_t before = waiting_.size();
+  while (!waiting_.empty() && has_room()) {
+    const auto [call, options] = std::move(waiting_.front());
+    waiting_.pop_front();
+    call->waiting.reset();
+    submit(*call, options);
+  }
+  return waiting_.size() < before;
+}
+
 GrpcReply GrpcClientImpl::unanswered(const Call& call, Reason reason, std::string why) const {
   GrpcReply reply;
   reply.outcome = call.left ? Outcome::kUnknown : Outcome::kFailed;
@@ -320,6 +347,7 @@ void GrpcClientImpl::finish(Call& call, GrpcReply reply) {
   live_[call.place] = live_.back();
   live_[call.place]->place = call.place;
   live_.pop_back();
+  if (call.waiting) waiting_.erase(*call.waiting);
   if (call.stream > 0) nghttp2_session_set_stream_user_data(h2_, call.stream, nullptr);
   call.clear();
   spare_.push_back(&call);
@@ -365,7 +393,9 @@ void GrpcClientImpl::expire() {
       continue;
     }
     // Even one that waits for its turn is cancelled: it must not leave after its caller was told.
-    nghttp2_submit_rst_stream(h2_, NGHTTP2_FLAG_NONE, call.stream, NGHTTP2_CANCEL);
+    if (!call.waiting) {
+      nghttp2_submit_rst_stream(h2_, NGHTTP2_FLAG_NONE, call.stream, NGHTTP2_CANCEL);
+    }
     GrpcReply late = unanswered(call, Reason::kTimeout, "no response before the deadline");
     late.grpc_status = static_cast<int>(GrpcCode::kDeadlineExceeded);
     finish(call, std::move(late));  // puts another call in its place
@@ -420,9 +450,8 @@ void GrpcClientImpl::flush() {
     while (out.size() < kProduceBytes && (bytes = nghttp2_session_mem_send(h2_, &data)) > 0) {
       out.append(reinterpret_cast<const char*>(data), static_cast<std::size_t>(bytes));
     }
-    if (out.empty()) return;
-    stream_->write(std::move(out));
-    if (bytes <= 0) return;
+    if (!out.empty()) stream_->write(std::move(out));
+    if (bytes <= 0 && !submit_waiting()) return;
   }
   stream_->want_drained(kProduceBytes);
 }

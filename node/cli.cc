@@ -39,6 +39,12 @@ std::string with_newline(std::string text) {
 
 }  // namespace
 
+std::string served_by(const ApiAnswer& answer) {
+  const Micros tenths = (answer.took + 50) / 100;
+  return "served by " + to_text(answer.at) + " in " + std::to_string(tenths / 10) + '.' +
+         std::to_string(tenths % 10) + " ms";
+}
+
 std::expected<Cli, int> Cli::open(std::string_view command, std::span<const std::string> args) {
   Cli cli;
   cli.command_ = command;
@@ -381,7 +387,7 @@ int Cli::say_written(const ApiAnswer& answer, const std::string& what) {
     const bool told = reply.outcome == Outcome::kOkLocal && reply.detail.starts_with("ok");
     print(outcome_sign(reply.outcome, out_) + (told ? reply.detail : success(answer, what)));
     if (verbose()) {
-      talk("served by " + to_text(answer.at) + " in " + duration_text(answer.took));
+      talk(served_by(answer));
     }
   }
   return kExitDone;

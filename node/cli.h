@@ -20,6 +20,9 @@ struct Asked {
   ApiAnswer answer;
 };
 
+// "served by 127.0.0.1:2379 in 161.5 ms"
+std::string served_by(const ApiAnswer& answer);
+
 // One run of a command that asks nodes.
 class Cli {
  public:

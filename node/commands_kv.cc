@@ -62,7 +62,7 @@ void say_details(Cli& cli, const ApiAnswer& answer, const std::vector<KeyValue>&
              ", mod revision " + std::to_string(kv.mod_revision.value) + ", version " +
              std::to_string(kv.version));
   }
-  cli.talk("served by " + to_text(answer.at) + " in " + duration_text(answer.took));
+  cli.talk(served_by(answer));
 }
 
 }  // namespace

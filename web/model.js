@@ -74,6 +74,7 @@ export class Cluster {
     this.counts = new Map(); // by node: what it had counted at the last pictures, with their times
     this.first = new Map(); // by node: and at the first
     this.apart = new Map(); // by pair: pictures in which they differed, without a break
+    this.wereEqual = false;
     this.sides = [];
     this.same = [];
     this.leader = '';
@@ -96,6 +97,9 @@ export class Cluster {
         this.apart.set(pair, equal ? 0 : (this.apart.get(pair) ?? 0) + 1);
       }
     }
+    // After a reload, a difference that was already there is not news.
+    this.wereEqual ||=
+        here.length > 1 && here.every((a) => here.every((b) => this.apart.get(a + ' ' + b) === 0));
     this.same = components(here, (a, b) => this.apart.get(a + ' ' + b) < DIFFER_PICTURES);
     this.leader = this.nodes.filter((node) => node.leads && !node.refuses)
       .sort((a, b) => b.status.term - a.status.term)[0]?.name ?? '';
@@ -234,7 +238,7 @@ export class Cluster {
     }
     if (this.leader && this.leader !== before.leader)
       news.push(`${mode}: ${this.leader} is leader in term ${this.node(this.leader).status.term}.`);
-    if (this.same.length > 1 && before.same.length === 1) {
+    if (this.same.length > 1 && before.same.length === 1 && this.wereEqual) {
       const state = this.mode === 'cp' ? this.#lag() : `replicas diverged: ${text(this.same)}.`;
       news.push(`${mode}: ${state}`);
     }

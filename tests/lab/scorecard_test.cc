@@ -31,6 +31,7 @@ after the heal
   time until n1 is writable / converged             101 ms / 180 ms    - / 180 ms
   reconciliation traffic                                      52 KB         800 B
 whole run
+  stale reads                                                     0     2 (100 %)
   acknowledged writes                                             3             3
     survived / superseded / merged / expired                1/2/0/0       1/1/0/0
     lost to a concurrent write                                    0             1

@@ -185,6 +185,7 @@ def rounds_alternate_and_cp_pays_the_round_trip():
         assert_equal(order, ["CP", "AP", "CP", "AP"])
         page, data, chart = sorted((box.path / "a/b").iterdir())
         assert "Peak throughput" in page.read_text() and "p99 range" in out
+        assert "The number of open requests limited the peak of CP" in out, out
         assert ElementTree.parse(chart).getroot().tag.endswith("svg")
         cp = json.loads(data.read_text())["systems"][0]["common"]
         low, high = sorted(run["p50_ms"] for run in cp["runs"])

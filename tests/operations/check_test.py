@@ -99,6 +99,10 @@ def jepsen_errors():
                             ("1 :invoke :append 1", '"f" must'), ("1 :invoke :cas 1", '"value"'),
                             ("1 :invoke :write [1 2]", '"value" must come with a key')]:
         assert_refused("0 :invoke :write 1\n" + second, "line 2: " + message)
+    for damaged in ("0\tok\twrite\t1", "p0\t:ok\t:write\t1", "0:ok\t:write\t1", "0,:ok,:write,1",
+                    "0"):
+        text = "".join(f"INFO  jepsen.util - {line}\n" for line in ("0 :invoke :write 1", damaged))
+        assert_refused(text, "line 2: expected PROCESS")
     assert_refused("{:process 0 :type :invoke", "line 1: the closing } is missing")
     assert_refused("{:value " + "[" * 100_000, "nested too deeply")
 

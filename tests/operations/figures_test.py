@@ -83,12 +83,44 @@ def hot_keys_diverge(kind):
 
 @case
 def paused_node_serves_nothing():
-    report, _ = compare(VIRTUAL, *LIGHT, "--scenario=pause", recount=False)
+    report, text = compare(VIRTUAL, *LIGHT, "--scenario=pause")
     for mode in ("cp", "ap"):
         n1 = report[mode]["n1"]
         assert n1["accepted"] == n1["reads_answered"] == 0, n1
         assert report[mode]["keys_with_two_values"] == 0
     assert report["ap"]["n1"]["writes_delayed"] > 0
+    assert report["ap"]["stale_reads"] > 0  # the resumed node has not caught up yet
+    assert text.count("did not accept") == 2, text  # both modes, with the same denominator
+
+
+@case([40, 80, 200, 500])
+def one_election_suffices_on_slow_links(rtt):
+    """After the timeout, the pre-vote, the vote and the first two commits take a round trip each.
+
+    The links also deliver the leader's last messages for half a round trip. A random election
+    timeout can still coincide with another campaign, as in any Raft cluster.
+    """
+    outages = []
+    for seed in range(1, 7):
+        with tempfile.TemporaryDirectory(prefix="capstan-test-") as out:
+            done = run(options.program, "compare", VIRTUAL, *LIGHT, f"--rtt={rtt}ms", "--json",
+                       f"--seed={seed}", f"--out={out}")
+        outages.append(json.loads(done.stdout)["cp"]["n2_n3"]["longest_silence_us"] / 1000)
+    assert sorted(outages)[-2] < max(250, 3 * rtt) + 4.5 * rtt + 100, outages
+
+
+@case
+def refusals_on_the_majority_side_are_shown():
+    report, text = compare(VIRTUAL, *LIGHT, "--scenario=bridge", recount=False)
+    side = report["cp"]["n2_n3"]
+    assert side["refused"] > 0 and f"{side['refused']} / {side['unknown']}" in text, text
+
+
+@case(sample=lambda: False)
+def an_impossible_rate_ends_with_a_warning():
+    with tempfile.TemporaryDirectory(prefix="capstan-test-") as out:
+        done = run(options.program, "compare", "--quick", "--rate=20000", f"--out={out}")
+    assert "could not keep up" in done.stdout, done
 
 
 @case

@@ -165,6 +165,11 @@ def errors_name_file_line_and_field():
             assert f'{path}:{line}: field "{field}"' in error, error
         path.write_text('{"kind": "compare",\n"plan": {\n"seed": "7"}}')
         assert f'{path}:3: field "seed"' in replay(path, code=2)
+        subprocess.run([options.program, "compare", "--workload=ycsb-c", "--quick", "--rate=5",
+                        "--net=virtual", f"--out={directory}"], check=True, capture_output=True)
+        assert "without --workload" in replay(*Path(directory).glob("*.json"), code=2)
+        path.write_text(f"{json.dumps(header)}\n{json.dumps(request)}\n")
+        assert "No recording of n2 was given" in replay(path)
     assert "already read" in replay(OLD_RECORDING, OLD_RECORDING, code=2)
 
 

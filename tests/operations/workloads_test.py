@@ -106,7 +106,7 @@ duration = "5s"
 rate = 40
 network.rtt = "20ms"
 data = [
-  { name = "r", keys = 5, mix = { read = 1, update = 1, delete = 1, read-modify-write = 1 } },
+  { name = "r", keys = 5, mix = { read = 1, update = 1, delete = 1 } },
   { name = "c", keys = 5, type = "counter", initial = 7, mix = { increment = 1, decrement = 1 } },
   { name = "b", keys = 5, type = "bounded", initial = 7, mix = { read = 1, decrement = 2 } },
   { name = "s", keys = 5, type = "set", value-size = "1KiB", mix = { read = 1, add = 1 } },
@@ -130,6 +130,25 @@ def lost_increments_equal_the_shortfall():
     total = sum(op["number"] for op in run.operations("ap_lww") if op["op"] == "final")
     figures = run.json["ap_lww"]
     assert 0 < figures["lost_updates"] == figures["writes"]["acknowledged"] - total
+
+
+@case
+def read_modify_write_loses_updates_in_cp_too():
+    text = ('network.rtt = "50ms"\n[[data]]\nkeys = 1\nmix.read-modify-write = 1\n'
+            'invariant.rule = "no-lost-update"\n')
+    run = run_file(text, VIRTUAL, "--duration=2s", "--rate=20")
+    # Updates that read and write within one round trip of each other cannot both count.
+    acknowledged = run.json["cp"]["writes"]["acknowledged"]
+    assert acknowledged == 120 and run.json["cp"]["lost_updates"] >= acknowledged - 2400 / 50
+    assert 'CP violated "no-lost-update in data"' in run.text and "not atomic" in run.text, run.text
+
+
+@case
+def a_fault_without_effect_is_reported():
+    warning = "No fault had a visible effect"
+    assert warning in run_file(REGISTERS, *SMALL, "--scenario=mtu-hole").text
+    assert warning not in run_file(REGISTERS, *SMALL, "--scenario=slow-disk").text
+    assert warning not in run_file(REGISTERS, *SMALL, "--cut=n1").text
 
 
 def assert_write_latency(phase, expected_ms):
