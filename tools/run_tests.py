@@ -85,6 +85,9 @@ def add_up(report: Path, logs: Path) -> tuple[Counts, list[str]]:
 
 
 def run_tier(tier: str, ctest_arguments: list[str]) -> tuple[Counts, list[str]]:
+    # The long tier builds release 0.1.0, which needs further packages.
+    if tier == "long" and subprocess.call(["sh", "tools/packages.sh", "long"], cwd=ROOT) != 0:
+        return Counts(failed=1), ["FAILED   the installation of tools/packages/long.txt"]
     for build in TIERS[tier]:
         command = ["sh", "tools/build.sh", build.preset, build.directory, *build.targets.split()]
         if subprocess.call(command, cwd=ROOT) != 0:
