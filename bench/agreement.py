@@ -23,6 +23,7 @@ import tempfile
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass
+from http.client import HTTPConnection
 from pathlib import Path
 
 TOLERANCE = 0.15
@@ -52,6 +53,13 @@ def run(*command: object) -> tuple[str, float]:
     return output, 1e6 * (sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before)
 
 
+def leads(address: str) -> bool:
+    with contextlib.suppress(OSError), contextlib.closing(HTTPConnection(address)) as connection:
+        connection.request("GET", "/api/v1/status")
+        return bool(json.load(connection.getresponse())["status"]["role"] == "leader")
+    return False
+
+
 @contextlib.contextmanager
 def fresh_cluster(program: str, nodes: int) -> Iterator[Path]:
     """Starts a CP cluster whose leader listens on PORT."""
@@ -69,9 +77,12 @@ def fresh_cluster(program: str, nodes: int) -> Iterator[Path]:
             stack.callback(node.kill)
         os.sched_setaffinity(0, CORES[-1:])
         deadline = time.monotonic() + 30
-        while "n1 can commit writes" not in log.read_text():
+        while not leads(addresses[0]):
             if time.monotonic() > deadline:
                 sys.exit(f"the cluster did not start:\n{log.read_text()}")
+            for address in addresses[1:]:  # only the leader accepts this
+                subprocess.run([program, "members", "lead", "n1", f"--endpoints={address}"],
+                               capture_output=True, check=False)
             time.sleep(0.05)
         yield Path(directory)
 

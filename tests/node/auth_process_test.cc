@@ -277,7 +277,7 @@ TEST_CASE("auth: two hundred logins of a user cost one hash, and strangers keep 
   CHECK(said_by(many + " | grep -o '\"token\"' | wc -l") == "200\n");
   CHECK(took(many) < 50 * one_hash);
   // More guesses at once than may wait: some are told so, and who was here before gets in at once.
-  const std::string guesses = "for i in $(seq 100); do " + login("guess$i") + " & done; ";
+  const std::string guesses = "for i in $(seq 100); do " + login("guess'$i'") + " & done; ";
   const std::string said = said_by("{ " + guesses + login("rpw") + "; wait; }");
   CHECK(said.contains("\"token\""));
   CHECK(said.contains("too many requests"));

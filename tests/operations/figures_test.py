@@ -5,6 +5,7 @@ on real processes.
 """
 
 import json
+import os
 import shutil
 import signal
 import subprocess
@@ -15,7 +16,9 @@ from pathlib import Path
 
 from cases import Skip, case, main, options
 
-RECOUNT = Path(__file__).parents[2] / "lab" / "recount.py"
+ROOT = Path(__file__).resolve().parents[2]
+RECOUNT = ROOT / "lab" / "recount.py"
+os.environ["PATH"] += f":{ROOT}/build/etcd/usr/bin"  # see tools/packages.sh
 SCENARIOS = ["default", "none", "minority-leader", "minority-follower", "deaf", "deaf-leader",
              "mute", "mute-leader", "bridge", "mtu-hole", "slow-disk", "flap", "pause", "kill",
              "2|2|1"]
