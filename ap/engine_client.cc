@@ -57,14 +57,14 @@ void Engine::State::submit(Request&& request, Answer answer) {
   // The other keyspaces need logins while this replica is being rebuilt.
   const bool logs_in = replica.filling() && knows_users() &&
                        std::holds_alternative<AuthenticateRequest>(request.body);
-  if (std::optional<Refusal> why = refusal(is_write(request.body)); why && !logs_in) {
+  const auto* change = std::get_if<MemberChangeRequest>(&request.body);
+  const bool exempt = change != nullptr && members.accepts_while_leaving(*change, membership);
+  if (std::optional<Refusal> why = refusal(is_write(request.body) && !exempt); why && !logs_in) {
     Reply no = refused(why->reason, std::move(why->detail));
     finish_reply(no);
     return answer(std::move(no));
   }
-  if (const auto* change = std::get_if<MemberChangeRequest>(&request.body)) {
-    return members.change(*change, membership, std::move(answer));
-  }
+  if (change != nullptr) return members.change(*change, membership, std::move(answer));
   if (std::holds_alternative<DefragmentRequest>(request.body) && table.bytes() > 0) {
     checkpoints_wanted = checkpoints_begun + 1;
   }

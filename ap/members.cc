@@ -402,6 +402,15 @@ std::optional<Refusal> Members::refusal(bool writes) const {
   return std::nullopt;
 }
 
+bool Members::accepts_while_leaving(const MemberChangeRequest& request,
+                                    const Membership& there) const {
+  const GroupMember& own = *group_.find(config_.self);
+  return own.standing == Standing::kLeaving && !own.irrevocable &&
+         config_.cluster_version() >= ClusterVersion::k2 &&
+         request.action == MemberChangeRequest::Action::kRemove && request.force &&
+         is_peer(request.member) && !there.reachable(request.member);
+}
+
 void Members::change(const MemberChangeRequest& request, const Membership& there, Answer to) {
   using Action = MemberChangeRequest::Action;
   if (request.learner || request.witness || request.action == Action::kPromote) {
@@ -414,6 +423,10 @@ void Members::change(const MemberChangeRequest& request, const Membership& there
     return refuse(std::move(to), Reason::kMemberNotFound, "the member does not exist");
   }
   if (request.action == Action::kUpdate) return update(*member, request, std::move(to));
+  const bool joined = member->standing != Standing::kJoining;
+  if (joined && !somebody_stays(request.member) && !accepts_while_leaving(request, there)) {
+    return refuse(std::move(to), Reason::kInvalid, name_of(*member) + " is the only member");
+  }
   remove(*member, there, request.force, std::move(to));
 }
 
@@ -481,9 +494,6 @@ void Members::remove(const GroupMember& member, const Membership& there, bool fo
   const MemberId id = member.member.id;
   const std::string name = name_of(member);
   const bool joined = member.standing != Standing::kJoining;
-  if (joined && !somebody_stays(id)) {
-    return refuse(std::move(to), Reason::kInvalid, name + " is the only member");
-  }
   // Whether one that joins has done so by now, only those may know that it can reach.
   if (there.reachable(id) && (joined || there.silent_ticks(id))) {
     if (group_.raise(id, Standing::kLeaving)) changed(true);

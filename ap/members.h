@@ -86,6 +86,9 @@ class Members {
 
   // Why a request cannot be carried out here now.
   std::optional<Refusal> refusal(bool writes) const;
+  // Whether a leaving node accepts this change. If the members that would take over its data are
+  // lost, it can remove them by force and is then reinstated.
+  bool accepts_while_leaving(const MemberChangeRequest& request, const Membership& there) const;
   void change(const MemberChangeRequest& request, const Membership& there, Answer answer);
   // Of a keyspace: who belongs to the cluster, and who did, as its log has it. To be told to every
   // member now and then.

@@ -198,11 +198,15 @@ std::optional<Refusal> AccessGate::local_refusal(Target target, const Caller& ca
   return std::nullopt;
 }
 
-std::optional<Refusal> AccessGate::refusal(Target target, const Request& request) const {
+std::optional<Refusal> AccessGate::refusal(Target target, const Request& request) {
   const RequestBody& body = request.body;
   if (supports_ap_clients(body)) target.mode = Mode::kAp;
   std::optional<Refusal> why = local_refusal(target, request.caller);
-  if (why && log_ != nullptr && target.mode == Mode::kCp && is_checked_in_log(body)) why.reset();
+  // The saved rules may be outdated too, so their denial only means "not yet".
+  if (why && log_ != nullptr && target.mode == Mode::kCp && is_checked_in_log(body) &&
+      !(known_ && behind_ && denied(request.caller, body))) {
+    why.reset();
+  }
   if (!why && is_unconfirmed() &&
       (is_administration(body) || is_one_of<AuthenticateRequest>(body))) {
     return unconfirmed_refusal();

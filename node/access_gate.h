@@ -72,7 +72,7 @@ class AccessGate {
   };
   enum class Barrier : std::uint8_t { kIdle, kPending, kPassed };
 
-  std::optional<Refusal> refusal(Target target, const Request& request) const;
+  std::optional<Refusal> refusal(Target target, const Request& request);
   Refusal unconfirmed_refusal() const;
   Reply reply_to(Target target, Refusal why) const;
   bool is_unconfirmed() const;

@@ -332,6 +332,27 @@ TEST_CASE("ap members: if two members remove each other, the first stays with al
   CHECK(world.read(0, "k") == "v");
 }
 
+TEST_CASE("ap members: a leaving member stays if the others are lost and removed by force") {
+  EngineWorld world(3);
+  world.run(20);
+  world.put(0, "k", "v");
+  world.vanish(1);
+  world.vanish(2);
+  CHECK(!world.ask(0, MemberChangeRequest{Action::kRemove, EngineWorld::id(0)}));
+  world.run(3 * kSecondTicks);
+  REQUIRE(world.engine(0).members().standing() == Standing::kLeaving);
+  CHECK(remove(world, 0, 1).outcome == Outcome::kFailed);
+  for (const std::size_t lost : {1u, 2u}) {
+    const MemberChangeRequest request{
+        .action = Action::kRemove, .member = EngineWorld::id(lost), .force = true};
+    CHECK(world.get(0, request).outcome == Outcome::kOk);
+  }
+  world.run(20);
+  CHECK(world.engine(0).members().standing() == Standing::kMember);
+  CHECK(world.read(0, "k") == "v");
+  CHECK(world.put(0, "k", "w").outcome == Outcome::kOk);
+}
+
 TEST_CASE("ap members: a removal that cuts a handover short is marked on all members") {
   EngineWorld world(3);
   world.run(20);
