@@ -116,6 +116,24 @@ def a_recovering_node_lets_a_watch_retry(placement):
 
 
 @case
+def outdated_rules_do_not_deny_a_cp_request():
+    with Cluster("cp") as cluster:
+        n1, _, n3 = cluster.nodes
+        add_alice(cluster)
+        cluster.checkpoint(n3)
+        cluster.enable_auth()
+        alice = log_in(n3, ALICE)
+        lost_wal(n3)
+        cluster.wait_ready()
+        n1.api("role_grant", role="app", access="read", key="key")
+        cluster.kill()
+        n3.start()
+        assert_equal(call(n3, alice, "get", key="key")["reason"], "recovering")
+        cluster.start()
+        eventually_equal(lambda: call(n3, alice, "get", key="key")["outcome"], "ok")
+
+
+@case
 def a_graceful_restart_keeps_serializable_reads():
     with Cluster("cp") as cluster:
         node = cluster.nodes[0]
