@@ -1,7 +1,9 @@
 #include "ap/beginning.h"
 
+#include <algorithm>
 #include <utility>
 
+#include "ap/saved_state.h"
 #include "core/check.h"
 #include "core/coding.h"
 
@@ -56,6 +58,14 @@ bool Beginning::advance() {
 std::optional<std::string> Beginning::found_in(const Base& base) {
   Result<std::optional<std::string>> row = base.get(Space::kMeta, kBeganName);
   return row ? *std::move(row) : std::nullopt;
+}
+
+bool Beginning::was_used(const Base& base, const Recovered& recovered) {
+  const auto is_from_engine = [](const RecoveredRecord& record) {
+    return record.type == RecordType::kDelta || record.type == RecordType::kMark;
+  };
+  const Result<std::optional<std::string>> state = base.get(Space::kMeta, kStateName);
+  return (state && *state) || std::ranges::any_of(recovered.records, is_from_engine);
 }
 
 }  // namespace capstan::ap

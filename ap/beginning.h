@@ -41,6 +41,10 @@ class Beginning {
 
   // Of a base that was begun so: what it was, equal where the rows were.
   static std::optional<std::string> found_in(const Base& base);
+  // Whether an engine has run on this store. It must then not be initialized again, even if it was
+  // filled by its peers: the WAL builds on the present contents, which may hold unreplicated
+  // writes.
+  static bool was_used(const Base& base, const Recovered& recovered);
 
  private:
   const Actor origin_;

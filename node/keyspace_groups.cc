@@ -111,8 +111,11 @@ std::optional<CopyReport> KeyspaceGroups::copy_in(Group& group, const KeyspaceRu
   if (rule.leaving && group.takes_over) {
     return CopyReport{config_.self, std::string(cp::kMakesReady), group.takes_over->missing()};
   }
-  if (rule.leaving || rule.handed_over || !group.began) return std::nullopt;
-  return CopyReport{config_.self, {}, *group.began};
+  if (rule.leaving || rule.handed_over) return std::nullopt;
+  if (group.began) return CopyReport{config_.self, {}, *group.began};
+  // A rebuilt store gets the initial data from its peers, so it confirms their report.
+  if (engine == nullptr || engine->filling() || rule.copies.empty()) return std::nullopt;
+  return CopyReport{config_.self, {}, rule.copies.front().digest};
 }
 
 void KeyspaceGroups::advance(const KeyspaceRule& rule, Group& group) {
@@ -264,7 +267,8 @@ void KeyspaceGroups::opened(const KeyspaceRule& rule, std::unique_ptr<Store> sto
   group.store = std::move(store);
   group.change.emplace(log_, config_.self);
   // One that is whole was made when the keyspace had left, whether the log knows so again or not.
-  const bool has_begun = rule.handed_over || ap::Beginning::found_in(group.store->base());
+  const bool has_begun = rule.handed_over || ap::Beginning::found_in(group.store->base()) ||
+                         ap::Beginning::was_used(group.store->base(), group.store->recovered);
   if (has_begun) return begin(group, rule);
   group.takes_over = std::make_unique<TakeOver>(config_, log_, *group.store);
   if (config_.wants_turn) config_.wants_turn(0);

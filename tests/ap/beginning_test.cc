@@ -68,6 +68,21 @@ TEST_CASE("beginning: the same rows make the same one, however they came") {
   CHECK(begin(other, {{"a", "1"}, {"b", "3"}}) != first);
 }
 
+TEST_CASE("beginning: a store counts as used once it has a checkpoint or a WAL record") {
+  MemoryBase base;
+  Recovered recovered;
+  CHECK_FALSE(Beginning::was_used(base, recovered));
+  recovered.records.emplace_back().type = RecordType::kDelta;
+  CHECK(Beginning::was_used(base, recovered));
+
+  Table table(base);
+  Replica replica({}, table);
+  replica.recover({});
+  replica.save();
+  REQUIRE(base.commit(*table.freeze()));
+  CHECK(Beginning::was_used(base, {}));
+}
+
 // Rows as the log has them: `a` ends, and so does a set.
 const Rows kEnding{{"a", "1"},
                    {expiry_name("a"), "5000"},
