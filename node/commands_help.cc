@@ -25,7 +25,7 @@ constexpr std::string_view kExitPage =
   4    refused: not applied; safe to retry
   5    unknown: may or may not be applied (see outcome); compare: inconclusive
   6    txn: a condition failed
-  7    no endpoint is reachable
+  7    no endpoint is reachable, or a read got no response
   8    permission denied
   9    heal-report: an acknowledged write is unaccounted for
   74   serve: disk I/O error
