@@ -26,7 +26,7 @@
 #include <vector>
 
 #include "core/coding.h"
-#include "core/engine.h"
+#include "core/member.h"
 #include "core/types.h"
 
 namespace capstan::ap {

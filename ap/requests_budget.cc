@@ -7,6 +7,7 @@
 #include "core/data_elements.h"
 #include "core/request_check.h"
 #include "core/request_cost.h"
+#include "core/request_traits.h"
 
 namespace capstan::ap {
 namespace {

@@ -15,6 +15,7 @@
 #include <optional>
 #include <string>
 
+#include "core/key_range.h"
 #include "core/table.h"
 #include "core/types.h"
 
@@ -36,7 +37,6 @@ inline constexpr DataType kDataTypes[] = {DataType::kHash,   DataType::kDocument
                                           DataType::kSketch, DataType::kRegister,
                                           DataType::kSet,    DataType::kSortedSet};
 
-inline constexpr ByteView kElementArea = "\xff\xff";
 inline bool is_element(ByteView name) { return name.starts_with(kElementArea); }
 
 // An element's name is this and the element.

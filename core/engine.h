@@ -19,8 +19,10 @@
 #include "core/cluster_version.h"
 #include "core/disk.h"
 #include "core/limits.h"
+#include "core/member.h"
 #include "core/reply.h"
 #include "core/request.h"
+#include "core/request_traits.h"
 #include "core/result.h"
 #include "core/time.h"
 #include "core/types.h"
@@ -30,16 +32,6 @@ namespace capstan {
 
 class ClockOffsets;  // core/clock_offsets.h
 class Auth;  // core/auth.h
-
-// What people and links need to know of a member; the protocols look at ids only.
-struct Member {
-  MemberId id;
-  std::string name;                           // empty until it has been heard
-  std::string peer = {};                      // host:port
-  std::vector<std::string> client_urls = {};  // as it announces them
-  bool witness = false;                       // CP: votes, holds no data (cp/config.h)
-  friend bool operator==(const Member&, const Member&) = default;
-};
 
 // CP: when history is compacted without being asked (cp/auto_compaction.h); at most one of the two.
 struct CompactionRule {

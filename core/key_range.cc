@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <cstdint>
 
-#include "core/element.h"
-
 namespace capstan {
 namespace {
 

@@ -13,6 +13,9 @@
 
 namespace capstan {
 
+// The prefix of all element rows, which are not visible as keys.
+inline constexpr ByteView kElementArea = "\xff\xff";
+
 // [from, to) in bytes; `to` empty: no end. A client's range ends before what lies within keys
 // (core/element.h).
 struct KeyBounds {

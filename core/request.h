@@ -351,7 +351,4 @@ std::string id_text(Number<Tag> id) {
 }
 std::optional<std::int64_t> id_of_text(std::string_view text);
 
-// True if the request can change the state (a txn with a put or delete in either branch counts).
-bool is_write(const RequestBody& body);
-
 }  // namespace capstan

@@ -19,7 +19,7 @@
 #include <string>
 #include <vector>
 
-#include "core/engine.h"
+#include "core/member.h"
 #include "core/reply.h"
 #include "core/request.h"
 #include "core/types.h"

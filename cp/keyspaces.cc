@@ -8,6 +8,7 @@
 #include "core/expiry.h"
 #include "core/key_range.h"
 #include "core/limits.h"
+#include "core/request_traits.h"
 #include "cp/mutants.h"
 #include "cp/txn.h"
 

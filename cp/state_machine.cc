@@ -8,6 +8,7 @@
 #include "core/check.h"
 #include "core/coding.h"
 #include "core/hash.h"
+#include "core/request_traits.h"
 #include "cp/access.h"
 #include "cp/mutants.h"
 #include "cp/txn.h"

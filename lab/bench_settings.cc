@@ -5,7 +5,6 @@
 #include <filesystem>
 #include <sstream>
 
-#include "lab/commands.h"
 #include "lab/user_input.h"
 #include "node/addresses.h"
 #include "node/terminal.h"

@@ -25,6 +25,7 @@
 #include "core/time.h"
 #include "core/types.h"
 #include "net/client_budget.h"
+#include "net/door_options.h"
 #include "net/grpc_messages.h"
 #include "net/handler.h"
 #include "net/reasons.h"
@@ -32,49 +33,9 @@
 namespace capstan::net {
 
 class Loop;
-class TlsContext;
 
 // Connections beyond DoorOptions::connections_max that stay open until they can be told why.
 inline constexpr std::size_t kSurplusConnectionsMax = 16;
-
-struct DoorAddress {
-  std::string host;
-  std::uint16_t port = 0;  // 0: any free one, see Door::ports()
-};
-
-struct DoorOptions {
-  std::vector<DoorAddress> listen;
-  std::shared_ptr<TlsContext> tls;    // of every address; null: plaintext
-  bool users_by_certificate = false;  // the name in a client's certificate is that of a user
-  std::vector<std::string> names;     // of this host, by which its page may be asked for
-  std::vector<std::string> cors;      // other origins whose pages may send requests; "*": all
-  std::string version = "0.1.0";      // Capstan's, for /version
-  Mode mode = Mode::kCp;  // says what is refused for good and what is only not there yet
-  std::size_t connections_max = kConnectionsMax;
-  std::size_t reply_bytes_max = RequestLimits().reply_bytes;
-  std::size_t memory_bytes_max = kClientMemoryDefault;
-  std::size_t buffered_bytes_max = 256 * 1024 * 1024;  // of incomplete requests, all connections
-  Micros first_word_timeout = 10 * kSecond;                // from accept to knowing the protocol
-  Micros http_request_timeout = 10 * kSecond;  // from a request's first byte to its last
-  Micros http_idle_timeout = 120 * kSecond;    // a kept-alive connection without a request
-};
-
-// For /metrics and tests.
-struct DoorCounts {
-  std::uint64_t accepted = 0, turned_away = 0;  // turned away: over connections_max
-  std::uint64_t open_grpc = 0, open_http = 0, open_resp = 0, open_unknown = 0;
-  std::uint64_t grpc_requests = 0, http_requests = 0, resp_requests = 0;
-  std::uint64_t bytes_in = 0, bytes_out = 0;
-  std::uint64_t grpc_bytes_in = 0, grpc_bytes_out = 0;  // of these
-  // gRPC calls that ended, by method and code. The first method is none that we know.
-  std::array<std::array<std::uint64_t, kGrpcCodes>, kGrpcMethods> grpc_handled{};
-  std::uint64_t protocol_errors = 0;    // connections closed for what they sent
-  std::uint64_t tls_refused = 0;        // of these: no TLS with them, or plaintext, or TLS without
-  std::uint64_t buffered_bytes = 0;     // of incomplete requests
-  std::uint64_t waiting_out_bytes = 0;  // of replies not yet handed to a socket
-  std::uint64_t evicted = 0;            // connections closed by the memory budget
-  MemoryUsage memory = {};
-};
 
 class Door {
  public:

@@ -16,6 +16,7 @@
 #include "core/result.h"
 #include "core/types.h"
 #include "core/watch.h"
+#include "net/method.h"
 
 namespace capstan::net {
 
@@ -25,67 +26,12 @@ inline constexpr std::size_t kGrpcMessageBytesMax = kRequestBytesMax + 512 * 102
 // grpc's own words for a message of more.
 std::string too_large_text(std::size_t bytes);
 
-enum class GrpcMethod : std::uint8_t {
-  kUnknown,
-  kRange,
-  kPut,
-  kDeleteRange,
-  kTxn,
-  kCompact,
-  kHash,
-  kHashKv,
-  kLeaseGrant,
-  kLeaseRevoke,
-  kLeaseTimeToLive,
-  kLeaseLeases,
-  kMoveLeader,
-  kDefragment,
-  kAlarm,
-  kStatus,
-  kMemberList,
-  kMemberAdd,
-  kMemberRemove,
-  kMemberUpdate,
-  kMemberPromote,
-  kAuthenticate,
-  kAuthEnable,
-  kAuthDisable,
-  kAuthStatus,
-  kUserAdd,
-  kUserGet,
-  kUserList,
-  kUserDelete,
-  kUserChangePassword,
-  kUserGrantRole,
-  kUserRevokeRole,
-  kRoleAdd,
-  kRoleGet,
-  kRoleList,
-  kRoleDelete,
-  kRoleGrantPermission,
-  kRoleRevokePermission,
-  kHealthCheck,     // of gRPC itself; answered by the door
-  kHealthWatch,     // a stream; net/grpc_health.h
-  kWatch,           // a stream; net/grpc_watch.h
-  kSnapshot,        // a stream; net/grpc_backup.h
-  kLeaseKeepAlive,  // a stream of what follows; net/grpc_keep_alive.h
-  // of the services of locks and elections; net/grpc_service.h
-  kLock,
-  kUnlock,
-  kCampaign,
-  kProclaim,
-  kResign,
-  kLeader,
-  kObserve,  // a stream
-};
-
 // "/etcdserverpb.KV/Put" -> kPut.
 GrpcMethod grpc_method_of(std::string_view path);
 std::string_view grpc_path_of(GrpcMethod method);  // "" of kUnknown
 // "/v3/kv/put" (or /v3beta/...) -> kPut.
 GrpcMethod gateway_method_of(std::string_view path);
 
-inline constexpr std::size_t kGrpcMethods = static_cast<std::size_t>(GrpcMethod::kObserve) + 1;
 constexpr bool is_of_services(GrpcMethod method) { return method >= GrpcMethod::kLock; }
 
 // `method` is one whose requests are answered one by one: any that this build knows but the

@@ -11,6 +11,7 @@
 
 #include "core/check.h"
 #include "core/request_budget.h"
+#include "core/request_traits.h"
 #include "net/absent.h"
 #include "net/grpc_messages.h"
 #include "net/grpc_range.h"

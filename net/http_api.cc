@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/request_traits.h"
 #include "net/http_relay.h"
 #include "net/http_replies.h"
 #include "net/json_api.h"

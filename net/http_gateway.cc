@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/request_traits.h"
 #include "net/absent.h"
 #include "net/asker.h"
 #include "net/backup_call.h"

@@ -10,7 +10,7 @@
 #include <string>
 #include <string_view>
 
-#include "net/door.h"
+#include "net/door_options.h"
 #include "net/http_message.h"
 
 namespace capstan::net {

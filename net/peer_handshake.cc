@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "core/coding.h"
+#include "core/host_port.h"
 #include "core/trace.h"
 #include "net/peer_clock.h"
 #include "net/peer_state.h"

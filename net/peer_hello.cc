@@ -192,11 +192,4 @@ std::vector<std::string> printable_urls(const Hello& hello) {
   return out;
 }
 
-std::string comparable_host(std::string host) {
-  for (char& c : host) {
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  }
-  return host == "localhost" || host == "::1" ? "127.0.0.1" : host;
-}
-
 }  // namespace capstan::net

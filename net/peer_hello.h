@@ -75,7 +75,4 @@ std::optional<std::string> mismatch(const Hello& ours, const Hello& theirs);
 // The client addresses a peer announced, made safe to show: at most 16 of 200 bytes each.
 std::vector<std::string> printable_urls(const Hello& hello);
 
-// The spelling in which member lists are compared: lower case, and 127.0.0.1 for localhost and ::1.
-std::string comparable_host(std::string host);
-
 }  // namespace capstan::net

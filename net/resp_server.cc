@@ -6,6 +6,7 @@
 
 #include "core/check.h"
 #include "core/memtable.h"
+#include "core/request_traits.h"
 #include "net/reasons.h"
 #include "net/resp_session.h"
 

@@ -16,7 +16,7 @@
 #include "core/request_check.h"
 #include "core/time.h"
 #include "core/types.h"
-#include "net/door.h"
+#include "net/door_options.h"
 #include "net/handler.h"
 #include "net/resp_cursors.h"
 

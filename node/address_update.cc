@@ -2,8 +2,8 @@
 
 #include "ap/engine.h"
 #include "ap/members.h"
+#include "core/host_port.h"
 #include "cp/engine.h"
-#include "node/addresses.h"
 
 namespace capstan::node {
 

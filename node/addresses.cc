@@ -1,31 +1,8 @@
 #include "node/addresses.h"
 
 #include <algorithm>
-#include <charconv>
-
-#include "net/peer_hello.h"
 
 namespace capstan::node {
-
-std::optional<HostPort> address_of(std::string_view text) {
-  const std::size_t colon = text.rfind(':');
-  if (colon == std::string_view::npos || colon == 0) return std::nullopt;
-  HostPort at{std::string(text.substr(0, colon)), 0};
-  if (at.host.starts_with('[') && at.host.ends_with(']')) {
-    at.host = at.host.substr(1, at.host.size() - 2);
-  }
-  const char* end = text.data() + text.size();
-  const auto got = std::from_chars(text.data() + colon + 1, end, at.port);
-  if (got.ec != std::errc{} || got.ptr != end || at.port <= 0 || at.port > 65535) {
-    return std::nullopt;
-  }
-  return at;
-}
-
-std::string to_text(const HostPort& address) {
-  const bool v6 = address.host.find(':') != std::string::npos;
-  return (v6 ? "[" + address.host + "]" : address.host) + ":" + std::to_string(address.port);
-}
 
 std::optional<Endpoint> endpoint_of(std::string text, bool tls) {
   for (const std::string_view scheme : {"http://", "https://"}) {
@@ -77,11 +54,6 @@ std::vector<std::string> split(std::string_view text, char by) {
     if (!part.empty()) parts.emplace_back(part);
   }
   return parts;
-}
-
-HostPort normal(HostPort address) {
-  address.host = net::comparable_host(address.host);
-  return address;
 }
 
 bool any_address(const std::string& host) { return host == "0.0.0.0" || host == "::"; }

@@ -8,18 +8,11 @@
 #include <string_view>
 #include <vector>
 
+#include "core/host_port.h"
 #include "core/reply.h"
 #include "node/options.h"
 
 namespace capstan::node {
-
-struct HostPort {
-  std::string host;
-  int port = 0;
-  friend auto operator<=>(const HostPort&, const HostPort&) = default;
-};
-std::string to_text(const HostPort& address);               // 127.0.0.1:2379, [::1]:2379
-std::optional<HostPort> address_of(std::string_view text);  // and back
 
 // Where a node takes clients.
 struct Endpoint : HostPort {
@@ -30,9 +23,6 @@ std::optional<Endpoint> endpoint_of(std::string text, bool tls = false);
 // Of a member; nullopt when it has not said.
 std::optional<Endpoint> client_address(const PeerStatus& member);
 
-// One machine has several names for itself; two members may not hide behind two of them.
-// Only for comparison: an address is stored, dialled and verified as written.
-HostPort normal(HostPort address);
 bool any_address(const std::string& host);  // 0.0.0.0 or ::
 // " (localhost is 127.0.0.1)", for a sentence about two spellings of one address; else nothing.
 std::string spelling_note(const std::string& written);

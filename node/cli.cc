@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "core/key_range.h"
+#include "core/request_traits.h"
 #include "net/json_api.h"
 #include "net/json_text.h"
 #include "node/output.h"

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "core/data_command.h"
+#include "core/request_traits.h"
 #include "core/trace.h"
 #include "node/command_redaction.h"
 

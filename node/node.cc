@@ -131,7 +131,7 @@ void Node::Parts::make_machine(std::unique_ptr<Store> store) {
   };
   for (const ConfiguredMember& member : config.members) {
     with.engine.members.push_back(
-        {member.id, member.name, node::to_text(member.peer), member.client_urls, member.witness});
+        {member.id, member.name, to_text(member.peer), member.client_urls, member.witness});
     with.order.push_back(member.id);
   }
   with.engine.joins = config.joins;
@@ -231,7 +231,7 @@ std::string Node::ready_line() const {
   const auto add = [&](const std::vector<HostPort>& asked, const std::vector<std::uint16_t>& got,
                        bool tls) {
     for (std::size_t i = 0; i < asked.size(); ++i) {
-      line += (tls ? " https://" : " http://") + node::to_text({asked[i].host, got[i]}) + ",";
+      line += (tls ? " https://" : " http://") + to_text(HostPort{asked[i].host, got[i]}) + ",";
     }
   };
   add(p.config.listen_client, p.door->ports(), p.config.client_tls != nullptr);

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "core/reply.h"
+#include "core/request_traits.h"
 
 namespace capstan {
 namespace {

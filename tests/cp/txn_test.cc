@@ -3,6 +3,7 @@
 #include <doctest/doctest.h>
 
 #include "core/random.h"
+#include "core/request_traits.h"
 #include "tests/cp/machine_store.h"
 #include "tests/support/request_ops.h"
 

@@ -10,6 +10,7 @@
 #include "core/key_range.h"
 #include "core/range_stream.h"
 #include "core/request_check.h"
+#include "core/request_traits.h"
 #include "tests/support/request_ops.h"
 
 namespace capstan::test {
