@@ -43,25 +43,29 @@ function(capstan_library name)
   target_link_libraries(${name} PUBLIC capstan_warnings ${ARGN})
 endfunction()
 
-capstan_library(capstan_core Threads::Threads
-  PRIVATE PkgConfig::LMDB PkgConfig::MPFR PkgConfig::SODIUM spdlog::spdlog)
-capstan_unit(capstan_core data FILES core/data_*.cc)
-capstan_unit(capstan_core storage FILES core/*.cc)
+capstan_library(capstan_core Threads::Threads PRIVATE PkgConfig::LMDB spdlog::spdlog)
+capstan_unit(capstan_core all FILES core/*.cc)
 
 add_library(capstan_crdt INTERFACE)
 target_link_libraries(capstan_crdt INTERFACE capstan_core)
 
-capstan_library(capstan_cp capstan_core)
+capstan_library(capstan_datatypes capstan_crdt PRIVATE PkgConfig::MPFR)
+capstan_unit(capstan_datatypes all FILES datatypes/*.cc)
+
+capstan_library(capstan_engine capstan_datatypes PRIVATE PkgConfig::SODIUM)
+capstan_unit(capstan_engine all FILES engine/*.cc)
+
+capstan_library(capstan_cp capstan_engine)
 capstan_unit(capstan_cp all FILES cp/*.cc)
 
-capstan_library(capstan_ap capstan_crdt absl::btree)
+capstan_library(capstan_ap capstan_engine absl::btree)
 capstan_unit(capstan_ap all FILES ap/*.cc)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_UNITY_BUILD AND NOT CAPSTAN_SANITIZE)
   # GCC's default inlining budget for a unit runs out before it covers the write path.
   target_compile_options(capstan_ap PRIVATE --param=inline-unit-growth=200)
 endif()
 
-foreach(layer core cp ap)
+foreach(layer core datatypes engine cp ap)
   target_compile_options(capstan_${layer} PRIVATE ${CAPSTAN_SIMULATED_OPTIONS})
 endforeach()
 # The engines neither throw nor catch. Without unwinding code they compile faster.
@@ -80,45 +84,44 @@ set_target_properties(capstan_web PROPERTIES CXX_COMPILER_LAUNCHER "" UNITY_BUIL
 capstan_library(capstan_net capstan_cp capstan_ap PRIVATE capstan_web capstan_schema
   PkgConfig::UV PkgConfig::NGHTTP2 OpenSSL::SSL)
 target_include_directories(capstan_net SYSTEM PRIVATE ${BEAST_INCLUDE})
-capstan_unit(capstan_net http_reader FILES net/http_reader.cc)
-set(http_client net/http_client.cc net/json_reply_read.cc net/json_request_write.cc)
-capstan_unit(capstan_net peer FILES net/codec_cp.cc net/peer_*.cc net/tls_*.cc net/uv_*.cc
-  net/grpc_client*.cc)
-set(CAPSTAN_NET_LOCALS grpc_service_messages:decode grpc_service_messages:decoded reasons:Row
-  reasons:kRows faults:listed resp_text:hex_digit service_claim:hex)
-# json_request.cc comes first, because net/frame.h hides an overload of to_text that it calls.
-capstan_unit(capstan_net server FILES net/json_request.cc net/*.cc EXCEPT ${http_client}
-  LOCAL ${CAPSTAN_NET_LOCALS})
-capstan_unit(capstan_net http_client COLD FILES ${http_client})
+capstan_unit(capstan_net http_reader FILES net/http/http_reader.cc)
+capstan_unit(capstan_net peer FILES net/io/*.cc net/peer/*.cc net/client/grpc_*.cc)
+capstan_unit(capstan_net http_client COLD FILES net/client/*.cc net/http/json_reply_read.cc
+  net/http/json_request_write.cc)
+capstan_unit(capstan_net server FILES net/*.cc
+  LOCAL grpc_service_messages:decode grpc_service_messages:decoded reasons:Row reasons:kRows
+        resp_text:hex_digit service_claim:hex)
 
 capstan_library(capstan_node capstan_net PRIVATE PkgConfig::SODIUM PkgConfig::SYSTEMD)
-set(command_line node/addresses.cc node/api_client.cc node/cli.cc node/commands_*.cc
-  node/completion.cc node/heal_*.cc node/join.cc node/manual.cc node/option*.cc node/overview.cc
-  node/plan.cc node/reload.cc node/restore.cc node/serve_config.cc node/status_table.cc
-  node/tables.cc node/terminal.cc node/tls_flags.cc node/txn_words.cc)
-capstan_unit(capstan_node server FILES node/*.cc EXCEPT ${command_line} node/main.cc
-  LOCAL kFewRows)
-capstan_unit(capstan_node command_line COLD FILES ${command_line} LOCAL Plan)
+capstan_unit(capstan_node setup COLD FILES node/config/*.cc node/admin/api_client.cc
+  node/admin/heal_*.cc node/admin/overview.cc node/server/join.cc node/server/restore.cc)
+capstan_unit(capstan_node server FILES node/*.cc LOCAL kFewRows)
 
-capstan_library(capstan_lab capstan_node capstan_web PRIVATE PkgConfig::EDIT PkgConfig::SIMDJSON
-  PkgConfig::HIREDIS)
-capstan_unit(capstan_lab load_and_checkers FILES lab/accounts.cc lab/additions.cc lab/bench_load.cc
-  lab/causal.cc lab/elements.cc lab/history_*.cc lab/last_reads.cc lab/linearizable.cc
-  lab/recorded_clients.cc lab/revisions.cc lab/virtual_*.cc lab/workload.cc
-  lab/bench_client*.cc lab/bench_requests*.cc)
-capstan_unit(capstan_lab workload_file COLD FILES lab/workload_file.cc)
-capstan_unit(capstan_lab workloads COLD FILES lab/workload_*.cc lab/sweep.cc lab/compare_*.cc)
+capstan_library(capstan_cli capstan_node)
+capstan_unit(capstan_cli all COLD FILES cli/*.cc LOCAL Plan)
+
+capstan_library(capstan_sim capstan_node)
+capstan_unit(capstan_sim all FILES sim/*.cc)
+
+capstan_library(capstan_lab capstan_cli capstan_sim capstan_web PRIVATE PkgConfig::EDIT
+  PkgConfig::SIMDJSON PkgConfig::HIREDIS)
+capstan_unit(capstan_lab load_and_checkers FILES lab/check/*.cc lab/bench/bench_load.cc
+  lab/bench/bench_client*.cc lab/bench/bench_requests.cc lab/run/recorded_clients.cc
+  lab/run/virtual_*.cc lab/run/workload.cc)
+capstan_unit(capstan_lab workload_file COLD FILES lab/run/workload_file.cc)
+capstan_unit(capstan_lab workloads COLD FILES lab/workload_*.cc lab/report/sweep.cc
+  lab/compare_*.cc)
 capstan_unit(capstan_lab commands COLD FILES lab/*.cc
   LOCAL Json kOptions Settings settings_of kStartPatience kSettlePatience
         check_main:complain maelstrom_main:complain replay_main:complain scorecard:number)
 
 include(cmake/Schemas.cmake)
 
-capstan_library(capstan_main capstan_lab)
-capstan_unit(capstan_main all COLD FILES node/main.cc)
-set(CAPSTAN_LAYERS
-  capstan_core capstan_cp capstan_ap capstan_net capstan_schema capstan_node capstan_lab)
-capstan_executable(capstan ${CAPSTAN_LAYERS} capstan_main)
+capstan_library(capstan_app capstan_lab)
+capstan_unit(capstan_app all COLD FILES app/*.cc)
+set(CAPSTAN_LAYERS capstan_core capstan_datatypes capstan_engine capstan_cp capstan_ap capstan_net
+  capstan_schema capstan_node capstan_sim capstan_lab capstan_cli)
+capstan_executable(capstan ${CAPSTAN_LAYERS} capstan_app)
 target_link_libraries(capstan PRIVATE ${CAPSTAN_ALLOCATOR})
 
 include(cmake/Packaging.cmake)

@@ -4,10 +4,10 @@
 
 #include <string>
 
-#include "core/check.h"
-#include "net/codec_ap.h"
-#include "net/codec_cp.h"
-#include "net/frame.h"
+#include "core/util/check.h"
+#include "net/peer/codec_ap.h"
+#include "net/peer/codec_cp.h"
+#include "net/peer/frame.h"
 
 namespace capstan::net {
 namespace {

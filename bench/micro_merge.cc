@@ -6,10 +6,10 @@
 #include <utility>
 #include <variant>
 
-#include "ap/packed.h"
-#include "ap/replica.h"
+#include "ap/replica/replica.h"
+#include "ap/wire/packed.h"
 #include "bench/no_base.h"
-#include "core/check.h"
+#include "core/util/check.h"
 
 namespace capstan::ap {
 namespace {

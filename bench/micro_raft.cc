@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "bench/no_base.h"
-#include "core/check.h"
-#include "cp/mvcc.h"
-#include "cp/raft.h"
+#include "core/util/check.h"
+#include "cp/raft/raft.h"
+#include "cp/state/mvcc.h"
 
 namespace capstan::cp {
 namespace {

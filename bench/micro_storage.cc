@@ -6,13 +6,13 @@
 #include <string>
 
 #include "bench/no_base.h"
-#include "core/base.h"
-#include "core/coding.h"
-#include "core/hash.h"
-#include "core/metrics.h"
-#include "core/random.h"
-#include "core/table.h"
-#include "core/wal.h"
+#include "core/storage/base.h"
+#include "core/storage/table.h"
+#include "core/storage/wal.h"
+#include "core/util/coding.h"
+#include "core/util/hash.h"
+#include "core/util/metrics.h"
+#include "core/util/random.h"
 
 namespace capstan {
 namespace {

@@ -1,7 +1,7 @@
 // A base that holds nothing, so that only what is above it is measured.
 #pragma once
 
-#include "core/base.h"
+#include "core/storage/base.h"
 
 namespace capstan {
 

@@ -3,7 +3,7 @@
 //   node watches_and_leases.js HOST:PORT PID COUNT
 //
 // PID is the server's: its memory and processor time are read where a figure names them. The modules
-// come from NODE_PATH (tests/node/npm).
+// come from NODE_PATH (tests/app/npm).
 'use strict';
 
 const fs = require('fs');

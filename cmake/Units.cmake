@@ -6,7 +6,8 @@
 
 # capstan_unit(TARGET NAME [COLD] FILES glob... [EXCEPT glob...] [LOCAL [stem:]identifier...])
 #
-# Adds a unit to TARGET. A file belongs to the first unit of the target that matches it.
+# Adds a unit to TARGET. A glob also matches in subdirectories. A file belongs to the first unit of
+# the target that matches it.
 #   COLD   The code is on no request path. It gets less optimisation and compiles faster.
 #   LOCAL  File-local names that several files of the unit define. A macro makes the name unique in
 #          each file, or only in stem.cc. New code should choose a distinct name instead:
@@ -56,7 +57,7 @@ function(capstan_expand_globs result)
   foreach(pattern IN LISTS ARGN)
     cmake_path(ABSOLUTE_PATH pattern NORMALIZE)
     if(pattern MATCHES "\\*")
-      file(GLOB pattern CONFIGURE_DEPENDS ${pattern})
+      file(GLOB_RECURSE pattern CONFIGURE_DEPENDS ${pattern})
     endif()
     list(APPEND files ${pattern})
   endforeach()

@@ -2,7 +2,7 @@
 // clients are given, so what a merge keeps or drops can be told to people by the same name.
 #pragma once
 
-#include "core/types.h"
+#include "core/util/types.h"
 
 namespace capstan {
 

@@ -8,7 +8,7 @@
 // Source  LWW-Register in Shapiro et al., INRIA RR-7506, 2011.
 #pragma once
 
-#include "core/hlc.h"
+#include "core/util/hlc.h"
 #include "crdt/dot.h"
 
 namespace capstan {

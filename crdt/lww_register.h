@@ -6,7 +6,7 @@
 //     B writes "y" at (7, B) ──┘
 //
 // A delete is a write like any other. The loser of a concurrent pair is gone from here; who needs
-// it must keep it before merging (ap/books.h).
+// it must keep it before merging (ap/replica/books.h).
 #pragma once
 
 #include <optional>

@@ -25,7 +25,7 @@ capstan_unit(capstan_simulator all FILES sim/*.cc EXCEPT sim/*_test.cc sim/main.
 target_compile_options(capstan_simulator PRIVATE -O1 -fno-exceptions)
 
 capstan_library(capstan_ap_harness capstan_test_disk capstan_ap)
-capstan_unit(capstan_ap_harness all FILES ap/*.cc EXCEPT ap/*_test.cc ap/main.cc)
+capstan_unit(capstan_ap_harness all FILES ap/*.cc EXCEPT ap/*_test.cc ap/replica/main.cc)
 target_compile_options(capstan_ap_harness PRIVATE -O1 -fno-exceptions)
 
 capstan_library(capstan_model capstan_core)
@@ -43,33 +43,38 @@ function(capstan_test_program name)
 endfunction()
 
 set(core capstan_core capstan_test_disk)
+set(engine capstan_core capstan_datatypes capstan_engine capstan_test_disk)
 set(all ${CAPSTAN_LAYERS} capstan_test_disk)
 set(doctest capstan_test_support)
 capstan_test_program(core_tests LINK ${core} ${doctest} FILES core/*.cc)
 capstan_test_program(crdt_tests LINK ${core} ${doctest} FILES crdt/*.cc
   LOCAL kReplicas Universe walk)
-capstan_test_program(cp_tests LINK ${core} capstan_cp ${doctest} FILES cp/*.cc)
-capstan_test_program(ap_tests LINK ${core} capstan_ap capstan_ap_harness ${doctest}
+capstan_test_program(datatypes_tests LINK ${engine} ${doctest} FILES datatypes/*.cc)
+capstan_test_program(engine_tests LINK ${engine} ${doctest} FILES engine/*.cc)
+capstan_test_program(cp_tests LINK ${engine} capstan_cp ${doctest} FILES cp/*.cc)
+capstan_test_program(ap_tests LINK ${engine} capstan_ap capstan_ap_harness ${doctest}
   FILES ap/*_test.cc)
-capstan_test_program(net_tests LINK ${core} capstan_net capstan_test_fakes ${doctest}
-  FILES net/*.cc EXCEPT net/codec_cp_test.cc net/disk_thread_test.cc net/peer_*_test.cc
-  LOCAL door_tls_test:Entrance door_tls_test:RawClient frame_test:mutated http_server_test:kWatch
+capstan_test_program(net_tests LINK ${engine} capstan_net capstan_test_fakes ${doctest}
+  FILES net/peer/*.cc)
+capstan_unit(net_tests_code clients COLD FILES net/*.cc
+  LOCAL door_tls_test:Entrance door_tls_test:RawClient http_server_test:kWatch
         http_server_test:kLock long_range_test:kRange service_call_test:lock_of)
-capstan_unit(net_tests_code rest COLD FILES net/peer_*_test.cc net/*.cc)
-capstan_test_program(node_tests LINK ${all} ${doctest} FILES node/*.cc
+capstan_test_program(node_tests LINK ${all} ${doctest} FILES node/*.cc)
+capstan_test_program(cli_tests LINK ${all} ${doctest} FILES cli/*.cc)
+capstan_test_program(app_tests LINK ${all} ${doctest} FILES app/*.cc
   LOCAL python_test:walk_with_etcd3)
 capstan_test_program(lab_tests LINK ${all} ${doctest} FILES lab/*.cc)
 capstan_test_program(sim_tests LINK ${all} capstan_simulator ${doctest} FILES sim/*_test.cc)
 capstan_test_program(clients_tests LINK ${all} capstan_test_fakes ${doctest} FILES clients/*.cc)
 capstan_test_program(model_tests LINK ${core} capstan_model ${doctest} FILES model/*_test.cc)
 capstan_test_program(tidy_tests LINK ${core} ${doctest} FILES tidy/*.cc)
-foreach(name cp_tests node_tests tidy_tests)
+foreach(name cp_tests cli_tests app_tests tidy_tests)
   target_compile_definitions(${name}_code PRIVATE ${source_dir})
 endforeach()
 
 capstan_test_program(sim LINK ${all} capstan_simulator FILES sim/main.cc)
 capstan_test_program(mode_switch_model LINK ${core} capstan_model FILES model/main.cc)
-capstan_test_program(ap_schedules LINK ${core} capstan_ap capstan_ap_harness FILES ap/main.cc)
+capstan_test_program(ap_schedules LINK ${engine} capstan_ap capstan_ap_harness FILES ap/replica/main.cc)
 capstan_test_program(ap_groups LINK ${all} capstan_ap_harness FILES groups/main.cc)
 foreach(name sim sim_tests ap_schedules ap_groups ap_tests cp_tests)
   target_link_libraries(${name} PRIVATE ${CAPSTAN_ALLOCATOR})
@@ -81,13 +86,13 @@ add_library(lossy_disk MODULE soak/lossy_disk.cc)
 target_link_libraries(lossy_disk PRIVATE capstan_warnings ${CMAKE_DL_LIBS})
 add_dependencies(soak capstan lossy_disk)
 
-# The target `mutants` compiles core, cp and ap again with the mutant switches. Those objects are
-# linked before the regular libraries and replace them.
+# The target `mutants` compiles the layers up to cp and ap again with the mutant switches. Those
+# objects are linked before the regular libraries and replace them.
 if(NOT CAPSTAN_SANITIZE)
   capstan_library(capstan_planted absl::btree
     PRIVATE PkgConfig::LMDB PkgConfig::MPFR PkgConfig::SODIUM spdlog::spdlog)
-  capstan_unit(capstan_planted data FILES ../core/data_*.cc)
-  capstan_unit(capstan_planted storage FILES ../core/*.cc)
+  capstan_unit(capstan_planted data FILES ../datatypes/*.cc)
+  capstan_unit(capstan_planted storage FILES ../core/*.cc ../engine/*.cc)
   capstan_unit(capstan_planted cp FILES ../cp/*.cc)
   capstan_unit(capstan_planted ap FILES ../ap/*.cc sim/mutants.cc)
   target_compile_definitions(capstan_planted PUBLIC CAPSTAN_MUTANTS)

@@ -6,7 +6,7 @@
 #   integration  starts nodes or other programs
 #   long, mutants, fuzz, deploy-tools   only in `./run test all`
 #
-# A suite also has the name of its directory as a label.
+# A suite also has the name of its top directory as a label.
 
 # Debian's python3-* packages are visible only to the system interpreter.
 find_program(PYTHON python3 HINTS /usr/bin)
@@ -70,13 +70,14 @@ endfunction()
 
 # The usual duration in seconds of the slow files. They do not get the label `fast`.
 set(durations
-  core/lmdb_space=20 lab/compare_process=60 lab/maelstrom=25 lab/virtual=15 model/mode_switch=15
-  node/as_etcd=60 node/auth_process=50 node/keyspaces_process=30 node/npm=35 node/python=40
-  node/redis=50 node/redis_sets=45 node/tls_process=25 planted/ap=20 sim/sim=70 sim/timed=100)
+  app/as_etcd=60 app/auth_process=50 app/keyspaces_process=30 app/npm=35 app/python=40 app/redis=50
+  app/redis_sets=45 app/tls_process=25 core/storage/lmdb_space=20 lab/commands/compare_process=60
+  lab/commands/maelstrom=25 lab/run/virtual=15 model/mode_switch=15 planted/ap=20 sim/sim=70
+  sim/timed=100)
 # Files that run up to ten nodes under load.
-set(heavy lab/compare_process)
+set(heavy lab/commands/compare_process)
 # Files that depend on the free disk space, which other nodes would change.
-set(exclusive node/process)
+set(exclusive app/process)
 
 function(capstan_doctest_suite source)
   string(REGEX REPLACE "_test\\.cc$" "" name ${source})
@@ -98,7 +99,8 @@ function(capstan_doctest_suite source)
   else()
     set(labels unit)
   endif()
-  if(directory MATCHES "^(net|node|lab)$" AND NOT name STREQUAL lab/virtual)
+  if(name MATCHES "^(net|node|cli|app|lab)/|/(disk_thread|background)$"
+      AND NOT name STREQUAL lab/run/virtual)
     set(slots 1)
   endif()
   if(labels MATCHES "unit|simulation" AND NOT slow)
@@ -112,7 +114,7 @@ function(capstan_doctest_suite source)
       set(environment CAPSTAN_SHARE=10)
     endif()
     math(EXPR slots "2 * ${slots}")
-    if(labels STREQUAL integration AND directory MATCHES "^(node|lab)$")
+    if(labels STREQUAL integration AND directory MATCHES "^(app|lab)$")
       # Only the nodes need instrumenting, so the optimised test program drives them.
       set(command CAPSTAN_PROGRAM=${program} ${release_build}/tests/${directory}_tests)
     endif()
@@ -127,13 +129,13 @@ function(capstan_doctest_suite source)
     COMMAND ${command} --source-file=*tests/${source} --duration=true)
 endfunction()
 
-file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS */*_test.cc)
+file(GLOB_RECURSE sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cc)
 if(CAPSTAN_SANITIZE STREQUAL address)
-  list(FILTER sources INCLUDE REGEX "^(core|crdt|cp|ap|net|sim)/|process")
+  list(FILTER sources INCLUDE REGEX "^(core|crdt|datatypes|engine|cp|ap|net|sim)/|process")
 elseif(CAPSTAN_SANITIZE STREQUAL thread)
   # Only code with threads. The WAL tests have none and take minutes under ThreadSanitizer.
-  list(FILTER sources INCLUDE REGEX "^(core|net)/|^node/(keyspaces_|members_|restore_|tls_)?process")
-  list(FILTER sources EXCLUDE REGEX "^core/wal(_crash)?_test")
+  list(FILTER sources INCLUDE REGEX "^(core|net)/|^app/(keyspaces_|members_|restore_|tls_)?process")
+  list(FILTER sources EXCLUDE REGEX "^core/storage/wal(_crash)?_test")
 endif()
 foreach(source IN LISTS sources)
   capstan_doctest_suite(${source})
@@ -179,8 +181,8 @@ foreach(failure hole crawl disk)
 endforeach()
 capstan_script(web/dashboard 60 REALTIME 2
   COMMAND node ${root}/tests/web/dashboard.mjs ${program} ${logs})
-capstan_script(node/json_schema 5
-  COMMAND ${python} ${root}/tests/node/answers.py ${program} ${root}/docs/answers.schema.json)
+capstan_script(app/json_schema 5
+  COMMAND ${python} ${root}/tests/app/answers.py ${program} ${root}/docs/answers.schema.json)
 capstan_script(monitoring/prometheus 5 COMMAND sh ${root}/tests/monitoring/check.sh ${program}
   ${release_build}/prometheus/usr/bin/promtool)
 capstan_script(soak/cp 45 EXIT_CODE COMMAND $<TARGET_FILE:soak> --seconds=40)

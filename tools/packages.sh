@@ -84,7 +84,7 @@ fi
 for list; do
   case $list in
     test)
-      install_npm_modules tests/node/npm build/npm || unavailable 'an npm module'
+      install_npm_modules tests/app/npm build/npm || unavailable 'an npm module'
       [ -e /usr/bin/etcd ] || unpack build/etcd etcd-server etcd || unavailable etcd
       [ -e /usr/sbin/nginx ] || unpack build/nginx nginx nginx || unavailable nginx
       # Debian 13 ships promtool in a package of its own.

@@ -1,6 +1,6 @@
 @0xd7c1a3f0b2e94c61;
-# Messages between CP members. net/codec_cp.cc alone reads and writes them; what they mean is in
-# cp/message.h, which has the same names. Fields are only ever added.
+# Messages between CP members. net/peer/codec_cp.cc alone reads and writes them; what they mean is in
+# cp/raft/message.h, which has the same names. Fields are only ever added.
 
 using Cxx = import "/capnp/c++.capnp";
 $Cxx.namespace("capstan::schema");

@@ -8,9 +8,9 @@
 #include <memory>
 #include <optional>
 
-#include "net/grpc_client.h"
-#include "net/uv_loop.h"
-#include "net/uv_timer.h"
+#include "net/client/grpc_client.h"
+#include "net/io/uv_loop.h"
+#include "net/io/uv_timer.h"
 #include "tests/support/free_ports.h"
 #include "tests/support/loop_until.h"
 #include "tests/support/shell.h"

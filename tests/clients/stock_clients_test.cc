@@ -5,8 +5,8 @@
 #include <latch>
 #include <thread>
 
-#include "net/door.h"
-#include "net/uv_loop.h"
+#include "net/door/door.h"
+#include "net/io/uv_loop.h"
 #include "tests/support/fake_handler.h"
 #include "tests/support/shell.h"
 

@@ -1,7 +1,7 @@
 // Every type in crdt/ joins this list on the day it is written.
 #include <doctest/doctest.h>
 
-#include "core/random.h"
+#include "core/util/random.h"
 #include "crdt/lww_register.h"
 #include "crdt/version_vector.h"
 

@@ -4,7 +4,7 @@
 
 #include <set>
 
-#include "core/random.h"
+#include "core/util/random.h"
 
 namespace capstan {
 namespace {

@@ -8,14 +8,14 @@ endif()
 
 # The instrumented copies precede the ordinary libraries on the link line, and so replace them.
 add_library(capstan_fuzzed STATIC)
-foreach(layer core cp ap net)
+foreach(layer core datatypes engine cp ap net)
   get_target_property(sources capstan_${layer} SOURCES)
   get_target_property(libraries capstan_${layer} LINK_LIBRARIES)
   target_sources(capstan_fuzzed PRIVATE ${sources})
   target_link_libraries(capstan_fuzzed PUBLIC ${libraries})
 endforeach()
 capstan_unit(capstan_fuzzed support
-  FILES ../support/fake_handler.cc ../support/fault_fs.cc ../net/h2_script.cc)
+  FILES ../support/fake_handler.cc ../support/fault_fs.cc ../net/grpc/h2_script.cc)
 target_compile_options(capstan_fuzzed PRIVATE -O1 -fsanitize=fuzzer-no-link)
 
 add_custom_target(fuzzers)

@@ -6,9 +6,9 @@
 #include <string>
 #include <vector>
 
-#include "ap/packed.h"
-#include "core/check.h"
-#include "net/codec_ap.h"
+#include "ap/wire/packed.h"
+#include "core/util/check.h"
+#include "net/peer/codec_ap.h"
 #include "tests/fuzz/edited.h"
 #include "tests/fuzz/reached.h"
 #include "tests/support/ap_messages.h"

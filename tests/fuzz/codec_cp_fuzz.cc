@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "core/check.h"
-#include "net/codec_cp.h"
+#include "core/util/check.h"
+#include "net/peer/codec_cp.h"
 #include "tests/fuzz/edited.h"
 #include "tests/fuzz/reached.h"
 #include "tests/support/cp_messages.h"

@@ -9,8 +9,8 @@
 #include <string>
 #include <utility>
 
-#include "core/check.h"
-#include "net/session.h"
+#include "core/util/check.h"
+#include "net/service/session.h"
 #include "tests/fuzz/engine_backend.h"
 #include "tests/support/echo_watch.h"
 #include "tests/support/fake_handler.h"

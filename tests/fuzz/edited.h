@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "core/coding.h"
+#include "core/util/coding.h"
 
 namespace capstan::test {
 

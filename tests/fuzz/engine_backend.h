@@ -6,8 +6,8 @@
 #include <utility>
 #include <vector>
 
-#include "core/check.h"
-#include "core/trace.h"
+#include "core/util/check.h"
+#include "core/util/trace.h"
 #include "tests/fuzz/reached.h"
 #include "tests/support/memory_node.h"
 

@@ -9,10 +9,10 @@
 #include <cstdint>
 #include <string>
 
-#include "core/check.h"
-#include "core/coding.h"
-#include "net/frame.h"
-#include "net/peer_hello.h"
+#include "core/util/check.h"
+#include "core/util/coding.h"
+#include "net/peer/frame.h"
+#include "net/peer/peer_hello.h"
 #include "tests/fuzz/reached.h"
 
 namespace {

@@ -6,13 +6,13 @@
 #include <cstdint>
 #include <string>
 
-#include "core/coding.h"
-#include "net/grpc_messages.h"
-#include "net/grpc_server.h"
-#include "net/grpc_service_messages.h"
+#include "core/util/coding.h"
+#include "net/grpc/grpc_messages.h"
+#include "net/grpc/grpc_server.h"
+#include "net/grpc/grpc_service_messages.h"
 #include "tests/fuzz/door_talk.h"
 #include "tests/fuzz/reached.h"
-#include "tests/net/h2_script.h"
+#include "tests/net/grpc/h2_script.h"
 
 namespace {
 

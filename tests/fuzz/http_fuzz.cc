@@ -4,9 +4,9 @@
 #include <cstdint>
 #include <string>
 
-#include "net/grpc_messages.h"
-#include "net/http_server.h"
-#include "net/json_api.h"
+#include "net/grpc/grpc_messages.h"
+#include "net/http/http_server.h"
+#include "net/http/json_api.h"
 #include "tests/fuzz/door_talk.h"
 #include "tests/fuzz/reached.h"
 

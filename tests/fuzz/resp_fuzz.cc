@@ -5,10 +5,10 @@
 #include <cstdlib>
 #include <string>
 
-#include "core/coding.h"
-#include "net/resp_commands.h"
-#include "net/resp_server.h"
-#include "net/resp_text.h"
+#include "core/util/coding.h"
+#include "net/resp/resp_commands.h"
+#include "net/resp/resp_server.h"
+#include "net/resp/resp_text.h"
 #include "tests/fuzz/door_talk.h"
 #include "tests/fuzz/reached.h"
 

@@ -1,15 +1,15 @@
 // Any bytes at the decoders of the log and the identity file. Whole starts on spoilt logs are in
-// tests/core/wal_crash_test.cc; they are too slow for here.
+// tests/core/storage/wal_crash_test.cc; they are too slow for here.
 //
 // Random bytes never pass a checksum, so besides the raw input each of the three also gets a forged
 // file whose checksums hold, or held until one byte was changed.
 #include <cstdint>
 #include <string>
 
-#include "core/check.h"
-#include "core/coding.h"
-#include "core/identity.h"
-#include "core/wal_format.h"
+#include "core/storage/identity.h"
+#include "core/storage/wal_format.h"
+#include "core/util/check.h"
+#include "core/util/coding.h"
 #include "tests/fuzz/reached.h"
 #include "tests/support/fault_fs.h"
 

@@ -1,5 +1,5 @@
 // What a group of AP nodes costs and how soon it notices things, against its size: real engines on
-// simulated time (tests/ap/engine_world.h), one tick of 10 ms from node to node, and frames counted
+// simulated time (tests/ap/engine/engine_world.h), one tick of 10 ms from node to node, and frames counted
 // as they stand on the wire.
 //
 //   ap_groups [SIZE ...]             a table, one row a size
@@ -23,10 +23,10 @@
 #include <string>
 #include <vector>
 
-#include "lab/svg_chart.h"
-#include "net/codec_ap.h"
-#include "net/frame.h"
-#include "tests/ap/engine_world.h"
+#include "lab/report/svg_chart.h"
+#include "net/peer/codec_ap.h"
+#include "net/peer/frame.h"
+#include "tests/ap/engine/engine_world.h"
 
 namespace {
 

@@ -38,7 +38,8 @@ class ManualTest(unittest.TestCase):
                           if f"(docs/{page.name})" not in readme], [])
 
     def test_source_files_name_existing_pages(self):
-        sources = [path for pattern in ("*/*", "tests/*/*") for path in ROOT.glob(pattern)
+        sources = [path for folder in ROOT.iterdir() if not folder.name.startswith(("build", "."))
+                   for path in folder.glob("**/*")
                    if path.suffix in (".h", ".cc", ".sh", ".js")]
         self.assertEqual([f"{source.name}: {name}" for source in sources
                           for name in re.findall(r"\bdocs/[\w.-]*\w", source.read_text())

@@ -1,12 +1,12 @@
 // Each rule of the replica is broken once and must be missed.
-#include "ap/mutants.h"
+#include "ap/wire/mutants.h"
 
 #include <doctest/doctest.h>
 
 #include <string>
 
-#include "tests/ap/directed.h"
-#include "tests/ap/removals.h"
+#include "tests/ap/engine/removals.h"
+#include "tests/ap/replica/directed.h"
 
 namespace capstan::ap::test {
 namespace {

@@ -2,9 +2,9 @@
 
 #include <cstdio>
 
-#include "core/hash.h"
-#include "core/limits.h"
-#include "node/heal_report.h"
+#include "core/util/hash.h"
+#include "core/util/limits.h"
+#include "node/admin/heal_report.h"
 
 namespace capstan::sim {
 

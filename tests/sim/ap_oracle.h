@@ -22,7 +22,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "ap/engine.h"
+#include "ap/engine/engine.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/world.h"

@@ -3,7 +3,7 @@
 // write accounted for.
 #include <algorithm>
 
-#include "core/expiry.h"
+#include "datatypes/expiry.h"
 #include "tests/sim/ap_oracle.h"
 #include "tests/sim/ap_sessions.h"
 #include "tests/sim/ap_single_fault.h"

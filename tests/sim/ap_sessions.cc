@@ -3,7 +3,7 @@
 #include <memory>
 #include <utility>
 
-#include "lab/causal.h"
+#include "lab/check/causal.h"
 
 namespace capstan::sim {
 

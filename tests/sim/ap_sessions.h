@@ -1,6 +1,6 @@
 // Simulated clients of the available path that go from node to node and take their token along
-// (ap/sessions.h). Each writes and reads a few keys of its own kind, every value once, and all that
-// they see must be causally consistent (lab/causal.h).
+// (ap/engine/sessions.h). Each writes and reads a few keys of its own kind, every value once, and all that
+// they see must be causally consistent (lab/check/causal.h).
 //
 // A token may name what a crash has lost since, and then no node ever covers it. Who waits for that
 // in vain begins anew, as another client.
@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-#include "lab/history.h"
+#include "lab/check/history.h"
 #include "tests/sim/cluster.h"
 
 namespace capstan::sim {

@@ -6,8 +6,8 @@
 #include <string>
 #include <utility>
 
-#include "ap/backpressure.h"
-#include "ap/engine.h"
+#include "ap/engine/backpressure.h"
+#include "ap/engine/engine.h"
 
 namespace capstan::sim {
 namespace {

@@ -4,8 +4,8 @@
 #include <iterator>
 #include <utility>
 
-#include "ap/engine.h"
-#include "core/auth.h"
+#include "ap/engine/engine.h"
+#include "engine/auth.h"
 
 namespace capstan::sim {
 

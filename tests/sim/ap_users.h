@@ -8,7 +8,7 @@
 //               gave it again
 //
 // The last is asked of one user and one role that nobody deletes: another of the same name would be
-// somebody else (ap/auth.h).
+// somebody else (ap/engine/auth.h).
 #pragma once
 
 #include <cstdint>

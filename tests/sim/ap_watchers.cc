@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "ap/engine.h"
+#include "ap/engine/engine.h"
 #include "tests/sim/keyspace_users.h"
 
 namespace capstan::sim {

@@ -15,7 +15,7 @@
 #include <string>
 #include <vector>
 
-#include "core/watch.h"
+#include "core/api/watch.h"
 #include "tests/sim/cluster.h"
 
 namespace capstan::sim {

@@ -4,11 +4,11 @@
 #include <utility>
 #include <vector>
 
-#include "ap/engine.h"
-#include "core/element.h"
-#include "core/expiry.h"
-#include "cp/engine.h"
-#include "cp/state_machine.h"
+#include "ap/engine/engine.h"
+#include "cp/engine/engine.h"
+#include "cp/state/state_machine.h"
+#include "datatypes/element.h"
+#include "datatypes/expiry.h"
 #include "tests/support/memory_node.h"
 
 namespace capstan::sim {

@@ -10,7 +10,7 @@
 #include <memory>
 #include <string>
 
-#include "core/backup.h"
+#include "core/api/backup.h"
 #include "tests/sim/cluster.h"
 #include "tests/sim/truth_keeper.h"
 

@@ -9,7 +9,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/trace.h"
+#include "core/util/trace.h"
 #include "tests/sim/cluster.h"
 #include "tests/sim/mutants.h"
 

@@ -4,8 +4,8 @@
 #include <iterator>
 #include <utility>
 
-#include "core/overloaded.h"
-#include "core/range_stream.h"
+#include "core/api/range_stream.h"
+#include "core/util/overloaded.h"
 
 namespace capstan::sim {
 

@@ -10,7 +10,7 @@
 #include <memory>
 #include <vector>
 
-#include "lab/history.h"
+#include "lab/check/history.h"
 #include "tests/sim/counters.h"
 #include "tests/sim/options.h"
 #include "tests/sim/sim_node.h"

@@ -1,6 +1,6 @@
 #include "tests/sim/cluster.h"
 
-#include "core/hash.h"
+#include "core/util/hash.h"
 
 namespace capstan::sim {
 

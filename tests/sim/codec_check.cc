@@ -1,7 +1,7 @@
 #include "tests/sim/codec_check.h"
 
-#include "net/codec_ap.h"
-#include "net/codec_cp.h"
+#include "net/peer/codec_ap.h"
+#include "net/peer/codec_cp.h"
 
 namespace capstan::sim {
 

@@ -3,8 +3,8 @@
 
 #include <cstdint>
 
-#include "core/result.h"
-#include "node/machine.h"
+#include "core/util/result.h"
+#include "node/machine/machine.h"
 
 namespace capstan::sim {
 

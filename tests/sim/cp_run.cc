@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <set>
 
-#include "lab/linearizable.h"
+#include "lab/check/linearizable.h"
 #include "tests/sim/backups.h"
 #include "tests/sim/cluster.h"
 #include "tests/sim/guarded_keys.h"

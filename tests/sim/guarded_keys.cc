@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/auth.h"
+#include "engine/auth.h"
 
 namespace capstan::sim {
 

@@ -19,7 +19,7 @@
 #include <string>
 #include <vector>
 
-#include "core/reply.h"
+#include "core/api/reply.h"
 #include "tests/sim/clients.h"
 
 namespace capstan::sim {

@@ -5,8 +5,8 @@
 #include <set>
 #include <utility>
 
-#include "lab/causal.h"
-#include "lab/linearizable.h"
+#include "lab/check/causal.h"
+#include "lab/check/linearizable.h"
 #include "tests/sim/ap_sessions.h"
 
 namespace capstan::sim {

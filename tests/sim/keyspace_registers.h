@@ -16,7 +16,7 @@
 #include <string>
 #include <vector>
 
-#include "lab/history.h"
+#include "lab/check/history.h"
 #include "tests/sim/cluster.h"
 
 namespace capstan::sim {

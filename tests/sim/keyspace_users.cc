@@ -5,10 +5,10 @@
 #include <span>
 #include <utility>
 
-#include "ap/engine.h"
-#include "ap/members.h"
-#include "core/expiry.h"
-#include "cp/engine.h"
+#include "ap/engine/engine.h"
+#include "ap/gossip/members.h"
+#include "cp/engine/engine.h"
+#include "datatypes/expiry.h"
 
 namespace capstan::sim {
 namespace {

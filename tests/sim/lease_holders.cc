@@ -4,7 +4,7 @@
 #include <set>
 #include <utility>
 
-#include "core/overloaded.h"
+#include "core/util/overloaded.h"
 
 namespace capstan::sim {
 

@@ -14,7 +14,7 @@
 #include <string>
 #include <vector>
 
-#include "cp/engine.h"
+#include "cp/engine/engine.h"
 #include "tests/sim/cluster.h"
 #include "tests/sim/history_check.h"
 

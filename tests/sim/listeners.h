@@ -1,4 +1,4 @@
-// One client of a node that is told what becomes of keys (core/key_events.h), from the beginning of
+// One client of a node that is told what becomes of keys (engine/key_events.h), from the beginning of
 // each of the node's lives: by the last word on a key, in the end the key is there or gone.
 #pragma once
 
@@ -8,8 +8,8 @@
 #include <memory>
 #include <string>
 
-#include "core/watch.h"
-#include "node/machine.h"
+#include "core/api/watch.h"
+#include "node/machine/machine.h"
 #include "tests/sim/cluster.h"
 
 namespace capstan::sim {

@@ -17,7 +17,7 @@
 #include <string>
 #include <vector>
 
-#include "core/trace.h"
+#include "core/util/trace.h"
 #include "tests/sim/batch.h"
 
 namespace {

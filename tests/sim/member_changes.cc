@@ -4,9 +4,9 @@
 #include <iterator>
 #include <utility>
 
-#include "ap/engine.h"
-#include "ap/members.h"
-#include "cp/engine.h"
+#include "ap/engine/engine.h"
+#include "ap/gossip/members.h"
+#include "cp/engine/engine.h"
 
 namespace capstan::sim {
 

@@ -2,9 +2,9 @@
 
 #include <cstdlib>
 
-#include "ap/mutants.h"
-#include "core/mutants.h"
-#include "cp/mutants.h"
+#include "ap/wire/mutants.h"
+#include "core/util/mutants.h"
+#include "cp/raft/mutants.h"
 
 namespace capstan::sim {
 

@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "core/types.h"
+#include "core/util/types.h"
 
 namespace capstan::sim {
 

@@ -8,12 +8,12 @@
 #include <cstdint>
 #include <string>
 
-#include "core/engine.h"
-#include "core/limits.h"
-#include "core/random.h"
-#include "core/time.h"
-#include "core/types.h"
-#include "core/watch.h"
+#include "core/api/watch.h"
+#include "core/util/limits.h"
+#include "core/util/random.h"
+#include "core/util/time.h"
+#include "core/util/types.h"
+#include "engine/engine.h"
 
 namespace capstan::sim {
 

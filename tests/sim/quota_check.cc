@@ -5,7 +5,7 @@
 #include <optional>
 #include <utility>
 
-#include "cp/engine.h"
+#include "cp/engine/engine.h"
 
 namespace capstan::sim {
 

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "core/hash.h"
-#include "cp/records.h"
+#include "core/util/hash.h"
+#include "cp/engine/records.h"
 
 namespace capstan::sim {
 
@@ -18,7 +18,7 @@ std::string text_of(Term term, Index index) {
   return "term " + std::to_string(term.value) + " index " + std::to_string(index.value);
 }
 
-// Counted anew here, not by cp/quorum.h.
+// Counted anew here, not by cp/raft/quorum.h.
 template <class Holds>
 bool decide(const cp::Config& config, const Holds& holds) {
   const auto most = [&holds](const std::vector<MemberId>& voters) {

@@ -22,8 +22,8 @@
 #include <set>
 #include <vector>
 
-#include "core/disk.h"
-#include "cp/engine.h"
+#include "core/storage/disk.h"
+#include "cp/engine/engine.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/world.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "cp/engine.h"
+#include "cp/engine/engine.h"
 
 namespace capstan::sim {
 namespace {

@@ -1,5 +1,5 @@
 // The asynchronous disk of one simulated node: the real WAL over a directory in memory, on
-// simulated time. It does what net/disk_thread.h does with two threads:
+// simulated time. It does what core/storage/disk_thread.h does with two threads:
 //
 //   disk thread   drains the queue into one group, writes it, and a drawn latency later syncs it
 //                 and completes; after 10 ms of quiet it seals the log and keeps spares
@@ -16,9 +16,9 @@
 #include <memory>
 #include <vector>
 
-#include "core/disk.h"
-#include "core/wal.h"
-#include "core/wal_reader.h"
+#include "core/storage/disk.h"
+#include "core/storage/wal.h"
+#include "core/storage/wal_reader.h"
 #include "tests/sim/counters.h"
 #include "tests/sim/options.h"
 #include "tests/sim/world.h"
@@ -30,7 +30,7 @@ inline constexpr const char* kWal = "wal";  // the log's directory
 
 // The state that all stores of a node share.
 struct Volume {
-  // Each level includes the earlier ones (core/disk_space.h).
+  // Each level includes the earlier ones (core/storage/disk_space.h).
   enum class Fill { kNone, kBelowReserve, kCheckpointsWait, kReplicationPaused, kWalWaits };
   Fill fill = Fill::kNone;  // survives restarts
   Micros stalled_until = 0;

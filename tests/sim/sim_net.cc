@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "core/limits.h"
+#include "core/util/limits.h"
 #include "tests/sim/codec_check.h"
 
 namespace capstan::sim {

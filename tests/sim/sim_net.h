@@ -14,7 +14,7 @@
 
 #include <vector>
 
-#include "node/machine.h"
+#include "node/machine/machine.h"
 #include "tests/sim/counters.h"
 #include "tests/sim/options.h"
 #include "tests/sim/world.h"

@@ -4,11 +4,11 @@
 #include <map>
 #include <utility>
 
-#include "ap/engine.h"
-#include "core/check.h"
-#include "core/hash.h"
-#include "core/incarnation.h"
-#include "cp/engine.h"
+#include "ap/engine/engine.h"
+#include "core/storage/incarnation.h"
+#include "core/util/check.h"
+#include "core/util/hash.h"
+#include "cp/engine/engine.h"
 #include "tests/sim/oversized_writer.h"
 #include "tests/support/copied_base.h"
 

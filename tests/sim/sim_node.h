@@ -1,5 +1,5 @@
 // One simulated node: what survives a crash (a disk, a base) and what does not (a machine, its disk
-// thread, its inbox), and the loop that drives node/machine.h in turns as the server does.
+// thread, its inbox), and the loop that drives node/machine/machine.h in turns as the server does.
 //
 // Whatever happens to the node (a message, a request, a completion, a tick) waits in the inbox
 // until its next turn, a drawn moment later. One turn takes all of it or, where the schedule says
@@ -15,9 +15,9 @@
 #include <string>
 #include <vector>
 
-#include "core/identity.h"
-#include "core/memory_base.h"
-#include "node/machine.h"
+#include "core/storage/identity.h"
+#include "core/storage/memory_base.h"
+#include "node/machine/machine.h"
 #include "tests/sim/counters.h"
 #include "tests/sim/options.h"
 #include "tests/sim/sim_disk.h"
@@ -73,7 +73,7 @@ class SimNode : public Port, public node::PeerSender {
   void wipe();
   // An empty disk, and another member from now on.
   void renew();
-  // Its first base is a copy of another's, if that has one (ap/base_copy.h).
+  // Its first base is a copy of another's, if that has one (ap/replica/base_copy.h).
   void begin_like(const SimNode& other);
   // Of this node's own disk. Like a directory copy, it brings back its identity file.
   void restore(std::shared_ptr<const struct Backup> backup);

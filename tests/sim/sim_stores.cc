@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/incarnation.h"
+#include "core/storage/incarnation.h"
 
 namespace capstan::sim {
 namespace {

@@ -1,4 +1,4 @@
-// Where the AP keyspaces of a simulated node keep their data (node/stores.h): for each epoch a disk
+// Where the AP keyspaces of a simulated node keep their data (node/machine/stores.h): for each epoch a disk
 // and a base of its own, which outlive the node's crashes.
 #pragma once
 
@@ -6,8 +6,8 @@
 #include <map>
 #include <memory>
 
-#include "core/memory_base.h"
-#include "node/stores.h"
+#include "core/storage/memory_base.h"
+#include "node/machine/stores.h"
 #include "tests/sim/counters.h"
 #include "tests/sim/options.h"
 #include "tests/sim/sim_disk.h"

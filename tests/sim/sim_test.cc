@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "core/trace.h"
+#include "core/util/trace.h"
 #include "doctest/doctest.h"
 #include "tests/sim/batch.h"
 #include "tests/sim/cluster.h"

@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "ap/refill.h"
-#include "core/check.h"
+#include "ap/replica/refill.h"
+#include "core/util/check.h"
 #include "tests/sim/sim_disk.h"
 
 namespace capstan::sim {

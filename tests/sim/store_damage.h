@@ -5,9 +5,9 @@
 #include <memory>
 #include <optional>
 
-#include "core/engine.h"
-#include "core/memory_base.h"
-#include "core/wal.h"
+#include "core/storage/memory_base.h"
+#include "core/storage/wal.h"
+#include "engine/engine.h"
 #include "tests/sim/counters.h"
 #include "tests/sim/world.h"
 #include "tests/support/fault_fs.h"

@@ -4,8 +4,8 @@
 #include <string>
 #include <vector>
 
-#include "ap/engine.h"
-#include "cp/engine.h"
+#include "ap/engine/engine.h"
+#include "cp/engine/engine.h"
 #include "doctest/doctest.h"
 #include "tests/sim/ap_oracle.h"
 #include "tests/sim/cluster.h"

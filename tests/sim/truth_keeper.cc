@@ -1,6 +1,6 @@
 #include "tests/sim/truth_keeper.h"
 
-#include "core/element.h"
+#include "datatypes/element.h"
 
 namespace capstan::sim {
 

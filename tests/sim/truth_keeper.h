@@ -3,7 +3,7 @@
 // is judged against it.
 #pragma once
 
-#include "cp/engine.h"
+#include "cp/engine/engine.h"
 #include "tests/sim/history_check.h"
 
 namespace capstan::sim {

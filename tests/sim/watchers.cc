@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "cp/engine.h"
+#include "cp/engine/engine.h"
 
 namespace capstan::sim {
 

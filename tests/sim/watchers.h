@@ -21,8 +21,8 @@
 #include <string>
 #include <vector>
 
-#include "core/watch.h"
-#include "cp/mvcc.h"
+#include "core/api/watch.h"
+#include "cp/state/mvcc.h"
 #include "tests/sim/cluster.h"
 #include "tests/sim/history_check.h"
 

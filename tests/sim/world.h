@@ -14,9 +14,9 @@
 #include <string>
 #include <vector>
 
-#include "core/random.h"
-#include "core/time.h"
-#include "lab/virtual_time.h"
+#include "core/util/random.h"
+#include "core/util/time.h"
+#include "sim/virtual_time.h"
 
 namespace capstan::sim {
 

@@ -5,7 +5,7 @@
 #include <set>
 #include <utility>
 
-#include "lab/causal.h"
+#include "lab/check/causal.h"
 
 namespace capstan::soak {
 namespace {

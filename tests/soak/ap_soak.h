@@ -1,6 +1,6 @@
 // AP mode: clients that go from node to node and take their token along. In the end: are all nodes
 // equal, and was what each client saw causally consistent, with nothing missing that was
-// acknowledged (lab/causal.h)?
+// acknowledged (lab/check/causal.h)?
 #pragma once
 
 #include <cstdint>
@@ -9,11 +9,11 @@
 #include <string>
 #include <vector>
 
-#include "core/reply.h"
-#include "core/request.h"
-#include "lab/history.h"
-#include "net/http_client.h"
-#include "net/json_api.h"
+#include "core/api/reply.h"
+#include "core/api/request.h"
+#include "lab/check/history.h"
+#include "net/client/http_client.h"
+#include "net/http/json_api.h"
 #include "tests/soak/soak.h"
 
 namespace capstan::soak {

@@ -4,7 +4,7 @@
 #include <cstdio>
 #include <utility>
 
-#include "lab/linearizable.h"
+#include "lab/check/linearizable.h"
 #include "tests/soak/watch_log.h"
 
 namespace capstan::soak {

@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "lab/child_process.h"
-#include "lab/recorded_clients.h"
+#include "lab/run/child_process.h"
+#include "lab/run/recorded_clients.h"
 #include "tests/soak/soak.h"
 
 namespace capstan::soak {

@@ -12,7 +12,7 @@
 #include <sstream>
 #include <vector>
 
-#include "core/check.h"
+#include "core/util/check.h"
 #include "tests/soak/lossy_disk.h"
 
 namespace capstan::soak {

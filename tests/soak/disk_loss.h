@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <string>
 
-#include "core/random.h"
+#include "core/util/random.h"
 
 namespace capstan::soak {
 

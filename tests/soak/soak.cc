@@ -9,8 +9,8 @@
 #include <cstdio>
 #include <utility>
 
-#include "core/check.h"
-#include "lab/child_process.h"
+#include "core/util/check.h"
+#include "lab/run/child_process.h"
 #include "tests/soak/disk_loss.h"
 
 namespace capstan::soak {

@@ -14,11 +14,11 @@
 #include <string>
 #include <vector>
 
-#include "core/random.h"
-#include "lab/cluster.h"
-#include "lab/history.h"
-#include "net/uv_loop.h"
-#include "net/uv_timer.h"
+#include "core/util/random.h"
+#include "lab/check/history.h"
+#include "lab/run/cluster.h"
+#include "net/io/uv_loop.h"
+#include "net/io/uv_timer.h"
 #include "tests/soak/lossy_disk.h"
 
 namespace capstan::soak {

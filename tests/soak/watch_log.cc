@@ -4,7 +4,7 @@
 #include <map>
 #include <nlohmann/json.hpp>
 
-#include "net/json_text.h"
+#include "net/service/json_text.h"
 
 namespace capstan::soak {
 namespace {

@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "core/result.h"
-#include "lab/history.h"
+#include "core/util/result.h"
+#include "lab/check/history.h"
 
 namespace capstan::soak {
 

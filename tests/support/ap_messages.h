@@ -6,8 +6,8 @@
 #include <utility>
 #include <vector>
 
-#include "ap/message.h"
-#include "core/limits.h"
+#include "ap/wire/message.h"
+#include "core/util/limits.h"
 
 namespace capstan::ap::samples {
 

@@ -7,7 +7,7 @@
 
 #include <cstdio>
 
-#include "core/check.h"
+#include "core/util/check.h"
 
 namespace capstan::test {
 

@@ -1,4 +1,4 @@
-// A copy of a member's base for one that is to join (ap/base_copy.h), without what lies between
+// A copy of a member's base for one that is to join (ap/replica/base_copy.h), without what lies between
 // two processes but its bytes.
 #pragma once
 
@@ -6,9 +6,9 @@
 #include <utility>
 #include <vector>
 
-#include "ap/base_copy.h"
-#include "core/check.h"
-#include "core/memory_base.h"
+#include "ap/replica/base_copy.h"
+#include "core/storage/memory_base.h"
+#include "core/util/check.h"
 
 namespace capstan::test {
 

@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "cp/message.h"
+#include "cp/raft/message.h"
 
 namespace capstan::cp::samples {
 

@@ -6,7 +6,7 @@
 #include <memory>
 #include <utility>
 
-#include "core/watch.h"
+#include "core/api/watch.h"
 
 namespace capstan::test {
 

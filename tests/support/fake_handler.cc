@@ -4,13 +4,13 @@
 #include <functional>
 #include <utility>
 
-#include "core/data_command.h"
-#include "core/element.h"
-#include "core/expiry.h"
-#include "core/key_range.h"
-#include "core/range_stream.h"
-#include "core/request_check.h"
-#include "core/request_traits.h"
+#include "core/api/key_range.h"
+#include "core/api/range_stream.h"
+#include "datatypes/data_command.h"
+#include "datatypes/element.h"
+#include "datatypes/expiry.h"
+#include "engine/request_check.h"
+#include "engine/request_traits.h"
 #include "tests/support/request_ops.h"
 
 namespace capstan::test {

@@ -9,9 +9,9 @@
 #include <string>
 #include <vector>
 
-#include "core/memory_base.h"
-#include "core/table.h"
-#include "net/handler.h"
+#include "core/storage/memory_base.h"
+#include "core/storage/table.h"
+#include "net/service/handler.h"
 
 namespace capstan::test {
 

@@ -4,7 +4,7 @@
 #include <span>
 #include <utility>
 
-#include "core/check.h"
+#include "core/util/check.h"
 
 namespace capstan::test {
 

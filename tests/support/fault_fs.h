@@ -22,8 +22,8 @@
 #include <string>
 #include <vector>
 
-#include "core/file.h"
-#include "core/random.h"
+#include "core/storage/file.h"
+#include "core/util/random.h"
 
 namespace capstan::test {
 

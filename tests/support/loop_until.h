@@ -4,8 +4,8 @@
 
 #include <functional>
 
-#include "net/uv_loop.h"
-#include "net/uv_timer.h"
+#include "net/io/uv_loop.h"
+#include "net/io/uv_timer.h"
 
 namespace capstan::test {
 

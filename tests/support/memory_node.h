@@ -7,11 +7,11 @@
 #include <optional>
 #include <utility>
 
-#include "core/check.h"
-#include "core/memory_base.h"
-#include "node/backup_format.h"
-#include "node/backup_loader.h"
-#include "node/machine.h"
+#include "core/storage/memory_base.h"
+#include "core/util/check.h"
+#include "node/machine/backup_format.h"
+#include "node/machine/machine.h"
+#include "node/server/backup_loader.h"
 
 namespace capstan::test {
 

@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/request.h"
+#include "core/api/request.h"
 
 namespace capstan::test {
 

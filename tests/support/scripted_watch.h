@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/watch.h"
+#include "core/api/watch.h"
 
 namespace capstan::test {
 

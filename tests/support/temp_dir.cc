@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <system_error>
 
-#include "core/check.h"
+#include "core/util/check.h"
 
 namespace capstan::test {
 

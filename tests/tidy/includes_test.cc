@@ -16,16 +16,50 @@ namespace {
 namespace fs = std::filesystem;
 using Names = std::set<std::string>;
 
+// Each folder and the folders directly below it. Permissions are transitive.
 const std::map<std::string, Names> kMayInclude = {
-    {"core", {"core"}},
-    {"crdt", {"core", "crdt"}},
-    {"cp", {"core", "cp"}},
-    {"ap", {"core", "crdt", "ap"}},
-    {"web", {"web"}},
-    {"net", {"core", "net", "cp", "ap", "crdt", "web"}},
-    {"node", {"core", "crdt", "cp", "ap", "net", "node"}},
-    {"lab", {"core", "crdt", "cp", "ap", "web", "net", "node", "lab"}},
+    {"core/util", {}},
+    {"core/storage", {"core/util"}},
+    {"core/api", {"core/util"}},
+    {"crdt", {"core/util"}},
+    {"datatypes", {"crdt", "core/storage", "core/api"}},
+    {"engine", {"datatypes"}},
+    {"cp/raft", {"core/storage", "core/api"}},
+    {"cp/state", {"cp/raft", "engine"}},
+    {"cp/engine", {"cp/state"}},
+    {"ap/wire", {"crdt", "core/storage", "core/api"}},
+    {"ap/replica", {"ap/wire", "engine"}},
+    {"ap/gossip", {"ap/replica"}},
+    {"ap/engine", {"ap/gossip"}},
+    {"web", {}},
+    {"net/schema", {}},
+    {"net/io", {"core/storage", "core/api"}},
+    {"net/peer", {"net/io", "ap/wire", "cp/raft"}},
+    {"net/service", {"net/io", "engine"}},
+    {"net/grpc", {"net/service", "net/schema"}},
+    {"net/resp", {"net/service"}},
+    {"net/http", {"net/grpc", "ap/wire", "web"}},
+    {"net/client", {"net/http"}},
+    {"net/door", {"net/http", "net/resp"}},
+    {"node/machine", {"cp/engine", "ap/engine"}},
+    {"node/config", {"net/door", "net/peer", "net/client"}},
+    {"node/admin", {"node/config"}},
+    {"node/server", {"node/admin", "node/machine"}},
+    {"cli", {"node/server"}},
+    {"sim", {"node/machine", "net/peer"}},
+    {"lab/check", {"net/service"}},
+    {"lab/run", {"lab/check", "sim", "node/config"}},
+    {"lab/report", {"lab/run"}},
+    {"lab/bench", {"lab/report"}},
+    {"lab/commands", {"lab/bench", "cli"}},
+    {"app", {"lab/commands"}},
 };
+
+bool may_include(const std::string& folder, const std::string& other) {
+  return folder == other || std::ranges::any_of(kMayInclude.at(folder), [&](const auto& below) {
+           return may_include(below, other);
+         });
+}
 
 // A pattern of the included header, and of the files that may name it.
 struct Library {
@@ -33,23 +67,22 @@ struct Library {
   const char* files;
 };
 const Library kLibraries[] = {
-    {R"(uv\.h)", R"(net/uv_.*)"},
-    {R"((capnp|kj)/.*|.*\.capnp\.h)", R"(net/codec_.*)"},
-    {R"(lmdb\.h)", R"(core/lmdb_(base|records|space)\.cc|core/lmdb_(records|txn)\.h|)"
-                   R"(tests/core/lmdb_space_test\.cc)"},
-    {R"(xxhash\.h)", R"(core/hash\.cc)"},
-    {R"(absl/.*)", R"(ap/change_index\.h)"},
-    {R"(spdlog/.*|fmt/.*)", R"(core/trace\.cc)"},
-    {R"(nghttp2/.*|google/protobuf/.*|.*\.pb\.h)", R"(net/grpc_.*)"},
-    {R"(boost/.*)", R"(net/http_reader\.cc)"},
-    {R"(simdjson\.h)", R"(lab/history_read\.cc)"},
-    {R"(histedit\.h|editline/.*)", R"(lab/line_editor\.cc)"},
-    {R"(CLI/.*|toml\+\+/.*|toml\.hpp)", R"(node/options.*\.cc|lab/workload_file\.cc)"},
-    {R"(openssl/.*)", R"(net/(tls_.*|sha256\.cc))"},
-    {R"(sodium\.h)", R"(core/token\.cc|node/(passwords|node_auth)\.cc)"},
-    {R"(hiredis\.h)", R"(lab/bench_client_resp\.cc)"},
-    {R"(nlohmann/json_fwd\.hpp)", R"(lab/incident_fields\.h)"},
-    {R"(nlohmann/(?!json_fwd).*)", R"((net|node|lab)/.*\.cc|core/data_json\.cc)"},
+    {R"(uv\.h)", R"(net/io/uv_.*)"},
+    {R"((capnp|kj)/.*|.*\.capnp\.h)", R"(net/peer/codec_.*)"},
+    {R"(lmdb\.h)", R"(core/storage/lmdb_((base|records|space)\.cc|(records|txn)\.h))"},
+    {R"(xxhash\.h)", R"(core/util/hash\.cc)"},
+    {R"(absl/.*)", R"(ap/replica/change_index\.h)"},
+    {R"(spdlog/.*|fmt/.*)", R"(core/util/trace\.cc)"},
+    {R"(nghttp2/.*|google/protobuf/.*|.*\.pb\.h)", R"(net/\w+/grpc_.*)"},
+    {R"(boost/.*)", R"(net/http/http_reader\.cc)"},
+    {R"(simdjson\.h)", R"(lab/check/history_read\.cc)"},
+    {R"(histedit\.h|editline/.*)", R"(lab/commands/line_editor\.cc)"},
+    {R"(CLI/.*|toml\+\+/.*|toml\.hpp)", R"(node/config/options.*\.cc|lab/run/workload_file\.cc)"},
+    {R"(openssl/.*)", R"(net/io/(tls_.*|sha256\.cc))"},
+    {R"(sodium\.h)", R"(engine/token\.cc|node/server/(passwords|node_auth)\.cc)"},
+    {R"(hiredis\.h)", R"(lab/bench/bench_client_resp\.cc)"},
+    {R"(nlohmann/json_fwd\.hpp)", R"(lab/run/incident_fields\.h)"},
+    {R"(nlohmann/(?!json_fwd).*)", R"((net|node|cli|lab)/.*\.cc|datatypes/data_json\.cc)"},
 };
 
 struct Include {
@@ -60,7 +93,9 @@ struct Include {
 std::vector<Include> all_includes() {
   static const std::regex line_pattern(R"re(^\s*#\s*include\s*([<"])([^>"]+)[>"].*)re");
   std::vector<Include> out;
-  for (const auto& [room, unused] : kMayInclude) {
+  Names layers;
+  for (const auto& [folder, unused] : kMayInclude) layers.insert(*fs::path(folder).begin());
+  for (const std::string& room : layers) {
     const fs::path root(CAPSTAN_SOURCE_DIR);
     for (const auto& entry : fs::recursive_directory_iterator(root / room)) {
       const std::string extension = entry.path().extension();
@@ -78,30 +113,23 @@ std::vector<Include> all_includes() {
   return out;
 }
 
-std::string room_of(const std::string& path) { return path.substr(0, path.find('/')); }
-
-// net/ sees of the engines only what goes over the wire.
-bool is_message_header(const std::string& header) {
-  return header.ends_with("/message.h") || header.ends_with("/packed.h") ||
-         header.ends_with("/ports.h") || header.ends_with("/version_vector.h") ||
-         header.ends_with("/dot.h");
-}
-
-TEST_CASE("tidy: no floor names a higher one, and cp and ap never see each other") {
+TEST_CASE("tidy: a folder includes only the folders below it") {
   const std::vector<Include> includes = all_includes();
   REQUIRE(includes.size() > 100);  // or the walk found nothing to judge
   for (const Include& include : includes) {
-    const std::string room = room_of(include.file), named = room_of(include.header);
-    if (!include.ours || !kMayInclude.contains(named)) continue;
+    const std::string folder = fs::path(include.file).parent_path();
+    const std::string named = fs::path(include.header).parent_path();
     CAPTURE(include.file);
     CAPTURE(include.header);
-    const bool main_starts_lab =
-        include.file == "node/main.cc" && include.header == "lab/commands.h";
-    CHECK((kMayInclude.at(room).contains(named) || main_starts_lab));
-    if (room == "net" && (named == "cp" || named == "ap" || named == "crdt")) {
-      CHECK(is_message_header(include.header));
+    REQUIRE(kMayInclude.contains(folder));
+    if (!include.ours || named.empty()) continue;  // a library or a generated header
+    CHECK(may_include(folder, named));
+    if (folder.starts_with("net/") && named == "cp/raft") {
+      CHECK((include.header == "cp/raft/message.h" || include.header == "cp/raft/ports.h"));
     }
   }
+  CHECK(!may_include("cp/engine", "ap/wire"));
+  CHECK(!may_include("ap/engine", "cp/raft"));
 }
 
 TEST_CASE("tidy: an outside library is named by its own files alone") {

@@ -1,0 +1,122 @@
+#include "ap/engine/account_replies.h"
+
+#include <utility>
+
+#include "ap/engine/fates.h"
+#include "ap/replica/moment.h"
+#include "datatypes/data_command.h"
+#include "datatypes/element.h"
+#include "datatypes/expiry.h"
+
+namespace capstan::ap {
+namespace {
+
+constexpr std::size_t kLostMax = 100;  // of one key that is explained
+
+Conflict told(std::uint64_t number, Loss loss, const Names& names) {
+  Conflict c;
+  c.number = number;
+  c.key = std::move(loss.key);
+  c.loser_id = names.id(loss.loser.tag.dot);
+  // Which delete it was may be forgotten.
+  if (loss.winner.tag.dot) c.winner_id = names.id(loss.winner.tag.dot);
+  c.loser_value = std::move(loss.loser.value);
+  c.winner_value = std::move(loss.winner.value);
+  c.loser_deletes = loss.loser.deletes;
+  c.winner_deletes = loss.winner.deletes;
+  c.loser_wall = loss.loser.tag.stamp.wall();
+  c.winner_wall = loss.winner.tag.stamp.wall();
+  c.rule = "lww";
+  return c;
+}
+
+}  // namespace
+
+ConflictsResult conflicts(const Books& books, const Names& names, const ConflictsRequest& request) {
+  ConflictsResult out;
+  out.total = books.total();
+  out.dropped = books.dropped();
+  for (auto& [number, loss] : books.losses(request.after, request.limit)) {
+    out.conflicts.push_back(told(number, std::move(loss), names));
+  }
+  return out;
+}
+
+BooksResult books(Replica& replica, const Table& table, const Names& names) {
+  BooksResult out;
+  table.scan(Space::kCell, {}, {}, [&](ByteView key, ByteView bytes) {
+    each_fate(key, decode_cell(bytes), [&](const Dot& dot, WriteFate fate) {
+      if (is_beginning(dot)) return;
+      auto& list = fate == WriteFate::kMerged ? out.merged : out.survived;
+      list.push_back(names.id(dot));
+    });
+    return true;
+  });
+  Books& books = replica.books();
+  books.settle_additions();
+  const auto into = [&](std::vector<std::string>& list) {
+    return [&](const Dot& dot) {
+      if (!is_beginning(dot)) list.push_back(names.id(dot));
+    };
+  };
+  books.for_each_collected(into(out.survived));
+  books.for_each_expired(into(out.expired));
+  books.for_each_superseded(into(out.superseded));
+  books.for_each_lost(into(out.lost));
+  books.for_each_merged(into(out.merged));
+  return out;
+}
+
+EpisodesResult episodes(const std::vector<Episode>& all, const Names& names) {
+  EpisodesResult out;
+  for (const Episode& each : all) {
+    std::vector<std::string> away;
+    for (const MemberId member : each.away) away.push_back(names.member(member));
+    out.episodes.push_back(
+        {each.number, each.began, each.ended, each.settled, std::move(away), each.writes});
+  }
+  return out;
+}
+
+ExplainResult explain(const Replica& replica, const Table& table, const Names& names,
+                      const std::string& key) {
+  ExplainResult out;
+  const auto id_of = [&](const Dot& dot) { return is_beginning(dot) ? "" : names.id(dot); };
+  const std::optional<Cell> cell = replica.load(key);
+  if (cell && cell->has_register()) {
+    const Dot& dot = cell->tag.dot;
+    out.parts.push_back(
+        {cell->deletes ? "deleted" : "value", cell->value, id_of(dot), cell->tag.stamp.wall()});
+  }
+  if (cell) {
+    for (const CounterSlot& slot : cell->counter.slots()) {
+      if (!slot.live()) continue;
+      out.parts.push_back(
+          {"counted", std::to_string(slot.total - slot.taken), names.id(slot.dot()), 0});
+    }
+  }
+  for (const DataType type : kDataTypes) {
+    const std::uint64_t size = tally_of(table, collection_name(key, type));
+    if (size > 0) out.parts.push_back({std::string(name_of(type)), std::to_string(size), "", 0});
+  }
+  if (const std::optional<Cell> row = replica.load(expiry_name(key))) {
+    const Dot content = content_of(cell);
+    for (const Sibling& one : row->siblings.all()) {
+      if (!one.value) continue;
+      const Moment moment = decode_moment(*one.value);
+      if (moment.content != content) continue;
+      const std::int64_t left = moment.ms - replica.wall() / kMillisecond;
+      out.parts.push_back({moment.ms >= kNever ? "stays" : "ends",
+                           moment.ms >= kNever ? "" : std::to_string(left / 1000), id_of(one.dot),
+                           0});
+    }
+  }
+  for (auto& [number, loss] : replica.books().losses(0, SIZE_MAX)) {
+    if (loss.key != key) continue;
+    out.lost.push_back(told(number, std::move(loss), names));
+    if (out.lost.size() > kLostMax) out.lost.erase(out.lost.begin());
+  }
+  return out;
+}
+
+}  // namespace capstan::ap

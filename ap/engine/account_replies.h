@@ -1,0 +1,23 @@
+// What people are told of writes: which were lost, what became of all, why a key is as it is.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "ap/engine/episodes.h"
+#include "ap/engine/names.h"
+#include "ap/replica/replica.h"
+#include "core/api/reply.h"
+#include "core/api/request.h"
+#include "core/storage/table.h"
+
+namespace capstan::ap {
+
+ConflictsResult conflicts(const Books& books, const Names& names, const ConflictsRequest& request);
+BooksResult books(Replica& replica, const Table& table, const Names& names);
+EpisodesResult episodes(const std::vector<Episode>& all, const Names& names);
+// Reads the conflict log once.
+ExplainResult explain(const Replica& replica, const Table& table, const Names& names,
+                      const std::string& key);
+
+}  // namespace capstan::ap

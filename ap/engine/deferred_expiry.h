@@ -1,0 +1,23 @@
+// Keeps an unverified clock from deleting data through expiry.
+//
+// A write to an expired key first deletes the old contents, and that delete replicates. If only an
+// unverified clock says that the key has expired, the write suspends the TTL instead and applies on
+// top of the old contents. Once the clock is verified, the replica restores the deadline, or
+// deletes the old contents and keeps the new writes. The key's expiry row holds all the state.
+#pragma once
+
+#include "ap/engine/executed.h"
+#include "ap/replica/replica.h"
+#include "core/api/reply.h"
+#include "core/api/request.h"
+
+namespace capstan::ap {
+
+// Replaces run_data() on a replica.
+DataResult run_deferring_expiry(Replica& replica, const Table& table, const DataRequest& request,
+                                RequestBudget& budget, Executed& done);
+
+// Decides every suspended TTL by the replica's current time.
+void resolve_deferred_expiry(Replica& replica, const Table& table);
+
+}  // namespace capstan::ap

@@ -1,0 +1,20 @@
+// What a request did on one replica.
+#pragma once
+
+#include <vector>
+
+#include "ap/wire/message.h"
+#include "core/api/reply.h"
+#include "crdt/dot.h"
+
+namespace capstan::ap {
+
+struct Executed {
+  Reply reply;  // without header and outcome of a write: the engine fills them when durable
+  bool wrote = false;
+  bool in_txn = false;
+  Dot last;                 // of the last write, where there was one
+  std::vector<Want> wants;  // that its client could not have
+};
+
+}  // namespace capstan::ap

@@ -1,0 +1,67 @@
+#include "ap/engine/left_out.h"
+
+#include <utility>
+
+namespace capstan::ap {
+
+std::string outline_of(const Cell& cell) {
+  Cell outline;
+  outline.tag = cell.tag;
+  outline.deletes = cell.deletes;
+  outline.counter = cell.counter;
+  return encode_cell(outline);
+}
+
+bool is_beyond(const Cell& cell, const VersionVector& cut) {
+  bool any = false;
+  cell.each_dot([&](const Dot& dot) { any = any || !cut.covers(dot); });
+  return any;
+}
+
+Beyond beyond(const Cell& ours, const std::optional<std::string>& outline,
+              const VersionVector& cut) {
+  Beyond out;
+  if (!is_beyond(ours, cut)) return out;
+  const bool fresh = ours.has_register() && !cut.covers(ours.tag.dot);
+  Cell theirs;
+  if (outline) {
+    theirs = decode_cell(*outline);
+  } else if (!fresh) {
+    theirs.tag = ours.tag;
+    theirs.deletes = ours.deletes;
+  }
+  if (outline || !fresh || ours.version == 1) out.was_there = theirs.live();
+  Cell both = theirs;
+  both.counter.merge(ours.counter);
+  const auto tell = [&](bool gone, std::string value) {
+    out.orphans.push_back(
+        {.member = {}, .value = gone ? std::nullopt : std::optional(std::move(value))});
+  };
+  if (fresh && ours.tag > theirs.tag) {
+    both.tag = ours.tag;
+    both.deletes = ours.deletes;
+    both.value = ours.value;
+    tell(!both.live(), text_of(both));
+  } else {
+    const bool told = theirs.tag == ours.tag || theirs.siblings.find(ours.tag.dot) != nullptr;
+    if (fresh && !told) {
+      out.outdone = true;
+      tell(ours.deletes, ours.value);
+      both.siblings.take({ours.tag.dot, std::nullopt});
+    }
+    const auto added =
+        static_cast<std::int64_t>(static_cast<std::uint64_t>(both.counter.value()) -
+                                  static_cast<std::uint64_t>(theirs.counter.value()));
+    if (both.live() && added != 0) {
+      out.orphans.push_back({.member = {}, .added = added});
+    } else if (both.live() != theirs.live()) {
+      tell(!both.live(), text_of(both));
+    }
+  }
+  both.value.clear();
+  std::string grown = encode_cell(both);
+  if (grown != encode_cell(theirs)) out.outline = std::move(grown);
+  return out;
+}
+
+}  // namespace capstan::ap

@@ -1,0 +1,101 @@
+// The rows of a replica for the commands of datatypes/data_command.h.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "ap/engine/executed.h"
+#include "ap/replica/moment.h"
+#include "ap/replica/replica.h"
+#include "ap/wire/packed.h"
+#include "core/util/coding.h"
+#include "datatypes/data_command.h"
+#include "datatypes/expiry.h"
+
+namespace capstan::ap {
+
+// Rows as cells: numbers that both sides of a cut add to, elements that come and go.
+class ReplicaData final : public DataStore {
+ public:
+  ReplicaData(Replica& replica, const Table& table, Executed& done)
+      : replica_(replica), table_(table), done_(done) {}
+
+  std::optional<std::string> get(const std::string& name) const override {
+    const std::optional<Cell> cell = replica_.load(name);
+    return cell && cell->live() ? std::optional(text_of(*cell)) : std::nullopt;
+  }
+  bool has(const std::string& name) const override {
+    bool live = false;
+    table_.show(Space::kCell, name, [&](ByteView cell) { live = !is_tombstone(cell); });
+    return live;
+  }
+  void put(const std::string& name, std::string value) override {
+    wrote(replica_.write(name, std::move(value)));
+  }
+  void add(const std::string& name, std::int64_t by) override { wrote(replica_.add(name, by)); }
+  void keep(const std::string& name) override { add(name, 0); }
+  void erase(const std::string& name) override { wrote(replica_.write(name, std::nullopt)); }
+  void scan(const std::string& from, const std::string& to, const Visitor& visit) const override {
+    table_.scan(Space::kCell, from, to, [&](ByteView name, ByteView bytes) {
+      return is_tombstone(bytes) || visit(name, text_of(decode_cell(bytes)));
+    });
+  }
+  void names(const std::string& from, const std::string& to,
+             const NameVisitor& visit) const override {
+    table_.scan(Space::kCell, from, to,
+                [&](ByteView name, ByteView bytes) { return is_tombstone(bytes) || visit(name); });
+  }
+  bool decides() const override { return false; }
+  std::string unique_name() const override {
+    const Actor actor = replica_.actor();
+    std::string name;
+    put_dot(name, {actor, next(replica_.vector().of(actor))});
+    return name;
+  }
+  std::string member() const override { return member_name(replica_.member()); }
+  bool knows_itself() const override { return replica_.knows_itself(); }
+  void lacks(const std::string& key, std::int64_t amount) override {
+    done_.wants.push_back({key, amount});
+  }
+  static std::string member_name(MemberId id) {
+    std::string name;
+    put_u64_be(name, id.value);
+    return name;
+  }
+  bool expires() const override { return replica_.moments().any(); }
+  std::int64_t now() const override { return replica_.wall() / kMillisecond; }
+  std::int64_t earliest_now() const override { return replica_.time().earliest / kMillisecond; }
+  std::int64_t latest_now() const override { return replica_.time().latest / kMillisecond; }
+  std::optional<std::int64_t> moment(const std::string& key) const override {
+    const std::optional<Moment> given = given_moment(key);
+    return given ? std::optional(given->ms) : std::nullopt;
+  }
+  // One that never comes stays for a while, see Requests::forget_lasting().
+  void set_moment(const std::string& key, std::int64_t moment) override { give(key, moment, 0); }
+  void end(const std::string& name) override { wrote(replica_.end(name)); }
+  const Table& table() const override { return table_; }
+
+  // With the lease that the key hangs on, if it does.
+  std::optional<Moment> given_moment(const std::string& key) const {
+    const std::optional<Cell> row = replica_.load(expiry_name(key));
+    return row ? latest_moment(*row, content_of(replica_.load(key))) : std::nullopt;
+  }
+  void give(const std::string& key, std::int64_t ms, std::int64_t lease) {
+    const Moment moment{ms, lease, content_of(replica_.load(key))};
+    const Dot dot = replica_.assign(expiry_name(key), encode_moment(moment));
+    if (!done_.wrote) wrote(dot);  // else the client is told of what it wrote
+  }
+
+ private:
+  void wrote(const Dot& dot) {
+    done_.last = dot;
+    done_.wrote = true;
+  }
+
+  Replica& replica_;
+  const Table& table_;
+  Executed& done_;
+};
+
+}  // namespace capstan::ap

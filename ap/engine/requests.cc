@@ -1,0 +1,349 @@
+#include "ap/engine/requests.h"
+
+#include <functional>
+#include <utility>
+
+#include "ap/engine/deferred_expiry.h"
+#include "ap/engine/leases.h"
+#include "ap/wire/mutants.h"
+#include "datatypes/data_budget.h"
+#include "datatypes/data_command.h"
+#include "datatypes/data_expiry.h"
+#include "datatypes/element.h"
+
+namespace capstan::ap {
+namespace {
+
+constexpr std::size_t kLastingAtOnce = 1024, kLastingLookedAt = 4096;
+
+KeyValue to_kv(ByteView key, Cell cell) {
+  KeyValue kv;
+  kv.key = key;
+  kv.value = cell.counter.empty() ? std::move(cell.value) : text_of(cell);
+  kv.create_revision = cell.create;
+  kv.mod_revision = cell.mod;
+  kv.version = cell.version;
+  return kv;
+}
+
+bool is_about_leases(const RequestBody& body) {
+  return std::holds_alternative<LeaseGrantRequest>(body) ||
+         std::holds_alternative<LeaseRevokeRequest>(body) ||
+         std::holds_alternative<LeaseKeepAliveRequest>(body) ||
+         std::holds_alternative<LeaseTimeToLiveRequest>(body) ||
+         std::holds_alternative<LeasesRequest>(body);
+}
+
+}  // namespace
+
+Executed Requests::run(const RequestBody& body) {
+  Executed done;
+  std::optional<Reply> no;
+  if (const auto* request = std::get_if<RangeRequest>(&body)) {
+    if (!(no = refuse(*request))) done.reply.body = range(*request);
+  } else if (const auto* request = std::get_if<PutRequest>(&body)) {
+    if (!(no = refuse(*request))) done.reply.body = put(*request, done);
+  } else if (const auto* request = std::get_if<DeleteRangeRequest>(&body)) {
+    done.reply.body = erase(*request, done);
+  } else if (const auto* request = std::get_if<TxnRequest>(&body)) {
+    done.in_txn = true;
+    if (!(no = refuse(*request))) done.reply.body = txn(*request, done);
+  } else if (std::holds_alternative<CompactRequest>(body)) {
+    no = refused(Reason::kNotInAp,
+                 "refused: AP mode has no global revision history to compact. Each node keeps only "
+                 "the current version of a key. Nothing changed.");
+  } else if (is_about_leases(body)) {
+    no = run_lease(body, done);
+  } else if (const auto* alarm = std::get_if<AlarmRequest>(&body)) {
+    if (alarm->action == AlarmRequest::Action::kList) {
+      done.reply.body = AlarmResult{};
+    } else {
+      no = refused(Reason::kNotInAp,
+                   "refused: cluster-wide alarms require CP mode. In AP mode a node refuses writes "
+                   "automatically when its disk is full.");
+    }
+  } else if (std::holds_alternative<DefragmentRequest>(body)) {
+    done.reply.body = DefragmentResult{};
+  } else if (std::holds_alternative<OutcomeRequest>(body)) {
+    no = refused(Reason::kNotInAp,
+                 "refused: outcome queries require CP mode. In AP mode each node's write ledger "
+                 "records writes as survived, superseded or lost (GET /api/v1/books).");
+  } else if (std::holds_alternative<MoveLeaderRequest>(body)) {
+    no = refused(Reason::kNotInAp, "refused: AP mode has no leader; every node accepts writes.");
+  } else if (std::holds_alternative<HashRequest>(body)) {
+    no = refused(Reason::kNotInAp,
+                 "refused: AP mode has no global revision history to hash. Use capstan status to "
+                 "check whether the replicas have converged.");
+  } else {
+    no = refused(Reason::kInvalid, "refused: not a key-value request.");
+  }
+  if (no) done.reply = std::move(*no);
+  return done;
+}
+
+// A key is there until its moment, by the clock of the node that is asked. Another node may have
+// let it live longer meanwhile. So it is taken away only when everything is here that any member
+// accepted before its moment: then it has ended for each of them, and none lets it live longer any
+// more.
+void Requests::end_keys(Micros upto) {
+  if (!replica_.moments().any()) return;
+  Executed done;
+  ReplicaData store(replica_, table_, done);
+  std::size_t left = data::kRowsAtOnce;
+  for (const std::string& key : replica_.moments().due(upto / kMillisecond)) {
+    if (data::has_ended(store, key)) {
+      if (!data::end_some(store, key, left)) return;  // it is due again, and gone for readers
+    } else {
+      data::stay(store, key);  // it was written anew
+    }
+    replica_.cut_if_large();
+  }
+}
+
+// Deletes what a removal has won over. True: it is not even kept for others any more, of whom one
+// could else show it again when it hears that the word is gone before it hears of the rest.
+bool Requests::forget_beaten(const data::Removal& removal, std::size_t& left) {
+  if (left == 0) return false;
+  std::vector<std::string> beaten;
+  bool gone = true;
+  table_.scan(Space::kCell, removal.additions, end_of_collection(removal.additions),
+              [&](ByteView row, ByteView cell) {
+                if (!removal.wins_over(row)) return true;
+                gone = gone && mutants::removal_early;
+                if (!is_tombstone(cell)) beaten.emplace_back(row);
+                return beaten.size() < left;
+              });
+  left -= beaten.size();
+  for (const std::string& row : beaten) replica_.write(row, std::nullopt);
+  replica_.cut_if_large();
+  return gone;
+}
+
+// What says that a key stays has won over all that was written beside it once everybody has it. So
+// has what says that something was removed (datatypes/data_removals.h): all that it wins over is here by
+// then.
+void Requests::forget_lasting() {
+  if (!replica_.moments().any()) return;
+  std::vector<std::string> rows;
+  std::size_t looked_at = 0;
+  const std::string from = std::exchange(lasting_from_, {});
+  constexpr auto kLasting = static_cast<double>(kNever);
+  table_.scan(Space::kOrder, from.empty() ? order_name(expiry_set(), kLasting) : from,
+              order_name(expiry_set(), kLasting + 1), [&](ByteView name, ByteView) {
+                if (looked_at++ == kLastingLookedAt || rows.size() == kLastingAtOnce) {
+                  lasting_from_ = name;
+                  return false;
+                }
+                const std::string row = expiry_name(read_order(name, expiry_set()).element);
+                const std::optional<Cell> cell = replica_.load(row);
+                bool everywhere = true;
+                cell->each_dot(
+                    [&](const Dot& dot) { everywhere = everywhere && replica_.everywhere(dot); });
+                if (everywhere || mutants::removal_early) rows.push_back(row);
+                return true;
+              });
+  std::size_t left = data::kRowsAtOnce;
+  for (const std::string& row : rows) {
+    const std::optional<data::Removal> removal = data::removal_of(row);
+    if (!removal || forget_beaten(*removal, left)) replica_.write(row, std::nullopt);
+  }
+}
+
+// ---- What has no meaning here -------------------------------------------------------------------
+
+std::optional<Reply> Requests::refuse(const RangeRequest& request) const {
+  if (request.revision <= 0) return std::nullopt;
+  return refused(Reason::kNotInAp,
+                 "refused: AP mode has no global revision history, so revision " +
+                     std::to_string(request.revision) +
+                     " cannot be read. Read without --rev, or keep these keys in CP mode.");
+}
+
+std::optional<Reply> Requests::refuse(const PutRequest& request) const {
+  if (request.lease != 0) {
+    Executed nothing;
+    ReplicaData store(replica_, table_, nothing);
+    if (!Leases(store).holds(request.lease)) return Leases::none(request.lease);
+  }
+  if (!request.ignore_value && !request.ignore_lease) return std::nullopt;
+  const std::optional<Cell> cell = replica_.load(request.key);
+  if (cell && cell->live() && !has_ended(request.key)) return std::nullopt;
+  return refused(Reason::kKeyNotFound,
+                 "refused: key not found on this node; ignore_value and ignore_lease require an "
+                 "existing key. Not applied.");
+}
+
+std::optional<Reply> Requests::refuse(const TxnRequest& request) const {
+  if (!request.compare.empty()) {
+    return refused(Reason::kNotInAp,
+                   "refused: compare-and-set requires CP mode. In AP mode another replica could "
+                   "accept a conflicting write concurrently. Not applied. Transactions without "
+                   "comparisons are supported.");
+  }
+  // Without compares the failure branch never runs; only what will run is checked.
+  for (const RequestOp& op : request.success) {
+    std::optional<Reply> no;
+    if (const auto* range = std::get_if<RangeRequest>(&op.op)) {
+      no = refuse(*range);
+    } else if (const auto* put = std::get_if<PutRequest>(&op.op)) {
+      no = refuse(*put);
+    } else if (const auto* txn = std::get_if<TxnRequest>(&op.op)) {
+      no = refuse(*txn);
+    }
+    if (no) return no;
+  }
+  return std::nullopt;
+}
+
+std::optional<Reply> Requests::run_lease(const RequestBody& body, Executed& done) {
+  ReplicaData store(replica_, table_, done);
+  Leases leases(store);
+  if (const auto* grant = std::get_if<LeaseGrantRequest>(&body)) {
+    return leases.grant(*grant, done.reply.body.emplace<LeaseGrantResult>());
+  }
+  if (const auto* revoke = std::get_if<LeaseRevokeRequest>(&body)) {
+    done.reply.body = LeaseRevokeResult{};
+    return leases.revoke(revoke->id);
+  }
+  if (const auto* keep = std::get_if<LeaseKeepAliveRequest>(&body)) {
+    done.reply.body = leases.keep_alive(keep->id);
+  } else if (const auto* ask = std::get_if<LeaseTimeToLiveRequest>(&body)) {
+    done.reply.body = leases.time_to_live(*ask, budget_);
+  } else {
+    done.reply.body = leases.all(budget_);
+  }
+  return std::nullopt;
+}
+
+// ---- Doing --------------------------------------------------------------------------------------
+
+void Requests::scan(const KeyBounds& bounds, const Visitor& visit) {
+  const auto live = [&](ByteView key, ByteView bytes) {
+    if (!budget_.read(kElementCost + key.size())) return false;
+    return is_tombstone(bytes) || has_ended(key) || visit(key, bytes);
+  };
+  if (bounds.single) {
+    table_.show(Space::kCell, bounds.from, [&](ByteView stored) { live(bounds.from, stored); });
+  } else if (!bounds.empty()) {
+    table_.scan(Space::kCell, bounds.from, bounds.to, live);
+  }
+}
+
+bool Requests::has_ended(ByteView key) const {
+  if (!replica_.moments().any()) return false;
+  Executed nothing;
+  return data::has_ended(ReplicaData(replica_, table_, nothing), std::string(key));
+}
+
+RangeResult Requests::range(const RangeRequest& request) {
+  const std::uint64_t held = budget_.held();
+  RangeResult out;
+  const std::size_t keep_max = rows_to_keep(request);
+  scan(KeyBounds(request.range), [&](ByteView key, ByteView bytes) {
+    ++out.count;
+    if (request.count_only || out.kvs.size() >= keep_max) return true;
+    KeyValue kv = to_kv(key, decode_cell(bytes));
+    if (request.keys_only && request.sort_target != SortTarget::kValue)
+      std::string().swap(kv.value);
+    if (!passes_filters(request, kv)) return true;
+    out.kvs.push_back(std::move(kv));
+    return budget_.hold(result_bytes(out.kvs.back()));
+  });
+  if (budget_.exceeded()) return {};
+  out.more = sort_and_limit(request, out.kvs, std::identity());
+  if (out.more) out.kvs.shrink_to_fit();
+  if (replica_.moments().any()) {
+    Executed nothing;
+    const ReplicaData store(replica_, table_, nothing);
+    for (KeyValue& kv : out.kvs) {
+      const std::optional<Moment> moment = store.given_moment(kv.key);
+      if (moment && moment->ms < kNever) kv.lease = moment->lease;
+    }
+  }
+  budget_.release_to(held);
+  for (KeyValue& kv : out.kvs) {
+    if (request.keys_only) std::string().swap(kv.value);
+    budget_.hold(result_bytes(kv));
+  }
+  return out;
+}
+
+PutResult Requests::put(const PutRequest& request, Executed& done) {
+  PutResult out;
+  std::string value = request.value;
+  ReplicaData store(replica_, table_, done);
+  std::optional<Moment> moment;
+  if (replica_.moments().any()) {
+    if (has_ended(request.key)) {
+      run_within(budget_, store, [&](DataStore& rows) { data::end_key(rows, request.key); });
+    } else if (request.ignore_lease) {
+      moment = store.given_moment(request.key);
+    }
+    data::stay(store, request.key);
+  }
+  if (request.prev_kv || request.ignore_value) {
+    if (std::optional<Cell> old = replica_.load(request.key); old && old->live()) {
+      if (request.ignore_value) value = text_of(*old);
+      if (request.prev_kv) out.prev = to_kv(request.key, std::move(*old));
+    }
+  }
+  if (out.prev) budget_.hold(result_bytes(*out.prev));
+  if (!budget_.write(request.key.size() + value.size())) return out;
+  const Dot dot = replica_.write(request.key, std::move(value));
+  if (request.lease != 0) Leases(store).hang(request.key, request.lease);
+  if (moment && moment->ms < kNever) store.give(request.key, moment->ms, moment->lease);
+  done.last = dot;
+  done.wrote = true;
+  return out;
+}
+
+DeleteRangeResult Requests::erase(const DeleteRangeRequest& request, Executed& done) {
+  DeleteRangeResult out;
+  std::vector<std::string> keys;
+  scan(KeyBounds(request.range), [&](ByteView key, ByteView bytes) {
+    keys.emplace_back(key);
+    if (request.prev_kv) {
+      budget_.hold(result_bytes(out.prevs.emplace_back(to_kv(key, decode_cell(bytes)))));
+    }
+    return budget_.write(key.size());
+  });
+  ReplicaData store(replica_, table_, done);
+  for (const std::string& key : keys) {
+    if (budget_.exceeded()) break;
+    const KeyBounds bounds({key, {}});
+    run_within(budget_, store, [&](DataStore& rows) { data::forget_moments(rows, bounds); });
+    done.last = replica_.write(key, std::nullopt);
+    done.wrote = true;
+    // A transaction stays whole; a large plain delete need not travel as one batch.
+    if (!done.in_txn) replica_.cut_if_large();
+  }
+  out.deleted = static_cast<std::int64_t>(keys.size());
+  return out;
+}
+
+TxnResult Requests::txn(const TxnRequest& request, Executed& done) {
+  TxnResult out;
+  out.succeeded = true;
+  for (const RequestOp& op : request.success) {
+    if (!budget_.read(kLookupCost)) break;
+    ResponseOp response;
+    if (const auto* range_op = std::get_if<RangeRequest>(&op.op)) {
+      response.result = range(*range_op);
+    } else if (const auto* put_op = std::get_if<PutRequest>(&op.op)) {
+      response.result = put(*put_op, done);
+    } else if (const auto* erase_op = std::get_if<DeleteRangeRequest>(&op.op)) {
+      response.result = erase(*erase_op, done);
+    } else if (const auto* nested = std::get_if<TxnRequest>(&op.op)) {
+      response.result = txn(*nested, done);
+    } else if (const auto* data = std::get_if<DataRequest>(&op.op)) {
+      DataResult result = run_deferring_expiry(replica_, table_, *data, budget_, done);
+      budget_.hold(result_bytes(result));
+      response.result = std::move(result);
+    }
+    response.revision = replica_.revision();
+    out.responses.push_back(std::move(response));
+  }
+  return out;
+}
+
+}  // namespace capstan::ap

@@ -1,0 +1,66 @@
+// etcd's requests on one replica: what each means here, and a sentence for what cannot mean
+// anything.
+//
+// A request's shape was checked before (engine/request_check.h). Put, DeleteRange and a Txn without
+// compares are one local batch, all or nothing: what may be refused is, before the first write.
+// Reads are of this node as it is now. Revisions are this node's.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "ap/engine/executed.h"
+#include "ap/replica/replica.h"
+#include "core/api/key_range.h"
+#include "core/api/reply.h"
+#include "core/api/request.h"
+#include "datatypes/data_removals.h"
+#include "datatypes/request_budget.h"
+
+namespace capstan::ap {
+
+class Requests {
+ public:
+  Requests(Replica& replica, const Table& table, const RequestLimits& limits = {})
+      : replica_(replica), table_(table), limits_(limits) {}
+
+  // `backlog_bytes` of earlier writes are waiting for the disk.
+  void begin_turn(std::size_t backlog_bytes);
+
+  // Range, Put, DeleteRange or Txn. A request that exceeds the limits changes nothing.
+  Executed execute(const RequestBody& body);
+  // Takes away keys that ended by themselves (datatypes/expiry.h) before then.
+  void end_keys(Micros upto);
+  void forget_lasting();
+
+ private:
+  // Stops early if budget_ is exceeded.
+  Executed run(const RequestBody& body);
+  bool drops_collection(const std::string& key, bool replaces) const;
+  bool drops_collection(const TxnRequest& txn) const;
+
+  // What cannot mean anything here; nullopt: may be carried out.
+  std::optional<Reply> refuse(const RangeRequest& request) const;
+  std::optional<Reply> refuse(const PutRequest& request) const;
+  std::optional<Reply> refuse(const TxnRequest& request) const;
+  std::optional<Reply> run_lease(const RequestBody& body, Executed& done);
+
+  bool has_ended(ByteView key) const;
+  bool forget_beaten(const data::Removal& removal, std::size_t& left);
+  // Every live key in the bounds, ascending, with its cell.
+  void scan(const KeyBounds& bounds, const Visitor& visit);
+  RangeResult range(const RangeRequest& request);
+  PutResult put(const PutRequest& request, Executed& done);
+  DeleteRangeResult erase(const DeleteRangeRequest& request, Executed& done);
+  TxnResult txn(const TxnRequest& request, Executed& done);
+
+  Replica& replica_;
+  const Table& table_;
+  const RequestLimits limits_;
+  RequestBudget budget_;  // of the running request
+  std::size_t backlog_bytes_ = 0;
+  std::uint64_t work_before_turn_ = 0;
+  std::string lasting_from_;  // where forget_lasting() goes on; empty: at the beginning
+};
+
+}  // namespace capstan::ap

@@ -1,0 +1,99 @@
+// Keeps AP requests within their budget. A write that might exceed it runs as a trial first.
+#include <algorithm>
+#include <utility>
+
+#include "ap/engine/replica_data.h"
+#include "ap/engine/requests.h"
+#include "datatypes/data_elements.h"
+#include "engine/request_check.h"
+#include "engine/request_cost.h"
+#include "engine/request_traits.h"
+
+namespace capstan::ap {
+namespace {
+
+// Above either size, a replica refuses the writes that are much larger than their request.
+constexpr std::size_t kBusyBacklogBytes = std::size_t{64} << 20;
+constexpr std::size_t kBusyMemtableBytes = std::size_t{128} << 20;
+constexpr std::size_t kAmplificationMax = 8;
+constexpr std::size_t kSmallWriteBytes = 4096;
+constexpr std::uint64_t kTableWorkPerIteration = std::uint64_t{2} << 30;
+
+Executed not_executed(Refusal why) {
+  Executed done;
+  done.reply = refused(why.reason, std::move(why.detail));
+  return done;
+}
+
+Executed refused_as_busy() {
+  return not_executed({Reason::kOverloaded,
+                       "refused: this node is busy with other large requests. Not applied; safe to "
+                       "retry later."});
+}
+
+}  // namespace
+
+void Requests::begin_turn(std::size_t backlog_bytes) {
+  backlog_bytes_ = backlog_bytes;
+  work_before_turn_ = table_.work();
+}
+
+Executed Requests::execute(const RequestBody& body) {
+  const bool cheap = is_surely_within(worst_case_cost(body), limits_);
+  if (!cheap && table_.work() - work_before_turn_ > kTableWorkPerIteration) {
+    return refused_as_busy();
+  }
+  if (!is_write(body)) {
+    budget_ = RequestBudget(limits_for_read(body, limits_));
+    budget_.observe(table_);
+    Executed done = run(body);
+    if (budget_.exceeded()) done = not_executed(budget_.refusal());
+    return done;
+  }
+  const auto* put = std::get_if<PutRequest>(&body);
+  const auto* txn = std::get_if<TxnRequest>(&body);
+  const bool amplifies =
+      put != nullptr ? put->prev_kv || put->ignore_value : request_bytes(body) > 0;
+  const bool busy =
+      amplifies && (backlog_bytes_ > kBusyBacklogBytes || table_.bytes() > kBusyMemtableBytes);
+  if (!cheap || busy || (put != nullptr && drops_collection(put->key, false)) ||
+      (txn != nullptr && drops_collection(*txn))) {
+    budget_ = RequestBudget(limits_);
+    budget_.observe(table_);
+    replica_.run_trial(budget_, [&] { run(body); });
+    if (budget_.exceeded()) return not_executed(budget_.refusal());
+    const std::size_t proportionate = kAmplificationMax * request_bytes(body) + kSmallWriteBytes;
+    if (busy && budget_.written() + budget_.held() > proportionate) return refused_as_busy();
+  }
+  budget_ = RequestBudget();
+  Executed done = run(body);
+  backlog_bytes_ += budget_.written() + budget_.held();
+  replica_.cut_if_large();
+  return done;
+}
+
+bool Requests::drops_collection(const std::string& key, bool replaces) const {
+  if (!replaces && !has_ended(key)) return false;
+  Executed nothing;
+  return data::has_collection(ReplicaData(replica_, table_, nothing), key);
+}
+
+// The cases that worst_case_cost() leaves out.
+bool Requests::drops_collection(const TxnRequest& txn) const {
+  return std::ranges::any_of(txn.success, [this](const RequestOp& op) {
+    if (const auto* nested = std::get_if<TxnRequest>(&op.op)) return drops_collection(*nested);
+    if (const auto* put = std::get_if<PutRequest>(&op.op)) return drops_collection(put->key, false);
+    const auto* data = std::get_if<DataRequest>(&op.op);
+    if (data == nullptr) return false;
+    const std::string_view name = data->args[0];
+    const bool replaces = name == "set" || name.starts_with("pexpire");
+    if (!replaces && !replica_.moments().any()) return false;
+    bool drops = false;
+    command_of(*data)->each_key(data->args, [&](const std::string& key) {
+      drops = drops || drops_collection(key, replaces);
+    });
+    return drops;
+  });
+}
+
+}  // namespace capstan::ap

@@ -1,0 +1,307 @@
+#include "ap/replica/books.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "ap/wire/packed.h"
+#include "core/util/check.h"
+#include "core/util/coding.h"
+#include "core/util/limits.h"
+#include "datatypes/element.h"
+
+namespace capstan::ap {
+namespace {
+
+constexpr std::size_t kLosersMax = 1'000'000;
+constexpr std::size_t kCollectedMax = 65'536;
+
+// Space::kMeta names of this file, beside those of SavedDots (prefix, actor, chunk number: bits).
+// "ap.c" + key: dot and stamp of the tombstone that was collected there. Written together with the
+// erasure of the cell, so that a crash keeps both or neither.
+constexpr ByteView kCollectedPrefix = "ap.c";
+// Stamp of the latest delete that was collected, and is not there.
+constexpr ByteView kUnnamedName = "ap.h";
+
+std::string collected_key(ByteView key) { return std::string(kCollectedPrefix).append(key); }
+
+std::string number_key(std::uint64_t number) {
+  std::string key;
+  put_u64_be(key, number);
+  return key;
+}
+
+std::string encode_loss(const Loss& loss) {
+  std::string out;
+  put_u8(out, loss.bodies_kept ? 1 : 0);
+  put_bytes(out, loss.key);
+  put_bytes(out, encode_cell(loss.loser));
+  put_bytes(out, encode_cell(loss.winner));
+  return out;
+}
+
+Loss decode_loss(ByteView bytes) {
+  Reader in(bytes);
+  Loss loss;
+  loss.bodies_kept = in.u8() == 1;
+  loss.key = in.bytes();
+  loss.loser = decode_cell(in.bytes());
+  loss.winner = decode_cell(in.bytes());
+  CAPSTAN_ASSERT(in.done());
+  return loss;
+}
+
+std::size_t body_bytes(const Loss& loss) {
+  return loss.bodies_kept ? loss.key.size() + loss.loser.value.size() + loss.winner.value.size()
+                          : 0;
+}
+
+}  // namespace
+
+void DotSet::insert(const Dot& dot) {
+  const auto [at, fresh] = chunks_.try_emplace({dot.actor, dot.sequence.value / kChunkDots});
+  const std::uint64_t bit = dot.sequence.value % kChunkDots;
+  std::uint8_t& bits = at->second.bits[bit / 8];
+  bits = static_cast<std::uint8_t>(bits | 1u << (bit % 8));
+  at->second.changed = true;
+  if (!fresh || chunks_.size() <= kChunksMax) return;
+  // The first chunk of the actor that has most: its oldest writes.
+  std::map<Actor, std::size_t> sizes;
+  for (const auto& [id, unused] : chunks_) ++sizes[id.first];
+  const Actor largest =
+      std::ranges::max_element(sizes, {}, [](const auto& e) { return e.second; })->first;
+  const auto oldest = chunks_.lower_bound({largest, 0});
+  gone_.push_back(oldest->first);
+  chunks_.erase(oldest);
+}
+
+bool DotSet::contains(const Dot& dot) const {
+  const auto at = chunks_.find({dot.actor, dot.sequence.value / kChunkDots});
+  const std::uint64_t bit = dot.sequence.value % kChunkDots;
+  return at != chunks_.end() && (at->second.bits[bit / 8] >> (bit % 8) & 1) != 0;
+}
+
+void DotSet::for_each(const std::function<void(const Dot&)>& visit) const {
+  for (const auto& [id, chunk] : chunks_) {
+    for (std::uint64_t bit = 0; bit < kChunkDots; ++bit) {
+      if ((chunk.bits[bit / 8] >> (bit % 8) & 1) != 0) {
+        visit({id.first, {id.second * kChunkDots + bit}});
+      }
+    }
+  }
+}
+
+void Books::load() {
+  table_.scan(Space::kConflict, {}, {}, [&](ByteView key, ByteView value) {
+    const std::uint64_t number = Reader(key).u64_be();
+    const Loss loss = decode_loss(value);
+    losers_.insert(loss.loser.tag.dot);
+    body_bytes_ += body_bytes(loss);
+    next_ = number + 1;
+    if (!loss.bodies_kept) {
+      first_body_ = number + 1;
+      ++dropped_;
+    }
+    return true;
+  });
+  superseded_.load(table_);
+  expired_.load(table_);
+  merged_.load(table_);
+  old_deletes_.load(table_);
+  additions_.load(table_);
+  if (const auto stored = table_.get(Space::kMeta, kUnnamedName)) {
+    unnamed_ = {Reader(*stored).u64_be()};
+  }
+  table_.scan(Space::kMeta, kCollectedPrefix, "ap.d", [&](ByteView key, ByteView value) {
+    Reader in(value);
+    const Actor actor = read_actor(in);
+    const Sequence sequence{in.u64_be()};
+    const Stamp stamp{in.done() ? 0 : in.u64_be()};  // older data has none
+    CAPSTAN_ASSERT(in.done());
+    const std::string of(key.substr(kCollectedPrefix.size()));
+    collected_[of] = {stamp, {actor, sequence}};
+    collected_order_.push_back(of);
+    return true;
+  });
+}
+
+Change Books::all_unnamed(Stamp upto) {
+  std::string bytes;
+  put_u64_be(bytes, upto.value);
+  return {Space::kMeta, std::string(kUnnamedName), std::move(bytes)};
+}
+
+void Books::save() {
+  if (unnamed_ != Stamp()) {
+    table_.put(Space::kMeta, kUnnamedName, *all_unnamed(unnamed_).value);
+  }
+  superseded_.save(table_);
+  expired_.save(table_);
+  merged_.save(table_);
+  old_deletes_.save(table_);
+  additions_.save(table_);
+}
+
+void Books::counted(const Dot& dot, const Dot& next) {
+  additions_.insert(dot, next);
+  if (!additions_.full()) return;
+  settle_additions();
+  additions_.drop_oldest([&](const Dot& old) { merged_.insert(old); });
+}
+
+void Books::settle_additions() {
+  if (std::exchange(additions_settled_, true)) return;
+  additions_.drop([&](const Dot& dot, const Dot& next) {
+    for (SavedDots* list : {&expired_, &superseded_}) {
+      if (!list->dots().contains(dot) && !list->dots().contains(next)) continue;
+      list->insert(dot);
+      return true;
+    }
+    return false;
+  });
+}
+
+WriteFate Books::fate(const Dot& dot) const {
+  if (expired_.dots().contains(dot)) return WriteFate::kExpired;
+  if (superseded_.dots().contains(dot)) return WriteFate::kSuperseded;
+  if (losers_.contains(dot)) return WriteFate::kLost;
+  if (additions_.contains(dot) || merged_.dots().contains(dot)) return WriteFate::kMerged;
+  return WriteFate::kNowhere;
+}
+
+bool Books::all_kept() const {
+  return losers_.size() < kLosersMax &&
+         std::ranges::none_of(
+             std::array{&superseded_, &expired_, &merged_, &old_deletes_},
+             [](const SavedDots* each) { return each->dots().full(); });
+}
+
+void Books::SavedDots::load(const Table& table) {
+  std::string end(prefix_);
+  ++end.back();
+  table.scan(Space::kMeta, prefix_, end, [&](ByteView key, ByteView value) {
+    Reader in(key.substr(prefix_.size()));
+    const Actor actor = read_actor(in);
+    const std::uint64_t chunk = in.u64_be();
+    CAPSTAN_ASSERT(in.done());
+    CAPSTAN_ASSERT(value.size() == DotSet::kChunkDots / 8);
+    std::ranges::copy(value, dots_.chunks_[{actor, chunk}].bits.begin());
+    return true;
+  });
+}
+
+void Books::SavedDots::save(Table& table) {
+  const auto name = [this](const DotSet::ChunkId& id) {
+    std::string key(prefix_);
+    put_actor(key, id.first);
+    put_u64_be(key, id.second);
+    return key;
+  };
+  for (const DotSet::ChunkId& id : std::exchange(dots_.gone_, {})) {
+    table.erase(Space::kMeta, name(id));
+  }
+  for (auto& [id, chunk] : dots_.chunks_) {
+    if (!std::exchange(chunk.changed, false)) continue;
+    table.put(Space::kMeta, name(id), std::string(chunk.bits.begin(), chunk.bits.end()));
+  }
+}
+
+WriteFate Books::of_content(ByteView key) {
+  const bool merges = is_element(key) && collection_of(key).type == DataType::kRegister;
+  return merges ? WriteFate::kMerged : WriteFate::kSurvived;
+}
+
+void Books::lost(const std::string& key, const Cell& loser, const Cell& winner) {
+  // Both have removed a value that they had seen, and it is gone.
+  if (of_content(key) == WriteFate::kMerged) return merged(loser.tag.dot);
+  if (!losers_.insert(loser.tag.dot).second) return;
+  const Loss loss{key, loser, winner};
+  body_bytes_ += body_bytes(loss);
+  table_.put(Space::kConflict, number_key(next_++), encode_loss(loss));
+  keep_within_budget();
+}
+
+void Books::keep_within_budget() {
+  while (body_bytes_ > kConflictLogBytesMax && first_body_ < next_) {
+    const std::string key = number_key(first_body_++);
+    const auto stored = table_.get(Space::kConflict, key);
+    if (!stored) continue;
+    Loss loss = decode_loss(*stored);
+    body_bytes_ -= body_bytes(loss);
+    loss.bodies_kept = false;
+    loss.loser.value.clear();
+    loss.winner.value.clear();
+    ++dropped_;
+    table_.put(Space::kConflict, key, encode_loss(loss));
+  }
+  while (losers_.size() > kLosersMax) {
+    const std::string key = number_key(next_ - losers_.size());
+    const auto stored = table_.get(Space::kConflict, key);
+    CAPSTAN_ASSERT(stored);
+    losers_.erase(decode_loss(*stored).loser.tag.dot);
+    table_.erase(Space::kConflict, key);
+  }
+}
+
+void Books::collected(const std::string& key, const LwwTag& tag) {
+  if (of_content(key) == WriteFate::kMerged) return merged(tag.dot);
+  if (collected_.insert_or_assign(key, tag).second) collected_order_.push_back(key);
+  std::string bytes;
+  put_actor(bytes, tag.dot.actor);
+  put_u64_be(bytes, tag.dot.sequence.value);
+  put_u64_be(bytes, tag.stamp.value);
+  table_.put(Space::kMeta, collected_key(key), std::move(bytes));
+  if (collected_order_.size() > kCollectedMax) {
+    if (const auto old = collected_.extract(collected_order_.front())) {
+      old_deletes_.insert(old.mapped().dot);
+      collected_unnamed(old.mapped().stamp);
+      table_.erase(Space::kMeta, collected_key(old.key()));
+    }
+    collected_order_.pop_front();
+  }
+}
+
+std::optional<LwwTag> Books::revived(const std::string& key) {
+  const auto at = collected_.find(key);
+  if (at == collected_.end()) return std::nullopt;
+  const LwwTag tag = at->second;
+  collected_.erase(at);
+  table_.erase(Space::kMeta, collected_key(key));
+  return tag;
+}
+
+bool Books::outlived(const std::string& key, const LwwTag& tag) const {
+  const auto at = collected_.find(key);
+  return at == collected_.end() ? tag.stamp <= unnamed_ : tag < at->second;
+}
+
+std::vector<std::pair<std::uint64_t, Loss>> Books::losses(std::uint64_t after,
+                                                          std::size_t limit) const {
+  std::vector<std::pair<std::uint64_t, Loss>> out;
+  table_.scan(Space::kConflict, number_key(after + 1), {}, [&](ByteView key, ByteView value) {
+    if (out.size() >= limit) return false;
+    out.emplace_back(Reader(key).u64_be(), decode_loss(value));
+    return true;
+  });
+  return out;
+}
+
+void Books::for_each_lost(const std::function<void(const Dot&)>& visit) const {
+  for (const Dot& dot : losers_) visit(dot);
+}
+void Books::for_each_expired(const std::function<void(const Dot&)>& visit) const {
+  expired_.dots().for_each(visit);
+}
+void Books::for_each_superseded(const std::function<void(const Dot&)>& visit) const {
+  superseded_.dots().for_each(visit);
+}
+void Books::for_each_collected(const std::function<void(const Dot&)>& visit) const {
+  for (const auto& [key, tag] : collected_) visit(tag.dot);
+  old_deletes_.dots().for_each(visit);
+}
+void Books::for_each_merged(const std::function<void(const Dot&)>& visit) const {
+  additions_.for_each(visit);
+  merged_.dots().for_each(visit);
+}
+
+}  // namespace capstan::ap

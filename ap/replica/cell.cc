@@ -1,0 +1,134 @@
+#include "ap/replica/cell.h"
+
+#include "ap/wire/packed.h"
+#include "core/util/check.h"
+#include "core/util/coding.h"
+#include "core/util/hash.h"
+#include "datatypes/data_elements.h"
+
+namespace capstan::ap {
+namespace {
+
+// Of a cell's first byte.
+constexpr std::uint8_t kNothingThere = 1;
+constexpr std::uint8_t kHasCounter = 2;
+constexpr std::uint8_t kNoRegister = 4;
+constexpr std::uint8_t kRegisterGone = 8;  // beside another part
+constexpr std::uint8_t kHasSiblings = 16;
+constexpr std::uint8_t kWrittenOnce = 32;  // its version is 1, and it was created by that
+constexpr std::uint8_t kOtherParts = kHasCounter | kHasSiblings;
+
+void put_tag(std::string& out, const LwwTag& tag) {
+  put_u64(out, tag.stamp.value);
+  put_u64(out, tag.dot.actor.node.value);
+  put_varint(out, tag.dot.actor.incarnation);
+  put_varint(out, tag.dot.sequence.value);
+}
+
+LwwTag read_tag(Reader& in) {
+  LwwTag tag;
+  tag.stamp.value = in.u64();
+  tag.dot.actor.node.value = in.u64();
+  tag.dot.actor.incarnation = static_cast<Incarnation>(in.varint());
+  tag.dot.sequence.value = in.varint();
+  return tag;
+}
+
+}  // namespace
+
+std::string exact_sum_text(const std::string& text, WideSum by) {
+  const std::optional<std::int64_t> base = data::integer(text);
+  if (!base) {
+    const std::optional<double> score = score_of(text);
+    return score ? score_text(*score + static_cast<double>(by)) : text;
+  }
+  const WideSum sum = by + *base;
+  if (const auto narrow = static_cast<std::int64_t>(sum); narrow == sum) {
+    return std::to_string(narrow);
+  }
+  std::string digits;
+  for (WideSum rest = sum < 0 ? -sum : sum; rest != 0; rest /= 10) {
+    digits.push_back(static_cast<char>('0' + rest % 10));
+  }
+  if (sum < 0) digits.push_back('-');
+  return {digits.rbegin(), digits.rend()};
+}
+
+std::string text_of(const Cell& cell) {
+  if (cell.siblings.live())
+    return *std::ranges::max(cell.siblings.all(), {}, &Sibling::value).value;
+  if (!cell.counter.live()) return cell.value;
+  const bool has_base = cell.has_register() && !cell.deletes;
+  return exact_sum_text(has_base ? cell.value : "0", cell.counter.exact_value());
+}
+
+std::string encode_cell(const Cell& cell) {
+  std::string out;
+  out.reserve(48 + cell.value.size());
+  std::uint8_t flags = cell.live() ? 0 : kNothingThere;
+  if (!cell.counter.empty()) flags |= kHasCounter;
+  if (!cell.siblings.empty()) flags |= kHasSiblings;
+  if ((flags & kOtherParts) != 0) {
+    if (!cell.has_register()) flags |= kNoRegister;
+    if (cell.deletes) flags |= kRegisterGone;
+  }
+  const bool once = cell.version == 1 && cell.create == cell.mod;
+  if (once) flags |= kWrittenOnce;
+  put_u8(out, flags);
+  if (!(flags & kNoRegister)) put_tag(out, cell.tag);
+  if (flags & kHasCounter) put_counter(out, cell.counter);
+  if (flags & kHasSiblings) put_siblings(out, cell.siblings);
+  if (!once) put_varint(out, cell.create.value);
+  put_varint(out, cell.mod.value);
+  if (!once) put_varint(out, cell.version);
+  out.append(cell.value);
+  return out;
+}
+
+Cell decode_cell(ByteView bytes) {
+  Reader in(bytes);
+  Cell cell;
+  const std::uint8_t flags = in.u8();
+  cell.deletes = (flags & (flags & kOtherParts ? kRegisterGone : kNothingThere)) != 0;
+  if (!(flags & kNoRegister)) cell.tag = read_tag(in);
+  if (flags & kHasCounter) cell.counter = read_counter(in);
+  if (flags & kHasSiblings) cell.siblings = read_siblings(in);
+  const bool once = (flags & kWrittenOnce) != 0;
+  if (!once) cell.create.value = in.varint();
+  cell.mod.value = in.varint();
+  if (once) cell.create = cell.mod;
+  cell.version = once ? 1 : in.varint();
+  cell.value = in.raw(in.left());
+  CAPSTAN_ASSERT(in.ok());
+  return cell;
+}
+
+bool is_tombstone(ByteView encoded_cell) {
+  CAPSTAN_ASSERT(!encoded_cell.empty());
+  return (static_cast<std::uint8_t>(encoded_cell.front()) & kNothingThere) != 0;
+}
+
+Bucket bucket_of(ByteView key) { return static_cast<Bucket>(xxh3(key) >> 56); }
+
+Hash128 hash_of(ByteView key, const Cell& cell) {
+  thread_local std::string canonical;  // twice for each write on each node: its memory is kept
+  canonical.clear();
+  put_bytes(canonical, key);
+  if (cell.has_register() && !cell.deletes) {
+    put_tag(canonical, cell.tag);
+    canonical.append(cell.value);
+  }
+  if (cell.counter.live()) {
+    Counter live = cell.counter;
+    live.drop([](const CounterSlot& slot) { return !slot.live(); });
+    put_counter(canonical, live);
+  }
+  if (cell.siblings.live()) {
+    Siblings live = cell.siblings;
+    live.drop([](const Sibling& one) { return !one.value; });
+    put_siblings(canonical, live);
+  }
+  return xxh3_128(canonical);
+}
+
+}  // namespace capstan::ap

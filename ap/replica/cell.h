@@ -1,0 +1,97 @@
+// A cell: what this node holds under one name, as stored in Space::kCell (docs/formats-ap.md).
+//
+// It has up to three parts that merge each by itself: a register, of which the latest write stays,
+// a counter, and siblings. Most have only a register. What people see of them is text_of().
+//
+// Key, value, stamp and dot are replicated: two nodes that have seen the same writes hold the same.
+// create, mod and version are this node's own bookkeeping for etcd's API and differ between nodes.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "ap/wire/message.h"
+#include "core/util/types.h"
+#include "crdt/counter.h"
+#include "crdt/kernel_lww.h"
+#include "crdt/siblings.h"
+
+namespace capstan::ap {
+
+struct Cell {
+  LwwTag tag;            // of the register; without a dot there is none
+  bool deletes = false;  // the register is a tombstone
+  std::string value;
+  Counter counter;
+  Siblings siblings;
+  Revision create, mod;
+  std::uint64_t version = 0;
+
+  bool has_register() const { return bool(tag.dot); }
+  bool live() const { return (has_register() && !deletes) || counter.live() || siblings.live(); }
+  bool empty() const { return !has_register() && counter.empty() && siblings.empty(); }
+  // Is something in it only kept until everybody knows that it is gone?
+  bool has_gone() const {
+    return deletes ||
+           std::ranges::any_of(counter.slots(),
+                               [](const CounterSlot& slot) { return !slot.live(); }) ||
+           std::ranges::any_of(siblings.all(), [](const Sibling& one) { return !one.value; });
+  }
+  // The writes it is made of.
+  template <class Visit>
+  void each_dot(const Visit& visit) const {
+    if (has_register()) visit(tag.dot);
+    for (const CounterSlot& slot : counter.slots()) {
+      if (slot.dot() != tag.dot) visit(slot.dot());
+    }
+    for (const Sibling& one : siblings.all()) visit(one.dot);
+  }
+};
+
+// Of a live one: the register's, with the counter's sum added unless it is a text. Of siblings the
+// last in order.
+std::string text_of(const Cell& cell);
+// Like sum_text(), but an integer result can exceed 64 bits.
+std::string exact_sum_text(const std::string& text, WideSum by);
+
+std::string encode_cell(const Cell& cell);
+// The base has checked a checksum, so bytes that do not decode are our own mistake: asserts.
+Cell decode_cell(ByteView bytes);
+// Only what a scan needs to decide whether to look further: nothing is there.
+bool is_tombstone(ByteView encoded_cell);
+
+// Of a row that its group began with (ap/engine/beginning.h): all of them are one write of nobody's.
+inline bool is_beginning(const Dot& dot) { return dot.actor.incarnation == 0; }
+
+// Of some keys, one write each.
+using KeyDots = std::vector<std::pair<std::string, Dot>>;
+
+Bucket bucket_of(ByteView key);
+
+// Level 0: the wrapping sum of a hash of every live cell (key, stamp, dot, value). A sum, so that a
+// write costs two hashes and any order of writes gives the same; tombstones are left out, since
+// nodes collect them at different times.
+class Digest {
+ public:
+  explicit Digest(Hash128 sum = {}) : sum_(sum) {}
+  void add(const Hash128& h) {
+    sum_.low += h.low;
+    sum_.high += h.high + (sum_.low < h.low ? 1 : 0);
+  }
+  void remove(const Hash128& h) {
+    const std::uint64_t borrow = sum_.low < h.low ? 1 : 0;
+    sum_.low -= h.low;
+    sum_.high -= h.high + borrow;
+  }
+  const Hash128& sum() const { return sum_; }
+
+ private:
+  Hash128 sum_;
+};
+Hash128 hash_of(ByteView key, const Cell& cell);  // of what is live in it
+
+}  // namespace capstan::ap

@@ -1,0 +1,35 @@
+// What a replica knows, as each checkpoint keeps it beside the cells (docs/formats-ap.md).
+#pragma once
+
+#include <array>
+#include <string>
+
+#include "ap/wire/message.h"
+#include "core/util/hash.h"
+#include "core/util/hlc.h"
+#include "core/util/types.h"
+#include "crdt/version_vector.h"
+
+namespace capstan::ap {
+
+inline constexpr ByteView kStateName = "ap.m";  // in Space::kMeta
+inline constexpr ByteView kGroupName = "ap.g";  // the same: encoded, as ap/wire/group.h has it
+
+struct SavedState {
+  VersionVector vector;
+  AheadVectors ahead;
+  VersionVector trimmed;
+  Stamp clock, forgotten;
+  VersionVector exposed;
+  Stamp exposed_from;
+  Actor sound;
+  Revision revision;
+  std::uint64_t keys = 0, tombstones = 0;
+  std::array<Hash128, kBuckets> digests{};
+};
+
+std::string encode_state(const SavedState& state);
+// The base has checked a checksum, so bytes that do not decode are our own mistake: asserts.
+SavedState decode_state(ByteView bytes);
+
+}  // namespace capstan::ap

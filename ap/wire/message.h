@@ -1,0 +1,240 @@
+// What AP nodes say to each other. Values only; net/peer/codec_ap.h turns them into bytes, ap/wire/packed.h
+// lays out the big ones, and docs/formats-ap.md has every byte.
+//
+//     writer ── Delta ──────────────────► every peer     each own batch once, in order
+//            ── Relayed ─► relay ── Relayed ─► its part  the same in a large group
+//     all    ── Beat ───────────────────► every peer     vector, digest, clock, who is alive
+//            ── Still ──────────────────► every peer     nothing new since; who does not know, asks
+//     prober ── Ping ─► peer ── Pong ───► prober         or through a third: PingFor
+//     behind ── SyncRequest ────────────► ahead          "this is what I have"
+//     behind ◄─ SketchWanted, Sketch ──► ahead           what differs, if nobody knows any more
+//     behind ◄─ SyncSlice, SyncSlice ... ahead           current state of the cells that lack
+//     behind ── SyncMore ───────────────► ahead          one more slice may come
+//     behind ◄─ SyncMore ──────────────── ahead          it will, but there is much to read first
+//     poor   ── Want ───────────────────► rich           of a bounded number
+//     all    ── Group ──────────────────► who sees another   who belongs to the cluster
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "ap/wire/group.h"
+#include "ap/wire/sketch.h"
+#include "core/util/hash.h"
+#include "core/util/hlc.h"
+#include "core/util/types.h"
+#include "crdt/counter.h"
+#include "crdt/siblings.h"
+#include "crdt/version_vector.h"
+
+namespace capstan::ap {
+
+// Top byte of xxh3(key): the grain at which causality is known (ap/replica/replica.h).
+using Bucket = std::uint8_t;
+// Buckets that know more than their node's vector does; sorted by bucket.
+using AheadVectors = std::vector<std::pair<Bucket, VersionVector>>;
+
+// Null where the bucket is not ahead.
+inline const VersionVector* find_ahead(const AheadVectors& ahead, Bucket bucket) {
+  const auto at =
+      std::ranges::lower_bound(ahead, bucket, {}, &std::pair<Bucket, VersionVector>::first);
+  return at != ahead.end() && at->first == bucket ? &at->second : nullptr;
+}
+
+// One write to one key; its dot is (the delta's origin, sequence).
+struct Update {
+  std::string key;
+  std::string value;     // empty when it deletes
+  bool deletes = false;  // a tombstone
+  Stamp stamp;
+  Sequence sequence;
+  bool counts = false;   // it leaves the register alone
+  Counter counter = {};  // the slots it changed
+  bool beside = false;   // `value` is a sibling, not the register's; it replaces those seen
+  bool ends = false;     // it takes away what has come to its end; for the books
+  friend bool operator==(const Update&, const Update&) = default;
+};
+
+// One batch of one origin, atomic: its updates have the dots first..last, each once, in order.
+struct Delta {
+  Actor origin;
+  Sequence first, last;
+  // What the origin had seen when it wrote them, without its own dots from `first` on; `ahead`:
+  // more for single buckets. A receiver that has seen less waits (the causal gate).
+  VersionVector deps;
+  std::uint64_t past_lives = 0;  // names more of `deps` (ap/replica/past_lives.h); 0: that is all
+  AheadVectors ahead;
+  std::vector<Update> updates;
+  // The same, packed; made once and shared by the log and every peer. Null: not packed yet. A
+  // sender may leave `updates` empty where this is set; the receiving engine unpacks.
+  SharedBytes packed;
+};
+
+enum class Liveness : std::uint8_t { kAlive = 0, kSuspect = 1, kUnreachable = 2 };
+
+// The sender's opinion of one member, as in SWIM: a higher life outranks, then a worse liveness.
+struct MemberView {
+  MemberId member;
+  std::uint32_t life = 0;  // raised by the member itself to refute a suspicion
+  Liveness liveness = Liveness::kAlive;
+  friend bool operator==(const MemberView&, const MemberView&) = default;
+};
+
+struct Beat {
+  Actor actor;           // of the sender now
+  VersionVector vector;  // durable at the sender
+  // Of the buckets that are ahead of `vector`, and how far; 0: none. Where both are equal, the
+  // digests must be.
+  std::uint64_t ahead_hash = 0;
+  Hash128 digest;  // of all live cells at `vector`
+  Stamp clock;
+  Micros time = 0;  // wall clock of the sender, who had accepted nothing then that `vector` lacks
+  Stamp forgotten;  // of the latest delete whose tombstone is gone at the sender
+  Actor you;        // whom the receiver writes as, as far as the sender has heard
+  bool exposed = false;          // its life may have forgotten deletes that it once agreed to
+  bool keeps_back = false;       // it will write anew what only its damaged copy had (ap/replica/refill.h)
+  std::uint64_t group = 0;       // hash of who belongs, as the sender durably knows (ap/wire/group.h)
+  std::uint64_t past_lives = 0;  // name of those it durably knows (ap/replica/past_lives.h)
+  bool names_more = false;       // and that name stands for the rest of `vector`
+  std::uint32_t life = 0;        // the sender's own
+  std::vector<MemberView> views;
+  // Whether the cluster requires a login (ap/engine/auth_admission.h). Sent from cluster version 2.
+  enum class Login : std::uint8_t { kUnknown, kNotRequired, kRequired };
+  Login login = Login::kUnknown;
+  friend bool operator==(const Beat&, const Beat&) = default;
+};
+
+// "All is as in the beat with this hash, and it is later now." (ap/gossip/beats.h)
+struct Still {
+  std::uint64_t beat = 0;
+  Micros time = 0;  // as in the beat
+  friend bool operator==(const Still&, const Still&) = default;
+};
+// The receiver is to say at once how it is; `whole`: its last beat is not known to the sender.
+struct Ask {
+  bool whole = false;
+  friend bool operator==(const Ask&, const Ask&) = default;
+};
+
+struct Ping {
+  std::uint64_t number = 0;
+  friend bool operator==(const Ping&, const Ping&) = default;
+};
+struct Pong {
+  std::uint64_t number = 0;
+  MemberId about;  // who answered; not the sender when a third passes the answer on
+  friend bool operator==(const Pong&, const Pong&) = default;
+};
+// "Ping `target` for me, I cannot hear it."
+struct PingFor {
+  std::uint64_t number = 0;
+  MemberId target;
+  friend bool operator==(const PingFor&, const PingFor&) = default;
+};
+
+struct SyncRequest {
+  std::uint64_t session = 0;  // drawn by the requester; replies carry it
+  VersionVector vector;
+  AheadVectors ahead;
+  // Full join: whole buckets instead of what changed since `vector`. One digest a bucket, so that
+  // equal ones need not travel.
+  bool full = false;
+  std::vector<Hash128> digests;
+  friend bool operator==(const SyncRequest&, const SyncRequest&) = default;
+};
+
+// Of a full join: before anything is sent, the requester is to say what it holds in these buckets,
+// in the symbols first .. last - 1 (ap/replica/replica_compare.cc).
+struct SketchWanted {
+  std::uint64_t session = 0;
+  std::uint32_t first = 0, last = 0;
+  std::vector<Bucket> buckets;  // ascending
+  friend bool operator==(const SketchWanted&, const SketchWanted&) = default;
+};
+struct Sketch {
+  std::uint64_t session = 0;
+  std::uint32_t first = 0;
+  std::vector<Symbol> symbols;
+  friend bool operator==(const Sketch&, const Sketch&) = default;
+};
+
+// From the requester: it holds the slice on disk, one more may be sent. From the other side: a sign
+// of life while it reads what it is to send.
+struct SyncMore {
+  std::uint64_t session = 0;
+  friend bool operator==(const SyncMore&, const SyncMore&) = default;
+};
+
+// The present state of one key.
+struct CellState {
+  std::string key;
+  std::string value;
+  bool deletes = false;
+  Stamp stamp;
+  Dot dot;  // of the register; without a sequence: there is none
+  Counter counter = {};
+  Siblings siblings = {};
+  friend bool operator==(const CellState&, const CellState&) = default;
+};
+
+// All that `first_bucket` .. `end_bucket - 1` hold that the request lacks, as of one read.
+struct SyncSlice {
+  std::uint64_t session = 0;
+  // Drawn by the sender: a request that was repeated on the way may be answered twice, and the two
+  // answers are of different moments.
+  std::uint32_t run = 0;
+  std::uint32_t number = 0;  // from 0, one more each slice of the run
+  std::uint16_t first_bucket = 0, end_bucket = 0;
+  bool unfinished = false;  // more of the same buckets follows: keep, do not apply yet
+  bool last = false;        // of the session
+  bool full = false;        // buckets in `whole_buckets` list every cell: what lacks here is gone
+  std::vector<Bucket> whole_buckets;
+  // Both sides were compared: of the whole buckets only keys with these hashes can lack. Ascending.
+  bool compared = false;
+  std::vector<std::uint64_t> differing;
+  VersionVector vector;  // the sender's at this read
+  AheadVectors ahead;    // of buckets within the slice
+  // Below it the sender has forgotten what changed when; empty: as in the slice before.
+  VersionVector trimmed;
+  Stamp forgotten;  // as in its beat; with the last, when all that was forgotten is covered
+  std::vector<CellState> cells;
+  SharedBytes packed;  // as Delta::packed
+};
+
+struct SyncRefused {
+  enum class Why : std::uint8_t {
+    kNeedFull = 0,        // the sender no longer knows what changed since the request's vector
+    kUnknownSession = 1,  // the sender restarted or gave the session up
+  };
+  std::uint64_t session = 0;
+  Why why = Why::kNeedFull;
+  friend bool operator==(const SyncRefused&, const SyncRefused&) = default;
+};
+
+// So much more of a bounded number is wanted at the sender (ap/engine/shares.h).
+struct Want {
+  std::string key;
+  std::int64_t amount = 0;  // above 0
+  friend bool operator==(const Want&, const Want&) = default;
+};
+
+// A delta on its way through the tree of a large group (ap/replica/replica_push.cc).
+struct Relayed {
+  // From the origin: to be passed on to the members between these two, both included. 0: it was.
+  MemberId first, last;
+  Delta delta;
+};
+
+using Body = std::variant<Delta, Beat, Ping, Pong, PingFor, SyncRequest, SyncMore, SyncSlice,
+                          SyncRefused, Group, Want, Still, Ask, Relayed, SketchWanted, Sketch>;
+
+struct Message {
+  Epoch epoch{1};
+  Body body;
+};
+
+}  // namespace capstan::ap

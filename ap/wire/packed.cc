@@ -1,0 +1,413 @@
+#include "ap/wire/packed.h"
+
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "ap/wire/packed_parts.h"
+#include "core/util/check.h"
+#include "core/util/limits.h"
+
+namespace capstan::ap {
+namespace {
+
+constexpr std::size_t kActorsMax = 65'536;  // each start that writes adds one
+constexpr std::uint8_t kNamingFormat = 3;   // of a delta that names past lives
+
+std::uint64_t zigzag(std::int64_t v) {
+  return (static_cast<std::uint64_t>(v) << 1) ^ static_cast<std::uint64_t>(v >> 63);
+}
+std::int64_t unzigzag(std::uint64_t v) {
+  return static_cast<std::int64_t>(v >> 1) ^ -static_cast<std::int64_t>(v & 1);
+}
+
+// Milliseconds as a difference, the counter as it is: neighbours are written close in time.
+class StampCoder {
+ public:
+  void put(std::string& out, Stamp stamp) {
+    const auto ms = static_cast<std::int64_t>(stamp.value >> 16);
+    put_varint(out, zigzag(ms - last_ms_));
+    put_varint(out, stamp.value & 0xffff);
+    last_ms_ = ms;
+  }
+  Stamp read(Reader& in) {
+    const auto difference = static_cast<std::uint64_t>(unzigzag(in.varint()));
+    const std::uint64_t ms = static_cast<std::uint64_t>(last_ms_) + difference;
+    const std::uint64_t counter = in.varint();
+    if (counter > 0xffff || ms >= (kStampMax >> 16)) {
+      in.reject();
+      return {};
+    }
+    last_ms_ = static_cast<std::int64_t>(ms);
+    return {(ms << 16) | counter};
+  }
+
+ private:
+  std::int64_t last_ms_ = 0;
+};
+
+// The value of a tombstone has no bytes at all, not even a length.
+std::string read_value(Reader& in, bool deletes) {
+  if (deletes) return {};
+  const ByteView value = in.bytes();
+  if (value.size() > kRequestBytesMax) in.reject();
+  return std::string(value);
+}
+
+}  // namespace
+
+void put_actor(std::string& out, const Actor& actor) {
+  put_u64(out, actor.node.value);
+  put_varint(out, actor.incarnation);
+}
+
+Actor read_actor(Reader& in) {
+  Actor actor;
+  actor.node.value = in.u64();
+  const std::uint64_t incarnation = in.varint();
+  actor.incarnation = static_cast<Incarnation>(incarnation);
+  if (!actor.node || incarnation != actor.incarnation) in.reject();
+  return actor;
+}
+
+void put_dot(std::string& out, const Dot& dot) {
+  put_actor(out, dot.actor);
+  put_varint(out, dot.sequence.value);
+}
+
+Dot read_dot(Reader& in) {
+  Dot dot;
+  dot.actor = read_actor(in);
+  dot.sequence = read_sequence(in);
+  return dot;
+}
+
+void put_vector(std::string& out, const VersionVector& vector) {
+  put_varint(out, vector.entries().size());
+  for (const auto& [actor, sequence] : vector.entries()) put_dot(out, {actor, sequence});
+}
+
+VersionVector read_vector(Reader& in) {
+  VersionVector vector;
+  const std::uint64_t count = in.varint();
+  if (count > kActorsMax || !in.plausible(count, 10)) in.reject();
+  Actor last;
+  for (std::uint64_t i = 0; i < count && in.ok(); ++i) {
+    const Dot dot = read_dot(in);
+    if (i > 0 && !(last < dot.actor)) in.reject();
+    last = dot.actor;
+    if (in.ok()) vector.raise(dot.actor, dot.sequence);
+  }
+  return vector;
+}
+
+// Runs of neighbouring buckets with equal vectors, as a session leaves them.
+void put_ahead(std::string& out, const AheadVectors& ahead) {
+  std::string runs;
+  std::uint64_t count = 0;
+  for (std::size_t i = 0; i < ahead.size();) {
+    std::size_t end = i + 1;
+    while (end < ahead.size() && ahead[end].first == ahead[end - 1].first + 1 &&
+           ahead[end].second == ahead[i].second) {
+      ++end;
+    }
+    put_u8(runs, ahead[i].first);
+    put_varint(runs, end - i);
+    put_vector(runs, ahead[i].second);
+    ++count;
+    i = end;
+  }
+  put_varint(out, count);
+  out.append(runs);
+}
+
+AheadVectors read_ahead(Reader& in) {
+  AheadVectors ahead;
+  const std::uint64_t runs = in.varint();
+  if (runs > kBuckets) in.reject();
+  std::size_t next = 0;
+  for (std::uint64_t i = 0; i < runs && in.ok(); ++i) {
+    const std::size_t first = in.u8();
+    const std::uint64_t length = in.varint();
+    const VersionVector vector = read_vector(in);
+    if (first < next || length == 0 || length > kBuckets - first) in.reject();
+    if (!in.ok()) break;
+    for (std::size_t b = first; b < first + length; ++b) {
+      ahead.emplace_back(static_cast<Bucket>(b), vector);
+    }
+    next = first + length;
+  }
+  return ahead;
+}
+
+void put_counter(std::string& out, const Counter& counter) {
+  put_varint(out, counter.slots().size());
+  for (const CounterSlot& slot : counter.slots()) {
+    put_actor(out, slot.actor);
+    put_varint(out, slot.begun.value);
+    put_varint(out, slot.last.value - slot.begun.value);
+    put_varint(out, zigzag(slot.total));
+    put_varint(out, slot.seen ? slot.last.value - slot.seen.value + 1 : 0);
+    if (slot.seen) put_varint(out, zigzag(slot.taken));
+  }
+}
+
+Counter read_counter(Reader& in) {
+  Counter counter;
+  const std::uint64_t count = in.varint();
+  if (count == 0 || count > kActorsMax || !in.plausible(count, 13)) in.reject();
+  for (std::uint64_t i = 0; i < count && in.ok(); ++i) {
+    CounterSlot slot;
+    slot.actor = read_actor(in);
+    slot.begun = read_sequence(in);
+    const std::uint64_t more = in.varint();
+    if (more > kSequenceMax) in.reject();
+    slot.last = {slot.begun.value + more};
+    slot.total = unzigzag(in.varint());
+    const std::uint64_t since = in.varint();  // the reset, and one
+    if (since > more + 1) in.reject();
+    if (since > 0) {
+      slot.seen = {slot.last.value + 1 - since};
+      slot.taken = unzigzag(in.varint());
+    }
+    if (i > 0 && !(counter.slots().back().actor < slot.actor)) in.reject();
+    if (in.ok()) counter.take(slot);
+  }
+  return counter;
+}
+
+void put_siblings(std::string& out, const Siblings& siblings) {
+  put_varint(out, siblings.all().size());
+  for (const Sibling& one : siblings.all()) {
+    put_dot(out, one.dot);
+    put_u8(out, one.value ? 1 : 0);
+    if (one.value) put_bytes(out, *one.value);
+  }
+}
+
+Siblings read_siblings(Reader& in) {
+  Siblings siblings;
+  const std::uint64_t count = in.varint();
+  if (count == 0 || count > kActorsMax || !in.plausible(count, 11)) in.reject();
+  for (std::uint64_t i = 0; i < count && in.ok(); ++i) {
+    Sibling one;
+    one.dot = read_dot(in);
+    if (read_flag(in)) one.value = read_value(in, false);
+    if (i > 0 && !(siblings.all().back().dot < one.dot)) in.reject();
+    if (in.ok()) siblings.take(std::move(one));
+  }
+  return siblings;
+}
+
+std::string pack_delta(const Delta& delta) {
+  CAPSTAN_ASSERT(delta.updates.size() == delta.last.value - delta.first.value + 1);
+  std::string out;
+  std::size_t bytes = 128;
+  for (const Update& u : delta.updates) bytes += u.key.size() + u.value.size() + 16;
+  out.reserve(bytes);
+  put_u8(out, delta.past_lives == 0 ? kMessageFormat : kNamingFormat);
+  put_dot(out, {delta.origin, delta.first});
+  put_vector(out, delta.deps);
+  if (delta.past_lives != 0) put_u64(out, delta.past_lives);
+  put_ahead(out, delta.ahead);
+  put_varint(out, delta.updates.size());
+  StampCoder stamps;
+  for (const Update& u : delta.updates) {
+    put_u8(out,
+           static_cast<std::uint8_t>((u.deletes ? 1 : 0) | (u.counter.empty() ? 0 : 2) |
+                                     (u.counts ? 4 : 0) | (u.beside ? 8 : 0) | (u.ends ? 16 : 0)));
+    stamps.put(out, u.stamp);
+    put_bytes(out, u.key);
+    if (!u.deletes && !u.counts) put_bytes(out, u.value);
+    if (!u.counter.empty()) put_counter(out, u.counter);
+  }
+  return out;
+}
+
+Result<Delta> unpack_delta(SharedBytes bytes) {
+  Reader in(*bytes);
+  Delta delta;
+  const std::uint8_t format = in.u8();
+  if (format != kMessageFormat && format != kNamingFormat) in.reject();
+  const Dot first = read_dot(in);
+  delta.origin = first.actor;
+  delta.first = first.sequence;
+  delta.deps = read_vector(in);
+  if (format == kNamingFormat) {
+    delta.past_lives = in.u64();
+    if (delta.past_lives == 0) in.reject();
+  }
+  delta.ahead = read_ahead(in);
+  const std::uint64_t count = in.varint();
+  if (count == 0 || !in.plausible(count, 5)) in.reject();
+  StampCoder stamps;
+  for (std::uint64_t i = 0; i < count && in.ok(); ++i) {
+    Update u;
+    u.sequence = {delta.first.value + i};
+    std::uint8_t flags = in.u8();
+    u.ends = (flags & 16) != 0;
+    flags = static_cast<std::uint8_t>(flags & ~16);
+    u.deletes = (flags & 1) != 0;
+    u.counts = (flags & 4) != 0;
+    u.beside = (flags & 8) != 0;
+    // What leaves the register alone must have something else to say.
+    if (flags > 3 && flags != 6 && flags != 8 && flags != 9) in.reject();
+    if (u.ends && !u.deletes && !u.counts) in.reject();
+    u.stamp = stamps.read(in);
+    u.key = read_key(in);
+    u.value = read_value(in, u.deletes || u.counts);
+    if ((flags & 2) != 0) u.counter = read_counter(in);
+    delta.updates.push_back(std::move(u));
+  }
+  // Its own dots below `first` are implied; claiming more of them would be nonsense.
+  if (delta.deps.of(delta.origin) >= delta.first) in.reject();
+  delta.last = {delta.first.value + (count > 0 ? count - 1 : 0)};
+  delta.packed = std::move(bytes);
+  return finished(in, std::move(delta), "malformed AP delta");
+}
+
+std::string pack_slice(const SyncSlice& slice) {
+  std::map<Actor, std::uint64_t> actors;
+  std::size_t bytes = 256;
+  for (const CellState& c : slice.cells) {
+    if (c.dot) actors.emplace(c.dot.actor, 0);
+    bytes += c.key.size() + c.value.size() + 16;
+  }
+  std::string out;
+  out.reserve(bytes);
+  put_u8(out, kMessageFormat);
+  put_u64(out, slice.session);
+  put_u32(out, slice.run);
+  put_varint(out, slice.number);
+  put_varint(out, slice.first_bucket);
+  put_varint(out, slice.end_bucket);
+  put_u8(out, static_cast<std::uint8_t>((slice.unfinished ? 1 : 0) | (slice.last ? 2 : 0) |
+                                        (slice.full ? 4 : 0) | (slice.compared ? 8 : 0)));
+  put_bytes(out, std::string(slice.whole_buckets.begin(), slice.whole_buckets.end()));
+  if (slice.compared) {
+    put_varint(out, slice.differing.size());
+    for (const std::uint64_t hash : slice.differing) put_u64(out, hash);
+  }
+  put_vector(out, slice.vector);
+  put_ahead(out, slice.ahead);
+  put_vector(out, slice.trimmed);
+  if (slice.last) put_u64(out, slice.forgotten.value);
+  put_varint(out, actors.size());
+  std::uint64_t number = 0;
+  for (auto& [actor, index] : actors) {
+    put_actor(out, actor);
+    index = number++;
+  }
+  put_varint(out, slice.cells.size());
+  StampCoder stamps;
+  std::vector<std::uint64_t> last(actors.size(), 0);
+  for (const CellState& c : slice.cells) {
+    // A number beyond the actors: another part than the register, and whether more follows.
+    const bool has_siblings = !c.siblings.empty();
+    if (!c.counter.empty()) {
+      put_varint(out, actors.size() << 1 | (has_siblings || c.dot ? 1 : 0));
+      put_counter(out, c.counter);
+    }
+    if (has_siblings) {
+      put_varint(out, (actors.size() + 1) << 1 | (c.dot ? 1 : 0));
+      put_siblings(out, c.siblings);
+    }
+    if (!c.dot) {
+      put_bytes(out, c.key);
+      continue;
+    }
+    const std::uint64_t index = actors[c.dot.actor];
+    put_varint(out, index << 1 | (c.deletes ? 1 : 0));
+    put_varint(out, zigzag(static_cast<std::int64_t>(c.dot.sequence.value - last[index])));
+    last[index] = c.dot.sequence.value;
+    stamps.put(out, c.stamp);
+    put_bytes(out, c.key);
+    if (!c.deletes) put_bytes(out, c.value);
+  }
+  return out;
+}
+
+Result<SyncSlice> unpack_slice(SharedBytes bytes) {
+  Reader in(*bytes);
+  SyncSlice slice;
+  expect_format(in);
+  slice.session = in.u64();
+  slice.run = in.u32();
+  const std::uint64_t number = in.varint();
+  slice.number = static_cast<std::uint32_t>(number);
+  if (number != slice.number) in.reject();
+  const std::uint64_t first = in.varint();
+  const std::uint64_t end = in.varint();
+  if (first > end || end > kBuckets) in.reject();
+  slice.first_bucket = static_cast<std::uint16_t>(first);
+  slice.end_bucket = static_cast<std::uint16_t>(end);
+  const std::uint8_t flags = in.u8();
+  if (flags > 15) in.reject();
+  slice.unfinished = (flags & 1) != 0;
+  slice.last = (flags & 2) != 0;
+  slice.full = (flags & 4) != 0;
+  slice.compared = (flags & 8) != 0;
+  if (slice.unfinished && slice.last) in.reject();
+  if (slice.last && end != kBuckets) in.reject();
+  const ByteView whole = in.bytes();
+  if (whole.size() > kBuckets) in.reject();
+  if (in.ok()) slice.whole_buckets.assign(whole.begin(), whole.end());
+  if (slice.compared) {
+    const std::uint64_t differing = in.varint();
+    if (!in.plausible(differing, 8)) in.reject();
+    for (std::uint64_t i = 0; i < differing && in.ok(); ++i) slice.differing.push_back(in.u64());
+    if (!std::ranges::is_sorted(slice.differing)) in.reject();
+  }
+  slice.vector = read_vector(in);
+  slice.ahead = read_ahead(in);
+  slice.trimmed = read_vector(in);
+  if (slice.last) slice.forgotten = read_stamp(in);
+  const std::uint64_t actor_count = in.varint();
+  if (actor_count > kActorsMax || !in.plausible(actor_count, 9)) in.reject();
+  std::vector<Actor> actors;
+  for (std::uint64_t i = 0; i < actor_count && in.ok(); ++i) actors.push_back(read_actor(in));
+  const std::uint64_t count = in.varint();
+  if (!in.plausible(count, 6)) in.reject();
+  StampCoder stamps;
+  std::vector<std::uint64_t> last(actors.size(), 0);
+  for (std::uint64_t i = 0; i < count && in.ok(); ++i) {
+    CellState c;
+    std::uint64_t who = in.varint();
+    bool more = true;
+    const auto part = [&](std::size_t number) {
+      if (!more || who >> 1 != actors.size() + number) return false;
+      more = (who & 1) != 0;
+      return true;
+    };
+    if (part(0)) {
+      c.counter = read_counter(in);
+      if (more) who = in.varint();
+    }
+    if (part(1)) {
+      c.siblings = read_siblings(in);
+      if (more) who = in.varint();
+    }
+    if (!more) {
+      c.key = read_key(in);
+      slice.cells.push_back(std::move(c));
+      continue;
+    }
+    c.deletes = (who & 1) != 0;
+    if ((who >> 1) >= actors.size()) {
+      in.reject();
+      break;
+    }
+    std::uint64_t& sequence = last[who >> 1];
+    sequence += static_cast<std::uint64_t>(unzigzag(in.varint()));
+    if (sequence == 0 || sequence > kSequenceMax) in.reject();
+    c.dot = {actors[who >> 1], {sequence}};
+    c.stamp = stamps.read(in);
+    c.key = read_key(in);
+    c.value = read_value(in, c.deletes);
+    slice.cells.push_back(std::move(c));
+  }
+  slice.packed = std::move(bytes);
+  return finished(in, std::move(slice), "malformed AP sync chunk");
+}
+
+}  // namespace capstan::ap

@@ -1,0 +1,70 @@
+// The smallest pieces that messages are packed of; only ap/packed*.cc include it.
+#pragma once
+
+#include <string>
+#include <utility>
+
+#include "ap/wire/message.h"
+#include "core/util/coding.h"
+#include "core/util/limits.h"
+#include "core/util/result.h"
+
+namespace capstan::ap {
+
+inline constexpr std::uint8_t kMessageFormat = 2;
+// Far beyond any clock we would believe, far below where adding one would wrap.
+inline constexpr std::uint64_t kStampMax = std::uint64_t{1} << 62;
+inline constexpr std::uint64_t kSequenceMax = std::uint64_t{1} << 56;
+
+inline void put_hash(std::string& out, const Hash128& hash) {
+  put_u64(out, hash.low);
+  put_u64(out, hash.high);
+}
+inline Hash128 read_hash(Reader& in) {
+  Hash128 hash;
+  hash.low = in.u64();
+  hash.high = in.u64();
+  return hash;
+}
+
+inline Stamp read_stamp(Reader& in) {
+  const std::uint64_t value = in.u64();
+  if (value >= kStampMax) in.reject();
+  return {value};
+}
+
+inline Micros read_time(Reader& in) {
+  const std::uint64_t value = in.u64();
+  if (value >= kStampMax) in.reject();
+  return static_cast<Micros>(value);
+}
+
+inline Sequence read_sequence(Reader& in) {
+  const std::uint64_t value = in.varint();
+  if (value == 0 || value > kSequenceMax) in.reject();
+  return {value};
+}
+
+inline std::string read_key(Reader& in) {
+  const ByteView key = in.bytes();
+  if (key.empty() || key.size() > kKeyBytesMax) in.reject();
+  return std::string(key);
+}
+
+inline bool read_flag(Reader& in) {
+  const std::uint8_t flag = in.u8();
+  if (flag > 1) in.reject();
+  return flag == 1;
+}
+
+inline void expect_format(Reader& in, std::uint8_t format = kMessageFormat) {
+  if (in.u8() != format) in.reject();
+}
+
+template <class T>
+Result<T> finished(Reader& in, T value, const char* what) {
+  if (!in.done()) return fail(ErrorCode::kMalformed, what);
+  return value;
+}
+
+}  // namespace capstan::ap

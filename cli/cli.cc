@@ -1,0 +1,421 @@
+#include "cli/cli.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdio>
+#include <cstdlib>
+#include <iterator>
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "core/api/key_range.h"
+#include "engine/request_traits.h"
+#include "net/http/json_api.h"
+#include "net/service/json_text.h"
+#include "node/config/output.h"
+#include "node/config/tls_flags.h"
+
+namespace capstan::node {
+namespace {
+
+constexpr Micros kAskAllPatience = 2 * kSecond;
+constexpr Micros kElsewhereWait = 4 * kMillisecond;
+
+constexpr char kNotUtf8[] = "names, passwords, addresses and IDs must be valid UTF-8.";
+
+std::optional<std::string> encode_if_utf8(const Request& request) {
+  if (!net::is_utf8(request.request_id)) return std::nullopt;
+  try {
+    return net::encode_api_request(request);
+  } catch (const nlohmann::json::type_error&) {
+    return std::nullopt;
+  }
+}
+
+std::string with_newline(std::string text) {
+  if (text.empty() || text.back() != '\n') text += '\n';
+  return text;
+}
+
+}  // namespace
+
+std::string served_by(const ApiAnswer& answer) {
+  const Micros tenths = (answer.took + 50) / 100;
+  return "served by " + to_text(answer.at) + " in " + std::to_string(tenths / 10) + '.' +
+         std::to_string(tenths % 10) + " ms";
+}
+
+std::expected<Cli, int> Cli::open(std::string_view command, std::span<const std::string> args) {
+  Cli cli;
+  cli.command_ = command;
+  auto parsed = parse_command(command, args);
+  if (!parsed) {
+    write_text(stderr, "capstan " + cli.command_ + ": " + parsed.error().sentence + "\n");
+    return std::unexpected(int{kExitUsage});
+  }
+  cli.flags_ = std::move(*parsed);
+  cli.out_ = ink_of(STDOUT_FILENO, cli.flags_.on("no-color"));
+  cli.err_ = ink_of(STDERR_FILENO, cli.flags_.on("no-color"));
+  // A question about the cluster goes to everyone, and one who is frozen must not hold it up.
+  const bool asks_all = command == "status" || command == "members" || command == "lab";
+  const Micros patience =
+      asks_all && !cli.flags_.has("timeout") ? kAskAllPatience : cli.flags_.micros("timeout");
+  // The system's authorities are not read for nothing.
+  if (asks_for_tls(cli.flags_) || cli.flags_.text("endpoints").contains("https://")) {
+    auto tls = client_tls(cli.flags_);
+    if (!tls) return std::unexpected(cli.usage(tls.error().sentence));
+    cli.tls_ = std::move(*tls);
+  }
+  cli.client_ = std::make_unique<ApiClient>(patience, cli.tls_);
+  return cli;
+}
+
+KeyRange Cli::range_of(const std::string& key) const {
+  if (!flags_.on("prefix")) return {key, ""};
+  // an empty prefix is every key; the first possible key stands for it
+  if (key.empty()) return {std::string(1, '\0'), std::string(1, '\0')};
+  return {key, end_of_prefix(key)};
+}
+
+std::string Cli::shown(const std::string& bytes) const {
+  return out_.terminal ? printable(bytes) : bytes;
+}
+
+void Cli::print(const std::string& text) const { write_text(stdout, with_newline(text)); }
+void Cli::talk(const std::string& text) const {
+  if (!quiet() && !json()) write_text(stderr, with_newline(text));
+}
+void Cli::complain(const std::string& text) const {
+  if (!json()) write_text(stderr, with_newline(text));
+}
+
+int Cli::usage(const std::string& sentence) const {
+  write_text(stderr, "capstan " + command_ + ": " + sentence + "\n");
+  return kExitUsage;
+}
+
+std::optional<std::vector<Endpoint>> Cli::endpoints(int* exit) const {
+  std::vector<Endpoint> out;
+  std::string_view rest;
+  const std::string text = flags_.text("endpoints");
+  for (rest = text; !rest.empty();) {
+    const std::string part{rest.substr(0, rest.find(','))};
+    rest.remove_prefix(std::min(part.size() + 1, rest.size()));
+    const std::optional<Endpoint> at = endpoint_of(part, asks_for_tls(flags_));
+    if (!at) {
+      *exit = usage("--endpoints: \"" + part + "\" is not HOST:PORT.");
+      return std::nullopt;
+    }
+    out.push_back(*at);
+  }
+  if (out.empty()) {
+    *exit = usage("--endpoints is empty; expected HOST:PORT,...");
+    return std::nullopt;
+  }
+  return out;
+}
+
+std::optional<std::vector<PeerStatus>> Cli::members(int* exit) {
+  const auto all = endpoints(exit);
+  if (!all) return std::nullopt;
+  ApiAnswer answer;
+  for (const Endpoint& at : *all) {
+    answer = client_->ask({at, "GET", "/api/v1/members", ""});
+    if (answer.failure != ApiAnswer::Failure::kNone) continue;
+    if (auto* result = std::get_if<MembersResult>(&answer.reply.body)) {
+      return std::move(result->members);
+    }
+  }
+  *exit = unreachable(answer, false);
+  return std::nullopt;
+}
+
+std::optional<std::vector<PeerStatus>> Cli::members_to_ask(int* exit) {
+  auto list = members(exit);
+  if (!list) return std::nullopt;
+  const auto all = endpoints(exit);
+  std::optional<ApiAnswer> problem;
+  for (const Endpoint& at : *all) {
+    problem = log_in(at);
+    if (!problem) return list;
+    if (problem->failure == ApiAnswer::Failure::kNone) break;
+  }
+  *exit = problem->failure == ApiAnswer::Failure::kNone ? refuse(*problem, true)
+                                                        : unreachable(*problem, false);
+  return std::nullopt;
+}
+
+std::optional<std::vector<KeyspaceRule>> Cli::ap_keyspaces(const std::vector<PeerStatus>& members,
+                                                           int* exit) {
+  Request request;
+  request.body = KeyspaceRequest{};
+  const std::string wanted = flags_.text("keyspace");
+  const bool one = flags_.has("keyspace");
+  std::vector<KeyspaceRule> found;
+  for (const PeerStatus& member : members) {
+    const std::optional<Endpoint> at = client_address(member);
+    if (!at || member.witness) continue;
+    const ApiAnswer answer =
+        client_->ask({*at, "POST", "/api/v1/kv", net::encode_api_request(request)});
+    if (answer.failure != ApiAnswer::Failure::kNone) continue;
+    if (const auto* all = std::get_if<KeyspacesResult>(&answer.reply.body)) {
+      std::ranges::copy_if(all->rules, std::back_inserter(found), [&](const KeyspaceRule& rule) {
+        return rule.mode == Mode::kAp && (!one || rule.prefix == wanted);
+      });
+    } else if (answer.reply.mode == Mode::kCp) {
+      *exit = refuse(answer, true);
+      return std::nullopt;
+    }
+    break;
+  }
+  if (found.empty() && one) {
+    complain("AP keyspace " + printable(wanted) + " not found; see capstan keyspace list.");
+    *exit = kExitNotFound;
+    return std::nullopt;
+  }
+  if (found.empty()) found.push_back({.epoch = {}});
+  return found;
+}
+
+std::optional<ApiAnswer> Cli::get(const std::string& path, int* exit) {
+  return send({{}, "GET", path, ""}, false, exit);
+}
+
+std::optional<ApiAnswer> Cli::send(ApiCall call, bool is_write, int* exit) {
+  std::vector<Endpoint> targets;
+  if (flags_.has("node")) {
+    const std::string name = flags_.text("node");
+    const auto list = members(exit);
+    if (!list) return std::nullopt;
+    const auto found = std::ranges::find(*list, name, &PeerStatus::name);
+    if (found == list->end()) {
+      std::vector<std::string> names;
+      for (const PeerStatus& member : *list) names.push_back(member.name);
+      *exit = usage("unknown member " + name + "; the members are " + listed(names) + ".");
+      return std::nullopt;
+    }
+    const std::optional<Endpoint> at = client_address(*found);
+    if (!at) {
+      *exit = usage("the client address of " + name + " is not known yet; use --endpoints.");
+      return std::nullopt;
+    }
+    targets = {*at};
+  } else {
+    const auto all = endpoints(exit);
+    if (!all) return std::nullopt;
+    targets = *all;
+  }
+  const auto attempt = [&] {
+    std::optional<ApiAnswer> problem = log_in(call.at);
+    return problem ? *std::move(problem) : client_->ask(call);
+  };
+  ApiAnswer answer;
+  for (const Endpoint& at : targets) {
+    call.at = at;
+    answer = attempt();
+    // A long-running command can outlast its token.
+    if (answer.reply.reason == Reason::kInvalidToken && std::exchange(logged_in_, false)) {
+      answer = attempt();
+    }
+    // only where surely nothing was done may the next one be tried
+    const bool nothing_sent =
+        answer.failure == ApiAnswer::Failure::kNobody || answer.failure == ApiAnswer::Failure::kTls;
+    if (!nothing_sent && answer.reply.reason != Reason::kWitness) break;
+  }
+  if (answer.oversized && !is_write) {
+    set_reply(answer, refused(Reason::kLimitExceeded, answer.why + ". Read the data in pages."));
+  }
+  if (answer.failure == ApiAnswer::Failure::kNone) return answer;
+  *exit = unreachable(answer, is_write);
+  return std::nullopt;
+}
+
+std::optional<ApiAnswer> Cli::ask(RequestBody body, int* exit, Micros timeout) {
+  Request request;
+  request.timeout = timeout;
+  request.body = std::move(body);
+  request.request_id = flags_.text("request-id");
+  if (std::optional<std::string> json = encode_if_utf8(request)) {
+    return send({{}, "POST", "/api/v1/kv", *std::move(json)}, is_write(request.body), exit);
+  }
+  *exit = usage(kNotUtf8);
+  return std::nullopt;
+}
+
+std::vector<Asked> Cli::ask_each(const std::vector<PeerStatus>& members, const std::string& method,
+                                 const std::string& path, const std::vector<std::string>& bodies) {
+  std::vector<Asked> out;
+  std::vector<ApiCall> calls;
+  std::vector<std::size_t> whose;
+  for (std::size_t i = 0; i < members.size(); ++i) {
+    out.push_back({members[i], client_address(members[i]), {}});
+    out.back().answer.failure = ApiAnswer::Failure::kNobody;
+    if (!out.back().at) continue;
+    calls.push_back({*out.back().at, method, path, bodies.empty() ? "" : bodies[i]});
+    whose.push_back(i);
+  }
+  std::vector<ApiAnswer> answers = client_->ask_all(calls);
+  for (std::size_t i = 0; i < answers.size(); ++i) out[whose[i]].answer = std::move(answers[i]);
+  return out;
+}
+
+std::optional<ApiAnswer> Cli::log_in(const Endpoint& at) {
+  if (logged_in_ || !flags_.has("user")) return std::nullopt;
+  const std::string user = flags_.text("user");
+  const std::size_t colon = user.find(':');
+  if (!password_) {
+    password_ = flags_.has("password")       ? flags_.text("password")
+                : colon != std::string::npos ? user.substr(colon + 1)
+                                             : read_secret("Password for " + user + ": ");
+  }
+  Request request;
+  request.body = AuthenticateRequest{user.substr(0, colon), *password_};
+  client_->set_token("");
+  const std::optional<std::string> json = encode_if_utf8(request);
+  if (!json) std::exit(usage(kNotUtf8));
+  ApiAnswer answer = client_->ask({at, "POST", "/api/v1/kv", *json});
+  if (const auto* login = std::get_if<AuthenticateResult>(&answer.reply.body)) {
+    client_->set_token(login->token);
+    logged_in_ = true;
+    return std::nullopt;
+  }
+  // Where nobody need log in, etcd's tools do without it, too.
+  if (answer.reply.reason == Reason::kAuthNotEnabled) logged_in_ = true;
+  return logged_in_ ? std::nullopt : std::optional(std::move(answer));
+}
+
+int Cli::unreachable(const ApiAnswer& answer, bool is_write) const {
+  const std::string where = to_text(answer.at);
+  Reply reply;
+  ExitCode code = kExitUnreachable;
+  reply.outcome = Outcome::kFailed;
+  reply.reason = Reason::kUnreachable;
+  switch (answer.failure) {
+    case ApiAnswer::Failure::kNone:
+    case ApiAnswer::Failure::kNobody:
+      reply.detail = "cannot connect to " + where + " (" + answer.why +
+                     "). The request was not sent. Check that the node is running, or set "
+                     "--endpoints=HOST:PORT.";
+      break;
+    case ApiAnswer::Failure::kTls:
+      reply.detail = where + ": " + answer.why + ". The request was not sent.";
+      break;
+    case ApiAnswer::Failure::kForeign:
+      reply.detail = "the server at " + where + " is not a Capstan node: " + answer.why + ".";
+      break;
+    case ApiAnswer::Failure::kSilent:
+      reply.detail = "no response from " + where + ": " + answer.why + ".";
+      if (is_write) {
+        reply.outcome = Outcome::kUnknown;
+        reply.reason = Reason::kTimeout;
+        reply.detail =
+            "unknown: " + reply.detail +
+            " The client stopped waiting, but the write may still be applied. Before retrying, "
+            "check with capstan get, or pass its --request-id to capstan outcome --of-request.";
+        code = kExitUnknown;
+      }
+      break;
+  }
+  if (json()) {
+    ApiAnswer own;
+    set_reply(own, std::move(reply));
+    print(own.json);
+  } else {
+    complain(outcome_sign(reply.outcome, err_) + reply.detail);
+  }
+  return code;
+}
+
+// Whoever the refusing node does not reach is on another side. One that says it can serve is the
+// way out; one that is silent may be; one that is down or alone as well is not. They have no more
+// than a moment for it, since the refusal itself must not be late.
+std::string Cli::elsewhere(const ApiAnswer& answer) {
+  const ApiAnswer status = client_->ask({answer.at, "GET", "/api/v1/status", ""});
+  const auto* result = status_in(status.reply.body);
+  if (result == nullptr) return {};
+  std::vector<ApiCall> calls;
+  std::vector<std::string> names;
+  for (const PeerStatus& peer : result->peers) {
+    const std::optional<Endpoint> at = client_address(peer);
+    if (peer.self || peer.reachable || peer.witness || !at) continue;
+    calls.push_back({*at, "GET", "/api/v1/status", ""});
+    names.push_back(peer.name);
+  }
+  const std::vector<ApiAnswer> theirs = ApiClient(kElsewhereWait, tls_).ask_all(calls);
+  std::string silent;
+  for (std::size_t i = 0; i < theirs.size(); ++i) {
+    const auto* other = status_in(theirs[i].reply.body);
+    if (other != nullptr && other->alone_for < 0)
+      return "Another node is available: --node " + names[i] + ". ";
+    if (theirs[i].failure == ApiAnswer::Failure::kSilent && silent.empty()) silent = names[i];
+  }
+  return silent.empty()
+             ? ""
+             : "The other side of the partition may be available: --node " + silent + ". ";
+}
+
+namespace {
+
+// "ok n1:1:17, revision 1205, on 2 of 3 voters"; the engine's own sentence where it has one.
+std::string success(const ApiAnswer& answer, const std::string& what) {
+  const Reply& reply = answer.reply;
+  std::string text = reply.outcome == Outcome::kOkLocal ? "ok (local)" : "ok";
+  if (!answer.write_id.empty()) text += " " + answer.write_id;
+  if (!what.empty()) text += ", " + what;
+  text += ", revision " + std::to_string(reply.header.revision.value);
+  if (reply.replicas_all > 0) {
+    text +=
+        ", on " + std::to_string(reply.replicas_have) + " of " + std::to_string(reply.replicas_all);
+    text += reply.outcome == Outcome::kOkLocal ? " replicas" : " nodes";
+  }
+  if (reply.durability != Durability::kSync) {
+    text += ", durability " + std::string(to_text(reply.durability));
+  }
+  return text;
+}
+
+}  // namespace
+
+int Cli::say_written(const ApiAnswer& answer, const std::string& what) {
+  const Reply& reply = answer.reply;
+  if (reply.outcome == Outcome::kFailed || reply.outcome == Outcome::kUnknown) {
+    return refuse(answer, false);
+  }
+  if (json()) {
+    print(answer.json);
+  } else if (!quiet()) {
+    const bool told = reply.outcome == Outcome::kOkLocal && reply.detail.starts_with("ok");
+    print(outcome_sign(reply.outcome, out_) + (told ? reply.detail : success(answer, what)));
+    if (verbose()) {
+      talk(served_by(answer));
+    }
+  }
+  return kExitDone;
+}
+
+int Cli::refuse(const ApiAnswer& answer, bool is_read) {
+  const Reply& reply = answer.reply;
+  const ExitCode code = exit_code(reply.outcome, reply.reason);
+  if (json()) {
+    print(answer.json);
+    return code;
+  }
+  std::string text = reply.detail;
+  const std::string opening = reply.outcome == Outcome::kUnknown ? "unknown: " : "refused: ";
+  if (text.empty()) text = std::string(to_text(reply.reason));
+  if (!text.starts_with(opening)) text = opening + text;
+  complain(outcome_sign(reply.outcome, err_) + text);
+  if (verbose() && !answer.write_id.empty()) complain("write " + answer.write_id);
+  // the way out, as far as the sentence has not said it
+  const bool misses_others = reply.reason == Reason::kNoQuorum || reply.reason == Reason::kNoLeader;
+  if (misses_others && text.find("--node") == std::string::npos) {
+    const char* local = !is_read ? "For a local, possibly stale read, use capstan get --stale."
+                        : flags_.on("stale") ? ""
+                                             : "For a local, possibly stale read, use --stale.";
+    if (const std::string hint = elsewhere(answer) + local; !hint.empty()) complain(hint);
+  }
+  return code;
+}
+
+}  // namespace capstan::node

@@ -1,0 +1,298 @@
+// capstan status, lab.
+#include <algorithm>
+#include <set>
+#include <string>
+
+#include "cli/cli.h"
+#include "cli/commands.h"
+#include "cli/status_table.h"
+#include "net/http/json_api.h"
+#include "net/peer/faults.h"
+
+namespace capstan::node {
+namespace {
+
+std::string short_failure(const ApiAnswer& answer) {
+  switch (answer.failure) {
+    case ApiAnswer::Failure::kNobody:
+      return "unreachable";
+    case ApiAnswer::Failure::kForeign:
+      return "not Capstan";
+    case ApiAnswer::Failure::kTls:
+      return "no TLS";
+    default:
+      return "no answer";
+  }
+}
+
+}  // namespace
+
+int status_command(Args args) {
+  auto cli = Cli::open("status", args);
+  if (!cli) return cli.error();
+  if (!cli->words().empty()) {
+    return cli->usage("expected no arguments; use --node=NAME to query one node.");
+  }
+  return show_status(*cli, {});
+}
+
+int show_status(Cli& cli, Epoch keyspace) {
+  std::string path = "/api/v1/status";
+  if (keyspace) path += "?epoch=" + std::to_string(keyspace.value);
+  int exit = kExitDone;
+  if (cli.flags().has("node")) {
+    const auto answer = cli.get(path, &exit);
+    if (!answer) return exit;
+    if (cli.json()) {
+      cli.print(answer->json);
+      return kExitDone;
+    }
+    NodeView view{cli.flags().text("node"), to_text(answer->at), {}, ""};
+    if (const auto* status = status_in(answer->reply.body)) view.status = *status;
+    cli.print(cli.plain() ? status_plain({view}) : status_table({view}));
+    return kExitDone;
+  }
+  const auto members = cli.members(&exit);
+  if (!members) return exit;
+  const std::vector<Asked> asked = cli.ask_each(*members, "GET", path);
+  std::vector<NodeView> views;
+  std::string json;
+  for (const Asked& one : asked) {
+    NodeView view{one.member.name, one.at ? to_text(*one.at) : "", {}, ""};
+    const auto* status = status_in(one.answer.reply.body);
+    if (one.answer.failure == ApiAnswer::Failure::kNone && status != nullptr) {
+      view.status = *status;
+      json += (json.empty() ? "" : ",") + one.answer.json;
+    } else {
+      view.why = one.at ? short_failure(one.answer) : "address unknown";
+      // Scripts match the values that --plain prints.
+      if (cli.plain() && view.why == "unreachable") view.why = "nobody there";
+    }
+    views.push_back(std::move(view));
+  }
+  if (cli.json()) {
+    cli.print(R"({"v":1,"outcome":"ok","nodes":[)" + json + "]}");
+  } else {
+    cli.print(cli.plain() ? status_plain(views) : status_table(views));
+  }
+  return kExitDone;
+}
+
+// ---- lab ----------------------------------------------------------------------------------------
+
+namespace {
+
+using Kind = net::LabCommand::Kind;
+
+struct Plan {
+  std::vector<net::LabCommand> commands = {};  // one a member
+  std::vector<std::string> notes = {};
+  std::string done = {};  // what to say when all are told
+};
+using Planned = std::expected<Plan, std::string>;  // or what is wrong with the words
+
+constexpr char kSooner[] = "; to heal earlier, run: capstan lab heal";
+
+std::string words_from(const Cli& cli, std::size_t first) {
+  std::string text;
+  for (std::size_t i = first; i < cli.words().size(); ++i) text += cli.words()[i] + " ";
+  return text;
+}
+
+Planned plan_cut(const Cli& cli, const std::string& verb, const std::vector<std::string>& names) {
+  const std::string text = words_from(cli, 1);
+  const Result<net::Cut> cut =
+      verb == "cut" ? net::parse_cut(text, names) : net::parse_oneway(text, names);
+  if (!cut) return std::unexpected(cut.error().context);
+  Plan plan{.notes = cut->notes,
+            .done = "partitioned for " + duration_text(cli.flags().micros("for")) + kSooner};
+  for (const std::string& name : names) {
+    net::LabCommand command;
+    command.kind = Kind::kDrop;
+    command.for_micros = cli.flags().micros("for");
+    for (const net::NamedFault& fault : net::faults_of(*cut, name)) {
+      command.drops.push_back({fault.peer, fault.drop_in, fault.drop_out});
+    }
+    plan.commands.push_back(std::move(command));
+  }
+  return plan;
+}
+
+// "100ms n1 / n2,n3", "20% n1 / n2".
+Planned plan_hindrance(const Cli& cli, const std::string& verb,
+                       const std::vector<std::string>& names) {
+  const bool delays = verb == "delay";
+  std::string amount = cli.words().size() > 1 ? cli.words()[1] : "";
+  if (!delays && amount.ends_with('%')) amount.pop_back();
+  // Both are numbers; that of a loss has no unit.
+  const bool digits = !amount.empty() && amount.find_first_not_of("0123456789") == amount.npos;
+  const std::int64_t number =
+      delays || digits ? parse_duration(amount, delays ? kMillisecond : 1).value_or(-1) : -1;
+  const std::string form = verb + (delays ? " 100ms" : " 20%");
+  if (number < 0) {
+    return std::unexpected(verb + " requires an amount and the affected nodes: capstan lab " +
+                           form + " n1 / n2");
+  }
+  const Result<net::Cut> cut = net::parse_cut(words_from(cli, 2), names, form);
+  if (!cut) return std::unexpected(cut.error().context);
+  Plan plan;
+  for (const std::string& name : names) {
+    net::LabCommand command{.kind = delays ? Kind::kDelay : Kind::kLoss};
+    command.for_micros = cli.flags().micros("for");
+    (delays ? command.delay : command.loss_percent) = number;
+    command.above_bytes = cli.flags().number("above");
+    const bool first = std::ranges::find(cut->sides[0], name) != cut->sides[0].end();
+    for (const net::DirectedDrop& link : cut->drops) {
+      if (link.from == name && (first || !cli.flags().on("one-way"))) command.to.push_back(link.to);
+    }
+    plan.commands.push_back(std::move(command));
+  }
+  const std::string lasts = " for " + duration_text(cli.flags().micros("for")) + kSooner;
+  plan.done = number == 0 ? "removed the injected " + verb + " from these links"
+              : delays
+                  ? "delaying frames by " + std::to_string(number / kMillisecond) + " ms" + lasts
+                  : std::to_string(number) + "% frame loss" + lasts;
+  return plan;
+}
+
+// Who is hit, by name.
+std::expected<std::vector<std::string>, std::string> nodes_from(
+    const Cli& cli, std::size_t first, const std::string& verb,
+    const std::vector<std::string>& names) {
+  const std::vector<std::string> hit(
+      cli.words().begin() + static_cast<std::ptrdiff_t>(std::min(first, cli.words().size())),
+      cli.words().end());
+  if (hit.empty()) {
+    return std::unexpected(verb + " requires a node name: capstan lab " + verb + " " + names[0]);
+  }
+  for (const std::string& name : hit) {
+    if (std::ranges::find(names, name) == names.end()) {
+      return std::unexpected("unknown node \"" + name + "\"; the members are " + listed(names));
+    }
+  }
+  return hit;
+}
+
+// "200ms n1 n2".
+Planned plan_disk(const Cli& cli, const std::vector<std::string>& names) {
+  const std::string amount = cli.words().size() > 1 ? cli.words()[1] : "";
+  const std::int64_t by = parse_duration(amount, kMillisecond).value_or(-1);
+  if (by < 0) {
+    return std::unexpected("disk requires a write delay and a node name: capstan lab disk 200ms " +
+                           names[0]);
+  }
+  const auto hit = nodes_from(cli, 2, "disk 200ms", names);
+  if (!hit) return std::unexpected(hit.error());
+  Plan plan;
+  for (const std::string& name : names) {
+    net::LabCommand& command = plan.commands.emplace_back();
+    if (std::ranges::find(*hit, name) == hit->end()) continue;
+    command.kind = Kind::kDisk;
+    command.delay = by;
+    command.for_micros = cli.flags().micros("for");
+  }
+  plan.done = by == 0 ? "removed the injected disk delay"
+                      : "delaying disk writes by " + std::to_string(by / kMillisecond) +
+                            " ms for " + duration_text(cli.flags().micros("for")) + kSooner;
+  return plan;
+}
+
+Planned plan_blow(const Cli& cli, const std::string& verb, const std::vector<std::string>& names) {
+  const auto hit = nodes_from(cli, 1, verb, names);
+  if (!hit) return std::unexpected(hit.error());
+  Plan plan;
+  for (const std::string& name : names) {
+    net::LabCommand& command = plan.commands.emplace_back();
+    if (std::ranges::find(*hit, name) == hit->end()) continue;
+    command.kind = verb == "pause" ? Kind::kPause : Kind::kKill;
+    if (cli.flags().has("for")) command.for_micros = cli.flags().micros("for");
+  }
+  const bool one = hit->size() == 1;
+  plan.done = listed(*hit) + (verb == "kill" ? (one ? " is down" : " are down")
+                              : one          ? " is paused"
+                                             : " are paused");
+  return plan;
+}
+
+Planned plan_lab(const Cli& cli, const std::string& verb, const std::vector<PeerStatus>& members) {
+  std::vector<std::string> names;
+  for (const PeerStatus& member : members) names.push_back(member.name);
+  if (verb == "cut" || verb == "oneway") return plan_cut(cli, verb, names);
+  if (verb == "delay" || verb == "loss") return plan_hindrance(cli, verb, names);
+  if (verb == "disk") return plan_disk(cli, names);
+  if (verb == "pause" || verb == "kill") return plan_blow(cli, verb, names);
+  const bool heals = verb == "heal";
+  return Plan{.commands = std::vector<net::LabCommand>(members.size(),
+                                                       {.kind = heals ? Kind::kHeal : Kind::kShow}),
+              .done = heals ? "healed: injected network and disk faults removed" : ""};
+}
+
+std::string describe_faults(const std::string& name, const std::vector<net::LabFault>& faults) {
+  if (faults.empty()) return name + "  has no faults\n";
+  std::string out;
+  for (const net::LabFault& fault : faults) {
+    out += name + "  " + fault_text(fault) + ", " + duration_text(fault.remaining) + " left\n";
+  }
+  return out;
+}
+
+}  // namespace
+
+int lab_command(Args args) {
+  auto cli = Cli::open("lab", args);
+  if (!cli) return cli.error();
+  const std::string verb = cli->words().empty() ? "" : cli->words()[0];
+  static constexpr std::string_view kVerbs[] = {"cut",  "oneway", "heal", "delay", "loss",
+                                                "disk", "pause",  "kill", "show"};
+  if (std::ranges::find(kVerbs, verb) == std::end(kVerbs)) {
+    const auto near = nearest(verb, kVerbs);
+    return cli->usage(
+        (verb.empty() ? "expected a subcommand" : "unknown subcommand \"" + verb + "\"") +
+        (near ? "; did you mean " + *near + "?"
+              : "; try cut n1 or heal, or see capstan help lab."));
+  }
+  int exit = kExitDone;
+  const auto members = cli->members(&exit);
+  if (!members) return exit;
+
+  if (cli->flags().micros("for") <= 0) return cli->usage("--for must be greater than 0.");
+  Planned plan = plan_lab(*cli, verb, *members);
+  if (!plan) return cli->usage(plan.error());
+  std::vector<std::string> bodies;
+  for (net::LabCommand& command : plan->commands) {
+    command.token = cli->flags().text("lab-token");
+    bodies.push_back(net::encode_api_lab_command(command));
+  }
+  const std::vector<Asked> asked = cli->ask_each(*members, "POST", "/api/v1/lab", bodies);
+
+  std::string shown, json;
+  int missing = 0;
+  for (const Asked& one : asked) {
+    if (one.answer.failure != ApiAnswer::Failure::kNone) {
+      ++missing;
+      cli->complain("note: " + one.member.name + " did not confirm the command: " +
+                    (one.at ? short_failure(one.answer) : "its client address is unknown") + ".");
+      continue;
+    }
+    if (one.answer.reply.outcome == Outcome::kFailed) {
+      cli->complain(
+          one.member.name + " refused the command." +
+          (verb == "show" ? "" : " Other nodes may have applied it; see capstan lab show."));
+      return cli->refuse(one.answer, false);
+    }
+    json += (json.empty() ? "" : ",") + one.answer.json;
+    shown += describe_faults(one.member.name, one.answer.lab.faults);
+  }
+  if (missing == static_cast<int>(asked.size())) return cli->unreachable(asked[0].answer, false);
+  for (const std::string& note : plan->notes) cli->complain("note: " + note);
+  if (cli->json()) {
+    cli->print(R"({"v":1,"outcome":"ok","nodes":[)" + json + "]}");
+  } else if (verb == "show") {
+    cli->print(shown);
+  } else {
+    cli->talk(plan->done);
+  }
+  return kExitDone;
+}
+
+}  // namespace capstan::node

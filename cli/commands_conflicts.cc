@@ -1,0 +1,178 @@
+// capstan conflicts, restore: what concurrent writes overwrote, and bringing it back (ap).
+#include <algorithm>
+#include <chrono>
+#include <iterator>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "cli/cli.h"
+#include "cli/commands.h"
+#include "cli/tables.h"
+#include "datatypes/element.h"
+#include "net/http/json_api.h"
+
+namespace capstan::node {
+namespace {
+
+constexpr int kPage = 1000;
+
+// The log of one node. False: it does not answer, or not to the end, or does not know the keyspace.
+bool read_log(Cli& cli, const Endpoint& at, Epoch keyspace, std::map<std::string, Conflict>& into,
+              std::uint64_t& dropped, std::optional<ApiAnswer>& refused) {
+  for (std::uint64_t after = 0;;) {
+    ApiAnswer answer = cli.client().ask({at, "GET",
+                                         "/api/v1/conflicts?limit=" + std::to_string(kPage) +
+                                             "&after=" + std::to_string(after) +
+                                             "&epoch=" + std::to_string(keyspace.value),
+                                         ""});
+    const auto* page = std::get_if<ConflictsResult>(&answer.reply.body);
+    if (answer.failure != ApiAnswer::Failure::kNone) return false;
+    if (answer.reply.reason == Reason::kWrongEpoch) return false;
+    if (page == nullptr) {
+      refused = std::move(answer);
+      return true;
+    }
+    dropped = std::max(dropped, page->dropped);
+    for (const Conflict& conflict : page->conflicts) {
+      // Of several nodes that saw it, one may have let go of the value.
+      Conflict& kept = into.try_emplace(conflict.loser_id, conflict).first->second;
+      if (kept.loser_value.empty()) kept = conflict;
+    }
+    if (page->conflicts.size() < kPage) return true;
+    after = page->conflicts.back().number;
+  }
+}
+
+// What all members have noted, by the id of the write that lost. Each notes what it saw itself;
+// each keyspace counts its writes by itself, so two may have lost one of the same id.
+std::optional<std::multimap<std::string, Conflict>> all_conflicts(Cli& cli, std::uint64_t& dropped,
+                                                                  int* exit) {
+  const auto members = cli.members_to_ask(exit);
+  if (!members) return std::nullopt;
+  const auto keyspaces = cli.ap_keyspaces(*members, exit);
+  if (!keyspaces) return std::nullopt;
+  std::multimap<std::string, Conflict> all;
+  std::set<std::string> missing;
+  std::optional<ApiAnswer> refused;
+  for (const KeyspaceRule& keyspace : *keyspaces) {
+    std::map<std::string, Conflict> lost;
+    std::uint64_t dropped_here = 0;
+    for (const PeerStatus& member : *members) {
+      if (member.witness || missing.contains(member.name)) continue;
+      const auto at = client_address(member);
+      if (!at || !read_log(cli, *at, keyspace.epoch, lost, dropped_here, refused)) {
+        missing.insert(member.name);
+      }
+      if (refused) {
+        *exit = cli.refuse(*refused, true);
+        return std::nullopt;
+      }
+    }
+    all.merge(lost);
+    dropped += dropped_here;
+  }
+  if (!missing.empty()) {
+    cli.talk("(incomplete: the conflict log of " + listed({missing.begin(), missing.end()}) +
+             " could not be read)");
+  }
+  return all;
+}
+
+std::string value_of(const std::string& value, bool deletes) {
+  return deletes ? "(deleted)" : printable(value);
+}
+
+Micros now() {
+  return std::chrono::duration_cast<std::chrono::microseconds>(
+             std::chrono::system_clock::now().time_since_epoch())
+      .count();
+}
+
+}  // namespace
+
+int conflicts_command(Args args) {
+  auto cli = Cli::open("conflicts", args);
+  if (!cli) return cli.error();
+  if (cli->words().size() > 1) {
+    return cli->usage("expected at most one key: capstan conflicts [KEY]");
+  }
+  int exit = kExitDone;
+  std::uint64_t dropped = 0;
+  const auto all = all_conflicts(*cli, dropped, &exit);
+  if (!all) return exit;
+  std::vector<const Conflict*> shown;
+  for (const auto& [id, conflict] : *all) {
+    const bool wanted =
+        cli->words().empty() || conflict.key == cli->words()[0] ||
+        (is_element(conflict.key) && collection_of(conflict.key).key == cli->words()[0]);
+    if (wanted) shown.push_back(&conflict);
+  }
+  std::ranges::sort(shown, {}, &Conflict::loser_wall);
+  if (cli->json()) {
+    ConflictsResult result;
+    result.total = shown.size();
+    result.dropped = dropped;
+    for (const Conflict* one : shown) result.conflicts.push_back(*one);
+    cli->print(net::encode_api_summary(result));
+    return kExitDone;
+  }
+  for (const Conflict* one : shown) {
+    const std::string lost = value_of(one->loser_value, one->loser_deletes);
+    const std::string won = value_of(one->winner_value, one->winner_deletes);
+    if (cli->plain()) {
+      cli->print(row_text(one->key) + "\t" + one->loser_id + "\t" + lost + "\t" + one->winner_id +
+                 "\t" + won);
+    } else {
+      cli->print(row_text(one->key) + "  " + lost + "  lost to  " + won + "  " +
+                 duration_text(std::max<Micros>(now() - one->loser_wall, 0)) + " ago  " +
+                 one->loser_id);
+    }
+  }
+  if (shown.empty()) cli->talk("(no write was lost to a concurrent write)");
+  if (!shown.empty()) cli->talk("(capstan restore ID reapplies a lost write as a new write)");
+  if (dropped > 0) {
+    cli->talk("(older conflicts with only their IDs retained: " + std::to_string(dropped) + ")");
+  }
+  return kExitDone;
+}
+
+int restore_lost_command(Args args) {
+  auto cli = Cli::open("restore", args);
+  if (!cli) return cli.error();
+  if (cli->words().size() != 1) {
+    return cli->usage(
+        "expected the ID of a lost write: capstan restore n1:3:17 (see capstan conflicts).");
+  }
+  int exit = kExitDone;
+  std::uint64_t dropped = 0;
+  const auto all = all_conflicts(*cli, dropped, &exit);
+  if (!all) return exit;
+  const auto [found, end] = all->equal_range(cli->words()[0]);
+  if (found == end) {
+    cli->complain("write " + printable(cli->words()[0]) +
+                  " is not in the conflict log; see capstan conflicts.");
+    return kExitNotFound;
+  }
+  const Conflict& lost = found->second;
+  if (std::next(found) != end) {
+    return cli->usage("this write ID exists in several keyspaces, for the keys " +
+                      row_text(lost.key) + " and " + row_text(std::next(found)->second.key) +
+                      ". Select one with --keyspace=PREFIX. Nothing changed.");
+  }
+  if (is_element(lost.key)) {
+    cli->complain("cannot restore a hash field; use HSET in redis-cli for " + row_text(lost.key) +
+                  " " + value_of(lost.loser_value, lost.loser_deletes));
+    return kExitUsage;
+  }
+  RequestBody again = PutRequest{.key = lost.key, .value = lost.loser_value};
+  if (lost.loser_deletes) again = DeleteRangeRequest{.range = {lost.key, ""}};
+  const auto answer = cli->ask(std::move(again), &exit);
+  if (!answer) return exit;
+  return cli->say_written(*answer, row_text(lost.key) + " restored to " +
+                                       value_of(lost.loser_value, lost.loser_deletes));
+}
+
+}  // namespace capstan::node

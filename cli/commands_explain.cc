@@ -1,0 +1,122 @@
+// capstan explain: why a key is as it is, on every node (ap).
+#include <algorithm>
+#include <chrono>
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "cli/cli.h"
+#include "cli/commands.h"
+#include "net/http/json_api.h"
+
+namespace capstan::node {
+namespace {
+
+// "n1:3:17" wrote it on n1.
+std::string by(const std::string& id) { return id.empty() ? "" : "  " + id; }
+
+std::string ago(Micros wall) {
+  using std::chrono::microseconds, std::chrono::system_clock;
+  const auto now = std::chrono::duration_cast<microseconds>(system_clock::now().time_since_epoch());
+  return duration_text(std::max<Micros>(now.count() - wall, 0)) + " ago";
+}
+
+std::string line_of(const ExplainResult::Part& part) {
+  if (part.what == "value" && part.id.empty()) {
+    return printable(part.value) + "  written before the keyspace switched to AP mode";
+  }
+  if (part.what == "value") {
+    return printable(part.value) + "  written " + ago(part.wall) + by(part.id);
+  }
+  if (part.what == "deleted") return "(deleted)  " + ago(part.wall) + by(part.id);
+  if (part.what == "counted") return part.value + "  net increments from one node" + by(part.id);
+  if (part.what == "ends") return "expires in " + part.value + " s" + by(part.id);
+  if (part.what == "stays") return "no expiry (overrides concurrent TTLs)" + by(part.id);
+  return part.what + " of size " + part.value;
+}
+
+using Parts = std::vector<std::pair<std::string, std::string>>;
+
+// What nodes must have in common to be shown together: what was written, not how long ago.
+Parts told_of(const ExplainResult& result) {
+  Parts parts;
+  for (const ExplainResult::Part& part : result.parts) {
+    const bool by_id = !part.id.empty() || part.what == "ends";
+    parts.emplace_back(part.what, by_id ? part.id : part.value);
+  }
+  return parts;
+}
+
+}  // namespace
+
+int explain_command(Args args) {
+  auto cli = Cli::open("explain", args);
+  if (!cli) return cli.error();
+  if (cli->words().size() != 1) return cli->usage("expected one key: capstan explain KEY");
+  int exit = kExitDone;
+  const auto members = cli->members_to_ask(&exit);
+  if (!members) return exit;
+  std::map<Parts, std::pair<std::vector<std::string>, ExplainResult>> views;
+  std::map<std::string, Conflict> lost;
+  std::vector<std::string> silent;
+  std::string json;
+  for (const PeerStatus& member : *members) {
+    const auto at = client_address(member);
+    if (!at) {
+      silent.push_back(member.name);
+      continue;
+    }
+    Request request;
+    request.body = ExplainRequest{cli->words()[0]};
+    ApiAnswer answer =
+        cli->client().ask({*at, "POST", "/api/v1/kv", net::encode_api_request(request)});
+    auto* result = std::get_if<ExplainResult>(&answer.reply.body);
+    if (answer.failure != ApiAnswer::Failure::kNone) {
+      silent.push_back(member.name);
+    } else if (result == nullptr) {
+      return cli->refuse(answer, true);
+    } else {
+      json += (json.empty() ? "" : ",") + ("{\"name\":\"" + member.name + "\",") +
+              answer.json.substr(1);
+      for (const Conflict& conflict : result->lost) lost.try_emplace(conflict.loser_id, conflict);
+      auto& [names, view] = views[told_of(*result)];
+      names.push_back(member.name);
+      view = std::move(*result);
+    }
+  }
+  const bool found = !lost.empty() || std::ranges::any_of(views, [](const auto& view) {
+    return !view.second.second.parts.empty();
+  });
+  if (cli->json()) {
+    std::string missing;
+    for (const std::string& name : silent) missing += (missing.empty() ? "\"" : ",\"") + name + '"';
+    cli->print(R"({"v":1,"outcome":"ok","nodes":[)" + json + R"(],"silent":[)" + missing + "]}");
+    return found ? kExitDone : kExitNotFound;
+  }
+  for (const auto& [parts, seen] : views) {
+    const auto& [names, view] = seen;
+    std::string who;
+    for (const std::string& name : names) who += (who.empty() ? "" : " ") + name;
+    if (view.parts.empty()) cli->print(who + "  (not found)");
+    for (const ExplainResult::Part& part : view.parts) cli->print(who + "  " + line_of(part));
+  }
+  if (views.size() > 1) {
+    cli->talk("(the replicas differ; they converge once they can reach each other)");
+  }
+  for (const auto& [id, conflict] : lost) {
+    cli->print("lost  " + (conflict.loser_deletes ? "(deleted)" : printable(conflict.loser_value)) +
+               "  written " + ago(conflict.loser_wall) + "  " + id + ", overwritten by " +
+               conflict.winner_id);
+  }
+  if (!lost.empty()) {
+    cli->talk(
+        "(the concurrent write with the latest timestamp wins; capstan restore ID reapplies a lost "
+        "write)");
+  }
+  if (!silent.empty()) cli->talk("(no response from " + listed(silent) + ")");
+  if (!found) cli->talk("(key not found, and no node has a tombstone or conflict for it)");
+  return found ? kExitDone : kExitNotFound;
+}
+
+}  // namespace capstan::node

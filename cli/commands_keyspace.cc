@@ -1,0 +1,489 @@
+// capstan keyspace list, create, show, drop (of orphans: commands_orphans.cc); switch-mode: which
+// keys are held in which mode.
+#include <algorithm>
+#include <chrono>
+#include <iostream>
+#include <map>
+#include <set>
+#include <string>
+#include <thread>
+
+#include "cli/cli.h"
+#include "cli/commands.h"
+#include "cli/commands_certificates.h"
+#include "cli/commands_orphans.h"
+#include "cli/tables.h"
+#include "net/http/json_api.h"
+
+namespace capstan::node {
+namespace {
+
+std::optional<ApiAnswer> ask_for_all(Cli& cli, int* exit) {
+  auto answer = cli.ask(KeyspaceRequest{}, exit);
+  if (answer && !std::holds_alternative<KeyspacesResult>(answer->reply.body)) {
+    *exit = cli.refuse(*answer, true);
+    return std::nullopt;
+  }
+  return answer;
+}
+
+std::optional<KeyspaceRule> find_rule(Cli& cli, const std::string& prefix, int* exit,
+                                      const std::string& if_none = {}) {
+  const auto answer = ask_for_all(cli, exit);
+  if (!answer) return std::nullopt;
+  std::string known;
+  for (const KeyspaceRule& rule : std::get<KeyspacesResult>(answer->reply.body).rules) {
+    if (!prefix.empty() && rule.prefix == prefix) return rule;
+    if (!rule.prefix.empty()) known += (known.empty() ? "" : ", ") + printable(rule.prefix);
+  }
+  cli.complain(!if_none.empty()
+                   ? if_none
+                   : "unknown keyspace " + printable(prefix) +
+                         "; existing keyspaces: " + (known.empty() ? "none" : known) + ".");
+  *exit = if_none.empty() ? kExitNotFound : kExitRefused;
+  return std::nullopt;
+}
+
+std::string merge_of(const KeyspaceRule& rule) {
+  return rule.merge == MergeRule::kNone ? "-" : std::string(to_text(rule.merge));
+}
+
+std::string name_of(const Cli& cli, const KeyspaceRule& rule) {
+  return rule.prefix.empty() && !cli.plain() ? "(default)" : printable(rule.prefix);
+}
+
+int list(Cli& cli) {
+  int exit = kExitDone;
+  const auto answer = ask_for_all(cli, &exit);
+  if (!answer) return exit;
+  if (cli.json()) {
+    cli.print(answer->json);
+    return exit;
+  }
+  std::vector<TableRow> rows{{"PREFIX", "MODE", "MERGE", "TYPES", "DURABILITY", "EPOCH"}};
+  for (const KeyspaceRule& rule : std::get<KeyspacesResult>(answer->reply.body).rules) {
+    rows.push_back({name_of(cli, rule), std::string(to_text(rule.mode)), merge_of(rule),
+                    rule.takes().any() ? capstan::to_text(rule.takes()) : "all",
+                    rule.durability ? std::string(to_text(*rule.durability)) : "-",
+                    std::to_string(rule.epoch.value)});
+  }
+  cli.print(table(cli, std::move(rows)));
+  return kExitDone;
+}
+
+// How all nodes together have answered the writes of each.
+int scores(Cli& cli) {
+  int exit = kExitDone;
+  const auto members = cli.members_to_ask(&exit);
+  if (!members) return exit;
+  Request request;
+  request.body = KeyspaceRequest{};
+  const std::vector<std::string> bodies(members->size(), net::encode_api_request(request));
+  std::map<Epoch, std::pair<KeyspaceRule, WriteCounts>> sums;
+  std::string silent, json;
+  for (const Asked& one : cli.ask_each(*members, "POST", "/api/v1/kv", bodies)) {
+    const auto* said = std::get_if<KeyspacesResult>(&one.answer.reply.body);
+    if (one.answer.failure != ApiAnswer::Failure::kNone) {
+      silent += (silent.empty() ? "" : ", ") + one.member.name;
+      continue;
+    }
+    if (said == nullptr) return cli.refuse(one.answer, true);
+    json += (json.empty() ? "" : ",") + one.answer.json;
+    for (std::size_t i = 0; i < said->rules.size(); ++i) {
+      auto& [rule, counts] = sums[said->rules[i].epoch];
+      rule = said->rules[i];
+      counts = sum(counts, said->writes[i]);
+    }
+  }
+  if (cli.json()) {
+    cli.print(R"({"v":1,"outcome":"ok","nodes":[)" + json + "]}");
+    return kExitDone;
+  }
+  std::vector<TableRow> rows{{"PREFIX", "MODE", "OK", "OK-LOCAL", "FAILED", "UNKNOWN"}};
+  for (const auto& [epoch, one] : sums) {
+    rows.push_back({name_of(cli, one.first), std::string(to_text(one.first.mode))});
+    for (const std::uint64_t count : one.second) rows.back().push_back(std::to_string(count));
+  }
+  cli.print(table(cli, std::move(rows), {2, 3, 4, 5}));
+  if (!silent.empty()) cli.talk("The counts exclude " + silent + ", which did not respond.");
+  return kExitDone;
+}
+
+int done(Cli& cli, const ApiAnswer& answer, const std::string& what) {
+  cli.print(cli.json() ? answer.json : outcome_sign(Outcome::kOk, cli.out_ink()) + what);
+  return kExitDone;
+}
+
+// The flag's word, as a number; nullopt: there is none. `good`: it is one of these.
+template <class Enum>
+std::optional<Enum> word_of(const Cli& cli, const char* flag,
+                            std::span<const std::string_view> words, bool& good) {
+  if (!cli.flags().has(flag)) return std::nullopt;
+  const auto known = std::ranges::find(words, cli.flags().text(flag));
+  good = good && known != words.end();
+  return static_cast<Enum>(known - words.begin());
+}
+
+// What the flags ask for; nullopt: they make no sense, which was said.
+std::optional<KeyspaceRule> wanted_rule(Cli& cli, const std::string& prefix, int* exit) {
+  const auto wrong = [&](const std::string& why) {
+    *exit = cli.usage(why + " Nothing changed.");
+    return std::nullopt;
+  };
+  const auto invalid = [&](std::string_view flag, std::string_view expected) {
+    return wrong(cli.flags().invalid(flag, expected).sentence);
+  };
+  const std::string mode = cli.flags().text("mode");
+  if (mode.empty()) return wrong("--mode=cp or --mode=ap is required.");
+  if (mode != "ap" && mode != "cp") return invalid("mode", "cp or ap");
+  KeyspaceRule rule{.prefix = prefix, .mode = mode == "ap" ? Mode::kAp : Mode::kCp};
+  bool good = true;
+  const auto merge = word_of<MergeRule>(cli, "merge", kMergeWords, good);
+  if (!good || merge == MergeRule::kNone || (merge && rule.mode == Mode::kCp)) {
+    return wrong("--merge must be lww or counter, and requires --mode=ap.");
+  }
+  rule.merge = merge.value_or(rule.mode == Mode::kAp ? MergeRule::kLww : MergeRule::kNone);
+  rule.durability = word_of<Durability>(cli, "durability", kDurabilityWords, good);
+  if (!good || (rule.durability && rule.mode == Mode::kCp)) {
+    return wrong(
+        "--durability must be sync, interval or none, and requires --mode=ap: all CP keyspaces "
+        "share one Raft log.");
+  }
+  rule.siblings = word_of<SiblingRule>(cli, "siblings", kSiblingWords, good);
+  if (!good) return invalid("siblings", "refuse, latest or keep");
+  if (cli.flags().has("types")) {
+    const auto types = key_types_of(cli.flags().text("types"));
+    if (!types) return invalid("types", "one or more of " + capstan::to_text(~KeyTypes()));
+    rule.types = *types;
+  }
+  return rule;
+}
+
+// Members are named, and known by their ids.
+bool take_without(Cli& cli, KeyspaceRule& rule, int* exit) {
+  std::string names = cli.flags().text("without");
+  if (names.empty()) return true;
+  const auto members = cli.members(exit);
+  if (!members) return false;
+  for (std::size_t at = 0; at <= names.size();) {
+    const std::size_t end = std::min(names.find(',', at), names.size());
+    const std::string name = names.substr(at, end - at);
+    const auto member = std::ranges::find(*members, name, &PeerStatus::name);
+    if (member == members->end()) {
+      *exit = cli.usage("--without: unknown member " + printable(name) +
+                        "; see capstan members. Nothing changed.");
+      return false;
+    }
+    rule.without.push_back(member->id);
+    at = end + 1;
+  }
+  return true;
+}
+
+// The keys of an AP keyspace go with it.
+bool confirmed(const Cli& cli, const std::string& prefix) {
+  if (cli.flags().has("confirm")) return cli.flags().text("confirm") == prefix;
+  if (!cli.out_ink().terminal || cli.json()) return false;
+  cli.talk("This deletes the keys under " + printable(prefix) +
+           " on every node. Type the prefix to confirm:");
+  std::string typed;
+  return std::getline(std::cin, typed) && typed == prefix;
+}
+
+int drop(Cli& cli, const KeyspaceRule& rule) {
+  const std::string name = printable(rule.prefix);
+  const bool loses = rule.mode == Mode::kAp;
+  if (loses && !confirmed(cli, rule.prefix)) {
+    return cli.usage("drop deletes every key of an AP keyspace and requires --confirm=" + name +
+                     ". Nothing changed.");
+  }
+  int exit = kExitDone;
+  const KeyspaceRequest request{.action = KeyspaceRequest::Action::kDrop,
+                                .rule = {.prefix = rule.prefix}};
+  const auto answer = cli.ask(request, &exit);
+  if (!answer) return exit;
+  if (answer->reply.outcome != Outcome::kOk) return cli.refuse(*answer, false);
+  return done(cli, *answer,
+              loses ? name + " was dropped and its keys were deleted"
+                    : name + " was dropped; its keys remain in CP mode");
+}
+
+int show(Cli& cli, const KeyspaceRule& rule) {
+  if (!cli.json() && !cli.plain()) {
+    cli.print(printable(rule.prefix) + ": " + std::string(to_text(rule.mode)) +
+              (rule.merge == MergeRule::kNone ? "" : ", merge rule " + merge_of(rule)) +
+              (rule.siblings ? ", siblings: " + std::string(to_text(*rule.siblings)) : "") +
+              ", epoch " + std::to_string(rule.epoch.value) + "\n");
+    int exit = kExitDone;
+    const std::string alone =
+        rule.mode == Mode::kCp ? orphans_text(cli, rule, &exit) : std::string();
+    if (exit != kExitDone) return exit;
+    if (!alone.empty()) cli.print(alone);
+    cli.print("\n");
+  }
+  return show_status(cli, rule.epoch);
+}
+
+// ---- Into the other mode ------------------------------------------------------------------------
+
+std::string way_out(const std::string& missing) {
+  return "--without=" + missing +
+         " forces the switch; unreplicated writes on excluded members are kept as orphans until "
+         "you merge or drop them.";
+}
+
+// What the node asked has of these keys that keeps them from that mode, as a table; empty: nothing.
+std::string obstacles_text(Cli& cli, const KeyspaceRule& wanted, int* exit) {
+  constexpr std::size_t kShown = 20;
+  std::vector<TableRow> rows{{"KEY", "BLOCKED BECAUSE"}};
+  std::size_t more = 0;
+  for (KeyspaceRequest ask{.action = KeyspaceRequest::Action::kObstacles, .rule = wanted};;) {
+    const auto answer = cli.ask(ask, exit);
+    if (!answer) return {};
+    const auto* found = std::get_if<KeyspacesResult>(&answer->reply.body);
+    if (found == nullptr) {
+      *exit = cli.refuse(*answer, true);
+      return {};
+    }
+    for (const Obstacle& one : found->obstacles) {
+      if (rows.size() <= kShown) {
+        rows.push_back({row_text(one.name), one.why});
+      } else {
+        ++more;
+      }
+    }
+    ask.from = found->next;
+    if (ask.from.empty()) break;
+  }
+  if (rows.size() == 1) return {};
+  return table(cli, std::move(rows)) +
+         (more > 0 ? "and " + std::to_string(more) + " more\n" : std::string());
+}
+
+// What had to be asked for a change that has begun.
+KeyspaceRule wanted_by(const KeyspaceRule& begun) {
+  return {.prefix = begun.prefix,
+          .mode = begun.next_mode(),
+          .siblings = begun.siblings,
+          .without = begun.without};
+}
+
+// Of those that would have to take part: who does not answer us, or is out of reach of the node
+// that reaches most. `few`: that is no majority.
+std::string out_of_reach(Cli& cli, const KeyspaceRule& wanted,
+                         const std::vector<PeerStatus>& members, bool* few) {
+  std::set<MemberId> answer, reached;
+  for (const PeerStatus& member : members) {
+    const auto at = client_address(member);
+    if (!at) continue;
+    const ApiAnswer said = cli.client().ask({*at, "GET", "/api/v1/status", ""});
+    const StatusResult* status = status_in(said.reply.body);
+    if (status == nullptr) continue;
+    answer.insert(member.id);
+    std::set<MemberId> here;
+    for (const PeerStatus& peer : status->peers) {
+      if (peer.self || peer.reachable) here.insert(peer.id);
+    }
+    if (here.size() > reached.size()) reached = std::move(here);
+  }
+  *few = reached.size() <= members.size() / 2;
+  std::string missing;
+  for (const PeerStatus& member : members) {
+    const bool left_out = std::ranges::find(wanted.without, member.id) != wanted.without.end();
+    if (member.witness || left_out) continue;
+    if (answer.contains(member.id) && reached.contains(member.id)) continue;
+    missing += (missing.empty() ? "" : ",") + member.name;
+  }
+  return missing;
+}
+
+// What would happen now.
+int dry_run(Cli& cli, const KeyspaceRule& rule, const KeyspaceRule& wanted) {
+  const Mode into = wanted.mode;
+  int exit = kExitDone;
+  const auto members = cli.members(&exit);
+  if (!members) return exit;
+  bool few = false;
+  const std::string missing = out_of_reach(cli, wanted, *members, &few);
+  const std::string name = printable(rule.prefix);
+  if (rule.mode == into) {
+    cli.print(name + " is already in that mode. Nothing would change.");
+  } else if (few) {
+    cli.print(name + " would stay in " + std::string(to_text(rule.mode)) +
+              " mode: no quorum. Unreachable: " + missing);
+    return kExitRefused;
+  } else if (into == Mode::kCp && !missing.empty()) {
+    cli.print(name + " would stay in AP mode. Unreachable members may have unreplicated writes: " +
+              missing + ". " + way_out(missing));
+    return kExitRefused;
+  } else if (const std::string keys = obstacles_text(cli, wanted, &exit); !keys.empty()) {
+    cli.print(name + " would stay in " + std::string(to_text(rule.mode)) + " mode.\n" + keys);
+    return kExitRefused;
+  } else if (exit != kExitDone) {
+    return exit;
+  } else {
+    cli.print(name + " would switch to " + std::string(to_text(into)) +
+              " mode; writes would pause briefly." +
+              (missing.empty() ? " All required nodes are reachable."
+                               : " Unreachable nodes would catch up later: " + missing));
+  }
+  return kExitDone;
+}
+
+constexpr auto kChangesWithin = std::chrono::seconds(150);  // the leader gives up before
+constexpr auto kToldWithin = std::chrono::seconds(2);
+constexpr auto kLooksEvery = std::chrono::milliseconds(20);
+
+// Has every node that can said what belongs to the certificate? One that is down says it later.
+bool is_told(const KeyspaceRule& rule, const std::vector<PeerStatus>& members) {
+  const auto counts = [&](const PeerStatus& member) {
+    return member.witness || std::ranges::find(rule.proof.writes, member.id,
+                                               &WriteAccount::member) != rule.proof.writes.end();
+  };
+  return (rule.mode == Mode::kCp || rule.handed_over) && std::ranges::all_of(members, counts);
+}
+
+// After a change of mode that was given up.
+int say_why_it_stays(Cli& cli, const KeyspaceRule& begun) {
+  int exit = kExitRefused;
+  const bool in_ap = begun.next_mode() == Mode::kCp;
+  const std::string keys = obstacles_text(cli, wanted_by(begun), &exit);
+  std::string why = printable(begun.prefix) + " stays in " + (in_ap ? "AP" : "CP") + " mode: ";
+  if (!keys.empty()) {
+    why += "these keys block the switch. No data was lost.\n" + keys;
+  } else if (in_ap) {
+    why +=
+        "not every node reported its state in time; see the leader's server log. No data was lost. "
+        "--without=NAME excludes an unreachable member and keeps its unreplicated writes as "
+        "orphans.";
+  } else {
+    why += "a key was attached to a lease during the switch. No data was lost.";
+  }
+  cli.complain(why);
+  return exit;
+}
+
+// Follows a change of mode that has begun as `begun`, until the log says how it ended.
+int see_it_through(Cli& cli, const KeyspaceRule& begun) {
+  int exit = kExitDone;
+  const auto members = cli.members(&exit);
+  if (!members) return exit;
+  // One that is created within an AP keyspace is there as long as it is on its way out of that.
+  const std::string not_created = printable(begun.prefix) +
+                                  " was not created: a node did not report its state, or some keys "
+                                  "cannot be migrated to CP mode. No data was lost.";
+  auto rule = std::optional(begun);
+  // True once `wanted` holds; false: it took too long, or nobody answers any more.
+  const auto wait = [&](auto within, auto wanted) {
+    const auto until = std::chrono::steady_clock::now() + within;
+    while (rule && !wanted() && std::chrono::steady_clock::now() < until) {
+      std::this_thread::sleep_for(kLooksEvery);
+      rule = find_rule(cli, begun.prefix, &exit, not_created);
+    }
+    return rule && wanted();
+  };
+  const auto is_over = [&] { return !rule->is_changing() || rule->asked() != begun.asked(); };
+  if (!wait(kChangesWithin, is_over)) {
+    if (!rule) {
+      KeyspaceRule wanted = wanted_by(begun);
+      if (begun.merge != MergeRule::kNone) wanted.siblings = SiblingRule::kKeep;  // it was to pass
+      const std::string keys = obstacles_text(cli, wanted, &exit);
+      if (!keys.empty()) cli.complain(keys);
+      return exit;
+    }
+    cli.complain(printable(begun.prefix) + " is still switching to " +
+                 std::string(to_text(begun.next_mode())) +
+                 " mode; check the result with capstan keyspace list.");
+    return kExitUnknown;
+  }
+  // Into a group of its own it goes by way of the log.
+  if (rule->is_changing() && rule->proof.from == begun.epoch) return see_it_through(cli, *rule);
+  if (begun.is_changing() && rule->epoch == begun.epoch) {
+    return say_why_it_stays(cli, begun);
+  }
+  wait(kToldWithin, [&] { return is_told(*rule, *members); });
+  if (!rule) return exit;
+  return print_certificates(cli, rule->prefix, rule->epoch);
+}
+
+// Keys that are there already go into AP mode with it.
+int create(Cli& cli, const std::string& prefix) {
+  int exit = kExitDone;
+  const auto wanted = wanted_rule(cli, prefix, &exit);
+  if (!wanted) return exit;
+  const auto answer =
+      cli.ask(KeyspaceRequest{.action = KeyspaceRequest::Action::kCreate, .rule = *wanted}, &exit);
+  if (!answer) return exit;
+  if (answer->reply.outcome != Outcome::kOk) return cli.refuse(*answer, false);
+  const auto rule = find_rule(cli, prefix, &exit);
+  if (rule && rule->is_changing()) return see_it_through(cli, *rule);
+  return done(cli, *answer,
+              printable(prefix) + (wanted->mode == Mode::kCp
+                                       ? " created in CP mode: writes require a quorum"
+                                       : " created in AP mode: every node accepts writes"));
+}
+
+}  // namespace
+
+int switch_mode_command(Args args) {
+  auto cli = Cli::open("switch-mode", args);
+  if (!cli) return cli.error();
+  if (cli->words().size() != 1) {
+    return cli->usage(
+        "expected a keyspace and its new mode: capstan switch-mode likes/ --mode=cp.");
+  }
+  int exit = kExitDone;
+  auto wanted = wanted_rule(*cli, cli->words()[0], &exit);
+  if (!wanted || !take_without(*cli, *wanted, &exit)) return exit;
+  const auto there = find_rule(*cli, wanted->prefix, &exit);
+  if (!there) return exit;
+  if (cli->flags().on("dry-run")) return dry_run(*cli, *there, *wanted);
+  const auto begun =
+      cli->ask(KeyspaceRequest{.action = KeyspaceRequest::Action::kSwitch, .rule = *wanted}, &exit);
+  if (!begun) return exit;
+  if (begun->reply.outcome != Outcome::kOk) {
+    // Whoever did not hear how it went may say it again: then the log refuses, being there already.
+    const auto now = find_rule(*cli, wanted->prefix, &exit);
+    const bool same = now && now->next_mode() == wanted->mode;
+    const bool merges_so =
+        cli->flags().text("merge").empty() || (now && now->merge == wanted->merge);
+    if (begun->reply.reason == Reason::kInvalid && same && merges_so) {
+      return see_it_through(*cli, *now);
+    }
+    return cli->refuse(*begun, false);
+  }
+  const auto& rules = std::get<KeyspacesResult>(begun->reply.body).rules;
+  const auto rule = std::ranges::find(rules, wanted->prefix, &KeyspaceRule::prefix);
+  return see_it_through(*cli, rule == rules.end() ? *there : *rule);
+}
+
+int keyspace_command(Args args) {
+  auto cli = Cli::open("keyspace", args);
+  if (!cli) return cli.error();
+  const std::vector<std::string>& words = cli->words();
+  const std::string verb = words.empty() ? "list" : words[0];
+  if (verb == "list" && words.size() <= 1) return list(*cli);
+  if (verb == "scores" && words.size() == 1) return scores(*cli);
+  const std::set<std::string_view> about_one{"show",    "certificates",  "drop",
+                                             "orphans", "merge-orphans", "drop-orphans"};
+  if ((verb != "create" && !about_one.contains(verb)) || words.size() != 2) {
+    return cli->usage(
+        "expected one of: list, scores, create PREFIX --mode=cp|ap, "
+        "show|certificates|drop|orphans|merge-orphans|drop-orphans PREFIX.");
+  }
+  if (verb == "create") return create(*cli, words[1]);
+  int exit = kExitDone;
+  const auto rule = find_rule(*cli, words[1], &exit);
+  if (!rule) return exit;
+  if (verb == "show") return show(*cli, *rule);
+  if (verb == "certificates") return print_certificates(*cli, rule->prefix);
+  if (verb == "drop") return drop(*cli, *rule);
+  if (verb == "orphans") return list_orphans(*cli, *rule);
+  if (verb == "drop-orphans" && !confirmed(*cli, rule->prefix)) {
+    return cli->usage("drop-orphans discards acknowledged writes and requires --confirm=" +
+                      printable(rule->prefix) + ". Nothing changed.");
+  }
+  return settle_orphans(*cli, *rule, verb == "merge-orphans");
+}
+
+}  // namespace capstan::node

@@ -1,0 +1,123 @@
+#include "cli/commands_orphans.h"
+
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "cli/tables.h"
+
+namespace capstan::node {
+namespace {
+
+using OrphansAction = KeyspaceRequest::Action;
+
+std::optional<ApiAnswer> ask_for_orphans(Cli& cli, const KeyspaceRule& rule, OrphansAction action,
+                                         int* exit) {
+  auto answer = cli.ask(KeyspaceRequest{.action = action, .rule = {.prefix = rule.prefix}}, exit);
+  if (answer && !std::holds_alternative<KeyspacesResult>(answer->reply.body)) {
+    *exit = cli.refuse(*answer, action == OrphansAction::kOrphans);
+    return std::nullopt;
+  }
+  return answer;
+}
+
+TableRow row_of(const Orphan& orphan, const std::string& member) {
+  if (orphan.name.empty()) return {member, "-", "removed", "-"};
+  const std::string key = row_text(orphan.name);
+  if (orphan.added) return {member, key, "added", std::to_string(*orphan.added)};
+  if (!orphan.value) return {member, key, "deleted", "-"};
+  return {member, key, "written", printable(*orphan.value)};
+}
+
+}  // namespace
+
+std::string member_name(MemberId member, const std::vector<PeerStatus>& members) {
+  const auto at = std::ranges::find(members, member, &PeerStatus::id);
+  return at == members.end() ? id_text(member) : at->name;
+}
+
+std::string owed_text(const KeyspaceRule& rule, const std::vector<PeerStatus>& members) {
+  if (rule.mode != Mode::kCp || rule.without.empty()) return {};
+  std::string names;
+  for (const MemberId member : rule.without) {
+    names += (names.empty() ? "" : ", ") + member_name(member, members);
+  }
+  return "The switch to CP mode excluded " + names +
+         ", whose unreplicated writes will be listed after reconnection: capstan keyspace "
+         "orphans " +
+         printable(rule.prefix) + ".\n";
+}
+
+std::string orphans_text(Cli& cli, const KeyspaceRule& rule, int* exit) {
+  const auto members = cli.members(exit);
+  if (!members) return {};
+  const auto answer = ask_for_orphans(cli, rule, OrphansAction::kOrphans, exit);
+  if (!answer) return {};
+  std::string out = owed_text(rule, *members);
+  std::map<MemberId, std::uint64_t> counts;
+  for (const Orphan& orphan : std::get<KeyspacesResult>(answer->reply.body).orphans) {
+    ++counts[orphan.member];
+  }
+  for (const auto& [member, count] : counts) {
+    out += member_name(member, *members) + " has " + std::to_string(count) +
+           (count == 1 ? " orphaned row" : " orphaned rows") + ": capstan keyspace orphans " +
+           printable(rule.prefix) + ".\n";
+  }
+  return out;
+}
+
+int list_orphans(Cli& cli, const KeyspaceRule& rule) {
+  int exit = kExitDone;
+  const auto members = cli.members(&exit);
+  if (!members) return exit;
+  const auto answer = ask_for_orphans(cli, rule, OrphansAction::kOrphans, &exit);
+  if (!answer) return exit;
+  if (cli.json()) {
+    cli.print(answer->json);
+    return kExitDone;
+  }
+  const auto& orphans = std::get<KeyspacesResult>(answer->reply.body).orphans;
+  std::vector<TableRow> rows{{"MEMBER", "KEY", "CHANGE", "VALUE"}};
+  for (const Orphan& orphan : orphans) {
+    rows.push_back(row_of(orphan, member_name(orphan.member, *members)));
+  }
+  if (!orphans.empty()) cli.print(table(cli, std::move(rows)));
+  if (!answer->reply.detail.empty()) cli.talk(answer->reply.detail);
+  const std::string owed = owed_text(rule, *members);
+  if (!owed.empty()) cli.talk(owed);
+  if (orphans.empty() && owed.empty()) {
+    cli.talk("No orphaned writes in " + printable(rule.prefix) + ".");
+  }
+  return kExitDone;
+}
+
+// Some at a time, until none is left that this would take.
+int settle_orphans(Cli& cli, const KeyspaceRule& rule, bool merges) {
+  int exit = kExitDone;
+  const OrphansAction action = merges ? OrphansAction::kMergeOrphans : OrphansAction::kDropOrphans;
+  for (bool more = true; more;) {
+    const auto answer = ask_for_orphans(cli, rule, action, &exit);
+    if (!answer) return exit;
+    more = !std::get<KeyspacesResult>(answer->reply.body).orphans.empty();
+  }
+  const auto left = ask_for_orphans(cli, rule, OrphansAction::kOrphans, &exit);
+  if (!left) return exit;
+  if (cli.json()) {
+    cli.print(left->json);
+    return kExitDone;
+  }
+  const std::size_t stay = std::get<KeyspacesResult>(left->reply.body).orphans.size();
+  const std::string name = printable(rule.prefix);
+  if (!merges) {
+    cli.print("The orphaned writes in " + name + " were discarded.");
+  } else if (stay == 0) {
+    cli.print("All orphaned writes were merged into " + name + ".");
+  } else {
+    cli.print("Orphaned writes were merged into " + name +
+              ", except for keys modified since the switch.");
+    return list_orphans(cli, rule);
+  }
+  return kExitDone;
+}
+
+}  // namespace capstan::node

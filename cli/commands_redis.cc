@@ -1,0 +1,86 @@
+// capstan incr, redis: commands of the Redis protocol on numbers and collections.
+#include <algorithm>
+#include <charconv>
+#include <string>
+#include <vector>
+
+#include "cli/cli.h"
+#include "cli/commands.h"
+#include "core/util/overloaded.h"
+
+namespace capstan::node {
+namespace {
+
+// A value a line, as redis-cli prints where nobody looks.
+std::string lines_of(const Cli& cli, const DataResult& result) {
+  return std::visit(Overloaded{
+                        [](std::monostate) { return std::string(); },
+                        [](std::int64_t number) { return std::to_string(number); },
+                        [](double score) {
+                          char text[32];
+                          return std::string(text, std::to_chars(text, text + 32, score).ptr);
+                        },
+                        [&](const std::string& bytes) { return cli.shown(bytes); },
+                        [](const DataWord& word) { return word.text; },
+                        [](const DataError& problem) { return problem.text; },
+                        [&](const std::vector<DataResult>& all) {
+                          std::string out;
+                          for (const DataResult& one : all)
+                            out += (out.empty() ? "" : "\n") + lines_of(cli, one);
+                          return out;
+                        },
+                    },
+                    result.value);
+}
+
+int run(Cli& cli, std::vector<std::string> args) {
+  TxnRequest txn;
+  txn.in_order = true;
+  txn.success.push_back({DataRequest{std::move(args)}});
+  int exit = kExitDone;
+  const auto answer = cli.ask(std::move(txn), &exit);
+  if (!answer) return exit;
+  const auto* done = std::get_if<TxnResult>(&answer->reply.body);
+  if (done == nullptr || done->responses.empty()) {
+    return cli.say_written(*answer, "already applied with this request ID");
+  }
+  const auto* result = std::get_if<DataResult>(&done->responses[0].result);
+  const auto* problem = result == nullptr ? nullptr : std::get_if<DataError>(&result->value);
+  if (cli.json()) {
+    cli.print(answer->json);
+  } else if (problem != nullptr) {
+    cli.complain(outcome_sign(Outcome::kFailed, ink_of(2, cli.flags().on("no-color"))) +
+                 problem->text);
+  } else if (result != nullptr && !std::holds_alternative<std::monostate>(result->value)) {
+    cli.print(lines_of(cli, *result));
+  }
+  if (problem != nullptr) return kExitRefused;
+  const bool nothing = result == nullptr || std::holds_alternative<std::monostate>(result->value);
+  return nothing ? kExitNotFound : kExitDone;
+}
+
+}  // namespace
+
+int incr_command(Args args) {
+  auto cli = Cli::open("incr", args);
+  if (!cli) return cli.error();
+  if (cli->words().size() != 1) return cli->usage("expected one key: capstan incr KEY [--by=N]");
+  return run(*cli, {"incrby", cli->words()[0], std::to_string(cli->flags().number("by"))});
+}
+
+int redis_command(Args args) {
+  auto cli = Cli::open("redis", args);
+  if (!cli) return cli.error();
+  std::vector<std::string> words = cli->words();
+  if (words.empty()) {
+    return cli->usage(
+        "expected a Redis data command: capstan redis SADD basket apple. Use redis-cli for other "
+        "commands.");
+  }
+  std::ranges::transform(words[0], words[0].begin(), [](char c) {
+    return static_cast<char>(c >= 'A' && c <= 'Z' ? c + 32 : c);
+  });
+  return run(*cli, std::move(words));
+}
+
+}  // namespace capstan::node

@@ -1,0 +1,111 @@
+// capstan restore-backup: a new cluster from a backup, or from what a lost majority left.
+#include <algorithm>
+#include <cstdio>
+#include <string>
+
+#include "cli/commands.h"
+#include "core/api/request.h"
+#include "node/config/exit_codes.h"
+#include "node/config/output.h"
+#include "node/config/terminal.h"
+#include "node/server/restore.h"
+
+namespace capstan::node {
+namespace {
+
+int refuse(const std::string& sentence, int code) {
+  write_text(stderr, "capstan restore-backup: " + sentence + "\n");
+  return code;
+}
+
+void report_restore(const RestoreFrom& from, const Restored& done, const std::string& data_dir) {
+  const BackupManifest& source = done.source;
+  std::string position = "revision " + std::to_string(source.revision.value);
+  if (source.mode == Mode::kCp) {
+    position += " (term " + std::to_string(source.applied.term.value) + ", index " +
+                std::to_string(source.applied.index.value) + ")";
+  }
+  std::string talk = "Writes acknowledged after the restored revision are not included.";
+  if (!from.data_dir.empty()) {
+    talk += " This member may have been lagging: writes that were not replicated to it are lost.";
+  }
+  if (done.entries > 0) {
+    talk += " " + std::to_string(done.entries) +
+            " Raft log entries were replayed after its last checkpoint; the latest may be writes "
+            "whose outcome was unknown.";
+  }
+  if (from.revision_bump > 0) {
+    talk += " The revision is now " + std::to_string(source.revision.value + from.revision_bump) +
+            ", and earlier revisions are compacted.";
+  }
+  talk +=
+      " Do not restart any member of the old cluster. Give the other nodes empty data "
+      "directories, then ";
+  talk += from.data_dir.empty() ? "restore the same backup or use --join." : "use --join.";
+  for (const std::string& prefix : done.left_out) {
+    talk += "\nWARNING: The source has no AP data for " + printable(prefix) +
+            ". Writes made there in AP mode are not included.";
+  }
+  for (const std::string& warning : source.warnings) talk += "\nWARNING: " + warning;
+  std::printf("restored into %s: %s of cluster %s, as the new cluster %s\n", data_dir.c_str(),
+              position.c_str(), id_text(source.cluster).c_str(), id_text(done.cluster).c_str());
+  write_text(stderr, talk + "\n");
+}
+
+}  // namespace
+
+int restore_command(Args args) {
+  auto parsed = parse_command("restore-backup", args);
+  if (!parsed) return refuse(parsed.error().sentence, kExitUsage);
+  RestoreFrom from;
+  from.data_dir = parsed->text("from-data-dir");
+  const std::vector<std::string> words = std::exchange(parsed->words, {});
+  if (words.size() + (from.data_dir.empty() ? 0 : 1) != 1) {
+    return refuse("expected one source: a backup file or --from-data-dir=DIR.", kExitUsage);
+  }
+  if (!words.empty()) {
+    const auto path = expand_home(words[0], process_environment());
+    if (!path) return refuse("cannot expand " + words[0] + ": HOME is not set.", kExitUsage);
+    from.backup = *path;
+  }
+  const std::int64_t bump = parsed->number("bump-revision");
+  if (bump < 0) {
+    return refuse(parsed->invalid("bump-revision", "a positive number").sentence, kExitUsage);
+  }
+  if ((bump > 0) != parsed->on("mark-compacted")) {
+    return refuse("--bump-revision=N (above 0) and --mark-compacted must be used together.",
+                  kExitUsage);
+  }
+  from.revision_bump = static_cast<std::uint64_t>(bump);
+  auto config = serve_config(*parsed);
+  if (!config) return refuse(config.error().sentence, kExitUsage);
+  if (config->max_cluster_version < ClusterVersion::kNewest) {
+    return refuse("a restored cluster uses the newest formats; omit --max-cluster-version.",
+                  kExitUsage);
+  }
+  if (config->joins) {
+    return refuse("a restore creates a new cluster: list all its members, including this node.",
+                  kExitUsage);
+  }
+  if (std::ranges::any_of(config->members, &ConfiguredMember::witness)) {
+    return refuse(
+        "--witness is not allowed. Restore the data members first, then run capstan members add "
+        "HOST:PORT --as-witness.",
+        kExitUsage);
+  }
+  if (!from.data_dir.empty() && config->members.size() > 1) {
+    return refuse(
+        "--from-data-dir creates a single-node cluster: list only this node. Add the others "
+        "afterwards with --join and empty data directories.",
+        kExitUsage);
+  }
+  const auto done = restore(from, *config);
+  if (!done) {
+    const Error& error = done.error();
+    return refuse(error.context, error.code == ErrorCode::kInvalid ? kExitUsage : kExitNo);
+  }
+  report_restore(from, *done, config->data_dir);
+  return kExitDone;
+}
+
+}  // namespace capstan::node

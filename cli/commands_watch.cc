@@ -1,0 +1,100 @@
+// capstan list, watch.
+#include <cstdio>
+#include <nlohmann/json.hpp>
+#include <string>
+
+#include "cli/cli.h"
+#include "cli/commands.h"
+#include "net/client/http_client.h"
+#include "net/io/uv_loop.h"
+#include "net/service/json_text.h"
+#include "node/config/output.h"
+
+namespace capstan::node {
+namespace {
+
+using Json = nlohmann::json;
+
+std::string bytes_in(const Json& kv, const char* name) {
+  return net::base64_decoded(kv.value(name, std::string())).value_or("");
+}
+
+// "put greeting hello", "delete greeting"; fields parted by tabs where a program reads them.
+void say(const Cli& cli, const Json& event) {
+  const Json& kv = event.contains("kv") ? event["kv"] : Json::object();
+  const bool deleted = event.value("type", std::string()) == "DELETE";
+  const std::string key = bytes_in(kv, "key"), value = bytes_in(kv, "value");
+  const bool terminal = cli.out_ink().terminal;
+  const std::string part = cli.plain() || !terminal ? "\t" : " ";
+  std::string line = (deleted ? "delete" : "put") + part + (terminal ? printable(key) : key);
+  if (!deleted) line += part + (terminal ? printable(value) : value);
+  cli.print(line);
+}
+
+}  // namespace
+
+int list_command(Args args) {
+  std::vector<std::string> words(args.begin(), args.end());
+  words.insert(words.begin(), {"--prefix", "--keys-only"});
+  return get_command(words);
+}
+
+int watch_command(Args args) {
+  auto cli = Cli::open("watch", args);
+  if (!cli) return cli.error();
+  if (cli->words().size() != 1) return cli->usage("expected one key: capstan watch KEY [--prefix]");
+  // Also finds out who answers, and logs in.
+  int exit = kExitDone;
+  const auto there = cli->get("/api/v1/status", &exit);
+  if (!there) return exit;
+  const KeyRange range = cli->range_of(cli->words()[0]);
+  Json create{{"key", net::base64_encoded(range.key)}};
+  if (!range.end.empty()) create["range_end"] = net::base64_encoded(range.end);
+  if (const std::int64_t from = cli->flags().number("rev")) create["start_revision"] = from;
+
+  net::Loop loop;
+  const auto http = net::HttpClient::create(loop);
+  net::HttpCall call = cli->client().call_to(there->at);
+  call.method = "POST";
+  call.path = "/v3/watch";
+  call.body = Json{{"create_request", create}}.dump();
+  call.timeout = 0;
+  std::string rest;
+  int code = kExitDone;
+  const auto take = [&](const Json& line) {
+    if (cli->json()) cli->print(line.dump());
+    const Json& problem = line.contains("error") ? line["error"] : Json();
+    const Json& result = line.contains("result") ? line["result"] : Json::object();
+    if (problem.is_object() || result.value("canceled", false)) {
+      const std::string oldest = result.value("compact_revision", std::string());
+      const std::string why =
+          oldest.empty() ? "?" : "the revision has been compacted; history begins at " + oldest;
+      cli->complain("watch ended: " + (problem.is_object() ? problem.value("message", why)
+                                                           : result.value("cancel_reason", why)));
+      code = kExitRefused;
+    }
+    if (cli->json() || !result.contains("events")) return;
+    for (const Json& event : result["events"]) say(*cli, event);
+  };
+  call.on_body = [&](std::string_view piece) {
+    rest += piece;
+    for (std::size_t end; (end = rest.find('\n')) != std::string::npos; rest.erase(0, end + 1)) {
+      const Json line = Json::parse(rest.begin(), rest.begin() + static_cast<std::ptrdiff_t>(end),
+                                    nullptr, false);
+      if (line.is_object()) take(line);
+    }
+    if (output_failed()) loop.stop();
+  };
+  http->call(std::move(call), [&](Result<net::HttpResponse> response) {
+    if (!response) {
+      cli->complain("watch ended: " + response.error().context +
+                    ". Restart the watch and read the keys again.");
+      code = kExitUnreachable;
+    }
+    loop.stop();
+  });
+  loop.run();
+  return code;
+}
+
+}  // namespace capstan::node

@@ -1,0 +1,114 @@
+#include "cli/completion.h"
+
+#include <algorithm>
+#include <iterator>
+#include <string_view>
+
+#include "cli/commands.h"
+#include "core/api/key_range.h"
+#include "net/http/json_api.h"
+#include "net/service/json_text.h"
+#include "node/admin/api_client.h"
+#include "node/config/addresses.h"
+#include "node/config/options.h"
+
+namespace capstan::node {
+namespace {
+
+constexpr Micros kCompletesWithin = 200 * kMillisecond;
+constexpr std::int64_t kKeysMost = 100;
+
+struct Verbs {
+  std::string_view command;
+  std::vector<std::string> words;
+};
+const std::vector<Verbs>& verbs() {
+  static const std::vector<Verbs> kVerbs = {
+      {"lab", {"cut", "oneway", "heal", "delay", "loss", "disk", "pause", "kill", "show"}},
+      {"plan", {"cut", "oneway"}},
+      {"members", {"list", "add", "remove", "promote", "update", "lead"}},
+      {"keyspace",
+       {"list", "create", "show", "scores", "drop", "certificates", "orphans", "merge-orphans",
+        "drop-orphans"}},
+      {"txn", {"if", "put", "get", "del"}},
+      {"lease", {"grant", "revoke", "keep-alive", "show", "list"}},
+      {"auth", {"enable", "disable", "status"}},
+      {"user", {"list", "add", "delete", "password", "show", "grant", "revoke"}},
+      {"role", {"list", "add", "delete", "show", "grant", "revoke"}},
+      {"config", {"show"}},
+      {"completion", {"bash", "zsh", "fish"}},
+  };
+  return kVerbs;
+}
+
+// The first that answers.
+ApiAnswer ask(const std::string& endpoints, ApiCall call) {
+  ApiAnswer answer;
+  for (const std::string& text : split(endpoints, ',')) {
+    const auto at = endpoint_of(text);
+    if (!at) continue;
+    call.at = *at;
+    answer = ApiClient(kCompletesWithin).ask(call);
+    if (answer.failure == ApiAnswer::Failure::kNone) break;
+  }
+  return answer;
+}
+
+std::vector<std::string> nodes(const std::string& endpoints) {
+  const ApiAnswer answer = ask(endpoints, {{}, "GET", "/api/v1/members", ""});
+  std::vector<std::string> names;
+  if (const auto* result = std::get_if<MembersResult>(&answer.reply.body)) {
+    for (const PeerStatus& member : result->members) names.push_back(member.name);
+  }
+  return names;
+}
+
+std::vector<std::string> keys(const std::string& prefix, const std::string& endpoints) {
+  RangeRequest range;
+  // Every key begins with nothing; the first there can be stands for it.
+  range.range = prefix.empty() ? KeyRange{std::string(1, '\0'), std::string(1, '\0')}
+                               : KeyRange{prefix, end_of_prefix(prefix)};
+  range.serializable = range.keys_only = true;
+  range.limit = kKeysMost;
+  Request request;
+  request.body = range;
+  const ApiAnswer answer =
+      ask(endpoints, {{}, "POST", "/api/v1/kv", net::encode_api_request(request)});
+  std::vector<std::string> names;
+  if (const auto* result = std::get_if<RangeResult>(&answer.reply.body)) {
+    for (const KeyValue& kv : result->kvs) names.push_back(kv.key);
+  }
+  return names;
+}
+
+}  // namespace
+
+std::vector<std::string> completions(const std::vector<std::string>& before,
+                                     const std::string& word, const std::string& endpoints) {
+  std::vector<std::string> all;
+  const std::string command = before.empty() ? "" : before[0];
+  constexpr std::string_view kOfKeys[] = {"get",   "put",  "del",     "list",
+                                          "watch", "incr", "explain", "conflicts"};
+  constexpr std::string_view kOfNodes[] = {"lab", "plan", "members"};
+  const auto verb = std::ranges::find(verbs(), command, &Verbs::command);
+  if (before.empty() || command == "help") {
+    for (const std::string_view name : command_names()) all.emplace_back(name);
+  } else if (before.back() == "--node") {
+    all = nodes(endpoints);
+  } else if (word.starts_with('-')) {
+    for (const Option& option : option_table()) {
+      if (takes(option, command)) all.push_back("--" + std::string(option.name));
+    }
+  } else if (verb != verbs().end() && before.size() == 1) {
+    all = verb->words;
+  } else if (std::ranges::find(kOfNodes, command) != std::end(kOfNodes)) {
+    all = nodes(endpoints);
+  } else if (before.size() == 1 && std::ranges::find(kOfKeys, command) != std::end(kOfKeys)) {
+    all = keys(word, endpoints);
+  }
+  std::erase_if(all, [&](const std::string& one) { return !one.starts_with(word); });
+  std::ranges::sort(all);
+  return all;
+}
+
+}  // namespace capstan::node

@@ -1,0 +1,26 @@
+#include "cli/tables.h"
+
+#include "datatypes/data_registers.h"
+#include "datatypes/element.h"
+
+namespace capstan::node {
+
+std::string row_text(const std::string& name) {
+  if (!is_element(name)) return printable(name);
+  const Collection within = collection_of(name);
+  if (!data::siblings_prefix(name).empty()) return printable(within.key);  // has no name for people
+  return printable(within.key) + " field " +
+         printable(name.substr(collection_name(within.key, within.type).size()));
+}
+
+std::string table(const Cli& cli, std::vector<TableRow> rows, const std::set<std::size_t>& right) {
+  if (!cli.plain()) return aligned(rows, right);
+  std::string out;
+  for (std::size_t i = 1; i < rows.size(); ++i) {
+    for (const std::string& cell : rows[i]) out += cell + '\t';
+    out.back() = '\n';
+  }
+  return out;
+}
+
+}  // namespace capstan::node

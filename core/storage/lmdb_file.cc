@@ -1,0 +1,139 @@
+#include "core/storage/lmdb_file.h"
+
+#include <sys/resource.h>
+
+#include <algorithm>
+#include <bit>
+#include <cstring>
+#include <set>
+#include <vector>
+
+namespace capstan::lmdb {
+namespace {
+
+// Byte offsets and flags of LMDB 0.9 on 64-bit systems (MDB_page, MDB_node and MDB_meta in mdb.c).
+constexpr std::size_t kPageFlagsAt = 10, kSlotsEndAt = 12, kPageDataAt = 16;
+constexpr std::size_t kNodeFlagsAt = 4, kKeySizeAt = 6, kKeyAt = 8;
+constexpr std::size_t kPageSizeAt = 40, kFreeRootAt = 80, kLastPageAt = 136, kTransactionAt = 144;
+constexpr std::size_t kVersionAt = 20, kMetaBytes = 152;
+constexpr std::uint32_t kMetaMagic = 0xBEEFC0DE;
+constexpr std::uint16_t kBranchPage = 1, kOverflowNode = 1;
+constexpr std::uint64_t kChildPageMask = (1ull << 48) - 1;
+
+// Reads 0 outside of `bytes`.
+template <class Number>
+Number field(ByteView bytes, std::size_t at) {
+  Number number = 0;
+  if (at + sizeof number <= bytes.size()) std::memcpy(&number, bytes.data() + at, sizeof number);
+  return number;
+}
+
+struct PagedFile {
+  File& file;
+  std::size_t page_bytes;
+  std::uint64_t pages;  // complete ones
+};
+
+// The value of a leaf node, or as much of it as the file has.
+Result<std::string> node_value(const PagedFile& in, ByteView page, std::size_t node) {
+  const std::size_t size = field<std::uint32_t>(page, node);
+  const std::size_t at = node + kKeyAt + field<std::uint16_t>(page, node + kKeySizeAt);
+  if ((field<std::uint16_t>(page, node + kNodeFlagsAt) & kOverflowNode) == 0) {
+    return std::string(page.substr(std::min(at, page.size()), size));
+  }
+  const auto first = field<std::uint64_t>(page, at);
+  if (first >= in.pages || size > (in.pages - first) * in.page_bytes) return std::string();
+  return in.file.read(first * in.page_bytes + kPageDataAt, size);
+}
+
+// A free-list value is a count followed by that many page numbers.
+std::uint64_t count_pages_from(ByteView list, std::uint64_t first) {
+  constexpr std::size_t kWord = sizeof(std::uint64_t);
+  std::uint64_t found = 0;
+  for (std::size_t i = 1; i <= field<std::uint64_t>(list, 0) && i < list.size() / kWord; ++i) {
+    if (field<std::uint64_t>(list, i * kWord) >= first) ++found;
+  }
+  return found;
+}
+
+Result<std::uint64_t> free_pages_past_end(const PagedFile& in, std::uint64_t root) {
+  std::uint64_t found = 0;
+  std::set<std::uint64_t> visited;
+  for (std::vector<std::uint64_t> pending = {root}; !pending.empty();) {
+    const std::uint64_t number = pending.back();
+    pending.pop_back();
+    if (number >= in.pages || !visited.insert(number).second) continue;
+    const Result<std::string> page = in.file.read(number * in.page_bytes, in.page_bytes);
+    if (!page) return std::unexpected(page.error());
+    for (std::size_t at = kPageDataAt; at < field<std::uint16_t>(*page, kSlotsEndAt); at += 2) {
+      const std::size_t node = field<std::uint16_t>(*page, at);
+      if ((field<std::uint16_t>(*page, kPageFlagsAt) & kBranchPage) != 0) {
+        pending.push_back(field<std::uint64_t>(*page, node) & kChildPageMask);
+        continue;
+      }
+      const Result<std::string> list = node_value(in, *page, node);
+      if (!list) return std::unexpected(list.error());
+      found += count_pages_from(*list, in.pages);
+    }
+  }
+  return found;
+}
+
+// Commits alternate between two meta pages. Any other pair could hide the last commit.
+Result<std::string> newest_meta(File& file, const std::string& name) {
+  Result<std::string> even = file.read(0, kMetaBytes);
+  if (!even) return even;
+  const auto page_bytes = field<std::uint32_t>(*even, kPageSizeAt);
+  Result<std::string> odd = file.read(page_bytes, kMetaBytes);
+  if (!odd) return odd;
+  const auto valid = [&](ByteView meta) {
+    return meta.size() == kMetaBytes && field<std::uint32_t>(meta, kPageDataAt) == kMetaMagic &&
+           field<std::uint32_t>(meta, kVersionAt) == field<std::uint32_t>(*even, kVersionAt) &&
+           field<std::uint32_t>(meta, kPageSizeAt) == page_bytes;
+  };
+  if (valid(*even) && valid(*odd)) {
+    const auto even_id = field<std::uint64_t>(*even, kTransactionAt);
+    const auto odd_id = field<std::uint64_t>(*odd, kTransactionAt);
+    if (even_id == odd_id + 1) return even;
+    if (odd_id == even_id + 1) return odd;
+  }
+  return fail(ErrorCode::kCorrupt, name + " has a truncated or invalid header");
+}
+
+}  // namespace
+
+Status check_file(Directory& directory, const std::string& name) {
+  const Result<std::unique_ptr<File>> file = directory.open(name);
+  if (!file && file.error().code == ErrorCode::kNotFound) {
+    return fail(ErrorCode::kCorrupt, name + " is missing");
+  }
+  if (!file) return std::unexpected(file.error());
+  const Result<std::uint64_t> size = (*file)->size();
+  if (!size) return std::unexpected(size.error());
+  if (*size == 0) return fail(ErrorCode::kCorrupt, name + " is empty");
+  const Result<std::string> meta = newest_meta(**file, name);
+  if (!meta) return std::unexpected(meta.error());
+  const std::size_t page_bytes = field<std::uint32_t>(*meta, kPageSizeAt);
+  const PagedFile in{.file = **file, .page_bytes = page_bytes, .pages = *size / page_bytes};
+  const std::uint64_t pages = field<std::uint64_t>(*meta, kLastPageAt) + 1;
+  if (in.pages >= pages) return {};
+  // An intact file can be short: LMDB does not write pages that one commit allocates and frees.
+  const auto unused = free_pages_past_end(in, field<std::uint64_t>(*meta, kFreeRootAt));
+  if (!unused) return std::unexpected(unused.error());
+  if (in.pages + *unused == pages) return {};
+  return fail(ErrorCode::kCorrupt, name + " is truncated: " + std::to_string(*size) +
+                                       " bytes instead of " + std::to_string(pages * page_bytes));
+}
+
+std::uint64_t address_space_share() {
+  // 64 keyspaces take an eighth of the address space, which leaves room for growth and the heap.
+  constexpr std::uint64_t kShares = 512;
+  // Stacks lie near the top of the address space, whose width depends on the CPU and the kernel.
+  std::uint64_t bytes = std::bit_ceil(std::bit_cast<std::uintptr_t>(__builtin_frame_address(0)));
+  if (rlimit limit{}; ::getrlimit(RLIMIT_AS, &limit) == 0) {
+    bytes = std::min<std::uint64_t>(bytes, limit.rlim_cur);
+  }
+  return std::bit_floor(bytes / kShares);
+}
+
+}  // namespace capstan::lmdb

@@ -1,0 +1,110 @@
+// How records lie in LMDB, and how a range of them is read. The inside of the base:
+// core/storage/lmdb_base.cc and core/storage/damaged_base.cc include it, and nobody else.
+//
+// LMDB's keys end at 511 bytes. A key of up to kPrefix bytes is stored as it is; a longer one as
+// its first kPrefix bytes and a salted hash of the whole, with the whole key in the value. Longer
+// keys with one prefix are thus neighbours, but in the order of their hashes: a scan takes such a
+// group at once and sorts it.
+//
+//   record   checksum (4)  value                             short keys
+//            checksum (4)  key length (4)  key  value        longer ones
+#pragma once
+
+#include <lmdb.h>
+
+#include <array>
+#include <cstdint>
+#include <cstring>
+
+#include "core/storage/base.h"
+#include "core/util/check.h"
+#include "core/util/hash.h"
+#include "core/util/result.h"
+
+namespace capstan::lmdb {
+
+inline constexpr std::size_t kPrefix = 480;
+inline constexpr std::size_t kStoredMax = kPrefix + sizeof(Hash128);
+static_assert(kStoredMax + 1 <= 511, "LMDB's own limit, with room for a bound above a group");
+
+// Reads errno, which the caller must clear before a call that writes.
+std::unexpected<Error> failed(const char* call, int code);
+
+inline MDB_val val(ByteView bytes) { return {bytes.size(), const_cast<char*>(bytes.data())}; }
+inline ByteView bytes_of(const MDB_val& v) {
+  return {static_cast<const char*>(v.mv_data), v.mv_size};
+}
+
+// Bound to the space and the key too, so that a record in the wrong place is noticed.
+std::uint32_t checksum(Space space, ByteView key, ByteView payload);
+
+// The key as LMDB sees it, without allocation.
+class StoredKey {
+ public:
+  StoredKey(ByteView key, std::uint64_t salt) {
+    CAPSTAN_ASSERT(!key.empty());
+    if (key.size() <= kPrefix) {
+      view_ = key;
+      return;
+    }
+    const Hash128 hash = xxh3_128(key, salt);
+    std::memcpy(buffer_.data(), key.data(), kPrefix);
+    std::memcpy(buffer_.data() + kPrefix, &hash, sizeof hash);
+    view_ = ByteView(buffer_.data(), kStoredMax);
+  }
+  StoredKey(const StoredKey&) = delete;
+  StoredKey& operator=(const StoredKey&) = delete;
+  ByteView view() const { return view_; }
+  bool is_long() const { return view_.data() == buffer_.data(); }
+
+ private:
+  ByteView view_;
+  std::array<char, kStoredMax> buffer_;
+};
+
+struct Row {
+  ByteView key;
+  ByteView value;
+};
+
+// Takes a record apart and checks it.
+Result<Row> row_of(Space space, ByteView stored, ByteView record);
+
+class Cursor {
+ public:
+  Cursor() = default;
+  Cursor(MDB_txn* txn, MDB_dbi database) : code_(mdb_cursor_open(txn, database, &cursor_)) {}
+  ~Cursor() {
+    if (cursor_ != nullptr) mdb_cursor_close(cursor_);
+  }
+  Cursor(const Cursor&) = delete;
+  Cursor& operator=(const Cursor&) = delete;
+  int opened() const { return code_; }
+  MDB_cursor* get() const { return cursor_; }
+  // MDB_NOTFOUND at the end.
+  int step(MDB_cursor_op op) { return mdb_cursor_get(cursor_, &key_, &value_, op); }
+  int seek(ByteView key) {
+    key_ = val(key);
+    return mdb_cursor_get(cursor_, &key_, &value_, MDB_SET_RANGE);
+  }
+  ByteView key() const { return bytes_of(key_); }
+  ByteView value() const { return bytes_of(value_); }
+
+ private:
+  MDB_cursor* cursor_ = nullptr;
+  int code_ = 0;
+  MDB_val key_{}, value_{};
+};
+
+enum class Way { kUp, kDown };
+
+// One range scan. The rows are views into the map and live as long as the read transaction.
+struct Scan {
+  Space space;
+  ByteView from, to;
+  Way way;
+  const Visitor& visit;
+};
+Status run(const Scan& scan, MDB_txn* txn, MDB_dbi database);
+
+}  // namespace capstan::lmdb

@@ -1,0 +1,293 @@
+#include "core/storage/memtable.h"
+
+#include <algorithm>
+#include <bit>
+#include <cstring>
+
+#include "core/util/check.h"
+#include "core/util/hash.h"
+
+namespace capstan {
+
+namespace {
+
+constexpr std::size_t kBlockBytes = 256 * 1024;
+constexpr std::size_t kAlign = alignof(Memtable::Row);
+
+std::uint64_t hash_of(Space space, ByteView key) {
+  return xxh3(key, static_cast<std::uint64_t>(space) + 1);
+}
+
+// The first eight bytes as a number that orders like the bytes.
+std::uint64_t head_of(ByteView key) {
+  std::uint64_t head = 0;
+  std::memcpy(&head, key.data(), std::min(key.size(), sizeof head));
+  return __builtin_bswap64(head);
+}
+
+}  // namespace
+
+// Aligned for a Row. A value beyond a quarter of a block gets memory of its own.
+char* Memtable::allocate(std::size_t bytes) {
+  bytes = (bytes + kAlign - 1) / kAlign * kAlign;
+  bytes_ += bytes;
+  if (bytes > kBlockBytes / 4) {
+    large_.push_back(std::make_unique_for_overwrite<char[]>(bytes));
+    return large_.back().get();
+  }
+  if (bytes > room_) {
+    if (blocks_used_ == blocks_.size()) {
+      blocks_.push_back(std::make_unique_for_overwrite<char[]>(kBlockBytes));
+    }
+    next_ = blocks_[blocks_used_++].get();
+    room_ = kBlockBytes;
+  }
+  char* const at = next_;
+  next_ += bytes;
+  room_ -= bytes;
+  return at;
+}
+
+void Memtable::clear() {
+  blocks_.resize(blocks_used_);
+  large_.clear();
+  blocks_used_ = room_ = bytes_ = 0;
+  if (rows_.size() * 8 < slots_.size()) slots_ = {};
+  std::ranges::fill(slots_, Slot{});
+  rows_.clear();
+  run_.clear();
+  for (Index& index : index_) index.clear();
+  indexed_ = 0;
+}
+
+void Memtable::store(Row& row, std::optional<ByteView> value) {
+  row.erased = !value;
+  if (!value) return;
+  if (value->size() > row.capacity) {
+    // A row that grew once grows again: counters and ladders do so by a byte or two.
+    const std::size_t spare = row.data == nullptr ? 0 : value->size() / 4;
+    row.capacity = static_cast<std::uint32_t>(value->size() + spare);
+    row.data = allocate(row.capacity);
+  }
+  row.size = static_cast<std::uint32_t>(value->size());
+  if (!value->empty()) std::memcpy(row.data, value->data(), value->size());
+}
+
+// Where it is, or where it would go.
+std::size_t Memtable::slot_of(std::uint64_t hash, Space space, ByteView key) const {
+  const std::size_t mask = slots_.size() - 1;
+  for (std::size_t at = hash & mask;; at = (at + 1) & mask) {
+    const Slot& slot = slots_[at];
+    if (slot.row == nullptr) return at;
+    if (slot.hash == hash && slot.row->space == space && slot.row->key == key) return at;
+  }
+}
+
+void Memtable::grow() {
+  std::vector<Slot> old = std::exchange(slots_, {});
+  slots_.resize(std::max<std::size_t>(64, old.size() * 2));
+  const std::size_t mask = slots_.size() - 1;
+  for (const Slot& slot : old) {
+    if (slot.row == nullptr) continue;
+    std::size_t at = slot.hash & mask;
+    while (slots_[at].row != nullptr) at = (at + 1) & mask;
+    slots_[at] = slot;
+  }
+}
+
+Memtable::Row* Memtable::new_row(Space space, ByteView key) {
+  char* const memory = allocate(sizeof(Row) + key.size());
+  std::memcpy(memory + sizeof(Row), key.data(), key.size());
+  return new (memory) Row{.space = space,
+                          .erased = false,
+                          .key = {memory + sizeof(Row), key.size()},
+                          .data = nullptr,
+                          .size = 0,
+                          .capacity = 0};
+}
+
+void Memtable::set(Space space, ByteView key, std::optional<ByteView> value) {
+  if (comes_in_order(space)) {
+    if (!run_.empty() && run_.back().first >= key) {
+      const auto at = std::ranges::lower_bound(run_, key, {}, &Run::value_type::first);
+      CAPSTAN_ASSERT(at->first == key);
+      if (savepoint_) save_for_undo(*at->second, value);
+      return store(*at->second, value);
+    }
+    CAPSTAN_ASSERT(value);
+    Row* const row = new_row(space, key);
+    store(*row, value);
+    run_.emplace_back(row->key, row);
+    return;
+  }
+  if (rows_.size() * 3 >= slots_.size() * 2) grow();
+  const std::uint64_t hash = hash_of(space, key);
+  Slot& slot = slots_[slot_of(hash, space, key)];
+  if (slot.row == nullptr) {
+    slot = {hash, new_row(space, key)};
+    rows_.push_back(slot.row);
+  } else if (savepoint_) {
+    save_for_undo(*slot.row, value);
+  }
+  store(*slot.row, value);
+}
+
+const Memtable::Row* Memtable::find(Space space, ByteView key) const {
+  if (comes_in_order(space)) {
+    const auto at = std::ranges::lower_bound(run_, key, {}, &Run::value_type::first);
+    return at == run_.end() || at->first != key ? nullptr : at->second;
+  }
+  if (slots_.empty()) return nullptr;
+  return slots_[slot_of(hash_of(space, key), space, key)].row;
+}
+
+void Memtable::expect(Space space, std::span<const ByteView> keys) const {
+  if (slots_.empty()) return;
+  constexpr std::size_t kLine = 64;
+  std::array<const Slot*, kExpectedMax> slots;
+  CAPSTAN_ASSERT(keys.size() <= slots.size());
+  for (std::size_t i = 0; i < keys.size(); ++i) {
+    slots[i] = &slots_[hash_of(space, keys[i]) & (slots_.size() - 1)];
+    __builtin_prefetch(slots[i]);
+  }
+  for (std::size_t i = 0; i < keys.size(); ++i) __builtin_prefetch(slots[i]->row);
+  for (std::size_t i = 0; i < keys.size(); ++i) {
+    const Row* const row = slots[i]->row;
+    if (row == nullptr) continue;
+    for (std::size_t at = 0; at < std::min<std::size_t>(row->size, 6 * kLine); at += kLine) {
+      __builtin_prefetch(row->data + at);
+    }
+  }
+}
+
+const Memtable::Index& Memtable::index(Space space) const {
+  for (; indexed_ < rows_.size(); ++indexed_) {
+    const Row* row = rows_[indexed_];
+    Index& index = index_[static_cast<std::size_t>(row->space)];
+    index.emplace_hint(index.end(), row->key, row);  // logs and loads come in order
+  }
+  return index_[static_cast<std::size_t>(space)];
+}
+
+void Memtable::each(const std::function<bool(const ChangeRef&)>& visit) const {
+  struct Place {
+    std::uint64_t head;
+    const Row* row;
+  };
+  std::vector<Place> order;
+  order.reserve(rows_.size());
+  for (const Row* row : rows_) order.push_back({head_of(row->key), row});
+  std::ranges::sort(order, [](const Place& a, const Place& b) {
+    if (a.row->space != b.row->space) return a.row->space < b.row->space;
+    if (a.head != b.head) return a.head < b.head;
+    return a.row->key < b.row->key;
+  });
+  const auto show = [&visit](const Row& row) {
+    const auto value = row.erased ? std::nullopt : std::optional(row.value());
+    return visit({row.space, row.key, value});
+  };
+  // The run stands between the spaces before its own and those behind.
+  const auto behind = std::ranges::partition_point(
+      order, [](const Place& place) { return place.row->space < Space::kHistory; });
+  for (auto at = order.begin(); at != behind; ++at) {
+    if (!show(*at->row)) return;
+  }
+  for (const auto& [key, row] : run_) {
+    if (!show(*row)) return;
+  }
+  for (auto at = behind; at != order.end(); ++at) {
+    if (!show(*at->row)) return;
+  }
+}
+
+void Memtable::list(std::vector<ChangeRef>& out) const {
+  out.reserve(out.size() + rows_.size() + run_.size());
+  const auto add = [&out](const Row& row) {
+    out.push_back({row.space, row.key, row.erased ? std::nullopt : std::optional(row.value())});
+  };
+  for (const Row* row : rows_) add(*row);
+  for (const auto& [key, row] : run_) add(*row);
+}
+
+void Memtable::pin_values() {
+  for (Row* row : rows_) row->capacity = 0;
+  for (const auto& [key, row] : run_) row->capacity = 0;
+}
+
+void Memtable::set_savepoint() {
+  CAPSTAN_ASSERT(!savepoint_);
+  savepoint_ = {rows_.size(), run_.size(), large_.size(), blocks_used_, room_, bytes_, next_};
+}
+
+void Memtable::release_savepoint() {
+  const bool large = undo_.capacity() * sizeof(Undo) + overwritten_.capacity() > kBlockBytes;
+  savepoint_.reset();
+  undo_.clear();
+  overwritten_.clear();
+  if (!large) return;
+  std::vector<Undo>().swap(undo_);
+  std::string().swap(overwritten_);
+}
+
+void Memtable::save_for_undo(Row& row, std::optional<ByteView> value) {
+  const bool in_place = value && value->size() <= row.capacity;
+  const auto overwritten = static_cast<std::uint32_t>(in_place ? value->size() : 0);
+  if (overwritten > 0) overwritten_.append(row.data, overwritten);
+  undo_.push_back({&row, row.data, row.size, row.capacity, overwritten, row.erased});
+}
+
+void Memtable::remove_newest_row() {
+  const Row& row = *rows_.back();
+  rows_.pop_back();
+  if (indexed_ > rows_.size()) {
+    index_[static_cast<std::size_t>(row.space)].erase(row.key);
+    indexed_ = rows_.size();
+  }
+  // Linear probing allows no gap between a row and its home slot, so later rows move back.
+  const std::size_t mask = slots_.size() - 1;
+  std::size_t gap = slot_of(hash_of(row.space, row.key), row.space, row.key);
+  for (std::size_t at = (gap + 1) & mask; slots_[at].row != nullptr; at = (at + 1) & mask) {
+    if (((at - slots_[at].hash) & mask) < ((at - gap) & mask)) continue;
+    slots_[gap] = slots_[at];
+    gap = at;
+  }
+  slots_[gap] = {};
+}
+
+void Memtable::roll_back() {
+  CAPSTAN_ASSERT(savepoint_);
+  const Savepoint saved = *savepoint_;
+  std::size_t offset = overwritten_.size();
+  for (; !undo_.empty(); undo_.pop_back()) {
+    const Undo& undo = undo_.back();
+    offset -= undo.overwritten;
+    if (undo.overwritten > 0) overwritten_.copy(undo.data, undo.overwritten, offset);
+    *undo.row = {undo.row->space, undo.erased, undo.row->key, undo.data, undo.size, undo.capacity};
+  }
+  while (rows_.size() > saved.rows) remove_newest_row();
+  run_.resize(saved.run);
+  large_.resize(saved.large);
+  if (blocks_used_ > saved.blocks_used + 1) blocks_.resize(saved.blocks_used + 1);
+  blocks_used_ = saved.blocks_used;
+  room_ = saved.room;
+  bytes_ = saved.bytes;
+  next_ = saved.next;
+  release_savepoint();
+}
+
+std::shared_ptr<Memtable> MemtableReuse::take() {
+  std::unique_ptr<Memtable> part;
+  {
+    const std::scoped_lock lock(spare_->mutex);
+    part = std::move(spare_->part);
+  }
+  if (part == nullptr) part = std::make_unique<Memtable>();
+  return {part.release(), [spare = spare_](Memtable* done) {
+            std::unique_ptr<Memtable> emptied(done);
+            emptied->clear();
+            const std::scoped_lock lock(spare->mutex);
+            spare->part = std::move(emptied);
+          }};
+}
+
+}  // namespace capstan

@@ -1,0 +1,203 @@
+#include "core/storage/table.h"
+
+#include <algorithm>
+
+#include "core/util/check.h"
+
+namespace capstan {
+
+namespace {
+
+constexpr std::size_t kTableRowWork = 256;
+
+// Walks one range of active and frozen as one ordered list; where both have a key, active wins.
+// `Iterator` runs up or down, and `before` says which of two keys it meets first.
+template <class Iterator, class Before>
+class Overlay {
+ public:
+  struct Side {
+    Iterator at, end;
+    bool done() const { return at == end; }
+  };
+  Overlay(Side active, Side frozen, Before before)
+      : active_(active), frozen_(frozen), before_(before) {}
+
+  bool done() const { return active_.done() && frozen_.done(); }
+  ByteView key() const { return front().at->first; }
+  const Memtable::Row& row() const { return *front().at->second; }
+  void next() {
+    const bool both = !active_.done() && !frozen_.done() && active_.at->first == frozen_.at->first;
+    if (both) {
+      ++active_.at;
+      ++frozen_.at;
+    } else {
+      ++(&front() == &active_ ? active_ : frozen_).at;
+    }
+  }
+
+ private:
+  const Side& front() const {
+    if (active_.done()) return frozen_;
+    if (frozen_.done()) return active_;
+    const ByteView ours = active_.at->first, theirs = frozen_.at->first;
+    return before_(theirs, ours) ? frozen_ : active_;
+  }
+  Side active_, frozen_;
+  Before before_;
+};
+
+// Lays what is in memory over what the base says; both come in the order of `before`.
+template <class Walk, class Before>
+class Merge {
+ public:
+  Merge(Walk& memory, Before before, const Visitor& visit, std::uint64_t& work)
+      : memory_(memory), before_(before), visit_(visit), work_(work) {}
+
+  // The next row of the base. False: the visitor has had enough.
+  bool row(ByteView key, ByteView value) {
+    work_ += kTableRowWork + key.size() + value.size();
+    while (!memory_.done() && before_(memory_.key(), key)) {
+      if (!show_memory()) return false;
+    }
+    if (!memory_.done() && memory_.key() == key) return show_memory();
+    return more_ = visit_(key, value);
+  }
+  // The base has no more.
+  void finish() {
+    while (more_ && !memory_.done()) show_memory();
+  }
+
+ private:
+  bool show_memory() {
+    const Memtable::Row& row = memory_.row();
+    work_ += kTableRowWork + row.key.size() + (row.erased ? 0 : row.size);
+    if (!row.erased) more_ = visit_(row.key, row.value());
+    memory_.next();
+    return more_;
+  }
+  Walk& memory_;
+  Before before_;
+  const Visitor& visit_;
+  std::uint64_t& work_;
+  bool more_ = true;
+};
+
+}  // namespace
+
+void Table::put(Space space, ByteView key, ByteView value) { active_->set(space, key, value); }
+void Table::erase(Space space, ByteView key) { active_->set(space, key, std::nullopt); }
+
+const Memtable::Row* Table::find(Space space, ByteView key) const {
+  work_ += kTableRowWork + key.size();
+  const Memtable::Row* const row = active_->find(space, key);
+  return row != nullptr || frozen_ == nullptr ? row : frozen_->find(space, key);
+}
+
+std::optional<std::string> Table::get(Space space, ByteView key) const {
+  std::optional<std::string> found;
+  show(space, key, [&found](ByteView value) { found = value; });
+  return found;
+}
+
+std::optional<std::string> Table::get_from_base(Space space, ByteView key) const {
+  Result<std::optional<std::string>> found = base_.get(space, key);
+  if (found && *found) work_ += (*found)->size();
+  if (found) return *std::move(found);
+  failed(found.error());
+  return std::nullopt;
+}
+
+namespace {
+
+Memtable::Index::const_iterator first_from(const Memtable::Index& rows, ByteView key) {
+  return rows.lower_bound(key);
+}
+Memtable::Run::const_iterator first_from(const Memtable::Run& rows, ByteView key) {
+  return std::ranges::lower_bound(rows, key, {}, &Memtable::Run::value_type::first);
+}
+
+}  // namespace
+
+template <class Rows>
+void Table::scan_over(const Rows& active, const Rows& frozen, Space space, ByteView from,
+                      ByteView to, const Visitor& visit) const {
+  using Up = Overlay<typename Rows::const_iterator, std::less<ByteView>>;
+  const auto side = [&](const Rows& rows) {
+    return
+        typename Up::Side{first_from(rows, from), to.empty() ? rows.end() : first_from(rows, to)};
+  };
+  Up memory(side(active), side(frozen), std::less<ByteView>());
+  Merge merge(memory, std::less<ByteView>(), visit, work_);
+  const Status scanned = base_.scan(
+      space, from, to, [&](ByteView key, ByteView value) { return merge.row(key, value); });
+  if (!scanned) return failed(scanned.error());
+  merge.finish();
+}
+
+template <class Rows>
+void Table::scan_back_over(const Rows& active, const Rows& frozen, Space space, ByteView from,
+                           ByteView to, const Visitor& visit) const {
+  using Down = Overlay<typename Rows::const_reverse_iterator, std::greater<ByteView>>;
+  const auto side = [&](const Rows& rows) {
+    const auto end = to.empty() ? rows.end() : first_from(rows, to);
+    return typename Down::Side{std::make_reverse_iterator(end),
+                               std::make_reverse_iterator(first_from(rows, from))};
+  };
+  Down memory(side(active), side(frozen), std::greater<ByteView>());
+  Merge merge(memory, std::greater<ByteView>(), visit, work_);
+  const Status scanned = base_.scan_back(
+      space, from, to, [&](ByteView key, ByteView value) { return merge.row(key, value); });
+  if (!scanned) return failed(scanned.error());
+  merge.finish();
+}
+
+namespace {
+
+const Memtable kNoRows;
+
+}  // namespace
+
+void Table::scan(Space space, ByteView from, ByteView to, const Visitor& visit) const {
+  if (!to.empty() && from >= to) return;
+  const Memtable& frozen = frozen_ == nullptr ? kNoRows : *frozen_;
+  if (Memtable::comes_in_order(space)) {
+    return scan_over(active_->run(), frozen.run(), space, from, to, visit);
+  }
+  scan_over(active_->index(space), frozen.index(space), space, from, to, visit);
+}
+
+void Table::scan_back(Space space, ByteView from, ByteView to, const Visitor& visit) const {
+  if (!to.empty() && from >= to) return;
+  const Memtable& frozen = frozen_ == nullptr ? kNoRows : *frozen_;
+  if (Memtable::comes_in_order(space)) {
+    return scan_back_over(active_->run(), frozen.run(), space, from, to, visit);
+  }
+  scan_back_over(active_->index(space), frozen.index(space), space, from, to, visit);
+}
+
+Table::Frozen Table::freeze() {
+  CAPSTAN_ASSERT(frozen_ == nullptr);
+  frozen_ = std::exchange(active_, parts_.take());
+  return frozen_;
+}
+
+void Table::thaw_done() {
+  CAPSTAN_ASSERT(frozen_ != nullptr);
+  frozen_ = nullptr;
+  if (active_->bytes() > 0) return;
+  // A quiet time: no memory is kept for the next part.
+  parts_ = {};
+  active_ = parts_.take();
+}
+
+void Table::reset() {
+  active_ = parts_.take();
+  frozen_ = nullptr;
+}
+
+void Table::failed(const Error& error) const {
+  CAPSTAN_ASSERT(base_failed_ != nullptr);
+  base_failed_(error);
+}
+
+}  // namespace capstan

@@ -1,0 +1,100 @@
+// The table: what the WAL holds and the base does not yet, in memory and in order. State machines
+// read and write here and nowhere else; reads fall through to the base.
+//
+//     put/erase ─► active ─freeze()─► frozen ─checkpoint on the keeper─► base
+//     get/scan  ◄─ active, then frozen, then base: the newest answer wins, an erase is an answer
+//
+// One thread uses it. The frozen part is immutable and shared with the keeper until thaw_done().
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+
+#include "core/storage/base.h"
+#include "core/storage/memtable.h"
+
+namespace capstan {
+
+class TableSnapshot;  // core/storage/table_snapshot.h
+
+class Table {
+ public:
+  using Frozen = std::shared_ptr<const ChangeSource>;  // Base::commit takes it
+
+  // An I/O or checksum error of the base is not an answer: it goes to `base_failed`, which stops
+  // the process (node: exit 74; simulator: fault). Without one it is an assertion.
+  explicit Table(const Base& base, std::function<void(const Error&)> base_failed = {})
+      : base_(base), base_failed_(std::move(base_failed)) {}
+
+  void put(Space space, ByteView key, ByteView value);
+  void erase(Space space, ByteView key);
+
+  std::optional<std::string> get(Space space, ByteView key) const;
+  // The same without a copy: shows the value, if there is one. The table must not be changed by the
+  // visitor.
+  template <class Show>
+  void show(Space space, ByteView key, const Show& show) const {
+    if (const Memtable::Row* row = find(space, key)) {
+      work_ += row->erased ? 0 : row->size;
+      if (!row->erased) show(row->value());
+    } else if (const std::optional<std::string> value = get_from_base(space, key)) {
+      show(ByteView(*value));
+    }
+  }
+  // Of Memtable::expect().
+  void expect(Space space, std::span<const ByteView> keys) const {
+    active_->expect(space, keys);
+    if (frozen_ != nullptr) frozen_->expect(space, keys);
+  }
+  // [from, to) ascending; `to` empty: to the end of the space. The table must not be changed by the
+  // visitor.
+  void scan(Space space, ByteView from, ByteView to, const Visitor& visit) const;
+  void scan_back(Space space, ByteView from, ByteView to, const Visitor& visit) const;
+
+  // See Memtable. The savepoint must end before freeze(), snapshot() or reset().
+  void set_savepoint() { active_->set_savepoint(); }
+  void release_savepoint() { active_->release_savepoint(); }
+  void roll_back() { active_->roll_back(); }
+
+  // The bytes of all reads so far, plus a fixed cost for each row, deleted rows included.
+  std::uint64_t work() const { return work_; }
+
+  // The current rows, without a checkpoint. The snapshot must not outlive the base.
+  Result<std::unique_ptr<TableSnapshot>> snapshot();
+
+  // Hands out the active part and starts a new one; constant time. Not while one is out.
+  Frozen freeze();
+  bool freezing() const { return frozen_ != nullptr; }
+  // The base now holds the frozen part.
+  void thaw_done();
+  // Everything in memory is void: a snapshot was installed under us.
+  void reset();
+
+  std::size_t bytes() const { return active_->bytes(); }  // that the active part takes
+
+ private:
+  const Memtable::Row* find(Space space, ByteView key) const;
+  std::optional<std::string> get_from_base(Space space, ByteView key) const;
+  void failed(const Error& error) const;
+  // `Rows` is Memtable::Index or Memtable::Run.
+  template <class Rows>
+  void scan_over(const Rows& active, const Rows& frozen, Space space, ByteView from, ByteView to,
+                 const Visitor& visit) const;
+  template <class Rows>
+  void scan_back_over(const Rows& active, const Rows& frozen, Space space, ByteView from,
+                      ByteView to, const Visitor& visit) const;
+
+  const Base& base_;
+  MemtableReuse parts_;
+  std::shared_ptr<Memtable> active_ = parts_.take();
+  std::shared_ptr<const Memtable> frozen_;
+  std::function<void(const Error&)> base_failed_;
+  mutable std::uint64_t work_ = 0;
+};
+
+}  // namespace capstan

@@ -1,0 +1,21 @@
+// Planted bugs of this floor: see cp/raft/mutants.h and docs/testing.md. Compiled in only under
+// CAPSTAN_MUTANTS; otherwise they are constants and cost nothing.
+#pragma once
+
+namespace capstan::mutants {
+
+#ifdef CAPSTAN_MUTANTS
+inline bool no_directory_sync = false;  // 30: a new segment's name may be lost with the power
+inline bool rot_cut_as_torn = false;  // 31: a log that has rotted is cut as if a crash had torn it
+inline bool sync_error_ignored = false;     // 33: what a failed sync has lost counts as durable
+inline bool watch_splits_revision = false;  // 37: two events of one transaction in two messages
+inline bool progress_early = false;         // 38: a progress message names what was not sent yet
+#else
+inline constexpr bool no_directory_sync = false;
+inline constexpr bool rot_cut_as_torn = false;
+inline constexpr bool sync_error_ignored = false;
+inline constexpr bool watch_splits_revision = false;
+inline constexpr bool progress_early = false;
+#endif
+
+}  // namespace capstan::mutants

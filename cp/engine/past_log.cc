@@ -1,0 +1,62 @@
+#include "cp/engine/past_log.h"
+
+#include <algorithm>
+
+#include "core/util/check.h"
+
+namespace capstan::cp {
+namespace {
+
+constexpr std::size_t kMarkBytes = 16 * 1024;
+constexpr std::size_t kMarksMax = 16384;  // of more log than is kept on disk
+
+}  // namespace
+
+void PastLog::reset(EntryId base) {
+  terms_ = {base};
+  applied_ = highest_ = base.index;
+  marks_.clear();
+}
+
+void PastLog::written(Index last, std::uint64_t position, std::size_t bytes) {
+  if (marks_.empty() || bytes_ >= kMarkBytes) {
+    marks_.push_back({highest_, position, written_});
+    if (marks_.size() > kMarksMax) marks_.pop_front();
+    bytes_ = 0;
+  }
+  bytes_ += bytes;
+  written_ += bytes;
+  highest_ = std::max(highest_, last);
+}
+
+void PastLog::applied(EntryId entry) {
+  CAPSTAN_ASSERT(entry.index == next(applied_));
+  applied_ = entry.index;
+  if (terms_.back().term != entry.term) terms_.push_back(entry);
+}
+
+std::optional<Term> PastLog::term_at(Index index) const {
+  const auto entry = last_not_after({UINT64_MAX}, index);
+  return entry && entry->index == index ? std::optional(entry->term) : std::nullopt;
+}
+
+std::optional<EntryId> PastLog::last_not_after(Term term, Index from) const {
+  Index index = std::min(from, applied_);
+  for (auto at = terms_.rbegin(); at != terms_.rend(); ++at) {
+    if (at->index <= index && at->term <= term) return EntryId{at->term, index};
+    if (at->index <= index) index = {at->index.value - 1};
+  }
+  return std::nullopt;
+}
+
+std::optional<std::uint64_t> PastLog::position_behind(Index index) const {
+  const auto behind = std::ranges::upper_bound(marks_, index, {}, &Mark::before);
+  return behind == marks_.begin() ? std::nullopt : std::optional(std::prev(behind)->position);
+}
+
+std::uint64_t PastLog::bytes_behind(Index index) const {
+  const auto behind = std::ranges::upper_bound(marks_, index, {}, &Mark::before);
+  return behind == marks_.begin() ? written_ : written_ - std::prev(behind)->written;
+}
+
+}  // namespace capstan::cp

@@ -1,0 +1,43 @@
+// Users and roles as part of the replicated state (engine/auth.h). They are asked where a command is
+// applied and where a read is served, so that whoever was refused a moment ago and whoever is
+// allowed now are told the same by every member.
+//
+//   cp/auth          is it on, the revision (of every change), the key that signs tokens
+//   cp/auth/u/NAME   the hash of the password, since which revision, roles
+//   cp/auth/r/NAME   permissions
+//
+// all in Space::kMeta, and in memory.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "core/storage/table.h"
+#include "engine/auth.h"
+
+namespace capstan::cp {
+
+class StoredAuth final : public Auth {
+ public:
+  explicit StoredAuth(Table& table) : table_(table) {}
+
+  // Takes the rows from the table, as at start.
+  void load();
+  std::optional<Refusal> apply(const AuthRequest& change);
+  // One number of all there is.
+  std::uint64_t digest() const { return digest_; }
+
+ private:
+  void carry_out(const AuthRequest& change);
+  void store();
+  void store_user(const std::string& name);
+  void store_role(const std::string& name);
+  void put(std::string key, std::string row);
+  void drop(const std::string& key);
+
+  Table& table_;
+  std::uint64_t digest_ = 0;
+};
+
+}  // namespace capstan::cp

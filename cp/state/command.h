@@ -1,0 +1,126 @@
+// Commands as they stand in log entries: packed bytes, decoded only where they are applied.
+//
+//   entry data   commands one after another, each length-prefixed (varint)
+//   command      format u8, write id, request id, (who asks,) kind u8, body; docs/formats-cp.md
+//
+// A put is decoded to views into the entry, since it is nearly every command there is.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <variant>
+
+#include "core/api/request.h"
+#include "core/util/coding.h"
+#include "core/util/limits.h"
+#include "core/util/overloaded.h"
+#include "core/util/time.h"
+#include "core/util/types.h"
+#include "engine/auth.h"
+
+namespace capstan::cp {
+
+struct PutView {
+  ByteView key;
+  ByteView value;
+  std::int64_t lease = 0;
+  bool prev_kv = false;
+  bool ignore_value = false;
+  bool ignore_lease = false;
+};
+
+// What only a leader puts into its own log, under no client's id (cp/state/lease.h).
+struct LeaseTime {
+  Micros time = 0;  // at most kLeaseTimeMax
+};
+inline constexpr Micros kLeaseTimeMax = Micros{1} << 62;
+struct LeaseExpiry {
+  Term term;  // of the leader that found it over
+  std::int64_t id = 0;
+  std::uint64_t generation = 0;
+};
+
+// Bounds on the Unix time, from the leader (cp/engine/quorum_clock.h). Requires cluster version 2.
+struct WallTime {
+  Micros earliest = 0;
+  Micros latest = 0;
+  friend bool operator==(const WallTime&, const WallTime&) = default;
+};
+inline constexpr Micros kWallTimeMax = Micros{1} << 60;
+
+// Views into the bytes it was decoded from. A change of members only travels so, from the node that
+// was asked to the leader; what the log gets is the configuration that follows.
+struct Command {
+  WriteId id;
+  ByteView request_id;
+  std::optional<Principal> who = {};
+  Epoch knows{1};  // the latest of a keyspace that its node knew of
+  std::optional<RequestLimits> limits = {};  // see cp/state/command_budget.h
+  std::variant<PutView, DeleteRangeRequest, TxnRequest, CompactRequest, LeaseGrantRequest,
+               LeaseRevokeRequest, LeaseKeepAliveRequest, LeaseTime, LeaseExpiry, AlarmRequest,
+               MemberChangeRequest, AuthRequest, OutcomeRequest, KeyspaceRequest, KeyspaceStep,
+               WallTime>
+      body;
+};
+
+// See engine/request_cost.h.
+std::uint64_t command_cost(const Command& command);
+
+// True if a branch holds a put.
+bool puts_something(const TxnRequest& txn);
+// True if it matters to a branch what time it is.
+bool counts_time(const TxnRequest& txn);
+
+// `body` is a write (core/api/request.h, is_write; asserted), of a lease's grant with its id and a time
+// to live within the limits. Whether a compaction is physical is no part of it: that concerns only
+// the node that was asked. `limits` requires cluster version 2.
+std::string encode_command(const WriteId& id, ByteView request_id, const RequestBody& body,
+                           const std::optional<Principal>& who = {}, Epoch knows = {1},
+                           const std::optional<RequestLimits>& limits = {});
+std::string encode_command(const LeaseTime& time);
+std::string encode_command(const WallTime& time);
+std::string encode_command(const LeaseExpiry& expiry);
+
+// A request, or the body of a command: what a node with no room for more refuses.
+template <class Body>
+bool takes_space(const Body& body) {
+  return std::visit(
+      Overloaded{[](const PutView&) { return true; }, [](const PutRequest&) { return true; },
+                 [](const LeaseGrantRequest&) { return true; },
+                 [](const TxnRequest& txn) { return puts_something(txn); },
+                 [](const auto&) { return false; }},
+      body);
+}
+// What makes a lease or a key last from now on, by this clock or that: the log must know what time
+// it is.
+template <class Body>
+bool tells_life(const Body& body) {
+  const auto* txn = std::get_if<TxnRequest>(&body);
+  return std::holds_alternative<LeaseGrantRequest>(body) ||
+         std::holds_alternative<LeaseKeepAliveRequest>(body) ||
+         std::holds_alternative<KeyspaceRequest>(body) ||
+         std::holds_alternative<KeyspaceStep>(body) || (txn != nullptr && counts_time(*txn));
+}
+
+// What the leader writes its clock on the wall into.
+inline bool has_wall(const KeyspaceStep& step) {
+  return step.kind == KeyspaceStep::Kind::kLeave || step.kind == KeyspaceStep::Kind::kArrive;
+}
+template <class Body>
+bool tells_wall(const Body& body) {
+  const auto* step = std::get_if<KeyspaceStep>(&body);
+  return std::holds_alternative<KeyspaceRequest>(body) || (step != nullptr && has_wall(*step));
+}
+
+// nullopt: not a command. Never reads past the end, never recurses past kTxnDepthMax.
+std::optional<Command> decode_command(ByteView bytes);
+
+// True if the command has a format and a kind of cluster version 1, whatever its body holds.
+bool is_version_1_kind(ByteView bytes);
+
+// The id alone, without decoding the rest.
+std::optional<WriteId> command_id(ByteView bytes);
+
+PutView view_of(const PutRequest& put);
+
+}  // namespace capstan::cp

@@ -1,0 +1,140 @@
+// The rules of keyspaces as rows of Space::kMeta (docs/formats-cp.md):
+//
+//   cp/keyspaces                   all that hold now
+//   cp/certificate/ PREFIX EPOCH   one whose epoch is over, with the proof of how that began
+#include <algorithm>
+#include <utility>
+
+#include "core/api/key_range.h"
+#include "core/util/check.h"
+#include "core/util/coding.h"
+#include "core/util/hash.h"
+#include "core/util/limits.h"
+#include "cp/state/keyspace_parts.h"
+#include "cp/state/keyspaces.h"
+
+namespace capstan::cp {
+namespace {
+
+// The second only where it is needed: members of older versions do not know it.
+constexpr std::uint8_t kKeyspacesFormat = 1, kWholeFormat = 2;
+constexpr ByteView kKeyspacesKey = "cp/keyspaces";
+
+std::string certificates_of(const std::string& prefix) {
+  std::string name = "cp/certificate/";
+  put_bytes(name, prefix);
+  return name;
+}
+
+}  // namespace
+
+void Keyspaces::load() {
+  rules_ = KeyspaceRules(own_);
+  KeyspaceRule own = rules_.own();
+  own.handed_over = own_ == Mode::kAp;  // the log never had any of it
+  rules_.set(std::move(own));
+  last_ = rules_.own().epoch;
+  carried_.clear();
+  left_out_.clear();
+  forgotten_.clear();
+  outlines_gone_.clear();
+  digest_ = 0;
+  ++version_;
+  const auto row = table_.get(Space::kMeta, kKeyspacesKey);
+  if (!row) return;
+  Reader in(*row);
+  const std::uint8_t format = in.u8();
+  CAPSTAN_ASSERT(format == kKeyspacesFormat || format == kWholeFormat);
+  last_ = {in.varint()};
+  for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
+    Carried& carried = carried_[{in.varint()}];
+    carried.by.node = {in.u64()};
+    carried.by.incarnation = static_cast<Incarnation>(in.varint());
+    carried.batches = in.varint();
+    carried.rows = in.varint();
+  }
+  for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
+    LeftOut& left_out = left_out_[{in.varint()}];
+    left_out.returned = {in.varint()};
+    left_out.told = in.varint();
+    left_out.parked = in.varint();
+    left_out.next = in.varint();
+  }
+  for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
+    rules_.set(read_rule(in, format == kWholeFormat));
+  }
+  CAPSTAN_ASSERT(in.done());
+  digest_ = xxh3(*row, 0);
+}
+
+void Keyspaces::store() {
+  const bool whole = std::ranges::any_of(rules_.all(), needs_whole);
+  std::string row;
+  put_u8(row, whole ? kWholeFormat : kKeyspacesFormat);
+  put_varint(row, last_.value);
+  put_varint(row, carried_.size());
+  for (const auto& [attempt, carried] : carried_) {
+    put_varint(row, attempt.value);
+    put_u64(row, carried.by.node.value);
+    put_varint(row, carried.by.incarnation);
+    put_varint(row, carried.batches);
+    put_varint(row, carried.rows);
+  }
+  put_varint(row, left_out_.size());
+  for (const auto& [ended, left_out] : left_out_) {
+    put_varint(row, ended.value);
+    put_varint(row, left_out.returned.value);
+    put_varint(row, left_out.told);
+    put_varint(row, left_out.parked);
+    put_varint(row, left_out.next);
+  }
+  put_varint(row, rules_.all().size() - 1);
+  for (const KeyspaceRule& rule : rules_.all()) {
+    // The cluster's own is what its nodes were started with.
+    if (!rule.prefix.empty()) put_rule(row, rule, whole);
+  }
+  digest_ = xxh3(row, 0);
+  ++version_;
+  mvcc_.moments().load();  // whose they are may have changed
+  table_.put(Space::kMeta, std::string(kKeyspacesKey), std::move(row));
+}
+
+// ---- Certificates -------------------------------------------------------------------------------
+
+void Keyspaces::keep_certificate(const KeyspaceRule& over) {
+  if (!over.proof.from) return;
+  std::string name = certificates_of(over.prefix), row;
+  put_u64_be(name, over.epoch.value);
+  put_rule(row, over, true);
+  table_.put(Space::kMeta, name, row);
+  forget_certificates(over.prefix, kCertificatesMax - 1);  // the last is with the rule
+}
+
+void Keyspaces::forget_certificates(const std::string& prefix, std::size_t but_last) {
+  const std::string from = certificates_of(prefix);
+  std::vector<std::string> names;
+  table_.scan(Space::kMeta, from, end_of_prefix(from), [&](ByteView name, ByteView) {
+    names.emplace_back(name);
+    return true;
+  });
+  for (std::size_t i = 0; i + but_last < names.size(); ++i) table_.erase(Space::kMeta, names[i]);
+}
+
+std::vector<KeyspaceRule> Keyspaces::certificates(const std::string& prefix) const {
+  const std::string from = certificates_of(prefix);
+  std::vector<KeyspaceRule> all;
+  table_.scan(Space::kMeta, from, end_of_prefix(from), [&](ByteView, ByteView row) {
+    Reader in(row);
+    all.push_back(read_rule(in, true));
+    return true;
+  });
+  const KeyspaceRule* now = rules_.find(prefix);
+  if (now != nullptr && now->proof.from) all.push_back(*now);
+  for (std::size_t i = 1; i < all.size(); ++i) {
+    WriteCounts& after = all[i - 1].proof.after;
+    for (const WriteAccount& account : all[i].proof.writes) after = sum(after, account.before);
+  }
+  return all;
+}
+
+}  // namespace capstan::cp

@@ -1,0 +1,398 @@
+#include "cp/state/txn.h"
+
+#include <algorithm>
+#include <functional>
+#include <string>
+#include <utility>
+
+#include "core/util/coding.h"
+#include "datatypes/data_budget.h"
+#include "datatypes/data_command.h"
+#include "datatypes/data_expiry.h"
+#include "datatypes/element.h"
+#include "engine/request_cost.h"
+
+namespace capstan::cp {
+namespace {
+
+using Problem = std::optional<Refusal>;
+
+// For each read whose result is no longer needed. A command reports errors before it reads much.
+constexpr RequestLimits kErrorSearchRest{256 << 10, 256 << 10, 0};
+
+template <class T>
+bool holds(CompareResult result, const T& is, const T& than) {
+  switch (result) {
+    case CompareResult::kEqual:
+      return is == than;
+    case CompareResult::kGreater:
+      return is > than;
+    case CompareResult::kLess:
+      return is < than;
+    case CompareResult::kNotEqual:
+      return is != than;
+  }
+  return false;
+}
+
+// `kv` null: the key is missing, which counts as all zeroes, and has no value to compare.
+bool holds(const Compare& compare, const KeyValue* kv) {
+  const auto number = [](Revision revision) { return static_cast<std::int64_t>(revision.value); };
+  switch (compare.target) {
+    case CompareTarget::kVersion:
+      return holds(compare.result, kv ? static_cast<std::int64_t>(kv->version) : 0, compare.number);
+    case CompareTarget::kCreate:
+      return holds(compare.result, kv ? number(kv->create_revision) : 0, compare.number);
+    case CompareTarget::kMod:
+      return holds(compare.result, kv ? number(kv->mod_revision) : 0, compare.number);
+    case CompareTarget::kLease:
+      return holds(compare.result, kv ? kv->lease : 0, compare.number);
+    case CompareTarget::kValue:
+      return kv != nullptr && holds(compare.result, kv->value, compare.value);
+  }
+  return false;
+}
+
+bool holds(const Mvcc& mvcc, const Compare& compare, RequestBudget& budget) {
+  if (!budget.read(kLookupCost)) return false;
+  const KeyBounds bounds(compare.range);
+  const bool by_value = compare.target == CompareTarget::kValue;
+  const auto holds_for = [&](const KeyValue& kv) {
+    return budget.read(kLookupCost + kv.key.size() + kv.value.size()) && holds(compare, &kv);
+  };
+  if (bounds.single) {
+    const auto kv = by_value ? mvcc.get(bounds.from) : mvcc.get_metadata(bounds.from);
+    return kv ? holds_for(*kv) : holds(compare, nullptr);
+  }
+  bool any = false, all = true;
+  mvcc.each(bounds, by_value ? Mvcc::Values::kRead : Mvcc::Values::kLeftOut,
+            [&](const KeyValue& kv) {
+              any = true;
+              return all = holds_for(kv);
+            });
+  return any ? all : holds(compare, nullptr);
+}
+
+const std::vector<RequestOp>& branch_of(const TxnRequest& txn, bool success) {
+  return success ? txn.success : txn.failure;
+}
+
+template <class Predicate>
+bool any_op(const TxnRequest& txn, const Predicate& predicate) {
+  for (const auto* branch : {&txn.success, &txn.failure}) {
+    for (const RequestOp& op : *branch) {
+      if (const auto* nested = std::get_if<TxnRequest>(&op.op)) {
+        if (any_op(*nested, predicate)) return true;
+      } else if (predicate(op)) {
+        return true;
+      }
+    }
+  }
+  return false;
+}
+
+// Rows as keys of the store, each change in its history like any other.
+class MvccData final : public DataStore {
+ public:
+  using How = KeyEvents::How;
+
+  MvccData(Mvcc& mvcc, const Leases& leases) : mvcc_(mvcc), time_(leases.facts().time) {}
+
+  std::optional<std::string> get(const std::string& name) const override {
+    std::optional<KeyValue> kv = mvcc_.get(name);
+    return kv ? std::optional(std::move(kv->value)) : std::nullopt;
+  }
+  bool has(const std::string& name) const override {
+    return mvcc_.table().get(Space::kNow, name).has_value();
+  }
+  bool chunks_by_size() const override { return false; }
+  void put(const std::string& name, std::string value) override {
+    put(name, std::move(value), How::kPut);
+  }
+  void put(const std::string& name, std::string value, How how) {
+    changes(name, value, how);
+    PutView put;
+    put.key = name;
+    put.value = value;
+    mvcc_.put(put);
+  }
+  void add(const std::string& name, std::int64_t by) override {
+    put(name, sum_text(get(name).value_or("0"), by), How::kAdded);
+  }
+  void keep(const std::string& name) override {
+    if (!has(name)) put(name, "");
+  }
+  void erase(const std::string& name) override { erase(name, How::kErased); }
+  void drop(const std::string& name) override { erase(name, How::kDropped); }
+  void erase(const std::string& name, How how) {
+    changes(name, std::nullopt, how);
+    DeleteRangeRequest erase;
+    erase.range.key = name;
+    mvcc_.erase(erase);
+  }
+  void scan(const std::string& from, const std::string& to, const Visitor& visit) const override {
+    mvcc_.each(KeyBounds::between(from, to), Mvcc::Values::kRead,
+               [&](const KeyValue& kv) { return visit(kv.key, kv.value); });
+  }
+  void names(const std::string& from, const std::string& to,
+             const NameVisitor& visit) const override {
+    mvcc_.each(KeyBounds::between(from, to), Mvcc::Values::kLeftOut,
+               [&](const KeyValue& kv) { return visit(kv.key); });
+  }
+  bool decides() const override { return true; }
+  std::string unique_name() const override {
+    std::string name;
+    put_u64_be(name, mvcc_.revision().value);
+    return name;
+  }
+  bool expires() const override { return mvcc_.moments().any(); }
+  std::int64_t now() const override { return mvcc_.clock().now(time_) / kMillisecond; }
+  std::int64_t latest_now() const override {
+    return mvcc_.clock().ttl_start(time_) / kMillisecond;
+  }
+  std::optional<std::int64_t> unix_offset() const override { return mvcc_.clock().offset_ms(); }
+  std::optional<std::int64_t> moment(const std::string& key) const override {
+    const std::optional<std::string> text = get(expiry_name(key));
+    return text ? std::optional(std::stoll(*text)) : std::nullopt;
+  }
+  void set_moment(const std::string& key, std::int64_t moment) override {
+    if (moment >= kNever) {
+      erase(expiry_name(key));
+    } else {
+      put(expiry_name(key), std::to_string(moment));
+    }
+    mvcc_.events().given_moment(key, moment >= kNever);
+  }
+  void end(const std::string& name) override { erase(name, How::kEnded); }
+  const Table& table() const override { return mvcc_.table(); }
+
+ private:
+  void changes(const std::string& name, const std::optional<std::string>& value, How how) {
+    KeyEvents& events = mvcc_.events();
+    if (!is_element(name)) {
+      return events.changed(mvcc_.table(), name, events.wanted() && has(name), how);
+    }
+    std::optional<std::string> was;
+    if (has_order(name)) {
+      was = get(name);
+    } else if (has(name)) {
+      was.emplace();
+    }
+    element_changed(mvcc_.table(), name, was, value);
+    if (is_expiry(name)) mvcc_.moments().changed(value);
+    events.changed(mvcc_.table(), name, was.has_value(), how);
+  }
+
+  Mvcc& mvcc_;
+  const Micros time_;  // of the leases
+};
+
+// Of strings that go otherwise than by a command on data.
+void tell_gone(Mvcc& mvcc, const std::vector<std::string>& keys, KeyEvents::How how) {
+  for (const std::string& key : keys) mvcc.events().changed(mvcc.table(), key, true, how);
+}
+
+}  // namespace
+
+std::uint64_t command_cost(const Command& command) {
+  if (const auto* put = std::get_if<PutView>(&command.body)) {
+    return worst_case_put_cost(put->key, put->value, put->prev_kv || put->ignore_value);
+  }
+  if (const auto* txn = std::get_if<TxnRequest>(&command.body)) return worst_case_cost(*txn);
+  const auto* erase = std::get_if<DeleteRangeRequest>(&command.body);
+  return erase != nullptr ? worst_case_cost(*erase) : 0;
+}
+
+bool puts_something(const TxnRequest& txn) {
+  return any_op(txn, [](const RequestOp& op) {
+    const auto* data = std::get_if<DataRequest>(&op.op);
+    return data != nullptr ? command_of(*data)->adds() : std::holds_alternative<PutRequest>(op.op);
+  });
+}
+
+bool counts_time(const TxnRequest& txn) {
+  return any_op(txn, [](const RequestOp& op) {
+    const auto* data = std::get_if<DataRequest>(&op.op);
+    return data != nullptr && data::counts_time(*data);
+  });
+}
+
+bool is_serializable(const TxnRequest& txn) {
+  const auto local = [](const RequestOp& op) {
+    const auto* range = std::get_if<RangeRequest>(&op.op);
+    return range != nullptr && range->serializable;
+  };
+  // A command has no such word; beside a range that has, it means the same.
+  const auto must_ask = [&](const RequestOp& op) {
+    const auto* data = std::get_if<DataRequest>(&op.op);
+    return data != nullptr ? command_of(*data)->kind != DataCommand::Kind::kReads : !local(op);
+  };
+  return any_op(txn, local) && !any_op(txn, must_ask);
+}
+
+std::optional<Refusal> check_put(const Mvcc& mvcc, const Leases& leases, const PutView& put) {
+  if (put.lease != 0 && !leases.holds(put.lease)) return no_lease(put.lease);
+  if ((put.ignore_value || put.ignore_lease) && !mvcc.get_metadata(put.key)) {
+    return Refusal{Reason::kKeyNotFound,
+                   "key not found; ignore_value and ignore_lease require an existing key"};
+  }
+  return std::nullopt;
+}
+
+PutResult put_key(Mvcc& mvcc, const Leases& leases, const PutView& put) {
+  if (mvcc.moments().any()) {
+    MvccData store(mvcc, leases);
+    data::stay(store, std::string(put.key));
+  }
+  mvcc.events().changed(mvcc.table(), put.key, true, KeyEvents::How::kPut);
+  return mvcc.put(put);
+}
+
+void erase_keys_of(Mvcc& mvcc, const Leases& leases, std::int64_t lease) {
+  if (mvcc.moments().any()) {
+    MvccData store(mvcc, leases);
+    for (const std::string& key : mvcc.keys_of(lease)) data::stay(store, key);
+  }
+  if (mvcc.events().wanted()) tell_gone(mvcc, mvcc.keys_of(lease), KeyEvents::How::kEnded);
+  mvcc.erase_keys_of(lease);
+}
+
+DeleteRangeResult erase_keys(Mvcc& mvcc, const Leases& leases, const DeleteRangeRequest& request,
+                             CommandBudget& budget) {
+  const KeyBounds bounds(request.range);
+  RequestBudget& effects = budget.effects();
+  DeleteRangeResult result;
+  if (effects.limited()) {
+    mvcc.each(bounds, Mvcc::Values::kLeftOut,
+              [&](const KeyValue& kv) { return effects.write(kv.key.size()); });
+  }
+  if (request.prev_kv && budget.runs_reads()) {
+    result.prevs = mvcc.range({.range = request.range}, budget.reply(), budget.keeps_results()).kvs;
+  }
+  if (mvcc.moments().any()) {
+    MvccData store(mvcc, leases);
+    run_within(effects, store, [&](DataStore& rows) { data::forget_moments(rows, bounds); });
+  }
+  if (effects.exceeded()) return result;
+  if (mvcc.events().wanted()) {
+    std::vector<std::string> keys;
+    mvcc.each(KeyBounds(request.range), Mvcc::Values::kLeftOut, [&](const KeyValue& kv) {
+      keys.push_back(kv.key);
+      return true;
+    });
+    tell_gone(mvcc, keys, KeyEvents::How::kErased);
+  }
+  result.deleted = mvcc.erase({.range = request.range}).deleted;
+  return result;
+}
+
+void put_row(Mvcc& mvcc, const Leases& leases, const std::string& name, std::string value) {
+  MvccData(mvcc, leases).put(name, std::move(value));
+}
+
+void erase_row(Mvcc& mvcc, const Leases& leases, const std::string& name) {
+  MvccData(mvcc, leases).erase(name);
+}
+
+TxnRun::TxnRun(Mvcc& mvcc, const Leases& leases, const TxnRequest& txn, CommandBudget& budget)
+    : mvcc_(mvcc), leases_(leases), txn_(txn), budget_(budget) {
+  decide(txn);
+}
+
+void TxnRun::decide(const TxnRequest& txn) {
+  const bool success = std::ranges::all_of(
+      txn.compare, [this](const Compare& c) { return holds(mvcc_, c, budget_.effects()); });
+  path_.push_back(success);
+  if (txn.in_order) return;
+  for (const RequestOp& op : branch_of(txn, success)) {
+    if (const auto* nested = std::get_if<TxnRequest>(&op.op)) decide(*nested);
+  }
+}
+
+std::optional<Refusal> TxnRun::check() const {
+  if (budget_.effects().exceeded()) return budget_.effects().refusal();
+  std::size_t step = 0;
+  return check(txn_, step);
+}
+
+std::optional<Refusal> TxnRun::check(const TxnRequest& txn, std::size_t& step) const {
+  const bool success = path_[step++];
+  if (txn.in_order) return std::nullopt;
+  for (const RequestOp& op : branch_of(txn, success)) {
+    Problem problem;
+    if (const auto* nested = std::get_if<TxnRequest>(&op.op)) {
+      problem = check(*nested, step);
+    } else if (const auto* range = std::get_if<RangeRequest>(&op.op)) {
+      problem = mvcc_.check_revision(range->revision);
+    } else if (const auto* put = std::get_if<PutRequest>(&op.op)) {
+      problem = check_put(mvcc_, leases_, view_of(*put));
+    }
+    if (problem) return problem;
+  }
+  return std::nullopt;
+}
+
+TxnResult TxnRun::run() {
+  std::size_t step = 0;
+  return run(txn_, step);
+}
+
+TxnResult TxnRun::run(const TxnRequest& txn, std::size_t& step) {
+  TxnResult result;
+  result.succeeded = path_[step++];
+  for (const RequestOp& op : branch_of(txn, result.succeeded)) {
+    if (budget_.effects().exceeded()) break;
+    ResponseOp response;
+    mvcc_.events().next_command();
+    if (const auto* nested = std::get_if<TxnRequest>(&op.op)) {
+      response.result =
+          txn.in_order ? TxnRun(mvcc_, leases_, *nested, budget_).run() : run(*nested, step);
+    } else if (const auto* range = std::get_if<RangeRequest>(&op.op)) {
+      if (budget_.runs_reads()) {
+        response.result = mvcc_.range(*range, budget_.reply(), budget_.keeps_results());
+      }
+    } else if (const auto* put = std::get_if<PutRequest>(&op.op)) {
+      response.result = run(*put);
+    } else if (const auto* erase = std::get_if<DeleteRangeRequest>(&op.op)) {
+      response.result = erase_keys(mvcc_, leases_, *erase, budget_);
+    } else if (const auto* data = std::get_if<DataRequest>(&op.op)) {
+      response.result = run(*data);
+    }
+    response.revision = mvcc_.revision();
+    result.responses.push_back(std::move(response));
+  }
+  return result;
+}
+
+PutResult TxnRun::run(const PutRequest& request) {
+  PutView put = view_of(request);
+  const std::optional<KeyValue> kept = put.ignore_value ? mvcc_.get(put.key) : std::nullopt;
+  const std::size_t value_bytes = kept ? kept->value.size() : put.value.size();
+  if (!budget_.effects().write(put.key.size() + value_bytes)) return {};
+  put.prev_kv = put.prev_kv && budget_.runs_reads();
+  PutResult result = put_key(mvcc_, leases_, put);
+  if (result.prev) budget_.reply().hold(result_bytes(*result.prev));
+  if (!budget_.keeps_results()) result.prev.reset();
+  return result;
+}
+
+DataResult TxnRun::run(const DataRequest& request) {
+  MvccData store(mvcc_, leases_);
+  DataResult result;
+  if (budget_.effects().limited() || command_of(request)->kind != DataCommand::Kind::kReads) {
+    result = run_data(budget_.effects(), store, request);
+  } else if (reports_all_errors_) {
+    // Every member must see the same error, so the limits cannot be those of this node.
+    RequestBudget fixed(error_search_.exceeded() ? kErrorSearchRest : RequestLimits());
+    result = run_data(fixed, store, request);
+    error_search_.hold(fixed.exceeded() ? kUnboundedCost : result_bytes(result));
+    if (fixed.exceeded()) budget_.reply().hold(kUnboundedCost);
+  } else if (budget_.runs_reads()) {
+    result = run_data(budget_.reply(), store, request);
+  }
+  budget_.reply().hold(result_bytes(result));
+  if (!budget_.keeps_results() && !std::holds_alternative<DataError>(result.value)) return {};
+  return result;
+}
+
+}  // namespace capstan::cp

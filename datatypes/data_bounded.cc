@@ -1,0 +1,117 @@
+#include "datatypes/data_bounded.h"
+
+#include <algorithm>
+
+namespace capstan::data {
+namespace {
+
+constexpr char kPart = 'b';                            // what an element's name begins with
+constexpr std::int64_t kMost = std::int64_t{1} << 53;  // of one key; sums of a few stay exact
+
+std::string part_name(const Elements& key, const std::string& member) {
+  return key.at(std::string(1, kPart).append(member));
+}
+
+// Where one takes for all, parts of members are left from when the key was in AP mode.
+bool is_taken_here(const DataStore& store, const std::string& member) {
+  return store.member().empty() || store.member() == member;
+}
+
+struct Held {
+  std::int64_t all = 0, here = 0;
+};
+Held held(const DataStore& store, const Parts& parts) {
+  Held out;
+  for (const auto& [member, part] : parts) {
+    out.all += part;
+    if (is_taken_here(store, member)) out.here += part;
+  }
+  return out;
+}
+
+std::optional<std::int64_t> amount_of(const std::string& text) {
+  const auto amount = integer(text);
+  return amount && *amount > 0 && *amount <= kMost ? amount : std::nullopt;
+}
+DataResult no_amount() { return error("ERR the amount must be an integer from 1 to 2^53"); }
+
+}  // namespace
+
+Parts parts_of(DataStore& store, const std::string& key) {
+  Parts out;
+  const Elements elements(store, key, DataType::kRegister);
+  const std::string from = elements.at(std::string(1, kPart));
+  store.scan(from, end_of_collection(from), [&](ByteView name, ByteView value) {
+    // Below 0 only where the key was deleted while somebody took from it.
+    const auto part = std::max<std::int64_t>(integer(std::string(value)).value_or(0), 0);
+    out.emplace_back(name.substr(from.size()), part);
+    return true;
+  });
+  return out;
+}
+
+bool is_part(ByteView name, ByteView member) {
+  if (!is_element(name)) return false;
+  const Collection all = collection_of(name);
+  std::string part = collection_name(all.key, all.type);
+  part.push_back(kPart);
+  return all.type == DataType::kRegister && name == part.append(member);
+}
+
+void pass_on(DataStore& store, const std::string& key, const std::string& from,
+             const std::string& to, std::int64_t amount) {
+  const Elements elements(store, key, DataType::kRegister);
+  store.add(part_name(elements, from), -amount);
+  store.add(part_name(elements, to), amount);
+}
+
+DataResult bounded_add(DataStore& store, const Args& args) {
+  const Elements key(store, args[1], DataType::kRegister);
+  if (!key.usable()) return wrong_type();
+  const auto amount = amount_of(args[2]);
+  if (!amount) return no_amount();
+  const Held now = held(store, parts_of(store, args[1]));
+  if (now.all > kMost - *amount)
+    return error("ERR refused: the counter would exceed 2^53. Not applied");
+  store.add(part_name(key, store.member()), *amount);
+  return {now.all + *amount};
+}
+
+DataResult bounded_get(DataStore& store, const Args& args) {
+  if (!Elements(store, args[1], DataType::kRegister).usable()) return wrong_type();
+  const Held now = held(store, parts_of(store, args[1]));
+  return {std::vector<DataResult>{{now.all}, {store.knows_itself() ? now.here : 0}}};
+}
+
+DataResult bounded_take(DataStore& store, const Args& args) {
+  const Elements key(store, args[1], DataType::kRegister);
+  if (!key.usable()) return wrong_type();
+  const auto amount = amount_of(args[2]);
+  if (!amount) return no_amount();
+  const Parts parts = parts_of(store, args[1]);
+  const Held now = held(store, parts);
+  if (now.all < *amount) {
+    return error("ERR refused: the counter has only " + std::to_string(now.all) +
+                 " left. Not applied");
+  }
+  if (!store.knows_itself()) {
+    return error(
+        "TRYAGAIN refused: after a restart, this node must sync with every member before "
+        "it can decrement a bounded counter. Not applied");
+  }
+  if (now.here < *amount) {
+    store.lacks(args[1], *amount - now.here);
+    return error("TRYAGAIN refused: the counter has " + std::to_string(now.all) +
+                 " left, but this node holds rights to only " + std::to_string(now.here) +
+                 ". It has requested more from its peers. Not applied");
+  }
+  std::int64_t rest = *amount;
+  for (const auto& [member, part] : parts) {
+    const std::int64_t taken = is_taken_here(store, member) ? std::min(part, rest) : 0;
+    if (taken > 0) store.add(part_name(key, member), -taken);
+    rest -= taken;
+  }
+  return {now.all - *amount};
+}
+
+}  // namespace capstan::data

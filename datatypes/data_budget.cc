@@ -1,0 +1,170 @@
+#include "datatypes/data_budget.h"
+
+#include <algorithm>
+#include <exception>
+#include <utility>
+
+#include "datatypes/expiry.h"
+
+namespace capstan {
+namespace {
+
+// Results omit the collection's key, so a key of ordinary length is not counted for each element.
+constexpr std::size_t kFreePrefixBytes = 64;
+
+// Never leaves this file's functions.
+struct OverBudget : std::exception {};
+
+class MeteredStore final : public DataStore {
+ public:
+  MeteredStore(DataStore& store, RequestBudget& budget) : store_(store), budget_(budget) {}
+
+  std::optional<std::string> get(const std::string& name) const override {
+    std::optional<std::string> value = store_.get(name);
+    const std::size_t size = value ? value->size() : 0;
+    require(budget_.read(kLookupCost + name.size() + size) && budget_.hold(size));
+    return value;
+  }
+  bool has(const std::string& name) const override {
+    charge_work(kLookupCost + name.size());
+    return store_.has(name);
+  }
+  std::optional<std::int64_t> moment(const std::string& key) const override {
+    charge_work(kLookupCost + key.size());
+    return store_.moment(key);
+  }
+  const Table& table() const override {
+    charge_work(kLookupCost);
+    return store_.table();
+  }
+
+  void scan(const std::string& from, const std::string& to, const Visitor& visit) const override {
+    const std::size_t prefix = begin_scan(from, to);
+    store_.scan(from, to, [&](ByteView name, ByteView value) {
+      return budget_.read(kLookupCost) && charge_element(name.size() + value.size(), prefix) &&
+             visit(name, value);
+    });
+    end_scan();
+  }
+  void names(const std::string& from, const std::string& to,
+             const NameVisitor& visit) const override {
+    const std::size_t prefix = begin_scan(from, to);
+    store_.names(from, to,
+                 [&](ByteView name) { return charge_element(name.size(), prefix) && visit(name); });
+    end_scan();
+  }
+  void scan_index(Space space, ByteView from, ByteView to, bool backwards,
+                  const Visitor& visit) const override {
+    begin_scan(from, to);
+    store_.scan_index(space, from, to, backwards, [&](ByteView name, ByteView value) {
+      return budget_.read(kElementCost + name.size()) && visit(name, value);
+    });
+    end_scan();
+  }
+
+  void put(const std::string& name, std::string value) override {
+    charge_put(name.size(), value.size());
+    store_.put(name, std::move(value));
+  }
+  void add(const std::string& name, std::int64_t by) override {
+    charge_put(name.size(), sizeof by);
+    store_.add(name, by);
+  }
+  void keep(const std::string& name) override {
+    charge_put(name.size(), 0);
+    store_.keep(name);
+  }
+  void set_moment(const std::string& key, std::int64_t moment) override {
+    charge_put(expiry_set().size() + key.size(), sizeof moment);
+    store_.set_moment(key, moment);
+  }
+  void erase(const std::string& name) override {
+    require(budget_.write(name.size()));
+    store_.erase(name);
+  }
+  void drop(const std::string& name) override {
+    require(budget_.write(name.size()));
+    store_.drop(name);
+  }
+  void end(const std::string& name) override {
+    require(budget_.write(name.size()));
+    store_.end(name);
+  }
+
+  void charge_work(std::size_t bytes) const override { require(budget_.read(bytes)); }
+  void charge_memory(std::size_t bytes) const override { require(budget_.hold(bytes)); }
+  void transiently(const std::function<void()>& read) const override {
+    const std::uint64_t held = budget_.held();
+    read();
+    budget_.release_to(held);
+  }
+  bool chunks_by_size() const override { return budget_.limited() || store_.chunks_by_size(); }
+
+  bool decides() const override { return store_.decides(); }
+  std::string unique_name() const override { return store_.unique_name(); }
+  std::string member() const override { return store_.member(); }
+  bool knows_itself() const override { return store_.knows_itself(); }
+  void lacks(const std::string& key, std::int64_t amount) override { store_.lacks(key, amount); }
+  bool expires() const override { return store_.expires(); }
+  std::int64_t now() const override { return store_.now(); }
+  std::int64_t earliest_now() const override { return store_.earliest_now(); }
+  std::int64_t latest_now() const override { return store_.latest_now(); }
+  std::optional<std::int64_t> unix_offset() const override { return store_.unix_offset(); }
+
+ private:
+  // The engines are compiled without exceptions. A visitor therefore finishes its row, the scan
+  // stops at the next one, and end_scan() throws.
+  void require(bool within) const {
+    if (!within && open_scans_ == 0) throw OverBudget();
+  }
+  // Returns how many bytes of each name are not held.
+  std::size_t begin_scan(ByteView from, ByteView to) const {
+    charge_work(2 * kLookupCost + from.size());
+    ++open_scans_;
+    const ByteView head = from.substr(0, kFreePrefixBytes);
+    return static_cast<std::size_t>(std::ranges::mismatch(head, to).in1 - head.begin());
+  }
+  void end_scan() const {
+    --open_scans_;
+    require(!budget_.exceeded());
+  }
+  bool charge_element(std::size_t bytes, std::size_t prefix) const {
+    return budget_.read(kElementCost + bytes) && budget_.hold(kElementCost + bytes - prefix);
+  }
+  void charge_put(std::size_t name, std::size_t value) {
+    require(budget_.check_row(name, value) && budget_.write(name + value));
+  }
+
+  DataStore& store_;
+  RequestBudget& budget_;
+  mutable int open_scans_ = 0;
+};
+
+template <class Command>
+DataResult run_metered(RequestBudget& budget, DataStore& store, const Command& command) {
+  const std::uint64_t held = budget.held();
+  MeteredStore metered(store, budget);
+  try {
+    DataResult result = command(metered);
+    budget.release_to(held);
+    return result;
+  } catch (const OverBudget&) {
+    return {};
+  }
+}
+
+}  // namespace
+
+void run_within(RequestBudget& budget, DataStore& store,
+                const std::function<void(DataStore&)>& command) {
+  run_metered(budget, store, [&](DataStore& metered) {
+    command(metered);
+    return DataResult();
+  });
+}
+
+DataResult run_data(RequestBudget& budget, DataStore& store, const DataRequest& request) {
+  return run_metered(budget, store, [&](DataStore& metered) { return run_data(metered, request); });
+}
+
+}  // namespace capstan

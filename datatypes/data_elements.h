@@ -1,0 +1,187 @@
+// What the commands on collections share (datatypes/data_command.cc, datatypes/data_scores.cc).
+#pragma once
+
+#include <algorithm>
+#include <charconv>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "core/util/limits.h"
+#include "datatypes/data_command.h"
+#include "datatypes/element.h"
+#include "datatypes/expiry.h"
+#include "datatypes/request_budget.h"
+
+namespace capstan::data {
+
+using Args = DataCommand::Args;
+
+// What takes away more goes on in another turn.
+inline constexpr std::size_t kRowsAtOnce = 4096;
+// A row counts once more for each so many bytes of its name.
+inline constexpr std::size_t kChunkRowBytes = 512;
+
+inline DataResult error(std::string text) { return {DataError{std::move(text)}}; }
+inline DataResult wrong_type() {
+  return error("WRONGTYPE Operation against a key holding the wrong kind of value");
+}
+inline DataResult number(std::size_t count) { return {static_cast<std::int64_t>(count)}; }
+// Where another node may decide the opposite at the same moment.
+inline DataResult cannot_decide() {
+  return error(
+      "ERR refused: conditional writes require CP mode. In AP mode another replica could accept a "
+      "conflicting write concurrently. Not applied. Omit the condition, or use CP mode");
+}
+inline DataResult optional(std::optional<std::string> value) {
+  return value ? DataResult{std::move(*value)} : DataResult{};
+}
+
+// As Redis reads them: no plus, no space, no leading zero.
+inline std::optional<std::int64_t> integer(const std::string& text) {
+  std::int64_t value = 0;
+  const auto [end, problem] = std::from_chars(text.data(), text.data() + text.size(), value);
+  if (problem != std::errc() || end != text.data() + text.size()) return std::nullopt;
+  return std::to_string(value) == text ? std::optional(value) : std::nullopt;
+}
+
+// In any case of letters; `word` is in lower case.
+inline bool is(const std::string& text, std::string_view word) {
+  return std::ranges::equal(text, word, {}, [](char c) {
+    return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+  });
+}
+
+// ---- One collection -----------------------------------------------------------------------------
+
+class Elements {
+ public:
+  Elements(DataStore& store, const std::string& key, DataType type)
+      : store_(store), key_(key), type_(type), name_(collection_name(key, type)) {}
+
+  std::size_t size() const { return tally_of(store_.table(), name_); }
+  // The key holds this type, or nothing. A cut may leave it with two types, one of each side: then
+  // either is there for its own commands.
+  bool usable() const {
+    if (size() > 0) return true;
+    return !store_.get(key_) && std::ranges::none_of(kDataTypes, [&](DataType other) {
+      return other != type_ && tally_of(store_.table(), collection_name(key_, other)) > 0;
+    });
+  }
+  std::string at(const std::string& element) const { return name_ + element; }
+  const std::string& name() const { return name_; }
+
+  std::string end() const { return end_of_collection(name_); }
+
+  template <class Visit>  // (element, value)
+  void each(const Visit& visit) const {
+    store_.scan(name_, end(), [&](ByteView name, ByteView value) {
+      visit(name.substr(name_.size()), value);
+      return true;
+    });
+  }
+  template <class Visit>
+  void each_name(const Visit& visit) const {
+    store_.names(name_, end(), [&](ByteView name) {
+      visit(name.substr(name_.size()));
+      return true;
+    });
+  }
+
+ private:
+  DataStore& store_;
+  const std::string& key_;
+  const DataType type_;
+  const std::string name_;
+};
+
+// Would its name be too long under this key? What a client names itself was checked before.
+inline bool is_too_long(const Elements& elements, ByteView element) {
+  return elements.name().size() + element.size() > kKeyBytesMax;
+}
+inline DataResult too_long() {
+  return error("ERR refused: the element length plus twice the key length must not exceed " +
+               std::to_string(kKeyBytesMax) + " bytes. Nothing changed");
+}
+
+// ---- What sets, sorted or not, and hashes share -------------------------------------------------
+
+inline DataResult size_of(DataStore& store, const Args& args, DataType type) {
+  const Elements elements(store, args[1], type);
+  return elements.usable() ? number(elements.size()) : wrong_type();
+}
+inline DataResult has(DataStore& store, const Args& args, DataType type) {
+  const Elements elements(store, args[1], type);
+  if (!elements.usable()) return wrong_type();
+  return number(store.has(elements.at(args[2])) ? 1 : 0);
+}
+inline DataResult names_of(DataStore& store, const Args& args, DataType type) {
+  const Elements elements(store, args[1], type);
+  if (!elements.usable()) return wrong_type();
+  std::vector<DataResult> all;
+  elements.each_name([&](ByteView name) { all.push_back({std::string(name)}); });
+  return {std::move(all)};
+}
+inline DataResult remove(DataStore& store, const Args& args, DataType type) {
+  const Elements elements(store, args[1], type);
+  if (!elements.usable()) return wrong_type();
+  std::size_t removed = 0;
+  for (std::size_t i = 2; i < args.size(); ++i) {
+    const std::string name = elements.at(args[i]);
+    if (!store.has(name)) continue;
+    store.erase(name);
+    ++removed;
+  }
+  return number(removed);
+}
+
+// Shows the names of all rows of a key, of whatever type, and of its moment, to one who may erase
+// them. Was the key there?
+template <class Visit>
+bool each_row(DataStore& store, const std::string& key, const Visit& visit) {
+  if (store.expires() && store.has(expiry_name(key))) visit(expiry_name(key));
+  bool any = store.has(key);
+  if (any) visit(key);
+  for (const DataType type : kDataTypes) {
+    const Elements elements(store, key, type);
+    if (elements.size() == 0) continue;
+    std::vector<std::string> all;
+    elements.each_name([&](ByteView element) { all.emplace_back(element); });
+    for (const std::string& element : all) visit(elements.at(element));
+    any = true;
+  }
+  return any;
+}
+
+// The same, but no more rows than are `left`, which it counts down; what is a key's own comes last.
+// False: there are more.
+template <class Visit>
+bool each_row_of_some(DataStore& store, const std::string& key, std::size_t& left,
+                      const Visit& visit) {
+  for (const DataType type : kDataTypes) {
+    const Elements elements(store, key, type);
+    if (elements.size() == 0) continue;
+    std::vector<std::string> some;
+    if (left > 0) {
+      store.names(elements.name(), elements.end(), [&](ByteView name) {
+        some.emplace_back(name);
+        left -= std::min(left, 1 + (store.chunks_by_size() ? name.size() / kChunkRowBytes : 0));
+        return left > 0;
+      });
+    }
+    for (const std::string& name : some) visit(name);
+    if (elements.size() > 0) return false;
+  }
+  each_row(store, key, visit);
+  return true;
+}
+
+inline bool has_collection(const DataStore& store, const std::string& key) {
+  return collections(store.table()) > 0 && std::ranges::any_of(kDataTypes, [&](DataType type) {
+           return tally_of(store.table(), collection_name(key, type)) > 0;
+         });
+}
+
+}  // namespace capstan::data

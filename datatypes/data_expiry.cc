@@ -1,0 +1,183 @@
+#include "datatypes/data_expiry.h"
+
+#include "datatypes/expiry.h"
+
+namespace capstan::data {
+namespace {
+
+// Converts a TTL or a Unix time to the store's time. nullopt: it is out of range.
+std::optional<std::int64_t> deadline_of(const DataStore& store, const std::string& ms,
+                                        bool absolute) {
+  const auto given = integer(ms);
+  if (!given) return std::nullopt;
+  const std::int64_t unix_epoch = -store.unix_offset().value_or(0);
+  std::int64_t origin = *given > 0 ? store.latest_now() : store.earliest_now();
+  if (absolute) origin = unix_epoch;
+  if (*given >= kNever - origin || *given <= -kNever) return std::nullopt;
+  return std::max(origin + *given, unix_epoch);
+}
+
+bool is_deadline_option(const DataStore& store, const std::string& word) {
+  return word == "px" || (word == "pxat" && store.unix_offset());
+}
+
+DataResult no_such_time() { return error("ERR invalid expire time"); }
+
+}  // namespace
+
+std::optional<std::int64_t> moment_of(const DataStore& store, const std::string& key) {
+  const auto moment = store.expires() ? store.moment(key) : std::nullopt;
+  return moment && *moment < kNever ? moment : std::nullopt;
+}
+
+bool has_ended(const DataStore& store, const std::string& key) {
+  const auto moment = moment_of(store, key);
+  return moment && *moment <= store.now();
+}
+
+void end_key(DataStore& store, const std::string& key) {
+  each_row(store, key, [&](const std::string& name) { store.end(name); });
+}
+
+bool end_some(DataStore& store, const std::string& key, std::size_t& left) {
+  return each_row_of_some(store, key, left, [&](const std::string& name) { store.end(name); });
+}
+
+void stay(DataStore& store, const std::string& key) {
+  if (store.expires() && store.has(expiry_name(key))) store.erase(expiry_name(key));
+}
+
+void put_keeping_moment(DataStore& store, const std::string& key, std::string value) {
+  const auto moment = moment_of(store, key);
+  store.put(key, std::move(value));
+  if (moment && moment_of(store, key) != moment) store.set_moment(key, *moment);
+}
+
+void forget_moments(DataStore& store, const KeyBounds& bounds) {
+  if (!store.expires() || bounds.empty()) return;
+  std::vector<std::string> rows;
+  const auto look_at = [&](ByteView row) {
+    const std::string key(row.substr(expiry_set().size()));
+    if (store.has(key)) rows.emplace_back(row);
+    return true;
+  };
+  if (bounds.single) {
+    const std::string row = expiry_name(bounds.from);
+    if (store.has(row)) look_at(row);
+  } else {
+    const std::string end = end_of_collection(expiry_set());
+    store.names(expiry_name(bounds.from), bounds.to.empty() ? end : expiry_name(bounds.to),
+                look_at);
+  }
+  for (const std::string& row : rows) store.erase(row);
+}
+
+bool counts_time(const DataRequest& request) {
+  constexpr std::string_view kCommands[] = {"end",       "getex",       "pexpire",
+                                            "pexpireat", "pexpiretime", "set"};
+  return !request.args.empty() &&
+         std::ranges::find(kCommands, request.args[0]) != std::end(kCommands);
+}
+
+// Others have been told since that a key is gone, so what is left of one may go later.
+DataResult end(DataStore& store, const Args& args) {
+  std::size_t left = kRowsAtOnce;
+  for (std::size_t i = 1; i < args.size() && left > 0; ++i) {
+    if (has_ended(store, args[i])) end_some(store, args[i], left);
+  }
+  return {DataWord{"OK"}};
+}
+
+DataResult set(DataStore& store, const Args& args) {
+  const std::string& key = args[1];
+  std::optional<std::int64_t> moment;
+  bool keeps_moment = false, if_absent = false, if_there = false, get = false;
+  for (std::size_t i = 3; i < args.size(); ++i) {
+    if (is_deadline_option(store, args[i]) && i + 1 < args.size()) {
+      const bool absolute = args[i] == "pxat";
+      if (!(moment = deadline_of(store, args[++i], absolute))) return no_such_time();
+    } else if (args[i] == "keepttl") {
+      keeps_moment = true;
+    } else if (args[i] == "nx") {
+      if_absent = true;
+    } else if (args[i] == "xx") {
+      if_there = true;
+    } else if (args[i] == "get") {
+      get = true;
+    } else {
+      return error("ERR syntax error");
+    }
+  }
+  if ((if_absent || if_there) && !store.decides()) return cannot_decide();
+  std::optional<std::string> old = store.get(key);
+  if (get && !old && has_collection(store, key)) return wrong_type();
+  const bool there = old || has_collection(store, key);
+  if (there ? if_absent : if_there) return get ? optional(std::move(old)) : DataResult();
+  if (!old && there) each_row(store, key, [&](const std::string& name) { store.drop(name); });
+  if (keeps_moment) {
+    put_keeping_moment(store, key, args[2]);
+  } else {
+    if (!moment) stay(store, key);
+    store.put(key, args[2]);
+    if (moment) store.set_moment(key, *moment);
+  }
+  return get ? optional(std::move(old)) : DataResult{DataWord{"OK"}};
+}
+
+DataResult pexpire(DataStore& store, const Args& args) {
+  const std::string& key = args[1];
+  const auto moment = deadline_of(store, args[2], args[0] == "pexpireat");
+  if (!moment) return no_such_time();
+  if (args.size() > 3 && !store.decides()) return cannot_decide();
+  if (!store.has(key) && !has_collection(store, key)) return number(0);
+  const auto old = moment_of(store, key);
+  for (std::size_t i = 3; i < args.size(); ++i) {
+    // Without a moment a key lives longest.
+    const bool holds = args[i] == "nx"   ? !old
+                       : args[i] == "xx" ? old.has_value()
+                       : args[i] == "gt" ? old && *moment > *old
+                                         : !old || *moment < *old;
+    if (!holds) return number(0);
+  }
+  if (*moment <= store.earliest_now()) {
+    each_row(store, key, [&](const std::string& name) { store.drop(name); });
+  } else {
+    store.set_moment(key, *moment);
+  }
+  return number(1);
+}
+
+DataResult pttl(DataStore& store, const Args& args) {
+  if (!store.has(args[1]) && !has_collection(store, args[1])) return {std::int64_t{-2}};
+  const auto moment = moment_of(store, args[1]);
+  return {moment ? std::max<std::int64_t>(*moment - store.now(), 0) : -1};
+}
+
+DataResult pexpiretime(DataStore& store, const Args& args) {
+  if (!store.has(args[1]) && !has_collection(store, args[1])) return {std::int64_t{-2}};
+  const auto moment = moment_of(store, args[1]);
+  return {moment ? *moment + store.unix_offset().value_or(0) : -1};
+}
+
+DataResult persist(DataStore& store, const Args& args) {
+  const bool had = moment_of(store, args[1]).has_value();
+  if (had) store.set_moment(args[1], kNever);
+  return number(had ? 1 : 0);
+}
+
+DataResult getex(DataStore& store, const Args& args) {
+  std::optional<std::string> value = store.get(args[1]);
+  if (!value) return has_collection(store, args[1]) ? wrong_type() : DataResult();
+  if (args.size() == 4 && is_deadline_option(store, args[2])) {
+    const auto moment = deadline_of(store, args[3], args[2] == "pxat");
+    if (!moment) return no_such_time();
+    store.set_moment(args[1], *moment);
+  } else if (args.size() == 3 && args[2] == "persist") {
+    if (moment_of(store, args[1])) store.set_moment(args[1], kNever);
+  } else if (args.size() > 2) {
+    return error("ERR syntax error");
+  }
+  return {*std::move(value)};
+}
+
+}  // namespace capstan::data

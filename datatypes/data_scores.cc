@@ -1,0 +1,378 @@
+#include "datatypes/data_scores.h"
+
+#include <cmath>
+#include <limits>
+
+#include "datatypes/data_lex.h"
+
+namespace capstan::data {
+namespace {
+
+constexpr double kInfinity = std::numeric_limits<double>::infinity();
+
+DataResult not_a_float() { return error("ERR value is not a valid float"); }
+DataResult syntax_error() { return error("ERR syntax error"); }
+
+Elements sorted(DataStore& store, const Args& args) {
+  return {store, args[1], DataType::kSortedSet};
+}
+
+std::optional<double> score_at(const DataStore& store, const std::string& name) {
+  const std::optional<std::string> text = store.get(name);
+  return text ? score_of(*text) : std::nullopt;
+}
+
+// A whole number is added, so that it adds up with what others add at the same time; else the sum
+// is written.
+void add_score(DataStore& store, const std::string& name, double by, double sum) {
+  constexpr double kExact = 9007199254740992;  // 2^53
+  if (std::trunc(by) == by && std::abs(by) < kExact) {
+    store.add(name, static_cast<std::int64_t>(by));
+  } else {
+    store.put(name, score_text(sum));
+  }
+}
+
+// ---- Which elements -----------------------------------------------------------------------------
+
+struct Found {
+  std::string element;
+  double score;
+};
+
+// Scores from one end to the other; either may be left out.
+struct Scores {
+  double from = -kInfinity, to = kInfinity;
+  bool without_from = false, without_to = false;
+
+  static std::optional<Scores> read(const std::string& from, const std::string& to) {
+    Scores scores;
+    const auto end = [](const std::string& text, double& score, bool& without) {
+      without = text.starts_with('(');
+      const auto read = score_of(without ? text.substr(1) : text);
+      if (read) score = *read;
+      return read.has_value();
+    };
+    if (!end(from, scores.from, scores.without_from) || !end(to, scores.to, scores.without_to)) {
+      return std::nullopt;
+    }
+    return scores;
+  }
+  bool has(double score) const {
+    return (without_from ? score > from : score >= from) && (without_to ? score < to : score <= to);
+  }
+};
+
+// Elements by score and, of the same score, by their bytes; or the other way round. Skips the first
+// `skip` of those in the bounds and takes at most `most`. `visit` is called for each taken.
+template <class Visit>
+void walk(const DataStore& store, const Elements& set, const Scores& scores, bool backwards,
+          std::size_t skip, std::size_t most, const Visit& visit) {
+  if (most == 0 || scores.from > scores.to) return;
+  const std::string from = order_name(set.name(), scores.from);
+  // Behind every element with the last score.
+  std::string to = order_name(set.name(), scores.to);
+  for (auto at = to.rbegin(); at != to.rend(); ++at) {
+    if (++*at != '\0') break;
+  }
+  const Visitor one = [&](ByteView name, ByteView) {
+    const Ordered found = read_order(name, set.name());
+    if (!scores.has(found.score)) return true;
+    if (skip > 0) return --skip, true;
+    visit(found);
+    return --most > 0;
+  };
+  store.scan_index(Space::kOrder, from, to, backwards, one);
+}
+
+std::vector<Found> select(const DataStore& store, const Elements& set, const Scores& scores,
+                          bool backwards, std::size_t skip, std::size_t most) {
+  std::vector<Found> all;
+  walk(store, set, scores, backwards, skip, most, [&](const Ordered& found) {
+    store.charge_memory(kElementCost + found.element.size());
+    all.push_back({std::string(found.element), found.score});
+  });
+  return all;
+}
+
+// From one place to another, both included; negative ones count from the end.
+std::vector<Found> by_place(const DataStore& store, const Elements& set, std::int64_t from,
+                            std::int64_t to, bool backwards) {
+  const auto size = static_cast<std::int64_t>(set.size());
+  if (from < 0) from = std::max<std::int64_t>(size + from, 0);
+  if (to < 0) to += size;
+  to = std::min(to, size - 1);
+  if (from > to) return {};
+  return select(store, set, {}, backwards, static_cast<std::size_t>(from),
+                static_cast<std::size_t>(to - from + 1));
+}
+
+DataResult told(const std::vector<Found>& all, bool with_scores) {
+  std::vector<DataResult> out;
+  out.reserve(all.size() * (with_scores ? 2 : 1));
+  for (const Found& found : all) {
+    out.push_back({found.element});
+    if (with_scores) out.push_back({found.score});
+  }
+  return {std::move(out)};
+}
+
+DataResult removed(DataStore& store, const Elements& set, const std::vector<Found>& all) {
+  for (const Found& found : all) store.erase(set.at(found.element));
+  return number(all.size());
+}
+
+// ---- ZRANGE and its forms -----------------------------------------------------------------------
+
+struct RangeForm {
+  bool by_score = false, by_lex = false, backwards = false, with_scores = false;
+  std::int64_t skip = 0, most = -1;  // negative: all
+};
+
+DataResult range(DataStore& store, const Args& args, const RangeForm& form) {
+  const Elements set = sorted(store, args);
+  const std::size_t skip = static_cast<std::size_t>(std::max<std::int64_t>(form.skip, 0));
+  const std::size_t most = form.most < 0 ? SIZE_MAX : static_cast<std::size_t>(form.most);
+  if (form.by_lex) {
+    return range_by_lex(store, args[1], args[2], args[3], form.backwards, form.skip, form.most);
+  }
+  if (form.by_score) {
+    // Backwards the greater end is named first.
+    const auto scores =
+        form.backwards ? Scores::read(args[3], args[2]) : Scores::read(args[2], args[3]);
+    if (!scores) return error("ERR min or max is not a float");
+    if (!set.usable()) return wrong_type();
+    if (form.skip < 0) return {std::vector<DataResult>()};
+    return told(select(store, set, *scores, form.backwards, skip, most), form.with_scores);
+  }
+  const auto from = integer(args[2]), to = integer(args[3]);
+  if (!from || !to) return error("ERR value is not an integer or out of range");
+  if (!set.usable()) return wrong_type();
+  return told(by_place(store, set, *from, *to, form.backwards), form.with_scores);
+}
+
+// Options behind the two ends; those that ZRANGE alone has only with `all`.
+std::optional<DataResult> read_options(const Args& args, bool all, RangeForm& form) {
+  bool limited = false;
+  for (std::size_t i = 4; i < args.size(); ++i) {
+    if (is(args[i], "withscores")) {
+      form.with_scores = true;
+    } else if (is(args[i], "limit") && i + 2 < args.size()) {
+      const auto skip = integer(args[i + 1]), most = integer(args[i + 2]);
+      if (!skip || !most) return error("ERR value is not an integer or out of range");
+      form.skip = *skip;
+      form.most = *most;
+      limited = true;
+      i += 2;
+    } else if (all && is(args[i], "byscore")) {
+      form.by_score = true;
+    } else if (all && is(args[i], "bylex")) {
+      form.by_lex = true;
+    } else if (all && is(args[i], "rev")) {
+      form.backwards = true;
+    } else {
+      return syntax_error();
+    }
+  }
+  if (form.by_lex && form.by_score) return syntax_error();
+  if (form.by_lex && form.with_scores) {
+    return error("ERR syntax error, WITHSCORES not supported in combination with BYLEX");
+  }
+  if (limited && !form.by_score && !form.by_lex) {
+    return error(
+        "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX");
+  }
+  return std::nullopt;
+}
+
+DataResult range_of_form(DataStore& store, const Args& args, bool all, RangeForm form) {
+  if (auto wrong = read_options(args, all, form)) return *std::move(wrong);
+  return range(store, args, form);
+}
+
+DataResult rank(DataStore& store, const Args& args, bool backwards) {
+  const Elements set = sorted(store, args);
+  if (!set.usable()) return wrong_type();
+  const auto score = score_at(store, set.at(args[2]));
+  if (!score) return {};
+  // Those that come before it; of the same score some do.
+  std::size_t before = 0;
+  Scores scores;
+  (backwards ? scores.from : scores.to) = *score;
+  walk(store, set, scores, backwards, 0, SIZE_MAX, [&](const Ordered& found) {
+    const bool same = found.score == *score;
+    if (!same || (backwards ? found.element > args[2] : found.element < args[2])) ++before;
+  });
+  return number(before);
+}
+
+DataResult pop(DataStore& store, const Args& args, bool backwards) {
+  if (args.size() > 3) return syntax_error();
+  const auto count = args.size() == 3 ? integer(args[2]) : 1;
+  if (!count || *count < 0) return error("ERR value is out of range, must be positive");
+  const Elements set = sorted(store, args);
+  if (!set.usable()) return wrong_type();
+  const auto all = select(store, set, {}, backwards, 0, static_cast<std::size_t>(*count));
+  removed(store, set, all);
+  return told(all, true);
+}
+
+}  // namespace
+
+// ZADD key [NX | XX] [GT | LT] [CH] [INCR] score element ...
+DataResult zadd(DataStore& store, const Args& args) {
+  bool if_absent = false, if_there = false, if_greater = false, if_less = false;
+  bool changes = false, adds = false;
+  std::size_t first = 2;
+  for (; first < args.size(); ++first) {
+    const std::string& option = args[first];
+    if (is(option, "nx")) {
+      if_absent = true;
+    } else if (is(option, "xx")) {
+      if_there = true;
+    } else if (is(option, "gt")) {
+      if_greater = true;
+    } else if (is(option, "lt")) {
+      if_less = true;
+    } else if (is(option, "ch")) {
+      changes = true;
+    } else if (is(option, "incr")) {
+      adds = true;
+    } else {
+      break;
+    }
+  }
+  if (args.size() == first || (args.size() - first) % 2 != 0) return syntax_error();
+  if (if_absent && if_there) {
+    return error("ERR XX and NX options at the same time are not compatible");
+  }
+  if ((if_greater && if_less) || (if_absent && (if_greater || if_less))) {
+    return error("ERR GT, LT, and/or NX options at the same time are not compatible");
+  }
+  if (adds && args.size() - first > 2) {
+    return error("ERR INCR option supports a single increment-element pair");
+  }
+  if ((if_absent || if_there || if_greater || if_less) && !store.decides()) return cannot_decide();
+  std::vector<double> scores;
+  for (std::size_t i = first; i < args.size(); i += 2) {
+    const auto score = score_of(args[i]);
+    if (!score) return not_a_float();
+    scores.push_back(*score);
+  }
+  const Elements set = sorted(store, args);
+  if (!set.usable()) return wrong_type();
+  std::size_t added = 0, changed = 0;
+  for (std::size_t i = 0; i < scores.size(); ++i) {
+    const std::string name = set.at(args[first + 2 * i + 1]);
+    const auto old = score_at(store, name);
+    const double score = adds ? old.value_or(0) + scores[i] : scores[i];
+    if (std::isnan(score)) return error("ERR resulting score is not a number (NaN)");
+    const bool skipped =
+        old ? if_absent || (if_greater && score <= *old) || (if_less && score >= *old) : if_there;
+    if (skipped) {
+      if (adds) return {};
+      continue;
+    }
+    added += old ? 0 : 1;
+    changed += old && *old != score ? 1 : 0;
+    if (adds) {
+      add_score(store, name, scores[i], score);
+      return {score};
+    }
+    if (!old || *old != score) store.put(name, score_text(score));
+  }
+  return number(changes ? added + changed : added);
+}
+
+DataResult zincrby(DataStore& store, const Args& args) {
+  const auto by = score_of(args[2]);
+  if (!by) return not_a_float();
+  const Elements set = sorted(store, args);
+  if (!set.usable()) return wrong_type();
+  const std::string name = set.at(args[3]);
+  const double sum = score_at(store, name).value_or(0) + *by;
+  if (std::isnan(sum)) return error("ERR resulting score is not a number (NaN)");
+  add_score(store, name, *by, sum);
+  return {sum};
+}
+
+DataResult zrem(DataStore& store, const Args& args) {
+  const Elements set = sorted(store, args);
+  if (!set.usable()) return wrong_type();
+  std::size_t gone = 0;
+  for (std::size_t i = 2; i < args.size(); ++i) {
+    const std::string name = set.at(args[i]);
+    if (!store.has(name)) continue;
+    store.erase(name);
+    ++gone;
+  }
+  return number(gone);
+}
+
+DataResult zscore(DataStore& store, const Args& args) {
+  const Elements set = sorted(store, args);
+  if (!set.usable()) return wrong_type();
+  const auto score = score_at(store, set.at(args[2]));
+  return score ? DataResult{*score} : DataResult{};
+}
+
+DataResult zmscore(DataStore& store, const Args& args) {
+  const Elements set = sorted(store, args);
+  if (!set.usable()) return wrong_type();
+  std::vector<DataResult> all;
+  for (std::size_t i = 2; i < args.size(); ++i) {
+    const auto score = score_at(store, set.at(args[i]));
+    all.push_back(score ? DataResult{*score} : DataResult{});
+  }
+  return {std::move(all)};
+}
+
+DataResult zcard(DataStore& store, const Args& args) {
+  const Elements set = sorted(store, args);
+  return set.usable() ? number(set.size()) : wrong_type();
+}
+
+DataResult zcount(DataStore& store, const Args& args) {
+  const auto scores = Scores::read(args[2], args[3]);
+  if (!scores) return error("ERR min or max is not a float");
+  const Elements set = sorted(store, args);
+  if (!set.usable()) return wrong_type();
+  std::size_t count = 0;
+  walk(store, set, *scores, false, 0, SIZE_MAX, [&](const Ordered&) { ++count; });
+  return number(count);
+}
+
+DataResult zrange(DataStore& store, const Args& args) {
+  return range_of_form(store, args, true, {});
+}
+DataResult zrevrange(DataStore& store, const Args& args) {
+  return range_of_form(store, args, false, {.backwards = true});
+}
+DataResult zrangebyscore(DataStore& store, const Args& args) {
+  return range_of_form(store, args, false, {.by_score = true});
+}
+DataResult zrevrangebyscore(DataStore& store, const Args& args) {
+  return range_of_form(store, args, false, {.by_score = true, .backwards = true});
+}
+
+DataResult zrank(DataStore& store, const Args& args) { return rank(store, args, false); }
+DataResult zrevrank(DataStore& store, const Args& args) { return rank(store, args, true); }
+DataResult zpopmin(DataStore& store, const Args& args) { return pop(store, args, false); }
+DataResult zpopmax(DataStore& store, const Args& args) { return pop(store, args, true); }
+
+DataResult zremrangebyrank(DataStore& store, const Args& args) {
+  const auto from = integer(args[2]), to = integer(args[3]);
+  if (!from || !to) return error("ERR value is not an integer or out of range");
+  const Elements set = sorted(store, args);
+  if (!set.usable()) return wrong_type();
+  return removed(store, set, by_place(store, set, *from, *to, false));
+}
+DataResult zremrangebyscore(DataStore& store, const Args& args) {
+  const auto scores = Scores::read(args[2], args[3]);
+  if (!scores) return error("ERR min or max is not a float");
+  const Elements set = sorted(store, args);
+  if (!set.usable()) return wrong_type();
+  return removed(store, set, select(store, set, *scores, false, 0, SIZE_MAX));
+}
+
+}  // namespace capstan::data

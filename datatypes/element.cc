@@ -1,0 +1,133 @@
+#include "datatypes/element.h"
+
+#include <array>
+#include <bit>
+#include <cctype>
+#include <cmath>
+#include <cstdio>
+#include <cstdlib>
+#include <utility>
+
+#include "core/util/check.h"
+#include "core/util/coding.h"
+
+namespace capstan {
+namespace {
+
+constexpr ByteView kCollections = "n";
+constexpr ByteView kEnd("\0\1", 2);
+
+// Where the element begins in its name.
+std::size_t prefix_size(ByteView name) {
+  std::size_t at = kElementArea.size();
+  for (;; at += 2) {
+    at = name.find('\0', at);
+    CAPSTAN_ASSERT(at != ByteView::npos && at + 2 < name.size());
+    if (name[at + 1] == kEnd[1]) return at + 3;
+  }
+}
+
+// Not one of the store's own, which have no key, or one that no client can have.
+bool is_clients(ByteView collection) {
+  const ByteView key = collection.substr(kElementArea.size());
+  return !key.starts_with(kEnd) && !key.starts_with(kElementArea);
+}
+
+std::uint64_t read(const Table& table, ByteView key) {
+  const auto row = table.get(Space::kTally, key);
+  return row ? Reader(*row).varint() : 0;
+}
+
+// The count after it.
+std::uint64_t change(Table& table, ByteView key, int by) {
+  const std::uint64_t count = read(table, key) + static_cast<std::uint64_t>(by);
+  if (count == 0) {
+    table.erase(Space::kTally, key);
+  } else {
+    std::string row;
+    put_varint(row, count);
+    table.put(Space::kTally, key, row);
+  }
+  return count;
+}
+
+}  // namespace
+
+std::string collections_from(ByteView key) {
+  std::string name(kElementArea);
+  put_name(name, key);
+  name.resize(name.size() - kEnd.size());
+  return name;
+}
+
+std::string collection_name(ByteView key, DataType type) {
+  std::string name(kElementArea);
+  put_name(name, key);
+  name += static_cast<char>(type);
+  return name;
+}
+
+Collection collection_of(ByteView name) {
+  Reader in(name.substr(kElementArea.size()));
+  std::string key = in.name();
+  return {std::move(key), static_cast<DataType>(in.u8())};
+}
+
+bool has_order(ByteView element) {
+  const auto type = static_cast<DataType>(element[prefix_size(element) - 1]);
+  return type == DataType::kSortedSet || type == DataType::kExpiry;
+}
+
+void element_changed(Table& table, ByteView element, const std::optional<std::string>& was,
+                     const std::optional<std::string>& is) {
+  const std::size_t size = prefix_size(element);
+  const ByteView collection = element.substr(0, size);
+  if (was.has_value() != is.has_value()) {
+    const int by = is ? 1 : -1;
+    const std::uint64_t count = change(table, collection, by);
+    const bool came_or_went = is ? count == 1 : count == 0;
+    if (came_or_went && is_clients(collection)) change(table, kCollections, by);
+  }
+  if (was == is || !has_order(element)) return;
+  const auto name = [&](const std::string& value) {
+    return order_name(collection, score_of(value).value_or(0), element.substr(size));
+  };
+  if (was) table.erase(Space::kOrder, name(*was));
+  if (is) table.put(Space::kOrder, name(*is), {});
+}
+
+std::string score_text(double score) {
+  std::array<char, 32> text;
+  const int size = std::snprintf(text.data(), text.size(), "%.17g", score);
+  return {text.data(), static_cast<std::size_t>(size)};
+}
+
+std::optional<double> score_of(const std::string& text) {
+  if (text.empty() || std::isspace(static_cast<unsigned char>(text.front()))) return std::nullopt;
+  char* end = nullptr;
+  const double score = std::strtod(text.c_str(), &end);
+  if (end != text.c_str() + text.size() || std::isnan(score)) return std::nullopt;
+  return score == 0 ? 0 : score;  // not -0
+}
+
+std::string order_name(ByteView collection, double score, ByteView element) {
+  constexpr std::uint64_t kSign = std::uint64_t{1} << 63;
+  const auto bits = std::bit_cast<std::uint64_t>(score);
+  std::string name(collection);
+  put_u64_be(name, (bits & kSign) != 0 ? ~bits : bits | kSign);
+  name += element;
+  return name;
+}
+
+Ordered read_order(ByteView name, ByteView collection) {
+  constexpr std::uint64_t kSign = std::uint64_t{1} << 63;
+  const std::uint64_t bits = Reader(name.substr(collection.size())).u64_be();
+  return {std::bit_cast<double>((bits & kSign) != 0 ? bits & ~kSign : ~bits),
+          name.substr(collection.size() + 8)};
+}
+
+std::uint64_t tally_of(const Table& table, ByteView collection) { return read(table, collection); }
+
+std::uint64_t collections(const Table& table) { return read(table, kCollections); }
+
+}  // namespace capstan

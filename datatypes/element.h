@@ -1,0 +1,78 @@
+// What lies within a key: the elements of a set, sorted or not, the fields of a hash. Each is a row
+// of its own, so that changing one costs the same however many there are. Their names stand among
+// those of plain keys, behind all of them:
+//
+//   ff ff   key, with 00 as 00 ff   00 01   type   element
+//
+// No client's key begins with ff ff, and clients' ranges end there (core/api/key_range.h).
+//
+// Two more spaces follow from these rows, on every copy by itself. Space::kTally counts the rows of
+// each collection, by its name without an element, and the clients' collections. Space::kOrder has
+// the elements of sorted sets by score: collection, score in 8 bytes that sort as it does, element.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "core/api/key_range.h"
+#include "core/storage/table.h"
+#include "core/util/types.h"
+
+namespace capstan {
+
+enum class DataType : char {
+  kHash = 'h',
+  kDocument = 'j',  // datatypes/data_json.h
+  kRegister = 'r',  // those of datatypes/data_registers.h
+  kSketch = 'p',
+  kSet = 's',
+  kSortedSet = 'z',
+  // No client's; one of each for all keys.
+  kExpiry = 'e',  // when keys end (datatypes/expiry.h), sorted too
+  kLease = 'l',   // ap/engine/leases.h
+  kUser = 'u',    // ap/engine/auth.h
+};
+inline constexpr DataType kDataTypes[] = {DataType::kHash,   DataType::kDocument,
+                                          DataType::kSketch, DataType::kRegister,
+                                          DataType::kSet,    DataType::kSortedSet};
+
+inline bool is_element(ByteView name) { return name.starts_with(kElementArea); }
+
+// An element's name is this and the element.
+std::string collection_name(ByteView key, DataType type);
+// Behind all names of such a collection.
+inline std::string end_of_collection(ByteView name) {
+  std::string end(name);
+  ++end.back();
+  return end;
+}
+// What all names of a key's collections begin with, and of the keys behind it come after.
+std::string collections_from(ByteView key);
+// The other way round.
+struct Collection {
+  std::string key;
+  DataType type;
+};
+Collection collection_of(ByteView name);
+
+// Does its value matter to them?
+bool has_order(ByteView element);
+// An element had a value, or was not there, and now has another, or is gone.
+void element_changed(Table& table, ByteView element, const std::optional<std::string>& was,
+                     const std::optional<std::string>& is);
+std::uint64_t tally_of(const Table& table, ByteView collection);
+std::uint64_t collections(const Table& table);
+
+// Of a sorted set's element: its value is its score, as text.
+std::string score_text(double score);
+std::optional<double> score_of(const std::string& text);  // no NaN
+// In Space::kOrder; without an element: in front of all with that score.
+std::string order_name(ByteView collection, double score, ByteView element = {});
+struct Ordered {
+  double score;
+  ByteView element;  // a view into the name
+};
+Ordered read_order(ByteView name, ByteView collection);
+
+}  // namespace capstan

@@ -1,0 +1,69 @@
+// When the table is due for its checkpoint: at so many bytes, or so long after the last one; and
+// how fast it may grow while one is under way.
+//
+// Members take the same writes. Left alike they would all write their checkpoints at one moment,
+// and then even a quorum waits for a busy disk. So the first ones are spread: member r of n (from
+// 0, by id) takes its first at (r + 1)/n of both bounds, and from there on each keeps its own step.
+//
+// A disk may take less than the network brings, and what it does not take stays in memory. Whoever
+// fills the table asks has_room() first: two parts may be filled at once, and more as fast as half
+// of what the last checkpoint took a second. (To stop at a bound and wait for the checkpoint would
+// stop all writes for as long as it lasts.)
+#pragma once
+
+#include <algorithm>
+#include <cstddef>
+
+#include "core/util/time.h"
+#include "engine/engine.h"
+
+namespace capstan {
+
+class CheckpointSchedule {
+ public:
+  explicit CheckpointSchedule(const EngineConfig& config)
+      : bytes_(config.checkpoint_table_bytes), interval_(config.checkpoint_interval) {
+    const auto self = std::ranges::find(config.members, config.self, &Member::id);
+    if (self == config.members.end()) return;
+    count_ = config.members.size();
+    share_ = static_cast<std::size_t>(self - config.members.begin()) + 1;
+  }
+
+  bool due(std::size_t table_bytes, Micros now) {
+    if (last_ < 0) last_ = now;
+    return table_bytes >= bytes_ / count_ * share_ ||
+           now - last_ >= interval_ / static_cast<Micros>(count_) * static_cast<Micros>(share_);
+  }
+  // With so many bytes.
+  void begun(std::size_t table_bytes, Micros now) {
+    last_ = now;
+    share_ = count_;
+    under_way_ = table_bytes;
+  }
+  void done(Micros now) {
+    if (under_way_ < bytes_) return;  // a small one says how fast the disk answers, not writes
+    bytes_a_second_ =
+        static_cast<std::size_t>(static_cast<double>(under_way_) * kSecond /
+                                 static_cast<double>(std::max<Micros>(now - last_, 1)));
+  }
+  // While one is under way: may the table, which has so many bytes, take more?
+  bool has_room(std::size_t table_bytes, Micros now) const {
+    if (table_bytes < kAtOnce * bytes_) return true;
+    const double since =
+        static_cast<double>(bytes_a_second_) / 2 * static_cast<double>(now - last_) / kSecond;
+    return table_bytes < kAtMost * bytes_ &&
+           static_cast<double>(table_bytes - kAtOnce * bytes_) < since;
+  }
+
+ private:
+  static constexpr std::size_t kAtOnce = 2, kAtMost = 8;  // x bytes_
+
+  std::size_t bytes_;
+  Micros interval_;
+  std::size_t share_ = 1, count_ = 1;
+  Micros last_ = -1;
+  std::size_t under_way_ = 0;
+  std::size_t bytes_a_second_ = 0;  // of the last one
+};
+
+}  // namespace capstan

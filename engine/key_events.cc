@@ -1,0 +1,127 @@
+#include "engine/key_events.h"
+
+#include <algorithm>
+#include <optional>
+
+#include "datatypes/element.h"
+#include "datatypes/expiry.h"
+
+namespace capstan {
+namespace {
+
+class Told final : public WatchHistory::Change {
+ public:
+  Told(Revision at, const KeyEvent& event) : event_(event) {
+    revision = at;
+    key = event.key;
+  }
+  KeyValue now() const override {
+    KeyValue kv;
+    kv.key = event_.key;
+    kv.value = event_.what;
+    kv.mod_revision = revision;
+    return kv;
+  }
+  std::optional<KeyValue> before() const override { return std::nullopt; }
+
+ private:
+  const KeyEvent& event_;
+};
+
+struct Words {
+  std::string_view put, added, erased;
+};
+Words words_of(DataType type) {
+  switch (type) {
+    case DataType::kHash:
+      return {"hset", "hincrby", "hdel"};
+    case DataType::kDocument:
+      return {"json.set", "json.numincrby", "json.set"};
+    case DataType::kSketch:
+      return {"pfadd", "pfadd", "pfadd"};
+    case DataType::kSet:
+      return {"sadd", "sadd", "srem"};
+    case DataType::kSortedSet:
+      return {"zadd", "zincr", "zrem"};
+    case DataType::kRegister:
+    case DataType::kExpiry:
+    case DataType::kLease:
+    case DataType::kUser:
+      break;
+  }
+  return {"register", "register", "register"};
+}
+
+}  // namespace
+
+// ---- What is said -------------------------------------------------------------------------------
+
+bool KeyEvents::said_last(ByteView key, std::string_view what) const {
+  return all_.size() > command_from_ && all_.back().what == what &&
+         ByteView(all_.back().key) == key;
+}
+
+void KeyEvents::say_once(ByteView key, std::string_view what) {
+  if (!said_last(key, what)) say(key, what);
+}
+
+void KeyEvents::changed(const Table& table, ByteView row, bool was, How how) {
+  if (!wanted_) return;
+  const bool is = how == How::kPut || how == How::kAdded;
+  const std::string_view gone = how == How::kEnded ? "expired" : "del";
+  if (!was && !is) return;
+  if (!is_element(row)) {
+    return say(row, !is ? gone : how == How::kAdded ? "incrby" : "set");
+  }
+  const Collection of = collection_of(row);
+  if (of.key.empty() || is_element(of.key)) return;  // the store's own
+  const Words words = words_of(of.type);
+  if (is) {
+    // Registers put what is new in the place of what was there, and may erase that first.
+    if (words.put == words.erased && said_last(of.key, "del")) all_.pop_back();
+    // An element of a set has nothing that could change.
+    if (!was || of.type != DataType::kSet) {
+      say_once(of.key, how == How::kAdded ? words.added : words.put);
+    }
+    return;
+  }
+  if (how == How::kErased) say_once(of.key, words.erased);
+  if (tally_of(table, collection_name(of.key, of.type)) == 0) say_once(of.key, gone);
+}
+
+void KeyEvents::given_moment(ByteView key, bool stays) {
+  if (!wanted_) return;
+  // The store's own word on an element (datatypes/data_removals.h).
+  if (is_element(key)) return say_once(collection_of(key).key, "register");
+  say(key, stays ? "persist" : "expire");
+}
+
+// ---- Who hears it -------------------------------------------------------------------------------
+
+void KeyListeners::tell(std::vector<KeyEvent> events) {
+  if (events.empty() && !watches_.has_streams()) return;
+  for (KeyEvent& event : events) recent_.add(std::move(event));
+  watches_.advance();
+  recent_.trim(watches_.has_streams() ? recent_bytes_ : 0);
+}
+
+void KeyListeners::Recent::add(KeyEvent event) {
+  bytes_ += bytes_of(event);
+  events_.push_back(std::move(event));
+}
+
+void KeyListeners::Recent::trim(std::size_t bytes_max) {
+  while (bytes_ > bytes_max) {
+    bytes_ -= bytes_of(events_.front());
+    events_.pop_front();
+    ++first_;
+  }
+}
+
+void KeyListeners::Recent::changes(Revision from, Revision upto, const Visitor& visit) const {
+  for (std::uint64_t at = std::max(from.value, first_); at <= std::min(upto, now()).value; ++at) {
+    if (!visit(Told({at}, events_[at - first_]))) return;
+  }
+}
+
+}  // namespace capstan

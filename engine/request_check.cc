@@ -1,0 +1,345 @@
+#include "engine/request_check.h"
+
+#include <algorithm>
+#include <charconv>
+#include <iterator>
+#include <map>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "core/api/key_range.h"
+#include "core/util/limits.h"
+#include "core/util/overloaded.h"
+#include "datatypes/data_command.h"
+#include "datatypes/data_json.h"
+#include "datatypes/element.h"
+#include "datatypes/json_path.h"
+
+namespace capstan {
+namespace {
+
+using Problem = std::optional<Refusal>;
+
+// ---- Size ---------------------------------------------------------------------------------------
+
+std::size_t bytes_of(const KeyRange& range) { return range.key.size() + range.end.size(); }
+std::size_t bytes_of(const RangeRequest& r) { return bytes_of(r.range); }
+std::size_t bytes_of(const PutRequest& r) { return r.key.size() + r.value.size(); }
+std::size_t bytes_of(const DeleteRangeRequest& r) { return bytes_of(r.range); }
+std::size_t bytes_of(const DataRequest& r) {
+  std::size_t sum = 0;
+  for (const std::string& arg : r.args) sum += arg.size();
+  return sum;
+}
+
+std::size_t bytes_of(const TxnRequest& txn) {
+  const auto of_op = [](const RequestOp& op) {
+    return std::visit(Overloaded{[](std::monostate) -> std::size_t { return 0; },
+                                 [](const auto& r) { return bytes_of(r); }},
+                      op.op);
+  };
+  std::size_t sum = 0;
+  for (const Compare& compare : txn.compare) sum += bytes_of(compare.range) + compare.value.size();
+  for (const RequestOp& op : txn.success) sum += of_op(op);
+  for (const RequestOp& op : txn.failure) sum += of_op(op);
+  return sum;
+}
+
+// ---- Shape --------------------------------------------------------------------------------------
+
+Problem check_key(const std::string& key) {
+  if (key.empty()) return Refusal{Reason::kKeyMissing, "a key is required"};
+  if (is_element(key)) {
+    return Refusal{Reason::kInvalid, "keys that begin with two 0xff bytes are reserved"};
+  }
+  if (key.size() > kKeyBytesMax) {
+    return Refusal{Reason::kTooLarge, "the key is " + std::to_string(key.size()) +
+                                          " bytes; the limit is " + std::to_string(kKeyBytesMax)};
+  }
+  return std::nullopt;
+}
+
+Problem check(const RangeRequest& r) { return check_key(r.range.key); }
+Problem check(const DeleteRangeRequest& r) { return check_key(r.range.key); }
+Problem check(const ExplainRequest& r) { return check_key(r.key); }
+Problem check(const PutRequest& r) {
+  if (Problem bad = check_key(r.key)) return bad;
+  if (r.ignore_value && !r.value.empty()) {
+    return Refusal{Reason::kValueProvided, "a value cannot be combined with ignore_value"};
+  }
+  if (r.ignore_lease && r.lease != 0) {
+    return Refusal{Reason::kLeaseProvided, "a lease cannot be combined with ignore_lease"};
+  }
+  return std::nullopt;
+}
+
+// A slightly too deep path gets the command's own error. A much deeper one must not enter the Raft
+// log, because release 0.1.0 needs quadratic memory for it.
+Problem check_json_paths(const DataRequest& r) {
+  constexpr std::size_t kStepsMax = 2 * data::kDocumentDepthMax;
+  const std::size_t first = r.args[0] == "json.mget" ? 1 : 2;
+  const std::size_t end =
+      r.args[0] == "json.get" ? r.args.size() : std::min(first + 1, r.args.size());
+  for (std::size_t i = first; i < end; ++i) {
+    if (r.args[i].size() <= kStepsMax) continue;
+    const auto path = read_json_path(r.args[i]);
+    if (!path || path->steps.size() <= kStepsMax) continue;
+    return Refusal{Reason::kLimitExceeded,
+                   "the JSON path has " + std::to_string(path->steps.size()) +
+                       " steps; a document can have at most " +
+                       std::to_string(data::kDocumentDepthMax) + " levels of nesting"};
+  }
+  return std::nullopt;
+}
+
+Problem check(const DataRequest& r) {
+  const DataCommand* command = command_of(r);
+  if (command == nullptr)
+    return Refusal{Reason::kInvalid, "unknown command or wrong number of arguments"};
+  Problem bad;
+  if (command->name.starts_with("json.")) bad = check_json_paths(r);
+  command->each_key(r.args, [&](const std::string& key) {
+    if (!bad) bad = check_key(key);
+  });
+  if (bad || command->element_step == 0) return bad;
+  std::size_t longest = 0;
+  for (std::size_t i = 2; i < r.args.size(); i += static_cast<std::size_t>(command->element_step)) {
+    longest = std::max(longest, r.args[i].size());
+  }
+  // A zero byte of the key takes two in the name of what lies within it.
+  if (2 * r.args[1].size() + longest + 8 <= kKeyBytesMax) return std::nullopt;
+  return Refusal{Reason::kTooLarge,
+                 "the element is " + std::to_string(longest) + " bytes and the key is " +
+                     std::to_string(r.args[1].size()) + "; the limit is " +
+                     std::to_string(kKeyBytesMax) + ", with the key counted twice"};
+}
+
+Problem check(const LeaseGrantRequest& r) {
+  if (r.ttl <= kLeaseTtlMax) return std::nullopt;
+  return Refusal{Reason::kLeaseTtlTooLarge, "the TTL is " + std::to_string(r.ttl) +
+                                                " s; the limit is " + std::to_string(kLeaseTtlMax)};
+}
+
+// One address a member, with the port that others dial.
+Problem check(const MemberChangeRequest& r) {
+  using Action = MemberChangeRequest::Action;
+  if (r.action != Action::kAdd && r.action != Action::kUpdate) return std::nullopt;
+  const std::size_t colon = r.peer.rfind(':');
+  const std::string_view port =
+      colon == std::string::npos ? std::string_view() : std::string_view(r.peer).substr(colon + 1);
+  int number = 0;
+  const auto got = std::from_chars(port.data(), port.data() + port.size(), number);
+  if (colon != std::string::npos && colon > 0 && got.ec == std::errc{} &&
+      got.ptr == port.data() + port.size() && number > 0 && number < 65536 &&
+      r.peer.size() <= kPeerAddressMax) {
+    return std::nullopt;
+  }
+  return Refusal{Reason::kBadPeerUrl,
+                 "\"" + r.peer + "\" is not a valid peer address; expected HOST:PORT"};
+}
+
+Problem check_name(const std::string& name) {
+  if (name.size() <= kAuthNameMax) return std::nullopt;
+  return Refusal{Reason::kTooLarge,
+                 "a user or role name must not exceed " + std::to_string(kAuthNameMax) + " bytes"};
+}
+Problem check(const AuthRequest& r) {
+  if (Problem bad = check_name(r.user)) return bad;
+  if (Problem bad = check_name(r.role)) return bad;
+  if (r.action != AuthRequest::Action::kGrantPermission) return std::nullopt;
+  const KeyRange& range = r.permission.range;
+  if (range.key.size() <= kKeyBytesMax && range.end.size() <= kKeyBytesMax) return std::nullopt;
+  return Refusal{Reason::kTooLarge,
+                 "a range key must not exceed " + std::to_string(kKeyBytesMax) + " bytes"};
+}
+
+Problem check(const KeyspaceRequest& r) {
+  if (r.action == KeyspaceRequest::Action::kList) return std::nullopt;
+  if (r.rule.prefix.empty()) {
+    return Refusal{
+        Reason::kInvalid,
+        "a keyspace requires a prefix; keys outside all keyspaces use the cluster's mode"};
+  }
+  if (is_element(r.rule.prefix) || r.rule.prefix.size() > kKeyspacePrefixMax) {
+    return Refusal{Reason::kInvalid, "a prefix must not exceed " +
+                                         std::to_string(kKeyspacePrefixMax) +
+                                         " bytes or begin with two 0xff bytes"};
+  }
+  if (r.action == KeyspaceRequest::Action::kObstacles) return std::nullopt;
+  const bool returns = r.action == KeyspaceRequest::Action::kSwitch && r.rule.mode == Mode::kCp;
+  if (!r.rule.without.empty() && !returns) {
+    return Refusal{Reason::kInvalid, "members can be excluded only from a switch to CP mode"};
+  }
+  const bool merges = r.rule.merge != MergeRule::kNone;
+  if (r.rule.merge == MergeRule::kCounter && r.rule.types.any() && r.rule.types != kNumbersOnly) {
+    return Refusal{Reason::kInvalid, "the counter merge rule supports only the number type"};
+  }
+  if (r.rule.durability && r.rule.mode == Mode::kCp) {
+    return Refusal{Reason::kInvalid,
+                   "durability cannot be set for a CP keyspace; all CP keys share one Raft log and "
+                   "use the node's durability setting"};
+  }
+  if (r.action == KeyspaceRequest::Action::kDrop || merges == (r.rule.mode == Mode::kAp)) {
+    return std::nullopt;
+  }
+  return Refusal{Reason::kInvalid,
+                 merges
+                     ? "a CP keyspace cannot have a merge rule, because its writes never conflict"
+                     : "an AP keyspace requires a merge rule"};
+}
+
+Problem check(const OutcomeRequest& r) {
+  if (bool(r.id) != !r.of_request.empty() && r.of_request.size() <= kRequestIdBytesMax) {
+    return std::nullopt;
+  }
+  return Refusal{Reason::kInvalid, "exactly one valid write ID or request ID is required"};
+}
+
+std::size_t most_ops(bool in_order) { return in_order ? kTxnOpsMaxInOrder : kTxnOpsMax; }
+
+// Where the state changes under way, nothing may fail half-way.
+bool may_fail(const RequestOp& op) {
+  if (const auto* put = std::get_if<PutRequest>(&op.op)) {
+    return put->lease != 0 || put->ignore_lease || put->ignore_value;
+  }
+  const auto* range = std::get_if<RangeRequest>(&op.op);
+  return range != nullptr && range->revision > 0;
+}
+
+// Nested transactions have what the outer ones left of the allowance.
+Problem check_txn(const TxnRequest& txn, std::size_t ops_max, std::size_t depth,
+                  bool within_order = false) {
+  within_order |= txn.in_order;
+  if (depth > kTxnDepthMax) {
+    return Refusal{Reason::kTooManyOps,
+                   "transaction nesting exceeds the limit of " + std::to_string(kTxnDepthMax)};
+  }
+  const std::size_t ops = std::max({txn.compare.size(), txn.success.size(), txn.failure.size()});
+  if (ops > ops_max) {
+    return Refusal{Reason::kTooManyOps, "the transaction exceeds the limit of " +
+                                            std::to_string(most_ops(within_order)) + " operations"};
+  }
+  for (const Compare& compare : txn.compare) {
+    if (Problem bad = check_key(compare.range.key)) return bad;
+  }
+  const auto check_op = [&](const RequestOp& op) {
+    return std::visit(Overloaded{[](std::monostate) -> Problem {
+                                   return Refusal{Reason::kKeyNotFound,
+                                                  "the transaction contains an empty operation"};
+                                 },
+                                 [&](const TxnRequest& r) {
+                                   return check_txn(r, ops_max - ops, depth + 1, within_order);
+                                 },
+                                 [](const auto& r) { return check(r); }},
+                      op.op);
+  };
+  for (const auto* branch : {&txn.success, &txn.failure}) {
+    for (const RequestOp& op : *branch) {
+      if (Problem bad = check_op(op)) return bad;
+      if (!within_order && std::holds_alternative<DataRequest>(op.op)) {
+        return Refusal{Reason::kInvalid,
+                       "a command operation requires a transaction with in_order set"};
+      }
+      if (within_order && may_fail(op)) {
+        return Refusal{Reason::kInvalid,
+                       "an in_order transaction cannot use leases or read at a revision"};
+      }
+    }
+  }
+  return std::nullopt;
+}
+
+// ---- Keys written twice -------------------------------------------------------------------------
+
+// What one branch writes.
+struct Writes {
+  std::set<std::string> puts;
+  std::map<std::string, std::string> deletes;  // [from, to); no range contains another
+
+  bool deletes_key(const std::string& key) const {
+    const auto after = deletes.upper_bound(key);
+    return after != deletes.begin() && key < std::prev(after)->second;
+  }
+  void add_delete(const std::string& from, const std::string& to) {
+    const auto after = deletes.upper_bound(from);
+    if (from >= to || (after != deletes.begin() && std::prev(after)->second >= to)) return;
+    auto at = deletes.lower_bound(from);
+    while (at != deletes.end() && at->second <= to) at = deletes.erase(at);
+    deletes.emplace(from, to);
+  }
+};
+
+Problem duplicate_key(const std::string& key) {
+  return Refusal{Reason::kDuplicateKey, "key \"" + key + "\" is written twice in one transaction"};
+}
+
+// A key may be put once, and not also be deleted. The two branches of one nested transaction may
+// repeat each other, since only one of them runs; siblings may not.
+Problem collect_writes(const TxnRequest& txn, const std::vector<RequestOp>& ops, Writes& out) {
+  if (txn.in_order) return std::nullopt;
+  for (const RequestOp& op : ops) {
+    if (const auto* erase = std::get_if<DeleteRangeRequest>(&op.op)) {
+      const KeyBounds bounds(erase->range);
+      out.add_delete(bounds.from, bounds.single ? bounds.from + '\0' : bounds.to);
+    }
+  }
+  for (const RequestOp& op : ops) {
+    const auto* nested = std::get_if<TxnRequest>(&op.op);
+    if (nested == nullptr) continue;
+    Writes then, otherwise;
+    if (Problem problem = collect_writes(*nested, nested->success, then)) return problem;
+    if (Problem problem = collect_writes(*nested, nested->failure, otherwise)) return problem;
+    std::set<std::string> both = then.puts;
+    both.insert(otherwise.puts.begin(), otherwise.puts.end());
+    for (const std::string& key : both) {
+      if (out.puts.contains(key) || out.deletes_key(key)) return duplicate_key(key);
+    }
+    out.puts.merge(both);
+    for (const auto& [from, to] : then.deletes) out.add_delete(from, to);
+    for (const auto& [from, to] : otherwise.deletes) out.add_delete(from, to);
+  }
+  for (const RequestOp& op : ops) {
+    const auto* put = std::get_if<PutRequest>(&op.op);
+    if (put == nullptr) continue;
+    if (out.deletes_key(put->key) || !out.puts.insert(put->key).second) {
+      return duplicate_key(put->key);
+    }
+  }
+  return std::nullopt;
+}
+
+Problem check(const TxnRequest& txn) {
+  if (Problem bad = check_txn(txn, most_ops(txn.in_order), 1)) return bad;
+  Writes success, failure;
+  if (Problem bad = collect_writes(txn, txn.success, success)) return bad;
+  return collect_writes(txn, txn.failure, failure);
+}
+
+}  // namespace
+
+std::size_t request_bytes(const RequestBody& body) {
+  return std::visit(
+      [](const auto& r) -> std::size_t {
+        if constexpr (requires { bytes_of(r); }) return bytes_of(r);
+        return 0;
+      },
+      body);
+}
+
+std::optional<Refusal> check_request(const RequestBody& body) {
+  const std::size_t bytes = request_bytes(body);
+  if (bytes > kRequestBytesMax) {
+    return Refusal{Reason::kTooLarge, "the request is " + std::to_string(bytes) +
+                                          " bytes; the limit is " +
+                                          std::to_string(kRequestBytesMax)};
+  }
+  return std::visit(
+      [](const auto& r) -> Problem {
+        if constexpr (requires { check(r); }) return check(r);
+        return std::nullopt;
+      },
+      body);
+}
+
+}  // namespace capstan

@@ -1,0 +1,31 @@
+// Estimates from a request alone how much of its budget (datatypes/request_budget.h) it can use.
+//
+// The estimate only selects fast paths: cheap commands share a Raft entry, and need no trial run.
+// A command that this file does not know is unbounded, which is always safe. The estimate assumes
+// that the request does not replace a collection or find an expired one.
+#pragma once
+
+#include <cstdint>
+
+#include "core/api/request.h"
+#include "core/util/limits.h"
+
+namespace capstan {
+
+inline constexpr std::uint64_t kUnboundedCost = std::uint64_t{1} << 40;
+
+// An upper bound on the bytes written plus the bytes returned, and on an eighth of the bytes read.
+// At least kUnboundedCost if the stored data decides.
+std::uint64_t worst_case_cost(const TxnRequest& txn);
+std::uint64_t worst_case_cost(const DeleteRangeRequest& request);
+// Returns 0 for a request without keys.
+std::uint64_t worst_case_cost(const RequestBody& body);
+std::uint64_t worst_case_put_cost(ByteView key, ByteView value, bool uses_old_value);
+
+bool is_surely_within(std::uint64_t cost, const RequestLimits& limits);
+
+// The limits of a request that does not write. One pass over the keys has no read limit, because
+// even a page of a range counts all its keys.
+RequestLimits limits_for_read(const RequestBody& body, RequestLimits limits);
+
+}  // namespace capstan

@@ -1,0 +1,127 @@
+#include "engine/token.h"
+
+#include <sodium.h>
+
+#include <utility>
+
+#include "core/util/check.h"
+#include "core/util/coding.h"
+
+namespace capstan {
+namespace {
+
+constexpr std::size_t kMacBytes = 16;
+constexpr std::size_t kTokenTextMax = 1024;
+constexpr std::size_t kSeenMax = 65'536;  // then the old ones are looked for
+constexpr int kBase64 = sodium_base64_VARIANT_URLSAFE_NO_PADDING;
+
+const unsigned char* raw(ByteView view) {
+  return reinterpret_cast<const unsigned char*>(view.data());
+}
+
+}  // namespace
+
+Who Tokens::principal_of(const Auth& auth, const Caller& caller, Now now) {
+  if (!auth.enabled()) return std::nullopt;
+  if (caller.node_itself) return Principal{};
+  if (!caller.token.empty()) {
+    std::optional<Principal> who = check(auth.key(), caller.token, now, caller.token_in_use);
+    if (who) return who;
+    return std::unexpected(
+        Refusal{Reason::kInvalidToken, "the token has expired or is not valid for this cluster"});
+  }
+  if (caller.certificate_name.empty()) return std::nullopt;
+  return Principal{caller.certificate_name};
+}
+
+// In base64, a first byte of 2 gives "A" and then one of the 16 digits from "g".
+bool Tokens::is_unconfirmed(ByteView token) {
+  return token.size() > 1 && token[0] == 'A' && token[1] >= 'g' && token[1] <= 'v';
+}
+
+std::optional<Refusal> Tokens::log_in(const Auth& auth, const std::string& user, Now now,
+                                      std::uint64_t nonce, AuthenticateResult& out,
+                                      Kind kind) const {
+  if (!auth.enabled()) return Refusal{Reason::kAuthNotEnabled, "authentication is not enabled"};
+  std::optional<Auth::Login> login = auth.login(user);
+  if (!login || login->hash.empty()) {
+    return Refusal{Reason::kAuthFailed, "the user name or password is incorrect"};
+  }
+  out.token = issue(auth.key(), login->principal, now, nonce, kind);
+  out.hash = std::move(login->hash);
+  return std::nullopt;
+}
+
+std::string Tokens::mac(const std::string& key, ByteView bytes) const {
+  std::string signed_bytes;
+  put_u64(signed_bytes, cluster_.value);
+  signed_bytes += bytes;
+  std::string out(kMacBytes, '\0');
+  const int failed =
+      crypto_generichash(reinterpret_cast<unsigned char*>(out.data()), out.size(),
+                         raw(signed_bytes), signed_bytes.size(), raw(key), key.size());
+  CAPSTAN_ASSERT(failed == 0);
+  return out;
+}
+
+std::string Tokens::issue(const std::string& key, const Principal& who, Now now,
+                          std::uint64_t nonce, Kind kind) const {
+  std::string bytes;
+  put_u8(bytes, static_cast<std::uint8_t>(kind));
+  put_varint(bytes, who.since);
+  put_varint(bytes, static_cast<std::uint64_t>(now.wall / kMillisecond));
+  put_u64(bytes, nonce);
+  put_bytes(bytes, who.name);
+  bytes += mac(key, bytes);
+  std::string text(sodium_base64_ENCODED_LEN(bytes.size(), kBase64), '\0');
+  sodium_bin2base64(text.data(), text.size(), raw(bytes), bytes.size(), kBase64);
+  text.pop_back();  // the end it writes
+  return text;
+}
+
+std::optional<Principal> Tokens::check(const std::string& key, const std::string& token, Now now,
+                                       bool ignores_age) {
+  if (key_ != key) {
+    seen_.clear();
+    key_ = key;
+  }
+  const auto seen = seen_.find(token);
+  if (seen != seen_.end() && now.monotonic - seen->second.at < ttl_) {
+    seen->second.at = now.monotonic;
+    return seen->second.who;
+  }
+  if (key.empty() || token.size() > kTokenTextMax) return std::nullopt;
+  std::string bytes(token.size(), '\0');
+  std::size_t size = 0;
+  if (sodium_base642bin(reinterpret_cast<unsigned char*>(bytes.data()), bytes.size(), token.data(),
+                        token.size(), nullptr, &size, nullptr, kBase64) != 0 ||
+      size <= kMacBytes) {
+    return std::nullopt;
+  }
+  bytes.resize(size);
+  const ByteView said = ByteView(bytes).substr(0, size - kMacBytes);
+  const std::string good = mac(key, said);
+  if (sodium_memcmp(good.data(), bytes.data() + said.size(), kMacBytes) != 0) return std::nullopt;
+  Reader in(said);
+  const Kind kind{in.u8()};
+  if (kind != Kind::kConfirmed && kind != Kind::kUnconfirmed) in.reject();
+  Principal who;
+  who.since = in.varint();
+  const Micros issued = static_cast<Micros>(in.varint()) * kMillisecond;
+  in.u64();
+  who.name = in.bytes();
+  if (!in.done() || who.name.empty()) return std::nullopt;
+  if (!ignores_age && now.wall - issued >= ttl_) return std::nullopt;
+  if (seen_.size() >= kSeenMax) forget_old(now.monotonic);
+  seen_[token] = {who, now.monotonic};
+  return who;
+}
+
+// Where all are in use still, all are: each proves itself again while it is young, and logs in
+// again when it is not.
+void Tokens::forget_old(Micros now) {
+  std::erase_if(seen_, [&](const auto& row) { return now - row.second.at >= ttl_; });
+  if (seen_.size() >= kSeenMax) seen_.clear();
+}
+
+}  // namespace capstan

@@ -1,0 +1,48 @@
+// One connection of the load generator. Every request gets exactly one reply, soon after the plan's
+// deadline at the latest. A lost connection is not reopened.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string_view>
+
+#include "core/api/reply.h"
+#include "lab/bench/bench_requests.h"
+#include "net/io/uv_loop.h"
+
+namespace capstan::lab {
+
+struct BenchReply {
+  Outcome outcome = Outcome::kOk;
+  std::string_view text = {};  // the error message, or the context of siblings
+  bool declined = false;       // with kOk: a bounded counter refused a decrement
+  bool ap_mode = false;
+};
+
+class BenchClient {
+ public:
+  // Never called from within send().
+  class Listener {
+   public:
+    virtual ~Listener() = default;
+    virtual void on_ready() = 0;
+    // kInvalid: the login was refused. kNotFound: any other cause.
+    virtual void on_closed(const Error& why) = 0;
+    virtual void on_reply(std::uint32_t id, const BenchReply& reply) = 0;
+  };
+
+  // Uses the plan's protocol. All arguments must outlive the client.
+  static std::unique_ptr<BenchClient> connect(net::Loop& loop, const BenchPlan& plan,
+                                              const BenchEndpoint& at, Listener& listener);
+  virtual ~BenchClient() = default;
+  virtual bool ready() const = 0;
+  virtual void send(std::uint32_t id, const BenchRequest& request) = 0;  // requires ready()
+};
+
+// gRPC supports only registers, and RESP has no scans.
+std::unique_ptr<BenchClient> connect_grpc(net::Loop& loop, const BenchPlan& plan,
+                                          const BenchEndpoint& at, BenchClient::Listener& listener);
+std::unique_ptr<BenchClient> connect_resp(net::Loop& loop, const BenchPlan& plan,
+                                          const BenchEndpoint& at, BenchClient::Listener& listener);
+
+}  // namespace capstan::lab

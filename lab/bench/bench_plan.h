@@ -1,0 +1,100 @@
+// The settings and the result of one measurement by the load generator.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "core/util/metrics.h"
+#include "core/util/time.h"
+#include "lab/run/workload.h"
+
+namespace capstan::net {
+class TlsContext;
+}
+
+namespace capstan::lab {
+
+struct BenchEndpoint {
+  std::string host = {};
+  std::uint16_t port = 0;
+  bool tls = false;
+  std::string token = {};  // of a gRPC login
+
+  std::string name() const { return host + ':' + std::to_string(port); }
+};
+
+enum class BenchOperation : std::uint8_t { kPut, kGet, kMixed };
+enum class BenchProtocol : std::uint8_t { kGrpc, kResp, kBoth };
+inline std::string_view to_text(BenchProtocol protocol) {
+  if (protocol == BenchProtocol::kBoth) return "grpc+resp";
+  return protocol == BenchProtocol::kGrpc ? "grpc" : "resp";
+}
+
+// The replies within one progress interval.
+struct BenchPart {
+  double from = 0, seconds = 0;  // of the measured time
+  Histogram latency = {};        // microseconds, of successful operations
+  std::uint64_t not_ok = 0;
+};
+
+struct BenchPlan {
+  std::vector<BenchEndpoint> endpoints = {};  // connections are assigned round robin
+  std::shared_ptr<net::TlsContext> tls = {};
+  BenchProtocol protocol = BenchProtocol::kGrpc;
+  std::string user = {}, password = {};  // no login if `user` is empty
+  bool serializable = false;             // gRPC reads use the node's local state
+
+  std::optional<Workload> workload = {};  // replaces the next five fields
+  BenchOperation operation = BenchOperation::kPut;
+  int get_percent = 50;  // kMixed
+  std::uint64_t keys = 100'000;
+  std::uint32_t key_bytes = 16;
+  std::uint32_t value_bytes = 256;
+  bool preload = false;  // write every key once before the warm-up
+  std::uint64_t seed = 1;
+
+  std::uint32_t clients = 64;  // connections
+  std::uint32_t inflight = 1;  // open requests per connection; a limit at a fixed rate
+  std::uint64_t rate = 0;      // operations per second in total; 0: closed loop
+  Micros warmup = kSecond;
+  Micros duration = 5 * kSecond;
+  Micros deadline = 5 * kSecond;  // of one request
+
+  Micros part = 0;  // the interval of on_part; 0: never
+  std::function<void(const BenchPart&)> on_part = {};
+  std::function<double()> server_cpu_seconds = {};  // optional; a running total
+};
+
+// Microseconds.
+struct BenchLatency {
+  Histogram all = {}, puts = {}, gets = {};  // `all` includes operations that were never sent
+  Histogram refused = {};                    // of failed requests, from the actual send time
+  Histogram send_lag = {};  // fixed rate: from when a request could be sent until it was sent
+};
+
+struct BenchResult {
+  double seconds = 0;  // measured
+  std::uint64_t ok = 0, failed = 0, unknown = 0;
+  std::uint64_t declined = 0;    // part of `ok`: a bounded counter refused a decrement
+  std::uint64_t never_sent = 0;  // fixed rate: due in the measured time, but not sent by its end
+  BenchLatency latency = {};
+  // Counts of failed and unknown requests and of lost connections, by message.
+  std::map<std::string, std::uint64_t> errors = {};
+  double cpu_seconds = 0, server_cpu_seconds = 0;  // during the measured time
+  bool answered_in_ap_mode = false;                // known only with gRPC
+
+  double per_second() const { return seconds > 0 ? static_cast<double>(ok) / seconds : 0; }
+  double generator_cores() const { return seconds > 0 ? cpu_seconds / seconds : 0; }
+  // The generator's thread was saturated, or its own delay explains half of the tail latency.
+  bool generator_limited() const {
+    const std::uint64_t lag = latency.send_lag.quantile(0.99);
+    return generator_cores() > 0.9 || (lag > 1000 && 2 * lag > latency.all.quantile(0.99));
+  }
+};
+
+}  // namespace capstan::lab

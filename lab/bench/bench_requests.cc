@@ -1,0 +1,84 @@
+#include "lab/bench/bench_requests.h"
+
+#include <algorithm>
+
+namespace capstan::lab {
+namespace {
+
+constexpr std::size_t kValueOffsets = 4096;  // consecutive workload values differ
+
+void assign_bench_key(std::string& key, std::uint64_t n, std::uint32_t bytes) {
+  key.assign(bytes, '0');
+  for (std::size_t at = bytes; at > 0 && n > 0; n /= 10) {
+    key[--at] = static_cast<char>('0' + n % 10);
+  }
+}
+
+}  // namespace
+
+BenchRequests::BenchRequests(const BenchPlan& plan) : plan_(plan), rng_(plan.seed) {
+  std::size_t size = plan.value_bytes;
+  if (plan.workload) {
+    generator_.emplace(*plan.workload, plan.seed);
+    for (const Dataset& data : plan.workload->data) {
+      size = std::max(size, static_cast<std::size_t>(data.value_bytes.high) + kValueOffsets);
+    }
+  }
+  bytes_.resize(size);
+  for (char& c : bytes_) c = static_cast<char>('!' + rng_.below(90));
+}
+
+void BenchRequests::next(BenchRequest& request) {
+  if (generator_) return convert(generator_->next(), request);
+  const bool put = plan_.operation == BenchOperation::kPut ||
+                   (plan_.operation == BenchOperation::kMixed &&
+                    rng_.below(100) >= static_cast<std::uint64_t>(plan_.get_percent));
+  request.action = put ? WorkloadAction::kUpdate : WorkloadAction::kRead;
+  assign_bench_key(request.key, rng_.below(plan_.keys), plan_.key_bytes);
+  request.value = bytes_;
+}
+
+bool BenchRequests::next_preload(BenchRequest& request) {
+  if (!plan_.preload) return false;
+  if (!generator_) {
+    if (preload_record_ == plan_.keys) return false;
+    request.action = WorkloadAction::kInsert;
+    assign_bench_key(request.key, preload_record_++, plan_.key_bytes);
+    request.value = bytes_;
+    return true;
+  }
+  for (; preload_dataset_ < plan_.workload->data.size(); ++preload_dataset_, preload_record_ = 0) {
+    const Dataset& data = plan_.workload->data[preload_dataset_];
+    const bool starts_empty =
+        data.is_number() ? data.initial == 0 : data.type != ValueType::kRegister;
+    if (starts_empty || preload_record_ == data.keys) continue;
+    convert(generator_->preload(preload_dataset_, preload_record_++), request);
+    if (data.is_number()) {
+      request.action = WorkloadAction::kIncrement;
+      request.count = data.initial;
+    }
+    return true;
+  }
+  return false;
+}
+
+void BenchRequests::convert(const WorkloadOperation& op, BenchRequest& request) const {
+  const Dataset& data = plan_.workload->data[op.dataset];
+  request.then_update = op.action == WorkloadAction::kReadModifyWrite ||
+                        (op.action == WorkloadAction::kUpdate && data.type == ValueType::kSiblings);
+  request.action = request.then_update ? WorkloadAction::kRead : op.action;
+  request.type = data.type;
+  request.key = op.key;
+  request.value = std::string_view(bytes_).substr(op.serial % kValueOffsets, op.value_bytes);
+  request.count = op.count;
+  if (op.action == WorkloadAction::kScan) request.operand = data.range_end();
+  if (op.action == WorkloadAction::kAdd) request.operand = op.value();
+}
+
+std::string bench_key(std::uint64_t n, std::uint32_t bytes) {
+  std::string key;
+  assign_bench_key(key, n, bytes);
+  return key;
+}
+
+}  // namespace capstan::lab

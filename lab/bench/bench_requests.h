@@ -1,0 +1,45 @@
+// The request stream of a benchmark. It depends only on the plan and its seed.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "lab/bench/bench_plan.h"
+
+namespace capstan::lab {
+
+struct BenchRequest {
+  WorkloadAction action = WorkloadAction::kRead;
+  ValueType type = ValueType::kRegister;
+  std::string key = {};
+  std::string_view value = {};  // valid as long as the stream
+  std::string operand = {};     // the end of a scan, a set element or the context of siblings
+  std::int64_t count = 0;       // a scan length or an amount
+  bool then_update = false;     // this read is the first half of a read-modify-write
+};
+
+class BenchRequests {
+ public:
+  explicit BenchRequests(const BenchPlan& plan);
+
+  // Both reuse the memory of `request`.
+  void next(BenchRequest& request);
+  bool next_preload(BenchRequest& request);  // false once every key is loaded
+
+ private:
+  void convert(const WorkloadOperation& op, BenchRequest& request) const;
+
+  const BenchPlan plan_;
+  Rng rng_;
+  std::optional<WorkloadGenerator> generator_;
+  std::string bytes_;  // every value is a part of these
+  std::uint32_t preload_dataset_ = 0;
+  std::uint64_t preload_record_ = 0;
+};
+
+// The last `bytes` decimal digits of `n`, padded with zeros.
+std::string bench_key(std::uint64_t n, std::uint32_t bytes);
+
+}  // namespace capstan::lab

@@ -1,0 +1,232 @@
+#include "lab/bench/bench_servers.h"
+
+#include <linux/magic.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <csignal>
+#include <cstdlib>
+#include <ctime>
+#include <filesystem>
+#include <sstream>
+
+#include "lab/bench/bench_gateway.h"
+
+namespace capstan::lab {
+namespace {
+
+constexpr char kBenchHost[] = "127.0.0.1";
+constexpr Micros kServerStartTimeout = 60 * kSecond;
+
+}  // namespace
+
+Result<std::string> server_program(BenchStore store) {
+  std::error_code error;
+  if (store == BenchStore::kCp || store == BenchStore::kAp) {
+    std::string self = std::filesystem::read_symlink("/proc/self/exe", error).string();
+    if (error) return fail(ErrorCode::kIo, "/proc/self/exe: " + error.message());
+    return self;
+  }
+  const bool etcd = store == BenchStore::kEtcd;
+  const std::string name = etcd ? "etcd" : "redis-server";
+  const char* path = std::getenv("PATH");
+  std::istringstream directories(path == nullptr ? "" : path);
+  for (std::string directory; std::getline(directories, directory, ':');) {
+    std::string file = directory + '/' + name;
+    if (std::filesystem::is_regular_file(file, error) && ::access(file.c_str(), X_OK) == 0) {
+      return file;
+    }
+  }
+  return fail(ErrorCode::kNotFound, name + " was not found in PATH; on Debian, install the " +
+                                        (etcd ? "etcd-server" : name) + " package.");
+}
+
+BenchServers::BenchServers(BenchLoop& loop, BenchStore store, BenchTopology topology)
+    : loop_(loop), store_(store), topology_(std::move(topology)) {}
+
+BenchServers::~BenchServers() {
+  for (const auto& peer : peers_) {
+    if (peer->running())
+      ::kill(-peer->pid(), SIGKILL);  // its group: Redis forks to rewrite its log
+  }
+}
+
+Status BenchServers::start() {
+  const Result<std::string> program = server_program(store_);
+  if (!program) return std::unexpected(program.error());
+  program_ = *program;
+  auto directory = ScratchDirectory::create("capstan-bench-");
+  if (!directory) return std::unexpected(directory.error());
+  directory_ = std::move(*directory);
+  if (Status ok = read_version(); !ok) return ok;
+  if (store_ == BenchStore::kCp || store_ == BenchStore::kAp) return start_capstan();
+  if (Status ok = reserve_ports(); !ok) return ok;
+  return store_ == BenchStore::kEtcd ? start_etcd() : start_redis();
+}
+
+Status BenchServers::read_version() {
+  const std::string output = directory_->path() + "/version";
+  const auto process = ChildProcess::start({program_, "--version"}, output);
+  if (!process) return std::unexpected(process.error());
+  if (Status ok = poll([&] { return !(*process)->running(); }); !ok) return ok;
+  const std::string text = file_text(output);
+  const std::size_t from = std::min(text.find_first_of("0123456789"), text.size());
+  version_ = text.substr(from, text.find_first_of(" \n", from) - from);
+  return {};
+}
+
+Status BenchServers::start_capstan() {
+  ClusterOptions options;
+  options.mode = store_ == BenchStore::kCp ? Mode::kCp : Mode::kAp;
+  options.nodes = topology_.nodes;
+  options.executable = program_;
+  options.directory = directory_->path();
+  options.links = topology_.links;
+  // The server's default segment size replaces the small one of the other lab commands.
+  options.serve_flags = {"--durability=" + std::string(to_text(topology_.durability)),
+                         "--wal-segment-bytes=" + std::to_string(kWalSegmentBytes)};
+  capstan_ = std::make_unique<Cluster>(loop_.events(), std::move(options));
+  if (Status ok = capstan_->start(); !ok) return ok;
+  for (std::uint32_t node = 0; node < topology_.nodes; ++node) {
+    endpoints_.push_back({kBenchHost, capstan_->port(node)});
+  }
+  // After an interruption the loop does not run again, so no callback outlives `ready`.
+  return poll([this] {
+    std::optional<bool> ready;
+    const auto answer = [&](bool value) {
+      ready = value;
+      loop_.wake();
+    };
+    capstan_->count_ready([&](std::uint32_t count) {
+      if (count < topology_.nodes) return answer(false);
+      store_ == BenchStore::kCp ? capstan_->let_lead(0, answer) : answer(true);
+    });
+    return loop_.run_until([&] { return ready.has_value(); }) && *ready;
+  });
+}
+
+Status BenchServers::reserve_ports() {
+  while (endpoints_.size() < topology_.nodes) {
+    const Result<std::uint16_t> port = free_port_pair();
+    if (!port) return std::unexpected(port.error());
+    const auto overlaps = [&](const BenchEndpoint& at) { return std::abs(at.port - *port) < 2; };
+    if (std::ranges::none_of(endpoints_, overlaps)) endpoints_.push_back({kBenchHost, *port});
+  }
+  return {};
+}
+
+Status BenchServers::start_etcd() {
+  const auto peer_url = [this](std::uint32_t node) {
+    return "http://" + endpoints_[node].host + ':' + std::to_string(endpoints_[node].port + 1);
+  };
+  std::string members;
+  for (std::uint32_t node = 0; node < topology_.nodes; ++node) {
+    members += (node == 0 ? "" : ",") + node_name(node) + '=' + peer_url(node);
+  }
+  for (std::uint32_t node = 0; node < topology_.nodes; ++node) {
+    const std::string url = "http://" + endpoints_[node].name();
+    Status ok =
+        spawn({program_, "--name=" + node_name(node), "--data-dir=" + path_of(node),
+               "--listen-client-urls=" + url, "--advertise-client-urls=" + url,
+               "--listen-peer-urls=" + peer_url(node),
+               "--initial-advertise-peer-urls=" + peer_url(node), "--initial-cluster=" + members,
+               "--quota-backend-bytes=8000000000", "--logger=zap", "--log-level=error"});
+    if (!ok) return ok;
+  }
+  return poll([this] {
+    const Result<BenchEndpoint> leader = find_leader(loop_, endpoints_, nullptr);
+    if (!leader) return false;
+    std::swap(endpoints_.front().port,
+              std::ranges::find(endpoints_, leader->port, &BenchEndpoint::port)->port);
+    return all_know_a_leader(loop_, endpoints_);
+  });
+}
+
+Status BenchServers::start_redis() {
+  constexpr const char* kAppendFsync[] = {"always", "everysec", "no"};  // by Durability
+  for (std::uint32_t node = 0; node < topology_.nodes; ++node) {
+    if (Status ok = make_directory(path_of(node)); !ok) return ok;
+    std::vector<std::string> command{program_};
+    const auto set = [&](std::initializer_list<std::string> words) {
+      command.insert(command.end(), words);
+    };
+    set({"--bind", kBenchHost, "--port", std::to_string(endpoints_[node].port)});
+    set({"--dir", path_of(node), "--save", "", "--appendonly", "yes"});
+    set({"--appendfsync", kAppendFsync[static_cast<std::size_t>(topology_.durability)]});
+    set({"--repl-diskless-sync", "no", "--client-output-buffer-limit", "replica", "0", "0", "0"});
+    if (node > 0) set({"--replicaof", kBenchHost, std::to_string(endpoints_.front().port)});
+    if (Status ok = spawn(command); !ok) return ok;
+    if (Status ok = poll([&] { return logged(node, "Ready to accept connections"); }); !ok) {
+      return ok;
+    }
+  }
+  return poll([this] { return logged(1, "sync: Finished with success"); });
+}
+
+Status BenchServers::spawn(const std::vector<std::string>& command) {
+  auto process = ChildProcess::start(command, path_of(peers_.size()) + ".out");
+  if (!process) return std::unexpected(process.error());
+  peers_.push_back(std::move(*process));
+  return {};
+}
+
+Status BenchServers::poll(const std::function<bool()>& ready) {
+  const Micros deadline = net::Loop::clock().monotonic + kServerStartTimeout;
+  while (!ready()) {
+    if (Status ok = check(); !ok) return ok;
+    if (!loop_.sleep(20 * kMillisecond)) return fail(ErrorCode::kBusy, "interrupted");
+    if (net::Loop::clock().monotonic > deadline) {
+      return fail(ErrorCode::kBusy,
+                  "the cluster was not ready within " + flag_duration(kServerStartTimeout));
+    }
+  }
+  return {};
+}
+
+Status BenchServers::check() {
+  if (const std::string trouble = capstan_ ? capstan_->trouble() : ""; !trouble.empty()) {
+    return fail(ErrorCode::kIo, trouble);
+  }
+  for (std::uint32_t node = 0; node < peers_.size(); ++node) {
+    const std::string log = file_text(path_of(node) + ".out");
+    std::string why = peers_[node]->ending();
+    if (why.empty() && log.contains("Connection with master lost")) why = "lost its primary";
+    if (why.empty()) continue;
+    return fail(ErrorCode::kIo,
+                node_name(node) + ' ' + why + "; last output:\n" +
+                    log.substr(log.size() - std::min<std::size_t>(log.size(), 600)));
+  }
+  return {};
+}
+
+bool BenchServers::logged(std::uint32_t first_node, std::string_view text) const {
+  for (std::size_t node = first_node; node < peers_.size(); ++node) {
+    if (!file_text(path_of(node) + ".out").contains(text)) return false;
+  }
+  return true;
+}
+
+std::string BenchServers::path_of(std::size_t node) const {
+  return directory_->path() + '/' + node_name(static_cast<std::uint32_t>(node));
+}
+
+bool BenchServers::data_in_memory() const {
+  struct statfs system = {};
+  return ::statfs(directory_->path().c_str(), &system) == 0 && system.f_type == TMPFS_MAGIC;
+}
+
+double BenchServers::cpu_seconds() const {
+  double sum = 0;
+  for (std::uint32_t node = 0; node < topology_.nodes; ++node) {
+    const pid_t pid = capstan_ ? capstan_->process(node).pid() : peers_[node]->pid();
+    clockid_t clock = {};
+    timespec time = {};
+    // These fail only for a process that has ended, which check() reports.
+    if (clock_getcpuclockid(pid, &clock) == 0) clock_gettime(clock, &time);
+    sum += static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_nsec) / 1e9;
+  }
+  return sum;
+}
+
+}  // namespace capstan::lab

@@ -1,0 +1,64 @@
+// A fresh local cluster of Capstan, etcd or Redis. The destructor kills its processes and removes
+// its data. Peers connect directly, without the proxies of `capstan compare`.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "lab/bench/bench_loop.h"
+#include "lab/bench/bench_plan.h"
+#include "lab/run/child_process.h"
+#include "lab/run/cluster.h"
+
+namespace capstan::lab {
+
+enum class BenchStore : std::uint8_t { kCp, kAp, kEtcd, kRedis };
+
+struct BenchTopology {
+  std::uint32_t nodes = 3;
+  Durability durability = Durability::kSync;  // etcd supports only kSync
+  LinkLatency links = {};                     // Capstan only
+};
+
+// The path of the store's server. The error names the package to install.
+Result<std::string> server_program(BenchStore store);
+
+class BenchServers {
+ public:
+  BenchServers(BenchLoop& loop, BenchStore store, BenchTopology topology);
+  ~BenchServers();
+
+  // Returns when every node serves and replicates.
+  Status start();
+  // Fails if a process has ended or a Redis replica has lost its primary.
+  Status check();
+
+  // The leader or primary comes first.
+  const std::vector<BenchEndpoint>& endpoints() const { return endpoints_; }
+  const std::string& version() const { return version_; }
+  bool data_in_memory() const;  // on tmpfs, where fsync does nothing
+  double cpu_seconds() const;   // of all nodes since their start
+
+ private:
+  Status read_version();
+  Status start_capstan();
+  Status reserve_ports();
+  Status start_etcd();
+  Status start_redis();
+  Status spawn(const std::vector<std::string>& command);
+  Status poll(const std::function<bool()>& ready);
+  bool logged(std::uint32_t first_node, std::string_view text) const;
+  std::string path_of(std::size_t node) const;
+
+  BenchLoop& loop_;
+  const BenchStore store_;
+  const BenchTopology topology_;
+  std::string program_, version_;
+  std::unique_ptr<ScratchDirectory> directory_;  // outlives the processes
+  std::unique_ptr<Cluster> capstan_;
+  std::vector<std::unique_ptr<ChildProcess>> peers_;  // etcd or Redis
+  std::vector<BenchEndpoint> endpoints_;
+};
+
+}  // namespace capstan::lab

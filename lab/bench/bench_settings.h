@@ -1,0 +1,47 @@
+// The command line of `capstan bench`. A flag overrides the workload file. A setting that cannot
+// take effect is an error.
+#pragma once
+
+#include <span>
+#include <string>
+#include <vector>
+
+#include "lab/bench/bench_servers.h"
+#include "node/config/options.h"
+
+namespace capstan::lab {
+
+struct BenchSystem {
+  std::string name = {};  // "AP (RESP)"
+  BenchStore store = {};
+  BenchProtocol protocol = {};
+};
+
+struct BenchSettings {
+  BenchPlan plan = {};  // --compare: `rate` is the load that all systems get
+  std::shared_ptr<net::TlsContext> gateway_tls = {};  // as the plan's, for HTTP/1.1
+  bool leader = false;
+  bool json = false;
+  std::vector<std::string> warnings = {};
+
+  std::vector<BenchSystem> systems = {};  // empty without --compare
+  BenchTopology topology = {};
+  std::vector<int> sweep = {};  // offered loads, in percent of each system's peak
+  std::uint32_t repeat = 1;
+  std::string report_stem = {};  // the path of the reports, without an extension
+  std::string command = {};      // repeats the run
+
+  // The common rate, the peak and the sweep of every system.
+  std::int64_t measurements_per_round() const {
+    return std::ssize(systems) * (2 + std::ssize(sweep));
+  }
+};
+
+node::Checked<BenchSettings> read_bench_settings(std::span<const std::string> args);
+
+// "put", "get", "mixed" or the name of the workload.
+std::string bench_load_name(const BenchPlan& plan);
+// "1000 keys of 16 B, 256 B values".
+std::string bench_data_text(const BenchPlan& plan);
+
+}  // namespace capstan::lab

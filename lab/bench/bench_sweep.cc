@@ -1,0 +1,101 @@
+#include "lab/bench/bench_sweep.h"
+
+#include <sys/utsname.h>
+
+#include <algorithm>
+#include <cstdio>
+#include <thread>
+
+#include "lab/bench/bench_load.h"
+
+namespace capstan::lab {
+namespace {
+
+// Rounds down to two significant digits.
+std::uint64_t round_offered_rate(double rate) {
+  const auto whole = std::max<std::uint64_t>(1, static_cast<std::uint64_t>(rate));
+  std::uint64_t unit = 1;
+  while (whole / unit >= 100) unit *= 10;
+  return whole / unit * unit;
+}
+
+using PointMeasured = std::function<void(const BenchCurve&, const BenchPoint&)>;
+
+Status measure_curve(BenchLoop& loop, const BenchSettings& settings, BenchServers& servers,
+                     BenchCurve& curve, const PointMeasured& measured) {
+  if (Status ok = servers.start(); !ok) return ok;
+  curve.version = servers.version();
+  BenchPlan plan = settings.plan;
+  plan.protocol = curve.system.protocol;
+  plan.endpoints = servers.endpoints();
+  if (settings.leader) plan.endpoints.resize(1);
+  plan.server_cpu_seconds = [&] { return servers.cpu_seconds(); };
+  BenchRequests requests(plan);  // one stream, so that inserts stay new and the preload runs once
+  const auto measure = [&](BenchPoint& point) -> Status {
+    plan.rate = point.offered;
+    Result<BenchResult> result = run_bench(loop, plan, requests);
+    if (loop.interrupted()) return fail(ErrorCode::kBusy, "interrupted");
+    if (Status ok = servers.check(); !ok) return ok;
+    if (!result) return std::unexpected(result.error());
+    point.runs.push_back(std::move(*result));
+    measured(curve, point);
+    return {};
+  };
+  if (Status ok = measure(curve.common); !ok) return ok;
+  if (Status ok = measure(curve.peak); !ok) return ok;
+  curve.sweep.resize(settings.sweep.size());
+  for (std::size_t i = 0; i < curve.sweep.size(); ++i) {
+    curve.sweep[i].offered =
+        round_offered_rate(curve.peak.runs.front().per_second() * settings.sweep[i] / 100);
+    if (Status ok = measure(curve.sweep[i]); !ok) return ok;
+  }
+  return {};
+}
+
+}  // namespace
+
+std::vector<const BenchPoint*> BenchCurve::points() const {
+  std::vector<const BenchPoint*> all{&common};
+  for (const BenchPoint& point : sweep) all.push_back(&point);
+  std::ranges::stable_sort(all, {}, &BenchPoint::offered);
+  all.push_back(&peak);
+  return all;
+}
+
+Result<BenchSweep> run_bench_sweep(BenchLoop& loop, const BenchSettings& settings,
+                                   const BenchProgress& progress) {
+  BenchSweep sweep;
+  if (utsname system; uname(&system) == 0) {
+    sweep.machine = std::to_string(std::thread::hardware_concurrency()) + " cores, " +
+                    system.sysname + ' ' + system.release;
+  }
+  for (const BenchSystem& system : settings.systems) {
+    sweep.curves.push_back({.system = system, .common = {.offered = settings.plan.rate}});
+  }
+  const std::int64_t total = settings.repeat * settings.measurements_per_round();
+  const Micros estimate = total * (settings.plan.warmup + settings.plan.duration) +
+                          settings.repeat * std::ssize(settings.systems) * kSecond;
+  progress(std::to_string(total) + " measurements, about " + std::to_string(estimate / kSecond) +
+           " s");
+  int done = 0;
+  const PointMeasured measured = [&](const BenchCurve& curve, const BenchPoint& point) {
+    char text[200];
+    std::snprintf(text, sizeof text, "[%2d/%d] %-9s %9s: %7.0f ops/s, p99 %.2f ms", ++done,
+                  static_cast<int>(total), curve.system.name.c_str(), point.label().c_str(),
+                  point.runs.back().per_second(),
+                  static_cast<double>(point.runs.back().latency.all.quantile(0.99)) / 1000);
+    progress(text);
+  };
+  for (std::uint32_t round = 0; round < settings.repeat; ++round) {
+    for (BenchCurve& curve : sweep.curves) {
+      BenchServers servers(loop, curve.system.store, settings.topology);
+      if (const Status ok = measure_curve(loop, settings, servers, curve, measured); !ok) {
+        return fail(ok.error().code, curve.system.name + ": " + ok.error().context);
+      }
+      sweep.data_in_memory = servers.data_in_memory();
+    }
+  }
+  return sweep;
+}
+
+}  // namespace capstan::lab

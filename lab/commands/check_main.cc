@@ -1,0 +1,265 @@
+// capstan check: the checkers, for any recorded history.
+#include <algorithm>
+#include <cstdint>
+#include <cstdio>
+#include <filesystem>
+#include <fstream>
+#include <map>
+#include <nlohmann/json.hpp>
+#include <string>
+
+#include "lab/check/causal.h"
+#include "lab/check/history_file.h"
+#include "lab/check/history_record.h"
+#include "lab/check/last_reads.h"
+#include "lab/check/linearizable.h"
+#include "lab/check/revisions.h"
+#include "lab/commands/commands.h"
+#include "lab/report/counterexample.h"
+#include "lab/report/figures.h"
+#include "lab/run/user_input.h"
+#include "node/config/exit_codes.h"
+#include "node/config/options.h"
+#include "node/config/output.h"
+
+namespace capstan::lab {
+namespace {
+
+using node::Option;
+using node::OptionKind;
+
+constexpr Option kOptions[] = {
+    {"for", OptionKind::kText, "PROPERTY", "linearizable", "",
+     "linearizable, revisions (one order across all keys), causal, convergence or accounts (no "
+     "acknowledged write is lost)",
+     "check", false, node::kAnyCase},
+    {"svg", OptionKind::kText, "FILE", "", "", "draw the counterexample", "check"},
+    {"json", OptionKind::kSwitch, "", "", "", "print the result as JSON", "check"},
+};
+
+// More than that is no pleasure to shrink, nor to wait for.
+constexpr std::size_t kShrunkMost = 5000;
+
+int complain(const std::string& sentence) {
+  std::fprintf(stderr, "capstan check: %s\n", sentence.c_str());
+  return node::kExitUsage;
+}
+
+std::string read_all(const std::string& path) {
+  std::FILE* file = path == "-" ? stdin : std::fopen(path.c_str(), "rb");
+  if (file == nullptr) return {};
+  std::error_code unknown;
+  std::uintmax_t size = std::filesystem::file_size(path, unknown);
+  if (unknown) size = 1 << 20;
+  std::string text;
+  std::size_t before = 0;
+  do {
+    before = text.size();
+    text.resize_and_overwrite(before + size + 1, [&](char* bytes, std::size_t) {
+      return before + std::fread(bytes + before, 1, size + 1, file);
+    });
+  } while (text.size() > before);
+  if (file != stdin) std::fclose(file);
+  return text;
+}
+
+Judged judge_linearizable(const History& history) {
+  const LinearizableResult result = check_linearizable(history);
+  Judged judged{.verdict = result.verdict};
+  if (result.verdict == Verdict::kYes) return judged;
+  if (result.verdict == Verdict::kUnknown) {
+    judged.why = "the search limit was reached for key " + result.key;
+    return judged;
+  }
+  for (const Operation& op : history) {
+    if (op.key == result.key) judged.guilty.push_back(op);
+  }
+  judged.why = "no linearization exists for these operations on " + result.key + ':';
+  if (judged.guilty.size() <= kShrunkMost) {
+    judged.guilty = smallest_nonlinearizable(std::move(judged.guilty));
+  }
+  return judged;
+}
+
+Judged judge_causal(const History& history) {
+  Judged judged{.why = check_causal(history)};
+  if (judged.why.empty()) return judged;
+  judged.verdict = Verdict::kNo;
+  judged.guilty = history;
+  if (history.size() <= kShrunkMost) {
+    judged.guilty =
+        smallest(history, [](const History& rest) { return !check_causal(rest).empty(); });
+    judged.why = check_causal(judged.guilty);
+  }
+  return judged;
+}
+
+Judged judge_revisions(const History& history) {
+  RevisionsResult result = check_revisions(history);
+  if (result.why.empty() && result.operations == 0) {
+    return {.verdict = Verdict::kUnknown, .why = "no operation has a revision field"};
+  }
+  return {.verdict = result.why.empty() ? Verdict::kYes : Verdict::kNo,
+          .guilty = std::move(result.guilty),
+          .why = std::move(result.why)};
+}
+
+struct Promise {
+  std::string_view name;
+  Judged (*judge)(const History& history);
+  bool of_registers;
+};
+constexpr Promise kPromises[] = {{"linearizable", judge_linearizable, true},
+                                 {"revisions", judge_revisions, true},
+                                 {"causal", judge_causal, true},
+                                 {"convergence", judge_convergence, false},
+                                 {"accounts", judge_accounts, false}};
+
+// Rejects a history that breaks an assumption of the checker, which would give a wrong verdict.
+Status check_assumptions(const HistoryFile& file, std::string_view property) {
+  if (property == "linearizable") return {};
+  const std::string flag = "--for=" + std::string(property);
+  if (file.is_jepsen()) {
+    return fail(ErrorCode::kInvalid, "Jepsen histories support only --for=linearizable");
+  }
+  if (property == "convergence") return {};
+  if (property == "causal" && file.line_without_client != 0) {
+    return error_at_line(file.line_without_client, flag + " requires the field \"client\"");
+  }
+  std::map<std::pair<std::string_view, std::string_view>, std::size_t> written;
+  for (std::size_t i = 0; i < file.operations.size(); ++i) {
+    const Operation& op = file.operations[i];
+    const std::size_t line = file.lines[i].first;
+    if (op.outcome == Outcome::kFailed) continue;
+    if (op.kind == OpKind::kCas || (op.kind == OpKind::kDelete && property == "causal")) {
+      return error_at_line(line, flag + " does not support " + std::string(to_text(op.kind)));
+    }
+    if (property == "revisions" && op.kind == OpKind::kDelete && op.acknowledged() &&
+        op.revision != 0 && !op.saw_previous) {
+      return error_at_line(line, flag + " requires the field \"previous\" in a delete");
+    }
+    if (op.kind != OpKind::kPut) continue;
+    if (const auto [first, added] = written.try_emplace({op.key, op.value}, line); !added) {
+      return error_at_line(line, "\"value\" repeats line " + std::to_string(first->second) + "; " +
+                                     flag + " requires unique values");
+    }
+  }
+  return {};
+}
+
+HistoryFile::Lines source_lines(const HistoryFile& file, const Operation& op) {
+  const auto found = std::ranges::find_if(file.operations, [&](const Operation& other) {
+    return other.start == op.start && other.end == op.end && other.client == op.client &&
+           other.kind == op.kind && other.key == op.key && other.value == op.value &&
+           other.read == op.read;
+  });
+  if (found == file.operations.end()) return {};
+  return file.lines[static_cast<std::size_t>(found - file.operations.begin())];
+}
+
+// Jepsen's events name no node, and only their order counts.
+std::string describe_jepsen(const Operation& op) {
+  const std::string action = op.kind == OpKind::kGet ? "read " + op.read.value_or("nil")
+                             : op.kind == OpKind::kPut
+                                 ? "write " + op.value
+                                 : "cas [" + op.expected.value_or("nil") + ' ' + op.value + ']';
+  return action + ", process " + std::to_string(op.client) + ": " +
+         std::string(to_text(op.outcome));
+}
+
+void print_check_result(const HistoryFile& file, const std::string& property, const Judged& judged,
+                        bool as_json) {
+  const std::string verdict(judged.verdict == Verdict::kUnknown ? "undecided"
+                                                                : to_text(judged.verdict));
+  std::string text =
+      property + ": " + verdict + ", " + std::to_string(file.operations.size()) + " operations\n";
+  if (!judged.why.empty()) text += judged.why + '\n';
+  auto counterexample = nlohmann::ordered_json::array();
+  for (const Operation& op : judged.guilty) {
+    if (judged.guilty.size() > kShrunkMost) break;
+    const auto [first, last] = source_lines(file, op);
+    const std::string description =
+        file.is_jepsen() ? describe_jepsen(op) : describe(op, judged.guilty.front().start);
+    text += "  " + description +
+            (first == last ? " (line " : " (lines " + std::to_string(first) + '-') +
+            std::to_string(last) + ")\n";
+    counterexample.push_back(
+        {{"line", first}, {"end_line", last}, {"key", op.key}, {"text", description}});
+  }
+  if (as_json) {
+    const nlohmann::ordered_json json{{"v", 1},
+                                      {"kind", "check"},
+                                      {"format", file.format},
+                                      {"property", property},
+                                      {"verdict", to_text(judged.verdict)},
+                                      {"operations", file.operations.size()},
+                                      {"reason", judged.why},
+                                      {"counterexample", counterexample}};
+    text = json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + '\n';
+  }
+  node::write_text(stdout, text);
+}
+
+}  // namespace
+
+std::string check_help() {
+  return "capstan check FILE [FLAGS]\n\n"
+         "Checks a history for a consistency property and prints a reduced counterexample\n"
+         "if it fails. Use - to read standard input.\n\n"
+         "  capstan compare --history\n"
+         "  capstan check out/compare-7.cp.jsonl\n"
+         "  capstan check out/compare-7.ap.jsonl --for=accounts --svg=why.svg\n"
+         "  capstan check store/latest/history.edn --json\n\n"
+         "Each line is a JSON object: client, node, op (get, put, delete, cas, add, take,\n"
+         "insert), key, value, start_us, end_us, outcome (ok, ok-local, failed, unknown),\n"
+         "read (null if absent), previous (the replaced value), revision (CP only). A cas\n"
+         "has expected and swapped (true or false). Every key starts absent. Reads started\n"
+         "after the last write give the final state.\n\n"
+         "Jepsen register histories (read, write, cas) are recognized in EDN, JSON and log\n"
+         "form.\n\n"
+         "Exit code: 0 passed, 1 failed, 2 invalid input, 5 undecided.\n\n"
+         "Flags\n" +
+         node::options_help(kOptions, "check");
+}
+
+int check_main(std::span<const std::string> args) {
+  const auto parsed = node::parse_command(kOptions, "check", args);
+  if (!parsed) return complain(parsed.error().sentence);
+  const std::string promise = parsed->text("for");
+  if (parsed->words.size() != 1) return complain("expected one history file: capstan check FILE");
+  const auto* judge = std::ranges::find(kPromises, promise, &Promise::name);
+  if (judge == std::end(kPromises)) {
+    return complain(
+        parsed->invalid("for", "linearizable, revisions, causal, convergence or accounts")
+            .sentence);
+  }
+  const std::string path = path_arguments(*parsed).front();
+  const std::string text = read_all(path);
+  if (text.empty()) return complain(path + " is empty or cannot be read.");
+  const Result<HistoryFile> input = read_history(text);
+  if (!input) return complain(path + ": " + input.error().context + '.');
+  const History& history = input->operations;
+  if (history.empty()) return complain(path + " contains no operations.");
+  for (const std::string& field : input->ignored_fields) {
+    std::fprintf(stderr, "capstan check: warning: %s: the unknown field \"%s\" is ignored.\n",
+                 path.c_str(), field.c_str());
+  }
+  const auto merges = [](const Operation& op) { return op.counts() || op.kind == OpKind::kInsert; };
+  if (judge->of_registers && std::ranges::any_of(history, merges))
+    return complain(path +
+                    " contains counter or set operations; use --for=convergence or accounts.");
+  if (const Status ok = check_assumptions(*input, promise); !ok) {
+    return complain(path + ": " + ok.error().context + '.');
+  }
+  const Judged judged = judge->judge(history);
+  print_check_result(*input, promise, judged, parsed->on("json"));
+  if (parsed->has("svg") && !judged.guilty.empty()) {
+    std::ofstream file(parsed->text("svg"), std::ios::trunc);
+    file << timeline_svg(judged.guilty, "Failed check: " + promise);
+    file.close();
+    if (!file) return complain("cannot write " + parsed->text("svg"));
+  }
+  return exit_code(judged.verdict);
+}
+
+}  // namespace capstan::lab

@@ -1,0 +1,260 @@
+#include <sys/utsname.h>
+
+#include <algorithm>
+#include <cstdio>
+#include <filesystem>
+#include <fstream>
+#include <map>
+#include <thread>
+
+#include "core/util/trace.h"
+#include "lab/check/last_reads.h"
+#include "lab/commands/commands.h"
+#include "lab/commands/compare_settings.h"
+#include "lab/commands/comparison.h"
+#include "lab/report/report.h"
+#include "lab/report/scorecard.h"
+#include "lab/run/child_process.h"
+#include "lab/run/hosts.h"
+#include "node/config/exit_codes.h"
+#include "node/config/options.h"
+#include "node/config/output.h"
+
+namespace capstan::lab {
+namespace {
+
+void print(std::FILE* stream, const std::string& text) { node::write_text(stream, text); }
+
+// The contents of the output files, by extension.
+using OutputFiles = std::map<std::string, std::string>;
+
+// Empty when it worked, else a sentence.
+std::string write_reports(const CompareSettings& settings, const OutputFiles& files) {
+  std::error_code error;
+  std::filesystem::create_directories(settings.out, error);
+  if (error) return "cannot create directory " + settings.out + ": " + error.message();
+  for (const auto& [extension, text] : files) {
+    std::ofstream file(settings.stem + extension, std::ios::binary | std::ios::trunc);
+    file << text;
+    file.close();
+    if (!file) return "cannot write " + settings.stem + extension;
+  }
+  return "";
+}
+
+// "2 cores, Linux 6.1.0"
+std::string machine_text(const PlanOptions& plan) {
+  if (plan.net == Network::kVirtual) return "simulated time";
+  utsname name;
+  if (uname(&name) != 0) return "";
+  return std::to_string(std::thread::hardware_concurrency()) + " cores, " + name.sysname + ' ' +
+         name.release;
+}
+
+// As this program was called, for who has it on no path: "build/capstan".
+std::string own_name() {
+  const std::string line = file_text("/proc/self/cmdline");
+  const std::string name = line.substr(0, line.find('\0'));
+  std::error_code error;
+  const std::string from_here = std::filesystem::proximate(name, error).string();
+  if (!name.contains('/')) return "capstan";
+  return from_here.starts_with("..") ? name : from_here;
+}
+
+std::string where_to_look(const CompareSettings& settings) {
+  const std::string& again = settings.experiments.front().plan.command;
+  return "report   " + settings.stem + ".html\ndata     " + settings.stem + ".json\nrepeat   " +
+         own_name() + again.substr(again.find(' ')) + "\nnext     " + own_name() +
+         " demo    (try both modes at an interactive prompt)\n";
+}
+
+struct CompareOutput {
+  Verdict verdict = Verdict::kYes;
+  std::string text = {};
+  OutputFiles files = {};
+};
+using CompareAttempt = std::expected<CompareOutput, RunFailure>;
+
+std::string compare_executable() {
+  std::error_code error;
+  return std::filesystem::read_symlink("/proc/self/exe", error).string();
+}
+
+// Progress goes to `story` unless it is null.
+std::expected<RunRecord, RunFailure> record_comparison(const PlanOptions& plan, std::FILE* story) {
+  ComparisonOptions options;
+  options.plan = plan;
+  options.executable = compare_executable();
+  options.serve_flags = {"--durability=" + std::string(capstan::to_text(plan.durability))};
+  if (story != nullptr) {
+    options.on_start = [story](const std::string& url) {
+      print(story, "dashboard  " + url + "\n\n");
+    };
+    options.on_event = [story](const Event& event) { print(story, event_line(event)); };
+    options.pictures = plan.net == Network::kLoopback && !plan.against_etcd;
+  }
+  ComparisonResult result = run_comparison(options);
+  if (result.end != ComparisonEnd::kDone)
+    return std::unexpected(RunFailure{result.end == ComparisonEnd::kInterrupted, result.failure});
+  result.record.machine = machine_text(plan);
+  return std::move(result.record);
+}
+
+// Runs the deployments in turn. `story` and `histories` may be null.
+std::expected<WorkloadReport, RunFailure> record_deployments(const Experiment& experiment,
+                                                             std::FILE* story,
+                                                             OutputFiles* histories) {
+  WorkloadReport report{*experiment.workload, experiment.plan, machine_text(experiment.plan)};
+  for (const Deployment deployment : deployments_of(report.workload)) {
+    const std::string label = deployment_label(deployment);
+    if (story != nullptr) print(story, "running    " + label + '\n');
+    const auto run = run_workload(report.workload, report.plan, deployment, compare_executable());
+    if (!run)
+      return std::unexpected(
+          RunFailure{run.error().interrupted, label + ": " + run.error().message});
+    report.columns.push_back(workload_figures(report.workload, report.plan, *run));
+    if (histories == nullptr) continue;
+    const std::string infix = '.' + deployment_key(deployment);
+    histories->emplace(infix + ".operations.jsonl", operations_jsonl(*run));
+    if (!run->history.empty()) histories->emplace(infix + ".jsonl", to_jsonl(run->history));
+  }
+  if (!report.workload.faults.empty() &&
+      std::ranges::none_of(report.columns, &WorkloadFigures::shows_fault)) {
+    report.columns.front().warnings.emplace_back(
+        "No fault had a visible effect. mtu-hole needs large values, and slow-disk needs synced "
+        "writes.");
+  }
+  return report;
+}
+
+CompareAttempt compare_builtin_load(const CompareSettings& settings, std::FILE* story) {
+  const PlanOptions& plan = settings.experiments.front().plan;
+  const std::string nodes = std::to_string(plan.nodes);
+  const std::uint32_t processes = (plan.mixed ? 1 : 2) * plan.nodes;
+  const Micros seconds = plan.load_end / kSecond + (plan.load_end > 10 * kSecond ? 6 : 2);
+  const std::string how =
+      plan.net == Network::kVirtual
+          ? "simulated time"
+          : std::to_string(processes) + " processes, about " + std::to_string(seconds) + " s";
+  const std::string who =
+      plan.mixed ? nodes + " nodes with CP and AP keyspaces"
+                 : nodes + " CP + " + nodes + (plan.against_etcd ? " etcd" : " AP") + " nodes";
+  print(story, "compare    " + who + ", seed " + std::to_string(plan.seed) + ", " + how + '\n');
+  if (plan.links.longest() > 0) print(story, "network    " + links_text(plan.links) + '\n');
+  const auto record = record_comparison(plan, story);
+  if (!record) return std::unexpected(record.error());
+  const Figures figures = figures_of(*record);
+  CompareOutput output{
+      figures.verdict,
+      scorecard(*record, figures),
+      {{".json", report_json(*record, figures)}, {".html", report_html(*record, figures)}}};
+  if (!settings.history) return output;
+  for (const ModeRun* run : {&record->cp, &record->ap}) {
+    History history = run->history;
+    add_last_reads(history, run->finals);
+    output.files[run == &record->cp ? ".cp.jsonl" : ".ap.jsonl"] = to_jsonl(history);
+  }
+  return output;
+}
+
+CompareAttempt compare_workload(const CompareSettings& settings, std::FILE* story) {
+  const Experiment& experiment = settings.experiments.front();
+  const auto& [plan, workload] = experiment;
+  print(story, "compare    " + workload->name + ", seed " + std::to_string(plan.seed) + ", " +
+                   machine_text(plan) + '\n');
+  std::vector<std::string> lines = workload_setup(*workload, plan);
+  if (!workload->description.empty()) lines.insert(lines.begin(), workload->description);
+  for (const std::string& line : lines) print(story, "           " + line + '\n');
+  OutputFiles files;
+  const auto report = record_deployments(experiment, story, settings.history ? &files : nullptr);
+  if (!report) return std::unexpected(report.error());
+  files[".json"] = workload_json(*report);
+  files[".html"] = workload_html(*report);
+  return CompareOutput{report->verdict(), workload_text(*report), std::move(files)};
+}
+
+CompareAttempt compare_sweep(const CompareSettings& settings, std::FILE* story) {
+  const Sweep& sweep = *settings.sweep;
+  const PlanOptions& first = settings.experiments.front().plan;
+  SweepReport results(sweep, first, settings.seeds, machine_text(first));
+  print(story, "compare    " + std::to_string(sweep.values.size() * settings.seeds) + " runs, " +
+                   machine_text(first) + '\n');
+  for (std::size_t point = 0; point < sweep.values.size(); ++point) {
+    Experiment experiment = settings.experiments[point];
+    for (std::uint32_t i = 0; i < settings.seeds; ++i, ++experiment.plan.seed) {
+      print(story, "running    " + std::string(sweep.axis.name) + '=' + sweep.value_text(point) +
+                       ", seed " + std::to_string(experiment.plan.seed) + '\n');
+      if (experiment.workload) {
+        const auto report = record_deployments(experiment, nullptr, nullptr);
+        if (!report) return std::unexpected(report.error());
+        results.add(point, *report);
+      } else {
+        const auto record = record_comparison(experiment.plan, nullptr);
+        if (!record) return std::unexpected(record.error());
+        results.add(point, *record, figures_of(*record));
+      }
+    }
+  }
+  return CompareOutput{
+      results.verdict(), results.text(), {{".json", results.json()}, {".html", results.html()}}};
+}
+
+}  // namespace
+
+std::string compare_help() {
+  return "capstan compare [FLAGS]\n\n"
+         "Runs the same workload on a local CP cluster and a local AP cluster, partitions\n"
+         "and heals both, and checks the recorded histories. Prints a scorecard and writes\n"
+         "HTML and JSON reports.\n\n"
+         "  capstan compare --quick\n"
+         "  capstan compare --nodes 5 --cut n1,n2/n3,n4/n5\n"
+         "  capstan compare --scenario kill --type counter\n"
+         "  capstan compare --net virtual --seed 8 --json\n"
+         "  capstan compare --workload examples/bank.toml\n"
+         "  capstan compare --workload ycsb-a --scenario none --rtt 80ms\n"
+         "  capstan compare --scenario none --sweep rtt=0ms,40ms,80ms\n\n"
+         "The package installs the example workloads in /usr/share/capstan/examples.\n\n"
+         "Exit code: 0 all checks passed, 1 a check failed, 5 undecided.\n\n"
+         "Flags\n" +
+         node::options_help(compare_options(), "compare");
+}
+
+int compare_main(std::span<const std::string> args) {
+  const auto settings = compare_settings(args);
+  if (!settings) {
+    print(stderr, "capstan compare: " + settings.error().sentence + '\n');
+    return node::kExitUsage;
+  }
+  const Experiment& first = settings->experiments.front();
+  if (first.plan.net == Network::kNetns) {
+    if (const Status there = Hosts::move_in(); !there) {
+      print(stderr, "capstan compare: " + there.error().context + '\n');
+      return node::kExitNotAllowed;
+    }
+  }
+  std::FILE* story = settings->json ? stderr : stdout;
+  // Simulated nodes would log to this process's stderr.
+  if (first.plan.net == Network::kVirtual) set_trace_level(Level::kOff);
+  const CompareAttempt output = settings->sweep  ? compare_sweep(*settings, story)
+                                : first.workload ? compare_workload(*settings, story)
+                                                 : compare_builtin_load(*settings, story);
+  if (!output && output.error().interrupted) {
+    print(stderr, "interrupted; all nodes were stopped\n");
+    return node::kExitInterrupted;
+  }
+  if (!output) {
+    print(stderr, "capstan compare: could not run: " + output.error().message + '\n');
+    return node::kExitUnknown;
+  }
+  const std::string failure = write_reports(*settings, output->files);
+  if (settings->json) {
+    print(stdout, output->files.at(".json"));
+  } else {
+    print(stdout, '\n' + output->text + '\n');
+    if (failure.empty()) print(stdout, where_to_look(*settings));
+  }
+  if (!failure.empty()) print(stderr, failure + '\n');
+  return exit_code(output->verdict);
+}
+
+}  // namespace capstan::lab

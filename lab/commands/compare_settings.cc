@@ -1,0 +1,422 @@
+#include "lab/commands/compare_settings.h"
+
+#include <algorithm>
+#include <cctype>
+#include <cmath>
+
+#include "lab/run/user_input.h"
+
+namespace capstan::lab {
+namespace {
+
+using node::Option;
+using node::OptionKind;
+
+constexpr Option kCompareOptions[] = {
+    {"seed", OptionKind::kNumber, "N", "7", "", "random seed of the workload", "compare"},
+    {"quick", OptionKind::kSwitch, "", "", "", "run for about 6 s instead of 20 s", "compare"},
+    {"workload", OptionKind::kText, "NAME|FILE", "", "",
+     "ycsb-a to ycsb-f, or a TOML workload file; other flags override it", "compare"},
+    {"duration", OptionKind::kDuration, "TIME", "", "s",
+     "length of the load (default: 14s); faults move in proportion", "compare"},
+    {"rtt", OptionKind::kDuration, "TIME", "", "ms", "round-trip time between nodes, up to 500ms",
+     "compare"},
+    {"sweep", OptionKind::kText, "NAME[=VALUES]", "", "",
+     "vary rtt, partition (its length), skew or nodes and plot the results; --net defaults to "
+     "virtual",
+     "compare", false, node::kAnyCase},
+    {"seeds", OptionKind::kNumber, "N", "3", "", "seeds per value of --sweep", "compare"},
+    {"rate", OptionKind::kNumber, "N", "200", "",
+     "writes per second per node, with twice as many reads; with --workload, operations per second "
+     "per node",
+     "compare"},
+    {"nodes", OptionKind::kNumber, "N", "3", "", "nodes per cluster, 2 to 7", "compare"},
+    {"cut", OptionKind::kText, "SIDES", "", "",
+     "sides of the partition, or the nodes to isolate (default: n1)", "compare"},
+    {"scenario", OptionKind::kText, "NAME", "", "",
+     "fault to inject: minority-leader, minority-follower, deaf, deaf-leader (inbound loss), mute, "
+     "mute-leader (outbound loss), bridge (partial partition), mtu-hole, slow-disk, flap, pause, "
+     "kill, 2|2|1 (five nodes, no majority), none",
+     "compare", false, node::kAnyCase},
+    {"type", OptionKind::kText, "NAME", "register", "",
+     "data type: register (last writer wins), counter, set, siblings (multi-value register) or "
+     "bounded (escrow counter)",
+     "compare", false, node::kAnyCase},
+    {"net", OptionKind::kText, "loopback|netns|virtual", "loopback", "",
+     "local processes, network namespaces with iptables (no root needed), or a deterministic "
+     "simulation",
+     "compare"},
+    {"against", OptionKind::kText, "etcd", "", "",
+     "run the installed etcd instead of the AP cluster", "compare"},
+    {"mixed", OptionKind::kSwitch, "", "", "", "run one cluster with CP and AP keyspaces",
+     "compare"},
+    {"keys", OptionKind::kNumber, "N", "500", "", "number of keys", "compare"},
+    {"zipf", OptionKind::kSwitch, "", "", "", "use a Zipfian key distribution", "compare"},
+    {"durability", OptionKind::kText, "sync|interval|none", "sync", "",
+     "WAL sync policy of both clusters", "compare"},
+    {"out", OptionKind::kText, "DIR", "out", "",
+     "directory for compare-SEED[-SCENARIO].json and .html", "compare"},
+    {"history", OptionKind::kSwitch, "", "", "",
+     "also write the operation histories for capstan check", "compare"},
+    {"json", OptionKind::kSwitch, "", "", "", "print JSON; progress goes to stderr", "compare"},
+};
+
+constexpr Micros kQuickWorkload = 3 * kSecond;
+constexpr std::int64_t kPlannedOperationsMax = 6'000'000;
+
+using FlagError = std::optional<node::UsageError>;
+
+node::UsageError flag_conflict(const node::Parsed& flags, const std::string& message) {
+  return {flags.with_sources(message)};
+}
+
+// Sets `to` to the position of `text` among `words`. Returns false if it is none of them.
+template <class Enum>
+bool take_word(std::span<const std::string_view> words, const std::string& text, Enum& to) {
+  const auto known = std::ranges::find(words, text);
+  if (known != words.end()) to = static_cast<Enum>(known - words.begin());
+  return known != words.end();
+}
+
+// Checks each value by itself.
+FlagError read_plan_flags(const node::Parsed& flags, PlanOptions& plan) {
+  const auto outside = [&](const char* name, std::int64_t low, std::int64_t high) {
+    return flags.number(name) < low || flags.number(name) > high;
+  };
+  const auto time_outside = [&](const char* name, Micros low, Micros high) {
+    return flags.has(name) && (flags.micros(name) < low || flags.micros(name) > high);
+  };
+  const std::int64_t keys_max = flags.has("workload") ? 1'000'000 : 10'000;
+  if (outside("seed", 0, INT64_MAX)) return flags.invalid("seed", "0 or greater");
+  if (outside("seeds", 1, 100)) return flags.invalid("seeds", "1 to 100");
+  if (outside("rate", 1, 20'000)) return flags.invalid("rate", "1 to 20000");
+  if (outside("keys", 1, keys_max))
+    return flags.invalid("keys", "1 to " + std::to_string(keys_max));
+  if (outside("nodes", 2, kLabNodesMax)) return flags.invalid("nodes", "2 to 7");
+  if (time_outside("rtt", 0, kRttMax))
+    return flags.invalid("rtt", "0ms to " + flag_duration(kRttMax));
+  if (time_outside("duration", kSecond, kLoadDurationMax))
+    return flags.invalid("duration", "1s to 1h");
+  if (!take_word(kDurabilityWords, flags.text("durability"), plan.durability))
+    return flags.invalid("durability", "sync, interval or none");
+  if (!take_word(kNetworks, flags.text("net"), plan.net))
+    return flags.invalid("net", "loopback, netns or virtual");
+  if (!take_word(kValueTypes, flags.text("type"), plan.type))
+    return flags.invalid("type", "register, counter, set, siblings or bounded");
+  plan.against_etcd = flags.has("against");
+  if (plan.against_etcd && flags.text("against") != "etcd") return flags.invalid("against", "etcd");
+  plan.seed = static_cast<std::uint64_t>(flags.number("seed"));
+  plan.writes_per_second = static_cast<std::uint32_t>(flags.number("rate"));
+  plan.keys = static_cast<std::uint32_t>(flags.number("keys"));
+  plan.nodes = static_cast<std::uint32_t>(flags.number("nodes"));
+  plan.zipf = flags.on("zipf");
+  plan.mixed = flags.on("mixed");
+  if (flags.has("rtt")) plan.links.rtt = flags.micros("rtt");
+  if (flags.has("sweep") && !flags.has("net") && !plan.mixed && !plan.against_etcd)
+    plan.net = Network::kVirtual;
+  return std::nullopt;
+}
+
+// Refuses the pairs of flags in which one would be ignored.
+FlagError check_exclusive_flags(const node::Parsed& flags) {
+  constexpr std::pair<std::string_view, std::string_view> kPairs[] = {
+      {"quick", "duration"},
+      {"workload", "type"},
+      {"workload", "mixed"},
+      {"workload", "against"},
+      {"against", "rtt"},
+      {"against", "sweep=rtt"},
+      {"sweep", "history"},
+      {"sweep=rtt", "rtt"},
+      {"sweep=nodes", "nodes"},
+      {"sweep=nodes", "scenario=2|2|1"},
+      {"sweep=partition", "scenario=none"},
+      {"sweep=partition", "duration"},
+      {"scenario=none", "cut"},
+      {"scenario=2|2|1", "cut"}};
+  const auto given = [&](std::string_view flag) {
+    const std::string_view name = flag.substr(0, flag.find('='));
+    if (std::ranges::find(kCompareOptions, name, &Option::name)->kind == OptionKind::kSwitch)
+      return flags.on(name);
+    return flags.has(name) && (std::string(name) + '=' + flags.text(name)).starts_with(flag);
+  };
+  for (const auto& [one, other] : kPairs) {
+    if (given(one) && given(other))
+      return flag_conflict(flags, "--" + std::string(one) + " cannot be combined with --" +
+                                      std::string(other) + '.');
+  }
+  if (given("seeds") && !given("sweep")) return flag_conflict(flags, "--seeds requires --sweep.");
+  if (given("scenario=2|2|1") && given("nodes") && flags.number("nodes") != 5)
+    return flag_conflict(flags, "--scenario=2|2|1 requires --nodes=5.");
+  return std::nullopt;
+}
+
+FlagError read_fault_flags(const node::Parsed& flags, PlanOptions& plan) {
+  plan.sides = first_alone(plan.nodes);
+  if (flags.has("cut")) {
+    auto sides = parse_sides(flags.text("cut"), plan.nodes);
+    if (!sides) return node::UsageError{"--cut: " + sides.error().context};
+    plan.sides = std::move(*sides);
+  }
+  if (!flags.has("scenario")) return std::nullopt;
+  const std::string name = flags.text("scenario");
+  const auto known = std::ranges::find(scenarios(), name, &Scenario::name);
+  if (known != scenarios().end()) {
+    plan.fault = known->fault;
+    plan.leader = plan.sides[known->leader_side].front();
+  } else if (name == "2|2|1") {
+    plan.nodes = 5;
+    plan.sides = {{0, 1}, {2, 3}, {4}};
+  } else if (name == "none") {
+    plan.fault = Fault::kNone;
+  } else {
+    std::string all;
+    for (const Scenario& one : scenarios()) all += std::string(one.name) + ", ";
+    return flags.invalid("scenario", "one of " + all + "2|2|1, none");
+  }
+  return std::nullopt;
+}
+
+// Finds combinations that cannot run or would show nothing.
+std::optional<std::string> contradiction(const PlanOptions& plan) {
+  if (plan.fault == Fault::kBridge && !bridge_separates(plan.sides, plan.nodes)) {
+    return "--scenario=bridge requires at least three nodes, with the bridge node " +
+           node_name(plan.nodes - 1) + " on the larger side.";
+  }
+  if (plan.fault == Fault::kSlowDisk && plan.durability == Durability::kNone) {
+    return "--scenario=slow-disk has no effect with --durability=none; use sync or interval.";
+  }
+  constexpr Fault kOneSided[] = {Fault::kDeaf, Fault::kMute, Fault::kSlowDisk, Fault::kPause,
+                                 Fault::kKill};
+  if (plan.sides.size() > 2 && std::ranges::count(kOneSided, plan.fault) > 0) {
+    return "this --scenario affects one group of nodes, so --cut must have two sides.";
+  }
+  if (plan.nodes < plan.links.regions.size()) {
+    return "the workload has " + std::to_string(plan.links.regions.size()) +
+           " regions and requires at least as many nodes.";
+  }
+  if (plan.against_etcd && plan.durability != Durability::kSync)
+    return "--against=etcd requires --durability=sync.";
+  const bool numbers = plan.type == ValueType::kCounter || plan.type == ValueType::kBounded;
+  if (plan.fault == Fault::kHole && numbers) {
+    return "--scenario=mtu-hole requires large values; use --type=register, set or siblings.";
+  }
+  if (plan.mixed) {
+    constexpr Fault kOnce[] = {Fault::kFlap, Fault::kPause, Fault::kKill};
+    if (plan.against_etcd || plan.net != Network::kLoopback) {
+      return "--mixed requires --net=loopback and cannot be combined with --against.";
+    }
+    if (std::ranges::find(kOnce, plan.fault) != std::end(kOnce)) {
+      return "--mixed cannot be combined with --scenario=flap, pause or kill.";
+    }
+  }
+  if (!plan.against_etcd) return std::nullopt;
+  constexpr Fault kOurs[] = {Fault::kDeaf, Fault::kMute, Fault::kBridge, Fault::kHole,
+                             Fault::kSlowDisk};
+  if (plan.type != ValueType::kRegister) {
+    return "--against=etcd requires --type=register.";
+  }
+  if (plan.net != Network::kLoopback) return "--against=etcd requires --net=loopback.";
+  if (std::ranges::find(kOurs, plan.fault) != std::end(kOurs)) {
+    return "--against=etcd supports only symmetric partitions and --scenario=flap, pause or kill.";
+  }
+  return std::nullopt;
+}
+
+// Changes the duration and moves the faults in proportion.
+void stretch_experiment(Experiment& experiment, Micros duration) {
+  PlanOptions& plan = experiment.plan;
+  const double factor = static_cast<double>(duration) / static_cast<double>(plan.load_end);
+  const auto scale = [&](Micros& time) { time = std::llround(static_cast<double>(time) * factor); };
+  for (Micros* time : {&plan.cut_at, &plan.heal_at, &plan.load_end}) scale(*time);
+  if (!experiment.workload) return;
+  for (TimedFault& fault : experiment.workload->faults) {
+    scale(fault.at);
+    scale(fault.until);
+  }
+}
+
+// Fills the plan from the workload, and overrides the workload with the flags.
+void merge_workload(const node::Parsed& flags, Workload workload, Experiment& experiment) {
+  PlanOptions& plan = experiment.plan;
+  if (!flags.has("nodes")) plan.nodes = workload.nodes.value_or(plan.nodes);
+  if (!flags.has("rtt")) plan.links = workload.links;
+  if (flags.has("rate") || !workload.rate) workload.rate = plan.writes_per_second;
+  for (Dataset& data : workload.data) {
+    if (flags.has("keys")) data.keys = plan.keys;
+    if (flags.has("zipf"))
+      data.distribution = plan.zipf ? KeyDistribution::kZipfian : KeyDistribution::kUniform;
+  }
+  stretch_experiment(experiment, workload.duration.value_or(plan.load_end));
+  experiment.workload = std::move(workload);
+}
+
+FlagError plan_timeline(const node::Parsed& flags, Experiment& experiment) {
+  PlanOptions& plan = experiment.plan;
+  if (auto& workload = experiment.workload) {
+    if (plan.fault == Fault::kNone) {
+      workload->faults.clear();
+    } else if (flags.has("scenario") || flags.has("cut") || workload->preset) {
+      workload->faults = {
+          {plan.cut_at, plan.heal_at, plan.fault, cut_text(plan.sides), "--scenario"}};
+    } else if (!workload->duration && flags.has("duration")) {
+      plan.load_end = flags.micros("duration");  // there is no duration to scale the faults from
+    }
+    if (const Status valid = check_faults(workload->faults, plan.nodes, plan.load_end); !valid)
+      return node::UsageError{valid.error().context};
+    if (flags.on("quick")) stretch_experiment(experiment, std::min(plan.load_end, kQuickWorkload));
+  } else if (flags.on("quick")) {
+    plan = quick(plan);
+  }
+  if (flags.has("duration")) stretch_experiment(experiment, flags.micros("duration"));
+  if (plan.fault == Fault::kNone) plan.cut_at = plan.heal_at = plan.load_end;
+  return std::nullopt;
+}
+
+// The time before and after the fault stays the same.
+FlagError set_fault_length(Experiment& experiment, Micros length) {
+  PlanOptions& plan = experiment.plan;
+  auto& workload = experiment.workload;
+  if (workload && workload->faults.size() != 1) {
+    return node::UsageError{"--sweep=partition requires exactly one fault, but the workload has " +
+                            std::to_string(workload->faults.size()) +
+                            "; choose one with --scenario or --cut."};
+  }
+  const Micros start = workload ? workload->faults.front().at : plan.cut_at;
+  Micros& end = workload ? workload->faults.front().until : plan.heal_at;
+  plan.load_end += start + length - end;
+  end = start + length;
+  return std::nullopt;
+}
+
+void set_key_skew(Experiment& experiment, double skew) {
+  experiment.plan.zipf = true;
+  experiment.plan.skew = skew;
+  if (!experiment.workload) return;
+  for (Dataset& data : experiment.workload->data) {
+    if (data.distribution == KeyDistribution::kUniform)
+      data.distribution = KeyDistribution::kZipfian;
+    data.skew = skew;
+  }
+}
+
+// Adds the fault and the timeline. If there is a sweep, its parameter gets `value`.
+FlagError complete_experiment(const node::Parsed& flags, const std::optional<Sweep>& sweep,
+                              double value, Experiment& experiment) {
+  PlanOptions& plan = experiment.plan;
+  const auto varies = [&](SweepParameter parameter) {
+    return sweep && sweep->axis.parameter == parameter;
+  };
+  const Micros time =
+      sweep ? std::llround(value * static_cast<double>(sweep->axis.unit_micros)) : 0;
+  if (varies(SweepParameter::kNodes)) plan.nodes = static_cast<std::uint32_t>(value);
+  if (varies(SweepParameter::kRtt)) plan.links = {.rtt = time};
+  if (varies(SweepParameter::kSkew)) set_key_skew(experiment, value);
+  if (auto error = read_fault_flags(flags, plan)) return error;
+  if (const auto message = contradiction(plan)) return flag_conflict(flags, *message);
+  if (auto error = plan_timeline(flags, experiment)) return error;
+  if (varies(SweepParameter::kPartition)) {
+    if (auto error = set_fault_length(experiment, time)) return error;
+  }
+  // These runs are comparable only if the same node leads.
+  if (sweep || experiment.workload || plan.against_etcd || plan.fault == Fault::kNone ||
+      flags.has("rtt"))
+    plan.leader = plan.leader.value_or(0);
+  if (experiment.workload) {
+    if (const Status fits = check_workload_size(*experiment.workload, plan); !fits)
+      return node::UsageError{fits.error().context};
+  } else if (plan.load_end * plan.writes_per_second / kSecond * 3 * plan.nodes >
+             kPlannedOperationsMax) {
+    return node::UsageError{"compare records at most " + std::to_string(kPlannedOperationsMax) +
+                            " operations; lower --rate or --duration."};
+  }
+  return std::nullopt;
+}
+
+std::string quoted_for_shell(const std::string& word) {
+  const auto plain = [](char c) {
+    return std::isalnum(static_cast<unsigned char>(c)) != 0 ||
+           std::string_view("-_./,=:").contains(c);
+  };
+  if (!word.empty() && std::ranges::all_of(word, plain)) return word;
+  std::string text = "'";
+  for (const char c : word) text += c == '\'' ? "'\\''" : std::string(1, c);
+  return text + '\'';
+}
+
+// Includes the settings from the environment. Omits the flags that only select output.
+std::string command_from_flags(const node::Parsed& flags) {
+  std::string command = "capstan compare";
+  for (const Option& option : kCompareOptions) {
+    const std::string name(option.name);
+    if (name == "out" || name == "json" || name == "history" ||
+        (!flags.has(name) && name != "seed"))
+      continue;
+    command += " --" + name;
+    if (option.kind != OptionKind::kSwitch) {
+      command += ' ' + quoted_for_shell(flags.text(name));
+    } else if (!flags.on(name)) {
+      command += "=false";
+    }
+  }
+  return command;
+}
+
+// Names the kind of experiment. The size of the load and --net do not change the name.
+std::string output_name(const node::Parsed& flags, const CompareSettings& settings) {
+  const auto& [plan, workload] = settings.experiments.front();
+  std::string name = "compare-" + std::to_string(plan.seed);
+  if (workload) name += '-' + workload->name;
+  if (flags.has("scenario")) name += '-' + flags.text("scenario");
+  if (plan.type != ValueType::kRegister) name += '-' + flags.text("type");
+  if (flags.has("nodes") && plan.nodes != (workload ? workload->nodes : std::nullopt).value_or(3))
+    name += '-' + std::to_string(plan.nodes) + "nodes";
+  if (flags.has("cut") && (workload || plan.sides != first_alone(plan.nodes)))
+    name += '-' + cut_text(plan.sides, "_");
+  if (flags.has("rtt")) name += "-rtt" + flag_duration(plan.links.rtt);
+  if (flags.on("zipf")) name += "-zipf";
+  if (plan.durability != Durability::kSync) name += "-durability-" + flags.text("durability");
+  if (plan.mixed) name += "-mixed";
+  if (plan.against_etcd) name += "-etcd";
+  if (settings.sweep) name += "-sweep-" + std::string(settings.sweep->axis.name);
+  std::erase(name, ',');
+  std::ranges::replace(name, '|', '_');
+  return name;
+}
+
+}  // namespace
+
+std::span<const node::Option> compare_options() { return kCompareOptions; }
+
+node::Checked<CompareSettings> compare_settings(std::span<const std::string> args) {
+  const auto parsed = node::parse_command(kCompareOptions, "compare", args);
+  if (!parsed) return std::unexpected(parsed.error());
+  const node::Parsed& flags = *parsed;
+  if (!flags.words.empty()) return node::wrong(unexpected_argument(flags));
+  Experiment base;
+  if (const auto error = read_plan_flags(flags, base.plan)) return std::unexpected(*error);
+  if (const auto error = check_exclusive_flags(flags)) return std::unexpected(*error);
+  base.plan.command = command_from_flags(flags);
+  if (flags.has("workload")) {
+    Result<Workload> workload = load_workload(flags.text("workload"));
+    if (!workload) return node::wrong(workload.error().context);
+    merge_workload(flags, *std::move(workload), base);
+  }
+  CompareSettings settings{
+      .out = flags.text("out"), .json = flags.on("json"), .history = flags.on("history")};
+  if (flags.has("sweep")) {
+    auto sweep = parse_sweep(flags.text("sweep"));
+    if (!sweep) return std::unexpected(flags.invalid("sweep", sweep.error()));
+    settings.sweep = *std::move(sweep);
+    settings.seeds = static_cast<std::uint32_t>(flags.number("seeds"));
+  }
+  for (const double value : settings.sweep ? settings.sweep->values : std::vector{0.0}) {
+    Experiment& experiment = settings.experiments.emplace_back(base);
+    if (const auto error = complete_experiment(flags, settings.sweep, value, experiment))
+      return std::unexpected(*error);
+  }
+  settings.stem = settings.out + '/' + output_name(flags, settings);
+  return settings;
+}
+
+}  // namespace capstan::lab

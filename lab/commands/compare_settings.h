@@ -1,0 +1,34 @@
+// Turns the flags of `capstan compare` into experiments. Every flag takes effect or is refused, and
+// a flag overrides the workload file.
+#pragma once
+
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "lab/report/sweep.h"
+#include "lab/run/workload.h"
+#include "node/config/options.h"
+
+namespace capstan::lab {
+
+struct Experiment {
+  PlanOptions plan = {};
+  std::optional<Workload> workload = {};  // replaces the plan's load and fault; its rate is set
+};
+
+struct CompareSettings {
+  std::vector<Experiment> experiments = {};  // one, or one per value of the sweep
+  std::optional<Sweep> sweep = {};
+  std::uint32_t seeds = 1;
+  std::string out = {};
+  std::string stem = {};  // the path of the output files, without an extension
+  bool json = false;
+  bool history = false;
+};
+
+std::span<const node::Option> compare_options();
+node::Checked<CompareSettings> compare_settings(std::span<const std::string> args);
+
+}  // namespace capstan::lab

@@ -1,0 +1,348 @@
+#include "lab/report/figures.h"
+
+#include <algorithm>
+#include <functional>
+#include <numeric>
+#include <set>
+#include <utility>
+
+#include "lab/check/additions.h"
+#include "lab/check/elements.h"
+#include "lab/report/run_warnings.h"
+#include "lab/run/nodes.h"
+
+namespace capstan::lab {
+namespace {
+
+bool at_side(const Operation& op, const Side& side) {
+  return std::ranges::find(side, op.node) != side.end();
+}
+
+// The longest stretch of [from, to] in which no write of that side was acknowledged.
+Micros longest_silence(const History& history, const Side& nodes, Micros from, Micros to) {
+  std::vector<Micros> ends;
+  for (const Operation& op : history) {
+    if (op.is_write() && op.acknowledged() && at_side(op, nodes) && op.end > from && op.end < to) {
+      ends.push_back(op.end);
+    }
+  }
+  std::ranges::sort(ends);
+  Micros longest = 0, last = from;
+  for (Micros end : ends) {
+    longest = std::max(longest, end - last);
+    last = end;
+  }
+  return std::max(longest, to - last);
+}
+
+using OperationFilter = std::function<bool(const Operation&)>;
+
+// Selects the operations sent during a fault, and those among them that waited for the heal.
+class FaultScope {
+ public:
+  FaultScope(const History& history, const FaultWindow& window) : window_(window) {
+    for (const Operation& op : history) {
+      if (includes(op) && op.acknowledged() && op.end < window.to &&
+          op.end >= window.to - kSecond) {
+        serving_.emplace(op.node, op.is_write());
+      }
+    }
+  }
+  bool includes(const Operation& op) const { return window_.contains(op.start); }
+  // A request that was merely in flight at a serving node is not late.
+  bool is_late(const Operation& op) const {
+    return includes(op) && op.end >= window_.to && !serving_.contains({op.node, op.is_write()});
+  }
+
+ private:
+  FaultWindow window_;
+  std::set<std::pair<std::uint32_t, bool>> serving_;  // node, and whether it serves writes or reads
+};
+
+struct OperationScope {
+  OperationFilter includes, is_late;
+  bool served(const Operation& op) const {
+    return op.acknowledged() && includes(op) && !is_late(op);
+  }
+};
+
+// `faults` must outlive the result.
+OperationScope during_any(std::span<const FaultScope> faults) {
+  const auto any = [faults](bool (FaultScope::*test)(const Operation&) const) {
+    return [faults, test](const Operation& op) {
+      return std::ranges::any_of(faults, [&](const FaultScope& one) { return (one.*test)(op); });
+    };
+  };
+  return {any(&FaultScope::includes), any(&FaultScope::is_late)};
+}
+
+SideFigures side_figures(const History& history, const OperationScope& scope, Side nodes) {
+  SideFigures side{.nodes = std::move(nodes)};
+  std::vector<Micros> refusals;
+  for (const Operation& op : history) {
+    if (!at_side(op, side.nodes) || !scope.includes(op)) continue;
+    if (!op.is_write()) {
+      ++side.reads;
+      if (op.acknowledged()) ++(scope.is_late(op) ? side.reads_late : side.reads_answered);
+      if (op.outcome == Outcome::kFailed) ++side.reads_refused;
+      continue;
+    }
+    ++side.writes;
+    if (op.acknowledged()) {
+      ++(scope.is_late(op) ? side.writes_late : side.accepted);
+      side.longest_wait = std::max(side.longest_wait, op.end - op.start);
+    } else if (op.outcome == Outcome::kFailed) {
+      ++side.refused;
+      side.sold_out += op.reason == Reason::kInvalid ? 1 : 0;
+      refusals.push_back(op.end - op.start);
+    } else {
+      ++side.unknown;
+      if (op.end != Operation::kNever) {
+        side.unknown_max = std::max(side.unknown_max, op.end - op.start);
+      }
+    }
+  }
+  side.refusal_p99 = Latency(std::move(refusals)).p99();
+  return side;
+}
+
+StaleReads stale_within(const History& history, const std::vector<bool>& stale,
+                        const OperationScope& scope) {
+  StaleReads result;
+  for (std::size_t i = 0; i < history.size(); ++i) {
+    if (history[i].is_write() || !scope.served(history[i])) continue;
+    ++result.reads;
+    result.stale += stale[i] ? 1 : 0;
+  }
+  return result;
+}
+
+ReadWriteLatency latency_within(const History& history, const OperationFilter& includes) {
+  std::vector<Micros> writes, reads;
+  for (const Operation& op : history) {
+    if (!op.acknowledged() || !includes(op)) continue;
+    (op.is_write() ? writes : reads).push_back(op.end - op.start);
+  }
+  return {Latency(std::move(writes)), Latency(std::move(reads))};
+}
+
+PhaseFigures phase_figures(const History& history, const std::vector<bool>& stale,
+                           const OperationScope& scope, const Side& all) {
+  PhaseFigures phase{.latency = latency_within(history, scope.includes),
+                     .total = side_figures(history, scope, all),
+                     .stale = stale_within(history, stale, scope),
+                     .visibility = measure_visibility(
+                         history, stale, [&](const Operation& op) { return scope.served(op); })};
+  for (const std::uint32_t node : all) {
+    phase.nodes.push_back(latency_within(
+        history, [&](const Operation& op) { return op.node == node && scope.includes(op); }));
+  }
+  return phase;
+}
+
+std::vector<TimelineStep> timeline_steps(const ModeRun& run, const std::vector<bool>& stale) {
+  std::vector<TimelineStep> steps;
+  for (Micros at = 0; at + kTimelineStep <= run.load_end; at += kTimelineStep) {
+    steps.push_back({.at = at});
+  }
+  for (std::size_t i = 0; i < run.history.size(); ++i) {
+    const Operation& op = run.history[i];
+    const auto index = static_cast<std::size_t>(op.end / kTimelineStep);
+    if (index >= steps.size()) continue;
+    TimelineStep& step = steps[index];
+    if (op.is_write()) {
+      ++(op.acknowledged() ? step.writes_accepted : step.writes_failed);
+    } else {
+      ++(op.acknowledged() ? step.reads_answered : step.reads_failed);
+      step.reads_stale += stale[i] ? 1 : 0;
+    }
+  }
+  return steps;
+}
+
+// From the heal to the first write that the node accepted after it; -1: none.
+Micros accepts_after(const History& history, Micros heal_at, std::uint32_t node) {
+  Micros first = -1;
+  for (const Operation& op : history) {
+    if (op.node != node || !op.is_write() || !op.acknowledged() || op.start < heal_at) continue;
+    const Micros after = op.end - heal_at;
+    if (first < 0 || after < first) first = after;
+  }
+  return first;
+}
+
+// The same for the last of the nodes without a majority.
+Micros correct_after(const History& history, const FaultWindow& fault) {
+  Micros last = -1;
+  for (const std::uint32_t node : cut_off(fault.sides)) {
+    const Micros after = accepts_after(history, fault.to, node);
+    if (after < 0) return -1;
+    last = std::max(last, after);
+  }
+  return last;
+}
+
+void add_fault_figures(const History& history, const std::vector<bool>& stale,
+                       const FaultWindow& window, const OperationScope& scope,
+                       ModeFigures& figures) {
+  const auto measure = [&](const Side& nodes) {
+    SideFigures side = side_figures(history, scope, nodes);
+    side.longest_silence = longest_silence(history, nodes, window.from, window.to);
+    return side;
+  };
+  FaultFigures fault{.window = window, .stale = stale_within(history, stale, scope)};
+  Side others;
+  for (std::size_t i = 0; i < window.sides.size(); ++i) {
+    const Side& nodes = window.sides[i];
+    fault.sides.push_back(measure(nodes));
+    fault.sides.back().majority = i == majority_side(window.sides);
+    if (i > 0) others.insert(others.end(), nodes.begin(), nodes.end());
+  }
+  if (figures.faults.empty()) {
+    figures.sides = fault.sides;
+    figures.alone = fault.sides.front();
+    figures.together = measure(others);
+  }
+  SideFigures& total = figures.faulted.total;
+  total.longest_silence = std::max(total.longest_silence,
+                                   longest_silence(history, total.nodes, window.from, window.to));
+  figures.faults.push_back(std::move(fault));
+}
+
+struct CheckedHistory {
+  std::vector<bool> stale;
+  Accounts accounts;
+  LinearizableResult linearizable;
+};
+
+// What reads saw, and what became of the writes.
+CheckedHistory judge(const ModeRun& run, const PlanOptions& plan) {
+  const History& history = run.history;
+  switch (plan.type) {
+    case ValueType::kRegister:
+      return {find_stale_reads(history), settle_accounts(run.mode, history, run.finals),
+              check_linearizable(history)};
+    case ValueType::kSet:
+    case ValueType::kSiblings:
+      return {find_lacking_reads(history), settle_elements(run.mode, history, run.finals),
+              check_reads_of_elements(history)};
+    case ValueType::kCounter:
+    case ValueType::kBounded:
+      break;
+  }
+  const std::int64_t stock =
+      plan.type == ValueType::kBounded ? stock_at_each_node(plan) * plan.nodes : 0;
+  return {find_short_reads(history, stock), settle_additions(run.mode, history, run.finals, stock),
+          check_reads_of_numbers(history, stock)};
+}
+
+// A slow disk or a pause can delay requests without failing any.
+bool delayed_writes(const FaultFigures& fault) {
+  const FaultWindow& window = fault.window;
+  const Micros wait = fault.sides.front().longest_wait;
+  if (window.fault == Fault::kSlowDisk) return wait >= Nodes::kSlowDisk;
+  return window.fault == Fault::kPause && wait >= (window.to - window.from) / 2;
+}
+
+bool faults_had_effect(const Figures& figures) {
+  const SideFigures& cp = figures.cp.faulted.total;
+  return cp.refused + cp.unknown > cp.sold_out || figures.ap.keys_with_two_values > 0 ||
+         std::ranges::any_of(figures.cp.faults, delayed_writes) ||
+         std::ranges::any_of(figures.ap.faults, delayed_writes);
+}
+
+Verdict worse(Verdict a, Verdict b) {
+  if (a == Verdict::kNo || b == Verdict::kNo) return Verdict::kNo;
+  return a == Verdict::kUnknown || b == Verdict::kUnknown ? Verdict::kUnknown : Verdict::kYes;
+}
+
+}  // namespace
+
+ModeFigures client_figures(const ModeRun& run, const PlanOptions& plan,
+                           const std::vector<bool>& stale) {
+  const History& history = run.history;
+  const std::vector<FaultWindow> windows = fault_windows(run, plan);
+  Side all(plan.nodes);
+  std::iota(all.begin(), all.end(), 0U);
+
+  ModeFigures figures{.mode = run.mode, .timeline = timeline_steps(run, stale)};
+  const OperationScope healthy{
+      .includes = [&](const Operation& op) { return windows.empty() || op.end < windows[0].from; },
+      .is_late = [](const Operation&) { return false; }};
+  figures.healthy = phase_figures(history, stale, healthy, all);
+  figures.healthy.total.longest_silence =
+      longest_silence(history, all, 0, windows.empty() ? run.load_end : windows[0].from);
+
+  std::vector<FaultScope> scopes;
+  scopes.reserve(windows.size());
+  for (const FaultWindow& window : windows) scopes.emplace_back(history, window);
+  figures.faulted = phase_figures(history, stale, during_any(scopes), all);
+  for (std::size_t i = 0; i < windows.size(); ++i) {
+    add_fault_figures(history, stale, windows[i], during_any({&scopes[i], 1}), figures);
+  }
+  figures.stale = figures.faulted.stale;
+  figures.stale_overall = count_marked_reads(history, stale, 0, Operation::kNever);
+
+  const ReadWriteLatency overall = latency_within(history, [](const Operation&) { return true; });
+  figures.write_p50 = std::max<Micros>(overall.writes.p50(), 0);
+  figures.write_p99 = std::max<Micros>(overall.writes.p99(), 0);
+  figures.read_p50 = std::max<Micros>(overall.reads.p50(), 0);
+  figures.read_p99 = std::max<Micros>(overall.reads.p99(), 0);
+  if (windows.empty()) return figures;
+
+  const FaultWindow& last = *std::ranges::max_element(windows, {}, &FaultWindow::to);
+  figures.correct_after = correct_after(history, last);
+  if (const std::optional<std::size_t> majority = majority_side(last.sides)) {
+    figures.heal_stall = longest_silence(history, last.sides[*majority], last.to,
+                                         std::min(last.to + kSecond, run.load_end));
+  }
+  figures.keys_with_two_values = run.keys_with_two_values;
+  figures.equal_after = run.equal_after;
+  figures.reconcile_bytes = run.reconcile_bytes;
+  return figures;
+}
+
+ModeFigures mode_figures(const ModeRun& run, const PlanOptions& plan) {
+  CheckedHistory checked = judge(run, plan);
+  ModeFigures figures = client_figures(run, plan, checked.stale);
+  figures.accounts = std::move(checked.accounts);
+  figures.linearizable = std::move(checked.linearizable);
+  figures.convergence = check_convergence(run.mode, run.finals);
+  const auto silent = std::ranges::find(run.finals, false, &FinalState::told);
+  if (run.finals.empty() || silent != run.finals.end()) {
+    figures.convergence = {.verdict = Verdict::kUnknown,
+                           .detail = run.finals.empty()
+                                         ? "the nodes' final states are missing"
+                                         : silent->name + " did not report its final state"};
+    figures.accounts.verdict = Verdict::kUnknown;
+  }
+  return figures;
+}
+
+Figures figures_of(const RunRecord& record) {
+  Figures figures{.cp = mode_figures(record.cp, record.plan),
+                  .ap = mode_figures(record.ap, record.plan)};
+  figures.warnings = run_warnings(record);
+  if (!figures.cp.faults.empty() && !faults_had_effect(figures)) {
+    figures.cut_was_real = Verdict::kNo;
+  }
+
+  Verdict all = figures.cp.linearizable.verdict;
+  if (figures.ap.mode == Mode::kCp) all = worse(all, figures.ap.linearizable.verdict);
+  for (const ModeFigures* mode : {&figures.cp, &figures.ap}) {
+    all = worse(all, mode->convergence.verdict);
+    all = worse(all, mode->accounts.verdict);
+  }
+  all = worse(all, figures.cut_was_real);
+  if (!record.cp.problems.empty() || !record.ap.problems.empty()) {
+    all = worse(all, Verdict::kUnknown);
+  }
+  figures.verdict = all;
+  return figures;
+}
+
+int exit_code(Verdict verdict) {
+  return verdict == Verdict::kYes ? 0 : verdict == Verdict::kNo ? 1 : 5;
+}
+
+}  // namespace capstan::lab

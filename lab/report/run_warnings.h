@@ -1,0 +1,15 @@
+// Detects conditions under which the timings of a run describe the test rather than the cluster.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "lab/run/run_record.h"
+
+namespace capstan::lab {
+
+// One message per condition: a late load generator, an overloaded cluster, or a fault that hit the
+// leader in only one of two Raft clusters.
+std::vector<std::string> run_warnings(const RunRecord& record);
+
+}  // namespace capstan::lab

@@ -1,0 +1,36 @@
+// Shows the deployments of one workload side by side, as terminal text, JSON and HTML.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "lab/report/report_page.h"
+#include "lab/report/workload_figures.h"
+
+namespace capstan::lab {
+
+struct WorkloadReport {
+  Workload workload = {};
+  PlanOptions plan = {};
+  std::string machine = {};
+  std::vector<WorkloadFigures> columns = {};  // in the order of deployments_of()
+
+  Verdict verdict() const;
+};
+
+// The load, the links and each fault, one per line.
+std::vector<std::string> workload_setup(const Workload& workload, const PlanOptions& plan);
+std::string workload_text(const WorkloadReport& report);
+std::string workload_json(const WorkloadReport& report);
+std::string workload_html(const WorkloadReport& report);
+
+// One JSON object per operation, then one per key of the final state.
+std::string operations_jsonl(const WorkloadRun& run);
+
+// "round-trip time 80ms, election timeout 250ms"
+std::string links_text(const LinkLatency& links);
+// For the terminal.
+std::string plain_table(const ReportTable& table);
+std::string plain_paragraph(const std::string& text);
+
+}  // namespace capstan::lab

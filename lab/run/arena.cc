@@ -1,0 +1,235 @@
+#include "lab/run/arena.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace capstan::lab {
+namespace {
+
+constexpr Micros kSampleInterval = 250 * kMillisecond;
+constexpr Micros kHealSampleInterval = 20 * kMillisecond;
+constexpr Micros kOnItsWay = 100 * kMillisecond;  // a younger value may still be travelling
+constexpr Micros kSettlePatience = 8 * kSecond;   // after the last answer
+constexpr Micros kMinute = 60 * kSecond;
+
+bool is_on(const Side& side, const std::string& name) {
+  return std::ranges::any_of(side, [&](std::uint32_t node) { return node_name(node) == name; });
+}
+
+}  // namespace
+
+void Arena::ask_ready() {
+  if (std::exchange(asking_ready_, true)) return;
+  nodes_.count_ready([this](std::uint32_t ready) {
+    ready_ = ready;
+    leads_ = !plan_.leader || run_.mode == Mode::kAp;
+    if (ready < nodes_.size() || leads_) {
+      asking_ready_ = false;
+      return;
+    }
+    nodes_.let_lead(*plan_.leader, [this](bool leads) {
+      leads_ = leads;
+      asking_ready_ = false;
+    });
+  });
+}
+
+void Arena::begin_load(Micros origin) {
+  origin_ = origin;
+  clients_ = nodes_.clients(origin);
+  clients_->expect(plan_.type);
+  clients_->on_answer = [this](const Operation& op) { note(op); };
+}
+
+// Tells the story of the CP side from what its clients are answered.
+void Arena::note(const Operation& op) {
+  if (run_.mode != Mode::kCp || !cut_done_ || !op.is_write()) return;
+  if (healed_ || op.reason == Reason::kInvalid) return;  // sold out
+  const std::size_t at = side_of(sides_, op.node);
+  const Side& side = sides_[at];
+  if (at != majority_ && op.outcome == Outcome::kFailed && !said_refusal_[at]) {
+    said_refusal_[at] = true;
+    say_({time(), name(),
+          names_of(side) + (side.size() == 1 ? " refuses writes (" : " refuse writes (") +
+              std::string(capstan::to_text(op.reason)) + ")"});
+  }
+  if (at == majority_ && op.acknowledged() && op.start > run_.cut_at + kOnItsWay &&
+      !said_accepting_ && is_on(side, leader_)) {
+    said_accepting_ = true;
+    say_({time(), name(),
+          leader_ + " leads " + names_of(side) + ", term " + std::to_string(term_) +
+              "; the majority side accepts writes"});
+  }
+}
+
+void Arena::ask_leader() {
+  // Of the side that has a leader while the cut lasts, if one has.
+  nodes_.status(sides_[majority_.value_or(0)].front(), [this](Result<StatusResult> status) {
+    if (!status) return;
+    leader_ = status->leader_name;
+    term_ = status->term;
+    run_.durability = std::string(capstan::to_text(status->durability));
+  });
+}
+
+// Bytes of frames between the first side and the other. A node counts its bytes to and from all
+// peers alike, so this is told only where the first side is a single node.
+void Arena::ask_bytes_across(std::function<void(std::int64_t)> done) {
+  if (sides_.size() == 2 && sides_[0].size() == 1) {
+    nodes_.peer_bytes(sides_[0].front(), std::move(done));
+  } else {
+    done(-1);
+  }
+}
+
+void Arena::dump_all(bool stale, std::function<void(std::vector<std::unique_ptr<Dump>>)> done) {
+  struct Round {
+    std::vector<std::unique_ptr<Dump>> dumps;
+    std::uint32_t left;
+    std::function<void(std::vector<std::unique_ptr<Dump>>)> done;
+  };
+  auto round = std::make_shared<Round>();
+  round->dumps.resize(nodes_.size());
+  round->left = nodes_.size();
+  round->done = std::move(done);
+  for (std::uint32_t node = 0; node < nodes_.size(); ++node) {
+    clients_->dump(node, stale, [round, node](std::unique_ptr<Dump> dump) {
+      round->dumps[node] = std::move(dump);
+      if (--round->left == 0) round->done(std::move(round->dumps));
+    });
+  }
+}
+
+void Arena::sample(Micros now) {
+  sampling_ = true;
+  dump_all(true, [this, now](std::vector<std::unique_ptr<Dump>> dumps) {
+    sampling_ = false;
+    if (std::ranges::all_of(dumps, [](const auto& dump) { return dump != nullptr; })) {
+      sampled(now, dumps);
+    }
+  });
+}
+
+void Arena::sampled(Micros asked, const std::vector<std::unique_ptr<Dump>>& dumps) {
+  const bool after_heal = healed_ && asked >= run_.heal_at;
+  const Micros settled = after_heal ? run_.heal_at : asked - kOnItsWay - run_.round_trip;
+  const std::uint64_t keys = divergence_.count(clients_->history(), dumps, settled);
+  run_.divergence.push_back({asked, keys});
+  if (cut_done_ && !healed_) differed_ = keys;
+  if (!after_heal || run_.equal_after >= 0 || keys > 0) return;
+  run_.equal_after = time() - run_.heal_at;
+  ask_bytes_across([this](std::int64_t bytes) {
+    if (bytes >= 0 && bytes_at_heal_ >= 0) run_.reconcile_bytes = bytes - bytes_at_heal_;
+  });
+  // Who stood still could not be compared meanwhile.
+  const bool counted = plan_.fault != Fault::kPause && plan_.fault != Fault::kKill;
+  say_({time(), name(),
+        (run_.mode == Mode::kCp && majority_ && plan_.fault != Fault::kBridge
+             ? names_of(cut_off(sides_)) + " caught up"
+             : "replicas converged") +
+            (counted ? ": " + std::to_string(differed_) + " keys updated" : "")});
+}
+
+void Arena::watch(Micros now) {
+  const bool heal_watch = healed_ && run_.equal_after < 0;
+  if (!sampling_ && now >= next_sample_ && (load_ended_ < 0 || heal_watch)) {
+    next_sample_ = now + (heal_watch ? kHealSampleInterval : kSampleInterval);
+    sample(now);
+  }
+  if (now >= next_leader_ && load_ended_ < 0) {
+    next_leader_ = now + kSampleInterval / 2;
+    ask_leader();
+    std::string trouble = stands_still() ? "" : nodes_.trouble();
+    if (!trouble.empty()) problem(std::move(trouble));
+  }
+  if (plan_.fault == Fault::kFlap && cut_done_ && !healed_ && now >= next_flap_) {
+    next_flap_ = now + kFlapInterval;
+    cuts_now_ = !cuts_now_;
+    const auto told = [this](std::string failure) {
+      if (!failure.empty()) problem(std::move(failure));
+    };
+    cuts_now_ ? nodes_.cut(sides_, Nodes::Way::kBoth, kMinute, told) : nodes_.heal(told);
+  }
+  if (load_ended_ >= 0) settle(now);
+}
+
+void Arena::cut(Micros now, Micros for_micros) {
+  run_.leader_at_cut = leader_;
+  leader_.clear();
+  run_.cut_at = now;
+  const auto done = [this](std::string failure) {
+    if (!failure.empty()) problem(std::move(failure));
+    run_.cut_at = time();
+    next_flap_ = run_.cut_at + kFlapInterval;
+    cut_done_ = true;
+    const bool led = is_on(cut_off(sides_), run_.leader_at_cut);
+    if (run_.mode == Mode::kCp) {
+      if (led) say_({time(), name(), run_.leader_at_cut + " was the leader"});
+    } else if (stands_still()) {
+      say_({time(), name(), "the other nodes keep serving"});
+    } else {
+      say_({time(), name(),
+            sides_.size() == 2 ? "both sides keep serving" : "all sides keep serving"});
+    }
+  };
+  if (plan_.fault == Fault::kPause || plan_.fault == Fault::kKill) {
+    for (const std::uint32_t node : sides_[0])
+      plan_.fault == Fault::kKill ? nodes_.kill(node) : nodes_.pause(node);
+    return done("");
+  }
+  nodes_.cut(sides_, way_of(plan_.fault), for_micros, done);
+}
+
+void Arena::probe_two_values(Micros now) {
+  const Micros settled = now - kOnItsWay - run_.round_trip;
+  const Side stopped = stands_still() ? sides_[0] : Side();
+  dump_all(false, [this, settled, stopped](std::vector<std::unique_ptr<Dump>> dumps) {
+    for (const std::uint32_t node : stopped) dumps[node].reset();  // answered after the heal
+    run_.keys_with_two_values = divergence_.count(clients_->history(), dumps, settled);
+  });
+  ask_bytes_across([this](std::int64_t bytes) { bytes_at_heal_ = bytes; });
+}
+
+void Arena::heal(Micros now) {
+  run_.heal_at = now;
+  healed_ = true;
+  next_sample_ = now;
+  for (const std::uint32_t node : sides_[0]) {
+    if (plan_.fault == Fault::kPause) nodes_.resume(node);
+    if (plan_.fault == Fault::kKill) {
+      if (Status again = nodes_.restart(node); !again) problem(again.error().context);
+    }
+  }
+  if (plan_.fault == Fault::kPause || plan_.fault == Fault::kKill) return;
+  nodes_.heal([this](std::string failure) {
+    if (!failure.empty()) problem(std::move(failure));
+  });
+}
+
+void Arena::settle(Micros now) {
+  if (finished_ || asking_finals_ || clients_->open() > 0) return;
+  if (settle_until_ < 0) settle_until_ = now + kSettlePatience;
+  const bool sees_equal = !healed_ || run_.equal_after >= 0 || now > settle_until_;
+  if (!sees_equal) return;
+  run_.load_end = load_ended_;
+  ask_finals();
+}
+
+// Again until all are equal or patience ends.
+void Arena::ask_finals() {
+  asking_finals_ = true;
+  lab::ask_finals(nodes_, *clients_, [this](Finals finals) { got_finals(std::move(finals)); });
+}
+
+void Arena::got_finals(Finals finals) {
+  asking_finals_ = false;
+  const bool equal =
+      finals.whole && check_convergence(run_.mode, finals.nodes).verdict == Verdict::kYes;
+  if (!equal && time() < settle_until_) return;
+  if (!finals.whole) problem("a node did not report its final state");
+  run_.finals = std::move(finals.nodes);
+  run_.conflicts = std::move(finals.conflicts);
+  finished_ = true;
+}
+
+}  // namespace capstan::lab

@@ -1,0 +1,398 @@
+#include "lab/run/cluster.h"
+
+#include <algorithm>
+#include <charconv>
+#include <csignal>
+#include <utility>
+
+#include "net/io/uv_loop.h"
+
+namespace capstan::lab {
+namespace {
+
+constexpr char kHost[] = "127.0.0.1";
+// A lab's data live for seconds on whatever disk there is: small segments, and no floor of free
+// space that a small machine could be below. The empty configuration file hides capstan.toml.
+constexpr const char* kLabFlags[] = {"--lab", "--wal-segment-bytes=4MiB", "--free-bytes-min=64MiB",
+                                     "--log-level=warn", "--config=/dev/null"};
+
+// The end of a text, whole lines, for a sentence about why something died.
+std::string last_lines(const std::string& text, std::size_t bytes_max) {
+  if (text.size() <= bytes_max) return text;
+  const std::size_t line = text.find('\n', text.size() - bytes_max);
+  return line == std::string::npos ? "" : text.substr(line + 1);
+}
+
+std::string epoch_query(Epoch keyspace) { return "epoch=" + std::to_string(keyspace.value); }
+
+// The sum of all samples of one metric family.
+std::int64_t sum_of_family(std::string_view text, std::string_view family) {
+  std::int64_t sum = -1;
+  while (!text.empty()) {
+    const std::size_t end = std::min(text.find('\n'), text.size());
+    const std::string_view line = text.substr(0, end);
+    text.remove_prefix(std::min(end + 1, text.size()));
+    if (!line.starts_with(family) || line.size() == family.size()) continue;
+    const char next = line[family.size()];
+    if (next != '{' && next != ' ') continue;
+    const std::string_view number = line.substr(line.rfind(' ') + 1);
+    double value = 0;
+    std::from_chars(number.data(), number.data() + number.size(), value);
+    sum = std::max<std::int64_t>(sum, 0) + static_cast<std::int64_t>(value);
+  }
+  return sum;
+}
+
+std::vector<net::LabCommand> link_delays(const ClusterOptions& options, std::uint32_t node) {
+  constexpr Micros kWholeRun = 1000 * kLoadDurationMax;
+  std::vector<net::LabCommand> commands;
+  for (std::uint32_t peer = 0; peer < options.nodes; ++peer) {
+    const Micros delay = options.links.between(node, peer) / 2;
+    if (delay == 0) continue;
+    commands.push_back({.kind = net::LabCommand::Kind::kDelay,
+                        .to = {node_name(peer)},
+                        .delay = delay,
+                        .for_micros = kWholeRun});
+  }
+  return commands;
+}
+
+}  // namespace
+
+Cluster::Cluster(net::Loop& loop, ClusterOptions options)
+    : loop_(loop), options_(std::move(options)), http_(net::HttpClient::create(loop)) {
+  for (std::uint32_t node = 0; node < options_.nodes; ++node) {
+    faults_.push_back(std::make_unique<FaultSender>(
+        loop, std::bind_front(&Cluster::post_fault, this, node), link_delays(options_, node)));
+  }
+  if (const Micros timeout = options_.links.election_timeout(); timeout != kElectionTimeout) {
+    options_.serve_flags.push_back("--election-timeout=" + flag_duration(timeout));
+  }
+}
+
+Micros Cluster::now() const { return net::Loop::clock().monotonic; }
+
+std::vector<NodeAddress> Cluster::client_addresses() const {
+  std::vector<NodeAddress> nodes;
+  for (const Node& node : nodes_) nodes.push_back({node.host, node.port});
+  return nodes;
+}
+
+std::unique_ptr<RecordedClients> Cluster::clients(Micros origin) {
+  return std::make_unique<RecordedClients>(loop_, client_addresses(), origin);
+}
+
+Ask Cluster::asker() { return ask_over_network(loop_, client_addresses()); }
+
+Status Cluster::reserve() {
+  for (std::uint32_t i = 0; i < options_.nodes; ++i) {
+    const auto wanted = static_cast<std::uint16_t>(options_.first_port + 100 * i);
+    const bool as_wanted = options_.first_port != 0 && is_free_port_pair(wanted);
+    Result<std::uint16_t> port = as_wanted ? wanted : free_port_pair();
+    while (port && std::ranges::any_of(nodes_, [&](const Node& node) {
+             return node.port + 1 >= *port && *port + 1 >= node.port;
+           })) {
+      port = free_port_pair();
+    }
+    if (!port) return std::unexpected(port.error());
+    Node node{.name = node_name(i),
+              .host = options_.hosts != nullptr ? Hosts::address(i) : kHost,
+              .port = *port,
+              .output = {},
+              .command = {},
+              .process = {}};
+    node.output = options_.directory + '/' + node.name + ".out";
+    nodes_.push_back(std::move(node));
+  }
+  return {};
+}
+
+std::string Cluster::addresses() const {
+  std::string out;
+  for (const Node& node : nodes_)
+    out += (out.empty() ? "" : ",") + node.host + ':' + std::to_string(node.port);
+  return out;
+}
+
+Status Cluster::start() {
+  if (nodes_.empty()) {
+    if (Status ok = reserve(); !ok) return ok;
+  }
+  for (std::uint32_t i = 0; i < options_.nodes; ++i) {
+    Node& node = nodes_[i];
+    if (options_.under) node.command = options_.under(i);
+    if (options_.hosts != nullptr) node.command = Hosts::under(i);
+    const std::string own[] = {options_.executable,
+                               "serve",
+                               "--mode=" + std::string(to_text(options_.mode)),
+                               "--name=" + node.name,
+                               "--data-dir=" + data_dir(i),
+                               "--listen=" + node.host + ':' + std::to_string(node.port),
+                               "--join=" + addresses(),
+                               "--lab-token=" + options_.lab_token};
+    node.command.insert(node.command.end(), std::begin(own), std::end(own));
+    node.command.insert(node.command.end(), std::begin(kLabFlags), std::end(kLabFlags));
+    node.command.insert(node.command.end(), options_.serve_flags.begin(),
+                        options_.serve_flags.end());
+    if (Status ok = restart(i); !ok) return ok;
+  }
+  return {};
+}
+
+Status Cluster::start_beside(Cluster& one, Cluster& other) {
+  for (Cluster* each : {&one, &other}) {
+    if (Status ok = each->reserve(); !ok) return ok;
+  }
+  one.options_.serve_flags.push_back("--beside=" + other.addresses());
+  other.options_.serve_flags.push_back("--beside=" + one.addresses());
+  if (Status ok = one.start(); !ok) return ok;
+  return other.start();
+}
+
+Status Cluster::restart(std::uint32_t node) {
+  Node& at = nodes_[node];
+  at.process.reset();
+  Result<std::unique_ptr<ChildProcess>> process = ChildProcess::start(at.command, at.output);
+  if (!process) return std::unexpected(process.error());
+  at.process = std::move(*process);
+  faults_[node]->runs_again();
+  return {};
+}
+
+std::string Cluster::data_dir(std::uint32_t node) const {
+  return options_.directory + '/' + nodes_[node].name;
+}
+
+bool Cluster::all_said_ready() {
+  return std::ranges::all_of(nodes_, [](const Node& node) {
+    return file_text(node.output).find(" ready: ") != std::string::npos;
+  });
+}
+
+std::string Cluster::trouble() {
+  for (Node& node : nodes_) {
+    const std::string ending = node.process ? node.process->ending() : "";
+    if (ending.empty()) continue;
+    return node.name + ' ' + ending + "; last output:\n" + last_lines(file_text(node.output), 600);
+  }
+  for (const auto& sender : faults_) {
+    if (!sender->failure().empty()) return sender->failure();
+  }
+  return "";
+}
+
+void Cluster::end() {
+  for (Node& node : nodes_) {
+    if (node.process) node.process->signal(SIGKILL);
+  }
+  for (const auto& sender : faults_) sender->killed();
+  nodes_.clear();
+}
+
+void Cluster::call(std::uint32_t node, std::string method, std::string path, std::string body,
+                   net::HttpCallback done) {
+  net::HttpCall call;
+  call.host = nodes_[node].host;
+  call.port = nodes_[node].port;
+  call.method = std::move(method);
+  call.path = std::move(path);
+  call.body = std::move(body);
+  call.timeout = 2 * kSecond;
+  http_->call(std::move(call), std::move(done));
+}
+
+void Cluster::get(std::uint32_t node, const std::string& path, ReplyCallback done) {
+  call(node, "GET", path, "", [done = std::move(done)](Result<net::HttpResponse> response) {
+    if (!response) return done(std::unexpected(response.error()));
+    done(net::decode_api_reply(response->body));
+  });
+}
+
+void Cluster::post(std::uint32_t node, RequestBody body, ReplyCallback done) {
+  Request request;
+  request.body = std::move(body);
+  call(node, "POST", "/api/v1/kv", net::encode_api_request(request),
+       [done = std::move(done)](Result<net::HttpResponse> response) {
+         if (!response) return done(std::unexpected(response.error()));
+         done(net::decode_api_reply(response->body));
+       });
+}
+
+void Cluster::status_of(Epoch keyspace, std::uint32_t node,
+                        std::function<void(Result<StatusResult>)> done) {
+  get(node, "/api/v1/status?" + epoch_query(keyspace),
+      [done = std::move(done)](Result<net::ApiReply> reply) {
+        if (!reply) return done(std::unexpected(reply.error()));
+        auto* status = status_in(reply->reply.body);
+        if (status == nullptr) return done(fail(ErrorCode::kMalformed, "invalid status response"));
+        done(std::move(*status));
+      });
+}
+
+void Cluster::books_of(Epoch keyspace, std::uint32_t node,
+                       std::function<void(Result<BooksResult>)> done) {
+  get(node, "/api/v1/books?" + epoch_query(keyspace),
+      [done = std::move(done)](Result<net::ApiReply> reply) {
+        if (!reply) return done(std::unexpected(reply.error()));
+        auto* books = std::get_if<BooksResult>(&reply->reply.body);
+        if (books == nullptr)
+          return done(fail(ErrorCode::kMalformed, "invalid write ledger response"));
+        done(std::move(*books));
+      });
+}
+
+void Cluster::count_ready(std::function<void(std::uint32_t)> done) {
+  if (!all_said_ready()) return done(0);
+  struct Count {
+    std::uint32_t left, ready = 0;
+    std::function<void(std::uint32_t)> done;
+  };
+  auto count = std::make_shared<Count>(options_.nodes, 0, std::move(done));
+  for (std::uint32_t node = 0; node < options_.nodes; ++node) {
+    call(node, "GET", "/readyz", "", [this, node, count](Result<net::HttpResponse> response) {
+      if (response && response->status == 200 && faults_[node]->settle()) ++count->ready;
+      if (--count->left == 0) count->done(count->ready);
+    });
+  }
+}
+
+void Cluster::peer_bytes(std::uint32_t node, std::function<void(std::int64_t)> done) {
+  call(node, "GET", "/metrics", "", [done = std::move(done)](Result<net::HttpResponse> response) {
+    done(response ? sum_of_family(response->body, "capstan_peer_bytes_total") : -1);
+  });
+}
+
+void Cluster::conflicts_of(Epoch keyspace, std::uint32_t node,
+                           std::function<void(Result<std::vector<Conflict>>)> done) {
+  conflicts_after(keyspace, node, 0, std::make_shared<std::vector<Conflict>>(), std::move(done));
+}
+
+void Cluster::conflicts_after(Epoch keyspace, std::uint32_t node, std::uint64_t after,
+                              std::shared_ptr<std::vector<Conflict>> found,
+                              std::function<void(Result<std::vector<Conflict>>)> done) {
+  get(node,
+      "/api/v1/conflicts?limit=1000&after=" + std::to_string(after) + "&" + epoch_query(keyspace),
+      [this, keyspace, node, found, done = std::move(done)](Result<net::ApiReply> reply) {
+        if (!reply) return done(std::unexpected(reply.error()));
+        auto* page = std::get_if<ConflictsResult>(&reply->reply.body);
+        if (page == nullptr)
+          return done(fail(ErrorCode::kMalformed, "invalid conflict log response"));
+        if (page->conflicts.empty()) return done(std::move(*found));
+        const std::uint64_t last = page->conflicts.back().number;
+        std::ranges::move(page->conflicts, std::back_inserter(*found));
+        conflicts_after(keyspace, node, last, found, done);
+      });
+}
+
+void Cluster::lab_all(std::function<net::LabCommand(std::uint32_t node)> command,
+                      std::function<void(std::string)> done) {
+  struct Waiting {
+    std::uint32_t left;
+    std::string failure;
+    std::function<void(std::string)> done;
+  };
+  auto waiting = std::make_shared<Waiting>(options_.nodes, "", std::move(done));
+  for (std::uint32_t node = 0; node < options_.nodes; ++node) {
+    faults_[node]->send(command(node), [waiting](std::string failure) {
+      if (!failure.empty()) waiting->failure = std::move(failure);
+      if (--waiting->left == 0) waiting->done(waiting->failure);
+    });
+  }
+}
+
+void Cluster::post_fault(std::uint32_t node, net::LabCommand command, FaultSender::Done done) {
+  command.token = options_.lab_token;
+  call(node, "POST", "/api/v1/lab", net::encode_api_lab_command(command),
+       [done = std::move(done), node](Result<net::HttpResponse> response) {
+         const std::string failed = node_name(node) + ": fault injection failed: ";
+         if (!response) return done(failed + response.error().context);
+         const Result<net::LabReply> reply = net::decode_api_lab_reply(response->body);
+         if (!reply) return done(failed + reply.error().context);
+         done(reply->outcome == Outcome::kOk ? "" : failed + reply->detail);
+       });
+}
+
+void Cluster::pause(std::uint32_t node) {
+  nodes_[node].process->signal(SIGSTOP);
+  faults_[node]->paused();
+}
+
+void Cluster::resume(std::uint32_t node) {
+  nodes_[node].process->signal(SIGCONT);
+  faults_[node]->runs_again();
+}
+
+void Cluster::kill(std::uint32_t node) {
+  nodes_[node].process->signal(SIGKILL);
+  faults_[node]->killed();
+}
+
+void Cluster::let_lead(std::uint32_t node, std::function<void(bool)> done) {
+  status(node, [this, done = std::move(done)](Result<StatusResult> status) {
+    if (!status || status->leader_name.empty()) return done(false);
+    if (status->leader == status->id) return done(true);
+    const auto leader = std::ranges::find(nodes_, status->leader_name, &Node::name);
+    if (leader == nodes_.end()) return done(false);
+    Request request;
+    request.body = MoveLeaderRequest{status->id};
+    call(static_cast<std::uint32_t>(leader - nodes_.begin()), "POST", "/api/v1/kv",
+         net::encode_api_request(request), [done](Result<net::HttpResponse>) { done(false); });
+  });
+}
+
+void Cluster::cut(const Sides& sides, Way way, Micros for_micros,
+                  std::function<void(std::string)> done) {
+  if (options_.hosts != nullptr && way != Way::kSlowDisk) {
+    return cut_hosts(sides, way, std::move(done));
+  }
+  lab_all(
+      [&](std::uint32_t node) {
+        net::LabCommand command;
+        command.kind = net::LabCommand::Kind::kDrop;
+        command.for_micros = for_micros;
+        if (way == Way::kSlowDisk) {
+          command.kind = net::LabCommand::Kind::kDisk;
+          if (side_of(sides, node) == 0) command.delay = kSlowDisk;
+        }
+        if (way == Way::kHole) {
+          command.kind = net::LabCommand::Kind::kLoss;
+          command.loss_percent = 100;
+          command.above_bytes = kHoleBytes;
+        }
+        const bool told = (way != Way::kIn && way != Way::kOut) || side_of(sides, node) == 0;
+        for (std::uint32_t peer = 0; told && peer < options_.nodes; ++peer) {
+          if (!parts(sides, way, node, peer)) continue;
+          command.to.push_back(nodes_[peer].name);
+          command.drops.push_back(
+              {.peer = nodes_[peer].name, .in = way != Way::kOut, .out = way != Way::kIn});
+        }
+        return command;
+      },
+      std::move(done));
+}
+
+// With the same rules on both sides, whoever sends first.
+void Cluster::cut_hosts(const Sides& sides, Way way, std::function<void(std::string)> done) {
+  std::vector<Hosts::Drop> drops;
+  for (std::uint32_t node = 0; node < options_.nodes; ++node) {
+    const bool told = (way != Way::kIn && way != Way::kOut) || side_of(sides, node) == 0;
+    for (std::uint32_t peer = 0; told && peer < options_.nodes; ++peer) {
+      if (!parts(sides, way, node, peer)) continue;
+      drops.push_back(
+          {node, peer, way != Way::kOut, way != Way::kIn, way == Way::kHole ? kHoleBytes : 0});
+    }
+  }
+  options_.hosts->drop(drops, std::move(done));
+}
+
+void Cluster::heal(std::function<void(std::string)> done) {
+  const auto heal_nodes = [this, done = std::move(done)](const std::string& failure) {
+    if (!failure.empty()) return done(failure);
+    net::LabCommand command;
+    command.kind = net::LabCommand::Kind::kHeal;
+    lab_all([command](std::uint32_t) { return command; }, done);
+  };
+  options_.hosts == nullptr ? heal_nodes("") : options_.hosts->heal(heal_nodes);
+}
+
+}  // namespace capstan::lab

@@ -1,0 +1,196 @@
+#include "lab/run/etcd_cluster.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <charconv>
+#include <csignal>
+#include <cstdlib>
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "core/util/limits.h"
+#include "net/io/uv_loop.h"
+
+namespace capstan::lab {
+namespace {
+
+// Empty: there is none.
+std::string program_on_path(const std::string& name) {
+  const char* const path = std::getenv("PATH");
+  const std::string all = path != nullptr ? path : "";
+  for (std::size_t from = 0; from < all.size();) {
+    const std::size_t end = std::min(all.find(':', from), all.size());
+    const std::string file = all.substr(from, end - from) + '/' + name;
+    if (::access(file.c_str(), X_OK) == 0) return file;
+    from = end + 1;
+  }
+  return "";
+}
+
+// etcd writes numbers of 64 bits as texts.
+std::uint64_t number_at(const nlohmann::json& json, const char* field) {
+  const std::string text = json.value(field, "0");
+  std::uint64_t number = 0;
+  std::from_chars(text.data(), text.data() + text.size(), number);
+  return number;
+}
+
+std::string loopback(std::uint16_t port) { return "http://127.0.0.1:" + std::to_string(port); }
+
+}  // namespace
+
+EtcdCluster::EtcdCluster(net::Loop& loop, std::uint32_t nodes, std::string directory)
+    : loop_(loop),
+      size_(nodes),
+      directory_(std::move(directory)),
+      http_(net::HttpClient::create(loop)) {}
+
+Status EtcdCluster::start() {
+  const std::string program = program_on_path("etcd");
+  if (program.empty()) {
+    return fail(ErrorCode::kNotFound,
+                "etcd was not found in PATH; on Debian, install the etcd-server package");
+  }
+  std::string members;
+  for (std::uint32_t i = 0; i < size_; ++i) {
+    const Result<std::uint16_t> port = free_port_pair();
+    if (!port) return std::unexpected(port.error());
+    Result<std::unique_ptr<PeerProxy>> proxy =
+        PeerProxy::open(loop_, static_cast<std::uint16_t>(*port + 1));
+    if (!proxy) return std::unexpected(proxy.error());
+    Node& node = nodes_.emplace_back();
+    node.name = node_name(i);
+    node.port = *port;
+    node.proxy = std::move(*proxy);
+    node.output = directory_ + '/' + node.name + ".out";
+    members += (i > 0 ? "," : "") + node.name + '=' + loopback(node.proxy->port());
+  }
+  for (std::uint32_t i = 0; i < size_; ++i) {
+    Node& node = nodes_[i];
+    const std::string clients = loopback(node.port);
+    node.command = {program,
+                    "--name=" + node.name,
+                    "--data-dir=" + directory_ + '/' + node.name,
+                    "--listen-client-urls=" + clients,
+                    "--advertise-client-urls=" + clients,
+                    "--listen-peer-urls=" + loopback(static_cast<std::uint16_t>(node.port + 1)),
+                    "--initial-advertise-peer-urls=" + loopback(node.proxy->port()),
+                    "--initial-cluster=" + members,
+                    "--heartbeat-interval=" + std::to_string(kHeartbeatInterval / kMillisecond),
+                    "--election-timeout=" + std::to_string(kElectionTimeout / kMillisecond),
+                    "--pre-vote=true"};
+    if (Status started = restart(i); !started) return started;
+  }
+  return {};
+}
+
+Micros EtcdCluster::now() const { return net::Loop::clock().monotonic; }
+
+std::unique_ptr<RecordedClients> EtcdCluster::clients(Micros origin) {
+  std::vector<NodeAddress> nodes;
+  for (const Node& node : nodes_) nodes.push_back({"127.0.0.1", node.port});
+  return std::make_unique<RecordedClients>(loop_, std::move(nodes), origin);
+}
+
+void EtcdCluster::post(std::uint32_t node, const std::string& path, const std::string& body,
+                       net::HttpCallback done) {
+  net::HttpCall call;
+  call.host = "127.0.0.1";
+  call.port = nodes_[node].port;
+  call.method = "POST";
+  call.path = path;
+  call.body = body;
+  call.timeout = 2 * kSecond;
+  http_->call(std::move(call), std::move(done));
+}
+
+void EtcdCluster::status(std::uint32_t node, std::function<void(Result<StatusResult>)> done) {
+  post(node, "/v3/maintenance/status", "{}",
+       [this, node, done = std::move(done)](Result<net::HttpResponse> response) {
+         if (!response) return done(std::unexpected(response.error()));
+         const auto json = nlohmann::json::parse(response->body, nullptr, false);
+         if (!json.is_object() || !json.contains("header")) {
+           return done(fail(ErrorCode::kMalformed, "invalid status response"));
+         }
+         nodes_[node].member_id = number_at(json["header"], "member_id");
+         StatusResult status;
+         status.id = {nodes_[node].member_id};
+         status.leader = {number_at(json, "leader")};
+         status.term = number_at(json, "raftTerm");
+         for (const Node& other : nodes_) {
+           if (status.leader && other.member_id == status.leader.value) {
+             status.leader_name = other.name;
+           }
+         }
+         done(std::move(status));
+       });
+}
+
+void EtcdCluster::count_ready(std::function<void(std::uint32_t)> done) {
+  struct Count {
+    std::uint32_t left, ready = 0;
+    std::function<void(std::uint32_t)> done;
+  };
+  auto count = std::make_shared<Count>(size_, 0, std::move(done));
+  for (std::uint32_t node = 0; node < size_; ++node) {
+    status(node, [count](Result<StatusResult> status) {
+      // Once all have told their ids.
+      if (status && !status->leader_name.empty()) ++count->ready;
+      if (--count->left == 0) count->done(count->ready);
+    });
+  }
+}
+
+void EtcdCluster::let_lead(std::uint32_t node, std::function<void(bool)> done) {
+  status(node, [this, done = std::move(done)](Result<StatusResult> status) {
+    if (!status || status->leader_name.empty()) return done(false);
+    if (status->leader == status->id) return done(true);
+    const auto leader = std::ranges::find(nodes_, status->leader.value, &Node::member_id);
+    post(static_cast<std::uint32_t>(leader - nodes_.begin()), "/v3/maintenance/transfer-leadership",
+         nlohmann::json{{"targetID", std::to_string(status->id.value)}}.dump(),
+         [done](Result<net::HttpResponse>) { done(false); });
+  });
+}
+
+std::string EtcdCluster::trouble() {
+  for (Node& node : nodes_) {
+    const std::string ending = node.process ? node.process->ending() : "";
+    if (!ending.empty()) return node.name + " (etcd) " + ending;
+  }
+  return "";
+}
+
+void EtcdCluster::cut(const Sides& sides, Way, Micros, std::function<void(std::string)> done) {
+  for (std::uint32_t to = 0; to < size_; ++to) {
+    nodes_[to].proxy->hold([this, sides, to](const std::string& id) {
+      std::uint64_t number = 0;
+      std::from_chars(id.data(), id.data() + id.size(), number, 16);
+      const auto from = std::ranges::find(nodes_, number, &Node::member_id);
+      return from == nodes_.end() ||
+             side_of(sides, static_cast<std::uint32_t>(from - nodes_.begin())) !=
+                 side_of(sides, to);
+    });
+  }
+  done("");
+}
+
+void EtcdCluster::heal(std::function<void(std::string)> done) {
+  for (Node& node : nodes_) node.proxy->hold([](const std::string&) { return false; });
+  done("");
+}
+
+void EtcdCluster::pause(std::uint32_t node) { nodes_[node].process->signal(SIGSTOP); }
+void EtcdCluster::resume(std::uint32_t node) { nodes_[node].process->signal(SIGCONT); }
+void EtcdCluster::kill(std::uint32_t node) { nodes_[node].process->signal(SIGKILL); }
+
+Status EtcdCluster::restart(std::uint32_t node) {
+  Node& at = nodes_[node];
+  at.process.reset();
+  Result<std::unique_ptr<ChildProcess>> process = ChildProcess::start(at.command, at.output);
+  if (!process) return std::unexpected(process.error());
+  at.process = std::move(*process);
+  return {};
+}
+
+}  // namespace capstan::lab

@@ -1,0 +1,57 @@
+#include "lab/run/fault_timeline.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace capstan::lab {
+
+FaultTimeline::FaultTimeline(Nodes& nodes, const std::vector<TimedFault>& faults) : nodes_(nodes) {
+  for (const TimedFault& fault : faults) {
+    const std::size_t window = windows_.size();
+    windows_.push_back(
+        {fault.kind, *parse_sides(fault.nodes, nodes.size()), fault.at, fault.until});
+    steps_.push_back({.at = fault.at, .window = window, .injects = true});
+    if (fault.kind == Fault::kFlap) {
+      for (Micros at = fault.at + kFlapInterval; at < fault.until; at += kFlapInterval) {
+        steps_.push_back({at, window, !steps_.back().injects, true});
+      }
+    }
+    steps_.push_back({.at = fault.until, .window = window});
+  }
+  // The faults are ordered by start, so a heal precedes a fault that starts at the same time.
+  std::ranges::stable_sort(steps_, {}, &Transition::at);
+}
+
+void FaultTimeline::advance(Micros now) {
+  while (!busy_ && next_ < steps_.size() && steps_[next_].at <= now) apply(steps_[next_++], now);
+}
+
+void FaultTimeline::apply(const Transition& step, Micros now) {
+  FaultWindow& window = windows_[step.window];
+  if (!step.injects && !step.inner) window.to = std::max(now, window.from);
+  busy_ = true;
+  const auto done = [this, step, origin = nodes_.now() - now](std::string failure) {
+    busy_ = false;
+    if (failure_.empty()) failure_ = std::move(failure);
+    if (step.injects && !step.inner) windows_[step.window].from = nodes_.now() - origin;
+  };
+  if (window.fault != Fault::kPause && window.fault != Fault::kKill) {
+    if (!step.injects) return nodes_.heal(done);
+    return nodes_.cut(window.sides, way_of(window.fault), 2 * kLoadDurationMax, done);
+  }
+  std::string failure;
+  for (const std::uint32_t node : window.sides.front()) {
+    if (window.fault == Fault::kPause) {
+      step.injects ? nodes_.pause(node) : nodes_.resume(node);
+    } else if (step.injects) {
+      nodes_.kill(node);
+      ++killed_;
+    } else {
+      if (const Status started = nodes_.restart(node); !started) failure = started.error().context;
+      --killed_;
+    }
+  }
+  done(failure);
+}
+
+}  // namespace capstan::lab

@@ -1,0 +1,45 @@
+// Injects and heals the faults of a workload at their planned times, one step after the other.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "lab/run/nodes.h"
+#include "lab/run/run_record.h"
+#include "lab/run/workload.h"
+
+namespace capstan::lab {
+
+class FaultTimeline {
+ public:
+  // `faults` have passed check_faults(). `nodes` outlives the timeline.
+  FaultTimeline(Nodes& nodes, const std::vector<TimedFault>& faults);
+
+  // Call about every millisecond. `now` counts from the start of the load.
+  void advance(Micros now);
+  bool finished() const { return next_ == steps_.size() && !busy_; }
+  // True while Nodes::trouble() would report a node that was killed on purpose.
+  bool node_is_killed() const { return killed_ > 0; }
+  // One per fault: the planned times at first, the actual times once they have passed.
+  const std::vector<FaultWindow>& windows() const { return windows_; }
+  const std::string& failure() const { return failure_; }  // of the first step that failed
+
+ private:
+  struct Transition {
+    Micros at = 0;
+    std::size_t window = 0;
+    bool injects = false;
+    bool inner = false;  // of a flapping link: neither its start nor its end
+  };
+  void apply(const Transition& step, Micros now);
+
+  Nodes& nodes_;
+  std::vector<FaultWindow> windows_;
+  std::vector<Transition> steps_;
+  std::size_t next_ = 0;
+  bool busy_ = false;
+  int killed_ = 0;
+  std::string failure_;
+};
+
+}  // namespace capstan::lab

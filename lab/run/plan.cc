@@ -1,0 +1,161 @@
+#include "lab/run/plan.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "core/util/random.h"
+
+namespace capstan::lab {
+namespace {
+
+// Draws keys: uniformly, or the i-th hottest with weight 1 / i^skew (Zipf).
+class KeyDraw {
+ public:
+  KeyDraw(std::uint32_t keys, bool zipf, double skew) : keys_(keys) {
+    if (!zipf) return;
+    double sum = 0;
+    for (std::uint32_t i = 1; i <= keys; ++i) {
+      sum += 1.0 / std::pow(i, skew);
+      reached_.push_back(sum);
+    }
+  }
+  std::string draw(Rng& rng) const {
+    std::uint64_t index = 0;
+    if (reached_.empty()) {
+      index = rng.below(keys_);
+    } else {
+      const double dice = static_cast<double>(rng.next() >> 11) * 0x1.0p-53 * reached_.back();
+      index =
+          static_cast<std::uint64_t>(std::ranges::upper_bound(reached_, dice) - reached_.begin());
+      index = std::min<std::uint64_t>(index, keys_ - 1);
+    }
+    std::string digits = std::to_string(index);
+    return "k" + std::string(digits.size() < 3 ? 3 - digits.size() : 0, '0') + digits;
+  }
+
+ private:
+  std::uint32_t keys_;
+  std::vector<double> reached_;
+};
+
+constexpr std::string_view kFaults[] = {"cut",       "deaf", "mute",  "bridge", "mtu-hole",
+                                        "slow-disk", "flap", "pause", "kill",   "none"};
+
+}  // namespace
+
+std::string_view to_text(Fault fault) { return kFaults[static_cast<std::size_t>(fault)]; }
+
+std::optional<Fault> fault_of(std::string_view text) {
+  const auto* known = std::ranges::find(kFaults, text);
+  if (known == std::end(kFaults)) return std::nullopt;
+  return static_cast<Fault>(known - std::begin(kFaults));
+}
+
+std::span<const Scenario> scenarios() {
+  static constexpr Scenario kAll[] = {
+      {"minority-leader", Fault::kCut, 0}, {"minority-follower", Fault::kCut, 1},
+      {"deaf-leader", Fault::kDeaf, 0},    {"deaf", Fault::kDeaf, 1},
+      {"mute-leader", Fault::kMute, 0},    {"mute", Fault::kMute, 1},
+      {"bridge", Fault::kBridge, 0},       {"mtu-hole", Fault::kHole, 0},
+      {"slow-disk", Fault::kSlowDisk, 0},  {"flap", Fault::kFlap, 0},
+      {"pause", Fault::kPause, 0},         {"kill", Fault::kKill, 0}};
+  return kAll;
+}
+
+const Scenario* scenario_of(const PlanOptions& options) {
+  if (!options.leader) return nullptr;
+  const std::uint32_t side = side_of(options.sides, *options.leader) == 0 ? 0 : 1;
+  for (const Scenario& one : scenarios()) {
+    if (one.fault == options.fault && one.leader_side == side) return &one;
+  }
+  return nullptr;
+}
+
+std::string fault_text(const PlanOptions& options) {
+  const std::string first = names_of(options.sides.front());
+  switch (options.fault) {
+    case Fault::kDeaf:
+      return first + " cannot receive";
+    case Fault::kMute:
+      return first + " cannot send";
+    case Fault::kBridge:
+      return "only " + node_name(options.nodes - 1) + " reaches all nodes";
+    case Fault::kFlap:
+      return first + " has flapping links";
+    case Fault::kHole:
+      return "MTU black hole at " + first;
+    case Fault::kSlowDisk:
+      return first + " has a slow disk";
+    case Fault::kPause:
+      return first + " is paused";
+    case Fault::kKill:
+      return first + " is killed";
+    case Fault::kNone:
+      return "no fault";
+    case Fault::kCut:
+      break;
+  }
+  return to_text(options.sides);
+}
+
+std::string flag_duration(Micros duration) {
+  if (duration % kSecond == 0) return std::to_string(duration / kSecond) + "s";
+  if (duration % kMillisecond == 0) return std::to_string(duration / kMillisecond) + "ms";
+  return std::to_string(duration) + "us";
+}
+
+bool bridge_separates(const Sides& sides, std::uint32_t nodes) {
+  for (std::uint32_t node = 1; node + 1 < nodes; ++node) {
+    if (side_of(sides, node) != side_of(sides, 0)) return true;
+  }
+  return false;
+}
+
+std::int64_t stock_at_each_node(const PlanOptions& options) {
+  return options.load_end / kSecond * options.writes_per_second / options.keys + 1;
+}
+
+PlanOptions quick(PlanOptions options) {
+  options.cut_at = kSecond;
+  // Who asks a node that stands still waits for 3 s: shorter, and nobody would notice.
+  const bool hard_to_see = options.fault == Fault::kPause || options.fault == Fault::kHole;
+  options.heal_at = (hard_to_see ? 5 : 3) * kSecond + 500 * kMillisecond;
+  options.load_end = options.heal_at + kSecond;
+  return options;
+}
+
+std::vector<PlannedOperation> plan_load(const PlanOptions& options) {
+  constexpr OpKind kWrites[] = {OpKind::kPut, OpKind::kAdd, OpKind::kInsert, OpKind::kInsert,
+                                OpKind::kTake};
+  const KeyDraw keys(options.keys, options.zipf, options.skew);
+  Rng rng{options.seed};
+  std::vector<PlannedOperation> plan;
+  const auto stream = [&](std::uint32_t node, OpKind kind, std::uint32_t per_second) {
+    Rng own = rng.split();
+    for (std::int64_t slot = 0;; ++slot) {
+      const Micros begin = slot * kSecond / per_second;
+      const Micros length = (slot + 1) * kSecond / per_second - begin;
+      if (begin >= options.load_end) return;
+      plan.push_back({.at = begin + own.between(0, std::max<Micros>(length - 1, 0)),
+                      .node = node,
+                      .kind = kind,
+                      .key = keys.draw(own)});
+    }
+  };
+  for (std::uint32_t node = 0; node < options.nodes; ++node) {
+    stream(node, kWrites[static_cast<std::size_t>(options.type)], options.writes_per_second);
+    stream(node, OpKind::kGet, 2 * options.writes_per_second);
+  }
+  std::ranges::stable_sort(plan, {}, &PlannedOperation::at);
+  const std::string rest(options.fault == Fault::kHole ? 1500 : 0,
+                         '.');  // more than a packet takes
+  std::uint64_t number = 0;
+  for (PlannedOperation& op : plan) {
+    if (op.kind == OpKind::kPut || op.kind == OpKind::kInsert) {
+      op.value = "v" + std::to_string(++number) + rest;
+    }
+  }
+  return plan;
+}
+
+}  // namespace capstan::lab

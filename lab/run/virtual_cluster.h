@@ -1,0 +1,104 @@
+// A cluster in simulated time: the machines that `capstan serve` runs, with network, disks and
+// clock kept by this process. Two clusters with one seed, asked the same, do the same to the byte.
+//
+//   network   a frame takes 0.1 to 0.3 ms plus half the configured round-trip time.
+//             Frames of a link arrive in order; a link that two nodes
+//             cannot use for as long as an election timeout is closed, and made anew when they can
+//   disk      sim/virtual_disk.h
+//   clients   are 50 us away from every node, and are never cut off from any
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "core/util/random.h"
+#include "lab/run/nodes.h"
+#include "sim/virtual_time.h"
+
+namespace capstan::lab {
+
+struct VirtualClusterOptions {
+  Mode mode = Mode::kCp;
+  std::uint32_t nodes = 3;
+  std::uint64_t seed = 0;
+  LinkLatency links = {};
+  Durability durability = Durability::kSync;
+};
+inline VirtualClusterOptions virtual_options(Mode mode, const PlanOptions& plan) {
+  return {mode, plan.nodes, plan.seed, plan.links, plan.durability};
+}
+
+class VirtualCluster final : public Nodes {
+ public:
+  // `time` outlives it. All nodes start at once.
+  VirtualCluster(VirtualTime& time, VirtualClusterOptions options);
+  ~VirtualCluster() override;
+
+  Mode mode() const override { return options_.mode; }
+  std::uint32_t size() const override { return options_.nodes; }
+  const std::string& name(std::uint32_t node) const override;
+  Micros now() const override { return time_.now(); }
+  std::unique_ptr<RecordedClients> clients(Micros origin) override;
+  Ask asker();
+
+  void count_ready(std::function<void(std::uint32_t)> done) override;
+  void let_lead(std::uint32_t node, std::function<void(bool)> done) override;
+  void status(std::uint32_t node, std::function<void(Result<StatusResult>)> done) override;
+  void books(std::uint32_t node, std::function<void(Result<BooksResult>)> done) override;
+  void conflicts(std::uint32_t node,
+                 std::function<void(Result<std::vector<Conflict>>)> done) override;
+  void peer_bytes(std::uint32_t node, std::function<void(std::int64_t)> done) override;
+  std::string trouble() override { return ""; }
+
+  void cut(const Sides& sides, Way way, Micros for_micros,
+           std::function<void(std::string)> done) override;
+  void heal(std::function<void(std::string)> done) override;
+  // Frames from one to the other vanish, or arrive again.
+  void block(std::uint32_t from, std::uint32_t to, bool blocked);
+  // Connects two nodes that can reach each other now, without waiting for the next dial.
+  void connect(std::uint32_t a, std::uint32_t b);
+  // Submits a request without a client's delay or timeout.
+  void ask(std::uint32_t node, RequestBody body, Answer answer);
+  void pause(std::uint32_t node) override;
+  void resume(std::uint32_t node) override;
+  void kill(std::uint32_t node) override;
+  Status restart(std::uint32_t node) override;
+
+ private:
+  struct Node;
+  struct Link {  // of a pair
+    bool up = false, dialling = false;
+    std::uint64_t connection = 0;
+    std::uint64_t changes = 0;  // of what the two can hear
+  };
+  struct Direction {  // from one to the other
+    bool blocked = false;
+    bool hole = false;  // for frames above kHoleBytes
+    Micros last_arrival = 0;
+  };
+
+  std::size_t pair(std::uint32_t from, std::uint32_t to) const { return from * size() + to; }
+  Link& link(std::uint32_t a, std::uint32_t b) {
+    return links_[pair(std::min(a, b), std::max(a, b))];
+  }
+  bool audible(std::uint32_t a, std::uint32_t b) const;
+  void look(std::uint32_t a, std::uint32_t b);
+  void look_around(std::uint32_t node);
+  void dial(std::uint32_t a, std::uint32_t b);
+  void close(std::uint32_t a, std::uint32_t b);
+  void send(std::uint32_t from, std::uint32_t to, const std::string& frame);
+  void ask_as_client(std::uint32_t node, RequestBody body, Micros patience, ClientCallback done);
+  ClientReply as_client_sees(Reply reply) const;
+
+  VirtualTime& time_;
+  const VirtualClusterOptions options_;
+  Rng rng_;
+  std::vector<std::unique_ptr<Node>> nodes_;
+  std::vector<Link> links_;
+  std::vector<Direction> ways_;
+};
+
+}  // namespace capstan::lab

@@ -1,0 +1,118 @@
+#include "lab/run/workload_invariants.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+
+namespace capstan::lab {
+namespace {
+
+// The acknowledged and unknown writes of one key, ordered by start.
+using WritesToKey = std::vector<const ExecutedOperation*>;
+
+struct KeyViolations {
+  std::int64_t count = 0;
+  std::string text = {};
+};
+
+bool is_acknowledged(const ExecutedOperation* op) {
+  return op->completion == Completion::kAcknowledged;
+}
+bool is_decrement(const ExecutedOperation* op) {
+  return op->planned.action == WorkloadAction::kDecrement;
+}
+
+KeyViolations overdrafts(const Dataset& data, const WritesToKey& writes) {
+  WritesToKey by_end = writes;
+  std::ranges::stable_sort(by_end, {}, &ExecutedOperation::end);
+  KeyViolations found;
+  std::int64_t supplied = data.initial, taken = 0;
+  auto started = writes.begin();
+  for (const ExecutedOperation* op : by_end) {
+    if (!is_acknowledged(op) || !is_decrement(op)) continue;
+    for (; started != writes.end() && (*started)->start <= op->end; ++started) {
+      if (!is_decrement(*started)) supplied += (*started)->planned.count;
+    }
+    taken += op->planned.count;
+    if (taken <= supplied) continue;
+    ++found.count;
+    found.text = "clients took " + std::to_string(taken) + " of " + std::to_string(supplied);
+  }
+  return found;
+}
+
+// A number in a register reflects exactly the writes from which its final value descends.
+std::int64_t lost_rewrites(const WritesToKey& writes, std::string ancestor) {
+  std::map<std::string, const ExecutedOperation*> others;
+  for (const ExecutedOperation* op : writes) others[op->id] = op;
+  while (const auto kept = others.extract(ancestor)) {
+    if (!kept.mapped()->parents.empty()) ancestor = kept.mapped()->parents.front();
+  }
+  return std::ranges::count_if(others,
+                               [](const auto& entry) { return is_acknowledged(entry.second); });
+}
+
+// A counter does not name its writes. Returns the fewest that explain a wrong sum.
+std::int64_t lost_amounts(const Dataset& data, const WritesToKey& writes, std::int64_t actual) {
+  std::int64_t lowest = data.initial, highest = data.initial;
+  for (const ExecutedOperation* op : writes) {
+    const std::int64_t change = is_decrement(op) ? -op->planned.count : op->planned.count;
+    if (is_acknowledged(op) || change < 0) lowest += change;
+    if (is_acknowledged(op) || change > 0) highest += change;
+  }
+  const std::int64_t error = std::abs(actual - std::clamp(actual, lowest, highest));
+  return (error + data.amount.high - 1) / data.amount.high;
+}
+
+std::int64_t lost_values(const Dataset& data, const WritesToKey& writes, const KeyContent& last) {
+  std::set<std::string> accounted;
+  for (const std::string& value : last.values) accounted.insert(write_id_in(value));
+  for (const ExecutedOperation* op : writes)
+    accounted.insert(op->parents.begin(), op->parents.end());
+  std::int64_t lost = 0;
+  for (const ExecutedOperation* op : writes) {
+    if (!is_acknowledged(op)) {
+      if (data.type == ValueType::kRegister) --lost;  // its missing reply may name one write
+    } else if (op->planned.action != WorkloadAction::kDelete && !accounted.contains(op->id)) {
+      ++lost;
+    }
+  }
+  return lost;
+}
+
+KeyViolations lost_updates(const Dataset& data, const WritesToKey& writes, const KeyContent& last) {
+  const std::int64_t lost = !data.is_number()     ? lost_values(data, writes, last)
+                            : last.writer.empty() ? lost_amounts(data, writes, last.number)
+                                                  : lost_rewrites(writes, last.writer);
+  return {lost, std::to_string(lost) + " of " +
+                    std::to_string(std::ranges::count_if(writes, is_acknowledged)) +
+                    " acknowledged updates are missing"};
+}
+
+}  // namespace
+
+Violations count_violations(InvariantRule rule, const Workload& workload, std::uint32_t dataset,
+                            const WorkloadRun& run) {
+  std::map<std::string, WritesToKey> by_key;
+  for (const ExecutedOperation& op : run.operations) {
+    if (op.planned.dataset != dataset || is_read(op.planned.action)) continue;
+    if (is_acknowledged(&op) || op.completion == Completion::kUnknown)
+      by_key[op.planned.key].push_back(&op);
+  }
+  const Dataset& data = workload.data[dataset];
+  Violations total;
+  std::int64_t most = 0;
+  for (const auto& [key, writes] : by_key) {
+    const KeyViolations found = rule == InvariantRule::kNonNegative
+                                    ? overdrafts(data, writes)
+                                    : lost_updates(data, writes, run.final_state.at(key));
+    if (found.count <= 0) continue;
+    total.operations += static_cast<std::uint64_t>(found.count);
+    ++total.keys;
+    if (found.count > most) total.example = key + ": " + found.text;
+    most = std::max(most, found.count);
+  }
+  return total;
+}
+
+}  // namespace capstan::lab

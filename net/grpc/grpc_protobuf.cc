@@ -1,0 +1,96 @@
+#include "net/grpc/grpc_protobuf.h"
+
+#include <google/protobuf/util/json_util.h>
+
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "core/util/check.h"
+#include "net/grpc/grpc_text.h"
+
+namespace capstan::net {
+
+namespace {
+
+// Removes the line breaks from all fields of type bytes.
+void unwrap_base64(nlohmann::ordered_json& json, const google::protobuf::Descriptor& type) {
+  if (json.is_array()) {
+    for (auto& element : json) unwrap_base64(element, type);
+  }
+  if (!json.is_object()) return;
+  for (auto at = json.begin(); at != json.end(); ++at) {
+    const auto* field = type.FindFieldByName(at.key());
+    if (field == nullptr) field = type.FindFieldByCamelcaseName(at.key());
+    if (field == nullptr) continue;
+    if (field->message_type() != nullptr) unwrap_base64(*at, *field->message_type());
+    if (field->type() == google::protobuf::FieldDescriptor::TYPE_BYTES && at->is_string()) {
+      std::erase_if(at->get_ref<std::string&>(), [](char c) { return c == '\r' || c == '\n'; });
+    }
+  }
+}
+
+Status from_strict_json(google::protobuf::Message& message, ByteView json) {
+  google::protobuf::util::JsonParseOptions options;
+  options.ignore_unknown_fields = false;
+  const auto status =
+      google::protobuf::util::JsonStringToMessage({json.data(), json.size()}, &message, options);
+  if (status.ok()) return {};
+  return fail(ErrorCode::kMalformed, std::string(status.message()));
+}
+
+}  // namespace
+
+// etcd accepts line-wrapped base64, and protobuf does not.
+Status from_json(google::protobuf::Message& message, ByteView json) {
+  Status strict = from_strict_json(message, json);
+  if (strict || !json.contains('\\')) return strict;
+  auto parsed = nlohmann::ordered_json::parse(json, nullptr, /*allow_exceptions=*/false);
+  if (parsed.is_discarded()) return strict;
+  unwrap_base64(parsed, *message.GetDescriptor());
+  message.Clear();
+  return from_strict_json(message, parsed.dump());
+}
+
+Status from_protobuf(google::protobuf::Message& message, ByteView bytes) {
+  if (message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return {};
+  return fail(ErrorCode::kMalformed, "not a valid " + std::string(message.GetDescriptor()->name()));
+}
+
+void append_message(const google::protobuf::Message& message, std::size_t bytes, std::string& out) {
+  // protobuf's bound; the engine's bounds are lower
+  CAPSTAN_ASSERT(bytes < std::size_t{1} << 31);
+  const std::size_t at = out.size();
+  out.resize(at + kGrpcPrefixBytes + bytes);
+  write_grpc_prefix(out.data() + at, static_cast<std::uint32_t>(bytes));
+  auto* const begin = reinterpret_cast<std::uint8_t*>(out.data() + at + kGrpcPrefixBytes);
+  const std::uint8_t* const end = message.SerializeWithCachedSizesToArray(begin);
+  CAPSTAN_ASSERT(end == begin + bytes);
+}
+
+std::string as_json(const google::protobuf::Message& message) {
+  std::string out;
+  out.reserve(message.ByteSizeLong() / 5 * 7);  // base64; doubling would need three times as much
+  google::protobuf::util::JsonPrintOptions options;
+  options.preserve_proto_field_names = true;
+  const auto status = google::protobuf::util::MessageToJsonString(message, &out, options);
+  CAPSTAN_ASSERT(status.ok());
+  return out;
+}
+
+void fill(etcdserverpb::ResponseHeader& to, const ReplyHeader& header) {
+  to.set_cluster_id(header.cluster.value);
+  to.set_member_id(header.member.value);
+  to.set_revision(static_cast<std::int64_t>(header.revision.value));
+  to.set_raft_term(header.term.value);
+}
+
+void fill(mvccpb::KeyValue& to, KeyValue& kv) {
+  to.set_key(std::move(kv.key));
+  to.set_create_revision(static_cast<std::int64_t>(kv.create_revision.value));
+  to.set_mod_revision(static_cast<std::int64_t>(kv.mod_revision.value));
+  to.set_version(static_cast<std::int64_t>(kv.version));
+  to.set_value(std::move(kv.value));
+  to.set_lease(kv.lease);
+}
+
+}  // namespace capstan::net

@@ -1,0 +1,300 @@
+#include "net/http/http_gateway.h"
+
+#include <nlohmann/json.hpp>
+#include <utility>
+#include <vector>
+
+#include "engine/request_traits.h"
+#include "net/grpc/grpc_messages.h"
+#include "net/grpc/grpc_service_messages.h"
+#include "net/http/http_replies.h"
+#include "net/http/json_limits.h"
+#include "net/http/json_reply_limit.h"
+#include "net/service/absent.h"
+#include "net/service/asker.h"
+#include "net/service/backup_call.h"
+#include "net/service/service_step.h"
+
+namespace capstan::net {
+
+namespace {
+
+HttpReply absent(const DoorContext& context, GrpcMethod method) {
+  const Absence absence = absence_of(grpc_path_of(method), context.options.mode);
+  return gateway_error(absence.code, absence.sentence);
+}
+
+// An empty body is an empty message.
+ByteView json_of(const HttpRequest& request) {
+  return request.body.empty() ? ByteView("{}") : ByteView(request.body);
+}
+
+Asker asker_of(DoorContext& context, const HttpRequest& request) {
+  return {context.handler, request.caller};
+}
+
+GrpcStatus stopping() { return grpc_status_of(Outcome::kFailed, Reason::kShuttingDown); }
+
+// Messages as lines, as etcd's gateway writes them.
+class Lines : public HttpStream {
+ public:
+  explicit Lines(ReadyNote note) : note_(std::move(note)) {}
+
+  std::optional<std::string> next() final {
+    if (!over_) {
+      if (std::optional<std::string> json = message()) return "{\"result\":" + *json + "}\n";
+    }
+    return std::exchange(last_, std::nullopt);
+  }
+  bool ended() const final { return over_ && !last_; }
+  void stop() final {
+    if (!over_) end(stopping().code, stopping().text);
+  }
+  void on_ready(std::function<void()> ready) final { note_.give_to(std::move(ready)); }
+
+ protected:
+  // The next message as JSON; nullopt: nothing now, or end() was called.
+  virtual std::optional<std::string> message() = 0;
+  // Releases the source of the messages.
+  virtual void close() = 0;
+
+  void end() {
+    over_ = true;
+    close();
+  }
+  void end(GrpcCode code, std::string_view text) {
+    const nlohmann::ordered_json error{{"grpc_code", static_cast<int>(code)},
+                                       {"http_code", http_status_of(code)},
+                                       {"message", text}};
+    last_ = nlohmann::ordered_json{{"error", error}}.dump(
+                -1, ' ', false, nlohmann::json::error_handler_t::replace) +
+            '\n';
+    end();
+  }
+
+ private:
+  ReadyNote note_;
+  std::optional<std::string> last_;
+  bool over_ = false;
+};
+
+class WatchLines final : public Lines {
+ public:
+  WatchLines(ReadyNote note, std::unique_ptr<WatchStream> stream, std::size_t watches)
+      : Lines(std::move(note)), stream_(std::move(stream)), open_(watches) {}
+
+ private:
+  std::optional<std::string> message() override {
+    std::optional<WatchMessage> message = stream_->next();
+    if (!message) return std::nullopt;
+    if (message->end) {
+      const GrpcStatus status = grpc_status_of(Outcome::kFailed, message->end->reason);
+      end(status.code, status.text);
+      return std::nullopt;
+    }
+    if (message->canceled && --open_ == 0) end();
+    return encode_watch_json(*message);
+  }
+  void close() override { stream_.reset(); }
+
+  std::unique_ptr<WatchStream> stream_;
+  std::size_t open_;
+};
+
+// Renews one lease after the other.
+class KeepAliveLines final : public Lines {
+ public:
+  KeepAliveLines(const ReadyNote& note, Asker asker, std::vector<LeaseKeepAliveRequest> requests)
+      : Lines(note), step_(std::move(asker), note.giver()), requests_(std::move(requests)) {
+    step_.ask(requests_.front());
+  }
+
+ private:
+  std::optional<std::string> message() override {
+    std::optional<Reply> reply = step_.take();
+    if (!reply) return std::nullopt;
+    if (!is_ok(*reply)) {
+      end(grpc_status_of(reply->outcome, reply->reason).code, grpc_message_of(*reply));
+      return std::nullopt;
+    }
+    if (++answered_ == requests_.size()) {
+      end();
+    } else {
+      step_.ask(requests_[answered_]);
+    }
+    return encode_etcd_json(GrpcMethod::kLeaseKeepAlive, *reply);
+  }
+  void close() override {}
+
+  Step step_;
+  std::vector<LeaseKeepAliveRequest> requests_;
+  std::size_t answered_ = 0;
+};
+
+class BackupLines final : public Lines {
+ public:
+  BackupLines(ReadyNote note, std::unique_ptr<BackupStream> stream)
+      : Lines(std::move(note)), call_(std::move(stream)) {}
+
+ private:
+  std::optional<std::string> message() override {
+    auto piece = call_->next();
+    if (!piece) return std::nullopt;
+    if (*piece) return encode_snapshot_json((*piece)->header, (*piece)->blob);
+    if (piece->error().code == GrpcCode::kOk) {
+      end();
+    } else {
+      end(piece->error().code, piece->error().text);
+    }
+    return std::nullopt;
+  }
+  void close() override { call_.reset(); }
+
+  std::optional<BackupCall> call_;
+};
+
+class ObserveLines final : public Lines {
+ public:
+  ObserveLines(ReadyNote note, std::unique_ptr<ServiceCall> call)
+      : Lines(std::move(note)), call_(std::move(call)) {}
+
+ private:
+  std::optional<std::string> message() override {
+    std::optional<ServiceMessage> message = call_->next();
+    if (!message) return std::nullopt;
+    if (*message) return encode_service_json(GrpcMethod::kObserve, **message);
+    end(message->error().code, message->error().text);
+    return std::nullopt;
+  }
+  void close() override { call_.reset(); }
+
+  std::unique_ptr<ServiceCall> call_;
+};
+
+class ServiceLater final : public HttpLater {
+ public:
+  ServiceLater(GrpcMethod method, ReadyNote note, std::unique_ptr<ServiceCall> call)
+      : method_(method), note_(std::move(note)), call_(std::move(call)) {}
+
+  std::optional<HttpReply> take() override {
+    if (call_ == nullptr) return gateway_error(stopping().code, stopping().text);
+    std::optional<ServiceMessage> message = call_->next();
+    if (!message) return std::nullopt;
+    if (*message) return HttpReply{.body = encode_service_json(method_, **message)};
+    HttpReply out = gateway_error(message->error().code, message->error().text);
+    // etcd reports client errors of these services as UNKNOWN. The body keeps that code.
+    // kKeyNotFound describes the state of an election, not the request.
+    const Reason reason = message->error().reason;
+    if (out.status == 500 && reason != Reason::kKeyNotFound) {
+      out.status = http_status_of(Outcome::kFailed, reason);
+    }
+    out.headers = "Capstan-Reason: " + std::string(to_text(reason)) + "\r\n";
+    return out;
+  }
+  void stop() override { call_.reset(); }
+  void on_ready(std::function<void()> ready) override { note_.give_to(std::move(ready)); }
+
+ private:
+  const GrpcMethod method_;
+  ReadyNote note_;
+  std::unique_ptr<ServiceCall> call_;
+};
+
+}  // namespace
+
+void serve_gateway(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
+  const GrpcMethod method = gateway_method_of(request.path);
+  Result<RequestBody> body = decode_etcd_json(method, json_of(request));
+  if (!body) return answer(gateway_error(GrpcCode::kInvalidArgument, body.error().context));
+  const bool writes = is_write(*body);
+  const ReadyNote note;
+  context.handler.handle(
+      {.body = std::move(*body),
+       .request_id = std::move(request.request_id),
+       .epoch = *request.epoch,
+       .caller = std::move(request.caller),
+       .after = std::move(request.after),
+       .more_ready = note.giver()},
+      [method, writes, limit = context.options.reply_bytes_max, note, &handler = context.handler,
+       answer = std::move(answer)](Reply reply) mutable {
+        limit_json_reply(reply, writes, JsonBytes::kBase64, limit);
+        HttpReply out;
+        if (reply.range != nullptr) {
+          out.headers = capstan_headers(reply, writes, handler);
+          out.stream =
+              stream_range(note, std::move(reply.range),
+                           {range_head_json(reply.header), false, range_row_json, range_tail_json});
+        } else if (reply.outcome == Outcome::kOk || reply.outcome == Outcome::kOkLocal) {
+          out.headers = capstan_headers(reply, writes, handler);
+          out.body = encode_etcd_json(method, reply);
+          // The call is a stream in gRPC, so its reply has the format of a stream.
+          if (method == GrpcMethod::kLeaseKeepAlive) out.body = "{\"result\":" + out.body + "}\n";
+        } else {
+          out = gateway_error(reply);
+          out.headers = capstan_headers(reply, writes, handler);
+        }
+        answer(std::move(out));
+      });
+}
+
+void serve_watch(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
+  std::vector<WatchRequest> watches;
+  for (ByteView rest = json_of(request); !rest.empty();) {
+    Result<WatchAsked> asked = decode_watch_json(take_json_message(rest));
+    if (!asked) return answer(gateway_error(GrpcCode::kInvalidArgument, asked.error().context));
+    auto* create = std::get_if<WatchRequest>(&*asked);
+    if (create == nullptr) {
+      return answer(gateway_error(GrpcCode::kInvalidArgument,
+                                  "each message of a watch over HTTP must be a create_request"));
+    }
+    watches.push_back(std::move(*create));
+  }
+  const ReadyNote note;
+  std::unique_ptr<WatchStream> stream = asker_of(context, request).watch({.ready = note.giver()});
+  for (WatchRequest& watch : watches) stream->create(std::move(watch));
+  answer({.stream = std::make_unique<WatchLines>(note, std::move(stream), watches.size()),
+          .unbounded = true});
+}
+
+void serve_keep_alive(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
+  std::vector<LeaseKeepAliveRequest> renewals;
+  for (ByteView rest = json_of(request); !rest.empty();) {
+    const Result<RequestBody> body =
+        decode_etcd_json(GrpcMethod::kLeaseKeepAlive, take_json_message(rest));
+    if (!body) return answer(gateway_error(GrpcCode::kInvalidArgument, body.error().context));
+    renewals.push_back(std::get<LeaseKeepAliveRequest>(*body));
+  }
+  // A single renewal reports its outcome in the status code and the headers.
+  if (renewals.size() == 1) return serve_gateway(context, std::move(request), std::move(answer));
+  answer({.stream = std::make_unique<KeepAliveLines>(ReadyNote(), asker_of(context, request),
+                                                     std::move(renewals))});
+}
+
+void serve_snapshot(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
+  const ReadyNote note;
+  std::unique_ptr<BackupStream> stream = asker_of(context, request).backup(note.giver());
+  if (stream == nullptr) return answer(absent(context, GrpcMethod::kSnapshot));
+  HttpReply reply;
+  reply.stream = std::make_unique<BackupLines>(note, std::move(stream));
+  answer(std::move(reply));
+}
+
+void serve_lock_or_election(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
+  const GrpcMethod method = gateway_method_of(request.path);
+  if (context.options.mode == Mode::kAp) return answer(absent(context, method));
+  Result<ServiceRequest> asked = decode_service_json(method, json_of(request));
+  if (!asked) return answer(gateway_error(GrpcCode::kInvalidArgument, asked.error().context));
+  const ReadyNote note;
+  auto call = open_service(asker_of(context, request), std::move(*asked), note.giver());
+  HttpReply reply;
+  reply.unbounded = method == GrpcMethod::kLock || method == GrpcMethod::kCampaign ||
+                    method == GrpcMethod::kObserve;
+  if (method == GrpcMethod::kObserve) {
+    reply.stream = std::make_unique<ObserveLines>(note, std::move(call));
+  } else {
+    reply.later = std::make_unique<ServiceLater>(method, note, std::move(call));
+  }
+  answer(std::move(reply));
+}
+
+}  // namespace capstan::net

@@ -1,0 +1,98 @@
+#include "net/peer/codec_ap.h"
+
+#include <cstdint>
+#include <cstring>
+#include <vector>
+
+// Cap'n Proto 0.9 and clang 19 disagree about comparing StringPtr under C++20; these two, seen
+// first, settle it (contract, "Toolchain").
+#ifdef __clang__
+#include <kj/string.h>
+namespace kj {
+inline bool operator==(const char* a, const StringPtr& b) { return b == StringPtr(a); }
+inline bool operator!=(const char* a, const StringPtr& b) { return !(b == StringPtr(a)); }
+}  // namespace kj
+#endif
+#include <capnp/message.h>
+#include <capnp/serialize.h>
+#include <kj/exception.h>
+
+#include "ap.capnp.h"
+#include "ap/wire/packed.h"
+#include "core/util/limits.h"
+
+namespace capstan::net {
+namespace {
+
+// A message is read once and is flat: more words than the frame has, or deeper nesting, is an
+// attack.
+capnp::ReaderOptions reader_options() {
+  capnp::ReaderOptions options;
+  options.traversalLimitInWords = kFrameBytesMax / sizeof(capnp::word) + 64;
+  options.nestingLimit = 4;
+  return options;
+}
+
+Result<ap::Message> read(kj::ArrayPtr<const capnp::word> words) {
+  try {
+    capnp::FlatArrayMessageReader reader(words, reader_options());
+    const auto root = reader.getRoot<schema::ApMessage>();
+    const auto body = root.getBody();
+    if (root.getKind() > UINT8_MAX)
+      return fail(ErrorCode::kMalformed, "ap message: invalid message type");
+    Result<ap::Body> unpacked = ap::unpack(
+        static_cast<ap::Kind>(root.getKind()),
+        shared_bytes(std::string(reinterpret_cast<const char*>(body.begin()), body.size())));
+    if (!unpacked) return std::unexpected(unpacked.error());
+    return ap::Message{Epoch{root.getEpoch()}, std::move(*unpacked)};
+  } catch (const kj::Exception& e) {  // truncated or hostile; it validates on access
+    return fail(ErrorCode::kMalformed, e.getDescription().cStr());
+  }
+}
+
+// Those of a delta or slice are there already, and shared.
+SharedBytes packed_of(const ap::Body& body) {
+  const auto* delta = std::get_if<ap::Delta>(&body);
+  const auto* slice = std::get_if<ap::SyncSlice>(&body);
+  if (delta != nullptr && delta->packed) return delta->packed;
+  if (slice != nullptr && slice->packed) return slice->packed;
+  return shared_bytes(ap::pack(body));
+}
+
+}  // namespace
+
+// One segment in its flat form: its count less one, its size, then itself. Built in place, since a
+// delta of a busy node has hundreds of KiB and goes to every peer.
+std::string encode(const ap::Message& message) {
+  constexpr std::size_t kEnvelopeWords = 4;  // root, epoch, kind, where the body is
+  const SharedBytes packed = packed_of(message.body);
+  const std::size_t words =
+      kEnvelopeWords + (packed->size() + sizeof(capnp::word) - 1) / sizeof(capnp::word);
+  const std::uint32_t head[2] = {0, static_cast<std::uint32_t>(words)};
+  std::string out(sizeof head + words * sizeof(capnp::word), '\0');
+  std::memcpy(out.data(), head, sizeof head);
+  capnp::FlatMessageBuilder builder(
+      kj::arrayPtr(reinterpret_cast<capnp::word*>(out.data() + sizeof head), words));
+  auto root = builder.initRoot<schema::ApMessage>();
+  root.setEpoch(message.epoch.value);
+  root.setKind(static_cast<std::uint16_t>(ap::kind_of(message.body)));
+  std::memcpy(root.initBody(static_cast<capnp::uint>(packed->size())).begin(), packed->data(),
+              packed->size());
+  builder.requireFilled();
+  return out;
+}
+
+Result<ap::Message> decode_ap(ByteView frame) {
+  if (frame.size() % sizeof(capnp::word) != 0 || frame.size() > kFrameBytesMax) {
+    return fail(ErrorCode::kMalformed, "ap frame: size is not word-aligned or exceeds the limit");
+  }
+  const std::size_t count = frame.size() / sizeof(capnp::word);
+  if (reinterpret_cast<std::uintptr_t>(frame.data()) % alignof(capnp::word) == 0) {
+    return read(kj::arrayPtr(reinterpret_cast<const capnp::word*>(frame.data()), count));
+  }
+  std::vector<capnp::word> aligned(count);
+  std::memcpy(aligned.data(), frame.data(), frame.size());
+  return read(kj::arrayPtr(aligned.data(), count));
+}
+
+}  // namespace capstan::net

@@ -1,0 +1,163 @@
+#include "net/peer/peer_ask.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "net/io/uv_loop.h"
+#include "net/io/uv_timer.h"
+#include "net/peer/peer_link.h"
+
+namespace capstan::net {
+namespace {
+
+constexpr Micros kAskEvery = 500 * kMillisecond;
+constexpr Micros kCopyAskedFor = 2 * kSecond;  // of one who may not be there
+
+}  // namespace
+
+struct PeerAsk::State final : LinkUser {
+  State(Loop& on, const PeerOptions& who, std::string own_name, std::vector<ListenAddress> where,
+        Micros how_long, Done then, Rows take)
+      : loop(on),
+        tls(who.tls),
+        addresses(std::move(where)),
+        done(std::move(then)),
+        rows(std::move(take)),
+        patience(how_long),
+        until(on.now().monotonic + (rows ? std::min(patience, kCopyAskedFor) : patience)),
+        ticker(on) {
+    hello.mode = who.mode;
+    hello.token_hash = who.token_hash;
+    hello.name = std::move(own_name);
+    hello.asks = true;
+    hello.copies = rows != nullptr;
+    hello.self = who.self;
+  }
+
+  void ask() {
+    const Micros now = loop.now().monotonic;
+    if (over) return;
+    if (now >= until) {
+      return give_up(giver != nullptr  ? "the transfer stalled"
+                     : refusal.empty() ? "no member responded"
+                                       : refusal);
+    }
+    if (once && !links.empty()) {
+      const auto failed = [](const auto& link) { return link->stage == Link::Stage::kOver; };
+      if (std::ranges::all_of(links, failed)) return give_up(refusal);
+      return ticker.start(kMillisecond, [this] { ask(); });
+    }
+    if (giver != nullptr) return ticker.start(kAskEvery, [this] { ask(); });
+    for (std::unique_ptr<Link>& link : links) {
+      if (link->stage != Link::Stage::kOver) link->end(false);
+    }
+    std::erase_if(links, [](const auto& link) { return link->done(); });
+    for (const ListenAddress& at : addresses) {
+      auto link = std::make_unique<Link>(*this, Link::Stage::kDialled, MemberId{}, now);
+      link->dial(loop, at.host, at.port, tls);
+      links.push_back(std::move(link));
+    }
+    ticker.start(once ? kMillisecond : kAskEvery, [this] { ask(); });
+  }
+
+  void give_up(const std::string& why) {
+    over = true;
+    done(std::unexpected(why));
+  }
+
+  // The others are not needed any more.
+  void take_copy_of(Link& link, WhoIsThere theirs) {
+    who = std::move(theirs);
+    giver = &link;
+    link.now_up();
+    until = loop.now().monotonic + patience;
+    for (const std::unique_ptr<Link>& other : links) {
+      if (other.get() != giver && other->stage != Link::Stage::kOver) other->end(false);
+    }
+  }
+  void take_rows(Link& link, const Frame& frame) {
+    if (frame.kind != FrameKind::kCopy) return;
+    until = loop.now().monotonic + patience;
+    if (!frame.payload.empty()) {
+      if (const Status taken = rows(frame.payload); !taken) give_up(taken.error().context);
+      return;
+    }
+    over = true;
+    link.end(false);
+    done(std::move(who));
+  }
+
+  void link_connected(Link& link) override {
+    link.send(FrameKind::kHello, {}, encode_hello(hello));
+  }
+
+  void link_frame(Link& link, const Frame& frame, std::size_t) override {
+    if (over) return;
+    if (&link == giver) return take_rows(link, frame);
+    if (frame.kind == FrameKind::kRefuse) {
+      refusal = printable(frame.payload, 1000);
+      return link.end(false);
+    }
+    Result<Hello> theirs = frame.kind == FrameKind::kHello
+                               ? decode_hello(frame.payload)
+                               : fail(ErrorCode::kMalformed, "missing handshake");
+    if (!theirs) return link_bad(link, theirs.error());
+    if (theirs->known.empty()) {
+      link.end(false);
+      refusal = theirs->name + " runs a version that does not support joining";
+      return;
+    }
+    WhoIsThere answer{theirs->cluster, std::move(theirs->known)};
+    if (rows) return take_copy_of(link, std::move(answer));
+    link.end(false);
+    over = true;
+    done(std::move(answer));
+  }
+
+  void link_ended(Link& link, CloseReason, const std::string& text) override {
+    if (refusal.empty()) refusal = text;
+    link.end(false);
+    if (&link == giver && !over) give_up("the state transfer was interrupted: " + text);
+  }
+  void link_plaintext(Link& link, ByteView) override {
+    refusal = link.remote() +
+              " does not use TLS: start this node without --peer-cert-file and --peer-key-file";
+    link.end(false);
+  }
+  void link_encrypted(Link& link) override {
+    refusal =
+        link.remote() + " requires TLS: start this node with --peer-cert-file and --peer-key-file";
+    link.end(false);
+  }
+  void link_bad(Link& link, const Error& error) override {
+    refusal =
+        link.remote() + " did not respond with the Capstan peer protocol (" + error.context + ")";
+    link.end(false);
+  }
+
+  Loop& loop;
+  Hello hello;
+  std::shared_ptr<TlsContext> tls;
+  std::vector<ListenAddress> addresses;
+  Done done;
+  Rows rows;
+  Micros patience, until;
+  WhoIsThere who;         // as the giver says
+  Link* giver = nullptr;  // of the copy
+  std::vector<std::unique_ptr<Link>> links;
+  std::string refusal;
+  bool over = false, once = false;
+  Timer ticker;
+};
+
+PeerAsk::PeerAsk(Loop& loop, const PeerOptions& options, std::string name,
+                 std::vector<ListenAddress> at, Micros patience, Done done, Rows rows)
+    : state_(std::make_unique<State>(loop, options, std::move(name), std::move(at), patience,
+                                     std::move(done), std::move(rows))) {
+  state_->ticker.start(0, [s = state_.get()] { s->ask(); });
+}
+PeerAsk::~PeerAsk() = default;
+
+void PeerAsk::ask_only_once() { state_->once = true; }
+
+}  // namespace capstan::net

@@ -1,0 +1,48 @@
+// Asks the nodes of a cluster, at their peer addresses, who belongs to it: the first thing a node
+// does that is to join one (net/peer/peer_hello.h, Hello::asks). One answer is enough. Who answers may
+// give a copy of its base, too.
+#pragma once
+
+#include <expected>
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "net/peer/peer_hello.h"
+#include "net/peer/peer_transport.h"
+
+namespace capstan::net {
+
+class Loop;
+
+struct WhoIsThere {
+  ClusterId cluster;
+  std::vector<KnownMember> members;
+};
+
+class PeerAsk {
+ public:
+  using Done = std::move_only_function<void(std::expected<WhoIsThere, std::string>)>;
+
+  // Asks all of `at`, again every half second, until one answers or `patience` is over. Then
+  // `done`, once, within a turn: what was said, or why nothing was as a sentence. `options` says
+  // who asks: mode and token.
+  //
+  // With `rows` it asks for a copy as well, and is done when all of it is here. `rows` gets it
+  // piece by piece, and may say that it cannot go on. It is over, too, where nothing comes for
+  // `patience`.
+  using Rows = std::function<Status(ByteView piece)>;
+  PeerAsk(Loop& loop, const PeerOptions& options, std::string name, std::vector<ListenAddress> at,
+          Micros patience, Done done, Rows rows = nullptr);
+  // Gives up as soon as every address has failed or refused. Call it before the loop runs.
+  void ask_only_once();
+  ~PeerAsk();
+  PeerAsk(const PeerAsk&) = delete;
+
+ private:
+  struct State;
+  std::unique_ptr<State> state_;
+};
+
+}  // namespace capstan::net

@@ -1,0 +1,344 @@
+#include <algorithm>
+#include <cstdlib>
+#include <utility>
+
+#include "core/util/coding.h"
+#include "core/util/host_port.h"
+#include "core/util/trace.h"
+#include "net/io/tls_refusal.h"
+#include "net/peer/peer_clock.h"
+#include "net/peer/peer_state.h"
+
+namespace capstan::net {
+namespace {
+
+constexpr std::size_t kAttemptsMax = 8;  // under way to one peer
+constexpr Micros kMismatchEvery = 5 * kSecond;
+constexpr Micros kCopyPatience = 30 * kSecond;  // between two pieces, or for its end
+constexpr std::size_t kCopiesMax = 16;
+constexpr int kPiecesATick = 2;
+constexpr std::size_t kSaidMax = 64;  // names whose mismatch is remembered
+constexpr std::string_view kSameTls =
+    ": set --peer-cert-file and --peer-key-file on all nodes or on none";
+
+}  // namespace
+
+Hello PeerTransport::State::hello_to(MemberId to, bool knock) const {
+  Hello hello{.knock = knock,
+              .mode = options.mode,
+              .cluster = options.cluster,
+              .token_hash = options.token_hash,
+              .self = options.self,
+              .to = to,
+              .node = options.node,
+              .name = name,
+              .members = {},
+              .client_urls = options.client_urls,
+              .formed = options.formed,
+              .address = {},
+              .known = {},
+              .witness = {},
+              .versions = options.versions,
+              .wall = Loop::clock().wall};
+  for (const PeerAddress& member : options.members) {
+    const std::string port = ':' + std::to_string(member.port);
+    if (member.id == options.self) hello.address = member.host + port;
+    if (member.witness) hello.witness = member.name;
+    hello.members.push_back({member.name, comparable_host(member.host) + port});
+  }
+  std::sort(hello.members.begin(), hello.members.end());
+  return hello;
+}
+
+std::optional<ListenAddress> PeerTransport::State::address_in(const Hello& hello) {
+  const std::size_t colon = hello.address.rfind(':');
+  if (colon == std::string::npos) return std::nullopt;
+  const long port = std::strtol(hello.address.c_str() + colon + 1, nullptr, 10);
+  if (port <= 0 || port > 65535) return std::nullopt;
+  return ListenAddress{hello.address.substr(0, colon), static_cast<std::uint16_t>(port)};
+}
+
+std::vector<ListenAddress> PeerTransport::State::addresses_of(const Peer& peer) const {
+  std::vector<ListenAddress> all{{peer.address.host, peer.address.port}};
+  const auto include = [&all](const ListenAddress& at) {
+    if (std::ranges::find(all, at) == all.end()) all.push_back(at);
+  };
+  const auto hint = std::ranges::find(options.hints, peer.address.name, &PeerAddress::name);
+  if (hint != options.hints.end()) include({hint->host, hint->port});
+  if (peer.announced) include(*peer.announced);
+  return all;
+}
+
+// Clusters with the same names and token have the same ID. A new node of another such cluster must
+// not merge its data into this one.
+std::optional<std::string> PeerTransport::State::unknown_address(const Peer& peer,
+                                                                 const Hello& theirs) const {
+  const std::optional<ListenAddress> at = address_in(theirs);
+  if (options.mode != Mode::kAp || theirs.formed || !at) return std::nullopt;
+  for (const ListenAddress& known : addresses_of(peer)) {
+    if (known.port == at->port && comparable_host(known.host) == comparable_host(at->host))
+      return {};
+  }
+  return name + " does not know " + theirs.name + " at " + theirs.address +
+         ". If the member has moved, run capstan members update " + theirs.name + ' ' +
+         theirs.address;
+}
+
+void PeerTransport::State::attempt(Peer& peer) {
+  peer.next_attempt = now() + in_turn(options.redial_interval);
+  const std::vector<ListenAddress> addresses = addresses_of(peer);
+  for (const ListenAddress& at : addresses) {
+    if (peer.attempts.size() >= kAttemptsMax * addresses.size()) drop(*peer.attempts.front());
+    auto link = std::make_unique<Link>(*this, Link::Stage::kDialled, peer.address.id, now());
+    const bool by_ip = peer.certified_by_ip && at.host == "localhost";
+    link->dial(loop, by_ip ? "127.0.0.1" : at.host, at.port, options.tls);
+    peer.attempts.push_back(std::move(link));
+  }
+}
+
+void PeerTransport::State::link_connected(Link& link) {
+  if (Peer* peer = find(link.peer)) {
+    send_own(*peer, link, FrameKind::kHello,
+             encode_hello(hello_to(link.peer, !peer->ours_to_dial)));
+  }
+}
+
+void PeerTransport::State::accepted(std::unique_ptr<TcpStream> stream) {
+  if (greeting.size() >= options.handshakes_max) {
+    // A member sends its hello at once, so silent connections go first.
+    const auto silent =
+        std::ranges::find_if(greeting, [](const auto& each) { return !each->peer; });
+    drop(silent != greeting.end() ? **silent : *greeting.front());
+  }
+  auto link = std::make_unique<Link>(*this, Link::Stage::kAccepted, MemberId{}, now());
+  link->take(std::move(stream));
+  greeting.push_back(std::move(link));
+}
+
+// A node that is to join: it gets what it asked for, and no link.
+void PeerTransport::State::tell_who_we_are(Link& link, const Hello& theirs) {
+  Hello ours = hello_to({}, false);
+  if (std::optional<std::string> why = mismatch(ours, theirs))
+    return refuse(link, theirs.name, *why);
+  if (!options.formed) {  // not logged, because every node asks at its first start
+    link.send(FrameKind::kRefuse, options.cluster,
+              name + " belongs to a cluster " +
+                  (options.mode == Mode::kAp
+                       ? "that has not added a new member yet: run capstan members add HOST:PORT"
+                       : "that is not formed yet: start all initial members before joining"));
+    return drop(link, true);
+  }
+  for (const PeerAddress& member : members) {
+    ours.known.push_back(
+        {member.id, member.name, member.host + ':' + std::to_string(member.port), member.witness});
+  }
+  link.send(FrameKind::kHello, options.cluster, encode_hello(ours));
+  if (theirs.copies) return give_copy(link);
+  drop(link, true);
+}
+
+void PeerTransport::State::give_copy(Link& link) {
+  if (given.size() >= kCopiesMax) {
+    const auto sent = std::ranges::find_if(
+        given, [](const Given& each) { return !each.rows && each.link->queued_bytes() == 0; });
+    if (sent == given.end()) return drop(link);
+    drop(*sent->link);
+  }
+  link.stage = Link::Stage::kGives;
+  std::unique_ptr<BackupStream> rows;  // for members alone
+  if (find(link.peer) != nullptr) rows = events.on_copy_asked();
+  if (!rows) link.send(FrameKind::kCopy, options.cluster, {});
+  given.push_back({take(link), std::move(rows), now()});
+}
+
+// As fast as it is taken, but others wait for this thread, too. Who has all closes the connection.
+void PeerTransport::State::give_some() {
+  std::vector<Link*> over_now;
+  for (Given& each : given) {
+    bool failed = now() - each.went_on > kCopyPatience;
+    for (int i = 0; i < kPiecesATick && each.rows; ++i) {
+      if (each.link->queued_bytes() > options.queue_bytes_max) break;
+      auto piece = each.rows->next();
+      if (!piece) break;  // not yet
+      each.went_on = now();
+      failed = failed || !*piece;
+      const bool last = !*piece || (*piece)->last;
+      if (*piece) each.link->send(FrameKind::kCopy, options.cluster, std::move((*piece)->bytes));
+      if (last) each.rows.reset();
+    }
+    if (failed) over_now.push_back(each.link.get());
+  }
+  for (Link* link : over_now) drop(*link);
+}
+
+// They dialled us, and this is who they are.
+void PeerTransport::State::greeted_by_dialler(Link& link, const Hello& theirs) {
+  if (theirs.asks) return tell_who_we_are(link, theirs);
+  Peer* peer = find(theirs.self);
+  std::optional<std::string> why = mismatch(hello_to({}, false), theirs);
+  if (!why && std::ranges::find(removed, theirs.self) != removed.end()) {
+    why = theirs.name + std::string(kRefusalOfRemoved) +
+          " and should be stopped. To rejoin, add it again and start it with an empty data "
+          "directory";
+  }
+  if (!why && peer == nullptr) peer = admit_guest(theirs);
+  if (!why && peer == nullptr) why = theirs.name + " is not in the member list of " + name;
+  if (!why) why = second_disk(*peer, theirs);
+  if (!why) why = unknown_address(*peer, theirs);
+  if (why) {
+    if (peer != nullptr) peer->seen.mismatch = *why;
+    return refuse(link, theirs.name, *why);
+  }
+  link.node = theirs.node;
+  link.versions = theirs.versions;
+  link.exchanges_clocks = theirs.wall != 0;
+  heard_of(*peer, theirs);
+  link.stage = Link::Stage::kGreeted;
+  send_own(*peer, link, FrameKind::kHello, encode_hello(hello_to(peer->address.id, false)));
+  if (!theirs.knock) return;
+  // Only to say that they are there: it is we who dial.
+  drop(link, true);
+  if (!peer->link && peer->attempts.empty()) attempt(*peer);
+}
+
+// We dialled (or knocked), and they agree to talk.
+void PeerTransport::State::greeted_by_acceptor(Link& link, Peer& peer, const Hello& theirs) {
+  std::optional<std::string> why = mismatch(hello_to({}, false), theirs);
+  if (!why && theirs.self != peer.address.id) {
+    why = "the address of " + peer.address.name + ", " + peer.address.host + ':' +
+          std::to_string(peer.address.port) + ", belongs to " + theirs.name + ": check --join";
+  }
+  if (why) {
+    peer.seen.mismatch = *why;
+    drop(link);
+    return say_mismatch(peer.address.name, *why);
+  }
+  heard_of(peer, theirs);
+  if (!peer.ours_to_dial) return drop(link);  // our knock was heard
+  link.node = theirs.node;
+  link.versions = theirs.versions;
+  link.exchanges_clocks = theirs.wall != 0;
+  link.clock_offset = measured_clock_offset(theirs.wall, link.opened, Loop::clock());
+  std::string wall;
+  put_u64(wall, static_cast<std::uint64_t>(Loop::clock().wall));
+  send_own(peer, link, FrameKind::kGo, std::move(wall));
+  adopt(peer, take(link));
+}
+
+void PeerTransport::State::heard_of(Peer& peer, const Hello& theirs) {
+  peer.seen.client_urls = printable_urls(theirs);
+  peer.announced = address_in(theirs);
+  if (peer.address.name.empty()) peer.address.name = theirs.name;
+}
+
+// A process that died leaves a link that ends. A living link and another disk are two processes.
+std::optional<std::string> PeerTransport::State::second_disk(const Peer& peer,
+                                                             const Hello& theirs) const {
+  if (!peer.link || peer.link->ended_unseen || peer.link->node == theirs.node) return std::nullopt;
+  return "two running nodes are named " + theirs.name + ": stop one, or give it a unique name";
+}
+
+void PeerTransport::State::refuse(Link& link, const std::string& who, const std::string& sentence) {
+  if (!mute_to(link.peer)) link.send(FrameKind::kRefuse, options.cluster, sentence);
+  drop(link, true);
+  say_mismatch(who, sentence);
+}
+
+void PeerTransport::State::say_mismatch(const std::string& who, const std::string& sentence) {
+  if (said.size() >= kSaidMax && !said.contains(who)) {
+    std::erase_if(said, [&](const auto& each) { return now() - each.second >= kMismatchEvery; });
+    if (said.size() >= kSaidMax) return;  // a crowd of names is not news
+  }
+  const auto [at, fresh] = said.try_emplace(who, now());
+  if (!fresh && now() - at->second < kMismatchEvery) return;
+  at->second = now();
+  trace(Level::kWarn, "peer_mismatch", sentence, {{"peer", who}});
+  events.on_mismatch(who, sentence);
+}
+
+void PeerTransport::State::adopt(Peer& peer, std::unique_ptr<Link> link) {
+  if (peer.link) lose(peer, "replaced by a new connection");
+  while (!peer.attempts.empty()) drop(*peer.attempts.back());
+  if (peer.seen.node && peer.seen.node != link->node) {
+    ++peer.seen.disk_changes;
+    trace(Level::kWarn, "peer_disk_changed",
+          peer.address.name + " reconnected with a different data directory",
+          {{"peer", peer.address.name}});
+  }
+  link->now_up();
+  peer.link = std::move(link);
+  peer.seen.connected = true;
+  peer.seen.node = peer.link->node;
+  peer.seen.connected_since = peer.seen.last_heard = peer.silent_since = now();
+  peer.seen.mismatch.clear();
+  rejections.connected(peer.address.id);
+  ++peer.seen.connects;
+  peer.next_ping = 0;
+  peer.rests_from = now() + kSecond;
+  trace(Level::kInfo, "peer_connected", peer.address.name + " is connected",
+        {{"peer", peer.address.name}, {"address", peer.link->remote()}});
+  events.on_versions(peer.address.id, peer.link->versions);
+  if (peer.link->clock_offset) events.on_clock_offset(peer.address.id, *peer.link->clock_offset);
+  events.on_connected(peer.address.id, peer.link->node);
+}
+
+// ---- TLS on one side only -----------------------------------------------------------------------
+
+// Not to be reached is no news; what can never work is.
+void PeerTransport::State::attempt_ended(Peer& peer, Link& link, CloseReason why,
+                                         const std::string& text) {
+  drop(link);
+  if (deaf_to(peer.address.id)) return;
+  if (why == CloseReason::kNoTls && text.contains(" not valid for ")) {
+    // Release 0.1.0 dialled localhost as 127.0.0.1, so a certificate may name only that address.
+    const std::string names = text.substr(text.find(" not valid for "));
+    peer.certified_by_ip =
+        names.starts_with(" not valid for localhost;") && names.contains("127.0.0.1");
+    if (peer.certified_by_ip) return;
+  }
+  if (why == CloseReason::kPlaintext) {
+    peer.seen.mismatch = name + " uses TLS for peer connections, but " + peer.address.name +
+                         " responded in plaintext" + std::string(kSameTls);
+  } else if (why == CloseReason::kNoTls) {
+    peer.seen.mismatch = name + " cannot connect to " + peer.address.name + ": " + text;
+  } else {
+    return;
+  }
+  rejections.refused(peer.address.id, false, peer.seen.mismatch);
+  say_mismatch(peer.address.name, peer.seen.mismatch);
+}
+
+void PeerTransport::State::link_plaintext(Link& link, ByteView first) {
+  const std::string from = link.remote_host();
+  const std::string expects = name + " expects TLS on its peer port, but ";
+  if (!may_be_frame(first)) {
+    ++strangers.bad_frames;
+    link.send_plain(plaintext_answer(first));
+    drop(link, true);
+    return say_mismatch(from,
+                        expects + from + " sent plaintext that is not the Capstan peer protocol");
+  }
+  std::string who = from;  // a hello in pieces has no name yet
+  FrameDecoder decoder(kHelloBytesMax);
+  decoder.feed(first);
+  Frame frame;
+  if (decoder.next(frame).value_or(false) && frame.kind == FrameKind::kHello) {
+    if (const Result<Hello> theirs = decode_hello(frame.payload)) {
+      if (deaf_to(theirs->self)) return drop(link);
+      who = theirs->name;
+      link.peer = theirs->self;
+    }
+  }
+  const std::string sentence = expects + who + " connected in plaintext" + std::string(kSameTls);
+  if (Peer* peer = find(link.peer)) peer->seen.mismatch = sentence;
+  refuse(link, who, sentence);
+}
+
+// Any plaintext tells them; that they are told of by name is for our own attempt, which they
+// refuse.
+void PeerTransport::State::link_encrypted(Link& link) {
+  link.send(FrameKind::kRefuse, options.cluster, name + " does not use TLS for peer connections");
+  drop(link, true);
+}
+
+}  // namespace capstan::net

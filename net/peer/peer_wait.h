@@ -1,0 +1,15 @@
+// Finds out whether a running cluster is dialling this node, before the node creates its data.
+#pragma once
+
+#include <optional>
+
+#include "net/peer/peer_hello.h"
+#include "net/peer/peer_transport.h"
+
+namespace capstan::net {
+
+// Runs `loop` and listens on `options.listen` for at most `patience`. Returns the first handshake
+// from a formed cluster with the same mode and token. It sends no reply and closes the ports again.
+std::optional<Hello> wait_for_dialler(Loop& loop, const PeerOptions& options, Micros patience);
+
+}  // namespace capstan::net

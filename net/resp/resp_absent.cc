@@ -1,0 +1,69 @@
+#include "net/resp/resp_absent.h"
+
+#include <algorithm>
+#include <array>
+
+#include "net/resp/resp_commands.h"
+
+namespace capstan::net {
+namespace {
+
+constexpr std::string_view kLists =
+    "ERR refused: lists are not supported, because positional updates from both sides of a "
+    "partition cannot be merged. For a queue, use ZADD key time element and ZPOPMIN. For access by "
+    "index, use HSET";
+constexpr std::string_view kWaiting =
+    "ERR refused: blocking commands are not supported. Subscribe to __keyspace@0__:KEY and read "
+    "the key when it changes";
+constexpr std::string_view kStreams =
+    "ERR refused: streams are not supported. Use ZADD key time element to store events in order, "
+    "or an etcd watch to receive past and future key changes";
+constexpr std::string_view kScripts =
+    "ERR refused: scripts are not supported. Use MULTI and EXEC to run commands atomically. In CP "
+    "mode, add WATCH to make them conditional";
+constexpr std::string_view kFlush =
+    "ERR refused: flushing is not supported, because it would also delete keys written through "
+    "other protocols. Use SCAN and DEL";
+constexpr std::string_view kUsers =
+    "ERR refused: ACL is not supported. All protocols share the etcd users and roles. Manage them "
+    "with capstan user, capstan role or etcdctl";
+constexpr std::string_view kJson =
+    "ERR refused: this JSON command is not supported. Use JSON.SET to replace a string or array, "
+    "JSON.NUMINCRBY to increment a number, or JSON.MERGE to update several fields";
+
+struct Absent {
+  std::string_view name, why;
+};
+constexpr auto kAbsent = std::to_array<Absent>({
+    {"acl", kUsers},           {"blmove", kLists},        {"blmpop", kLists},
+    {"blpop", kLists},         {"brpop", kLists},         {"brpoplpush", kLists},
+    {"bzmpop", kWaiting},      {"bzpopmax", kWaiting},    {"bzpopmin", kWaiting},
+    {"eval", kScripts},        {"eval_ro", kScripts},     {"evalsha", kScripts},
+    {"evalsha_ro", kScripts},  {"fcall", kScripts},       {"fcall_ro", kScripts},
+    {"flushall", kFlush},      {"flushdb", kFlush},       {"function", kScripts},
+    {"json.arrappend", kJson}, {"json.arrindex", kJson},  {"json.arrinsert", kJson},
+    {"json.arrlen", kJson},    {"json.arrpop", kJson},    {"json.arrtrim", kJson},
+    {"json.mset", kJson},      {"json.nummultby", kJson}, {"json.resp", kJson},
+    {"json.strappend", kJson}, {"json.strlen", kJson},    {"json.toggle", kJson},
+    {"lindex", kLists},        {"linsert", kLists},       {"llen", kLists},
+    {"lmove", kLists},         {"lmpop", kLists},         {"lpop", kLists},
+    {"lpos", kLists},          {"lpush", kLists},         {"lpushx", kLists},
+    {"lrange", kLists},        {"lrem", kLists},          {"lset", kLists},
+    {"ltrim", kLists},         {"rpop", kLists},          {"rpoplpush", kLists},
+    {"rpush", kLists},         {"rpushx", kLists},        {"script", kScripts},
+    {"xack", kStreams},        {"xadd", kStreams},        {"xautoclaim", kStreams},
+    {"xclaim", kStreams},      {"xdel", kStreams},        {"xgroup", kStreams},
+    {"xinfo", kStreams},       {"xlen", kStreams},        {"xpending", kStreams},
+    {"xrange", kStreams},      {"xread", kStreams},       {"xreadgroup", kStreams},
+    {"xrevrange", kStreams},   {"xtrim", kStreams},
+});
+
+}  // namespace
+
+std::string_view why_absent(ByteView name) {
+  const auto at =
+      std::ranges::find_if(kAbsent, [&](const Absent& one) { return is_word(name, one.name); });
+  return at == kAbsent.end() ? std::string_view() : at->why;
+}
+
+}  // namespace capstan::net

@@ -1,0 +1,406 @@
+#include "net/resp/resp_commands.h"
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <map>
+#include <utility>
+
+#include "core/api/key_range.h"
+#include "core/util/overloaded.h"
+#include "datatypes/data_command.h"
+#include "datatypes/request_budget.h"
+#include "net/resp/resp_data.h"
+#include "net/resp/resp_sets.h"
+#include "net/service/json_text.h"
+
+namespace capstan::net {
+namespace {
+
+using Kind = RespCommand::Kind;
+
+constexpr std::size_t kKeysAtOnce = 4096;
+constexpr std::size_t kKeysReplyBytesMax = RequestLimits().reply_bytes;
+
+// ---- What is asked ------------------------------------------------------------------------------
+
+RequestOp get_op(ByteView key, bool keys_only = false) {
+  RangeRequest range;
+  range.range.key = key;
+  range.keys_only = keys_only;
+  return {std::move(range)};
+}
+RequestOp put_op(ByteView key, ByteView value, bool previous = false) {
+  PutRequest put;
+  put.key = key;
+  put.value = value;
+  put.prev_kv = previous;
+  return {std::move(put)};
+}
+RequestOp delete_op(ByteView key, bool previous = false) {
+  DeleteRangeRequest erase;
+  erase.range.key = key;
+  erase.prev_kv = previous;
+  return {std::move(erase)};
+}
+Compare exists(ByteView key, bool yes) {
+  Compare compare;
+  compare.target = CompareTarget::kCreate;
+  compare.result = yes ? CompareResult::kGreater : CompareResult::kEqual;
+  compare.range.key = key;
+  return compare;
+}
+
+// ---- What is said -------------------------------------------------------------------------------
+
+const KeyValue* found(const ResponseOp& response) {
+  const auto* range = std::get_if<RangeResult>(&response.result);
+  return range != nullptr && !range->kvs.empty() ? &range->kvs.front() : nullptr;
+}
+const KeyValue* previous(const ResponseOp& response) {
+  if (const auto* put = std::get_if<PutResult>(&response.result)) {
+    return put->prev ? &*put->prev : nullptr;
+  }
+  const auto* erase = std::get_if<DeleteRangeResult>(&response.result);
+  return erase != nullptr && !erase->prevs.empty() ? &erase->prevs.front() : nullptr;
+}
+void say_value(RespWriter& out, const KeyValue* kv) {
+  if (kv != nullptr) {
+    out.bulk(kv->value);
+  } else {
+    out.null();
+  }
+}
+void say_ok(RespWriter& out, TxnResult&) { out.simple("OK"); }
+void say_found(RespWriter& out, TxnResult& txn) { say_value(out, found(txn.responses.at(0))); }
+void say_previous(RespWriter& out, TxnResult& txn) {
+  say_value(out, previous(txn.responses.at(0)));
+}
+void say_done(RespWriter& out, TxnResult& txn) { out.number(txn.succeeded ? 1 : 0); }
+
+// ---- The commands -------------------------------------------------------------------------------
+
+Planned plan_get(const RespArgs& args) { return RespPlan{{{}, {get_op(args[1])}, {}}, say_found}; }
+
+Planned plan_mget(const RespArgs& args) {
+  RespPlan plan;
+  for (const ByteView key : std::span(args).subspan(1)) plan.ask.success.push_back(get_op(key));
+  plan.say = [](RespWriter& out, TxnResult& txn) {
+    out.array(txn.responses.size());
+    for (const ResponseOp& response : txn.responses) say_value(out, found(response));
+  };
+  return plan;
+}
+
+Planned plan_setnx(const RespArgs& args) {
+  return RespPlan{{{exists(args[1], false)}, {put_op(args[1], args[2])}, {}}, say_done};
+}
+
+// SET key value [NX | XX] [GET] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL]
+Planned plan_set(const RespArgs& args) {
+  if (args.size() > 3) return plan_moment(args);
+  return RespPlan{{{}, {put_op(args[1], args[2])}, {}}, say_ok};
+}
+
+Planned plan_getset(const RespArgs& args) {
+  return RespPlan{{{}, {put_op(args[1], args[2], true)}, {}}, say_previous};
+}
+
+Planned plan_getdel(const RespArgs& args) {
+  return RespPlan{{{}, {delete_op(args[1], true)}, {}}, say_previous};
+}
+
+// Of a key that is named twice the last value counts, as in Redis.
+std::expected<TxnRequest, std::string> pairs_of(const RespArgs& args) {
+  if (args.size() % 2 == 0) {
+    return resp_error("ERR wrong number of arguments for '" + std::string(args[0]) + "' command");
+  }
+  std::map<ByteView, ByteView> pairs;
+  for (std::size_t i = 1; i < args.size(); i += 2) pairs[args[i]] = args[i + 1];
+  TxnRequest ask;
+  for (const auto& [key, value] : pairs) ask.success.push_back(put_op(key, value));
+  return ask;
+}
+
+Planned plan_mset(const RespArgs& args) {
+  auto ask = pairs_of(args);
+  if (!ask) return std::unexpected(ask.error());
+  return RespPlan{std::move(*ask), say_ok};
+}
+
+Planned plan_msetnx(const RespArgs& args) {
+  auto ask = pairs_of(args);
+  if (!ask) return std::unexpected(ask.error());
+  for (const RequestOp& op : ask->success) {
+    ask->compare.push_back(exists(std::get<PutRequest>(op.op).key, false));
+  }
+  return RespPlan{std::move(*ask), say_done};
+}
+
+Planned plan_strlen(const RespArgs& args) {
+  return RespPlan{{{}, {get_op(args[1])}, {}}, [](RespWriter& out, TxnResult& txn) {
+                    const KeyValue* kv = found(txn.responses.at(0));
+                    out.number(kv == nullptr ? 0 : static_cast<std::int64_t>(kv->value.size()));
+                  }};
+}
+
+// Both ends belong to it; negative ones count from the end.
+Planned plan_getrange(const RespArgs& args) {
+  const auto from = resp_number(args[2]), to = resp_number(args[3]);
+  if (!from || !to) return not_a_number();
+  return RespPlan{{{}, {get_op(args[1])}, {}}, [from, to](RespWriter& out, TxnResult& txn) {
+                    const KeyValue* kv = found(txn.responses.at(0));
+                    const ByteView value = kv == nullptr ? ByteView() : ByteView(kv->value);
+                    const auto size = static_cast<std::int64_t>(value.size());
+                    const auto at = [&](std::int64_t i) { return i < 0 ? size + i : i; };
+                    const std::int64_t begin = std::max<std::int64_t>(at(*from), 0);
+                    const std::int64_t end = std::min(at(*to), size - 1) + 1;
+                    if (begin >= end) return out.bulk("");
+                    out.bulk(value.substr(static_cast<std::size_t>(begin),
+                                          static_cast<std::size_t>(end - begin)));
+                  }};
+}
+
+// ---- Numbers and collections (datatypes/data_command.h) ----------------------------------------------
+
+char lower(char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; }
+
+Planned plan_data(const RespArgs& args) {
+  std::string name(args[0]);
+  std::ranges::transform(name, name.begin(), lower);
+  return data_plan(std::move(name), args);
+}
+
+Planned plan_touch(const RespArgs& args) { return data_plan("exists", args); }
+
+// Many rows go in pieces.
+Planned plan_del(const RespArgs& args) {
+  RespPlan plan = data_plan("del", args);
+  RespPieces pieces{data_plan("del.some", args).ask, nullptr};
+  pieces.next = [ask = pieces.first,
+                 gone = std::int64_t{0}](TxnResult& answer) mutable -> std::optional<TxnRequest> {
+    DataResult& result = std::get<DataResult>(answer.responses.at(0).result);
+    if (const auto* some = std::get_if<std::vector<DataResult>>(&result.value)) {
+      gone += std::get<std::int64_t>(some->at(0).value);
+      return ask;
+    }
+    if (auto* rest = std::get_if<std::int64_t>(&result.value)) *rest += gone;
+    return std::nullopt;
+  };
+  plan.pieces = std::move(pieces);
+  return plan;
+}
+
+TxnRequest ask_for_keys(const std::string& from, const std::string& to, std::size_t most) {
+  TxnRequest ask;
+  ask.success.push_back({DataRequest{{"list", from, to, std::to_string(most)}}});
+  return ask;
+}
+
+Planned plan_keys(const RespArgs& args) {
+  const auto [from, end] = range_of_glob(args[1]);
+  const std::string pattern(args[1]);
+  RespPlan plan;
+  plan.ask = ask_for_keys(from, end, 2'000'000'000);
+  plan.say = [pattern](RespWriter& out, TxnResult& txn) {
+    std::vector<std::string> keys;
+    auto& result = std::get<DataResult>(txn.responses.at(0).result);
+    if (const auto* error = std::get_if<DataError>(&result.value)) return out.error(error->text);
+    GlobMatcher glob(pattern);
+    for (auto& [key, type] : listed(result)) {
+      if (glob.matches(key)) keys.push_back(std::move(key));
+    }
+    if (glob.exceeded()) return out.error(GlobMatcher::limit_error());
+    out.array(keys.size());
+    for (const std::string& key : keys) out.bulk(key);
+  };
+  RespPieces pieces{ask_for_keys(from, end, kKeysAtOnce), nullptr};
+  pieces.next =
+      [glob = GlobMatcher(pattern), end = end, bytes = std::size_t{0},
+       all = std::vector<DataResult>()](TxnResult& answer) mutable -> std::optional<TxnRequest> {
+    auto& result = std::get<DataResult>(answer.responses.at(0).result);
+    auto& some = std::get<std::vector<DataResult>>(result.value);
+    const bool more = some.size() == 2 * kKeysAtOnce;
+    const std::string last = more ? std::get<std::string>(some[some.size() - 2].value) : "";
+    for (std::size_t i = 0; i + 1 < some.size(); i += 2) {
+      if (!glob.matches(std::get<std::string>(some[i].value))) continue;
+      bytes += kElementCost + std::get<std::string>(some[i].value).size();
+      all.push_back(std::move(some[i]));
+      all.push_back(std::move(some[i + 1]));
+    }
+    if (glob.exceeded() || bytes > kKeysReplyBytesMax) {
+      result.value =
+          DataError{glob.exceeded() ? GlobMatcher::limit_error()
+                                    : "ERR refused: the reply of KEYS exceeds the limit of " +
+                                          std::to_string(kKeysReplyBytesMax) + " bytes. Use SCAN"};
+      return std::nullopt;
+    }
+    if (more) return ask_for_keys(last + '\0', end, kKeysAtOnce);
+    some = std::move(all);
+    return std::nullopt;
+  };
+  plan.pieces = std::move(pieces);
+  return plan;
+}
+
+// ---- All of them --------------------------------------------------------------------------------
+
+// Those that datatypes/data_command.h does not have.
+constexpr std::array kOwnCommands = std::to_array<RespCommand>({
+    {"auth", -2, Kind::kSession},
+    {"capstan", -2, Kind::kSession},
+    {"client", -2, Kind::kSession},
+    {"command", -1, Kind::kSession},
+    {"config", -2, Kind::kSession},
+    {"dbsize", 1, Kind::kSession},
+    {"del", -2, Kind::kWrite, 1, -1, 1, plan_del},
+    {"discard", 1, Kind::kSession},
+    {"echo", 2, Kind::kSession},
+    {"exec", 1, Kind::kSession},
+    {"expire", -3, Kind::kWrite, 1, 1, 1, plan_moment},
+    {"expireat", -3, Kind::kWrite, 1, 1, 1, plan_moment},
+    {"expiretime", 2, Kind::kRead, 1, 1, 1, plan_moment},
+    {"flag.get", -2, Kind::kRead, 1, 1, 1, plan_flag},
+    {"get", 2, Kind::kRead, 1, 1, 1, plan_get},
+    {"getdel", 2, Kind::kWrite, 1, 1, 1, plan_getdel},
+    {"getex", -2, Kind::kWrite, 1, 1, 1, plan_moment},
+    {"getrange", 4, Kind::kRead, 1, 1, 1, plan_getrange},
+    {"getset", 3, Kind::kWrite, 1, 1, 1, plan_getset},
+    {"hello", -1, Kind::kSession},
+    {"hrandfield", -2, Kind::kRead, 1, 1, 1, plan_random},
+    {"hscan", -3, Kind::kSession, 1, 1, 1},
+    {"info", -1, Kind::kSession},
+    {"json.mget", -3, Kind::kRead, 1, -2, 1, plan_documents},
+    {"keys", 2, Kind::kRead, 0, 0, 0, plan_keys},
+    {"mget", -2, Kind::kRead, 1, -1, 1, plan_mget},
+    {"mset", -3, Kind::kWrite, 1, -1, 2, plan_mset},
+    {"msetnx", -3, Kind::kWrite, 1, -1, 2, plan_msetnx},
+    {"multi", 1, Kind::kSession},
+    {"pexpire", -3, Kind::kWrite, 1, 1, 1, plan_moment},
+    {"pexpireat", -3, Kind::kWrite, 1, 1, 1, plan_moment},
+    {"pexpiretime", 2, Kind::kRead, 1, 1, 1, plan_moment},
+    {"ping", -1, Kind::kSession},
+    {"psetex", 4, Kind::kWrite, 1, 1, 1, plan_moment},
+    {"psubscribe", -2, Kind::kSession},
+    {"pttl", 2, Kind::kRead, 1, 1, 1, plan_moment},
+    {"publish", 3, Kind::kSession},
+    {"punsubscribe", -1, Kind::kSession},
+    {"quit", -1, Kind::kSession},
+    {"reset", 1, Kind::kSession},
+    {"scan", -2, Kind::kSession},
+    {"select", 2, Kind::kSession},
+    {"set", -3, Kind::kWrite, 1, 1, 1, plan_set},
+    {"setex", 4, Kind::kWrite, 1, 1, 1, plan_moment},
+    {"setnx", 3, Kind::kWrite, 1, 1, 1, plan_setnx},
+    {"sintercard", -3, Kind::kRead, 0, 0, 0, plan_card},
+    {"spop", -2, Kind::kWrite, 1, 1, 1, plan_random},
+    {"srandmember", -2, Kind::kRead, 1, 1, 1, plan_random},
+    {"sscan", -3, Kind::kSession, 1, 1, 1},
+    {"strlen", 2, Kind::kRead, 1, 1, 1, plan_strlen},
+    {"subscribe", -2, Kind::kSession},
+    {"substr", 4, Kind::kRead, 1, 1, 1, plan_getrange},
+    {"time", 1, Kind::kSession},
+    {"touch", -2, Kind::kRead, 1, -1, 1, plan_touch},
+    {"ttl", 2, Kind::kRead, 1, 1, 1, plan_moment},
+    {"unlink", -2, Kind::kWrite, 1, -1, 1, plan_del},
+    {"unsubscribe", -1, Kind::kSession},
+    {"unwatch", 1, Kind::kSession},
+    {"wait", 3, Kind::kSession},
+    {"watch", -2, Kind::kSession, 1, -1, 1},
+    {"zdiff", -3, Kind::kRead, 0, 0, 0, plan_join},
+    {"zdiffstore", -4, Kind::kWrite, 1, 1, 1, plan_join},
+    {"zinter", -3, Kind::kRead, 0, 0, 0, plan_join},
+    {"zintercard", -3, Kind::kRead, 0, 0, 0, plan_card},
+    {"zinterstore", -4, Kind::kWrite, 1, 1, 1, plan_join},
+    {"zrandmember", -2, Kind::kRead, 1, 1, 1, plan_random},
+    {"zscan", -3, Kind::kSession, 1, 1, 1},
+    {"zunion", -3, Kind::kRead, 0, 0, 0, plan_join},
+    {"zunionstore", -4, Kind::kWrite, 1, 1, 1, plan_join},
+});
+std::vector<RespCommand> all_commands() {
+  std::vector<RespCommand> all(kOwnCommands.begin(), kOwnCommands.end());
+  for (const DataCommand& data : data_commands()) {
+    // The store's own, and those that clients put otherwise.
+    constexpr std::string_view kWithin[] = {"del.some", "end", "list", "part"};
+    if (std::ranges::find(kWithin, data.name) != std::end(kWithin) ||
+        std::ranges::find(kOwnCommands, data.name, &RespCommand::name) != kOwnCommands.end()) {
+      continue;
+    }
+    all.push_back({data.name, data.arity,
+                   data.kind == DataCommand::Kind::kReads ? Kind::kRead : Kind::kWrite,
+                   data.first_key, data.last_key, data.key_step, plan_data});
+  }
+  std::ranges::sort(all, {}, &RespCommand::name);
+  return all;
+}
+
+}  // namespace
+
+std::span<const RespCommand> resp_commands() {
+  static const std::vector<RespCommand> all = all_commands();
+  return all;
+}
+
+const RespCommand* find_resp_command(ByteView name) {
+  std::array<char, 16> word;
+  if (name.size() > word.size()) return nullptr;
+  std::ranges::transform(name, word.begin(), lower);
+  const std::string_view wanted(word.data(), name.size());
+  const auto all = resp_commands();
+  const auto at = std::ranges::lower_bound(all, wanted, {}, &RespCommand::name);
+  return at != all.end() && at->name == wanted ? &*at : nullptr;
+}
+
+bool is_word(ByteView text, std::string_view word) {
+  return std::ranges::equal(text, word, {}, lower);
+}
+
+std::optional<std::int64_t> resp_number(ByteView text) {
+  std::int64_t number = 0;
+  const auto [end, problem] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (problem != std::errc() || end != text.data() + text.size()) return std::nullopt;
+  return number;
+}
+
+KeyRange range_of_glob(ByteView pattern) {
+  KeyRange range{glob_prefix(pattern), ""};
+  if (!range.key.empty()) range.end = end_of_prefix(range.key);
+  if (range.end == std::string(1, '\0')) range.end.clear();
+  return range;
+}
+
+std::vector<std::pair<std::string, std::string>> listed(DataResult& result) {
+  std::vector<std::pair<std::string, std::string>> out;
+  auto& all = std::get<std::vector<DataResult>>(result.value);
+  for (std::size_t i = 0; i + 1 < all.size(); i += 2) {
+    out.emplace_back(std::get<std::string>(std::move(all[i].value)),
+                     std::get<std::string>(std::move(all[i + 1].value)));
+  }
+  return out;
+}
+
+RequestBody body_of(TxnRequest ask) {
+  if (!ask.compare.empty() || ask.success.size() != 1) return ask;
+  return std::visit(
+      [&](auto& one) -> RequestBody {
+        using One = std::decay_t<decltype(one)>;
+        if constexpr (std::is_same_v<One, std::monostate> || std::is_same_v<One, DataRequest>) {
+          return std::move(ask);
+        } else {
+          return std::move(one);
+        }
+      },
+      ask.success.front().op);
+}
+
+TxnResult as_txn(ReplyBody body) {
+  if (auto* txn = std::get_if<TxnResult>(&body)) return std::move(*txn);
+  TxnResult out{true, {}};
+  ResponseOp& one = out.responses.emplace_back();
+  if (auto* range = std::get_if<RangeResult>(&body)) one.result = std::move(*range);
+  if (auto* put = std::get_if<PutResult>(&body)) one.result = std::move(*put);
+  if (auto* erase = std::get_if<DeleteRangeResult>(&body)) one.result = std::move(*erase);
+  return out;
+}
+
+}  // namespace capstan::net

@@ -1,0 +1,81 @@
+// Redis's commands: their names and shapes, and of those on keys what they ask of the node and how
+// its answer reads. docs/redis.md says of each what it means in either mode.
+//
+// Keys and values are those of the other protocols: what etcdctl puts, GET gets. Every command on
+// keys is a transaction, so that MULTI can join several into one.
+#pragma once
+
+#include <expected>
+#include <functional>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "core/api/reply.h"
+#include "core/api/request.h"
+#include "net/resp/resp_text.h"
+
+namespace capstan::net {
+
+// What may touch more rows than the loop has time for, in pieces: others are served between them,
+// and may see that only some are done.
+struct RespPieces {
+  TxnRequest first;
+  // Takes in an answer; what is to be asked next, or nullopt: `answer` is now that of all.
+  std::move_only_function<std::optional<TxnRequest>(TxnResult& answer)> next;
+};
+
+struct RespPlan {
+  TxnRequest ask;
+  // From the answers of the branch that was taken.
+  std::move_only_function<void(RespWriter&, TxnResult&)> say;
+  std::optional<RespPieces> pieces = {};  // in place of `ask`, outside of a transaction
+};
+using RespArgs = std::vector<ByteView>;  // the name first
+
+// In place of a plan: what the client is told.
+inline std::unexpected<std::string> resp_error(std::string text) {
+  return std::unexpected(std::move(text));
+}
+inline std::unexpected<std::string> not_a_number() {
+  return resp_error("ERR value is not an integer or out of range");
+}
+
+struct RespCommand {
+  std::string_view name;  // in lower case
+  int arity;              // with the name; negative: at least so many
+  enum class Kind { kSession, kRead, kWrite };
+  Kind kind;
+  int first_key = 0, last_key = 0, key_step = 0;  // where among the arguments its keys are
+  // Null for those of the session itself. An error is what the client is told; nothing is asked.
+  std::expected<RespPlan, std::string> (*plan)(const RespArgs& args) = nullptr;
+
+  bool fits(std::size_t args) const {
+    const int count = static_cast<int>(args);
+    return arity >= 0 ? count == arity : count >= -arity;
+  }
+};
+
+std::span<const RespCommand> resp_commands();  // sorted by name
+// Null: there is none. Upper and lower case are the same.
+const RespCommand* find_resp_command(ByteView name);
+
+// Are these letters the same but for their case? `lower` is in lower case.
+bool is_word(ByteView text, std::string_view lower);
+std::optional<std::int64_t> resp_number(ByteView text);
+
+// Where all keys that match a pattern are, as LIST takes it: `end` empty, up to the last.
+KeyRange range_of_glob(ByteView pattern);
+
+// What LIST has found: keys and their types.
+std::vector<std::pair<std::string, std::string>> listed(DataResult& result);
+
+// As its own request, where it is a single one.
+RequestBody body_of(TxnRequest ask);
+// The other way round, for the answer.
+TxnResult as_txn(ReplyBody body);
+
+}  // namespace capstan::net

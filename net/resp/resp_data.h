@@ -1,0 +1,22 @@
+// Redis's commands that are carried out where the rows are (datatypes/data_command.h): how they are
+// asked for, and what the client is told.
+#pragma once
+
+#include <string>
+
+#include "net/resp/resp_commands.h"
+
+namespace capstan::net {
+
+using Planned = std::expected<RespPlan, std::string>;  // or what the client is told
+
+// `args` under another name: the command's own.
+RespPlan data_plan(std::string name, const RespArgs& args);
+
+Planned plan_flag(const RespArgs& args);  // FLAG.GET
+
+// Those on keys that end by themselves, and SET with options. Clients speak of seconds,
+// milliseconds and of moments on the wall clock, the store of milliseconds from now.
+Planned plan_moment(const RespArgs& args);
+
+}  // namespace capstan::net

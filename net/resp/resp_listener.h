@@ -1,0 +1,70 @@
+// Redis's keyspace notifications on one connection: the channels and patterns it has subscribed to,
+// and what they are told of (engine/key_events.h).
+//
+//   __keyspace@0__:KEY     what became of this key         "set", "del", "expired", ...
+//   __keyevent@0__:EVENT   to which key that has happened
+//
+// There are no other channels, see docs/design-notes.md. All subscriptions share one watch, so that
+// what they hear is in order; its range holds the keys of all of them.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "core/api/watch.h"
+#include "net/resp/resp_commands.h"
+
+namespace capstan::net {
+
+inline constexpr std::size_t kRespChannelsMax = 10'000;  // of one connection
+inline constexpr std::size_t kRespChannelBytesMax = 1024 * 1024;
+inline constexpr std::size_t kRespPatternsMax = 100;  // each may repeat every event
+
+class RespListener {
+ public:
+  explicit RespListener(std::unique_ptr<WatchStream> stream) : stream_(std::move(stream)) {}
+
+  // SUBSCRIBE or PSUBSCRIBE with these names: what the client is told if it cannot be; then nothing
+  // has changed.
+  std::optional<std::string> subscribe(const RespArgs& args, RespWriter& out);
+  // UNSUBSCRIBE or PUNSUBSCRIBE: of these, or of all.
+  void unsubscribe(const RespArgs& args, RespWriter& out);
+  static void say_nothing_left(const RespArgs& args, RespWriter& out);
+
+  bool empty() const { return channels_.empty() && patterns_.empty(); }
+  std::size_t memory_bytes() const {
+    return bytes_ + 64 * (channels_.size() + patterns_.size()) + event_bytes_;
+  }
+
+  // Appends what is to be told, about `bytes` of it. An error: it was the last.
+  std::optional<std::string> tell(RespWriter& out, const std::string& said, std::size_t bytes);
+
+ private:
+  struct Keys {  // [from, to); `to` empty: no end
+    std::string from, to;
+  };
+  static std::optional<Keys> keys_of(ByteView name, bool pattern);
+  std::optional<std::string> watch(const Keys& keys);
+  std::optional<std::string> take(WatchMessage message);
+  void tell(const WatchEvent& event, RespWriter& out) const;
+  void publish(const std::string& channel, ByteView text, RespWriter& out) const;
+
+  std::unique_ptr<WatchStream> stream_;
+  std::set<std::string> channels_, patterns_;
+  std::size_t bytes_ = 0;  // of their names
+  std::optional<Keys> keys_;
+  // By number; each tells what happened up to where the next begins.
+  std::map<std::int64_t, std::uint64_t> watches_;
+  std::int64_t last_ = 0;
+  std::vector<WatchEvent> events_;  // taken, and from next_ on not told yet
+  std::size_t next_ = 0;
+  std::size_t event_bytes_ = 0;
+};
+
+}  // namespace capstan::net

@@ -1,0 +1,17 @@
+// SCAN cursor, or SSCAN, HSCAN, ZSCAN key cursor; then [MATCH pattern] [COUNT count] [TYPE type].
+// In the order of the names, so that one that is there all the time is told once.
+#pragma once
+
+#include <expected>
+#include <string>
+
+#include "net/resp/resp_waits.h"
+#include "net/service/resp_cursors.h"
+
+namespace capstan::net {
+
+// `within`: the type of the collection, '\0' for the keys. The cursors outlive the answer.
+std::expected<RespQuestion, std::string> ask_to_scan(const RespArgs& args, char within,
+                                                     RespCursors& cursors);
+
+}  // namespace capstan::net

@@ -1,0 +1,265 @@
+#include "net/resp/resp_server.h"
+
+#include <algorithm>
+#include <string_view>
+#include <utility>
+
+#include "core/storage/memtable.h"
+#include "core/util/check.h"
+#include "engine/request_traits.h"
+#include "net/resp/resp_session.h"
+#include "net/service/reasons.h"
+
+namespace capstan::net {
+namespace {
+
+// The word by which Redis's clients know a kind of error.
+std::string_view word_of(Outcome outcome, Reason reason) {
+  if (outcome == Outcome::kUnknown) return "UNKNOWN";
+  switch (reason) {
+    case Reason::kNoQuorum:
+    case Reason::kNoLeader:
+    case Reason::kNotLeader:
+    case Reason::kLeaderLost:
+    case Reason::kShuttingDown:
+    case Reason::kRecovering:
+    case Reason::kWitness:
+      return "CLUSTERDOWN";
+    case Reason::kOverloaded:
+      return "TRYAGAIN";
+    case Reason::kStale:
+      return "STALE";
+    case Reason::kWrongEpoch:
+      return "WRONGEPOCH";
+    case Reason::kNoSpace:
+      return "OOM";
+    case Reason::kUserEmpty:
+    case Reason::kInvalidToken:
+      return "NOAUTH";
+    case Reason::kAuthFailed:
+      return "WRONGPASS";
+    case Reason::kPermissionDenied:
+      return "NOPERM";
+    default:
+      return "ERR";
+  }
+}
+
+bool is_good(const Reply& reply) {
+  return reply.outcome == Outcome::kOk || reply.outcome == Outcome::kOkLocal;
+}
+
+bool names_keys(const RequestBody& body) {
+  return std::holds_alternative<RangeRequest>(body) || std::holds_alternative<PutRequest>(body) ||
+         std::holds_alternative<DeleteRangeRequest>(body) ||
+         std::holds_alternative<TxnRequest>(body);
+}
+
+std::string error_of(const Reply& reply) {
+  std::string out(word_of(reply.outcome, reply.reason));
+  out += ' ';
+  out += reply.detail.empty() ? default_sentence(reply.reason) : std::string_view(reply.detail);
+  return out;
+}
+
+}  // namespace
+
+// ---- Bytes in -----------------------------------------------------------------------------------
+
+void RespSession::receive(ByteView bytes) {
+  if (deaf_) return;
+  std::size_t used = 0;
+  if (unread_.empty()) {
+    used = read(bytes);
+    unread_.assign(bytes.substr(used));
+  } else {
+    unread_.append(bytes);
+    used = read(unread_);
+    unread_.erase(0, used);
+  }
+  if (deaf_) unread_.clear();
+  if (!hold(unread_.size())) {
+    unread_.clear();
+    hold(0);
+    deaf_ = true;
+    ++context().counts.protocol_errors;
+    say_error("TRYAGAIN too many requests are pending on this node");
+  }
+}
+
+// Draws from the door's budget for what is not read yet.
+bool RespSession::hold(std::size_t bytes) {
+  if (bytes > budget_ && !take_buffer(bytes - budget_)) return false;
+  if (bytes < budget_) give_buffer(budget_ - bytes);
+  budget_ = bytes;
+  trim_buffer(unread_);
+  return true;
+}
+
+// Carries out whole requests, as far as they need not wait; how many bytes these had.
+std::size_t RespSession::read(ByteView bytes) {
+  std::size_t at = 0;
+  held_up_ = false;
+  while (!deaf_) {
+    std::size_t count = 0;
+    const RespRequest::Found found = read_ahead(bytes.substr(at), count);
+    for (std::size_t i = 0; i < count && !deaf_; ++i) {
+      const RespArgs& args = requests_[i].args();
+      if (!args.empty()) {
+        const RespCommand* command = find_resp_command(args[0]);
+        const bool is_probe = args.size() == 1 && is_word(args[0], "ping");
+        held_up_ =
+            must_wait(command) || !(is_probe ? account().admit_probe() : account().admit_request());
+        if (held_up_) break;
+        ++context().counts.resp_requests;
+        run(command, args);
+      }
+      at += requests_[i].size();
+    }
+    if (held_up_ || found == RespRequest::Found::kNothing) break;
+    if (found == RespRequest::Found::kError && !deaf_) {
+      ++context().counts.protocol_errors;
+      deaf_ = true;
+      say_error(requests_[count].error());
+    }
+  }
+  for (RespRequest& request : requests_) request.trim();
+  return at;
+}
+
+// Up to so many requests as their keys can be fetched from memory together; what follows them.
+RespRequest::Found RespSession::read_ahead(ByteView bytes, std::size_t& count) {
+  std::array<ByteView, Memtable::kExpectedMax> keys;
+  std::size_t named = 0;
+  RespRequest::Found found = RespRequest::Found::kRequest;
+  for (count = 0; count < keys.size(); ++count) {
+    if (count == requests_.size()) requests_.emplace_back();
+    found = requests_[count].read(bytes);
+    if (found != RespRequest::Found::kRequest) break;
+    bytes.remove_prefix(requests_[count].size());
+    if (requests_[count].args().size() > 1) keys[named++] = requests_[count].args()[1];
+  }
+  if (named > 1) context().handler.expect(std::span(keys).first(named));
+  return found;
+}
+
+bool RespSession::must_wait(const RespCommand* command) const {
+  if (pipe_.size() >= kRespPipelineMax) return true;
+  if (asked_ == 0 || command == nullptr) return false;
+  // One that belongs to the connection may change what the next means, or ask anything.
+  if (command->kind == Kind::kSession || asked_kind_ == Kind::kSession) return true;
+  return overtaken_ >= (command->kind == asked_kind_ ? Overtaken::kByAny : Overtaken::kByOtherKind);
+}
+
+// ---- Answers ------------------------------------------------------------------------------------
+
+void RespSession::finish(Slot& slot) {
+  slot.ready = true;
+  hold_output(slot.said);
+  update_account();
+  wake();
+}
+
+void RespSession::update_account() {
+  account().set_needs_reply(!pipe_.empty() && !pipe_.front().ready);
+  account().set(MemoryUse::kState, transaction_memory_ + std::min(queued_bytes_, kRequestBytesMax) +
+                                       (listener_ ? listener_->memory_bytes() : 0));
+}
+
+void RespSession::ask(Kind kind, RequestBody body, Say say, Next next) {
+  const std::uint64_t number = first_ + pipe_.size();
+  pipe_.emplace_back().charge = begin_request(body, kind == Kind::kWrite);
+  update_account();
+  if (asked_++ == 0) overtaken_ = Overtaken::kByNone;
+  overtaken_ = std::max(overtaken_, context().handler.overtaken(body));
+  // A command in pieces gathers its reply outside the budget, so only one runs at a time.
+  if (next && kind == Kind::kRead) overtaken_ = Overtaken::kByAny;
+  asked_kind_ = kind;
+  send(number, std::move(body), std::move(say), std::move(next));
+}
+
+void RespSession::send(std::uint64_t number, RequestBody body, Say say, Next next) {
+  Request request;
+  const bool writes = is_write(body);
+  if (epoch_ && names_keys(body)) request.epoch = epoch_;
+  request.body = std::move(body);
+  request.caller = caller(token_);
+  context().handler.handle(std::move(request),
+                           [weak = weak_from_this(), number, writes, say = std::move(say),
+                            next = std::move(next)](Reply&& reply) mutable {
+                             const auto self = std::static_pointer_cast<RespSession>(weak.lock());
+                             if (self == nullptr) return;
+                             self->answer(number, reply, std::move(say), std::move(next));
+                             if (writes) self->wrote(std::move(reply));
+                           });
+}
+
+void RespSession::wrote(Reply&& reply) {
+  if (reply.mode == Mode::kCp && reply.replicas_have > 0) in_log_at_ = reply.replicas_have;
+  reply.body = {};
+  last_write_ = std::move(reply);
+}
+
+void RespSession::answer(std::uint64_t number, Reply& reply, Say say, Next next) {
+  std::optional<RequestBody> more = next && is_good(reply) ? next(reply) : std::nullopt;
+  if (more) {
+    return context().later([weak = weak_from_this(), number, more = *std::move(more),
+                            say = std::move(say), next = std::move(next)]() mutable {
+      const auto self = std::static_pointer_cast<RespSession>(weak.lock());
+      if (self != nullptr) self->send(number, std::move(more), std::move(say), std::move(next));
+    });
+  }
+  CAPSTAN_ASSERT(number >= first_ && number - first_ < pipe_.size());
+  Slot& slot = pipe_[number - first_];
+  RespWriter out(slot.said, version_);
+  --asked_;
+  if (is_good(reply)) {
+    say(out, reply);
+  } else {
+    out.error(error_of(reply));
+  }
+  account().end_request(slot.charge, slot.said.size());
+  finish(slot);
+}
+
+void RespSession::produce(std::string& out, std::size_t room) {
+  const std::size_t end = out.size() + room;
+  do {
+    give(out, end);
+  } while (out.size() < end && hear());
+  update_account();
+  if (!held_up_) return;
+  unread_.erase(0, read(unread_));
+  hold(unread_.size());
+}
+
+// What is ready, in order.
+void RespSession::give(std::string& out, std::size_t end) {
+  while (out.size() < end && !pipe_.empty() && pipe_.front().ready) {
+    const std::string& said = pipe_.front().said;
+    const ByteView rest = ByteView(said).substr(sent_, end - out.size());
+    out += rest;
+    sent_ += rest.size();
+    if (sent_ < said.size()) return;
+    release_output(said.size());
+    sent_ = 0;
+    pipe_.pop_front();
+    ++first_;
+  }
+}
+
+void RespSession::shut() {
+  deaf_ = true;
+  held_up_ = false;
+  unread_.clear();
+  hold(0);
+  wake();
+}
+
+std::shared_ptr<Session> make_resp_session(DoorContext& context, std::function<void()> wake) {
+  auto session = std::make_shared<RespSession>(context, std::move(wake));
+  session->account().set_output_window(kRespWaitingBytes);
+  return session;
+}
+
+}  // namespace capstan::net

@@ -1,0 +1,24 @@
+// The Redis protocol on one client connection: net/resp/resp_text.h for the bytes, net/resp/resp_commands.h
+// for what commands on keys mean; this file keeps what belongs to a connection: order, MULTI,
+// WATCH, who is logged in, which version of the protocol is spoken.
+//
+// Requests may be pipelined, and each sees what those before it did. Reads are asked together, and
+// so are writes; where one follows the other in CP mode it waits, since a read is not answered from
+// the log. What waits stays in the stream, and the client with it.
+#pragma once
+
+#include <cstddef>
+#include <functional>
+#include <memory>
+
+#include "net/service/session.h"
+
+namespace capstan::net {
+
+inline constexpr std::size_t kRespPipelineMax = 1024;          // asked and not yet answered
+inline constexpr std::size_t kRespWaitingBytes = 1024 * 1024;  // of answers; then it asks no more
+inline constexpr std::size_t kRespHeardBytes = 64 * 1024;      // of messages, ahead of the client
+
+std::shared_ptr<Session> make_resp_session(DoorContext& context, std::function<void()> wake);
+
+}  // namespace capstan::net

@@ -1,0 +1,388 @@
+#include "net/resp/resp_session.h"
+
+#include <chrono>
+#include <string_view>
+
+#include "core/util/check.h"
+#include "core/util/limits.h"
+#include "net/resp/resp_about.h"
+#include "net/resp/resp_absent.h"
+#include "net/resp/resp_scan.h"
+#include "net/resp/resp_server.h"
+#include "net/service/reply_text.h"
+
+namespace capstan::net {
+namespace {
+
+// In version 2 of the protocol, where a client could not tell answers from messages.
+bool may_follow_subscribe(std::string_view name) {
+  return name.ends_with("subscribe") || name == "ping" || name == "quit" || name == "reset";
+}
+
+}  // namespace
+
+// ---- Commands -----------------------------------------------------------------------------------
+
+void RespSession::run(const RespCommand* found, const RespArgs& args) {
+  if (found == nullptr) {
+    spoilt_ = multi_;
+    if (const std::string_view why = why_absent(args[0]); !why.empty()) {
+      return say_error(std::string(why));
+    }
+    std::string text = "ERR unknown command '" + std::string(args[0].substr(0, 128)) +
+                       "', with args beginning with: ";
+    for (const ByteView arg : std::span(args).subspan(1)) {
+      if (text.size() > 256) break;
+      text += '\'' + std::string(arg.substr(0, 128)) + "' ";
+    }
+    return say_error(std::move(text));
+  }
+  if (!found->fits(args.size())) {
+    spoilt_ = multi_;
+    return say_error("ERR wrong number of arguments for '" + std::string(found->name) +
+                     "' command");
+  }
+  if (listener_ && version_ == 2 && !may_follow_subscribe(found->name)) {
+    return say_error("ERR Can't execute '" + std::string(found->name) +
+                     "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
+                     "in this context");
+  }
+  if (found->plan != nullptr) {
+    if (multi_) return queue(*found, args);
+    auto plan = found->plan(args);
+    if (!plan) return say_error(std::move(plan.error()));
+    return run_plan(std::move(*plan), found->kind);
+  }
+  const std::string_view name = found->name;
+  if (name == "exec") return exec();
+  if (name == "discard") {
+    if (!multi_) return say_error("ERR DISCARD without MULTI");
+    end_multi();
+    return say_ok();
+  }
+  if (name == "quit") {
+    deaf_ = true;
+    return say_ok();
+  }
+  if (name == "reset") {
+    end_multi();
+    listener_.reset();
+    token_.clear();
+    name_.clear();
+    epoch_ = {};
+    version_ = 2;
+    return say([](RespWriter& out) { out.simple("RESET"); });
+  }
+  if (multi_) {
+    spoilt_ = true;
+    return say_error("ERR " + std::string(args[0]) + " is not allowed in a transaction");
+  }
+  if (name == "multi") {
+    multi_ = true;
+    queued_writes_ = false;
+    return say_ok();
+  }
+  if (name == "ping") return ping(args);
+  if (name == "echo") return say([&](RespWriter& out) { out.bulk(args[1]); });
+  if (name == "select") {
+    if (args[1] == "0") return say_ok();
+    return say_error("ERR DB index is out of range: only database 0 exists");
+  }
+  if (name == "auth") {
+    if (args.size() > 3) return say_error("ERR syntax error");
+    return auth(args.size() == 3 ? std::string(args[1]) : "default", std::string(args.back()),
+                [](RespWriter& out, Reply&) { out.simple("OK"); });
+  }
+  if (name == "unwatch") {
+    end_multi();
+    return say_ok();
+  }
+  if (name == "hello") return hello(args);
+  if (name == "client") return client(args);
+  if (name == "command") return say([&](RespWriter& out) { say_commands(out, args); });
+  if (name == "config") return say([&](RespWriter& out) { say_config(out, args); });
+  if (name == "capstan") return capstan(args);
+  if (name.ends_with("scan")) {
+    return question(ask_to_scan(args, name == "scan" ? '\0' : name[0], context().resp_cursors),
+                    Kind::kRead);
+  }
+  if (name.ends_with("subscribe")) return listen(args, !name.contains("un"));
+  if (name == "publish") {
+    return say_error(
+        "ERR refused: PUBLISH is not supported, because subscribers on unreachable nodes would "
+        "miss the message. Not sent. SET a key to notify subscribers of __keyspace@0__:KEY");
+  }
+  if (name == "time") {
+    return say([](RespWriter& out) {
+      using std::chrono::microseconds, std::chrono::system_clock;
+      const auto now =
+          std::chrono::duration_cast<microseconds>(system_clock::now().time_since_epoch());
+      out.array(2);
+      out.bulk(std::to_string(now.count() / kSecond));
+      out.bulk(std::to_string(now.count() % kSecond));
+    });
+  }
+  if (name == "watch") return watch(args);
+  if (name == "wait") return question(ask_to_wait(args, in_log_at_));
+  if (name == "dbsize") {
+    return ask(Kind::kRead, StatusRequest{.needs_login = true}, [](RespWriter& out, Reply& reply) {
+      out.number(static_cast<std::int64_t>(status_in(reply.body)->keys));
+    });
+  }
+  CAPSTAN_ASSERT(name == "info");
+  ask(Kind::kRead, StatusRequest{.needs_login = true},
+      [this](RespWriter& out, Reply& reply) { say_info(out, *status_in(reply.body), context()); });
+}
+
+void RespSession::run_plan(RespPlan plan, Kind kind) {
+  Next next;
+  if (plan.pieces) {
+    plan.ask = std::move(plan.pieces->first);
+    next = [pieces =
+                std::move(plan.pieces->next)](Reply& reply) mutable -> std::optional<RequestBody> {
+      std::optional<TxnRequest> more = pieces(std::get<TxnResult>(reply.body));
+      if (!more) return std::nullopt;
+      more->in_order = true;
+      return RequestBody(*std::move(more));
+    };
+  }
+  plan.ask.in_order = true;
+  ask(
+      kind, body_of(std::move(plan.ask)),
+      [say = std::move(plan.say)](RespWriter& out, Reply& reply) mutable {
+        TxnResult txn = as_txn(std::move(reply.body));
+        say(out, txn);
+      },
+      std::move(next));
+}
+
+// ---- Transactions -------------------------------------------------------------------------------
+
+void RespSession::queue(const RespCommand& command, const RespArgs& args) {
+  auto plan = command.plan(args);
+  if (!plan) {
+    spoilt_ = true;
+    return say_error(std::move(plan.error()));
+  }
+  for (const ByteView arg : args) queued_bytes_ += arg.size();
+  if (queued_.size() == kTxnOpsMaxInOrder || queued_bytes_ > kRequestBytesMax) {
+    spoilt_ = true;
+    queued_.clear();
+    return say_error("ERR the transaction is too large: at most " +
+                     std::to_string(kTxnOpsMaxInOrder) + " commands and " +
+                     std::to_string(kRequestBytesMax) + " bytes");
+  }
+  queued_writes_ |= command.kind == Kind::kWrite;
+  transaction_memory_ += sizeof(RespPlan) + structure_bytes(plan->ask);
+  queued_.push_back(std::move(*plan));
+  say([](RespWriter& out) { out.simple("QUEUED"); });
+}
+
+// All in one revision, or nothing; each command as a transaction within, where it is more than one
+// operation.
+void RespSession::exec() {
+  if (!multi_) return say_error("ERR EXEC without MULTI");
+  std::vector<RespPlan> plans = std::move(queued_);
+  TxnRequest all;
+  all.in_order = true;
+  for (const auto& [key, revision] : watched_) {
+    Compare& unchanged = all.compare.emplace_back();
+    unchanged.target = CompareTarget::kMod;
+    unchanged.range.key = key;
+    unchanged.number = static_cast<std::int64_t>(revision.value);
+  }
+  const bool spoilt = spoilt_;
+  end_multi();
+  if (spoilt) return say_error("EXECABORT Transaction discarded because of previous errors.");
+  if (plans.empty()) return say([](RespWriter& out) { out.array(0); });
+  std::vector<bool> nested;
+  for (RespPlan& plan : plans) {
+    plan.ask.in_order = true;
+    nested.push_back(!plan.ask.compare.empty() || plan.ask.success.size() != 1);
+    all.success.push_back(nested.back() ? RequestOp{std::move(plan.ask)}
+                                        : std::move(plan.ask.success.front()));
+  }
+  ask(queued_writes_ ? Kind::kWrite : Kind::kRead, std::move(all),
+      [plans = std::move(plans), nested](RespWriter& out, Reply& reply) mutable {
+        auto& txn = std::get<TxnResult>(reply.body);
+        if (!txn.succeeded) return out.null_array();
+        out.array(plans.size());
+        for (std::size_t i = 0; i < plans.size(); ++i) {
+          TxnResult one;
+          if (nested[i]) {
+            one = std::move(std::get<TxnResult>(txn.responses.at(i).result));
+          } else {
+            one = {true, {std::move(txn.responses.at(i))}};
+          }
+          plans[i].say(out, one);
+        }
+      });
+}
+
+void RespSession::watch(const RespArgs& args) {
+  if (watched_.size() + args.size() > kTxnOpsMaxInOrder) {
+    return say_error("ERR too many watched keys for one transaction");
+  }
+  TxnRequest all;
+  std::vector<std::string> keys;
+  for (const ByteView key : std::span(args).subspan(1)) {
+    keys.emplace_back(key);
+    RangeRequest range;
+    range.range.key = key;
+    range.keys_only = true;
+    all.success.push_back({std::move(range)});
+  }
+  ask(Kind::kSession, std::move(all),
+      [this, keys = std::move(keys)](RespWriter& out, Reply& reply) {
+        if (reply.mode == Mode::kAp) {
+          return out.error(
+              "ERR refused: WATCH requires CP mode. In AP mode another replica could accept a "
+              "conflicting write concurrently. MULTI without WATCH is supported");
+        }
+        const auto& txn = std::get<TxnResult>(reply.body);
+        for (std::size_t i = 0; i < keys.size(); ++i) {
+          const auto& range = std::get<RangeResult>(txn.responses.at(i).result);
+          transaction_memory_ += sizeof(watched_[0]) + keys[i].size();
+          watched_.emplace_back(keys[i],
+                                range.kvs.empty() ? Revision{} : range.kvs[0].mod_revision);
+        }
+        out.simple("OK");
+      });
+}
+
+// ---- Of the connection --------------------------------------------------------------------------
+
+void RespSession::ping(const RespArgs& args) {
+  if (args.size() > 2) return say_error("ERR wrong number of arguments for 'ping' command");
+  say([&](RespWriter& out) {
+    if (listener_ && version_ == 2) {  // as a message is
+      out.array(2);
+      out.bulk("pong");
+      return out.bulk(args.size() == 2 ? args[1] : ByteView());
+    }
+    if (args.size() == 2) return out.bulk(args[1]);
+    out.simple("PONG");
+  });
+}
+
+void RespSession::client(const RespArgs& args) {
+  if (is_word(args[1], "setname") && args.size() == 3) {
+    name_ = args[2].substr(0, 256);
+    return say_ok();
+  }
+  if (is_word(args[1], "getname"))
+    return say([&](RespWriter& out) {
+      if (name_.empty()) return out.null();
+      out.bulk(name_);
+    });
+  if (is_word(args[1], "setinfo")) return say_ok();  // a library tells its name and version
+  if (is_word(args[1], "id")) return say([](RespWriter& out) { out.number(1); });
+  say_error("ERR CLIENT supports only SETNAME, GETNAME, SETINFO and ID");
+}
+
+void RespSession::question(std::expected<RespQuestion, std::string> asked, Kind kind) {
+  if (!asked) return say_error(std::move(asked.error()));
+  ask(kind, std::move(asked->body), std::move(asked->say));
+}
+
+// [P]SUBSCRIBE, [P]UNSUBSCRIBE
+void RespSession::listen(const RespArgs& args, bool begins) {
+  if (begins && !listener_) {
+    WatchOptions options;
+    options.key_events = true;
+    options.caller = caller(token_);
+    options.ready = [weak = weak_from_this()] {
+      if (const auto self = std::static_pointer_cast<RespSession>(weak.lock())) self->wake();
+    };
+    listener_.emplace(context().handler.watch(std::move(options)));
+  }
+  say([&](RespWriter& out) {
+    if (!listener_) return RespListener::say_nothing_left(args, out);
+    if (!begins) return listener_->unsubscribe(args, out);
+    if (const auto no = listener_->subscribe(args, out)) out.error(*no);
+  });
+  if (listener_ && listener_->empty()) listener_.reset();
+}
+
+// Puts what it has subscribed to behind the answers that are there, unless many wait. Was there
+// anything?
+bool RespSession::hear() {
+  if (!listener_ || deaf_ || input_ended_ || output_bytes() >= kRespHeardBytes) return false;
+  if (!account().admit_output()) return false;
+  std::string said;
+  RespWriter out(said, version_);
+  const std::optional<std::string> end = listener_->tell(out, said, kRespHeardBytes);
+  if (end) {
+    out.error(*end);
+    listener_.reset();
+    deaf_ = true;
+  }
+  if (said.empty()) return false;
+  Slot& slot = pipe_.emplace_back();
+  slot.said = std::move(said);
+  finish(slot);
+  return true;
+}
+
+// CAPSTAN ...: what Redis's requests and replies have no place for.
+void RespSession::capstan(const RespArgs& args) {
+  if (is_word(args[1], "explain")) return question(ask_to_explain(args));
+  if (is_word(args[1], "keyspace")) return question(ask_for_keyspace(args));
+  if (is_word(args[1], "epoch")) {
+    const std::optional<Epoch> epoch = args.size() == 3 ? epoch_of(args[2]) : std::nullopt;
+    if (!epoch)
+      return say_error(
+          "ERR CAPSTAN EPOCH requires an epoch from CAPSTAN KEYSPACE key, or 0 for any epoch");
+    epoch_ = *epoch;
+    return say_ok();
+  }
+  if (!is_word(args[1], "outcome")) return question(ask_of_session(args));
+  const ReplyText text(last_write_, true, context().handler);
+  say([&](RespWriter& out) {
+    out.map(6);
+    for (const auto& [name, value] :
+         {std::pair<std::string_view, std::string_view>{"outcome", to_text(last_write_.outcome)},
+          {"write_id", text.write_id},
+          {"replicas", text.replicas.view()},
+          {"detail", last_write_.detail},
+          {"mode", last_write_.epoch ? to_text(last_write_.mode) : ""},
+          {"epoch", text.epoch.view()}}) {
+      out.bulk(name);
+      out.bulk(value);
+    }
+  });
+}
+
+void RespSession::auth(std::string user, std::string password, Say then) {
+  token_.clear();
+  ask(Kind::kSession, AuthenticateRequest{std::move(user), std::move(password)},
+      [this, then = std::move(then)](RespWriter& out, Reply& reply) mutable {
+        token_ = std::move(std::get<AuthenticateResult>(reply.body).token);
+        then(out, reply);
+      });
+}
+
+// HELLO [version [AUTH user password] [SETNAME name]]
+void RespSession::hello(const RespArgs& args) {
+  std::optional<std::pair<std::string, std::string>> login;
+  if (args.size() > 1 && args[1] != "2" && args[1] != "3") {
+    return say_error("NOPROTO unsupported protocol version");
+  }
+  for (std::size_t i = 2; i < args.size();) {
+    if (is_word(args[i], "auth") && i + 2 < args.size()) {
+      login.emplace(args[i + 1], args[i + 2]);
+      i += 3;
+    } else if (is_word(args[i], "setname") && i + 1 < args.size()) {
+      name_ = args[i + 1].substr(0, 256);
+      i += 2;
+    } else {
+      return say_error("ERR Syntax error in HELLO option '" + std::string(args[i]) + "'");
+    }
+  }
+  if (args.size() > 1) version_ = args[1] == "3" ? 3 : 2;
+  if (!login) return say(say_hello);
+  auth(std::move(login->first), std::move(login->second),
+       [](RespWriter& out, Reply&) { say_hello(out); });
+}
+
+}  // namespace capstan::net

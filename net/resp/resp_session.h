@@ -1,0 +1,136 @@
+// One connection of the Redis protocol. What clients ask is answered in their order; what they have
+// subscribed to is told in between. The code stands in resp_server.cc (bytes in, answers out) and
+// resp_session.cc (commands).
+#pragma once
+
+#include <climits>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <expected>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "core/api/reply.h"
+#include "core/api/request.h"
+#include "net/resp/resp_commands.h"
+#include "net/resp/resp_listener.h"
+#include "net/resp/resp_text.h"
+#include "net/resp/resp_waits.h"
+#include "net/service/session.h"
+
+namespace capstan::net {
+
+class RespSession final : public Session, public std::enable_shared_from_this<RespSession> {
+ public:
+  using Session::Session;
+
+  void receive(ByteView bytes) override;
+  void produce(std::string& out, std::size_t room) override;
+  bool finished() const override { return (deaf_ || (input_ended_ && !held_up_)) && pipe_.empty(); }
+  bool end_input() override { return input_ended_ = true; }
+  bool full() const override { return held_up_ && unread_.size() > 64 * 1024; }
+  void shut() override;
+  void tick() override {}
+  std::size_t requests_in_flight() const override { return pipe_.size(); }
+
+ private:
+  using Kind = RespCommand::Kind;
+  using Say = std::move_only_function<void(RespWriter&, Reply&)>;
+  using Next = std::move_only_function<std::optional<RequestBody>(Reply&)>;
+  struct Slot {
+    std::string said;
+    bool ready = false;
+    ClientAccount::Pending charge = {};
+  };
+
+  // A Redis login lasts as long as its connection.
+  Caller caller(std::string token) const {
+    Caller logged_in = Session::caller(std::move(token));
+    logged_in.token_in_use = true;
+    return logged_in;
+  }
+
+  std::size_t read(ByteView bytes);
+  RespRequest::Found read_ahead(ByteView bytes, std::size_t& count);
+  bool hold(std::size_t bytes);
+  bool must_wait(const RespCommand* command) const;
+  void update_account();
+  void run(const RespCommand* command, const RespArgs& args);
+  void run_plan(RespPlan plan, Kind kind);
+  void queue(const RespCommand& command, const RespArgs& args);
+
+  // What a request is answered with: at once, or when the node has answered `body`.
+  template <class Write>
+  void say(Write write) {
+    Slot& slot = pipe_.emplace_back();
+    RespWriter out(slot.said, version_);
+    write(out);
+    finish(slot);
+  }
+  void say_error(std::string text) {
+    say([&](RespWriter& out) { out.error(text); });
+  }
+  void say_ok() {
+    say([](RespWriter& out) { out.simple("OK"); });
+  }
+  // `next`: what is to be asked before it says anything.
+  void ask(Kind kind, RequestBody body, Say say, Next next = nullptr);
+  void send(std::uint64_t number, RequestBody body, Say say, Next next);
+  void answer(std::uint64_t number, Reply& reply, Say say, Next next);
+  void wrote(Reply&& reply);
+  void finish(Slot& slot);
+  void give(std::string& out, std::size_t end);
+
+  // Commands of the connection itself.
+  void ping(const RespArgs& args);
+  void client(const RespArgs& args);
+  void capstan(const RespArgs& args);
+  void question(std::expected<RespQuestion, std::string> asked, Kind kind = Kind::kSession);
+  void listen(const RespArgs& args, bool begins);
+  bool hear();
+  void auth(std::string user, std::string password, Say then);
+  void hello(const RespArgs& args);
+  void watch(const RespArgs& args);
+  void exec();
+  void end_multi() {
+    multi_ = spoilt_ = false;
+    queued_ = std::vector<RespPlan>();
+    queued_bytes_ = transaction_memory_ = 0;
+    watched_.clear();
+    watched_.shrink_to_fit();
+  }
+
+  std::string unread_;
+  bool held_up_ = false;    // there is a whole request in it that must wait
+  std::size_t budget_ = 0;  // drawn for it
+  std::vector<RespRequest> requests_;
+  std::deque<Slot> pipe_;    // in order of arrival
+  std::uint64_t first_ = 0;  // number of pipe_.front()
+  std::size_t sent_ = 0;     // of pipe_.front().said
+  // What the node has not answered yet, and the kind of the last of it.
+  std::size_t asked_ = 0;
+  Kind asked_kind_ = Kind::kRead;
+  Overtaken overtaken_ = Overtaken::kByNone;
+
+  int version_ = 2;
+  std::string name_, token_;
+  Reply last_write_;  // without its body; for CAPSTAN OUTCOME
+  int in_log_at_ = INT_MAX;  // so many nodes are known to have all that it wrote in CP mode
+  Epoch epoch_;              // of CAPSTAN EPOCH
+  bool multi_ = false, spoilt_ = false;
+  bool queued_writes_ = false;
+  std::vector<RespPlan> queued_;
+  std::size_t queued_bytes_ = 0;
+  std::size_t transaction_memory_ = 0;  // of queued_ and watched_
+  bool input_ended_ = false;
+  std::vector<std::pair<std::string, Revision>> watched_;
+  std::optional<RespListener> listener_;  // while it has subscribed to anything
+  bool deaf_ = false;                     // nothing more is read: the last answer is on its way
+};
+
+}  // namespace capstan::net

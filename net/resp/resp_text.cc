@@ -1,0 +1,292 @@
+#include "net/resp/resp_text.h"
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <cstdio>
+#include <utility>
+
+#include "core/util/limits.h"
+#include "datatypes/element.h"
+
+namespace capstan::net {
+namespace {
+
+constexpr std::size_t kNumberBytesMax = 32;  // with its line end
+
+bool is_space(char c) { return c == ' ' || c == '\t' || c == '\r' || c == '\n'; }
+
+int hex_digit(char c) {
+  if (c >= '0' && c <= '9') return c - '0';
+  if (c >= 'a' && c <= 'f') return c - 'a' + 10;
+  if (c >= 'A' && c <= 'F') return c - 'A' + 10;
+  return -1;
+}
+
+// One word of a line, from `at` on, which is not a space; false: its quotes are not closed.
+bool read_word(ByteView line, std::size_t& at, std::string& out) {
+  const char quote = line[at] == '"' || line[at] == '\'' ? line[at++] : '\0';
+  for (; at < line.size(); ++at) {
+    const char c = line[at];
+    if (quote == '\0' ? is_space(c) : c == quote) break;
+    if (c != '\\' || quote == '\0' || at + 1 == line.size()) {
+      out += c;
+      continue;
+    }
+    const char escaped = line[++at];
+    if (quote == '\'') {
+      if (escaped != '\'') out += '\\';
+      out += escaped;
+      continue;
+    }
+    const bool is_hex = escaped == 'x' && at + 2 < line.size() && hex_digit(line[at + 1]) >= 0 &&
+                        hex_digit(line[at + 2]) >= 0;
+    if (is_hex) {
+      out += static_cast<char>(hex_digit(line[at + 1]) * 16 + hex_digit(line[at + 2]));
+      at += 2;
+      continue;
+    }
+    constexpr ByteView kNames = "nrtba", kMeant = "\n\r\t\b\a";
+    const std::size_t name = kNames.find(escaped);
+    out += name == ByteView::npos ? escaped : kMeant[name];
+  }
+  if (quote == '\0') return true;
+  if (at == line.size()) return false;
+  ++at;  // the closing quote; what follows must be a space
+  return at == line.size() || is_space(line[at]);
+}
+
+}  // namespace
+
+// ---- Requests -----------------------------------------------------------------------------------
+
+RespRequest::Found RespRequest::fail(std::string why) {
+  error_ = "ERR Protocol error: " + std::move(why);
+  return Found::kError;
+}
+
+RespRequest::Found RespRequest::read(ByteView bytes) {
+  args_.clear();
+  size_ = 0;
+  if (bytes.empty()) return Found::kNothing;
+  return bytes[0] == '*' ? read_array(bytes) : read_line(bytes);
+}
+
+RespRequest::Number RespRequest::read_number(ByteView bytes, std::size_t& at, std::int64_t& out) {
+  const ByteView line = bytes.substr(at, kNumberBytesMax);
+  const std::size_t end = line.find("\r\n");
+  if (end == ByteView::npos) {
+    return line.size() < kNumberBytesMax ? Number::kMissing : Number::kBad;
+  }
+  const auto [stop, error] = std::from_chars(line.data() + 1, line.data() + end, out);
+  if (error != std::errc() || stop != line.data() + end) return Number::kBad;
+  at += end + 2;
+  return Number::kThere;
+}
+
+RespRequest::Found RespRequest::read_array(ByteView bytes) {
+  std::size_t at = 0;
+  std::int64_t count = 0;
+  const Number counted = read_number(bytes, at, count);
+  if (counted == Number::kMissing) return Found::kNothing;
+  if (counted == Number::kBad) return fail("invalid multibulk length");
+  if (count > static_cast<std::int64_t>(kRespArgsMax)) {
+    return fail("invalid multibulk length; the limit is " + std::to_string(kRespArgsMax) +
+                " arguments");
+  }
+  for (std::int64_t i = 0; i < count; ++i) {
+    if (at == bytes.size()) return Found::kNothing;
+    if (bytes[at] != '$') return fail(std::string("expected '$', got '") + bytes[at] + "'");
+    std::int64_t size = 0;
+    const Number sized = read_number(bytes, at, size);
+    if (sized == Number::kMissing) return Found::kNothing;
+    if (sized == Number::kBad || size < 0) return fail("invalid bulk length");
+    if (size > static_cast<std::int64_t>(kRequestBytesMax)) {
+      return fail("invalid bulk length; the limit is " + std::to_string(kRequestBytesMax) +
+                  " bytes");
+    }
+    const auto length = static_cast<std::size_t>(size);
+    if (at + length > 2 * kRequestBytesMax) {
+      return fail("the request is too large; the limit is " + std::to_string(kRequestBytesMax) +
+                  " bytes");
+    }
+    if (bytes.size() - at < length + 2) return Found::kNothing;
+    args_.push_back(bytes.substr(at, length));
+    at += length + 2;
+  }
+  size_ = at;
+  return Found::kRequest;
+}
+
+RespRequest::Found RespRequest::read_line(ByteView bytes) {
+  const std::size_t end = bytes.substr(0, kRespLineBytesMax).find('\n');
+  if (end == ByteView::npos) {
+    return bytes.size() < kRespLineBytesMax ? Found::kNothing : fail("too big inline request");
+  }
+  const ByteView line = bytes.substr(0, end);
+  typed_.clear();
+  for (std::size_t at = 0;;) {
+    while (at < line.size() && is_space(line[at])) ++at;
+    if (at == line.size()) break;
+    if (!read_word(line, at, typed_.emplace_back())) return fail("unbalanced quotes in request");
+  }
+  args_.assign(typed_.begin(), typed_.end());
+  size_ = end + 1;
+  return Found::kRequest;
+}
+
+// ---- Replies ------------------------------------------------------------------------------------
+
+void RespWriter::head(char type, std::int64_t count) {
+  std::array<char, 24> text;
+  text[0] = type;
+  char* end = std::to_chars(text.data() + 1, text.data() + text.size(), count).ptr;
+  *end++ = '\r';
+  *end++ = '\n';
+  out_.append(text.data(), static_cast<std::size_t>(end - text.data()));
+}
+
+void RespWriter::simple(ByteView text) {
+  out_ += '+';
+  out_ += text;
+  out_ += "\r\n";
+}
+
+void RespWriter::error(ByteView text) {
+  out_ += '-';
+  const std::size_t from = out_.size();
+  out_ += text;
+  std::replace_if(
+      out_.begin() + static_cast<std::ptrdiff_t>(from), out_.end(),
+      [](char c) { return c == '\r' || c == '\n'; }, ' ');
+  out_ += "\r\n";
+}
+
+void RespWriter::number(std::int64_t value) { head(':', value); }
+
+void RespWriter::real(double value) {
+  if (version_ != 3) return bulk(score_text(value));
+  out_ += ',' + score_text(value) + "\r\n";
+}
+
+void RespWriter::bulk(ByteView bytes) {
+  head('$', static_cast<std::int64_t>(bytes.size()));
+  out_ += bytes;
+  out_ += "\r\n";
+}
+
+void RespWriter::null() { out_ += version_ == 3 ? "_\r\n" : "$-1\r\n"; }
+void RespWriter::null_array() { out_ += version_ == 3 ? "_\r\n" : "*-1\r\n"; }
+void RespWriter::array(std::size_t count) { head('*', static_cast<std::int64_t>(count)); }
+void RespWriter::set(std::size_t count) {
+  head(version_ == 3 ? '~' : '*', static_cast<std::int64_t>(count));
+}
+void RespWriter::push(std::size_t count) {
+  head(version_ == 3 ? '>' : '*', static_cast<std::int64_t>(count));
+}
+void RespWriter::map(std::size_t count) {
+  if (version_ == 3) return head('%', static_cast<std::int64_t>(count));
+  array(2 * count);
+}
+
+// ---- Patterns -----------------------------------------------------------------------------------
+
+namespace {
+
+// Whether the set that begins at pattern[at] == '[' has `c`; moves behind it.
+bool in_set(ByteView pattern, std::size_t& at, char c) {
+  ++at;
+  const bool not_in = at < pattern.size() && pattern[at] == '^';
+  if (not_in) ++at;
+  bool found = false;
+  const auto one = [&] {
+    if (pattern[at] == '\\' && at + 1 < pattern.size()) ++at;
+    return pattern[at++];
+  };
+  while (at < pattern.size() && pattern[at] != ']') {
+    char from = one(), to = from;
+    if (at + 1 < pattern.size() && pattern[at] == '-' && pattern[at + 1] != ']') {
+      ++at;
+      to = one();
+    }
+    if (from > to) std::swap(from, to);
+    found |= from <= c && c <= to;
+  }
+  if (at < pattern.size()) ++at;
+  return found != not_in;
+}
+
+// The last * takes one byte more each time what follows it does not fit; earlier ones need not be
+// tried again.
+bool match_in_steps(ByteView pattern, ByteView text, std::int64_t& steps_left) {
+  std::size_t p = 0, t = 0;
+  std::size_t star = ByteView::npos, star_text = 0;
+  while (t < text.size()) {
+    if (--steps_left < 0) return false;
+    bool fits = false;
+    if (p < pattern.size()) {
+      if (pattern[p] == '*') {
+        star = ++p;
+        star_text = t;
+        continue;
+      }
+      std::size_t after = p + 1;
+      if (pattern[p] == '?') {
+        fits = true;
+      } else if (pattern[p] == '[') {
+        after = p;
+        fits = in_set(pattern, after, text[t]);
+        steps_left -= static_cast<std::int64_t>(after - p);
+      } else {
+        const bool escaped = pattern[p] == '\\' && after < pattern.size();
+        fits = pattern[escaped ? after++ : p] == text[t];
+      }
+      if (fits) p = after;
+    }
+    if (fits) {
+      ++t;
+    } else if (star != ByteView::npos) {
+      p = star;
+      t = ++star_text;
+    } else {
+      return false;
+    }
+  }
+  while (p < pattern.size() && pattern[p] == '*' && --steps_left >= 0) ++p;
+  return p == pattern.size() && steps_left >= 0;
+}
+
+}  // namespace
+
+bool matches_glob(ByteView pattern, ByteView text) {
+  std::int64_t unlimited = INT64_MAX;
+  return match_in_steps(pattern, text, unlimited);
+}
+
+GlobMatcher::GlobMatcher(std::string pattern)
+    : pattern_(std::move(pattern)),
+      steps_left_(static_cast<std::int64_t>(kStepsPerByte * pattern_.size())) {}
+
+bool GlobMatcher::matches(ByteView text) {
+  if (exceeded()) return false;
+  constexpr std::size_t kShortText = 32;
+  steps_left_ += static_cast<std::int64_t>(kStepsPerByte * std::max(text.size(), kShortText));
+  return match_in_steps(pattern_, text, steps_left_);
+}
+
+std::string GlobMatcher::limit_error() {
+  return "ERR refused: the pattern exceeds the limit of " + std::to_string(kStepsPerByte) +
+         " matching steps for each byte of the keys. Use a shorter pattern";
+}
+
+std::string glob_prefix(ByteView pattern) {
+  std::string prefix;
+  for (std::size_t at = 0; at < pattern.size(); ++at) {
+    if (ByteView("*?[").find(pattern[at]) != ByteView::npos) break;
+    if (pattern[at] == '\\' && at + 1 < pattern.size()) ++at;
+    prefix += pattern[at];
+  }
+  return prefix;
+}
+
+}  // namespace capstan::net

@@ -1,0 +1,96 @@
+// The Redis protocol as text: requests out of a stream of bytes, replies into one (RESP2 and
+// RESP3).
+//
+// Source  redis.io, "Redis serialization protocol specification"; the texts of errors are
+// Redis 7.0's.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "core/util/types.h"
+
+namespace capstan::net {
+
+inline constexpr std::size_t kRespArgsMax = 100'000;         // of one request
+inline constexpr std::size_t kRespLineBytesMax = 64 * 1024;  // typed by a person
+
+// The request at the beginning of a stream, if all of it is there.
+class RespRequest {
+ public:
+  enum class Found { kNothing, kRequest, kError };
+  // Views into `bytes`, but for what a person typed; valid until the next call. A request without
+  // arguments asks nothing and gets no answer.
+  //   cost  a look at each argument's length, repeated until the last byte is there
+  Found read(ByteView bytes);
+
+  const std::vector<ByteView>& args() const { return args_; }
+  std::size_t size() const { return size_; }           // bytes it takes in the stream
+  const std::string& error() const { return error_; }  // afterwards the stream makes no sense
+  // Keeps no memory for as many arguments as few requests have.
+  void trim() {
+    if (args_.capacity() > 1000) args_ = std::vector<ByteView>();
+  }
+
+ private:
+  Found read_array(ByteView bytes);
+  Found read_line(ByteView bytes);
+  Found fail(std::string why);
+  // The number between `at` + 1 and the end of the line; moves behind it.
+  enum class Number { kThere, kMissing, kBad };
+  static Number read_number(ByteView bytes, std::size_t& at, std::int64_t& out);
+
+  std::vector<ByteView> args_;
+  std::vector<std::string> typed_;
+  std::size_t size_ = 0;
+  std::string error_;
+};
+
+// Appends replies in the protocol's version 2 or 3.
+class RespWriter {
+ public:
+  RespWriter(std::string& out, int version) : out_(out), version_(version) {}
+
+  void simple(ByteView text);  // on one line
+  void error(ByteView text);   // begins with a word in capitals; line ends become spaces
+  void number(std::int64_t value);
+  void real(double value);
+  void bulk(ByteView bytes);
+  void null();
+  void null_array();
+  void array(std::size_t count);  // as many replies follow
+  void map(std::size_t count);    // as many pairs of replies follow
+  void set(std::size_t count);
+  void push(std::size_t count);  // what nobody has asked for
+  int version() const { return version_; }
+
+ private:
+  void head(char type, std::int64_t count);
+  std::string& out_;
+  const int version_;
+};
+
+// Redis's patterns: * ? [a-c] [^a] and \ before what is meant as it stands.
+//   cost  |text| x |pattern| at worst
+bool matches_glob(ByteView pattern, ByteView text);
+// Matches one pattern against many texts in time linear in their total length.
+class GlobMatcher {
+ public:
+  static constexpr std::size_t kStepsPerByte = 64;
+
+  explicit GlobMatcher(std::string pattern);
+  // Returns false from the call that exceeds the limit on.
+  bool matches(ByteView text);
+  bool exceeded() const { return steps_left_ < 0; }
+  static std::string limit_error();
+
+ private:
+  std::string pattern_;
+  std::int64_t steps_left_;
+};
+// What every match begins with.
+std::string glob_prefix(ByteView pattern);
+
+}  // namespace capstan::net

@@ -1,0 +1,61 @@
+// The settings and counters of the client listener, which all protocol sessions share.
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "core/util/limits.h"
+#include "core/util/time.h"
+#include "core/util/types.h"
+#include "net/service/client_budget.h"
+#include "net/service/method.h"
+#include "net/service/reasons.h"
+
+namespace capstan::net {
+
+class TlsContext;
+
+struct DoorAddress {
+  std::string host;
+  std::uint16_t port = 0;  // 0: any free one, see Door::ports()
+};
+
+struct DoorOptions {
+  std::vector<DoorAddress> listen;
+  std::shared_ptr<TlsContext> tls;    // for all addresses; null means plaintext
+  bool users_by_certificate = false;  // a certificate's common name is a user name
+  std::vector<std::string> names;     // host names under which the dashboard is served
+  std::vector<std::string> cors;      // other origins whose pages may send requests; "*": all
+  std::string version = "0.1.0";      // Capstan's, for /version
+  Mode mode = Mode::kCp;              // selects the errors for unsupported requests
+  std::size_t connections_max = kConnectionsMax;
+  std::size_t reply_bytes_max = RequestLimits().reply_bytes;
+  std::size_t memory_bytes_max = kClientMemoryDefault;
+  std::size_t buffered_bytes_max = 256 * 1024 * 1024;  // incomplete requests of all connections
+  Micros first_word_timeout = 10 * kSecond;            // from accept to knowing the protocol
+  Micros http_request_timeout = 10 * kSecond;          // from a request's first byte to its last
+  Micros http_idle_timeout = 120 * kSecond;            // a kept-alive connection without a request
+};
+
+// For /metrics and tests.
+struct DoorCounts {
+  std::uint64_t accepted = 0, turned_away = 0;  // turned_away: over connections_max
+  std::uint64_t open_grpc = 0, open_http = 0, open_resp = 0, open_unknown = 0;
+  std::uint64_t grpc_requests = 0, http_requests = 0, resp_requests = 0;
+  std::uint64_t bytes_in = 0, bytes_out = 0;
+  std::uint64_t grpc_bytes_in = 0, grpc_bytes_out = 0;  // included in bytes_in and bytes_out
+  // gRPC calls that ended, by method and code. Index 0 counts unknown methods.
+  std::array<std::array<std::uint64_t, kGrpcCodes>, kGrpcMethods> grpc_handled{};
+  std::uint64_t protocol_errors = 0;    // connections closed for invalid input
+  std::uint64_t tls_refused = 0;        // included above: failed handshake or wrong scheme
+  std::uint64_t buffered_bytes = 0;     // incomplete requests
+  std::uint64_t waiting_out_bytes = 0;  // replies not yet handed to a socket
+  std::uint64_t evicted = 0;            // connections closed by the memory budget
+  MemoryUsage memory = {};
+};
+
+}  // namespace capstan::net

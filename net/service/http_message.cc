@@ -1,0 +1,82 @@
+#include "net/service/http_message.h"
+
+#include <algorithm>
+#include <charconv>
+#include <utility>
+
+#include "core/api/keyspace.h"
+#include "core/util/limits.h"
+
+namespace capstan::net {
+
+void HttpRequest::set_target(std::string_view target) {
+  const std::size_t scheme = target.starts_with('/') ? std::string_view::npos : target.find("://");
+  if (scheme != std::string_view::npos) {
+    target.remove_prefix(scheme + 3);
+    host = target.substr(0, target.find_first_of("/?"));
+    target.remove_prefix(host.size());
+  }
+  const std::size_t question = target.find('?');
+  path = target.substr(0, question);
+  if (path.empty()) path.push_back('/');
+  if (question != std::string_view::npos) query = target.substr(question + 1);
+}
+
+void HttpRequest::add_header(std::string_view name, std::string_view value) {
+  // The request check rejects an ID that is still one byte too long.
+  if (name == "capstan-request-id") request_id = value.substr(0, kRequestIdBytesMax + 1);
+  if (name == "capstan-after") after = value;
+  if (name == "capstan-epoch") epoch = epoch_of(value);
+  if (name == "host") host = value;
+  if (name == "origin") origin = value;
+  if (name == "user-agent") browser_agent = value.contains("Gecko");
+  if (name == "accept-language") has_language = true;
+  if (name == "sec-fetch-site") has_fetch_site = true;
+  if (name == "sec-fetch-mode") has_fetch_mode = true;
+  if (name == "authorization") {
+    constexpr std::string_view kBearer = "bearer ";  // etcd's gateway takes the bare token
+    if (http_lower(value.substr(0, kBearer.size())) == kBearer) value.remove_prefix(kBearer.size());
+    caller.token = value;
+  }
+}
+
+std::optional<std::string_view> HttpRequest::parameter(std::string_view name) const {
+  for (std::string_view rest = query; !rest.empty();) {
+    const std::string_view field = rest.substr(0, rest.find('&'));
+    if (field.substr(0, field.find('=')) == name) {
+      return field.substr(std::min(name.size() + 1, field.size()));
+    }
+    rest.remove_prefix(std::min(field.size() + 1, rest.size()));
+  }
+  return std::nullopt;
+}
+
+std::uint64_t HttpRequest::number(std::string_view name, std::uint64_t otherwise) const {
+  const std::string_view digits = parameter(name).value_or("");
+  std::uint64_t value = 0;
+  const auto got = std::from_chars(digits.data(), digits.data() + digits.size(), value);
+  return got.ec == std::errc{} && got.ptr == digits.data() + digits.size() ? value : otherwise;
+}
+
+HttpReply text_reply(int status, std::string body) {
+  return {.status = status, .content_type = "text/plain; charset=utf-8", .body = std::move(body)};
+}
+
+std::string http_limit_text(std::string_view part, std::size_t bytes) {
+  return "the " + std::string(part) + " exceeds the limit of " + std::to_string(bytes) + " bytes";
+}
+
+bool is_monitoring_target(std::string_view target) {
+  const std::string_view path = target.substr(0, target.find('?'));
+  return path == "/metrics" || path == "/health" || path == "/livez" || path == "/readyz";
+}
+
+std::string http_lower(std::string_view text) {
+  std::string out(text);
+  for (char& c : out) {
+    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
+  }
+  return out;
+}
+
+}  // namespace capstan::net

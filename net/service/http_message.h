@@ -1,0 +1,93 @@
+// HTTP requests and replies, independent of the protocol version.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "core/api/request.h"
+
+namespace capstan::net {
+
+inline constexpr std::size_t kHttpTargetBytesMax = std::size_t{8} * 1024;
+inline constexpr std::size_t kHttpHeaderBytesMax = std::size_t{64} * 1024;
+// The largest value, 1.5 MiB, takes 2 MiB as base64.
+inline constexpr std::size_t kHttpBodyBytesMax = std::size_t{4} * 1024 * 1024;
+
+struct HttpRequest {
+  // Accepts a path or an absolute URL. The URL's host replaces that of the Host header.
+  void set_target(std::string_view target);
+  // `name` is in lower case. Headers without a field below are ignored.
+  void add_header(std::string_view name, std::string_view value);
+
+  // The undecoded value of a query parameter, or nullopt if it is absent.
+  std::optional<std::string_view> parameter(std::string_view name) const;
+  std::uint64_t number(std::string_view name, std::uint64_t otherwise) const;
+
+  std::string method = {};
+  std::string path = {};
+  std::string query = {};
+  std::string request_id = {};           // Capstan-Request-Id
+  std::string after = {};                // Capstan-After
+  std::optional<Epoch> epoch = Epoch{};  // Capstan-Epoch; nullopt if it is not a number
+  std::string host = {};
+  std::string origin = {};
+  bool browser_agent = false;   // User-Agent names a browser engine
+  bool has_language = false;    // Accept-Language
+  bool has_fetch_site = false;  // Sec-Fetch-Site
+  bool has_fetch_mode = false;  // Sec-Fetch-Mode
+  Caller caller = {};
+  std::string body = {};
+};
+
+// A streamed body. The server pulls it, so a client that does not read costs no memory.
+class HttpStream {
+ public:
+  virtual ~HttpStream() = default;
+  // The next piece, or nullopt if none is available.
+  virtual std::optional<std::string> next() = 0;
+  virtual bool ended() const = 0;
+  // The body cannot be completed. The server must abort it, so that it does not look complete.
+  virtual bool broken() const { return false; }
+  // Called at shutdown. One last piece may follow.
+  virtual void stop() = 0;
+  // `ready` is called when next() may have a piece. It must not call the stream.
+  virtual void on_ready(std::function<void()> ready) = 0;
+};
+
+struct HttpReply;
+
+// A reply that may wait indefinitely, such as for a lock. Destroying it cancels the request.
+class HttpLater {
+ public:
+  virtual ~HttpLater() = default;
+  // Returns nullopt while the request waits.
+  virtual std::optional<HttpReply> take() = 0;
+  // Called at shutdown. take() then returns an error.
+  virtual void stop() = 0;
+  virtual void on_ready(std::function<void()> ready) = 0;
+};
+
+struct HttpReply {
+  int status = 200;
+  std::string content_type = "application/json";
+  std::string headers = {};  // further lines of the form "Name: value\r\n"
+  std::string body = {};
+  std::unique_ptr<HttpStream> stream = {};  // replaces the body
+  std::unique_ptr<HttpLater> later = {};    // replaces all other fields
+  bool unbounded = false;                   // the stream or the wait can last indefinitely
+};
+using HttpAnswer = std::move_only_function<void(HttpReply)>;
+
+HttpReply text_reply(int status, std::string body);
+// "the PART exceeds the limit of N bytes"
+std::string http_limit_text(std::string_view part, std::size_t bytes);
+// Whether a request target names a health check or the metrics.
+bool is_monitoring_target(std::string_view target);
+std::string http_lower(std::string_view text);
+
+}  // namespace capstan::net

@@ -1,0 +1,72 @@
+#include "net/service/json_text.h"
+
+#include <array>
+#include <cstdint>
+
+#include "core/util/escape.h"
+
+namespace capstan::net {
+
+namespace {
+
+constexpr char kAlphabet[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+
+int value_of(char c) {
+  if (c >= 'A' && c <= 'Z') return c - 'A';
+  if (c >= 'a' && c <= 'z') return c - 'a' + 26;
+  if (c >= '0' && c <= '9') return c - '0' + 52;
+  if (c == '+' || c == '-') return 62;
+  if (c == '/' || c == '_') return 63;
+  return -1;
+}
+
+}  // namespace
+
+bool is_utf8(ByteView bytes) {
+  for (std::size_t at = 0; at < bytes.size();) {
+    const std::size_t size = utf8_sequence_size(bytes.substr(at));
+    if (size == 0) return false;
+    at += size;
+  }
+  return true;
+}
+
+std::string base64_encoded(ByteView bytes) {
+  std::string out;
+  out.reserve((bytes.size() + 2) / 3 * 4);
+  for (std::size_t at = 0; at < bytes.size(); at += 3) {
+    std::uint32_t group = 0;
+    for (std::size_t i = 0; i < 3; ++i) {
+      group =
+          (group << 8) | (at + i < bytes.size() ? static_cast<std::uint8_t>(bytes[at + i]) : 0u);
+    }
+    for (std::size_t i = 0; i < 4; ++i) {
+      const bool padding = at + i > bytes.size();
+      out.push_back(padding ? '=' : kAlphabet[(group >> (18 - 6 * i)) & 63]);
+    }
+  }
+  return out;
+}
+
+std::optional<std::string> base64_decoded(std::string_view text) {
+  text = text.substr(0, text.find_last_not_of("=\r\n") + 1);
+  std::string out;
+  out.reserve(text.size() / 4 * 3 + 2);
+  std::uint32_t bits = 0;
+  int held = 0;
+  for (char c : text) {
+    const int value = value_of(c);
+    if (value < 0 && (c == '\r' || c == '\n')) continue;
+    if (value < 0) return std::nullopt;
+    bits = (bits << 6) | static_cast<std::uint32_t>(value);
+    held += 6;
+    if (held >= 8) {
+      held -= 8;
+      out.push_back(static_cast<char>(bits >> held));
+    }
+  }
+  if (held == 6) return std::nullopt;  // one character is less than a byte
+  return out;
+}
+
+}  // namespace capstan::net

@@ -1,0 +1,578 @@
+#include "node/config/options.h"
+
+#include <algorithm>
+#include <array>
+#include <cstdlib>
+#include <limits>
+
+#include "core/util/check.h"
+#include "node/config/addresses.h"
+
+namespace capstan::node {
+namespace {
+
+constexpr std::string_view kTalk =
+    "put get del list watch backup incr redis txn compact lease outcome conflicts restore explain "
+    "heal-report "
+    "status top members keyspace switch-mode auth user role lab plan";
+constexpr std::string_view kLogIn =
+    "put get del list watch backup incr redis txn compact lease outcome conflicts restore explain "
+    "heal-report "
+    "members keyspace switch-mode auth user role serve";
+
+constexpr Option kOptions[] = {
+    // serve
+    {"mode", OptionKind::kText, "cp|ap", "", "",
+     "cp: linearizable, requires a quorum; ap: always writable, eventually consistent",
+     "serve keyspace switch-mode"},
+    {"merge", OptionKind::kText, "lww|counter", "", "",
+     "conflict resolution (AP); counter allows only counters", "keyspace switch-mode"},
+    {"listen", OptionKind::kText, "HOST[:PORT]", "", "",
+     "client address (default port: 2379); peers use the next port", "serve"},
+    {"join", OptionKind::kText, "[NAME=]HOST[:PORT],...", "", "",
+     "client addresses of all initial members, identical on every node, or of an existing cluster "
+     "to join",
+     "serve"},
+    {"name", OptionKind::kText, "NAME", "", "", "member name of this node", "serve", true},
+    {"data-dir", OptionKind::kText, "DIR", "", "", "data directory (default: ./NAME.capstan)",
+     "serve", true},
+    {"durability", OptionKind::kText, "sync|interval|none", "sync", "",
+     "fsync the WAL before each acknowledgement, periodically or never", "serve"},
+    {"durability", OptionKind::kText, "sync|interval|none", "", "",
+     "fsync policy of an AP keyspace (default: the node's)", "keyspace switch-mode"},
+    {"siblings", OptionKind::kText, "RULE", "", "",
+     "handling of concurrent MV.SET values in a switch to CP: refuse (default), latest or keep",
+     "keyspace switch-mode", false, kAnyCase},
+    {"types", OptionKind::kText, "TYPE,...", "", "",
+     "create: allowed types among string, number, hash, set, zset, json, hyperloglog, register "
+     "(default: all)",
+     "keyspace", false, kAnyCase},
+    {"lab", OptionKind::kSwitch, "", "", "", "allow fault injection with capstan lab", "serve"},
+    {"one-way", OptionKind::kSwitch, "", "", "",
+     "delay, loss: affect only frames sent by the first side", "lab"},
+    {"above", OptionKind::kBytes, "BYTES", "0", "", "loss: drop only frames larger than this",
+     "lab"},
+    {"lab-token", OptionKind::kText, "TEXT", "", "",
+     "shared secret for fault injection; prefer CAPSTAN_LAB_TOKEN", "serve lab top"},
+    {"beside", OptionKind::kText, "HOST[:PORT],...", "", "",
+     "nodes of a second cluster to show in the dashboard", "serve"},
+    {"listen-client-urls", OptionKind::kText, "URL,...", "http://127.0.0.1:2379", "",
+     "client listen URLs", "serve", true},
+    {"advertise-client-urls", OptionKind::kText, "URL,...", "", "",
+     "client URLs to publish (default: the listen URLs)", "serve", true},
+    {"listen-peer-urls", OptionKind::kText, "URL,...", "http://127.0.0.1:2380", "",
+     "peer listen URLs", "serve", true},
+    {"initial-advertise-peer-urls", OptionKind::kText, "URL,...", "", "",
+     "peer URLs to publish (default: the listen URLs)", "serve", true},
+    {"initial-cluster", OptionKind::kText, "NAME=URL,...", "", "",
+     "peer URLs of the initial members", "serve", true},
+    {"initial-cluster-token", OptionKind::kText, "TEXT", "capstan", "",
+     "distinguishes clusters with the same member names", "serve", true},
+    {"initial-cluster-state", OptionKind::kText, "new|existing", "new", "",
+     "use existing after members add", "serve", true},
+    {"witness", OptionKind::kText, "NAME", "", "",
+     "member that votes but stores no data; identical on every node (CP)", "serve"},
+    {"cert-file", OptionKind::kText, "FILE", "", "",
+     "PEM certificate chain; enables TLS on the client port", "serve", true},
+    {"key-file", OptionKind::kText, "FILE", "", "", "private key for --cert-file", "serve", true},
+    {"trusted-ca-file", OptionKind::kText, "FILE", "", "",
+     "require client certificates signed by this CA", "serve", true},
+    {"client-cert-auth", OptionKind::kSwitch, "", "", "",
+     "identify users by certificate; requires --trusted-ca-file", "serve", true},
+    {"auth-token", OptionKind::kText, "simple", "simple", "", "token type", "serve", true},
+    {"auth-token-ttl", OptionKind::kNumber, "TIME", "300", "s", "idle timeout of a login token",
+     "serve", true},
+    {"bcrypt-cost", OptionKind::kText, "N", "", "", "ignored; accepted for etcd compatibility",
+     "serve", true},
+    {"peer-cert-file", OptionKind::kText, "FILE", "", "",
+     "PEM certificate chain; enables TLS between peers", "serve", true},
+    {"peer-key-file", OptionKind::kText, "FILE", "", "", "private key for --peer-cert-file",
+     "serve", true},
+    {"peer-trusted-ca-file", OptionKind::kText, "FILE", "", "",
+     "require peer certificates signed by this CA", "serve", true},
+    {"peer-client-cert-auth", OptionKind::kSwitch, "", "", "", "implied by --peer-trusted-ca-file",
+     "serve", true},
+    {"heartbeat-interval", OptionKind::kDuration, "MS", "50", "ms", "time between heartbeats",
+     "serve", true},
+    {"election-timeout", OptionKind::kDuration, "MS", "250", "ms",
+     "time without a heartbeat before an election; at least 5 heartbeat intervals", "serve", true},
+    {"auto-compaction-mode", OptionKind::kText, "periodic|revision", "periodic", "",
+     "retain CP history by age or by count", "serve", true},
+    {"auto-compaction-retention", OptionKind::kText, "TIME|N", "0", "",
+     "CP history to keep: a duration (a bare number is hours) or a revision count; 0 keeps all",
+     "serve", true},
+    {"quota-backend-bytes", OptionKind::kBytes, "BYTES", "0", "",
+     "reject CP puts above this data size; 0 disables", "serve", true},
+    {"quota-ap-bytes", OptionKind::kBytes, "BYTES", "0", "",
+     "reject puts to an AP keyspace above this data size; 0 disables", "serve"},
+    {"cors", OptionKind::kText, "ORIGIN,...", "", "",
+     "other web origins whose pages may send requests, or *", "serve"},
+    {"host-whitelist", OptionKind::kText, "HOST,...", "", "",
+     "further host names that browsers may use without TLS, or *", "serve"},
+    {"max-clients", OptionKind::kNumber, "N", "10000", "",
+     "most client connections; fewer if the open file limit is low", "serve"},
+    {"max-client-memory", OptionKind::kBytes, "BYTES", "256MiB", "",
+     "memory for all client connections; the default grows with --max-reply-bytes", "serve"},
+    {"max-read-bytes", OptionKind::kBytes, "BYTES", "512MiB", "",
+     "most data that one request may read", "serve"},
+    {"max-reply-bytes", OptionKind::kBytes, "BYTES", "64MiB", "",
+     "largest reply that is not streamed", "serve"},
+    {"max-write-bytes", OptionKind::kBytes, "BYTES", "64MiB", "",
+     "most data that one request may write", "serve"},
+    {"max-cluster-version", OptionKind::kNumber, "N", "", "",
+     "do not activate a newer cluster version, so that a downgrade stays possible", "serve"},
+    {"max-clock-offset", OptionKind::kDuration, "TIME", "1s", "ms",
+     "largest accepted difference between the members' clocks", "serve"},
+    {"scrub-interval", OptionKind::kDuration, "TIME", "1h", "s",
+     "time between disk corruption scans; 0 disables", "serve"},
+    {"wal-segment-bytes", OptionKind::kBytes, "BYTES", "64MiB", "", "WAL segment size", "serve"},
+    {"free-bytes-min", OptionKind::kBytes, "BYTES", "", "",
+     "reject writes below this much free disk space (default: the larger of 512 MiB and 5%)",
+     "serve"},
+    {"record", OptionKind::kSwitch, "", "", "",
+     "record requests (without values) and peer reachability for capstan replay, in incident.jsonl "
+     "in the data directory",
+     "serve"},
+    {"record-bytes", OptionKind::kBytes, "BYTES", "64MiB", "",
+     "approximate size limit of the recording", "serve"},
+    {"log-level", OptionKind::kText, "debug|info|warn|error|off", "info", "",
+     "minimum level of the server log", "serve", true},
+    {"log-format", OptionKind::kText, "text|json", "text", "", "format of the server log on stderr",
+     "serve"},
+    {"logger", OptionKind::kText, "NAME", "", "", "ignored; accepted for etcd compatibility",
+     "serve", true},
+    {"log-outputs", OptionKind::kText, "NAME", "", "", "ignored; accepted for etcd compatibility",
+     "serve", true},
+    {"snapshot-count", OptionKind::kText, "N", "", "", "ignored; accepted for etcd compatibility",
+     "serve", true},
+    {"enable-v2", OptionKind::kSwitch, "", "", "", "ignored; accepted for etcd compatibility",
+     "serve", true},
+    {"pre-vote", OptionKind::kSwitch, "", "", "", "always on; accepted for etcd compatibility",
+     "serve", true},
+    {"strict-reconfig-check", OptionKind::kSwitch, "", "", "",
+     "always on; accepted for etcd compatibility", "serve", true},
+
+    // put, get, del and those that ask
+    {"prefix", OptionKind::kSwitch, "", "", "", "select all keys that start with KEY",
+     "get del watch role"},
+    {"stale", OptionKind::kSwitch, "", "", "",
+     "read the local replica, which may be stale, and report its age", "get list"},
+    {"keys-only", OptionKind::kSwitch, "", "", "", "omit the values", "get"},
+    {"limit", OptionKind::kNumber, "N", "0", "", "return at most N keys; 0 returns all",
+     "get list"},
+    {"physical", OptionKind::kSwitch, "", "", "",
+     "wait until the compacted data is removed from this node's disk", "compact"},
+    {"rev", OptionKind::kNumber, "REVISION", "0", "",
+     "revision to read at or watch from in CP mode", "get list watch"},
+    {"request-id", OptionKind::kText, "ID", "", "",
+     "idempotency key; retries with the same ID apply once",
+     "put del incr redis txn compact lease"},
+    {"by", OptionKind::kNumber, "N", "1", "", "amount to add; may be negative", "incr"},
+    {"of-request", OptionKind::kText, "ID", "", "", "look up the write by its --request-id",
+     "outcome"},
+    {"lease", OptionKind::kText, "ID", "", "", "attach the key to this lease", "put"},
+    {"keys", OptionKind::kSwitch, "", "", "", "show: also list the attached keys", "lease"},
+    {"once", OptionKind::kSwitch, "", "", "", "keep-alive: renew once and exit", "lease"},
+    {"from-data-dir", OptionKind::kText, "DIR", "", "",
+     "restore from a stopped member's data directory instead of a file", "restore-backup"},
+    {"bump-revision", OptionKind::kNumber, "N", "0", "",
+     "add N to the restored revision; requires --mark-compacted", "restore-backup"},
+    {"mark-compacted", OptionKind::kSwitch, "", "", "",
+     "compact the history up to the bumped revision", "restore-backup"},
+    {"verify", OptionKind::kSwitch, "", "", "", "check an existing FILE instead of saving one",
+     "backup"},
+    {"learner", OptionKind::kSwitch, "", "", "", "add: the member does not vote until promoted",
+     "members"},
+    {"as-witness", OptionKind::kSwitch, "", "", "", "add: the member votes but stores no data",
+     "members"},
+    {"no-password", OptionKind::kSwitch, "", "", "",
+     "add, password: authenticate by certificate only", "user"},
+    {"keyspace", OptionKind::kText, "PREFIX", "", "",
+     "select one AP keyspace; \"\" selects keys outside any keyspace (default: all)",
+     "conflicts restore heal-report"},
+    {"dry-run", OptionKind::kSwitch, "", "", "", "report the effect without changing anything",
+     "switch-mode"},
+    {"without", OptionKind::kText, "NAME,...", "", "",
+     "switch to CP without these unreachable members", "switch-mode"},
+    {"confirm", OptionKind::kText, "NAME", "", "", "remove, drop: confirm by repeating the name",
+     "members keyspace"},
+    {"force", OptionKind::kSwitch, "", "", "",
+     "remove: proceed without a majority; safe only if the other side will not remove this one "
+     "(AP)",
+     "members"},
+    {"for", OptionKind::kDuration, "TIME", "60s", "s", "duration of the fault", "lab"},
+    {"endpoints", OptionKind::kText, "HOST:PORT,...", "127.0.0.1:2379", "",
+     "node addresses, tried in order; use https:// for TLS", kTalk},
+    {"cacert", OptionKind::kText, "FILE", "", "", "CA certificates in PEM (default: system CAs)",
+     kTalk},
+    {"cert", OptionKind::kText, "FILE", "", "", "TLS client certificate", kTalk},
+    {"key", OptionKind::kText, "FILE", "", "", "private key for --cert", kTalk},
+    {"insecure-skip-tls-verify", OptionKind::kSwitch, "", "", "",
+     "do not verify server certificates (insecure)", kTalk},
+    {"user", OptionKind::kText, "NAME[:PASSWORD]", "", "",
+     "log in; prompts if no password is given", kLogIn},
+    {"password", OptionKind::kText, "PASSWORD", "", "", "password for --user", kLogIn},
+    {"node", OptionKind::kText, "NAME", "", "", "send the request to this member",
+     "put get del list watch backup incr redis txn compact lease outcome restore status keyspace "
+     "switch-mode "
+     "auth user role"},
+    {"timeout", OptionKind::kDuration, "TIME", "5s", "s",
+     "response timeout; keep it above the server's own", kTalk},
+    {"json", OptionKind::kSwitch, "", "", "", "print JSON with stable field names", kTalk},
+    {"plain", OptionKind::kSwitch, "", "", "", "print tab-separated fields without a header",
+     kTalk},
+    {"quiet", OptionKind::kSwitch, "", "", "", "print only errors (-q)", kTalk},
+    {"verbose", OptionKind::kSwitch, "", "", "", "also print IDs, revisions and timings (-v)",
+     kTalk},
+    {"no-color", OptionKind::kSwitch, "", "", "", "disable color, as NO_COLOR does", kTalk},
+    {"config", OptionKind::kText, "FILE", "", "", "configuration file; see capstan help config",
+     "serve put get del list watch backup incr redis txn compact lease outcome conflicts restore "
+     "explain "
+     "heal-report status top members keyspace switch-mode auth user role lab plan"},
+};
+
+std::string environment_name(std::string_view prefix, std::string_view name) {
+  std::string out{prefix};
+  for (const char c : name) out += c == '-' ? '_' : static_cast<char>(c >= 'a' ? c - 32 : c);
+  return out;
+}
+
+std::string_view long_name(std::string_view name) {
+  if (name == "q") return "quiet";
+  if (name == "v") return "verbose";
+  return name;
+}
+
+// Optimal string alignment: insertions, deletions, substitutions and neighbours swapped.
+std::size_t edit_distance(std::string_view a, std::string_view b) {
+  std::vector<std::size_t> before(b.size() + 1), last(b.size() + 1), row(b.size() + 1);
+  for (std::size_t j = 0; j <= b.size(); ++j) last[j] = j;
+  for (std::size_t i = 1; i <= a.size(); ++i) {
+    row[0] = i;
+    for (std::size_t j = 1; j <= b.size(); ++j) {
+      const std::size_t substitution = last[j - 1] + (a[i - 1] == b[j - 1] ? 0 : 1);
+      row[j] = std::min({last[j] + 1, row[j - 1] + 1, substitution});
+      if (i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1]) {
+        row[j] = std::min(row[j], before[j - 2] + 1);
+      }
+    }
+    before = last;
+    last = row;
+  }
+  return last[b.size()];
+}
+
+UsageError unknown_flag(std::span<const Option> table, std::string_view command,
+                        std::string_view written, std::string_view name) {
+  std::string owners;
+  for (const Option& option : table) {
+    if (option.name == name) owners += (owners.empty() ? "" : " ") + std::string(option.commands);
+  }
+  if (!owners.empty()) {
+    for (std::size_t at = 0; (at = owners.find(' ', at)) != std::string::npos; at += 2) {
+      owners.replace(at, 1, ", ");
+    }
+    return {"--" + std::string(name) + " applies to " + owners + ", not to " +
+            std::string(command) + "."};
+  }
+  std::vector<std::string_view> known;
+  for (const Option& option : table) {
+    if (takes(option, command)) known.push_back(option.name);
+  }
+  std::string sentence = "unknown flag " + std::string(written) + "; ";
+  if (const auto near = nearest(name, known)) {
+    sentence += "did you mean --" + *near + "?";
+  } else {
+    sentence += "see capstan help " + std::string(command) + ".";
+  }
+  return {sentence};
+}
+
+std::int64_t unit_micros(std::string_view unit) { return unit == "ms" ? 1'000 : 1'000'000; }
+
+UsageError invalid_setting(const Setting& setting, std::string_view expected,
+                           ValueError error = ValueError::kMalformed) {
+  return {setting.origin + "=" + setting.written +
+          (error == ValueError::kOutOfRange ? " is out of range" : " is invalid") + "; expected " +
+          std::string(expected) + "."};
+}
+
+Checked<std::int64_t> numeric_setting(const Option& option, const Setting& setting) {
+  const auto checked = [&](NumericValue value, std::string_view syntax,
+                           std::string_view range) -> Checked<std::int64_t> {
+    if (value) return *value;
+    const bool malformed = value.error() == ValueError::kMalformed;
+    return std::unexpected(invalid_setting(setting, malformed ? syntax : range, value.error()));
+  };
+  const std::string& text = setting.written;
+  if (option.kind == OptionKind::kSwitch) return checked(switch_value(text), "true or false", "");
+  if (option.kind == OptionKind::kBytes) {
+    return checked(size_value(text), "a size such as 65536, 64KiB or 8Gi",
+                   "a size from 0 to 8000000TiB");
+  }
+  if (option.kind == OptionKind::kNumber && option.unit.empty()) {
+    return checked(integer_value(text), "an integer", "a signed 64-bit integer");
+  }
+  const std::int64_t unit = unit_micros(option.unit);
+  NumericValue duration = duration_value(text, unit);
+  if (duration && option.kind == OptionKind::kNumber) *duration /= unit;  // counts whole units
+  return checked(duration, "a duration such as 250ms, 1m30s or 1d",
+                 "a duration from 0 to 100000000d");
+}
+
+bool is_list(const Option& option) { return option.value.ends_with(",..."); }
+bool is_path(const Option& option) { return option.value == "FILE" || option.value == "DIR"; }
+
+// Normalizes a single value or one item of a list. Free text is returned unchanged.
+std::string normalized_item(const Option& option, std::string_view text) {
+  std::string item(trim_whitespace(text));
+  if (option.any_case || option.value == ascii_lower(option.value)) return ascii_lower(item);
+  if (option.value.contains("HOST") || option.value.contains("URL")) {
+    for (const std::string_view scheme : {"http://", "https://"}) {
+      const std::size_t at = ascii_lower(item).find(scheme);
+      if (at != std::string::npos) item.replace(at, scheme.size(), scheme);
+    }
+    return item;
+  }
+  return option.kind != OptionKind::kText || is_list(option) ? item : std::string(text);
+}
+
+// Appends the items of `text` that `list` does not have yet. An empty `text` resets the list.
+std::string extended_list(const Option& option, std::string list, const std::string& text) {
+  const std::vector<std::string> earlier = split(list, ','), items = split(text, ',');
+  if (items.empty()) return text;
+  for (const std::string& written : items) {
+    const std::string item = normalized_item(option, written);
+    if (item.empty() || std::ranges::find(earlier, item) != earlier.end()) continue;
+    list += (list.empty() ? "" : ",") + item;
+  }
+  return list;
+}
+
+// Validates, normalizes and stores a value from any source; `where` names the flag or variable.
+std::optional<UsageError> accept(const Option& option, const std::string& value,
+                                 std::string_view where, Source source,
+                                 const Environment& environment, Parsed& into) {
+  const std::string name(option.name);
+  const bool repeated = into.source(name) == Source::kFlag;
+  Setting setting{normalized_item(option, value), source, std::string(where), value};
+  if (option.kind != OptionKind::kText) {
+    const Checked<std::int64_t> number = numeric_setting(option, setting);
+    if (!number) return number.error();
+    into.numbers[name] = *number;
+  } else if (is_list(option)) {
+    setting.value = extended_list(option, repeated ? into.text(name) : "", value);
+    if (repeated) setting.written = setting.value;
+  } else if (is_path(option)) {
+    const std::optional<std::string> path = expand_home(value, environment);
+    if (!path) return invalid_setting(setting, "a path without ~, because HOME is not set");
+    setting.value = *path;
+    if (path->starts_with('~')) {
+      into.warnings.push_back(setting.origin + "=" + value + " is read as ./" + value +
+                              ", because that path exists or the user is unknown.");
+    }
+  }
+  if (repeated && !is_list(option) && setting.value != into.text(name)) {
+    const bool first_wins = name == "config";  // find_config() has already read that file
+    // The values are omitted because they may be secrets.
+    into.warnings.push_back("--" + name + " is given more than once; the " +
+                            (first_wins ? "first" : "last") + " value is used.");
+    if (first_wins) return std::nullopt;
+  }
+  into.settings[name] = std::move(setting);
+  return std::nullopt;
+}
+
+// What the environment and the defaults say, before any flag.
+std::optional<UsageError> accept_background(std::span<const Option> table, std::string_view command,
+                                            const Environment& environment,
+                                            const FileSettings& file, Parsed& into) {
+  for (const Option& option : table) {
+    if (!takes(option, command)) continue;
+    const std::string own = environment_name("CAPSTAN_", option.name);
+    const std::string theirs = environment_name("ETCD_", option.name);
+    std::optional<UsageError> error;
+    if (const auto value = environment(own); value && !value->empty()) {
+      error = accept(option, *value, own, Source::kEnvironment, environment, into);
+    } else if (const auto old = option.etcd ? environment(theirs) : std::nullopt;
+               old && !old->empty()) {
+      error = accept(option, *old, theirs, Source::kEtcdEnvironment, environment, into);
+    } else if (const auto row = file.values.find(option.name); row != file.values.end()) {
+      error = accept(option, row->second, file.path + ": " + row->first, Source::kFile, environment,
+                     into);
+    } else if (!option.fallback.empty()) {
+      error = accept(option, std::string(option.fallback), "--" + std::string(option.name),
+                     Source::kDefault, environment, into);
+      CAPSTAN_ASSERT(!error);
+    }
+    if (error) return error;
+  }
+  return std::nullopt;
+}
+
+}  // namespace
+
+std::vector<std::string> wrap_words(std::string_view text, std::size_t width) {
+  std::vector<std::string> lines(1);
+  while (!text.empty()) {
+    const std::string_view word = text.substr(0, text.find(' '));
+    text.remove_prefix(std::min(word.size() + 1, text.size()));
+    if (!lines.back().empty() && lines.back().size() + 1 + word.size() > width)
+      lines.emplace_back();
+    if (!lines.back().empty()) lines.back() += ' ';
+    lines.back() += word;
+  }
+  return lines;
+}
+
+std::span<const Option> option_table() { return kOptions; }
+
+bool takes(const Option& option, std::string_view command) {
+  // It is told about a node as serve is.
+  if (command == "restore-backup" && takes(option, "serve")) return true;
+  std::string_view rest = option.commands;
+  while (!rest.empty()) {
+    const std::size_t space = rest.find(' ');
+    if (rest.substr(0, space) == command) return true;
+    if (space == std::string_view::npos) break;
+    rest.remove_prefix(space + 1);
+  }
+  return false;
+}
+
+bool Parsed::has(std::string_view name) const {
+  const auto it = settings.find(name);
+  return it != settings.end() && it->second.source != Source::kDefault;
+}
+bool Parsed::on(std::string_view name) const { return number(name) != 0; }
+std::string Parsed::text(std::string_view name) const {
+  const auto it = settings.find(name);
+  return it == settings.end() ? std::string{} : it->second.value;
+}
+std::int64_t Parsed::number(std::string_view name) const {
+  const auto it = numbers.find(name);
+  return it == numbers.end() ? 0 : it->second;
+}
+std::int64_t Parsed::micros(std::string_view name) const { return number(name); }
+Source Parsed::source(std::string_view name) const {
+  const auto it = settings.find(name);
+  return it == settings.end() ? Source::kDefault : it->second.source;
+}
+
+UsageError Parsed::invalid(std::string_view name, std::string_view expected) const {
+  const auto it = settings.find(name);
+  if (it != settings.end()) return invalid_setting(it->second, expected);
+  return {"--" + std::string(name) + " is required; expected " + std::string(expected) + "."};
+}
+
+std::string Parsed::with_sources(const std::string& message) const {
+  std::string sources;
+  for (std::size_t at = 0; (at = message.find("--", at)) != std::string::npos;) {
+    const std::size_t end = message.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-", at);
+    const std::string name = message.substr(at + 2, end - at - 2);
+    at = end;
+    if (!has(name) || source(name) == Source::kFlag) continue;
+    const std::string note = " (--" + name + " is set by " + settings.at(name).origin + ")";
+    if (!sources.contains(note) && !message.contains(note)) sources += note;
+  }
+  return message + sources;
+}
+
+Environment process_environment() {
+  return [](const std::string& name) -> std::optional<std::string> {
+    const char* value = std::getenv(name.c_str());
+    return value == nullptr ? std::nullopt : std::optional<std::string>(value);
+  };
+}
+
+std::expected<Parsed, UsageError> parse(std::span<const Option> table, std::string_view command,
+                                        std::span<const std::string> args,
+                                        const Environment& environment, const FileSettings& file) {
+  Parsed parsed;
+  if (auto error = accept_background(table, command, environment, file, parsed)) {
+    return std::unexpected(*error);
+  }
+  bool flags_ended = false;
+  for (std::size_t i = 0; i < args.size(); ++i) {
+    const std::string& arg = args[i];
+    // "-" is stdin and "-5" a value, not a flag
+    const bool is_flag = !flags_ended && arg.size() > 1 && arg[0] == '-' &&
+                         !(arg[1] >= '0' && arg[1] <= '9') && arg[1] != '.';
+    if (!is_flag) {
+      parsed.words.push_back(arg);
+      continue;
+    }
+    if (arg == "--") {
+      flags_ended = true;
+      continue;
+    }
+    std::string_view name = std::string_view(arg).substr(arg.starts_with("--") ? 2 : 1);
+    std::optional<std::string> value;
+    if (const std::size_t equals = name.find('='); equals != std::string_view::npos) {
+      value = std::string(name.substr(equals + 1));
+      name = name.substr(0, equals);
+    }
+    const std::string written = arg.substr(0, arg.find('='));
+    name = long_name(name);
+    const auto option = std::ranges::find_if(
+        table, [&](const Option& o) { return o.name == name && takes(o, command); });
+    if (option == table.end()) return std::unexpected(unknown_flag(table, command, written, name));
+    if (!value && option->kind == OptionKind::kSwitch) value = "true";
+    if (!value) {
+      if (i + 1 == args.size()) {
+        return std::unexpected(UsageError{"--" + std::string(name) + " requires a value: --" +
+                                          std::string(name) + "=" + std::string(option->value)});
+      }
+      value = args[++i];
+    }
+    if (auto error =
+            accept(*option, *value, "--" + std::string(name), Source::kFlag, environment, parsed)) {
+      return std::unexpected(*error);
+    }
+  }
+  return parsed;
+}
+
+std::string options_help(std::span<const Option> table, std::string_view command) {
+  constexpr std::size_t kColumn = 30, kWidth = 80;
+  std::string out;
+  for (const Option& option : table) {
+    if (!takes(option, command)) continue;
+    std::string left = "  --" + std::string(option.name);
+    if (!option.value.empty()) left += "=" + std::string(option.value);
+    std::string right{option.help};
+    if (!option.fallback.empty()) {
+      const bool bare = option.fallback.back() >= '0' && option.fallback.back() <= '9';
+      right += " (default: " + std::string(option.fallback) +
+               (bare && !option.unit.empty() ? " " + std::string(option.unit) : "") + ")";
+    }
+    bool first = true;
+    if (left.size() + 2 > kColumn) {
+      out += left + "\n";
+      left.clear();
+    }
+    for (const std::string& line : wrap_words(right, kWidth - kColumn)) {
+      out += (first ? left : std::string{}) +
+             std::string(kColumn - (first ? left.size() : 0), ' ') + line + "\n";
+      first = false;
+    }
+  }
+  return out;
+}
+
+std::optional<std::string> nearest(std::string_view word, std::span<const std::string_view> known) {
+  std::size_t best = std::numeric_limits<std::size_t>::max();
+  std::string_view found;
+  for (const std::string_view candidate : known) {
+    const std::size_t distance = edit_distance(word, candidate);
+    if (distance < best) {
+      best = distance;
+      found = candidate;
+    }
+  }
+  // a third of the word may be wrong, and at least one letter
+  if (found.empty() || best > std::max<std::size_t>(1, found.size() / 3)) return std::nullopt;
+  return std::string(found);
+}
+
+}  // namespace capstan::node

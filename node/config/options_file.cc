@@ -1,0 +1,157 @@
+// The configuration file. toml++ is named here alone.
+#include <toml++/toml.h>
+#include <algorithm>
+#include <cerrno>
+#include <cstdio>
+#include <cstring>
+#include <filesystem>
+#include <fstream>
+#include <sstream>
+
+#include "node/config/options.h"
+
+namespace capstan::node {
+namespace {
+
+// A scalar as the text a flag would have; nullopt for what no flag can be.
+std::optional<std::string> scalar_text(const toml::node& value) {
+  if (const auto* text = value.as_string()) return text->get();
+  if (const auto* number = value.as_integer()) return std::to_string(number->get());
+  if (const auto* number = value.as_floating_point()) {
+    std::ostringstream text;
+    text.precision(15);
+    text << number->get();
+    return text.str();
+  }
+  if (const auto* flag = value.as_boolean()) return flag->get() ? "true" : "false";
+  return std::nullopt;
+}
+
+std::optional<std::string> value_text(const toml::node& value) {
+  const toml::array* list = value.as_array();
+  if (list == nullptr) return scalar_text(value);
+  std::string out;
+  for (const toml::node& one : *list) {
+    const std::optional<std::string> text = scalar_text(one);
+    if (!text) return std::nullopt;
+    out += (out.empty() ? "" : ",") + *text;
+  }
+  return out;
+}
+
+std::unexpected<UsageError> wrong_in(const std::string& path, const std::string& sentence) {
+  return std::unexpected(UsageError{path + ": " + sentence});
+}
+
+// --config=FILE or --config FILE, with one dash or two.
+std::optional<std::string> named_file(std::span<const std::string> args) {
+  for (std::size_t i = 0; i < args.size() && args[i] != "--"; ++i) {
+    std::string_view arg = args[i];
+    if (arg.starts_with("--")) arg.remove_prefix(1);
+    if (arg.starts_with("-config=")) return std::string(arg.substr(8));
+    if (arg == "-config" && i + 1 < args.size()) return args[i + 1];
+  }
+  return std::nullopt;
+}
+
+std::optional<std::string> text_of(const std::string& path) {
+  std::ifstream in(path, std::ios::binary);
+  in.peek();  // opening a directory succeeds, but reading it fails
+  if (!in) return std::nullopt;
+  std::ostringstream text;
+  text << in.rdbuf();
+  return text.str();
+}
+
+}  // namespace
+
+std::expected<FileSettings, UsageError> parse_config(std::span<const Option> table,
+                                                     const std::string& path,
+                                                     std::string_view text) {
+  toml::table root;
+  try {
+    root = toml::parse(text, path);
+  } catch (const toml::parse_error& error) {
+    return wrong_in(path, "line " + std::to_string(error.source().begin.line) + ": " +
+                              std::string(error.description()) +
+                              ". Expected UTF-8 TOML with quoted strings, such as mode = \"cp\".");
+  }
+  FileSettings out{.path = path, .values = {}};
+  for (const auto& [key, value] : root) {
+    const std::string name{key.str()};
+    const std::string line = "line " + std::to_string(value.source().begin.line) + ": ";
+    if (std::ranges::find(table, name, &Option::name) == table.end()) {
+      std::vector<std::string_view> known;
+      for (const Option& option : table) known.push_back(option.name);
+      const auto near = nearest(ascii_lower(name), known);
+      return wrong_in(path,
+                      line + "unknown setting \"" + name + "\"" +
+                          (near ? "; did you mean " + *near + "?"
+                                : "; use flag names as top-level keys. See capstan help config."));
+    }
+    const std::optional<std::string> as_text = value_text(value);
+    if (!as_text)
+      return wrong_in(path,
+                      line + name + " must be a string, a number, a boolean or an array of these.");
+    out.values[name] = *as_text;
+  }
+  return out;
+}
+
+std::expected<FileSettings, UsageError> find_config(std::span<const Option> table,
+                                                    std::span<const std::string> args,
+                                                    const Environment& environment) {
+  std::optional<std::string> named = named_file(args);
+  if (!named) named = environment("CAPSTAN_CONFIG");
+  if (named && !named->empty()) {
+    named = expand_home(*named, environment).value_or(*named);
+    const std::optional<std::string> text = text_of(*named);
+    if (!text) {
+      const std::string cause = std::strerror(errno);
+      return wrong_in(*named, "the configuration file cannot be read: " + cause + ".");
+    }
+    return parse_config(table, *named, *text);
+  }
+  std::vector<std::string> places{"./capstan.toml"};
+  if (const auto home = environment("XDG_CONFIG_HOME"); home && !home->empty()) {
+    places.push_back(*home + "/capstan/capstan.toml");
+  }
+  places.push_back("/etc/capstan/capstan.toml");
+  std::vector<std::string> warnings;
+  for (const std::string& place : places) {
+    if (const std::optional<std::string> text = text_of(place)) {
+      auto file = parse_config(table, place, *text);
+      if (file) file->warnings = std::move(warnings);
+      return file;
+    }
+    // Not an error: a client must work on a host whose server configuration it may not read.
+    const int cause = errno;
+    if (std::error_code ignored; std::filesystem::exists(place, ignored)) {
+      warnings.push_back(place + " cannot be read and is ignored: " + std::strerror(cause) + ".");
+    }
+  }
+  return FileSettings{.path = {}, .values = {}, .warnings = std::move(warnings)};
+}
+
+std::expected<Parsed, UsageError> parse_command(std::string_view command,
+                                                std::span<const std::string> args) {
+  const Environment environment = process_environment();
+  const auto file = find_config(option_table(), args, environment);
+  if (!file) return std::unexpected(file.error());
+  return parse_command(option_table(), command, args, *file);
+}
+
+std::expected<Parsed, UsageError> parse_command(std::span<const Option> table,
+                                                std::string_view command,
+                                                std::span<const std::string> args,
+                                                const FileSettings& file) {
+  auto parsed = parse(table, command, args, process_environment(), file);
+  if (!parsed || parsed->on("quiet")) return parsed;
+  parsed->warnings.insert(parsed->warnings.end(), file.warnings.begin(), file.warnings.end());
+  for (const std::string& warning : parsed->warnings) {
+    std::fprintf(stderr, "warning: %s\n", warning.c_str());
+  }
+  return parsed;
+}
+
+}  // namespace capstan::node

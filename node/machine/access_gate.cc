@@ -1,0 +1,303 @@
+#include "node/machine/access_gate.h"
+
+#include <algorithm>
+#include <variant>
+
+#include "ap/engine/engine.h"
+#include "core/util/trace.h"
+#include "cp/engine/engine.h"
+#include "cp/state/access.h"
+#include "cp/state/txn.h"
+#include "engine/access.h"
+#include "engine/request_check.h"
+
+namespace capstan::node {
+namespace {
+
+constexpr Micros kAccessDelayMax = 2 * kSecond;
+constexpr std::size_t kAccessDelayedMax = 1024;
+constexpr std::size_t kAccessDelayedBytesMax = std::size_t{8} << 20;
+constexpr Micros kAccessSaveRetry = 5 * kSecond;
+
+template <class... Types>
+bool is_one_of(const RequestBody& body) {
+  return (std::holds_alternative<Types>(body) || ...);
+}
+
+// The CP engine checks these at their position in the log, where the rules are always current.
+bool is_checked_in_log(const RequestBody& body) {
+  if (is_write(body)) return true;
+  if (const auto* range = std::get_if<RangeRequest>(&body)) return !range->serializable;
+  if (const auto* txn = std::get_if<TxnRequest>(&body)) {
+    return check_request(body) || !cp::is_serializable(*txn);
+  }
+  return is_one_of<AuthenticateRequest, AuthRequest, AlarmRequest, LeasesRequest,
+                   LeaseTimeToLiveRequest>(body);
+}
+
+// Clients of AP keyspaces need these, and they return no CP keys.
+bool supports_ap_clients(const RequestBody& body) {
+  const auto* keyspace = std::get_if<KeyspaceRequest>(&body);
+  return keyspace != nullptr ? keyspace->action == KeyspaceRequest::Action::kList
+                             : is_one_of<SessionRequest>(body);
+}
+
+bool is_administration(const RequestBody& body) {
+  return is_write(body) &&
+         !is_one_of<PutRequest, DeleteRangeRequest, TxnRequest, LeaseGrantRequest,
+                    LeaseKeepAliveRequest, LeaseRevokeRequest, CompactRequest, OutcomeRequest>(
+             body);
+}
+
+}  // namespace
+
+AccessGate::AccessGate(const EngineConfig& config, const ReplicationGroup& group, SavedAccess saved,
+                       Submit again)
+    : config_(config),
+      log_(group.cp()),
+      replica_(group.ap()),
+      save_(std::move(saved.save)),
+      again_(std::move(again)),
+      saved_(std::move(saved.rules)) {
+  if (save_ && replica_ != nullptr) replica_->restore_users(saved_);
+  if (save_ && log_ != nullptr) known_ = saved_ && snapshot_.decode(*saved_);
+  follow();
+}
+
+const Auth& AccessGate::rules() const {
+  if (replica_ != nullptr) return replica_->users();
+  return snapshot_;
+}
+
+// ---- Following and saving the rules -------------------------------------------------------------
+
+void AccessGate::follow() {
+  if (log_ != nullptr) follow_log();
+  if (save_ && known_ && now_.monotonic >= retry_save_at_) save();
+}
+
+void AccessGate::follow_log() {
+  const Auth& stored = log_->auth();
+  const bool confirmed = *barrier_ == Barrier::kPassed;
+  if (confirmed) {
+    *barrier_ = Barrier::kIdle;
+    has_local_logins_ = false;
+  }
+  if (!known_) {
+    // A node that replays the cluster's history passes through rules that no longer hold.
+    const cp::Standing standing = log_->raft().standing();
+    lost_data_ = lost_data_ || standing == cp::Standing::kImpaired;
+    known_ = confirmed || log_->is_witness() ||
+             (!lost_data_ && standing == cp::Standing::kNormal && log_->knows_keyspaces());
+  }
+  if (confirmed || stored.revision() > snapshot_.revision()) snapshot_.assign(stored);
+  behind_ = stored.revision() < snapshot_.revision() && !log_->is_witness();
+}
+
+void AccessGate::save() {
+  const Auth& auth = rules();
+  const std::pair<std::uint64_t, int> version{
+      auth.enabled() ? auth.revision() : 0,
+      replica_ != nullptr ? static_cast<int>(replica_->admission().stage()) : 0};
+  if (saved_version_ == version) return;
+  std::optional<std::string> bytes =
+      replica_ != nullptr ? replica_->saved_users() : snapshot_.encode();
+  if (!bytes) return;
+  if (const Status done = bytes == saved_ ? Status() : save_(*bytes); !done) {
+    trace(Level::kError, "access_not_stored", done.error().context + "; retrying");
+    retry_save_at_ = now_.monotonic + kAccessSaveRetry;
+    return;
+  }
+  saved_ = std::move(bytes);
+  saved_version_ = version;
+}
+
+void AccessGate::tick() {
+  const bool needs_barrier = !store_is_current() || has_local_logins_;
+  if (needs_barrier && *barrier_ == Barrier::kIdle && log_->raft().leader()) {
+    *barrier_ = Barrier::kPending;
+    Request read;
+    read.caller.node_itself = true;
+    read.body = AuthRequest{};
+    log_->submit(std::move(read), [barrier = barrier_](const Reply& reply) {
+      *barrier = reply.outcome == Outcome::kOk ? Barrier::kPassed : Barrier::kIdle;
+    });
+  }
+  for (Delayed& one : std::exchange(delayed_, {})) {
+    auto& [request, answer, since] = one.waiting;
+    std::optional<Refusal> why = refusal(one.target, request);
+    if (why && now_.monotonic - since < kAccessDelayMax) {
+      delayed_.push_back(std::move(one));
+      continue;
+    }
+    delayed_bytes_ -= request_bytes(request.body);
+    if (why) {
+      answer(reply_to(one.target, *std::move(why)));
+    } else {
+      again_(std::move(request), std::move(answer));
+    }
+  }
+}
+
+void AccessGate::stop() {
+  for (Delayed& one : std::exchange(delayed_, {})) {
+    again_(std::move(one.waiting.request), std::move(one.waiting.answer));
+  }
+}
+
+// ---- Requests -----------------------------------------------------------------------------------
+
+bool AccessGate::is_unconfirmed() const {
+  return replica_ != nullptr &&
+         replica_->admission().stage() == ap::AuthAdmission::Stage::kUnconfirmed;
+}
+
+Refusal AccessGate::unconfirmed_refusal() const {
+  return {Reason::kRecovering,
+          "refused: " + config_.name +
+              " started on an empty data directory and does not know yet whether its cluster "
+              "requires a login. Not applied; retry when it reaches a majority of the members."};
+}
+
+Reply AccessGate::reply_to(Target target, Refusal why) const {
+  Reply reply = refused(why.reason, std::move(why.detail));
+  reply.header.cluster = config_.cluster;
+  reply.header.member = config_.self;
+  reply.mode = target.mode;
+  reply.epoch = target.epoch;
+  return reply;
+}
+
+bool AccessGate::may_delay() const {
+  if (!delayed_.empty()) return true;
+  if (log_ != nullptr) return !store_is_current() || (has_local_logins_ && log_->ready());
+  const ap::AuthAdmission& admission = replica_->admission();
+  return !admission.quarantined() && (is_unconfirmed() || !admission.serves());
+}
+
+std::optional<Refusal> AccessGate::local_refusal(Target target, const Caller& caller) const {
+  if (replica_ != nullptr) {
+    if (!save_) return std::nullopt;
+    if (auto why = replica_->users_unknown()) return why;
+    // A token suggests that the cluster requires a login.
+    if (is_unconfirmed() && (!target.is_default || !caller.token.empty()))
+      return unconfirmed_refusal();
+    return std::nullopt;
+  }
+  if (!known_ || (behind_ && target.mode == Mode::kCp)) {
+    return Refusal{Reason::kRecovering, "refused: " + config_.name +
+                                            " has not caught up with the cluster's users and "
+                                            "roles. Not applied; retry or use another node."};
+  }
+  if (target.mode == Mode::kCp && Tokens::is_unconfirmed(caller.token) &&
+      (has_local_logins_ || !log_->ready())) {
+    return Refusal{Reason::kNoQuorum,
+                   "refused: a login without a quorum gives access only to AP keyspaces until " +
+                       config_.name + " reaches a quorum. Not applied."};
+  }
+  return std::nullopt;
+}
+
+std::optional<Refusal> AccessGate::refusal(Target target, const Request& request) {
+  const RequestBody& body = request.body;
+  if (supports_ap_clients(body)) target.mode = Mode::kAp;
+  std::optional<Refusal> why = local_refusal(target, request.caller);
+  // The saved rules may be outdated too, so their denial only means "not yet".
+  if (why && log_ != nullptr && target.mode == Mode::kCp && is_checked_in_log(body) &&
+      !(known_ && behind_ && denied(request.caller, body))) {
+    why.reset();
+  }
+  if (!why && is_unconfirmed() &&
+      (is_administration(body) || is_one_of<AuthenticateRequest>(body))) {
+    return unconfirmed_refusal();
+  }
+  return why;
+}
+
+bool AccessGate::admit(Target target, Request& request, Answer& answer) {
+  if (request.caller.node_itself) return true;
+  touch(request.caller);
+  std::optional<Refusal> why = refusal(target, request);
+  if (why && may_delay() && delayed_.size() < kAccessDelayedMax &&
+      delayed_bytes_ < kAccessDelayedBytesMax) {
+    delayed_bytes_ += request_bytes(request.body);
+    delayed_.push_back({target, {std::move(request), std::move(answer), now_.monotonic}});
+    return false;
+  }
+  // The engine would check these against older users, or with the rules of cluster version 1.
+  if (!why && snapshot_.enabled() && known_ &&
+      (behind_ || (cp::log_access_rules(log_->mvcc()) < ClusterVersion::k2 &&
+                   is_one_of<TxnRequest>(request.body) && is_write(request.body)))) {
+    why = denied(request.caller, request.body);
+  }
+  if (why) {
+    answer(reply_to(target, *std::move(why)));
+    return false;
+  }
+  if (const auto* change = std::get_if<AuthRequest>(&request.body)) {
+    answer = with_auth_status(change->action, std::move(answer));
+  } else if (const auto* login = std::get_if<AuthenticateRequest>(&request.body); login && log_) {
+    answer = with_local_login(login->user, std::move(answer));
+  }
+  return true;
+}
+
+std::optional<Refusal> AccessGate::denied(const Caller& caller, const RequestBody& body) {
+  const Auth& auth = rules();
+  if (!auth.enabled()) return std::nullopt;
+  const Who who = tokens_.principal_of(auth, caller, now_);
+  const std::optional<Principal> principal = who.value_or(std::nullopt);
+  const KeysOfLease no_keys = [](std::int64_t) { return std::vector<std::string>(); };
+  std::optional<Refusal> why = std::visit(AccessCheck(auth, no_keys, principal), body);
+  return why && !who ? who.error() : why;
+}
+
+void AccessGate::touch(Caller& caller) {
+  if (caller.token.empty() || caller.token_in_use) return;
+  caller.token_in_use = tokens_.check(rules().key(), caller.token, now_).has_value();
+}
+
+std::string AccessGate::token_for_certificate(const std::string& name) const {
+  const Auth& auth = rules();
+  return auth.enabled() && !name.empty() ? tokens_.issue(auth.key(), {name}, now_, 0) : "";
+}
+
+// AP keyspaces stay available without a quorum, so their clients must be able to log in.
+Answer AccessGate::with_local_login(std::string user, Answer answer) {
+  return [this, user = std::move(user), answer = std::move(answer)](Reply&& reply) mutable {
+    const bool unavailable =
+        reply.reason == Reason::kNoQuorum || reply.reason == Reason::kNoLeader ||
+        reply.reason == Reason::kTimeout || reply.reason == Reason::kRecovering;
+    const std::vector<KeyspaceRule>& keyspaces = log_->keyspaces().rules().all();
+    if (!unavailable || !known_ ||
+        std::ranges::count(keyspaces, Mode::kAp, &KeyspaceRule::mode) == 0) {
+      return answer(std::move(reply));
+    }
+    Reply local;
+    if (auto why =
+            tokens_.log_in(snapshot_, user, now_, nonces_.next(),
+                           local.body.emplace<AuthenticateResult>(), Tokens::Kind::kUnconfirmed)) {
+      local = refused(why->reason, std::move(why->detail));
+    } else {
+      has_local_logins_ = true;
+    }
+    local.header = reply.header;
+    local.mode = reply.mode;
+    local.epoch = reply.epoch;
+    answer(std::move(local));
+  };
+}
+
+Answer AccessGate::with_auth_status(AuthRequest::Action action, Answer answer) const {
+  return [this, action, answer = std::move(answer)](Reply&& reply) mutable {
+    using enum AuthRequest::Action;
+    if (auto* result = std::get_if<AuthResult>(&reply.body)) {
+      const Auth& auth = log_ != nullptr ? log_->auth() : rules();
+      result->enabled = action == kEnable || (action != kDisable && auth.enabled());
+      result->revision = auth.revision();
+    }
+    answer(std::move(reply));
+  };
+}
+
+}  // namespace capstan::node

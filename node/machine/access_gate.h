@@ -1,0 +1,108 @@
+// Keeps a node from serving clients under outdated users and roles.
+//
+// The engines check each request against the users and roles in the default store. That store can
+// be behind after a restart, after damage or on an empty disk. The gate therefore saves the rules
+// in the turn in which they change, and restores them at the next start. Every client request
+// passes admit() before it reaches an engine.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "core/util/random.h"
+#include "cp/state/auth_snapshot.h"
+#include "engine/engine.h"
+#include "engine/token.h"
+#include "node/machine/group_table.h"
+#include "node/machine/waiting.h"
+
+namespace capstan::node {
+
+struct SavedAccess {
+  std::optional<std::string> rules = {};
+  // Returns when the rules are durable. Without it, the gate trusts the default store.
+  std::function<Status(ByteView rules)> save = {};
+};
+
+class AccessGate {
+ public:
+  using Submit = std::function<void(Request&&, Answer)>;
+  // `config` and the default `group` outlive the gate. `again` takes requests that had to wait.
+  AccessGate(const EngineConfig& config, const ReplicationGroup& group, SavedAccess saved,
+             Submit again);
+
+  void begin_turn(Now now) { now_ = now; }
+  void tick();
+  // Takes over and saves changed rules. Call it after the default group has applied changes.
+  void follow();
+  void stop();
+
+  // The rules in force. The reference stays valid.
+  const Auth& rules() const;
+  // False while the default store of a CP cluster may hold older rules.
+  bool store_is_current() const { return known_ && !behind_; }
+  // Whether admit() can delay a request now.
+  bool may_delay() const;
+
+  // The keys of a request.
+  struct Target {
+    Mode mode;
+    bool is_default;
+    Epoch epoch = {};
+  };
+  // Returns false if the gate has taken the request, to refuse it or to submit it again later.
+  bool admit(Target target, Request& request, Answer& answer);
+  // Why this caller cannot read the node's local copy now, whatever its permissions are.
+  std::optional<Refusal> local_refusal(Target target, const Caller& caller) const;
+  // Checks against rules(). It ignores the keys that are attached to leases.
+  std::optional<Refusal> denied(const Caller& caller, const RequestBody& body);
+  // Makes a use of the token in one keyspace extend its lifetime in all of them.
+  void touch(Caller& caller);
+  // Empty while authentication is disabled.
+  std::string token_for_certificate(const std::string& name) const;
+
+ private:
+  struct Delayed {
+    Target target;
+    Waiting waiting;
+  };
+  enum class Barrier : std::uint8_t { kIdle, kPending, kPassed };
+
+  std::optional<Refusal> refusal(Target target, const Request& request);
+  Refusal unconfirmed_refusal() const;
+  Reply reply_to(Target target, Refusal why) const;
+  bool is_unconfirmed() const;
+  void follow_log();
+  void save();
+  Answer with_local_login(std::string user, Answer answer);
+  Answer with_auth_status(AuthRequest::Action action, Answer answer) const;
+
+  const EngineConfig& config_;
+  cp::Engine* const log_;  // exactly one of these two is set
+  ap::Engine* const replica_;
+  std::function<Status(ByteView)> save_;
+  Submit again_;
+  Tokens tokens_{config_.cluster, config_.token_ttl};
+  Rng nonces_{config_.seed + 3};
+  Now now_;
+
+  cp::AuthSnapshot snapshot_;
+  bool known_ = true;       // snapshot_ is at least as new as anything this node has enforced
+  bool behind_ = false;     // the store is older than snapshot_
+  bool lost_data_ = false;  // or never had any, in an existing cluster
+  bool has_local_logins_ = false;  // since the last barrier
+  // A linearizable read, which proves that the store is current.
+  std::shared_ptr<Barrier> barrier_ = std::make_shared<Barrier>();
+
+  std::optional<std::pair<std::uint64_t, int>> saved_version_;
+  std::optional<std::string> saved_;
+  Micros retry_save_at_ = 0;
+  std::vector<Delayed> delayed_;
+  std::size_t delayed_bytes_ = 0;
+};
+
+}  // namespace capstan::node

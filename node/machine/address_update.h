@@ -1,0 +1,36 @@
+// Records this node's new peer address in the membership after a restart at that address.
+//
+// It retries until an up-to-date membership lists the address, and then stays idle, so it does not
+// undo a later `members update`.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "engine/engine.h"
+#include "node/machine/member_engines.h"
+
+namespace capstan::node {
+
+class AddressUpdate {
+ public:
+  // `config` must outlive this object. An empty `address` means that the node has not moved.
+  AddressUpdate(const EngineConfig& config, MemberEngines engines, std::string address)
+      : config_(config), engines_(std::move(engines)), address_(std::move(address)) {}
+
+  void tick();
+  bool pending() const { return !address_.empty(); }
+
+ private:
+  bool knows_membership() const;
+
+  const EngineConfig& config_;
+  MemberEngines engines_;
+  std::string address_;
+  std::uint64_t ticks_ = 0;
+  std::shared_ptr<bool> submitted_ = std::make_shared<bool>(false);
+};
+
+}  // namespace capstan::node

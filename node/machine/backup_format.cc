@@ -1,0 +1,217 @@
+#include "node/machine/backup_format.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/util/hash.h"
+#include "cp/state/state_machine.h"
+#include "node/machine/stores.h"
+
+namespace capstan::node {
+namespace {
+
+constexpr ByteView kBackupMagic = "capstanB";
+constexpr std::size_t kBackupHashedHeaderBytes = 44;
+constexpr std::uint8_t kBackupRow = 1, kBackupEnd = 2, kBackupNextStore = 3;
+constexpr std::size_t kBackupRecordBytesMax = std::size_t{256} << 20;
+constexpr std::uint64_t kBackupResidentBytes = std::uint64_t{32} << 20;
+
+std::unexpected<Error> corrupted_backup() { return fail(ErrorCode::kMalformed, "it is corrupted"); }
+
+std::string encode_backup_manifest(const BackupManifest& manifest) {
+  std::string out(kBackupMagic);
+  put_u32(out, manifest.version);
+  put_u64(out, manifest.cluster.value);
+  put_u64(out, manifest.applied.term.value);
+  put_u64(out, manifest.applied.index.value);
+  put_u64(out, manifest.revision.value);
+  put_u64(out, xxh3(out));
+  if (manifest.version == 1) return out;
+  std::string body;
+  put_u8(body, static_cast<std::uint8_t>(manifest.mode));
+  put_bytes(body, manifest.member);
+  put_u64(body, static_cast<std::uint64_t>(manifest.time));
+  put_varint(body, manifest.estimated_bytes);
+  put_varint(body, manifest.stores.size());
+  for (const BackupStore& store : manifest.stores) {
+    put_varint(body, store.id.value);
+    put_bytes(body, store.prefix);
+    put_varint(body, store.keys);
+  }
+  put_varint(body, manifest.warnings.size());
+  for (const std::string& warning : manifest.warnings) put_bytes(body, warning);
+  put_bytes(out, body);
+  return out;
+}
+
+bool decode_backup_manifest(ByteView body, BackupManifest& manifest) {
+  const auto lists = [&manifest](Epoch id) {
+    return std::ranges::find(manifest.stores, id, &BackupStore::id) != manifest.stores.end();
+  };
+  Reader in(body);
+  manifest.mode = static_cast<Mode>(in.u8());
+  manifest.member = in.bytes();
+  manifest.time = static_cast<Micros>(in.u64());
+  manifest.estimated_bytes = in.varint();
+  for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
+    BackupStore store{{in.varint()}, std::string(in.bytes()), in.varint()};
+    if (lists(store.id)) return false;
+    manifest.stores.push_back(std::move(store));
+  }
+  for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
+    manifest.warnings.emplace_back(in.bytes());
+  }
+  return in.done() && (manifest.mode == Mode::kCp || manifest.mode == Mode::kAp) &&
+         lists(manifest.default_store());
+}
+
+}  // namespace
+
+void NodeSnapshot::add(BackupStore store, std::unique_ptr<TableSnapshot> snapshot) {
+  manifest.estimated_bytes += snapshot->bytes();
+  manifest.stores.push_back(std::move(store));
+  rows.push_back(std::move(snapshot));
+}
+
+BackupEncoder::BackupEncoder(NodeSnapshot snapshot) : snapshot_(std::move(snapshot)) {}
+
+bool BackupEncoder::prepare_some() {
+  return std::ranges::any_of(snapshot_.rows,
+                             [](const auto& rows) { return rows && rows->sort_some(); });
+}
+
+bool BackupEncoder::needs_store(Epoch id) const {
+  const auto remaining = std::span(manifest().stores).subspan(store_);
+  return std::ranges::find(remaining, id, &BackupStore::id) != remaining.end();
+}
+
+Result<std::string> BackupEncoder::next(std::size_t bytes) {
+  std::string out;
+  if (written_ == 0) out = encode_backup_manifest(manifest());
+  while (out.size() < bytes && store_ < snapshot_.rows.size()) {
+    if (Status read = append_rows(out, bytes); !read) {
+      return fail(read.error().code, "store " + std::to_string(manifest().stores[store_].id.value) +
+                                         " cannot be read: " + read.error().context);
+    }
+  }
+  if (store_ == snapshot_.rows.size() && !std::exchange(finished_, true)) {
+    put_u8(out, kBackupEnd);
+    while ((written_ + out.size()) % kBackupAlignment != 0) put_u8(out, 0);
+  }
+  written_ += out.size();
+  return out;
+}
+
+Status BackupEncoder::append_rows(std::string& out, std::size_t bytes) {
+  const TableSnapshot& rows = *snapshot_.rows[store_];
+  if (!std::exchange(store_begun_, true) && manifest().version > 1) put_u8(out, kBackupNextStore);
+  if (written_ - released_at_ >= kBackupResidentBytes) {
+    released_at_ = written_;
+    rows.release_pages();
+  }
+  const auto space = static_cast<Space>(space_);
+  Status scanned =
+      rows.scan(space, std::exchange(next_key_, {}), [&](ByteView key, ByteView value) {
+        if (out.size() >= bytes) {
+          next_key_ = key;
+          return false;
+        }
+        if (space == Space::kMeta && key == ap::kStateName) ap_state_ = ap::decode_state(value);
+        if (space == Space::kCell && !ap::is_tombstone(value)) {
+          ap_digests_[ap::bucket_of(key)].add(ap::hash_of(key, ap::decode_cell(value)));
+        }
+        put_u8(out, kBackupRow);
+        put_u8(out, space_);
+        put_bytes(out, key);
+        put_bytes(out, value);
+        return true;
+      });
+  if (!scanned || !next_key_.empty()) return scanned;
+  return ++space_ == static_cast<std::uint8_t>(Space::kCount) ? end_store() : Status();
+}
+
+Status BackupEncoder::end_store() {
+  // Row checksums cannot reveal a missing row.
+  if (ap_state_ && !std::ranges::equal(ap_digests_, ap_state_->digests, {}, &ap::Digest::sum)) {
+    return fail(ErrorCode::kCorrupt, "its records do not match their digest");
+  }
+  ap_state_.reset();
+  ap_digests_.fill(ap::Digest());
+  snapshot_.rows[store_]->release_pages();
+  snapshot_.rows[store_++].reset();
+  space_ = 0;
+  store_begun_ = false;
+  return {};
+}
+
+Status BackupDecoder::feed(ByteView bytes) {
+  pending_ += bytes;
+  ByteView rest = pending_;
+  while (!rest.empty()) {
+    Reader in(rest);
+    if (Status read = manifest_ ? read_record(in) : read_manifest(rest, in); !read) return read;
+    if (!in.ok()) break;
+    rest.remove_prefix(rest.size() - in.left());
+  }
+  if (rest.size() > kBackupRecordBytesMax) return corrupted_backup();
+  pending_.erase(0, pending_.size() - rest.size());
+  return {};
+}
+
+Status BackupDecoder::read_manifest(ByteView bytes, Reader& in) {
+  if (!kBackupMagic.starts_with(bytes.substr(0, kBackupMagic.size()))) {
+    return fail(ErrorCode::kMismatch,
+                "it is not a Capstan backup. Decompress a compressed backup first; snapshots of "
+                "etcd servers are not supported");
+  }
+  in.u64();  // the magic
+  BackupManifest manifest{in.u32(), {in.u64()}, {{in.u64()}, {in.u64()}}, {in.u64()}};
+  const std::uint64_t checksum = in.u64();
+  if (!in.ok()) return {};
+  if (checksum != xxh3(bytes.substr(0, kBackupHashedHeaderBytes))) return corrupted_backup();
+  if (manifest.version == 0 || manifest.version > kBackupVersion) {
+    return fail(ErrorCode::kMismatch, "its format is " + std::to_string(manifest.version) +
+                                          ", but this version supports formats up to " +
+                                          std::to_string(kBackupVersion));
+  }
+  if (manifest.version == 1) {
+    manifest.stores = {{kLogStore}};
+    stores_begun_ = 1;
+    lacks_state_ = true;
+  } else {
+    const ByteView body = in.bytes();
+    if (!in.ok()) return {};
+    if (!decode_backup_manifest(body, manifest)) return corrupted_backup();
+  }
+  manifest_ = std::move(manifest);
+  return {};
+}
+
+Status BackupDecoder::read_record(Reader& in) {
+  const std::uint8_t kind = in.u8();
+  if (complete_) return kind == 0 ? Status() : corrupted_backup();
+  if (kind != kBackupRow) {
+    const bool last = stores_begun_ == manifest_->stores.size();
+    if (lacks_state_ || kind != (last ? kBackupEnd : kBackupNextStore)) return corrupted_backup();
+    complete_ = last;
+    ++stores_begun_;
+    last_keys_ = {};
+    lacks_state_ = true;
+    return {};
+  }
+  const std::uint8_t number = in.u8();
+  const ByteView key = in.bytes();
+  const ByteView value = in.bytes();
+  if (!in.ok()) return {};
+  if (stores_begun_ == 0 || number >= last_keys_.size() || key <= last_keys_[number]) {
+    return corrupted_backup();
+  }
+  last_keys_[number] = key;
+  const auto space = static_cast<Space>(number);
+  const Epoch store = manifest_->stores[stores_begun_ - 1].id;
+  const ByteView state_key = store == kLogStore ? cp::StateMachine::kStateKey : ap::kStateName;
+  if (space == Space::kMeta && key == state_key) lacks_state_ = false;
+  return sink_ ? sink_(store, {space, std::string(key), std::string(value)}) : Status();
+}
+
+}  // namespace capstan::node

@@ -1,0 +1,118 @@
+// Encodes and decodes backups as streams, without I/O. docs/backup.md specifies the format.
+//
+// The trailing SHA-256 is not handled here: net::BackupCall adds it and BackupVerifier checks it.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "ap/replica/cell.h"
+#include "ap/replica/saved_state.h"
+#include "core/api/keyspace.h"
+#include "core/storage/table_snapshot.h"
+#include "core/util/coding.h"
+#include "core/util/time.h"
+#include "cp/raft/message.h"
+
+namespace capstan::node {
+
+inline constexpr std::uint32_t kBackupVersion = 2;
+// etcd clients require the size without the hash to be a multiple of this.
+inline constexpr std::size_t kBackupAlignment = 512;
+
+// Whether the keyspace has, or is preparing, an AP store other than the default store.
+inline bool has_own_ap_store(const KeyspaceRule& rule) {
+  return !rule.prefix.empty() && (rule.leaving || (rule.mode == Mode::kAp && !rule.within));
+}
+
+struct BackupStore {
+  Epoch id;                 // as in node/machine/stores.h
+  std::string prefix = {};  // of an AP keyspace
+  std::uint64_t keys = 0;
+  friend bool operator==(const BackupStore&, const BackupStore&) = default;
+};
+
+struct BackupManifest {
+  std::uint32_t version = kBackupVersion;
+  ClusterId cluster = {};
+  cp::EntryId applied = {};  // zero without a CP store
+  Revision revision = {};    // of the default store
+  // Version 1 lacks the following fields, and always holds one CP store.
+  Mode mode = Mode::kCp;
+  std::string member = {};
+  Micros time = 0;
+  std::uint64_t estimated_bytes = 0;
+  std::vector<BackupStore> stores = {};    // in file order
+  std::vector<std::string> warnings = {};  // about writes that may be missing
+  friend bool operator==(const BackupManifest&, const BackupManifest&) = default;
+
+  Epoch default_store() const { return mode == Mode::kCp ? Epoch{} : Epoch{1}; }
+};
+
+// The stores of one node at one instant.
+struct NodeSnapshot {
+  BackupManifest manifest;
+  std::vector<std::unique_ptr<TableSnapshot>> rows = {};  // parallel to manifest.stores
+
+  void add(BackupStore store, std::unique_ptr<TableSnapshot> snapshot);
+};
+
+class BackupEncoder {
+ public:
+  explicit BackupEncoder(NodeSnapshot snapshot);
+
+  const BackupManifest& manifest() const { return snapshot_.manifest; }
+  // Does a bounded part of the sorting that next() needs. Returns false if none was left.
+  bool prepare_some();
+  // Returns about `bytes` bytes, or none at the end. Fails if a store is corrupted.
+  Result<std::string> next(std::size_t bytes);
+  // A store may be closed once it has been encoded.
+  bool needs_store(Epoch id) const;
+
+ private:
+  Status append_rows(std::string& out, std::size_t bytes);
+  Status end_store();
+
+  NodeSnapshot snapshot_;
+  std::size_t store_ = 0;
+  std::uint8_t space_ = 0;
+  std::string next_key_;
+  std::optional<ap::SavedState> ap_state_;
+  std::array<ap::Digest, kBuckets> ap_digests_;
+  std::uint64_t written_ = 0, released_at_ = 0;
+  bool store_begun_ = false, finished_ = false;
+};
+
+// Receives the rows store by store. Keys ascend within each sub-database.
+using BackupRowSink = std::function<Status(Epoch store, Change row)>;
+
+class BackupDecoder {
+ public:
+  explicit BackupDecoder(BackupRowSink sink = nullptr) : sink_(std::move(sink)) {}
+
+  // Accepts pieces of any size. Fails with kMismatch for a foreign or newer file, with kMalformed
+  // for a damaged one, or with the sink's error.
+  Status feed(ByteView bytes);
+  // Available before the first row.
+  const std::optional<BackupManifest>& manifest() const { return manifest_; }
+  bool complete() const { return complete_; }
+
+ private:
+  // Each leaves `in` rejected if it needs more bytes.
+  Status read_manifest(ByteView bytes, Reader& in);
+  Status read_record(Reader& in);
+
+  BackupRowSink sink_;
+  std::string pending_;
+  std::optional<BackupManifest> manifest_;
+  std::size_t stores_begun_ = 0;
+  std::array<std::string, static_cast<std::size_t>(Space::kCount)> last_keys_;
+  bool lacks_state_ = false, complete_ = false;
+};
+
+}  // namespace capstan::node

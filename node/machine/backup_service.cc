@@ -1,0 +1,295 @@
+#include "node/machine/backup_service.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "ap/engine/engine.h"
+#include "core/util/trace.h"
+#include "cp/engine/engine.h"
+#include "node/machine/backup_format.h"
+#include "node/machine/group_table.h"
+
+namespace capstan::node {
+namespace {
+
+constexpr Micros kBackupPeerWait = 2 * kSecond;    // then it continues with a warning
+constexpr Micros kBackupStoreWait = 10 * kSecond;  // then it is refused
+constexpr Micros kBackupClientWait = 30 * kSecond;
+constexpr Micros kBackupRetryInterval = 100 * kMillisecond;
+
+Refusal backup_shutdown() { return {Reason::kShuttingDown, "refused: the node is shutting down."}; }
+
+}  // namespace
+
+// Uses `service_` only while it is the active stream.
+class BackupService::Stream final : public BackupStream {
+ public:
+  Stream(BackupService& service, Caller caller, std::function<void()> ready)
+      : service_(service), caller_(std::move(caller)), ready_(std::move(ready)) {
+    refusal_ = service.stopping_ ? backup_shutdown() : denied();
+    if (!refusal_ && service.active_ != nullptr) {
+      refusal_ = refusal(Reason::kOverloaded, "already has a backup in progress. Try again later.");
+    }
+    active_ = !refusal_;
+    if (active_) service.active_ = this;
+  }
+  ~Stream() override { release(); }
+  Stream(const Stream&) = delete;
+  Stream& operator=(const Stream&) = delete;
+
+  std::optional<std::expected<Piece, Refusal>> next() override {
+    if (refusal_) return std::unexpected(*refusal_);
+    if (!prepared_ || !encoder_) return std::nullopt;
+    waiting_since_ = service_.now_.monotonic;
+    Result<std::string> bytes = encoder_->next(kBackupPieceBytes);
+    if (!bytes) {
+      Refusal corrupt{Reason::kCorrupt, "refused: " + bytes.error().context};
+      abandon(corrupt);
+      return std::unexpected(std::move(corrupt));
+    }
+    const BackupManifest& manifest = encoder_->manifest();
+    Piece piece{{manifest.cluster, service_.config_.self, manifest.revision, manifest.applied.term},
+                *std::move(bytes)};
+    piece.last = piece.bytes.empty();
+    if (piece.last) release();
+    return piece;
+  }
+
+  void tick(bool knows_keyspaces) {
+    const Micros now = service_.now_.monotonic;
+    if (!waiting_since_) waiting_since_ = now;
+    const Micros waited = now - *waiting_since_;
+    if (!encoder_) {
+      if (waited >= next_attempt_) try_to_begin(knows_keyspaces, waited);
+    } else if (!prepared_) {
+      waiting_since_ = now;
+      prepared_ = !encoder_->prepare_some();
+      if (prepared_) ready_();
+    } else if (waited >= kBackupClientWait) {
+      cancel({Reason::kTimeout, "refused: the backup made no progress for " +
+                                    seconds_text(kBackupClientWait) + ". Try again."});
+    }
+  }
+
+  void store_closing(Epoch id) {
+    if (!encoder_ || !encoder_->needs_store(id)) return;
+    cancel({Reason::kRecovering,
+            "refused: a keyspace switched mode or was dropped during the backup. Try again."});
+  }
+
+  void cancel(Refusal why) {
+    abandon(std::move(why));
+    ready_();
+  }
+
+  void abandon(Refusal why) {
+    trace(Level::kWarn, "backup_failed", service_.config_.name + ": " + why.detail);
+    refusal_ = std::move(why);
+    release();
+  }
+
+ private:
+  enum class Barrier : std::uint8_t { kIdle, kPending, kPassed };
+
+  void release() {
+    encoder_.reset();
+    if (std::exchange(active_, false)) service_.active_ = nullptr;
+  }
+
+  Refusal refusal(Reason reason, const std::string& detail) const {
+    return {reason, "refused: " + service_.config_.name + " " + detail};
+  }
+
+  std::optional<Refusal> denied() const {
+    const ReplicationGroup& group = service_.groups_.default_group();
+    const RequestBody root_only = HashRequest{};
+    return group.mode() == Mode::kCp ? group.cp()->denied(caller_, root_only)
+                                     : group.ap()->denied(caller_, root_only);
+  }
+
+  // The CP group of an AP cluster holds nothing before the first keyspace.
+  const ReplicationGroup* cp_group() const {
+    const ReplicationGroup* group = service_.groups_.find(kLogStore);
+    if (group == nullptr || group == &service_.groups_.default_group()) return group;
+    return group->cp()->keyspaces().last_epoch() > service_.config_.epoch ? group : nullptr;
+  }
+
+  // After a linearizable read, the node has applied every entry that was committed before it.
+  bool passed_read_barrier() {
+    const ReplicationGroup* group = service_.groups_.find(kLogStore);
+    if (group == nullptr || group->cp()->is_witness()) return true;
+    if (*barrier_ == Barrier::kIdle) {
+      *barrier_ = Barrier::kPending;
+      Request read;
+      read.caller.node_itself = true;
+      read.body = AlarmRequest{.action = AlarmRequest::Action::kList, .member = {}};
+      group->engine->submit(std::move(read), [barrier = barrier_](const Reply& reply) {
+        *barrier = reply.outcome == Outcome::kOk ? Barrier::kPassed : Barrier::kIdle;
+      });
+    }
+    return *barrier_ == Barrier::kPassed;
+  }
+
+  // Returns a warning for each reason why other members may hold earlier writes.
+  std::set<std::string> catch_up() {
+    const std::string& name = service_.config_.name;
+    std::set<std::string> warnings;
+    if (!passed_read_barrier()) {
+      warnings.insert(name +
+                      " could not confirm its CP data with a quorum. Other members may hold "
+                      "newer writes and keyspaces.");
+    }
+    for (const ReplicationGroup& group : service_.groups_.all()) {
+      if (group.retired || group.mode() != Mode::kAp) continue;
+      for (const ap::Engine::PeerProgress& peer : group.ap()->peer_progress()) {
+        if (!peer.reachable) {
+          warnings.insert(peer.name + " was unreachable and may hold additional AP writes.");
+          continue;
+        }
+        const auto target = targets_.try_emplace({group.id, peer.name}, peer.announced).first;
+        if (!peer.synced || !group.ap()->vector().covers(target->second)) {
+          warnings.insert(peer.name + " was still syncing and may hold additional AP writes.");
+        }
+      }
+    }
+    return warnings;
+  }
+
+  void try_to_begin(bool knows_keyspaces, Micros waited) {
+    const std::set<std::string> warnings = catch_up();
+    if (!warnings.empty() && waited < kBackupPeerWait) return;
+    const EngineConfig& config = service_.config_;
+    NodeSnapshot snapshot{{.cluster = config.cluster,
+                           .mode = service_.groups_.default_group().mode(),
+                           .member = config.name,
+                           .time = service_.now_.wall,
+                           .warnings = {warnings.begin(), warnings.end()}}};
+    // A node that was catching up may have learned only now that auth is enabled.
+    std::optional<Refusal> refused = denied();
+    if (!refused && !knows_keyspaces) refused = not_ready("has not loaded the keyspace list");
+    if (!refused) refused = add_stores(snapshot);
+    if (refused) {
+      next_attempt_ = waited + kBackupRetryInterval;
+      if (refused->reason != Reason::kRecovering || waited >= kBackupStoreWait) cancel(*refused);
+      return;
+    }
+    BackupManifest& manifest = snapshot.manifest;
+    // Until a rolling upgrade ends, prefer the format that the previous release can restore.
+    if (config.cluster_version() < ClusterVersion::k2 && manifest.mode == Mode::kCp &&
+        manifest.stores.size() == 1 && manifest.warnings.empty()) {
+      manifest.version = 1;
+    }
+    trace(Level::kInfo, "backup_begun",
+          config.name + ": revision " + std::to_string(manifest.revision.value));
+    for (const std::string& text : manifest.warnings) trace(Level::kWarn, "backup_warning", text);
+    encoder_.emplace(std::move(snapshot));
+  }
+
+  Refusal not_ready(const std::string& why) const {
+    return refusal(Reason::kRecovering,
+                   why +
+                       ". Retry, or use another node. If the other members are lost, use capstan "
+                       "restore-backup --from-data-dir.");
+  }
+
+  // AP keyspaces come first, because their stores can close while the backup runs.
+  std::optional<Refusal> add_stores(NodeSnapshot& snapshot) const {
+    const ReplicationGroup* log = cp_group();
+    if (log != nullptr && !log->cp()->is_witness()) {
+      const Index recovered = std::min(service_.recovered_index_.value_or(Index{UINT64_MAX}),
+                                       log->cp()->raft().log().last_index());
+      if (*barrier_ != Barrier::kPassed && log->cp()->applied() < recovered) {
+        return not_ready("has restarted and needs a quorum to apply its Raft log");
+      }
+      for (const KeyspaceRule& rule : log->cp()->keyspaces().rules().all()) {
+        if (auto refused = add_keyspace(rule, snapshot)) return refused;
+      }
+    }
+    const ReplicationGroup& own = service_.groups_.default_group();
+    if (log != nullptr && log != &own) {
+      if (auto refused = add_store(*log, "", snapshot)) return refused;
+    }
+    return add_store(own, "", snapshot);
+  }
+
+  std::optional<Refusal> add_keyspace(const KeyspaceRule& rule, NodeSnapshot& snapshot) const {
+    const std::string keyspace = "keyspace \"" + rule.prefix + "\"";
+    if (rule.mode == Mode::kCp && !rule.without.empty()) {
+      if (std::ranges::find(rule.without, service_.config_.self) != rule.without.end()) {
+        return not_ready("has not yet reported its orphans in " + keyspace);
+      }
+      snapshot.manifest.warnings.push_back("A member that was excluded from the mode switch of " +
+                                           keyspace + " may hold additional writes.");
+    }
+    if (!has_own_ap_store(rule)) return {};
+    if (const ReplicationGroup* group = service_.groups_.find(rule.ap_epoch())) {
+      return add_store(*group, rule.prefix, snapshot);
+    }
+    if (rule.leaving) return {};  // the CP store still serves it
+    return not_ready("has not opened " + keyspace);
+  }
+
+  static std::optional<Refusal> add_store(const ReplicationGroup& group, const std::string& prefix,
+                                          NodeSnapshot& snapshot) {
+    auto rows = group.mode() == Mode::kCp ? group.cp()->snapshot() : group.ap()->snapshot();
+    if (!rows) return std::move(rows.error());
+    StatusResult status;
+    group.engine->describe(status);
+    BackupManifest& manifest = snapshot.manifest;
+    if (group.id == manifest.default_store()) manifest.revision = status.revision;
+    if (group.mode() == Mode::kCp) manifest.applied = {{status.term}, group.cp()->applied()};
+    snapshot.add({group.id, prefix, status.keys}, *std::move(rows));
+    return {};
+  }
+
+  BackupService& service_;
+  Caller caller_;
+  std::function<void()> ready_;
+  bool active_ = false, prepared_ = false;
+  std::optional<Micros> waiting_since_;
+  Micros next_attempt_ = 0;
+  std::shared_ptr<Barrier> barrier_ = std::make_shared<Barrier>(Barrier::kIdle);
+  std::map<std::pair<Epoch, std::string>, VersionVector> targets_;  // by group and peer
+  std::optional<BackupEncoder> encoder_;
+  std::optional<Refusal> refusal_;
+};
+
+BackupService::BackupService(const EngineConfig& config, GroupTable& groups)
+    : config_(config), groups_(groups) {
+  groups_.before_erase([this](Epoch id) {
+    if (active_ != nullptr) active_->store_closing(id);
+  });
+}
+
+BackupService::~BackupService() {
+  groups_.before_erase(nullptr);
+  if (active_ != nullptr) active_->abandon(backup_shutdown());
+}
+
+std::unique_ptr<BackupStream> BackupService::open(const Caller& caller,
+                                                  std::function<void()> ready) {
+  return std::make_unique<Stream>(*this, caller, std::move(ready));
+}
+
+void BackupService::begin_turn(Now now) {
+  now_ = now;
+  if (recovered_index_) return;
+  if (const ReplicationGroup* log = groups_.find(kLogStore)) {
+    recovered_index_ = log->cp()->raft().log().last_index();
+  }
+}
+
+void BackupService::tick(bool knows_keyspaces) {
+  if (active_ != nullptr) active_->tick(knows_keyspaces);
+}
+
+void BackupService::stop() {
+  stopping_ = true;
+  if (active_ != nullptr) active_->cancel(backup_shutdown());
+}
+
+}  // namespace capstan::node

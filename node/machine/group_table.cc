@@ -1,0 +1,146 @@
+#include "node/machine/group_table.h"
+
+#include <ranges>
+#include <utility>
+
+#include "ap/engine/engine.h"
+#include "ap/gossip/members.h"
+#include "core/util/check.h"
+#include "cp/engine/engine.h"
+#include "cp/raft/quorum.h"
+
+namespace capstan::node {
+
+cp::Engine* ReplicationGroup::cp() const {
+  return mode() == Mode::kCp ? static_cast<cp::Engine*>(engine.get()) : nullptr;
+}
+
+ap::Engine* ReplicationGroup::ap() const {
+  return mode() == Mode::kAp ? static_cast<ap::Engine*>(engine.get()) : nullptr;
+}
+
+bool ReplicationGroup::replicated() const {
+  if (mode() == Mode::kAp) return !retired && !ap()->members().peers().empty();
+  // A replica does not vote while it is being rebuilt, so the others must form a quorum.
+  const cp::Raft& raft = cp()->raft();
+  return cp::has_quorum(raft.config(), [&](MemberId voter) { return voter != raft.self(); });
+}
+
+GroupTable::~GroupTable() {
+  while (!groups_.empty()) groups_.pop_back();
+}
+
+const ReplicationGroup& GroupTable::start(Epoch id, EngineConfig config,
+                                          std::unique_ptr<Store> store) {
+  CAPSTAN_ASSERT(find(id) == nullptr);
+  config.node = store->node;
+  config.incarnation = store->incarnation;
+  if (store->read_failed) config.base_failed = store->read_failed;
+  std::unique_ptr<Engine> engine;
+  if (mode_of_store(id) == Mode::kCp) {
+    config.quota_bytes = quotas_.cp_bytes;
+    const Mode default_mode = groups_.empty() ? Mode::kCp : Mode::kAp;
+    engine = std::make_unique<cp::Engine>(std::move(config), store->base(), store->disk(),
+                                          static_cast<cp::Sender&>(*this),
+                                          std::move(store->recovered), default_mode);
+  } else {
+    config.quota_bytes = quotas_.ap_bytes;
+    config.epoch = id;
+    engine =
+        std::make_unique<ap::Engine>(std::move(config), store->base(), store->disk(),
+                                     static_cast<ap::Sender&>(*this), std::move(store->recovered));
+  }
+  if (now_) engine->begin_turn(*now_);
+  for (const MemberId peer : connected_) engine->peer_connected(peer);
+  groups_.push_back({id, std::move(store), std::move(engine)});
+  return groups_.back();
+}
+
+void GroupTable::retire(Epoch id) {
+  CAPSTAN_ASSERT(id != default_group().id);
+  for (ReplicationGroup& group : groups_) {
+    if (group.id == id) group.retired = true;
+  }
+}
+
+void GroupTable::erase(Epoch id) {
+  if (before_erase_ && find(id) == nullptr) before_erase_(id);
+  groups_.remove_if(
+      [id](const ReplicationGroup& group) { return group.id == id && group.retired; });
+}
+
+const ReplicationGroup* GroupTable::find(Epoch id) const {
+  for (const ReplicationGroup& group : groups_) {
+    if (group.id == id && !group.retired) return &group;
+  }
+  return nullptr;
+}
+
+void GroupTable::begin_turn(Now now) {
+  now_ = now;
+  for (ReplicationGroup& group : groups_) group.engine->begin_turn(now);
+}
+
+void GroupTable::tick() {
+  for (ReplicationGroup& group : groups_) group.engine->tick();
+}
+
+void GroupTable::receive(MemberId from, PeerMessage message) {
+  if (auto* raft = std::get_if<cp::Message>(&message)) {
+    if (const auto* group = find(kLogStore)) group->cp()->receive(from, std::move(*raft));
+    return;
+  }
+  auto& gossip = std::get<ap::Message>(message);
+  const ReplicationGroup* group = find(gossip.epoch);
+  if (group != nullptr && group->mode() == Mode::kAp) group->ap()->receive(from, std::move(gossip));
+}
+
+void GroupTable::peer_connected(MemberId peer) {
+  connected_.insert(peer);
+  for (ReplicationGroup& group : groups_) {
+    if (!group.retired) group.engine->peer_connected(peer);
+  }
+}
+
+void GroupTable::peer_disconnected(MemberId peer) {
+  connected_.erase(peer);
+  for (ReplicationGroup& group : groups_) {
+    if (!group.retired) group.engine->peer_disconnected(peer);
+  }
+}
+
+void GroupTable::end_turn(Mode mode) {
+  for (ReplicationGroup& group : std::views::reverse(groups_)) {
+    if (group.mode() == mode) group.engine->end_turn();
+  }
+}
+
+void GroupTable::set_quotas(Quotas quotas) {
+  quotas_ = quotas;
+  for (ReplicationGroup& group : groups_) {
+    if (cp::Engine* engine = group.cp()) engine->set_quota(quotas.cp_bytes);
+    if (ap::Engine* engine = group.ap()) engine->set_quota(quotas.ap_bytes);
+  }
+}
+
+void GroupTable::stop(std::move_only_function<void()> done) {
+  struct Countdown {
+    std::size_t running;
+    std::move_only_function<void()> done;
+  };
+  const auto countdown = std::make_shared<Countdown>(1, std::move(done));
+  const auto stopped = [countdown] {
+    if (--countdown->running == 0) countdown->done();
+  };
+  for (ReplicationGroup& group : std::views::reverse(groups_)) {
+    if (group.retired) continue;
+    ++countdown->running;
+    group.engine->stop(stopped);
+  }
+  stopped();
+}
+
+void GroupTable::send(MemberId to, cp::Message message) { sender_.send(to, std::move(message)); }
+void GroupTable::send(MemberId to, ap::Message message) { sender_.send(to, std::move(message)); }
+
+}  // namespace capstan::node

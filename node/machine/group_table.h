@@ -1,0 +1,112 @@
+// The replication groups of one node. A group is an engine and the store that holds its data.
+//
+//   group                  ID
+//   all CP keys            kLogStore, in clusters of either mode
+//   the default AP keys    the epoch of the node's configuration
+//   an AP keyspace         its epoch
+//
+// The table starts, drives and stops every engine in the same way. The first group is the default
+// group. Other groups may refer to it, so groups are destroyed in reverse order.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <list>
+#include <memory>
+#include <optional>
+#include <set>
+#include <variant>
+
+#include "ap/wire/message.h"
+#include "ap/wire/ports.h"
+#include "cp/raft/message.h"
+#include "cp/raft/ports.h"
+#include "engine/engine.h"
+#include "node/machine/stores.h"
+
+namespace capstan::cp {
+class Engine;
+}
+namespace capstan::ap {
+class Engine;
+}
+
+namespace capstan::node {
+
+using PeerMessage = std::variant<cp::Message, ap::Message>;
+
+// Sending never fails. A message that cannot be delivered is lost.
+class PeerSender {
+ public:
+  virtual ~PeerSender() = default;
+  virtual void send(MemberId to, PeerMessage message) = 0;
+};
+
+struct ReplicationGroup {
+  Epoch id;
+  std::unique_ptr<Store> store;
+  std::unique_ptr<Engine> engine;
+  // The keyspace was dropped or has switched mode. The engine no longer receives messages.
+  bool retired = false;
+
+  Mode mode() const { return mode_of_store(id); }
+  // Each returns null for a group of the other mode.
+  cp::Engine* cp() const;
+  ap::Engine* ap() const;
+  // Whether the other members could rebuild this replica.
+  bool replicated() const;
+};
+
+// The limit on the data size of each group; 0 means no limit.
+struct Quotas {
+  std::uint64_t cp_bytes = 0;
+  std::uint64_t ap_bytes = 0;
+};
+
+class GroupTable final : private cp::Sender, private ap::Sender {
+ public:
+  GroupTable(PeerSender& sender, Quotas quotas) : sender_(sender), quotas_(quotas) {}
+  ~GroupTable() override;
+  GroupTable(const GroupTable&) = delete;
+  GroupTable& operator=(const GroupTable&) = delete;
+
+  // Recovers an engine from the store. The store supplies the node ID, the incarnation and the
+  // handler for read errors. The engine learns the current time and the connected peers.
+  const ReplicationGroup& start(Epoch id, EngineConfig config, std::unique_ptr<Store> store);
+  void retire(Epoch id);
+  // Destroys a retired group and closes its store.
+  void erase(Epoch id);
+  // The observer must release its views of the store.
+  void before_erase(std::function<void(Epoch)> observer) { before_erase_ = std::move(observer); }
+
+  // Includes retired groups.
+  const std::list<ReplicationGroup>& all() const { return groups_; }
+  const ReplicationGroup& default_group() const { return groups_.front(); }
+  // Returns null if the group is unknown or retired.
+  const ReplicationGroup* find(Epoch id) const;
+
+  void begin_turn(Now now);
+  void tick();
+  // Drops a message for an unknown group.
+  void receive(MemberId from, PeerMessage message);
+  void peer_connected(MemberId peer);
+  void peer_disconnected(MemberId peer);
+  // Ends the turn for the groups of one mode, the default group last.
+  void end_turn(Mode mode);
+  void set_quotas(Quotas quotas);
+  // Calls `done` when every engine has shut down.
+  void stop(std::move_only_function<void()> done);
+
+ private:
+  void send(MemberId to, cp::Message message) override;
+  void send(MemberId to, ap::Message message) override;
+
+  PeerSender& sender_;
+  Quotas quotas_;
+  std::list<ReplicationGroup> groups_;
+  std::set<MemberId> connected_;
+  std::optional<Now> now_;
+  std::function<void(Epoch)> before_erase_;
+};
+
+}  // namespace capstan::node

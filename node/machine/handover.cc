@@ -1,0 +1,70 @@
+#include "node/machine/handover.h"
+
+#include <algorithm>
+
+#include "ap/engine/engine.h"
+#include "ap/gossip/members.h"
+#include "core/util/trace.h"
+#include "cp/engine/engine.h"
+
+namespace capstan::node {
+
+void Handover::follow_membership() {
+  if (stage_ == Stage::kRemoved) return;
+  if (engines_.was_removed(config_.self)) {
+    stage_ = Stage::kRemoved;
+    refusal_ = {Reason::kRemoved, "refused: " + config_.name +
+                                      " was removed from the cluster and should be stopped. Not "
+                                      "applied. Use another member."};
+    return;
+  }
+  const ap::Engine* gossip = engines_.gossip();
+  const bool leaves =
+      gossip != nullptr ? gossip->members().must_leave() : engines_.is_leaving(config_.self);
+  if (!leaves || stage_ == Stage::kLeaving) return;
+  stage_ = Stage::kLeaving;
+  refusal_ = {Reason::kShuttingDown, "refused: " + config_.name +
+                                         " is leaving the cluster and no longer accepts writes in "
+                                         "AP keyspaces. Not applied. Use another member."};
+  trace(Level::kInfo, "handover", config_.name + " is handing over its keyspaces");
+}
+
+void Handover::tick() {
+  cp::Engine* log = stage_ == Stage::kMember ? nullptr : engines_.log();
+  if (log == nullptr || !log->knows_keyspaces()) return;
+  if (stage_ == Stage::kLeaving) {
+    if (leave_groups(*log)) confirm(*log);
+    return;
+  }
+  for (const KeyspaceRule& rule : log->keyspaces().rules().all()) {
+    if (ap::Engine* group = engines_.group(rule.epoch)) group->follow({}, {config_.self});
+  }
+}
+
+bool Handover::leave_groups(const cp::Engine& log) {
+  bool done = true;
+  for (const KeyspaceRule& rule : log.keyspaces().rules().all()) {
+    const bool owes_orphans = std::ranges::find(rule.without, config_.self) != rule.without.end();
+    if (rule.fenced || rule.leaving || owes_orphans) {
+      done = false;
+    } else if (rule.mode == Mode::kAp && !rule.within && !rule.prefix.empty()) {
+      ap::Engine* group = engines_.group(rule.epoch);
+      if (group != nullptr) group->members().leave();
+      done = done && group != nullptr && group->members().standing() == ap::Standing::kRemoved;
+    }
+  }
+  return done;
+}
+
+void Handover::confirm(cp::Engine& log) {
+  const cp::Config& members = log.raft().config();
+  if (*confirming_ || !members.is_member(config_.self) || members.was_removed(config_.self)) return;
+  Request request;
+  request.caller.node_itself = true;
+  request.body = MemberChangeRequest{
+      .action = MemberChangeRequest::Action::kRemove, .member = config_.self, .confirmed = true};
+  *confirming_ = true;
+  log.submit(std::move(request), [confirming = confirming_](const Reply&) { *confirming = false; });
+}
+
+}  // namespace capstan::node

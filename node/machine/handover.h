@@ -1,0 +1,48 @@
+// Hands over this node's AP keyspaces when it is removed, in either kind of cluster.
+//
+// 1. The membership marks the node as leaving: in the Raft configuration of a CP cluster, or in the
+//    default group of an AP cluster. The mark survives restarts.
+// 2. The node refuses keyspace writes and leaves each group. A staying member removes it from a
+//    group after storing the whole replica (ap/gossip/members.h).
+// 3. The node reports its orphans, waits for fenced mode switches and confirms its removal to the
+//    Raft leader. The leader refuses if the node has missed a keyspace change.
+// 4. In an AP cluster, the default group then releases the node in the same way as in step 2.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "engine/engine.h"
+#include "node/machine/member_engines.h"
+
+namespace capstan::node {
+
+class Handover {
+ public:
+  // `config` must outlive this object.
+  Handover(const EngineConfig& config, MemberEngines engines)
+      : config_(config), engines_(std::move(engines)) {}
+
+  // Call after the log has applied entries and before keyspaces resume waiting requests.
+  void follow_membership();
+  void tick();
+
+  // Why this node accepts no writes in AP keyspaces.
+  const std::optional<Refusal>& refusal() const { return refusal_; }
+
+ private:
+  enum class Stage : std::uint8_t { kMember, kLeaving, kRemoved };
+
+  bool leave_groups(const cp::Engine& log);  // true once nothing is left to hand over
+  void confirm(cp::Engine& log);
+
+  const EngineConfig& config_;
+  MemberEngines engines_;
+  Stage stage_ = Stage::kMember;
+  std::optional<Refusal> refusal_;
+  std::shared_ptr<bool> confirming_ = std::make_shared<bool>(false);
+};
+
+}  // namespace capstan::node

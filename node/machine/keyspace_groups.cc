@@ -1,0 +1,396 @@
+#include "node/machine/keyspace_groups.h"
+
+#include <algorithm>
+#include <string>
+
+#include "ap/gossip/members.h"
+#include "core/util/limits.h"
+#include "core/util/trace.h"
+
+namespace capstan::node {
+namespace {
+
+constexpr Micros kWaitsAtMost = 2 * kSecond;
+constexpr Micros kAnswersWithin = kSessionWaitMax + kSecond;
+constexpr Micros kRests = kMillisecond;   // of a copy that is made, so that clients get their turn
+constexpr std::uint64_t kLookTicks = 10;  // for members that came or went
+
+// As its group sees it, also before it is there.
+KeyspaceRule in_ap_mode(KeyspaceRule rule) {
+  rule.epoch = rule.ap_epoch();
+  rule.mode = Mode::kAp;
+  rule.leaving = {};
+  return rule;
+}
+
+// Which of the groups here has to do with it; 0: none.
+Epoch group_of(const KeyspaceRule& rule) {
+  return rule.ap_epoch() || !rule.within ? rule.ap_epoch() : rule.epoch;
+}
+
+}  // namespace
+
+KeyspaceGroups::KeyspaceGroups(const EngineConfig& config, GroupTable& table, Stores& stores,
+                               const Auth& users, Submit again)
+    : config_(config),
+      log_(*table.find(kLogStore)->cp()),
+      own_(table.default_group().ap()),
+      users_(users),
+      stores_(stores),
+      table_(table),
+      again_(std::move(again)) {}
+
+KeyspaceGroups::~KeyspaceGroups() = default;
+
+void KeyspaceGroups::begin_turn(Now now) { now_ = now; }
+
+void KeyspaceGroups::tick() {
+  if (++ticks_ % kLookTicks == 0) look_after_members();
+  give_up_waiting();
+}
+
+void KeyspaceGroups::end_turn() {
+  follow();
+  if (!stopping_) settle_orphans();
+  if (!over_.empty()) let_go();
+  for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
+    const auto group = groups_.find(group_of(rule));
+    if (group != groups_.end() && group->second.change && !stopping_) advance(rule, group->second);
+  }
+}
+
+ap::Engine* KeyspaceGroups::find(Epoch epoch) const {
+  if (own_ != nullptr && epoch == config_.epoch) return own_;
+  const auto at = groups_.find(epoch);
+  if (at == groups_.end()) return nullptr;
+  return at->second.within ? find(at->second.within) : at->second.engine;
+}
+
+bool KeyspaceGroups::serves(Epoch epoch) const {
+  return find(epoch) != nullptr && groups_.at(epoch).waiting.empty();
+}
+
+bool KeyspaceGroups::serves(const Request& request, const KeyspaceRule& rule) const {
+  return find(rule.epoch) != nullptr && !(rule.fenced && cp::stops_at_fence(request.body));
+}
+
+void KeyspaceGroups::submit(const KeyspaceRule& rule, Request&& request, Answer answer) {
+  Group& group = groups_[rule.epoch];  // where the rule came in this very turn it opens at its end
+  if (!serves(request, rule)) {
+    return group.waiting.push_back({std::move(request), std::move(answer), now_.monotonic});
+  }
+  give(rule, std::move(request), std::move(answer));
+}
+
+void KeyspaceGroups::give(const KeyspaceRule& rule, Request&& request, Answer answer) {
+  Group& group = groups_.at(rule.epoch);
+  ap::Engine& engine = *find(rule.epoch);
+  // The log may have done it before the keyspace left, or we in AP mode before that.
+  const std::string& id = request.request_id;
+  if (!id.empty() && (log_.has_applied(id) || has_taken(id))) {
+    engine.request_ids().remember(id, {{config_.node, 1}, {}});
+  }
+  ++*group.open;
+  engine.submit(std::move(request),
+                [open = group.open, answer = std::move(answer)](Reply&& reply) mutable {
+                  --*open;
+                  answer(std::move(reply));
+                });
+}
+
+bool KeyspaceGroups::has_taken(const std::string& request_id) const {
+  return past_ids_.find(request_id).has_value();
+}
+
+// What this node says of its copy, where it is asked.
+std::optional<CopyReport> KeyspaceGroups::copy_in(Group& group, const KeyspaceRule& rule) const {
+  const ap::Engine* engine = find(rule.epoch);
+  if (rule.returning && (!rule.fenced || engine == nullptr)) return std::nullopt;
+  if (rule.returning && rule.within) return group.part.advance(rule, log_, *engine, config_.self);
+  if (rule.returning) return engine->report();
+  if (rule.leaving && group.takes_over) {
+    return CopyReport{config_.self, std::string(cp::kMakesReady), group.takes_over->missing()};
+  }
+  if (rule.leaving || rule.handed_over) return std::nullopt;
+  if (group.began) return CopyReport{config_.self, {}, *group.began};
+  // A rebuilt store gets the initial data from its peers, so it confirms their report.
+  if (engine == nullptr || engine->filling() || rule.copies.empty()) return std::nullopt;
+  return CopyReport{config_.self, {}, rule.copies.front().digest};
+}
+
+void KeyspaceGroups::advance(const KeyspaceRule& rule, Group& group) {
+  const bool takes_more = group.takes_over && group.takes_over->advance(rule);
+  if (group.takes_over && group.takes_over->is_over()) begin(group, rule);
+  ap::Engine* engine = find(rule.within ? rule.within : rule.epoch);
+  const bool more = group.change->advance(rule, engine, copy_in(group, rule), now_);
+  const bool at_once = more || group.part.goes_on();
+  if ((at_once || takes_more) && config_.wants_turn) config_.wants_turn(at_once ? 0 : kRests);
+  std::vector<Waiting> waiting = std::exchange(group.waiting, {});
+  if (waiting.empty()) return;
+  const Micros longest = now_.monotonic - waiting.front().since;
+  for (Waiting& one : waiting) {
+    if (serves(one.request, rule)) {  // or whoever has its keys by now
+      again_(std::move(one.request), std::move(one.answer));
+    } else {
+      group.waiting.push_back(std::move(one));
+    }
+  }
+  if (!group.waiting.empty()) return;
+  trace(Level::kInfo, "keyspace_waited",
+        config_.name + " resumed serving \"" + rule.prefix + "\"; clients waited " +
+            std::to_string(longest / kMillisecond) + " ms");
+}
+
+// A node that is cut off in the middle of a change does not hear how it ends.
+void KeyspaceGroups::give_up_waiting() {
+  for (auto& [epoch, group] : groups_) {
+    while (!group.waiting.empty() && now_.monotonic - group.waiting.front().since >= kWaitsAtMost) {
+      Answer answer = std::move(group.waiting.front().answer);
+      group.waiting.erase(group.waiting.begin());
+      if (!group.change) {
+        answer(refused(Reason::kRecovering,
+                       "refused: " + config_.name +
+                           " has not opened the store of this keyspace; see capstan status. Not "
+                           "applied; retry or use another node."));
+        continue;
+      }
+      answer(refused(
+          Reason::kRecovering,
+          "refused: the keyspace is switching mode, and " + config_.name +
+              " has not seen the switch complete. Not applied; retry or use another node."));
+    }
+  }
+}
+
+// ---- Which there are ----------------------------------------------------------------------------
+
+void KeyspaceGroups::follow() {
+  if (version_ == log_.keyspaces().version() || stopping_ || log_.is_witness()) return;
+  if (!log_.knows_keyspaces()) return;
+  version_ = log_.keyspaces().version();
+  std::vector<Epoch> present;
+  for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
+    const Epoch epoch = group_of(rule);
+    if (!epoch) continue;
+    present.push_back(epoch);
+    Group& group = groups_[epoch];
+    if (std::exchange(group.opens, true)) continue;
+    if (epoch == rule.epoch && (rule.within || find(epoch) != nullptr)) {
+      group.within = rule.within;
+      group.change.emplace(log_, config_.self);
+    } else {
+      open(in_ap_mode(rule));
+    }
+  }
+  for (auto at = groups_.begin(); at != groups_.end();) {
+    if (std::ranges::find(present, at->first) != present.end()) {
+      ++at;
+      continue;
+    }
+    Group over = std::move(at->second);
+    const Epoch epoch = at->first;
+    at = groups_.erase(at);
+    end(std::move(over), epoch);
+  }
+  tell_rules();
+  look_who_owes();
+  let_go();
+}
+
+void KeyspaceGroups::end(Group group, Epoch epoch) {
+  ap::Engine* engine = group.within ? find(group.within) : group.engine;
+  if (engine != nullptr) {
+    if (!group.within) {
+      table_.retire(epoch);
+      engine->end_waiting({Reason::kWrongEpoch,
+                           "refused: the keyspace switched mode or was dropped. Not applied."});
+    }
+    if (group.change && group.change->carries()) engine->note_changes(false);
+    past_ids_.take(engine->request_ids());
+  }
+  for (Waiting& one : std::exchange(group.waiting, {})) {
+    again_(std::move(one.request), std::move(one.answer));
+  }
+  if (config_.wants_turn) config_.wants_turn(0);
+  if (!group.opens) return;  // somebody had asked, and no more
+  const bool opens = !group.change;
+  over_.push_back({epoch, std::move(group), now_.monotonic, opens});
+}
+
+bool KeyspaceGroups::has_answered(const Over& over) const {
+  return *over.group.open == 0 || now_.monotonic - over.since > kAnswersWithin;
+}
+
+// Behind a fence clients write nothing, whatever the group had taken before.
+void KeyspaceGroups::tell_rules() {
+  const std::vector<KeyspaceRule>& all = log_.keyspaces().rules().all();
+  for (const KeyspaceRule& rule : all) {
+    ap::Engine* engine = rule.mode == Mode::kAp && !rule.within ? find(rule.epoch) : nullptr;
+    if (engine == nullptr) continue;
+    std::vector<std::string> fenced, parted;
+    if (rule.fenced) fenced.emplace_back();
+    for (const KeyspaceRule& inner : all) {
+      if (&inner == &rule || !inner.prefix.starts_with(rule.prefix)) continue;
+      const bool part = inner.mode == Mode::kAp && inner.within == rule.epoch;
+      if (!part) parted.push_back(inner.prefix);
+      if (part && inner.fenced) fenced.push_back(inner.prefix);
+    }
+    engine->follow_rules(fenced, parted);
+  }
+}
+
+// Of what is over, once nobody waits for an answer of it any more.
+void KeyspaceGroups::let_go() {
+  std::erase_if(over_, [this](const Over& over) {
+    if (over.owes_log || over.opens || !has_answered(over)) return false;
+    table_.erase(over.epoch);
+    return true;
+  });
+  std::vector<Epoch> present{kLogStore};
+  for (const auto& [epoch, group] : groups_) present.push_back(epoch);
+  for (const Over& over : over_) present.push_back(over.epoch);
+  stores_.keep_only(present, log_.keyspaces().last_epoch());
+}
+
+void KeyspaceGroups::open(const KeyspaceRule& rule) {
+  stores_.open(rule.epoch, rule.durability,
+               [this, rule, life = std::weak_ptr<char>(life_)](std::unique_ptr<Store> store) {
+                 if (life.lock()) opened(rule, std::move(store));
+               });
+}
+
+void KeyspaceGroups::opened(const KeyspaceRule& rule, std::unique_ptr<Store> store) {
+  const auto at = groups_.find(rule.epoch);
+  if (stopping_) return;
+  if (at == groups_.end()) return opened_over(rule, std::move(store));
+  Group& group = at->second;
+  group.store = std::move(store);
+  group.change.emplace(log_, config_.self);
+  // One that is whole was made when the keyspace had left, whether the log knows so again or not.
+  const bool has_begun = rule.handed_over || ap::Beginning::found_in(group.store->base()) ||
+                         ap::Beginning::was_used(group.store->base(), group.store->recovered);
+  if (has_begun) return begin(group, rule);
+  group.takes_over = std::make_unique<TakeOver>(config_, log_, *group.store);
+  if (config_.wants_turn) config_.wants_turn(0);
+}
+
+void KeyspaceGroups::begin(Group& group, const KeyspaceRule& rule) {
+  group.takes_over.reset();
+  group.began = ap::Beginning::found_in(group.store->base());
+  group.engine = table_.start(rule.epoch, config_of(rule), std::move(group.store)).ap();
+  tell_rules();
+  trace(Level::kInfo, "keyspace",
+        config_.name + " opened keyspace \"" + rule.prefix + "\" in AP mode, epoch " +
+            std::to_string(rule.epoch.value));
+}
+
+EngineConfig KeyspaceGroups::config_of(const KeyspaceRule& rule) const {
+  EngineConfig config = config_;
+  if (config.users == nullptr) config.users = &users_;
+  config.seed += rule.epoch.value;
+  config.joins = std::ranges::find(rule.founders, config.self) == rule.founders.end();
+  // The others it began with, as far as they are still there; and this node, whoever knows it yet.
+  std::erase_if(config.members, [&](const Member& member) { return member.id != config.self; });
+  for (const Member& member : log_.linked()) {
+    const bool founder = std::ranges::find(rule.founders, member.id) != rule.founders.end();
+    if (founder && member.id != config.self) config.members.push_back(member);
+  }
+  std::ranges::sort(config.members, {}, &Member::id);
+  return config;
+}
+
+// Who comes to the log, or leaves it for good, does so here, too.
+void KeyspaceGroups::look_after_members() {
+  const cp::Raft& raft = log_.raft();
+  const cp::Config& config = raft.config();
+  if (config.joint() || raft.config_index() > raft.commit()) return;
+  for (auto& [epoch, group] : groups_) {
+    if (group.engine) group.engine->follow(config.members, config.removed);
+  }
+}
+
+// What one member alone has whole goes with it. If it is down, that has happened.
+std::optional<Refusal> KeyspaceGroups::refusal(const MemberChangeRequest& change) const {
+  const MemberId leaves = change.member;
+  const bool there = leaves == config_.self || log_.raft().connected(leaves);
+  if (change.action != MemberChangeRequest::Action::kRemove || !there) return std::nullopt;
+  const cp::Config& config = log_.raft().config();
+  for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
+    const ap::Engine* engine = find(rule.epoch);
+    if (engine == nullptr || engine == own_ || !engine->members().counts(leaves)) continue;
+    const auto has_it = [&](const Member& member) {
+      return member.id != leaves && !config.was_removed(member.id) &&
+             engine->members().counts(member.id);
+    };
+    if (std::ranges::any_of(config.members, has_it)) continue;
+    return Refusal{Reason::kTooFewStarted,
+                   "refused: the remaining members have not yet joined the keyspace \"" +
+                       rule.prefix + "\". Nothing changed; retry shortly."};
+  }
+  return std::nullopt;
+}
+
+// ---- Of keyspaces that returned without a member ------------------------------------------------
+
+// Which of the groups that are over this node has yet to tell the log of.
+void KeyspaceGroups::look_who_owes() {
+  for (Over& over : over_) over.owes_log = false;
+  std::vector<Epoch> present;
+  for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
+    if (rule.mode != Mode::kCp || !rule.proof.from) continue;
+    present.push_back(rule.epoch);
+    orphans_.try_emplace(rule.epoch, log_, config_.self);
+    if (std::ranges::find(rule.without, config_.self) == rule.without.end()) continue;
+    const auto over = std::ranges::find(over_, rule.proof.from, &Over::epoch);
+    (over == over_.end() ? open_again(rule) : *over).owes_log = true;
+  }
+  std::erase_if(orphans_, [&](const auto& one) {
+    return std::ranges::find(present, one.first) == present.end();
+  });
+}
+
+// This node has started since.
+KeyspaceGroups::Over& KeyspaceGroups::open_again(const KeyspaceRule& rule) {
+  over_.push_back({rule.proof.from, {}, now_.monotonic, true, true});
+  open({.prefix = rule.prefix, .mode = Mode::kAp, .epoch = rule.proof.from});
+  return over_.back();
+}
+
+void KeyspaceGroups::opened_over(KeyspaceRule rule, std::unique_ptr<Store> store) {
+  const auto over = std::ranges::find(over_, rule.epoch, &Over::epoch);
+  if (over == over_.end()) return;
+  over->opens = false;
+  if (!over->owes_log) return;
+  rule.founders = {config_.self};  // it speaks with nobody
+  over->group.engine = table_.start(rule.epoch, config_of(rule), std::move(store)).ap();
+  table_.retire(rule.epoch);
+}
+
+void KeyspaceGroups::settle_orphans() {
+  if (!log_.keeps_keyspaces()) return;
+  for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
+    const auto orphans = orphans_.find(rule.epoch);
+    if (orphans == orphans_.end()) continue;
+    const auto over = std::ranges::find(over_, rule.proof.from, &Over::epoch);
+    const bool tells = over != over_.end() && over->owes_log && !over->opens && has_answered(*over);
+    if (tells && orphans->second.tell(rule, over->group.engine) && config_.wants_turn) {
+      config_.wants_turn(kRests);
+    }
+    orphans->second.lead(rule);
+  }
+}
+
+// ---- The end ------------------------------------------------------------------------------------
+
+void KeyspaceGroups::stop() {
+  stopping_ = true;
+  for (auto& [epoch, group] : groups_) {
+    for (Waiting& one : std::exchange(group.waiting, {})) {
+      one.answer(refused(
+          Reason::kShuttingDown,
+          "refused: " + config_.name + " is shutting down. Not applied; use another node."));
+    }
+  }
+}
+
+}  // namespace capstan::node

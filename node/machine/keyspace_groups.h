@@ -1,0 +1,123 @@
+// The groups of AP keyspaces on one node (core/api/keyspace.h). Which there are stands in the log of
+// the CP keys; each is an ap::Engine of its own, with its own store, vector and members, so that it
+// goes on where the log does not, and ends as a whole.
+//
+//   rules in the log ─► follow() ─► Stores::open() ─► engine, one an epoch; of a keyspace that is
+//                                                     to leave the log before it does
+//
+// What is asked before it can be answered waits a moment: until the store is open and holds what
+// the keyspace began with, or until a change of mode is over. Driven in turns, as the engines are.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <list>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "ap/engine/engine.h"
+#include "core/api/keyspace.h"
+#include "cp/engine/engine.h"
+#include "engine/engine.h"
+#include "node/machine/group_table.h"
+#include "node/machine/mode_switch.h"
+#include "node/machine/orphans.h"
+#include "node/machine/part_copy.h"
+#include "node/machine/stores.h"
+#include "node/machine/take_over.h"
+#include "node/machine/waiting.h"
+
+namespace capstan::node {
+
+class KeyspaceGroups {
+ public:
+  // `config` is that of the default group. `table` must contain the CP group. All outlive this.
+  // `again` takes requests whose keyspace has left these groups while they waited.
+  using Submit = std::function<void(Request&&, Answer)>;
+  KeyspaceGroups(const EngineConfig& config, GroupTable& table, Stores& stores, const Auth& users,
+                 Submit again);
+  ~KeyspaceGroups();
+
+  void begin_turn(Now now);
+  void tick();
+  void end_turn();
+
+  void submit(const KeyspaceRule& rule, Request&& request, Answer answer);
+  // Was a write with this id of its client's taken here, in a group that is over?
+  bool has_taken(const std::string& request_id) const;
+  // Of a change of members: why it would lose a keyspace.
+  std::optional<Refusal> refusal(const MemberChangeRequest& change) const;
+  // Null: there is no such group here, or not yet.
+  ap::Engine* find(Epoch epoch) const;
+  // Has it all that it began with, and let in who waited for that?
+  bool serves(Epoch epoch) const;
+
+  // Refuses the requests that are waiting.
+  void stop();
+
+ private:
+  struct Group {
+    std::unique_ptr<Store> store;          // until the table takes it
+    std::unique_ptr<TakeOver> takes_over;  // before there is an engine, and then no more
+    std::optional<std::string> began;      // with what, of ap/engine/beginning.h
+    ap::Engine* engine = nullptr;          // owned by the table
+    // Of a part of another group, and of what has left that: its epoch. Nothing here is its own.
+    Epoch within = {};
+    PartCopy part = {};
+    std::optional<ModeSwitch> change;  // once the store is open
+    std::vector<Waiting> waiting;
+    bool opens = false;
+    std::shared_ptr<std::size_t> open = std::make_shared<std::size_t>(0);  // given to the engine
+  };
+
+  void follow();
+  void open(const KeyspaceRule& rule);
+  void opened(const KeyspaceRule& rule, std::unique_ptr<Store> store);
+  void begin(Group& group, const KeyspaceRule& rule);
+  void end(Group group, Epoch epoch);
+  void tell_rules();
+  bool serves(const Request& request, const KeyspaceRule& rule) const;
+  std::optional<CopyReport> copy_in(Group& group, const KeyspaceRule& rule) const;
+  EngineConfig config_of(const KeyspaceRule& rule) const;
+  void look_after_members();
+  void advance(const KeyspaceRule& rule, Group& group);
+  void give(const KeyspaceRule& rule, Request&& request, Answer answer);
+  void let_go();
+  void give_up_waiting();
+
+  const EngineConfig& config_;
+  cp::Engine& log_;
+  ap::Engine* own_;
+  const Auth& users_;
+  Stores& stores_;
+  GroupTable& table_;
+  Submit again_;
+  ap::RequestIds past_ids_;  // of the groups that have ended
+  // Groups that are over and still owe answers, or their log what this node alone has there.
+  struct Over {
+    Epoch epoch;
+    Group group;
+    Micros since = 0;
+    bool opens = false;  // its store
+    bool owes_log = false;
+  };
+  bool has_answered(const Over& over) const;
+  void look_who_owes();
+  Over& open_again(const KeyspaceRule& rule);
+  void opened_over(KeyspaceRule rule, std::unique_ptr<Store> store);
+  void settle_orphans();
+  std::list<Over> over_;
+  std::map<Epoch, Group> groups_;
+  std::map<Epoch, Orphans> orphans_;  // of keyspaces that returned, by their epoch
+  std::uint64_t version_ = 0;         // of the rules that were followed
+  std::uint64_t ticks_ = 0;
+  Now now_;
+  bool stopping_ = false;
+  std::shared_ptr<char> life_ = std::make_shared<char>();  // stores may be opened after us
+};
+
+}  // namespace capstan::node

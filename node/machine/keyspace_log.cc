@@ -1,0 +1,272 @@
+#include "node/machine/keyspace_log.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "ap/gossip/members.h"
+#include "core/util/limits.h"
+#include "core/util/trace.h"
+#include "cp/raft/quorum.h"
+#include "engine/router.h"
+
+namespace capstan::node {
+namespace {
+
+constexpr Micros kRulesWithin = 2 * kSecond;    // a client for the rules
+constexpr Micros kFoundedWithin = 5 * kSecond;  // and whoever changes them for a leader
+constexpr Micros kToldWithin = kSecond;         // a new node whether there is a log
+constexpr std::uint64_t kMemberTicks = 3;       // for members that came or went
+
+}  // namespace
+
+KeyspaceLog::KeyspaceLog(const EngineConfig& config, GroupTable& table, Stores& stores,
+                         std::function<void(Now)> begun, Submit again)
+    : config_(config),
+      own_(*table.default_group().ap()),
+      stores_(stores),
+      table_(table),
+      begun_(std::move(begun)),
+      again_(std::move(again)) {
+  look();
+  is_read_ = !in_use_ && own_.members().was_told();
+}
+
+void KeyspaceLog::begin_turn(Now now) {
+  now_ = now;
+  if (!since_) since_ = now.monotonic;
+}
+
+void KeyspaceLog::tick() {
+  if (!is_read_) let_in();  // all clients may wait then: too many to look at in each turn
+  if (!engine_) return;
+  if (++ticks_ % kMemberTicks == 0) follow_members();
+  if (!in_use_ && engine_->raft().established() && has_everybody()) own_.use_log();
+}
+
+void KeyspaceLog::end_turn() {
+  look();
+  if (!is_read_) look_whether_read();
+  if (is_read_) let_in();
+}
+
+// ---- Its beginning ------------------------------------------------------------------------------
+
+void KeyspaceLog::look() {
+  const ap::LogFounder& founder = own_.members().group().log_founder();
+  using enum ap::LogFounder::Stage;
+  saw_it_wanted_ = saw_it_wanted_ || (founder.member && founder.stage == kWanted);
+  if (founder.stage == kInUse && !std::exchange(in_use_, true)) {
+    // Without a member nothing is agreed on, so it goes on. One that joins the cluster may come
+    // late, and so does one that was a member before it lost its disk.
+    is_read_ = is_read_ && saw_it_wanted_ && own_.members().standing() != ap::Standing::kJoining;
+  }
+  if (founder.stage == kWanted || std::exchange(has_log_, true)) return;
+  stores_.open(kLogStore, std::nullopt,
+               [this, life = std::weak_ptr<char>(life_)](std::unique_ptr<Store> store) {
+                 if (!life.lock() || stopping_) return;
+                 begin(std::move(store));
+               });
+}
+
+void KeyspaceLog::begin(std::unique_ptr<Store> store) {
+  EngineConfig config = config_;
+  config.users = &own_.users();
+  // A founder whose disk was lost since comes back to a log that is there.
+  const ap::LogFounder& founder = own_.members().group().log_founder();
+  const bool same_disk = founder.disk ? founder.disk == config_.node : own_.members().kept();
+  config.members = own_.members().present();
+  // The founder may also have lost only this store, and must not bootstrap a second group. If a
+  // checkpoint has replaced the entries, the engine takes its members from there.
+  const bool may_be_lost =
+      founder.stage == ap::LogFounder::Stage::kInUse && config.members.size() > 1 &&
+      std::ranges::count(store->recovered.records, RecordType::kEntry, &RecoveredRecord::type) == 0;
+  config.joins = founder.member != config.self || !same_disk || may_be_lost;
+  if (!config.joins) {
+    std::erase_if(config.members, [&](const Member& each) { return each.id != config.self; });
+  }
+  engine_ = table_.start(kLogStore, std::move(config), std::move(store)).cp();
+  trace(Level::kInfo, "keyspace_log",
+        config_.name + " joined the Raft group that manages keyspaces");
+  begun_(now_);
+}
+
+void KeyspaceLog::look_whether_read() {
+  is_read_ = in_use_ ? knows_rules()
+                     : own_.members().was_told() || now_.monotonic - *since_ >= kToldWithin;
+  if (!is_read_ || has_log_) return;
+  // Among them may be what a log is wanted for.
+  for (Waiting& one : std::exchange(waiting_, {})) {
+    again_(std::move(one.request), std::move(one.answer));
+  }
+}
+
+// One that joined is named by the log behind all that was agreed on without it.
+bool KeyspaceLog::knows_rules() const {
+  if (!engine_ || !engine_->knows_keyspaces()) return false;
+  const cp::Raft& raft = engine_->raft();
+  const bool sound =
+      raft.standing() == cp::Standing::kNormal || raft.standing() == cp::Standing::kFresh;
+  return sound && raft.config().is_member(config_.self) &&
+         engine_->applied() >= raft.config_index();
+}
+
+// ---- Who waits ----------------------------------------------------------------------------------
+
+bool KeyspaceLog::can_answer(const RequestBody& body) const {
+  const auto* keyspace = std::get_if<KeyspaceRequest>(&body);
+  const bool changes = keyspace != nullptr && is_write(body);
+  const bool creates = changes && keyspace->action == KeyspaceRequest::Action::kCreate;
+  if (changes) return engine_ && engine_->ready() && (!creates || takes_keyspaces());
+  const KeyspaceRules none(Mode::kAp);
+  Touched touched(none);
+  std::visit(touched, body);
+  // One that was removed refuses all, and will never read it.
+  return is_read_ || own_.members().standing() == ap::Standing::kRemoved ||
+         (keyspace == nullptr && touched.rule() == nullptr &&
+          !std::holds_alternative<SessionRequest>(body));
+}
+
+void KeyspaceLog::hold(Request&& request, Answer answer) {
+  if (waiting_.size() >= kPendingRequestsMax) {
+    return answer(refused(Reason::kOverloaded, "refused: too many requests are pending on " +
+                                                   config_.name +
+                                                   ". Not applied; safe to retry later."));
+  }
+  if (is_read_ && !has_log_) {
+    auto no = own_.denied(request.caller, request.body);
+    if (!no && own_.members().present().size() > kMembersMax) {
+      no = {Reason::kNotSupported, "refused: keyspaces support at most " +
+                                       std::to_string(kMembersMax) +
+                                       " members, and this cluster has more. Nothing changed."};
+    }
+    if (no) return answer(refused(no->reason, std::move(no->detail)));
+    own_.want_log();
+  }
+  waiting_.push_back({std::move(request), std::move(answer), now_.monotonic});
+}
+
+void KeyspaceLog::let_in() {
+  for (Waiting& one : std::exchange(waiting_, {})) {
+    const bool changes = std::holds_alternative<KeyspaceRequest>(one.request.body);
+    if (!holds(one.request.body)) {
+      again_(std::move(one.request), std::move(one.answer));
+    } else if (now_.monotonic - one.since < (changes ? kFoundedWithin : kRulesWithin)) {
+      waiting_.push_back(std::move(one));
+    } else {
+      one.answer(refused(Reason::kRecovering,
+                         changes ? "refused: " + config_.name +
+                                       " has not yet formed the Raft group that manages keyspaces. "
+                                       "Nothing changed; retry when every member is reachable."
+                                 : "refused: " + config_.name +
+                                       " has not loaded the keyspace list yet. Not applied; retry "
+                                       "or use another node."));
+    }
+  }
+}
+
+// ---- Members ------------------------------------------------------------------------------------
+
+// Where keys in AP mode are to leave their group, each member has to hear of that; and what has
+// just been created should stand the loss of one.
+bool KeyspaceLog::has_everybody() const {
+  const cp::Raft& raft = engine_->raft();
+  const cp::Config& config = raft.config();
+  if (config.joint() || raft.config_index() > raft.commit()) return false;
+  return std::ranges::all_of(own_.members().group().all(), [&](const ap::GroupMember& each) {
+    return each.standing != ap::Standing::kMember || config.is_voter(each.member.id);
+  });
+}
+
+// The first one only when nobody could tell a node with an empty disk that there can be none.
+bool KeyspaceLog::takes_keyspaces() const {
+  const bool is_first = engine_->keyspaces().last_epoch() == config_.epoch;
+  return in_use_ && has_everybody() && (!is_first || own_.members().known_to_all());
+}
+
+std::optional<Refusal> KeyspaceLog::refusal(const MemberChangeRequest& change) const {
+  using Action = MemberChangeRequest::Action;
+  if (has_log_ && change.action == Action::kAdd && own_.members().present().size() >= kMembersMax) {
+    return Refusal{Reason::kInvalid, "refused: a cluster with keyspaces supports at most " +
+                                         std::to_string(kMembersMax) +
+                                         " members. Nothing changed."};
+  }
+  if (!engine_ || change.action != Action::kRemove || change.force) return {};
+  const cp::Config& config = engine_->raft().config();
+  const auto is_there = [this](MemberId voter) {
+    return voter == config_.self || engine_->raft().connected(voter);
+  };
+  if (!config.is_voter(change.member) || cp::has_quorum(config, is_there)) return {};
+  return Refusal{
+      Reason::kTooFewStarted,
+      "refused: removing a member from a cluster with keyspaces requires a quorum, which " +
+          config_.name +
+          " cannot reach. Nothing changed. Retry on the majority side, start more members, or use "
+          "--force, which may lose the CP keyspaces."};
+}
+
+// Who comes to the group, or leaves it for good, does so in the log, too. Those who leave go first:
+// who is there can still vote for it, and another may have come to the same address. The leader
+// itself goes last, since somebody has to take the others in.
+void KeyspaceLog::follow_members() {
+  using Action = MemberChangeRequest::Action;
+  const cp::Raft& raft = engine_->raft();
+  const cp::Config& config = raft.config();
+  std::vector<MemberId> awaited = config.everyone();
+  // A follower's configuration may not list a recently added member yet.
+  if (in_use_ && !raft.established()) {
+    for (const ap::GroupMember& each : own_.members().group().all()) {
+      const bool present = each.standing != ap::Standing::kRemoved;
+      if (present && !config.was_removed(each.member.id)) awaited.push_back(each.member.id);
+    }
+  }
+  own_.await(std::move(awaited));
+  if (*asks_ || !raft.established()) return;
+  const std::vector<ap::GroupMember>& group = own_.members().group().all();
+  const auto leaves = [](const ap::GroupMember& each) {
+    return each.standing >= ap::Standing::kLeaving;
+  };
+  // From cluster version 2, a leaving member confirms its own removal (node/machine/handover.h).
+  const bool confirms = config_.cluster_version() >= ClusterVersion::k2;
+  const auto is_gone = [&](const ap::GroupMember& each) {
+    return confirms ? each.standing == ap::Standing::kRemoved : leaves(each);
+  };
+  for (const ap::GroupMember& each : group) {
+    const MemberId id = each.member.id;
+    const bool goes = is_gone(each) && id != config_.self && config.is_member(id);
+    if (goes) return ask({Action::kRemove, id});
+  }
+  for (const ap::GroupMember& each : group) {
+    const Member& member = each.member;
+    if (leaves(each) || config.was_removed(member.id)) continue;
+    engine_->describes_itself(member.id, member.name, member.client_urls);
+    const Member* record = config.record(member.id);
+    if (record == nullptr) return ask({Action::kAdd, member.id, member.peer});
+    if (record->peer == member.peer) continue;
+    return ask({.action = Action::kUpdate,
+                .member = member.id,
+                .peer = member.peer,
+                .confirmed = confirms});
+  }
+  if (is_gone(*own_.members().group().find(config_.self)) && config.voters.size() > 1) {
+    ask({Action::kRemove, config_.self});
+  }
+}
+
+void KeyspaceLog::ask(MemberChangeRequest change) {
+  Request request;
+  request.caller.node_itself = true;
+  request.body = std::move(change);
+  *asks_ = true;
+  engine_->submit(std::move(request), [asks = asks_](const Reply&) { *asks = false; });
+}
+
+void KeyspaceLog::stop() {
+  stopping_ = true;
+  for (Waiting& one : std::exchange(waiting_, {})) {
+    one.answer(
+        refused(Reason::kShuttingDown,
+                "refused: " + config_.name + " is shutting down. Not applied; use another node."));
+  }
+}
+
+}  // namespace capstan::node

@@ -1,0 +1,87 @@
+// The log that a cluster of --mode=ap has for its keyspaces: which there are must be agreed on, and
+// some are in CP mode. It begins with the first of them, so that who needs none pays for none.
+//
+//   keyspace create ─► the node that was asked begins it, once all agree on that (ap/wire/group.h)
+//                   ─► the others open their part, and are taken into it one by one
+//                   ─► once all vote there, and all know that it is in use, it takes the request
+//   who comes to the group later, or leaves it, does so in the log, too
+//
+// A node that knows the log to be in use and has not read it yet cannot tell which keys are in AP
+// mode: what it is asked waits for that. So it does, for a moment, on a node that begins with an
+// empty disk, until another has told it whether there is a log. For one that is not in use nobody
+// waits: while it has few voters, a single lost disk may stop it for good.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "ap/engine/engine.h"
+#include "cp/engine/engine.h"
+#include "engine/engine.h"
+#include "node/machine/group_table.h"
+#include "node/machine/stores.h"
+#include "node/machine/waiting.h"
+
+namespace capstan::node {
+
+class KeyspaceLog {
+ public:
+  using Submit = std::function<void(Request&&, Answer)>;
+  // `config` is that of the default group. `begun` is told once there is an engine; `again` takes
+  // what had to wait. All outlive this.
+  KeyspaceLog(const EngineConfig& config, GroupTable& table, Stores& stores,
+              std::function<void(Now)> begun, Submit again);
+
+  // It may have keyspaces, as far as this node has heard.
+  bool in_use() const { return in_use_; }
+  // Does this node know which keyspaces there are?
+  bool is_read() const { return is_read_; }
+  // Has this to wait? Then hold() takes it.
+  bool holds(const RequestBody& body) const {
+    return (!is_read_ || std::holds_alternative<KeyspaceRequest>(body)) && !can_answer(body);
+  }
+  void hold(Request&& request, Answer answer);
+
+  // Of a change of members: why it would leave the log without a majority.
+  std::optional<Refusal> refusal(const MemberChangeRequest& change) const;
+
+  void begin_turn(Now now);
+  void tick();
+  void end_turn();
+  void stop();
+
+ private:
+  void look();
+  void look_whether_read();
+  void begin(std::unique_ptr<Store> store);
+  bool knows_rules() const;
+  bool has_everybody() const;
+  bool takes_keyspaces() const;
+  bool can_answer(const RequestBody& body) const;
+  void let_in();
+  void follow_members();
+  void ask(MemberChangeRequest change);
+
+  const EngineConfig& config_;
+  ap::Engine& own_;
+  Stores& stores_;
+  GroupTable& table_;
+  std::function<void(Now)> begun_;
+  Submit again_;
+
+  bool has_log_ = false, in_use_ = false, stopping_ = false;
+  bool saw_it_wanted_ = false;    // before it was there: what it says came later
+  bool is_read_ = false;          // as far as it says which keyspaces there are
+  std::optional<Micros> since_;   // the first turn
+  cp::Engine* engine_ = nullptr;  // owned by the table
+  std::vector<Waiting> waiting_;
+  std::shared_ptr<bool> asks_ = std::make_shared<bool>(false);  // for a change of members
+  Now now_;
+  std::uint64_t ticks_ = 0;
+  std::shared_ptr<char> life_ = std::make_shared<char>();  // the store may be opened after us
+};
+
+}  // namespace capstan::node

@@ -1,0 +1,171 @@
+#include "node/machine/keyspace_sessions.h"
+
+#include <algorithm>
+#include <climits>
+#include <optional>
+
+#include "ap/wire/packed.h"
+#include "core/util/coding.h"
+#include "core/util/limits.h"
+
+namespace capstan::node {
+namespace {
+
+// Of a keyspace that has returned to the log.
+bool is_in_cut(const SwitchProof& proof, const VersionVector& seen) {
+  Reader in(proof.copies.front().vector);
+  return ap::covers_token(ap::read_vector(in), seen);
+}
+
+}  // namespace
+
+// One question to each group.
+struct KeyspaceSessions::Round {
+  Asked asked;
+  std::size_t open;
+  SessionResult all;
+  std::string why_not;
+  ap::Token token = {};
+  std::optional<Refusal> refusal = {};
+
+  void take(const Reply& reply) {
+    const auto* part = std::get_if<SessionResult>(&reply.body);
+    if (part == nullptr) {
+      refusal = {reply.reason, reply.detail};
+      return;
+    }
+    if (why_not.empty()) why_not = reply.detail;
+    all.holds = all.holds && part->holds;
+    all.replicas = std::min(all.replicas, part->replicas);
+    all.age = std::max(all.age, part->age);
+    token.seen.merge(ap::read_token(part->token)->seen);
+  }
+};
+
+void KeyspaceSessions::begin(SessionRequest wish, Groups groups, const Caller& caller,
+                             Answer answer) {
+  std::optional<ap::Token> after = ap::read_token(wish.after);
+  if (!after) return answer(ap::no_token());
+  const Micros until = now_ + std::min(wish.wait, kSessionWaitMax);
+  advance({std::move(wish), groups, *std::move(after), caller, until, std::move(answer)});
+}
+
+void KeyspaceSessions::submit_after(Request&& request, Answer answer) {
+  const Micros wait = request.timeout > 0 ? std::min(request.timeout, kSessionWaitMax) : kSecond;
+  SessionRequest wish{.after = std::exchange(request.after, {}), .wait = wait};
+  const Caller caller = request.caller;
+  begin(
+      std::move(wish), Groups::kOfToken, caller,
+      [this, wait, request = std::move(request), answer = std::move(answer)](Reply&& said) mutable {
+        const auto* session = std::get_if<SessionResult>(&said.body);
+        if (session == nullptr) return answer(std::move(said));
+        if (session->holds) return from_.submit(std::move(request), std::move(answer));
+        answer(refused(Reason::kStale, "refused: " + config_.name +
+                                           " did not catch up with the session token within " +
+                                           seconds_text(wait) + ". Not applied. " + said.detail));
+      });
+}
+
+void KeyspaceSessions::end_turn() {
+  for (Asked& asked : std::exchange(waiting_, {})) advance(std::move(asked));
+}
+
+void KeyspaceSessions::stop() {
+  for (Asked& asked : std::exchange(waiting_, {})) {
+    asked.answer(
+        refused(Reason::kShuttingDown,
+                "refused: " + config_.name + " is shutting down. Not applied; use another node."));
+  }
+}
+
+void KeyspaceSessions::advance(Asked asked) {
+  const cp::Engine* log = from_.log();
+  const bool starts = log != nullptr && !log->knows_keyspaces();  // it needs nobody for that
+  std::string why_not = lacking(asked.after);
+  if (starts || (!why_not.empty() && now_ < asked.until)) {
+    return waiting_.push_back(std::move(asked));
+  }
+  std::vector<Epoch> epochs = groups();
+  SessionResult all{.token = {}, .replicas = INT_MAX};
+  if (asked.groups == Groups::kOfToken) {
+    std::erase_if(epochs, [&](Epoch epoch) { return !asked.after.seen.contains(epoch); });
+  } else if (was_left_out()) {
+    all.replicas = 1;
+  } else if (epochs.empty()) {  // a majority has what the log acknowledges; of more nobody hears
+    all.replicas = static_cast<int>(log->raft().quorum());
+    asked.until = now_;
+  }
+  all.holds = why_not.empty() && asked.wish.replicas <= all.replicas;
+  asked.wish.wait = asked.until - now_;
+  Request question;
+  question.body = asked.wish;
+  question.caller = asked.caller;
+  const auto round =
+      std::make_shared<Round>(std::move(asked), epochs.size(), std::move(all), std::move(why_not));
+  if (epochs.empty()) return finish(*round);
+  for (const Epoch epoch : epochs) {
+    question.epoch = epoch;
+    from_.submit(Request(question), [this, round](Reply&& reply) {
+      round->take(reply);
+      if (--round->open == 0) finish(*round);
+    });
+  }
+}
+
+void KeyspaceSessions::finish(Round& round) {
+  // Before its time a group says no only if it is over; and who was left out tells the log soon.
+  const bool rules_changed = round.refusal ? round.refusal->reason == Reason::kWrongEpoch
+                                           : !round.all.holds && now_ < round.asked.until;
+  if (rules_changed) return waiting_.push_back(std::move(round.asked));
+  if (round.refusal) {
+    return round.asked.answer(refused(round.refusal->reason, std::move(round.refusal->detail)));
+  }
+  if (const cp::Engine* log = from_.log()) round.token.known = log->keyspaces().last_epoch();
+  round.all.token = ap::token_text(round.token);
+  Reply reply;
+  reply.detail = std::move(round.why_not);
+  reply.body = std::move(round.all);
+  round.asked.answer(std::move(reply));
+}
+
+std::vector<Epoch> KeyspaceSessions::groups() const {
+  const cp::Engine* log = from_.log();
+  if (log == nullptr) return {config_.epoch};
+  std::vector<Epoch> epochs;
+  for (const KeyspaceRule& rule : log->keyspaces().rules().all()) {
+    if (rule.mode == Mode::kAp && !rule.within) epochs.push_back(rule.epoch);
+  }
+  return epochs;
+}
+
+// And has yet to tell the log of writes that may be nowhere else.
+bool KeyspaceSessions::was_left_out() const {
+  const cp::Engine* log = from_.log();
+  const auto is_owed = [this](const KeyspaceRule& rule) {
+    return rule.mode == Mode::kCp && std::ranges::count(rule.without, config_.self) > 0;
+  };
+  return log != nullptr && std::ranges::any_of(log->keyspaces().rules().all(), is_owed);
+}
+
+// Why the token cannot hold here, whatever the groups have, and the way out; empty: it can.
+std::string KeyspaceSessions::lacking(const ap::Token& token) const {
+  constexpr const char* kBehind =
+      "The node has not yet applied a keyspace change; retry later or use another node.";
+  const cp::Engine* log = from_.log();
+  if (log == nullptr) return token.known > config_.epoch ? kBehind : "";
+  const cp::Keyspaces& keyspaces = log->keyspaces();
+  if (token.known > keyspaces.last_epoch()) return kBehind;
+  for (const KeyspaceRule& rule : keyspaces.rules().all()) {
+    if (token.seen.contains(rule.leaving)) return kBehind;
+    const auto seen = token.seen.find(rule.proof.from);
+    const bool aside =
+        rule.mode == Mode::kCp && (!rule.without.empty() || keyspaces.parked(rule) > 0);
+    if (aside && seen != token.seen.end() && !is_in_cut(rule.proof, seen->second)) {
+      return "Some writes of this session are orphaned because \"" + rule.prefix +
+             "\" switched to CP mode without a member: capstan keyspace orphans " + rule.prefix;
+    }
+  }
+  return {};
+}
+
+}  // namespace capstan::node

@@ -1,0 +1,76 @@
+// A client's session (ap/engine/sessions.h) over all keyspaces of a node, and through their changes of
+// mode. Each AP group is asked for its part; what a token has of the others follows from the rules:
+//
+//   an epoch that has yet to begin here   is waited for
+//   a group that is over                  its writes are in the cut, so in all that came after it
+//   ... but returned without a member     those beyond the cut lack while they are kept aside
+//
+// Of keys in CP mode there is nothing to take along: every read there is linearizable.
+#pragma once
+
+#include <cstddef>
+#include <functional>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "ap/engine/sessions.h"
+#include "cp/engine/engine.h"
+#include "engine/engine.h"
+
+namespace capstan::node {
+
+class KeyspaceSessions {
+ public:
+  // `log`: of the rules; null while a cluster of --mode=ap has none. `submit` gives a request that
+  // names an epoch to the group of that.
+  struct From {
+    std::function<const cp::Engine*()> log;
+    std::function<void(Request&&, Answer)> submit;
+  };
+  KeyspaceSessions(const EngineConfig& config, From from)
+      : config_(config), from_(std::move(from)) {}
+
+  // Answers as one group would that had the keys of all: the fewest replicas, the greatest age.
+  //
+  //   errors  kInvalid   the token is none;  and what a group refuses
+  //   cost    one question to each AP group
+  void ask(SessionRequest wish, const Caller& caller, Answer answer) {
+    begin(std::move(wish), Groups::kAll, caller, std::move(answer));
+  }
+  // Submits a request once this node has seen what its `after` names.
+  //
+  //   errors  kStale   not within its timeout, or a second
+  void submit_after(Request&& request, Answer answer);
+
+  void begin_turn(Now now) { now_ = now.monotonic; }
+  void end_turn();
+  void stop();
+
+ private:
+  enum class Groups : bool { kAll, kOfToken };
+  struct Asked {
+    SessionRequest wish;
+    Groups groups;
+    ap::Token after;
+    Caller caller;
+    Micros until;
+    Answer answer;
+  };
+  struct Round;
+
+  void begin(SessionRequest wish, Groups groups, const Caller& caller, Answer answer);
+  void advance(Asked asked);
+  void finish(Round& round);
+  std::vector<Epoch> groups() const;
+  bool was_left_out() const;
+  std::string lacking(const ap::Token& token) const;
+
+  const EngineConfig& config_;
+  From from_;
+  std::vector<Asked> waiting_;  // for the rules to change
+  Micros now_ = 0;
+};
+
+}  // namespace capstan::node

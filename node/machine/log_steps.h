@@ -1,0 +1,42 @@
+// What a node puts into the log by itself while keyspaces change their mode (KeyspaceStep). Whoever
+// says something waits for the answer; it may come after he is gone.
+#pragma once
+
+#include <memory>
+#include <utility>
+
+#include "core/api/reply.h"
+#include "core/api/request.h"
+#include "cp/engine/engine.h"
+
+namespace capstan::node {
+
+class LogSteps {
+ public:
+  // The engine outlives it.
+  explicit LogSteps(cp::Engine& log) : log_(log) {}
+
+  void say(KeyspaceStep step) {
+    Request request;
+    request.caller.node_itself = true;
+    request.body = std::move(step);
+    ++state_->open;
+    log_.submit(std::move(request), [state = state_](const Reply& reply) {
+      --state->open;
+      state->refused = state->refused || reply.outcome != Outcome::kOk;
+    });
+  }
+  bool waits() const { return state_->open > 0; }
+  // Was one of them refused, or lost, since this was asked last?
+  bool take_refused() { return std::exchange(state_->refused, false); }
+
+ private:
+  struct State {
+    int open = 0;
+    bool refused = false;
+  };
+  cp::Engine& log_;
+  std::shared_ptr<State> state_ = std::make_shared<State>();
+};
+
+}  // namespace capstan::node

@@ -1,0 +1,207 @@
+// A node without threads and sockets: the router and the engine of its mode over three seams.
+//
+//   node/server/node.h (libuv)  ─┐                    ┌─► Base    what checkpoints wrote
+//                         ├─► Machine ─► Engine┼─► Disk    WAL, checkpoints, installs
+//   tests/sim (one seed) ─┘    router          └─► PeerSender
+//
+// There may be more engines, one for each keyspace in AP mode (node/machine/keyspace_groups.h), and where
+// --mode=ap is the cluster's own, one for all keyspaces in CP mode (node/machine/keyspace_log.h).
+//
+// The server and the simulator drive exactly this class, so what the simulator has proved is what
+// runs. Like the engines it is driven in turns, see engine/engine.h:
+//
+//   begin_turn(now)  ->  receive()*  submit()*  disk completions*  tick()?  ->  end_turn()
+//
+// The router is where a request meets its keyspace rule: a malformed request, one past a bound, one
+// for another epoch or one whose keys live in two modes is refused here, so that an engine only
+// ever sees requests it may carry out.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "ap/wire/message.h"
+#include "core/api/keyspace.h"
+#include "core/api/reply.h"
+#include "core/api/request.h"
+#include "core/storage/base.h"
+#include "core/storage/disk.h"
+#include "core/util/clock_offsets.h"
+#include "core/util/limits.h"
+#include "cp/raft/message.h"
+#include "engine/engine.h"
+#include "node/machine/access_gate.h"
+#include "node/machine/address_update.h"
+#include "node/machine/backup_service.h"
+#include "node/machine/group_table.h"
+#include "node/machine/handover.h"
+#include "node/machine/member_removals.h"
+#include "node/machine/stores.h"
+#include "node/machine/version_negotiator.h"
+#include "node/machine/write_accounts.h"
+
+namespace capstan::node {
+
+class KeyspaceGroups;
+class KeyspaceLog;
+class KeyspaceSessions;
+
+struct MachineConfig {
+  Mode mode = Mode::kCp;
+  EngineConfig engine;
+  std::vector<MemberId> order;  // in which people listed the members of the start
+  std::size_t pending_bytes_max = kPendingBytesMax;
+  std::uint64_t ap_quota_bytes = 0;  // `engine.quota_bytes` limits the CP data
+  Micros max_clock_offset = kDefaultMaxClockOffset;
+  NodeVersions versions = {ClusterVersion::kNewest, ClusterVersion::kNewest};
+  // Called when a newer cluster version becomes active, before any engine uses it.
+  std::function<void(ClusterVersion)> on_activation = {};
+  std::string new_address = {};  // this node's peer address, if it has moved
+  SavedAccess access = {};
+  bool authenticates_peers = true;  // otherwise enabling authentication logs a warning
+};
+
+inline Epoch default_group_id(Mode mode, const EngineConfig& config) {
+  return mode == Mode::kCp ? kLogStore : config.epoch;
+}
+
+class Machine {
+ public:
+  // All that is referred to outlives the machine. Without `stores` there are no keyspaces beside
+  // the cluster's own.
+  Machine(MachineConfig config, std::unique_ptr<Store> store, PeerSender& sender, Stores* stores);
+  Machine(const MachineConfig& config, Base& base, Disk& disk, PeerSender& sender,
+          Recovered recovered, Stores* stores = nullptr);
+  ~Machine();
+  Machine(const Machine&) = delete;
+  Machine& operator=(const Machine&) = delete;
+
+  void begin_turn(Now now);
+  void tick();
+  // A message of the other mode is dropped: the sender is misconfigured and the transport says so.
+  void receive(MemberId from, PeerMessage message);
+  void peer_connected(MemberId peer);
+  void peer_disconnected(MemberId peer);
+  void peer_versions(MemberId peer, NodeVersions versions);
+  void peer_clock(MemberId peer, ClockOffsets::Estimate measured) {
+    clocks_.record(peer, measured.offset, now_, measured.error);
+  }
+  void end_turn();
+
+  // Any request. `answer` is called exactly once, now or in a later turn; not after ~Machine().
+  //
+  //   errors  kKeyMissing, kTooLarge, kTooManyOps, kInvalid   the request itself
+  //           kWrongEpoch      the client believes in another epoch of the rule
+  //           kNotSupported    its keys live in two groups, and neither can do it alone
+  //           kOverloaded      kPendingRequestsMax or kPendingBytesMax are waiting
+  //           kShuttingDown    after stop()
+  //           and all of the engine's
+  void submit(Request&& request, Answer answer) {
+    submit(std::move(request), std::move(answer), false);
+  }
+  // Of net::Handler.
+  Overtaken overtaken(const RequestBody& body) const;
+  void expect(std::span<const ByteView> keys) const;
+
+  // Opens a stream of watches. It must not outlive the machine's turns by more than its
+  // destructor.
+  std::unique_ptr<WatchStream> watch(WatchOptions options);
+
+  std::unique_ptr<BackupStream> backup(Caller caller, std::function<void()> ready);
+
+  // Checks a request that needs a login, without running it. It fails if the users are unknown.
+  std::optional<Refusal> denied(const Caller& caller, const RequestBody& body);
+  const AccessGate& access() const { return *access_; }
+
+  // Learned later: what a member announced of itself.
+  void describes_itself(MemberId member, std::string name, std::vector<std::string> client_urls);
+
+  // Everyone who belongs to the cluster now.
+  std::vector<Member> members() const;
+  bool announces_address() const { return address_update_.pending(); }
+  // A node that its peers reject is unready and refuses writes.
+  void set_rejection(std::optional<Refusal> why) { rejection_ = std::move(why); }
+  const std::optional<Refusal>& rejection() const { return rejection_; }
+  StatusResult describe() const;
+  bool ready() const;
+  std::size_t pending() const { return pending_; }
+  Mode mode() const { return config_.mode; }
+  const KeyspaceRules& rules() const;
+  const MachineConfig& config() const { return config_; }
+  const GroupTable& groups() const { return groups_; }
+  const ClockOffsets& clocks() const { return clocks_; }
+  Now now() const { return now_; }
+  NodeVersions versions() const { return negotiator_.versions(); }
+  void set_quotas(Quotas quotas) { groups_.set_quotas(quotas); }
+
+  // Orderly stop, see Engine::stop().
+  void stop(std::move_only_function<void()> done);
+
+  // Else what is asked about keys waits for that.
+  bool knows_keyspaces() const;
+  // The cluster is known to have keyspaces, but this node has not loaded them.
+  bool lacks_keyspaces() const;
+  // The log that keyspaces are agreed on in; null: there is none.
+  cp::Engine* log() const;
+  NodeId log_disk() const;  // in the ids of the writes that this node puts there
+
+  // The engine of this mode, for the simulator's oracles; null for the other.
+  cp::Engine* cp_engine() const { return groups_.default_group().cp(); }
+  ap::Engine* ap_engine() const { return groups_.default_group().ap(); }
+  // That of an AP keyspace, by its epoch; null: there is none here, or not yet.
+  ap::Engine* ap_engine(Epoch epoch) const;
+
+ private:
+  Engine& default_engine() const { return *groups_.default_group().engine; }
+  void negotiate_version();
+  MemberEngines member_engines() const;
+
+  // `waited`: for a change of mode that is over now.
+  void submit(Request&& request, Answer answer, bool waited);
+  void answer_about_node(const KeyspaceRule& rule, const Request& request, Answer answer);
+  void warn_of_open_peer_port();
+  void route(const KeyspaceRule& rule, Request&& request, Answer answer);
+  Answer with_obstacles(const Request& request, Answer answer) const;
+  Answer accounted(const Request& request, const KeyspaceRule& rule, std::size_t bytes, bool waited,
+                   Answer answer);
+  Reply&& stamped(Reply&& reply, Mode mode, Epoch epoch) const;
+  Reply&& stamped(Reply&& reply, const KeyspaceRule& rule) const {
+    return stamped(std::move(reply), rule.mode, rule.epoch);
+  }
+  const KeyspaceRule* rule_for(const Request& request, std::optional<Refusal>& no) const;
+  bool serves(const KeyspaceRule& rule) const;
+  bool is_own(const KeyspaceRule& rule) const { return rule.group() == rules().own().group(); }
+  std::function<void(Request&&, Answer)> again();
+  void begin_keyspaces(Now now);
+  const ap::Engine* group_of(const KeyspaceRule& rule) const;  // null: none holds its keys here
+  Engine* engine_of(Epoch epoch) const;
+  StatusResult describe(const KeyspaceRule& rule) const;
+
+  MachineConfig config_;
+  KeyspaceRules rules_;  // until there is a log
+  VersionNegotiator negotiator_;
+  ClockOffsets clocks_{config_.max_clock_offset};
+  Now now_;
+  GroupTable groups_;
+  std::unique_ptr<AccessGate> access_;
+  bool warned_of_peers_ = false;
+  Stores* const stores_;
+  std::unique_ptr<KeyspaceLog> keyspace_log_;  // AP
+  std::unique_ptr<KeyspaceGroups> keyspaces_;
+  std::unique_ptr<KeyspaceSessions> sessions_;
+  BackupService backups_{config_.engine, groups_};
+  Handover handover_{config_.engine, member_engines()};
+  MemberRemovals removals_{config_.engine, member_engines()};
+  AddressUpdate address_update_{config_.engine, member_engines(), config_.new_address};
+  std::optional<Refusal> rejection_;
+  WriteAccounts accounts_;
+  std::size_t pending_ = 0;  // submitted to the engine, not yet answered
+  std::size_t pending_bytes_ = 0;
+  bool stopping_ = false;
+};
+
+}  // namespace capstan::node

@@ -1,0 +1,329 @@
+#include "node/machine/mode_switch.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "ap/gossip/members.h"
+#include "core/util/limits.h"
+#include "core/util/trace.h"
+#include "datatypes/expiry.h"
+#include "node/machine/obstacles.h"
+
+namespace capstan::node {
+namespace {
+
+constexpr Micros kReportsWithin = kSecond;       // of the leader with members that do not report
+constexpr Micros kCarriesAtMost = 60 * kSecond;  // of the leader with the log
+constexpr std::size_t kBatchBytes = kEntryBytesMax;
+constexpr std::size_t kSeenAtOnce = 5000;  // of the rows that are compared with the log's, a turn
+constexpr std::size_t kFewRows = 1000;     // may wait for the fence
+
+// A leaving member does not report its replica, so a fence would only pause clients.
+bool any_leaves(const ap::Group& group, const std::vector<MemberId>& members) {
+  return std::ranges::any_of(members, [&](MemberId id) {
+    const ap::GroupMember* known = group.find(id);
+    return known != nullptr && known->standing >= ap::Standing::kLeaving;
+  });
+}
+
+}  // namespace
+
+bool ModeSwitch::advance(const KeyspaceRule& rule, ap::Engine* engine,
+                         std::optional<CopyReport> copy, Now now) {
+  engine_ = engine;
+  copy_ = std::move(copy);
+  const std::pair attempt{rule.asked(), rule.fenced};
+  const bool behind_fence = rule.fenced && attempt_.first == attempt.first;
+  if (std::exchange(attempt_, attempt) != attempt) {
+    since_ = now.monotonic;
+    // Of one engine several parts may leave, one after the other: who notes nothing ends nothing.
+    if (!behind_fence && std::exchange(carried_, {}).begun) engine_->note_changes(false);
+  }
+  // Who says that it takes no writes any more must know so for good.
+  if (steps_.waits() || !log_.keeps_keyspaces()) return false;
+  if (copy_) report(rule);
+  goes_on_ = false;
+  const bool rests = log_is_empty_ == log_.keyspaces().version();
+  if (!rests && !steps_.waits() && log_.raft().established()) lead(rule, now);
+  return steps_.waits() || goes_on_;
+}
+
+// ---- What is said -------------------------------------------------------------------------------
+
+void ModeSwitch::report(const KeyspaceRule& rule) {
+  const auto known = std::ranges::find(rule.copies, self_, &CopyReport::member);
+  if (known != rule.copies.end() && *known == *copy_) return;
+  steps_.say({.kind = KeyspaceStep::Kind::kReport,
+              .prefix = rule.prefix,
+              .about = rule.asked(),
+              .copy = *copy_});
+}
+
+// Is one of these still making ready for AP mode? Who has said nothing new for a while is not
+// waited for, and follows when it can.
+bool ModeSwitch::awaits_copies(const KeyspaceRule& rule, const std::vector<MemberId>& of, Now now) {
+  if (std::exchange(heard_, rule.copies) != rule.copies) heard_at_ = now.monotonic;
+  const auto is_ready = [&](MemberId member) {
+    const auto copy = std::ranges::find(rule.copies, member, &CopyReport::member);
+    return copy != rule.copies.end() && copy->digest.empty();
+  };
+  return now.monotonic - std::max(since_, heard_at_) < kReportsWithin &&
+         !std::ranges::all_of(of, is_ready);
+}
+
+void ModeSwitch::lead(const KeyspaceRule& rule, Now now) {
+  KeyspaceStep step{.prefix = rule.prefix, .about = rule.asked()};
+  step.members = log_.raft().config().holders();
+  if (rule.mode == Mode::kCp && rule.within) return clear_group(rule);
+  std::erase_if(step.members, [&](MemberId member) {
+    return rule.returning && member != self_ &&
+           std::ranges::find(rule.without, member) != rule.without.end();
+  });
+  if (rule.returning && !rule.fenced) {
+    const auto is_there = [&](MemberId member) {
+      return member == self_ || log_.raft().connected(member);
+    };
+    // Who belongs to the group and is still to come to the log would not hear of the fence.
+    const auto hears = [&](const Member& member) {
+      return std::ranges::find(step.members, member.id) != step.members.end() ||
+             std::ranges::find(rule.without, member.id) != rule.without.end();
+    };
+    const bool all_there =
+        std::ranges::all_of(step.members, is_there) &&
+        (engine_ == nullptr || std::ranges::all_of(engine_->members().present(), hears));
+    if (!all_there) {
+      if (now.monotonic - since_ >= kReportsWithin) give_up(rule, "a member is unreachable");
+      return;
+    }
+    if (engine_ != nullptr && any_leaves(engine_->members().group(), step.members)) {
+      if (now.monotonic - since_ >= kReportsWithin) give_up(rule, "a member is being removed");
+      return;
+    }
+    if (now.monotonic - since_ >= kCarriesAtMost) {
+      return give_up(rule, "its rows change faster than they can be copied to the Raft log");
+    }
+    if (!carry(rule)) return;
+    step.kind = KeyspaceStep::Kind::kFence;
+    return steps_.say(std::move(step));
+  }
+  if (rule.returning) {
+    const bool agree = cp::copies_agree(rule, step.members);
+    if (agree && now.monotonic - since_ < kCarriesAtMost) {
+      if (!carry(rule)) return;
+      step.kind = KeyspaceStep::Kind::kArrive;
+      step.batch = carried_.batches;
+      step.siblings_dropped = carried_.dropped.size();
+      return steps_.say(std::move(step));
+    }
+    if (now.monotonic - since_ < kReportsWithin) return;
+    return give_up(rule, agree ? "its rows were not committed to the Raft log in time"
+                               : "not every member reported its state");
+  }
+  // Who came later is waited for only where none of them is left.
+  const auto came_later = [&](MemberId member) {
+    return std::ranges::find(rule.founders, member) == rule.founders.end();
+  };
+  if (!std::ranges::all_of(step.members, came_later)) std::erase_if(step.members, came_later);
+  if (rule.leaving) {
+    if (awaits_copies(rule, step.members, now)) return;
+    step.kind = KeyspaceStep::Kind::kLeave;
+    return steps_.say(std::move(step));
+  }
+  // At cluster version 1, this step would delete the TTLs of all CP keyspaces.
+  const cp::Mvcc& mvcc = log_.mvcc();
+  if (rule.prefix.empty() && mvcc.moments().any() && !mvcc.clock().absolute()) return;
+  if (rule.handed_over) {
+    if (!log_.keyspaces().holds_any(rule)) {
+      log_is_empty_ = log_.keyspaces().version();
+      return;
+    }
+  } else if (!cp::copies_agree(rule, step.members)) {
+    return;
+  }
+  step.kind = KeyspaceStep::Kind::kForget;
+  steps_.say(std::move(step));
+}
+
+// ---- Into the log -------------------------------------------------------------------------------
+
+void ModeSwitch::give_up(const KeyspaceRule& rule, const std::string& why) {
+  trace(Level::kWarn, "keyspace_stays", "\"" + rule.prefix + "\" stays in AP mode: " + why);
+  steps_.say({.kind = KeyspaceStep::Kind::kAbort, .prefix = rule.prefix, .about = rule.asked()});
+}
+
+// What goes with one entry.
+struct ModeSwitch::Batch {
+  KeyspaceStep step;
+  const KeyspaceRule& rule;
+  std::set<std::string>& dropped;
+  std::int64_t deadline_min = 0;  // cluster version 1 has no negative deadlines
+  std::size_t seen = 0, bytes = 0;
+  std::string_view in_the_way = {};
+
+  static std::size_t size(const ap::Engine::Row& row) {
+    return row.name.size() + row.value.size() + 8;
+  }
+  bool is_full(const ap::Engine::Row& row) const {
+    return seen == kSeenAtOnce || (bytes > 0 && bytes + size(row) > kBatchBytes);
+  }
+  void add(const ap::Engine::Row& row, const std::optional<std::string>& there) {
+    ++seen;
+    in_the_way = why_not_in_log(row, rule);
+    if (!in_the_way.empty()) return;
+    if (row.sibling == ap::Engine::Row::Sibling::kEarlier &&
+        rule.sibling_rule() == SiblingRule::kLatest) {
+      dropped.emplace(row.name);
+      if (there) remove(std::string(row.name));
+      return;
+    }
+    std::string moment;
+    if (is_expiry(row.name)) {  // on the wall; it becomes one in the log's time
+      moment = std::to_string(
+          std::max<std::int64_t>(std::stoll(row.value) - rule.clock_ahead, deadline_min));
+    }
+    const std::string& value = moment.empty() ? row.value : moment;
+    if (there == value) return;
+    bytes += size(row);
+    step.rows.emplace_back(row.name, value);
+  }
+  void remove(const std::string& name) {
+    bytes += name.size();
+    step.gone.push_back(name);
+  }
+  void add_outline(ByteView name, std::string outline) {
+    if (outline.empty()) return;
+    bytes += name.size() + outline.size();
+    step.counters.emplace_back(name, std::move(outline));
+  }
+};
+
+// Brings the log up to what this node holds, some rows at a time; if a batch is refused, from the
+// beginning. True once nothing differs, or before the fence so little that clients can wait for it.
+bool ModeSwitch::carry(const KeyspaceRule& rule) {
+  if (engine_ == nullptr) return false;  // it leads, and has yet to join the keyspace
+  const auto own = std::ranges::find(rule.copies, self_, &CopyReport::member);
+  if (rule.fenced && (own == rule.copies.end() || copy_ != *own)) return false;
+  const bool clock_set = std::exchange(clock_ahead_, rule.clock_ahead) != rule.clock_ahead;
+  if (steps_.take_refused() || clock_set) carried_ = {};
+  if (!std::exchange(carried_.begun, true)) engine_->note_changes(true);
+  Batch batch{
+      .step = {.kind = KeyspaceStep::Kind::kCarry, .prefix = rule.prefix, .about = rule.asked()},
+      .rule = rule,
+      .dropped = carried_.dropped,
+      .deadline_min = log_.mvcc().clock().absolute() ? -kNever : 0};
+  const bool only_changes = carried_.stage == Carried::Stage::kChanges;
+  if (carried_.stage == Carried::Stage::kRows) {
+    add_rows(batch, rule);
+  } else if (carried_.stage == Carried::Stage::kGaps) {
+    add_gaps(batch, rule);
+  } else if (carried_.stage == Carried::Stage::kOutlines) {
+    add_outlines(batch, rule);
+  } else {
+    for (const std::string& row : engine_->take_changed()) {
+      if (log_.keyspaces().is_of(rule, row)) carried_.changed.insert(row);
+    }
+    if (!rule.fenced && carried_.changed.size() <= kFewRows) return true;
+    add_changes(batch, rule);
+  }
+  if (!batch.in_the_way.empty()) {
+    give_up(rule, std::string(batch.in_the_way));
+    return false;
+  }
+  if (batch.bytes > 0 || carried_.batches == 0) {
+    batch.step.batch = carried_.batches++;
+    steps_.say(std::move(batch.step));
+    return false;
+  }
+  goes_on_ = true;
+  return only_changes && carried_.changed.empty();
+}
+
+void ModeSwitch::add_rows(Batch& batch, const KeyspaceRule& rule) {
+  bool more = false;
+  const std::string from = std::exchange(carried_.next, {});
+  for (const cp::Keyspaces::Area& area : log_.keyspaces().areas_of(rule)) {
+    if (more || !batch.in_the_way.empty() || area.to <= from) continue;
+    engine_->each_row(std::max(area.from, from), area.to, [&](const ap::Engine::Row& row) {
+      more = batch.is_full(row);
+      if (more) {
+        carried_.next = row.name;
+      } else {
+        batch.add(row, log_.keyspaces().row(std::string(row.name)));
+      }
+      return !more && batch.in_the_way.empty();
+    });
+  }
+  if (!more) carried_.stage = Carried::Stage::kGaps;
+}
+
+void ModeSwitch::add_gaps(Batch& batch, const KeyspaceRule& rule) {
+  bool more = false;
+  const std::string from = std::exchange(carried_.next, {});
+  log_.keyspaces().each_row(rule, from, [&](const std::string& name, const std::string&) {
+    more = ++batch.seen > kSeenAtOnce || batch.bytes > kBatchBytes;
+    if (more) {
+      carried_.next = name;
+    } else if (!engine_->find_row(name, [](const ap::Engine::Row&) {})) {
+      batch.remove(name);
+    }
+    return !more;
+  });
+  if (!more) carried_.stage = Carried::Stage::kOutlines;
+}
+
+void ModeSwitch::add_outlines(Batch& batch, const KeyspaceRule& rule) {
+  bool more = false;
+  if (!rule.without.empty()) {
+    engine_->each_outline(std::exchange(carried_.next, {}), rule.without,
+                          [&](ByteView name, std::string outline) {
+                            more = ++batch.seen > kSeenAtOnce || batch.bytes > kBatchBytes;
+                            if (more) {
+                              carried_.next = name;
+                            } else {
+                              batch.add_outline(name, std::move(outline));
+                            }
+                            return !more && batch.in_the_way.empty();
+                          });
+  }
+  if (!more) carried_.stage = Carried::Stage::kChanges;
+}
+
+void ModeSwitch::add_changes(Batch& batch, const KeyspaceRule& rule) {
+  for (std::set<std::string>& changed = carried_.changed; !changed.empty();) {
+    const std::string& name = *changed.begin();
+    const std::optional<std::string> there = log_.keyspaces().row(name);
+    carried_.dropped.erase(name);
+    bool full = false;
+    const bool is_here = engine_->find_row(name, [&](const ap::Engine::Row& row) {
+      full = batch.is_full(row);
+      if (!full) batch.add(row, there);
+    });
+    if (full || batch.bytes > kBatchBytes || !batch.in_the_way.empty()) return;
+    if (!is_here && there) batch.remove(name);
+    if (!rule.without.empty()) {
+      engine_->each_outline(name, rule.without, [&](ByteView at, std::string outline) {
+        if (at == name) batch.add_outline(name, std::move(outline));
+        return false;
+      });
+    }
+    changed.erase(changed.begin());
+  }
+}
+
+// Of what has left its group for the log: clients do not see it there any more, but it takes space.
+// Every member has stopped to read it, too, before it left.
+void ModeSwitch::clear_group(const KeyspaceRule& rule) {
+  const cp::Keyspaces& keyspaces = log_.keyspaces();
+  if (engine_ != nullptr) {
+    for (const cp::Keyspaces::Area& area : keyspaces.areas_of(rule)) {
+      goes_on_ = goes_on_ || engine_->erase_rows(area.from, area.to);
+    }
+    if (goes_on_) return;
+  } else if (std::ranges::find(keyspaces.rules().all(), rule.within, &KeyspaceRule::epoch) !=
+             keyspaces.rules().all().end()) {
+    return;  // it is about to open here
+  }
+  steps_.say({.kind = KeyspaceStep::Kind::kForget, .prefix = rule.prefix, .about = rule.epoch});
+}
+
+}  // namespace capstan::node

@@ -1,0 +1,64 @@
+#include "node/machine/obstacles.h"
+
+#include <algorithm>
+#include <string>
+
+#include "ap/engine/replica_data.h"
+#include "datatypes/data_bounded.h"
+
+namespace capstan::node {
+namespace {
+
+constexpr std::size_t kRowsInATurn = 5000;
+constexpr std::size_t kListedInATurn = 100;
+
+}  // namespace
+
+std::string_view why_not_in_log(const ap::Engine::Row& row, const KeyspaceRule& rule) {
+  if (!row.in_the_way.empty()) return row.in_the_way;
+  if (row.sibling == ap::Engine::Row::Sibling::kLatest &&
+      rule.sibling_rule() == SiblingRule::kRefuse) {
+    return "it has siblings: resolve them (MV.GET, MV.SET), or use --siblings=latest or keep";
+  }
+  // Taken by who is left out, and once more in the log, it would fall below 0.
+  const auto has_part = [&](MemberId member) {
+    return data::is_part(row.name, ap::ReplicaData::member_name(member));
+  };
+  const bool parted = row.value != "0" && std::ranges::any_of(rule.without, has_part);
+  return parted ? "an excluded member holds rights to this bounded counter and may have spent them"
+                : "";
+}
+
+void find_obstacles(const cp::Keyspaces& known, const ap::Engine* group,
+                    const KeyspaceRequest& asked, KeyspacesResult& result) {
+  const bool into_log = asked.rule.mode == Mode::kCp;
+  if (into_log != (group != nullptr)) return;
+  const KeyspaceRule* there = known.rules().find(asked.rule.prefix);
+  KeyspaceRule rule = there != nullptr ? *there : KeyspaceRule{.prefix = asked.rule.prefix};
+  rule.without = asked.rule.without;
+  if (asked.rule.siblings) rule.siblings = asked.rule.siblings;
+  const cp::Keyspaces as_if = known.with(rule);
+  if (!into_log) {
+    for (std::string& key : as_if.leased(rule, kListedInATurn)) {
+      result.obstacles.push_back(
+          {std::move(key), "it is attached to a lease, and leases cannot change mode"});
+    }
+    return;
+  }
+  std::size_t seen = 0;
+  for (const cp::Keyspaces::Area& area : as_if.areas_of(rule)) {
+    if (area.to <= asked.from) continue;
+    group->each_row(std::max(area.from, asked.from), area.to, [&](const ap::Engine::Row& row) {
+      if (++seen > kRowsInATurn || result.obstacles.size() == kListedInATurn) {
+        result.next = row.name;
+        return false;
+      }
+      const std::string_view why = why_not_in_log(row, rule);
+      if (!why.empty()) result.obstacles.push_back({std::string(row.name), std::string(why)});
+      return true;
+    });
+    if (!result.next.empty()) return;
+  }
+}
+
+}  // namespace capstan::node

@@ -1,0 +1,44 @@
+// What a member alone had of a keyspace that returned to the log without it. Once it reads that, it
+// goes through its copy of the group that ended, and tells the log what is beyond the outlines
+// (ap/engine/left_out.h) that are kept there. What was refused or lost is compared again from the start:
+// told is only what is not in them yet.
+//
+//   our cells ──┐
+//   outlines  ──┴─► what is beyond ─► parked in the log, and the outlines grow ─► ... ─► the last
+//
+// The leader speaks for who was removed for good, and has the outlines forgotten when nobody needs
+// them.
+#pragma once
+
+#include <string>
+
+#include "ap/engine/engine.h"
+#include "core/api/keyspace.h"
+#include "core/api/request.h"
+#include "cp/engine/engine.h"
+#include "node/machine/log_steps.h"
+
+namespace capstan::node {
+
+class Orphans {
+ public:
+  // The engine outlives it.
+  Orphans(cp::Engine& log, MemberId self) : log_(log), self_(self), steps_(log) {}
+
+  // Once a turn, with a rule that names this member as left out. `copy`: of the group that ended;
+  // null: there never was one here. True: there is more to do at once.
+  bool tell(const KeyspaceRule& rule, const ap::Engine* copy);
+  // Once a turn, with a rule in CP mode, at the leader.
+  void lead(const KeyspaceRule& rule);
+
+ private:
+  void add_some(KeyspaceStep& step, const KeyspaceRule& rule, const ap::Engine& copy);
+
+  cp::Engine& log_;
+  const MemberId self_;
+  std::string next_;    // of the rows to compare
+  Epoch nothing_left_;  // leader: of this keyspace there are no outlines
+  LogSteps steps_;
+};
+
+}  // namespace capstan::node

@@ -1,0 +1,67 @@
+// Where the groups of AP keyspaces keep their data: each on a log and a base of its own, beside
+// those of the node. StoreManager has them in directories, tests/sim in simulated ones.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "core/storage/base.h"
+#include "core/storage/disk.h"
+#include "core/util/types.h"
+#include "engine/engine.h"
+
+namespace capstan::node {
+
+// The ID of the store that holds all CP keys. The ID of an AP store is its keyspace's epoch.
+inline constexpr Epoch kLogStore{};
+
+inline Mode mode_of_store(Epoch id) { return id == kLogStore ? Mode::kCp : Mode::kAp; }
+
+// One that is open. Its engine goes before it does.
+class Store {
+ public:
+  virtual ~Store() = default;
+  virtual Base& base() = 0;
+  virtual Disk& disk() = 0;
+
+  // As of this start.
+  NodeId node;
+  Incarnation incarnation = 1;
+  Recovered recovered;
+  // If set, it replaces EngineConfig::base_failed.
+  std::function<void(const Error&)> read_failed;
+};
+
+// A store whose backend and disk belong to the caller.
+class BorrowedStore final : public Store {
+ public:
+  BorrowedStore(const EngineConfig& config, Base& base, Disk& disk, Recovered state)
+      : base_(base), disk_(disk) {
+    node = config.node;
+    incarnation = config.incarnation;
+    recovered = std::move(state);
+  }
+  Base& base() override { return base_; }
+  Disk& disk() override { return disk_; }
+
+ private:
+  Base& base_;
+  Disk& disk_;
+};
+
+class Stores {
+ public:
+  virtual ~Stores() = default;
+  // Opens what the group of this epoch has here, or makes it. `opened` is called between two calls
+  // of begin_turn() and end_turn(), now or later; never with null. `durability`: nullopt: the
+  // node's own.
+  using Opened = std::move_only_function<void(std::unique_ptr<Store>)>;
+  virtual void open(Epoch epoch, std::optional<Durability> durability, Opened opened) = 0;
+  // Deletes what there is of epochs up to `last`, but for these; none of it is open.
+  virtual void keep_only(const std::vector<Epoch>& epochs, Epoch last) = 0;
+};
+
+}  // namespace capstan::node

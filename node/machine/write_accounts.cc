@@ -1,0 +1,83 @@
+#include "node/machine/write_accounts.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace capstan::node {
+namespace {
+
+template <class By>
+auto& at(By& by, WriteAccounts::Phase phase) {
+  return by[static_cast<std::size_t>(phase)];
+}
+
+}  // namespace
+
+WriteAccounts::Phase WriteAccounts::asked(const KeyspaceRule& rule, bool waits) {
+  const bool owes = std::ranges::find(owed_, rule.epoch, &KeyspaceRule::epoch) != owed_.end();
+  const Phase phase = rule.is_changing() ? Phase::kLeaving
+                      : waits && owes    ? Phase::kArriving
+                                         : Phase::kSettled;
+  ++at(of_[rule.epoch].open, phase);
+  return phase;
+}
+
+void WriteAccounts::answered(Epoch epoch, Phase phase, std::optional<Outcome> outcome) {
+  const auto writes = of_.find(epoch);
+  if (writes == of_.end()) return;
+  --at(writes->second.open, phase);
+  if (outcome) ++at(writes->second.answered, phase)[static_cast<std::size_t>(*outcome)];
+}
+
+WriteCounts WriteAccounts::of(Epoch epoch) const {
+  const auto writes = of_.find(epoch);
+  if (writes == of_.end()) return {};
+  const auto& [arriving, settled, leaving] = writes->second.answered;
+  return sum(arriving, sum(settled, leaving));
+}
+
+WriteCounts WriteAccounts::settled(Epoch epoch) const {
+  const auto writes = of_.find(epoch);
+  return writes == of_.end() ? WriteCounts{} : at(writes->second.answered, Phase::kSettled);
+}
+
+// Of epochs that are over only those are kept that the next one has to account for.
+void WriteAccounts::look(const KeyspaceRules& rules, MemberId self) {
+  std::map<Epoch, Writes> kept;
+  owed_.clear();
+  for (const KeyspaceRule& rule : rules.all()) {
+    kept[rule.epoch] = of_[rule.epoch];
+    const auto before = of_.find(rule.proof.from);
+    const auto& said = rule.proof.writes;
+    if (before == of_.end() || std::ranges::find(said, self, &WriteAccount::member) != said.end()) {
+      continue;
+    }
+    kept[rule.proof.from] = before->second;
+    owed_.push_back(rule);
+  }
+  of_ = std::move(kept);
+}
+
+void WriteAccounts::advance(cp::Engine& log, MemberId self, const Serves& serves) {
+  const std::uint64_t version = log.keyspaces().version();
+  if (std::exchange(version_, version) != version) look(log.keyspaces().rules(), self);
+  if (*saying_ > 0) return;
+  for (const KeyspaceRule& rule : owed_) {
+    const Writes &before = of_[rule.proof.from], &now = of_[rule.epoch];
+    const bool settled = before.open == decltype(before.open){} &&
+                         at(now.open, Phase::kArriving) == 0 && serves(rule);
+    if (!settled) continue;
+    Request request;
+    request.caller.node_itself = true;
+    request.body = KeyspaceStep{
+        .kind = KeyspaceStep::Kind::kAccount,
+        .prefix = rule.prefix,
+        .about = rule.epoch,
+        .writes = {self, at(before.answered, Phase::kSettled),
+                   sum(at(before.answered, Phase::kLeaving), at(now.answered, Phase::kArriving))}};
+    ++*saying_;
+    log.submit(std::move(request), [saying = saying_](const Reply&) { --*saying; });
+  }
+}
+
+}  // namespace capstan::node

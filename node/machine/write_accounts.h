@@ -1,0 +1,56 @@
+// How the writes of a node's clients were answered, by the epoch of their keyspace; and the node's
+// word on them in the log, once a change of mode is over (WriteAccount in core/api/keyspace.h).
+//
+//   epoch e ────────────────── leaving ─┤ arriving ─── epoch f
+//             before e → f     └─ during e → f ─┘   after e → f
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "core/api/keyspace.h"
+#include "core/api/reply.h"
+#include "cp/engine/engine.h"
+
+namespace capstan::node {
+
+class WriteAccounts {
+ public:
+  enum class Phase : std::uint8_t {
+    kArriving,  // it had to wait until the epoch served
+    kSettled,
+    kLeaving,  // a change was under way
+  };
+
+  // A write is on its way. `waits`: it is not served at once.
+  Phase asked(const KeyspaceRule& rule, bool waits);
+  // And has been answered; nullopt: by a later epoch, which counts it.
+  void answered(Epoch epoch, Phase phase, std::optional<Outcome> outcome);
+
+  // All since the epoch began, or this node started; zeros of one that is over and accounted for.
+  WriteCounts of(Epoch epoch) const;
+  WriteCounts settled(Epoch epoch) const;  // those of them that met no change of mode
+
+  // Once a turn: says what is owed. `serves`: have all who waited for this epoch been let in?
+  using Serves = std::function<bool(const KeyspaceRule&)>;
+  void advance(cp::Engine& log, MemberId self, const Serves& serves);
+
+ private:
+  struct Writes {
+    std::array<WriteCounts, 3> answered = {};  // by phase
+    std::array<std::uint64_t, 3> open = {};
+  };
+  void look(const KeyspaceRules& rules, MemberId self);
+
+  std::map<Epoch, Writes> of_;
+  std::uint64_t version_ = 0;       // of the rules that were looked at
+  std::vector<KeyspaceRule> owed_;  // in epochs that began while this node was there
+  std::shared_ptr<int> saying_ = std::make_shared<int>(0);
+};
+
+}  // namespace capstan::node

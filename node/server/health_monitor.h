@@ -1,0 +1,39 @@
+// Derives liveness and readiness from every replication group and every store of a node.
+//
+// A node is ready if it can serve all keyspaces. There is one exception: in an AP cluster, the CP
+// keyspaces need no quorum, because a load balancer must keep using the node during a partition.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "net/service/handler.h"
+#include "node/machine/machine.h"
+#include "node/server/store_manager.h"
+
+namespace capstan::node {
+
+class HealthMonitor {
+ public:
+  // Call this periodically. It logs changes of the clock alarm.
+  void observe(const Machine& machine);
+  bool clock_alarm() const { return !clock_problem_.empty(); }
+
+  net::Health assess(const Machine& machine, const std::vector<StoreStatus>& stores) const;
+  // The problems for a status report, except those that the default group reports itself.
+  std::vector<std::string> problems(const Machine& machine,
+                                    const std::vector<StoreStatus>& stores) const;
+
+ private:
+  std::string keyspace_problem(const Machine& machine) const;
+
+  // All nodes open a new keyspace together. That must not make them all unready.
+  std::optional<Micros> all_open_at_;
+  bool tolerates_opening_ = false;
+  std::string clock_problem_;
+};
+
+ReplicaState replica_state(const ReplicationGroup& group);
+
+}  // namespace capstan::node

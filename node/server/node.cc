@@ -1,0 +1,334 @@
+#include "node/server/node.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdio>
+
+#include "ap/engine/engine.h"
+#include "core/util/check.h"
+#include "core/util/trace.h"
+#include "core/util/version.h"
+#include "cp/engine/engine.h"
+#include "net/io/uv_memory.h"
+#include "net/peer/codec_ap.h"
+#include "net/peer/codec_cp.h"
+#include "node/config/exit_codes.h"
+#include "node/server/access_file.h"
+#include "node/server/entropy.h"
+#include "node/server/join.h"
+#include "node/server/node_parts.h"
+#include "node/server/store_repair.h"
+
+namespace capstan::node {
+namespace {
+
+constexpr Micros kMaintenanceInterval = 100 * kMillisecond;
+
+// An error of a port, with the flag that chooses another.
+Error port_error(Error error, bool client) {
+  if (error.code == ErrorCode::kExists) {
+    error.code = ErrorCode::kBusy;
+    error.context +=
+        client ? "; stop the process using it, or choose another port with --listen=HOST:PORT."
+               : "; this is the peer port (client port + 1). Stop the process using it, or choose "
+                 "another client port with --listen=HOST:PORT.";
+  }
+  return error;
+}
+
+}  // namespace
+
+Node::Node(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
+Node::~Node() = default;
+
+Result<std::unique_ptr<Node>> Node::start(net::Loop& loop, ServeConfig config) {
+  raise_descriptor_limit();
+  auto parts = std::make_unique<Parts>(loop, std::move(config));
+  Result<std::unique_ptr<Store>> store = parts->open_data();
+  if (!store) return std::unexpected(store.error());
+  parts->make_machine(*std::move(store));
+  if (Status ok = parts->record_bootstrap(); !ok) return std::unexpected(ok.error());
+  if (Status ok = parts->open_record(); !ok) return std::unexpected(ok.error());
+  if (Status ok = parts->open_ports(); !ok) return std::unexpected(ok.error());
+  return std::unique_ptr<Node>(new Node(std::move(parts)));
+}
+
+Result<std::unique_ptr<Store>> Node::Parts::open_data() {
+  std::function<Status(Base&)> first_rows;
+  if (config.mode == Mode::kAp && config.joins) {
+    first_rows = [this](Base& base) { return copy_base(loop, config, base); };
+  }
+  enable_store_repair();
+  Result<std::unique_ptr<Store>> store =
+      stores.open_default(default_group_id(config.mode, {}), std::move(first_rows));
+  if (!store) return store;
+  // Of one that joined, its flags do not say who it is.
+  const auto self = std::ranges::find(config.members, config.name, &ConfiguredMember::name);
+  config.self = self->id = stores.identity().member;
+  return store;
+}
+
+void Node::Parts::maintain_stores() {
+  stores.tick();
+  for (const ReplicationGroup& group : machine->groups().all()) {
+    if (!group.retired) stores.maintain(group.id, replica_state(group));
+  }
+  monitor.observe(*machine);
+  watch_space();
+  if (loop.now().monotonic >= next_version_store) store_cluster_version(machine->versions().active);
+}
+
+// The stored version keeps an older binary from opening the directory. A node with a full disk
+// must still follow the cluster, so a failure is retried.
+void Node::Parts::store_cluster_version(ClusterVersion version) {
+  if (stores.identity().cluster_version >= version) return;
+  Identity identity = stores.identity();
+  identity.cluster_version = version;
+  if (const Status stored = stores.store_identity(identity); !stored) {
+    trace(Level::kError, "cluster_version_not_stored", stored.error().context);
+    next_version_store = net::Loop::clock().monotonic + 5 * kSecond;
+  }
+}
+
+void Node::Parts::make_machine(std::unique_ptr<Store> store) {
+  MachineConfig with;
+  with.mode = config.mode;
+  with.engine.cluster = stores.identity().cluster;
+  with.engine.self = config.self;
+  with.engine.name = config.name;
+  with.engine.node = stores.identity().node;
+  with.engine.incarnation = stores.identity().incarnation;
+  with.engine.heartbeat_interval = config.heartbeat_interval;
+  with.engine.election_timeout = config.election_timeout;
+  with.engine.auto_compaction = config.auto_compaction;
+  with.engine.quota_bytes = config.quota_bytes;
+  with.engine.request_limits = config.request_limits;
+  with.engine.watches.revision_bytes =
+      std::max(config.request_limits.reply_bytes, config.request_limits.write_bytes);
+  with.engine.token_ttl = config.token_ttl;
+  // The active and the frozen memtable and LMDB's dirty pages can each reach eight times this size.
+  if (config.mode == Mode::kAp && net::process_memory_limit() > 32 * kApCheckpointTableBytes) {
+    with.engine.checkpoint_table_bytes = kApCheckpointTableBytes;
+  }
+  with.engine.seed = entropy();
+  with.engine.incompatible = [](const std::string& message) {
+    std::fprintf(stderr, "capstan serve: %s\n", message.c_str());
+    _exit(kExitUsage);
+  };
+  with.max_clock_offset = config.max_clock_offset;
+  with.ap_quota_bytes = config.ap_quota_bytes;
+  with.versions = {config.max_cluster_version, stores.identity().cluster_version};
+  with.on_activation = [this](ClusterVersion version) {
+    store_cluster_version(version);
+    if (peers) peers->activate(version);
+    trace(Level::kInfo, "cluster_version",
+          "activated cluster version " + std::to_string(number_of(version)));
+  };
+  with.engine.wants_turn = [this](Micros delay) {
+    if (delay == 0) return loop.defer([] {});
+    if (!wanted_turn.armed()) wanted_turn.start(delay, [] {});
+  };
+  for (const ConfiguredMember& member : config.members) {
+    with.engine.members.push_back(
+        {member.id, member.name, to_text(member.peer), member.client_urls, member.witness});
+    with.order.push_back(member.id);
+  }
+  with.engine.joins = config.joins;
+  with.access = open_access_file(config.data_dir, stores.identity().node);
+  with.authenticates_peers = config.authenticates_peers;
+  with.new_address = bootstrap.new_address();
+  std::ranges::sort(with.engine.members, {}, &Member::id);
+
+  started = net::Loop::clock();
+  machine = std::make_unique<Machine>(std::move(with), std::move(store), *this, &stores);
+}
+
+Status Node::Parts::open_record() {
+  if (!config.record) return {};
+  IncidentLog::Options options{.path = config.data_dir + "/incident.jsonl",
+                               .bytes_max = config.record_bytes,
+                               .node = config.name,
+                               .mode = config.mode,
+                               .members = {}};
+  for (const Member& member : machine->members()) options.members.push_back(member.name);
+  Result<std::unique_ptr<IncidentLog>> opened = IncidentLog::open(std::move(options));
+  if (!opened) return std::unexpected(opened.error());
+  incidents = std::move(*opened);
+  return {};
+}
+
+Status Node::Parts::open_ports() {
+  // before the door: a turn of the machine ends before the door writes its answers
+  loop.add_turn_user(*this);
+  turning = true;
+  ticks.every(kTick, [this] {
+    machine->tick();
+    watch_quorum();
+    watch_leader();
+  });
+  maintenance.every(kMaintenanceInterval, [this] { maintain_stores(); });
+
+  Result<std::unique_ptr<net::PeerTransport>> transport =
+      net::PeerTransport::open(loop, peer_options(), *this);
+  if (!transport) return std::unexpected(port_error(transport.error(), false));
+  peers = std::move(*transport);
+  follow_members();
+
+  net::DoorOptions front;
+  front.mode = config.mode;
+  front.reply_bytes_max = config.request_limits.reply_bytes;
+  front.memory_bytes_max = config.max_client_memory;
+  front.buffered_bytes_max = config.max_client_memory / 4 * 3;
+  front.tls = config.client_tls;
+  front.users_by_certificate = config.users_by_certificate;
+  for (const std::string& url : config.advertise_client) {
+    if (const auto at = endpoint_of(url)) front.names.push_back(at->host);
+  }
+  front.names.insert(front.names.end(), config.host_whitelist.begin(), config.host_whitelist.end());
+  front.cors = config.cors;
+  for (const HostPort& at : config.listen_client) {
+    front.listen.push_back({at.host, static_cast<std::uint16_t>(at.port)});
+  }
+  Result<std::unique_ptr<net::Door>> opened = net::Door::open(loop, *this, std::move(front));
+  if (!opened) return std::unexpected(port_error(opened.error(), true));
+  door = std::move(*opened);
+  limit_clients();
+  return {};
+}
+
+DescriptorBudget Node::Parts::descriptors() const {
+  return divide_descriptors(descriptor_limit(), machine->members().size(), config.max_clients);
+}
+
+void Node::Parts::limit_clients() {
+  const DescriptorBudget budget = descriptors();
+  if (!door || std::exchange(clients_max, budget.clients) == budget.clients) return;
+  door->set_connections_max(clients_max);
+  if (clients_max == config.max_clients && budget.reserve_fits) return;
+  const std::size_t needed =
+      divide_descriptors(SIZE_MAX, machine->members().size(), 0).reserved + config.max_clients;
+  trace(Level::kWarn, "low_file_limit",
+        "the open file limit of " + std::to_string(descriptor_limit()) + " allows " +
+            std::to_string(clients_max) + " client connections" +
+            (budget.reserve_fits ? "" : " and is too low for many keyspaces or members") +
+            "; raise the hard limit to " + std::to_string(needed));
+}
+
+Node::Parts::~Parts() {
+  ticks.cancel();
+  maintenance.cancel();
+  if (turning) loop.remove_turn_user(*this);
+  door.reset();
+  peers.reset();
+  machine.reset();
+}
+
+std::string Node::ready_line() const {
+  const Parts& p = *parts_;
+  std::string line = "capstan " + std::string(kVersion) + " " + p.config.name + " " +
+                     std::string(to_text(p.config.mode)) + " ready: clients";
+  const auto add = [&](const std::vector<HostPort>& asked, const std::vector<std::uint16_t>& got,
+                       bool tls) {
+    for (std::size_t i = 0; i < asked.size(); ++i) {
+      line += (tls ? " https://" : " http://") + to_text(HostPort{asked[i].host, got[i]}) + ",";
+    }
+  };
+  add(p.config.listen_client, p.door->ports(), p.config.client_tls != nullptr);
+  line += " peers";
+  add(p.config.listen_peer, p.peers->listen_ports(), p.config.peer_tls != nullptr);
+  line += " data " + p.config.data_dir;
+  if (const cp::Engine* engine = p.machine->cp_engine(); engine && engine->is_witness()) {
+    line += ", witness: votes, holds no data";
+  }
+  if (p.config.lab) line += ", fault injection enabled";
+  return line;
+}
+
+void Node::follow(const ServeConfig& config) {
+  Parts& p = *parts_;
+  p.stores.set_free_bytes_min(config.free_bytes_min);
+  p.config.quota_bytes = config.quota_bytes;
+  p.machine->set_quotas({config.quota_bytes, config.ap_quota_bytes});
+  if (p.config.client_tls && config.client_tls) p.config.client_tls->follow(*config.client_tls);
+  if (p.config.peer_tls && config.peer_tls) p.config.peer_tls->follow(*config.peer_tls);
+}
+
+void Node::stop(std::function<void()> done) {
+  Parts& p = *parts_;
+  trace(Level::kInfo, "stopping", p.config.name + " is shutting down");
+  // new requests are refused from here on; those in flight get their answers
+  auto left = std::make_shared<int>(2);
+  auto one = [left, done = std::move(done)] {
+    if (--*left == 0) done();
+  };
+  p.machine->stop(one);
+  p.door->close(kSecond, one);
+}
+
+// ---- Turns --------------------------------------------------------------------------------------
+
+void Node::Parts::begin_turn(Now now) {
+  turn_over = false;
+  machine->begin_turn(now);
+}
+
+void Node::Parts::end_turn() {
+  // what became durable while this turn read its sockets need not wait for the next
+  stores.deliver();
+  machine->end_turn();
+  follow_members();
+  turn_over = true;
+}
+
+// ---- Peers --------------------------------------------------------------------------------------
+
+void Node::Parts::send(MemberId to, PeerMessage message) {
+  if (!peers) return;
+  if (const auto* cp = std::get_if<cp::Message>(&message)) {
+    peers->send(to, net::FrameKind::kCp, net::encode(*cp));
+  } else {
+    peers->send(to, net::FrameKind::kAp, net::encode(std::get<ap::Message>(message)));
+  }
+}
+
+void Node::Parts::on_frame(MemberId from, net::FrameKind kind, ByteView payload) {
+  const auto take = [&](auto decoded) {
+    if (decoded) return machine->receive(from, std::move(*decoded));
+    if (bad_messages++ % 1000 == 0) {
+      trace(Level::kWarn, "bad_message", "cannot decode a peer message",
+            {{"why", decoded.error().context}});
+    }
+  };
+  if (kind == net::FrameKind::kCp) {
+    take(net::decode_cp(payload));
+  } else {
+    take(net::decode_ap(payload));
+  }
+}
+
+void Node::Parts::on_connected(MemberId peer, NodeId node) {
+  net::PeerState said = peers->state(peer);
+  names[node] = said.name;
+  // what it says of itself is better than what --join made us guess
+  machine->describes_itself(peer, std::move(said.name), std::move(said.client_urls));
+  if (incidents) incidents->hears(names[node], true, loop.now().wall);
+  machine->peer_connected(peer);
+}
+
+void Node::Parts::on_disconnected(MemberId peer, const std::string& why) {
+  (void)why;  // the transport has said it
+  if (incidents) {
+    const net::PeerState lost = peers->state(peer);
+    const Micros silent = lost.last_heard < 0 ? 0 : loop.now().monotonic - lost.last_heard;
+    incidents->hears(lost.name, false, loop.now().wall - silent);
+  }
+  machine->peer_disconnected(peer);
+}
+
+std::unique_ptr<BackupStream> Node::Parts::on_copy_asked() {
+  ap::Engine* available = machine->ap_engine();
+  return available != nullptr ? available->copy() : nullptr;
+}
+
+}  // namespace capstan::node

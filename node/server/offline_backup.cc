@@ -1,0 +1,203 @@
+#include "node/server/offline_backup.h"
+
+#include <algorithm>
+#include <charconv>
+#include <cstdio>
+#include <cstdlib>
+#include <filesystem>
+#include <utility>
+
+#include "ap/replica/replica.h"
+#include "ap/wire/group.h"
+#include "cp/engine/records.h"
+#include "cp/state/state_machine.h"
+#include "datatypes/element.h"
+#include "node/config/exit_codes.h"
+#include "node/machine/recovered.h"
+#include "node/machine/stores.h"
+#include "node/server/entropy.h"
+#include "node/server/store_repair.h"
+
+namespace capstan::node {
+namespace {
+
+std::function<void(const Error&)> exit_on_read_error(std::string path) {
+  return [path = std::move(path)](const Error& error) {
+    std::fprintf(stderr, "capstan restore-backup: %s cannot be read: %s\n", path.c_str(),
+                 error.context.c_str());
+    std::_Exit(kExitNo);
+  };
+}
+
+// Returns false if the entry cannot be decoded.
+bool replay_offline(const cp::Entry& entry, cp::StateMachine& machine,
+                    cp::StateMachine::Position& position) {
+  position.applied = entry.id();
+  if (!cp::is_readable(entry)) return false;
+  if (entry.bytes() == 0) return true;
+  if (entry.kind == cp::EntryKind::kConfig) {
+    position.config = cp::decode_config(*entry.data).value_or(position.config);
+    machine.apply(position.config);
+    return true;
+  }
+  for (Reader in(*entry.data); !in.done();) {
+    if (machine.apply(in.bytes(), entry.term).undecodable) return false;
+  }
+  return true;
+}
+
+}  // namespace
+
+std::string store_directory(const std::string& root, const BackupManifest& manifest, Epoch id) {
+  return id == manifest.default_store() ? root : root + "/keyspaces/" + std::to_string(id.value);
+}
+
+Result<NodeSnapshot> OfflineBackup::snapshot() {
+  Result<std::unique_ptr<Directory>> root = open_directory(path_, false);
+  if (!root) return fail(ErrorCode::kIo, "cannot open the data directory: " + root.error().context);
+  Result<Identity> identity = load_identity(**root);
+  if (!identity) return fail(ErrorCode::kIo, path_ + ": " + identity.error().context);
+  identity_ = *std::move(identity);
+  snapshot_.manifest = {
+      .cluster = identity_.cluster, .mode = identity_.mode, .member = identity_.name};
+  rules_ = KeyspaceRules(identity_.mode);
+  uses_raft_ = identity_.mode == Mode::kCp;
+  Status added = uses_raft_ ? Status() : add_ap_store(rules_.own());
+  if (added) added = add_cp_store();
+  if (added) added = add_keyspaces();
+  if (!added) return std::unexpected(added.error());
+  return std::move(snapshot_);
+}
+
+void OfflineBackup::warn(Epoch id, const std::string& text) {
+  snapshot_.manifest.warnings.push_back(directory(id) + " " + text);
+}
+
+// Returns null if the store does not exist.
+Result<DataDir*> OfflineBackup::open(Epoch id) {
+  DataDirOptions options;
+  options.path = directory(id);
+  const Result<bool> exists = has_identity(options.path);
+  if (!exists) return std::unexpected(exists.error());
+  if (!*exists) return nullptr;
+  options.want = {mode_of_store(id), identity_.cluster,   identity_.name, "",
+                  identity_.member,  identity_.token_hash};
+  options.segment_bytes = kWalSegmentBytesKeyspace;
+  options.entropy = entropy();
+  options.salvages = true;
+  Result<DataDir> data = open_data_dir(options);
+  if (!data) return fail(ErrorCode::kIo, options.path + ": " + data.error().context);
+  if (const auto& gap = data->log.impaired) {
+    warn(id, "has a corrupted WAL, so recent writes may be missing (" + gap->why + ").");
+  }
+  if (is_rebuilding(options.path)) warn(id, "was being rebuilt and may be incomplete.");
+  return &stores_.emplace_back(*std::move(data));
+}
+
+Status OfflineBackup::add(BackupStore store, Table& table, Revision revision) {
+  auto rows = table.snapshot();
+  if (!rows) return std::unexpected(rows.error());
+  store.keys += collections(table);
+  if (store.id == snapshot_.manifest.default_store()) snapshot_.manifest.revision = revision;
+  snapshot_.add(std::move(store), *std::move(rows));
+  return {};
+}
+
+Status OfflineBackup::add_cp_store() {
+  const auto absent = [this]() -> Status {
+    if (identity_.mode == Mode::kCp) return fail(ErrorCode::kNotFound, path_ + " holds no data");
+    if (uses_raft_) warn(kLogStore, "is missing or empty, so no keyspace is restored.");
+    return {};
+  };
+  const Result<DataDir*> data = open(kLogStore);
+  if (!data) return std::unexpected(data.error());
+  if (*data == nullptr) return absent();
+  Table table(*(*data)->base, exit_on_read_error(directory(kLogStore)));
+  cp::StateMachine machine(table, identity_.mode);
+  cp::StateMachine::Position position = machine.load();
+  const cp::Replayed log = cp::replay(recovered_from(**data), position.applied, position.config);
+  if (log.state.impaired || log.state.hard.standing == cp::Standing::kImpaired) {
+    warn(kLogStore, "had lost Raft entries and had not caught up.");
+  }
+  for (const cp::Entry& entry : log.state.entries) {
+    if (entry.index <= position.applied.index) continue;
+    if (!replay_offline(entry, machine, position)) {
+      return fail(ErrorCode::kMismatch, "this version cannot decode Raft entry " +
+                                            std::to_string(entry.index.value) + " in " + path_);
+    }
+    ++replayed_entries_;
+  }
+  if (position.config.is_witness(identity_.member)) {
+    return fail(ErrorCode::kMismatch, path_ +
+                                          " belongs to a witness, which holds no data; use the "
+                                          "directory of a data member");
+  }
+  if (!position.applied.index) return absent();
+  rules_ = machine.keyspaces().rules();
+  last_epoch_ = machine.keyspaces().last_epoch();
+  // The first configuration comes from the flags and may not be stored yet.
+  if (position.config.voters.empty()) position.config.voters = {identity_.member};
+  machine.save(position);
+  snapshot_.manifest.applied = position.applied;
+  return add({kLogStore, "", machine.facts().keys}, table, machine.revision());
+}
+
+Status OfflineBackup::add_ap_store(const KeyspaceRule& rule) {
+  const Epoch id = rule.ap_epoch();
+  const Result<DataDir*> data = open(id);
+  if (!data) return std::unexpected(data.error());
+  if (*data == nullptr) return {};
+  Table table(*(*data)->base, exit_on_read_error(directory(id)));
+  ap::ReplicaOptions options;
+  options.member = identity_.member;
+  options.node = (*data)->identity.node;
+  options.incarnation = (*data)->identity.incarnation;
+  ap::Replica replica(options, table);
+  // An initial snapshot is valid only once its state row has been written.
+  bool unfinished = false;
+  if (!table.get(Space::kMeta, ap::kStateName)) {
+    table.scan(Space::kCell, {}, {}, [&unfinished](ByteView, ByteView) {
+      unfinished = true;
+      return false;
+    });
+  }
+  replica.recover(recovered_from(**data));
+  const bool awaits_rows = (rule.leaving || !rule.handed_over) && replica.vector().empty();
+  if (!rule.prefix.empty() && (unfinished || awaits_rows)) return {};
+
+  Reader in(replica.group());
+  const ap::Group group = replica.group().empty() ? ap::Group() : ap::read_group(in);
+  uses_raft_ = uses_raft_ || group.log_founder().stage == ap::LogFounder::Stage::kInUse;
+  const ap::GroupMember* self = group.find(identity_.member);
+  if (replica.filling() || replica.keeps_back() || !replica.whole() ||
+      (self != nullptr && self->standing == ap::Standing::kJoining)) {
+    warn(id, "had not finished syncing with its peers and may be incomplete.");
+  }
+  replica.save();
+  return add({id, rule.prefix, replica.keys()}, table, replica.revision());
+}
+
+Status OfflineBackup::add_keyspaces() {
+  for (const KeyspaceRule& rule : rules_.all()) {
+    if (rule.mode == Mode::kCp &&
+        std::ranges::find(rule.without, identity_.member) != rule.without.end()) {
+      warn(rule.proof.from,
+           "may hold unreported orphans of \"" + rule.prefix + "\", which are not restored.");
+    }
+    if (!has_own_ap_store(rule)) continue;
+    if (Status added = add_ap_store(rule); !added) return added;
+  }
+  std::error_code error;
+  for (std::filesystem::directory_iterator entry(path_ + "/keyspaces", error), end;
+       !error && entry != end; entry.increment(error)) {
+    const std::string name = entry->path().filename();
+    Epoch id;
+    std::from_chars(name.data(), name.data() + name.size(), id.value);
+    if (id > last_epoch_ && name == std::to_string(id.value)) {
+      warn(id, "is not restored, because the Raft log does not list its keyspace.");
+    }
+  }
+  return {};
+}
+
+}  // namespace capstan::node

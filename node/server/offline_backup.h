@@ -1,0 +1,48 @@
+// Takes the snapshot for a backup from the data directory of a stopped node.
+//
+// Each store is locked and recovered as at a start, but its backend is not changed. All Raft
+// entries in the WAL are applied, because any of them may have been committed by the lost members.
+#pragma once
+
+#include <cstdint>
+#include <list>
+#include <string>
+
+#include "core/api/keyspace.h"
+#include "core/storage/data_dir.h"
+#include "node/machine/backup_format.h"
+
+namespace capstan::node {
+
+// The directory of a store within a node's data directory.
+std::string store_directory(const std::string& root, const BackupManifest& manifest, Epoch id);
+
+class OfflineBackup {
+ public:
+  explicit OfflineBackup(std::string path) : path_(std::move(path)) {}
+
+  // Call it once. The snapshot must not outlive this object. A backend that fails during WAL replay
+  // ends the process with an error message.
+  Result<NodeSnapshot> snapshot();
+  std::uint64_t replayed_entries() const { return replayed_entries_; }
+
+ private:
+  std::string directory(Epoch id) const { return store_directory(path_, snapshot_.manifest, id); }
+  void warn(Epoch id, const std::string& text);
+  Result<DataDir*> open(Epoch id);
+  Status add(BackupStore store, Table& table, Revision revision);
+  Status add_cp_store();
+  Status add_ap_store(const KeyspaceRule& rule);
+  Status add_keyspaces();
+
+  std::string path_;
+  Identity identity_;
+  std::list<DataDir> stores_;
+  NodeSnapshot snapshot_;
+  KeyspaceRules rules_;
+  Epoch last_epoch_{1};
+  bool uses_raft_ = false;
+  std::uint64_t replayed_entries_ = 0;
+};
+
+}  // namespace capstan::node

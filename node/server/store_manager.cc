@@ -1,0 +1,400 @@
+#include "node/server/store_manager.h"
+
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <charconv>
+#include <chrono>
+#include <condition_variable>
+#include <cstdio>
+#include <filesystem>
+#include <mutex>
+#include <system_error>
+#include <utility>
+
+#include "core/util/trace.h"
+#include "node/config/exit_codes.h"
+#include "node/machine/recovered.h"
+#include "node/server/entropy.h"
+#include "node/server/loop_disk.h"
+#include "node/server/store_repair.h"
+#include "node/server/store_scrub.h"
+
+namespace capstan::node {
+namespace {
+
+constexpr Micros kStoreRetryInterval = kSecond;
+// A member that has just reconnected may not have reported the loss of its data yet.
+constexpr Micros kRepairDelay = kSecond;
+
+// Returns false if a stop was requested.
+bool wait_to_retry(const std::stop_token& stop) {
+  std::mutex mutex;
+  std::unique_lock lock(mutex);
+  std::condition_variable_any().wait_for(lock, stop, std::chrono::microseconds(kStoreRetryInterval),
+                                         [] { return false; });
+  return !stop.stop_requested();
+}
+
+// `options.refills` is the estimate from the flags. It applies only if the directory has no marker.
+Result<DataDir> open_and_recover(DataDirOptions options) {
+  options.refills = is_replicated(options.path).value_or(options.refills);
+  Result<DataDir> data = open_data_dir(options);
+  if (!data) return data;
+  if (Status begun = begin_rebuild(options.path, *data); !begun) {
+    return std::unexpected(begun.error());
+  }
+  // Recovery may find corruption before the group's members are known. On a full disk, maintain()
+  // writes the marker later.
+  const Status marked = mark_replicated(options.path, options.refills);
+  if (!marked && marked.error().code != ErrorCode::kNoSpace) return std::unexpected(marked.error());
+  return data;
+}
+
+void add_disk_totals(net::DiskThread::Figures& total, const net::DiskThread::Figures& part) {
+  total.sync_micros.merge(part.sync_micros);
+  total.checkpoint_micros.merge(part.checkpoint_micros);
+  total.groups += part.groups;
+  total.records += part.records;
+  total.bytes += part.bytes;
+}
+
+}  // namespace
+
+struct StoreManager::OpenStore {
+  // Any thread may call these two.
+  void repair(const Error& error) const {
+    if (!essential) restart_to_repair(path, error);
+  }
+  [[noreturn]] void repair_or_exit(const Error& error) const {
+    repair(error);
+    std::fprintf(stderr,
+                 "capstan serve: cannot read stored data in %s: %s. Exiting with code 74.\n",
+                 path.c_str(), error.context.c_str());
+    _exit(kExitDisk);
+  }
+
+  Epoch id;
+  std::string path;
+  DataDir data;
+  std::optional<LoopDisk> disk;
+  bool remove_after_close = false;
+
+  std::optional<bool> replicated;  // as the marker on disk says
+  bool rebuilding = false;
+  bool updating_markers = false;
+  std::atomic<bool> essential = false;
+  Micros repair_not_before = 0;
+
+  Micros next_scrub = 0;
+  std::uint64_t scrubs = 0;
+  std::optional<Error> corruption;
+  std::jthread scrubber;
+};
+
+class StoreManager::Handle final : public Store {
+ public:
+  Handle(StoreManager& manager, OpenStore& store) : manager_(manager), store_(store) {
+    node = store.data.identity.node;
+    incarnation = store.data.identity.incarnation;
+    recovered = recovered_from(store.data);
+    read_failed = [&store](const Error& error) { store.repair_or_exit(error); };
+  }
+  ~Handle() override { manager_.close(store_.id); }
+  Base& base() override { return *store_.data.base; }
+  Disk& disk() override { return *store_.disk; }
+
+ private:
+  StoreManager& manager_;
+  OpenStore& store_;
+};
+
+StoreManager::StoreManager(net::Loop& loop, const ServeConfig& config,
+                           std::function<void(NodeId)> on_open)
+    : loop_(loop),
+      config_(config),
+      on_open_(std::move(on_open)),
+      free_bytes_min_(config.free_bytes_min) {}
+
+StoreManager::~StoreManager() = default;
+
+void StoreManager::run_job(std::move_only_function<void(const std::stop_token&)> job) {
+  std::erase_if(jobs_, [](const Job& other) { return other.done->load(); });
+  auto done = std::make_shared<std::atomic<bool>>(false);
+  std::jthread thread([done, job = std::move(job)](const std::stop_token& stop) mutable {
+    job(stop);
+    *done = true;
+  });
+  jobs_.push_back({done, std::move(thread)});
+}
+
+void StoreManager::post(std::function<void()> task) {
+  loop_.post([alive = std::weak_ptr(alive_), task = std::move(task)] {
+    if (!alive.expired()) task();
+  });
+}
+
+// ---- Opening and closing
+
+std::string StoreManager::path_of(Epoch id) const {
+  if (id == default_id_) return config_.data_dir;
+  return config_.data_dir + "/keyspaces/" + std::to_string(id.value);
+}
+
+std::string StoreManager::receipt_of(Epoch id) const {
+  return config_.data_dir + "/keyspace-" + std::to_string(id.value) + ".created";
+}
+
+DataDirOptions StoreManager::directory_options(Epoch id) const {
+  const Mode mode = mode_of_store(id);
+  DataDirOptions options;
+  options.path = path_of(id);
+  options.want = {mode,
+                  config_.cluster,
+                  config_.name,
+                  config_.list_text,
+                  config_.self,
+                  config_.token_hash(),
+                  config_.max_cluster_version};
+  options.segment_bytes = config_.wal_segment_bytes;
+  options.entropy = entropy();
+  options.refills = config_.joins || config_.members.size() > (mode == Mode::kCp ? 2 : 1);
+  if (id == default_id_) return options;
+  options.receipt = receipt_of(id);
+  options.refills = open_.at(default_id_)->replicated.value_or(false) || options.refills;
+  options.want.cluster = identity().cluster;
+  options.want.member = identity().member;
+  options.want.token_hash = identity().token_hash;
+  if (mode == Mode::kAp) {
+    options.segment_bytes = std::min(options.segment_bytes, kWalSegmentBytesKeyspace);
+  }
+  return options;
+}
+
+net::DiskThreadOptions StoreManager::disk_options(Epoch id,
+                                                  std::optional<Durability> durability) const {
+  net::DiskThreadOptions options;
+  options.durability = durability.value_or(config_.durability);
+  options.gathers = mode_of_store(id) == Mode::kAp && options.durability == Durability::kNone;
+  if (free_bytes_min_) {
+    options.free_bytes_min = *free_bytes_min_;
+    options.free_share_min = 0;
+  }
+  return options;
+}
+
+Result<std::unique_ptr<Store>> StoreManager::open_default(Epoch id,
+                                                          std::function<Status(Base&)> first_rows) {
+  default_id_ = id;
+  DataDirOptions options = directory_options(id);
+  options.first_rows = std::move(first_rows);
+  Result<DataDir> data = open_and_recover(std::move(options));
+  if (!data) return std::unexpected(data.error());
+  return adopt(id, *std::move(data), std::nullopt);
+}
+
+const Identity& StoreManager::identity() const { return open_.at(default_id_)->data.identity; }
+
+Status StoreManager::store_identity(const Identity& identity) {
+  DataDir& data = open_.at(default_id_)->data;
+  Status stored = capstan::store_identity(*data.root, identity);
+  if (stored) data.identity = identity;
+  return stored;
+}
+
+void StoreManager::open(Epoch id, std::optional<Durability> durability, Opened opened) {
+  run_job([this, id, durability, options = directory_options(id),
+           opened = std::make_shared<Opened>(std::move(opened))](const std::stop_token& stop) {
+    Result<DataDir> data = open_and_recover(options);
+    while (!data) {
+      trace(Level::kError, "keyspace_closed",
+            "cannot open a keyspace, retrying: " + data.error().context, {{"store", options.path}});
+      post([this, id, reason = data.error().context] { open_errors_[id] = reason; });
+      if (!wait_to_retry(stop)) return;
+      DataDirOptions retry = options;
+      retry.entropy = entropy();
+      data = open_and_recover(std::move(retry));
+    }
+    post([this, id, durability, opened, data = std::make_shared<DataDir>(*std::move(data))] {
+      open_errors_.erase(id);
+      (*opened)(adopt(id, std::move(*data), durability));
+    });
+  });
+}
+
+std::unique_ptr<Store> StoreManager::adopt(Epoch id, DataDir data,
+                                           std::optional<Durability> durability) {
+  OpenStore& store = *(open_[id] = std::make_unique<OpenStore>());
+  store.id = id;
+  store.path = path_of(id);
+  store.data = std::move(data);
+  store.replicated = is_replicated(store.path);
+  store.rebuilding = is_rebuilding(store.path);
+  // The random offset keeps members that started together from repairing at the same time.
+  const Micros now = net::Loop::clock().monotonic;
+  const Micros half = config_.scrub_interval / 2;
+  store.next_scrub = now + half + static_cast<Micros>(entropy() >> 1) % (half + 1);
+
+  auto handle = std::make_unique<Handle>(*this, store);
+  net::DiskThreadOptions options = disk_options(id, durability);
+  options.base_failed = [&store](const Error& error) { store.repair(error); };
+  store.disk.emplace(loop_, store.data, std::move(options));
+  if (now < injected_until_) store.disk->slow_down(injected_delay_, injected_until_ - now);
+  on_open_(handle->node);
+  return handle;
+}
+
+void StoreManager::close(Epoch id) {
+  OpenStore& store = *closing_.insert(open_.extract(id)).position->second;
+  store.disk->deliver_no_more();
+  add_disk_totals(closed_totals_, store.disk->figures());
+  run_job([this, id, &store](const std::stop_token&) {
+    store.scrubber = {};
+    store.disk->close();
+    // Undelivered completions hold objects of the event loop, so the loop destroys the store.
+    post([this, id] {
+      const bool remove = closing_.extract(id).mapped()->remove_after_close;
+      if (remove) remove_directory(id);
+    });
+  });
+}
+
+void StoreManager::keep_only(const std::vector<Epoch>& ids, Epoch last) {
+  std::error_code error;
+  for (std::filesystem::directory_iterator entry(config_.data_dir + "/keyspaces", error), end;
+       !error && entry != end; entry.increment(error)) {
+    const std::string name = entry->path().filename();
+    Epoch id;
+    std::from_chars(name.data(), name.data() + name.size(), id.value);
+    const bool is_store = name == std::to_string(id.value) && id != default_id_;
+    if (!is_store || id > last || std::ranges::find(ids, id) != ids.end()) continue;
+    if (const auto closing = closing_.find(id); closing != closing_.end()) {
+      closing->second->remove_after_close = true;
+    } else {
+      remove_directory(id);
+    }
+  }
+}
+
+void StoreManager::remove_directory(Epoch id) {
+  run_job([path = path_of(id), receipt = receipt_of(id)](const std::stop_token&) {
+    std::error_code error;
+    std::filesystem::remove(receipt, error);
+    if (!error) std::filesystem::remove_all(path, error);
+    if (!error || error == std::errc::no_such_file_or_directory) return;
+    trace(Level::kWarn, "keyspace_left", path + ": " + error.message());
+  });
+}
+
+// ---- Scrub and repair
+
+void StoreManager::tick() {
+  if (config_.scrub_interval == 0) return;
+  OpenStore* next = nullptr;
+  for (const auto& [id, store] : open_) {
+    if (store->scrubber.joinable()) return;  // one scrub at a time
+    if (next == nullptr || store->next_scrub < next->next_scrub) next = store.get();
+  }
+  if (next != nullptr && next->next_scrub <= loop_.now().monotonic) start_scrub(*next);
+}
+
+void StoreManager::start_scrub(OpenStore& store) {
+  store.next_scrub = loop_.now().monotonic + config_.scrub_interval;
+  store.scrubber = std::jthread([this, &store](const std::stop_token& stop) {
+    setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), 19);  // affects only this thread
+    const Mode mode = mode_of_store(store.id);
+    const Status intact = scrub_backend(*store.data.base, mode, stop);
+    // An AP replica that lacks a record would report it as deleted, so it must not continue.
+    if (!intact && mode == Mode::kAp) store.repair_or_exit(intact.error());
+    post([this, id = store.id, intact] {
+      if (!open_.contains(id)) return;
+      OpenStore& scrubbed = *open_.at(id);
+      scrubbed.scrubber = {};
+      scrubbed.data.base->let_go();
+      ++scrubbed.scrubs;
+      scrubbed.corruption.reset();
+      if (intact) return;
+      scrubbed.corruption = intact.error();
+      trace(Level::kError, "scrub_failed", intact.error().context, {{"store", scrubbed.path}});
+    });
+  });
+}
+
+void StoreManager::maintain(Epoch id, ReplicaState replica) {
+  OpenStore& store = *open_.at(id);
+  const Micros now = loop_.now().monotonic;
+  store.essential = replica.essential;
+  if (!replica.dispensable) store.repair_not_before = now + kRepairDelay;
+  if (store.updating_markers) return;
+  const bool finished = store.rebuilding && replica.rebuilt;
+  if (store.replicated == replica.replicated && !finished) {
+    if (store.corruption && now >= store.repair_not_before) store.repair(*store.corruption);
+    return;
+  }
+  store.updating_markers = true;
+  run_job([this, id, path = store.path, replica, finished](const std::stop_token& stop) {
+    Status updated = finished ? finish_rebuild(path) : Status();
+    if (updated) updated = mark_replicated(path, replica.replicated);
+    if (!updated) {
+      trace(Level::kWarn, "store_marker_failed", updated.error().context, {{"store", path}});
+      wait_to_retry(stop);
+    } else if (finished) {
+      trace(Level::kInfo, "store_rebuilt", "rebuilt the store from its peers", {{"store", path}});
+    }
+    post([this, id, replicated = is_replicated(path), rebuilding = is_rebuilding(path)] {
+      if (!open_.contains(id)) return;
+      OpenStore& marked = *open_.at(id);
+      marked.replicated = replicated;
+      marked.rebuilding = rebuilding;
+      marked.updating_markers = false;
+    });
+  });
+}
+
+// ---- Disks
+
+void StoreManager::deliver() {
+  for (const auto& [id, store] : open_) {
+    if (store->disk->ready()) store->disk->deliver();
+  }
+}
+
+void StoreManager::set_free_bytes_min(std::optional<std::uint64_t> bytes) {
+  free_bytes_min_ = bytes;
+  for (const auto& [id, store] : open_) {
+    const net::DiskThreadOptions options = disk_options(id, std::nullopt);
+    store->disk->set_free_min(options.free_bytes_min, options.free_share_min);
+  }
+}
+
+void StoreManager::slow_down(Micros delay, Micros duration) {
+  injected_delay_ = delay;
+  injected_until_ = loop_.now().monotonic + duration;
+  for (const auto& [id, store] : open_) store->disk->slow_down(delay, duration);
+}
+
+std::vector<StoreStatus> StoreManager::statuses() const {
+  std::vector<StoreStatus> statuses;
+  statuses.reserve(open_.size() + open_errors_.size());
+  for (const auto& [id, store] : open_) {
+    statuses.push_back({.id = id,
+                        .path = store->path,
+                        .corruption = store->corruption ? store->corruption->context : "",
+                        .space_problem = store->disk->space_problem(),
+                        .stalled_for = store->disk->stalled_for(),
+                        .scrubs = store->scrubs});
+  }
+  for (const auto& [id, reason] : open_errors_) {
+    statuses.push_back({.id = id, .path = path_of(id), .open_error = reason});
+  }
+  return statuses;
+}
+
+net::DiskThread::Figures StoreManager::disk_totals() const {
+  net::DiskThread::Figures totals = closed_totals_;
+  for (const auto& [id, store] : open_) add_disk_totals(totals, store->disk->figures());
+  return totals;
+}
+
+}  // namespace capstan::node

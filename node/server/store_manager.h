@@ -1,0 +1,109 @@
+// Owns every store of a server: the default store in the data directory, and the keyspace stores
+// in keyspaces/ID/. Opening, scrubbing, repair, space limits and disk metrics are the same for all.
+//
+// The caller gets a handle. Destroying the handle closes the store in the background. Every handle
+// must be destroyed before the manager. All methods run on the event loop.
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "core/storage/data_dir.h"
+#include "core/storage/disk_thread.h"
+#include "net/io/uv_loop.h"
+#include "node/config/serve_config.h"
+#include "node/machine/stores.h"
+
+namespace capstan::node {
+
+// The state of a store's replication group, which decides whether the store can be repaired.
+struct ReplicaState {
+  bool replicated = false;   // the other members could rebuild this replica
+  bool dispensable = false;  // they are reachable, and the group works without this replica
+  bool rebuilt = false;      // this replica holds the group's data
+  bool essential = false;    // the group could not recover if this replica were discarded now
+};
+
+struct StoreStatus {
+  Epoch id;
+  std::string path;
+  // Each of these is empty unless the store has that problem.
+  std::string open_error = {};
+  std::string corruption = {};
+  std::string space_problem = {};
+  Micros stalled_for = 0;
+  std::uint64_t scrubs = 0;
+};
+
+class StoreManager final : public Stores {
+ public:
+  // `on_open` receives the node ID of each store. `loop` and `config` outlive the manager.
+  StoreManager(net::Loop& loop, const ServeConfig& config, std::function<void(NodeId)> on_open);
+  ~StoreManager() override;
+
+  // Must succeed before any other call. `first_rows` fills the backend of a new directory.
+  Result<std::unique_ptr<Store>> open_default(Epoch id, std::function<Status(Base&)> first_rows);
+  const Identity& identity() const;
+  Status store_identity(const Identity& identity);
+
+  // Opens a keyspace store in the background, and retries once a second after a failure.
+  void open(Epoch id, std::optional<Durability> durability, Opened opened) override;
+  void keep_only(const std::vector<Epoch>& ids, Epoch last) override;
+
+  // Runs the disk completions that are ready.
+  void deliver();
+  // Starts scrubs that are due. Call it periodically, like maintain().
+  void tick();
+  // Records whether the store is replicated, and starts or finishes its repair.
+  void maintain(Epoch id, ReplicaState replica);
+
+  // These also apply to stores that open later.
+  void set_free_bytes_min(std::optional<std::uint64_t> bytes);
+  void slow_down(Micros delay, Micros duration);
+
+  std::vector<StoreStatus> statuses() const;
+  // The totals since the start, including closed stores.
+  net::DiskThread::Figures disk_totals() const;
+
+ private:
+  struct OpenStore;
+  class Handle;
+  struct Job {
+    std::shared_ptr<std::atomic<bool>> done;
+    std::jthread thread;
+  };
+
+  std::string path_of(Epoch id) const;
+  std::string receipt_of(Epoch id) const;
+  DataDirOptions directory_options(Epoch id) const;
+  net::DiskThreadOptions disk_options(Epoch id, std::optional<Durability> durability) const;
+  std::unique_ptr<Store> adopt(Epoch id, DataDir data, std::optional<Durability> durability);
+  void close(Epoch id);
+  void remove_directory(Epoch id);
+  void start_scrub(OpenStore& store);
+  void run_job(std::move_only_function<void(const std::stop_token&)> job);
+  // Any thread may call this. The task is dropped if the manager is destroyed first.
+  void post(std::function<void()> task);
+
+  net::Loop& loop_;
+  const ServeConfig& config_;
+  std::function<void(NodeId)> on_open_;
+  Epoch default_id_;
+  std::optional<std::uint64_t> free_bytes_min_;
+  Micros injected_delay_ = 0;
+  Micros injected_until_ = 0;
+  std::map<Epoch, std::unique_ptr<OpenStore>> open_;
+  std::map<Epoch, std::unique_ptr<OpenStore>> closing_;
+  std::map<Epoch, std::string> open_errors_;
+  net::DiskThread::Figures closed_totals_;
+  std::shared_ptr<char> alive_ = std::make_shared<char>();
+  std::vector<Job> jobs_;  // last, so that the threads are joined before the stores are destroyed
+};
+
+}  // namespace capstan::node

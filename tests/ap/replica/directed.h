@@ -1,0 +1,260 @@
+// Schedules that chance hardly ever draws, written by hand; each returns what it found broken.
+#pragma once
+
+#include <string>
+
+#include "tests/ap/replica/schedule.h"
+
+namespace capstan::ap::test {
+
+// B deletes the key. B forgets that, and C, for want of a beat, does not.
+inline bool half_forgotten_delete(Schedule& s, const std::string& key) {
+  s.pass(100);
+  s.write(1, key, std::nullopt);
+  for (const std::size_t to : {0u, 2u}) {
+    s.deliver(1, to);
+    s.beat(to, 1);
+    s.deliver(to, 1);
+  }
+  s.tick(1, 5);
+  return s.replica(1).tombstones() == 0 && s.replica(2).tombstones() == 1;
+}
+
+// A's last write reaches nobody, and goes with its disk; a copy of that has it.
+inline void lose_but_for_copy(Schedule& s) {
+  s.drop(0, 1);
+  s.drop(0, 2);
+  s.beat(1, 0);
+  s.deliver(1, 0);  // and what is written there is on disk
+  s.back_up(0);
+  s.wipe(0);
+  s.heal();
+}
+
+// C's write is held on its way to A; B and C have acknowledged A's later delete. A must keep its
+// tombstone until the write has met it.
+inline std::string late_write_meets_tombstone() {
+  Schedule s({.nodes = 3});
+  s.write(2, "a", "old");
+  s.hold(2, 0);
+  s.deliver(2, 1);
+  s.pass(10);
+  s.write(0, "a", std::nullopt);
+  s.deliver(0, 1);
+  s.deliver(0, 2);
+  for (const std::size_t from : {1u, 2u}) {
+    s.beat(from, 0);
+    s.deliver(from, 0);
+  }
+  s.drop(0, 1);  // whatever A asked for
+  s.drop(0, 2);
+  s.tick(0, 5);
+  if (s.replica(0).tombstones() != 1) return "collected too early";
+  s.release();
+  s.deliver(2, 0);
+  if (s.value(0, "a")) return "a deleted value came back";
+  s.heal();
+  if (s.replica(0).tombstones() != 0) return "never collected";
+  return s.check_end();
+}
+
+// A's disk is put back from a copy made before a delete that everybody has forgotten since.
+inline std::string old_copy_returns() {
+  Schedule s({.nodes = 3, .wipes = true});
+  s.write(1, "a", "v");
+  s.heal();
+  s.back_up(0);
+  s.write(1, "a", std::nullopt);
+  s.heal();
+  if (s.replica(1).tombstones() != 0) return "never collected";
+  s.restore(0);
+  if (s.value(0, "a") != "v") return "the copy is not what it was";
+  s.heal();
+  if (s.value(0, "a") || s.value(1, "a")) return "a deleted value came back";
+  return s.check_end();
+}
+
+// All know A's past lives by name. B replaces what one of them wrote, and says no more than the
+// name of what it had seen of them.
+inline std::string write_replaces_that_of_past_life() {
+  Schedule s({.nodes = 3});
+  for (int life = 0; life < 3; ++life) {
+    s.write(0, "a", std::to_string(life));
+    s.heal();
+    s.crash(0);
+  }
+  s.heal();
+  s.heal();
+  s.write(1, "a", "new");
+  s.heal();
+  return s.check_end();
+}
+
+// A key has come to its end. A takes away what it holds, and has not heard yet that B wrote it
+// anew.
+inline std::string write_meets_end() {
+  Schedule s({.nodes = 3});
+  s.write(0, "a", "old");
+  s.heal();
+  s.write(1, "a", "new");
+  s.hold(1, 0);
+  s.pass(10);
+  s.end(0, "a");
+  s.deliver(0, 1);
+  s.release();
+  s.heal();
+  if (s.value(0, "a") != "new" || s.value(1, "a") != "new") return "the end took more than it knew";
+  return s.check_end();
+}
+
+// The same with a counter. `asked`: before A has heard what is gone, it adds to it, and B asks A
+// for that.
+inline std::string old_count_returns(bool asked) {
+  Schedule s({.nodes = 3, .wipes = true});
+  s.add(1, "count", 5);
+  s.heal();
+  s.back_up(0);
+  s.write(1, "count", std::nullopt);
+  s.heal();
+  if (s.replica(1).tombstones() != 0) return "never collected";
+  s.restore(0);
+  if (s.value(0, "count") != "5") return "the copy is not what it was";
+  if (asked) {
+    s.add(0, "count", 2);
+    s.drop(0, 1);
+    for (int round = 0; round < 20 && !s.value(1, "count"); ++round) {
+      s.beat(0, 1);
+      s.deliver(0, 1);
+      s.tick(1, 12);
+      s.deliver(1, 0);
+      s.deliver(0, 1);
+    }
+    if (s.value(1, "count") != "2") return "what was taken away came back";
+  }
+  s.heal();
+  if (s.value(0, "count") != (asked ? std::optional<std::string>("2") : std::nullopt)) {
+    return "what was taken away is still there";
+  }
+  return s.check_end();
+}
+
+// A comes back on an empty disk and with a clock that is behind, and writes before it hears
+// anybody: earlier than a delete that B has forgotten and C, for want of a beat, has not.
+inline std::string early_write_meets_forgotten_delete() {
+  Schedule s({.nodes = 3, .wipes = true});
+  s.write(1, "a", "v");
+  s.heal();
+  if (!half_forgotten_delete(s, "a")) return "not as described";
+  s.wipe(0);
+  s.set_behind(0, 1'000);
+  s.write(0, "a", "early");
+  s.heal();
+  if (s.value(0, "a") != "early") return "the write is lost";
+  return s.check_end();
+}
+
+// A's disk is put back from a copy with a value that nobody else has. Meanwhile the key was
+// deleted: B has forgotten that, C has not. `asks`: A is told first what it lacks; else it is asked
+// first.
+inline std::string old_value_meets_forgotten_delete(bool asks) {
+  Schedule s({.nodes = 3, .wipes = true});
+  s.write(1, "a", "v");
+  s.heal();
+  s.write(0, "a", "alone");
+  lose_but_for_copy(s);
+  if (!half_forgotten_delete(s, "a")) return "not as described";
+  s.restore(0);
+  if (s.value(0, "a") != "alone") return "the copy is not what it was";
+  const std::size_t first = asks ? 0 : 1, other = 1 - first;
+  const VersionVector all = s.replica(other).vector();
+  for (int round = 0; round < 20 && !s.replica(first).vector().covers(all); ++round) {
+    s.beat(other, first);
+    s.deliver(other, first);
+    s.tick(first, 12);
+    s.deliver(first, other);
+  }
+  if (!s.replica(first).vector().covers(all)) return "never told";
+  if (s.value(first, "a")) return "a deleted value came back";
+  s.heal();
+  for (const std::size_t i : {0u, 1u, 2u}) {
+    if (s.value(i, "a")) return "a deleted value came back";
+  }
+  return s.check_end();
+}
+
+// The same with a number: all have seen its first addition, and A's old copy alone the second. How
+// much of its sum was taken away nobody knows any more; but what only says that something is there,
+// as in a set, stays.
+inline std::string old_addition_meets_forgotten_reset(bool counts) {
+  Schedule s({.nodes = 3, .wipes = true});
+  s.add(0, "count", counts ? 5 : 0);
+  s.heal();
+  s.add(0, "count", counts ? 3 : 0);
+  lose_but_for_copy(s);
+  if (!half_forgotten_delete(s, "count")) return "not as described";
+  s.restore(0);
+  if (s.value(0, "count") != (counts ? "8" : "0")) return "the copy is not what it was";
+  s.heal();
+  for (const std::size_t i : {0u, 1u, 2u}) {
+    if (s.value(i, "count").has_value() == counts) return "what was taken away came back, or went";
+  }
+  return s.check_now();
+}
+
+// B knows a member of whom A has not heard yet: its word is not everybody's.
+inline std::string peer_knows_another_member() {
+  Schedule s({.nodes = 2});
+  s.write(0, "a", "v");
+  s.heal();
+  s.replica(1).set_group("one more", {Schedule::id(0)});
+  s.write(0, "a", std::nullopt);
+  s.heal();
+  if (s.replica(0).tombstones() != 1) return "forgotten without asking all";
+  s.replica(0).set_group("one more", {Schedule::id(1)});
+  s.heal();
+  if (s.replica(0).tombstones() != 0) return "never collected";
+  return s.check_end();
+}
+
+// C has lost its disk and is in the middle of a full join from B, which has forgotten a delete; A,
+// put back from a copy made before it, asks C.
+inline std::string half_a_full_join_serves() {
+  Schedule s({.nodes = 3, .wipes = true});
+  for (const std::string& key : Schedule::keys()) s.write(1, key, "v");
+  s.heal();
+  s.back_up(0);
+  const std::string& key = Schedule::keys().front();
+  const Dot gone = s.write(1, key, std::nullopt);
+  s.heal();
+  if (s.replica(1).tombstones() != 0) return "never collected";
+  s.wipe(2);
+  const auto knows = [&](std::size_t node) {
+    return s.replica(node).bucket_vector(bucket_of(key)).covers(gone);
+  };
+  for (int round = 0; round < 20 && !knows(2); ++round) {
+    s.beat(1, 2);
+    s.deliver(1, 2);
+    s.beat(2, 1);
+    s.deliver(2, 1);
+    s.tick(2, 5);
+  }
+  if (!knows(2) || s.replica(2).vector().covers(gone)) return "not as described";
+  s.drop(1, 2);
+  s.drop(2, 1);
+  s.restore(0);
+  s.write(2, "d", "something to ask for");
+  s.drop(2, 0);
+  for (int round = 0; round < 40 && !knows(0); ++round) {
+    s.beat(2, 0);
+    s.deliver(2, 0);
+    s.beat(0, 2);
+    s.deliver(0, 2);
+    s.tick(0, 15);
+  }
+  if (!knows(0)) return "never served";
+  if (s.value(0, key)) return "covers the delete and shows what it deleted";
+  s.heal();
+  return s.check_end();
+}
+
+}  // namespace capstan::ap::test

@@ -1,0 +1,250 @@
+// The data directory on a real file system.
+#include "core/storage/data_dir.h"
+
+#include <doctest/doctest.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <filesystem>
+#include <fstream>
+#include <set>
+#include <string>
+
+#include "core/storage/damaged_base.h"
+#include "tests/support/temp_dir.h"
+
+namespace capstan {
+namespace {
+
+DataDirOptions options(const std::string& path, std::uint64_t entropy = 1) {
+  return {.path = path,
+          .want = {.mode = Mode::kCp, .cluster = {4}, .name = "n1", .cluster_text = ""},
+          .segment_bytes = 64 * 1024,
+          .map_bytes = 1 << 26,
+          .entropy = entropy};
+}
+
+ErrorCode refusal(const DataDirOptions& wanted) {
+  const Result<DataDir> opened = open_data_dir(wanted);
+  REQUIRE(!opened.has_value());
+  return opened.error().code;
+}
+
+std::set<std::string> everything_in(const std::string& path) {
+  std::set<std::string> names;
+  for (const auto& entry : std::filesystem::recursive_directory_iterator(path)) {
+    names.insert(entry.path().string());
+  }
+  return names;
+}
+
+TEST_CASE(
+    "data directory: made once, then found again with its log, node id and a new incarnation") {
+  const test::TempDir temp;
+  const std::string path = temp / "a/b/data";
+  NodeId node;
+  {
+    Result<DataDir> first = open_data_dir(options(path, 1));
+    REQUIRE_MESSAGE(first.has_value(), (first ? "" : first.error().context));
+    CHECK(first->fresh);
+    CHECK(first->identity.incarnation == 1);
+    node = first->identity.node;
+    CHECK(node.value != 0);
+    const Record record{RecordType::kEntry, "promised", nullptr};
+    REQUIRE(first->log.wal->append(std::span(&record, 1)).has_value());
+    REQUIRE(first->log.wal->sync().has_value());
+    REQUIRE(first->base->commit({{Space::kMeta, "k", "v"}}).has_value());
+  }
+  const Result<DataDir> second = open_data_dir(options(path, 2));
+  REQUIRE_MESSAGE(second.has_value(), (second ? "" : second.error().context));
+  CHECK(!second->fresh);
+  CHECK(second->identity.node == node);
+  CHECK(second->identity.incarnation == 2);
+  REQUIRE(second->log.records.size() == 1);
+  CHECK(second->log.records[0].head == "promised");
+  CHECK(*second->base->get(Space::kMeta, "k") == "v");
+}
+
+TEST_CASE("data directory: a second process is told that it is in use") {
+  const test::TempDir temp;
+  const Result<DataDir> first = open_data_dir(options(temp.path()));
+  REQUIRE(first.has_value());
+  CHECK(refusal(options(temp.path())) == ErrorCode::kBusy);
+}
+
+TEST_CASE("data directory: of another mode, name or cluster is refused and left as it was") {
+  const test::TempDir temp;
+  REQUIRE(open_data_dir(options(temp.path())).has_value());
+  const std::set<std::string> before = everything_in(temp.path());
+  DataDirOptions wanted = options(temp.path());
+  wanted.want.mode = Mode::kAp;
+  CHECK(refusal(wanted) == ErrorCode::kMismatch);
+  wanted = options(temp.path());
+  wanted.want.name = "n2";
+  CHECK(refusal(wanted) == ErrorCode::kMismatch);
+  wanted = options(temp.path());
+  wanted.want.cluster = {99};
+  CHECK(refusal(wanted) == ErrorCode::kMismatch);
+  CHECK(everything_in(temp.path()) == before);
+  CHECK(open_data_dir(options(temp.path()))->identity.incarnation == 2);
+}
+
+TEST_CASE(
+    "data directory: an identity without its log, or a log without its identity, is refused") {
+  for (const char* lost : {"wal", "identity"}) {
+    const test::TempDir temp;
+    REQUIRE(open_data_dir(options(temp.path())).has_value());
+    std::filesystem::remove_all(temp / lost);
+    const Result<DataDir> opened = open_data_dir(options(temp.path()));
+    REQUIRE(!opened.has_value());
+    CHECK(opened.error().code == ErrorCode::kMismatch);
+    CHECK(opened.error().context.find(temp.path()) != std::string::npos);
+  }
+}
+
+TEST_CASE(
+    "data directory: a first start that was cut short does not stand in the way of the next") {
+  const test::TempDir temp;
+  REQUIRE(open_data_dir(options(temp.path(), 1)).has_value());
+  std::filesystem::remove(temp / "identity");  // as if killed just before it was written
+  std::ofstream(temp / "creating").put('x');
+  const Result<DataDir> opened = open_data_dir(options(temp.path(), 2));
+  REQUIRE_MESSAGE(opened.has_value(), (opened ? "" : opened.error().context));
+  CHECK(opened->fresh);
+  CHECK(opened->log.records.empty());
+  CHECK(!std::filesystem::exists(temp / "creating"));
+}
+
+TEST_CASE("data directory: a first start refuses other data and accepts unrelated files") {
+  const auto accepts = [](const char* name) {
+    const test::TempDir temp;
+    std::filesystem::create_directories(std::filesystem::path(temp / name).parent_path());
+    std::ofstream(temp / name).put('x');
+    const std::set<std::string> before = everything_in(temp.path());
+    const bool opened = open_data_dir(options(temp.path())).has_value();
+    CHECK(std::filesystem::file_size(temp / name) == 1);
+    if (!opened) CHECK(everything_in(temp.path()) == before);
+    return opened;
+  };
+  for (const char* name : {"wal/00000001", "wal/spare-1", "member/snap/db", "dump.rdb", "base.lmdb",
+                           "base.damaged", "keyspaces/1/x"}) {
+    CHECK_MESSAGE(!accepts(name), std::string(name));
+  }
+  for (const char* name : {"lost+found/x", "wal/lost+found/x", "server.toml", "tls/ca.pem"}) {
+    CHECK_MESSAGE(accepts(name), std::string(name));
+  }
+}
+
+TEST_CASE("data directory: a lost file is refused without peers and impairs a Raft member") {
+  for (const char* lost : {"base.lmdb", "wal", "wal/0000000000000001.wal"}) {
+    const test::TempDir temp;
+    DataDirOptions with = options(temp.path());
+    REQUIRE(open_data_dir(with));
+    std::filesystem::remove_all(temp / lost);
+    for (int start = 0; start < 2; ++start) CHECK(!open_data_dir(with));
+    with.refills = true;
+    for (int start = 0; start < 2; ++start) {
+      Result<DataDir> data = open_data_dir(with);
+      REQUIRE(data);
+      CHECK(data->log.impaired);
+      if (!data->damaged.empty()) REQUIRE(end_refill(*data));
+    }
+  }
+}
+
+TEST_CASE("data directory: a receipt reveals the loss of a whole store") {
+  const test::TempDir temp;
+  DataDirOptions with = options(temp / "store");
+  with.receipt = temp / "receipt";
+  REQUIRE(open_data_dir(with));
+  std::filesystem::remove_all(with.path);
+  CHECK(refusal(with) == ErrorCode::kCorrupt);
+  with.refills = true;
+  CHECK(open_data_dir(with));
+}
+
+TEST_CASE("posix file: uncached reads give what was written, at any offset and up to the end") {
+  const test::TempDir temp;
+  const auto directory = *open_directory(temp.path(), false);
+  const auto file = *directory->create("f");
+  std::string bytes;
+  for (int i = 0; i < 30'000; ++i) bytes += static_cast<char>(i * 7 / 3);
+  const ByteView parts[] = {ByteView(bytes).substr(0, 1), "", ByteView(bytes).substr(1)};
+  REQUIRE(file->write(0, parts).has_value());
+  CHECK(*file->size() == bytes.size());
+  for (const std::size_t offset : {0u, 1u, 4095u, 4096u, 29'999u, 30'000u, 90'000u}) {
+    for (const std::size_t size : {1u, 512u, 4096u, 100'000u}) {
+      const std::string want = offset < bytes.size() ? bytes.substr(offset, size) : "";
+      CHECK((*file->read(offset, size) == want));
+      CHECK((*file->read_uncached(offset, size) == want));
+    }
+  }
+  CHECK(directory->create("f").error().code == ErrorCode::kExists);
+  CHECK(directory->open("g").error().code == ErrorCode::kNotFound);
+  REQUIRE(directory->rename("f", "g").has_value());
+  CHECK(*directory->list() == std::vector<std::string>{"g"});
+  CHECK(directory->space()->free_bytes > 0);
+}
+
+TEST_CASE("data directory: a damaged base is set aside until what it still holds is safe") {
+  const test::TempDir temp;
+  DataDirOptions with = options(temp / "data");
+  const auto in_base = [](const DataDir& data) {
+    const auto found = data.base->get(Space::kMeta, "k");
+    REQUIRE(found);
+    return found->value_or("");
+  };
+  {
+    Result<DataDir> first = open_data_dir(with);
+    REQUIRE(first);
+    REQUIRE(first->base->commit({{Space::kMeta, "k", "old"}}));
+    const int root = ::open((temp / "data").c_str(), O_RDONLY | O_DIRECTORY);
+    mark_damaged(root, "a test says so");
+    ::close(root);
+  }
+  {
+    const Result<DataDir> alone = open_data_dir(with);  // nobody else has the data
+    REQUIRE(alone);
+    CHECK(alone->damaged.empty());
+    CHECK(in_base(*alone) == "old");
+  }
+  with.refills = true;
+  for (int crashed = 0; crashed < 2; ++crashed) {
+    const Result<DataDir> refilled = open_data_dir(with);
+    REQUIRE(refilled);
+    CHECK(refilled->damaged == temp / "data/base.damaged");
+    CHECK(in_base(*refilled).empty());
+    const Status kept = read_damaged_base(refilled->damaged, Space::kMeta, [](ByteView, ByteView v) {
+      CHECK(v == "old");
+      return true;
+    });
+    CHECK(kept);
+    REQUIRE(refilled->base->commit({{Space::kMeta, "k", "half made"}}));
+  }
+  {
+    Result<DataDir> done = open_data_dir(with);
+    REQUIRE(done);
+    REQUIRE(done->base->commit({{Space::kMeta, "k", "new"}}));
+    REQUIRE(end_refill(*done));
+  }
+  const Result<DataDir> after = open_data_dir(with);
+  REQUIRE(after);
+  CHECK(after->damaged.empty());
+  CHECK(in_base(*after) == "new");
+  CHECK(!std::filesystem::exists(temp / "data/base.damaged"));
+}
+
+TEST_CASE("data directory: a base that does not open is set aside where others have the data") {
+  const test::TempDir temp;
+  DataDirOptions with = options(temp / "data");
+  REQUIRE(open_data_dir(with));
+  std::ofstream(temp / "data/base.lmdb", std::ios::binary) << std::string(64 * 1024, 'x');
+  CHECK(refusal(with) == ErrorCode::kCorrupt);
+  with.refills = true;
+  const Result<DataDir> refilled = open_data_dir(with);
+  REQUIRE(refilled);
+  CHECK(!refilled->damaged.empty());
+}
+
+}  // namespace
+}  // namespace capstan

@@ -1,0 +1,63 @@
+#include "core/storage/disk_space.h"
+
+#include <doctest/doctest.h>
+
+#include "tests/support/fault_fs.h"
+
+namespace capstan {
+namespace {
+
+struct SmallVolume {
+  static constexpr std::size_t kSegment = 65536;
+  SmallVolume() {
+    space.set_reserve(kSegment, 0);
+    resize(10);
+  }
+  void resize(std::size_t segments) {
+    fs.set_capacity(segments * kSegment + 100);
+    REQUIRE(space.measured(*directory->space(), *wal));
+    while (space.needs_spare(*wal)) REQUIRE(space.maintain_spares(*wal, true));
+  }
+  void append() {
+    const Record record{RecordType::kEntry, std::string(4000, 'r'), nullptr};
+    space.wal_written(*wal, wal->append(std::span(&record, 1)).has_value());
+  }
+
+  test::FaultFs fs;
+  std::unique_ptr<Directory> directory = fs.directory("wal");
+  std::unique_ptr<Wal> wal = std::move(
+      Wal::open(*directory, {.cluster = {7}, .node = {9}, .segment_bytes = kSegment})->wal);
+  DiskSpace space{2};
+};
+
+TEST_CASE_FIXTURE(SmallVolume, "disk space: writes, replication and deletes stop in this order") {
+  CHECK(space.problem().empty());
+  resize(3);
+  CHECK(!space.writes_allowed());
+  CHECK(space.problem().contains("can never"));
+  CHECK(space.replication_allowed());
+  CHECK(!space.replication_allowed(3 * kSegment));
+  while (space.replication_allowed()) append();
+  CHECK(space.deletes_allowed());
+  while (space.deletes_allowed()) append();
+  resize(10);
+  append();
+  CHECK((space.writes_allowed() && space.replication_allowed() && space.deletes_allowed()));
+}
+
+TEST_CASE_FIXTURE(SmallVolume, "disk space: a checkpoint that does not fit gets a spare's space") {
+  resize(3);
+  CHECK(wal->spares() == 2);
+  space.backend_written(false);
+  resize(3);
+  resize(3);
+  CHECK(wal->spares() == 1);
+  space.backend_written(true);
+  CHECK(!space.writes_allowed());
+  resize(10);
+  CHECK(wal->spares() == 2);
+  CHECK(space.writes_allowed());
+}
+
+}  // namespace
+}  // namespace capstan

@@ -1,0 +1,141 @@
+#include <doctest/doctest.h>
+
+#include <string>
+
+#include "core/util/coding.h"
+#include "cp/engine/engine.h"
+#include "cp/state/state_machine.h"
+#include "tests/cp/engine/cp_cluster.h"
+
+using namespace capstan;
+using test::CpCluster;
+
+namespace {
+
+StatusResult status_of(CpCluster& cluster, int n) {
+  StatusResult status;
+  for (int peer = 1; peer <= 3; ++peer) {
+    status.peers.emplace_back().id = CpCluster::id(peer);
+  }
+  cluster.engine(n).describe(status);
+  return status;
+}
+std::string state(CpCluster& cluster, int n, int of) {
+  return status_of(cluster, n).peers[static_cast<std::size_t>(of - 1)].state;
+}
+
+constexpr int kRound = static_cast<int>(kCompareInterval / kTick);
+
+}  // namespace
+
+TEST_CASE("engine: members compare their states every ten seconds, also while nothing happens") {
+  CpCluster cluster(3);
+  const int leader = cluster.elect();
+  cluster.put_now(leader, "k", "v");
+  CHECK(state(cluster, 1, 2) == "unknown");
+  cluster.run(kRound + 10);
+  for (int n = 1; n <= 3; ++n) {
+    for (int of = 1; of <= 3; ++of) CHECK(state(cluster, n, of) == (n == of ? "" : "equal"));
+    CHECK(!status_of(cluster, n).divergence_alarm);
+    CHECK(status_of(cluster, n).errors.empty());
+  }
+}
+
+namespace {
+
+// Starts a member that was killed with one byte of what it keeps of itself changed: the digest.
+void start_damaged(CpCluster& cluster, int n) {
+  cluster.change_base(n, Space::kMeta, std::string(cp::StateMachine::kStateKey), [](auto& row) {
+    Reader in(row);
+    in.u8();
+    for (int i = 0; i < 5; ++i) in.varint();
+    row[row.size() - in.left()] ^= 1;
+  });
+  cluster.start(n);
+}
+
+std::size_t corrupt(CpCluster& cluster, int n) {
+  return cluster.engine(n).alarms().list({}, AlarmType::kCorrupt).alarms.size();
+}
+
+}  // namespace
+
+TEST_CASE("engine: whose state is not that of the others answers nobody, and the others go on") {
+  CpCluster cluster({.checkpoint_table_bytes = 2048});
+  const int leader = cluster.elect();
+  for (int i = 0; i < 40; ++i) cluster.put_now(leader, "k", std::string(100, 'v'));
+  const int odd = leader % 3 + 1;
+  cluster.crash(odd);
+  start_damaged(cluster, odd);
+  SUBCASE("it follows") {}
+  SUBCASE("it leads, until that is known") {
+    cluster.run(20);
+    CHECK(cluster.wait(cluster.submit(leader, MoveLeaderRequest{CpCluster::id(odd)})).outcome ==
+          Outcome::kOk);
+    CHECK(cluster.leader() == odd);
+  }
+  cluster.run(2 * kRound);
+  for (int n = 1; n <= 3; ++n) {
+    CHECK(status_of(cluster, n).divergence_alarm);
+    CHECK(corrupt(cluster, n) == 1);
+    for (int of = 1; of <= 3; ++of) {
+      if (n == of) continue;
+      CHECK(state(cluster, n, of) == (n == odd || of == odd ? "different" : "equal"));
+    }
+    if (n == odd) continue;
+    CHECK(cluster.put_now(n, "k", "w").outcome == Outcome::kOk);
+    CHECK(cluster.get_now(n, "k").outcome == Outcome::kOk);
+    CHECK(!cluster.engine(n).trouble());
+  }
+  const std::string name = "n" + std::to_string(odd);
+  CHECK(status_of(cluster, leader).errors[0].contains(" and " + name + " have differed since"));
+  CHECK(cluster.leader() != odd);
+  CHECK(cluster.engine(odd).trouble()->contains("differs from the other replicas"));
+  CHECK(cluster.put_now(odd, "k", "x").reason == Reason::kCorrupt);
+  CHECK(cluster.get_now(odd, "k").reason == Reason::kCorrupt);
+  CHECK(cluster.wait(cluster.get(odd, "k", true)).reason == Reason::kCorrupt);
+
+  // Started as it is, it does not forget; begun anew from the others, it takes its alarm back.
+  cluster.crash(odd);
+  cluster.start(odd);
+  cluster.run(50);
+  CHECK(cluster.wait(cluster.get(odd, "k", true)).reason == Reason::kCorrupt);
+  cluster.crash(odd);
+  cluster.wipe(odd);
+  cluster.start(odd);
+  cluster.run(3 * kRound);
+  for (int n = 1; n <= 3; ++n) {
+    CHECK(corrupt(cluster, n) == 0);
+    CHECK(!status_of(cluster, n).divergence_alarm);
+    CHECK(cluster.get_now(n, "k").outcome == Outcome::kOk);
+  }
+}
+
+TEST_CASE("engine: where as many differ as agree, nobody is believed") {
+  CpCluster cluster({.members = 2, .checkpoint_table_bytes = 2048});
+  const int leader = cluster.elect();
+  for (int i = 0; i < 40; ++i) cluster.put_now(leader, "k", std::string(100, 'v'));
+  const int other = 3 - leader;
+  cluster.crash(other);
+  start_damaged(cluster, other);
+  cluster.run(2 * kRound);
+  for (int n = 1; n <= 2; ++n) CHECK(cluster.get_now(n, "k").reason == Reason::kCorrupt);
+}
+
+TEST_CASE("engine: a member that cannot be compared with is no equal one") {
+  CpCluster cluster(3);
+  const int leader = cluster.elect();
+  cluster.put_now(leader, "k", "v");
+  cluster.run(kRound + 10);
+  const int gone = leader % 3 + 1;
+  cluster.crash(gone);
+  cluster.run(5 * kRound);
+  CHECK(state(cluster, leader, gone) == "equal");  // it was, within the minute
+  CHECK(status_of(cluster, leader).errors.empty());
+  cluster.run(2 * kRound);
+  CHECK(state(cluster, leader, gone) == "unknown");
+  REQUIRE(status_of(cluster, leader).errors.size() == 1);
+  CHECK(status_of(cluster, leader).errors[0].find("has not been verified for") !=
+        std::string::npos);
+  CHECK(!status_of(cluster, leader).divergence_alarm);
+}

@@ -1,0 +1,99 @@
+#include "net/resp/resp_sets.h"
+
+#include <doctest/doctest.h>
+
+#include <deque>
+#include <map>
+#include <string>
+#include <utility>
+
+#include "resp_script.h"
+
+namespace capstan::net {
+
+namespace {
+
+// A client of a node whose turns are taken by hand.
+struct TurningScript : RespScript {
+  TurningScript() {
+    context.later = [this](auto task) { turns.push_back(std::move(task)); };
+  }
+  ~TurningScript() { session.reset(); }
+
+  // What it says in the end, and after how many turns.
+  std::pair<std::string, int> finish(const std::string& line) {
+    std::string said = say(line);
+    int count = 0;
+    for (; !turns.empty(); ++count) {
+      CHECK(said.empty());
+      std::exchange(turns, {}).front()();
+      said += hear();
+    }
+    return {said, count};
+  }
+  void add(const std::string& set, int from, int to) {
+    std::string line = "sadd " + set;
+    for (int i = from; i < to; ++i) line += ' ' + std::to_string(i);
+    say(line);
+  }
+
+  std::deque<std::move_only_function<void()>> turns;
+};
+
+}  // namespace
+
+TEST_CASE("resp: many rows go in turns, few in one") {
+  TurningScript script;
+  script.add("few", 0, 100);
+  script.add("many", 0, 10'000);
+  CHECK(script.finish("del few none") == std::pair<std::string, int>(":1\r\n", 0));
+  script.say("set text v");
+  CHECK(script.finish("unlink text many other") == std::pair<std::string, int>(":2\r\n", 2));
+  CHECK(script.say("exists text many") == ":0\r\n");
+  // Within a transaction they go together.
+  script.add("many", 0, 10'000);
+  script.say("multi");
+  script.say("del many");
+  CHECK(script.finish("exec") == std::pair<std::string, int>("*1\r\n:1\r\n", 0));
+}
+
+TEST_CASE("resp: many keys are named in turns, each once") {
+  TurningScript script;
+  for (int i = 0; i < 10'000; ++i) script.say("set k" + std::to_string(i) + " v");
+  script.add("kset", 0, 10);
+  const auto [said, turns] = script.finish("keys k*");
+  CHECK(turns == 2);
+  CHECK(said.starts_with("*10001\r\n"));
+  CHECK(said.contains("$4\r\nkset\r\n"));
+  CHECK(script.finish("keys k123*").first.starts_with("*11\r\n"));
+  CHECK(script.finish("keys none*").first == "*0\r\n");
+}
+
+TEST_CASE("resp: of many elements each is about as likely to be drawn") {
+  TurningScript script;
+  for (int from = 0; from < 100'000; from += 10'000) script.add("s", from, from + 10'000);
+  std::map<std::string, int> by_end;
+  constexpr int kDraws = 3000;
+  for (int i = 0; i < kDraws; ++i) {
+    const std::string said = script.say("srandmember s");
+    ++by_end[said.substr(said.size() - 3, 1)];
+  }
+  REQUIRE(by_end.size() == 10);
+  for (const auto& [digit, count] : by_end) {
+    CAPTURE(digit);
+    CHECK(count > kDraws / 20);
+    CHECK(count < kDraws / 5);
+  }
+}
+
+TEST_CASE("resp: what is missing for a reason says so, and spoils a transaction") {
+  RespScript script;
+  CHECK(script.say("lpush l a").starts_with("-ERR refused: lists are not supported,"));
+  CHECK(script.say("BRPOP l 0").starts_with("-ERR refused: lists are not supported,"));
+  CHECK(script.say("flushall").starts_with("-ERR refused: flushing is not supported"));
+  script.say("multi");
+  CHECK(script.say("eval x 0").starts_with("-ERR refused: scripts are not supported."));
+  CHECK(script.say("exec").starts_with("-EXECABORT"));
+}
+
+}  // namespace capstan::net

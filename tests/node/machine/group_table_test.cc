@@ -1,0 +1,94 @@
+#include "node/machine/group_table.h"
+
+#include <doctest/doctest.h>
+
+#include <map>
+
+#include "ap/engine/engine.h"
+#include "core/storage/memory_base.h"
+#include "cp/engine/engine.h"
+#include "tests/node/machine/manual_disk.h"
+
+namespace capstan::node {
+namespace {
+
+// The groups of an AP cluster's node whose one peer never answers.
+struct ThreeGroups : PeerSender {
+  ThreeGroups() {
+    table.peer_connected(peer);
+    for (const Epoch id : {Epoch{1}, kLogStore, Epoch{5}}) {
+      EngineConfig config;
+      config.self = {1};
+      config.members = {{config.self, "n1"}, {peer, "n2"}};
+      auto store = std::make_unique<BorrowedStore>(config, bases[id], disk, Recovered{});
+      store->node = {100 + id.value};
+      table.start(id, config, std::move(store));
+    }
+  }
+
+  void send(MemberId, PeerMessage message) override {
+    const auto* gossip = std::get_if<ap::Message>(&message);
+    senders.insert(gossip != nullptr ? gossip->epoch : kLogStore);
+  }
+
+  void run(Micros duration) {
+    for (const Micros end = now + duration; now < end; now += kTick) {
+      table.begin_turn({.monotonic = now, .wall = now});
+      disk.finish_all();
+      table.tick();
+      table.end_turn(Mode::kCp);
+      table.end_turn(Mode::kAp);
+    }
+  }
+
+  const MemberId peer{2};
+  Micros now = kSecond;
+  std::set<Epoch> senders;
+  std::map<Epoch, MemoryBase> bases;
+  ManualDisk disk;
+  GroupTable table{*this, {}};
+};
+
+TEST_CASE_FIXTURE(ThreeGroups, "group table: every engine runs with the identity of its store") {
+  CHECK(table.default_group().id == Epoch{1});
+  CHECK(table.find(Epoch{5})->ap()->fingerprint().actor.node == NodeId{105});
+  CHECK(table.find(kLogStore)->cp()->raft().connected(peer));
+  CHECK(table.find(kLogStore)->ap() == nullptr);
+  run(kSecond);
+  CHECK(senders == std::set<Epoch>{kLogStore, Epoch{1}, Epoch{5}});
+}
+
+TEST_CASE_FIXTURE(ThreeGroups, "group table: one peer can rebuild an AP replica but not a voter") {
+  CHECK(table.find(Epoch{5})->replicated());
+  CHECK_FALSE(table.find(kLogStore)->replicated());
+}
+
+TEST_CASE_FIXTURE(ThreeGroups, "group table: only a retired group is erased") {
+  table.erase(Epoch{5});
+  CHECK(table.find(Epoch{5}) != nullptr);
+  table.retire(Epoch{5});
+  CHECK(table.find(Epoch{5}) == nullptr);
+  CHECK(table.all().size() == 3);
+  table.erase(Epoch{5});
+  CHECK(table.all().size() == 2);
+}
+
+TEST_CASE_FIXTURE(ThreeGroups, "group table: an AP message with the CP group's ID is dropped") {
+  ap::Message message;
+  message.epoch = kLogStore;
+  senders.clear();
+  table.receive(peer, message);
+  CHECK(senders.empty());
+}
+
+TEST_CASE_FIXTURE(ThreeGroups, "group table: a stop completes once, after all engines") {
+  run(kSecond);
+  int stops = 0;
+  table.stop([&] { ++stops; });
+  CHECK(stops == 0);
+  run(3 * kSecond);
+  CHECK(stops == 1);
+}
+
+}  // namespace
+}  // namespace capstan::node
