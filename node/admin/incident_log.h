@@ -17,6 +17,7 @@
 #include <thread>
 #include <vector>
 
+#include "core/api/member.h"
 #include "core/api/reply.h"
 #include "core/api/request.h"
 #include "core/util/result.h"
