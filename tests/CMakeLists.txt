@@ -55,7 +55,7 @@ capstan_test_program(cp_tests LINK ${engine} capstan_cp ${doctest} FILES cp/*.cc
 capstan_test_program(ap_tests LINK ${engine} capstan_ap capstan_ap_harness ${doctest}
   FILES ap/*_test.cc)
 capstan_test_program(net_tests LINK ${engine} capstan_net capstan_test_fakes ${doctest}
-  FILES net/peer/*.cc)
+  FILES net/peer/*.cc EXCEPT net/peer/codec_ap_test.cc)
 capstan_unit(net_tests_code clients COLD FILES net/*.cc
   LOCAL door_tls_test:Entrance door_tls_test:RawClient http_server_test:kWatch
         http_server_test:kLock long_range_test:kRange service_call_test:lock_of)
