@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "processes.h"
+#include "tests/app/processes.h"
 
 namespace capstan::node {
 namespace {

@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "processes.h"
+#include "tests/app/processes.h"
 
 namespace capstan::node {
 

@@ -1,10 +1,10 @@
-#include "as_etcd.h"
+#include "tests/app/as_etcd.h"
 
 #include <doctest/doctest.h>
 
 #include <memory>
 
-#include "processes.h"
+#include "tests/app/processes.h"
 #include "tests/support/asked.h"
 #include "tests/support/certificates.h"
 #include "tests/support/free_ports.h"

@@ -5,7 +5,7 @@
 #include <initializer_list>
 #include <string>
 
-#include "processes.h"
+#include "tests/app/processes.h"
 
 namespace capstan::node {
 

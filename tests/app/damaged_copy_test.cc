@@ -5,7 +5,7 @@
 #include <sstream>
 #include <string>
 
-#include "processes.h"
+#include "tests/app/processes.h"
 
 namespace capstan::node {
 namespace {

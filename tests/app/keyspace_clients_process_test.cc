@@ -4,8 +4,8 @@
 
 #include <string>
 
-#include "processes.h"
-#include "shop.h"
+#include "tests/app/processes.h"
+#include "tests/app/shop.h"
 
 namespace capstan::node {
 namespace {

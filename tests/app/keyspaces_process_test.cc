@@ -8,8 +8,8 @@
 #include <thread>
 #include <vector>
 
-#include "processes.h"
-#include "shop.h"
+#include "tests/app/processes.h"
+#include "tests/app/shop.h"
 
 namespace capstan::node {
 

@@ -5,7 +5,7 @@
 #include <fstream>
 #include <string>
 
-#include "processes.h"
+#include "tests/app/processes.h"
 #include "tests/support/asked.h"
 
 namespace capstan::node {

@@ -9,8 +9,8 @@
 #include <thread>
 #include <vector>
 
-#include "as_etcd.h"
-#include "processes.h"
+#include "tests/app/as_etcd.h"
+#include "tests/app/processes.h"
 #include "tests/support/free_ports.h"
 
 namespace capstan::node {

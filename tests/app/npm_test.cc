@@ -4,8 +4,8 @@
 
 #include <string>
 
-#include "as_etcd.h"
-#include "processes.h"
+#include "tests/app/as_etcd.h"
+#include "tests/app/processes.h"
 
 namespace capstan::node {
 

@@ -4,7 +4,7 @@
 #include <csignal>
 #include <string>
 
-#include "processes.h"
+#include "tests/app/processes.h"
 
 namespace capstan::node {
 

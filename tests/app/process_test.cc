@@ -8,7 +8,7 @@
 #include <filesystem>
 #include <thread>
 
-#include "processes.h"
+#include "tests/app/processes.h"
 #include "tests/support/free_ports.h"
 #include "tests/support/skip.h"
 

@@ -1,4 +1,4 @@
-#include "processes.h"
+#include "tests/app/processes.h"
 
 #include <arpa/inet.h>
 #include <doctest/doctest.h>

@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "as_etcd.h"
-#include "processes.h"
+#include "tests/app/as_etcd.h"
+#include "tests/app/processes.h"
 
 namespace capstan::node {
 

@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "redis_walk.h"
+#include "tests/app/redis_walk.h"
 
 namespace capstan::node::redis {
 

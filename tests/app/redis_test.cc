@@ -9,7 +9,7 @@
 #include <string>
 
 #include "net/resp/resp_commands.h"
-#include "redis_walk.h"
+#include "tests/app/redis_walk.h"
 
 namespace capstan::node::redis {
 

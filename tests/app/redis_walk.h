@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "processes.h"
+#include "tests/app/processes.h"
 #include "tests/support/asked.h"
 #include "tests/support/free_ports.h"
 

@@ -5,7 +5,7 @@
 #include <fstream>
 #include <optional>
 
-#include "processes.h"
+#include "tests/app/processes.h"
 #include "tests/support/certificates.h"
 #include "tests/support/free_ports.h"
 

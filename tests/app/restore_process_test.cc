@@ -9,7 +9,7 @@
 #include <thread>
 #include <vector>
 
-#include "processes.h"
+#include "tests/app/processes.h"
 #include "tests/support/free_ports.h"
 
 namespace capstan::node {

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "processes.h"
+#include "tests/app/processes.h"
 #include "tests/support/free_ports.h"
 
 namespace capstan::node {

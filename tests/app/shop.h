@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "processes.h"
+#include "tests/app/processes.h"
 
 namespace capstan::node {
 

@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "as_etcd.h"
-#include "processes.h"
+#include "tests/app/as_etcd.h"
+#include "tests/app/processes.h"
 #include "tests/support/certificates.h"
 #include "tests/support/free_ports.h"
 #include "tests/support/temp_dir.h"

@@ -6,7 +6,7 @@
 #include <memory>
 #include <string>
 
-#include "processes.h"
+#include "tests/app/processes.h"
 #include "tests/support/free_ports.h"
 
 namespace capstan::node {

@@ -5,7 +5,7 @@
 #include <iterator>
 
 #include "node/config/options.h"
-#include "processes.h"
+#include "tests/app/processes.h"
 
 namespace capstan::node {
 

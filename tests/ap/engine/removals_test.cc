@@ -1,4 +1,4 @@
-#include "removals.h"
+#include "tests/ap/engine/removals.h"
 
 #include <doctest/doctest.h>
 

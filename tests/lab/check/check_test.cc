@@ -9,7 +9,7 @@
 #include "lab/check/linearizable.h"
 #include "lab/report/counterexample.h"
 #include "lab/run/child_process.h"
-#include "run_compare.h"
+#include "tests/lab/commands/run_compare.h"
 #include "tests/support/shell.h"
 
 namespace capstan::lab {

@@ -13,7 +13,7 @@
 #include "lab/commands/commands.h"
 #include "lab/run/child_process.h"
 #include "node/config/exit_codes.h"
-#include "run_compare.h"
+#include "tests/lab/commands/run_compare.h"
 #include "tests/support/shell.h"
 #include "tests/support/skip.h"
 

@@ -5,7 +5,7 @@
 #include <filesystem>
 
 #include "lab/run/child_process.h"
-#include "run_compare.h"
+#include "tests/lab/commands/run_compare.h"
 #include "tests/support/shell.h"
 
 namespace capstan::lab {

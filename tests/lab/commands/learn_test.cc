@@ -7,7 +7,7 @@
 
 #include "lab/commands/lessons.h"
 #include "lab/run/child_process.h"
-#include "run_compare.h"
+#include "tests/lab/commands/run_compare.h"
 #include "tests/support/shell.h"
 
 namespace capstan::lab {

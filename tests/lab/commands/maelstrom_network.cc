@@ -1,4 +1,4 @@
-#include "maelstrom_network.h"
+#include "tests/lab/commands/maelstrom_network.h"
 
 #include <fcntl.h>
 #include <spawn.h>
@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "core/util/check.h"
-#include "run_compare.h"
+#include "tests/lab/commands/run_compare.h"
 #include "tests/support/loop_until.h"
 
 namespace capstan::lab {

@@ -9,7 +9,7 @@
 
 #include "lab/check/linearizable.h"
 #include "lab/commands/maelstrom.h"
-#include "maelstrom_network.h"
+#include "tests/lab/commands/maelstrom_network.h"
 
 namespace capstan::lab {
 namespace {

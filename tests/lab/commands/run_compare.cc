@@ -1,4 +1,4 @@
-#include "run_compare.h"
+#include "tests/lab/commands/run_compare.h"
 
 #include <fcntl.h>
 #include <poll.h>

@@ -10,7 +10,7 @@
 #include "lab/report/report_overlays.h"
 #include "lab/report/svg_chart.h"
 #include "lab/run/plan.h"
-#include "lab_fixture.h"
+#include "tests/lab/report/lab_fixture.h"
 
 namespace capstan::lab {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <doctest/doctest.h>
 
-#include "lab_fixture.h"
+#include "tests/lab/report/lab_fixture.h"
 
 namespace capstan::lab {
 namespace {

@@ -7,7 +7,7 @@
 
 #include "lab/bench/bench_load.h"
 #include "lab/run/divergence_meter.h"
-#include "run_compare.h"
+#include "tests/lab/commands/run_compare.h"
 
 namespace capstan::lab {
 namespace {

@@ -4,7 +4,7 @@
 
 #include "lab/report/report.h"
 #include "lab/report/scorecard.h"
-#include "lab_fixture.h"
+#include "tests/lab/report/lab_fixture.h"
 
 namespace capstan::lab {
 namespace {

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "engine/key_events.h"
-#include "resp_script.h"
+#include "tests/net/resp/resp_script.h"
 
 namespace capstan::net {
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "core/util/limits.h"
-#include "resp_script.h"
+#include "tests/net/resp/resp_script.h"
 
 namespace capstan::net {
 

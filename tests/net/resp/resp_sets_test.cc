@@ -7,7 +7,7 @@
 #include <string>
 #include <utility>
 
-#include "resp_script.h"
+#include "tests/net/resp/resp_script.h"
 
 namespace capstan::net {
 
