@@ -12,23 +12,6 @@ std::string part_name(const Elements& key, const std::string& member) {
   return key.at(std::string(1, kPart).append(member));
 }
 
-// Where one takes for all, parts of members are left from when the key was in AP mode.
-bool is_taken_here(const DataStore& store, const std::string& member) {
-  return store.member().empty() || store.member() == member;
-}
-
-struct Held {
-  std::int64_t all = 0, here = 0;
-};
-Held held(const DataStore& store, const Parts& parts) {
-  Held out;
-  for (const auto& [member, part] : parts) {
-    out.all += part;
-    if (is_taken_here(store, member)) out.here += part;
-  }
-  return out;
-}
-
 std::optional<std::int64_t> amount_of(const std::string& text) {
   const auto amount = integer(text);
   return amount && *amount > 0 && *amount <= kMost ? amount : std::nullopt;
@@ -70,17 +53,17 @@ DataResult bounded_add(DataStore& store, const Args& args) {
   if (!key.usable()) return wrong_type();
   const auto amount = amount_of(args[2]);
   if (!amount) return no_amount();
-  const Held now = held(store, parts_of(store, args[1]));
-  if (now.all > kMost - *amount)
+  const escrow::Balance now = escrow::balance(parts_of(store, args[1]), store.member());
+  if (now.total > kMost - *amount)
     return error("ERR refused: the counter would exceed 2^53. Not applied");
   store.add(part_name(key, store.member()), *amount);
-  return {now.all + *amount};
+  return {now.total + *amount};
 }
 
 DataResult bounded_get(DataStore& store, const Args& args) {
   if (!Elements(store, args[1], DataType::kRegister).usable()) return wrong_type();
-  const Held now = held(store, parts_of(store, args[1]));
-  return {std::vector<DataResult>{{now.all}, {store.knows_itself() ? now.here : 0}}};
+  const escrow::Balance now = escrow::balance(parts_of(store, args[1]), store.member());
+  return {std::vector<DataResult>{{now.total}, {store.knows_itself() ? now.usable : 0}}};
 }
 
 DataResult bounded_take(DataStore& store, const Args& args) {
@@ -89,9 +72,9 @@ DataResult bounded_take(DataStore& store, const Args& args) {
   const auto amount = amount_of(args[2]);
   if (!amount) return no_amount();
   const Parts parts = parts_of(store, args[1]);
-  const Held now = held(store, parts);
-  if (now.all < *amount) {
-    return error("ERR refused: the counter has only " + std::to_string(now.all) +
+  const escrow::Balance now = escrow::balance(parts, store.member());
+  if (now.total < *amount) {
+    return error("ERR refused: the counter has only " + std::to_string(now.total) +
                  " left. Not applied");
   }
   if (!store.knows_itself()) {
@@ -99,19 +82,16 @@ DataResult bounded_take(DataStore& store, const Args& args) {
         "TRYAGAIN refused: after a restart, this node must sync with every member before "
         "it can decrement a bounded counter. Not applied");
   }
-  if (now.here < *amount) {
-    store.lacks(args[1], *amount - now.here);
-    return error("TRYAGAIN refused: the counter has " + std::to_string(now.all) +
-                 " left, but this node holds rights to only " + std::to_string(now.here) +
+  if (now.usable < *amount) {
+    store.lacks(args[1], *amount - now.usable);
+    return error("TRYAGAIN refused: the counter has " + std::to_string(now.total) +
+                 " left, but this node holds rights to only " + std::to_string(now.usable) +
                  ". It has requested more from its peers. Not applied");
   }
-  std::int64_t rest = *amount;
-  for (const auto& [member, part] : parts) {
-    const std::int64_t taken = is_taken_here(store, member) ? std::min(part, rest) : 0;
-    if (taken > 0) store.add(part_name(key, member), -taken);
-    rest -= taken;
-  }
-  return {now.all - *amount};
+  escrow::decrement(parts, store.member(), *amount, [&](const auto& owner, std::int64_t part) {
+    store.add(part_name(key, owner), -part);
+  });
+  return {now.total - *amount};
 }
 
 }  // namespace capstan::data

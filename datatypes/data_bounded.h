@@ -10,14 +10,12 @@
 // Each part is an element, a counter that others add to when they pass on some of theirs. Who has
 // too little asks the others for more (ap/engine/shares.h).
 //
-// Source  O'Neil, "The Escrow Transactional Method", TODS 1986; Balegas et al., "Extending
-//         Eventually Consistent Cloud Databases for Enforcing Numeric Invariants", SRDS 2015.
+// crdt/escrow.h has the rule.
 #pragma once
 
 #include <string>
-#include <utility>
-#include <vector>
 
+#include "crdt/escrow.h"
 #include "datatypes/data_elements.h"
 
 namespace capstan::data {
@@ -27,7 +25,7 @@ DataResult bounded_get(DataStore& store, const Args& args);
 DataResult bounded_take(DataStore& store, const Args& args);
 
 // The parts of what is under a key, by who has them (DataStore::member()).
-using Parts = std::vector<std::pair<std::string, std::int64_t>>;
+using Parts = escrow::Rights;
 Parts parts_of(DataStore& store, const std::string& key);
 // Is this row the part that a member has?
 bool is_part(ByteView name, ByteView member);

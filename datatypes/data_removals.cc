@@ -6,15 +6,17 @@
 
 #include "core/util/coding.h"
 #include "core/util/hash.h"
+#include "crdt/remove_wins_set.h"
 #include "datatypes/expiry.h"
 
 namespace capstan::data {
 namespace {
 
+using remove_wins::addition_survives, remove_wins::kClearIdBytes, remove_wins::saw_clear;
+
 // Rows of the collection: an addition is kAdded, the element with 00 as 00 ff, 00 01, and 8 bytes
 // for each word "cleared" that its writer had seen. kCleared and 8 bytes name such a word.
 constexpr char kAdded = 'w', kCleared = 'c';
-constexpr std::size_t kWordBytes = 8;
 constexpr ByteView kElementEnd("\0\1", 2);
 
 std::string additions_of(const Elements& set, ByteView element) {
@@ -46,13 +48,6 @@ Addition read_addition(ByteView row) {
   return out;
 }
 
-bool has_seen(ByteView seen, ByteView word) {
-  for (std::size_t at = 0; at < seen.size(); at += kWordBytes) {
-    if (seen.substr(at, kWordBytes) == word) return true;
-  }
-  return false;
-}
-
 // The words "cleared" that stand, one behind the other.
 std::string words_of(const DataStore& store, const Elements& set) {
   std::string words;
@@ -63,12 +58,6 @@ std::string words_of(const DataStore& store, const Elements& set) {
     return true;
   });
   return words;
-}
-bool counts(ByteView seen, const std::string& words) {
-  for (std::size_t at = 0; at < words.size(); at += kWordBytes) {
-    if (!has_seen(seen, ByteView(words).substr(at, kWordBytes))) return false;
-  }
-  return true;
 }
 
 bool is_removed(const DataStore& store, const std::string& additions) {
@@ -87,7 +76,7 @@ std::vector<std::string> rows_of(const DataStore& store, const std::string& addi
 bool is_in(const DataStore& store, const std::string& additions, const std::string& words) {
   return !is_removed(store, additions) &&
          std::ranges::any_of(rows_of(store, additions), [&](const std::string& row) {
-           return counts(ByteView(row).substr(additions.size()), words);
+           return addition_survives(ByteView(row).substr(additions.size()), words);
          });
 }
 
@@ -96,7 +85,7 @@ std::vector<DataResult> all_in(const DataStore& store, const Elements& set) {
   const std::string words = words_of(store, set), from = set.at(std::string(1, kAdded));
   store.names(from, end_of_additions(from), [&](ByteView row) {
     Addition addition = read_addition(row.substr(from.size()));
-    if (!counts(addition.seen, words)) return true;
+    if (!addition_survives(addition.seen, words)) return true;
     if (elements.empty() || elements.back() != addition.element) {
       elements.push_back(std::move(addition.element));
     }
@@ -156,8 +145,8 @@ DataResult rw_clear(DataStore& store, const Args& args) {
     put_u64_be(word, xxh3(store.unique_name()));
     // Who has not seen those before has not seen this one either.
     const std::string before = words_of(store, set);
-    for (std::size_t at = 0; at < before.size(); at += kWordBytes) {
-      rows.push_back(expiry_name(set.at(kCleared + before.substr(at, kWordBytes))));
+    for (std::size_t at = 0; at < before.size(); at += kClearIdBytes) {
+      rows.push_back(expiry_name(set.at(kCleared + before.substr(at, kClearIdBytes))));
     }
     store.set_moment(set.at(word), kNever);
   }
@@ -183,7 +172,7 @@ DataResult rw_card(DataStore& store, const Args& args) {
 
 bool Removal::wins_over(ByteView addition) const {
   if (word.empty()) return true;
-  return !has_seen(read_addition(addition.substr(additions.size())).seen, word);
+  return !saw_clear(read_addition(addition.substr(additions.size())).seen, word);
 }
 
 std::optional<Removal> removal_of(ByteView expiry_row) {

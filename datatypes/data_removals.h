@@ -16,8 +16,7 @@
 //                     ├─► not in     A: RW.ADD s x, having seen both ─► in
 //     B: RW.ADD s x ──┘
 //
-// Source  remove-wins set in Bieniusa et al., "An Optimized Conflict-free Replicated Set",
-//         arXiv:1210.3368: in are those with an addition that every removal had been followed by
+// crdt/remove_wins_set.h has the rule.
 #pragma once
 
 #include <optional>

@@ -8,6 +8,7 @@
 #include "ap/wire/packed.h"
 #include "core/util/coding.h"
 #include "core/util/hash.h"
+#include "crdt/deny_wins_register.h"
 #include "datatypes/element.h"
 
 namespace capstan::ap {
@@ -17,7 +18,7 @@ namespace {
 enum class Row : char { kOn = 'a', kRole, kMay, kUser, kHas };
 
 // Of all that is said of a row the last in order counts, and so "no", if anybody says it.
-const std::string kYes = "+", kNo = "-";
+const std::string kYes = "+", kNo(kDenial);
 constexpr std::size_t kIdBytes = 8, kTimeBytes = 8;
 // The role root is not made by anybody.
 const std::string kRootId(kIdBytes, '\0');
@@ -49,16 +50,10 @@ std::string permission_row(const std::string& role_id, char what, const KeyRange
 
 // What stands of all that was said of a row at the same time; nullopt: no.
 std::optional<std::string> verdict(const Siblings& values) {
-  std::optional<std::string> latest;
-  for (const Sibling& one : values.all()) {
-    if (!one.value) continue;
-    if (*one.value != kNo) {
-      latest = std::max(latest, one.value);
-    } else if (!mutants::yes_wins) {
-      return std::nullopt;
-    }
-  }
-  return latest;
+  if (!mutants::yes_wins) return winning_grant(values);
+  Siblings grants = values;
+  grants.drop([](const Sibling& one) { return one.value == kDenial; });
+  return winning_grant(grants);
 }
 
 }  // namespace

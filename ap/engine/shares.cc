@@ -49,7 +49,7 @@ void Shares::receive(MemberId from, const Want& want) {
   for (const auto& [name, part] : data::parts_of(store, want.key)) {
     if (name != store.member() || part <= 0) continue;
     data::pass_on(store, want.key, name, ReplicaData::member_name(from),
-                  std::min(part, std::max(want.amount, part / 2)));
+                  escrow::transfer(part, want.amount));
   }
 }
 

@@ -1,13 +1,11 @@
 // A cell: what this node holds under one name, as stored in Space::kCell (docs/formats-ap.md).
 //
-// It has up to three parts that merge each by itself: a register, of which the latest write stays,
-// a counter, and siblings. Most have only a register. What people see of them is text_of().
+// crdt/cell.h defines the replicated parts and their merge. Clients see text_of().
 //
 // Key, value, stamp and dot are replicated: two nodes that have seen the same writes hold the same.
 // create, mod and version are this node's own bookkeeping for etcd's API and differ between nodes.
 #pragma once
 
-#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -16,40 +14,13 @@
 
 #include "ap/wire/message.h"
 #include "core/util/types.h"
-#include "crdt/counter.h"
-#include "crdt/kernel_lww.h"
-#include "crdt/siblings.h"
+#include "crdt/cell.h"
 
 namespace capstan::ap {
 
-struct Cell {
-  LwwTag tag;            // of the register; without a dot there is none
-  bool deletes = false;  // the register is a tombstone
-  std::string value;
-  Counter counter;
-  Siblings siblings;
+struct Cell : ReplicatedCell {
   Revision create, mod;
   std::uint64_t version = 0;
-
-  bool has_register() const { return bool(tag.dot); }
-  bool live() const { return (has_register() && !deletes) || counter.live() || siblings.live(); }
-  bool empty() const { return !has_register() && counter.empty() && siblings.empty(); }
-  // Is something in it only kept until everybody knows that it is gone?
-  bool has_gone() const {
-    return deletes ||
-           std::ranges::any_of(counter.slots(),
-                               [](const CounterSlot& slot) { return !slot.live(); }) ||
-           std::ranges::any_of(siblings.all(), [](const Sibling& one) { return !one.value; });
-  }
-  // The writes it is made of.
-  template <class Visit>
-  void each_dot(const Visit& visit) const {
-    if (has_register()) visit(tag.dot);
-    for (const CounterSlot& slot : counter.slots()) {
-      if (slot.dot() != tag.dot) visit(slot.dot());
-    }
-    for (const Sibling& one : siblings.all()) visit(one.dot);
-  }
 };
 
 // Of a live one: the register's, with the counter's sum added unless it is a text. Of siblings the

@@ -5,7 +5,6 @@
 // not given it to what was written, and that stays.
 #pragma once
 
-#include <algorithm>
 #include <optional>
 #include <string>
 
@@ -13,14 +12,9 @@
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "crdt/expiry_register.h"
 
 namespace capstan::ap {
-
-struct Moment {
-  std::int64_t ms = 0;
-  std::int64_t lease = 0;  // that the key hangs on; 0: none
-  Dot content;  // the key's register; without a sequence: a counter, or what lies within the key
-};
 
 inline std::string encode_moment(const Moment& moment) {
   std::string out;
@@ -46,14 +40,7 @@ inline Dot content_of(const std::optional<Cell>& cell) {
 // The latest of a row, of those for `content` if it is given. nullopt: there is none.
 inline std::optional<Moment> latest_moment(const Cell& row,
                                            const std::optional<Dot>& content = {}) {
-  std::optional<Moment> latest;
-  for (const Sibling& one : row.siblings.all()) {
-    if (!one.value) continue;
-    const Moment moment = decode_moment(*one.value);
-    if (content && moment.content != *content) continue;
-    if (!latest || moment.ms > latest->ms) latest = moment;
-  }
-  return latest;
+  return latest_expiry(row.siblings, content, decode_moment);
 }
 
 }  // namespace capstan::ap

@@ -336,68 +336,46 @@ void Replica::apply(const Delta& delta) {
 // its cell may be the successor's successor.
 void Replica::merge(Source source, Bucket bucket, const std::string& key, Cell incoming,
                     const Saw& saw) {
+  static const Cell kAbsent;
   const std::optional<Cell> old = load(key);
-  // What this node has seen and holds no more is gone for good. Whoever still sends it has not
-  // heard.
-  incoming.counter.drop([&](const CounterSlot& slot) {
-    return !mutants::old_slots_return && known(bucket).covers(slot.dot()) &&
-           (!old || old->counter.find(slot.actor) == nullptr);
-  });
-  const bool replaced = replaces(source, key, incoming, old, saw);
-  Counter counter = old ? old->counter : Counter();
-  note_counted(source, counter, incoming.counter, saw);
-  const bool counted = counter.merge(incoming.counter);
-  Siblings siblings = old ? old->siblings : Siblings();
-  const bool beside = merge_siblings(source, bucket, siblings, incoming.siblings, saw);
-  if (!replaced && !counted && !beside) return;
-  Cell cell = replaced ? std::move(incoming) : old.value_or(Cell());
-  cell.counter = std::move(counter);
-  cell.siblings = std::move(siblings);
-  ends_ = source == Source::kEnd;
-  store(bucket, key, std::move(cell), old);
-}
-
-// A delta speaks of siblings only if it is one; a slice has all that its sender holds.
-bool Replica::merge_siblings(Source source, Bucket bucket, Siblings& ours, const Siblings& theirs,
-                             const Saw& saw) {
-  if (theirs.empty() && (source != Source::kSlice || ours.empty())) return false;
-  const auto they_saw = [&](const Dot& dot) {
-    if (!saw(dot)) return false;
-    note_replaced(source, dot);
-    return true;
-  };
-  const auto we_saw = [&](const Dot& dot) {
-    return !mutants::siblings_return && known(bucket).covers(dot);
-  };
-  return ours.merge(theirs, they_saw, we_saw);
-}
-
-// Whether the incoming register is the later one; the books note what became of the other.
-bool Replica::replaces(Source source, const std::string& key, const Cell& incoming,
-                       const std::optional<Cell>& old, const Saw& saw) {
-  if (!incoming.has_register()) return false;
-  clock_.observe(incoming.tag.stamp);
-  const bool had = old && old->has_register();
-  if (had && old->tag.dot == incoming.tag.dot) return false;
-  // Only the origin's disk, or a copy of it, can hold a write whose timestamp was later lowered.
-  if (had && incoming.tag < old->tag &&
-      (old->tag.dot.actor.node != options_.node || !saw(old->tag.dot))) {
-    books_.lost(key, incoming, *old);
-    return false;
+  const Cell& local = old ? *old : kAbsent;
+  const auto covers = [&](const Dot& dot) { return known(bucket).covers(dot); };
+  if (!mutants::old_slots_return) drop_collected_slots(local, incoming, covers);
+  CellMerge merged = merge_cell(
+      local, incoming, [&](const Dot& dot) { return !mutants::siblings_return && covers(dot); },
+      saw, {.whole_state = source == Source::kSlice, .local_node = options_.node});
+  if (incoming.has_register()) clock_.observe(incoming.tag.stamp);
+  note_register(source, key, merged.outcome, local, incoming, saw);
+  note_counted(source, local.counter, incoming.counter, saw);
+  for (const Sibling& one : local.siblings.all()) {
+    if (merged.siblings.find(one.dot) == nullptr) note_replaced(source, one.dot);
   }
-  if (had) {
-    if (!saw(old->tag.dot)) {
-      books_.lost(key, *old, incoming);
-    } else {
-      note_replaced(source, old->tag.dot);
-    }
-  } else if (const auto gone = books_.revived(key)) {
+  if (!merged.changed) return;
+  ends_ = source == Source::kEnd;
+  store(bucket, key, std::move(merged).result(local, std::move(incoming)), old);
+}
+
+// Records the result of a register merge in the write ledger.
+void Replica::note_register(Source source, const std::string& key, RegisterMerge outcome,
+                            const Cell& local, const Cell& incoming, const Saw& saw) {
+  switch (outcome) {
+    case RegisterMerge::kUnchanged:
+      return;
+    case RegisterMerge::kIncomingLost:
+      return books_.lost(key, incoming, local);
+    case RegisterMerge::kLocalLost:
+      return books_.lost(key, local, incoming);
+    case RegisterMerge::kSuperseded:
+      return note_replaced(source, local.tag.dot);
+    case RegisterMerge::kCreated:
+      break;
+  }
+  if (const auto gone = books_.revived(key)) {
     // A delete whose tombstone is collected already. Who had not seen it did not supersede it: it
     // is lost, and the origin of this write noted so when it met the delete.
     if (source != Source::kSlice && saw(gone->dot)) books_.superseded(gone->dot);
     if (incoming.tag < *gone && !incoming.deletes) note_returned(key);
   }
-  return true;
 }
 
 // Nothing that everybody had forgotten the delete of may be older than that. (I9)

@@ -376,10 +376,8 @@ class Replica {
   void end_write(Bucket bucket, const std::string& key, Cell cell, const std::optional<Cell>& old,
                  Update update);
   void merge(Source source, Bucket bucket, const std::string& key, Cell incoming, const Saw& saw);
-  bool merge_siblings(Source source, Bucket bucket, Siblings& ours, const Siblings& theirs,
-                      const Saw& saw);
-  bool replaces(Source source, const std::string& key, const Cell& incoming,
-                const std::optional<Cell>& old, const Saw& saw);
+  void note_register(Source source, const std::string& key, RegisterMerge outcome,
+                     const Cell& local, const Cell& incoming, const Saw& saw);
   void note_returned(const std::string& key);
   void derive(const std::string& key, const Cell* was, const Cell* is);
   void tell(const std::string& key, const Cell* was, const Cell* is);  // replica_told.cc

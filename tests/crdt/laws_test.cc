@@ -1,71 +1,213 @@
-// Every type in crdt/ joins this list on the day it is written.
+// The laws of merging, checked on the functions that the AP replica calls.
 #include <doctest/doctest.h>
 
+#include <array>
+#include <map>
+#include <tuple>
+
 #include "core/util/random.h"
-#include "crdt/lww_register.h"
+#include "crdt/cell.h"
+#include "crdt/deny_wins_register.h"
+#include "crdt/escrow.h"
+#include "crdt/expiry_register.h"
+#include "crdt/hyperloglog.h"
+#include "crdt/remove_wins_set.h"
 #include "crdt/version_vector.h"
 
 namespace capstan {
 namespace {
 
-template <class T>
-T arbitrary(Rng& rng);
+Dot dot_of(std::uint64_t node, std::uint64_t sequence) { return {{{node}, 1}, {sequence}}; }
 
-// Few stamps and few dots, so that ties and repetitions are common; one dot is one write, so equal
-// tags carry equal values.
-template <>
-LwwRegister arbitrary(Rng& rng) {
-  LwwRegister out;
-  for (std::uint64_t i = rng.below(4); i > 0; --i) {
-    const std::uint64_t node = rng.below(3) + 1, sequence = rng.below(4) + 1;
-    const LwwTag tag{{sequence * 2 + node % 2}, {{{node}, 1}, {sequence}}};
-    std::optional<std::string> value = std::to_string(node) + '.' + std::to_string(sequence);
-    if ((node + sequence) % 3 == 0) value.reset();
-    out.assign(value, tag);
+// One key on one replica, with the replica's causal context.
+struct Side {
+  ReplicatedCell cell;
+  VersionVector seen;
+
+  RegisterMerge merge(const Side& other) {
+    const auto we_saw = [&](const Dot& dot) { return seen.covers(dot); };
+    const auto they_saw = [&](const Dot& dot) { return other.seen.covers(dot); };
+    ReplicatedCell incoming = other.cell;
+    if (we_saw(incoming.tag.dot)) incoming.tag = {};
+    drop_collected_slots(cell, incoming, we_saw);
+    CellMerge merged = merge_cell(cell, incoming, we_saw, they_saw, {});
+    const RegisterMerge outcome = merged.outcome;
+    if (merged.changed) cell = std::move(merged).result(cell, incoming);
+    seen.join(other.seen);
+    return outcome;
   }
-  return out;
-}
-
-template <>
-VersionVector arbitrary(Rng& rng) {
-  VersionVector out;
-  for (std::uint64_t i = rng.below(4); i > 0; --i) {
-    out.raise({{rng.below(3) + 1}, 1}, {rng.below(5)});
+  auto state() const {
+    return std::tuple(cell.tag, cell.deletes, cell.value, cell.counter, cell.siblings, seen);
   }
-  return out;
-}
+};
 
-LwwRegister join(LwwRegister a, const LwwRegister& b) {
+Side operator+(Side a, const Side& b) {
   a.merge(b);
   return a;
 }
-VersionVector join(const VersionVector& a, const VersionVector& b) { return joined(a, b); }
 
-}  // namespace
+// Applies a random operation. The clock is causal, and ties between replicas are common.
+void write_at_random(Side& side, std::uint64_t node, Rng& rng) {
+  const Dot dot = dot_of(node, side.seen.of({{node}, 1}).value + 1);
+  const std::string value = std::to_string(node) + "." + std::to_string(dot.sequence.value);
+  ReplicatedCell& cell = side.cell;
+  const std::uint64_t kind = rng.below(6);
+  if (kind < 2) {
+    cell.tag = {{cell.tag.stamp.value + 1 + rng.below(2)}, dot};
+    cell.deletes = kind == 1;
+    cell.value = cell.deletes ? "" : value;
+  }
+  if (kind == 1 || kind == 2) cell.counter.reset(dot);
+  if (kind == 3) cell.counter.add(dot, static_cast<std::int64_t>(rng.below(9)) - 4);
+  if (kind > 3) cell.siblings.assign(dot, kind == 4 ? std::optional(value) : std::nullopt);
+  side.seen.raise(dot.actor, dot.sequence);
+}
 
-TEST_CASE_TEMPLATE("crdt laws hold", T, LwwRegister, VersionVector) {
+Siblings siblings_of(std::initializer_list<std::optional<std::string>> values) {
+  Siblings siblings;
+  for (const auto& value : values) siblings.take({dot_of(siblings.all().size() + 1, 1), value});
+  return siblings;
+}
+
+TEST_CASE("cell: the merge is commutative, associative and idempotent, and the last writer wins") {
+  std::map<RegisterMerge, int> outcomes;
   for (std::uint64_t seed = 1; seed <= 500; ++seed) {
-    INFO("seed ", seed);
+    CAPTURE(seed);
     Rng rng{seed};
-    const T a = arbitrary<T>(rng), b = arbitrary<T>(rng), c = arbitrary<T>(rng);
-    CHECK((join(a, b) == join(b, a)));
-    CHECK((join(join(a, b), c) == join(a, join(b, c))));
-    CHECK((join(a, a) == a));
+    std::array<Side, 3> sides;
+    for (int step = 0; step < 30; ++step) {
+      const std::uint64_t i = rng.below(3), j = rng.below(3);
+      if (rng.below(2) == 0) {
+        write_at_random(sides[i], i + 1, rng);
+      } else if (i != j) {
+        const LwwTag before = sides[i].cell.tag, other = sides[j].cell.tag;
+        const bool concurrent =
+            !sides[i].seen.covers(other.dot) && !sides[j].seen.covers(before.dot);
+        const RegisterMerge outcome = sides[i].merge(sides[j]);
+        ++outcomes[outcome];
+        REQUIRE(sides[i].cell.tag == std::max(before, other));
+        REQUIRE(concurrent ==
+                (outcome == RegisterMerge::kLocalLost || outcome == RegisterMerge::kIncomingLost));
+      }
+      const auto& [a, b, c] = sides;
+      REQUIRE(((a + b).state() == (b + a).state()));
+      REQUIRE((((a + b) + c).state() == (a + (b + c)).state()));
+      REQUIRE(((a + a).state() == a.state()));
+    }
+  }
+  CHECK(outcomes.size() == 5);
+}
+
+TEST_CASE("cell: a stale replica does not restore a garbage-collected counter slot") {
+  Side stale;
+  stale.cell.counter.add(dot_of(1, 1), 5);
+  stale.seen.raise({{1}, 1}, {1});
+  const Side collected{{}, stale.seen};
+  CHECK((collected + stale).cell.empty());
+  CHECK((Side{} + stale).cell.counter.value() == 5);
+}
+
+TEST_CASE("cell: a delta without siblings keeps them, and a whole state removes those it saw") {
+  ReplicatedCell local;
+  local.siblings = siblings_of({"x"});
+  const auto saw = [](const Dot&) { return true; };
+  CHECK(!merge_cell(local, {}, saw, saw, {.whole_state = false}).changed);
+  CHECK(merge_cell(local, {}, saw, saw, {.whole_state = true}).siblings.empty());
+}
+
+TEST_CASE("cell: causality outranks the timestamp only on the node that wrote it") {
+  ReplicatedCell local, incoming;
+  local.tag = {{9}, dot_of(1, 1)};
+  incoming.tag = {{5}, dot_of(2, 1)};
+  const auto saw = [](const Dot&) { return true; };
+  CHECK(merge_register(local, incoming, saw, {1}) == RegisterMerge::kSuperseded);
+  CHECK(merge_register(local, incoming, saw, {3}) == RegisterMerge::kIncomingLost);
+}
+
+TEST_CASE("deny-wins register: a denial wins in any position, otherwise the greatest grant") {
+  CHECK(winning_grant(siblings_of({"a", std::nullopt, "c", "b"})) == "c");
+  CHECK(!winning_grant(siblings_of({"a", "-"})));
+  CHECK(!winning_grant(siblings_of({"-", "a"})));
+  CHECK(!winning_grant(siblings_of({std::nullopt})));
+}
+
+TEST_CASE("expiry register: the latest time that belongs to the current write wins") {
+  const auto decode = [](const std::string& text) {
+    return Moment{text[0] - '0', 0, dot_of(static_cast<std::uint64_t>(text[1] - '0'), 1)};
+  };
+  const Siblings times = siblings_of({"31", std::nullopt, "92", "51"});
+  CHECK(latest_expiry(times, std::nullopt, decode)->ms == 9);
+  CHECK(latest_expiry(times, dot_of(1, 1), decode)->ms == 5);
+  CHECK(!latest_expiry(times, dot_of(3, 1), decode));
+}
+
+TEST_CASE("remove-wins set: an addition survives only if it saw every clear") {
+  const std::string a(8, 'a'), b(8, 'b');
+  CHECK(remove_wins::addition_survives("", ""));
+  CHECK(remove_wins::addition_survives(b + a, a + b));
+  CHECK(!remove_wins::addition_survives(a, a + b));
+  CHECK(!remove_wins::addition_survives(a + b, "aaaabbbb"));
+}
+
+TEST_CASE("escrow: decrements and transfers on stale replicas never overdraw the counter") {
+  const std::array<std::string, 3> names{"a", "b", "c"};
+  for (std::uint64_t seed = 1; seed <= 300; ++seed) {
+    CAPTURE(seed);
+    Rng rng{seed};
+    std::array<std::map<std::string, Counter>, 3> replicas;
+    std::int64_t stock = 0;
+    for (std::uint64_t step = 1; step <= 60; ++step) {
+      const std::uint64_t i = rng.below(3), j = rng.below(3), kind = rng.below(4);
+      const auto amount = static_cast<std::int64_t>(rng.below(9) + 1);
+      const auto add = [&](const std::string& owner, std::int64_t by) {
+        replicas[i][owner].add(dot_of(i + 1, step), by);
+        stock += by;
+      };
+      escrow::Rights rights;
+      for (const auto& [owner, counter] : replicas[i]) rights.emplace_back(owner, counter.value());
+      const std::int64_t usable = escrow::balance(rights, names[i]).usable;
+      if (kind == 0) add(names[i], amount);
+      if (kind == 1 && amount <= usable) {
+        escrow::decrement(rights, names[i], amount,
+                          [&](const std::string& owner, std::int64_t part) { add(owner, -part); });
+      }
+      if (kind == 2 && i != j) {
+        add(names[i], -escrow::transfer(usable, amount));
+        add(names[j], escrow::transfer(usable, amount));
+      }
+      if (kind == 3) {
+        for (const auto& [owner, counter] : replicas[j]) replicas[i][owner].merge(counter);
+      }
+      REQUIRE(stock >= 0);
+      REQUIRE(replicas[i][names[i]].value() >= 0);
+    }
   }
 }
 
-TEST_CASE("lww register: the later write stays, a delete is a write, the writer breaks ties") {
-  const auto tag = [](std::uint64_t stamp, std::uint64_t node) {
-    return LwwTag{{stamp}, {{{node}, 1}, {1}}};
+TEST_CASE("hyperloglog: order and repetition do not matter, and the error is within 3 sigma") {
+  HyperLogLog forward, backward;
+  const auto add = [](HyperLogLog& sketch, int element) {
+    const auto [index, rank] = HyperLogLog::position_of(std::to_string(element));
+    sketch.raise(index, rank);
   };
-  LwwRegister r;
-  r.assign("x", tag(7, 1));
-  r.assign(std::nullopt, tag(6, 2));
-  CHECK(r.value() == "x");
-  r.assign("y", tag(7, 2));
-  CHECK(r.value() == "y");
-  r.assign(std::nullopt, tag(8, 1));
-  CHECK(!r.value());
+  for (int i = 0; i < 100'000; ++i) add(forward, i);
+  for (int i = 200'000; i > 0; --i) add(backward, (i - 1) / 2);
+  CHECK(forward.estimate() == backward.estimate());
+  CHECK(std::abs(forward.estimate() - 100'000) < 2'430);
 }
 
+TEST_CASE("version vector: the join is commutative, associative and idempotent") {
+  Rng rng{1};
+  for (int round = 0; round < 500; ++round) {
+    std::array<VersionVector, 3> vectors;
+    for (int i = 0; i < 6; ++i)
+      vectors[rng.below(3)].raise({{rng.below(3) + 1}, 1}, {rng.below(5)});
+    const auto& [a, b, c] = vectors;
+    CHECK((joined(a, b) == joined(b, a)));
+    CHECK((joined(joined(a, b), c) == joined(a, joined(b, c))));
+    CHECK((joined(a, a) == a));
+  }
+}
+
+}  // namespace
 }  // namespace capstan
