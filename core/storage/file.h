@@ -48,6 +48,10 @@ class Directory {
   virtual Result<SpaceInfo> space() = 0;
 };
 
+// Replaces the file `name` atomically and durably. After a crash it has the old or the new content.
+// The temporary file is NAME.tmp. One that an interrupted call left behind is removed first.
+Status replace_file(Directory& directory, const std::string& name, ByteView content);
+
 // Held until destroyed or the process ends.
 class FileLock {
  public:

@@ -1,7 +1,5 @@
 #include "core/storage/identity.h"
 
-#include <span>
-
 #include "core/util/coding.h"
 #include "core/util/hash.h"
 
@@ -18,7 +16,6 @@ constexpr std::uint32_t kVersionOfFirstRelease = 2;
 constexpr std::uint32_t kVersionOfNames = 1;  // ends with the name
 constexpr std::size_t kBytesMax = 4096;
 constexpr const char* kName = "identity";
-constexpr const char* kTemporary = "identity.tmp";
 
 std::string encoded(const Identity& identity) {
   std::string out(kMagic);
@@ -85,20 +82,7 @@ Result<Identity> load_identity(Directory& directory) {
 }
 
 Status store_identity(Directory& directory, const Identity& identity) {
-  // A temporary file that an interrupted start left is of no use.
-  if (Status removed = directory.remove(kTemporary);
-      !removed && removed.error().code != ErrorCode::kNotFound) {
-    return removed;
-  }
-  Result<std::unique_ptr<File>> file = directory.create(kTemporary);
-  if (!file) return std::unexpected(file.error());
-  const std::string bytes = encoded(identity);
-  const ByteView part(bytes);
-  Status done = (*file)->write(0, std::span(&part, 1));
-  if (done) done = (*file)->sync();
-  if (done) done = directory.rename(kTemporary, kName);
-  if (done) done = directory.sync();
-  return done;
+  return replace_file(directory, kName, encoded(identity));
 }
 
 Status check_identity(const Identity& have, const IdentityWanted& want, const std::string& path) {

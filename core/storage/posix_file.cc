@@ -12,6 +12,7 @@
 #include <cstring>
 #include <filesystem>
 #include <memory>
+#include <span>
 #include <system_error>
 #include <utility>
 
@@ -240,6 +241,18 @@ Status make_path(const std::filesystem::path& path) {
 }
 
 }  // namespace
+
+Status replace_file(Directory& directory, const std::string& name, ByteView content) {
+  const std::string temporary = name + ".tmp";
+  Status done = directory.remove(temporary);
+  if (!done && done.error().code != ErrorCode::kNotFound) return done;
+  const Result<std::unique_ptr<File>> file = directory.create(temporary);
+  if (!file) return std::unexpected(file.error());
+  done = (*file)->write(0, std::span(&content, 1));
+  if (done) done = (*file)->sync();
+  if (done) done = directory.rename(temporary, name);
+  return done ? directory.sync() : done;
+}
 
 Result<std::unique_ptr<FileLock>> lock_file(const std::string& path) {
   Descriptor fd(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));

@@ -1,7 +1,5 @@
 #include "node/server/access_file.h"
 
-#include <span>
-
 #include "core/util/coding.h"
 #include "core/util/hash.h"
 #include "core/util/trace.h"
@@ -10,7 +8,6 @@ namespace capstan::node {
 namespace {
 
 constexpr const char* kAccessFile = "access";
-constexpr const char* kAccessTemporary = "access.tmp";
 constexpr std::uint8_t kAccessFileFormat = 1;
 
 Result<std::string> read_access_file(Directory& directory, NodeId node) {
@@ -31,19 +28,11 @@ Result<std::string> read_access_file(Directory& directory, NodeId node) {
 }
 
 Status write_access_file(Directory& directory, NodeId node, ByteView rules) {
-  Status done = directory.remove(kAccessTemporary);
-  if (!done && done.error().code != ErrorCode::kNotFound) return done;
-  const Result<std::unique_ptr<File>> file = directory.create(kAccessTemporary);
-  if (!file) return std::unexpected(file.error());
   std::string bytes;
   put_u8(bytes, kAccessFileFormat);
   put_u64(bytes, xxh3(rules, node.value));
   put_bytes(bytes, rules);
-  const ByteView part(bytes);
-  done = (*file)->write(0, std::span(&part, 1));
-  if (done) done = (*file)->sync();
-  if (done) done = directory.rename(kAccessTemporary, kAccessFile);
-  return done ? directory.sync() : done;
+  return replace_file(directory, kAccessFile, bytes);
 }
 
 }  // namespace

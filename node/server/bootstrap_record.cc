@@ -1,7 +1,6 @@
 #include "node/server/bootstrap_record.h"
 
 #include <algorithm>
-#include <span>
 
 #include "core/util/coding.h"
 #include "core/util/hash.h"
@@ -10,7 +9,6 @@ namespace capstan::node {
 namespace {
 
 constexpr const char* kBootstrapFile = "bootstrap";
-constexpr const char* kBootstrapTemporary = "bootstrap.tmp";
 constexpr std::uint8_t kBootstrapFormat = 1;
 constexpr std::size_t kBootstrapBytesMax = std::size_t{1} << 20;
 
@@ -83,17 +81,7 @@ Result<BootstrapRecord> load_bootstrap_record(Directory& directory) {
 }
 
 Status store_bootstrap_record(Directory& directory, const BootstrapRecord& record) {
-  Status done = directory.remove(kBootstrapTemporary);
-  if (!done && done.error().code != ErrorCode::kNotFound) return done;
-  const Result<std::unique_ptr<File>> file = directory.create(kBootstrapTemporary);
-  if (!file) return std::unexpected(file.error());
-  const std::string bytes = encode_bootstrap(record);
-  const ByteView part(bytes);
-  done = (*file)->write(0, std::span(&part, 1));
-  if (done) done = (*file)->sync();
-  if (done) done = directory.rename(kBootstrapTemporary, kBootstrapFile);
-  if (done) done = directory.sync();
-  return done;
+  return replace_file(directory, kBootstrapFile, encode_bootstrap(record));
 }
 
 }  // namespace capstan::node
