@@ -133,10 +133,10 @@ class Connection final : public StreamEvents {
 
 class DoorImpl final : public Door, public TurnUser {
  public:
-  DoorImpl(Loop& loop, Handler& handler, DoorOptions options)
+  DoorImpl(Loop& loop, Handler& handler, AdminHandler& admin, DoorOptions options)
       : loop_(loop),
         options_(std::move(options)),
-        context_{handler, options_, {}, 0, {}},
+        context_{handler, admin, options_, {}, 0, {}},
         timer_(loop) {
     context_.now = loop_.now().monotonic;
     context_.later = [this](auto task) { loop_.defer(std::move(task)); };
@@ -499,8 +499,9 @@ void DoorImpl::finish_close() {
 
 }  // namespace
 
-Result<std::unique_ptr<Door>> Door::open(Loop& loop, Handler& handler, DoorOptions options) {
-  auto door = std::make_unique<DoorImpl>(loop, handler, std::move(options));
+Result<std::unique_ptr<Door>> Door::open(Loop& loop, Handler& handler, AdminHandler& admin,
+                                         DoorOptions options) {
+  auto door = std::make_unique<DoorImpl>(loop, handler, admin, std::move(options));
   if (Status status = door->listen(); !status) return std::unexpected(status.error());
   return door;
 }

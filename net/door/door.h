@@ -39,10 +39,11 @@ inline constexpr std::size_t kSurplusConnectionsMax = 16;
 
 class Door {
  public:
-  // Listens on every address or none. The loop and the handler must outlive the door.
+  // Listens on every address or none. The loop and the handlers must outlive the door.
   //   errors  kExists   an address is in use
   //           kIo       anything else, with the address
-  static Result<std::unique_ptr<Door>> open(Loop& loop, Handler& handler, DoorOptions options);
+  static Result<std::unique_ptr<Door>> open(Loop& loop, Handler& handler, AdminHandler& admin,
+                                            DoorOptions options);
   virtual ~Door() = default;
 
   // Ports as bound, in the order of DoorOptions::listen.

@@ -13,7 +13,7 @@ namespace capstan::net {
 
 class GrpcHealthWatch final : public GrpcStream {
  public:
-  explicit GrpcHealthWatch(Handler& handler) : handler_(handler) {}
+  explicit GrpcHealthWatch(AdminHandler& handler) : handler_(handler) {}
 
   // Looks how things stand; to be asked every so often.
   bool produce(std::string& out) override;
@@ -21,7 +21,7 @@ class GrpcHealthWatch final : public GrpcStream {
  private:
   void take(ByteView message) override;
 
-  Handler& handler_;
+  AdminHandler& handler_;
   bool asked_ = false;
   bool known_ = false;  // what was asked for is something we serve
   HealthStatus said_ = HealthStatus::kUnknown;

@@ -430,7 +430,7 @@ void GrpcSession::answer_health(Call& call, ByteView message) {
   HeaderBlock headers;
   headers.constant(":status", "200");
   headers.constant("content-type", "application/grpc");
-  const bool ready = context().handler.health().ready;
+  const bool ready = context().admin.health().ready;
   encode_health(ready ? HealthStatus::kServing : HealthStatus::kNotServing, call.out);
   count_end(call, GrpcCode::kOk);
   respond(call, headers, read_response);

@@ -24,7 +24,7 @@ void GrpcSession::open_talk(Call& call) {
   if (call.method == GrpcMethod::kWatch) return open_watch(call);
   if (call.method == GrpcMethod::kHealthWatch) {
     watches_health_ = true;
-    return open_talk(call, std::make_unique<GrpcHealthWatch>(context().handler));
+    return open_talk(call, std::make_unique<GrpcHealthWatch>(context().admin));
   }
   if (call.method == GrpcMethod::kSnapshot) {
     return open_talk(call, std::make_unique<GrpcBackup>(asker_of(call), ready_of(call)));

@@ -58,8 +58,8 @@ void serve_operation(DoorContext& context, HttpRequest&& request, HttpAnswer&& a
 void serve_lab(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
   Result<LabCommand> command = decode_api_lab(request.body);
   if (!command) return answer(api_error(Reason::kInvalid, command.error().context));
-  context.handler.lab(std::move(*command), [answer =
-                                                std::move(answer)](const LabReply& reply) mutable {
+  context.admin.lab(std::move(*command), [answer =
+                                              std::move(answer)](const LabReply& reply) mutable {
     answer({.status = http_status_of(reply.outcome, reply.reason), .body = encode_api_lab(reply)});
   });
 }
@@ -96,11 +96,11 @@ void serve_conflicts(DoorContext& context, HttpRequest&& request, HttpAnswer&& a
 }
 
 void serve_heal_report(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
-  context.handler.heal_report(relay_token(context.handler, request.caller),
-                              {request.number("epoch", 0)},
-                              [answer = std::move(answer)](int status, std::string body) mutable {
-                                answer({.status = status, .body = std::move(body)});
-                              });
+  context.admin.heal_report(relay_token(context.handler, request.caller),
+                            {request.number("epoch", 0)},
+                            [answer = std::move(answer)](int status, std::string body) mutable {
+                              answer({.status = status, .body = std::move(body)});
+                            });
 }
 
 }  // namespace capstan::net

@@ -23,8 +23,8 @@ constexpr char kPageHeaders[] =
 
 class Events final : public HttpStream {
  public:
-  Events(Handler& handler, Caller caller)
-      : handler_(handler), caller_(std::move(caller)), pictures_(handler.pictures(note_.giver())) {}
+  Events(Handler& handler, AdminHandler& admin, Caller caller)
+      : handler_(handler), caller_(std::move(caller)), pictures_(admin.pictures(note_.giver())) {}
 
   std::optional<std::string> next() override {
     if (pictures_ == nullptr) return std::nullopt;
@@ -62,22 +62,23 @@ void serve_relay(DoorContext& context, HttpRequest&& request, HttpAnswer&& answe
     return answer(api_error(Reason::kInvalid, target + " cannot be relayed"));
   }
   if (!request.query.empty()) target += '?' + request.query;
-  context.handler.ask_other({.mode = std::string(rest.substr(0, mode)),
-                             .node = std::string(rest.substr(mode + 1, node - mode - 1)),
-                             .method = std::move(request.method),
-                             .target = std::move(target),
-                             .body = std::move(request.body),
-                             .token = std::move(request.caller.token),
-                             .certificate_name = std::move(request.caller.certificate_name)},
-                            [answer = std::move(answer)](int status, std::string body) mutable {
-                              answer({.status = status, .body = std::move(body)});
-                            });
+  context.admin.ask_other({.mode = std::string(rest.substr(0, mode)),
+                           .node = std::string(rest.substr(mode + 1, node - mode - 1)),
+                           .method = std::move(request.method),
+                           .target = std::move(target),
+                           .body = std::move(request.body),
+                           .token = std::move(request.caller.token),
+                           .certificate_name = std::move(request.caller.certificate_name)},
+                          [answer = std::move(answer)](int status, std::string body) mutable {
+                            answer({.status = status, .body = std::move(body)});
+                          });
 }
 
 void serve_events(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
   answer({.content_type = "text/event-stream",
           .headers = "Cache-Control: no-store\r\nX-Accel-Buffering: no\r\n",
-          .stream = std::make_unique<Events>(context.handler, std::move(request.caller)),
+          .stream =
+              std::make_unique<Events>(context.handler, context.admin, std::move(request.caller)),
           .unbounded = true});
 }
 

@@ -9,7 +9,7 @@ namespace capstan::net {
 void serve_health(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
   const bool ignores_space = request.query.contains("exclude=NOSPACE");
   const bool ready =
-      std::ranges::all_of(context.handler.health().checks, [&](const HealthCheck& check) {
+      std::ranges::all_of(context.admin.health().checks, [&](const HealthCheck& check) {
         return check.ok || (ignores_space && check.name == "space");
       });
   answer({.status = ready ? 200 : 503,
@@ -18,7 +18,7 @@ void serve_health(DoorContext& context, HttpRequest&& request, HttpAnswer&& answ
 
 // The format is that of Kubernetes: failed checks are always listed, passed ones with ?verbose.
 void serve_probe(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
-  const Health health = context.handler.health();
+  const Health health = context.admin.health();
   const bool passed = request.path == "/livez" ? health.live : health.ready;
   const bool verbose = request.parameter("verbose").has_value();
   if (passed && !verbose) return answer(text_reply(200, "ok\n"));
@@ -42,7 +42,7 @@ void serve_version(DoorContext& context, HttpRequest&&, HttpAnswer&& answer) {
 
 void serve_metrics(DoorContext& context, HttpRequest&&, HttpAnswer&& answer) {
   answer({.content_type = "text/plain; version=0.0.4; charset=utf-8",
-          .body = context.handler.metrics_text()});
+          .body = context.admin.metrics_text()});
 }
 
 }  // namespace capstan::net

@@ -23,7 +23,7 @@ enum class RouteAccess : std::uint8_t {
   kPerKey,  // depends on the body; the engine that runs the request checks it (engine/access.h)
   kReadAll,
   kRoot,
-  kLabToken,  // is part of the body; Handler::lab() checks it
+  kLabToken,  // is part of the body; AdminHandler::lab() checks it
 };
 constexpr std::string_view kRouteAccessNames[] = {"public",   "login", "per-key",
                                                   "read-all", "root",  "lab-token"};

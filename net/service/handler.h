@@ -1,5 +1,6 @@
-// Handler: what the front door needs of the node behind it. node/ implements it; the door decodes
-// client protocols into these calls and encodes what comes back.
+// The two interfaces between the client listener and the node: Handler serves requests and streams,
+// and AdminHandler serves operators. node/ implements both; the door decodes client protocols into
+// these calls and encodes what comes back.
 //
 // Everything runs on the loop thread. Answers and callbacks may be called at once or in a later
 // turn, exactly once or (when the node stops) never; a client that left meanwhile is no concern of
@@ -119,6 +120,16 @@ class Handler {
   virtual std::unique_ptr<BackupStream> backup(const Caller& caller,
                                                std::function<void()> ready) = 0;
 
+  // The name people gave the member that holds this disk, for write ids ("n1:3:1204"). Empty when
+  // unknown: the door then writes the number in hex.
+  virtual std::string_view name_of(NodeId node) const = 0;
+};
+
+// Health checks, metrics, fault injection and the dashboard's view of the cluster.
+class AdminHandler {
+ public:
+  virtual ~AdminHandler() = default;
+
   virtual Health health() = 0;
 
   // The whole of /metrics; the door's own counters are Door::counts().
@@ -133,10 +144,6 @@ class Handler {
   // What became of the writes during the last cut (AP), in the name of who has this token; of one
   // keyspace, by its epoch, or with 0 of all.
   virtual void heal_report(std::string token, Epoch keyspace, OtherAnswer answer) = 0;
-
-  // The name people gave the member that holds this disk, for write ids ("n1:3:1204"). Empty when
-  // unknown: the door then writes the number in hex.
-  virtual std::string_view name_of(NodeId node) const = 0;
 };
 
 }  // namespace capstan::net

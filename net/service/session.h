@@ -25,6 +25,7 @@ namespace capstan::net {
 // What all sessions of a door share.
 struct DoorContext {
   Handler& handler;
+  AdminHandler& admin;
   const DoorOptions& options;
   DoorCounts counts;
   Micros now = 0;  // monotonic, of this turn

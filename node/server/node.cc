@@ -190,7 +190,7 @@ Status Node::Parts::open_ports() {
   for (const HostPort& at : config.listen_client) {
     front.listen.push_back({at.host, static_cast<std::uint16_t>(at.port)});
   }
-  Result<std::unique_ptr<net::Door>> opened = net::Door::open(loop, *this, std::move(front));
+  Result<std::unique_ptr<net::Door>> opened = net::Door::open(loop, *this, *this, std::move(front));
   if (!opened) return std::unexpected(port_error(opened.error(), true));
   door = std::move(*opened);
   limit_clients();

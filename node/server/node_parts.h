@@ -58,7 +58,11 @@ class RequestFigures {
   std::uint64_t unknown_ = 0;
 };
 
-struct Node::Parts final : net::TurnUser, net::Handler, net::PeerEvents, PeerSender {
+struct Node::Parts final : net::TurnUser,
+                           net::Handler,
+                           net::AdminHandler,
+                           net::PeerEvents,
+                           PeerSender {
   Parts(net::Loop& on, ServeConfig with)
       : loop(on),
         config(std::move(with)),

@@ -50,7 +50,7 @@ class Server {
     DoorOptions options;
     options.listen = {{"127.0.0.1", 0}};
     options.mode = mode;
-    auto door = Door::open(loop, handler_, std::move(options));
+    auto door = Door::open(loop, handler_, handler_, std::move(options));
     port_ = (*door)->ports()[0];
     loop_ = &loop;
     ready_.count_down();

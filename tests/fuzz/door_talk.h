@@ -28,7 +28,7 @@ void talk(Make make, ByteView stream, std::size_t piece, bool defer) {
     return std::make_unique<EchoWatch>(std::move(options));
   };
   const net::DoorOptions options;
-  net::DoorContext context{handler, options, {}, 1};
+  net::DoorContext context{handler, handler, options, {}, 1};
   static const bool real_engines = std::getenv("CAPSTAN_FUZZ_ENGINES") != nullptr;
   std::optional<EngineBackend> engine;  // started by the first request
   if (real_engines) {

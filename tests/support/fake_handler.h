@@ -15,7 +15,7 @@
 
 namespace capstan::test {
 
-class FakeHandler final : public net::Handler {
+class FakeHandler final : public net::Handler, public net::AdminHandler {
  public:
   // Answers wait in `waiting` until answer_waiting() when true.
   bool defer_answers = false;

@@ -87,7 +87,7 @@ TEST_CASE("door: mutated HTTP/2 does no harm, and good calls among it are answer
   FakeHandler handler;
   handler.keep_requests = false;
   const DoorOptions options;
-  DoorContext context{handler, options, {}, 1};
+  DoorContext context{handler, handler, options, {}, 1};
   std::size_t most = 0;
   for (int run = runs(); run > 0; --run) {
     handler.defer_answers = rng.chance(0.2);
@@ -138,7 +138,7 @@ TEST_CASE("door: mutated HTTP/1.1 does no harm, and every whole request is answe
   FakeHandler handler;
   handler.keep_requests = false;
   const DoorOptions options;
-  DoorContext context{handler, options, {}, 1};
+  DoorContext context{handler, handler, options, {}, 1};
   std::size_t most = 0;
   for (int run = runs(); run > 0; --run) {
     handler.defer_answers = rng.chance(0.2);

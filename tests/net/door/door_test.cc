@@ -20,7 +20,7 @@ namespace {
 struct Entrance {
   explicit Entrance(DoorOptions options = {}) {
     options.listen = {{"127.0.0.1", 0}};
-    auto opened = Door::open(loop, handler, std::move(options));
+    auto opened = Door::open(loop, handler, handler, std::move(options));
     REQUIRE(opened);
     door = std::move(*opened);
     port = door->ports()[0];
@@ -345,7 +345,7 @@ TEST_CASE("door: an address in use is an error with its name, and nothing is ope
   FakeHandler other;
   DoorOptions options;
   options.listen = {{"127.0.0.1", 0}, {"127.0.0.1", at.port}};
-  const auto second = Door::open(at.loop, other, options);
+  const auto second = Door::open(at.loop, other, other, options);
   REQUIRE_FALSE(second);
   CHECK(second.error().code == ErrorCode::kExists);
   CHECK(second.error().context.find(std::to_string(at.port)) != std::string::npos);

@@ -28,7 +28,7 @@ struct Entrance {
       with.protocols = {"http/1.1", "h2"};
       options.tls = loaded(with);
     }
-    auto opened = Door::open(loop, handler, std::move(options));
+    auto opened = Door::open(loop, handler, handler, std::move(options));
     REQUIRE(opened);
     door = std::move(*opened);
     port = door->ports()[0];

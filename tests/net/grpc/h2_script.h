@@ -64,7 +64,7 @@ class H2Script {
 
   FakeHandler handler;
   net::DoorOptions options;
-  net::DoorContext context{handler, options, {}, 1000};
+  net::DoorContext context{handler, handler, options, {}, 1000};
   std::shared_ptr<net::Session> session;
 
   // Preface and empty SETTINGS with the server's answer taken off.

@@ -15,7 +15,7 @@ class HttpScript {
 
   FakeHandler handler;
   net::DoorOptions options;
-  net::DoorContext context{handler, options, {}, 1000};
+  net::DoorContext context{handler, handler, options, {}, 1000};
   std::shared_ptr<net::Session> session;
 
   // All the server has to say now.

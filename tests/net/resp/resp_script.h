@@ -31,7 +31,7 @@ struct RespScript {
 
   test::FakeHandler handler;
   DoorOptions options;
-  DoorContext context{handler, options, {}, 1000};
+  DoorContext context{handler, handler, options, {}, 1000};
   std::shared_ptr<Session> session;
 };
 
