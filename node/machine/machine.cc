@@ -262,7 +262,7 @@ Reply&& Machine::stamped(Reply&& reply, Mode mode, Epoch epoch) const {
 
 // Or would a request have to wait?
 bool Machine::serves(const KeyspaceRule& rule) const {
-  return rule.mode == Mode::kCp || is_own(rule) || (keyspaces_ && keyspaces_->serves(rule.epoch));
+  return !is_keyspace_group(route(rule)) || (keyspaces_ && keyspaces_->serves(rule.epoch));
 }
 
 Overtaken Machine::overtaken(const RequestBody& body) const {
@@ -309,11 +309,9 @@ const KeyspaceRule* Machine::rule_for(const Request& request, std::optional<Refu
   return rule;
 }
 
-// Counts a request as waiting until it is answered, and a write by how it is.
+// Releases an admitted request when it is answered, and counts a write by its outcome.
 Answer Machine::accounted(const Request& request, const KeyspaceRule& rule, std::size_t bytes,
                           bool waited, Answer answer) {
-  ++pending_;
-  pending_bytes_ += bytes;
   std::optional<WriteAccounts::Phase> writes;
   if (writes_of_client(request)) writes = accounts_.asked(rule, waited || !serves(rule));
   // It may get to the log behind the entry by which its keys are in AP mode.
@@ -322,8 +320,7 @@ Answer Machine::accounted(const Request& request, const KeyspaceRule& rule, std:
   return [this, bytes, mode = rule.mode, epoch = rule.epoch, writes,
           apart = writes && !is_own(rule), again = std::move(again),
           answer = std::move(answer)](Reply&& reply) mutable {
-    --pending_;
-    pending_bytes_ -= bytes;
+    admission_.release(bytes);
     const bool has_left = again && reply.reason == Reason::kWrongEpoch && !stopping_;
     if (writes) {
       const bool elsewhere = has_left || reply.epoch;
@@ -378,8 +375,7 @@ void Machine::submit(Request&& request, Answer answer, bool waited) {
   }
   // The refusal would name keyspaces.
   if (no) no = access_->denied(request.caller, KeyspaceRequest{}).value_or(*no);
-  if (std::holds_alternative<StatusRequest>(request.body) ||
-      std::holds_alternative<MembersRequest>(request.body)) {
+  if (is_about_node(request.body)) {
     if (!no) no = access_->denied(request.caller, request.body);
     if (no) return refuse(no->reason, std::move(no->detail));
     return answer_about_node(rule, request, std::move(answer));
@@ -407,24 +403,24 @@ void Machine::submit(Request&& request, Answer answer, bool waited) {
         config_.engine.request_limits);
   }
   if (no) return refuse(no->reason, std::move(no->detail));
-  if (pending_ >= kPendingRequestsMax) {
-    return refuse(Reason::kOverloaded, "refused: " + std::to_string(pending_) +
-                                           " requests are pending on " + config_.engine.name +
-                                           ". Not applied; safe to retry later.");
-  }
   const std::size_t bytes = request_bytes(request.body);
-  if (pending_bytes_ + bytes > config_.pending_bytes_max) {
-    return refuse(Reason::kOverloaded, "refused: " + std::to_string(pending_bytes_ >> 20) +
-                                           " MiB of requests are pending on " +
-                                           config_.engine.name +
-                                           ". Not applied; safe to retry later.");
-  }
+  if (auto full = admission_.admit(bytes)) return refuse(full->reason, std::move(full->detail));
   Answer then = accounted(request, rule, bytes, waited, std::move(answer));
-  route(rule, std::move(request), std::move(then));
+  dispatch(rule, std::move(request), std::move(then));
+}
+
+Epoch Machine::route(const KeyspaceRule& rule) const {
+  if (rule.mode == Mode::kCp) return kLogStore;
+  return is_own(rule) ? groups_.default_group().id : rule.group().second;
+}
+
+Epoch Machine::route(const KeyspaceRule& rule, const RequestBody& body) const {
+  const Epoch id = route(rule);
+  return id != kLogStore && log() != nullptr && is_about_log(body, *log()) ? kLogStore : id;
 }
 
 // To whoever carries it out.
-void Machine::route(const KeyspaceRule& rule, Request&& request, Answer answer) {
+void Machine::dispatch(const KeyspaceRule& rule, Request&& request, Answer answer) {
   // No engine checks the permissions for these replies.
   const auto answer_here = [&](Reply reply) {
     auto why = access_->denied(request.caller, request.body);
@@ -456,23 +452,20 @@ void Machine::route(const KeyspaceRule& rule, Request&& request, Answer answer) 
     return answer_here(std::move(only_own));
   }
   if (about_keyspaces) answer = with_obstacles(request, std::move(answer));
-  if (rule.mode == Mode::kCp || (log() != nullptr && is_about_log(request.body, *log()))) {
-    const bool repeats = keyspaces_ && !request.request_id.empty() && is_write(request.body) &&
-                         keyspaces_->has_taken(request.request_id);
-    if (repeats) {
-      Reply done;
-      done.detail = "this request was already applied";
-      done.body = answer_to_repeated(request.body);
-      return answer_here(std::move(done));
-    }
-    log()->submit(std::move(request), std::move(answer));
-  } else if (is_own(rule)) {
-    default_engine().submit(std::move(request), std::move(answer));
-  } else if (const auto& why = handover_.refusal(); why && is_write(request.body)) {
-    answer(refused(why->reason, why->detail));
-  } else {
-    keyspaces_->submit(rule, std::move(request), std::move(answer));
+  const Epoch id = route(rule, request.body);
+  if (is_keyspace_group(id)) {
+    const std::optional<Refusal>& why = handover_.refusal();
+    if (why && is_write(request.body)) return answer(refused(why->reason, why->detail));
+    return keyspaces_->submit(rule, std::move(request), std::move(answer));
   }
+  if (id == kLogStore && keyspaces_ && !request.request_id.empty() && is_write(request.body) &&
+      keyspaces_->has_taken(request.request_id)) {
+    Reply done;
+    done.detail = "this request was already applied";
+    done.body = answer_to_repeated(request.body);
+    return answer_here(std::move(done));
+  }
+  groups_.find(id)->engine->submit(std::move(request), std::move(answer));
 }
 
 std::unique_ptr<WatchStream> Machine::watch(WatchOptions options) {

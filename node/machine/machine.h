@@ -36,6 +36,7 @@
 #include "engine/engine.h"
 #include "node/machine/access_gate.h"
 #include "node/machine/address_update.h"
+#include "node/machine/admission.h"
 #include "node/machine/backup_service.h"
 #include "node/machine/group_table.h"
 #include "node/machine/handover.h"
@@ -67,6 +68,12 @@ struct MachineConfig {
 
 inline Epoch default_group_id(Mode mode, const EngineConfig& config) {
   return mode == Mode::kCp ? kLogStore : config.epoch;
+}
+
+// The machine answers these requests itself, without an engine.
+inline bool is_about_node(const RequestBody& body) {
+  return std::holds_alternative<StatusRequest>(body) ||
+         std::holds_alternative<MembersRequest>(body);
 }
 
 class Machine {
@@ -128,7 +135,7 @@ class Machine {
   const std::optional<Refusal>& rejection() const { return rejection_; }
   StatusResult describe() const;
   bool ready() const;
-  std::size_t pending() const { return pending_; }
+  std::size_t pending() const { return admission_.pending(); }
   Mode mode() const { return config_.mode; }
   const KeyspaceRules& rules() const;
   const MachineConfig& config() const { return config_; }
@@ -164,7 +171,13 @@ class Machine {
   void submit(Request&& request, Answer answer, bool waited);
   void answer_about_node(const KeyspaceRule& rule, const Request& request, Answer answer);
   void warn_of_open_peer_port();
-  void route(const KeyspaceRule& rule, Request&& request, Answer answer);
+  // The ID of the group that holds the keys of a rule, and of the one that runs a request.
+  Epoch route(const KeyspaceRule& rule) const;
+  Epoch route(const KeyspaceRule& rule, const RequestBody& body) const;
+  bool is_keyspace_group(Epoch id) const {
+    return id != kLogStore && id != groups_.default_group().id;
+  }
+  void dispatch(const KeyspaceRule& rule, Request&& request, Answer answer);
   Answer with_obstacles(const Request& request, Answer answer) const;
   Answer accounted(const Request& request, const KeyspaceRule& rule, std::size_t bytes, bool waited,
                    Answer answer);
@@ -199,8 +212,7 @@ class Machine {
   AddressUpdate address_update_{config_.engine, member_engines(), config_.new_address};
   std::optional<Refusal> rejection_;
   WriteAccounts accounts_;
-  std::size_t pending_ = 0;  // submitted to the engine, not yet answered
-  std::size_t pending_bytes_ = 0;
+  Admission admission_{config_.engine.name, {kPendingRequestsMax, config_.pending_bytes_max}};
   bool stopping_ = false;
 };
 
