@@ -4,20 +4,22 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <utility>
+#include <vector>
 
-#include "ap/engine/engine.h"
-#include "core/util/check.h"
 #include "core/util/trace.h"
 #include "core/util/version.h"
 #include "cp/engine/engine.h"
+#include "net/door/door.h"
 #include "net/io/uv_memory.h"
-#include "net/peer/codec_ap.h"
-#include "net/peer/codec_cp.h"
+#include "node/admin/overview.h"
 #include "node/config/exit_codes.h"
 #include "node/server/access_file.h"
+#include "node/server/client_service.h"
+#include "node/server/descriptor_budget.h"
 #include "node/server/entropy.h"
 #include "node/server/join.h"
-#include "node/server/node_parts.h"
+#include "node/server/member_tracker.h"
 #include "node/server/store_repair.h"
 
 namespace capstan::node {
@@ -39,6 +41,58 @@ Error port_error(Error error, bool client) {
 
 }  // namespace
 
+// Builds the components in dependency order, and drives them from the loop. Those from `faults` on
+// exist once the peer port is open.
+struct Node::Parts final : net::TurnUser, net::AdminHandler {
+  Parts(net::Loop& on, ServeConfig with) : loop(on), config(std::move(with)) {}
+  ~Parts() override;
+
+  // The steps of the start. Each needs the ones before it.
+  Result<std::unique_ptr<Store>> open_data();
+  void make_machine(std::unique_ptr<Store> store);
+  Status open_record();
+  Status open_ports();
+
+  void begin_turn(Now now) override;
+  void end_turn() override;
+  void follow_members();
+  void maintain_stores();
+  void store_cluster_version(ClusterVersion version);
+  DescriptorBudget descriptors() const;
+  void limit_clients();
+
+  net::Health health() override { return monitor->health(); }
+  std::string metrics_text() override { return monitor->metrics_text(door->counts(), clients_max); }
+  void lab(net::LabCommand command, net::LabAnswer answer) override {
+    answer(faults->execute(command));
+  }
+  std::unique_ptr<net::PictureStream> pictures(std::function<void()> ready) override {
+    return overview->look(std::move(ready));
+  }
+  void ask_other(net::OtherCall call, net::OtherAnswer answer) override {
+    overview->ask(std::move(call), std::move(answer));
+  }
+  void heal_report(std::string token, Epoch keyspace, net::OtherAnswer answer) override;
+
+  net::Loop& loop;
+  ServeConfig config;
+  PeerBridge peers{loop};
+  StoreManager stores{loop, config, [this](NodeId node) { peers.add_name(node, config.name); }};
+  MemberTracker members{config};  // writes into the directory that `stores` locks
+  std::unique_ptr<Machine> machine;
+  std::unique_ptr<IncidentLog> incidents;  // null without --record
+  RequestMetrics requests;
+  std::unique_ptr<FaultInjector> faults;
+  std::unique_ptr<Monitor> monitor;
+  std::unique_ptr<ClientService> clients;
+  std::unique_ptr<Overview> overview;
+  std::unique_ptr<net::Door> door;
+  net::Timer ticks{loop}, maintenance{loop}, wanted_turn{loop};
+  Now started;
+  std::size_t clients_max = 0;
+  Micros next_version_store = 0;  // monotonic
+};
+
 Node::Node(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
 Node::~Node() = default;
 
@@ -48,9 +102,10 @@ Result<std::unique_ptr<Node>> Node::start(net::Loop& loop, ServeConfig config) {
   Result<std::unique_ptr<Store>> store = parts->open_data();
   if (!store) return std::unexpected(store.error());
   parts->make_machine(*std::move(store));
-  if (Status ok = parts->record_bootstrap(); !ok) return std::unexpected(ok.error());
-  if (Status ok = parts->open_record(); !ok) return std::unexpected(ok.error());
-  if (Status ok = parts->open_ports(); !ok) return std::unexpected(ok.error());
+  Status done = parts->members.begin(parts->stores.identity(), *parts->machine);
+  if (done) done = parts->open_record();
+  if (done) done = parts->open_ports();
+  if (!done) return std::unexpected(done.error());
   return std::unique_ptr<Node>(new Node(std::move(parts)));
 }
 
@@ -74,8 +129,7 @@ void Node::Parts::maintain_stores() {
   for (const ReplicationGroup& group : machine->groups().all()) {
     if (!group.retired) stores.maintain(group.id, replica_state(group));
   }
-  monitor.observe(*machine);
-  watch_space();
+  monitor->observe();
   if (loop.now().monotonic >= next_version_store) store_cluster_version(machine->versions().active);
 }
 
@@ -121,7 +175,7 @@ void Node::Parts::make_machine(std::unique_ptr<Store> store) {
   with.versions = {config.max_cluster_version, stores.identity().cluster_version};
   with.on_activation = [this](ClusterVersion version) {
     store_cluster_version(version);
-    if (peers) peers->activate(version);
+    if (peers.transport()) peers.transport()->activate(version);
     trace(Level::kInfo, "cluster_version",
           "activated cluster version " + std::to_string(number_of(version)));
   };
@@ -137,11 +191,11 @@ void Node::Parts::make_machine(std::unique_ptr<Store> store) {
   with.engine.joins = config.joins;
   with.access = open_access_file(config.data_dir, stores.identity().node);
   with.authenticates_peers = config.authenticates_peers;
-  with.new_address = bootstrap.new_address();
+  with.new_address = members.new_address();
   std::ranges::sort(with.engine.members, {}, &Member::id);
 
   started = net::Loop::clock();
-  machine = std::make_unique<Machine>(std::move(with), std::move(store), *this, &stores);
+  machine = std::make_unique<Machine>(std::move(with), std::move(store), peers, &stores);
 }
 
 Status Node::Parts::open_record() {
@@ -161,19 +215,26 @@ Status Node::Parts::open_record() {
 Status Node::Parts::open_ports() {
   // before the door: a turn of the machine ends before the door writes its answers
   loop.add_turn_user(*this);
-  turning = true;
   ticks.every(kTick, [this] {
     machine->tick();
-    watch_quorum();
-    watch_leader();
+    monitor->tick();
   });
   maintenance.every(kMaintenanceInterval, [this] { maintain_stores(); });
 
-  Result<std::unique_ptr<net::PeerTransport>> transport =
-      net::PeerTransport::open(loop, peer_options(), *this);
-  if (!transport) return std::unexpected(port_error(transport.error(), false));
-  peers = std::move(*transport);
+  net::PeerOptions links = members.peer_options(stores.identity(), *machine);
+  links.handshakes_max = descriptors().peer_handshakes;
+  if (Status opened = peers.open(std::move(links), *machine, incidents.get()); !opened) {
+    return std::unexpected(port_error(opened.error(), false));
+  }
   follow_members();
+  faults =
+      std::make_unique<FaultInjector>(loop, config, *machine, peers.transport()->faults(), stores);
+  monitor = std::make_unique<Monitor>(
+      Monitor::Sources{config, *machine, stores, peers, *faults, requests}, started);
+  clients = std::make_unique<ClientService>(loop, config, *machine, peers, *monitor, requests,
+                                            incidents.get());
+  overview = std::make_unique<Overview>(
+      loop, *clients, config, [this]() -> const KeyspaceRules& { return machine->rules(); });
 
   net::DoorOptions front;
   front.mode = config.mode;
@@ -190,7 +251,8 @@ Status Node::Parts::open_ports() {
   for (const HostPort& at : config.listen_client) {
     front.listen.push_back({at.host, static_cast<std::uint16_t>(at.port)});
   }
-  Result<std::unique_ptr<net::Door>> opened = net::Door::open(loop, *this, *this, std::move(front));
+  Result<std::unique_ptr<net::Door>> opened =
+      net::Door::open(loop, *clients, *this, std::move(front));
   if (!opened) return std::unexpected(port_error(opened.error(), true));
   door = std::move(*opened);
   limit_clients();
@@ -218,9 +280,9 @@ void Node::Parts::limit_clients() {
 Node::Parts::~Parts() {
   ticks.cancel();
   maintenance.cancel();
-  if (turning) loop.remove_turn_user(*this);
+  loop.remove_turn_user(*this);
   door.reset();
-  peers.reset();
+  peers.close();
   machine.reset();
 }
 
@@ -236,7 +298,7 @@ std::string Node::ready_line() const {
   };
   add(p.config.listen_client, p.door->ports(), p.config.client_tls != nullptr);
   line += " peers";
-  add(p.config.listen_peer, p.peers->listen_ports(), p.config.peer_tls != nullptr);
+  add(p.config.listen_peer, p.peers.transport()->listen_ports(), p.config.peer_tls != nullptr);
   line += " data " + p.config.data_dir;
   if (const cp::Engine* engine = p.machine->cp_engine(); engine && engine->is_witness()) {
     line += ", witness: votes, holds no data";
@@ -266,10 +328,8 @@ void Node::stop(std::function<void()> done) {
   p.door->close(kSecond, one);
 }
 
-// ---- Turns --------------------------------------------------------------------------------------
-
 void Node::Parts::begin_turn(Now now) {
-  turn_over = false;
+  clients->set_turn_ended(false);
   machine->begin_turn(now);
 }
 
@@ -278,57 +338,23 @@ void Node::Parts::end_turn() {
   stores.deliver();
   machine->end_turn();
   follow_members();
-  turn_over = true;
+  clients->set_turn_ended(true);
 }
 
-// ---- Peers --------------------------------------------------------------------------------------
+void Node::Parts::follow_members() {
+  if (!members.update(*machine, *peers.transport(), loop.now().monotonic)) return;
+  limit_clients();
+  peers.update_links();
+}
 
-void Node::Parts::send(MemberId to, PeerMessage message) {
-  if (!peers) return;
-  if (const auto* cp = std::get_if<cp::Message>(&message)) {
-    peers->send(to, net::FrameKind::kCp, net::encode(*cp));
-  } else {
-    peers->send(to, net::FrameKind::kAp, net::encode(std::get<ap::Message>(message)));
+void Node::Parts::heal_report(std::string token, Epoch keyspace, net::OtherAnswer answer) {
+  std::vector<Epoch> asked;
+  for (const KeyspaceRule& rule : machine->rules().all()) {
+    const bool wanted = !keyspace || rule.epoch == keyspace;
+    if (rule.mode == Mode::kAp && wanted) asked.push_back(rule.epoch);
   }
-}
-
-void Node::Parts::on_frame(MemberId from, net::FrameKind kind, ByteView payload) {
-  const auto take = [&](auto decoded) {
-    if (decoded) return machine->receive(from, std::move(*decoded));
-    if (bad_messages++ % 1000 == 0) {
-      trace(Level::kWarn, "bad_message", "cannot decode a peer message",
-            {{"why", decoded.error().context}});
-    }
-  };
-  if (kind == net::FrameKind::kCp) {
-    take(net::decode_cp(payload));
-  } else {
-    take(net::decode_ap(payload));
-  }
-}
-
-void Node::Parts::on_connected(MemberId peer, NodeId node) {
-  net::PeerState said = peers->state(peer);
-  names[node] = said.name;
-  // what it says of itself is better than what --join made us guess
-  machine->describes_itself(peer, std::move(said.name), std::move(said.client_urls));
-  if (incidents) incidents->hears(names[node], true, loop.now().wall);
-  machine->peer_connected(peer);
-}
-
-void Node::Parts::on_disconnected(MemberId peer, const std::string& why) {
-  (void)why;  // the transport has said it
-  if (incidents) {
-    const net::PeerState lost = peers->state(peer);
-    const Micros silent = lost.last_heard < 0 ? 0 : loop.now().monotonic - lost.last_heard;
-    incidents->hears(lost.name, false, loop.now().wall - silent);
-  }
-  machine->peer_disconnected(peer);
-}
-
-std::unique_ptr<BackupStream> Node::Parts::on_copy_asked() {
-  ap::Engine* available = machine->ap_engine();
-  return available != nullptr ? available->copy() : nullptr;
+  overview->heal_report(std::move(token), machine->describe().peers, std::move(asked),
+                        std::move(answer));
 }
 
 }  // namespace capstan::node

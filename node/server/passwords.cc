@@ -102,6 +102,12 @@ Passwords::~Passwords() {
   if (state_->thread.joinable()) state_->thread.join();
 }
 
+std::string Passwords::random_key(std::size_t bytes) {
+  std::string key(bytes, '\0');
+  randombytes_buf(key.data(), key.size());
+  return key;
+}
+
 bool Passwords::hash(std::string password, std::move_only_function<void(std::string)> done) {
   return state_->give([password = std::move(password), done = std::move(done)]() mutable {
     return [hash = hashed(password), done = std::move(done)]() mutable { done(std::move(hash)); };

@@ -22,6 +22,9 @@ class Passwords {
   // What waits at most; each takes its turn of some 100 ms.
   static constexpr std::size_t kWaitingMax = 64;
 
+  // Returns secret random bytes. A Passwords object must have been constructed before.
+  static std::string random_key(std::size_t bytes);
+
   explicit Passwords(net::Loop& loop);
   ~Passwords();  // after the one that is being hashed; nothing is answered then
   Passwords(const Passwords&) = delete;

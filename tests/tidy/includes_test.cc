@@ -79,7 +79,7 @@ const Library kLibraries[] = {
     {R"(histedit\.h|editline/.*)", R"(lab/commands/line_editor\.cc)"},
     {R"(CLI/.*|toml\+\+/.*|toml\.hpp)", R"(node/config/options.*\.cc|lab/run/workload_file\.cc)"},
     {R"(openssl/.*)", R"(net/io/(tls_.*|sha256\.cc))"},
-    {R"(sodium\.h)", R"(engine/token\.cc|node/server/(passwords|node_auth)\.cc)"},
+    {R"(sodium\.h)", R"(engine/token\.cc|node/server/passwords\.cc)"},
     {R"(hiredis\.h)", R"(lab/bench/bench_client_resp\.cc)"},
     {R"(nlohmann/json_fwd\.hpp)", R"(lab/run/incident_fields\.h)"},
     {R"(nlohmann/(?!json_fwd).*)", R"((net|node|cli|lab)/.*\.cc|datatypes/data_json\.cc)"},

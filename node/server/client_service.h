@@ -1,0 +1,75 @@
+// Serves client requests. It does the work that the sans-I/O machine cannot do: it hashes and
+// verifies passwords, generates keys, resolves write IDs, and measures and records each request.
+//
+// Invariant: a plaintext password never reaches the machine, and a token reaches a client only
+// after the client's password has been verified.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "net/service/handler.h"
+#include "node/server/monitor.h"
+#include "node/server/passwords.h"
+
+namespace capstan::node {
+
+class ClientService final : public net::Handler {
+ public:
+  // All arguments outlive the service's last call. `incidents` may be null.
+  ClientService(net::Loop& loop, const ServeConfig& config, Machine& machine,
+                const PeerBridge& peers, const Monitor& monitor, RequestMetrics& metrics,
+                IncidentLog* incidents)
+      : loop_(loop),
+        config_(config),
+        machine_(machine),
+        peers_(peers),
+        monitor_(monitor),
+        metrics_(metrics),
+        incidents_(incidents) {}
+
+  // A multi-step call submits its next request while the listener writes replies, after the machine
+  // has ended its turn. That request must not wait for a tick, so it starts the next turn at once.
+  void set_turn_ended(bool ended) { turn_ended_ = ended; }
+
+  void handle(Request&& request, Answer answer) override;
+  std::string_view name_of(NodeId node) const override;
+  Overtaken overtaken(const RequestBody& body) const override { return machine_.overtaken(body); }
+  void expect(std::span<const ByteView> keys) override { machine_.expect(keys); }
+  std::unique_ptr<WatchStream> watch(WatchOptions options) override {
+    return machine_.watch(std::move(options));
+  }
+  std::unique_ptr<BackupStream> backup(const Caller& caller, std::function<void()> ready) override {
+    return machine_.backup(caller, std::move(ready));
+  }
+  std::optional<Refusal> denied(const Caller& caller, const RequestBody& body) override {
+    return machine_.denied(caller, body);
+  }
+  std::string token_for_certificate(const std::string& name) override {
+    return machine_.access().token_for_certificate(name);
+  }
+
+ private:
+  void hash_and_submit(Request&& request, Answer answer);
+  Answer with_password_check(std::string password, Answer answer);
+  std::optional<Reply> resolve_write_id(OutcomeRequest& outcome) const;
+  Answer with_incident_record(const RequestBody& body, Answer answer);
+  void submit(Request&& request, Answer answer);
+
+  net::Loop& loop_;
+  const ServeConfig& config_;
+  Machine& machine_;
+  const PeerBridge& peers_;
+  const Monitor& monitor_;
+  RequestMetrics& metrics_;
+  IncidentLog* incidents_;
+  Passwords passwords_{loop_};
+  bool turn_ended_ = false;
+};
+
+}  // namespace capstan::node

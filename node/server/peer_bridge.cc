@@ -1,0 +1,121 @@
+#include "node/server/peer_bridge.h"
+
+#include <optional>
+#include <utility>
+#include <variant>
+
+#include "ap/engine/engine.h"
+#include "ap/gossip/members.h"
+#include "core/util/check.h"
+#include "core/util/host_port.h"
+#include "core/util/trace.h"
+#include "cp/engine/engine.h"
+#include "net/peer/codec_ap.h"
+#include "net/peer/codec_cp.h"
+
+namespace capstan::node {
+namespace {
+
+std::vector<net::PeerAddress> link_addresses(const std::vector<Member>& members) {
+  std::vector<net::PeerAddress> list;
+  for (const Member& member : members) {
+    const std::optional<HostPort> at = address_of(member.peer);
+    if (!at) continue;
+    list.push_back(
+        {member.id, member.name, at->host, static_cast<std::uint16_t>(at->port), member.witness});
+  }
+  return list;
+}
+
+}  // namespace
+
+Status PeerBridge::open(net::PeerOptions options, Machine& machine, IncidentLog* incidents) {
+  CAPSTAN_ASSERT(!transport_);
+  machine_ = &machine;
+  incidents_ = incidents;
+  auto opened = net::PeerTransport::open(loop_, std::move(options), *this);
+  if (!opened) return std::unexpected(opened.error());
+  transport_ = *std::move(opened);
+  return {};
+}
+
+void PeerBridge::update_links() {
+  if (incidents_) incidents_->set_members(machine_->members(), loop_.now().wall);
+  if (const ap::Engine* engine = machine_->ap_engine()) {
+    // A removed AP member can still connect, because it learns of its removal from the others.
+    return transport_->set_members(link_addresses(engine->members().linked()), {},
+                                   link_addresses(engine->members().probed()));
+  }
+  // A member can connect until its removal is committed.
+  const std::vector<Member> linked = machine_->cp_engine()->linked();
+  std::vector<MemberId> removed = machine_->cp_engine()->raft().config().removed;
+  for (const Member& member : linked) std::erase(removed, member.id);
+  transport_->set_members(link_addresses(linked), std::move(removed));
+}
+
+void PeerBridge::describe_links(std::vector<PeerStatus>& peers) const {
+  const Micros now = loop_.now().monotonic;
+  for (PeerStatus& peer : peers) {
+    if (peer.self) continue;
+    const net::PeerState link = transport_->state(peer.id);
+    if (link.round_trip >= 0) peer.round_trip = link.round_trip;
+    if (peer.last_heard_ago < 0 && link.last_heard >= 0) {
+      peer.last_heard_ago = now - link.last_heard;
+    }
+  }
+}
+
+net::PeerCounts PeerBridge::counts() const {
+  net::PeerCounts counts = transport_->counts();
+  counts.bad_frames += bad_messages_;
+  return counts;
+}
+
+void PeerBridge::send(MemberId to, PeerMessage message) {
+  if (!transport_) return;
+  if (const auto* cp = std::get_if<cp::Message>(&message)) {
+    transport_->send(to, net::FrameKind::kCp, net::encode(*cp));
+  } else {
+    transport_->send(to, net::FrameKind::kAp, net::encode(std::get<ap::Message>(message)));
+  }
+}
+
+void PeerBridge::on_frame(MemberId from, net::FrameKind kind, ByteView payload) {
+  const auto take = [&](auto decoded) {
+    if (decoded) return machine_->receive(from, std::move(*decoded));
+    if (bad_messages_++ % 1000 == 0) {
+      trace(Level::kWarn, "bad_message", "cannot decode a peer message",
+            {{"why", decoded.error().context}});
+    }
+  };
+  if (kind == net::FrameKind::kCp) {
+    take(net::decode_cp(payload));
+  } else {
+    take(net::decode_ap(payload));
+  }
+}
+
+void PeerBridge::on_connected(MemberId peer, NodeId node) {
+  net::PeerState state = transport_->state(peer);
+  names_[node] = state.name;
+  // The peer's own description replaces the guess from --join.
+  machine_->describes_itself(peer, std::move(state.name), std::move(state.client_urls));
+  if (incidents_) incidents_->hears(names_[node], true, loop_.now().wall);
+  machine_->peer_connected(peer);
+}
+
+void PeerBridge::on_disconnected(MemberId peer, const std::string& /*why*/) {
+  if (incidents_) {
+    const net::PeerState lost = transport_->state(peer);
+    const Micros silent = lost.last_heard < 0 ? 0 : loop_.now().monotonic - lost.last_heard;
+    incidents_->hears(lost.name, false, loop_.now().wall - silent);
+  }
+  machine_->peer_disconnected(peer);
+}
+
+std::unique_ptr<BackupStream> PeerBridge::on_copy_asked() {
+  ap::Engine* engine = machine_->ap_engine();
+  return engine != nullptr ? engine->copy() : nullptr;
+}
+
+}  // namespace capstan::node

@@ -1,0 +1,64 @@
+// Connects the machine to the peer transport. It encodes and decodes messages, reports link events,
+// and keeps a link to each member.
+//
+// The machine needs a sender before the transport can open. Messages that are sent before open()
+// or after close() are lost, like messages on a broken link.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "net/io/uv_loop.h"
+#include "net/peer/peer_transport.h"
+#include "node/admin/incident_log.h"
+#include "node/machine/machine.h"
+
+namespace capstan::node {
+
+class PeerBridge final : public PeerSender, public net::PeerEvents {
+ public:
+  explicit PeerBridge(net::Loop& loop) : loop_(loop) {}
+
+  // `machine` and `incidents` must stay alive until close(). `incidents` may be null.
+  Status open(net::PeerOptions options, Machine& machine, IncidentLog* incidents);
+  void close() { transport_.reset(); }
+  // Null unless the bridge is open.
+  net::PeerTransport* transport() const { return transport_.get(); }
+
+  void send(MemberId to, PeerMessage message) override;
+  // Call this after each membership change.
+  void update_links();
+
+  // Adds the round-trip times and last contacts, which only the transport knows.
+  void describe_links(std::vector<PeerStatus>& peers) const;
+  // A message that cannot be decoded counts as a bad frame.
+  net::PeerCounts counts() const;
+
+  // The member name of each node ID seen so far. A peer announces its ID when it connects.
+  const std::map<NodeId, std::string>& names() const { return names_; }
+  void add_name(NodeId node, const std::string& name) { names_[node] = name; }
+
+ private:
+  void on_connected(MemberId peer, NodeId node) override;
+  void on_disconnected(MemberId peer, const std::string& why) override;
+  void on_frame(MemberId from, net::FrameKind kind, ByteView payload) override;
+  void on_versions(MemberId peer, NodeVersions versions) override {
+    machine_->peer_versions(peer, versions);
+  }
+  void on_clock_offset(MemberId peer, ClockOffsets::Estimate offset) override {
+    machine_->peer_clock(peer, offset);
+  }
+  std::unique_ptr<BackupStream> on_copy_asked() override;
+
+  net::Loop& loop_;
+  Machine* machine_ = nullptr;
+  IncidentLog* incidents_ = nullptr;
+  std::map<NodeId, std::string> names_;
+  std::uint64_t bad_messages_ = 0;
+  std::unique_ptr<net::PeerTransport> transport_;
+};
+
+}  // namespace capstan::node

@@ -1,0 +1,48 @@
+// Counts client requests by operation and outcome, and records their latency.
+//
+// Invariant: Totals::pending_writes counts the writes that have begun and not finished.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <map>
+#include <tuple>
+
+#include "core/api/request.h"
+#include "core/util/metrics.h"
+#include "node/admin/data_figures.h"
+
+namespace capstan::node {
+
+class RequestMetrics {
+ public:
+  enum Op : std::uint8_t { kGet, kPut, kDelete, kTxn, kCompact, kLease, kOther, kOps };
+  // The facts about a request that finish() needs after the request has been moved away.
+  struct Ticket {
+    Micros began;
+    Op op;
+    bool writes, grants_lease;
+  };
+  struct Totals {
+    std::uint64_t pending_writes = 0;
+    std::uint64_t unavailable_writes = 0;  // etcd calls these failed proposals
+    std::uint64_t leases_granted = 0;
+    std::uint64_t failed = 0, unknown = 0;  // requests of any kind, by outcome
+  };
+
+  // Times are monotonic. Each ticket must be finished at most once.
+  Ticket begin(const RequestBody& body, Micros now);
+  void finish(Ticket ticket, const Reply& reply, Micros now, const KeyspaceRules& rules);
+
+  const Totals& totals() const { return totals_; }
+  const DataFigures& data() const { return data_; }
+  void write(MetricsText& out) const;
+
+ private:
+  std::map<std::tuple<Op, Outcome, Reason>, std::uint64_t> counts_;
+  std::array<Histogram, kOps> latency_;
+  Totals totals_;
+  DataFigures data_;
+};
+
+}  // namespace capstan::node
