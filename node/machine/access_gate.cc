@@ -116,10 +116,7 @@ void AccessGate::tick() {
   const bool needs_barrier = !store_is_current() || has_local_logins_;
   if (needs_barrier && *barrier_ == Barrier::kIdle && log_->raft().leader()) {
     *barrier_ = Barrier::kPending;
-    Request read;
-    read.caller.node_itself = true;
-    read.body = AuthRequest{};
-    log_->submit(std::move(read), [barrier = barrier_](const Reply& reply) {
+    log_->submit(internal_request(AuthRequest{}), [barrier = barrier_](const Reply& reply) {
       *barrier = reply.outcome == Outcome::kOk ? Barrier::kPassed : Barrier::kIdle;
     });
   }

@@ -18,7 +18,7 @@
 #include "engine/engine.h"
 #include "engine/token.h"
 #include "node/machine/group_table.h"
-#include "node/machine/waiting.h"
+#include "node/machine/requests.h"
 
 namespace capstan::node {
 
@@ -30,7 +30,6 @@ struct SavedAccess {
 
 class AccessGate {
  public:
-  using Submit = std::function<void(Request&&, Answer)>;
   // `config` and the default `group` outlive the gate. `again` takes requests that had to wait.
   AccessGate(const EngineConfig& config, const ReplicationGroup& group, SavedAccess saved,
              Submit again);

@@ -4,6 +4,7 @@
 #include "ap/gossip/members.h"
 #include "core/util/host_port.h"
 #include "cp/engine/engine.h"
+#include "node/machine/requests.h"
 
 namespace capstan::node {
 
@@ -16,12 +17,11 @@ void AddressUpdate::tick() {
   const std::optional<HostPort> at = address_of(address_);
   const bool respelled = at && at->host != "::1" && self->peer == to_text(normal(*at));
   if (self->peer == address_ || respelled) return address_.clear();
-  Request request;
-  request.caller.node_itself = true;
-  request.body = MemberChangeRequest{.action = MemberChangeRequest::Action::kUpdate,
-                                     .member = config_.self,
-                                     .peer = address_,
-                                     .confirmed = config_.cluster_version() >= ClusterVersion::k2};
+  Request request = internal_request(
+      MemberChangeRequest{.action = MemberChangeRequest::Action::kUpdate,
+                          .member = config_.self,
+                          .peer = address_,
+                          .confirmed = config_.cluster_version() >= ClusterVersion::k2});
   *submitted_ = true;
   engines_.owner().submit(std::move(request),
                           [submitted = submitted_](const Reply&) { *submitted = false; });

@@ -12,6 +12,7 @@
 #include "cp/engine/engine.h"
 #include "node/machine/backup_format.h"
 #include "node/machine/group_table.h"
+#include "node/machine/requests.h"
 
 namespace capstan::node {
 namespace {
@@ -124,9 +125,8 @@ class BackupService::Stream final : public BackupStream {
     if (group == nullptr || group->cp()->is_witness()) return true;
     if (*barrier_ == Barrier::kIdle) {
       *barrier_ = Barrier::kPending;
-      Request read;
-      read.caller.node_itself = true;
-      read.body = AlarmRequest{.action = AlarmRequest::Action::kList, .member = {}};
+      Request read =
+          internal_request(AlarmRequest{.action = AlarmRequest::Action::kList, .member = {}});
       group->engine->submit(std::move(read), [barrier = barrier_](const Reply& reply) {
         *barrier = reply.outcome == Outcome::kOk ? Barrier::kPassed : Barrier::kIdle;
       });

@@ -11,6 +11,7 @@
 #include "core/api/reply.h"
 #include "core/api/request.h"
 #include "core/util/limits.h"
+#include "node/machine/requests.h"
 
 namespace capstan::node {
 
@@ -23,7 +24,6 @@ inline std::string called(const KeyspaceRule& rule) {
 bool can_cross(const RequestBody& body);
 
 // `submit` takes the parts, now.
-using Submit = std::function<void(Request&&, Answer)>;
 void read_across(const KeyspaceRules& rules, Request&& request, Answer answer, const Submit& submit,
                  const RequestLimits& limits = {});
 

@@ -6,6 +6,7 @@
 #include "ap/gossip/members.h"
 #include "core/util/trace.h"
 #include "cp/engine/engine.h"
+#include "node/machine/requests.h"
 
 namespace capstan::node {
 
@@ -59,10 +60,8 @@ bool Handover::leave_groups(const cp::Engine& log) {
 void Handover::confirm(cp::Engine& log) {
   const cp::Config& members = log.raft().config();
   if (*confirming_ || !members.is_member(config_.self) || members.was_removed(config_.self)) return;
-  Request request;
-  request.caller.node_itself = true;
-  request.body = MemberChangeRequest{
-      .action = MemberChangeRequest::Action::kRemove, .member = config_.self, .confirmed = true};
+  Request request = internal_request(MemberChangeRequest{
+      .action = MemberChangeRequest::Action::kRemove, .member = config_.self, .confirmed = true});
   *confirming_ = true;
   log.submit(std::move(request), [confirming = confirming_](const Reply&) { *confirming = false; });
 }

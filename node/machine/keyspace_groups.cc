@@ -385,11 +385,7 @@ void KeyspaceGroups::settle_orphans() {
 void KeyspaceGroups::stop() {
   stopping_ = true;
   for (auto& [epoch, group] : groups_) {
-    for (Waiting& one : std::exchange(group.waiting, {})) {
-      one.answer(refused(
-          Reason::kShuttingDown,
-          "refused: " + config_.name + " is shutting down. Not applied; use another node."));
-    }
+    for (Waiting& one : std::exchange(group.waiting, {})) one.answer(shutting_down(config_.name));
   }
 }
 

@@ -27,9 +27,9 @@
 #include "node/machine/mode_switch.h"
 #include "node/machine/orphans.h"
 #include "node/machine/part_copy.h"
+#include "node/machine/requests.h"
 #include "node/machine/stores.h"
 #include "node/machine/take_over.h"
-#include "node/machine/waiting.h"
 
 namespace capstan::node {
 
@@ -37,7 +37,6 @@ class KeyspaceGroups {
  public:
   // `config` is that of the default group. `table` must contain the CP group. All outlive this.
   // `again` takes requests whose keyspace has left these groups while they waited.
-  using Submit = std::function<void(Request&&, Answer)>;
   KeyspaceGroups(const EngineConfig& config, GroupTable& table, Stores& stores, const Auth& users,
                  Submit again);
   ~KeyspaceGroups();

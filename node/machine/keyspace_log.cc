@@ -253,20 +253,14 @@ void KeyspaceLog::follow_members() {
 }
 
 void KeyspaceLog::ask(MemberChangeRequest change) {
-  Request request;
-  request.caller.node_itself = true;
-  request.body = std::move(change);
   *asks_ = true;
-  engine_->submit(std::move(request), [asks = asks_](const Reply&) { *asks = false; });
+  engine_->submit(internal_request(std::move(change)),
+                  [asks = asks_](const Reply&) { *asks = false; });
 }
 
 void KeyspaceLog::stop() {
   stopping_ = true;
-  for (Waiting& one : std::exchange(waiting_, {})) {
-    one.answer(
-        refused(Reason::kShuttingDown,
-                "refused: " + config_.name + " is shutting down. Not applied; use another node."));
-  }
+  for (Waiting& one : std::exchange(waiting_, {})) one.answer(shutting_down(config_.name));
 }
 
 }  // namespace capstan::node

@@ -22,14 +22,13 @@
 #include "cp/engine/engine.h"
 #include "engine/engine.h"
 #include "node/machine/group_table.h"
+#include "node/machine/requests.h"
 #include "node/machine/stores.h"
-#include "node/machine/waiting.h"
 
 namespace capstan::node {
 
 class KeyspaceLog {
  public:
-  using Submit = std::function<void(Request&&, Answer)>;
   // `config` is that of the default group. `begun` is told once there is an engine; `again` takes
   // what had to wait. All outlive this.
   KeyspaceLog(const EngineConfig& config, GroupTable& table, Stores& stores,

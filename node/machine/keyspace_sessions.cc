@@ -71,11 +71,7 @@ void KeyspaceSessions::end_turn() {
 }
 
 void KeyspaceSessions::stop() {
-  for (Asked& asked : std::exchange(waiting_, {})) {
-    asked.answer(
-        refused(Reason::kShuttingDown,
-                "refused: " + config_.name + " is shutting down. Not applied; use another node."));
-  }
+  for (Asked& asked : std::exchange(waiting_, {})) asked.answer(shutting_down(config_.name));
 }
 
 void KeyspaceSessions::advance(Asked asked) {

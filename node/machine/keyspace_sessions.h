@@ -18,6 +18,7 @@
 #include "ap/engine/sessions.h"
 #include "cp/engine/engine.h"
 #include "engine/engine.h"
+#include "node/machine/requests.h"
 
 namespace capstan::node {
 
@@ -27,7 +28,7 @@ class KeyspaceSessions {
   // names an epoch to the group of that.
   struct From {
     std::function<const cp::Engine*()> log;
-    std::function<void(Request&&, Answer)> submit;
+    Submit submit;
   };
   KeyspaceSessions(const EngineConfig& config, From from)
       : config_(config), from_(std::move(from)) {}

@@ -8,6 +8,7 @@
 #include "core/api/reply.h"
 #include "core/api/request.h"
 #include "cp/engine/engine.h"
+#include "node/machine/requests.h"
 
 namespace capstan::node {
 
@@ -17,11 +18,8 @@ class LogSteps {
   explicit LogSteps(cp::Engine& log) : log_(log) {}
 
   void say(KeyspaceStep step) {
-    Request request;
-    request.caller.node_itself = true;
-    request.body = std::move(step);
     ++state_->open;
-    log_.submit(std::move(request), [state = state_](const Reply& reply) {
+    log_.submit(internal_request(std::move(step)), [state = state_](const Reply& reply) {
       --state->open;
       state->refused = state->refused || reply.outcome != Outcome::kOk;
     });

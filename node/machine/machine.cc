@@ -105,7 +105,7 @@ bool Machine::knows_keyspaces() const { return !keyspace_log_ || keyspace_log_->
 bool Machine::lacks_keyspaces() const { return !knows_keyspaces() && keyspace_log_->in_use(); }
 
 // Takes what had to wait for a change of mode, or for the log.
-std::function<void(Request&&, Answer)> Machine::again() {
+Submit Machine::again() {
   return [this](Request&& request, Answer answer) {
     submit(std::move(request), std::move(answer), true);
   };
@@ -380,10 +380,7 @@ void Machine::submit(Request&& request, Answer answer, bool waited) {
     if (no) return refuse(no->reason, std::move(no->detail));
     return answer_about_node(rule, request, std::move(answer));
   }
-  if (stopping_) {
-    return refuse(Reason::kShuttingDown, "refused: " + config_.engine.name +
-                                             " is shutting down. Not applied; use another node.");
-  }
+  if (stopping_) return answer(stamped(shutting_down(config_.engine.name), rule));
   // A request about the log can name the epoch of an AP keyspace.
   const bool to_log = cp_engine() != nullptr && is_about_log(request.body, *cp_engine());
   if (!access_->admit({to_log ? Mode::kCp : rule.mode, is_own(rule), rule.epoch}, request,

@@ -41,6 +41,7 @@
 #include "node/machine/group_table.h"
 #include "node/machine/handover.h"
 #include "node/machine/member_removals.h"
+#include "node/machine/requests.h"
 #include "node/machine/stores.h"
 #include "node/machine/version_negotiator.h"
 #include "node/machine/write_accounts.h"
@@ -188,7 +189,7 @@ class Machine {
   const KeyspaceRule* rule_for(const Request& request, std::optional<Refusal>& no) const;
   bool serves(const KeyspaceRule& rule) const;
   bool is_own(const KeyspaceRule& rule) const { return rule.group() == rules().own().group(); }
-  std::function<void(Request&&, Answer)> again();
+  Submit again();
   void begin_keyspaces(Now now);
   const ap::Engine* group_of(const KeyspaceRule& rule) const;  // null: none holds its keys here
   Engine* engine_of(Epoch epoch) const;

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "node/machine/requests.h"
+
 namespace capstan::node {
 namespace {
 
@@ -67,14 +69,12 @@ void WriteAccounts::advance(cp::Engine& log, MemberId self, const Serves& serves
     const bool settled = before.open == decltype(before.open){} &&
                          at(now.open, Phase::kArriving) == 0 && serves(rule);
     if (!settled) continue;
-    Request request;
-    request.caller.node_itself = true;
-    request.body = KeyspaceStep{
+    Request request = internal_request(KeyspaceStep{
         .kind = KeyspaceStep::Kind::kAccount,
         .prefix = rule.prefix,
         .about = rule.epoch,
         .writes = {self, at(before.answered, Phase::kSettled),
-                   sum(at(before.answered, Phase::kLeaving), at(now.answered, Phase::kArriving))}};
+                   sum(at(before.answered, Phase::kLeaving), at(now.answered, Phase::kArriving))}});
     ++*saying_;
     log.submit(std::move(request), [saying = saying_](const Reply&) { --*saying; });
   }
