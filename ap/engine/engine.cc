@@ -1,11 +1,12 @@
 #include "ap/engine/engine.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
+#include <variant>
 
 #include "ap/engine/engine_state.h"
 #include "ap/wire/packed.h"
-#include "core/util/check.h"
 #include "core/util/limits.h"
 #include "core/util/trace.h"
 
@@ -45,19 +46,6 @@ MembershipOptions membership_options(const EngineConfig& config) {
   return out;
 }
 
-// The memory that stays allocated until the records are durable, approximately.
-std::size_t pending_bytes(const Ready& ready) {
-  std::size_t bytes = 0;
-  for (const Record& record : ready.records) {
-    bytes += sizeof record + record.head.size() + (record.body ? record.body->size() : 0);
-  }
-  for (const auto& [to, body] : ready.send_after_durable) {
-    if (const auto* slice = std::get_if<SyncSlice>(&body)) bytes += slice->packed->size();
-  }
-  // The record of a delete is small, but its watch event holds the deleted value.
-  return bytes + ready.changes.deleted_bytes();
-}
-
 }  // namespace
 
 Engine::State::State(EngineConfig c, Base& b, Disk& d, Sender& s)
@@ -67,12 +55,7 @@ Engine::State::State(EngineConfig c, Base& b, Disk& d, Sender& s)
       sender(s),
       table(b, config.base_failed),
       replica(replica_options(config), table),
-      members(config, replica, table),
       membership(membership_options(config)),
-      requests(replica, table, config.request_limits),
-      shares(replica, table, members, membership),
-      sessions(replica, config.epoch),
-      names(table),
       beats(beats_of(config)) {}
 
 Engine::Engine(EngineConfig config, Base& base, Disk& disk, Sender& sender, Recovered recovered)
@@ -80,8 +63,8 @@ Engine::Engine(EngineConfig config, Base& base, Disk& disk, Sender& sender, Reco
   State& s = *state_;
   s.names.load();
   s.replica.recover(recovered);
-  if (!recovered.records.empty()) s.last_position = recovered.records.back().position;
-  s.start_clock();
+  if (!recovered.records.empty()) s.checkpointer.wal_durable(recovered.records.back().position);
+  s.clock.start();
   s.members.recover();
   s.follow_members();
   s.episodes.load(s.table, s.replica);
@@ -93,12 +76,15 @@ void Engine::expect(std::span<const ByteView> keys) const {
   state_->table.expect(Space::kCell, keys);
 }
 
-Engine::~Engine() { *state_->alive = false; }
+Engine::~Engine() = default;
 
 void Engine::begin_turn(Now now) {
-  state_->system_now = now;
-  state_->requests.begin_turn(state_->backpressure.bytes());
-  state_->read_clock();
+  state_->requests.begin_turn(state_->wal.pressure().bytes());
+  state_->clock.begin_turn(now, state_->clock_context());
+}
+
+ClockGuard::Context Engine::State::clock_context() const {
+  return {present.size(), members.standing() == Standing::kMember, stop >= Stop::kMark};
 }
 
 void Engine::tick() {
@@ -110,11 +96,11 @@ void Engine::tick() {
   s.follow_membership();
   s.watch_disk();
   s.replica.tick();
-  s.follow_admission();
+  s.access.tick(s.ticks);
   s.end_keys();
   s.ask_if_due();
   s.searches.advance();
-  s.watches.tick(s.now.monotonic);
+  s.watches.tick(s.clock.now().monotonic);
   s.advance_stop();
 }
 
@@ -131,7 +117,7 @@ void Engine::receive(MemberId from, Message message) {
   if (!s.auth_admits(from, message.body)) return;
   s.membership.heard(from);
   s.follow_membership();
-  if (!s.clock_admits(message.body) || !s.disk_admits(message.body)) return;
+  if (!s.clock.admits(message.body, s.clock_context()) || !s.disk_admits(message.body)) return;
 
   // Passed on without having been bytes (the simulator): unpack what came packed only.
   if (auto* relayed = std::get_if<Relayed>(&message.body);
@@ -155,11 +141,11 @@ void Engine::receive(MemberId from, Message message) {
     State& s;
     MemberId from;
     void operator()(Delta& m) {
-      s.pushed.insert(from);
+      s.heartbeat.pushed_by(from);
       s.replica.receive(from, std::move(m));
     }
     void operator()(Relayed& m) {
-      s.pushed.insert(from);
+      s.heartbeat.pushed_by(from);
       if (!m.first) return s.replica.receive_relayed(from, std::move(m.delta));
       s.pass_on(from, m);
       s.replica.receive(from, std::move(m.delta));
@@ -187,17 +173,49 @@ void Engine::receive(MemberId from, Message message) {
     void operator()(SyncRefused& m) { s.replica.receive(from, m); }
     void operator()(Group&) {}  // taken above
     void operator()(Want& m) {
-      if (!s.holds_any()) s.shares.receive(from, m);
+      if (s.fenced.empty()) s.shares.receive(from, m);
     }
   };
   std::visit(Dispatch{s, from}, message.body);
 }
 
+bool Engine::State::auth_admits(MemberId from, const Body& body) {
+  const AuthAdmission& admission = access.admission();
+  if (admission.stage() == AuthAdmission::Stage::kAdmitted) return true;
+  if (admission.quarantined()) return false;
+  if (const auto* beat = std::get_if<Beat>(&body)) {
+    if (const std::optional<Refusal> why = access.heard(from, *beat)) {
+      end_watches(*why);
+      if (admission.quarantined()) trace(Level::kError, "quarantined", why->detail);
+    }
+  }
+  if (admission.exchanges_with(from)) return true;
+  // Either side may have missed the other's first heartbeat.
+  if (std::holds_alternative<Ask>(body)) {
+    beats.forget(from);
+    send(from, beats.say(from, beat_to(from)));
+  } else if (!carries_writes(body)) {
+    send(from, Ask{true});
+  }
+  return false;
+}
+
+// The quota does not stop replication: the deletes that free space can depend on earlier writes.
+bool Engine::State::takes_replication() const {
+  return !wal.pressure().congested() && disk.replication_allowed();
+}
+
+// A dropped message looks like a lost one, so anti-entropy recovers its contents later.
+bool Engine::State::disk_admits(const Body& body) const {
+  if (carries_writes(body)) return takes_replication();
+  // The chunks of a reply stay in memory until the WAL is durable.
+  return !std::holds_alternative<SyncRequest>(body) || !wal.pressure().congested();
+}
+
 void Engine::peer_connected(MemberId peer) {
   // A frame of its own is the evidence; ours makes it send one.
   state_->beats.forget(peer);
-  state_->beats.greet(peer);
-  state_->beat_now = true;
+  state_->heartbeat.greet(peer);
 }
 
 void Engine::peer_disconnected(MemberId peer) {
@@ -211,11 +229,8 @@ void Engine::State::follow_members() {
   present = members.present();
   names.learn(members.group());
   membership.set_peers(members.peers(), [this](MemberId id) { return !members.counts(id); });
-  beat_now = true;
-  if (members.standing() == Standing::kRemoved) {
-    watches.end_all(*members.refusal(false));
-    listeners.end_all(*members.refusal(false));
-  }
+  heartbeat.hurry();
+  if (members.standing() == Standing::kRemoved) end_watches(*members.refusal(false));
 }
 
 void Engine::State::follow_membership() {
@@ -223,10 +238,7 @@ void Engine::State::follow_membership() {
   for (const MemberId peer : changed) {
     const bool direct = membership.direct(peer);
     replica.peer_heard(peer, direct);
-    if (direct) {
-      beats.greet(peer);
-      beat_now = true;
-    }
+    if (direct) heartbeat.greet(peer);
     const Liveness liveness = membership.liveness(peer);
     trace(Level::kInfo, "member",
           names.member(peer) + (liveness == Liveness::kUnreachable ? " is unreachable"
@@ -236,7 +248,7 @@ void Engine::State::follow_membership() {
           {{"node", config.name}});
   }
   if (changed.empty()) return;
-  views_changed = true;
+  heartbeat.views_changed();
   follow_episodes();
 }
 
@@ -247,8 +259,8 @@ void Engine::State::follow_episodes() {
 // One member does it, the others only what it leaves.
 void Engine::State::end_keys() {
   constexpr Micros kLeft = 5 * kSecond;
-  if (stop != Stop::kNo || holds_any() || refusal(true)) return;
-  if (!disk.deletes_allowed() || backpressure.congested()) return;
+  if (stop != Stop::kNo || !fenced.empty() || access.refusal(true)) return;
+  if (!disk.deletes_allowed() || wal.pressure().congested()) return;
   const bool first = present.front().id == config.self;
   requests.end_keys(replica.complete_until() - (first ? 0 : kLeft));
   if (first && ticks % (kSecond / kTick) == 0) requests.forget_lasting();
@@ -263,23 +275,30 @@ void Engine::end_turn() {
   s.follow_episodes();
   for (auto& [reply, answer] : s.members.take_answers()) {
     s.finish_reply(reply);
-    s.parked.push_back({std::move(reply), {}, std::move(answer)});
+    s.wal.park({std::move(reply), {}, std::move(answer)});
   }
-  s.sessions.advance(s.now.monotonic);
+  s.sessions.advance(s.clock.now().monotonic);
   s.take_durable();
   Ready ready = s.replica.take_ready(s.pushes_now());
   s.report(ready.events);
   s.send_all(std::move(ready.send_now));
-  ready.send_now.clear();
   s.send_all(s.members.take_messages());
   s.send_all(s.shares.take_messages());
   s.send_all(s.membership.take_messages());
-  s.users();  // heartbeats state whether a login is required
-  s.beat_if_due();
-  s.append(std::move(ready));
+  s.access.users();  // heartbeats state whether a login is required
+  if (s.heartbeat.take_due(s.ticks, s.replica.durable_vector(), s.membership.life())) {
+    const auto make = [&s](MemberId to) { return s.beat_to(to); };
+    s.send_all(s.beats.round(s.ticks, s.members.peers(), make));
+  }
+  s.release(s.wal.seal(std::move(ready), s.checkpointer.has_room()));
+  s.wal.write(s.replica.revision());
   if (s.stop == State::Stop::kMark) s.stop = State::Stop::kMarked;
-  s.checkpoint_if_due();
-  s.look_after_users();
+  if (s.checkpointer.prepare(s.wal.batches())) {
+    s.replica.save();
+    s.names.save();
+    s.checkpointer.write();
+  }
+  if (s.access.take_changed()) s.recheck_watches();
   s.watches.advance();
   s.listeners.tell(std::exchange(s.told, {}));
   s.replica.key_events().want(s.listeners.any());
@@ -292,87 +311,51 @@ void Engine::end_turn() {
 // waits for others to have them.
 bool Engine::State::pushes_now() {
   if (!replica.has_pushes()) return true;
-  const Micros since = now.monotonic - pushed_at;
+  const Micros since = clock.now().monotonic - pushed_at;
   if (since < config.push_interval && sessions.waiting() == 0 && stop == Stop::kNo) {
     if (config.wants_turn) config.wants_turn(config.push_interval - since);
     return false;
   }
-  pushed_at = now.monotonic;
+  pushed_at = clock.now().monotonic;
   return true;
 }
 
-void Engine::State::append(Ready ready) {
-  if (ready.records.empty()) {
-    CAPSTAN_ASSERT(ready.changes.empty());
-    // Nothing new for the disk; what is under way must come first.
-    if (!groups.empty()) {
-      backpressure.attached(pending_bytes(ready));
-      std::ranges::move(parked, std::back_inserter(groups.back().parked));
-      std::ranges::move(ready.send_after_durable, std::back_inserter(groups.back().after_durable));
-    } else {
-      send_all(std::move(ready.send_after_durable));
-      for (Parked& p : parked) answer_write(p);
-    }
-    parked.clear();
-    return;
-  }
-  std::vector<Parked> answers = std::exchange(parked, {});
-  parked.reserve(answers.size());  // the next turn has about as many
-  backpressure.appended(pending_bytes(ready));
-  if (disk.durability() == Durability::kNone && has_room() && !backpressure.congested()) {
-    // Nothing is to stand behind an answer, so it need not wait.
-    for (Parked& p : std::exchange(answers, {})) answer_write(p);
-  }
-  groups.push_back({ready.number, std::move(answers), std::move(ready.send_after_durable),
-                    std::move(ready.changes), replica.revision(), std::move(ready.told),
-                    ready.heard_bytes});
-  disk.append(std::move(ready.records), [this, weak = alive](std::uint64_t position) {
-    if (*weak) durable.push_back(position);
-  });
+void Engine::State::release(WalWriter::Outputs outputs) {
+  send_all(std::move(outputs.messages));
+  for (PendingReply& write : outputs.replies) answer_write(write);
 }
 
-// A disk may take less than clients and peers bring, and what it does not take stays in memory.
-// Clients wait for their answers, and peers send no more than a window ahead of what is said to be
-// durable here: so nothing is said before the table has room again. Who stops takes nothing new.
-bool Engine::State::has_room() const {
-  return stop != Stop::kNo || !table.freezing() ||
-         checkpoints.has_room(table.bytes(), now.monotonic);
-}
-
+// The disk can be slower than clients and peers, and the excess stays in memory. Clients wait for
+// their replies, and peers stay within a window of the durable state. The engine therefore slows
+// both down by acknowledging nothing until the memtable has room.
 void Engine::State::take_durable() {
-  while (!durable.empty() && has_room()) {
-    const std::uint64_t position = durable.front();
-    durable.pop_front();
-    take_durable(position);
+  while (wal.has_durable() && checkpointer.has_room()) {
+    WalWriter::Batch batch = wal.pop_durable();
+    replica.persisted(batch.ready.number);
+    heartbeat.stored(batch.ready.heard_bytes);
+    recent.add(std::move(batch.ready.changes), batch.revision);
+    std::ranges::move(batch.ready.told, std::back_inserter(told));
+    release(std::move(batch.outputs));
+    checkpointer.wal_durable(batch.position);
+    advance_stop();
   }
 }
 
-void Engine::State::take_durable(std::uint64_t position) {
-  CAPSTAN_ASSERT(!groups.empty());
-  Group group = std::move(groups.front());
-  groups.pop_front();
-  backpressure.completed();
-  last_position = position;
-  replica.persisted(group.ready);
-  // Who pushes much must hear soon that it may go on.
-  unsaid_bytes += group.heard_bytes;
-  if (unsaid_bytes > kInflightBytesMax / 8) {
-    for (const MemberId peer : pushed) beats.greet(peer);
-    beat_now = true;
+void Engine::State::watch_disk() {
+  checkpointer.sample_size();
+  WalWriter::Abandoned abandoned = wal.tick();
+  replica.pause_pulls(!takes_replication());
+  for (PendingReply& write : abandoned.durable) answer_write(write);  // only the checkpoint stalls
+  for (PendingReply& write : abandoned.uncertain) {
+    Reply reply;
+    reply.outcome = Outcome::kUnknown;
+    reply.reason = Reason::kTimeout;
+    reply.write_id = write.dot;
+    reply.detail = "unknown: the disk of " + config.name + " has completed no write for " +
+                   seconds_text(Backpressure::kStallTimeout) +
+                   ". This write may or may not persist.";
+    answer_now(write.answer, std::move(reply));
   }
-  recent.add(std::move(group.changes), group.revision);
-  std::ranges::move(group.told, std::back_inserter(told));
-  send_all(std::move(group.after_durable));
-  for (Parked& p : group.parked) answer_write(p);
-  if (awaits_position) {
-    if (groups_before_freeze > 0) {
-      --groups_before_freeze;
-    } else {
-      awaits_position = false;
-      release_at = position;
-    }
-  }
-  advance_stop();
 }
 
 // ---- What this node says of itself --------------------------------------------------------------
@@ -381,20 +364,8 @@ Beat Engine::State::beat_to(MemberId peer) const {
   Beat beat = replica.beat(peer);
   beat.life = membership.life();
   beat.views = membership.views();
-  beat.login = login_requirement();
+  beat.login = access.login_requirement();
   return beat;
-}
-
-void Engine::State::beat_if_due() {
-  const bool news =
-      views_changed || replica.durable_vector() != beaten || membership.life() != beaten_life;
-  if (!beat_now && !beats.due(ticks, news)) return;
-  beat_now = views_changed = false;
-  unsaid_bytes = 0;
-  pushed.clear();
-  beaten = replica.durable_vector();
-  beaten_life = membership.life();
-  send_all(beats.round(ticks, members.peers(), [this](MemberId to) { return beat_to(to); }));
 }
 
 void Engine::State::take_beat(MemberId from, const Beat& beat) {
@@ -402,10 +373,7 @@ void Engine::State::take_beat(MemberId from, const Beat& beat) {
   members.receive(from, beat);
   membership.receive(from, beat.life, beat.views);
   const Actor actor = replica.actor();
-  if (replica.receive(from, beat) || replica.actor() != actor) {
-    beats.greet(from);
-    beat_now = true;
-  }
+  if (replica.receive(from, beat) || replica.actor() != actor) heartbeat.greet(from);
   episodes.beat(from, replica);
 }
 
@@ -413,8 +381,8 @@ void Engine::State::take_beat(MemberId from, const Beat& beat) {
 // end: at rest the others would not say soon enough how late it is for them.
 void Engine::State::ask_if_due() {
   if (present.empty()) return;  // the members removed each other
-  const bool ends =
-      present.front().id == config.self && replica.moments().maybe_due(now.wall / kMillisecond);
+  const bool ends = present.front().id == config.self &&
+                    replica.moments().maybe_due(clock.now().wall / kMillisecond);
   if ((!ends && !sessions.await_age()) || !membership.all_reachable()) return;
   const std::vector<MemberId> peers = members.peers();
   const std::uint64_t interval =
@@ -435,42 +403,6 @@ void Engine::State::pass_on(MemberId from, const Relayed& relayed) {
   }
 }
 
-void Engine::State::checkpoint_if_due() {
-  // Deletes free space only at a checkpoint.
-  const bool urgent =
-      checkpoints_begun < checkpoints_wanted ||
-      (now.monotonic - checkpoint_began >= kSecond && (!disk.writes_allowed() || over_quota()));
-  if (urgent && awaits_position && groups.empty()) {  // a next batch may never come
-    awaits_position = false;
-    release_at = last_position;
-  }
-  if (checkpoint_written && release_at) {
-    disk.release(*release_at);
-    checkpoint_written = false;
-    release_at.reset();
-  }
-  if (table.freezing() || awaits_position || checkpoint_written) return;
-  const bool due = checkpoints.due(table.bytes(), now.monotonic) || urgent;
-  if (!due || table.bytes() == 0) return;
-  checkpoints.begun(table.bytes(), now.monotonic);
-  ++checkpoints_begun;
-  checkpoint_began = now.monotonic;
-  frozen_bytes = table.bytes();
-  replica.save();
-  names.save();
-  // Groups under way hold what is frozen now; the first appended after them does not.
-  groups_before_freeze = groups.size();
-  awaits_position = true;
-  disk.checkpoint(table.freeze(), [this, weak = alive] {
-    if (!*weak) return;
-    table.thaw_done();
-    if (config.quota_bytes != 0) base_live_bytes = base.bytes_live();
-    checkpoints.done(now.monotonic);
-    ++checkpoints_ended;
-    checkpoint_written = true;
-  });
-}
-
 void Engine::State::report(const std::vector<Event>& events) {
   for (const Event& event : events) {
     const Level level = event.alarm ? Level::kError : Level::kInfo;
@@ -489,33 +421,61 @@ void Engine::stop(std::move_only_function<void()> done) {
   s.stop_done = std::move(done);
   s.stop = State::Stop::kHandOver;
   s.stop_since = s.ticks;
+  s.checkpointer.stop();
 }
 
 // First peers get what they lack, for a moment; then the clean mark; then it is over.
 void Engine::State::advance_stop() {
   if (stop == Stop::kHandOver) {
     if (!replica.handed_over() && ticks - stop_since < kHandOverTicks) {
-      beat_now = true;
+      heartbeat.hurry();
       return;
     }
     episodes.stop(replica, membership);
     replica.mark_clean_stop();
     stop = Stop::kMark;  // end_turn() hands it to the disk
-  } else if (stop == Stop::kMarked && groups.empty()) {
+  } else if (stop == Stop::kMarked && wal.batches() == 0) {
     stop = Stop::kDone;
     if (stop_done) std::exchange(stop_done, {})();
   }
 }
 
-bool Engine::ready() const { return !state_->refusal(false); }
+// ---- Delegation to the components ---------------------------------------------------------------
 
+void Engine::set_quota(std::uint64_t bytes) { state_->config.quota_bytes = bytes; }
+bool Engine::over_quota() const { return state_->checkpointer.over_quota(); }
+bool Engine::stalled() const { return state_->wal.pressure().stalled(); }
+
+bool Engine::ready() const { return !state_->access.refusal(false); }
 bool Engine::filling() const { return state_->replica.filling(); }
-
 bool Engine::keeps_back() const { return state_->replica.keeps_back(); }
 
 const Members& Engine::members() const { return state_->members; }
 Members& Engine::members() { return state_->members; }
+void Engine::follow(const std::vector<Member>& members, const std::vector<MemberId>& removed) {
+  state_->members.follow(members, removed);
+}
+void Engine::want_log() { state_->members.want_log(); }
+void Engine::use_log() { state_->members.use_log(); }
+void Engine::await(std::vector<MemberId> in_log) { state_->members.await(std::move(in_log)); }
 
+const Auth& Engine::users() const { return state_->access.users(); }
+const AuthAdmission& Engine::admission() const { return state_->access.admission(); }
+std::optional<std::string> Engine::saved_users() const { return state_->access.save(); }
+std::optional<Refusal> Engine::denied(const Caller& caller, const RequestBody& body) {
+  return state_->access.denied(caller, body, state_->clock.now());
+}
+std::optional<Refusal> Engine::users_unknown() const {
+  return state_->access.knows_users() ? std::nullopt : state_->access.refusal(false);
+}
+void Engine::restore_users(const std::optional<std::string>& saved) {
+  state_->access.restore(saved);
+  state_->access.tick(state_->ticks);
+}
+
+RequestIds& Engine::request_ids() { return state_->request_ids; }
+const VersionVector& Engine::durable_vector() const { return state_->replica.durable_vector(); }
+const VersionVector& Engine::vector() const { return state_->replica.vector(); }
 bool Engine::expires() const { return state_->replica.moments().any(); }
 
 Engine::Fingerprint Engine::fingerprint() const {

@@ -1,15 +1,27 @@
-// What clients ask of an AP node: who may ask, what waits for others or the disk, what an answer
-// says.
+// The requests of clients and of the node: key-value operations, watches, status, backups, and the
+// steps of a mode switch.
+#include <algorithm>
+#include <string>
 #include <utility>
+#include <variant>
 
 #include "ap/engine/account_replies.h"
 #include "ap/engine/engine_state.h"
+#include "ap/engine/exported_rows.h"
+#include "ap/engine/left_out.h"
+#include "ap/wire/packed.h"
 #include "core/api/reply_gate.h"
+#include "core/storage/table_snapshot.h"
+#include "core/util/coding.h"
 #include "core/util/limits.h"
+#include "datatypes/element.h"
 #include "datatypes/request_budget.h"
+#include "engine/access.h"
 
 namespace capstan::ap {
 namespace {
+
+constexpr std::size_t kErasedAtOnce = 1000;
 
 // Of keys, users and roles: a repeated one of these is not done again.
 bool is_done_once(const RequestBody& body) {
@@ -32,120 +44,171 @@ void charge_while_parked(const Caller& caller, const Reply& reply, Answer& answe
 
 }  // namespace
 
-void Engine::submit(Request&& request, Answer answer) {
-  state_->submit(std::move(request), std::move(answer));
-}
+// Routes one request, which has passed the permission check, to the component that serves it. Each
+// overload answers the request or passes the answer on.
+class Engine::State::Submission {
+ public:
+  Submission(State& state, const Request& request, Answer& answer)
+      : s_(state), request_(request), answer_(answer), writes_(is_write(request.body)) {}
 
-void Engine::State::submit(Request&& request, Answer answer) {
-  if (std::optional<Refusal> why = denied(request.caller, request.body)) {
-    Reply no = refused(why->reason, std::move(why->detail));
-    finish_reply(no);
-    return answer(std::move(no));
+  // The write ledger is readable even while the node serves no data.
+  void operator()(const ConflictsRequest& m) { tell(conflicts(s_.replica.books(), s_.names, m)); }
+  void operator()(const BooksRequest&) { tell(books(s_.replica, s_.table, s_.names)); }
+  void operator()(const ExplainRequest& m) { tell(explain(s_.replica, s_.table, s_.names, m.key)); }
+  void operator()(const EpisodesRequest&) {
+    tell(ap::episodes(s_.episodes.all(s_.table, s_.replica), s_.names));
   }
-  if (std::optional<ReplyBody> told = answer_accounts(request.body)) {
-    Reply reply;
-    reply.body = *std::move(told);
-    finish_reply(reply);
-    return answer(std::move(reply));
-  }
-  if (const auto* fates = std::get_if<FatesRequest>(&request.body)) {
-    return searches.ask(*fates, [this, answer = std::move(answer)](Reply reply) mutable {
-      finish_reply(reply);
-      answer(std::move(reply));
+  void operator()(const FatesRequest& m) {
+    s_.searches.ask(m, [&s = s_, answer = std::move(answer_)](Reply reply) mutable {
+      s.answer_now(answer, std::move(reply));
     });
   }
-  // The other keyspaces need logins while this replica is being rebuilt.
-  const bool logs_in = replica.filling() && knows_users() &&
-                       std::holds_alternative<AuthenticateRequest>(request.body);
-  const auto* change = std::get_if<MemberChangeRequest>(&request.body);
-  const bool exempt = change != nullptr && members.accepts_while_leaving(*change, membership);
-  if (std::optional<Refusal> why = refusal(is_write(request.body) && !exempt); why && !logs_in) {
-    Reply no = refused(why->reason, std::move(why->detail));
-    finish_reply(no);
-    return answer(std::move(no));
+
+  void operator()(const MemberChangeRequest& m) {
+    const bool exempt = s_.members.accepts_while_leaving(m, s_.membership);
+    if (available(!exempt)) s_.members.change(m, s_.membership, std::move(answer_));
   }
-  if (change != nullptr) return members.change(*change, membership, std::move(answer));
-  if (std::holds_alternative<DefragmentRequest>(request.body) && table.bytes() > 0) {
-    checkpoints_wanted = checkpoints_begun + 1;
+  void operator()(const SessionRequest& m) {
+    if (available(false)) wait_for_session(m);
   }
-  if (const auto* session = std::get_if<SessionRequest>(&request.body)) {
-    return answer_session(*session, std::move(answer));
+  void operator()(const AuthenticateRequest& m) {
+    // The other keyspaces need logins while this replica is being rebuilt.
+    const bool exempt = s_.replica.filling() && s_.access.knows_users();
+    if (exempt || available(false)) finish(s_.access.log_in(m, s_.clock.now()));
   }
-  if (is_write(request.body)) {
-    std::optional<Reply> no;
-    if (holds(request.body)) {
-      no = refused(Reason::kRecovering,
-                   "refused: these keys are switching to CP mode. Not applied; try again shortly.");
-    } else if (stop != State::Stop::kNo) {
-      no = refused(Reason::kShuttingDown,
-                   "refused: " + config.name + " is shutting down. Not applied. Use another node.");
-    } else if (std::optional<Refusal> why = disk_refusal(request.body)) {
-      no = refused(why->reason, std::move(why->detail));
-      if (is_done_once(request.body) && request_ids.find(request.request_id)) {
-        no->outcome = Outcome::kUnknown;
-        no->reason = Reason::kTimeout;
-        no->detail = "unknown: an earlier attempt of this request was applied, but " + config.name +
-                     " cannot confirm that it is durable.";
-        if (groups.empty()) no.reset();  // it is durable
-      }
-    }
-    if (no) {
-      finish_reply(*no);
-      return answer(std::move(*no));
+  void operator()(const AuthRequest& m) {
+    if (admitted()) finish(s_.access.administer(m, writes_));
+  }
+  void operator()(const DefragmentRequest&) {
+    if (!admitted()) return;
+    s_.checkpointer.request();
+    finish(s_.requests.execute(request_.body));
+  }
+  // Keys, leases and alarms. Requests refuses the types that AP mode does not serve.
+  void operator()(const auto&) {
+    if (admitted()) finish(s_.requests.execute(request_.body));
+  }
+
+ private:
+  void tell(ReplyBody body) {
+    Reply reply;
+    reply.body = std::move(body);
+    s_.answer_now(answer_, std::move(reply));
+  }
+
+  // If available() or admitted() returns false, it has taken care of the answer.
+  bool available(bool writes) {
+    std::optional<Refusal> why = s_.access.refusal(writes);
+    if (why) s_.answer_now(answer_, refused(why->reason, std::move(why->detail)));
+    return !why;
+  }
+
+  bool admitted() {
+    if (!available(writes_)) return false;
+    if (!writes_) return true;
+    const RequestBody& body = request_.body;
+    if (std::optional<Refusal> why = s_.write_refusal(body)) {
+      s_.answer_now(answer_, refused(why->reason, std::move(why->detail)));
+      return false;
     }
     const auto earlier =
-        is_done_once(request.body) ? request_ids.find(request.request_id) : std::nullopt;
-    if (earlier) {
-      // The write of the first attempt stands. Its group is on disk, or ahead of this turn's.
+        is_done_once(body) ? s_.request_ids.find(request_.request_id) : std::nullopt;
+    std::optional<Refusal> why = s_.disk_refusal(body);
+    if (!earlier) {
+      if (why) s_.answer_now(answer_, refused(why->reason, std::move(why->detail)));
+      return !why;
+    }
+    if (why && s_.wal.batches() > 0) {
+      Reply unknown = refused(Reason::kTimeout,
+                              "unknown: an earlier attempt of this request was applied, but " +
+                                  s_.config.name + " cannot confirm that it is durable.");
+      unknown.outcome = Outcome::kUnknown;
+      s_.answer_now(answer_, std::move(unknown));
+    } else {
+      // The first attempt stands. It is durable no later than this turn's batch.
       Reply reply;
       reply.detail = "this request was already applied";
-      reply.body = answer_to_repeated(request.body);
-      parked.push_back({std::move(reply), *earlier, std::move(answer)});
-      return;
+      reply.body = answer_to_repeated(body);
+      s_.wal.park({std::move(reply), *earlier, std::move(answer_)});
     }
+    return false;
   }
-  Executed done = execute(request.body);
-  for (const Want& want : done.wants) shares.want(want);
-  if (!done.wrote) {
-    finish_reply(done.reply);
-    return answer(std::move(done.reply));
+
+  void finish(Executed done) {
+    for (const Want& want : done.wants) s_.shares.want(want);
+    if (!done.wrote) return s_.answer_now(answer_, std::move(done.reply));
+    s_.request_ids.remember(request_.request_id, done.last);
+    s_.finish_reply(done.reply);
+    charge_while_parked(request_.caller, done.reply, answer_);
+    s_.wal.park({std::move(done.reply), done.last, std::move(answer_)});
   }
-  request_ids.remember(request.request_id, done.last);
-  finish_reply(done.reply);
-  charge_while_parked(request.caller, done.reply, answer);
-  parked.push_back({std::move(done.reply), done.last, std::move(answer)});
+
+  void wait_for_session(const SessionRequest& request) {
+    const std::optional<Sessions::Wish> wish = s_.sessions.wish(request);
+    if (!wish) return answer_(no_token());
+    if (s_.sessions.waiting() >= kPendingRequestsMax) {
+      Reply no =
+          refused(Reason::kOverloaded,
+                  "refused: too many clients are waiting for this node to catch up. Not applied.");
+      return s_.answer_now(answer_, std::move(no));
+    }
+    auto say = [&s = s_, wish = *wish, answer = std::move(answer_)](bool) mutable {
+      Reply reply;
+      reply.body = s.sessions.state(wish, s.config.cluster_version());
+      if (!covers_token(s.replica.vector(), wish.after)) reply.detail = s.who_has(wish.after);
+      s.answer_now(answer, std::move(reply));
+    };
+    if (request.wait <= 0 || s_.sessions.holds(*wish)) return say(true);
+    const Micros until = s_.clock.now().monotonic + std::min(request.wait, kSessionWaitMax);
+    s_.sessions.wait(*wish, until, std::move(say));
+  }
+
+  State& s_;
+  const Request& request_;
+  Answer& answer_;
+  const bool writes_;
+};
+
+void Engine::submit(Request&& request, Answer answer) {
+  if (std::optional<Refusal> why = denied(request.caller, request.body)) {
+    return state_->answer_now(answer, refused(why->reason, std::move(why->detail)));
+  }
+  std::visit(State::Submission(*state_, request, answer), std::as_const(request.body));
 }
 
-std::optional<Refusal> Engine::State::refusal(bool writes) const {
-  if (replica.filling()) {
-    return Refusal{Reason::kRecovering, "refused: the replica on " + config.name +
-                                            " was corrupted and is being rebuilt from its peers. "
-                                            "Not applied. Use another node, or try again shortly."};
+std::optional<Refusal> Engine::State::write_refusal(const RequestBody& body) const {
+  if (fenced.covers_all() || fenced.touched_by(body)) {
+    return Refusal{Reason::kRecovering,
+                   "refused: these keys are switching to CP mode. Not applied; try again shortly."};
   }
-  if (!admission.serves() && members.standing() != Standing::kRemoved) return admission_refusal();
-  return members.refusal(writes);
+  if (stop == Stop::kNo) return std::nullopt;
+  return Refusal{Reason::kShuttingDown,
+                 "refused: " + config.name + " is shutting down. Not applied. Use another node."};
 }
 
-std::optional<ReplyBody> Engine::State::answer_accounts(const RequestBody& body) {
-  if (const auto* conflicts = std::get_if<ConflictsRequest>(&body)) {
-    return ap::conflicts(replica.books(), names, *conflicts);
+std::optional<Refusal> Engine::State::disk_refusal(const RequestBody& body) const {
+  if (!disk.deletes_allowed()) {
+    return Refusal{Reason::kNoSpace, "refused: the disk of " + config.name +
+                                         " is full. Not applied. Reads still work. Writes resume "
+                                         "automatically when space is freed."};
   }
-  if (std::holds_alternative<BooksRequest>(body)) return books(replica, table, names);
-  if (const auto* why = std::get_if<ExplainRequest>(&body)) {
-    return explain(replica, table, names, why->key);
+  if (!disk.writes_allowed() && needs_space(body)) {
+    return Refusal{Reason::kNoSpace, "refused: the disk of " + config.name +
+                                         " is nearly full. Not applied. Reads and deletes still "
+                                         "work. Writes resume automatically when space is freed."};
   }
-  if (std::holds_alternative<EpisodesRequest>(body)) {
-    return ap::episodes(episodes.all(table, replica), names);
+  if (checkpointer.over_quota() && needs_space(body)) {
+    return Refusal{Reason::kNoSpace, "refused: the replica on " + config.name +
+                                         " is over its quota (--quota-ap-bytes). Not applied. "
+                                         "Delete keys or raise the quota."};
+  }
+  if (wal.pressure().overloaded()) {
+    return Refusal{Reason::kOverloaded,
+                   "refused: the disk of " + config.name +
+                       (wal.pressure().stalled() ? " is not responding" : " is overloaded") +
+                       ". Not applied. Use another node."};
   }
   return std::nullopt;
-}
-
-Reply Engine::State::too_many_wait() const {
-  Reply no =
-      refused(Reason::kOverloaded,
-              "refused: too many clients are waiting for this node to catch up. Not applied.");
-  finish_reply(no);
-  return no;
 }
 
 std::string Engine::State::who_has(const VersionVector& after) const {
@@ -155,21 +218,6 @@ std::string Engine::State::who_has(const VersionVector& after) const {
     }
   }
   return "Try again later, or use another node.";
-}
-
-void Engine::State::answer_session(const SessionRequest& request, Answer answer) {
-  const std::optional<Sessions::Wish> wish = sessions.wish(request);
-  if (!wish) return answer(no_token());
-  if (sessions.waiting() >= kPendingRequestsMax) return answer(too_many_wait());
-  auto say = [this, wish = *wish, answer = std::move(answer)](bool) mutable {
-    Reply reply;
-    reply.body = sessions.state(wish, config.cluster_version());
-    if (!covers_token(replica.vector(), wish.after)) reply.detail = who_has(wish.after);
-    finish_reply(reply);
-    answer(std::move(reply));
-  };
-  if (request.wait <= 0 || sessions.holds(*wish)) return say(true);
-  sessions.wait(*wish, now.monotonic + std::min(request.wait, kSessionWaitMax), std::move(say));
 }
 
 ReplyHeader Engine::State::header() const {
@@ -186,33 +234,254 @@ void Engine::State::finish_reply(Reply& reply) const {
   reply.durability = disk.durability();
 }
 
+void Engine::State::answer_now(Answer& answer, Reply&& reply) const {
+  finish_reply(reply);
+  answer(std::move(reply));
+}
+
 // The write is durable here. Whether it will be everywhere soon depends on who is there now.
-void Engine::State::answer_write(Parked& p) {
-  Reply& reply = p.reply;
-  if (!p.dot) return p.answer(std::move(reply));  // about members
-  reply.write_id = p.dot;
+void Engine::State::answer_write(PendingReply& write) {
+  Reply& reply = write.reply;
+  if (!write.dot) return write.answer(std::move(reply));  // about members
+  reply.write_id = write.dot;
   reply.replicas_all = reply.replicas_have = 1;
   std::string missing;
   for (const Member& member : present) {
     if (member.id == config.self || !members.counts(member.id)) continue;
     ++reply.replicas_all;
-    if (replica.held_by(member.id).covers(p.dot)) ++reply.replicas_have;
+    if (replica.held_by(member.id).covers(write.dot)) ++reply.replicas_have;
     if (!membership.reachable(member.id)) missing += (missing.empty() ? "" : " ") + member.name;
   }
   if (!missing.empty()) {
     reply.outcome = Outcome::kOkLocal;
-    reply.detail = "ok (local) " + names.id(p.dot) + ", on " + std::to_string(reply.replicas_have) +
-                   " of " + std::to_string(reply.replicas_all) + " replicas; " + missing +
-                   " unreachable for " +
-                   seconds_text(static_cast<Micros>(membership.alone_ticks()) * kTick);
+    reply.detail =
+        "ok (local) " + names.id(write.dot) + ", on " + std::to_string(reply.replicas_have) +
+        " of " + std::to_string(reply.replicas_all) + " replicas; " + missing +
+        " unreachable for " + seconds_text(static_cast<Micros>(membership.alone_ticks()) * kTick);
   } else if (reply.detail.empty()) {
-    reply.detail.append("ok ").append(names.id(p.dot));
+    reply.detail.append("ok ").append(names.id(write.dot));
   }
-  p.answer(std::move(reply));
+  write.answer(std::move(reply));
 }
 
+// ---- Watches ------------------------------------------------------------------------------------
+
 std::unique_ptr<WatchStream> Engine::watch(WatchOptions options) {
-  return state_->open_watches(std::move(options));
+  State& s = *state_;
+  if (const auto why = s.access.watch_refusal())
+    return s.watches.open_ended(std::move(options), *why);
+  // This runs for each new watch, and for all watches in recheck_watches().
+  auto why_not = [&s, who = s.access.identify(options.caller, s.clock.now())](
+                     const KeyRange& range) -> std::string {
+    if (!s.access.may_read(who, range)) return std::string(kWatchDenied);
+    if (!s.parted.touched_by(RangeRequest{.range = range})) return "";
+    return "some of these keys now belong to a separate keyspace: watch each keyspace separately";
+  };
+  if (!options.key_events) return s.watches.open(std::move(options), std::move(why_not));
+  s.replica.key_events().want(true);
+  return s.listeners.open(std::move(options), std::move(why_not));
+}
+
+void Engine::State::end_watches(const Refusal& why) {
+  watches.end_all(why);
+  listeners.end_all(why);
+}
+
+void Engine::State::recheck_watches() {
+  watches.recheck();
+  listeners.recheck();
+}
+
+void Engine::end_waiting(const Refusal& why) {
+  state_->end_watches(why);
+  state_->sessions.advance(INT64_MAX);
+}
+
+// ---- Status and backups -------------------------------------------------------------------------
+
+std::uint64_t Engine::keys() const { return state_->replica.keys() + collections(state_->table); }
+
+void Engine::describe(StatusResult& status) const {
+  const State& s = *state_;
+  status.role = "replica";
+  status.leader = s.config.self;
+  status.leader_name = s.config.name;
+  status.term = 1;
+  status.revision = s.replica.revision();
+  status.index = status.committed = status.applied = s.replica.revision().value;
+  status.voters = static_cast<int>(s.present.size());
+  status.quorum = 1;
+  status.reachable = 1;
+  for (PeerStatus& peer : status.peers) {
+    if (peer.id == s.config.self) {
+      peer.reachable = true;
+      peer.last_heard_ago = 0;
+      peer.match = s.replica.vector().of(s.replica.actor()).value;
+      continue;
+    }
+    peer.reachable = s.membership.reachable(peer.id);
+    if (peer.reachable) ++status.reachable;
+    if (const auto silent = s.membership.silent_ticks(peer.id)) {
+      peer.last_heard_ago = static_cast<Micros>(*silent) * kTick;
+    }
+    if (!s.members.counts(peer.id)) peer.state = "joining";
+    const VersionVector held = s.replica.held_by(peer.id);
+    peer.match = held.of(s.replica.actor()).value;
+    peer.lacks = held.lacks(s.replica.vector());
+    const std::optional<std::uint64_t> keys = s.replica.keys_lacked_by(peer.id);
+    peer.lacks_keys = keys ? static_cast<std::int64_t>(*keys) : -1;
+  }
+  const std::uint64_t alone = s.membership.alone_ticks();
+  status.alone_for = alone == 0 ? -1 : static_cast<Micros>(alone) * kTick;
+  status.durability = s.disk.durability();
+  status.keys = keys();
+  status.base_bytes = s.base.bytes_used();
+  status.base_live_bytes = s.base.bytes_live();
+  status.wal_bytes = s.disk.wal_bytes();
+  status.table_bytes = s.table.bytes();
+  status.conflicts = s.replica.books().total();
+  status.tombstones = s.replica.tombstones();
+  if (s.replica.complete_until() > 0) {
+    status.complete_age = std::max<Micros>(s.clock.now().wall - s.replica.complete_until(), 0);
+  }
+  status.vector_text = s.names.text(s.replica.vector());
+  status.digest_text = s.names.hex(s.replica.digest().low ^ s.replica.digest().high);
+  status.divergence_alarm = s.replica.diverged();
+  status.returned = s.replica.returned();
+  const SyncBytes& bytes = s.replica.sync_bytes();
+  status.sync_bytes_in = bytes.in;
+  status.sync_bytes_out = bytes.out;
+  status.sync_ident_bytes = bytes.ident;
+  status.sync_payload_bytes = bytes.payload;
+  if (const std::optional<Refusal> why = s.access.refusal(true)) {
+    status.errors.push_back(why->detail.substr(std::string_view("refused: ").size()));
+  }
+  if (s.wal.pressure().stalled()) {
+    status.errors.push_back("the disk is not completing writes: writes and replication are paused");
+  }
+  if (over_quota()) {
+    status.errors.push_back("the data is over its quota (--quota-ap-bytes): puts are refused");
+  }
+  if (s.replica.diverged()) {
+    status.errors.push_back(
+        "equal version vectors with different contents: a replica is corrupted; compare the nodes");
+  }
+  if (s.replica.returned() > 0) {
+    status.errors.push_back(std::to_string(s.replica.returned()) +
+                            " deleted keys have reappeared; the server log lists them");
+  }
+}
+
+std::unique_ptr<BackupStream> Engine::copy() {
+  return ready() ? state_->checkpointer.open_copy() : nullptr;
+}
+
+std::expected<std::unique_ptr<TableSnapshot>, Refusal> Engine::snapshot() {
+  State& s = *state_;
+  if (auto refusal = s.access.refusal(false)) return std::unexpected(*std::move(refusal));
+  if (s.replica.keeps_back()) {
+    return std::unexpected(
+        Refusal{Reason::kRecovering,
+                "refused: " + s.config.name +
+                    " must reach every member to finish repairing its replica. Use another node."});
+  }
+  s.replica.save();
+  s.names.save();
+  auto rows = s.table.snapshot();
+  if (rows) return *std::move(rows);
+  return std::unexpected(Refusal{Reason::kRecovering, "refused: " + rows.error().context});
+}
+
+std::vector<Engine::PeerProgress> Engine::peer_progress() const {
+  const State& s = *state_;
+  std::vector<PeerProgress> peers;
+  for (const MemberId id : s.members.peers()) {
+    // An unreachable member may have finished joining, unless this node has never seen it.
+    if (!s.members.counts(id) && !s.membership.silent_ticks(id)) continue;
+    peers.push_back(
+        {s.names.member(id), s.membership.reachable(id), s.replica.met(id), s.replica.held_by(id)});
+  }
+  return peers;
+}
+
+// ---- Mode switches ------------------------------------------------------------------------------
+
+std::optional<CopyReport> Engine::report() const {
+  const State& s = *state_;
+  const Replica& replica = s.replica;
+  const bool settled = s.wal.idle() && !replica.filling() &&
+                       s.members.standing() == Standing::kMember &&
+                       replica.durable_vector() == replica.vector();
+  if (!settled) return std::nullopt;
+  CopyReport report;
+  report.member = s.config.self;
+  put_vector(report.vector, replica.vector());
+  put_u64(report.vector, replica.ahead_hash());
+  put_u64(report.digest, replica.digest().low);
+  put_u64(report.digest, replica.digest().high);
+  return report;
+}
+
+void Engine::each_row(const std::string& from, const std::string& to,
+                      const std::function<bool(const Row&)>& visit) const {
+  state_->table.scan(Space::kCell, from, to, [&](ByteView name, ByteView bytes) {
+    const std::optional<Row> row = export_row(state_->table, state_->replica, name, bytes);
+    return !row || visit(*row);
+  });
+}
+
+bool Engine::find_row(const std::string& name, const std::function<void(const Row&)>& visit) const {
+  const auto bytes = state_->table.get(Space::kCell, name);
+  const std::optional<Row> row =
+      bytes ? export_row(state_->table, state_->replica, name, *bytes) : std::nullopt;
+  if (row) visit(*row);
+  return row.has_value();
+}
+
+bool Engine::erase_rows(const std::string& from, const std::string& to) {
+  State& s = *state_;
+  std::vector<std::string> names;
+  s.table.scan(Space::kCell, from, to, [&](ByteView name, ByteView bytes) {
+    if (!is_tombstone(bytes)) names.emplace_back(name);
+    return names.size() < kErasedAtOnce;
+  });
+  if (s.stop != State::Stop::kNo || !s.disk.writes_allowed() || s.access.refusal(true)) return true;
+  for (const std::string& name : names) {
+    s.replica.write(name, std::nullopt);
+    s.replica.cut_if_large();
+  }
+  return !names.empty();
+}
+
+void Engine::each_cell(const std::string& from,
+                       const std::function<bool(ByteView, const Cell&)>& visit) const {
+  state_->table.scan(Space::kCell, from, {}, [&](ByteView name, ByteView bytes) {
+    const bool of_no_client = is_element(name) && collection_of(name).key.empty();
+    return of_no_client || visit(name, decode_cell(bytes));
+  });
+}
+
+void Engine::each_outline(const std::string& from, const std::vector<MemberId>& away,
+                          const OutlineVisitor& visit) const {
+  const Replica& replica = state_->replica;
+  VersionVector everywhere = replica.vector();
+  for (const MemberId member : away) everywhere.meet(replica.held_by(member));
+  each_cell(from, [&](ByteView name, const Cell& cell) {
+    const bool lacking = cell.has_register() && !everywhere.covers(cell.tag.dot);
+    return visit(name, lacking || !cell.counter.empty() ? outline_of(cell) : std::string());
+  });
+}
+
+void Engine::note_changes(bool on) { state_->replica.note_changes(on); }
+
+std::set<std::string> Engine::take_changed() {
+  return with_siblings(state_->table, state_->replica.take_changed());
+}
+
+void Engine::follow_rules(const std::vector<std::string>& fenced,
+                          const std::vector<std::string>& parted) {
+  state_->fenced.assign(fenced);
+  if (state_->parted.assign(parted)) state_->recheck_watches();
 }
 
 }  // namespace capstan::ap

@@ -2,10 +2,12 @@
 
 #include <functional>
 #include <utility>
+#include <variant>
 
 #include "ap/engine/deferred_expiry.h"
 #include "ap/engine/leases.h"
 #include "ap/wire/mutants.h"
+#include "core/util/overloaded.h"
 #include "datatypes/data_budget.h"
 #include "datatypes/data_command.h"
 #include "datatypes/data_expiry.h"
@@ -26,57 +28,66 @@ KeyValue to_kv(ByteView key, Cell cell) {
   return kv;
 }
 
-bool is_about_leases(const RequestBody& body) {
-  return std::holds_alternative<LeaseGrantRequest>(body) ||
-         std::holds_alternative<LeaseRevokeRequest>(body) ||
-         std::holds_alternative<LeaseKeepAliveRequest>(body) ||
-         std::holds_alternative<LeaseTimeToLiveRequest>(body) ||
-         std::holds_alternative<LeasesRequest>(body);
-}
-
 }  // namespace
 
 Executed Requests::run(const RequestBody& body) {
   Executed done;
   std::optional<Reply> no;
-  if (const auto* request = std::get_if<RangeRequest>(&body)) {
-    if (!(no = refuse(*request))) done.reply.body = range(*request);
-  } else if (const auto* request = std::get_if<PutRequest>(&body)) {
-    if (!(no = refuse(*request))) done.reply.body = put(*request, done);
-  } else if (const auto* request = std::get_if<DeleteRangeRequest>(&body)) {
-    done.reply.body = erase(*request, done);
-  } else if (const auto* request = std::get_if<TxnRequest>(&body)) {
-    done.in_txn = true;
-    if (!(no = refuse(*request))) done.reply.body = txn(*request, done);
-  } else if (std::holds_alternative<CompactRequest>(body)) {
-    no = refused(Reason::kNotInAp,
-                 "refused: AP mode has no global revision history to compact. Each node keeps only "
-                 "the current version of a key. Nothing changed.");
-  } else if (is_about_leases(body)) {
-    no = run_lease(body, done);
-  } else if (const auto* alarm = std::get_if<AlarmRequest>(&body)) {
-    if (alarm->action == AlarmRequest::Action::kList) {
-      done.reply.body = AlarmResult{};
-    } else {
-      no = refused(Reason::kNotInAp,
-                   "refused: cluster-wide alarms require CP mode. In AP mode a node refuses writes "
-                   "automatically when its disk is full.");
-    }
-  } else if (std::holds_alternative<DefragmentRequest>(body)) {
-    done.reply.body = DefragmentResult{};
-  } else if (std::holds_alternative<OutcomeRequest>(body)) {
-    no = refused(Reason::kNotInAp,
-                 "refused: outcome queries require CP mode. In AP mode each node's write ledger "
-                 "records writes as survived, superseded or lost (GET /api/v1/books).");
-  } else if (std::holds_alternative<MoveLeaderRequest>(body)) {
-    no = refused(Reason::kNotInAp, "refused: AP mode has no leader; every node accepts writes.");
-  } else if (std::holds_alternative<HashRequest>(body)) {
-    no = refused(Reason::kNotInAp,
-                 "refused: AP mode has no global revision history to hash. Use capstan status to "
-                 "check whether the replicas have converged.");
-  } else {
-    no = refused(Reason::kInvalid, "refused: not a key-value request.");
-  }
+  ReplyBody& out = done.reply.body;
+  ReplicaData store(replica_, table_, done);
+  Leases leases(store);
+  const auto not_in_ap = [&no](const char* detail) { no = refused(Reason::kNotInAp, detail); };
+  const Overloaded serve{
+      [&](const RangeRequest& m) {
+        no = refuse(m);
+        if (!no) out = range(m);
+      },
+      [&](const PutRequest& m) {
+        no = refuse(m);
+        if (!no) out = put(m, done);
+      },
+      [&](const DeleteRangeRequest& m) { out = erase(m, done); },
+      [&](const TxnRequest& m) {
+        done.in_txn = true;
+        no = refuse(m);
+        if (!no) out = txn(m, done);
+      },
+      [&](const LeaseGrantRequest& m) { no = leases.grant(m, out.emplace<LeaseGrantResult>()); },
+      [&](const LeaseRevokeRequest& m) {
+        out = LeaseRevokeResult{};
+        no = leases.revoke(m.id);
+      },
+      [&](const LeaseKeepAliveRequest& m) { out = leases.keep_alive(m.id); },
+      [&](const LeaseTimeToLiveRequest& m) { out = leases.time_to_live(m, budget_); },
+      [&](const LeasesRequest&) { out = leases.all(budget_); },
+      [&](const AlarmRequest& m) {
+        out = AlarmResult{};
+        if (m.action == AlarmRequest::Action::kList) return;
+        not_in_ap(
+            "refused: cluster-wide alarms require CP mode. In AP mode a node refuses writes "
+            "automatically when its disk is full.");
+      },
+      [&](const DefragmentRequest&) { out = DefragmentResult{}; },
+      [&](const CompactRequest&) {
+        not_in_ap(
+            "refused: AP mode has no global revision history to compact. Each node keeps only "
+            "the current version of a key. Nothing changed.");
+      },
+      [&](const OutcomeRequest&) {
+        not_in_ap(
+            "refused: outcome queries require CP mode. In AP mode each node's write ledger "
+            "records writes as survived, superseded or lost (GET /api/v1/books).");
+      },
+      [&](const MoveLeaderRequest&) {
+        not_in_ap("refused: AP mode has no leader; every node accepts writes.");
+      },
+      [&](const HashRequest&) {
+        not_in_ap(
+            "refused: AP mode has no global revision history to hash. Use capstan status to "
+            "check whether the replicas have converged.");
+      },
+      [&](const auto&) { no = refused(Reason::kInvalid, "refused: not a key-value request."); }};
+  std::visit(serve, body);
   if (no) done.reply = std::move(*no);
   return done;
 }
@@ -191,26 +202,6 @@ std::optional<Reply> Requests::refuse(const TxnRequest& request) const {
       no = refuse(*txn);
     }
     if (no) return no;
-  }
-  return std::nullopt;
-}
-
-std::optional<Reply> Requests::run_lease(const RequestBody& body, Executed& done) {
-  ReplicaData store(replica_, table_, done);
-  Leases leases(store);
-  if (const auto* grant = std::get_if<LeaseGrantRequest>(&body)) {
-    return leases.grant(*grant, done.reply.body.emplace<LeaseGrantResult>());
-  }
-  if (const auto* revoke = std::get_if<LeaseRevokeRequest>(&body)) {
-    done.reply.body = LeaseRevokeResult{};
-    return leases.revoke(revoke->id);
-  }
-  if (const auto* keep = std::get_if<LeaseKeepAliveRequest>(&body)) {
-    done.reply.body = leases.keep_alive(keep->id);
-  } else if (const auto* ask = std::get_if<LeaseTimeToLiveRequest>(&body)) {
-    done.reply.body = leases.time_to_live(*ask, budget_);
-  } else {
-    done.reply.body = leases.all(budget_);
   }
   return std::nullopt;
 }

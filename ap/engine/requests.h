@@ -43,7 +43,6 @@ class Requests {
   std::optional<Reply> refuse(const RangeRequest& request) const;
   std::optional<Reply> refuse(const PutRequest& request) const;
   std::optional<Reply> refuse(const TxnRequest& request) const;
-  std::optional<Reply> run_lease(const RequestBody& body, Executed& done);
 
   bool has_ended(ByteView key) const;
   bool forget_beaten(const data::Removal& removal, std::size_t& left);

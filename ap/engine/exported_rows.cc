@@ -1,0 +1,66 @@
+#include "ap/engine/exported_rows.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "ap/replica/moment.h"
+#include "ap/wire/packed.h"
+#include "datatypes/data_registers.h"
+#include "datatypes/data_removals.h"
+#include "datatypes/element.h"
+#include "datatypes/expiry.h"
+
+namespace capstan::ap {
+namespace {
+
+std::optional<Engine::Row> export_expiry(const Replica& replica, ByteView name, const Cell& cell) {
+  if (data::removal_of(name)) {
+    return Engine::Row{name, {}, "a deletion has not reached every replica yet"};
+  }
+  const std::string of(name.substr(expiry_set().size()));
+  const auto moment = latest_moment(cell, content_of(replica.load(of)));
+  if (!moment || moment->ms >= kNever) return std::nullopt;
+  if (is_element(of) || moment->lease != 0) {
+    return Engine::Row{name, {}, "leases exist and cannot switch mode"};
+  }
+  return Engine::Row{name, std::to_string(moment->ms)};
+}
+
+// The tag and name of each MV.SET value of one key. `prefix` comes from siblings_prefix().
+std::vector<std::pair<LwwTag, std::string>> values_under(const Table& table,
+                                                         const std::string& prefix) {
+  std::vector<std::pair<LwwTag, std::string>> values;
+  if (prefix.empty()) return values;
+  table.scan(Space::kCell, prefix, end_of_prefix(prefix), [&](ByteView name, ByteView bytes) {
+    if (!is_tombstone(bytes)) values.emplace_back(decode_cell(bytes).tag, name);
+    return true;
+  });
+  return values;
+}
+
+}  // namespace
+
+std::optional<Engine::Row> export_row(const Table& table, const Replica& replica, ByteView name,
+                                      ByteView bytes) {
+  if (is_tombstone(bytes)) return std::nullopt;
+  const Cell cell = decode_cell(bytes);
+  if (is_expiry(name)) return export_expiry(replica, name, cell);
+  Engine::Row row{name, text_of(cell)};
+  if (const auto values = values_under(table, data::siblings_prefix(name)); values.size() > 1) {
+    using enum Engine::Row::Sibling;
+    row.sibling = std::ranges::max(values).second == name ? kLatest : kEarlier;
+  }
+  return row;
+}
+
+std::set<std::string> with_siblings(const Table& table, std::set<std::string> names) {
+  std::set<std::string> prefixes;
+  for (const std::string& name : names) prefixes.insert(data::siblings_prefix(name));
+  for (const std::string& prefix : prefixes) {
+    for (auto& [tag, name] : values_under(table, prefix)) names.insert(std::move(name));
+  }
+  return names;
+}
+
+}  // namespace capstan::ap
