@@ -27,9 +27,7 @@ TEST_CASE("ap backpressure: a slow disk that makes progress is not stalled") {
 TEST_CASE("ap backpressure: a hung disk gives unknown, then refusals, and recovers") {
   EngineWorld world(2);
   world.hold_disk(0, true);
-  PutRequest put;
-  put.key = "k";
-  put.value = "v";
+  PutRequest put{"k", "v"};
   const auto pending = world.submit(0, put, "request");
   world.run(6 * kSecondTicks);
   CHECK(pending->value_or(Reply()).outcome == Outcome::kUnknown);

@@ -57,10 +57,7 @@ TEST_CASE("ap engine: the first write leaves at once, those that follow it leave
 TEST_CASE("ap engine: nothing is answered before the disk has it") {
   EngineWorld world(3);
   world.hold_disk(0, true);
-  PutRequest put;
-  put.key = "k";
-  put.value = "v";
-  CHECK(!world.ask(0, put));
+  CHECK(!world.ask(0, PutRequest{"k", "v"}));
 }
 
 TEST_CASE("ap engine: in a large group a node sends each of its beats to a few") {
@@ -204,9 +201,7 @@ TEST_CASE("ap engine: ranges, counts, limits, orders and previous values are etc
   CHECK(result.kvs.front().key == "b");
   CHECK(result.kvs.front().version == 2);
   CHECK(result.kvs.front().value.empty());
-  PutRequest put;
-  put.key = "a";
-  put.value = "new";
+  PutRequest put{"a", "new"};
   put.prev_kv = true;
   CHECK(std::get<PutResult>(world.get(0, put).body).prev->value == "va");
   const auto erased =
@@ -226,10 +221,7 @@ TEST_CASE("ap engine: a crash loses nothing acknowledged and never numbers two w
   world.run(150);  // checkpoints happen meanwhile
   world.put(0, "late", "v");
   world.hold_disk(0, true);
-  PutRequest put;
-  put.key = "k0";
-  put.value = "seen by others, lost here";
-  CHECK(!world.ask(0, put));
+  CHECK(!world.ask(0, PutRequest{"k0", "seen by others, lost here"}));
   world.run(3);
   CHECK(world.read(1, "k0") == "seen by others, lost here");
   world.crash(0);
@@ -263,10 +255,7 @@ TEST_CASE("ap engine: a dot that only a peer stored after a clean restart is not
   world.stop(0);
   world.start(0);
   world.hold_disk(0, true);
-  PutRequest put;
-  put.key = "k";
-  put.value = "2";
-  CHECK(!world.ask(0, put));
+  CHECK(!world.ask(0, PutRequest{"k", "2"}));
   world.run(50);
   world.crash(0);
   world.start(0);
@@ -359,9 +348,7 @@ TEST_CASE("ap engine: writes wait for a disk that is slower, and memory has a bo
 
 TEST_CASE("ap engine: a retry with the same request id writes once") {
   EngineWorld world(1);
-  PutRequest put;
-  put.key = "k";
-  put.value = "v";
+  PutRequest put{"k", "v"};
   const Reply first = world.get(0, put, "req-1");
   world.put(0, "k", "later");
   const Reply again = world.get(0, put, "req-1");

@@ -179,10 +179,7 @@ TEST_CASE("ap watch: nothing is shown before it is durable, and then all of it")
   Watcher before(world.engine(0));
   before.on("k");
   world.hold_disk(0, true);
-  PutRequest put;
-  put.key = "k";
-  put.value = "v";
-  CHECK(!world.ask(0, put));
+  CHECK(!world.ask(0, PutRequest{"k", "v"}));
   CHECK(world.read(0, "k") == "v");
   Watcher after(world.engine(0));
   after.on("k", "", revision(world, 0) + 1);
