@@ -1,16 +1,11 @@
-// One gRPC call of a session and the headers of its answer; only net/grpc/grpc_server.cc includes it.
+// One gRPC call of a session.
 #pragma once
 
-#include <nghttp2/nghttp2.h>
-
-#include <array>
 #include <cstdint>
 #include <memory>
 #include <string>
-#include <string_view>
 #include <utility>
 
-#include "core/util/check.h"
 #include "core/util/time.h"
 #include "core/util/types.h"
 #include "net/grpc/grpc_messages.h"
@@ -32,7 +27,7 @@ struct HttpExchange {
 // One request on its stream, from its first header until the stream closes.
 struct Call {
   std::int32_t stream = 0;
-  std::size_t place = 0;  // in live_
+  std::size_t place = 0;  // in CallTable::live()
   GrpcMethod method = GrpcMethod::kUnknown;
   bool is_post = false;
   bool is_grpc = false;
@@ -72,41 +67,5 @@ struct Call {
     if (kept_out.capacity() <= kKeep) out = std::move(kept_out);
   }
 };
-
-// Headers of one response on the stack. Texts given to add() must live until it is submitted;
-// nghttp2 copies them unless they are constants.
-class HeaderBlock {
- public:
-  void constant(std::string_view name, std::string_view value) {
-    push(name, value, NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE);
-  }
-  void add(std::string_view name, std::string_view value) {
-    push(name, value, NGHTTP2_NV_FLAG_NO_COPY_NAME);
-  }
-  // Differs each time: keep it out of the compression table.
-  void add_unique(std::string_view name, std::string_view value) {
-    push(name, value, NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_INDEX);
-  }
-  const nghttp2_nv* data() const { return fields_.data(); }
-  std::size_t size() const { return size_; }
-
- private:
-  void push(std::string_view name, std::string_view value, unsigned flags) {
-    CAPSTAN_ASSERT(size_ < fields_.size());
-    fields_[size_++] = {bytes_of(name), bytes_of(value), name.size(), value.size(),
-                        static_cast<std::uint8_t>(flags)};
-  }
-  static std::uint8_t* bytes_of(std::string_view text) {  // nghttp2 takes no pointer to const
-    return reinterpret_cast<std::uint8_t*>(const_cast<char*>(text.data()));
-  }
-  std::array<nghttp2_nv, 16> fields_;
-  std::size_t size_ = 0;
-};
-
-inline std::string_view status_text(GrpcCode code) {
-  constexpr std::array<std::string_view, 17> kTexts{
-      "0", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10", "11", "12", "13", "14", "15", "16"};
-  return kTexts[static_cast<std::size_t>(code)];
-}
 
 }  // namespace capstan::net

@@ -3,19 +3,22 @@
 #include <nghttp2/nghttp2.h>
 
 #include <algorithm>
-#include <array>
-#include <charconv>
-#include <cstring>
+#include <string>
+#include <string_view>
 #include <utility>
-#include <vector>
 
 #include "core/util/check.h"
 #include "datatypes/request_budget.h"
 #include "engine/request_traits.h"
+#include "net/grpc/grpc_backup.h"
+#include "net/grpc/grpc_health.h"
+#include "net/grpc/grpc_keep_alive.h"
 #include "net/grpc/grpc_messages.h"
 #include "net/grpc/grpc_range.h"
+#include "net/grpc/grpc_service.h"
 #include "net/grpc/grpc_session.h"
 #include "net/grpc/grpc_text.h"
+#include "net/grpc/grpc_watch.h"
 #include "net/service/absent.h"
 #include "net/service/http_origin.h"
 #include "net/service/reasons.h"
@@ -25,7 +28,7 @@ namespace capstan::net {
 
 namespace {
 
-constexpr std::size_t kPathBytesKept = 256;  // of unknown methods, for the message
+constexpr std::size_t kWaitingInputBytes = std::size_t{4} << 20;
 constexpr std::uint32_t kStreamWindowBytes = 1024 * 1024;
 // What a connection may have under way to us: more would only lie in buffers, until its sender has
 // given up and cannot know whether it was read.
@@ -36,6 +39,11 @@ constexpr Micros kPingTimeout = 20 * kSecond;
 // Cancelling is a normal end of a call; thousands a second are an attack (CVE-2023-44487).
 constexpr std::uint64_t kResetsBurst = 4096;
 constexpr std::uint64_t kResetsPerSecond = 1000;
+
+CallEnd call_end_for(Reason reason) {
+  const GrpcStatus status = grpc_status_of(Outcome::kFailed, reason);
+  return {status.code, std::string(status.text), reason};
+}
 
 }  // namespace
 
@@ -66,7 +74,7 @@ GrpcSession::GrpcSession(DoorContext& context, std::function<void()> wake)
 }
 
 GrpcSession::~GrpcSession() {
-  for (Call* call : live_) count_end(*call, GrpcCode::kCanceled);
+  for (Call* call : calls_.live()) count_end(*call, GrpcCode::kCanceled);
   nghttp2_session_del(h2_);
 }
 
@@ -117,7 +125,7 @@ void GrpcSession::produce(std::string& out, std::size_t room) {
 bool GrpcSession::finished() const {
   if (broken_) return true;
   if (nghttp2_session_want_write(h2_) != 0) return false;
-  return nghttp2_session_want_read(h2_) == 0 || (shutting_ && live_.empty());
+  return nghttp2_session_want_read(h2_) == 0 || (shutting_ && calls_.live().empty());
 }
 
 void GrpcSession::shut() {
@@ -126,11 +134,9 @@ void GrpcSession::shut() {
   // Streams above the last one we saw were never looked at: clients may repeat them elsewhere.
   nghttp2_submit_goaway(h2_, NGHTTP2_FLAG_NONE, nghttp2_session_get_last_proc_stream_id(h2_),
                         NGHTTP2_NO_ERROR, nullptr, 0);
-  for (Call* call : live_) {
+  for (Call* call : calls_.live()) {
     if (call->http) stop_http(*call);
-    if (!call->talk) continue;
-    const GrpcStatus status = grpc_status_of(Outcome::kFailed, Reason::kShuttingDown);
-    end_talk(*call, {status.code, std::string(status.text), Reason::kShuttingDown});
+    if (call->talk) end_talk(*call, call_end_for(Reason::kShuttingDown));
   }
   wake();
 }
@@ -152,91 +158,87 @@ void GrpcSession::watch_silence() {
 
 void GrpcSession::tick() {
   watch_silence();
-  free_idle_calls();
-  if (watches_health_) ask_for_health();
-  if (next_deadline_ == 0 || context().now < next_deadline_) return;
-  next_deadline_ = 0;
-  for (Call* call : live_) {
-    if (call->deadline == 0 || (call->answered && !call->talk)) continue;
-    if (context().now < call->deadline) {
-      if (next_deadline_ == 0 || call->deadline < next_deadline_) next_deadline_ = call->deadline;
-      continue;
-    }
-    if (call->http) {
-      reject_http(*call, 408, "timed out reading the request");
-      continue;
-    }
-    if (call->talk) {
-      end_talk(*call, {GrpcCode::kDeadlineExceeded, "context deadline exceeded", Reason::kTimeout});
-      continue;
-    }
-    // The handler's answer may still come; nobody will be there to hear it.
-    Reply late;
-    late.outcome = call->handled && call->writes ? Outcome::kUnknown : Outcome::kFailed;
-    late.reason = Reason::kTimeout;
-    refuse(*call, GrpcCode::kDeadlineExceeded, "context deadline exceeded", std::move(late));
+  if (calls_.live().empty() && context().now - last_heard_ >= kSecond) {
+    last_ = nullptr;
+    calls_.free_spares();
   }
-  wake();
+  if (watches_health_) ask_for_health();
+  if (calls_.each_expired(context().now, [this](Call& call) { expire(call); })) wake();
+}
+
+void GrpcSession::expire(Call& call) {
+  constexpr const char* kText = "context deadline exceeded";
+  if (call.http) return reject_http(call, 408, "timed out reading the request");
+  if (call.talk) return end_talk(call, {GrpcCode::kDeadlineExceeded, kText, Reason::kTimeout});
+  // The handler's answer may still come; nobody will be there to hear it.
+  Reply late = refused(Reason::kTimeout, {});
+  if (call.handled && call.writes) late.outcome = Outcome::kUnknown;
+  refuse(call, GrpcCode::kDeadlineExceeded, kText, late);
+}
+
+// ---- Memory budget ------------------------------------------------------------------------------
+
+// A call keeps some of its headers. The stream limit alone bounds small ones.
+bool GrpcSession::charge_headers(Call& call) {
+  constexpr std::size_t kUnchargedBytes = 1024;
+  if (arriving_.bytes() <= kUnchargedBytes) return true;
+  if (arriving_.bytes() <= kHttpHeaderBytesMax && take_input(arriving_.bytes())) {
+    call.header_budget = arriving_.bytes();
+    return true;
+  }
+  std::string().swap(call.token);
+  std::string().swap(call.after);
+  return false;
+}
+
+// Refusing single calls is better than the budget closing the whole connection.
+bool GrpcSession::take_input(std::size_t bytes) {
+  const std::size_t held = account().usage()[MemoryUse::kInput];
+  return held + bytes <= context().options.memory_bytes_max / 2 && take_buffer(bytes);
+}
+
+// Unsent replies need the client's window updates, so reading stops only when there are none.
+bool GrpcSession::full() const {
+  return calls_.has_waiting_requests() && output_bytes() == 0 &&
+         account().usage()[MemoryUse::kInput] > kWaitingInputBytes;
+}
+
+void GrpcSession::drop_body(Call& call) {
+  give_back(call);
+  call.body.clear();
+  trim_buffer(call.body);
+}
+
+void GrpcSession::resume_admitted() {
+  if (broken_) return;
+  for (const Call* call : calls_.take_admitted_streams())
+    nghttp2_session_resume_data(h2_, call->stream);
+  while (Call* call = calls_.next_admitted_request()) {
+    if (!call->answered) dispatch(*call);  // its deadline may have passed
+  }
+}
+
+// The whole of call.out stays charged until its last byte is copied. It is empty afterwards.
+std::size_t GrpcSession::copy_output(Call& call, std::uint8_t* to, std::size_t room) {
+  const std::size_t bytes = std::min(room, call.out.size() - call.sent);
+  call.out.copy(reinterpret_cast<char*>(to), bytes, call.sent);
+  call.sent += bytes;
+  if (call.sent == call.out.size()) {
+    release_output(std::exchange(call.sent, 0));
+    call.out.clear();
+    trim_buffer(call.out);
+  }
+  return bytes;
 }
 
 // ---- Calls --------------------------------------------------------------------------------------
 
-void GrpcSession::take_header(Call& call, std::string_view name, std::string_view value) {
-  switch (name.size()) {
-    case 5:
-      if (name == ":path") {
-        call.method = grpc_method_of(value);
-        if (call.method == GrpcMethod::kUnknown) call.path = value.substr(0, kPathBytesKept);
-      }
-      if (name == "token") call.token = value;
-      break;
-    case 7:
-      if (name == ":method") call.is_post = value == "POST";
-      break;
-    case 9:
-      if (name == "hasleader") call.wants_leader = value == "true";
-      break;
-    case 12:
-      if (name == "content-type") {
-        constexpr std::string_view kGrpc = "application/grpc";
-        call.is_grpc =
-            value.starts_with(kGrpc) && (value.size() == kGrpc.size() ||
-                                         value[kGrpc.size()] == '+' || value[kGrpc.size()] == ';');
-      } else if (name == "grpc-timeout") {
-        const auto timeout = parse_grpc_timeout(value);
-        call.bad_header |= !timeout;
-        // A timeout of nothing has passed on arrival.
-        call.timeout = timeout ? std::max<Micros>(*timeout, 1) : 0;
-      }
-      break;
-    case 13:
-      if (name == "authorization" && call.token.empty()) call.token = value;
-      if (name == "capstan-after") call.after = value;
-      if (name == "grpc-encoding" && value != "identity") call.encoding = value.substr(0, 64);
-      if (name == "capstan-epoch") {
-        const std::optional<Epoch> epoch = epoch_of(value);
-        call.bad_header |= !epoch;
-        call.epoch = epoch.value_or(Epoch{});
-      }
-      break;
-    case 18:
-      if (name == "capstan-request-id") {
-        call.bad_header |= value.size() > kRequestIdBytesMax;
-        call.request_id = value.substr(0, kRequestIdBytesMax);
-      }
-      break;
-    default:
-      break;
-  }
-}
-
 void GrpcSession::headers_done(Call& call) {
   const bool charged = charge_headers(call);
-  const bool oversized = arriving_.bytes > kHeaderListBytesMax;
-  if (arriving_.http && !arriving_.authority.empty()) {
-    arriving_.http->request.host = arriving_.authority;
-  }
-  if (!call.is_grpc && !call.path.empty() && arriving_.http) {
+  const bool oversized = arriving_.bytes() > kHeaderListBytesMax;
+  std::unique_ptr<HttpExchange> http = arriving_.finish();
+  if (!call.is_grpc && !call.path.empty() && http) {
+    call.http = std::move(http);
     open_http(call);
     if (oversized) reject_http(call, 431, http_limit_text("header section", kHeaderListBytesMax));
     if (!charged) reject_http(call, 503, "too many requests");
@@ -248,16 +250,13 @@ void GrpcSession::headers_done(Call& call) {
     return;
   }
   ++context().counts.grpc_requests;
-  if (call.timeout != 0) {
-    call.deadline = context().now + call.timeout;
-    if (next_deadline_ == 0 || call.deadline < next_deadline_) next_deadline_ = call.deadline;
-  }
+  if (call.timeout != 0) calls_.set_deadline(call, context().now + call.timeout);
   if (oversized) {
     return refuse(call, GrpcCode::kResourceExhausted,
                   http_limit_text("metadata", kHeaderListBytesMax), Reason::kTooLarge);
   }
-  if (arriving_.http) {
-    if (const auto why = browser_refusal(context().options, arriving_.http->request)) {
+  if (http) {
+    if (const auto why = browser_refusal(context().options, http->request)) {
       return refuse(call, GrpcCode::kPermissionDenied, *why, Reason::kInvalid);
     }
   }
@@ -271,21 +270,20 @@ void GrpcSession::headers_done(Call& call) {
                   "grpc: Decompressor is not installed for grpc-encoding \"" + call.encoding + "\"",
                   Reason::kInvalid);
   }
-  if (!charged) {
-    const GrpcStatus status = grpc_status_of(Outcome::kFailed, Reason::kOverloaded);
-    return refuse(call, status.code, status.text, Reason::kOverloaded);
-  }
-  open_talk(call);
+  if (!charged) return refuse_overloaded(call);
+  if (is_of_services(call.method) && context().options.mode == Mode::kAp)
+    return refuse_absent(call);
+  call.talk = make_talk(call);
+  if (!call.talk) return;
+  call.handled = true;
+  respond(call, grpc_response_headers(), read_talk);
 }
 
 void GrpcSession::take_data(Call& call, ByteView bytes) {
   if (call.talk) return take_talk(call, bytes);
   if (call.answered || bytes.empty()) return;
   if (call.http) return take_http_data(call, bytes);
-  if (!take_input(bytes.size())) {
-    const GrpcStatus status = grpc_status_of(Outcome::kFailed, Reason::kOverloaded);
-    return refuse(call, status.code, status.text, Reason::kOverloaded);
-  }
+  if (!take_input(bytes.size())) return refuse_overloaded(call);
   call.budget += bytes.size();
   call.body.append(bytes);
   if (call.body.size() < kGrpcPrefixBytes) return;
@@ -300,7 +298,7 @@ void GrpcSession::take_data(Call& call, ByteView bytes) {
 void GrpcSession::request_done(Call& call) {
   call.request_ended = true;
   if (call.talk) return call.talk->half_closed();
-  if (!call.answered && !call.handled && admit_call(call)) dispatch(call);
+  if (!call.answered && !call.handled && calls_.admit_request(call)) dispatch(call);
 }
 
 void GrpcSession::dispatch(Call& call) {
@@ -323,9 +321,7 @@ void GrpcSession::dispatch(Call& call) {
 void GrpcSession::hand_over(Call& call, ByteView message) {
   if (call.method == GrpcMethod::kHealthCheck) return answer_health(call, message);
   Result<RequestBody> body = decode_etcd_request(call.method, message);
-  give_back(call);
-  call.body.clear();
-  trim_buffer(call.body);
+  drop_body(call);
   if (!body) {
     const bool malformed = body.error().code == ErrorCode::kMalformed;
     return refuse(call, malformed ? GrpcCode::kInternal : GrpcCode::kInvalidArgument,
@@ -353,6 +349,11 @@ void GrpcSession::hand_over(Call& call, ByteView message) {
       });
 }
 
+void GrpcSession::refuse_overloaded(Call& call) {
+  const CallEnd end = call_end_for(Reason::kOverloaded);
+  refuse(call, end.code, end.text, end.reason);
+}
+
 void GrpcSession::refuse_absent(Call& call) {
   const bool known = call.method != GrpcMethod::kUnknown;
   const Absence absence =
@@ -369,29 +370,11 @@ void GrpcSession::answer(std::int32_t stream, Reply&& reply) {
   if (reply.outcome != Outcome::kOk && reply.outcome != Outcome::kOkLocal) {
     const std::string message = grpc_message_of(reply);
     const GrpcCode code = grpc_status_of(reply.outcome, reply.reason).code;
-    return refuse(*call, code, message, std::move(reply));
+    return refuse(*call, code, message, reply);
   }
   const ReplyText text(reply, call->writes, context().handler);
-  HeaderBlock headers;
-  headers.constant(":status", "200");
-  headers.constant("content-type", "application/grpc");
-  // Each header costs both sides more than the rest of a small answer: what is as usual goes
-  // without saying.
-  if (reply.mode != Mode::kCp) headers.constant("capstan-mode", to_text(reply.mode));
-  if (reply.epoch != Epoch{1}) headers.add("capstan-epoch", text.epoch.view());
-  if (reply.outcome != Outcome::kOk) headers.constant("capstan-outcome", to_text(reply.outcome));
-  const bool synced = reply.durability == Durability::kSync;
-  if (call->writes && (reply.mode != Mode::kCp || !synced)) {
-    headers.add("capstan-replicas", text.replicas.view());
-    if (!synced) headers.constant("capstan-durability", to_text(reply.durability));
-  }
-  if (call->writes) {
-    // The first one leaves the name in the compression table, for all that follow.
-    const bool first = !std::exchange(write_id_named_, true);
-    first ? headers.add("capstan-write-id", text.write_id)
-          : headers.add_unique("capstan-write-id", text.write_id);
-  }
-  if (reply.age_at_least >= 0) headers.add_unique("capstan-age-micros", text.age.view());
+  const bool first_write = call->writes && !std::exchange(write_id_named_, true);
+  const HeaderBlock headers = grpc_reply_headers(reply, text, call->writes, first_write);
 
   if (reply.range != nullptr) {
     call->talk = std::make_unique<GrpcRange>(reply.header, std::move(reply.range));
@@ -400,8 +383,7 @@ void GrpcSession::answer(std::int32_t stream, Reply&& reply) {
   if (!encode_etcd_reply(call->method, reply, call->out)) {
     call->out.clear();
     reply.reason = Reason::kTooLarge;
-    return refuse(*call, GrpcCode::kResourceExhausted, "the response is larger than 2 GiB",
-                  std::move(reply));
+    return refuse(*call, GrpcCode::kResourceExhausted, "the response is larger than 2 GiB", reply);
   }
   count_end(*call, GrpcCode::kOk);
   respond(*call, headers, read_response);
@@ -424,43 +406,20 @@ void GrpcSession::answer_health(Call& call, ByteView message) {
                   "grpc: error unmarshalling request: " + known.error().context, Reason::kInvalid);
   }
   if (!*known) return refuse(call, GrpcCode::kNotFound, "unknown service", Reason::kInvalid);
-  give_back(call);
-  call.body.clear();
-  trim_buffer(call.body);
-  HeaderBlock headers;
-  headers.constant(":status", "200");
-  headers.constant("content-type", "application/grpc");
+  drop_body(call);
   const bool ready = context().admin.health().ready;
   encode_health(ready ? HealthStatus::kServing : HealthStatus::kNotServing, call.out);
   count_end(call, GrpcCode::kOk);
-  respond(call, headers, read_response);
+  respond(call, grpc_response_headers(), read_response);
 }
 
-// Trailers-only: one HEADERS frame that ends the stream.
-void GrpcSession::refuse(Call& call, GrpcCode code, std::string_view message, Reply reply) {
+void GrpcSession::refuse(Call& call, GrpcCode code, std::string_view message, const Reply& reply) {
   CAPSTAN_ASSERT(!call.answered);
   call.answered = true;
   count_end(call, code);
-  give_back(call);
-  call.body.clear();
-  trim_buffer(call.body);
-  const ReplyText text(reply, call.writes, context().handler);
-  const std::string encoded = percent_encoded(message, kDetailBytesMax);
-  const std::string detail = percent_encoded(reply.detail, kDetailBytesMax);
-  HeaderBlock headers;
-  headers.constant(":status", "200");
-  headers.constant("content-type", "application/grpc");
-  headers.constant("grpc-status", status_text(code));
-  headers.add("grpc-message", encoded);
-  headers.constant("capstan-outcome", to_text(reply.outcome));
-  headers.constant("capstan-reason", to_text(reply.reason));
-  if (reply.epoch) {
-    headers.constant("capstan-mode", to_text(reply.mode));
-    headers.add("capstan-epoch", text.epoch.view());
-  }
-  if (!detail.empty() && reply.detail != message) headers.add_unique("capstan-detail", detail);
-  if (!text.write_id.empty()) headers.add_unique("capstan-write-id", text.write_id);
-  nghttp2_submit_response(h2_, call.stream, headers.data(), headers.size(), nullptr);
+  drop_body(call);
+  submit_refusal(h2_, call.stream, code, message, reply,
+                 ReplyText(reply, call.writes, context().handler));
 }
 
 ssize_t GrpcSession::read_response(nghttp2_session* h2, std::int32_t stream, std::uint8_t* to,
@@ -477,11 +436,99 @@ ssize_t GrpcSession::read_response(nghttp2_session* h2, std::int32_t stream, std
   return static_cast<ssize_t>(bytes);
 }
 
+// ---- Streaming calls: each is a GrpcStream that is asked for a message when there is room
+// ---------
+
+std::function<void()> GrpcSession::ready_of(const Call& call) {
+  return [weak = weak_from_this(), stream = call.stream] {
+    if (const auto self = weak.lock()) self->go_on(stream);
+  };
+}
+
+// Null for a unary method.
+std::unique_ptr<GrpcStream> GrpcSession::make_talk(const Call& call) {
+  switch (call.method) {
+    case GrpcMethod::kWatch: {
+      WatchOptions options;
+      options.require_leader = call.wants_leader;
+      options.ready = ready_of(call);
+      return std::make_unique<GrpcWatch>(asker_of(call).watch(std::move(options)));
+    }
+    case GrpcMethod::kHealthWatch:
+      watches_health_ = true;
+      return std::make_unique<GrpcHealthWatch>(context().admin);
+    case GrpcMethod::kSnapshot:
+      return std::make_unique<GrpcBackup>(asker_of(call), ready_of(call));
+    case GrpcMethod::kLeaseKeepAlive:
+      return std::make_unique<GrpcKeepAlive>(asker_of(call), ready_of(call));
+    default:
+      if (!is_of_services(call.method)) return nullptr;
+      return std::make_unique<GrpcService>(asker_of(call), call.method, ready_of(call));
+  }
+}
+
+void GrpcSession::take_talk(Call& call, ByteView bytes) {
+  call.talk->receive(bytes);
+  give_back(call);
+  const std::size_t kept = call.talk->buffered();
+  if (take_input(kept)) {
+    call.budget = kept;
+  } else {
+    call.talk->end(call_end_for(Reason::kOverloaded));
+  }
+  go_on(call.stream);
+}
+
+void GrpcSession::end_talk(Call& call, GrpcStream::End how) {
+  call.talk->end(std::move(how));
+  give_back(call);
+  go_on(call.stream);
+}
+
+void GrpcSession::go_on(std::int32_t stream) {
+  if (broken_) return;
+  nghttp2_session_resume_data(h2_, stream);  // refused if it is not waiting, which is no matter
+  wake();
+}
+
+// Nobody tells us when it changes.
+void GrpcSession::ask_for_health() {
+  watches_health_ = false;
+  for (const Call* call : calls_.live()) {
+    if (call->method != GrpcMethod::kHealthWatch) continue;
+    watches_health_ = true;
+    go_on(call->stream);
+  }
+}
+
+ssize_t GrpcSession::read_talk(nghttp2_session* h2, std::int32_t stream, std::uint8_t* to,
+                               std::size_t room, std::uint32_t* flags, nghttp2_data_source* source,
+                               void* self) {
+  Call& call = *static_cast<Call*>(source->ptr);
+  auto& session = *static_cast<GrpcSession*>(self);
+  if (call.out.empty()) {
+    if (!session.calls_.admit_message(call)) return NGHTTP2_ERR_DEFERRED;
+    const bool produced = call.talk->produce(call.out);
+    session.hold_output(call.out);
+    if (!produced && !call.talk->ended()) return NGHTTP2_ERR_DEFERRED;
+  }
+  const std::size_t bytes = session.copy_output(call, to, room);
+  if (call.out.empty() && call.talk->ended()) {
+    session.count_end(call, call.talk->ended()->code);
+    *flags |= NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;
+    submit_trailers(h2, stream, *call.talk->ended());
+  }
+  return static_cast<ssize_t>(bytes);
+}
+
 // ---- nghttp2 ------------------------------------------------------------------------------------
 
-int GrpcSession::on_begin_headers(nghttp2_session*, const nghttp2_frame* frame, void* self) {
+int GrpcSession::on_begin_headers(nghttp2_session* h2, const nghttp2_frame* frame, void* self) {
   if (frame->hd.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST) {
-    static_cast<GrpcSession*>(self)->open_call(frame->hd.stream_id);
+    auto& session = *static_cast<GrpcSession*>(self);
+    session.arriving_.begin();
+    const std::int32_t stream = frame->hd.stream_id;
+    nghttp2_session_set_stream_user_data(h2, stream, &session.calls_.open(stream));
   }
   return 0;
 }
@@ -493,16 +540,9 @@ int GrpcSession::on_header(nghttp2_session*, const nghttp2_frame* frame, const s
   auto& session = *static_cast<GrpcSession*>(self);
   Call* call = session.call_of(frame->hd.stream_id);
   if (call == nullptr) return 0;
-  // Header compression lets one byte repeat a large header.
-  session.arriving_.bytes += name_bytes + value_bytes;
-  if (session.arriving_.bytes > 4 * kHeaderListBytesMax) {
-    return NGHTTP2_ERR_CALLBACK_FAILURE;
-  }
   const std::string_view key(reinterpret_cast<const char*>(name), name_bytes);
   const std::string_view text(reinterpret_cast<const char*>(value), value_bytes);
-  take_header(*call, key, text);
-  session.take_http_header(*call, key, text);
-  return 0;
+  return session.arriving_.add(*call, key, text) ? 0 : NGHTTP2_ERR_CALLBACK_FAILURE;
 }
 
 int GrpcSession::on_frame(nghttp2_session*, const nghttp2_frame* frame, void* self) {
@@ -540,7 +580,13 @@ int GrpcSession::on_frame_sent(nghttp2_session* h2, const nghttp2_frame* frame, 
 
 int GrpcSession::on_stream_close(nghttp2_session*, std::int32_t stream, std::uint32_t, void* self) {
   auto& session = *static_cast<GrpcSession*>(self);
-  if (Call* call = session.call_of(stream)) session.close_call(*call);
+  if (Call* call = session.call_of(stream)) {
+    session.count_end(*call, GrpcCode::kCanceled);  // unless it was answered
+    session.give_buffer(call->header_budget);
+    session.give_back(*call);
+    session.release_output(call->out.size());
+    session.calls_.close(*call);
+  }
   return 0;
 }
 

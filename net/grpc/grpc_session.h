@@ -1,12 +1,11 @@
-// The inside of a gRPC connection; net/grpc/grpc_server.cc (bytes, calls, responses) and
-// net/grpc/grpc_talk.cc (calls that go on talking) include it.
+// An HTTP/2 connection. net/grpc/grpc_server.cc drives nghttp2 and serves gRPC calls.
+// net/http/grpc_http.cc serves the streams that ask for HTTP routes.
 #pragma once
 
 #include <nghttp2/nghttp2.h>
 
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <memory>
 #include <string>
@@ -14,15 +13,13 @@
 #include <utility>
 #include <vector>
 
-#include "net/grpc/grpc_call.h"
+#include "net/grpc/grpc_call_table.h"
+#include "net/grpc/grpc_headers.h"
 #include "net/grpc/grpc_stream.h"
 #include "net/service/asker.h"
 #include "net/service/session.h"
 
 namespace capstan::net {
-
-// Applies to grpc-message and to capstan-detail, after encoding. Clients accept 8 KiB of metadata.
-inline constexpr std::size_t kDetailBytesMax = 3072;
 
 class GrpcSession final : public Session, public std::enable_shared_from_this<GrpcSession> {
  public:
@@ -35,7 +32,7 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
   bool full() const override;
   void shut() override;
   void tick() override;
-  std::size_t requests_in_flight() const override { return live_.size(); }
+  std::size_t requests_in_flight() const override { return calls_.live().size(); }
 
  private:
   // What nghttp2 calls.
@@ -63,7 +60,7 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
     return last_;
   }
   void watch_silence();
-  static void take_header(Call& call, std::string_view name, std::string_view value);
+  void expire(Call& call);
   void headers_done(Call& call);
   void take_data(Call& call, ByteView bytes);
   void request_done(Call& call);
@@ -72,20 +69,15 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
   void answer_health(Call& call, ByteView message);
   void respond(Call& call, const HeaderBlock& headers, ReadBody* read);
   void answer(std::int32_t stream, Reply&& reply);
+  void refuse_overloaded(Call& call);
   void refuse_absent(Call& call);
-  void refuse(Call& call, GrpcCode code, std::string_view message, Reply reply);
+  void refuse(Call& call, GrpcCode code, std::string_view message, const Reply& reply);
   void refuse(Call& call, GrpcCode code, std::string_view message, Reason reason) {
-    Reply reply;
-    reply.outcome = Outcome::kFailed;
-    reply.reason = reason;
-    refuse(call, code, message, std::move(reply));
+    refuse(call, code, message, refused(reason, {}));
   }
 
-  // ---- grpc_talk.cc: calls that go on talking
-  void open_talk(Call& call);  // if it is one
-  void open_watch(Call& call);
-  void open_service_call(Call& call);
-  void open_talk(Call& call, std::unique_ptr<GrpcStream> talk);
+  // ---- Streaming calls
+  std::unique_ptr<GrpcStream> make_talk(const Call& call);
   std::function<void()> ready_of(const Call& call);
   void take_talk(Call& call, ByteView bytes);
   void end_talk(Call& call, GrpcStream::End how);
@@ -93,7 +85,6 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
   void ask_for_health();
 
   // ---- grpc_http.cc: HTTP routes
-  void take_http_header(const Call& call, std::string_view name, std::string_view value);
   void open_http(Call& call);
   void take_http_data(Call& call, ByteView bytes);
   void dispatch_http(Call& call);
@@ -104,16 +95,12 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
   void stop_http(Call& call);
   static ReadBody read_http;
 
-  // ---- grpc_budget.cc: the connection's share of the memory budget
+  // ---- The connection's share of the memory budget
   bool charge_headers(Call& call);
   bool take_input(std::size_t bytes);
-  bool admit_call(Call& call);
-  bool admit_message(Call& call);
+  void drop_body(Call& call);
   void resume_admitted();
   std::size_t copy_output(Call& call, std::uint8_t* to, std::size_t room);
-  void open_call(std::int32_t stream);
-  void close_call(Call& call);
-  void free_idle_calls();
 
   // How the call ended, once.
   void count_end(Call& call, GrpcCode code) {
@@ -125,25 +112,14 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
   void give_back(Call& call) { give_buffer(std::exchange(call.budget, 0)); }
 
   nghttp2_session* h2_ = nullptr;
-  std::vector<Call*> live_;                   // every open stream's, in no order
-  std::vector<std::unique_ptr<Call>> calls_;  // owns all ever made
-  std::vector<Call*> spare_;
-  // The header block that is arriving. HTTP/2 does not interleave header blocks.
-  struct {
-    std::string method, authority;
-    std::unique_ptr<HttpExchange> http;  // only for an Origin or a path that is not a gRPC method
-    std::size_t bytes = 0;
-    bool malformed = false;
-  } arriving_;
+  CallTable calls_{account()};
+  RequestHeaders arriving_;
   std::vector<std::int32_t> woken_http_;
-  std::deque<Call*> waiting_calls_;     // complete requests that the budget has not admitted
-  std::vector<Call*> waiting_streams_;  // likewise, for their next message
   Call* last_ = nullptr;
-  bool write_id_named_ = false;        // in the table that compresses headers
-  Micros last_heard_;                  // anything at all
-  bool ping_sent_ = false;             // since then
-  Micros next_deadline_ = 0;           // of live_, or earlier; 0: none
-  bool watches_health_ = false;        // a call does, or did when we looked last
+  bool write_id_named_ = false;  // in the table that compresses headers
+  Micros last_heard_;            // anything at all
+  bool ping_sent_ = false;       // since then
+  bool watches_health_ = false;  // a call does, or did when we looked last
   bool shutting_ = false;
   bool broken_ = false;
 };

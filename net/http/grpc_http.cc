@@ -28,36 +28,15 @@ Http2Fields http2_fields(const HttpReply& reply) {
 
 }  // namespace
 
-void GrpcSession::take_http_header(const Call& call, std::string_view name,
-                                   std::string_view value) {
-  if (name == ":method") {
-    arriving_.method = value;
-  } else if (name == ":authority") {
-    arriving_.authority = value;
-  } else if (!call.path.empty() || name == "origin") {
-    if (!arriving_.http) arriving_.http = std::make_unique<HttpExchange>();
-    // The session turns nghttp2's checks off. A relay copies these values into an HTTP/1 request.
-    const bool is_path = name == ":path";
-    const auto* bytes = reinterpret_cast<const std::uint8_t*>(value.data());
-    const auto check = is_path ? nghttp2_check_path : nghttp2_check_header_value;
-    arriving_.malformed |= check(bytes, value.size()) == 0;
-    if (is_path) arriving_.http->request.set_target(value);
-    arriving_.http->request.add_header(name, value);
-  }
-}
-
 void GrpcSession::open_http(Call& call) {
   ++context().counts.http_requests;
-  call.http = std::move(arriving_.http);
-  call.http->head = arriving_.method == "HEAD";
-  HttpRequest& request = call.http->request;
-  request.method = arriving_.method;
-  if (arriving_.malformed) return reject_http(call, 400, "a header contains an invalid character");
+  const HttpRequest& request = call.http->request;
+  if (arriving_.malformed())
+    return reject_http(call, 400, "a header contains an invalid character");
   if (request.path.size() + request.query.size() > kHttpTargetBytesMax) {
     return reject_http(call, 414, http_limit_text("URL", kHttpTargetBytesMax));
   }
-  call.deadline = context().now + context().options.http_request_timeout;
-  if (next_deadline_ == 0 || call.deadline < next_deadline_) next_deadline_ = call.deadline;
+  calls_.set_deadline(call, context().now + context().options.http_request_timeout);
 }
 
 void GrpcSession::take_http_data(Call& call, ByteView bytes) {
@@ -161,7 +140,7 @@ ssize_t GrpcSession::read_http(nghttp2_session*, std::int32_t, std::uint8_t* to,
   auto& session = *static_cast<GrpcSession*>(self);
   std::unique_ptr<HttpStream>& body = call.http->stream;
   while (call.out.empty() && body) {
-    if (!session.admit_message(call)) return NGHTTP2_ERR_DEFERRED;
+    if (!session.calls_.admit_message(call)) return NGHTTP2_ERR_DEFERRED;
     std::optional<std::string> piece = body->next();
     if (body->broken()) return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;  // resets the stream
     if (!piece && !body->ended()) return NGHTTP2_ERR_DEFERRED;

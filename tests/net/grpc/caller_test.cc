@@ -144,8 +144,7 @@ TEST_CASE("caller: every call of etcd's Auth says what it means") {
         .role = "n",
         .permission = {Permission::Kind::kRead, {"k", "l"}}}},
   };
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   std::uint32_t stream = 1;
   for (const Case& each : cases) {
     CAPTURE(each.call);

@@ -41,10 +41,7 @@ std::string reply_of(std::uint64_t id, std::uint64_t ttl) {
 }
 
 std::vector<std::string> replies_in(const std::vector<H2Frame>& frames) {
-  std::string bytes;
-  for (const H2Frame& frame : of_stream(frames, 1)) {
-    if (frame.type == kData) bytes += frame.payload;
-  }
+  std::string bytes = data_of(frames, 1);
   std::vector<std::string> out;
   while (bytes.size() >= 5) {
     const auto size = static_cast<unsigned char>(bytes[4]);

@@ -26,14 +26,6 @@ std::string header(const std::vector<H2Frame>& frames, std::uint32_t stream,
   return "";
 }
 
-std::size_t data_bytes(const std::vector<H2Frame>& frames, std::uint32_t stream) {
-  std::size_t bytes = 0;
-  for (const H2Frame& frame : of_stream(frames, stream)) {
-    if (frame.type == kData) bytes += frame.payload.size();
-  }
-  return bytes;
-}
-
 }  // namespace
 
 TEST_CASE("grpc: the server's SETTINGS come first, before the client has said a word") {
@@ -49,8 +41,7 @@ TEST_CASE("grpc: the server's SETTINGS come first, before the client has said a 
 }
 
 TEST_CASE("grpc: a put is answered with headers, one message and a status in the trailers") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   const auto frames = of_stream(script.say(h2_call(1, kPut, put_message("k", "v"))), 1);
   REQUIRE(frames.size() == 3);
   CHECK(frames[0].type == kHeaders);
@@ -69,8 +60,7 @@ TEST_CASE("grpc: a put is answered with headers, one message and a status in the
 }
 
 TEST_CASE("grpc: a message may come in single bytes and end with an empty DATA frame") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   script.say(h2_frame(kHeaders, kEndHeaders, 1, h2_headers(call_headers(kPut))));
   for (const char c : grpc_message(put_message("key", "value"))) {
     script.say(h2_frame(kData, 0, 1, std::string(1, c)));
@@ -82,8 +72,7 @@ TEST_CASE("grpc: a message may come in single bytes and end with an empty DATA f
 }
 
 TEST_CASE("grpc: headers may be split over CONTINUATION frames") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   const std::string block = h2_headers(call_headers(kPut));
   const auto frames =
       script.say(h2_frame(kHeaders, 0, 1, block.substr(0, 20)) +
@@ -94,8 +83,7 @@ TEST_CASE("grpc: headers may be split over CONTINUATION frames") {
 }
 
 TEST_CASE("grpc: a ping is answered with its own eight bytes, also with no stream open") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   const auto frames = script.say(h2_frame(kPing, 0, 0, "12345678"));
   REQUIRE(frames.size() == 1);
   CHECK(frames[0].type == kPing);
@@ -104,8 +92,7 @@ TEST_CASE("grpc: a ping is answered with its own eight bytes, also with no strea
 }
 
 TEST_CASE("grpc: an unknown setting is ignored") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   const auto frames =
       script.say(h2_frame(kSettings, 0, 0, std::string("\xfe\x03", 2) + h2_number(1)));
   REQUIRE(frames.size() == 1);
@@ -114,41 +101,38 @@ TEST_CASE("grpc: an unknown setting is ignored") {
 }
 
 TEST_CASE("grpc: a reply never outruns the client's window, and its trailers come last") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   script.say(h2_call(1, kPut, put_message("k", std::string(100'000, 'x'))));
   // SETTINGS_INITIAL_WINDOW_SIZE = 10
   script.say(h2_frame(kSettings, 0, 0, std::string("\0\4", 2) + h2_number(10)));
   auto frames = script.say(h2_call(3, kRange, pb_bytes(1, "k")));
-  CHECK(data_bytes(frames, 3) == 10);
+  CHECK(data_of(frames, 3).size() == 10);
   CHECK(status_of(frames, 3) == "");
   std::size_t got = 10;
   for (int i = 0; i < 100 && status_of(frames, 3).empty(); ++i) {
     frames = script.say(h2_frame(kWindowUpdate, 0, 3, h2_number(5000)) +
                         h2_frame(kWindowUpdate, 0, 0, h2_number(5000)));
-    CHECK(data_bytes(frames, 3) <= 5000);
-    got += data_bytes(frames, 3);
+    CHECK(data_of(frames, 3).size() <= 5000);
+    got += data_of(frames, 3).size();
   }
   CHECK(status_of(frames, 3) == "0");
   CHECK(got > 100'000);
 }
 
 TEST_CASE("grpc: two large replies share the connection's window") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   script.say(h2_call(1, kPut, put_message("k", std::string(60'000, 'x'))));
   auto frames =
       script.say(h2_call(3, kRange, pb_bytes(1, "k")) + h2_call(5, kRange, pb_bytes(1, "k")));
-  CHECK(data_bytes(frames, 3) + data_bytes(frames, 5) <= 65535);
-  CHECK(data_bytes(frames, 3) > 0);
-  CHECK(data_bytes(frames, 5) > 0);
+  CHECK(data_of(frames, 3).size() + data_of(frames, 5).size() <= 65535);
+  CHECK(!data_of(frames, 3).empty());
+  CHECK(!data_of(frames, 5).empty());
   frames = script.say(h2_frame(kWindowUpdate, 0, 0, h2_number(1'000'000)));
   CHECK(status_of(frames, 3) + status_of(frames, 5) == "00");
 }
 
 TEST_CASE("grpc: the window is given back, so that a put of 1.5 MiB gets through") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   const std::string wire = grpc_message(put_message("k", std::string(kRequestBytesMax - 100, 'x')));
   std::size_t stream_window = 1024 * 1024, connection_window = 4 * 1024 * 1024;
   script.say(h2_frame(kHeaders, kEndHeaders, 1, h2_headers(call_headers(kPut))));
@@ -171,8 +155,7 @@ TEST_CASE("grpc: the window is given back, so that a put of 1.5 MiB gets through
 }
 
 TEST_CASE("grpc: a refusal is one HEADERS frame with etcd's text and our sentence beside it") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   script.handler.forced = refused(Reason::kNoQuorum, "n1 reaches 1 of 3 voters (33 %).");
   const auto frames = of_stream(script.say(h2_call(1, kPut, put_message("k", "v"))), 1);
   REQUIRE(frames.size() == 1);
@@ -187,8 +170,7 @@ TEST_CASE("grpc: a refusal is one HEADERS frame with etcd's text and our sentenc
 }
 
 TEST_CASE("grpc: an unknown outcome says so, with the id of the write") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   Reply reply;
   reply.outcome = Outcome::kUnknown;
   reply.reason = Reason::kTimeout;
@@ -202,8 +184,7 @@ TEST_CASE("grpc: an unknown outcome says so, with the id of the write") {
 }
 
 TEST_CASE("grpc: an answer that is not a plain ok says everything, and every write its id") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   Reply reply;
   reply.body = PutResult{};
   reply.write_id = {.actor = {.node = {77}, .incarnation = 2}, .sequence = {9}};
@@ -236,8 +217,7 @@ TEST_CASE("grpc: an answer that is not a plain ok says everything, and every wri
 }
 
 TEST_CASE("grpc: an unknown method is Unimplemented and the connection goes on") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   CHECK(status_of(script.say(h2_call(3, "/etcdserverpb.Maintenance/Snapshot", "")), 3) == "12");
   const auto frames = script.say(h2_call(5, "/nonsense/Method", ""));
   CHECK(status_of(frames, 5) == "12");
@@ -246,8 +226,7 @@ TEST_CASE("grpc: an unknown method is Unimplemented and the connection goes on")
 }
 
 TEST_CASE("grpc: a stream refused before its end gets its status first and a reset after") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   const auto frames = of_stream(
       script.say(h2_frame(kHeaders, kEndHeaders, 1, h2_headers(call_headers("/nonsense/Method")))),
       1);
@@ -261,8 +240,7 @@ TEST_CASE("grpc: a stream refused before its end gets its status first and a res
 }
 
 TEST_CASE("grpc: a compressed request is refused with the text clients know") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   const auto frames =
       script.say(h2_call(1, kPut, put_message("k", "v"), {{"grpc-encoding", "gzip"}}));
   CHECK(status_of(frames, 1) == "12");
@@ -271,8 +249,7 @@ TEST_CASE("grpc: a compressed request is refused with the text clients know") {
 }
 
 TEST_CASE("grpc: a message past the limit is refused at its length, before its bytes") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   script.say(h2_frame(kHeaders, kEndHeaders, 1, h2_headers(call_headers(kPut))));
   const auto frames =
       script.say(h2_frame(kData, 0, 1, std::string(1, '\0') + h2_number(3'000'000)));
@@ -283,8 +260,7 @@ TEST_CASE("grpc: a message past the limit is refused at its length, before its b
 }
 
 TEST_CASE("grpc: what is not one whole message of the method is refused") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   const std::string whole = grpc_message(put_message("k", "v"));
   const std::string bad[] = {
       "",                                      // no message
@@ -309,8 +285,7 @@ TEST_CASE("grpc: what is not one whole message of the method is refused") {
 }
 
 TEST_CASE("grpc: a request without the gRPC content type is served as HTTP") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   const Headers get{
       {":method", "GET"}, {":scheme", "http"}, {":path", "/health"}, {":authority", "x"}};
   const auto frames = script.say(h2_frame(kHeaders, kEndHeaders | kEndStream, 1, h2_headers(get)));
@@ -322,8 +297,7 @@ TEST_CASE("grpc: a request without the gRPC content type is served as HTTP") {
 }
 
 TEST_CASE("grpc: timeout, request id and epoch reach the handler") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   script.say(h2_call(
       1, kPut, put_message("k", "v"),
       {{"grpc-timeout", "250m"}, {"capstan-request-id", "order-17"}, {"capstan-epoch", "5"}}));
@@ -335,8 +309,7 @@ TEST_CASE("grpc: timeout, request id and epoch reach the handler") {
 }
 
 TEST_CASE("grpc: past its deadline a write is unknown to the client and a read failed") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   script.handler.defer_answers = true;
   script.say(h2_call(1, kPut, put_message("k", "v"), {{"grpc-timeout", "100m"}}) +
              h2_call(3, kRange, pb_bytes(1, "k"), {{"grpc-timeout", "100m"}}));
@@ -355,8 +328,7 @@ TEST_CASE("grpc: past its deadline a write is unknown to the client and a read f
 }
 
 TEST_CASE("grpc: a cancelled call's late answer is dropped and the connection goes on") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   script.handler.defer_answers = true;
   script.say(h2_call(1, kPut, put_message("k", "v")));
   CHECK(script.session->requests_in_flight() == 1);
@@ -369,8 +341,7 @@ TEST_CASE("grpc: a cancelled call's late answer is dropped and the connection go
 }
 
 TEST_CASE("grpc: an answer after the session has gone is dropped") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   script.handler.defer_answers = true;
   script.say(h2_call(1, kPut, put_message("k", "v")));
   script.session.reset();
@@ -379,8 +350,7 @@ TEST_CASE("grpc: an answer after the session has gone is dropped") {
 }
 
 TEST_CASE("grpc: a flood of resets ends the connection") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   script.handler.defer_answers = true;
   bool goaway = false;
   std::uint32_t stream = 1;
@@ -394,8 +364,7 @@ TEST_CASE("grpc: a flood of resets ends the connection") {
 }
 
 TEST_CASE("grpc: at shut-down calls in flight finish behind a GOAWAY, then the session has ended") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   script.handler.defer_answers = true;
   script.say(h2_call(1, kPut, put_message("k", "v")));
   script.session->shut();
@@ -449,8 +418,7 @@ TEST_CASE("grpc: replies nobody takes are bounded, and new calls wait meanwhile"
 }
 
 TEST_CASE("grpc: a silent client is asked for a sign of life, and let go without one") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   script.context.now += 121 * kSecond;
   script.session->tick();
   const auto asked = script.hear();
@@ -478,8 +446,7 @@ TEST_CASE("grpc: bytes that are no HTTP/2 end the session") {
 }
 
 TEST_CASE("grpc: in AP mode a node stands as its own leader in term 1") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   script.handler.mode = Mode::kAp;
   const auto frames = script.say(h2_call(1, "/etcdserverpb.Maintenance/Status", ""));
   CHECK(status_of(frames, 1) == "0");
@@ -492,8 +459,7 @@ TEST_CASE("grpc: in AP mode a node stands as its own leader in term 1") {
 }
 
 TEST_CASE("grpc: transactions nested past the limit are refused, not followed") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   const auto nested = [](int levels) {
     std::string txn;
     for (int i = 1; i < levels; ++i) txn = pb_bytes(2, pb_bytes(4, txn));
@@ -506,38 +472,23 @@ TEST_CASE("grpc: transactions nested past the limit are refused, not followed") 
 }
 
 TEST_CASE("grpc: the health protocol of load balancers, of the node as a whole") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   constexpr std::string_view kCheck = "/grpc.health.v1.Health/Check";
-  const auto status_said = [&](std::uint32_t stream) {
-    for (const H2Frame& frame : of_stream(script.say(h2_call(stream, kCheck, "")), stream)) {
-      if (frame.type == kData) return frame.payload;
-    }
-    return std::string();
-  };
-  CHECK(status_said(1) == grpc_message(pb_number(1, 1)));
+  CHECK(data_of(script.say(h2_call(1, kCheck, "")), 1) == grpc_message(pb_number(1, 1)));
   script.handler.ready = false;
-  CHECK(status_said(3) == grpc_message(pb_number(1, 2)));
+  CHECK(data_of(script.say(h2_call(3, kCheck, "")), 3) == grpc_message(pb_number(1, 2)));
   CHECK(status_of(script.say(h2_call(5, kCheck, pb_bytes(1, "etcdserverpb.KV"))), 5) == "5");
   CHECK(status_of(script.say(h2_call(7, kCheck, "\xff")), 7) == "13");
 }
 
 TEST_CASE("grpc: who watches the health hears how things stand, and when that changes") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   constexpr std::string_view kWatch = "/grpc.health.v1.Health/Watch";
-  const auto said = [](const std::vector<H2Frame>& frames) {
-    std::string all;
-    for (const H2Frame& frame : of_stream(frames, 1)) {
-      if (frame.type == kData) all += frame.payload;
-    }
-    return all;
-  };
   const auto passes = [&] {
     script.session->tick();
-    return said(script.say(""));
+    return data_of(script.say(""), 1);
   };
-  CHECK(said(script.say(h2_call(1, kWatch, ""))) == grpc_message(pb_number(1, 1)));
+  CHECK(data_of(script.say(h2_call(1, kWatch, "")), 1) == grpc_message(pb_number(1, 1)));
   CHECK(passes() == "");
   script.handler.ready = false;
   CHECK(passes() == grpc_message(pb_number(1, 2)));
@@ -546,16 +497,11 @@ TEST_CASE("grpc: who watches the health hears how things stand, and when that ch
   CHECK(passes() == grpc_message(pb_number(1, 1)));
   // One we do not know may come to be, says the protocol: the call stays open.
   const auto other = script.say(h2_call(3, kWatch, pb_bytes(1, "etcdserverpb.KV")));
-  std::string answer;
-  for (const H2Frame& frame : of_stream(other, 3)) {
-    if (frame.type == kData) answer += frame.payload;
-  }
-  CHECK(answer == grpc_message(pb_number(1, 3)));
+  CHECK(data_of(other, 3) == grpc_message(pb_number(1, 3)));
 }
 
 TEST_CASE("grpc: each call is counted once, by its method and how it ended") {
-  H2Script script;
-  script.greet();
+  GreetedScript script;
   const auto ended = [&script](GrpcMethod method, GrpcCode code) {
     return script.context.counts
         .grpc_handled[static_cast<std::size_t>(method)][static_cast<std::size_t>(code)];

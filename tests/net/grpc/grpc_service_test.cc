@@ -52,14 +52,6 @@ struct Calling {
   }
 };
 
-std::string payload_of(const std::vector<H2Frame>& frames, std::uint32_t stream) {
-  std::string out;
-  for (const H2Frame& frame : of_stream(frames, stream)) {
-    if (frame.type == kData) out += frame.payload;
-  }
-  return out;
-}
-
 std::string header_of(const std::vector<H2Frame>& frames, const std::string& name) {
   for (const H2Frame& frame : frames) {
     const auto found = frame.headers.find(name);
@@ -76,7 +68,7 @@ TEST_CASE("grpc services: a lock is one message and status 0, at once or when it
   calling.let_go();
   const auto frames = calling.script.hear();
   CHECK(status_of(frames, 3) == "0");
-  CHECK(payload_of(frames, 3).ends_with(pb_bytes(2, "l/8")));
+  CHECK(data_of(frames, 3).ends_with(pb_bytes(2, "l/8")));
   CHECK(calling.script.context.counts.buffered_bytes == 0);
   CHECK(calling.script.context.counts.waiting_out_bytes == 0);
   const auto unlocked = calling.call(5, "/v3lockpb.Lock/Unlock", pb_bytes(1, "l/8"));
@@ -118,12 +110,12 @@ TEST_CASE("grpc services: campaign, leader, proclaim and resign in etcd's bytes"
                                 pb_bytes(1, "e") + pb_number(2, 7) + pb_bytes(3, "v"));
   const std::string leader =
       pb_bytes(1, "e") + pb_bytes(2, "e/7") + pb_number(3, 2) + pb_number(4, 7);
-  CHECK(payload_of(won, 1).ends_with(pb_bytes(2, leader)));
+  CHECK(data_of(won, 1).ends_with(pb_bytes(2, leader)));
   const auto proclaimed =
       calling.call(3, "/v3electionpb.Election/Proclaim", pb_bytes(1, leader) + pb_bytes(2, "w"));
   CHECK(status_of(proclaimed, 3) == "0");
   const auto found = calling.call(5, "/v3electionpb.Election/Leader", pb_bytes(1, "e"));
-  CHECK(payload_of(found, 5).ends_with(pb_bytes(2, pb_bytes(1, "e/7") + pb_number(2, 2) +
+  CHECK(data_of(found, 5).ends_with(pb_bytes(2, pb_bytes(1, "e/7") + pb_number(2, 2) +
                                                        pb_number(3, 3) + pb_number(4, 2) +
                                                        pb_bytes(5, "w") + pb_number(6, 7))));
   CHECK(status_of(calling.call(7, "/v3electionpb.Election/Resign", pb_bytes(1, leader)), 7) == "0");
@@ -146,7 +138,7 @@ TEST_CASE("grpc services: an observer is told of each leader until it goes") {
     word.events[0].kv.value = value;
     calling.watches.say.push_back(word);
     calling.watches.ready();
-    CHECK(payload_of(calling.script.hear(), 1)
+    CHECK(data_of(calling.script.hear(), 1)
               .ends_with(pb_bytes(2, pb_bytes(1, "l/7") + pb_bytes(5, value))));
   }
   CHECK(calling.watches.open == 1);

@@ -46,13 +46,7 @@ WatchMessage event(std::string key, std::string value) {
   return message;
 }
 
-std::string payload_of(const std::vector<H2Frame>& frames) {
-  std::string out;
-  for (const H2Frame& frame : of_stream(frames, 1)) {
-    if (frame.type == kData) out += frame.payload;
-  }
-  return out;
-}
+std::string payload_of(const std::vector<H2Frame>& frames) { return data_of(frames, 1); }
 
 const std::string kCreate = pb_bytes(1, pb_bytes(1, "k") + pb_bytes(2, "l") + pb_number(3, 5) +
                                             pb_number(4, 1) + pb_bytes(5, std::string(1, '\1')) +

@@ -169,6 +169,14 @@ const H2Frame* first_of(const std::vector<H2Frame>& frames, std::uint8_t type) {
   return nullptr;
 }
 
+std::string data_of(const std::vector<H2Frame>& frames, std::uint32_t stream) {
+  std::string out;
+  for (const H2Frame& frame : of_stream(frames, stream)) {
+    if (frame.type == kData) out += frame.payload;
+  }
+  return out;
+}
+
 std::string status_of(const std::vector<H2Frame>& frames, std::uint32_t stream) {
   for (const H2Frame& frame : of_stream(frames, stream)) {
     const auto status = frame.headers.find("grpc-status");

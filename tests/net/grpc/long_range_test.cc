@@ -23,14 +23,6 @@ void fill(FakeHandler& handler, int keys = 25) {
   }
 }
 
-std::string data_of(const std::vector<H2Frame>& frames, std::uint32_t stream) {
-  std::string out;
-  for (const H2Frame& frame : of_stream(frames, stream)) {
-    if (frame.type == kData) out += frame.payload;
-  }
-  return out;
-}
-
 std::vector<H2Frame> all_of(H2Script& script, std::string_view call) {
   std::vector<H2Frame> frames = script.say(call);
   while (script.handler.go_on()) {
