@@ -84,7 +84,7 @@ struct Loop::State {
 };
 
 // At the end of a loop: closes a stream that its owner finished and that still waits for the other
-// side (uv_tcp.cc).
+// side (uv_tcp_dial.cc).
 void close_lingering(uv_handle_t* handle, void* unused) noexcept;
 
 // "connection refused", lower case, no code.

@@ -25,23 +25,46 @@ CloseReason reason_of(int code) {
              : CloseReason::kError;
 }
 
-void on_handle_closed(uv_handle_t* handle) noexcept {
-  delete static_cast<TcpHandle*>(handle->data);
-}
-
 }  // namespace
 
-void close_handle(TcpHandle* handle, bool abort) {
-  if (handle->closing) return;
-  handle->closing = true;
-  if (abort && uv_tcp_close_reset(&handle->uv, on_handle_closed) == 0) return;
-  uv_close(as_handle(handle), on_handle_closed);
+// ---- Stream: connecting -------------------------------------------------------------------------
+
+std::unique_ptr<TcpStream> TcpStream::connect(Loop& loop, const std::string& host,
+                                              std::uint16_t port, StreamEvents& events,
+                                              std::shared_ptr<TlsContext> tls) {
+  auto state = std::make_shared<State>(loop);
+  if (tls) state->tls = std::make_unique<TlsLayer>(std::move(tls), host);
+  state->events = &events;
+  state->phase = Phase::kConnecting;
+  state->target = (host.contains(':') ? '[' + host + ']' : host) + ':' + std::to_string(port);
+  state->dialer = std::make_unique<Dialer>(loop.state());
+  state->dialer->start(host, port, [&self = *state](const auto& result) {
+    if (result) return self.dialled(*result);
+    self.fail_later(CloseReason::kCannotConnect, "connect " + self.target + ": " + result.error());
+  });
+  return std::make_unique<TcpStream>(std::move(state));
 }
 
-void close_lingering(uv_handle_t* handle, void*) noexcept {
-  if (handle->type == UV_TCP && handle->data != nullptr) {
-    close_handle(static_cast<TcpHandle*>(handle->data), false);
+void TcpStream::State::adopt(TcpHandle* connected) {
+  handle = connected;
+  handle->owner = shared_from_this();
+  phase = Phase::kOpen;
+  remote = prepare_socket(handle);
+}
+
+void TcpStream::State::dialled(TcpHandle* connected) {
+  adopt(connected);
+  loop.open_turn();
+  if (tls) {
+    begin_tls();
+    start_reading();
+    return;
   }
+  if (events != nullptr) events->on_connect();
+  if (phase != Phase::kOpen) return;
+  start_reading();
+  if (finish_wanted) phase = Phase::kFinishing;
+  want_flush();
 }
 
 // ---- Stream: reading ----------------------------------------------------------------------------
@@ -261,6 +284,7 @@ void TcpStream::State::close(bool abort) {
   if (phase == Phase::kLingering) std::erase(loop.lingering, this);
   phase = Phase::kClosed;
   reading = false;
+  if (dialer) dialer->cancel(abort);
   if (linger) linger->cancel();
   if (tls && tls->deadline) tls->deadline->cancel();
   if (handle != nullptr) close_handle(std::exchange(handle, nullptr), abort);

@@ -1,6 +1,8 @@
-// Where streams come from: names looked up, addresses dialled, connections accepted.
+#include "net/io/uv_tcp_dial.h"
+
 #include <netinet/tcp.h>
 
+#include <array>
 #include <utility>
 
 #include "net/io/uv_tcp_state.h"
@@ -62,96 +64,89 @@ bool connected_to_itself(const uv_tcp_t& tcp) {
          address_text(here) == address_text(there);
 }
 
+void on_handle_closed(uv_handle_t* handle) noexcept {
+  delete static_cast<TcpHandle*>(handle->data);
+}
+
 }  // namespace
 
-void TcpStream::State::new_handle() {
-  handle = new TcpHandle;
+TcpHandle* open_handle(Loop::State& loop) {
+  auto* handle = new TcpHandle;
   CAPSTAN_ASSERT(uv_tcp_init(&loop.uv, &handle->uv) == 0);
   handle->uv.data = handle;
-  handle->owner = shared_from_this();
+  return handle;
 }
 
-void TcpStream::State::adopt() {
-  phase = Phase::kOpen;
+void close_handle(TcpHandle* handle, bool abort) {
+  if (handle->closing) return;
+  handle->closing = true;
+  if (abort && uv_tcp_close_reset(&handle->uv, on_handle_closed) == 0) return;
+  uv_close(as_handle(handle), on_handle_closed);
+}
+
+void close_lingering(uv_handle_t* handle, void*) noexcept {
+  if (handle->type == UV_TCP && handle->data != nullptr) {
+    close_handle(static_cast<TcpHandle*>(handle->data), false);
+  }
+}
+
+std::string prepare_socket(TcpHandle* handle) {
   sockaddr_storage address{};
   int size = sizeof address;
-  if (uv_tcp_getpeername(&handle->uv, reinterpret_cast<sockaddr*>(&address), &size) == 0) {
-    remote = address_text(address);
-  }
+  const int code = uv_tcp_getpeername(&handle->uv, reinterpret_cast<sockaddr*>(&address), &size);
   uv_tcp_nodelay(&handle->uv, 1);
   enable_keepalive(handle->uv);
+  return code == 0 ? address_text(address) : std::string();
 }
 
-// ---- Dialling -----------------------------------------------------------------------------------
+// ---- Dialer -------------------------------------------------------------------------------------
 
-std::unique_ptr<TcpStream> TcpStream::connect(Loop& loop, const std::string& host,
-                                              std::uint16_t port, StreamEvents& events,
-                                              std::shared_ptr<TlsContext> tls) {
-  auto state = std::make_shared<State>(loop);
-  if (tls) state->tls = std::make_unique<TlsLayer>(std::move(tls), host);
-  state->events = &events;
-  state->phase = Phase::kConnecting;
-  state->target = (host.contains(':') ? '[' + host + ']' : host) + ':' + std::to_string(port);
-  state->look_up(host, port);
-  return std::make_unique<TcpStream>(std::move(state));
-}
-
-void TcpStream::State::look_up(const std::string& host, std::uint16_t port) {
-  sockaddr_storage numeric;
-  if (parse_numeric(host, port, numeric)) {
-    addresses = {numeric};
-    dial_next();
-    return;
+void Dialer::start(const std::string& host, std::uint16_t port, Done done) {
+  CAPSTAN_ASSERT(!done_);
+  done_ = std::move(done);
+  if (sockaddr_storage numeric; parse_numeric(host, port, numeric)) {
+    addresses_ = {numeric};
+    return try_next();
   }
-  loop.resolver->resolve(host, weak_from_this(), [this, port](const Resolved& found) {
-    if (phase != Phase::kConnecting) return;
-    if (!found) {
-      return fail_later(CloseReason::kCannotConnect, "connect " + target + ": " + found.error());
-    }
-    for (const sockaddr_storage& address : *found) addresses.push_back(with_port(address, port));
-    dial_next();
+  lookup_ = std::make_shared<bool>();
+  loop_.resolver->resolve(host, lookup_, [this, port](const Resolved& found) {
+    if (!found) return done_(std::unexpected(found.error()));
+    for (const sockaddr_storage& address : *found) addresses_.push_back(with_port(address, port));
+    try_next();
   });
 }
 
-// Tries the next address; when there is none left, gives up with the last error.
-void TcpStream::State::dial_next() {
-  while (next_address < addresses.size()) {
-    const sockaddr_storage& address = addresses[next_address++];
-    new_handle();
-    last_error = uv_tcp_connect(
-        &handle->connect_request, &handle->uv, reinterpret_cast<const sockaddr*>(&address),
-        [](uv_connect_t* request, int status) noexcept {
-          state_of(reinterpret_cast<uv_handle_t*>(request->handle))->dialled(status);
-        });
-    if (last_error == 0) return;
-    close_handle(std::exchange(handle, nullptr), false);
-  }
-  fail_later(
-      CloseReason::kCannotConnect,
-      "connect " + target + ": " + (last_error == 0 ? "no address found" : uv_text(last_error)));
+void Dialer::cancel(bool abort) {
+  lookup_.reset();
+  if (handle_ == nullptr) return;
+  handle_->connect_request.data = nullptr;  // libuv still calls back, with UV_ECANCELED
+  close_handle(std::exchange(handle_, nullptr), abort);
 }
 
-void TcpStream::State::dialled(int status) {
-  if (phase != Phase::kConnecting) return;  // closed meanwhile
+void Dialer::try_next() {
+  CAPSTAN_ASSERT(handle_ == nullptr);
+  while (next_ < addresses_.size()) {
+    const auto* address = reinterpret_cast<const sockaddr*>(&addresses_[next_++]);
+    handle_ = open_handle(loop_);
+    handle_->connect_request.data = this;
+    last_error_ = uv_tcp_connect(&handle_->connect_request, &handle_->uv, address,
+                                 [](uv_connect_t* request, int status) noexcept {
+                                   if (auto* self = static_cast<Dialer*>(request->data))
+                                     self->connected(status);
+                                 });
+    if (last_error_ == 0) return;
+    close_handle(std::exchange(handle_, nullptr), false);
+  }
+  done_(std::unexpected(last_error_ == 0 ? "no address found" : uv_text(last_error_)));
+}
+
+void Dialer::connected(int status) {
+  TcpHandle* handle = std::exchange(handle_, nullptr);
   if (status == 0 && connected_to_itself(handle->uv)) status = UV_ECONNREFUSED;
-  if (status < 0) {
-    last_error = status;
-    close_handle(std::exchange(handle, nullptr), status == UV_ECONNREFUSED);
-    dial_next();
-    return;
-  }
-  adopt();
-  loop.open_turn();
-  if (tls) {
-    begin_tls();
-    start_reading();
-    return;
-  }
-  if (events != nullptr) events->on_connect();
-  if (phase != Phase::kOpen) return;
-  start_reading();
-  if (finish_wanted) phase = Phase::kFinishing;
-  want_flush();
+  if (status >= 0) return done_(handle);
+  last_error_ = status;
+  close_handle(handle, status == UV_ECONNREFUSED);
+  try_next();
 }
 
 // ---- Listener -----------------------------------------------------------------------------------
@@ -171,14 +166,11 @@ struct TcpListener::State : std::enable_shared_from_this<TcpListener::State> {
 
 void TcpListener::State::connection(int status) {
   if (status < 0 || handle == nullptr) return;
+  TcpHandle* accepted = open_handle(loop);
+  if (uv_accept(as_stream(handle), as_stream(accepted)) != 0) return close_handle(accepted, false);
   auto stream = std::make_shared<TcpStream::State>(owner_loop);
   if (tls) stream->tls = std::make_unique<TlsLayer>(tls);
-  stream->new_handle();
-  if (uv_accept(as_stream(handle), as_stream(stream->handle)) != 0) {
-    stream->close(false);
-    return;
-  }
-  stream->adopt();
+  stream->adopt(accepted);
   loop.open_turn();
   const auto self = shared_from_this();  // accept() may destroy the listener
   accept(std::make_unique<TcpStream>(std::move(stream)));
@@ -195,9 +187,7 @@ Result<std::unique_ptr<TcpListener>> TcpListener::listen(Loop& loop, const std::
     address = with_port(found->front(), port);
   }
   auto state = std::make_shared<State>(loop);
-  auto* handle = new TcpHandle;
-  uv_tcp_init(&state->loop.uv, &handle->uv);
-  handle->uv.data = handle;
+  TcpHandle* handle = open_handle(state->loop);
   handle->owner = state;
   state->handle = handle;
   state->accept = std::move(accept);

@@ -1,5 +1,5 @@
-// The inside of streams and listeners, for net/io/uv_tcp.cc (reading, writing, ending),
-// net/io/uv_tcp_dial.cc (addresses, dialling, listening) and net/io/uv_tcp_tls.cc (encryption).
+// The inside of a stream, for net/io/uv_tcp.cc (reading, writing, ending) and
+// net/io/uv_tcp_tls.cc (encryption). TcpListener creates it for an accepted connection.
 #pragma once
 
 #include <array>
@@ -15,30 +15,11 @@
 #include "net/io/tls_session.h"
 #include "net/io/uv_internal.h"
 #include "net/io/uv_tcp.h"
+#include "net/io/uv_tcp_dial.h"
 
 namespace capstan::net {
 
 inline constexpr std::size_t kBuffersAWrite = 256;
-
-using Addresses = std::vector<sockaddr_storage>;
-
-// libuv's handle lives until its close callback, whatever became of the stream.
-struct TcpHandle {
-  uv_tcp_t uv{};
-  uv_connect_t connect_request{};
-  std::shared_ptr<void> owner;  // keeps the state alive as long as libuv may call
-  bool closing = false;
-};
-
-inline uv_handle_t* as_handle(TcpHandle* handle) {
-  return reinterpret_cast<uv_handle_t*>(&handle->uv);
-}
-inline uv_stream_t* as_stream(TcpHandle* handle) {
-  return reinterpret_cast<uv_stream_t*>(&handle->uv);
-}
-
-// Once; the handle deletes itself when libuv is done with it.
-void close_handle(TcpHandle* handle, bool abort);
 
 // A queued piece: our own bytes, or bytes shared with others.
 struct Piece {
@@ -103,11 +84,8 @@ struct TcpStream::State : Flushable, std::enable_shared_from_this<TcpStream::Sta
   bool failing = false;        // on_close() is due in the next turn
   bool finish_wanted = false;  // finish() came while dialling
 
-  // Dialling.
-  std::string target;  // "host:port", as given
-  Addresses addresses;
-  std::size_t next_address = 0;
-  int last_error = 0;
+  std::unique_ptr<Dialer> dialer;  // null: accepted
+  std::string target;              // "host:port", as given
 
   // queue[0, in_flight) belong to the kernel's pending write; `offset` bytes of queue[0] are gone.
   std::deque<Piece> queue;
@@ -126,11 +104,8 @@ struct TcpStream::State : Flushable, std::enable_shared_from_this<TcpStream::Sta
   std::string remote;
   StreamCounts counts;
 
-  void look_up(const std::string& host, std::uint16_t port);
-  void dial_next();
-  void dialled(int status);
-  void new_handle();
-  void adopt();  // the connection stands
+  void adopt(TcpHandle* connected);
+  void dialled(TcpHandle* connected);
   void start_reading();
   void stop_reading();
   void read_on_later();

@@ -11,25 +11,15 @@ namespace capstan::net {
 
 using namespace stream_test;
 using namespace tls_test;
-using test::run_until;
 
 TEST_CASE("tls stream: what goes over the wire is not what was written") {
   const Files files;
-  Loop loop;
-  End tapped_end, client_end;
-  std::unique_ptr<TcpStream> tapped;
-  auto wire = TcpListener::listen(loop, "127.0.0.1", 0, [&](std::unique_ptr<TcpStream> s) {
-    tapped = std::move(s);
-    tapped->set_events(tapped_end);
-  });
-  REQUIRE(wire);
-  auto client =
-      TcpStream::connect(loop, "127.0.0.1", (*wire)->port(), client_end, loaded(files.client()));
-  client->write("a secret");
-  REQUIRE(run_until(loop, [&] { return !tapped_end.got.empty(); }));
-  CHECK(tapped_end.got.starts_with("\x16\x03"));
-  CHECK(tapped_end.got.find("a secret") == std::string::npos);
-  CHECK(!client_end.connected);  // nobody answers
+  Pair pair(nullptr, loaded(files.client()));
+  pair.client->write("a secret");
+  REQUIRE(pair.until([&] { return !pair.server_end.got.empty(); }));
+  CHECK(pair.server_end.got.starts_with("\x16\x03"));
+  CHECK(pair.server_end.got.find("a secret") == std::string::npos);
+  CHECK(!pair.client_end.connected);  // nobody answers
 }
 
 TEST_CASE("tls stream: small writes of one turn share a record and are read as one piece") {
@@ -180,19 +170,12 @@ TEST_CASE("tls stream: plaintext at a port with TLS is told so in plaintext, the
 
 TEST_CASE("tls stream: a plaintext answer to a TLS handshake is known for what it is") {
   const Files files;
-  Loop loop;
-  End server_end, client_end;
-  std::unique_ptr<TcpStream> server;
-  auto listener = TcpListener::listen(loop, "127.0.0.1", 0, [&](std::unique_ptr<TcpStream> s) {
-    server = std::move(s);
-    server->set_events(server_end);
-    server->write("220 mail.example\r\n");
-  });
-  auto client = TcpStream::connect(loop, "127.0.0.1", (*listener)->port(), client_end,
-                                   loaded(files.client()));
-  REQUIRE(run_until(loop, [&] { return client_end.why.has_value(); }));
-  CHECK(*client_end.why == CloseReason::kPlaintext);
-  CHECK(client_end.why_text.ends_with(": it responded in plaintext"));
+  Pair pair(nullptr, loaded(files.client()));
+  REQUIRE(pair.until([&] { return pair.server != nullptr; }));
+  pair.server->write("220 mail.example\r\n");
+  REQUIRE(pair.until([&] { return pair.client_end.why.has_value(); }));
+  CHECK(*pair.client_end.why == CloseReason::kPlaintext);
+  CHECK(pair.client_end.why_text.ends_with(": it responded in plaintext"));
 }
 
 TEST_CASE(
@@ -221,18 +204,11 @@ TEST_CASE(
     CHECK(*pair.client_end.why == CloseReason::kEnd);
   }
   SUBCASE("a dialled port that accepts and says nothing") {
-    Loop loop;
-    End client_end, silent;
-    std::unique_ptr<TcpStream> held;
-    auto mute = TcpListener::listen(loop, "127.0.0.1", 0, [&](std::unique_ptr<TcpStream> s) {
-      held = std::move(s);
-      held->set_events(silent);
-    });
     TlsOptions dials = files.client();
     dials.handshake_timeout = 50 * kMillisecond;
-    auto client = TcpStream::connect(loop, "127.0.0.1", (*mute)->port(), client_end, loaded(dials));
-    REQUIRE(run_until(loop, [&] { return client_end.why.has_value(); }));
-    CHECK(*client_end.why == CloseReason::kNoTls);
+    Pair pair(nullptr, loaded(dials));
+    REQUIRE(pair.until([&] { return pair.client_end.why.has_value(); }));
+    CHECK(*pair.client_end.why == CloseReason::kNoTls);
   }
   SUBCASE("records without end") {
     // A message may be as long as its header says, up to OpenSSL's own bound for a hello.
@@ -249,20 +225,9 @@ TEST_CASE(
 TEST_CASE("tls stream: a connection cut after every byte of its handshake ends, and nothing else") {
   const Files files;
   // What a client sends until it is answered: its hello.
-  std::string hello;
-  {
-    Loop loop;
-    End tapped_end, client_end;
-    std::unique_ptr<TcpStream> tapped;
-    auto wire = TcpListener::listen(loop, "127.0.0.1", 0, [&](std::unique_ptr<TcpStream> s) {
-      tapped = std::move(s);
-      tapped->set_events(tapped_end);
-    });
-    auto client =
-        TcpStream::connect(loop, "127.0.0.1", (*wire)->port(), client_end, loaded(files.client()));
-    REQUIRE(run_until(loop, [&] { return tapped_end.got.size() > 100; }));
-    hello = tapped_end.got;
-  }
+  Pair tap(nullptr, loaded(files.client()));
+  REQUIRE(tap.until([&] { return tap.server_end.got.size() > 100; }));
+  const std::string hello = tap.server_end.got;
   Pair pair(loaded(files.server()), nullptr);
   for (std::size_t size = 1; size < hello.size(); size += 7) {
     CAPTURE(size);
