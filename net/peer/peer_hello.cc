@@ -168,7 +168,8 @@ std::optional<std::string> mismatch(const Hello& ours, const Hello& theirs) {
            ": give every node the same --witness";
   }
   if (theirs.cluster != ours.cluster) {
-    return them + " is not in the same cluster as " + us + ": check --join and the cluster token";
+    return them + std::string(kRefusalOfOtherCluster) + us +
+           ": check --join and the cluster token";
   }
   if (theirs.self == ours.self) {
     return theirs.node == ours.node

@@ -17,6 +17,7 @@ namespace capstan::net {
 
 // A refusal is plain text, so these parts of it are protocol. Release 0.1.0 sends them too.
 inline constexpr std::string_view kRefusalOfRemoved = " was removed from the cluster";
+inline constexpr std::string_view kRefusalOfOtherCluster = " is not in the same cluster as ";
 inline constexpr std::string_view kRefusalOfWrongAddress = ": check --join";
 
 class PeerRejections {

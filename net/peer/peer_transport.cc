@@ -504,6 +504,7 @@ PeerState PeerTransport::state(MemberId id) const {
   if (peer == nullptr) return {};
   PeerState out = peer->seen;
   out.name = peer->address.name;
+  out.other_cluster = out.mismatch.contains(kRefusalOfOtherCluster);
   if (peer->link) out.queued_bytes = peer->link->queued_bytes() + peer->held_bytes;
   return out;
 }

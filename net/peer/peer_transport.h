@@ -121,6 +121,7 @@ struct PeerState {
   Micros connected_since = -1;  // -1: not connected
   Micros round_trip = -1;       // smoothed over pings; -1: not measured
   std::string mismatch;         // why there can be no link; empty: none known
+  bool other_cluster = false;   // the mismatch is that the two cluster IDs differ
   std::uint64_t connects = 0;   // links ever made
   std::uint64_t disk_changes = 0;
   std::size_t queued_bytes = 0;

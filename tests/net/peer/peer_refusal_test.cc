@@ -32,6 +32,7 @@ void expect_mismatch(const std::function<void(Cluster&, PeerOptions&)>& change,
     CAPTURE(c[1].mismatches[0]);
     CAPTURE(c[2].mismatches[0]);
     CHECK(said);
+    CHECK(c.links(1).state(two.self).other_cluster == (two.cluster != one.cluster));
     CHECK(c[1].story.empty());
     CHECK(c[2].story.empty());
   }
