@@ -100,8 +100,10 @@ capstan_unit(capstan_node server FILES node/*.cc LOCAL kFewRows)
 capstan_library(capstan_cli capstan_node)
 capstan_unit(capstan_cli all COLD FILES cli/*.cc LOCAL Plan)
 
-capstan_library(capstan_sim capstan_node)
-capstan_unit(capstan_sim all FILES sim/*.cc)
+capstan_library(capstan_fake_disk capstan_core)  # the engines' tests need no other part of sim/
+capstan_unit(capstan_fake_disk all FILES sim/fake_disk.cc)
+capstan_library(capstan_sim capstan_node capstan_fake_disk)
+capstan_unit(capstan_sim all FILES sim/*.cc EXCEPT sim/fake_disk.cc)
 
 capstan_library(capstan_lab capstan_cli capstan_sim capstan_web PRIVATE PkgConfig::EDIT
   PkgConfig::SIMDJSON PkgConfig::HIREDIS)
@@ -120,7 +122,7 @@ include(cmake/Schemas.cmake)
 capstan_library(capstan_app capstan_lab)
 capstan_unit(capstan_app all COLD FILES app/*.cc)
 set(CAPSTAN_LAYERS capstan_core capstan_datatypes capstan_engine capstan_cp capstan_ap capstan_net
-  capstan_schema capstan_node capstan_sim capstan_lab capstan_cli)
+  capstan_schema capstan_node capstan_fake_disk capstan_sim capstan_lab capstan_cli)
 capstan_executable(capstan ${CAPSTAN_LAYERS} capstan_app)
 target_link_libraries(capstan PRIVATE ${CAPSTAN_ALLOCATOR})
 

@@ -11,7 +11,7 @@
 #include "core/util/check.h"
 #include "core/util/time.h"
 
-namespace capstan::lab {
+namespace capstan::sim {
 
 class VirtualTime {
  public:
@@ -59,4 +59,4 @@ class VirtualTime {
   std::vector<Entry> queue_;  // a heap, the next event on top
 };
 
-}  // namespace capstan::lab
+}  // namespace capstan::sim

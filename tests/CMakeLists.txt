@@ -4,7 +4,7 @@ add_compile_definitions(DOCTEST_CONFIG_SUPER_FAST_ASSERTS)  # assertions that co
 
 # ---- Shared code
 
-capstan_library(capstan_test_disk capstan_core)
+capstan_library(capstan_test_disk capstan_fake_disk)
 capstan_unit(capstan_test_disk all FILES support/fault_fs.cc support/temp_dir.cc)
 
 capstan_library(capstan_test_fakes capstan_net)

@@ -4,7 +4,7 @@
 //   network   a frame takes 0.1 to 0.3 ms plus half the configured round-trip time.
 //             Frames of a link arrive in order; a link that two nodes
 //             cannot use for as long as an election timeout is closed, and made anew when they can
-//   disk      sim/virtual_disk.h
+//   disk      a sync takes 0.1 to 0.3 ms and a checkpoint 2 ms; a kill loses the writes in flight
 //   clients   are 50 us away from every node, and are never cut off from any
 #pragma once
 
@@ -19,6 +19,8 @@
 #include "sim/virtual_time.h"
 
 namespace capstan::lab {
+
+using sim::VirtualTime;
 
 struct VirtualClusterOptions {
   Mode mode = Mode::kCp;
@@ -69,27 +71,8 @@ class VirtualCluster final : public Nodes {
 
  private:
   struct Node;
-  struct Link {  // of a pair
-    bool up = false, dialling = false;
-    std::uint64_t connection = 0;
-    std::uint64_t changes = 0;  // of what the two can hear
-  };
-  struct Direction {  // from one to the other
-    bool blocked = false;
-    bool hole = false;  // for frames above kHoleBytes
-    Micros last_arrival = 0;
-  };
+  class Network;
 
-  std::size_t pair(std::uint32_t from, std::uint32_t to) const { return from * size() + to; }
-  Link& link(std::uint32_t a, std::uint32_t b) {
-    return links_[pair(std::min(a, b), std::max(a, b))];
-  }
-  bool audible(std::uint32_t a, std::uint32_t b) const;
-  void look(std::uint32_t a, std::uint32_t b);
-  void look_around(std::uint32_t node);
-  void dial(std::uint32_t a, std::uint32_t b);
-  void close(std::uint32_t a, std::uint32_t b);
-  void send(std::uint32_t from, std::uint32_t to, const std::string& frame);
   void ask_as_client(std::uint32_t node, RequestBody body, Micros patience, ClientCallback done);
   ClientReply as_client_sees(Reply reply) const;
 
@@ -97,8 +80,7 @@ class VirtualCluster final : public Nodes {
   const VirtualClusterOptions options_;
   Rng rng_;
   std::vector<std::unique_ptr<Node>> nodes_;
-  std::vector<Link> links_;
-  std::vector<Direction> ways_;
+  std::unique_ptr<Network> network_;
 };
 
 }  // namespace capstan::lab

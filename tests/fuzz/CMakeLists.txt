@@ -26,6 +26,6 @@ foreach(name IN LISTS names)
   target_compile_options(${name}_fuzz PRIVATE -O1 -fsanitize=fuzzer)
   target_link_options(${name}_fuzz PRIVATE -fsanitize=fuzzer)
   target_link_libraries(${name}_fuzz PRIVATE $<TARGET_OBJECTS:capstan_fuzzed> capstan_fuzzed
-    capstan_node)
+    capstan_node capstan_fake_disk)
   add_dependencies(fuzzers ${name}_fuzz)
 endforeach()

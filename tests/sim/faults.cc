@@ -51,7 +51,7 @@ Faults::Faults(World& world, const Options& options, Counters& counters, Nodes& 
 // Where an old term meets a new one: a voter dies when it has given its vote, a leader is cut off
 // when it has won, with its first entry on its own disk alone.
 void Faults::strike_elections() {
-  net_.tap.drop = [this](int from, int, const node::PeerMessage& message) {
+  net_.drop = [this](int from, int, const node::PeerMessage& message) {
     const auto* cp = std::get_if<cp::Message>(&message);
     if (stopped_ || cp == nullptr) return false;
     if (const auto* vote = std::get_if<cp::VoteReply>(&cp->body)) {

@@ -140,7 +140,7 @@ void MemberChanges::remove() {
     world_.after(2 * kSecond, [this, &node, life = node.life(), id = node.id()] {
       if (!settled_ && !node.running() && node.life() == life && node.id() == id) node.start();
     });
-  } else if (keyspaces_ && !net_.tap.drop && world_.rng.faults.chance(0.6)) {
+  } else if (keyspaces_ && !net_.drop && world_.rng.faults.chance(0.6)) {
     return remove_with_backlog(number);
   }
   remove(number, pick());
@@ -149,7 +149,7 @@ void MemberChanges::remove() {
 // The member's keyspaces replicate nothing before and during its removal. This stands for a large
 // backlog, which the few simulated keys never build up.
 void MemberChanges::remove_with_backlog(int number) {
-  net_.tap.drop = [number](int from, int, const node::PeerMessage& message) {
+  net_.drop = [number](int from, int, const node::PeerMessage& message) {
     const auto* gossip = std::get_if<ap::Message>(&message);
     return from == number && gossip != nullptr && gossip->epoch > Epoch{1};
   };
@@ -158,7 +158,7 @@ void MemberChanges::remove_with_backlog(int number) {
     if (!out_.contains(number)) remove(number, pick());
   });
   world_.after(kSecond, [this] {
-    net_.tap.drop = nullptr;
+    net_.drop = nullptr;
     --open_;
   });
 }

@@ -17,24 +17,28 @@ namespace capstan::sim {
 namespace {
 
 constexpr const char* kRoot = "root";
-constexpr Micros kWallOrigin = 1'700'000'000 * kSecond;
+
+// For each FakeDisk::Job: its name, and the part of Options::checkpoint_max that it takes at most.
+struct DiskJob {
+  const char* name;
+  Micros eighths;
+};
+constexpr DiskJob kDiskJobs[] = {{"checkpoint", 8},         {"amendment", 1},
+                                 {"log read", 1},           {"snapshot piece staged", 2},
+                                 {"snapshot installed", 8}, {"staged pieces dropped", 0}};
 
 }  // namespace
 
 SimNode::SimNode(World& world, const Options& options, Counters& counters, int number,
                  std::vector<SimMember>& members, Observer observer)
-    : world_(world),
+    : Node(world.time(), number),
+      world_(world),
       options_(options),
       counters_(counters),
-      number_(number),
       members_(members),
       observer_(std::move(observer)) {}
 
 SimNode::~SimNode() { tear_down(); }
-
-const std::string& SimNode::name() const {
-  return members_[static_cast<std::size_t>(number_)].name;
-}
 
 // -1: of a member that is gone.
 int SimNode::index_of(MemberId id) const {
@@ -44,16 +48,10 @@ int SimNode::index_of(MemberId id) const {
   return -1;
 }
 
-Now SimNode::now() const {
-  // Origins differ, so that nobody can compare one node's monotonic time with another's.
-  return {.monotonic = world_.now() + (number_ + 1) * 1'000 * kSecond,
-          .wall = world_.now() + kWallOrigin + wall_offset_};
-}
-
 EngineConfig SimNode::engine_config(const Identity& identity) const {
   EngineConfig config;
   config.cluster = kCluster;
-  config.self = members_[static_cast<std::size_t>(number_)].id;
+  config.self = self().id;
   config.name = name();
   config.node = identity.node;
   config.incarnation = identity.incarnation;
@@ -80,8 +78,8 @@ EngineConfig SimNode::engine_config(const Identity& identity) const {
   config.sweep_changes = options_.sweep_changes;
   config.range_slice_keys = options_.range_slice_keys;
   config.compare_interval = options_.compare_interval;
-  if (number_ < options_.quotas) config.quota_bytes = kSimQuotaBytes;
-  if (number_ % 2 == 0) config.request_limits = kSimRequestLimits;
+  if (number() < options_.quotas) config.quota_bytes = kSimQuotaBytes;
+  if (number() % 2 == 0) config.request_limits = kSimRequestLimits;
   config.auto_compaction = options_.auto_compaction;
   config.seed = world_.rng.nodes.next();
   return config;
@@ -99,7 +97,7 @@ WalOptions SimNode::wal_options(const Identity& identity) {
 
 void SimNode::start() {
   CAPSTAN_ASSERT(!running());
-  ++life_;
+  begin_life();
   stopped_because_.clear();
   std::unique_ptr<Directory> root = fs_->directory(kRoot);
   Result<Identity> found = load_identity(*root);
@@ -125,14 +123,16 @@ void SimNode::start() {
 
   Recovered& recovered = log->recovered;
   impaired_at_start_ = !recovered.impaired.empty();
-  if (recovered.fresh && life_ > 1) counters_.add("started on an empty disk");
+  if (recovered.fresh && life() > 1) counters_.add("started on an empty disk");
 
-  world_.note(Kind::kStart, static_cast<std::uint64_t>(number_), identity.incarnation,
+  world_.note(Kind::kStart, static_cast<std::uint64_t>(number()), identity.incarnation,
               recovered.records.size());
-  SimDisk::Host own = host();
-  own.synced = [this](const Record& record) { observer_.synced(number_, record); };
-  disk_ = std::make_unique<SimDisk>(world_, options_, counters_, std::move(own), *wal_directory_,
-                                    std::move(log->wal), *base_);
+  FakeDisk::Host own = disk_host();
+  own.synced = [this, note = own.synced](const std::vector<Record>& group, std::uint64_t position) {
+    note(group, position);
+    for (const Record& record : group) observer_.synced(number(), record);
+  };
+  disk_ = std::make_unique<FakeDisk>(*base_, std::move(own), *wal_directory_, std::move(log->wal));
   node::MachineConfig config;
   config.mode = options_.mode;
   config.new_address = new_address;
@@ -149,32 +149,31 @@ void SimNode::start() {
       return Status();
     };
   }
-  machine_ = std::make_unique<node::Machine>(std::move(config), *base_, *disk_, *this,
-                                             std::move(recovered), &stores_);
-  if (const cp::Engine* engine = machine_->cp_engine()) {
+  host(std::make_unique<node::Machine>(config, *base_, *disk_, *this, std::move(recovered),
+                                       &stores_));
+  if (const cp::Engine* engine = machine()->cp_engine()) {
     const bool normal = engine->raft().standing() == cp::Standing::kNormal;
-    world_.note(Kind::kText, static_cast<std::uint64_t>(number_), 0, 0,
+    world_.note(Kind::kText, static_cast<std::uint64_t>(number()), 0, 0,
                 normal ? "starts as a normal member" : "starts as a member that does not vote");
   }
-  observer_.started(number_);
-  net_->started(number_);
-  tick_later();
-  wake();
+  observer_.started(number());
+  net_->restarted(number());
+  begin_turns();
 }
 
 void SimNode::set_up_versions(node::MachineConfig& config, const Identity& identity) {
   if (options_.upgrade) {
-    const bool old_binary = life_ == 1 && number_ < options_.nodes && number_ % 2 == 0;
+    const bool old_binary = life() == 1 && number() < options_.nodes && number() % 2 == 0;
     config.versions = {old_binary ? ClusterVersion::k1 : ClusterVersion::kNewest,
                        identity.cluster_version};
   }
-  members_[static_cast<std::size_t>(number_)].versions = config.versions;
+  self().versions = config.versions;
   config.on_activation = [this, stored = identity](ClusterVersion version) mutable {
     counters_.add("cluster version activated");
     const bool first = std::ranges::none_of(
         members_, [&](const SimMember& other) { return other.versions.active >= version; });
-    members_[static_cast<std::size_t>(number_)].versions.active = version;
-    for (const Member& member : first&& machine_ ? machine_->members() : std::vector<Member>{}) {
+    self().versions.active = version;
+    for (const Member& member : first&& running() ? machine()->members() : std::vector<Member>{}) {
       const int index = index_of(member.id);
       if (index < 0 || members_[static_cast<std::size_t>(index)].versions.supported >= version) {
         continue;
@@ -187,16 +186,33 @@ void SimNode::set_up_versions(node::MachineConfig& config, const Identity& ident
   };
 }
 
-SimDisk::Host SimNode::host() {
-  SimDisk::Host host;
-  host.node = number_;
-  host.volume = &volume_;
-  host.post = [this, life = life_](SimDisk::Completion done) {
-    if (life == life_) post([d = std::move(done)](node::Machine&) mutable { d(); }, kFromDisk);
+FakeDisk::Host SimNode::disk_host() {
+  FakeDisk::Host host{
+      .time = &world_.time(), .volume = &volume_, .log_read_bytes = options_.log_read_bytes};
+  host.write_time = [this] {
+    return world_.rng.disk.between(options_.sync_min, options_.sync_max);
   };
-  host.die = [this, life = life_](const Error& error) {
-    if (life == life_) die_of(error);
+  host.job_time = [this, sync_time = host.write_time](FakeDisk::Job job) {
+    const Micros longest = options_.checkpoint_max * kDiskJobs[static_cast<int>(job)].eighths / 8;
+    const Micros work = world_.rng.disk.between(0, longest);
+    return work + sync_time();
   };
+  host.post = [this, own = life()](FakeDisk::Completion done) {
+    if (own == life())
+      post([d = std::move(done)](node::Machine&) mutable { d ? d() : void(); }, kFromDisk);
+  };
+  host.die = [this, own = life()](const Error& error) {
+    if (own == life()) die_of(error);
+  };
+  host.synced = [this](const std::vector<Record>&, std::uint64_t position) {
+    world_.note(Kind::kDurable, static_cast<std::uint64_t>(number()), position);
+  };
+  host.finished = [this](FakeDisk::Job job) {
+    const char* name = kDiskJobs[static_cast<int>(job)].name;
+    counters_.add(name);
+    world_.note(Kind::kCheckpoint, static_cast<std::uint64_t>(number()), 0, 0, name);
+  };
+  host.count = [this](const char* event) { counters_.add(event); };
   return host;
 }
 
@@ -204,22 +220,20 @@ SimDisk::Host SimNode::host() {
 void SimNode::die_of(const Error& error) {
   stopped_because_ = error.context;
   counters_.add("stopped by an I/O error");
-  world_.note(Kind::kCrash, static_cast<std::uint64_t>(number_), 0, 0, error.context);
+  world_.note(Kind::kCrash, static_cast<std::uint64_t>(number()), 0, 0, error.context);
   dying_ = true;
-  world_.after(0, [this, life = life_] {
-    if (life == life_ && dying_) crash(false);
+  world_.after(0, [this, own = life()] {
+    if (own == life() && dying_) crash(false);
   });
 }
 
 void SimNode::tear_down() {
-  ++life_;
-  machine_.reset();
+  end_life();
   disk_.reset();
   wal_directory_.reset();
-  inbox_.clear();
   clock_measured_at_.clear();
   slow_until_ = 0;
-  turn_scheduled_ = tick_due_ = paused_ = dying_ = stopping_ = false;
+  dying_ = stopping_ = false;
 }
 
 void SimNode::crash(bool abruptly) {
@@ -227,7 +241,7 @@ void SimNode::crash(bool abruptly) {
   const bool was_running = running();
   if (was_running) {
     const std::size_t in_flight = disk_->in_flight();
-    world_.note(Kind::kCrash, static_cast<std::uint64_t>(number_), in_flight, abruptly);
+    world_.note(Kind::kCrash, static_cast<std::uint64_t>(number()), in_flight, abruptly);
     if (in_flight > 0) counters_.add("crashed while writing");
   }
   tear_down();
@@ -243,7 +257,7 @@ void SimNode::crash(bool abruptly) {
   stores_.crash(abruptly);
   if (was_running) {
     counters_.add(abruptly ? "power lost" : "process killed");
-    net_->died(number_, abruptly);
+    net_->died(number(), abruptly);
   }
 }
 
@@ -264,24 +278,13 @@ void SimNode::heal_disk() {
 void SimNode::stop_cleanly(std::move_only_function<void()> done) {
   stopping_ = true;
   post([this, d = std::move(done)](node::Machine& machine) mutable {
-    machine.stop([this, life = life_, e = std::move(d)]() mutable {
-      world_.after(0, [this, life, f = std::move(e)]() mutable {
-        if (life == life_ && running()) crash(false);
+    machine.stop([this, own = life(), e = std::move(d)]() mutable {
+      world_.after(0, [this, own, f = std::move(e)]() mutable {
+        if (own == life() && running()) crash(false);
         f();
       });
     });
   });
-}
-
-void SimNode::pause() {
-  paused_ = true;
-  net_->paused(number_);
-}
-
-void SimNode::resume() {
-  paused_ = false;
-  net_->resumed(number_);
-  wake();
 }
 
 void SimNode::wipe() {
@@ -295,7 +298,7 @@ void SimNode::wipe() {
 
 void SimNode::renew() {
   wipe();
-  SimMember& member = members_[static_cast<std::size_t>(number_)];
+  SimMember& member = self();
   member.id = {xxh3(member.name + " for the time " + std::to_string(++member.renewals))};
 }
 
@@ -365,7 +368,7 @@ bool SimNode::damage_base(double lost) {
 }
 
 bool SimNode::refills() const {
-  const ap::Engine* engine = machine_->ap_engine();
+  const ap::Engine* engine = machine()->ap_engine();
   return engine->filling() || engine->keeps_back();
 }
 
@@ -376,13 +379,7 @@ void SimNode::lose_file() {
   if (!identity) return;
   const char* fault = damage_.strike(*fs_, wal_options(*identity), world_.rng.faults);
   counters_.add(fault);
-  world_.note(Kind::kFault, static_cast<std::uint64_t>(number_), 0, 0, fault);
-}
-
-void SimNode::post(Task task, int source) {
-  if (!running()) return;
-  inbox_.emplace_back(source, std::move(task));
-  wake();
+  world_.note(Kind::kFault, static_cast<std::uint64_t>(number()), 0, 0, fault);
 }
 
 void SimNode::submit(Request request, Answer answer) {
@@ -393,36 +390,32 @@ void SimNode::submit(Request request, Answer answer) {
   });
 }
 
-void SimNode::wake() {
-  if (turn_scheduled_ || paused_ || in_turn_ || !running()) return;
-  turn_scheduled_ = true;
-  const bool slow = world_.now() < slow_until_;
-  world_.after(world_.rng.nodes.between(1, slow ? slow_by_ : 60), [this, life = life_] {
-    if (life != life_) return;
-    turn_scheduled_ = false;
-    if (!paused_ && !dying_) turn();
-  });
+std::optional<Micros> SimNode::turn_delay() {
+  if (turn_scheduled() || in_turn_) return std::nullopt;
+  return world_.rng.nodes.between(1, world_.now() < slow_until_ ? slow_by_ : 60);
 }
 
 void SimNode::turn() {
+  if (dying_) return;
   in_turn_ = true;
-  machine_->begin_turn(now());
-  take_inbox();
+  machine()->begin_turn(clock(self().wall_offset));
+  take_inbox(options_.turn_max);
+  if (!idle()) counters_.add("turn left work waiting");
   for (const auto& [peer, at] : clock_measured_at_) {
     if (world_.now() - at >= kSecond) measure_clock(peer);
   }
-  if (std::exchange(tick_due_, false)) machine_->tick();
-  machine_->end_turn();
+  take_tick();
+  machine()->end_turn();
   in_turn_ = false;
   check_enforced_rules();
-  observer_.turned(number_);
-  if (!inbox_.empty()) wake();
+  observer_.turned(number());
+  if (!idle()) wake();
 }
 
 // Holds across crashes, damage and empty disks.
 void SimNode::check_enforced_rules() {
-  const node::AccessGate& access = machine_->access();
-  if (!options_.auth || options_.mode != Mode::kCp || machine_->log()->is_witness() ||
+  const node::AccessGate& access = machine()->access();
+  if (!options_.auth || options_.mode != Mode::kCp || machine()->log()->is_witness() ||
       access.local_refusal({Mode::kAp, false}, {})) {
     return;
   }
@@ -435,35 +428,14 @@ void SimNode::check_enforced_rules() {
 void SimNode::measure_clock(int peer) {
   const SimMember& other = members_[static_cast<std::size_t>(peer)];
   clock_measured_at_[peer] = world_.now();
-  machine_->peer_clock(other.id, {other.wall_offset - wall_offset_, options_.delay_max});
-}
-
-void SimNode::take_inbox() {
-  std::map<int, std::size_t> taken;
-  for (auto& [source, task] : std::exchange(inbox_, {})) {
-    if (options_.turn_max == 0 || ++taken[source] <= options_.turn_max) {
-      task(*machine_);
-    } else {
-      inbox_.emplace_back(source, std::move(task));
-    }
-  }
-  if (!inbox_.empty()) counters_.add("turn left work waiting");
-}
-
-void SimNode::tick_later() {
-  world_.after(tick_, [this, life = life_] {
-    if (life != life_) return;
-    tick_due_ = true;
-    wake();
-    tick_later();
-  });
+  machine()->peer_clock(other.id, {other.wall_offset - self().wall_offset, options_.delay_max});
 }
 
 void SimNode::deliver(int from, node::PeerMessage message) {
   post(
       [this, from, m = std::move(message)](node::Machine& machine) mutable {
         world_.note(Kind::kDeliver, static_cast<std::uint64_t>(from),
-                    static_cast<std::uint64_t>(number_));
+                    static_cast<std::uint64_t>(number()));
         const SimMember& sender = members_[static_cast<std::size_t>(from)];
         if (sender.versions.active > machine.versions().active) {
           machine.peer_versions(sender.id, sender.versions);
@@ -498,7 +470,7 @@ void SimNode::link_down(int peer) {
 
 void SimNode::send(MemberId to, node::PeerMessage message) {
   const int peer = index_of(to);
-  if (peer >= 0) net_->send(number_, peer, std::move(message));
+  if (peer >= 0) net_->send(number(), peer, std::move(message));
 }
 
 }  // namespace capstan::sim

@@ -1,11 +1,10 @@
-// One simulated node: what survives a crash (a disk, a base) and what does not (a machine, its disk
-// thread, its inbox), and the loop that drives node/machine/machine.h in turns as the server does.
+// A node of the simulator: the process of sim/node.h on a file system that can lose and damage
+// data.
 //
-// Whatever happens to the node (a message, a request, a completion, a tick) waits in the inbox
-// until its next turn, a drawn moment later. One turn takes all of it or, where the schedule says
-// so, a few of each source, as a loop does that reads a bounded number of bytes from each of its
-// sockets: what two peers or a client said is then seen in another order than it was said in. A
-// paused node's inbox fills up.
+// A turn begins a drawn moment after its first event. It takes the whole inbox or, where the
+// schedule says so, a few tasks of each source, as a loop does that reads a bounded number of bytes
+// from each socket. The node then sees the messages of two peers or clients in another order than
+// they were sent in.
 #pragma once
 
 #include <functional>
@@ -17,10 +16,10 @@
 
 #include "core/storage/identity.h"
 #include "core/storage/memory_base.h"
-#include "node/machine/machine.h"
+#include "sim/fake_disk.h"
+#include "sim/node.h"
 #include "tests/sim/counters.h"
 #include "tests/sim/options.h"
-#include "tests/sim/sim_disk.h"
 #include "tests/sim/sim_net.h"
 #include "tests/sim/sim_stores.h"
 #include "tests/sim/world.h"
@@ -39,7 +38,7 @@ struct SimMember {
 // Whoever does not say who it is.
 inline const Caller kRootUser{.certificate_name = "root"};
 
-class SimNode : public Port, public node::PeerSender {
+class SimNode final : public Node {
  public:
   struct Observer {
     std::function<void(int node)> started;
@@ -51,7 +50,10 @@ class SimNode : public Port, public node::PeerSender {
           std::vector<SimMember>& members, Observer observer);
   ~SimNode() override;
 
-  void connect(SimNet& net) { net_ = &net; }
+  void connect(SimNet& net) {
+    Node::connect(net);
+    net_ = &net;
+  }
 
   // --- life ---
   void start();
@@ -59,15 +61,9 @@ class SimNode : public Port, public node::PeerSender {
   void crash(bool abruptly);
   // As SIGTERM; `done` when it is down.
   void stop_cleanly(std::move_only_function<void()> done);
-  void pause();
-  void resume();
-  bool running() const { return machine_ != nullptr; }
-  bool paused() const { return paused_; }
   bool stopping() const { return stopping_; }
   // AP: what a damaged base had is not all back yet.
   bool refills() const;
-  // Nothing waits for a turn.
-  bool idle() const { return inbox_.empty(); }
 
   // --- what only people and bad disks do; the node is down ---
   void wipe();
@@ -92,27 +88,17 @@ class SimNode : public Port, public node::PeerSender {
   // No stall, no error to come.
   void heal_disk();
 
-  void shift_wall(Micros by) {
-    members_[static_cast<std::size_t>(number_)].wall_offset = wall_offset_ += by;
-  }
+  void shift_wall(Micros by) { self().wall_offset += by; }
   // Each turn begins up to `by` later than it could, until `until`.
   void slow_down(Micros by, Micros until) { slow_by_ = by, slow_until_ = until; }
-  void drift(double share) { tick_ = static_cast<Micros>(kTick * (1.0 + share)); }
+  void drift(double share) { set_tick_interval(static_cast<Micros>(kTick * (1.0 + share))); }
   Volume& volume() { return volume_; }
-  SimDisk* disk() { return disk_.get(); }
+  FakeDisk* disk() { return disk_.get(); }
 
-  // Runs `task` in a turn of this life; a crash before drops it. Tasks of one source stay in order.
-  static constexpr int kFromClients = -1, kFromDisk = -2;  // else: a peer's number
-  using Task = std::move_only_function<void(node::Machine&)>;
-  void post(Task task, int source = kFromClients);
   void submit(Request request, Answer answer);
 
-  node::Machine* machine() { return machine_.get(); }
-  const node::Machine* machine() const { return machine_.get(); }
-  const std::string& name() const;
-  MemberId id() const { return members_[static_cast<std::size_t>(number_)].id; }
-  int number() const { return number_; }
-  std::uint64_t life() const { return life_; }
+  const std::string& name() const { return self().name; }
+  MemberId id() const { return self().id; }
   // Of this life: what the log gave back.
   bool impaired_at_start() const { return impaired_at_start_; }
   const std::string& stopped_because() const { return stopped_because_; }
@@ -127,25 +113,22 @@ class SimNode : public Port, public node::PeerSender {
   void send(MemberId to, node::PeerMessage message) override;
 
  private:
-  Now now() const;
-  void wake();
-  void turn();
-  void take_inbox();
+  SimMember& self() const { return members_[static_cast<std::size_t>(number())]; }
+  std::optional<Micros> turn_delay() override;
+  void turn() override;
   void check_enforced_rules();
-  void tick_later();
   void die_of(const Error& error);
   void tear_down();
   void measure_clock(int peer);
   void set_up_versions(node::MachineConfig& config, const Identity& identity);
   WalOptions wal_options(const Identity& identity);
   EngineConfig engine_config(const Identity& identity) const;
-  SimDisk::Host host();
+  FakeDisk::Host disk_host();
   int index_of(MemberId id) const;
 
   World& world_;
   const Options& options_;
   Counters& counters_;
-  const int number_;
   std::vector<SimMember>& members_;
   Observer observer_;
   SimNet* net_ = nullptr;
@@ -157,20 +140,14 @@ class SimNode : public Port, public node::PeerSender {
   std::uint64_t enforced_revision_ = 0;
   StoreDamage damage_;
   Volume volume_;
-  SimStores stores_{world_, options_, counters_, [this] { return host(); }};
-  Micros wall_offset_ = 0;
-  Micros tick_ = kTick;
+  SimStores stores_{world_, options_, counters_, number(), [this] { return disk_host(); }};
   Micros slow_by_ = 0, slow_until_ = 0;
 
   // One life.
-  std::uint64_t life_ = 0;
   std::unique_ptr<Directory> wal_directory_;
-  std::unique_ptr<SimDisk> disk_;
-  std::unique_ptr<node::Machine> machine_;
-  std::vector<std::pair<int, Task>> inbox_;  // by source
+  std::unique_ptr<FakeDisk> disk_;
   std::map<int, Micros> clock_measured_at_;  // of the connected peers
-  bool turn_scheduled_ = false, in_turn_ = false, tick_due_ = false;
-  bool paused_ = false, dying_ = false, stopping_ = false;
+  bool in_turn_ = false, dying_ = false, stopping_ = false;
   bool impaired_at_start_ = false;
   std::string stopped_because_;
 };

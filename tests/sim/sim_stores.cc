@@ -8,19 +8,18 @@
 namespace capstan::sim {
 namespace {
 
-class OpenStore final : public node::Store {
- public:
-  OpenStore(Base& base, std::unique_ptr<Directory> directory)
-      : base_(base), directory_(std::move(directory)) {}
-  Base& base() override { return base_; }
-  Disk& disk() override { return *disk_; }
-  void begin(std::unique_ptr<SimDisk> disk) { disk_ = std::move(disk); }
-  Directory& directory() { return *directory_; }
+struct OpenStore final : node::Store {
+  OpenStore(Base& base, const FakeDisk::Host& host, std::unique_ptr<Directory> wal_directory,
+            std::unique_ptr<Wal> wal)
+      : backend(base),
+        directory(std::move(wal_directory)),
+        fake(base, host, *directory, std::move(wal)) {}
+  Base& base() override { return backend; }
+  Disk& disk() override { return fake; }
 
- private:
-  Base& base_;
-  std::unique_ptr<Directory> directory_;  // outlives the disk
-  std::unique_ptr<SimDisk> disk_;
+  Base& backend;
+  std::unique_ptr<Directory> directory;  // outlives the disk
+  FakeDisk fake;
 };
 
 }  // namespace
@@ -38,15 +37,14 @@ void SimStores::open(Epoch epoch, std::optional<Durability> /*durability*/, Open
   Result<StoreDamage::Opened> log =
       ground.damage.open(world_, counters_, mode, *directory, wal_options(ground), ground.base);
   if (!log) return world_.fail("opens a keyspace", log.error().context);
-  auto store = std::make_unique<OpenStore>(*ground.base, std::move(directory));
+  const FakeDisk::Host host = host_();
+  auto store =
+      std::make_unique<OpenStore>(*ground.base, host, std::move(directory), std::move(log->wal));
   store->node = ground.node;
   ground.starts = mode == Mode::kAp ? next_ap_incarnation(ground.starts, world_.rng.nodes.next())
                                     : ground.starts + 1;
   store->incarnation = ground.starts;
   store->recovered = std::move(log->recovered);
-  SimDisk::Host host = host_();
-  store->begin(std::make_unique<SimDisk>(world_, options_, counters_, host, store->directory(),
-                                         std::move(log->wal), *ground.base));
   counters_.add("keyspaces opened");
   world_.after(
       world_.rng.disk.between(1, 50 * kMillisecond),
@@ -78,7 +76,7 @@ bool SimStores::lose_file() {
     fault = ground.damage.strike(ground.fs, wal_options(ground), rng);
   }
   counters_.add("keyspace store damaged");
-  world_.note(Kind::kFault, static_cast<std::uint64_t>(host_().node), epoch.value, 1, fault);
+  world_.note(Kind::kFault, static_cast<std::uint64_t>(node_), epoch.value, 1, fault);
   return true;
 }
 

@@ -8,9 +8,9 @@
 
 #include "core/storage/memory_base.h"
 #include "node/machine/stores.h"
+#include "sim/fake_disk.h"
 #include "tests/sim/counters.h"
 #include "tests/sim/options.h"
-#include "tests/sim/sim_disk.h"
 #include "tests/sim/store_damage.h"
 #include "tests/sim/world.h"
 #include "tests/support/fault_fs.h"
@@ -20,9 +20,13 @@ namespace capstan::sim {
 class SimStores final : public node::Stores {
  public:
   // `host` is that of the node's own disk, now; what it posts is run in a turn of this life.
-  SimStores(World& world, const Options& options, Counters& counters,
-            std::function<SimDisk::Host()> host)
-      : world_(world), options_(options), counters_(counters), host_(std::move(host)) {}
+  SimStores(World& world, const Options& options, Counters& counters, int node,
+            std::function<FakeDisk::Host()> host)
+      : world_(world),
+        options_(options),
+        counters_(counters),
+        node_(node),
+        host_(std::move(host)) {}
 
   void open(Epoch epoch, std::optional<Durability> durability, Opened opened) override;
   void keep_only(const std::vector<Epoch>& epochs, Epoch last) override;
@@ -50,7 +54,8 @@ class SimStores final : public node::Stores {
   World& world_;
   const Options& options_;
   Counters& counters_;
-  std::function<SimDisk::Host()> host_;
+  const int node_;
+  std::function<FakeDisk::Host()> host_;
   std::map<Epoch, Ground> grounds_;
 };
 

@@ -4,7 +4,6 @@
 
 #include "ap/replica/refill.h"
 #include "core/util/check.h"
-#include "tests/sim/sim_disk.h"
 
 namespace capstan::sim {
 namespace {

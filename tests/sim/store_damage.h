@@ -14,6 +14,9 @@
 
 namespace capstan::sim {
 
+inline constexpr ClusterId kCluster{0xc1a5};
+inline constexpr const char* kWal = "wal";  // the log's directory
+
 class StoreDamage {
  public:
   // Truncates or deletes WAL segments, or corrupts or deletes the backend. Returns the name of the

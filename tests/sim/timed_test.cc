@@ -271,13 +271,13 @@ TEST_CASE("cp: two members with data and a witness go on without any one of the 
       story.run_for(300 * kMillisecond);
       // For a moment what the leader sends the other is lost: nothing may become the witness's and
       // the leader's alone for that.
-      story.cluster.net->tap.drop = [leader, other](int from, int to, const node::PeerMessage& m) {
+      story.cluster.net->drop = [leader, other](int from, int to, const node::PeerMessage& m) {
         const auto* cp = std::get_if<cp::Message>(&m);
         return from == leader && to == other && cp && std::holds_alternative<cp::Append>(cp->body);
       };
       story.run_for(100 * kMillisecond);
       story.cluster.node(dies).crash(true);
-      story.cluster.net->tap.drop = nullptr;
+      story.cluster.net->drop = nullptr;
       const Micros died = story.now();
       story.run_for(3 * kSecond);
       const int goes_on = role == 0 ? other : leader;
@@ -344,7 +344,7 @@ TEST_CASE(
     const int upstart = static_cast<int>((static_cast<std::uint64_t>(leader) + 1 + seed % 2) % 3);
     for (const int node : story.all_but(-1)) story.keep_writing(node);
     story.run_for(200 * kMillisecond);
-    story.cluster.net->tap.drop = [upstart](int from, int, const node::PeerMessage& message) {
+    story.cluster.net->drop = [upstart](int from, int, const node::PeerMessage& message) {
       const auto* cp = std::get_if<cp::Message>(&message);
       return from == upstart && cp && std::holds_alternative<cp::VoteRequest>(cp->body);
     };
@@ -354,7 +354,7 @@ TEST_CASE(
     });
     const Micros deposed = story.now();
     story.run_for(30 * kMillisecond);
-    story.cluster.net->tap.drop = nullptr;
+    story.cluster.net->drop = nullptr;
     story.run_for(2 * kSecond);
     CHECK_FALSE(story.cluster.world.failed());
     gaps.push_back(story.longest_stall(story.all_but(-1), deposed, story.now()));

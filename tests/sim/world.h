@@ -56,11 +56,12 @@ struct Streams {
 
 class World {
  public:
-  using Event = lab::VirtualTime::Event;
+  using Event = VirtualTime::Event;
 
   explicit World(std::uint64_t seed) : rng(seed), seed_(seed) {}
 
   Micros now() const { return time_.now(); }
+  VirtualTime& time() { return time_; }
   std::uint64_t seed() const { return seed_; }
 
   void at(Micros when, Event event) { time_.at(when, std::move(event)); }
@@ -89,7 +90,7 @@ class World {
 
  private:
   std::uint64_t seed_;
-  lab::VirtualTime time_;
+  VirtualTime time_;
   std::uint64_t events_ = 0;
   std::uint64_t hash_ = 0xcbf29ce484222325;
   std::array<Note, 50> recent_;

@@ -3,6 +3,7 @@
 
 #include <deque>
 #include <functional>
+#include <list>
 #include <map>
 #include <optional>
 #include <utility>
@@ -12,6 +13,7 @@
 #include "node/machine/backup_format.h"
 #include "node/machine/machine.h"
 #include "node/server/backup_loader.h"
+#include "sim/fake_disk.h"
 
 namespace capstan::test {
 
@@ -51,7 +53,10 @@ class MemoryNode final : private node::Stores, private node::PeerSender {
                                                static_cast<node::PeerSender&>(*this),
                                                static_cast<node::Stores*>(this));
   }
-  void crash() { machine_.reset(); }
+  void crash() {
+    machine_.reset();
+    disks_.clear();
+  }
   node::Machine& machine() { return *machine_; }
 
   // Runs one turn per tick until `done` holds. Returns false after `limit`.
@@ -60,6 +65,7 @@ class MemoryNode final : private node::Stores, private node::PeerSender {
       if (limit <= 0) return false;
       now_ = {now_.monotonic + kTick, now_.wall + kTick};
       machine_->begin_turn(now_);
+      for (sim::FakeDisk& disk : disks_) disk.work();
       for (Task& task : std::exchange(tasks_, {})) task();
       machine_->tick();
       machine_->end_turn();
@@ -106,52 +112,13 @@ class MemoryNode final : private node::Stores, private node::PeerSender {
  private:
   using Task = std::move_only_function<void()>;
 
-  // Has no WAL. Requests complete in the next turn.
-  class MemoryStore final : public node::Store, private Disk {
-   public:
-    MemoryStore(MemoryBase& base, std::deque<Task>& tasks) : base_(base), tasks_(tasks) {}
-    Base& base() override { return base_; }
-    Disk& disk() override { return *this; }
-
-   private:
-    void finish(const Status& status, Task done) {
-      CAPSTAN_ASSERT(status);
-      tasks_.push_back(std::move(done));
-    }
-    void append(std::vector<Record>, std::move_only_function<void(std::uint64_t)> done) override {
-      finish({}, [position = ++position_, done = std::move(done)]() mutable { done(position); });
-    }
-    void checkpoint(Table::Frozen frozen, Task done) override {
-      finish(base_.commit(*frozen), std::move(done));
-    }
-    void amend(Amendment change, Task done) override {
-      finish(base_.amend(change), std::move(done));
-    }
-    void release(std::uint64_t) override {}
-    void read_log(std::uint64_t, std::size_t,
-                  std::move_only_function<void(std::vector<RecoveredRecord>)> done) override {
-      finish({}, [done = std::move(done)]() mutable { done({}); });
-    }
-    void stage(std::vector<Change> rows, Task done) override {
-      finish(base_.stage(rows), std::move(done));
-    }
-    void install(Task done) override { finish(base_.install(), std::move(done)); }
-    void drop_staged() override {
-      finish(base_.drop_staged(), [] {});
-    }
-    Durability durability() const override { return Durability::kSync; }
-    bool writes_allowed() const override { return true; }
-    std::uint64_t wal_bytes() const override { return 0; }
-
-    MemoryBase& base_;
-    std::deque<Task>& tasks_;
-    std::uint64_t position_ = 1;
-  };
-
+  // The store has no WAL from an earlier start. Its requests complete in the next turn.
   std::unique_ptr<node::Store> make_store(Epoch id) {
     const bool restored = bases.contains(id);
-    auto store = std::make_unique<MemoryStore>(bases[id], tasks_);
-    store->node = config.engine.node;
+    sim::FakeDisk& disk = disks_.emplace_back(bases[id]);
+    disk.eager = true;
+    disk.log.position = 1;  // that of a restored WAL
+    auto store = std::make_unique<node::BorrowedStore>(config.engine, bases[id], disk, Recovered{});
     store->recovered.fresh = !restored;
     if (restored && id == node::kLogStore) {
       for (Record& record : node::restored_wal(restored_entry_, config.engine.self, store->node)) {
@@ -170,6 +137,7 @@ class MemoryNode final : private node::Stores, private node::PeerSender {
   Now now_{kSecond, 1'700'000'000 * kSecond};
   cp::EntryId restored_entry_;
   std::deque<Task> tasks_;
+  std::list<sim::FakeDisk> disks_;
   std::unique_ptr<node::Machine> machine_;
 };
 

@@ -12,50 +12,25 @@
 #include "datatypes/data_expiry.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
+#include "sim/fake_disk.h"
 
 namespace capstan::ap {
 namespace {
-
-// Does at once what a beginning asks for; nothing else is.
-class PromptDisk final : public Disk {
- public:
-  explicit PromptDisk(Base& base) : base_(base) {}
-  void checkpoint(Table::Frozen frozen, std::move_only_function<void()> done) override {
-    REQUIRE(base_.commit(*frozen));
-    done();
-  }
-  void install(std::move_only_function<void()> done) override {
-    REQUIRE(base_.install());
-    done();
-  }
-  void append(std::vector<Record>, std::move_only_function<void(std::uint64_t)>) override {}
-  void amend(Amendment, std::move_only_function<void()>) override {}
-  void release(std::uint64_t) override {}
-  void read_log(std::uint64_t, std::size_t,
-                std::move_only_function<void(std::vector<RecoveredRecord>)>) override {}
-  void stage(std::vector<Change>, std::move_only_function<void()>) override {}
-  void drop_staged() override {}
-  Durability durability() const override { return Durability::kSync; }
-  bool writes_allowed() const override { return true; }
-  std::uint64_t wal_bytes() const override { return 0; }
-
- private:
-  Base& base_;
-};
 
 using Rows = std::vector<std::pair<std::string, std::optional<std::string>>>;
 
 // Leaves it unfinished, or returns what it was.
 std::optional<std::string> begin(Base& base, const Rows& rows, bool finish = true) {
-  PromptDisk disk(base);
+  sim::FakeDisk disk(base);
   Beginning beginning({}, 7, base, disk);
   for (const auto& [name, value] : rows) {
     beginning.take(name, value);
     beginning.advance();
+    disk.work();
   }
   if (finish) {
     beginning.finish();
-    while (!beginning.advance()) continue;
+    while (!beginning.advance()) disk.work();
   }
   return Beginning::found_in(base);
 }

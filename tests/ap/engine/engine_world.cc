@@ -11,67 +11,6 @@
 #include "tests/support/copied_base.h"
 
 namespace capstan::ap::test {
-namespace {
-
-class FakeDisk final : public Disk {
- public:
-  struct Job {
-    std::vector<Record> records;
-    std::move_only_function<void(std::uint64_t)> done;
-  };
-
-  FakeDisk(std::vector<RecoveredRecord>& log, std::uint64_t& next, capstan::MemoryBase& base,
-           Durability durability)
-      : log_(log), next_(next), base_(base), durability_(durability) {}
-
-  void append(std::vector<Record> records,
-              std::move_only_function<void(std::uint64_t)> done) override {
-    jobs.push_back({std::move(records), std::move(done)});
-  }
-  void checkpoint(Table::Frozen frozen, std::move_only_function<void()> done) override {
-    CAPSTAN_ASSERT(base_.commit(*frozen));
-    checkpoints.push_back(std::move(done));
-  }
-  void amend(Amendment, std::move_only_function<void()>) override {}
-  void release(std::uint64_t position) override {
-    std::erase_if(log_, [&](const RecoveredRecord& r) { return r.position < position; });
-  }
-  void read_log(std::uint64_t, std::size_t,
-                std::move_only_function<void(std::vector<RecoveredRecord>)>) override {}
-  void stage(std::vector<Change>, std::move_only_function<void()>) override {}
-  void install(std::move_only_function<void()>) override {}
-  void drop_staged() override {}
-  Durability durability() const override { return durability_; }
-  bool writes_allowed() const override { return !full; }
-  bool replication_allowed() const override { return !exhausted; }
-  std::uint64_t wal_bytes() const override { return log_.size(); }
-
-  void complete() {
-    while (!jobs.empty()) {
-      Job job = std::move(jobs.front());
-      jobs.pop_front();
-      const std::uint64_t position = next_++;
-      for (Record& r : job.records) {
-        log_.push_back({r.type, std::move(r.head), std::move(r.body), position});
-      }
-      job.done(position);
-    }
-    if (checkpoints_held) return;
-    for (auto& done : std::exchange(checkpoints, {})) done();
-  }
-
-  std::deque<Job> jobs;
-  std::vector<std::move_only_function<void()>> checkpoints;
-  bool held = false, checkpoints_held = false, full = false, exhausted = false;
-
- private:
-  std::vector<RecoveredRecord>& log_;
-  std::uint64_t& next_;
-  capstan::MemoryBase& base_;
-  Durability durability_;
-};
-
-}  // namespace
 
 struct EngineWorld::Node final : Sender {
   void send(MemberId to, Message message) override {
@@ -85,15 +24,9 @@ struct EngineWorld::Node final : Sender {
   EngineWorld* world = nullptr;
   std::size_t index = 0;
   std::deque<Frame> arriving;  // in the order in which they were sent
-  NodeId id;
-  std::uint64_t gap_end = 0;  // the WAL below this position is lost
   Micros clock_error = 0;
   ClockOffsets clocks;
-  Incarnation incarnation = 0;
-  std::vector<RecoveredRecord> log;
-  std::uint64_t next_position = 1;
-  std::unique_ptr<capstan::MemoryBase> base = std::make_unique<capstan::MemoryBase>();
-  std::unique_ptr<FakeDisk> disk;
+  sim::MemoryStore store;
   std::unique_ptr<Engine> engine;
 };
 
@@ -112,30 +45,31 @@ std::size_t EngineWorld::newcomer() {
   nodes_.push_back(std::make_unique<Node>());
   nodes_[i]->world = this;
   nodes_[i]->index = i;
-  nodes_[i]->id = {1000 + i};
+  nodes_[i]->store.node = {1000 + i};
   return i;
 }
 
 std::size_t EngineWorld::newcomer_like(std::size_t member) {
   const std::size_t i = newcomer();
-  nodes_[i]->base = capstan::test::copied_base(*nodes_[member]->base);
-  CAPSTAN_ASSERT(nodes_[i]->base);
+  const auto copy = capstan::test::copied_base(base(member));
+  CAPSTAN_ASSERT(copy);
+  nodes_[i]->store.replace_base(copy->contents());
   return i;
 }
 
 Engine& EngineWorld::engine(std::size_t i) { return *nodes_[i]->engine; }
+sim::FakeDisk& EngineWorld::disk(std::size_t i) { return *nodes_[i]->store.disk; }
 
 void EngineWorld::start(std::size_t i) {
   Node& node = *nodes_[i];
-  node.engine.reset();
+  vanish(i);
   node.arriving.clear();  // sent while it was not there
-  node.disk = std::make_unique<FakeDisk>(node.log, node.next_position, *node.base, durability_);
+  disk(i).sync_policy = durability_;
+  disk(i).eager = true;
   EngineConfig config;
   config.cluster = {1};
   config.self = id(i);
   config.name = "n" + std::to_string(i + 1);
-  config.node = node.id;
-  config.incarnation = ++node.incarnation;
   config.joins = i >= first_;
   for (std::size_t m = 0; m < nodes_.size(); ++m) {
     if (m < first_ || m == i) config.members.push_back({id(m), "n" + std::to_string(m + 1)});
@@ -144,18 +78,14 @@ void EngineWorld::start(std::size_t i) {
   config.seed = i;
   node.clocks = ClockOffsets();
   config.clocks = &node.clocks;
-  Recovered recovered;
-  recovered.records = node.log;
-  if (node.gap_end != 0) recovered.impaired = "a segment is missing";
-  recovered.impaired_last = node.gap_end;
-  recovered.fresh = node.log.empty();
+  Recovered recovered = node.store.start(config);
   node.engine =
-      std::make_unique<Engine>(config, *node.base, *node.disk, node, std::move(recovered));
+      std::make_unique<Engine>(config, *node.store.base, disk(i), node, std::move(recovered));
 }
 
 void EngineWorld::vanish(std::size_t i) {
   nodes_[i]->engine.reset();
-  nodes_[i]->disk.reset();
+  nodes_[i]->store.reopen();
 }
 
 void EngineWorld::crash(std::size_t i) {
@@ -168,45 +98,40 @@ void EngineWorld::crash(std::size_t i) {
 }
 
 void EngineWorld::lose_wal(std::size_t i) {
-  nodes_[i]->log.clear();
-  nodes_[i]->gap_end = nodes_[i]->next_position;
+  disk(i).log.records.clear();
+  nodes_[i]->store.damage.impaired = "a segment is missing";
+  nodes_[i]->store.damage.impaired_last = disk(i).log.position + 1;
 }
 
 void EngineWorld::wipe(std::size_t i) {
   Node& node = *nodes_[i];
   CAPSTAN_ASSERT(!node.engine);
-  node.log.clear();
-  node.base = std::make_unique<capstan::MemoryBase>();
-  node.id.value += 1000;
-  node.incarnation = 0;
+  node.store = {.node = {node.store.node.value + 1000}};
 }
 
-EngineWorld::Backup EngineWorld::back_up(std::size_t i) const {
-  return {nodes_[i]->base->contents(), nodes_[i]->log, nodes_[i]->incarnation};
-}
+EngineWorld::Backup EngineWorld::back_up(std::size_t i) const { return nodes_[i]->store.back_up(); }
 
 void EngineWorld::restore(std::size_t i, const Backup& backup) {
   CAPSTAN_ASSERT(!nodes_[i]->engine);
-  nodes_[i]->base = std::make_unique<capstan::MemoryBase>(backup.base);
-  nodes_[i]->log = backup.log;
+  nodes_[i]->store.restore(backup);
   // start() counts in steps of one, so that tests can name incarnations.
-  nodes_[i]->incarnation = next_ap_incarnation(backup.incarnation, rng_.next()) - 1;
+  nodes_[i]->store.incarnation = next_ap_incarnation(backup.incarnation, rng_.next()) - 1;
 }
 
 void EngineWorld::damage(std::size_t i, const std::function<bool(ByteView key)>& lost) {
   Node& node = *nodes_[i];
   CAPSTAN_ASSERT(!node.engine);
   const WholeRecords each = [&](Space space, const Visitor& visit) {
-    for (const auto& [key, value] : node.base->contents().live[static_cast<std::size_t>(space)]) {
+    for (const auto& [key, value] : base(i).contents().live[static_cast<std::size_t>(space)]) {
       if (!(lost && lost(key)) && !visit(key, value)) return;
     }
   };
-  auto anew = std::make_unique<capstan::MemoryBase>();
-  CAPSTAN_ASSERT(anew->commit(refill_rows(each, node.log)));
-  node.base = std::move(anew);
+  capstan::MemoryBase anew;
+  CAPSTAN_ASSERT(anew.commit(refill_rows(each, disk(i).recovered())));
+  node.store.replace_base(anew.contents());
 }
 
-const capstan::MemoryBase& EngineWorld::base(std::size_t i) const { return *nodes_[i]->base; }
+const capstan::MemoryBase& EngineWorld::base(std::size_t i) const { return *nodes_[i]->store.base; }
 
 void EngineWorld::stop(std::size_t i) {
   bool done = false;
@@ -232,15 +157,6 @@ void EngineWorld::cut(std::vector<std::set<std::size_t>> sides) {
 
 void EngineWorld::heal() { sides_.clear(); }
 
-void EngineWorld::hold_disk(std::size_t node, bool held) { nodes_[node]->disk->held = held; }
-void EngineWorld::hold_checkpoints(std::size_t node, bool held) {
-  nodes_[node]->disk->checkpoints_held = held;
-}
-void EngineWorld::full_disk(std::size_t node, bool full) { nodes_[node]->disk->full = full; }
-void EngineWorld::exhaust_wal(std::size_t node, bool exhausted) {
-  nodes_[node]->disk->exhausted = exhausted;
-}
-
 void EngineWorld::set_clock_error(std::size_t node, Micros error) {
   nodes_[node]->clock_error = error;
 }
@@ -264,7 +180,7 @@ void EngineWorld::turn(std::size_t i, bool tick) {
     CAPSTAN_ASSERT(body);
     node.engine->receive(id(frame.from), Message{frame.epoch, std::move(*body)});
   }
-  if (!node.disk->held) node.disk->complete();
+  while (!disk(i).held && disk(i).work()) continue;
   if (tick) node.engine->tick();
   node.engine->end_turn();
 }
@@ -317,9 +233,9 @@ std::shared_ptr<std::optional<Reply>> EngineWorld::submit(std::size_t i, Request
   request.request_id = std::move(request_id);
   node.engine->submit(std::move(request), [reply](Reply r) { *reply = std::move(r); });
   node.engine->end_turn();
-  if (!node.disk->held) {
+  if (!disk(i).held) {
     node.engine->begin_turn(now(node));
-    node.disk->complete();
+    while (disk(i).work()) continue;
     node.engine->end_turn();
   }
   return reply;

@@ -14,6 +14,7 @@
 #include "ap/engine/engine.h"
 #include "core/storage/memory_base.h"
 #include "core/util/random.h"
+#include "sim/memory_store.h"
 
 namespace capstan::ap::test {
 
@@ -46,10 +47,11 @@ class EngineWorld {
   // Frames between nodes of different sides are dropped; the link is reported closed after E.
   void cut(std::vector<std::set<std::size_t>> sides);
   void heal();
-  void hold_disk(std::size_t node, bool held);
-  void hold_checkpoints(std::size_t node, bool held);
-  void full_disk(std::size_t node, bool full);
-  void exhaust_wal(std::size_t node, bool exhausted);  // withdraws Disk::replication_allowed()
+  void hold_disk(std::size_t node, bool held) { disk(node).held = held; }
+  void hold_checkpoints(std::size_t node, bool held) { disk(node).checkpoints_held = held; }
+  void full_disk(std::size_t node, bool full) { disk(node).space = !full; }
+  // Withdraws Disk::replication_allowed().
+  void exhaust_wal(std::size_t node, bool exhausted) { disk(node).wal_space = !exhausted; }
   void set_clock_error(std::size_t node, Micros error);  // of its wall clock
   Micros true_time() const { return 1'000'000 * kSecond + static_cast<Micros>(ticks_) * kTick; }
   void crash(std::size_t node);  // what was not durable is lost; stays down
@@ -58,11 +60,7 @@ class EngineWorld {
   void lose_wal(std::size_t node);  // while down; every later start reports the gap
   void wipe(std::size_t node);  // while down: an empty disk, another node id
   // While down: its disk as a backup has it, and such a one put back.
-  struct Backup {
-    capstan::MemoryBase::Contents base;
-    std::vector<RecoveredRecord> log;
-    Incarnation incarnation = 0;
-  };
+  using Backup = sim::MemoryStore::Backup;
   Backup back_up(std::size_t node) const;
   void restore(std::size_t node, const Backup& backup);
   // While down: its next life finds that its base was damaged. `lost`: which records with it.
@@ -82,6 +80,7 @@ class EngineWorld {
 
  private:
   struct Node;
+  sim::FakeDisk& disk(std::size_t node);
   void turn(std::size_t node, bool tick);
   Now now(const Node& node) const;
   bool passes(std::size_t a, std::size_t b) const;

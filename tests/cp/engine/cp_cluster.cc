@@ -3,122 +3,9 @@
 #include <doctest/doctest.h>
 
 #include "core/util/clock_offsets.h"
+#include "sim/memory_store.h"
 
 namespace capstan::test {
-
-// ---- Disk ---------------------------------------------------------------------------------------
-
-void CpDisk::append(std::vector<Record> records,
-                    std::move_only_function<void(std::uint64_t)> done) {
-  auto shared = std::make_shared<std::move_only_function<void(std::uint64_t)>>(std::move(done));
-  auto group = std::make_shared<std::vector<Record>>(std::move(records));
-  jobs_.push_back({[this, group, shared] {
-                     ++position_;
-                     for (Record& record : *group) {
-                       records_.push_back({record.type, record.head, record.body, position_});
-                     }
-                     (*shared)(position_);
-                   },
-                   false});
-}
-
-void CpDisk::checkpoint(Table::Frozen frozen, std::move_only_function<void()> done) {
-  auto shared = std::make_shared<std::move_only_function<void()>>(std::move(done));
-  jobs_.push_back({[this, frozen, shared] {
-                     if (on_checkpoint) on_checkpoint();
-                     ++checkpoints;
-                     REQUIRE(base_.commit(*frozen).has_value());
-                     (*shared)();
-                   },
-                   true});
-}
-
-void CpDisk::amend(Amendment amendment, std::move_only_function<void()> done) {
-  auto shared = std::make_shared<std::move_only_function<void()>>(std::move(done));
-  jobs_.push_back({[this, amendment, shared] {
-                     ++amendments;
-                     REQUIRE(base_.amend(amendment).has_value());
-                     (*shared)();
-                   },
-                   true});
-}
-
-void CpDisk::release(std::uint64_t position) {
-  const auto kept = std::ranges::stable_partition(
-      records_, [position](const RecoveredRecord& r) { return r.position < position; });
-  past_.insert(past_.end(), records_.begin(), kept.begin());
-  records_.erase(records_.begin(), kept.begin());
-}
-
-void CpDisk::read_log(std::uint64_t position, std::size_t bytes_max,
-                      std::move_only_function<void(std::vector<RecoveredRecord>)> done) {
-  auto shared = std::make_shared<decltype(done)>(std::move(done));
-  jobs_.push_back({[this, position, bytes_max, shared] {
-                     std::vector<RecoveredRecord> out;
-                     std::size_t bytes = 0;
-                     for (const auto* part : {&past_, &records_}) {
-                       for (const RecoveredRecord& record : *part) {
-                         if (!past_kept || record.position < position) continue;
-                         if (bytes > bytes_max && record.position != out.back().position) break;
-                         out.push_back(record);
-                         bytes += record.body ? record.body->size() : 1;
-                       }
-                     }
-                     if (!out.empty()) ++log_reads;
-                     (*shared)(std::move(out));
-                   },
-                   true});
-}
-
-void CpDisk::stage(std::vector<Change> changes, std::move_only_function<void()> done) {
-  auto shared = std::make_shared<std::move_only_function<void()>>(std::move(done));
-  auto piece = std::make_shared<std::vector<Change>>(std::move(changes));
-  jobs_.push_back({[this, piece, shared] {
-                     REQUIRE(base_.stage(*piece).has_value());
-                     (*shared)();
-                   },
-                   true});
-}
-
-void CpDisk::install(std::move_only_function<void()> done) {
-  auto shared = std::make_shared<std::move_only_function<void()>>(std::move(done));
-  jobs_.push_back({[this, shared] {
-                     ++installs;
-                     REQUIRE(base_.install().has_value());
-                     (*shared)();
-                   },
-                   true});
-}
-
-void CpDisk::drop_staged() {
-  jobs_.push_back({[this] { REQUIRE(base_.drop_staged().has_value()); }, true});
-}
-
-bool CpDisk::work() {
-  bool any = false;
-  std::deque<Job> jobs = std::exchange(jobs_, {}), kept;
-  for (Job& job : jobs) {
-    if (job.keeper ? checkpoints_held : held) {
-      kept.push_back(std::move(job));
-      continue;
-    }
-    job.run();
-    any = true;
-  }
-  jobs_.insert(jobs_.begin(), kept.begin(), kept.end());
-  return any;
-}
-
-void CpDisk::crash() { jobs_.clear(); }
-
-void CpDisk::adopt(std::vector<RecoveredRecord> records, std::uint64_t position) {
-  records_ = std::move(records);
-  position_ = position;
-}
-
-std::vector<RecoveredRecord> CpDisk::recovered() const { return records_; }
-
-// ---- Cluster ------------------------------------------------------------------------------------
 
 struct CpCluster::Node final : cp::Sender {
   Node(CpCluster& cluster, int number) : cluster(cluster), number(number) {}
@@ -127,24 +14,16 @@ struct CpCluster::Node final : cp::Sender {
   }
   CpCluster& cluster;
   int number;
-  NodeId node;
-  Incarnation incarnation = 0;
+  sim::MemoryStore store;
   std::uint64_t restores = 0;
   ClockOffsets clocks;
-  std::unique_ptr<MemoryBase> base;
-  std::unique_ptr<CpDisk> disk;
   std::unique_ptr<cp::Engine> engine;
   std::deque<Packet> inbox;
-  std::string impaired;
-  std::uint64_t impaired_position = 0;
   std::deque<std::function<void(cp::Engine&)>> calls;
 };
 
 CpCluster::CpCluster(Options options) : options_(options) {
-  for (int n = 1; n <= options_.members; ++n) {
-    nodes_.emplace(n, std::make_unique<Node>(*this, n));
-    wipe(n);
-  }
+  for (int n = 1; n <= options_.members; ++n) add_machine(n);
   for (int n = 1; n <= options_.members; ++n) start(n);
 }
 
@@ -153,8 +32,8 @@ CpCluster::~CpCluster() {
 }
 
 cp::Engine& CpCluster::engine(int n) { return *nodes_.at(n)->engine; }
-CpDisk& CpCluster::disk(int n) { return *nodes_.at(n)->disk; }
-const MemoryBase& CpCluster::base(int n) const { return *nodes_.at(n)->base; }
+CpDisk& CpCluster::disk(int n) { return *nodes_.at(n)->store.disk; }
+const MemoryBase& CpCluster::base(int n) const { return *nodes_.at(n)->store.base; }
 bool CpCluster::up(int n) const { return nodes_.at(n)->engine != nullptr; }
 
 Member CpCluster::member(int n) {
@@ -170,49 +49,37 @@ void CpCluster::add_machine(int n) {
 void CpCluster::wipe(int n) {
   Node& node = *nodes_.at(n);
   REQUIRE(node.engine == nullptr);
-  node.node = {1000 + ++disks_};
-  node.incarnation = 0;
-  node.base = std::make_unique<MemoryBase>();
-  node.disk = std::make_unique<CpDisk>(*node.base);
-  node.impaired.clear();
+  node.store = {.node = {1000 + ++disks_}};
 }
 
 void CpCluster::change_base(int n, Space space, const std::string& key,
                             const std::function<void(std::string&)>& change) {
   Node& node = *nodes_.at(n);
   REQUIRE(node.engine == nullptr);
-  auto row = *node.base->get(space, key);
+  auto row = *node.store.base->get(space, key);
   REQUIRE(row.has_value());
   change(*row);
-  REQUIRE(node.base->commit({{space, key, *row}}).has_value());
+  REQUIRE(node.store.base->commit({{space, key, *row}}).has_value());
 }
 
 void CpCluster::rot(int n) {
   Node& node = *nodes_.at(n);
   REQUIRE(node.engine == nullptr);
-  const std::vector<RecoveredRecord> all = node.disk->recovered();
-  REQUIRE(!all.empty());
-  const std::uint64_t from = all[all.size() / 2].position;
+  std::vector<RecoveredRecord>& log = node.store.disk->log.records;
+  REQUIRE(!log.empty());
+  const std::uint64_t from = log[log.size() / 2].position;
   // What is left: the records before. Later ones are written behind the gap.
-  std::vector<RecoveredRecord> kept = all;
-  std::erase_if(kept, [from](const RecoveredRecord& r) { return r.position >= from; });
-  const std::uint64_t position = node.disk->position();
-  node.disk = std::make_unique<CpDisk>(*node.base);
-  node.disk->adopt(std::move(kept), position);
-  node.impaired = "test: group checksum";
-  node.impaired_position = from;
+  std::erase_if(log, [from](const RecoveredRecord& r) { return r.position >= from; });
+  node.store.damage.impaired = "test: group checksum";
+  node.store.damage.impaired_position = node.store.damage.impaired_last = from;
 }
 
 std::function<void()> CpCluster::copy_disk(int n) {
   Node& node = *nodes_.at(n);
-  return [&node, incarnation = node.incarnation, contents = node.base->contents(),
-          records = node.disk->recovered(), position = node.disk->position()] {
+  return [&node, backup = node.store.back_up()] {
     REQUIRE(node.engine == nullptr);
     ++node.restores;
-    node.incarnation = incarnation;
-    node.base = std::make_unique<MemoryBase>(contents);
-    node.disk = std::make_unique<CpDisk>(*node.base);
-    node.disk->adopt(records, position);
+    node.store.restore(backup);
   };
 }
 
@@ -223,8 +90,6 @@ void CpCluster::start(int n) {
   config.cluster = {7};
   config.self = id(n);
   config.name = "n" + std::to_string(n);
-  config.node = node.node;
-  config.incarnation = ++node.incarnation;
   for (int m = 1; m <= options_.members; ++m) {
     config.members.push_back(member(m));
     config.members.back().witness = m == options_.witness;
@@ -243,12 +108,8 @@ void CpCluster::start(int n) {
   config.incompatible = [this, n](const std::string& message) { halted[n] = message; };
   node.clocks = ClockOffsets();
   config.clocks = &node.clocks;
-  Recovered recovered;
-  recovered.records = node.disk->recovered();
-  recovered.fresh = recovered.records.empty() && node.impaired.empty();
-  recovered.impaired = node.impaired;
-  recovered.impaired_position = recovered.impaired_last = node.impaired_position;
-  node.engine = std::make_unique<cp::Engine>(config, *node.base, *node.disk, node,
+  Recovered recovered = node.store.start(config);
+  node.engine = std::make_unique<cp::Engine>(config, *node.store.base, *node.store.disk, node,
                                              std::move(recovered), options_.own);
   for (auto& [m, other] : nodes_) {
     if (m == n || !other->engine) continue;
@@ -267,12 +128,7 @@ void CpCluster::crash(int n) {
   Node& node = *nodes_.at(n);
   REQUIRE(node.engine != nullptr);
   node.engine.reset();
-  node.disk->crash();
-  // As a process that opens its base anew.
-  node.base = std::make_unique<MemoryBase>(node.base->contents());
-  auto disk = std::make_unique<CpDisk>(*node.base);
-  disk->adopt(node.disk->recovered(), node.disk->position());
-  node.disk = std::move(disk);
+  node.store.replace_base(node.store.base->contents());  // drops a staged snapshot
   node.inbox.clear();
   node.calls.clear();
   std::erase_if(packets_, [n](const Packet& p) { return p.from == n || p.to == n; });
@@ -287,7 +143,7 @@ bool CpCluster::turn(Node& node, bool tick) {
   const Micros error = clock_errors[node.number];
   const Now now{now_.monotonic, wall() + error};
   node.engine->begin_turn(now);
-  bool any = node.disk->work();
+  bool any = node.store.disk->work();
   for (auto& call : std::exchange(node.calls, {})) {
     call(*node.engine);
     any = true;

@@ -17,60 +17,11 @@
 
 #include "core/storage/memory_base.h"
 #include "cp/engine/engine.h"
+#include "sim/fake_disk.h"
 
 namespace capstan::test {
 
-class CpDisk final : public Disk {
- public:
-  explicit CpDisk(MemoryBase& base) : base_(base) {}
-
-  void append(std::vector<Record> records,
-              std::move_only_function<void(std::uint64_t)> done) override;
-  void checkpoint(Table::Frozen frozen, std::move_only_function<void()> done) override;
-  void amend(Amendment amendment, std::move_only_function<void()> done) override;
-  void release(std::uint64_t position) override;
-  void read_log(std::uint64_t position, std::size_t bytes_max,
-                std::move_only_function<void(std::vector<RecoveredRecord>)> done) override;
-  void stage(std::vector<Change> changes, std::move_only_function<void()> done) override;
-  void install(std::move_only_function<void()> done) override;
-  void drop_staged() override;
-  Durability durability() const override { return Durability::kSync; }
-  bool writes_allowed() const override { return space; }
-  bool replication_allowed() const override { return wal_space; }
-  std::uint64_t wal_bytes() const override { return records_.size(); }
-
-  // Carries out what is queued. False: there was nothing.
-  bool work();
-  // The process died: forget what was not durable.
-  void crash();
-  std::vector<RecoveredRecord> recovered() const;
-  // As a process finds it that opens the log anew; later groups go behind `position`.
-  void adopt(std::vector<RecoveredRecord> records, std::uint64_t position);
-  std::uint64_t position() const { return position_; }
-  std::size_t records() const { return records_.size(); }
-
-  bool held = false;  // nothing becomes durable
-  bool checkpoints_held = false;
-  bool space = true;
-  bool wal_space = true;
-  bool past_kept = false;  // what was released can still be read
-  int log_reads = 0;       // that found something
-  int checkpoints = 0;
-  int amendments = 0;
-  int installs = 0;
-  std::function<void()> on_checkpoint;  // before each is committed
-
- private:
-  struct Job {
-    std::function<void()> run;
-    bool keeper;
-  };
-  MemoryBase& base_;
-  std::deque<Job> jobs_;
-  std::vector<RecoveredRecord> records_;
-  std::vector<RecoveredRecord> past_;
-  std::uint64_t position_ = 0;
-};
+using CpDisk = sim::FakeDisk;
 
 class CpCluster {
  public:

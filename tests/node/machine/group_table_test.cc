@@ -7,7 +7,7 @@
 #include "ap/engine/engine.h"
 #include "core/storage/memory_base.h"
 #include "cp/engine/engine.h"
-#include "tests/node/machine/manual_disk.h"
+#include "sim/memory_store.h"
 
 namespace capstan::node {
 namespace {
@@ -20,7 +20,8 @@ struct ThreeGroups : PeerSender {
       EngineConfig config;
       config.self = {1};
       config.members = {{config.self, "n1"}, {peer, "n2"}};
-      auto store = std::make_unique<BorrowedStore>(config, bases[id], disk, Recovered{});
+      auto store =
+          std::make_unique<BorrowedStore>(config, *stores[id].base, *stores[id].disk, Recovered{});
       store->node = {100 + id.value};
       table.start(id, config, std::move(store));
     }
@@ -34,7 +35,7 @@ struct ThreeGroups : PeerSender {
   void run(Micros duration) {
     for (const Micros end = now + duration; now < end; now += kTick) {
       table.begin_turn({.monotonic = now, .wall = now});
-      disk.finish_all();
+      for (auto& [id, memory] : stores) memory.disk->work();
       table.tick();
       table.end_turn(Mode::kCp);
       table.end_turn(Mode::kAp);
@@ -44,8 +45,7 @@ struct ThreeGroups : PeerSender {
   const MemberId peer{2};
   Micros now = kSecond;
   std::set<Epoch> senders;
-  std::map<Epoch, MemoryBase> bases;
-  ManualDisk disk;
+  std::map<Epoch, sim::MemoryStore> stores;
   GroupTable table{*this, {}};
 };
 

@@ -8,7 +8,7 @@
 #include "core/storage/memory_base.h"
 #include "core/util/limits.h"
 #include "core/util/version.h"
-#include "tests/node/machine/manual_disk.h"
+#include "sim/fake_disk.h"
 
 namespace capstan::node {
 namespace {
@@ -44,7 +44,7 @@ struct Alone {
     now.monotonic += kTick;
     now.wall += kTick;
     machine->begin_turn(now);
-    disk.finish_all();
+    disk.work();
     for (auto& [request, reply] : requests) {
       machine->submit(std::move(request), [into = reply](Reply r) { *into = std::move(r); });
     }
@@ -68,7 +68,7 @@ struct Alone {
   }
 
   MemoryBase base;
-  ManualDisk disk;
+  sim::FakeDisk disk{base};
   Nowhere peers;
   Now now{kSecond, 1'700'000'000 * kSecond};
   std::optional<Machine> machine;
