@@ -34,11 +34,25 @@ std::string about(const Asked& asked) { return "[" + lab::describe(asked.op) + "
 
 }  // namespace
 
+std::string difference(const Dump& a, const Dump& b) {
+  std::string text;
+  for (const auto& [key, value] : a) {
+    const auto there = b.find(key);
+    if (there == b.end()) text += " " + key + "=" + value + " is only in the first";
+    if (there != b.end() && there->second != value) {
+      text += " " + key + "=" + value + " is " + there->second + " in the second";
+    }
+  }
+  for (const auto& [key, value] : b) {
+    if (!a.contains(key)) text += " " + key + "=" + value + " is only in the second";
+  }
+  return text;
+}
+
 void ApOracle::turned(int node) {
-  const node::Machine* machine = nodes_[static_cast<std::size_t>(node)]->machine();
+  const node::Machine* machine = nodes_.at(node).machine();
   if (machine == nullptr || world_.failed()) return;
-  ap::Engine::Fingerprint now =
-      nodes_[static_cast<std::size_t>(node)]->machine()->ap_engine()->fingerprint();
+  ap::Engine::Fingerprint now = machine->ap_engine()->fingerprint();
   std::optional<ap::Engine::Fingerprint>& last = last_[static_cast<std::size_t>(node)];
   if (!now.provisional && (!last || last->provisional)) {
     const bool wrote = last ? now.vector.of(last->actor) > last->vector.of(last->actor)
@@ -54,8 +68,8 @@ void ApOracle::turned(int node) {
   const auto [known, first] = digests_.emplace(hash_of(now), now.digest);
   counters_.add("digests compared", first ? 0 : 1);
   if (!first && known->second != now.digest) {
-    world_.fail("equal vector, equal digest", nodes_[static_cast<std::size_t>(node)]->name() +
-                                                  " at " + text_of(now.vector) + beside(node, now));
+    world_.fail("equal vector, equal digest",
+                nodes_.at(node).name() + " at " + text_of(now.vector) + beside(node, now));
   }
   last = std::move(now);
 }
@@ -63,35 +77,20 @@ void ApOracle::turned(int node) {
 // What is there and on nodes of the same vector is not, and the other way round.
 std::string ApOracle::beside(int node, const ap::Engine::Fingerprint& now) {
   const auto visible = [](node::Machine& machine) {
-    auto found = std::make_shared<std::map<std::string, std::string>>();
-    Request all;
-    all.body =
-        RangeRequest{.range = {std::string(1, '\0'), std::string(1, '\0')}, .serializable = true};
-    machine.submit(std::move(all), [found](Reply reply) {
-      const auto* range = std::get_if<RangeResult>(&reply.body);
-      if (range == nullptr) return;
-      for (const KeyValue& kv : range->kvs) found->emplace(kv.key, kv.value);
-    });
-    return *found;
+    Dump found;
+    const Reply reply = reply_at_once(machine, kReadAll);
+    if (const auto* range = std::get_if<RangeResult>(&reply.body)) {
+      for (const KeyValue& kv : range->kvs) found.emplace(kv.key, kv.value);
+    }
+    return found;
   };
   std::string text;
-  const auto here = visible(*nodes_[static_cast<std::size_t>(node)]->machine());
+  const auto here = visible(*nodes_.at(node).machine());
   for (std::size_t i = 0; i < nodes_.size(); ++i) {
     node::Machine* machine = nodes_[i]->machine();
     if (static_cast<int>(i) == node || machine == nullptr) continue;
     if (machine->ap_engine()->fingerprint().vector != now.vector) continue;
-    const auto there = visible(*machine);
-    text += "; beside " + nodes_[i]->name() + ":";
-    for (const auto& [key, value] : here) {
-      const auto other = there.find(key);
-      if (other == there.end()) text += " only here " + key + "=" + value;
-      if (other != there.end() && other->second != value) {
-        text += " here " + key + "=" + value + ", there " + other->second;
-      }
-    }
-    for (const auto& [key, value] : there) {
-      if (!here.contains(key)) text += " only there " + key + "=" + value;
-    }
+    text += "; beside " + nodes_[i]->name() + ":" + difference(here, visible(*machine));
   }
   return text;
 }
@@ -104,21 +103,17 @@ void ApOracle::witness(std::size_t operation, const Asked& asked, node::Machine&
   before.whole = now.ahead_hash == 0;
   if (wrong_clocks_ && now.provisional) provisional_[now.actor.node].push_back(operation);
   before.stalled = machine.ap_engine()->stalled();
-  Request look;
-  look.body = RangeRequest{.range = {asked.op.key, ""}, .serializable = true};
-  auto read = std::make_shared<std::optional<std::string>>();
-  machine.submit(std::move(look), [read](Reply reply) {
-    const auto* range = std::get_if<RangeResult>(&reply.body);
-    if (range != nullptr && !range->kvs.empty()) *read = range->kvs.front().value;
-  });
-  before.value = *read;
+  const Reply reply =
+      reply_at_once(machine, RangeRequest{.range = {asked.op.key, ""}, .serializable = true});
+  const auto* range = std::get_if<RangeResult>(&reply.body);
+  if (range != nullptr && !range->kvs.empty()) before.value = range->kvs.front().value;
   before_[operation] = std::move(before);
 }
 
 bool ApOracle::converged(bool whole) const {
   const auto& first = last(members_.front());
   return std::ranges::all_of(members_, [&](int i) {
-    const SimNode& node = *nodes_[static_cast<std::size_t>(i)];
+    const SimNode& node = nodes_.at(i);
     const auto& now = last(i);
     return node.running() && !node.stopping() && !node.refills() && now &&
            (!whole || now->ahead_hash == 0) && now->vector == first->vector &&

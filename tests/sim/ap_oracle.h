@@ -29,6 +29,13 @@
 
 namespace capstan::sim {
 
+inline const RangeRequest kReadAll{.range = {std::string(1, '\0'), std::string(1, '\0')},
+                                   .serializable = true};
+
+using Dump = std::map<std::string, std::string>;
+// Lists the keys in which two nodes differ.
+std::string difference(const Dump& a, const Dump& b);
+
 class ApOracle {
  public:
   ApOracle(World& world, Counters& counters, Nodes& nodes, bool wrong_clocks = false)

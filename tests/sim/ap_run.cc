@@ -25,23 +25,6 @@ constexpr Micros kConvergeWithin = 10 * kSecond;
 constexpr Micros kEndedWithin = 10 * kSecond;
 constexpr Micros kHangsAtMost = 3 * kSecond;
 
-using Dump = std::map<std::string, std::string>;
-
-std::string difference(const Dump& a, const Dump& b) {
-  std::string text;
-  for (const auto& [key, value] : a) {
-    const auto there = b.find(key);
-    if (there == b.end()) text += " " + key + "=" + value + " is only in the first";
-    if (there != b.end() && there->second != value) {
-      text += " " + key + "=" + value + " is " + there->second + " in the second";
-    }
-  }
-  for (const auto& [key, value] : b) {
-    if (!a.contains(key)) text += " " + key + "=" + value + " is only in the second";
-  }
-  return text;
-}
-
 // KeyspaceUsers checks its own TTLs, some of which outlast the run.
 bool keeps_short_ttls(const ap::Engine& engine) {
   bool own = false, others = false;
@@ -65,8 +48,7 @@ class ApRun {
         listener_(cluster_),
         oversized_(cluster_, seed) {}
 
-  World& world() { return cluster_.world; }
-  std::uint64_t struck() const { return cluster_.faults->struck(); }
+  Cluster& cluster() { return cluster_; }
 
   void run() {
     cluster_.clients.set_budget(120);
@@ -93,7 +75,7 @@ class ApRun {
     backups_.stop();
     settle_members();
     check_convergence();
-    check_keyspaces();
+    if (cluster_.options.keyspaces) keyspace_users_.verify(members_, kConvergeWithin);
     finish_watchers();
     check_accounts();
     check_users();
@@ -104,6 +86,8 @@ class ApRun {
   }
 
  private:
+  World& world() { return cluster_.world; }
+
   Cluster::Hooks hooks() {
     Cluster::Hooks hooks;
     hooks.started = [this](int node) {
@@ -128,8 +112,7 @@ class ApRun {
       const auto settled = [&] {
         return changes.open() == 0 && !(members_ = changes.settle()).empty();
       };
-      if (!cluster_.run_while_waiting(world().now() + kConvergeWithin, settled,
-                                      10 * kMillisecond)) {
+      if (!cluster_.within(kConvergeWithin, settled, 10 * kMillisecond)) {
         return world().fail("members", "10 s after the heal not all agree on who belongs:" +
                                            cluster_.faults->members().views());
       }
@@ -160,35 +143,21 @@ class ApRun {
     cluster_.net->end_replays();
   }
 
-  void check_keyspaces() {
-    if (world().failed() || !cluster_.options.keyspaces) return;
-    if (!cluster_.run_while_waiting(world().now() + kConvergeWithin,
-                                    [this] { return keyspace_users_.alike(members_); })) {
-      return world().fail("keyspaces", "the copies of a keyspace do not become equal");
-    }
-    const std::string wrong = keyspace_users_.check(members_);
-    if (!wrong.empty()) world().fail("keyspaces", wrong);
-  }
-
   void finish_watchers() {
     if (world().failed()) return;
     watchers_.finish();
-    if (!cluster_.run_while_waiting(world().now() + kConvergeWithin,
-                                    [this] { return watchers_.finished(); })) {
+    if (!cluster_.within(kConvergeWithin, [this] { return watchers_.finished(); })) {
       world().fail("watch", "a watcher has not come to the end 10 s after all nodes were equal");
     }
   }
 
   template <class Result>
   std::optional<Result> ask_now(int node, RequestBody body) {
-    auto slot = std::make_shared<std::optional<Result>>();
-    Request request;
-    request.body = std::move(body);
-    cluster_.node(node).submit(std::move(request), [slot](Reply reply) {
-      if (auto* result = std::get_if<Result>(&reply.body)) *slot = std::move(*result);
-    });
-    cluster_.run_while_waiting(world().now() + kSecond, [&] { return slot->has_value(); });
-    return std::move(*slot);
+    const Micros limit = world().now() + kSecond;
+    Reply reply = cluster_.ask(node, std::move(body), kSecond).value_or(Reply());
+    if (auto* result = std::get_if<Result>(&reply.body)) return std::move(*result);
+    world().run_until(limit);
+    return std::nullopt;
   }
 
   void check_accounts() {
@@ -197,9 +166,7 @@ class ApRun {
     std::vector<Dump> dumps;
     for (const int node : members_) {
       auto book = ask_now<BooksResult>(node, BooksRequest{});
-      auto all = ask_now<RangeResult>(
-          node, RangeRequest{.range = {std::string(1, '\0'), std::string(1, '\0')},
-                             .serializable = true});
+      auto all = ask_now<RangeResult>(node, kReadAll);
       if (!book || !all) return world().fail("answers", "books or a full read were not answered");
       if (const std::string wrong = watchers_.check(node, all->kvs); !wrong.empty()) {
         return world().fail("watch", wrong);
@@ -211,13 +178,11 @@ class ApRun {
           });
         };
         // The last of it may still be on its way to a disk that hangs.
-        if (!cluster_.run_while_waiting(world().now() + kHangsAtMost + kSecond,
-                                        [&] { return wrong().empty(); })) {
+        if (!cluster_.within(kHangsAtMost + kSecond, [&] { return wrong().empty(); })) {
           return world().fail("key events", wrong());
         }
       }
-      const auto shut = ask_now<TxnResult>(
-          node, TxnRequest{{}, {{DataRequest{{"rw.members", kShut}}}}, {}, true});
+      const auto shut = ask_now<TxnResult>(node, redis_command({"rw.members", kShut}));
       if (!shut) return world().fail("answers", "a set was not read");
       left_in_.emplace_back();
       const auto& said = std::get<DataResult>(shut->responses.front().result);
@@ -260,15 +225,13 @@ class ApRun {
   }
 
   void check_stock() {
-    const auto txn = ask_now<TxnResult>(
-        members_.front(), TxnRequest{{}, {{DataRequest{{"bounded.get", kStock}}}}, {}, true});
+    const auto txn = ask_now<TxnResult>(members_.front(), redis_command({"bounded.get", kStock}));
     if (!txn) return world().fail("answers", "the bounded number was not read");
     const auto& said = std::get<DataResult>(txn->responses.front().result);
     const auto& parts = std::get<std::vector<DataResult>>(said.value);
     const auto left = std::get<std::int64_t>(parts.front().value);
     if (left > 0) cluster_.counters.add("stock left in the end");
-    const std::string wrong = sim::check_stock(cluster_.clients.all(), left);
-    if (!wrong.empty()) world().fail("stock", wrong);
+    world().judge("stock", sim::check_stock(cluster_.clients.all(), left));
   }
 
   void check_episodes() {
@@ -291,12 +254,7 @@ class ApRun {
     if (world().failed()) return;
     const auto asks = [this](int node) {
       return [this, node](RequestBody body) {
-        auto slot = std::make_shared<std::optional<Reply>>();
-        Request request;
-        request.body = std::move(body);
-        cluster_.node(node).submit(std::move(request), [slot](Reply reply) { *slot = reply; });
-        cluster_.run_while_waiting(world().now() + kSecond, [&] { return slot->has_value(); });
-        return slot->value_or(Reply());
+        return cluster_.ask(node, std::move(body), kSecond).value_or(Reply());
       };
     };
     const std::string first = ApUsers::said(asks(members_.front()));
@@ -307,8 +265,7 @@ class ApRun {
     }
     // With a disk went what only it had heard of.
     if (cluster_.faults->disks_were_lost() || cluster_.faults->books_were_lost()) return;
-    const std::string wrong = users_.check(asks(members_.front()));
-    if (!wrong.empty()) world().fail("users", wrong);
+    world().judge("users", users_.check(asks(members_.front())));
   }
 
   void check_returned() {
@@ -338,7 +295,7 @@ class ApRun {
         return !keeps_short_ttls(*cluster_.node(node).machine()->ap_engine());
       });
     };
-    if (!cluster_.run_while_waiting(world().now() + kEndedWithin, none_left, 10 * kMillisecond)) {
+    if (!cluster_.within(kEndedWithin, none_left, 10 * kMillisecond)) {
       return world().fail("ends", "a key that ended by itself is still kept");
     }
     cluster_.counters.add("all that ended is gone");

@@ -34,7 +34,7 @@ void ApSessions::next(Session& session) {
   cluster_.world.after(rng.between(kMillisecond, 20 * kMillisecond), [this, &session] {
     if (stopped_) return;
     Rng& draw = cluster_.world.rng.sessions;
-    const int node = static_cast<int>(draw.below(cluster_.nodes.size()));
+    const int node = cluster_.nodes.pick(draw);
     lab::Operation op;
     op.client = session.client;
     op.node = static_cast<std::uint32_t>(node);
@@ -99,14 +99,9 @@ void ApSessions::take_token(Session& session, int node) {
 
 std::optional<std::string> token_at(SimNode& node) {
   if (node.machine() == nullptr) return std::nullopt;
-  Request ask;
-  ask.body = SessionRequest{};
-  ask.caller.node_itself = true;
-  const auto token = std::make_shared<std::optional<std::string>>();
-  node.machine()->submit(std::move(ask), [token](const Reply& reply) {
-    if (const auto* now = std::get_if<SessionResult>(&reply.body)) *token = now->token;
-  });
-  return *token;
+  const Reply reply = reply_at_once(*node.machine(), SessionRequest{}, {.node_itself = true});
+  const auto* session = std::get_if<SessionResult>(&reply.body);
+  return session != nullptr ? std::optional(session->token) : std::nullopt;
 }
 
 std::string ApSessions::check(const std::map<std::string, std::string>& in_the_end) const {

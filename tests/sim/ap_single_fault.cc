@@ -1,7 +1,6 @@
 #include "tests/sim/ap_single_fault.h"
 
 #include <algorithm>
-#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -22,20 +21,13 @@ class SingleFault {
 
   SimNode& faulty() { return cluster_.node(members_[first_]); }
   SimNode& healthy() { return cluster_.node(members_[(first_ + 1) % members_.size()]); }
-  void wait(Micros duration) { cluster_.world.run_until(cluster_.world.now() + duration); }
 
   std::optional<Reply> ask(SimNode& node, RequestBody body) {
-    auto slot = std::make_shared<std::optional<Reply>>();
-    Request request;
-    request.body = std::move(body);
-    node.submit(std::move(request), [slot](Reply reply) { *slot = std::move(reply); });
-    cluster_.run_while_waiting(cluster_.world.now() + ap::Backpressure::kStallTimeout * 3 / 2,
-                               [&] { return slot->has_value(); });
-    return std::move(*slot);
+    return cluster_.ask(node.number(), std::move(body), ap::Backpressure::kStallTimeout * 3 / 2);
   }
   // nullopt: there was no answer.
   std::optional<Outcome> run(SimNode& node, std::vector<std::string> args) {
-    const auto reply = ask(node, TxnRequest{{}, {{DataRequest{std::move(args)}}}, {}, true});
+    const auto reply = ask(node, redis_command(std::move(args)));
     return reply ? std::optional(reply->outcome) : std::nullopt;
   }
   void write(SimNode& node, std::vector<std::string> args) {
@@ -74,8 +66,7 @@ class SingleFault {
         return vector_of(cluster_.node(node)) == vector_of(healthy());
       });
     };
-    expect(cluster_.run_while_waiting(cluster_.world.now() + 10 * kSecond, equal, kTick),
-           "the replicas did not converge");
+    expect(cluster_.within(10 * kSecond, equal, kTick), "the replicas did not converge");
   }
 
  private:
@@ -104,12 +95,12 @@ void check_wrong_clock(Cluster& cluster, const std::vector<int>& members) {
   if (isolated_first) run.isolate(true);
   run.faulty().shift_wall(error);
   if (rng.chance(0.7)) run.restart();
-  run.wait(rng.between(0, 300 * kMillisecond));
+  cluster.wait(rng.between(0, 300 * kMillisecond));
   if (!isolated_first) run.isolate(true);
   run.write(run.faulty(), {"incr", "~count"});
   run.write(run.faulty(), {"pexpire", "~plain", "600000"});
   run.write(run.faulty(), {"set", "~contested", "earlier"});
-  run.wait(rng.between(20 * kMillisecond, 500 * kMillisecond));
+  cluster.wait(rng.between(20 * kMillisecond, 500 * kMillisecond));
   const bool corrected = rng.chance(0.5);
   if (corrected) run.faulty().shift_wall(-error);
   if (rng.chance(0.4)) run.restart();
@@ -134,7 +125,7 @@ void check_hung_disk(Cluster& cluster, const std::vector<int>& members) {
   run.expect(run.run(run.faulty(), {"set", "~refused", "v"}) == Outcome::kFailed,
              "a write to a stalled replica was not refused");
   run.write(run.healthy(), {"set", "~remote", "v"});
-  run.wait(kSecond / 2);
+  cluster.wait(kSecond / 2);
   run.expect_value(run.faulty(), "~remote", "absent");
   cluster.world.run_until(until);
   run.converge();

@@ -40,10 +40,9 @@ void ApUsers::next() {
   Rng& rng = cluster_.world.rng.auth;
   cluster_.world.after(rng.between(5 * kMillisecond, 50 * kMillisecond), [this] {
     if (stopped_) return;
-    carry_out(static_cast<int>(cluster_.world.rng.auth.below(cluster_.nodes.size())), draw(),
-              [this](const Reply& reply) {
-                if (is_done(reply)) cluster_.counters.add("users and roles changed");
-              });
+    carry_out(cluster_.nodes.pick(cluster_.world.rng.auth), draw(), [this](const Reply& reply) {
+      if (is_done(reply)) cluster_.counters.add("users and roles changed");
+    });
     next();
   });
 }
@@ -83,9 +82,7 @@ void ApUsers::carry_out(int node, AuthRequest request, std::function<void(const 
     const ap::Engine::Fingerprint now = machine.ap_engine()->fingerprint();
     const std::size_t number = changes_.size();
     changes_.push_back({request, now.vector, now.ahead_hash != 0, std::nullopt});
-    Request ask;
-    ask.body = request;
-    machine.submit(std::move(ask), [this, number, then](const Reply& reply) {
+    machine.submit(request_of(request), [this, number, then](const Reply& reply) {
       if (is_done(reply) && reply.write_id) changes_[number].write = reply.write_id;
       then(reply);
     });

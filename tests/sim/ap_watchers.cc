@@ -27,25 +27,12 @@ std::map<std::string, KeyValue> copy_of(const std::vector<KeyValue>& kvs) {
   return copy;
 }
 
-// A read is answered in its turn.
-std::pair<RangeResult, std::uint64_t> read(node::Machine& machine, RangeRequest request) {
-  std::pair<RangeResult, std::uint64_t> out;
-  Request asked;
-  asked.body = std::move(request);
-  asked.caller = kRootUser;
-  auto slot = std::make_shared<Reply>();
-  machine.submit(std::move(asked), [slot](Reply reply) { *slot = std::move(reply); });
-  if (auto* range = std::get_if<RangeResult>(&slot->body)) out.first = std::move(*range);
-  out.second = slot->header.revision.value;
-  return out;
-}
-
 }  // namespace
 
 ApWatchers::ApWatchers(Cluster& cluster) : cluster_(cluster), rng_(cluster.world.rng.watchers) {
   for (int i = 0; i < cluster.options.watchers; ++i) {
     all_.push_back(std::make_unique<Watcher>());
-    all_.back()->node = static_cast<int>(rng_.below(cluster.nodes.size()));
+    all_.back()->node = cluster.nodes.pick(rng_);
   }
 }
 
@@ -101,9 +88,10 @@ void ApWatchers::connect(Watcher& watcher) {
     if (goes_on) {
       cluster_.counters.add("AP watches resumed");
     } else {
-      auto [all, revision] = read(machine, {.range = kAllKeys});
-      watcher.copy = copy_of(all.kvs);
-      watcher.covered = revision;
+      const Reply reply = reply_at_once(machine, RangeRequest{.range = kAllKeys}, kRootUser);
+      const auto* all = std::get_if<RangeResult>(&reply.body);
+      watcher.copy = copy_of(all != nullptr ? all->kvs : std::vector<KeyValue>());
+      watcher.covered = reply.header.revision.value;
       watcher.durable = 0;
     }
     watcher.stream = machine.watch({.ready =
@@ -169,7 +157,8 @@ void ApWatchers::take(Watcher& watcher, WatchMessage message, node::Machine& mac
   if (message.id != -1) return;
   watcher.asked_progress = false;
   // What is applied may wait for the disk.
-  watcher.finished = revision == read(machine, {.range = {"none", ""}}).second;
+  const Reply now = reply_at_once(machine, RangeRequest{.range = {"none", ""}}, kRootUser);
+  watcher.finished = revision == now.header.revision.value;
 }
 
 void ApWatchers::take_event(Watcher& watcher, WatchEvent event) {

@@ -58,7 +58,7 @@ void Backups::later() {
 void Backups::begin() {
   const std::uint64_t number = ++number_;
   file_.clear();
-  node_ = static_cast<int>(cluster_.world.rng.backups.below(cluster_.nodes.size()));
+  node_ = cluster_.nodes.pick(cluster_.world.rng.backups);
   SimNode& node = cluster_.node(node_);
   if (!node.running()) return later();
   life_ = node.life();

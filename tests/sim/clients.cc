@@ -172,7 +172,7 @@ Request Clients::draw() {
 
 void Clients::next(std::uint32_t client) {
   if (stopped_ || all_.size() >= budget_) return;
-  const int node = static_cast<int>(world_.rng.workload.below(nodes_.size()));
+  const int node = nodes_.pick(world_.rng.workload);
   ask(client, node, draw(), options_.client_timeout, [this, client](const Asked&) {
     world_.after(world_.rng.workload.between(0, options_.think_max),
                  [this, client] { next(client); });
@@ -261,7 +261,7 @@ void Clients::attempt(std::size_t operation, int node, Micros timeout, Done done
   auto settle = [this, operation, settled, shared_done](const Reply& reply) {
     if (!std::exchange(*settled, true)) finish(operation, reply, std::move(*shared_done));
   };
-  SimNode& target = *nodes_[static_cast<std::size_t>(node)];
+  SimNode& target = nodes_.at(node);
   const Outcome if_lost = is_write(asked.request.body) ? Outcome::kUnknown : Outcome::kFailed;
   auto read = std::make_shared<LongRead>(target, settle);
   world_.after(timeout, [settle, if_lost, read] {
@@ -300,7 +300,7 @@ void Clients::finish(std::size_t operation, const Reply& reply, Done done) {
   if (repeatable && reply.outcome == Outcome::kUnknown &&
       world_.rng.workload.chance(options_.retries)) {
     counters_.add("write repeated with its request id");
-    const int node = static_cast<int>(world_.rng.workload.below(nodes_.size()));
+    const int node = nodes_.pick(world_.rng.workload);
     world_.after(world_.rng.workload.between(0, 100 * kMillisecond),
                  [this, operation, node, d = std::move(done)]() mutable {
                    attempt(operation, node, options_.client_timeout, std::move(d));

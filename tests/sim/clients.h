@@ -45,8 +45,7 @@ class Clients {
   // Runs in the node's turn, right before the request is submitted (AP: what a write replaces).
   using Witness = std::function<void(std::size_t operation, int node, node::Machine& machine)>;
 
-  Clients(World& world, const Options& options, Counters& counters,
-          std::vector<std::unique_ptr<SimNode>>& nodes)
+  Clients(World& world, const Options& options, Counters& counters, Nodes& nodes)
       : world_(world), options_(options), counters_(counters), nodes_(nodes) {}
 
   void set_witness(Witness witness) { witness_ = std::move(witness); }
@@ -77,7 +76,7 @@ class Clients {
   World& world_;
   const Options& options_;
   Counters& counters_;
-  std::vector<std::unique_ptr<SimNode>>& nodes_;
+  Nodes& nodes_;
   Witness witness_;
   std::vector<std::unique_ptr<Asked>> all_;
   std::size_t budget_ = 400;

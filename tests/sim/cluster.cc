@@ -12,12 +12,7 @@ Cluster::Cluster(std::uint64_t seed, Options drawn, Counters& counts, Hooks hook
   }
   std::vector<Port*> ports;
   for (int i = 0; i < options.nodes + options.spares; ++i) {
-    SimNode::Observer observer;
-    observer.turned = hooks.turned;
-    observer.started = hooks.started;
-    observer.synced = hooks.synced;
-    nodes.push_back(
-        std::make_unique<SimNode>(world, options, counters, i, members_, std::move(observer)));
+    nodes.push_back(std::make_unique<SimNode>(world, options, counters, i, members_, hooks));
     const double drift = (world.rng.clock.chance(0.5) ? 1 : -1) * options.tick_drift;
     nodes.back()->drift(drift);
     ports.push_back(nodes.back().get());
@@ -42,6 +37,13 @@ bool Cluster::run_while_waiting(Micros until, const std::function<bool()>& done,
     world.run_until(std::min(until, world.now() + step));
   }
   return !world.failed();
+}
+
+std::optional<Reply> Cluster::ask(int number, RequestBody body, Micros patience) {
+  auto slot = std::make_shared<std::optional<Reply>>();
+  node(number).submit(std::move(body), [slot](Reply reply) { *slot = std::move(reply); });
+  within(patience, [&] { return slot->has_value(); });
+  return std::move(*slot);
 }
 
 }  // namespace capstan::sim

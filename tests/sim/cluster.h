@@ -5,6 +5,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -20,22 +21,27 @@ namespace capstan::sim {
 
 class Cluster {
  public:
-  struct Hooks {
-    std::function<void(int node)> turned = [](int) {};
-    std::function<void(int node)> started = [](int) {};
-    std::function<void(int node, const Record& record)> synced = [](int, const Record&) {};
+  struct Hooks : SimNode::Observer {
     std::function<bool(int node)> whole = [](int) { return true; };
   };
 
   Cluster(std::uint64_t seed, Options options, Counters& counters, Hooks hooks);
 
   void start_all();
-  SimNode& node(int number) { return *nodes[static_cast<std::size_t>(number)]; }
+  SimNode& node(int number) { return nodes.at(number); }
+  SimNode& any_node(Rng& rng) { return nodes.at(nodes.pick(rng)); }
   int size() const { return static_cast<int>(nodes.size()); }
 
   // Runs until `done` holds, looking every `step`; false if `until` came first or an oracle broke.
   bool run_while_waiting(Micros until, const std::function<bool()>& done,
                          Micros step = kMillisecond);
+  // The same, for at most `patience` from now.
+  bool within(Micros patience, const std::function<bool()>& done, Micros step = kMillisecond) {
+    return run_while_waiting(world.now() + patience, done, step);
+  }
+  void wait(Micros duration) { world.run_until(world.now() + duration); }
+  // Submits a request as root, and runs until it is answered or `patience` is over.
+  std::optional<Reply> ask(int number, RequestBody body, Micros patience);
 
   World world;
   const Options options;
@@ -66,11 +72,11 @@ Verdict run_schedule(Mode mode, std::uint64_t seed, Counters& counters, bool pri
   Rng rng = Streams(seed).options;
   const Options options = draw_options(mode, rng);
   Run run(seed, options, counters);
-  run.world().print_notes(print_notes);
+  World& world = run.cluster().world;
+  world.print_notes(print_notes);
   run.run();
   counters.add("schedules");
-  counters.add("faults", run.struck());
-  const World& world = run.world();
+  counters.add("faults", run.cluster().faults->struck());
   return {.seed = seed,
           .red = world.failed(),
           .oracle = world.oracle(),

@@ -49,8 +49,7 @@ class CpRun {
         listener_(cluster_),
         oversized_(cluster_, seed) {}
 
-  World& world() { return cluster_.world; }
-  std::uint64_t struck() const { return cluster_.faults->struck(); }
+  Cluster& cluster() { return cluster_; }
 
   void run() {
     cluster_.start_all();
@@ -74,7 +73,7 @@ class CpRun {
     finish_clients();
     finish_watchers();
     check_ended();
-    check_keyspaces();
+    keyspace_users_.verify(members_, kAlikeWithin);
     check_histories();
     check_swept();
     check_compared();
@@ -84,6 +83,8 @@ class CpRun {
   }
 
  private:
+  World& world() { return cluster_.world; }
+
   Cluster::Hooks hooks() {
     Cluster::Hooks hooks;
     hooks.started = [this](int node) {
@@ -125,10 +126,10 @@ class CpRun {
     const Micros limit = world().now() + 2 * kChangesEndWithin;
     const bool ended =
         cluster_.run_while_waiting(limit, [&] { return changes.open() == 0; }, 10 * kMillisecond);
-    world().run_until(world().now() + kChangesEndWithin);
+    cluster_.wait(kChangesEndWithin);
     const auto settled = [&] { return !(members_ = changes.settle()).empty(); };
     if (world().failed()) return;
-    if (!ended || !cluster_.run_while_waiting(world().now() + kProgressWithin, settled)) {
+    if (!ended || !cluster_.within(kProgressWithin, settled)) {
       world().fail("members", "the configuration does not settle:" + where_all_stand());
     }
     if (std::ranges::any_of(members_, [this](int n) { return n >= cluster_.options.nodes; })) {
@@ -150,9 +151,8 @@ class CpRun {
 
   // A put through every node, repeated until it is acknowledged.
   void probe(int node) {
-    Request request;
-    request.body =
-        PutRequest{.key = "p" + std::to_string(node), .value = "p" + std::to_string(++probes_)};
+    Request request = request_of(
+        PutRequest{.key = "p" + std::to_string(node), .value = "p" + std::to_string(++probes_)});
     const auto client = kProber + static_cast<std::uint32_t>(node);
     cluster_.clients.ask(client, node, std::move(request), kSecond,
                          [this, node](const Asked& asked) {
@@ -191,18 +191,9 @@ class CpRun {
         return engine(node).keyspaces().end_of_keys(soon).has_value();
       });
     };
-    if (!cluster_.run_while_waiting(world().now() + kProgressWithin, none_left)) {
+    if (!cluster_.within(kProgressWithin, none_left)) {
       world().fail("ends", "a key that ended by itself is still there");
     }
-  }
-
-  void check_keyspaces() {
-    if (world().failed()) return;
-    if (!cluster_.run_while_waiting(world().now() + kAlikeWithin,
-                                    [this] { return keyspace_users_.alike(members_); })) {
-      return world().fail("keyspaces", "the copies of an AP keyspace do not become equal");
-    }
-    judge("keyspaces", keyspace_users_.check(members_));
   }
 
   std::string where_all_stand() {
@@ -242,13 +233,11 @@ class CpRun {
       world().fail("answers", "a request was never answered");
     }
     // With the longest time to live, the longest wait for a leader's word on time, and a little.
-    if (!cluster_.run_while_waiting(world().now() + kLeaseEndsWithin,
-                                    [this] { return no_lease_is_left(); })) {
+    if (!cluster_.within(kLeaseEndsWithin, [this] { return no_lease_is_left(); })) {
       world().fail("leases", "a lease that nobody keeps alive did not end");
     }
     // A follower learns of the last commits by what is sent next, and may still be catching up.
-    if (!cluster_.run_while_waiting(world().now() + kProgressWithin,
-                                    [this] { return all_applied_alike(); })) {
+    if (!cluster_.within(kProgressWithin, [this] { return all_applied_alike(); })) {
       world().fail("progress", "a node did not catch up within 5 s of the last write");
     }
   }
@@ -285,12 +274,11 @@ class CpRun {
     const std::uint64_t compacted = engine(node).mvcc().facts().compacted.value;
     auto answered = std::make_shared<std::uint64_t>(0);
     for (std::uint64_t revision = 1; revision <= now; ++revision) {
-      Request request;
-      request.body = RangeRequest{.range = {"a", "z"},
-                                  .revision = static_cast<std::int64_t>(revision),
-                                  .serializable = true};
       cluster_.node(node).submit(
-          std::move(request), [this, node, revision, compacted, answered](const Reply& reply) {
+          RangeRequest{.range = {"a", "z"},
+                       .revision = static_cast<std::int64_t>(revision),
+                       .serializable = true},
+          [this, node, revision, compacted, answered](const Reply& reply) {
             ++*answered;
             if (reply.reason == Reason::kCompacted) {  // perhaps by rule, a moment ago
               if (revision >= engine(node).mvcc().facts().compacted.value) differs(node, revision);
@@ -303,7 +291,7 @@ class CpRun {
             if (!range || !std::ranges::equal(range->kvs, want, same)) differs(node, revision);
           });
     }
-    if (!cluster_.run_while_waiting(world().now() + kSecond, [&] { return *answered == now; })) {
+    if (!cluster_.within(kSecond, [&] { return *answered == now; })) {
       world().fail("reads", "historical reads were not answered");
     }
   }
@@ -313,10 +301,6 @@ class CpRun {
                      std::to_string(revision));
   }
 
-  void judge(const char* oracle, const std::string& wrong) {
-    if (!wrong.empty()) world().fail(oracle, wrong);
-  }
-
   void check_histories() {
     for (int node : members_) {
       if (!world().failed()) check_reads(node);
@@ -324,25 +308,25 @@ class CpRun {
     if (world().failed()) return;
     const Truth& truth = truth_.truth();
     const AskedList& all = cluster_.clients.all();
-    judge("real time", check_real_time(all));
-    judge("content", check_content(all, truth));
-    judge("once", check_once(all, truth));
+    world().judge("real time", check_real_time(all));
+    world().judge("content", check_content(all, truth));
+    world().judge("once", check_once(all, truth));
     const auto sum = truth.back().find(kSum);
-    judge("sum", check_sum(all, sum == truth.back().end() ? "" : sum->second.value));
-    judge("compaction", check_compaction(all, compacts_by_rule()));
-    judge("watch", watchers_.check(truth));
-    judge("outcomes", inquirer_.check(truth));
-    judge("auth", guarded_keys_.check());
+    world().judge("sum", check_sum(all, sum == truth.back().end() ? "" : sum->second.value));
+    world().judge("compaction", check_compaction(all, compacts_by_rule()));
+    world().judge("watch", watchers_.check(truth));
+    world().judge("outcomes", inquirer_.check(truth));
+    world().judge("auth", guarded_keys_.check());
     if (std::ranges::find(members_, listener_.node()) != members_.end()) {
       const cp::Mvcc& mvcc = engine(listener_.node()).mvcc();
       const auto wrong = [&] {
         return listener_.check([&](const std::string& key) { return mvcc.get(key).has_value(); });
       };
       // It is told a little a turn, in some schedules one change.
-      cluster_.run_while_waiting(world().now() + kToldWithin, [&] { return wrong().empty(); });
-      judge("key events", wrong());
+      cluster_.within(kToldWithin, [&] { return wrong().empty(); });
+      world().judge("key events", wrong());
     }
-    judge("leases", lease_holders_.check(all, truth));
+    world().judge("leases", lease_holders_.check(all, truth));
     const lab::LinearizableResult removals =
         lab::check_linearizable(removals_history(all), {.steps_max = 200'000});
     if (removals.verdict == lab::Verdict::kNo) {
@@ -365,7 +349,7 @@ class CpRun {
   // What a compaction frees goes by itself, everywhere, and nothing else does.
   void check_swept() {
     if (world().failed()) return;
-    const bool all = cluster_.run_while_waiting(world().now() + kSweptWithin, [this] {
+    const bool all = cluster_.within(kSweptWithin, [this] {
       for (int node : members_) {
         const cp::Mvcc& mvcc = engine(node).mvcc();
         if (mvcc.sweep_state().swept != mvcc.facts().compacted) return false;
@@ -433,7 +417,7 @@ class CpRun {
   void check_survives() {
     if (world().failed() || !witness_ || members_.size() < 2) return;
     int leader = -1;
-    const bool whole = cluster_.run_while_waiting(world().now() + kRestoredWithin, [&] {
+    const bool whole = cluster_.within(kRestoredWithin, [&] {
       const auto normal = [this](int node) {
         return engine(node).raft().standing() == cp::Standing::kNormal;
       };
@@ -456,8 +440,7 @@ class CpRun {
     if (!std::ranges::all_of(members_, votes) || !votes(*witness_)) return;
     for (Micros at = 0; at < 100 * kMillisecond; at += world().rng.workload.between(1, 5'000)) {
       world().after(at, [this, leader] {
-        Request request;
-        request.body = PutRequest{.key = "w", .value = std::to_string(++probes_)};
+        Request request = request_of(PutRequest{.key = "w", .value = std::to_string(++probes_)});
         if (!cluster_.node(leader).running()) return;
         cluster_.clients.ask(kLastWriter, leader, std::move(request), kSecond);
       });

@@ -73,15 +73,15 @@ void Faults::cut_off_winner(int node) {
   const Micros lasts = some(100 * kMillisecond, 1'500 * kMillisecond);
   isolate(node, lasts);
   if (world_.rng.faults.chance(0.4)) return;
-  nodes_[static_cast<std::size_t>(node)]->disk()->stall(
-      world_.now() + lasts + some(200 * kMillisecond, 600 * kMillisecond));
+  nodes_.at(node).disk()->stall(world_.now() + lasts +
+                                some(200 * kMillisecond, 600 * kMillisecond));
 }
 
 // With its vote on the way, perhaps not durable, and the same election still on.
 void Faults::crash_voter(int node) {
   if (!world_.rng.faults.chance(0.3)) return;
   world_.after(some(0, 3 * kMillisecond), [this, node] {
-    SimNode& voter = *nodes_[static_cast<std::size_t>(node)];
+    SimNode& voter = nodes_.at(node);
     if (stopped_ || !voter.running()) return;
     counters_.add("crashed after a vote");
     voter.crash(world_.rng.faults.chance(0.5));
@@ -93,7 +93,7 @@ void Faults::crash_voter(int node) {
 // out of its reach.
 void Faults::fence_read(int node) {
   if (!options_.fence_crash || stopped_ || !world_.rng.faults.chance(0.6)) return;
-  SimNode& member = *nodes_[static_cast<std::size_t>(node)];
+  SimNode& member = nodes_.at(node);
   member.disk()->stall(world_.now() + 3 * kSecond);
   world_.after(some(kMillisecond, 300 * kMillisecond), [this, &member, life = member.life()] {
     if (stopped_ || member.life() != life || !member.running()) return;
@@ -126,8 +126,6 @@ void Faults::strike() {
   ++struck_;
   act();
 }
-
-int Faults::pick() { return static_cast<int>(world_.rng.faults.below(nodes_.size())); }
 
 void Faults::heal() {
   stopped_ = true;
@@ -185,7 +183,7 @@ int Faults::cut(const std::vector<std::vector<int>>& sides, const char* what) {
 }
 
 void Faults::restart_later(int node, Micros delay) {
-  SimNode& target = *nodes_[static_cast<std::size_t>(node)];
+  SimNode& target = nodes_.at(node);
   world_.after(delay, [&target, life = target.life()] {
     if (!target.running() && target.life() == life) target.start();
   });
@@ -193,8 +191,8 @@ void Faults::restart_later(int node, Micros delay) {
 
 void Faults::strike_crash() {
   const int node = pick();
-  if (!nodes_[static_cast<std::size_t>(node)]->running()) return;
-  nodes_[static_cast<std::size_t>(node)]->crash(world_.rng.faults.chance(0.6));
+  if (!nodes_.at(node).running()) return;
+  nodes_.at(node).crash(world_.rng.faults.chance(0.6));
   restart_later(
       node, some(kMillisecond, world_.rng.faults.chance(0.5) ? 100 * kMillisecond : 2 * kSecond));
 }
@@ -211,11 +209,11 @@ void Faults::strike_crash_all() {
 
 void Faults::strike_damage(const char* kind) {
   std::erase_if(damaged_, [this](const auto& entry) {
-    return nodes_[static_cast<std::size_t>(entry.first)]->running() && whole_(entry.first);
+    return nodes_.at(entry.first).running() && whole_(entry.first);
   });
   const int node = options_.witness ? options_.nodes - 1 : pick();
   if (!damaged_.contains(node) && damaged_.size() >= (nodes_.size() - 1) / 2) return;
-  SimNode& target = *nodes_[static_cast<std::size_t>(node)];
+  SimNode& target = nodes_.at(node);
   if (target.running()) target.crash(world_.rng.faults.chance(0.5));
   if (std::strcmp(kind, "wipe") == 0) {
     target.wipe();
@@ -236,11 +234,11 @@ void Faults::strike_damage(const char* kind) {
 void Faults::strike_backup() {
   if (backups_.empty() || world_.rng.faults.chance(0.5)) {
     const int node = pick();
-    backups_.emplace_back(node, nodes_[static_cast<std::size_t>(node)]->back_up());
+    backups_.emplace_back(node, nodes_.at(node).back_up());
     return;
   }
   const auto& [node, backup] = backups_[world_.rng.faults.below(backups_.size())];
-  SimNode& target = *nodes_[static_cast<std::size_t>(node)];
+  SimNode& target = nodes_.at(node);
   if (target.running()) target.crash(false);
   target.restore(backup);
   counters_.add("old backup restored");
@@ -253,13 +251,9 @@ void Faults::strike_backup() {
 void Faults::strike_base() {
   const int node = pick(), heard = (node + 1) % static_cast<int>(nodes_.size());
   if (world_.rng.faults.chance(0.5)) return damage_base(node);
-  std::vector<int> others;
-  for (int i = 0; i < static_cast<int>(nodes_.size()); ++i) {
-    if (i != node && i != heard) others.push_back(i);
-  }
   const Micros checkpoint = std::min(options_.checkpoint_interval, kSecond);
   const Micros apart = checkpoint + some(50 * kMillisecond, 500 * kMillisecond);
-  lift_later(cut({{node, heard}, others}, "a pair"), apart);
+  lift_later(cut({{node, heard}, nodes_.all_but({node, heard})}, "a pair"), apart);
   world_.after(apart, [this, node, heard] {
     if (stopped_) return;
     damage_base(node);
@@ -270,7 +264,7 @@ void Faults::strike_base() {
 // Often only the way to its records is damaged, and each of them can still be read: then nothing of
 // what was acknowledged may be missing in the end.
 void Faults::damage_base(int node) {
-  SimNode& target = *nodes_[static_cast<std::size_t>(node)];
+  SimNode& target = nodes_.at(node);
   if (target.running()) target.crash(false);
   const double lost = world_.rng.faults.chance(0.6) ? 0 : 0.2;
   if (!target.damage_base(lost)) return restart_later(target.number(), kMillisecond);
@@ -299,11 +293,7 @@ void Faults::strike_isolate() {
 }
 
 void Faults::isolate(int alone, Micros lasts) {
-  std::vector<int> others;
-  for (int i = 0; i < static_cast<int>(nodes_.size()); ++i) {
-    if (i != alone) others.push_back(i);
-  }
-  lift_later(cut({{alone}, others}, "isolated"), lasts);
+  lift_later(cut({{alone}, nodes_.all_but({alone})}, "isolated"), lasts);
 }
 
 void Faults::strike_one_way() {
@@ -348,7 +338,7 @@ void Faults::flap(const std::vector<std::vector<int>>& sides, int times) {
 }
 
 void Faults::strike_pause() {
-  SimNode& target = *nodes_[static_cast<std::size_t>(pick())];
+  SimNode& target = nodes_.at(pick());
   if (!target.running() || target.paused()) return;
   counters_.add("paused");
   target.pause();
@@ -358,7 +348,7 @@ void Faults::strike_pause() {
 }
 
 void Faults::strike_slow_process() {
-  SimNode& target = *nodes_[static_cast<std::size_t>(pick())];
+  SimNode& target = nodes_.at(pick());
   if (!target.running()) return;
   counters_.add("process slowed down");
   target.slow_down(some(kMillisecond, 30 * kMillisecond),
@@ -370,11 +360,11 @@ void Faults::strike_clock() {
   const Micros by = world_.rng.clock.chance(0.5)
                         ? world_.rng.clock.between(-3'600 * kSecond, 3'600 * kSecond)
                         : world_.rng.clock.between(-200 * kMillisecond, 200 * kMillisecond);
-  nodes_[static_cast<std::size_t>(pick())]->shift_wall(by);
+  nodes_.at(pick()).shift_wall(by);
 }
 
 void Faults::strike_stall() {
-  SimNode& target = *nodes_[static_cast<std::size_t>(pick())];
+  SimNode& target = nodes_.at(pick());
   if (!target.running()) return;
   const Micros longest = options_.mode == Mode::kAp ? 8 * kSecond : 3 * kSecond;
   target.volume().stalled_until = world_.now() + some(50 * kMillisecond, longest);
@@ -383,7 +373,7 @@ void Faults::strike_stall() {
 // It hangs, and what it was given meanwhile is lost with the power.
 void Faults::strike_dying_disk() {
   const int node = pick();
-  SimNode& target = *nodes_[static_cast<std::size_t>(node)];
+  SimNode& target = nodes_.at(node);
   if (!target.running()) return;
   target.disk()->stall(world_.now() + 3 * kSecond);
   const Micros lives = some(kMillisecond, 300 * kMillisecond);
@@ -398,7 +388,7 @@ void Faults::strike_dying_disk() {
 
 void Faults::strike_restart() {
   const int node = pick();
-  SimNode& target = *nodes_[static_cast<std::size_t>(node)];
+  SimNode& target = nodes_.at(node);
   if (!target.running() || target.paused() || target.stopping()) return;
   target.stop_cleanly([this, node, &target] {
     if (target.running()) return;
@@ -409,8 +399,7 @@ void Faults::strike_restart() {
 
 // Whoever leads is asked, so all are; to any member, itself and dead ones too.
 void Faults::strike_move() {
-  Request request;
-  request.body = MoveLeaderRequest{nodes_[static_cast<std::size_t>(pick())]->id()};
+  const MoveLeaderRequest request{nodes_.at(pick()).id()};
   for (auto& node : nodes_) {
     if (!node->running()) continue;
     node->submit(request, [this](const Reply& reply) {
@@ -424,7 +413,7 @@ void Faults::strike_move() {
 // raises it may be late.
 void Faults::strike_alarm() {
   if (alarm_) return;
-  alarm_ = nodes_[static_cast<std::size_t>(pick())]->id();
+  alarm_ = nodes_.at(pick()).id();
   set_alarm(AlarmRequest::Action::kRaise);
   world_.after(some(0, 500 * kMillisecond), [this] { clear_alarm(); });
 }
@@ -435,21 +424,20 @@ void Faults::clear_alarm() {
 }
 
 void Faults::set_alarm(AlarmRequest::Action action) {
-  SimNode& node = *nodes_[static_cast<std::size_t>(pick())];
+  SimNode& node = nodes_.at(pick());
   if (!node.running()) return;
-  Request request;
-  request.body = AlarmRequest{
-      .action = action, .member = alarm_, .type = AlarmType::kNoSpace, .by_itself = false};
-  node.submit(std::move(request), [this, action](const Reply& reply) {
-    if (reply.outcome == Outcome::kOk && action == AlarmRequest::Action::kRaise) {
-      counters_.add("alarm raised");
-    }
-  });
+  node.submit(
+      AlarmRequest{
+          .action = action, .member = alarm_, .type = AlarmType::kNoSpace, .by_itself = false},
+      [this, action](const Reply& reply) {
+        if (reply.outcome == Outcome::kOk && action == AlarmRequest::Action::kRaise) {
+          counters_.add("alarm raised");
+        }
+      });
 }
 
 void Faults::strike_sync_error() {
-  const int node = pick();
-  SimNode& target = *nodes_[static_cast<std::size_t>(node)];
+  SimNode& target = nodes_.at(pick());
   if (!target.running()) return;
   target.fail_next_sync();
   world_.after(some(100 * kMillisecond, kSecond), [&target] {
@@ -458,7 +446,7 @@ void Faults::strike_sync_error() {
 }
 
 void Faults::strike_no_space() {
-  SimNode& target = *nodes_[static_cast<std::size_t>(pick())];
+  SimNode& target = nodes_.at(pick());
   if (!target.running()) return;
   counters_.add("disk full");
   using Fill = Volume::Fill;

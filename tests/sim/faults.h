@@ -20,8 +20,6 @@
 
 namespace capstan::sim {
 
-using Nodes = std::vector<std::unique_ptr<SimNode>>;
-
 class Faults {
  public:
   // `whole`: has this node, once damaged, been repaired?
@@ -49,7 +47,7 @@ class Faults {
  private:
   void next();
   void strike();
-  int pick();
+  int pick() { return nodes_.pick(world_.rng.faults); }
   Micros some(Micros low, Micros high) { return world_.rng.faults.between(low, high); }
   int block(Cut pairs, const char* what);
   void lift_later(int cut, Micros delay);

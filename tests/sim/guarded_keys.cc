@@ -19,8 +19,6 @@ AuthRequest of_user(Action action) {
 
 }  // namespace
 
-int GuardedKeys::any_node() { return static_cast<int>(rng_.below(cluster_.nodes.size())); }
-
 void GuardedKeys::start() {
   if (!cluster_.options.auth) return;
   AuthRequest allow{.action = Action::kGrantPermission, .role = kRole};
@@ -53,8 +51,7 @@ void GuardedKeys::change_step(std::shared_ptr<std::vector<AuthRequest>> steps, s
     cluster_.world.after(rng_.between(0, 2 * kSecond), [this] { next_change(); });
     return;
   }
-  Request request;
-  request.body = (*steps)[at];
+  Request request = request_of((*steps)[at]);
   request.request_id = request_id;
   auto answered = std::make_shared<bool>(false);
   const auto go_on = [this, steps, at, request_id, may, answered](bool done) {
@@ -64,7 +61,7 @@ void GuardedKeys::change_step(std::shared_ptr<std::vector<AuthRequest>> steps, s
                   may);
     });
   };
-  SimNode& node = cluster_.node(any_node());
+  SimNode& node = cluster_.any_node(rng_);
   cluster_.world.after(kSecond, [go_on] { go_on(false); });  // it may have died
   if (!node.running()) return;
   node.submit(std::move(request), [this, go_on](const Reply& reply) {
@@ -115,10 +112,8 @@ void GuardedKeys::next_use() {
     request.caller.token = token_;
     return use(std::move(request));
   }
-  Request login;
-  login.body = AuthenticateRequest{kUser, ""};
-  login.caller.certificate_name = kUser;
-  SimNode& node = cluster_.node(any_node());
+  Request login = request_of(AuthenticateRequest{kUser, ""}, {.certificate_name = kUser});
+  SimNode& node = cluster_.any_node(rng_);
   if (!node.running()) return;
   node.submit(std::move(login), [this](const Reply& reply) {
     if (const auto* got = std::get_if<AuthenticateResult>(&reply.body)) token_ = got->token;
@@ -126,7 +121,7 @@ void GuardedKeys::next_use() {
 }
 
 void GuardedKeys::use(Request request) {
-  SimNode& node = cluster_.node(any_node());
+  SimNode& node = cluster_.any_node(rng_);
   if (!node.running()) return;
   const std::string what =
       std::string(std::holds_alternative<PutRequest>(request.body) ? "put" : "get") + " at " +

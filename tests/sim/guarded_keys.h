@@ -45,7 +45,6 @@ class GuardedKeys {
   void next_change();
   void next_use();
   void use(Request request);
-  int any_node();
 
   Cluster& cluster_;
   Rng& rng_;

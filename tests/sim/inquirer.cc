@@ -30,11 +30,9 @@ void Inquirer::ask() {
   } else {
     return;  // nobody was told an id yet, or its client gave up before it was
   }
-  SimNode& node = cluster_.node(static_cast<int>(rng_.below(cluster_.nodes.size())));
+  SimNode& node = cluster_.any_node(rng_);
   if (!node.running()) return;
-  Request request;
-  request.body = std::move(question);
-  node.submit(std::move(request), [this, value = put->value](const Reply& reply) {
+  node.submit(std::move(question), [this, value = put->value](const Reply& reply) {
     const auto* result = std::get_if<OutcomeResult>(&reply.body);
     if (reply.outcome != Outcome::kOk || result == nullptr) return;
     cluster_.counters.add(result->fate == Fate::kApplied ? "outcomes told: applied"

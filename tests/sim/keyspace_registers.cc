@@ -14,7 +14,7 @@ namespace capstan::sim {
 void KeyspaceRegisters::later() {
   cluster_.world.after(rng_.between(kMillisecond, 40 * kMillisecond), [this] {
     if (stopped_) return;
-    SimNode& node = cluster_.node(static_cast<int>(rng_.below(cluster_.nodes.size())));
+    SimNode& node = cluster_.any_node(rng_);
     if (node.running()) ask(node);
     later();
   });

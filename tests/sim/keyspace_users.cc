@@ -35,7 +35,7 @@ KeyspaceUsers::KeyspaceUsers(Cluster& cluster)
 void KeyspaceUsers::later() {
   cluster_.world.after(rng_.between(kMillisecond, 40 * kMillisecond), [this] {
     if (stopped_) return;
-    SimNode& node = cluster_.node(static_cast<int>(rng_.below(cluster_.nodes.size())));
+    SimNode& node = cluster_.any_node(rng_);
     if (node.running()) {
       const std::uint64_t what = rng_.below(20);
       // At cluster version 1, an AP cluster counts TTL rows as unfinished cleanup.
@@ -109,11 +109,9 @@ void KeyspaceUsers::change(SimNode& node) {
     change = {.action = Action::kMergeOrphans, .rule = {.prefix = there->prefix}};
   }
   const bool merges = change.action == Action::kMergeOrphans;
-  Request request;
-  request.body = std::move(change);
   const std::uint64_t number = ++changes_;
   open_[number] = {&node, node.life()};
-  node.submit(std::move(request), [this, returns, merges, which, number](const Reply& reply) {
+  node.submit(std::move(change), [this, returns, merges, which, number](const Reply& reply) {
     open_.erase(number);
     if (!good(reply)) return;
     if (merges) return cluster_.counters.add("orphans merged");
@@ -192,12 +190,9 @@ void KeyspaceUsers::write_ending(SimNode& node) {
   } else {
     txn.success = {{DataRequest{{"set", key, key, "px", ms}}}};
   }
-  Request request;
-  request.body = std::move(txn);
-  node.submit(std::move(request),
-              [this, key, lasts, asked = cluster_.world.now()](const Reply& reply) {
-                if (good(reply)) lives_[key] = {asked, lasts, reply.epoch};
-              });
+  node.submit(std::move(txn), [this, key, lasts, asked = cluster_.world.now()](const Reply& reply) {
+    if (good(reply)) lives_[key] = {asked, lasts, reply.epoch};
+  });
 }
 
 // Three to a key.
@@ -206,9 +201,7 @@ void KeyspaceUsers::write_sibling(SimNode& node) {
   const std::string key =
       kPrefixes[number / 3 % kPrefixes.size()] + ("mv" + std::to_string(number / 3));
   const std::string value = std::to_string(number);
-  Request request;
-  request.body = TxnRequest{{}, {{DataRequest{{"mv.set", key, value}}}}, {}, true};
-  node.submit(std::move(request), [this, key, value](const Reply& reply) {
+  node.submit(redis_command({"mv.set", key, value}), [this, key, value](const Reply& reply) {
     if (good(reply)) beside_[key][value] = reply.epoch;
   });
 }
@@ -217,7 +210,7 @@ void KeyspaceUsers::write_sibling(SimNode& node) {
 std::string KeyspaceUsers::check_siblings(int node) {
   if (!left_out_.empty()) return {};  // what was kept aside comes beside what stayed, or is listed
   for (const auto& [key, written] : beside_) {
-    const Reply reply = ask(node, TxnRequest{{}, {{DataRequest{{"mv.get", key}}}}, {}, true});
+    const Reply reply = ask(node, redis_command({"mv.get", key}));
     const auto* txn = std::get_if<TxnResult>(&reply.body);
     if (txn == nullptr) return {};  // it has failed already
     const auto* all = std::get_if<std::vector<DataResult>>(
@@ -246,9 +239,7 @@ void KeyspaceUsers::take_back(SimNode& node, const std::string& key) {
     if (stopped_ || !node.running()) return;
     const Epoch written = std::exchange(acknowledged_[key], {});
     acknowledged_.erase(key);
-    Request request;
-    request.body = DeleteRangeRequest{.range = {key, ""}};
-    node.submit(std::move(request), [this, key, written](const Reply& reply) {
+    node.submit(DeleteRangeRequest{.range = {key, ""}}, [this, key, written](const Reply& reply) {
       // Where its keyspace has returned without the node that has it, there was nothing to delete.
       if (good(reply) && (!leaves_out_ || reply.epoch == written)) deleted_.insert(key);
     });
@@ -256,12 +247,8 @@ void KeyspaceUsers::take_back(SimNode& node, const std::string& key) {
 }
 
 void KeyspaceUsers::add(SimNode& node, std::size_t which) {
-  TxnRequest txn;
-  txn.in_order = true;
-  txn.success = {{DataRequest{{"incrby", sum_of(which), "1"}}}};
-  Request request;
+  Request request = request_of(redis_command({"incrby", sum_of(which), "1"}));
   request.request_id = "add " + std::to_string(++writes_);
-  request.body = std::move(txn);
   ++sums_[which].unknown;
   node.submit(Request(request),
               [this, which, &node, request, life = node.life()](const Reply& reply) {
@@ -280,6 +267,13 @@ void KeyspaceUsers::repeat(SimNode& node, std::uint64_t life, const Request& req
     cluster_.counters.add("addition repeated beside the log");
     node.submit(Request(request), [](const Reply&) {});
   });
+}
+
+void KeyspaceUsers::verify(const std::vector<int>& members, Micros patience) {
+  if (!cluster_.within(patience, [&] { return alike(members); })) {
+    return cluster_.world.fail("keyspaces", "the copies of a keyspace do not become equal");
+  }
+  cluster_.world.judge("keyspaces", check(members));
 }
 
 bool KeyspaceUsers::alike(const std::vector<int>& members) {
@@ -312,22 +306,12 @@ bool KeyspaceUsers::alike(const std::vector<int>& members) {
 
 // Asked until it is answered: a node may have to refuse for a moment.
 Reply KeyspaceUsers::ask(int node, const RequestBody& body) {
-  Reply last;
-  for (bool served = false; !served && !cluster_.world.failed();) {
-    bool answered = false;
-    Request request;
-    request.body = body;
-    cluster_.node(node).submit(std::move(request), [&](const Reply& reply) {
-      answered = true;
-      served = good(reply);
-      last = reply;
-    });
-    if (!cluster_.run_while_waiting(cluster_.world.now() + 10 * kSecond,
-                                    [&] { return answered; })) {
-      cluster_.world.fail("answers", "a read was never answered");
-    }
+  while (!cluster_.world.failed()) {
+    std::optional<Reply> reply = cluster_.ask(node, body, 10 * kSecond);
+    if (!reply) cluster_.world.fail("answers", "a read was never answered");
+    if (reply && good(*reply)) return *std::move(reply);
   }
-  return last;
+  return {};
 }
 
 std::string KeyspaceUsers::read(int node, const std::string& key) {
@@ -337,7 +321,7 @@ std::string KeyspaceUsers::read(int node, const std::string& key) {
 }
 
 Micros KeyspaceUsers::left_of(int node, const std::string& key) {
-  const Reply reply = ask(node, TxnRequest{{}, {{DataRequest{{"pttl", key}}}}, {}, true});
+  const Reply reply = ask(node, redis_command({"pttl", key}));
   const auto* txn = std::get_if<TxnResult>(&reply.body);
   if (txn == nullptr) return 0;  // it has failed already
   const DataResult& left = std::get<DataResult>(txn->responses.at(0).result);
@@ -376,21 +360,16 @@ void KeyspaceUsers::merge_orphans(int node) {
   using Action = KeyspaceRequest::Action;
   for (const char* prefix : kPrefixes) {
     const auto ask = [&](Action action) {
-      std::optional<KeyspacesResult> result;
-      for (bool answered = true; answered && !result && !cluster_.world.failed();) {
-        answered = false;
-        Request request;
-        request.body = KeyspaceRequest{.action = action, .rule = {.prefix = prefix}};
-        cluster_.node(node).submit(std::move(request), [&](const Reply& reply) {
-          answered = true;
-          const auto* said = std::get_if<KeyspacesResult>(&reply.body);
-          if (said != nullptr) result = *said;
-          if (reply.reason == Reason::kInvalid) result.emplace();  // there is nothing
-        });
-        cluster_.run_while_waiting(cluster_.world.now() + 10 * kSecond, [&] { return answered; });
+      const KeyspaceRequest request{.action = action, .rule = {.prefix = prefix}};
+      while (!cluster_.world.failed()) {
+        const std::optional<Reply> reply = cluster_.ask(node, request, 10 * kSecond);
+        if (!reply || reply->reason == Reason::kInvalid) break;  // kInvalid: there is nothing
+        const auto* result = std::get_if<KeyspacesResult>(&reply->body);
+        if (result == nullptr) continue;
+        if (!result->orphans.empty()) cluster_.counters.add("orphans merged in the end");
+        return *result;
       }
-      if (result && !result->orphans.empty()) cluster_.counters.add("orphans merged in the end");
-      return result.value_or(KeyspacesResult{});
+      return KeyspacesResult{};
     };
     while (!ask(Action::kMergeOrphans).orphans.empty()) {
     }

@@ -40,10 +40,8 @@ class KeyspaceUsers {
   void node_started(int node);
   void node_turned(int node);
 
-  // Is no change under way, and do all these nodes have every keyspace, and the same in each?
-  bool alike(const std::vector<int>& members);
-  // The first contradiction as a sentence, or nothing.
-  std::string check(const std::vector<int>& members);
+  // Fails the run unless the members become equal within `patience` and nothing contradicts.
+  void verify(const std::vector<int>& members, Micros patience);
 
  private:
   // Additions of 1 to one key.
@@ -56,6 +54,10 @@ class KeyspaceUsers {
     Epoch epoch;  // of the keyspace that took it
   };
 
+  // Is no change under way, and do all these nodes have every keyspace, and the same in each?
+  bool alike(const std::vector<int>& members);
+  // The first contradiction as a sentence, or nothing.
+  std::string check(const std::vector<int>& members);
   void later();
   void change(SimNode& node);
   std::vector<MemberId> away_from(SimNode& node);

@@ -88,12 +88,11 @@ RequestBody LeaseHolders::draw(Holder& holder) {
 
 void LeaseHolders::next(Holder& holder) {
   if (stopped_) return;
-  Request request;
-  request.body = draw(holder);
+  Request request = request_of(draw(holder));
   if (is_write(request.body) && rng_.chance(cluster_.options.request_ids)) {
     request.request_id = "l" + std::to_string(holder.client) + "." + std::to_string(++values_);
   }
-  const int node = static_cast<int>(rng_.below(cluster_.nodes.size()));
+  const int node = cluster_.nodes.pick(rng_);
   cluster_.clients.ask(holder.client, node, std::move(request), cluster_.options.client_timeout,
                        [this, &holder](const Asked& asked) {
                          if (word_of(asked) == Word::kGone) holder.lease = 0;

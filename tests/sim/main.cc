@@ -7,17 +7,11 @@
 //
 // Exit 0: every schedule green and every kind of fault seen; 1: a red schedule, or a fault that
 // never struck; 2: bad arguments.
-#include <sys/wait.h>
-#include <unistd.h>
-
-#include <csignal>
 #include <cstdio>
 #include <cstdlib>
-#include <cstring>
 #include <string>
-#include <vector>
+#include <string_view>
 
-#include "core/util/trace.h"
 #include "tests/sim/batch.h"
 
 namespace {

@@ -12,8 +12,8 @@ namespace capstan::sim {
 
 using MemberAction = MemberChangeRequest::Action;
 
-MemberChanges::MemberChanges(World& world, const Options& options, Counters& counters,
-                             std::vector<std::unique_ptr<SimNode>>& nodes, SimNet& net)
+MemberChanges::MemberChanges(World& world, const Options& options, Counters& counters, Nodes& nodes,
+                             SimNet& net)
     : world_(world),
       counters_(counters),
       nodes_(nodes),
@@ -26,10 +26,8 @@ MemberChanges::MemberChanges(World& world, const Options& options, Counters& cou
 }
 
 bool MemberChanges::absent(int node) const {
-  return out_.contains(node) && !nodes_[static_cast<std::size_t>(node)]->running();
+  return out_.contains(node) && !nodes_.at(node).running();
 }
-
-int MemberChanges::pick() { return static_cast<int>(world_.rng.faults.below(nodes_.size())); }
 
 void MemberChanges::strike() {
   if (world_.rng.faults.chance(0.1)) return move();
@@ -48,7 +46,7 @@ void MemberChanges::strike() {
 
 bool MemberChanges::ask(MemberChangeRequest request,
                         std::move_only_function<void(const Reply&)> then, int at) {
-  SimNode& node = *nodes_[static_cast<std::size_t>(at < 0 ? pick() : at)];
+  SimNode& node = nodes_.at(at < 0 ? pick() : at);
   if (!node.running()) return false;
   ++open_;
   auto settled = std::make_shared<bool>(false);
@@ -91,7 +89,7 @@ void MemberChanges::add() {
   const int number =
       *std::next(out_.begin(), static_cast<std::ptrdiff_t>(world_.rng.faults.below(out_.size())));
   out_.erase(number);
-  SimNode& machine = *nodes_[static_cast<std::size_t>(number)];
+  SimNode& machine = nodes_.at(number);
   if (machine.running()) machine.crash(false);
   // Its writes of before and those to come would have the same names.
   lost_ = lost_ || machine.life() > 0;
@@ -133,7 +131,7 @@ void MemberChanges::remove() {
   // In AP nobody stops two sides of a cut from removing each other: it is the same somebody here,
   // who leaves two.
   if (ap_ && nodes_.size() <= out_.size() + static_cast<std::size_t>(open_) + 2) return;
-  SimNode& node = *nodes_[static_cast<std::size_t>(number)];
+  SimNode& node = nodes_.at(number);
   if (node.running() && !node.stopping() && world_.rng.faults.chance(0.1)) {
     counters_.add("member stopped for its removal");
     node.crash(false);
@@ -164,7 +162,7 @@ void MemberChanges::remove_with_backlog(int number) {
 }
 
 void MemberChanges::remove(int number, int at) {
-  SimNode& node = *nodes_[static_cast<std::size_t>(number)];
+  SimNode& node = nodes_.at(number);
   const MemberId id = node.id();
   const auto answered = [this, &node, id](const Reply& reply) {
     removed_ = removed_ || reply.outcome != Outcome::kFailed;
@@ -201,7 +199,7 @@ void MemberChanges::remove_each_other() {
 
 // A member restarts at a new address, with or without `members update`.
 void MemberChanges::move() {
-  SimNode& node = *nodes_[static_cast<std::size_t>(pick())];
+  SimNode& node = nodes_.at(pick());
   if (out_.contains(node.number()) || !node.running() || node.stopping()) return;
   node.new_address = node.name() + ":2480";
   if (world_.rng.faults.chance(0.5)) {
@@ -215,7 +213,7 @@ void MemberChanges::move() {
 
 bool MemberChanges::lists_addresses(const std::vector<int>& members) const {
   for (const int at : members) {
-    for (const Member& listed : nodes_[static_cast<std::size_t>(at)]->machine()->members()) {
+    for (const Member& listed : nodes_.at(at).machine()->members()) {
       const bool outdated = std::ranges::any_of(nodes_, [&](const auto& node) {
         return node->id() == listed.id && node->running() && !node->new_address.empty() &&
                node->new_address != listed.peer;
@@ -235,7 +233,7 @@ void MemberChanges::promote() {
       if (engine->raft().config().is_learner(other->id())) number = other->number();
     }
   }
-  const MemberId id = nodes_[static_cast<std::size_t>(number)]->id();
+  const MemberId id = nodes_.at(number).id();
   ask({.action = MemberAction::kPromote, .member = id}, [this](const Reply& reply) {
     if (reply.outcome == Outcome::kOk) counters_.add("learner promoted");
   });
@@ -246,7 +244,7 @@ std::vector<int> MemberChanges::settle() {
   if (members.empty() || !lists_addresses(members)) return {};
   settled_ = true;
   for (const int member : members) {
-    const cp::Engine* log = nodes_[static_cast<std::size_t>(member)]->machine()->cp_engine();
+    const cp::Engine* log = nodes_.at(member).machine()->cp_engine();
     for (const MemberId id : undecided_) {
       const cp::Config& config = log->raft().config();
       skipped_handover_ = skipped_handover_ || (config.was_removed(id) && !config.is_leaving(id));
@@ -255,8 +253,8 @@ std::vector<int> MemberChanges::settle() {
   for (int i = 0; i < static_cast<int>(nodes_.size()); ++i) {
     if (std::ranges::find(members, i) != members.end()) continue;
     out_.insert(i);
-    if (nodes_[static_cast<std::size_t>(i)]->running()) {
-      nodes_[static_cast<std::size_t>(i)]->crash(false);
+    if (nodes_.at(i).running()) {
+      nodes_.at(i).crash(false);
     }
   }
   return members;
@@ -344,7 +342,7 @@ std::vector<int> MemberChanges::settled_raft() const {
   std::vector<int> members;
   std::size_t there = 0;
   for (int i = 0; i < static_cast<int>(nodes_.size()); ++i) {
-    SimNode& node = *nodes_[static_cast<std::size_t>(i)];
+    SimNode& node = nodes_.at(i);
     if (newest->is_member(node.id()) && newest->is_leaving(node.id()) && node.running()) return {};
     if (newest->is_member(node.id()) && node.running()) members.push_back(i);
     if (newest->is_voter(node.id()) && node.running()) ++there;

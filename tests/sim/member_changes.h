@@ -23,8 +23,8 @@ namespace capstan::sim {
 
 class MemberChanges {
  public:
-  MemberChanges(World& world, const Options& options, Counters& counters,
-                std::vector<std::unique_ptr<SimNode>>& nodes, SimNet& net);
+  MemberChanges(World& world, const Options& options, Counters& counters, Nodes& nodes,
+                SimNet& net);
 
   void strike();
   // Requests that are not answered yet.
@@ -60,11 +60,11 @@ class MemberChanges {
   // Asks the node `at`, or a random one. False: that node is down.
   bool ask(MemberChangeRequest request, std::move_only_function<void(const Reply&)> then,
            int at = -1);
-  int pick();
+  int pick() { return nodes_.pick(world_.rng.faults); }
 
   World& world_;
   Counters& counters_;
-  std::vector<std::unique_ptr<SimNode>>& nodes_;
+  Nodes& nodes_;
   SimNet& net_;
   const bool ap_;
   const bool witnesses_;  // some newcomers are to be one

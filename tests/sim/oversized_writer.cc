@@ -10,7 +10,7 @@ void OversizedWriter::start() {
 
 void OversizedWriter::step() {
   if (cluster_.world.now() >= cluster_.options.chaos) return;
-  const int number = static_cast<int>(rng_.below(cluster_.nodes.size()));
+  const int number = cluster_.nodes.pick(rng_);
   if (SimNode& node = cluster_.node(number); node.running()) {
     if (number % 2 == 0 && node.machine()->versions().active >= ClusterVersion::k2) write(node);
     read(node);
@@ -27,9 +27,7 @@ void OversizedWriter::write(SimNode& node) {
                                  ? RequestOp{DataRequest{{"append", "oversized", "x"}}}
                                  : RequestOp{RangeRequest{.range = {"oversized", ""}}};
   txn.success.insert(txn.success.end(), 6, repeated);
-  Request request;
-  request.body = std::move(txn);
-  node.submit(std::move(request), [this](const Reply& reply) {
+  node.submit(std::move(txn), [this](const Reply& reply) {
     if (reply.reason == Reason::kLimitExceeded) cluster_.counters.add("oversized writes refused");
     if (reply.outcome == Outcome::kOk || reply.outcome == Outcome::kOkLocal) {
       cluster_.world.fail("budget", "a write over the limit was acknowledged");
@@ -38,14 +36,13 @@ void OversizedWriter::write(SimNode& node) {
 }
 
 void OversizedWriter::read(SimNode& node) {
-  Request request;
-  request.body = RangeRequest{.range = {"oversized", ""}, .serializable = true};
-  node.submit(std::move(request), [this](const Reply& reply) {
-    const auto* found = std::get_if<RangeResult>(&reply.body);
-    if (found != nullptr && found->count > 0) {
-      cluster_.world.fail("budget", "a write over the limit left a key behind");
-    }
-  });
+  node.submit(RangeRequest{.range = {"oversized", ""}, .serializable = true},
+              [this](const Reply& reply) {
+                const auto* found = std::get_if<RangeResult>(&reply.body);
+                if (found != nullptr && found->count > 0) {
+                  cluster_.world.fail("budget", "a write over the limit left a key behind");
+                }
+              });
 }
 
 }  // namespace capstan::sim

@@ -45,13 +45,10 @@ int QuotaCheck::any_member() {
 }
 
 Reply QuotaCheck::ask(int node, RequestBody body) {
-  Request request;
-  request.body = std::move(body);
   auto answer = std::make_shared<std::optional<Reply>>();
-  cluster_.clients.ask(kFiller, node, std::move(request), kSecond,
+  cluster_.clients.ask(kFiller, node, request_of(std::move(body)), kSecond,
                        [answer](const Asked& asked) { *answer = asked.reply; });
-  cluster_.run_while_waiting(cluster_.world.now() + 2 * kSecond,
-                             [&] { return answer->has_value(); });
+  cluster_.within(2 * kSecond, [&] { return answer->has_value(); });
   return answer->value_or(Reply{});
 }
 
@@ -72,7 +69,7 @@ bool QuotaCheck::ask_until(int node, const RequestBody& body,
   const Micros limit = cluster_.world.now() + patience();
   while (!cluster_.world.failed() && cluster_.world.now() < limit) {
     if (wanted(ask(node, body))) return true;
-    cluster_.world.run_until(cluster_.world.now() + 50 * kMillisecond);
+    cluster_.wait(50 * kMillisecond);
   }
   return false;
 }

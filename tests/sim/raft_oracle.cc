@@ -31,18 +31,18 @@ bool decide(const cp::Config& config, const Holds& holds) {
 }  // namespace
 
 cp::Engine* RaftOracle::engine_of(int node) {
-  node::Machine* machine = nodes_[static_cast<std::size_t>(node)]->machine();
+  node::Machine* machine = nodes_.at(node).machine();
   return machine ? machine->cp_engine() : nullptr;
 }
 
 void RaftOracle::fail(const char* oracle, int node, const std::string& what) {
-  world_.fail(oracle, nodes_[static_cast<std::size_t>(node)]->name() + ": " + what);
+  world_.fail(oracle, nodes_.at(node).name() + ": " + what);
 }
 
 // By its own word or another's, who may know first: one that joins is sent the state before the
 // configuration that names it. To its end: one that was removed forgets it with the last that did.
 bool RaftOracle::is_witness(int node) {
-  const MemberId id = nodes_[static_cast<std::size_t>(node)]->id();
+  const MemberId id = nodes_.at(node).id();
   if (witnesses_.contains(id)) return true;
   for (std::size_t other = 0; other < nodes_.size(); ++other) {
     const cp::Engine* engine = engine_of(static_cast<int>(other));
@@ -62,7 +62,7 @@ void RaftOracle::started(int node) {
   cp::Engine* engine = engine_of(node);
   Seen& seen = seen_[static_cast<std::size_t>(node)];
   seen = {};
-  seen.life = nodes_[static_cast<std::size_t>(node)]->life();
+  seen.life = nodes_.at(node).life();
   seen.commit = engine->raft().commit();
   seen.applied = engine->applied();
   seen.term_on_disk = engine->raft().term();
@@ -131,12 +131,12 @@ void RaftOracle::check_leader(int node, const cp::Raft& raft, Seen& before) {
     fail("leader append-only", node, "lost entries of its own log as a leader");
   }
   if (same_term) return;
-  const std::uint64_t life = nodes_[static_cast<std::size_t>(node)]->life();
+  const std::uint64_t life = nodes_.at(node).life();
   const auto [known, first] = leaders_.emplace(raft.term(), std::pair{node, life});
   if (!first && known->second != std::pair{node, life}) {
     return fail("one leader a term", node,
                 "leads term " + std::to_string(raft.term().value) + ", as does " +
-                    nodes_[static_cast<std::size_t>(known->second.first)]->name());
+                    nodes_.at(known->second.first).name());
   }
   world_.note(Kind::kRole, static_cast<std::uint64_t>(node), raft.term().value, 0, "leader");
   counters_.add("elected");
@@ -285,8 +285,8 @@ void RaftOracle::compare_logs() {
         const bool differ = comparable && hash_of(left.at({i})) != hash_of(right.at({i}));
         if (matched && (!same_term || differ)) {
           return fail("log matching", a,
-                      "differs from " + nodes_[static_cast<std::size_t>(b)]->name() + " at index " +
-                          std::to_string(i) + " below an entry that both hold");
+                      "differs from " + nodes_.at(b).name() + " at index " + std::to_string(i) +
+                          " below an entry that both hold");
         }
       }
     }

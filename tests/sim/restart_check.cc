@@ -12,10 +12,6 @@ constexpr const char* kRestartPrefix = "~ttl/";
 constexpr Micros kRestartPatience = 20 * kSecond;
 constexpr Micros kRestartTtl = 86'400 * kSecond;  // longer than the random clock faults
 
-TxnRequest redis_command(std::vector<std::string> args) {
-  return {{}, {{DataRequest{std::move(args)}}}, {}, true};
-}
-
 }  // namespace
 
 void RestartCheck::run() {
@@ -43,8 +39,7 @@ bool RestartCheck::create_keyspace() {
     return cluster_.node(node).machine()->rules().of(kRestartPrefix).mode == Mode::kCp;
   };
   return ask(members_.front(), create).outcome == Outcome::kOk &&
-         cluster_.run_while_waiting(cluster_.world.now() + 5 * kSecond,
-                                    [&] { return std::ranges::all_of(members_, is_cp); });
+         cluster_.within(5 * kSecond, [&] { return std::ranges::all_of(members_, is_cp); });
 }
 
 // A restart replaces the old binaries. Downtime still moves a deadline of cluster version 1, but
@@ -53,7 +48,7 @@ bool RestartCheck::finish_upgrade() {
   crash(members_);
   start(members_);
   if (!all_ready()) return false;
-  wait(kSecond);
+  cluster_.wait(kSecond);
   const int node = members_.front();
   const bool absolute = cluster_.node(node).machine()->log()->mvcc().clock().absolute();
   for (auto& [key, expected] : deadlines_) {
@@ -81,7 +76,7 @@ void RestartCheck::skew_leader() {
 
 void RestartCheck::restart_all() {
   crash(members_);
-  wait(cluster_.world.rng.faults.between(kMillisecond, 2 * kSecond));
+  cluster_.wait(cluster_.world.rng.faults.between(kMillisecond, 2 * kSecond));
   start(members_);
   check_keys("a restart of all members");
 }
@@ -94,14 +89,14 @@ void RestartCheck::restore_copy() {
   crash({copied});
   start({copied});
   for (int use = 0; use < 2 && all_ready(); ++use) {
-    wait(500 * kMillisecond);  // the peers store the new start
+    cluster_.wait(500 * kMillisecond);  // the peers store the new start
     crash(behind);
     write_key(copied);
     crash(members_);
     cluster_.node(copied).restore(copy);
     start({copied});
     start(behind);
-    wait(kSecond);
+    cluster_.wait(kSecond);
     start(members_);
     write_key(copied);
     check_keys("a start from an old copy");
@@ -120,7 +115,7 @@ void RestartCheck::write_key(int node) {
 
 void RestartCheck::check_keys(const std::string& event) {
   if (!all_ready()) return;
-  wait(200 * kMillisecond);  // the leader's background work runs
+  cluster_.wait(200 * kMillisecond);  // the leader's background work runs
   for (const auto& [key, expected] : deadlines_) {
     const std::int64_t found = deadline(members_.back(), key);
     if (found > 0 && found == expected) continue;
@@ -139,13 +134,8 @@ std::int64_t RestartCheck::deadline(int node, const std::string& key) {
 }
 
 Reply RestartCheck::ask(int node, const RequestBody& body) {
-  Request request;
-  request.body = body;
-  auto answer = std::make_shared<std::optional<Reply>>();
-  cluster_.node(node).submit(std::move(request), [answer](const Reply& reply) { *answer = reply; });
-  cluster_.run_while_waiting(cluster_.world.now() + kRestartPatience,
-                             [&] { return answer->has_value(); });
-  return answer->value_or(refused(Reason::kTimeout, "no answer"));
+  return cluster_.ask(node, body, kRestartPatience)
+      .value_or(refused(Reason::kTimeout, "no answer"));
 }
 
 Reply RestartCheck::ask_until_ok(int node, const RequestBody& body) {
@@ -154,7 +144,7 @@ Reply RestartCheck::ask_until_ok(int node, const RequestBody& body) {
     Reply reply = ask(node, body);
     if (reply.outcome == Outcome::kOk || cluster_.world.failed()) return reply;
     if (cluster_.world.now() > limit) cluster_.world.fail("restarts", reply.detail);
-    wait(50 * kMillisecond);
+    cluster_.wait(50 * kMillisecond);
   }
 }
 
@@ -163,8 +153,7 @@ bool RestartCheck::all_ready() {
     const node::Machine* machine = cluster_.node(node).machine();
     return machine != nullptr && machine->log() != nullptr && machine->log()->ready();
   };
-  if (!cluster_.run_while_waiting(cluster_.world.now() + kRestartPatience,
-                                  [&] { return std::ranges::all_of(members_, ready); })) {
+  if (!cluster_.within(kRestartPatience, [&] { return std::ranges::all_of(members_, ready); })) {
     cluster_.world.fail("restarts", "a member does not become ready");
   }
   return !cluster_.world.failed();
@@ -178,10 +167,6 @@ void RestartCheck::start(const std::vector<int>& nodes) {
   for (const int node : nodes) {
     if (!cluster_.node(node).running()) cluster_.node(node).start();
   }
-}
-
-void RestartCheck::wait(Micros duration) {
-  cluster_.world.run_until(cluster_.world.now() + duration);
 }
 
 }  // namespace capstan::sim

@@ -37,7 +37,6 @@ class RestartCheck {
   bool all_ready();
   void crash(const std::vector<int>& nodes);
   void start(const std::vector<int>& nodes);
-  void wait(Micros duration);
 
   Cluster& cluster_;
   std::vector<int> members_;

@@ -29,6 +29,13 @@ constexpr DiskJob kDiskJobs[] = {{"checkpoint", 8},         {"amendment", 1},
 
 }  // namespace
 
+Reply reply_at_once(node::Machine& machine, RequestBody body, Caller caller) {
+  auto slot = std::make_shared<Reply>();
+  machine.submit(request_of(std::move(body), std::move(caller)),
+                 [slot](Reply reply) { *slot = std::move(reply); });
+  return std::move(*slot);
+}
+
 SimNode::SimNode(World& world, const Options& options, Counters& counters, int number,
                  std::vector<SimMember>& members, Observer observer)
     : Node(world.time(), number),

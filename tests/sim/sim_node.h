@@ -11,7 +11,9 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "core/storage/identity.h"
@@ -38,12 +40,24 @@ struct SimMember {
 // Whoever does not say who it is.
 inline const Caller kRootUser{.certificate_name = "root"};
 
+inline Request request_of(RequestBody body, Caller caller = {}) {
+  Request request;
+  request.body = std::move(body);
+  request.caller = std::move(caller);
+  return request;
+}
+inline TxnRequest redis_command(std::vector<std::string> args) {
+  return {{}, {{DataRequest{std::move(args)}}}, {}, true};
+}
+// Submits a request inside a turn. Returns an empty reply unless it is answered at once.
+Reply reply_at_once(node::Machine& machine, RequestBody body, Caller caller = {});
+
 class SimNode final : public Node {
  public:
   struct Observer {
-    std::function<void(int node)> started;
-    std::function<void(int node)> turned;  // after each turn
-    std::function<void(int node, const Record& record)> synced;
+    std::function<void(int node)> started = [](int) {};
+    std::function<void(int node)> turned = [](int) {};  // after each turn
+    std::function<void(int node, const Record& record)> synced = [](int, const Record&) {};
   };
 
   SimNode(World& world, const Options& options, Counters& counters, int number,
@@ -96,6 +110,9 @@ class SimNode final : public Node {
   FakeDisk* disk() { return disk_.get(); }
 
   void submit(Request request, Answer answer);
+  void submit(RequestBody body, Answer answer) {
+    submit(request_of(std::move(body)), std::move(answer));
+  }
 
   const std::string& name() const { return self().name; }
   MemberId id() const { return self().id; }
@@ -150,6 +167,18 @@ class SimNode final : public Node {
   bool in_turn_ = false, dying_ = false, stopping_ = false;
   bool impaired_at_start_ = false;
   std::string stopped_because_;
+};
+
+struct Nodes : std::vector<std::unique_ptr<SimNode>> {
+  SimNode& at(int number) const { return *(*this)[static_cast<std::size_t>(number)]; }
+  int pick(Rng& rng) const { return static_cast<int>(rng.below(size())); }
+  std::vector<int> all_but(const std::set<int>& excluded) const {
+    std::vector<int> numbers;
+    for (const auto& node : *this) {
+      if (!excluded.contains(node->number())) numbers.push_back(node->number());
+    }
+    return numbers;
+  }
 };
 
 struct Backup {

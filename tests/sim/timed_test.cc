@@ -54,13 +54,12 @@ struct Story {
     REQUIRE(cluster.run_while_waiting(10 * kSecond, [this] { return leader() >= 0; }));
     run_for(500 * kMillisecond);
   }
-  void run_for(Micros time) { cluster.world.run_until(cluster.world.now() + time); }
+  void run_for(Micros time) { cluster.wait(time); }
   Micros now() const { return cluster.world.now(); }
 
   std::size_t put(int node) {
-    Request request;
-    request.body = PutRequest{.key = "k" + std::to_string(++values % 7),
-                              .value = "v" + std::to_string(values)};
+    Request request = request_of(PutRequest{.key = "k" + std::to_string(++values % 7),
+                                            .value = "v" + std::to_string(values)});
     return cluster.clients.ask(kWriter + static_cast<std::uint32_t>(node), node, std::move(request),
                                5 * kSecond);
   }
@@ -69,9 +68,8 @@ struct Story {
   // Writes through `node` back to back from now on.
   void keep_writing(int node) {
     if (quiet) return;
-    Request request;
-    request.body =
-        PutRequest{.key = "w" + std::to_string(node), .value = "w" + std::to_string(++values)};
+    Request request = request_of(
+        PutRequest{.key = "w" + std::to_string(node), .value = "w" + std::to_string(++values)});
     cluster.clients.ask(kWriter + static_cast<std::uint32_t>(node), node, std::move(request),
                         5 * kSecond, [this, node](const Asked&) {
                           cluster.world.after(kMillisecond, [this, node] { keep_writing(node); });
@@ -102,13 +100,7 @@ struct Story {
     return longest;
   }
 
-  std::vector<int> all_but(int node) {
-    std::vector<int> others;
-    for (int i = 0; i < cluster.size(); ++i) {
-      if (i != node) others.push_back(i);
-    }
-    return others;
-  }
+  std::vector<int> all_but(int node) { return cluster.nodes.all_but({node}); }
 
   Counters counters;
   Cluster cluster;
@@ -210,8 +202,7 @@ TEST_CASE("cp: a leader in a hole for large packets is replaced, others write ag
       const int leader = story.leader();
       story.cluster.net->open_hole(leader, story.now() + 60 * kSecond, breaks);
       const Micros hole = story.now();
-      Request large;
-      large.body = PutRequest{.key = "large", .value = std::string(8'192, 'x')};
+      Request large = request_of(PutRequest{.key = "large", .value = std::string(8'192, 'x')});
       story.cluster.clients.ask(kWriter, leader, std::move(large), 5 * kSecond);
       story.run_for(100 * kMillisecond);
       for (const int node : story.all_but(leader)) story.keep_writing(node);

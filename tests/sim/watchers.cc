@@ -111,7 +111,7 @@ void Watchers::leave(Watcher& watcher) {
 
 void Watchers::connect(Watcher& watcher) {
   leave(watcher);
-  watcher.node = static_cast<int>(rng_.below(cluster_.nodes.size()));
+  watcher.node = cluster_.nodes.pick(rng_);
   SimNode& node = cluster_.node(watcher.node);
   if (!node.running()) return;  // looked after again soon
   watcher.life = node.life();

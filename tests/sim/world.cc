@@ -2,50 +2,16 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <iterator>
 
 namespace capstan::sim {
 
 namespace {
 
-const char* name_of(Kind kind) {
-  switch (kind) {
-    case Kind::kSend:
-      return "send";
-    case Kind::kDeliver:
-      return "deliver";
-    case Kind::kDrop:
-      return "drop";
-    case Kind::kLinkUp:
-      return "link-up";
-    case Kind::kLinkDown:
-      return "link-down";
-    case Kind::kTurn:
-      return "turn";
-    case Kind::kDurable:
-      return "durable";
-    case Kind::kCheckpoint:
-      return "checkpoint";
-    case Kind::kStart:
-      return "start";
-    case Kind::kCrash:
-      return "crash";
-    case Kind::kFault:
-      return "fault";
-    case Kind::kAsk:
-      return "ask";
-    case Kind::kAnswer:
-      return "answer";
-    case Kind::kCommit:
-      return "commit";
-    case Kind::kRole:
-      return "role";
-    case Kind::kVector:
-      return "vector";
-    case Kind::kText:
-      return "note";
-  }
-  return "?";
-}
+constexpr const char* kKindNames[] = {
+    "send",  "deliver", "drop", "link-up", "link-down", "turn", "durable", "checkpoint", "start",
+    "crash", "fault",   "ask",  "answer",  "commit",    "role", "vector",  "note"};
+static_assert(std::size(kKindNames) == static_cast<std::size_t>(Kind::kText) + 1);
 
 std::uint64_t mixed(std::uint64_t hash, std::uint64_t word) {
   hash = (hash ^ word) * 0x9e3779b97f4a7c15;
@@ -57,7 +23,7 @@ std::uint64_t mixed(std::uint64_t hash, std::uint64_t word) {
 std::string to_text(const Note& note) {
   char line[160];
   std::snprintf(line, sizeof line, "%10.3f ms  %-10s %llu %llu %llu ",
-                static_cast<double>(note.at) / 1000.0, name_of(note.kind),
+                static_cast<double>(note.at) / 1000.0, kKindNames[static_cast<int>(note.kind)],
                 static_cast<unsigned long long>(note.a), static_cast<unsigned long long>(note.b),
                 static_cast<unsigned long long>(note.c));
   return line + note.text;

@@ -82,6 +82,10 @@ class World {
 
   // The first broken oracle wins; afterwards the world stands still.
   void fail(std::string oracle, std::string what);
+  // Fails unless the oracle's complaint `what` is empty.
+  void judge(const char* oracle, const std::string& what) {
+    if (!what.empty()) fail(oracle, what);
+  }
   bool failed() const { return !oracle_.empty(); }
   const std::string& oracle() const { return oracle_; }
   const std::string& what() const { return what_; }
