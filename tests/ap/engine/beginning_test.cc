@@ -23,6 +23,7 @@ using Rows = std::vector<std::pair<std::string, std::optional<std::string>>>;
 std::optional<std::string> begin(Base& base, const Rows& rows, bool finish = true) {
   sim::FakeDisk disk(base);
   Beginning beginning({}, 7, base, disk);
+  disk.work();
   for (const auto& [name, value] : rows) {
     beginning.take(name, value);
     beginning.advance();
