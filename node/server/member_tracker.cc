@@ -41,7 +41,7 @@ const ConfiguredMember* restored_peer(const ServeConfig& config, const Machine& 
   }
   const auto found = std::ranges::find_if(config.members, [&](const ConfiguredMember& member) {
     const net::PeerState peer = peers.state(member.id);
-    return peer.connects == 0 && peer.mismatch.contains(" is not in the same cluster as ");
+    return peer.connects == 0 && peer.other_cluster;
   });
   if (found == config.members.end()) return nullptr;
   std::vector<std::string> names(config.members.size());
