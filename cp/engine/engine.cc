@@ -1,10 +1,21 @@
 #include "cp/engine/engine.h"
 
 #include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <cstdlib>
+#include <expected>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
 #include <utility>
+#include <variant>
+#include <vector>
 
+#include "core/storage/table_snapshot.h"
 #include "core/util/check.h"
-#include "core/util/hash.h"
+#include "core/util/overloaded.h"
 #include "core/util/trace.h"
 #include "cp/engine/engine_state.h"
 #include "cp/engine/records.h"
@@ -15,10 +26,8 @@ namespace capstan::cp {
 namespace {
 
 constexpr std::uint64_t kHelloTicks = 10;
-constexpr Micros kLeaderlessWatch = 3;  // election timeouts
 
-// Of a cluster that is being formed; of one that was, whoever joins takes itself for nobody until
-// the log says what it is.
+// The configuration of a new cluster. A joining member is no part of it until the log says so.
 Config initial_config(const EngineConfig& config) {
   Config out;
   for (const Member& member : config.members) {
@@ -31,325 +40,322 @@ Config initial_config(const EngineConfig& config) {
   return out;
 }
 
-std::uint64_t mixed_seed(const EngineConfig& config, ByteView purpose) {
-  return xxh3(purpose, config.seed ^ config.incarnation);
-}
-
 int ticks_of(Micros duration, int least) {
   return std::max(least, static_cast<int>((duration + kTick - 1) / kTick));
 }
 
+RaftOptions raft_options(const Context& ctx) {
+  RaftOptions options;
+  options.self = ctx.config.self;
+  options.life = ctx.actor;
+  options.start_nonce = ctx.seed("start");
+  options.syncs_log = ctx.disk.durability() == Durability::kSync;
+  options.log_window_bytes = ctx.config.log_window_bytes;
+  options.heartbeat_ticks = ticks_of(ctx.config.heartbeat_interval, 1);
+  options.election_ticks = ticks_of(ctx.config.election_timeout, options.heartbeat_ticks + 1);
+  return options;
+}
+
+AlarmRequest own_alarm(MemberId self, AlarmType type, bool raise) {
+  using enum AlarmRequest::Action;
+  return {.action = raise ? kRaise : kClear, .member = self, .type = type, .by_itself = true};
+}
+
 }  // namespace
 
-Engine::State::State(EngineConfig c, Base& b, Disk& d, Sender& s, const Recovered& recovered,
-                     Mode own)
+Engine::State::State(EngineConfig c, Base& base, Disk& disk, Sender& sender,
+                     const Recovered& recovered, Mode own)
     : config(std::move(c)),
-      actor{config.node, config.incarnation},
-      base(b),
-      disk(d),
-      sender(s),
-      table(b, config.base_failed),
+      table(base, config.base_failed),
       machine(table, own),
-      rng(config.seed ^ config.self.value) {
-  // Any start but the first may be from a copy, and then repeats an incarnation. Random origins
-  // keep its numbers apart. A sequence stays below 2^53, so it is exact as a JSON number.
-  if (config.incarnation > 1) {
-    last_sequence = mixed_seed(config, "writes") >> 12;
-    last_forward = last_read = mixed_seed(config, "messages") >> 35 << kForwardSeriesBits;
-  }
+      rng(config.seed ^ config.self.value),
+      ctx{config, base, disk, sender, table, machine, raft, rng},
+      raft(raft_options(ctx), recover(recovered), rng.split()) {
+  follow_members();
+}
+
+RaftState Engine::State::recover(const Recovered& recovered) {
   StateMachine::Position position = machine.load();
   if (position.config.voters.empty()) position.config = initial_config(config);
   // A build before records were kept wrote the voters alone.
   if (position.config.members.empty()) position.config.members = initial_config(config).members;
-  checkpointed = applied = position.applied;
-  checkpointed_compacted = machine.facts().compacted;
-  keyspaces_kept = machine.keyspaces().version();
-  lease_time = machine.leases().facts().time;
-
-  Replayed replayed = replay(recovered, applied, position.config);
-  std::vector<Entry>& entries = replayed.state.entries;
+  ctx.applied = position.applied;
+  Replayed replayed = replay(recovered, ctx.applied, position.config);
+  const std::vector<Entry>& entries = replayed.state.entries;
   if (const auto bad = std::ranges::find_if_not(entries, is_readable); bad != entries.end()) {
     halt_at(bad->index);
-    replayed = replay({}, applied, position.config);
+    replayed = replay({}, ctx.applied, position.config);
   }
-  past.reset(replayed.state.base);
-  for (const Entry& entry : replayed.state.entries) {
-    if (entry.index <= applied.index) past.applied(entry.id());
-  }
-  for (const auto& [index, at] : replayed.positions) {
-    past.written(index, at, 0);
-    if (!positions.empty() && positions.back().second == at) {
-      positions.back().first = index;
-    } else {
-      positions.emplace_back(index, at);
-    }
-  }
-  RaftOptions options;
-  options.self = config.self;
-  options.life = actor;
-  options.start_nonce = mixed_seed(config, "start");
-  options.syncs_log = disk.durability() == Durability::kSync;
-  options.log_window_bytes = config.log_window_bytes;
-  options.heartbeat_ticks = ticks_of(config.heartbeat_interval, 1);
-  options.election_ticks = ticks_of(config.election_timeout, options.heartbeat_ticks + 1);
-  raft.emplace(options, std::move(replayed.state), rng.split());
-  known_at_start = raft->commit();
-  for (const Member& member : config.members) {
-    names[member.id] = member.name;
-    if (member.id == config.self) describes_itself(member.id, member.name, member.client_urls);
-  }
-  follow_members();
-  // What is rotten stays in the WAL until a checkpoint has gone past it.
-  force_checkpoint = !recovered.impaired.empty();
+  log.recover(replayed, !recovered.impaired.empty());
+  return std::move(replayed.state);
 }
 
-void Engine::State::receive(MemberId from, Message message) {
-  heard_at[from] = now.monotonic;
+void Engine::State::halt_at(Index index) {
+  halted = true;
+  const std::string message =
+      config.name + " cannot decode Raft log entry " + std::to_string(index.value) +
+      ", and skipping it would corrupt this replica. A newer version of Capstan probably wrote "
+      "it. Start this node with the version that the other members run.";
+  trace(Level::kError, "undecodable_entry", message);
+  if (!config.incompatible) std::abort();
+  config.incompatible(message);
+}
+
+// Removes the entries that this node cannot store. The leader sends them again, as after a packet
+// loss. Returns false if nothing is left of the message.
+bool Engine::State::admit(Message& message) {
+  if (std::holds_alternative<SnapshotChunk>(message.body)) return space.accepts_snapshot();
+  auto* append = std::get_if<Append>(&message.body);
+  if (append == nullptr || append->entries.empty()) return true;
+  std::vector<Entry>& entries = append->entries;
+  const auto unreadable = std::ranges::find_if_not(entries, is_readable);
+  if (unreadable != entries.end() && unreadable->index <= append->commit) {
+    halt_at(unreadable->index);
+    return false;
+  }
+  entries.erase(unreadable, entries.end());
+  space.trim(*append);
+  return !entries.empty();
+}
+
+void Engine::State::receive(MemberId from, Message&& message) {
+  quorum.on_message(from);
   if (halted || !admit(message)) return;
-  raft->step(from, message);
-  if (raft->leader() == from) leader_heard_at = now.monotonic;
+  raft.step(from, message);
+  if (raft.leader() == from) quorum.on_leader_message();
   const Term term = message.term;
-  if (auto* forward = std::get_if<Forward>(&message.body)) {
-    on_forward(from, term, *forward);
-  } else if (auto* refused = std::get_if<ForwardRefused>(&message.body)) {
-    on_forward_refused(*refused);
-  } else if (auto* request = std::get_if<ReadRequest>(&message.body)) {
-    on_read_request(from, term, *request);
-  } else if (auto* answer = std::get_if<ReadReply>(&message.body)) {
-    on_read_reply(*answer);
-  } else if (auto* chunk = std::get_if<SnapshotChunk>(&message.body)) {
-    on_snapshot_chunk(from, term, std::move(*chunk));
-  } else if (auto* staged = std::get_if<SnapshotReply>(&message.body)) {
-    on_snapshot_reply(from, term, *staged);
-  } else if (auto* reply = std::get_if<AppendReply>(&message.body)) {
-    if (reply->rejected) on_append_refused(from, *reply);
-  } else if (auto* hello = std::get_if<Hello>(&message.body)) {
-    on_hello(from, *hello);
-  } else if (auto* digest = std::get_if<StateDigest>(&message.body)) {
-    compare.heard(from, *digest, now.monotonic);
-  }
-}
-
-void Engine::State::on_hello(MemberId from, const Hello& hello) {
-  compare.met(from, hello.life);
-  note_disk_full(from, hello.disk_full);
-  // A restarted peer must see its mark before it sees a vote.
-  if (std::exchange(peer_starts[from], hello.own.nonce) != hello.own.nonce) say_hello_to(from);
-}
-
-void Engine::State::say_hello_to(MemberId peer) {
-  Hello hello = raft->hello_to(peer);
-  hello.disk_full = !disk.writes_allowed();
-  sender.send(peer, {raft->term(), std::move(hello)});
-}
-
-void Engine::State::say_hello() {
-  for (MemberId member : others) say_hello_to(member);
-  // Whoever was started with an old list may be led by a member that is not on it.
-  const MemberId leader = raft->leader();
-  if (!leader || leader == config.self) return;
-  if (std::ranges::find(others, leader) == others.end()) say_hello_to(leader);
+  const Overloaded handlers{
+      [&](Forward& forward) { inbox.on_forward(from, term, std::move(forward)); },
+      [&](ForwardRefused& refused) { proposals.on_forward_refused(refused); },
+      [&](ReadRequest& request) { reads.on_request(from, term, request); },
+      [&](ReadReply& reply) { reads.on_reply(reply); },
+      [&](SnapshotChunk& chunk) {
+        snapshot_receiver.on_chunk(from, term, std::move(chunk), [this] { maybe_install(); });
+      },
+      [&](SnapshotReply& reply) { snapshot_sender.on_reply(from, term, reply); },
+      [&](AppendReply& reply) {
+        if (reply.rejected) catch_up.on_rejected(from, reply);
+      },
+      [&](Hello& hello) {
+        verifier.on_hello(from, hello);
+        space.set_full(from, hello.disk_full);
+        members.on_hello(from, hello);
+      },
+      [&](StateDigest& digest) { verifier.on_digest(from, digest); },
+      [](auto&) {}};
+  std::visit(handlers, message.body);
 }
 
 void Engine::State::tick() {
   if (halted) return;
-  ++ticks;
-  if (started_at < 0) started_at = now.monotonic;
-  raft->tick();
-  count_lease_time();
-  end_keys();
-  if (raft->is_leader()) leader_heard_at = now.monotonic;  // what it has is not old yet
-  if (ticks % kHelloTicks == 1) say_hello();
-  if (removed || quorum_in_reach()) {
-    lost_since = -1;
-  } else if (lost_since < 0) {
-    lost_since = now.monotonic;
-    const bool had_one = raft->standing() != Standing::kFresh;
-    trace(had_one ? Level::kWarn : Level::kInfo, had_one ? "quorum_lost" : "waiting",
-          no_quorum_text());
+  ++ctx.ticks;
+  raft.tick();
+  if (std::optional<TxnRequest> deletion = leases.tick()) {
+    submit_own(*std::move(deletion), [this](Reply&&) { leases.on_keys_deleted(); });
   }
-  const std::size_t reached = in_reach();
-  if (raft->leader() || lost_since >= 0) {
-    leaderless_since = -1;
-  } else if (leaderless_since < 0 || reached > reached_before) {
-    leaderless_since = now.monotonic;  // who is heard anew brings a new chance
-  }
-  reached_before = reached;
-  expire();
-  watch_time();
-  compare_states();
-  resend_forwards(false);
-  pump_snapshot();
-  send_missing();
-  compact_by_rule();
-  watch_quota();
-  watch_space();
-  sweep();
-  look_after_members();
+  if (ctx.ticks % kHelloTicks == 1) members.greet_all();
+  quorum.tick();
+  proposals.tick();
+  reads.tick();
+  watches.tick(quorum.hears_leader() ? 0 : quorum.leader_silence());
+  const StateVerifier::Actions verified = verifier.tick();
+  if (verified.end_watches) watches.end_all({Reason::kCorrupt, verifier.damage_text()});
+  if (verified.alarm) submit_own(own_alarm(config.self, AlarmType::kCorrupt, *verified.alarm));
+  proposals.resend(false);
+  snapshot_sender.advance();
+  catch_up.advance();
+  if (const auto compaction = compactor.auto_compaction()) submit_own(*compaction);
+  if (const auto raise = space.check_quota())
+    submit_own(own_alarm(config.self, AlarmType::kNoSpace, *raise));
+  space.tick();
+  compactor.sweep();
+  reconfiguration.tick();
   maybe_checkpoint();
-  watch_grey();
+  stalls.tick(proposals.size() > 0);
+  stalls.log_trouble(trouble());
+  transfer.tick(verifier.damaged() || stalls.is_stuck());
   finish_stop();
-}
-
-void Engine::State::watch_time() {
-  watches.tick(now.monotonic);
-  const Micros since = std::max(leader_heard_at, started_at);
-  if (hears_leader() || now.monotonic - since < kLeaderlessWatch * election_timeout()) return;
-  watches.end_leaderless({Reason::kNoLeader, config.name + " has had no leader for " +
-                                                 seconds_text(now.monotonic - since) +
-                                                 ". Restart the watch on this node or another."});
-}
-
-void Engine::State::tell_listeners() {
-  KeyEvents& events = machine.key_events();
-  listeners.tell(events.take());
-  events.want(listeners.any());
-}
-
-void Engine::State::end_watches(const Refusal& why) {
-  watches.end_all(why);
-  listeners.end_all(why);
 }
 
 void Engine::State::end_turn() {
   if (halted) return;
-  if (raft->leader() != known_leader || raft->term() != known_term) {
-    if (raft->term() != known_term) forwards.clear();
-    known_leader = raft->leader();
-    known_term = raft->term();
-    requeue_reads();
-  }
-  look_after_move();
-  give_work();
-  carry_out(raft->take_ready(apply_limit()));
+  const bool new_term = std::exchange(last_term, raft.term()) != raft.term();
+  if (new_term) proposals.on_term_changed();
+  if (std::exchange(last_leader, raft.leader()) != raft.leader() || new_term)
+    reads.on_leader_changed();
+  transfer.poll();
+  offer_writes();
+  reads.request_index();
+  carry_out(raft.take_ready(log.apply_limit()));
   if (halted) return;
-  const bool more = raft->handed_out() < std::min(raft->commit(), apply_limit()) && !installing;
-  if (more && config.wants_turn) config.wants_turn(0);
+  if (raft.handed_out() < std::min(raft.commit(), log.apply_limit()) && !ctx.installing)
+    ctx.request_turn();
   follow_members();
-  look_after_auth();
-  watches.advance();
-  tell_listeners();
-  serve_reads();
+  // A restart without a quorum must know the current users and roles.
+  const std::uint64_t auth_before = std::exchange(last_auth_revision, machine.auth().revision());
+  if (auth_before != 0 && auth_before != last_auth_revision && config.users == nullptr &&
+      ctx.applied.index > known_at_start) {
+    log.record_commit();
+  }
+  watches.publish();
+  executor.run(reads);
   maybe_checkpoint();
-  pump_snapshot();
-  send_missing();
+  snapshot_sender.advance();
+  catch_up.advance();
+}
+
+void Engine::State::offer_writes() {
+  if (!raft.is_leader()) {
+    reconfiguration.clear();
+    inbox.clear();
+    return proposals.forward(space.any_full());
+  }
+  if (raft.transferring() || !proposals.propose(inbox)) return;
+  for (const std::int64_t lease : leases.propose_expiries()) submit_own(LeaseRevokeRequest{lease});
+  while (const auto no = reconfiguration.advance()) proposals.reject(no->sequence, no->why);
 }
 
 void Engine::State::carry_out(Ready ready) {
-  write_out(ready);
-  for (Outgoing& out : ready.send_now) sender.send(out.to, std::move(out.message));
-  send_after_writes(std::move(ready.send_after_durable));
-  apply_committed(ready.committed);
-  if (halted) return;
-  if (ready.reads) {
-    const auto [round, index] = *ready.reads;
-    while (!round_reads.empty() && round_reads.begin()->first <= round) {
-      for (Read& read : round_reads.begin()->second.reads) {
-        indexed_reads.emplace(index, std::move(read));
-      }
-      round_reads.erase(round_reads.begin());
+  log.write(ready);
+  const WorkBudget::Mark start = budget.mark();
+  for (const Entry& entry : ready.committed) {
+    if (budget.spent_since(start)) {  // a small entry can write a lot
+      raft.hand_back(ctx.applied.index);
+      break;
     }
-    while (!round_requests.empty() && round_requests.begin()->first <= round) {
-      for (const auto& [from, request] : round_requests.begin()->second) {
-        sender.send(from, {raft->term(), ReadReply{request.origin, request.number, false, index}});
-        // The follower must learn that this much is committed, or it could not serve.
-        sender.send(from, {raft->term(), Heartbeat{raft->commit(), {}, {}, {}, {}}});
-      }
-      round_requests.erase(round_requests.begin());
-    }
+    apply(entry);
+    if (halted) return;
   }
-  for (MemberId member : ready.need_snapshot) {
-    if (!begin_catch_up(member)) snapshot_wanted.insert(member);
-  }
+  if (ready.reads) reads.on_round_confirmed(ready.reads->first, ready.reads->second);
+  for (MemberId member : ready.need_snapshot) catch_up.begin(member);
   for (const Event& event : ready.events) {
     const bool rolled_back = event.name == "rolled_back";
     trace(rolled_back ? Level::kWarn : Level::kInfo, event.name, config.name + ": " + event.text);
-    if (rolled_back || event.name == "restored" || event.name == "formed") say_hello();
+    if (rolled_back || event.name == "restored" || event.name == "formed") members.greet_all();
   }
 }
 
-bool Engine::State::reaches(MemberId member) const {
-  if (member == config.self) return true;
-  const auto at = heard_at.find(member);
-  return at != heard_at.end() && now.monotonic - at->second < election_timeout();
+void Engine::State::apply(const Entry& entry) {
+  CAPSTAN_ASSERT(entry.index == next(ctx.applied.index));
+  if (observer) observer(entry);
+  const Micros time_before = machine.leases().facts().time;
+  const std::uint64_t keyspaces_before = machine.keyspaces().version();
+  if (entry.kind == EntryKind::kConfig) {
+    machine.apply(raft.config_at(entry.index));
+    answer_member_change(raft.config_at(entry.index));
+  } else if (entry.bytes() > 0 && entry.kind == EntryKind::kCommands) {
+    Reader in(*entry.data);
+    const Answerer self{ctx.actor, config.request_limits};
+    while (in.ok() && !in.done()) {
+      const ByteView command = in.bytes();
+      if (Mutants::on(Mutant::kExpiryByApplyClock) && !leases.is_expired_locally(command)) continue;
+      if (!in.ok()) return halt_at(entry.index);
+      Applied result = machine.apply(command, entry.term, &self);
+      if (result.undecodable) return halt_at(entry.index);
+      answer_write(std::move(result), entry.index);
+    }
+  }
+  const bool new_term = entry.term > ctx.applied.term;
+  ctx.applied = entry.id();
+  log.on_applied();
+  if (machine.leases().facts().time != time_before) leases.on_time_applied();
+  // A node that restarts without a quorum still serves AP keyspaces, so it must know them.
+  if (machine.keyspaces().version() != keyspaces_before) log.record_keyspaces();
+  verifier.on_applied();
+  if (!new_term) return;
+  leases.on_new_term_applied();
+  proposals.on_new_term_applied(entry.term);
 }
 
-std::size_t Engine::State::in_reach() const {
-  return static_cast<std::size_t>(std::ranges::count_if(
-      raft->config().voters, [this](MemberId voter) { return reaches(voter); }));
+void Engine::State::follow_members() {
+  if (!members.refresh()) return;
+  reconfiguration.forget_removed();
+  if (ctx.is_witness() && !std::exchange(was_witness, true)) {
+    const Refusal no = members.witness_refusal();
+    watches.end_all(no);
+    proposals.fail_all(Reason::kLeaderLost, no);  // a witness never sees its writes applied
+  }
+  // No peer reports the removal again after a restart.
+  if (members.detect_removal()) log.request_checkpoint();
 }
 
-bool Engine::State::hears_leader() const {
-  if (raft->is_leader()) return true;
-  return raft->leader() && leader_heard_at >= 0 &&
-         now.monotonic - leader_heard_at < election_timeout();
+void Engine::State::maybe_checkpoint() {
+  if (log.is_checkpoint_ready()) log.checkpoint([this] { maybe_install(); });
 }
 
-// A leader that is heard has a quorum, or will soon cease to be one.
-bool Engine::State::quorum_in_reach() const {
-  return has_quorum(raft->config(), [this](MemberId voter) { return reaches(voter); }) ||
-         (!raft->is_leader() && hears_leader());
+void Engine::State::maybe_install() {
+  if (!snapshot_receiver.is_ready_to_install()) return;
+  ctx.installing = true;
+  watches.on_installing();
+  if (!Mutants::on(Mutant::kInstallWhileApplying)) raft.set_installing(true);
+  ctx.disk.install(ctx.guard([this] { on_installed(); }));
 }
 
-const std::string& Engine::State::name_of(MemberId member) const {
-  static const std::string kNobody;
-  const auto at = names.find(member);
-  return at == names.end() ? kNobody : at->second;
+void Engine::State::on_installed() {
+  ctx.installing = false;
+  table.reset();
+  const StateMachine::Position position = machine.load();
+  ctx.applied = position.applied;
+  log.reset();
+  leases.on_time_applied();
+  compactor.answer_waiters();
+  verifier.on_installed();
+  raft.snapshot_installed(ctx.applied, position.config);
+  watches.on_installed();
+  proposals.on_installed();
+  snapshot_receiver.on_installed();
+}
+
+void Engine::State::finish_stop() {
+  if (!stopped) return;
+  const bool busy = proposals.size() > 0 || (raft.is_leader() && raft.transferring());
+  if (busy && ctx.now.monotonic < stop_deadline) return;
+  proposals.fail_all(Reason::kShuttingDown, *check_member());
+  compactor.answer_waiters(true);
+  transfer.poll();
+  std::exchange(stopped, nullptr)();
+}
+
+std::optional<std::string> Engine::State::trouble() const {
+  if (verifier.damaged()) return "degraded: " + verifier.damage_text();
+  if (space.paused()) return "degraded: " + space.paused_text();
+  return stalls.trouble();
 }
 
 void Engine::State::describe(StatusResult& status) const {
-  const bool normal = raft->standing() == Standing::kNormal && !installing;
-  status.role = removed                                  ? "removed"
-                : !normal                                ? "recovering"
-                : raft->config().is_learner(config.self) ? "learner"
-                : is_witness()                           ? "witness"
-                                                         : std::string(to_text(raft->role()));
-  status.leader = raft->leader();
-  status.leader_name = name_of(raft->leader());
-  status.term = raft->term().value;
-  status.index = raft->log().last_index().value;
-  status.committed = raft->commit().value;
-  status.applied = applied.index.value;
+  const bool normal = raft.standing() == Standing::kNormal && !ctx.installing;
+  status.role = members.removed()                       ? "removed"
+                : !normal                               ? "recovering"
+                : raft.config().is_learner(config.self) ? "learner"
+                : ctx.is_witness()                      ? "witness"
+                                                        : std::string(to_text(raft.role()));
+  status.leader = raft.leader();
+  status.leader_name = members.name_of(raft.leader());
+  status.term = raft.term().value;
+  status.index = raft.log().last_index().value;
+  status.committed = raft.commit().value;
+  status.applied = ctx.applied.index.value;
   status.revision = machine.revision();
   status.compacted = machine.facts().compacted;
-  status.voters = static_cast<int>(raft->config().voters.size());
-  status.quorum = static_cast<int>(raft->quorum());
-  status.reachable = static_cast<int>(in_reach());
-  status.alone_for = lost_since < 0 ? -1 : now.monotonic - lost_since;
-  status.durability = disk.durability();
+  status.durability = ctx.disk.durability();
   status.keys = machine.facts().keys + collections(machine.mvcc().table());
   status.table_bytes = table.bytes();
-  status.base_bytes = base.bytes_used();
-  status.base_live_bytes = base.bytes_live();
-  status.wal_bytes = disk.wal_bytes();
-  for (PeerStatus& peer : status.peers) {
-    if (peer.id == config.self) {
-      peer.reachable = true;
-      peer.last_heard_ago = 0;
-      peer.match = raft->log().stable().value;
-      continue;
-    }
-    if (const auto at = heard_at.find(peer.id); at != heard_at.end()) {
-      peer.last_heard_ago = now.monotonic - at->second;
-    }
-    peer.reachable = reaches(peer.id);
-    const auto progress = raft->progress().find(peer.id);
-    if (progress != raft->progress().end()) peer.match = progress->second.match.value;
-  }
-  describe_states(status);
+  status.base_bytes = ctx.base.bytes_used();
+  status.base_live_bytes = ctx.base.bytes_live();
+  status.wal_bytes = ctx.disk.wal_bytes();
+  quorum.describe(status);
+  verifier.describe(status);
   for (const MemberAlarm& alarm : machine.alarms().list({}, AlarmType::kNone).alarms) {
     status.errors.push_back(alarm_text(alarm));
   }
-  if (removed) {
-    status.errors.push_back(removed_text());
-  } else if (lost_since >= 0) {
-    status.errors.push_back(no_quorum_text());
+  if (members.removed()) {
+    status.errors.push_back(members.removed_text());
+  } else if (quorum.lost()) {
+    status.errors.push_back(quorum.no_quorum_text());
   }
-  if (const auto trouble = own_trouble()) status.errors.push_back(*trouble);
-  std::ranges::move(peer_troubles(), std::back_inserter(status.errors));
-  status.commit_stall = commit_stall();
-  status.disk_stall = disk_stall();
-  if (raft->standing() == Standing::kImpaired) {
+  if (const auto text = trouble()) status.errors.push_back(*text);
+  stalls.describe(status);
+  if (raft.standing() == Standing::kImpaired) {
     status.errors.push_back(config.name +
                             " lost part of its Raft log and cannot vote until it has recovered. "
                             "If no quorum remains, recover from the newest directory with "
@@ -357,31 +363,7 @@ void Engine::State::describe(StatusResult& status) const {
   }
 }
 
-bool Engine::State::ready() const {
-  if (installing || stopping || removed || raft->standing() != Standing::kNormal) return false;
-  return raft->is_leader() ? raft->established() : hears_leader();
-}
-
-void Engine::State::finish_stop() {
-  if (!stopping || !stopped) return;
-  const bool idle = writes.empty() && !raft->is_leader();
-  const bool alone = raft->is_leader() && !raft->transferring() && writes.empty();
-  if (!idle && !alone && now.monotonic < stop_deadline) return;
-  for (auto& [sequence, write] : std::exchange(writes, {})) {
-    const bool given = bool(write.given);
-    write.answer(
-        given
-            ? unknown(write_id(sequence), Reason::kShuttingDown, now.monotonic - write.since)
-            : refusal(Reason::kShuttingDown, "refused: " + config.name +
-                                                 " is shutting down. Not applied; safe to retry."));
-  }
-  answer_physical(true);
-  look_after_move();
-  queue.clear();
-  std::exchange(stopped, nullptr)();
-}
-
-// ---- The face -----------------------------------------------------------------------------------
+// ---- The public interface -----------------------------------------------------------------------
 
 Engine::Engine(EngineConfig config, Base& base, Disk& disk, Sender& sender, Recovered recovered,
                Mode own)
@@ -389,73 +371,101 @@ Engine::Engine(EngineConfig config, Base& base, Disk& disk, Sender& sender, Reco
 Engine::~Engine() = default;
 
 void Engine::begin_turn(Now now) {
-  state_->now = now;
-  state_->wake_range();
+  state_->ctx.now = now;
+  state_->ranges.begin_turn();
 }
 void Engine::receive(MemberId from, Message message) { state_->receive(from, std::move(message)); }
 void Engine::tick() { state_->tick(); }
 void Engine::submit(Request&& request, Answer answer) {
   state_->submit(std::move(request), std::move(answer));
 }
-std::unique_ptr<WatchStream> Engine::watch(WatchOptions options) {
-  return state_->open_watches(std::move(options));
-}
-void Engine::peer_connected(MemberId peer) {
-  state_->connected.insert(peer);
-  state_->raft->peer_connected(peer);
-  state_->say_hello_to(peer);
-  state_->connected_while_stuck(peer);
-  if (peer == state_->raft->leader()) state_->resend_forwards(true);
-}
-void Engine::peer_disconnected(MemberId peer) {
-  state_->connected.erase(peer);
-  state_->raft->peer_disconnected(peer);
-}
 void Engine::end_turn() { state_->end_turn(); }
-void Engine::describe(StatusResult& status) const { state_->describe(status); }
-bool Engine::ready() const { return state_->ready(); }
-std::optional<std::string> Engine::trouble() const { return state_->own_trouble(); }
-Micros Engine::disk_stall() const { return state_->disk_stall(); }
+
+std::unique_ptr<WatchStream> Engine::watch(WatchOptions options) {
+  State& s = *state_;
+  std::optional<Refusal> no;
+  if (s.verifier.damaged()) no = {Reason::kCorrupt, s.verifier.damage_text()};
+  if (is_witness()) no = s.members.witness_refusal();
+  return s.watches.open(std::move(options), std::move(no));
+}
+
+void Engine::peer_connected(MemberId peer) {
+  state_->raft.peer_connected(peer);
+  state_->members.greet(peer);
+  state_->transfer.on_connected(peer);
+  if (peer == raft().leader()) state_->proposals.resend(true);
+}
+void Engine::peer_disconnected(MemberId peer) { state_->raft.peer_disconnected(peer); }
+
+bool Engine::ready() const {
+  const State& s = *state_;
+  if (s.ctx.installing || s.ctx.stopping || s.members.removed()) return false;
+  if (s.raft.standing() != Standing::kNormal) return false;
+  return s.raft.is_leader() ? s.raft.established() : s.quorum.hears_leader();
+}
 
 void Engine::stop(std::move_only_function<void()> done) {
-  state_->stopping = true;
-  state_->stopped = std::move(done);
-  state_->stop_deadline = state_->now.monotonic + kSecond;
-  state_->raft->transfer_leadership();
+  State& s = *state_;
+  s.ctx.stopping = true;
+  s.stopped = std::move(done);
+  s.stop_deadline = s.ctx.now.monotonic + kSecond;
+  s.raft.transfer_leadership();
   // Serializable reads resume from here after a restart without a quorum.
-  if (applied() > std::max(checkpointed(), state_->known_at_start) &&
-      state_->disk.writes_allowed()) {
-    state_->disk.append({commit_record(state_->applied)}, [](std::uint64_t) {});
-  }
+  if (applied() > std::max(checkpointed(), s.known_at_start) && s.ctx.disk.writes_allowed())
+    s.log.record_commit();
 }
 
-const Raft& Engine::raft() const { return *state_->raft; }
-Index Engine::applied() const { return state_->applied.index; }
-Index Engine::checkpointed() const { return state_->checkpointed.index; }
+std::expected<std::unique_ptr<TableSnapshot>, Refusal> Engine::snapshot() {
+  State& s = *state_;
+  const auto refuse = [](Reason reason, const std::string& detail) {
+    return std::unexpected(Refusal{reason, "refused: " + detail});
+  };
+  if (is_witness()) return std::unexpected(s.members.witness_refusal());
+  if (s.members.removed()) return refuse(Reason::kRemoved, s.members.removed_text());
+  if (s.verifier.damaged()) return refuse(Reason::kCorrupt, s.verifier.damage_text());
+  if (!applied() || s.ctx.installing || !knows_keyspaces()) {
+    return refuse(Reason::kRecovering,
+                  s.config.name + " is still loading its CP data. Retry, or use another node.");
+  }
+  if (s.log.is_dirty()) s.machine.save({s.ctx.applied, s.raft.config_at(applied())});
+  auto rows = s.table.snapshot();
+  if (!rows) return refuse(Reason::kRecovering, rows.error().context);
+  return *std::move(rows);
+}
+
+void Engine::describe(StatusResult& status) const { state_->describe(status); }
+std::optional<std::string> Engine::trouble() const { return state_->trouble(); }
+Micros Engine::disk_stall() const { return state_->stalls.disk_stall(); }
+void Engine::set_quota(std::uint64_t bytes) { state_->space.set_quota(bytes); }
+const Raft& Engine::raft() const { return state_->raft; }
+Index Engine::applied() const { return state_->ctx.applied.index; }
+Index Engine::checkpointed() const { return state_->log.checkpointed(); }
 Revision Engine::revision() const { return state_->machine.revision(); }
 std::uint64_t Engine::state_digest() const { return state_->machine.facts().digest; }
 const Mvcc& Engine::mvcc() const { return state_->machine.mvcc(); }
 const Leases& Engine::leases() const { return state_->machine.leases(); }
 const Alarms& Engine::alarms() const { return state_->machine.alarms(); }
 const Auth& Engine::auth() const { return state_->machine.auth(); }
+std::optional<Refusal> Engine::denied(const Caller& caller, const RequestBody& body) {
+  return state_->access.denied(caller, body);
+}
 const Keyspaces& Engine::keyspaces() const { return state_->machine.keyspaces(); }
-bool Engine::knows_keyspaces() const { return state_->applied.index >= state_->known_at_start; }
+bool Engine::knows_keyspaces() const { return applied() >= state_->known_at_start; }
 bool Engine::keeps_keyspaces() const {
-  return Mutants::on(Mutant::kFenceForgotten) ||
-         state_->keyspaces_kept == state_->machine.keyspaces().version();
+  return Mutants::on(Mutant::kFenceForgotten) || state_->log.has_durable_keyspaces();
 }
 std::shared_ptr<Mvcc::Changed> Engine::note_changes() { return state_->machine.note_changes(); }
 bool Engine::has_applied(const std::string& request_id) const {
   return !Mutants::on(Mutant::kAppliedNotAsked) &&
          state_->machine.outcome({.of_request = request_id}).fate == Fate::kApplied;
 }
-std::size_t Engine::watches() const { return state_->watches.count(); }
-bool Engine::is_witness() const { return state_->is_witness(); }
-std::uint64_t Engine::members_version() const { return state_->members_version; }
-std::vector<Member> Engine::linked() const { return state_->linked(); }
+std::size_t Engine::watches() const { return state_->watches.watches().count(); }
+bool Engine::is_witness() const { return state_->ctx.is_witness(); }
+std::uint64_t Engine::members_version() const { return state_->members.version(); }
+std::vector<Member> Engine::linked() const { return state_->members.linked(); }
 void Engine::describes_itself(MemberId member, std::string name,
                               std::vector<std::string> client_urls) {
-  state_->describes_itself(member, std::move(name), std::move(client_urls));
+  state_->reconfiguration.describe_member(member, std::move(name), std::move(client_urls));
 }
 void Engine::on_apply(std::function<void(const Entry&)> observer) {
   state_->observer = std::move(observer);

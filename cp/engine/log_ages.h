@@ -1,5 +1,5 @@
 // How old the first entry is that somebody has not confirmed: where the log ended, noted from time
-// to time. A pure machine; cp/engine/engine_grey.cc asks it.
+// to time. A pure machine; cp/engine/stall_monitor.h asks it.
 //
 // Cost   a note is O(1). Ten a second are kept, of the last minute: what is older counts as that
 // old.

@@ -1,88 +1,82 @@
-// Sending the state itself to a member whose log ends before our window begins, in pieces.
+// Transfers the state, in chunks, to a member that the log can no longer bring up to date.
 //
-//   leader    a frozen view of the base, walked in slices of a turn; at most kWindow pieces are on
-//             their way, and those not acknowledged are kept to be sent again
-//   follower  takes the next piece only, stages it through the disk, acknowledges what is staged
-//
-// Nothing of it is visible before install. Pieces of an earlier sending are told by their number.
+// The chunks of one transfer share a random number. Nothing of a transfer is visible on the
+// follower before it is installed.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <memory>
+#include <functional>
 #include <optional>
+#include <set>
 
-#include "core/storage/base.h"
-#include "cp/raft/message.h"
+#include "cp/engine/context.h"
+#include "cp/engine/log_writer.h"
+#include "cp/engine/membership.h"
 #include "cp/state/state_walk.h"
 
 namespace capstan::cp {
 
+// The leader's side. It walks a frozen view of the base, for one follower at a time. At most
+// kWindow chunks are unacknowledged, and those are kept for retransmission. Raft learns the result.
 class SnapshotSender {
  public:
   static constexpr std::size_t kWindow = 8;
 
-  // The view must hold a state (StateMachine::save); nullptr if it does not. `bare`: to a witness,
-  // where it ends and nothing of what it holds.
-  static std::unique_ptr<SnapshotSender> open(MemberId to, std::uint64_t number,
-                                              std::unique_ptr<BaseView> view, bool bare);
+  SnapshotSender(const Context& ctx, const Membership& members) : ctx_(ctx), members_(members) {}
 
-  MemberId to() const { return to_; }
-  std::uint64_t number() const { return number_; }
-  EntryId last() const { return walk_.position().applied; }
-
-  // The next piece to send, or nullopt: the window is full or all is sent.
-  Result<std::optional<SnapshotChunk>> next();
-  // True if it was news.
-  bool acknowledge(std::uint32_t expected);
-  // What was sent and not acknowledged, to be sent again.
-  const std::deque<SnapshotChunk>& unacknowledged() const { return sent_; }
+  void request(MemberId to) { requested_.insert(to); }
+  // Sends at most one new chunk, because the event loop has other work.
+  void advance();
+  void on_reply(MemberId from, Term term, const SnapshotReply& reply);
 
  private:
-  SnapshotSender(MemberId to, std::uint64_t number, StateWalk walk, bool bare)
-      : to_(to), number_(number), walk_(std::move(walk)), bare_(bare) {}
+  struct Transfer {
+    MemberId to;
+    std::uint64_t number;
+    StateWalk walk;
+    bool to_witness;  // it gets the position and no data
+    Micros progress_at, resent_at;
+    std::uint32_t sequence = 0;
+    bool final_sent = false;
+    std::deque<SnapshotChunk> unacknowledged = {};
+  };
+  void begin(MemberId to);
+  void finish(bool sent);
 
-  MemberId to_;
-  std::uint64_t number_;
-  StateWalk walk_;
-  bool bare_;
-  std::uint32_t sequence_ = 0;
-  bool final_sent_ = false;
-  std::deque<SnapshotChunk> sent_;
+  const Context& ctx_;
+  const Membership& members_;
+  std::set<MemberId> requested_;
+  std::optional<Transfer> transfer_;
 };
 
-// The follower's half; the engine does the staging.
+// The follower's side. It accepts chunks only in order, and acknowledges them when they are staged.
 class SnapshotReceiver {
  public:
-  enum class Take : std::uint8_t {
-    kStage,   // the next piece: stage it, then staged()
-    kRepeat,  // not the next: say again what we expect
-  };
-  // Is this another sending than the one under way? Then what was staged is void: begin().
-  bool is_other(MemberId from, const SnapshotChunk& chunk) const;
-  void begin(MemberId from, const SnapshotChunk& chunk);
-  void abandon() { from_ = {}; }
-  bool active() const { return bool(from_); }
+  SnapshotReceiver(const Context& ctx, LogWriter& log) : ctx_(ctx), log_(log) {}
 
-  Take take(const SnapshotChunk& chunk);
-  void staged() { ++staged_; }
-
-  MemberId from() const { return from_; }
-  EntryId last() const { return last_; }
-  std::uint64_t number() const { return number_; }
-  SnapshotReply reply(const Actor& life, bool installed) const {
-    return {last_, number_, life, staged_, installed};
-  }
-  // Every piece is here and staged.
-  bool complete() const { return final_taken_ && staged_ == expected_; }
+  // `staged` runs when the chunk is on disk, unless the chunk is dropped.
+  void on_chunk(MemberId from, Term term, SnapshotChunk chunk,
+                std::move_only_function<void()> staged);
+  // True if a whole snapshot is staged and no checkpoint is running. Drops an obsolete snapshot.
+  bool is_ready_to_install();
+  // Restarts the log behind the installed snapshot, and then confirms it to the leader.
+  void on_installed();
 
  private:
-  MemberId from_;
+  SnapshotReply reply(bool installed) const {
+    return {last_, number_, ctx_.raft.hello().life, staged_, installed};
+  }
+
+  const Context& ctx_;
+  LogWriter& log_;
+  MemberId from_;  // 0: no transfer is running
+  Term term_;
   std::uint64_t number_ = 0;
   EntryId last_;
-  std::uint32_t expected_ = 0;
-  std::uint32_t staged_ = 0;
-  bool final_taken_ = false;
+  std::uint32_t received_ = 0, staged_ = 0;  // chunks
+  bool final_received_ = false;
 };
 
 }  // namespace capstan::cp

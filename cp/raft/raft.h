@@ -268,8 +268,6 @@ class Raft {
     return known == nullptr || *known == life;
   }
   bool connected(MemberId peer) const { return connected_.contains(peer); }
-  // Ticks since the leader was last heard; for a leader, 0.
-  std::uint64_t leader_silence_ticks() const { return is_leader() ? 0 : tick_ - leader_tick_; }
 
  private:
   // raft.cc

@@ -1,0 +1,96 @@
+#include "cp/engine/compactor.h"
+
+#include <cstdint>
+#include <expected>
+#include <memory>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "core/util/trace.h"
+#include "cp/raft/mutants.h"
+
+namespace capstan::cp {
+namespace {
+
+// A watch that is behind the compaction may delay the sweep this long. A watch that keeps up is
+// behind for only a turn or two, and must not be canceled for that.
+constexpr Micros kSweepPatience = kSecond;
+// After a slice, the sweep pauses for this multiple of the slice's duration. It does not pause if
+// the next compaction is already waiting, or the history would grow without bound.
+constexpr Micros kSweepRest = 3;
+
+}  // namespace
+
+std::optional<CompactRequest> Compactor::auto_compaction() {
+  const Revision to =
+      auto_.due(ctx_.now.monotonic, ctx_.machine.revision(), ctx_.machine.facts().compacted,
+                ctx_.raft.established() && !ctx_.stopping);
+  if (!to) return std::nullopt;
+  trace(Level::kInfo, "auto_compaction",
+        ctx_.config.name + " requested compaction up to revision " + std::to_string(to.value));
+  return CompactRequest{.revision = static_cast<std::int64_t>(to.value)};
+}
+
+void Compactor::begin_sweep() {
+  const Revision compacted = ctx_.machine.facts().compacted;
+  if (compacted <= progress().swept) return;
+  if (wanted_since_ < 0) wanted_since_ = ctx_.now.monotonic;
+  const Revision target =
+      Mutants::on(Mutant::kSweepAheadOfBase) ? compacted : log_.checkpointed_compaction();
+  if (target <= progress().swept) {
+    if (!ctx_.table.freezing()) log_.request_checkpoint();
+    return;
+  }
+  if (ctx_.since(wanted_since_) < kSweepPatience && watches_.any_behind(target)) return;
+  if (ranges_.blocks_sweep(target)) return;
+  wanted_since_ = -1;
+  ctx_.machine.begin_sweep(target);
+}
+
+void Compactor::sweep() {
+  answer_waiters();
+  if (ctx_.installing || slice_running_ || ctx_.now.monotonic < rests_until_) return;
+  if (!progress().under_way()) begin_sweep();
+  if (!progress().under_way()) return;
+  slice_running_ = true;
+  const auto after = std::make_shared<Mvcc::Sweep>();
+  ctx_.disk.amend(
+      [from = progress(), changes = ctx_.config.sweep_changes,
+       after](const BaseView& base) -> Result<std::vector<Change>> {
+        Result<Mvcc::SweepSlice> slice = Mvcc::sweep_slice(base, from, {.changes = changes});
+        if (!slice) return std::unexpected(slice.error());
+        *after = slice->after;
+        return std::move(slice->changes);
+      },
+      ctx_.guard([this, after, begun = ctx_.now.monotonic] {
+        slice_running_ = false;
+        const bool behind = ctx_.machine.facts().compacted > progress().target;
+        rests_until_ = ctx_.now.monotonic + (behind ? 0 : kSweepRest * ctx_.since(begun));
+        ctx_.machine.swept(*after);
+        answer_waiters();
+      }));
+}
+
+void Compactor::answer_waiters(bool all) {
+  for (auto at = waiters_.begin(); at != waiters_.end();) {
+    const auto current = at++;
+    const Revision revision = current->first;
+    const bool swept = revision <= progress().swept;
+    const bool late = current->second.deadline != 0 && ctx_.since(current->second.deadline) >= 0;
+    if (!swept && !late && !all) continue;
+    Waiter waiter = std::move(waiters_.extract(current).mapped());
+    if (!swept) {
+      waiter.reply.outcome = Outcome::kUnknown;
+      waiter.reply.reason = late ? Reason::kTimeout : Reason::kShuttingDown;
+      waiter.reply.body = std::monostate{};
+      waiter.reply.detail =
+          "unknown: compacted up to revision " + std::to_string(revision.value) + ", but " +
+          ctx_.config.name + " did not finish removing the old revisions within " +
+          seconds_text(ctx_.since(waiter.since)) + "; removal continues in the background.";
+    }
+    waiter.answer(std::move(waiter.reply));
+  }
+}
+
+}  // namespace capstan::cp

@@ -1,0 +1,294 @@
+// The engine's client side: the dispatch on the request type, admission, and the replies to writes.
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "core/util/overloaded.h"
+#include "cp/engine/engine_state.h"
+#include "cp/raft/mutants.h"
+#include "cp/state/txn.h"
+#include "datatypes/data_command.h"
+
+namespace capstan::cp {
+namespace {
+
+// The most frequent transactions need no trial decoding.
+bool always_decodes(const TxnRequest& txn) {
+  if (!txn.compare.empty() || !txn.failure.empty() || txn.success.size() != 1) return false;
+  const auto& op = txn.success.front().op;
+  const auto* data = std::get_if<DataRequest>(&op);
+  return data != nullptr ? command_of(*data) != nullptr : std::holds_alternative<PutRequest>(op);
+}
+
+void list_keyspaces(const Keyspaces& keyspaces, const KeyspaceRequest& request, Reply& out) {
+  const std::size_t shown =
+      out.body.emplace<KeyspacesResult>(keyspaces.answer(request)).orphans.size();
+  const KeyspaceRule* rule = keyspaces.rules().find(request.rule.prefix);
+  const std::uint64_t all = rule == nullptr ? 0 : keyspaces.parked(*rule);
+  if (shown == 0 || shown >= all) return;
+  out.detail =
+      "showing the first " + std::to_string(shown) + " of " + std::to_string(all) + " rows";
+}
+
+}  // namespace
+
+void Engine::State::submit(Request&& request, Answer&& answer) {
+  std::optional<Refusal> no = check_member();
+  if (!no) no = dispatch(request, answer);
+  if (no) answer(ctx.refusal(*std::move(no)));
+}
+
+void Engine::State::submit_own(RequestBody body, Answer answer) {
+  Request request;
+  request.caller.node_itself = true;
+  request.body = std::move(body);
+  submit(std::move(request), std::move(answer));
+}
+
+std::optional<Refusal> Engine::State::check_member() const {
+  if (ctx.stopping) return safe_to_retry(Reason::kShuttingDown, config.name + " is shutting down.");
+  if (members.removed()) return Refusal{Reason::kRemoved, "refused: " + members.removed_text()};
+  if (ctx.is_witness()) return members.witness_refusal();
+  if (proposals.size() + reads.load() < kPendingRequestsMax) return std::nullopt;
+  return safe_to_retry(Reason::kOverloaded, "too many requests are pending.");
+}
+
+// Every request type that CP mode serves has one overload here, which picks one of three paths:
+//
+//   local   answered at once from this member's state, also if that is damaged
+//   read    queued, and later evaluated by the given member function of ReadExecutor
+//   write   checked, then completed by the given function if there is one, then proposed
+std::optional<Refusal> Engine::State::dispatch(Request& request, Answer& answer) {
+  using Verdict = std::optional<Refusal>;
+  Verdict damage;
+  if (verifier.damaged() && !request.caller.node_itself)
+    damage = {Reason::kCorrupt, "refused: " + verifier.damage_text()};
+  Proposals::Options options;
+  std::string_view invalid;
+  const auto denied = [&] { return access.denied(request.caller, request.body); };
+  const auto local = [&](const auto& fill) {
+    Reply out = ctx.reply();
+    Verdict no = denied();
+    if (!no) fill(out, no);
+    if (!no) answer(std::move(out));
+    return no;
+  };
+  const auto read = [&](Read::Query query, bool serializable = false) {
+    Verdict no = damage || serializable ? damage : check_linearizable_read();
+    if (!no) reads.add(std::move(request), std::move(answer), query, serializable);
+    return no;
+  };
+  const auto write = [&](const auto&... complete) {
+    Who who;
+    options.adds_data = takes_space(request.body);
+    if (Verdict no = damage ? damage : check_write(request, options.adds_data, invalid, who))
+      return no;
+    (complete(), ...);
+    return proposals.add(request, who, options, answer);
+  };
+  const auto read_or_write = [&](Read::Query query) {
+    return is_write(request.body) ? write() : read(query);
+  };
+  const Overloaded handlers{
+      [&](RangeRequest& range) { return read(&ReadExecutor::range, range.serializable); },
+      [&](PutRequest&) {
+        options.always_decodes = true;
+        return write();
+      },
+      [&](DeleteRangeRequest&) {
+        options.has_budget = true;
+        return write();
+      },
+      [&](TxnRequest& txn) {
+        if (!damage) leases.adapt_expiry(txn, answer);
+        if (!is_write(request.body)) return read(&ReadExecutor::txn, is_serializable(txn));
+        options.has_budget = true;
+        options.always_decodes = always_decodes(txn);
+        return write();
+      },
+      [&](CompactRequest& compact) {
+        if (compact.physical && compact.revision > 0)
+          options.physical = {static_cast<std::uint64_t>(compact.revision)};
+        return write();
+      },
+      [&](LeaseGrantRequest& grant) {
+        return write([&] {
+          grant.ttl = std::max(grant.ttl, kLeaseTtlMin);
+          while (grant.id == 0) grant.id = static_cast<std::int64_t>(rng.next() >> 1);
+        });
+      },
+      [&](LeaseRevokeRequest&) { return write(); },
+      [&](LeaseKeepAliveRequest&) { return write(); },
+      [&](LeaseTimeToLiveRequest&) { return read(&ReadExecutor::lease_ttl); },
+      [&](LeasesRequest&) { return read(&ReadExecutor::leases); },
+      [&](AlarmRequest&) {
+        damage.reset();  // an operator must be able to list and clear the alarm
+        return read_or_write(&ReadExecutor::alarms);
+      },
+      [&](AuthRequest& auth) {
+        if (auth.action == AuthRequest::Action::kEnable && auth.secret.size() != kAuthKeyBytes) {
+          invalid = "refused: enabling authentication requires a token signing key";
+        }
+        return read_or_write(&ReadExecutor::auth);
+      },
+      [&](AuthenticateRequest&) { return read(&ReadExecutor::authenticate); },
+      [&](MemberChangeRequest& change) {
+        return write([&] {
+          while (!change.member) change.member = {rng.next()};
+          options.member = change.member;
+        });
+      },
+      [&](MoveLeaderRequest& move) { return transfer.request(move.target, answer); },
+      [&](KeyspaceRequest& keyspace) {
+        if (is_write(request.body))
+          return write([&] { keyspace.rule.founders = raft.config().holders(); });
+        return local(
+            [&](Reply& out, Verdict&) { list_keyspaces(machine.keyspaces(), keyspace, out); });
+      },
+      [&](KeyspaceStep&) { return write(); },
+      [&](OutcomeRequest& outcome) {
+        if (Verdict no = denied()) return no;
+        // A decided outcome is final. An open one is decided through the log.
+        const OutcomeResult known = machine.outcome(outcome);
+        if (known.fate == Fate::kOpen) return write();
+        return local([&](Reply& out, Verdict&) { out.body = known; });
+      },
+      [&](HashRequest& hash) {
+        return local([&](Reply& out, Verdict& no) {
+          no = machine.read(hash, out.body.emplace<HashResult>());
+        });
+      },
+      [&](DefragmentRequest&) {
+        return local([&](Reply& out, Verdict&) {
+          if (log.is_dirty()) log.request_checkpoint();
+          out.body = DefragmentResult{};
+        });
+      },
+      [&](auto&) -> Verdict {
+        return damage.value_or(
+            Refusal{Reason::kNotSupported,
+                    "refused: the conflict log and write ledger exist only in AP mode"});
+      }};
+  return std::visit(handlers, request.body);
+}
+
+// Sets `who`. A non-empty `invalid` is reported only to a caller that has access.
+std::optional<Refusal> Engine::State::check_write(const Request& request, bool adds_data,
+                                                  std::string_view invalid, Who& who) {
+  if (request.request_id.size() > kRequestIdBytesMax)
+    return Refusal{Reason::kInvalid, "refused: the request ID is longer than 256 bytes"};
+  // If the log holds the users, access is checked when the write is applied. A caller that has not
+  // logged in is refused without a log entry.
+  who = access.authenticate(request.caller);
+  if (config.users != nullptr || !who || !*who || Mutants::on(Mutant::kAccessCheckedWhenTaken)) {
+    if (auto no = access.denied(who, request.body)) return no;
+  }
+  if (!invalid.empty()) return Refusal{Reason::kInvalid, std::string(invalid)};
+  if (adds_data && machine.alarms().any(AlarmType::kNoSpace))
+    return alarm_refusal(AlarmType::kNoSpace);
+  if (auto no = space.write_refusal(adds_data)) return no;
+  if (quorum.unavailable()) return quorum.refusal(kNotApplied);
+  return std::nullopt;
+}
+
+std::optional<Refusal> Engine::State::check_linearizable_read() const {
+  if (quorum.unavailable()) return quorum.refusal(quorum.read_advice());
+  if (!space.paused()) return std::nullopt;
+  return Refusal{Reason::kRecovering,
+                 "refused: " + space.paused_text() + std::string(quorum.read_advice())};
+}
+
+void Engine::State::answer_write(Applied&& applied, Index index) {
+  if (applied.id.actor != ctx.actor) return;
+  stalls.on_own_write_applied();
+  std::optional<Proposals::Write> write = proposals.take_applied(applied.id.sequence.value);
+  if (!write) return;
+  if (std::optional<Refusal>& no = applied.refusal) {
+    if (no->reason == Reason::kNoSpace) no = alarm_refusal(AlarmType::kNoSpace);
+    if (no->reason == Reason::kCorrupt) no = alarm_refusal(AlarmType::kCorrupt);
+    return write->answer(ctx.refusal(*std::move(no)));
+  }
+  Reply out = ctx.reply();
+  out.header.revision = applied.revision;
+  out.write_id = applied.first ? applied.first : applied.id;
+  if (applied.reply_too_large) {
+    // No protocol can report success without the results, and `failed` would invite a retry.
+    out.outcome = Outcome::kUnknown;
+    out.reason = Reason::kLimitExceeded;
+    out.detail =
+        "the write was applied, but its results exceed the read limit or the reply limit of " +
+        std::to_string(config.request_limits.reply_bytes) + " bytes. Do not retry it.";
+    return write->answer(std::move(out));
+  }
+  out.body = std::move(applied.body);
+  budget.count_reply(out);
+  out.replicas_all = static_cast<int>(raft.config().voters.size());
+  out.replicas_have = static_cast<int>(raft.quorum());
+  if (raft.is_leader()) {
+    int have = raft.log().stable() >= index ? 1 : 0;
+    for (const auto& [member, progress] : raft.progress()) have += progress.match >= index;
+    out.replicas_have = std::max(out.replicas_have, have);
+  }
+  if (!write->options.physical) return write->answer(std::move(out));
+  compactor.hold(write->options.physical,
+                 {std::move(write->answer), std::move(out), write->since, write->client_deadline});
+}
+
+void Engine::State::answer_member_change(const Config& applied) {
+  std::optional<Proposals::Write> write = proposals.take_applied(applied);
+  if (!write) return;
+  Reply out = ctx.reply();
+  out.write_id = applied.asked;
+  out.replicas_all = static_cast<int>(applied.voters.size());
+  out.replicas_have = static_cast<int>(quorum_of(applied.voters.size()));
+  std::vector<PeerStatus> list;
+  for (const Member& member : applied.members) {
+    PeerStatus& status = list.emplace_back();
+    status.id = member.id;
+    status.name = member.name;
+    status.peer_address = member.peer;
+    status.client_urls = member.client_urls;
+    status.self = member.id == config.self;
+    status.learner = applied.is_learner(member.id);
+    status.witness = member.witness;
+  }
+  out.body = MemberChangeResult{write->options.member, std::move(list)};
+  write->answer(std::move(out));
+}
+
+std::string Engine::State::alarm_text(const MemberAlarm& alarm) const {
+  const std::string& name = members.name_of(alarm.member);
+  const std::string who = name.empty() ? "an unknown member" : name;
+  const bool automatic =
+      machine.alarms().raised_by_itself(alarm.member, alarm.type).value_or(false);
+  if (alarm.type == AlarmType::kCorrupt) {
+    return automatic ? "the state of " + who +
+                           " differs from the other replicas, so it refuses requests. Restart it "
+                           "with an empty data directory."
+                     : "the CORRUPT alarm is active for " + who +
+                           ": all writes are refused until it is disarmed (etcdctl alarm disarm).";
+  }
+  if (!automatic) {
+    return "the NOSPACE alarm was raised manually for " + who +
+           ": puts are refused until it is disarmed (etcdctl alarm disarm).";
+  }
+  return who +
+         " is over its quota (--quota-backend-bytes): puts are refused. Delete keys and compact; "
+         "writes then resume automatically.";
+}
+
+Refusal Engine::State::alarm_refusal(AlarmType type) const {
+  std::string text;
+  for (const MemberAlarm& alarm : machine.alarms().list({}, type).alarms)
+    text += (text.empty() ? "" : " ") + alarm_text(alarm);
+  return {type == AlarmType::kNoSpace ? Reason::kNoSpace : Reason::kCorrupt,
+          "refused: " + text + " Not applied."};
+}
+
+}  // namespace capstan::cp

@@ -1,0 +1,62 @@
+#include "cp/engine/forward_inbox.h"
+
+#include <cstddef>
+#include <variant>
+
+namespace capstan::cp {
+
+void ForwardInbox::on_forward(MemberId from, Term term, Forward forward) {
+  if (!ctx_.raft.is_leader() || term != ctx_.raft.term()) return;
+  if (std::exchange(term_, term) != term) seen_.clear();
+  if (is_duplicate(forward)) return;
+  if (const std::optional<Refusal> no = accept(from, forward)) {
+    ctx_.send(from, ForwardRefused{forward.origin, forward.number, no->reason, no->detail});
+  }
+}
+
+bool ForwardInbox::is_duplicate(const Forward& forward) {
+  constexpr std::uint64_t kWindow = 4096;  // an older number counts as a duplicate
+  std::set<std::uint64_t>& seen = seen_[{forward.origin, forward.number >> kForwardSeriesBits}];
+  const std::uint64_t newest = seen.empty() ? 0 : *seen.rbegin();
+  if (forward.number + kWindow <= newest || !seen.insert(forward.number).second) return true;
+  while (seen.size() > kWindow) seen.erase(seen.begin());
+  return false;
+}
+
+std::optional<Refusal> ForwardInbox::accept(MemberId from, Forward& forward) {
+  std::optional<Refusal> no;
+  bool needs_time = false;
+  std::optional<Command> change;
+  std::vector<std::uint64_t> costs;
+  costs.reserve(forward.commands.size());
+  for (const std::string& command : forward.commands) {
+    std::optional<Command> decoded = decode_command(command);
+    costs.push_back(decoded ? command_cost(*decoded) : 0);
+    if (decoded && tells_wall(decoded->body)) leases_.require_stamps();
+    needs_time = needs_time || (decoded && tells_life(decoded->body));
+    if (!decoded || decoded->id.actor != forward.origin) {
+      no = {Reason::kInvalid, "refused: the leader cannot decode the command"};
+    } else if (auto no_space = space_.write_refusal(takes_space(decoded->body))) {
+      no = std::move(no_space);
+    } else if (std::holds_alternative<MemberChangeRequest>(decoded->body)) {
+      change = std::move(decoded);
+    }
+  }
+  if (ctx_.stopping || accepted_.size() >= kPendingRequestsMax) {
+    return safe_to_retry(ctx_.stopping ? Reason::kNotLeader : Reason::kOverloaded,
+                         "the leader cannot accept more writes at the moment.");
+  }
+  if (change && forward.commands.size() > 1) {
+    return Refusal{Reason::kInvalid,
+                   "refused: a membership change cannot be batched with other commands"};
+  }
+  if (no) return no;
+  ctx_.raft.member_awaits_commit(from);
+  if (change) return reconfiguration_.enqueue(*change, from, forward.number);
+  for (std::size_t i = 0; i < costs.size(); ++i)
+    accepted_.push_back({std::move(forward.commands[i]), costs[i]});
+  if (needs_time) leases_.require_time();
+  return std::nullopt;
+}
+
+}  // namespace capstan::cp

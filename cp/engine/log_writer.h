@@ -1,0 +1,83 @@
+// Writes Raft's output to the WAL, checkpoints the state machine and releases the WAL behind it.
+//
+// Invariants:
+//   - A message that promises durability leaves only after every earlier write is durable.
+//   - A checkpoint never contains an entry that the local log could still lose.
+//   - The WAL is released only up to a durable checkpoint.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <utility>
+#include <vector>
+
+#include "cp/engine/context.h"
+#include "cp/engine/past_log.h"
+#include "cp/engine/records.h"
+#include "engine/checkpoint_schedule.h"
+
+namespace capstan::cp {
+
+class LogWriter {
+ public:
+  explicit LogWriter(const Context& ctx) : ctx_(ctx), schedule_(ctx.config) {}
+
+  // Starts from the loaded state machine and the WAL behind it. It does not use Raft.
+  void recover(const Replayed& replayed, bool wal_damaged);
+  // Writes the records of `ready`, and sends its messages in the order that Ready requires.
+  void write(Ready& ready);
+  void send_after_durable(std::vector<Outgoing> messages);
+  void on_applied() { past_.applied(ctx_.applied); }
+  // Records the applied index as committed. A restart without a quorum applies the log up to there.
+  void record_commit();
+  // Does the same for a change of keyspaces. has_durable_keyspaces() is true when it is durable.
+  void record_keyspaces();
+  bool has_durable_keyspaces() const {
+    return durable_keyspaces_ == ctx_.machine.keyspaces().version();
+  }
+
+  // Asks for a checkpoint before its scheduled time.
+  void request_checkpoint() { checkpoint_due_ = true; }
+  // True if a checkpoint is due and may start. The caller then calls checkpoint().
+  bool is_checkpoint_ready();
+  // `done` runs when the checkpoint is durable, before the WAL is released.
+  void checkpoint(std::move_only_function<void()> done);
+  // The highest index that may be applied now.
+  Index apply_limit() const;
+
+  // Takes the loaded state machine as the checkpoint, after a snapshot was installed.
+  void reset();
+  // Marks the WAL's earlier entries as void and releases them. `done` runs when the mark is
+  // durable.
+  void restart_log(std::move_only_function<void()> done);
+
+  Index checkpointed() const { return checkpointed_; }
+  bool is_dirty() const { return ctx_.applied.index != checkpointed_; }
+  Revision checkpointed_compaction() const { return checkpointed_compaction_; }
+  WriteNumber durable_write() const { return durable_write_; }
+  bool is_idle() const { return durable_write_ == last_write_; }
+  const PastLog& past() const { return past_; }
+
+ private:
+  void send(std::vector<Outgoing>& messages);
+  void on_durable(WriteNumber write);
+  void adopt_state();
+  void release_log(Index upto);
+
+  const Context& ctx_;
+  WriteNumber last_write_ = 0;
+  WriteNumber durable_write_ = 0;
+  std::deque<std::pair<WriteNumber, std::vector<Outgoing>>> held_;  // until that write is durable
+  std::deque<std::pair<Index, std::uint64_t>> positions_;  // last index of a group, its position
+  PastLog past_;
+  std::uint64_t durable_keyspaces_ = 0;  // Keyspaces::version()
+
+  CheckpointSchedule schedule_;
+  Index checkpointed_;
+  Revision checkpointed_compaction_;
+  bool checkpoint_due_ = false;  // it waits until the local log has caught up
+  bool wal_damaged_ = false;     // the damage stays in the WAL until a checkpoint has passed it
+};
+
+}  // namespace capstan::cp

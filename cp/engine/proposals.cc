@@ -1,0 +1,305 @@
+#include "cp/engine/proposals.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+#include <variant>
+
+#include "core/util/check.h"
+#include "engine/request_cost.h"
+
+namespace capstan::cp {
+namespace {
+
+// More writes than complete in a second would only wait. A burst of this size is no overload yet.
+constexpr std::size_t kWriteBurst = std::size_t{16} * 1024;
+// An entry is applied without a pause, so it may cost no more than one large request.
+constexpr std::uint64_t kEntryCostMax = RequestLimits().write_bytes;
+
+}  // namespace
+
+std::optional<Refusal> Proposals::add(const Request& request, const Who& who,
+                                      const Options& options, Answer& answer) {
+  if (writes_.size() >= std::max(kWriteBurst, applied_per_second_)) {
+    return safe_to_retry(Reason::kOverloaded, std::to_string(writes_.size()) +
+                                                  " writes are pending on " + ctx_.config.name +
+                                                  ", more than it can process in a second.");
+  }
+  if (tells_life(request.body)) leases_.require_time();
+  if (tells_wall(request.body)) leases_.require_stamps();
+  const Micros now = ctx_.now.monotonic;
+  Write write{{},
+              {},
+              options,
+              worst_case_cost(request.body),
+              now,
+              ctx_.deadline(request),
+              request.timeout > 0 ? now + request.timeout : 0};
+  if (auto no = encode(request, who, write)) return no;
+  write.answer = std::move(answer);
+  writes_.emplace_hint(writes_.end(), last_sequence_, std::move(write));
+  queue_.push_back(last_sequence_);
+  return std::nullopt;
+}
+
+// Draws the next sequence.
+std::optional<Refusal> Proposals::encode(const Request& request, const Who& who, Write& write) {
+  const RequestLimits& configured = ctx_.config.request_limits;
+  std::optional<RequestLimits> limits;
+  if (write.options.has_budget && ctx_.config.cluster_version() >= ClusterVersion::k2) {
+    limits = request.caller.node_itself ? RequestLimits() : configured;
+  }
+  write.command =
+      encode_command({ctx_.actor, {++last_sequence_}}, request.request_id, request.body,
+                     who.value_or(std::nullopt), ctx_.machine.keyspaces().last_epoch(), limits);
+  if (write.command.size() > kRequestBytesMax + kKeyBytesMax)
+    return Refusal{Reason::kTooLarge, "refused: the request is larger than 1.5 MiB"};
+  if (!write.options.always_decodes && !decode_command(write.command)) {
+    return Refusal{Reason::kInvalid,
+                   "refused: the request has a field that is out of range, or too many "
+                   "operations in a nested transaction. Not applied."};
+  }
+  // No member can refuse a logged command that has no limits, so it runs on the local state first.
+  if (limits || request.caller.node_itself || ctx_.installing ||
+      is_surely_within(write.cost, configured))
+    return std::nullopt;
+  return ctx_.machine.try_within(write.command, configured);
+}
+
+// A TTL that counted from a stale time would end early.
+bool Proposals::needs_wall_time(const ForwardInbox& inbox) const {
+  const auto needs_time = [](const std::string& bytes) {
+    const std::optional<Command> command = decode_command(bytes);
+    const auto* txn = command ? std::get_if<TxnRequest>(&command->body) : nullptr;
+    return txn != nullptr && counts_time(*txn);
+  };
+  return std::ranges::any_of(inbox.accepted(), needs_time, &ForwardInbox::Forwarded::command) ||
+         std::ranges::any_of(queue_, [&](std::uint64_t sequence) {
+           const auto write = writes_.find(sequence);
+           return write != writes_.end() && needs_time(write->second.command);
+         });
+}
+
+bool Proposals::propose(ForwardInbox& inbox) {
+  CAPSTAN_ASSERT(ctx_.raft.is_leader());
+  std::optional<std::string> wall_time = leases_.wall_time_prefix();
+  if (!wall_time && needs_wall_time(inbox)) return false;
+  // Every entry of this turn repeats it, because Raft may refuse any of them.
+  const std::string prefix = std::move(wall_time).value_or("");
+  std::string batch;
+  std::vector<std::uint64_t> sequences;
+  std::uint64_t batch_cost = 0;
+  const auto flush = [&] {
+    batch_cost = 0;
+    if (batch.empty()) return;
+    const bool accepted = ctx_.raft.propose(shared_bytes(std::exchange(batch, {}))).has_value();
+    if (accepted && !prefix.empty()) leases_.on_wall_time_proposed();
+    for (std::uint64_t sequence : std::exchange(sequences, {})) {
+      if (accepted) {
+        writes_.at(sequence).offered = ctx_.raft.term();
+      } else {
+        reject(sequence, safe_to_retry(Reason::kOverloaded,
+                                       "this node has too much request data in flight."));
+      }
+    }
+  };
+  const auto pack = [&](const std::string& command, std::uint64_t cost) {
+    if (batch_cost > 0 && batch_cost + cost > kEntryCostMax) flush();
+    if (!batch.empty() && batch.size() + command.size() + 5 > kEntryBytesMax) flush();
+    if (batch.empty()) batch = prefix;
+    put_bytes(batch, command);
+    batch_cost += cost;
+  };
+  if (const auto time = leases_.take_time_command()) {
+    put_bytes(batch, *time);  // first, because ExpiryClock derives its offset from both clocks
+    batch += prefix;
+  }
+  const bool stamps = leases_.take_stamps_required();
+  const auto add = [&](const auto& write) {
+    stamps ? pack(leases_.stamp(write.command), write.cost) : pack(write.command, write.cost);
+  };
+  std::ranges::for_each(inbox.accepted(), add);
+  inbox.clear();
+  for (std::uint64_t sequence : std::exchange(queue_, {})) {
+    const auto at = writes_.find(sequence);
+    if (at == writes_.end()) continue;
+    Write& write = at->second;
+    if (write.options.member) {
+      write.offered = ctx_.raft.term();
+      if (auto no = reconfiguration_.enqueue(*decode_command(write.command))) reject(sequence, *no);
+      continue;
+    }
+    add(write);
+    sequences.push_back(sequence);
+  }
+  flush();
+  return true;
+}
+
+void Proposals::forward(bool separate_deletes) {
+  if (!ctx_.raft.leader() || queue_.empty()) return;
+  std::vector<std::string> commands;
+  std::vector<std::uint64_t> sequences;
+  std::size_t bytes = 0;
+  bool adding = false;
+  const auto flush = [&] {
+    if (commands.empty()) return;
+    forwards_[++last_forward_] = {std::exchange(sequences, {}), ctx_.raft.term(),
+                                  ctx_.now.monotonic};
+    ctx_.send(ctx_.raft.leader(), Forward{ctx_.actor, last_forward_, std::exchange(commands, {})});
+    bytes = 0;
+  };
+  for (std::uint64_t sequence : std::exchange(queue_, {})) {
+    const auto at = writes_.find(sequence);
+    if (at == writes_.end()) continue;
+    Write& write = at->second;
+    const bool other_kind =
+        std::exchange(adding, write.options.adds_data) != write.options.adds_data;
+    if (write.options.member || (other_kind && separate_deletes)) flush();
+    if (bytes > 0 && bytes + write.command.size() > kEntryBytesMax) flush();
+    bytes += write.command.size();
+    write.offered = ctx_.raft.term();
+    commands.push_back(write.command);
+    sequences.push_back(sequence);
+    if (write.options.member) flush();
+  }
+  flush();
+}
+
+void Proposals::resend(bool all) {
+  if (ctx_.raft.is_leader() || !ctx_.raft.leader()) return;
+  for (auto at = forwards_.begin(); at != forwards_.end();) {
+    auto& [number, sent] = *at++;
+    if (!all && ctx_.since(sent.sent_at) < kResendAfter) continue;
+    std::erase_if(sent.sequences, [this](std::uint64_t s) { return !writes_.contains(s); });
+    // A write that was offered in another term may be in that term's log.
+    if (sent.sequences.empty() || sent.term != ctx_.raft.term()) {
+      forwards_.erase(std::prev(at));
+      continue;
+    }
+    Forward again{ctx_.actor, number, {}};
+    for (std::uint64_t s : sent.sequences) again.commands.push_back(writes_.at(s).command);
+    sent.sent_at = ctx_.now.monotonic;
+    ctx_.send(ctx_.raft.leader(), std::move(again));
+  }
+}
+
+// The caller sorts the queue afterwards.
+void Proposals::requeue(Writes::value_type& write) {
+  write.second.offered = {};
+  queue_.push_back(write.first);
+  leases_.require_time();  // the write may need either
+  leases_.require_stamps();
+}
+
+void Proposals::on_forward_refused(const ForwardRefused& refused) {
+  if (refused.origin != ctx_.actor) return;
+  const auto sent = forwards_.extract(refused.number);
+  if (!sent) return;
+  for (std::uint64_t sequence : sent.mapped().sequences) {
+    const auto at = writes_.find(sequence);
+    if (at == writes_.end()) continue;
+    if (refused.reason == Reason::kNotLeader) {  // it is transferring leadership
+      requeue(*at);
+    } else {
+      finish(at, ctx_.refusal({refused.reason, refused.detail}));
+    }
+  }
+  std::ranges::sort(queue_);
+}
+
+void Proposals::reject(std::uint64_t sequence, const Refusal& why) {
+  const auto at = writes_.find(sequence);
+  if (at == writes_.end()) return;
+  if (why.reason == Reason::kNotLeader) {
+    at->second.offered = {};
+    queue_.insert(std::ranges::upper_bound(queue_, sequence), sequence);
+  } else {
+    finish(at, ctx_.refusal(why));
+  }
+}
+
+std::optional<Proposals::Write> Proposals::take_applied(std::uint64_t sequence) {
+  ++applied_since_scan_;
+  const auto node = writes_.extract(sequence);
+  if (!node) return std::nullopt;
+  return std::move(node.mapped());
+}
+
+std::optional<Proposals::Write> Proposals::take_applied(const Config& config) {
+  const auto at = writes_.find(config.asked.sequence.value);
+  if (config.asked.actor != ctx_.actor || at == writes_.end() || !at->second.options.member)
+    return std::nullopt;
+  if (!config.joint()) return std::move(writes_.extract(at).mapped());
+  at->second.joint = true;
+  return std::nullopt;
+}
+
+void Proposals::on_new_term_applied(Term term) {
+  for (auto& each : writes_) {
+    const Write& write = each.second;
+    if (write.offered && write.offered < term && !write.joint) requeue(each);
+  }
+  std::ranges::sort(queue_);
+}
+
+void Proposals::tick() {
+  constexpr std::uint64_t kScanTicks = 10;  // also between scans of more than kWriteBurst writes
+  constexpr Micros kGrace = 500 * kMillisecond;  // for a lost quorum to return
+  if (ctx_.ticks % kScanTicks == 0) {
+    const std::size_t rate = std::exchange(applied_since_scan_, 0) * (kSecond / kTick) / kScanTicks;
+    applied_per_second_ = (3 * applied_per_second_ + rate) / 4;
+  } else if (writes_.size() > kWriteBurst) {
+    return;
+  }
+  for (auto at = writes_.begin(); at != writes_.end();) {
+    const Write& write = at->second;
+    const bool late = ctx_.now.monotonic >= write.deadline;
+    if (write.offered && (late || quorum_.lost_for() >= kGrace)) {
+      at = finish(at, unknown(*at, late ? Reason::kTimeout : Reason::kLeaderLost));
+    } else if (!write.offered &&
+               (late || quorum_.lost() || quorum_.gives_up_on_leader(write.since))) {
+      const Reason reason = late ? Reason::kTimeout : Reason::kNoLeader;
+      at = finish(at, ctx_.refusal(quorum_.refusal(kNotApplied, reason)));
+    } else {
+      ++at;
+    }
+  }
+  std::erase_if(queue_, [this](std::uint64_t sequence) { return !writes_.contains(sequence); });
+}
+
+void Proposals::fail_all(Reason unknown_because, const Refusal& refusal) {
+  queue_.clear();
+  forwards_.clear();
+  for (auto& each : std::exchange(writes_, {})) {
+    each.second.answer(each.second.offered ? unknown(each, unknown_because)
+                                           : ctx_.refusal(refusal));
+  }
+}
+
+void Proposals::on_installed() {
+  for (auto at = writes_.begin(); at != writes_.end();) {
+    at = at->second.offered ? finish(at, unknown(*at, Reason::kLeaderLost)) : std::next(at);
+  }
+}
+
+Proposals::Writes::iterator Proposals::finish(Writes::iterator at, Reply reply) {
+  Answer answer = std::move(at->second.answer);
+  at = writes_.erase(at);
+  answer(std::move(reply));
+  return at;
+}
+
+Reply Proposals::unknown(const Writes::value_type& write, Reason reason) const {
+  Reply out = ctx_.reply();
+  out.outcome = Outcome::kUnknown;
+  out.reason = reason;
+  out.write_id = {ctx_.actor, {write.first}};
+  const std::string id = to_text(out.write_id, ctx_.config.name);
+  out.detail = "unknown: no majority confirmed " + id + " within " +
+               seconds_text(ctx_.since(write.second.since)) +
+               "; it may still be applied. Check with: capstan outcome " + id;
+  return out;
+}
+
+}  // namespace capstan::cp

@@ -1,0 +1,112 @@
+// The writes of this member's clients, from their acceptance until their answer.
+//
+//   add ─► queued ─┬─ propose (leader) ───┬─► offered in a term ─► take_applied
+//             ▲    └─ forward (follower) ─┘        │
+//             └────── a later term is applied ─────┘
+//
+// A write is offered in at most one term at a time, always under the same id. A queued write that
+// fails is refused. An offered write that fails is `unknown`, unless the leader refuses it. Every
+// write is answered once, and leaves this class first because an answer may add the next write.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "cp/engine/context.h"
+#include "cp/engine/forward_inbox.h"
+#include "cp/engine/lease_clock.h"
+#include "cp/engine/quorum_monitor.h"
+#include "cp/engine/reconfiguration.h"
+#include "engine/token.h"
+
+namespace capstan::cp {
+
+class Proposals {
+ public:
+  // The properties of a write that depend on its request type.
+  struct Options {
+    bool adds_data = false;
+    bool has_budget = false;      // its command carries the request limits
+    bool always_decodes = false;  // it needs no trial decoding
+    MemberId member;              // the subject of a membership change; 0: it is none
+    Revision physical;            // of a compaction that is answered after its sweep; 0: it is none
+  };
+  struct Write {
+    std::string command;
+    Answer answer;
+    Options options;
+    std::uint64_t cost = 0;  // engine/request_cost.h
+    Micros since = 0;
+    Micros deadline = 0;
+    Micros client_deadline = 0;  // not capped by the server; 0: none
+    Term offered = {};           // 0: queued
+    bool joint = false;          // its joint configuration is applied, so it will complete
+  };
+
+  Proposals(const Context& ctx, const QuorumMonitor& quorum, LeaseClock& leases,
+            Reconfiguration& reconfiguration)
+      : ctx_(ctx), quorum_(quorum), leases_(leases), reconfiguration_(reconfiguration) {}
+
+  // Takes `answer` unless it returns a refusal.
+  std::optional<Refusal> add(const Request& request, const Who& who, const Options& options,
+                             Answer& answer);
+  std::size_t size() const { return writes_.size(); }
+
+  // Leader: packs the inbox and the queue into as few entries as the limits allow. Returns false
+  // and proposes nothing if a command must wait for the wall time.
+  bool propose(ForwardInbox& inbox);
+  // Follower: sends the queue to the leader. The leader refuses a Forward as a whole, so
+  // `separate_deletes` keeps deletes apart from puts, and a membership change always travels alone.
+  void forward(bool separate_deletes);
+  // Repeats overdue Forwards, or `all`. The leader ignores those that it has seen.
+  void resend(bool all);
+  void on_forward_refused(const ForwardRefused& refused);
+  void on_term_changed() { forwards_.clear(); }
+  // kNotLeader queues the write for the next leader.
+  void reject(std::uint64_t sequence, const Refusal& why);
+
+  // These return nullopt if the client has been answered already. A membership change completes
+  // with the simple configuration that carries its id.
+  std::optional<Write> take_applied(std::uint64_t sequence);
+  std::optional<Write> take_applied(const Config& config);
+  // Queues the writes of earlier terms again. They were not applied before this entry, so they
+  // never will be.
+  void on_new_term_applied(Term term);
+
+  // Fails the writes that have timed out, or have lost their quorum or leader.
+  void tick();
+  void fail_all(Reason unknown_because, const Refusal& refusal);
+  // An installed snapshot may or may not contain the offered writes.
+  void on_installed();
+
+ private:
+  using Writes = std::map<std::uint64_t, Write>;  // by sequence
+  struct InFlight {
+    std::vector<std::uint64_t> sequences;
+    Term term;
+    Micros sent_at = 0;
+  };
+  std::optional<Refusal> encode(const Request& request, const Who& who, Write& write);
+  bool needs_wall_time(const ForwardInbox& inbox) const;
+  void requeue(Writes::value_type& write);
+  Writes::iterator finish(Writes::iterator at, Reply reply);
+  Reply unknown(const Writes::value_type& write, Reason reason) const;
+
+  const Context& ctx_;
+  const QuorumMonitor& quorum_;
+  LeaseClock& leases_;
+  Reconfiguration& reconfiguration_;
+  std::uint64_t last_sequence_ = ctx_.sequence_origin();
+  Writes writes_;
+  std::vector<std::uint64_t> queue_;  // ascending; may name writes that have been answered
+  std::uint64_t last_forward_ = ctx_.message_origin();
+  std::map<std::uint64_t, InFlight> forwards_;
+  std::size_t applied_since_scan_ = 0;
+  std::size_t applied_per_second_ = 0;
+};
+
+}  // namespace capstan::cp

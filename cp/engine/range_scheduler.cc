@@ -1,0 +1,134 @@
+#include "cp/engine/range_scheduler.h"
+
+#include <algorithm>
+#include <expected>
+#include <string>
+#include <utility>
+
+#include "core/api/key_range.h"
+#include "core/api/range_stream.h"
+#include "cp/raft/mutants.h"
+#include "engine/request_cost.h"
+
+namespace capstan::cp {
+
+class RangeScheduler::Stream final : public RangeStream {
+ public:
+  Stream(RangeScheduler& scheduler, RangeRequest request, std::function<void()> ready)
+      : scheduler_(scheduler),
+        ctx_(scheduler.ctx_),
+        alive_(scheduler.lifetime_),
+        request_(std::move(request)),
+        ready_(std::move(ready)),
+        walk_(ctx_.machine.mvcc().begin_range(request_)),
+        read_at_(ctx_.now.monotonic) {
+    scheduler_.streams_.push_back(this);
+    ctx_.machine.keep_cut_links(true);
+  }
+  ~Stream() override {
+    if (alive_.expired()) return;
+    std::erase(scheduler_.streams_, this);
+    std::erase(scheduler_.waiting_, this);
+    if (scheduler_.streams_.empty()) ctx_.machine.keep_cut_links(false);
+  }
+
+  std::optional<std::expected<Slice, Refusal>> next() override {
+    if (alive_.expired()) {
+      return std::unexpected(
+          Refusal{Reason::kShuttingDown, "refused: the node is shutting down. Use another node."});
+    }
+    const Mvcc& mvcc = ctx_.machine.mvcc();
+    const bool swept = walk_.at < mvcc.sweep_state().target ||
+                       (mvcc.lost_cut_links() && walk_.at < mvcc.facts().compacted);
+    if (!refusal_ && swept && !Mutants::on(Mutant::kSweepUnderRange)) {
+      refusal_ = {Reason::kCompacted, "refused: revision " + std::to_string(walk_.at.value) +
+                                          " was compacted during the read. Try again."};
+    }
+    if (refusal_) return std::unexpected(*refusal_);
+    if (!scheduler_.grant_slice(*this)) return std::nullopt;
+    read_at_ = ctx_.now.monotonic;
+    std::vector<KeyValue> kvs =
+        mvcc.range_slice(request_, walk_, {.keys = ctx_.config.range_slice_keys});
+    return Slice{std::move(kvs), walk_.done, walk_.more, walk_.count};
+  }
+
+  void rewind() override { walk_ = ctx_.machine.mvcc().begin_range(request_); }
+  void wake() const { ready_(); }
+
+  bool blocks_sweep(Revision target) {
+    constexpr Micros kIdleMax = 60 * kSecond;
+    if (walk_.at >= target || refusal_) return false;
+    if (ctx_.since(read_at_) < kIdleMax) return true;
+    refusal_ = {Reason::kTimeout, "refused: the client read no results for " +
+                                      seconds_text(kIdleMax) +
+                                      " and was blocking a compaction. Try again."};
+    wake();
+    return false;
+  }
+
+ private:
+  RangeScheduler& scheduler_;
+  const Context& ctx_;
+  std::weak_ptr<char> alive_;  // the references dangle when it has expired
+  const RangeRequest request_;
+  const std::function<void()> ready_;
+  Mvcc::RangeWalk walk_;
+  Micros read_at_;
+  std::optional<Refusal> refusal_;
+};
+
+std::optional<Refusal> RangeScheduler::read(const RequestBody& body,
+                                            const std::function<void()>& more_ready, Reply& out) {
+  const auto& request = std::get<RangeRequest>(body);
+  const StateMachine& machine = ctx_.machine;
+  if (!more_ready || request.range.end.empty() || wants_sort(request)) {
+    return machine.read(request, out.body.emplace<RangeResult>(),
+                        limits_for_read(body, ctx_.config.request_limits));
+  }
+  if (auto refusal = machine.mvcc().check_revision(request.revision)) return refusal;
+  Mvcc::RangeWalk walk = machine.mvcc().begin_range(request);
+  if (walk.done) return machine.read(request, out.body.emplace<RangeResult>());
+  std::vector<KeyValue> first =
+      machine.mvcc().range_slice(request, walk, {.keys = ctx_.config.range_slice_keys});
+  if (walk.done) {
+    out.body = RangeResult{std::move(first), walk.more, walk.count};
+    return std::nullopt;
+  }
+  // Every slice has the same revision, also if the client asked for the current one.
+  RangeRequest fixed = request;
+  fixed.revision = static_cast<std::int64_t>(walk.at.value);
+  out.range = std::make_shared<Stream>(*this, std::move(fixed), more_ready);
+  return std::nullopt;
+}
+
+bool RangeScheduler::grant_slice(Stream& stream) {
+  constexpr std::uint64_t kSlicesResident = 128;  // then the pages read from the base leave memory
+  const bool first = waiting_.empty() || waiting_.front() == &stream;
+  const bool granted = first && !slice_granted_ && !ctx_.installing;
+  if (granted) {
+    std::erase(waiting_, &stream);
+    slice_granted_ = true;
+    woken_ = nullptr;
+    if (++slices_ % kSlicesResident == 0) ctx_.base.let_go();
+  } else if (std::ranges::find(waiting_, &stream) == waiting_.end()) {
+    waiting_.push_back(&stream);
+  }
+  if (!ctx_.installing && !waiting_.empty()) ctx_.request_turn();
+  return granted;
+}
+
+void RangeScheduler::begin_turn() {
+  slice_granted_ = false;
+  if (waiting_.empty() || ctx_.installing) return;
+  // A stream that did not use its turn goes to the back.
+  if (waiting_.front() == woken_) std::ranges::rotate(waiting_, waiting_.begin() + 1);
+  woken_ = waiting_.front();
+  woken_->wake();
+}
+
+bool RangeScheduler::blocks_sweep(Revision target) {
+  return !Mutants::on(Mutant::kSweepUnderRange) &&
+         std::ranges::any_of(streams_, [target](Stream* s) { return s->blocks_sweep(target); });
+}
+
+}  // namespace capstan::cp

@@ -1,0 +1,44 @@
+// Streams long ranges in slices, each range at one revision.
+//
+// At most one slice is read per turn, for the stream that has waited longest. A turn therefore
+// stays short for any number and length of ranges. A stream protects its revision from the
+// compaction sweep until its client has been idle for a minute. A stream may outlive the scheduler.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "cp/engine/context.h"
+
+namespace capstan::cp {
+
+class RangeScheduler {
+ public:
+  explicit RangeScheduler(const Context& ctx) : ctx_(ctx) {}
+
+  // Sets out.body if the result fits into one slice, or if `more_ready` is empty. Otherwise sets
+  // out.range. `body` holds a RangeRequest.
+  std::optional<Refusal> read(const RequestBody& body, const std::function<void()>& more_ready,
+                              Reply& out);
+  // Wakes the stream that may read in this turn.
+  void begin_turn();
+  // True if a sweep up to `target` must wait for a stream. Ends idle streams that would block it.
+  bool blocks_sweep(Revision target);
+
+ private:
+  class Stream;
+  bool grant_slice(Stream& stream);
+
+  const Context& ctx_;
+  std::vector<Stream*> streams_;  // owned by their clients
+  std::vector<Stream*> waiting_;  // longest wait first
+  Stream* woken_ = nullptr;       // it has not asked for its slice yet
+  bool slice_granted_ = false;    // in this turn
+  std::uint64_t slices_ = 0;
+  std::shared_ptr<char> lifetime_ = std::make_shared<char>();
+};
+
+}  // namespace capstan::cp

@@ -1,0 +1,108 @@
+#include "cp/engine/read_executor.h"
+
+#include <cstdint>
+#include <utility>
+#include <variant>
+
+#include "engine/request_cost.h"
+
+namespace capstan::cp {
+
+void ReadExecutor::run(ReadQueue& queue) {
+  const WorkBudget::Mark start = budget_.mark();
+  held_.release([&](Read& read) {
+    answer(read);
+    return !budget_.spent_since(start);
+  });
+  bool yields = budget_.spent_since(start);
+  const WorkBudget::Mark after_held = budget_.mark();  // held reads must not starve new ones
+  while (const std::optional<Index> index = queue.next_ready()) {
+    if (*index && leases_.reads_must_wait()) break;
+    const auto node = queue.take_ready();
+    Read& read = node.mapped();
+    ReplyGate* gate = read.caller.gate.get();
+    const bool spent = budget_.spent_since(after_held);
+    yields = yields || spent;
+    if (gate != nullptr && (spent || held_.must_hold(gate))) {
+      held_.hold(gate, std::move(read));
+    } else {
+      answer(read);
+      if (spent) break;
+    }
+  }
+  if (yields) ctx_.request_turn();
+}
+
+void ReadExecutor::answer(Read& read) {
+  Reply out = ctx_.reply();
+  if (auto no = evaluate(read, out)) return read.answer(ctx_.refusal(*std::move(no)));
+  if (read.serializable && !quorum_.hears_leader()) out.age_at_least = quorum_.leader_silence();
+  budget_.count_reply(out);
+  read.answer(std::move(out));
+}
+
+std::optional<Refusal> ReadExecutor::evaluate(const Read& read, Reply& out) {
+  if (ctx_.installing) {
+    return Refusal{Reason::kRecovering, "refused: " + ctx_.config.name +
+                                            " is installing a snapshot; try again shortly."};
+  }
+  if (read.caller.gate && read.caller.gate->admit_reply() == ReplyGate::State::kClosed) {
+    return Refusal{Reason::kUnreachable, "refused: the client has disconnected."};
+  }
+  if (ctx_.is_witness()) return members_.witness_refusal();
+  if (auto no = access_.denied(read.caller, read.body)) return no;
+  const KeyspaceRules& rules = ctx_.machine.keyspaces().rules();
+  if (!rules.only_own()) {
+    Touched touched(rules);
+    std::visit(touched, read.body);
+    if (auto no = keyspace_refusal(touched)) return no;
+    if (touched.rule() != nullptr) {
+      out.mode = touched.rule()->mode;
+      out.epoch = touched.rule()->epoch;
+    }
+  }
+  return (this->*read.query)(read, out);
+}
+
+std::optional<Refusal> ReadExecutor::range(const Read& read, Reply& out) {
+  return ranges_.read(read.body, read.more_ready, out);
+}
+
+std::optional<Refusal> ReadExecutor::txn(const Read& read, Reply& out) {
+  return ctx_.machine.read(std::get<TxnRequest>(read.body), out.body.emplace<TxnResult>(),
+                           limits_for_read(read.body, ctx_.config.request_limits));
+}
+
+std::optional<Refusal> ReadExecutor::lease_ttl(const Read& read, Reply& out) {
+  RequestBudget budget(ctx_.config.request_limits);
+  out.body = leases_.time_to_live(std::get<LeaseTimeToLiveRequest>(read.body), budget);
+  return budget.exceeded() ? std::optional(budget.refusal()) : std::nullopt;
+}
+
+std::optional<Refusal> ReadExecutor::leases(const Read&, Reply& out) {
+  RequestBudget budget(ctx_.config.request_limits);
+  auto& ids = out.body.emplace<LeasesResult>().ids;
+  ctx_.machine.leases().each_ending(kLeaseTimeMax, [&](std::int64_t id, std::uint64_t) {
+    ids.push_back(id);
+    return budget.hold(kElementCost);
+  });
+  return budget.exceeded() ? std::optional(budget.refusal()) : std::nullopt;
+}
+
+std::optional<Refusal> ReadExecutor::alarms(const Read& read, Reply& out) {
+  const auto& request = std::get<AlarmRequest>(read.body);
+  out.body = ctx_.machine.alarms().list(request.member, request.type);
+  return std::nullopt;
+}
+
+std::optional<Refusal> ReadExecutor::auth(const Read& read, Reply& out) {
+  return ctx_.machine.auth().answer(std::get<AuthRequest>(read.body),
+                                    out.body.emplace<AuthResult>());
+}
+
+std::optional<Refusal> ReadExecutor::authenticate(const Read& read, Reply& out) {
+  return access_.log_in(std::get<AuthenticateRequest>(read.body).user,
+                        out.body.emplace<AuthenticateResult>());
+}
+
+}  // namespace capstan::cp

@@ -1,0 +1,61 @@
+// Runs the reads that are ready against the applied state, within the work budget of a turn.
+//
+// Access and keyspace rules are checked when a read runs, because they may have changed since it
+// arrived. A read whose connection has no room for the reply waits in held_reads.h. Connections
+// take turns there, so one expensive pipeline does not delay the others.
+#pragma once
+
+#include <optional>
+
+#include "cp/engine/access_control.h"
+#include "cp/engine/context.h"
+#include "cp/engine/held_reads.h"
+#include "cp/engine/lease_clock.h"
+#include "cp/engine/membership.h"
+#include "cp/engine/quorum_monitor.h"
+#include "cp/engine/range_scheduler.h"
+#include "cp/engine/read_queue.h"
+#include "cp/engine/work_budget.h"
+
+namespace capstan::cp {
+
+class ReadExecutor {
+ public:
+  ReadExecutor(const Context& ctx, const Membership& members, const QuorumMonitor& quorum,
+               AccessControl& access, LeaseClock& leases, RangeScheduler& ranges,
+               WorkBudget& budget)
+      : ctx_(ctx),
+        members_(members),
+        quorum_(quorum),
+        access_(access),
+        leases_(leases),
+        ranges_(ranges),
+        budget_(budget) {}
+
+  // Requests another turn if the budget runs out.
+  void run(ReadQueue& queue);
+
+  // The values of Read::query. Each requires its own request type in Read::body.
+  std::optional<Refusal> range(const Read& read, Reply& out);
+  std::optional<Refusal> txn(const Read& read, Reply& out);
+  std::optional<Refusal> lease_ttl(const Read& read, Reply& out);
+  std::optional<Refusal> leases(const Read& read, Reply& out);
+  std::optional<Refusal> alarms(const Read& read, Reply& out);
+  std::optional<Refusal> auth(const Read& read, Reply& out);
+  std::optional<Refusal> authenticate(const Read& read, Reply& out);
+
+ private:
+  void answer(Read& read);
+  std::optional<Refusal> evaluate(const Read& read, Reply& out);
+
+  const Context& ctx_;
+  const Membership& members_;
+  const QuorumMonitor& quorum_;
+  AccessControl& access_;
+  LeaseClock& leases_;
+  RangeScheduler& ranges_;
+  WorkBudget& budget_;
+  HeldReads<Read> held_;
+};
+
+}  // namespace capstan::cp

@@ -1,0 +1,123 @@
+#include "cp/engine/read_queue.h"
+
+#include <algorithm>
+#include <iterator>
+#include <string>
+#include <string_view>
+
+#include "core/util/check.h"
+
+namespace capstan::cp {
+
+void ReadQueue::add(Request&& request, Answer&& answer, Read::Query query, bool serializable) {
+  Read read{std::move(request.body),
+            std::move(request.caller),
+            std::move(answer),
+            std::move(request.more_ready),
+            query,
+            serializable,
+            ctx_.now.monotonic,
+            ctx_.deadline(request)};
+  if (serializable) {
+    indexed_.emplace(Index{}, std::move(read));
+  } else {
+    queued_.push_back(std::move(read));
+  }
+}
+
+void ReadQueue::request_index() {
+  if (queued_.empty() || !ctx_.raft.leader()) return;
+  std::vector<Read> reads = std::exchange(queued_, {});
+  queued_.reserve(reads.size());  // a Read is costly to move, and about as many will follow
+  if (ctx_.raft.is_leader()) {
+    std::vector<Read>& joined = rounds_[ctx_.raft.join_read_round()].reads;
+    if (joined.empty()) return joined.swap(reads);
+    std::ranges::move(reads, std::back_inserter(joined));
+    return;
+  }
+  ctx_.send(ctx_.raft.leader(), ReadRequest{ctx_.actor, ++last_request_});
+  requested_.emplace(last_request_, Batch{std::move(reads), ctx_.now.monotonic});
+}
+
+void ReadQueue::on_leader_changed() {
+  leader_ = ctx_.raft.leader();
+  const auto back = std::back_inserter(queued_);
+  for (auto& [round, batch] : std::exchange(rounds_, {})) std::ranges::move(batch.reads, back);
+  for (auto& [number, batch] : std::exchange(requested_, {})) std::ranges::move(batch.reads, back);
+}
+
+void ReadQueue::on_round_confirmed(Round round, Index index) {
+  for (auto at = rounds_.begin(); at != rounds_.end() && at->first <= round;
+       at = rounds_.erase(at)) {
+    for (Read& read : at->second.reads) indexed_.emplace(index, std::move(read));
+    for (const auto& [from, request] : at->second.requests) {
+      ctx_.send(from, ReadReply{request.origin, request.number, false, index});
+      // The follower cannot serve until it knows that the index is committed.
+      ctx_.send(from, Heartbeat{ctx_.raft.commit(), {}, {}, {}, {}});
+    }
+  }
+}
+
+void ReadQueue::on_request(MemberId from, Term term, const ReadRequest& request) {
+  if (ctx_.raft.is_leader()) {
+    rounds_[ctx_.raft.join_read_round()].requests.emplace_back(from, request);
+  } else {
+    ctx_.sender.send(from, {term, ReadReply{request.origin, request.number, true, {}}});
+  }
+}
+
+void ReadQueue::on_reply(const ReadReply& reply) {
+  if (reply.origin != ctx_.actor) return;
+  const auto batch = requested_.extract(reply.number);
+  if (!batch) return;
+  for (Read& read : batch.mapped().reads) {
+    if (reply.refused) {
+      queued_.push_back(std::move(read));
+    } else {
+      indexed_.emplace(reply.index, std::move(read));
+    }
+  }
+}
+
+void ReadQueue::tick() {
+  // The reads are answered after the scan, because an answer may add the next read.
+  std::vector<Read> expired;
+  const auto is_late = [this](const Read& read) { return ctx_.now.monotonic >= read.deadline; };
+  const auto expire = [&](Read& read) {
+    if (!is_late(read) && !quorum_.lost() && !quorum_.gives_up_on_leader(read.since)) return false;
+    expired.push_back(std::move(read));
+    return true;
+  };
+  std::erase_if(queued_, expire);
+  for (auto at = requested_.begin(); at != requested_.end();) {
+    Batch& batch = at->second;
+    std::erase_if(batch.reads, expire);
+    if (!batch.reads.empty() && ctx_.since(batch.sent_at) >= kResendAfter) {
+      // The number stays the same, so that the first reply still counts on a slow link.
+      batch.sent_at = ctx_.now.monotonic;
+      ctx_.send(leader_, ReadRequest{ctx_.actor, at->first});
+    }
+    at = batch.reads.empty() ? requested_.erase(at) : std::next(at);
+  }
+  for (auto& [round, batch] : rounds_) std::erase_if(batch.reads, expire);
+  // Serializable reads need no quorum, and run at the end of this turn.
+  for (auto at = indexed_.upper_bound(Index{}); at != indexed_.end();) {
+    at = expire(at->second) ? indexed_.erase(at) : std::next(at);
+  }
+  for (Read& read : expired) {
+    const std::string_view advice = quorum_.read_advice();
+    Refusal why = quorum_.refusal(advice, is_late(read) ? Reason::kTimeout : Reason::kNoLeader);
+    if (!quorum_.lost() && ctx_.raft.leader()) {
+      why.detail = "refused: no leader confirmed the read within " +
+                   seconds_text(ctx_.since(read.since)) + "." + std::string(advice);
+    }
+    read.answer(ctx_.refusal(std::move(why)));
+  }
+}
+
+ReadQueue::Indexed::node_type ReadQueue::take_ready() {
+  CAPSTAN_ASSERT(next_ready().has_value());
+  return indexed_.extract(indexed_.begin());
+}
+
+}  // namespace capstan::cp
