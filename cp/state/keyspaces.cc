@@ -187,7 +187,7 @@ std::optional<TxnRequest> Keyspaces::end_of_keys(Micros time) const {
 }
 
 void Keyspaces::forget_some(const KeyspaceRule& rule) {
-  if (forget_outlines(rule)) return;
+  if (orphans_.erase_outlines(rule)) return;
   std::vector<std::string> names;
   std::string& from = forgotten_[rule.epoch];
   each_row(rule, from, [&](const std::string& name, const std::string&) {
@@ -211,7 +211,7 @@ std::optional<Refusal> Keyspaces::switch_refusal(const KeyspaceRule& there, Mode
     return Refusal{Reason::kInvalid, "refused: " + text_of(there) + " is already in that mode."};
   }
   if (into == Mode::kAp) {
-    if (auto no = orphan_refusal(there)) return no;
+    if (auto no = orphans_.unresolved(there)) return no;
   }
   const bool over = into == Mode::kAp || (there.handed_over && !holds_any(there));
   return over && !has_returning_part(there) ? std::nullopt : std::optional(not_over(there));
@@ -246,7 +246,7 @@ std::optional<Refusal> Keyspaces::drop_refusal(const KeyspaceRule& there) const 
     const bool over = !there.returning && !has_returning_part(there) && !holds_any(there);
     return over ? std::nullopt : std::optional(not_over(there));
   }
-  if (auto no = orphan_refusal(there)) return no;
+  if (auto no = orphans_.unresolved(there)) return no;
   KeyspaceRules then = rules_;
   then.erase(there.prefix);
   const KeyspaceRule& around = then.of(there.prefix);
@@ -347,7 +347,8 @@ std::optional<Refusal> Keyspaces::apply(const KeyspaceRequest& change) {
   if (auto no = refusal(change)) return no;
   if (change.action > Action::kOrphans) {
     const KeyspaceRule rule = *rules_.find(change.rule.prefix);
-    if (auto no = settle_orphans(rule, change.action == Action::kMergeOrphans)) return no;
+    const bool merges = change.action == Action::kMergeOrphans;
+    if (auto no = orphans_.resolve(rules_, rule, merges)) return no;
   } else if (change.action == Action::kDrop) {
     rules_.erase(change.rule.prefix);
     forget_certificates(change.rule.prefix, 0);
@@ -383,9 +384,10 @@ std::optional<Refusal> Keyspaces::apply(const KeyspaceStep& step, const Actor& b
     return too_late();
   } else if (!rule.ap_epoch()) {
     const bool forgets = step.kind == Kind::kForget && rule.without.empty();
-    if (!forgets && (step.kind != Kind::kOrphans || !take_orphans(rule, step))) return too_late();
-    if (forgets) forget_outlines(rule);
-    forget_settled(rule);
+    if (!forgets && (step.kind != Kind::kOrphans || !orphans_.add_report(rule, step)))
+      return too_late();
+    if (forgets) orphans_.erase_outlines(rule);
+    orphans_.erase_if_resolved(rule);
   } else if (step.kind == Kind::kReport) {
     if ((step.copy.vector == kMakesReady) != bool(rule.leaving)) return too_late();
     of_member(rule.copies, step.copy.member);
@@ -410,10 +412,10 @@ std::optional<Refusal> Keyspaces::apply(const KeyspaceStep& step, const Actor& b
   } else if (step.kind == Kind::kCarry) {
     forgotten_.erase(rule.epoch);
     // Who begins anew may lack what the one before him had.
-    while (step.batch == 0 && forget_outlines(rule)) {
+    while (step.batch == 0 && orphans_.erase_outlines(rule)) {
     }
     if (auto no = carry(step, by)) return no;
-    keep_outlines(rule, step);
+    orphans_.put_outlines(rule, step);
   } else if (step.kind == Kind::kAbort) {
     give_up(rule);
     store();
@@ -426,7 +428,7 @@ std::optional<Refusal> Keyspaces::apply(const KeyspaceStep& step, const Actor& b
     if (!whole || !copies_agree(rule, step.members)) return too_late();
     if (!set_clock(rule, step.wall)) {
       carried_.erase(step.about);
-      leave_out(rule, step.members);
+      orphans_.exclude_absent(rule, step.members);
       rule = arrived(rule, carried.rows);
       rule.proof.siblings_dropped = step.siblings_dropped;
     }
@@ -459,7 +461,7 @@ void Keyspaces::begin_anew(const std::vector<MemberId>& founders,
     KeyspaceRule rule = !was.leaving ? without_change(was) : has_store ? left(was) : was;
     rule.copies.clear();
     rule.without.clear();
-    forget_settled(rule);
+    orphans_.erase_if_resolved(rule);
     if (rule.ap_epoch()) rule.founders = founders;
     // Without its store, a fenced keyspace starts from the rows that were copied to the log.
     if (rule.mode == Mode::kAp && (has_store || was.fenced)) rule.handed_over = has_store;

@@ -27,6 +27,7 @@
 #include "cp/state/command.h"
 #include "cp/state/lease.h"
 #include "cp/state/mvcc.h"
+#include "cp/state/orphan_store.h"
 #include "engine/router.h"
 
 namespace capstan::cp {
@@ -84,16 +85,18 @@ class Keyspaces {
   // the log. nullopt: there is none.
   std::optional<TxnRequest> end_of_keys(Micros time) const;
 
-  // ---- Where members were left out (keyspaces_orphans.cc)
+  // ---- Where members were left out (cp/state/orphan_store.h)
   // With what they alone had: as much as fits; after a command for it, what the next would take.
   KeyspacesResult answer(const KeyspaceRequest& request) const;
-  std::uint64_t parked(const KeyspaceRule& rule) const;  // how much there is of it
-  // A row as all others had it (ap/engine/left_out.h), and how often that has grown.
-  std::optional<std::string> outline(const KeyspaceRule& rule, ByteView name) const;
-  std::uint64_t told(const KeyspaceRule& rule) const;
-  bool holds_outlines(const KeyspaceRule& rule) const;
-  // When it returned, as far as history can tell.
-  bool may_have_had(const KeyspaceRule& rule, const std::string& name) const;
+  std::uint64_t parked(const KeyspaceRule& rule) const { return orphans_.count(rule); }
+  std::optional<std::string> outline(const KeyspaceRule& rule, ByteView name) const {
+    return orphans_.outline(rule, name);
+  }
+  std::uint64_t told(const KeyspaceRule& rule) const { return orphans_.reports(rule); }
+  bool holds_outlines(const KeyspaceRule& rule) const { return orphans_.has_outlines(rule); }
+  bool may_have_had(const KeyspaceRule& rule, const std::string& name) const {
+    return orphans_.may_have_had(rule, name);
+  }
 
  private:
   Keyspaces(Table& table, Mvcc& mvcc, const Leases& leases, KeyspaceRules rules)
@@ -121,19 +124,6 @@ class Keyspaces {
   void forget_certificates(const std::string& prefix, std::size_t but_last);
   std::vector<KeyspaceRule> certificates(const std::string& prefix) const;
 
-  static Epoch ended(const KeyspaceRule& rule);  // of its group, which rows of that are named by
-  void keep_outlines(const KeyspaceRule& rule, const KeyspaceStep& step);
-  std::vector<std::string> some_outlines(const KeyspaceRule& rule, std::size_t max) const;
-  bool forget_outlines(const KeyspaceRule& rule);
-  void leave_out(KeyspaceRule& rule, const std::vector<MemberId>& others);
-  bool take_orphans(KeyspaceRule& rule, const KeyspaceStep& step);
-  void park(const KeyspaceRule& rule, const Orphan& orphan, bool for_people);
-  void each_orphan(const KeyspaceRule& rule, const Visitor& visit) const;
-  bool merge(const Orphan& orphan, bool was_there, Revision returned);
-  std::optional<Refusal> settle_orphans(const KeyspaceRule& rule, bool merges);
-  void forget_settled(const KeyspaceRule& rule);
-  std::optional<Refusal> orphan_refusal(const KeyspaceRule& rule) const;
-
   Table& table_;
   Mvcc& mvcc_;
   const Leases& leases_;
@@ -149,17 +139,11 @@ class Keyspaces {
   };
   std::map<Epoch, Carried> carried_;  // by attempt
 
-  // Of a return that left members out.
-  struct LeftOut {
-    Revision returned;
-    std::uint64_t told = 0, parked = 0;
-    std::uint64_t next = 0;  // number of what is parked
-  };
-  std::map<Epoch, LeftOut> left_out_;  // by the group that ended
+  OrphanStore orphans_{table_, mvcc_, leases_};
 
   // Of rows that are being forgotten: none is left before this one. Of this object alone, so that
   // it need not pass over what is gone again and again.
-  std::map<Epoch, std::string> forgotten_, outlines_gone_;
+  std::map<Epoch, std::string> forgotten_;
 };
 
 // Why what has these keys is not for the log of the CP keys; nullopt: it is.

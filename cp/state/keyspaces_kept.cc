@@ -35,9 +35,8 @@ void Keyspaces::load() {
   rules_.set(std::move(own));
   last_ = rules_.own().epoch;
   carried_.clear();
-  left_out_.clear();
+  orphans_.clear();
   forgotten_.clear();
-  outlines_gone_.clear();
   digest_ = 0;
   ++version_;
   const auto row = table_.get(Space::kMeta, kKeyspacesKey);
@@ -53,13 +52,7 @@ void Keyspaces::load() {
     carried.batches = in.varint();
     carried.rows = in.varint();
   }
-  for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
-    LeftOut& left_out = left_out_[{in.varint()}];
-    left_out.returned = {in.varint()};
-    left_out.told = in.varint();
-    left_out.parked = in.varint();
-    left_out.next = in.varint();
-  }
+  orphans_.decode(in);
   for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
     rules_.set(read_rule(in, format == kWholeFormat));
   }
@@ -80,14 +73,7 @@ void Keyspaces::store() {
     put_varint(row, carried.batches);
     put_varint(row, carried.rows);
   }
-  put_varint(row, left_out_.size());
-  for (const auto& [ended, left_out] : left_out_) {
-    put_varint(row, ended.value);
-    put_varint(row, left_out.returned.value);
-    put_varint(row, left_out.told);
-    put_varint(row, left_out.parked);
-    put_varint(row, left_out.next);
-  }
+  orphans_.encode(row);
   put_varint(row, rules_.all().size() - 1);
   for (const KeyspaceRule& rule : rules_.all()) {
     // The cluster's own is what its nodes were started with.
@@ -97,6 +83,17 @@ void Keyspaces::store() {
   ++version_;
   mvcc_.moments().load();  // whose they are may have changed
   table_.put(Space::kMeta, std::string(kKeyspacesKey), std::move(row));
+}
+
+KeyspacesResult Keyspaces::answer(const KeyspaceRequest& request) const {
+  using Action = KeyspaceRequest::Action;
+  if (request.action == Action::kCertificates) return {certificates(request.rule.prefix)};
+  KeyspacesResult result{rules_.all()};
+  const KeyspaceRule* rule = rules_.find(request.rule.prefix);
+  const bool about_orphans =
+      request.action >= Action::kOrphans && request.action <= Action::kDropOrphans;
+  if (about_orphans && rule != nullptr) result.orphans = orphans_.list(*rule, request.action);
+  return result;
 }
 
 // ---- Certificates -------------------------------------------------------------------------------

@@ -1,0 +1,255 @@
+#include "cp/state/orphan_store.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/util/coding.h"
+#include "core/util/limits.h"
+#include "cp/raft/mutants.h"
+#include "cp/state/keyspace_parts.h"
+#include "cp/state/txn.h"
+#include "datatypes/data_command.h"
+#include "datatypes/expiry.h"
+
+namespace capstan::cp {
+namespace {
+
+constexpr ByteView kOutlinePrefix = "cp/outline/", kOrphanPrefix = "cp/orphan/";
+constexpr std::size_t kOutlinesAtOnce = 1000;  // rows
+constexpr std::size_t kMergedAtOnce = 1000;    // rows
+constexpr std::size_t kMergedBytes = kEntryBytesMax;
+constexpr std::size_t kListedBytes = kRequestBytesMax;  // in one answer
+
+// The epoch of the AP group that ended.
+Epoch ended(const KeyspaceRule& rule) {
+  return rule.mode == Mode::kAp ? rule.epoch : rule.proof.from;
+}
+std::string rows_of(ByteView prefix, const KeyspaceRule& rule) {
+  std::string name(prefix);
+  put_u64_be(name, ended(rule).value);
+  return name;
+}
+std::string orphan_name(const KeyspaceRule& rule, bool manual, std::uint64_t number) {
+  std::string name = rows_of(kOrphanPrefix, rule);
+  put_u8(name, manual);
+  put_u64_be(name, number);
+  return name;
+}
+bool is_manual(ByteView name) { return name[kOrphanPrefix.size() + sizeof(std::uint64_t)] != 0; }
+
+Refusal report_missing(const KeyspaceRule& rule) {
+  return {Reason::kRecovering,
+          "refused: \"" + rule.prefix +
+              "\" switched to CP mode without a member that has not yet reported its unreplicated "
+              "writes. Nothing changed. Reconnect that member, or remove it permanently (capstan "
+              "members remove)."};
+}
+Refusal orphans_remain(const KeyspaceRule& rule) {
+  return {Reason::kInvalid, "refused: \"" + rule.prefix +
+                                "\" has orphans (unreplicated writes from an excluded member). "
+                                "Nothing changed. List them with capstan keyspace orphans " +
+                                rule.prefix +
+                                " and resolve them with merge-orphans or drop-orphans."};
+}
+Refusal no_orphans(const KeyspaceRule& rule) {
+  return {Reason::kInvalid, "refused: \"" + rule.prefix + "\" has no orphans. Nothing changed."};
+}
+
+}  // namespace
+
+void OrphanStore::clear() {
+  counters_.clear();
+  erased_up_to_.clear();
+}
+
+void OrphanStore::decode(Reader& in) {
+  for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
+    const Epoch epoch{in.varint()};
+    counters_[epoch] = {{in.varint()}, in.varint(), in.varint(), in.varint()};
+  }
+}
+
+void OrphanStore::encode(std::string& out) const {
+  put_varint(out, counters_.size());
+  for (const auto& [epoch, of] : counters_) {
+    for (auto value : {epoch.value, of.switched_at.value, of.reports, of.orphans, of.next}) {
+      put_varint(out, value);
+    }
+  }
+}
+
+OrphanStore::Counters OrphanStore::counters(const KeyspaceRule& rule) const {
+  const auto at = counters_.find(ended(rule));
+  return at == counters_.end() ? Counters{} : at->second;
+}
+
+std::optional<std::string> OrphanStore::outline(const KeyspaceRule& rule, ByteView name) const {
+  return table_.get(Space::kMeta, rows_of(kOutlinePrefix, rule).append(name));
+}
+
+void OrphanStore::put_outlines(const KeyspaceRule& rule, const KeyspaceStep& step) {
+  if (!step.counters.empty()) erased_up_to_.erase(ended(rule));
+  for (const auto& [name, outline] : step.counters) {
+    table_.put(Space::kMeta, rows_of(kOutlinePrefix, rule).append(name), outline);
+  }
+}
+
+std::vector<std::string> OrphanStore::outline_names(const KeyspaceRule& rule,
+                                                    std::size_t max) const {
+  std::vector<std::string> names;
+  const std::string prefix = rows_of(kOutlinePrefix, rule);
+  const auto gone = erased_up_to_.find(ended(rule));
+  table_.scan(Space::kMeta, gone == erased_up_to_.end() ? prefix : gone->second, {},
+              [&](ByteView name, ByteView) {
+                if (!name.starts_with(prefix) || names.size() == max) return false;
+                names.emplace_back(name);
+                return true;
+              });
+  return names;
+}
+
+bool OrphanStore::erase_outlines(const KeyspaceRule& rule) {
+  const std::vector<std::string> names = outline_names(rule, kOutlinesAtOnce);
+  for (const std::string& name : names) table_.erase(Space::kMeta, name);
+  if (!names.empty()) erased_up_to_[ended(rule)] = names.back();
+  return !names.empty();
+}
+
+void OrphanStore::exclude_absent(KeyspaceRule& rule, const std::vector<MemberId>& present) {
+  const auto took_part = [&](MemberId member) {
+    return std::ranges::find(present, member) != present.end();
+  };
+  std::erase_if(rule.copies, [&](const CopyReport& copy) { return !took_part(copy.member); });
+  std::erase_if(rule.without, took_part);
+  if (!rule.without.empty()) counters_[rule.epoch].switched_at = mvcc_.facts().revision;
+}
+
+bool OrphanStore::add_report(KeyspaceRule& rule, const KeyspaceStep& step) {
+  const auto member = std::ranges::find(rule.without, step.copy.member);
+  Counters& state = counters_[ended(rule)];
+  if (member == rule.without.end() || step.batch != state.reports) return false;
+  ++state.reports;
+  for (const Orphan& orphan : step.orphans) {
+    if (Mutants::on(Mutant::kOrphansDropped)) break;
+    const bool outdone =
+        !orphan.added && std::ranges::find(step.gone, orphan.name) != step.gone.end();
+    put(rule, orphan, outdone || orphan.name.empty());
+  }
+  put_outlines(rule, step);
+  if (step.last) rule.without.erase(member);
+  return true;
+}
+
+void OrphanStore::put(const KeyspaceRule& rule, const Orphan& orphan, bool manual) {
+  Counters& state = counters_[ended(rule)];
+  std::string row;
+  put_u8(row, !orphan.name.empty() && mvcc_.get(orphan.name));  // no name: it was removed
+  put_orphan(row, orphan);
+  table_.put(Space::kMeta, orphan_name(rule, manual, state.next++), row);
+  ++state.orphans;
+}
+
+std::vector<Orphan> OrphanStore::list(const KeyspaceRule& rule,
+                                      KeyspaceRequest::Action action) const {
+  using Action = KeyspaceRequest::Action;
+  std::vector<Orphan> orphans;
+  std::size_t bytes = 0;
+  each_orphan(rule, [&](ByteView name, ByteView row) {
+    if (action == Action::kMergeOrphans && is_manual(name)) return false;
+    Reader in(row.substr(1));
+    orphans.push_back(read_orphan(in));
+    bytes += row.size();
+    return action == Action::kOrphans && bytes < kListedBytes;
+  });
+  return orphans;
+}
+
+void OrphanStore::each_orphan(const KeyspaceRule& rule, const Visitor& visit) const {
+  const std::string prefix = rows_of(kOrphanPrefix, rule);
+  table_.scan(Space::kMeta, prefix, {}, [&](ByteView name, ByteView row) {
+    return name.starts_with(prefix) && visit(name, row);
+  });
+}
+
+bool OrphanStore::may_have_had(const KeyspaceRule& rule, const std::string& name) const {
+  const auto state = counters_.find(ended(rule));
+  if (state == counters_.end()) return false;
+  const auto then = static_cast<std::int64_t>(state->second.switched_at.value);
+  return mvcc_.check_revision(then) ||
+         mvcc_.range({.range = {name, ""}, .revision = then, .count_only = true}).count > 0;
+}
+
+// Returns false if an operator must decide.
+bool OrphanStore::merge(const KeyspaceRules& rules, const Orphan& orphan, bool was_there,
+                        Revision switched) {
+  const std::string& name = orphan.name;
+  // The key may belong to another keyspace by now.
+  if (name.empty() || rules.of(key_of_row(name)).mode != Mode::kCp) return false;
+  const auto now = mvcc_.get(name);
+  const std::optional<std::string> there = now ? std::optional(now->value) : std::nullopt;
+  if (orphan.added) {
+    const std::string before = there.value_or("0");
+    std::string sum = sum_text(before, *orphan.added);
+    if (sum == before) return false;  // the value is no longer a number
+    put_row(mvcc_, leases_, name, std::move(sum));
+    return true;
+  }
+  if (there == orphan.value) return true;
+  if (now ? now->mod_revision > switched : was_there) return false;
+  if (orphan.value) {
+    put_row(mvcc_, leases_, name, *orphan.value);
+  } else {
+    erase_row(mvcc_, leases_, name);
+  }
+  return true;
+}
+
+std::optional<Refusal> OrphanStore::resolve(const KeyspaceRules& rules, const KeyspaceRule& rule,
+                                            bool merges) {
+  const auto state = counters_.find(ended(rule));
+  if (state == counters_.end() || state->second.orphans == 0) return no_orphans(rule);
+  struct Stored {
+    std::string name;
+    bool was_there;
+    Orphan orphan;
+  };
+  std::vector<Stored> some;
+  std::size_t bytes = 0;
+  each_orphan(rule, [&](ByteView name, ByteView row) {
+    if (merges && is_manual(name)) return false;
+    Reader in(row);
+    const bool was_there = in.u8() != 0;
+    some.push_back({std::string(name), was_there, read_orphan(in)});
+    bytes += row.size();
+    return some.size() < kMergedAtOnce && bytes < kMergedBytes;
+  });
+  mvcc_.begin(true);
+  for (const auto& [name, was_there, orphan] : some) {
+    table_.erase(Space::kMeta, name);
+    --state->second.orphans;
+    if (merges && !merge(rules, orphan, was_there, state->second.switched_at))
+      put(rule, orphan, true);
+  }
+  mvcc_.end();
+  erase_if_resolved(rule);
+  return std::nullopt;
+}
+
+void OrphanStore::erase_if_resolved(const KeyspaceRule& rule) {
+  const auto state = counters_.find(ended(rule));
+  if (state != counters_.end() && rule.without.empty() && state->second.orphans == 0) {
+    counters_.erase(state);
+  }
+}
+
+std::optional<Refusal> OrphanStore::unresolved(const KeyspaceRule& rule) const {
+  if (rule.mode == Mode::kAp) return std::nullopt;
+  if (!rule.without.empty()) return report_missing(rule);
+  if (count(rule) > 0) return orphans_remain(rule);
+  if (!has_outlines(rule)) return std::nullopt;
+  return Refusal{Reason::kRecovering,
+                 "refused: the previous mode switch of \"" + rule.prefix +
+                     "\" has not finished on every node. Nothing changed; try again shortly."};
+}
+
+}  // namespace capstan::cp
