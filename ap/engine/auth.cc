@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "ap/replica/replica.h"
+#include "ap/replica/user_rows.h"
 #include "ap/wire/mutants.h"
 #include "ap/wire/packed.h"
 #include "core/util/coding.h"
@@ -25,12 +26,8 @@ const std::string kRootId(kIdBytes, '\0');
 constexpr char kReads = 'r', kWrites = 'w';
 constexpr std::size_t kForgetMax = 1000;  // rows with one change
 
-const std::string& rows() {
-  static const std::string name = collection_name({}, DataType::kUser);
-  return name;
-}
 std::string auth_row(Row row, ByteView more = {}) {
-  return rows() + static_cast<char>(row) + std::string(more);
+  return user_rows() + static_cast<char>(row) + std::string(more);
 }
 // Of users and roles; the id follows.
 std::string named(Row row, const std::string& name) {
@@ -58,18 +55,17 @@ std::optional<std::string> verdict(const Siblings& values) {
 
 }  // namespace
 
-bool is_about_users(ByteView name) { return name.starts_with(rows()); }
-
 // ---- Saved rows ---------------------------------------------------------------------------------
 
 MergedAuth::Rows MergedAuth::stored_rows() const {
   Rows all;
-  table_.scan(Space::kCell, rows(), end_of_collection(rows()), [&](ByteView name, ByteView row) {
-    if (is_tombstone(row)) return true;
-    Siblings& values = all.emplace_hint(all.end(), name, decode_cell(row).siblings)->second;
-    values.drop([](const Sibling& one) { return !one.value; });
-    return true;
-  });
+  table_.scan(
+      Space::kCell, user_rows(), end_of_collection(user_rows()), [&](ByteView name, ByteView row) {
+        if (is_tombstone(row)) return true;
+        Siblings& values = all.emplace_hint(all.end(), name, decode_cell(row).siblings)->second;
+        values.drop([](const Sibling& one) { return !one.value; });
+        return true;
+      });
   return all;
 }
 
@@ -157,7 +153,7 @@ void MergedAuth::take(ByteView name, const Siblings& values) {
   const std::optional<std::string> said = verdict(values);
   bool means = said.has_value();
   if (means) {
-    ByteView row = name.substr(rows().size());
+    ByteView row = name.substr(user_rows().size());
     const Row kind{row.front()};
     row.remove_prefix(1);
     if (kind == Row::kOn) {

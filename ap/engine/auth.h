@@ -48,9 +48,6 @@ namespace capstan::ap {
 
 class Replica;
 
-// Is this one of the rows?
-bool is_about_users(ByteView name);
-
 class MergedAuth final : public Auth {
  public:
   MergedAuth(Replica& replica, const Table& table) : replica_(replica), table_(table) {}

@@ -3,22 +3,13 @@
 #include <algorithm>
 #include <utility>
 
+#include "ap/replica/saved_state.h"
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
 #include "core/util/coding.h"
-#include "core/util/limits.h"
 
 namespace capstan::ap {
 namespace {
-
-// Of Space::kMeta: this and the number.
-constexpr ByteView kEpisodePrefix = "ap.e", kEpisodeEnd = "ap.f";
-
-std::string episode_row(std::uint64_t number) {
-  std::string key(kEpisodePrefix);
-  put_u64_be(key, number);
-  return key;
-}
 
 std::string encode_episode(const Episode& episode) {
   std::string out;
@@ -65,12 +56,6 @@ std::vector<MemberId> unreachable(const Membership& membership) {
 Sequence own_sequence(const Replica& replica) { return replica.vector().of(replica.actor()); }
 
 }  // namespace
-
-void keep_episode(Table& table, ByteView encoded) {
-  const std::uint64_t number = Reader(encoded).u64();
-  table.put(Space::kMeta, episode_row(number), std::string(encoded));
-  if (number > kEpisodesKept) table.erase(Space::kMeta, episode_row(number - kEpisodesKept));
-}
 
 void Episodes::load(const Table& table, const Replica& replica) {
   first_ = own_sequence(replica);

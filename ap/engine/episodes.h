@@ -67,7 +67,4 @@ class Episodes {
   std::map<MemberId, VersionVector> theirs_;
 };
 
-// As in the table, and as the log gives it back.
-void keep_episode(Table& table, ByteView encoded);
-
 }  // namespace capstan::ap

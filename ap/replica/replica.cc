@@ -5,9 +5,9 @@
 #include <memory>
 #include <utility>
 
-#include "ap/engine/auth.h"
 #include "ap/replica/log_record.h"
 #include "ap/replica/moment.h"
+#include "ap/replica/user_rows.h"
 #include "ap/wire/mutants.h"
 #include "ap/wire/packed.h"
 #include "core/util/check.h"

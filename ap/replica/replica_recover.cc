@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "ap/engine/episodes.h"
 #include "ap/replica/log_record.h"
 #include "ap/replica/refill.h"
 #include "ap/replica/replica.h"

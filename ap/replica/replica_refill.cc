@@ -18,11 +18,11 @@
 #include <algorithm>
 #include <utility>
 
-#include "ap/engine/auth.h"
 #include "ap/replica/cell.h"
 #include "ap/replica/log_record.h"
 #include "ap/replica/refill.h"
 #include "ap/replica/replica.h"
+#include "ap/replica/user_rows.h"
 #include "ap/wire/mutants.h"
 
 namespace capstan::ap {

@@ -3,13 +3,26 @@
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "core/util/limits.h"
 
 namespace capstan::ap {
 namespace {
 
 constexpr std::uint8_t kFormat = 2;
 
+std::string episode_row(std::uint64_t number) {
+  std::string key(kEpisodePrefix);
+  put_u64_be(key, number);
+  return key;
+}
+
 }  // namespace
+
+void keep_episode(Table& table, ByteView encoded) {
+  const std::uint64_t number = Reader(encoded).u64();
+  table.put(Space::kMeta, episode_row(number), std::string(encoded));
+  if (number > kEpisodesKept) table.erase(Space::kMeta, episode_row(number - kEpisodesKept));
+}
 
 std::string encode_state(const SavedState& state) {
   std::string out;

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "ap/wire/message.h"
+#include "core/storage/table.h"
 #include "core/util/hash.h"
 #include "core/util/hlc.h"
 #include "core/util/types.h"
@@ -14,6 +15,11 @@ namespace capstan::ap {
 
 inline constexpr ByteView kStateName = "ap.m";  // in Space::kMeta
 inline constexpr ByteView kGroupName = "ap.g";  // the same: encoded, as ap/wire/group.h has it
+// Also in Space::kMeta: the prefix and the number of a partition interval (ap/engine/episodes.h).
+inline constexpr ByteView kEpisodePrefix = "ap.e", kEpisodeEnd = "ap.f";
+
+// Stores an encoded partition interval. Only the latest kEpisodesKept stay.
+void keep_episode(Table& table, ByteView encoded);
 
 struct SavedState {
   VersionVector vector;
