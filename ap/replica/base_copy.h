@@ -1,5 +1,5 @@
 // Level 3: what a new node begins with, row by row as it lies in another member's base. What came
-// since it is sent as cells (ap/replica/replica_sync.cc), like everybody who was away for a while.
+// since it is sent as cells (ap/replica/sync_server.h), like everybody who was away for a while.
 //
 // Cells alone would do, but they come in the order of their hashes, and each is looked up on both
 // sides and merged: that takes three times as long.

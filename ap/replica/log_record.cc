@@ -28,14 +28,13 @@ std::string head_brought_back(const std::string& row) {
   return framed(RecordKind::kBroughtBack, row);
 }
 
-std::string head_of_slice(const VersionVector& vector, const VersionVector& cover,
-                          const VersionVector& trimmed, Stamp forgotten, const KeyDots& drops) {
+std::string head_of_slice(const SliceContext& context) {
   std::string inner;
-  put_vector(inner, vector);
-  put_vector(inner, cover);
-  put_vector(inner, trimmed);
-  put_u64(inner, forgotten.value);
-  put_drops(inner, drops);
+  put_vector(inner, context.vector);
+  put_vector(inner, context.cover);
+  put_vector(inner, context.trimmed);
+  put_u64(inner, context.forgotten.value);
+  put_drops(inner, context.drops);
   return framed(RecordKind::kSlice, inner);
 }
 
@@ -78,15 +77,15 @@ Result<LogRecord> read_record(const RecoveredRecord& record) {
       out.row = inner.raw(inner.left());
       break;
     case RecordKind::kSlice: {
-      out.vector = read_vector(inner);
-      out.cover = read_vector(inner);
-      out.trimmed = read_vector(inner);
-      out.forgotten = {inner.u64()};
+      out.slice.vector = read_vector(inner);
+      out.slice.cover = read_vector(inner);
+      out.slice.trimmed = read_vector(inner);
+      out.slice.forgotten = {inner.u64()};
       const std::uint64_t count = inner.varint();
       if (!inner.plausible(count, 11)) break;
       for (std::uint64_t i = 0; i < count && inner.ok(); ++i) {
         std::string key(inner.bytes());
-        out.drops.emplace_back(std::move(key), read_dot(inner));
+        out.slice.drops.emplace_back(std::move(key), read_dot(inner));
       }
       break;
     }

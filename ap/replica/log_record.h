@@ -35,24 +35,30 @@ inline constexpr std::uint64_t kRebuildEnds = 3;
 // A start that found a WAL gap logs a hash of its recovered vectors, with these bits set.
 inline constexpr std::uint64_t kGapRecovered = 5;
 
+// What a slice meant to the replica that received it.
+struct SliceContext {
+  VersionVector vector;      // the sender's at this slice
+  VersionVector cover = {};  // with the last slice: what the whole sync covers
+  VersionVector trimmed;
+  Stamp forgotten;
+  KeyDots drops = {};  // sorted: writes that the sender has collected, and stale ones
+};
+
 struct LogRecord {
   RecordKind kind = RecordKind::kRemote;
-  VersionVector vector, cover, trimmed;  // kSlice, see Replica::SliceContext
-  Stamp forgotten;                       // kSlice, the same
-  KeyDots drops;                         // kSlice
-  Incarnation start = 0;                 // kClean
-  Dot dot;                               // kClean: may have sequence 0; others: their number
-  std::string group;                     // kGroup (ap/wire/group.h)
-  VersionVector past_lives;              // kPastLives (ap/replica/past_lives.h)
-  std::string episode;                   // kEpisode
-  std::string row;                       // kBroughtBack: that is done with it
-  SharedBytes packed;                    // kDelta records
+  SliceContext slice;        // kSlice
+  Incarnation start = 0;     // kClean
+  Dot dot;                   // kClean: may have sequence 0; others: their number
+  std::string group;         // kGroup (ap/wire/group.h)
+  VersionVector past_lives;  // kPastLives (ap/replica/past_lives.h)
+  std::string episode;       // kEpisode
+  std::string row;           // kBroughtBack: that is done with it
+  SharedBytes packed;        // kDelta records
 };
 
 std::string head_of(RecordKind kind);  // kLocal, kRemote
 std::string head_brought_back(const std::string& row);
-std::string head_of_slice(const VersionVector& vector, const VersionVector& cover,
-                          const VersionVector& trimmed, Stamp forgotten, const KeyDots& drops);
+std::string head_of_slice(const SliceContext& context);
 // `start`: the incarnation of the start that ends here. Only release 0.1.0 reads it.
 std::string mark_clean(const Dot& last, Incarnation start);
 // kInUse, kSound, kAllHeeded.

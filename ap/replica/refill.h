@@ -6,7 +6,7 @@
 //   the log ──────────► each batch ────────────────┴─► refill_rows() ─► the new base
 //
 // Until it has all that another member has, the node serves nobody. What was kept comes back, once
-// it has met every member, as far as none of them had it: ap/replica/replica_refill.cc.
+// it has met every member, as far as none of them had it: ap/replica/rebuild.h.
 #pragma once
 
 #include <functional>

@@ -1,6 +1,7 @@
 // The options and outputs of ap/replica/replica.h.
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <utility>
 #include <vector>
@@ -12,6 +13,9 @@
 #include "engine/key_events.h"
 
 namespace capstan::ap {
+
+// A sync client restarts a session that has been silent for this many ticks.
+inline constexpr std::uint64_t kSyncTimeoutTicks = 30;
 
 struct Event {
   bool alarm = false;  // an invariant or an assumption does not hold; otherwise just news

@@ -148,7 +148,7 @@ struct SyncRequest {
 };
 
 // Of a full join: before anything is sent, the requester is to say what it holds in these buckets,
-// in the symbols first .. last - 1 (ap/replica/replica_compare.cc).
+// in the symbols first .. last - 1 (ap/replica/sync_server.h).
 struct SketchWanted {
   std::uint64_t session = 0;
   std::uint32_t first = 0, last = 0;
@@ -222,7 +222,7 @@ struct Want {
   friend bool operator==(const Want&, const Want&) = default;
 };
 
-// A delta on its way through the tree of a large group (ap/replica/replica_push.cc).
+// A delta on its way through the tree of a large group (ap/replica/pusher.h).
 struct Relayed {
   // From the origin: to be passed on to the members between these two, both included. 0: it was.
   MemberId first, last;

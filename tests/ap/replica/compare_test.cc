@@ -1,4 +1,4 @@
-// Two copies that no longer know what changed since they last agreed (ap/replica/replica_compare.cc).
+// Two copies that no longer know what changed since they last agreed (ap/replica/sync_server.h).
 #include <doctest/doctest.h>
 
 #include "ap/wire/packed.h"

@@ -1,5 +1,5 @@
 // Values of lives that are over, and older than deletes that are forgotten
-// (ap/replica/replica_outlived.cc).
+// (ap/replica/stale_writes.h).
 #include <doctest/doctest.h>
 
 #include <algorithm>

@@ -1,0 +1,284 @@
+#include "ap/replica/cell_store.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "ap/replica/moment.h"
+#include "ap/replica/user_rows.h"
+#include "ap/wire/mutants.h"
+#include "core/util/check.h"
+#include "datatypes/element.h"
+
+namespace capstan::ap {
+namespace {
+
+constexpr Stamp kSnapshotStamp{2};          // earlier than every write
+constexpr std::size_t kCollectMax = 16384;  // index entries per call, to keep iterations short
+
+bool is_live_cell(const Cell* cell) { return cell != nullptr && cell->live(); }
+
+}  // namespace
+
+void CellStore::restore(const SavedState& state) {
+  CAPSTAN_ASSERT(keys_ == 0 && index_.size() == 0);
+  raise_revision(state.revision);
+  keys_ = state.keys;
+  tombstones_ = state.tombstones;
+  for (std::size_t i = 0; i < kBuckets; ++i) {
+    bucket_digests_[i] = Digest(state.digests[i]);
+    digest_.add(state.digests[i]);
+  }
+  books_.load();
+  expiries_.load();
+  // The index is rebuilt from the cells. The scan is needed only if some dot may be unstable.
+  if (tombstones_ == 0 && state.ahead.empty() && state.trimmed.covers(state.vector)) return;
+  table_.scan(Space::kCell, {}, {}, [&](ByteView key, ByteView bytes) {
+    const Cell cell = decode_cell(bytes);
+    const bool gone = cell.has_gone();
+    cell.each_dot([&](const Dot& dot) {
+      if (is_beginning(dot) || (!gone && state.trimmed.covers(dot))) return;
+      index_.add(bucket_of(key), dot, std::string(key), gone);
+    });
+    return true;
+  });
+}
+
+void CellStore::save(SavedState& state) const {
+  state.revision = revision_;
+  state.keys = keys_;
+  state.tombstones = tombstones_;
+  std::ranges::transform(bucket_digests_, state.digests.begin(), &Digest::sum);
+}
+
+void CellStore::raise_revision(Revision revision) { revision_ = std::max(revision_, revision); }
+
+std::optional<Cell> CellStore::load(ByteView key) const {
+  std::optional<Cell> cell;
+  table_.show(Space::kCell, key, [&cell](ByteView stored) { cell = decode_cell(stored); });
+  return cell;
+}
+
+void CellStore::store(Bucket bucket, const std::string& key, Cell&& cell,
+                      const std::optional<Cell>& old, Cause cause) {
+  revision_ = next(revision_);
+  cell.mod = revision_;
+  const bool was_live = old && old->live();
+  if (cell.live()) {
+    cell.create = was_live ? old->create : revision_;
+    cell.version = was_live ? old->version + 1 : 1;
+  } else {
+    cell.create = {};
+    cell.version = 0;
+  }
+  derive(bucket, key, old ? &*old : nullptr, &cell, cause);
+  table_.put(Space::kCell, key, encode_cell(cell));
+}
+
+void CellStore::erase(Bucket bucket, const std::string& key, const Cell& old, Cause cause) {
+  if (old.live()) revision_ = next(revision_);
+  derive(bucket, key, &old, nullptr, cause);
+  table_.erase(Space::kCell, key);
+}
+
+void CellStore::derive(Bucket bucket, const std::string& key, const Cell* was, const Cell* is,
+                       Cause cause) {
+  const bool was_live = is_live_cell(was), live = is_live_cell(is);
+  const bool announced = cause != Cause::kSnapshot && !journal_.replaying();
+  update_digests(bucket, key, was_live ? was : nullptr, live ? is : nullptr);
+  if (was != nullptr && !was_live) --tombstones_;
+  if (is != nullptr && !live) ++tombstones_;
+  if (changed_) {
+    changed_->insert(key);
+    // An expiry time applies to one version of the key only.
+    if (expiries_.any() && !is_element(key)) changed_->insert(expiry_name(key));
+  }
+  if (is_element(key)) {
+    if ((was_live || live) && is_about_users(key)) ++user_changes_;
+    update_element(key, was, is);
+  } else {
+    if (announced) journal_.changes().add(revision_, key, was, is);
+    keys_ = keys_ + (live ? 1 : 0) - (was_live ? 1 : 0);
+  }
+  if (announced && key_events_.wanted()) {
+    notify(key, was_live ? was : nullptr, live ? is : nullptr, cause);
+  }
+  if (was == nullptr || is == nullptr) update_listings(bucket, key, was == nullptr);
+  update_index(bucket, key, was, is);
+}
+
+// Takes live cells only.
+void CellStore::update_digests(Bucket bucket, const std::string& key, const Cell* was,
+                               const Cell* is) {
+  if (was != nullptr) {
+    const Hash128 hash = hash_of(key, *was);
+    digest_.remove(hash);
+    bucket_digests_[bucket].remove(hash);
+  }
+  if (is != nullptr) {
+    const Hash128 hash = hash_of(key, *is);
+    digest_.add(hash);
+    bucket_digests_[bucket].add(hash);
+  }
+}
+
+// Maintains the counts and orders of datatypes/element.h.
+void CellStore::update_element(const std::string& key, const Cell* was, const Cell* is) {
+  const bool ordered = has_order(key);
+  if (is_live_cell(was) == is_live_cell(is) && !ordered) return;
+  const bool expiry = is_expiry(key);
+  const auto value = [&](const Cell* cell) -> std::optional<std::string> {
+    if (!is_live_cell(cell)) return std::nullopt;
+    if (expiry) return std::to_string(latest_moment(*cell)->ms);
+    return ordered ? text_of(*cell) : std::string();
+  };
+  const std::optional<std::string> now = value(is);
+  element_changed(table_, key, value(was), now);
+  if (expiry) expiries_.changed(now);
+}
+
+// Emits keyspace notifications. Takes live cells only, and must follow update_element().
+void CellStore::notify(const std::string& key, const Cell* was, const Cell* is, Cause cause) {
+  using How = KeyEvents::How;
+  if (is_expiry(key)) {
+    // A removed expiry row went with its key, or all replicas know that the key persists.
+    if (is == nullptr) return;
+    const std::int64_t ms = latest_moment(*is)->ms;
+    if (was != nullptr && latest_moment(*was)->ms == ms) return;
+    return key_events_.given_moment(ByteView(key).substr(expiry_set().size()), ms >= kNever);
+  }
+  How how = cause == Cause::kExpiry ? How::kEnded : How::kErased;
+  if (is != nullptr) {
+    const bool new_register = is->has_register() && (was == nullptr || was->tag.dot != is->tag.dot);
+    how = new_register ? How::kPut : How::kAdded;
+  }
+  key_events_.changed(table_, key, was != nullptr, how);
+}
+
+std::shared_ptr<KeyListing> CellStore::list_keys(KeyListing::Role role, std::size_t keys_per_step) {
+  std::erase_if(listings_, [](const auto& listing) { return listing.expired(); });
+  auto listing = std::make_shared<KeyListing>(table_, role, keys_per_step);
+  listings_.push_back(listing);
+  return listing;
+}
+
+void CellStore::update_listings(Bucket bucket, const std::string& key, bool added) {
+  std::erase_if(listings_, [&](const std::weak_ptr<KeyListing>& each) {
+    const std::shared_ptr<KeyListing> listing = each.lock();
+    if (listing) added ? listing->key_added(bucket, key) : listing->key_erased(key);
+    return !listing;
+  });
+}
+
+// A cell with a deleted part is indexed as a tombstone under all its dots, and the last dot to
+// become stable releases it. The initial snapshot is stable from the start, so it is not indexed.
+void CellStore::update_index(Bucket bucket, const std::string& key, const Cell* was,
+                             const Cell* is) {
+  const auto has = [](const Cell* cell, const Dot& dot) {
+    if (cell == nullptr) return false;
+    if (cell->tag.dot == dot) return true;
+    const CounterSlot* slot = cell->counter.find(dot.actor);
+    return (slot != nullptr && slot->last == dot.sequence) ||
+           std::ranges::count(cell->siblings.all(), dot, &Sibling::dot) > 0;
+  };
+  if (was != nullptr) {
+    was->each_dot([&](const Dot& dot) {
+      if (!has(is, dot)) index_.remove(bucket, dot);
+    });
+  }
+  if (is == nullptr || (mutants::no_removal_index && !is->live())) return;
+  const bool gone = is->has_gone();
+  is->each_dot([&](const Dot& dot) {
+    if (!is_beginning(dot) && (gone || !has(was, dot))) index_.add(bucket, dot, key, gone);
+  });
+}
+
+void CellStore::track_changes(bool on) {
+  changed_.reset();
+  if (on) changed_.emplace();
+}
+
+void CellStore::seed(const Actor& origin, const std::string& key,
+                     std::optional<std::string> value) {
+  const std::optional<Cell> old = load(key);
+  const Dot dot{origin, {1}};
+  const bool comes_or_goes = value.has_value() != old.has_value();
+  if (value) {
+    Cell cell;
+    if (is_expiry(key)) {
+      const Dot content = content_of(load(key_of_row(key)));
+      cell.siblings.assign(dot, encode_moment({std::stoll(*value), 0, content}));
+    } else {
+      cell.tag = {kSnapshotStamp, dot};
+      cell.value = *std::move(value);
+    }
+    store(bucket_of(key), key, std::move(cell), old, Cause::kSnapshot);
+  } else if (old) {
+    erase(bucket_of(key), key, *old, Cause::kSnapshot);
+  }
+  if (!comes_or_goes || is_element(key) || !expiries_.any()) return;
+  // The key's expiry row may have arrived first. It must refer to the key's current content.
+  if (const std::optional<Cell> row = load(expiry_name(key))) {
+    seed(origin, expiry_name(key), std::to_string(latest_moment(*row)->ms));
+  }
+}
+
+Stamp CellStore::collect(const VersionVector& stable) {
+  Stamp latest;
+  index_.trim(stable, kCollectMax, [&](Bucket bucket, const Dot& dot, const std::string& key) {
+    latest = std::max(latest, collect_cell(bucket, dot, key, stable));
+  });
+  return latest;
+}
+
+// All dots of the cell must be stable, because one of them is the delete or the counter reset.
+Stamp CellStore::collect_cell(Bucket bucket, const Dot& dot, const std::string& key,
+                              const VersionVector& stable) {
+  const std::optional<Cell> cell = load(key);
+  if (!cell) return {};
+  bool all_stable = true, has_dot = false;
+  cell->each_dot([&](const Dot& one) {
+    all_stable = all_stable && stable.covers(one);
+    has_dot |= one == dot;
+  });
+  if ((!all_stable && !mutants::gc_slot_early) || !has_dot) return {};
+  Cell rest = *cell;
+  if (rest.deletes) {
+    books_.collected(key, rest.tag);
+    rest.tag = {};
+    rest.deletes = false;
+  }
+  rest.counter.drop([&](const CounterSlot& slot) {
+    if (!slot.live()) books_.merged(slot.dot());
+    return !slot.live();
+  });
+  rest.siblings.drop([&](const Sibling& one) {
+    if (!one.value) books_.merged(one.dot);
+    return !one.value;
+  });
+  if (rest.empty()) {
+    erase(bucket, key, *cell);
+  } else {
+    table_.put(Space::kCell, key, encode_cell(rest));  // the visible content is unchanged
+  }
+  return cell->deletes ? cell->tag.stamp : Stamp();
+}
+
+void CellStore::begin_trial() {
+  expiries_before_trial_ = expiries_.any();
+  table_.set_savepoint();
+}
+
+void CellStore::store_trial(const std::string& key, const Cell& cell) {
+  if (is_element(key)) {
+    const std::optional<Cell> old = load(key);
+    update_element(key, old ? &*old : nullptr, &cell);
+  }
+  table_.put(Space::kCell, key, encode_cell(cell));
+}
+
+void CellStore::end_trial() {
+  table_.roll_back();
+  if (expiries_.any() != expiries_before_trial_) expiries_.load();
+}
+
+}  // namespace capstan::ap

@@ -1,0 +1,103 @@
+// The only writer of cells. It keeps everything that derives from them consistent: the change
+// index, digests, counts, revision, expiry schedule, key listings, and watch and keyspace events.
+//
+// Invariants: the digests sum the hashes of the live cells. The change index holds each dot that is
+// not yet stable, including those of tombstones (I2 and I6 in ap/replica/replica.h).
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "ap/replica/books.h"
+#include "ap/replica/change_index.h"
+#include "ap/replica/journal.h"
+#include "ap/replica/key_listing.h"
+#include "ap/replica/saved_state.h"
+#include "datatypes/expiry.h"
+
+namespace capstan::ap {
+
+class CellStore {
+ public:
+  // Watches and listeners are not told of a kSnapshot change.
+  enum class Cause : std::uint8_t { kWrite, kExpiry, kSnapshot };
+
+  CellStore(Table& table, Journal& journal)
+      : table_(table), journal_(journal), books_(table), expiries_(table) {}
+  void restore(const SavedState& state);
+  void save(SavedState& state) const;
+
+  // Returns tombstones too.
+  std::optional<Cell> load(ByteView key) const;
+  const Table& table() const { return table_; }
+  // `old` is what load() returns for the key.
+  void store(Bucket bucket, const std::string& key, Cell&& cell, const std::optional<Cell>& old,
+             Cause cause = Cause::kWrite);
+  void erase(Bucket bucket, const std::string& key, const Cell& old, Cause cause = Cause::kWrite);
+  // Sets or removes a row of the initial snapshot. The value of an expiry row is a time in ms.
+  void seed(const Actor& origin, const std::string& key, std::optional<std::string> value);
+  // Removes a limited number of stable dots from the index, and garbage-collects their tombstones.
+  // Returns the latest timestamp of a collected register tombstone.
+  Stamp collect(const VersionVector& stable);
+
+  // A trial write changes only what a later read of the same request can see. end_trial() undoes
+  // it.
+  void begin_trial();
+  void store_trial(const std::string& key, const Cell& cell);
+  void end_trial();
+
+  // The store updates the listing for as long as the caller keeps it.
+  std::shared_ptr<KeyListing> list_keys(KeyListing::Role role, std::size_t keys_per_step);
+  // While tracking is on, take_changed() returns the rows changed since its previous call.
+  void track_changes(bool on);
+  std::set<std::string> take_changed() { return std::exchange(*changed_, {}); }
+
+  const ChangeIndex& index() const { return index_; }
+  Hash128 digest() const { return digest_.sum(); }
+  Hash128 digest(std::size_t bucket) const { return bucket_digests_[bucket].sum(); }
+  Revision revision() const { return revision_; }
+  void raise_revision(Revision revision);
+  std::uint64_t keys() const { return keys_; }
+  std::uint64_t tombstones() const { return tombstones_; }
+  std::uint64_t user_changes() const { return user_changes_; }
+  Books& books() { return books_; }
+  const Books& books() const { return books_; }
+  Moments& expiries() { return expiries_; }
+  const Moments& expiries() const { return expiries_; }
+  KeyEvents& key_events() { return key_events_; }
+
+ private:
+  // In these, a null cell is an absent one.
+  void derive(Bucket bucket, const std::string& key, const Cell* was, const Cell* is, Cause cause);
+  void update_digests(Bucket bucket, const std::string& key, const Cell* was, const Cell* is);
+  void update_element(const std::string& key, const Cell* was, const Cell* is);
+  void update_listings(Bucket bucket, const std::string& key, bool added);
+  void update_index(Bucket bucket, const std::string& key, const Cell* was, const Cell* is);
+  void notify(const std::string& key, const Cell* was, const Cell* is, Cause cause);
+  Stamp collect_cell(Bucket bucket, const Dot& dot, const std::string& key,
+                     const VersionVector& stable);
+
+  Table& table_;
+  Journal& journal_;
+  ChangeIndex index_;
+  std::array<Digest, kBuckets> bucket_digests_;
+  Digest digest_;
+  Revision revision_{1};
+  std::uint64_t keys_ = 0, tombstones_ = 0;  // keys_ excludes the elements of collections
+  std::uint64_t user_changes_ = 0;
+  Books books_;
+  Moments expiries_;
+  bool expiries_before_trial_ = false;
+  KeyEvents key_events_;
+  std::optional<std::set<std::string>> changed_;
+  std::vector<std::weak_ptr<KeyListing>> listings_;
+};
+
+}  // namespace capstan::ap

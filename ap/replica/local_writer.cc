@@ -1,0 +1,273 @@
+#include "ap/replica/local_writer.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "ap/replica/log_record.h"
+#include "ap/replica/moment.h"
+#include "ap/wire/mutants.h"
+#include "ap/wire/packed.h"
+#include "core/util/check.h"
+#include "core/util/limits.h"
+
+namespace capstan::ap {
+namespace {
+
+// A batch must fit in a frame. Only a transaction that deletes a very long range reaches this
+// limit. It is split, and peers may then see its parts one after the other.
+constexpr std::size_t kBatchBytesMax = std::size_t{2} << 20;
+
+}  // namespace
+
+// Returns the next dot. Its batch records what had been seen before it.
+Dot LocalWriter::begin_write(Bucket bucket) {
+  CAPSTAN_ASSERT(trial_ == nullptr);
+  if (batch_bytes_ >= kBatchBytesMax) close_batch();
+  const Dot dot = causal_.next_dot();
+  if (provisional_.is_open()) {
+    if (provisional_.times().empty()) {
+      journal_.log_mark(mark_of(RecordKind::kInUse, dot.actor, kProvisionalBegins));
+    }
+    provisional_.add(dot, causal_.clock().last(), causal_.time());
+  }
+  if (!batch_) batch_ = causal_.start_delta(peers_.all_know_retired(causal_.retired().name()));
+  if (const VersionVector* ahead = causal_.context(bucket).ahead;
+      ahead != nullptr && find_ahead(batch_->ahead, bucket) == nullptr) {
+    batch_->ahead.emplace_back(bucket, *ahead);
+    std::ranges::sort(batch_->ahead, {}, &std::pair<Bucket, VersionVector>::first);
+  }
+  return dot;
+}
+
+void LocalWriter::finish_write(Bucket bucket, const std::string& key, Cell&& cell,
+                               const std::optional<Cell>& old, Update&& update) {
+  const Dot dot = causal_.next_dot();
+  const auto cause = update.ends ? CellStore::Cause::kExpiry : CellStore::Cause::kWrite;
+  update.key = key;
+  update.sequence = dot.sequence;
+  batch_bytes_ += key.size() + update.value.size() + 16 + 24 * update.counter.slots().size();
+  batch_->last = dot.sequence;
+  batch_->updates.push_back(std::move(update));
+  cells_.store(bucket, key, std::move(cell), old, cause);
+  causal_.add(dot);
+}
+
+Dot LocalWriter::write(const std::string& key, std::optional<std::string>&& value,
+                       const WriteOptions& how) {
+  if (trial_ != nullptr) return trial_write(key, std::move(value), false);
+  const Bucket bucket = bucket_of(key);
+  const std::optional<Cell> old = cells_.load(key);
+  if (!value && how.resets_counter && old && !old->has_register()) {
+    return old->counter.empty() ? assign(key, std::nullopt, how.expiry)
+                                : delete_counter(bucket, key, *old, how.expiry);
+  }
+  const Dot dot = begin_write(bucket);
+  Cell cell;
+  cell.tag = {how.stamp ? *how.stamp : causal_.draw_stamp(), dot};
+  causal_.clock().observe(cell.tag.stamp);
+  exposed_.add(cell.tag);
+  cell.deletes = !value;
+  if (value) cell.value = std::move(*value);
+  if (old && old->has_register()) {
+    // The clock has observed all that was applied. Only a correction lowers a timestamp.
+    CAPSTAN_ASSERT(cell.tag > old->tag || (how.stamp && provisional_.dots().covers(old->tag.dot)));
+    cells_.books().superseded(old->tag.dot);
+  } else if (const auto collected = cells_.books().revived(key)) {
+    cells_.books().superseded(collected->dot);
+  }
+  Update update;
+  update.value = cell.value;
+  update.deletes = cell.deletes;
+  update.ends = how.expiry;
+  update.stamp = cell.tag.stamp;
+  if (old) cell.siblings = old->siblings;
+  if (old && !old->counter.empty()) {
+    cell.counter = old->counter;
+    if (how.resets_counter) reset_counter(cell, dot, update);
+  }
+  finish_write(bucket, key, std::move(cell), old, std::move(update));
+  return dot;
+}
+
+void LocalWriter::reset_counter(Cell& cell, const Dot& dot, Update& update) {
+  for (const CounterSlot& slot : cell.counter.slots()) cells_.books().reset(slot.dot());
+  cell.counter.reset(dot);
+  update.counter = cell.counter;
+}
+
+Dot LocalWriter::delete_counter(Bucket bucket, const std::string& key, const Cell& old,
+                                bool expiry) {
+  const Dot dot = begin_write(bucket);
+  Cell cell = old;
+  Update update;
+  update.counts = true;
+  update.ends = expiry;
+  update.stamp = causal_.draw_stamp();
+  reset_counter(cell, dot, update);
+  finish_write(bucket, key, std::move(cell), old, std::move(update));
+  return dot;
+}
+
+void LocalWriter::reset(const std::string& key, const Counter& part) {
+  const Bucket bucket = bucket_of(key);
+  const Dot dot = begin_write(bucket);
+  const std::optional<Cell> old = cells_.load(key);
+  Cell cell = old.value_or(Cell{});
+  cell.counter.reset(dot, part);
+  Update update;
+  update.counts = true;
+  update.stamp = causal_.draw_stamp();
+  update.counter.take(*cell.counter.find(dot.actor));
+  for (const CounterSlot& slot : part.slots()) update.counter.take(*cell.counter.find(slot.actor));
+  finish_write(bucket, key, std::move(cell), old, std::move(update));
+}
+
+Dot LocalWriter::add(const std::string& key, std::int64_t by) {
+  const std::optional<Cell> old = cells_.load(key);
+  Cell cell = old.value_or(Cell{});
+  if (!cell.counter.fits(causal_.actor(), by)) {
+    // The sum becomes the register, and the counter restarts.
+    const Dot dot = write(key, exact_sum_text(text_of(cell), by), {});
+    move_expiry(key, content_of(old), dot);
+    return dot;
+  }
+  if (trial_ != nullptr) {
+    trial_->check_row(key.size(), 0);
+    cell.counter.add(causal_.next_dot(), by);
+    return trial_store(key, cell);
+  }
+  const Bucket bucket = bucket_of(key);
+  const Dot dot = begin_write(bucket);
+  for (const CounterSlot& slot : cell.counter.slots()) {
+    if (!slot.live()) {
+      cells_.books().superseded(slot.dot());
+    } else if (slot.actor == dot.actor) {
+      cells_.books().counted(slot.dot(), dot);
+    }
+  }
+  cell.counter.add(dot, by);
+  Update update;
+  update.counts = true;
+  update.stamp = causal_.draw_stamp();
+  update.counter.take(*cell.counter.find(dot.actor));
+  finish_write(bucket, key, std::move(cell), old, std::move(update));
+  return dot;
+}
+
+Dot LocalWriter::assign(const std::string& key, std::optional<std::string>&& value, bool expiry) {
+  if (trial_ != nullptr) return trial_write(key, std::move(value), true);
+  const Bucket bucket = bucket_of(key);
+  const Dot dot = begin_write(bucket);
+  const std::optional<Cell> old = cells_.load(key);
+  Cell cell = old.value_or(Cell{});
+  for (const Sibling& one : cell.siblings.all()) cells_.books().superseded(one.dot);
+  Update update;
+  update.beside = true;
+  update.deletes = !value;
+  update.ends = expiry;
+  if (value) update.value = *value;
+  update.stamp = causal_.draw_stamp();
+  cell.siblings.assign(dot, std::move(value));
+  finish_write(bucket, key, std::move(cell), old, std::move(update));
+  return dot;
+}
+
+Dot LocalWriter::rewrite(const std::string& key, const Cell& cell, std::optional<Stamp> stamp) {
+  return write(key, cell.deletes ? std::nullopt : std::optional(cell.value),
+               {.resets_counter = false, .stamp = stamp});
+}
+
+void LocalWriter::move_expiry(const std::string& key, const Dot& from, const Dot& to) {
+  if (!cells_.expiries().any()) return;
+  const std::optional<Cell> row = cells_.load(expiry_name(key));
+  if (std::optional<Moment> expiry = row ? latest_moment(*row, from) : std::nullopt) {
+    expiry->content = to;
+    assign(expiry_name(key), encode_moment(*expiry));
+  }
+}
+
+Dot LocalWriter::expire(const std::string& key) {
+  if (trial_ != nullptr) return trial_write(key, std::nullopt, false);
+  const std::optional<Cell> old = cells_.load(key);
+  CAPSTAN_ASSERT(old && old->live());
+  old->each_dot([&](const Dot& dot) { cells_.books().expired(dot); });
+  // Only a register needs a backdated delete. Counters and siblings lose only observed writes.
+  WriteOptions how{.expiry = true};
+  if (old->has_register() && !mutants::end_wins) how.stamp = old->tag.stamp.just_after();
+  return write(key, std::nullopt, how);
+}
+
+void LocalWriter::expire_before(const std::string& key, const Dot& since) {
+  const auto is_old = [&](const Dot& dot) {
+    return dot.actor.node != since.actor.node || dot < since;
+  };
+  const Cell cell = cells_.load(key).value_or(Cell());
+  if (cell.has_register() && !cell.deletes && is_old(cell.tag.dot)) {
+    cells_.books().expired(cell.tag.dot);
+    write(key, std::nullopt,
+          {.resets_counter = false, .stamp = cell.tag.stamp.just_after(), .expiry = true});
+  }
+  Counter old = cell.counter;
+  old.drop([&](const CounterSlot& slot) { return !slot.live() || !is_old(slot.dot()); });
+  for (const CounterSlot& slot : old.slots()) cells_.books().expired(slot.dot());
+  if (!old.empty()) reset(key, old);
+}
+
+void LocalWriter::close_batch() {
+  if (!batch_) return;
+  batch_->packed = shared_bytes(pack_delta(*batch_));
+  journal_.log_data(
+      salvaged_row_.empty() ? head_of(RecordKind::kLocal) : head_brought_back(salvaged_row_),
+      batch_->packed);
+  pusher_.add(*std::move(batch_));
+  batch_.reset();
+  batch_bytes_ = 0;
+}
+
+void LocalWriter::close_batch_if_large() {
+  if (batch_bytes_ >= kEntryBytesMax && trial_ == nullptr) close_batch();
+}
+
+void LocalWriter::cancel_pushes() {
+  close_batch();
+  pusher_.discard_batches();
+}
+
+void LocalWriter::set_salvaged_row(std::string row) {
+  close_batch();
+  salvaged_row_ = std::move(row);
+}
+
+void LocalWriter::run_trial(RequestBudget& budget, const std::function<void()>& request) {
+  VersionVector before = causal_.vector();
+  cells_.begin_trial();
+  trial_ = &budget;
+  request();
+  trial_ = nullptr;
+  cells_.end_trial();
+  causal_.roll_back(std::move(before));
+}
+
+Dot LocalWriter::trial_write(const std::string& key, std::optional<std::string> value,
+                             bool as_sibling) {
+  // A peer rejects an update with a longer key, even a delete.
+  trial_->check_row(key.size(), value ? value->size() : 0);
+  Cell cell;
+  if (as_sibling) {
+    cell.siblings.assign(causal_.next_dot(), std::move(value));
+  } else {
+    cell.tag.dot = causal_.next_dot();
+    cell.deletes = !value;
+    cell.value = std::move(value).value_or("");
+  }
+  return trial_store(key, cell);
+}
+
+Dot LocalWriter::trial_store(const std::string& key, const Cell& cell) {
+  const Dot dot = causal_.next_dot();
+  cells_.store_trial(key, cell);
+  causal_.add(dot);
+  return dot;
+}
+
+}  // namespace capstan::ap

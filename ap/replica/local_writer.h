@@ -1,0 +1,86 @@
+// Applies the writes made on this replica, and groups them into batches. A write is visible at
+// once. A closed batch becomes one WAL record and one delta.
+//
+// Invariant: one set of dependencies holds for all writes of a batch. The caller must therefore
+// close the batch before it applies anything remote or changes the actor.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "ap/replica/causal_state.h"
+#include "ap/replica/cell_store.h"
+#include "ap/replica/exposed_writes.h"
+#include "ap/replica/peer_table.h"
+#include "ap/replica/pusher.h"
+#include "datatypes/request_budget.h"
+
+namespace capstan::ap {
+
+struct WriteOptions {
+  bool resets_counter = true;
+  std::optional<Stamp> stamp = {};  // the default is a new one
+  bool expiry = false;
+};
+
+// ap/replica/replica.h describes the functions that Replica forwards. In all, nullopt deletes.
+class LocalWriter {
+ public:
+  LocalWriter(Journal& journal, const PeerTable& peers, CausalState& causal, CellStore& cells,
+              ProvisionalWrites& provisional, ExposedWrites& exposed, Pusher& pusher)
+      : journal_(journal),
+        peers_(peers),
+        causal_(causal),
+        cells_(cells),
+        provisional_(provisional),
+        exposed_(exposed),
+        pusher_(pusher) {}
+
+  Dot write(const std::string& key, std::optional<std::string>&& value, const WriteOptions& how);
+  Dot add(const std::string& key, std::int64_t by);
+  Dot assign(const std::string& key, std::optional<std::string>&& value, bool expiry = false);
+  // Deletes `part` of a counter, whether or not this replica has that part.
+  void reset(const std::string& key, const Counter& part);
+  // Writes the register of `cell` again. The key keeps its counter.
+  Dot rewrite(const std::string& key, const Cell& cell, std::optional<Stamp> stamp);
+  // Transfers a TTL, which applies to one version of a register (ap/replica/moment.h).
+  void move_expiry(const std::string& key, const Dot& from, const Dot& to);
+  Dot expire(const std::string& key);
+  void expire_before(const std::string& key, const Dot& since);
+  // A real write cannot be undone, because it enters the ledger, the change index and the batch.
+  void run_trial(RequestBudget& budget, const std::function<void()>& request);
+
+  bool has_batch() const { return batch_.has_value(); }
+  void close_batch();
+  void close_batch_if_large();
+  // Closes the batch. The peers must pull all writes that have not been pushed yet.
+  void cancel_pushes();
+  // Closes the batch. The next WAL records restore this salvaged row, or none if it is empty.
+  void set_salvaged_row(std::string row);
+
+ private:
+  Dot begin_write(Bucket bucket);
+  void finish_write(Bucket bucket, const std::string& key, Cell&& cell,
+                    const std::optional<Cell>& old, Update&& update);
+  Dot delete_counter(Bucket bucket, const std::string& key, const Cell& old, bool expiry);
+  void reset_counter(Cell& cell, const Dot& dot, Update& update);
+  Dot trial_write(const std::string& key, std::optional<std::string> value, bool as_sibling);
+  Dot trial_store(const std::string& key, const Cell& cell);
+
+  Journal& journal_;
+  const PeerTable& peers_;
+  CausalState& causal_;
+  CellStore& cells_;
+  ProvisionalWrites& provisional_;
+  ExposedWrites& exposed_;
+  Pusher& pusher_;
+  std::optional<Delta> batch_;
+  std::size_t batch_bytes_ = 0;
+  std::string salvaged_row_;
+  RequestBudget* trial_ = nullptr;  // during run_trial()
+};
+
+}  // namespace capstan::ap

@@ -1,0 +1,163 @@
+#include "ap/replica/rebuild.h"
+
+#include <utility>
+#include <vector>
+
+#include "ap/replica/log_record.h"
+#include "ap/replica/user_rows.h"
+#include "ap/wire/mutants.h"
+
+namespace capstan::ap {
+
+void Rebuild::load() {
+  const auto stored = table_.get(Space::kMeta, kRefillName);
+  if (!stored) return;
+  state_ = decode_refill(*stored);
+  cells_.raise_revision(state_.revision);
+  table_.scan(Space::kMeta, kKeptPrefix, kKeptEnd, [this](ByteView, ByteView) {
+    has_salvage_ = true;
+    return false;
+  });
+}
+
+bool Rebuild::has_own_history() const {
+  if (has_history_as_ == causal_.actor()) return true;
+  if (has_salvage_ || !stability_.synced_with_all()) return false;
+  has_history_as_ = causal_.actor();
+  return true;
+}
+
+void Rebuild::check_filled() {
+  if (!state_.filling) return;
+  bool all = true, some = false;
+  for (const auto& [id, peer] : peers_.all()) {
+    const bool covered = peer.heard && causal_.vector().covers(peer.claim.vector);
+    all = all && covered;
+    some = some || (covered && !peer.claim.vector.empty());
+  }
+  if (!all && !some) return;
+  mark_filled();
+  journal_.log_mark(mark_of(RecordKind::kInUse, causal_.actor(), kRebuildEnds));
+  journal_.report({false, "filled", "this replica has been rebuilt from its peers"});
+}
+
+void Rebuild::mark_filled() {
+  if (std::exchange(state_.filling, false)) {
+    table_.put(Space::kMeta, kRefillName, encode_refill(state_));
+  }
+}
+
+// The state records the progress too, because corrupted storage can show erased rows again.
+void Rebuild::mark_restored(const std::string& row) {
+  table_.erase(Space::kMeta, kept_name(row));
+  state_.done = row;
+  table_.put(Space::kMeta, kRefillName, encode_refill(state_));
+}
+
+void Rebuild::tick() {
+  constexpr std::size_t kRowsPerTick = 1024;
+  if (!has_salvage_ || state_.filling) return;
+  if (!stability_.synced_with_all() && !mutants::back_early) return;
+  std::vector<std::pair<std::string, Cell>> rows;
+  table_.scan(Space::kMeta, kKeptPrefix, kKeptEnd, [&](ByteView name, ByteView value) {
+    rows.emplace_back(name.substr(kKeptPrefix.size()), decode_cell(value));
+    return rows.size() < kRowsPerTick;
+  });
+  has_salvage_ = rows.size() == kRowsPerTick;
+  for (const auto& [row, salvaged] : rows) {
+    // One WAL record holds the writes and marks the row done, so a crash keeps both or neither.
+    writer_.set_salvaged_row(row);
+    restore(key_of(row), salvaged);
+    writer_.set_salvaged_row({});
+    mark_restored(row);
+  }
+}
+
+// After a sync with every member, no replica has a retired actor's write that is unseen here.
+void Rebuild::restore(const std::string& key, const Cell& salvaged) {
+  const auto is_missing = [this, seen = causal_.context(bucket_of(key))](const Dot& dot) {
+    return !seen.covers(dot) && !peers_.has_node(dot.actor.node);
+  };
+  repeat_reset(key, salvaged.counter);
+  if (salvaged.has_register() && is_missing(salvaged.tag.dot)) restore_register(key, salvaged);
+  for (const CounterSlot& slot : salvaged.counter.slots()) {
+    if (slot.live() && is_missing(slot.dot())) restore_slot(key, slot);
+  }
+  for (const Sibling& one : salvaged.siblings.all()) {
+    const std::optional<Cell> now = cells_.load(key);
+    const bool occupied = now && now->siblings.live();
+    if (one.value && is_missing(one.dot) &&
+        (!occupied || (is_about_users(key) && *one.value > text_of(*now)))) {
+      writer_.assign(key, *one.value);
+    }
+  }
+}
+
+void Rebuild::restore_register(const std::string& key, const Cell& salvaged) {
+  const std::optional<Cell> now = cells_.load(key);
+  const bool occupied = now && now->has_register();
+  Cell collected;
+  collected.tag.stamp = stability_.forgotten();
+  collected.deletes = true;
+  const Cell& rival = occupied ? *now : collected;
+  if (salvaged.tag.stamp > rival.tag.stamp) {
+    if (occupied) cells_.books().lost(key, rival, salvaged);
+    if (occupied || !salvaged.deletes) writer_.rewrite(key, salvaged, salvaged.tag.stamp);
+  } else if (!salvaged.deletes) {
+    cells_.books().lost(key, salvaged, rival);
+  }
+}
+
+// Removes only what the salvaged reset had removed, so two replicas can both repeat it.
+void Rebuild::repeat_reset(const std::string& key, const Counter& salvaged) {
+  const Cell now = cells_.load(key).value_or(Cell());
+  Counter part;
+  for (const CounterSlot& was : salvaged.slots()) {
+    const CounterSlot* is = now.counter.find(was.actor);
+    const bool same = is != nullptr && is->begun == was.begun;
+    // The slot's node is corrupted too. It adds this amount again if it had not seen the reset.
+    const Dot seen{was.actor, was.seen};
+    if (was.taken != 0 && peers_.has_node(was.actor.node) &&
+        !causal_.context(bucket_of(key)).covers(seen)) {
+      log_uncertain(key, seen, was.taken - (same ? is->total : 0), now);
+    }
+    // A slot that has restarted since was reset completely before.
+    if (is == nullptr || is->begun > was.begun) continue;
+    CounterSlot slot = *is;
+    if (same && was.seen < slot.last) {
+      slot.last = was.seen;
+      slot.total = was.taken;
+    }
+    if (!slot.live()) continue;
+    cells_.books().reset(slot.dot());
+    part.take(slot);
+  }
+  if (!part.empty()) writer_.reset(key, part);
+}
+
+void Rebuild::restore_slot(const std::string& key, const CounterSlot& slot) {
+  const Cell now = cells_.load(key).value_or(Cell());
+  const CounterSlot* known = now.counter.find(slot.actor);
+  const bool same = known != nullptr && known->begun == slot.begun;
+  const std::int64_t rest =
+      slot.total - (same && known->last > slot.seen ? known->total : slot.taken);
+  // The peers may have reset and collected their part of the slot, so its amount is unknown.
+  const bool collected =
+      !same && causal_.context(bucket_of(key)).covers(Dot{slot.actor, slot.begun});
+  if (rest == 0 || (!collected && slot.actor.node == causal_.node())) {
+    writer_.add(key, rest);
+  } else {
+    log_uncertain(key, slot.dot(), rest, now);
+  }
+}
+
+// The counter may or may not include `by`.
+void Rebuild::log_uncertain(const std::string& key, const Dot& dot, std::int64_t by,
+                            const Cell& now) {
+  Cell loser;
+  loser.tag.dot = dot;
+  loser.value = std::to_string(by);
+  cells_.books().lost(key, loser, now);
+}
+
+}  // namespace capstan::ap

@@ -1,0 +1,80 @@
+// Rebuilds a replica whose storage was corrupted (ap/replica/refill.h). The peers fill it first. It
+// then restores the salvaged writes that no peer has.
+//
+// A salvaged write becomes a new write of the current actor, because a retired actor must not issue
+// dots. It takes the place that the original would have had:
+//
+//   register   The old timestamp decides. If the key is absent, the timestamp must be later than
+//              every collected tombstone. Otherwise the value goes to the conflict log.
+//   counter    A salvaged reset is repeated first, for the increments that it had seen. The
+//              increments unknown to the peers are then added. No replica collects a reset until
+//              then (Stability::collect). An uncertain amount goes to the conflict log.
+//   siblings   A value returns only if the key has none. In a row of users and roles, it also
+//              returns if it wins over the current one.
+//
+// No write may be applied twice, so restoring waits for a sync with every member. Several replicas
+// can be corrupted at once, so each restores only its own writes and those of removed members. The
+// increments of a removed member go to the conflict log, because two replicas may have salvaged
+// them.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "ap/replica/local_writer.h"
+#include "ap/replica/refill.h"
+#include "ap/replica/stability.h"
+
+namespace capstan::ap {
+
+class Rebuild {
+ public:
+  Rebuild(Table& table, Journal& journal, const PeerTable& peers, const CausalState& causal,
+          CellStore& cells, const Stability& stability, LocalWriter& writer)
+      : table_(table),
+        journal_(journal),
+        peers_(peers),
+        causal_(causal),
+        cells_(cells),
+        stability_(stability),
+        writer_(writer) {}
+
+  void load();
+  // Earlier WAL records belong to the corrupted storage.
+  std::uint64_t first_wal_position() const { return state_.from; }
+  bool filling() const { return state_.filling; }
+  // Whether salvaged rows are waiting to be restored.
+  bool has_salvage() const { return has_salvage_; }
+  // Whether the replica holds every write of this member that any replica has. Once true, it stays
+  // true for the current actor.
+  bool has_own_history() const;
+
+  // Ends the filling if the replica has all that one peer has, or if all peers are empty.
+  void check_filled();
+  // Restores a limited number of salvaged rows.
+  void tick();
+  // WAL replay calls these too.
+  void mark_filled();
+  void mark_restored(const std::string& row);
+
+ private:
+  void restore(const std::string& key, const Cell& salvaged);
+  void restore_register(const std::string& key, const Cell& salvaged);
+  void repeat_reset(const std::string& key, const Counter& salvaged);
+  void restore_slot(const std::string& key, const CounterSlot& slot);
+  void log_uncertain(const std::string& key, const Dot& dot, std::int64_t by, const Cell& now);
+
+  Table& table_;  // for Space::kMeta only
+  Journal& journal_;
+  const PeerTable& peers_;
+  const CausalState& causal_;
+  CellStore& cells_;
+  const Stability& stability_;
+  LocalWriter& writer_;
+  RefillState state_;
+  bool has_salvage_ = false;
+  mutable std::optional<Actor> has_history_as_;
+};
+
+}  // namespace capstan::ap

@@ -1,0 +1,269 @@
+#include "ap/replica/remote_applier.h"
+
+#include <algorithm>
+#include <array>
+#include <set>
+#include <span>
+#include <utility>
+
+#include "ap/wire/mutants.h"
+#include "ap/wire/packed.h"
+#include "core/util/check.h"
+#include "core/util/hash.h"
+#include "datatypes/element.h"
+
+namespace capstan::ap {
+
+void RemoteApplier::receive(MemberId from, Delta&& delta) {
+  if (!causal_.follows(delta) || !causal_.has_dependencies(delta)) {
+    return buffer_.add(from, std::move(delta));
+  }
+  deliver(delta);
+  drain_buffer();
+}
+
+void RemoteApplier::deliver(const Delta& delta) {
+  writer_.close_batch();
+  apply(delta);
+  journal_.log_pushed(delta.packed ? delta.packed : shared_bytes(pack_delta(delta)));
+}
+
+void RemoteApplier::drain_buffer() {
+  buffer_.drain(causal_, [this](const Delta& delta) { deliver(delta); });
+}
+
+void RemoteApplier::apply(const Delta& delta) {
+  CAPSTAN_ASSERT(causal_.follows(delta) && !writer_.has_batch());
+  std::array<ByteView, Memtable::kExpectedMax> prefetch;
+  for (std::size_t i = 0; i < delta.updates.size(); ++i) {
+    if (i % prefetch.size() == 0) {
+      const std::size_t count = std::min(prefetch.size(), delta.updates.size() - i);
+      for (std::size_t n = 0; n < count; ++n) prefetch[n] = delta.updates[i + n].key;
+      cells_.table().expect(Space::kCell, std::span(prefetch).first(count));
+    }
+    const Update& update = delta.updates[i];
+    const Bucket bucket = bucket_of(update.key);
+    const Dot dot{delta.origin, update.sequence};
+    if (causal_.context(bucket).covers(dot)) continue;
+    Cell cell;
+    if (update.beside) {
+      causal_.clock().observe(update.stamp);
+      cell.siblings.assign(dot, update.deletes ? std::nullopt : std::optional(update.value));
+    } else if (!update.counts) {
+      cell.tag = {update.stamp, dot};
+      cell.deletes = update.deletes;
+      cell.value = update.value;
+    }
+    cell.counter = update.counter;
+    const Source source = update.ends ? Source::kExpiryDelta : Source::kDelta;
+    merge(bucket, update.key, std::move(cell),
+          {source, {delta.deps, find_ahead(delta.ahead, bucket)}, dot});
+  }
+  causal_.add(delta);
+}
+
+// Each part is one WAL record. Replay drops the parts unless the last one reached the disk.
+void RemoteApplier::receive(const std::vector<SyncSlice>& parts, const SyncProgress& progress) {
+  writer_.close_batch();
+  for (const SyncSlice& part : parts) {
+    SliceContext context{
+        .vector = part.vector, .trimmed = part.trimmed, .forgotten = part.forgotten};
+    const bool ends_read = &part == &parts.back(), ends_sync = ends_read && part.last;
+    if (ends_sync) context.cover = progress.first_vector;
+    if (ends_read && progress.listing) context.drops = find_collected(parts, *progress.listing);
+    for (std::size_t b = 0; ends_sync && progress.listing && b < kBuckets; ++b) {
+      const auto bucket = static_cast<Bucket>(b);
+      VersionVector theirs = progress.vector;
+      if (progress.ahead.contains(bucket)) theirs.join(progress.ahead.at(bucket));
+      stale_.find_local(bucket, theirs, part.forgotten, context.drops);
+    }
+    stale_.find_incoming(part, context.drops);
+    std::ranges::sort(context.drops);
+    journal_.log_data(head_of_slice(context), part.packed);
+    apply(part, context);
+  }
+  stale_.write_deletes();
+  drain_buffer();
+}
+
+// Finds the local writes that the sender has seen but omits from a whole bucket. They were deleted
+// there, and the tombstone has been collected.
+KeyDots RemoteApplier::find_collected(const std::vector<SyncSlice>& parts,
+                                      const KeyListing& listing) const {
+  KeyDots out;
+  std::set<Bucket> whole;
+  std::set<std::uint64_t> differing;
+  for (const SyncSlice& part : parts) {
+    whole.insert(part.whole_buckets.begin(), part.whole_buckets.end());
+    differing.insert(part.differing.begin(), part.differing.end());
+  }
+  if (whole.empty()) return out;
+  std::map<ByteView, const CellState*> sent;
+  for (const SyncSlice& part : parts) {
+    for (const CellState& cell : part.cells) sent[cell.key] = &cell;
+  }
+  const SyncSlice& last = parts.back();
+  for (const Bucket bucket : whole) {
+    const BucketContext seen{last.vector, find_ahead(last.ahead, bucket)};
+    for (const std::string& key : listing.keys(bucket)) {
+      const auto at = sent.find(key);
+      const CellState* theirs = at == sent.end() ? nullptr : at->second;
+      if (theirs == nullptr && last.compared && !differing.contains(xxh3(key))) continue;
+      const std::optional<Cell> cell = cells_.load(key);
+      if (!cell) continue;
+      // The sender can hold a counter and have collected the slots of single actors.
+      cell->each_dot([&](const Dot& dot) {
+        const bool held = theirs != nullptr &&
+                          (dot == cell->tag.dot ? bool(theirs->dot)
+                                                : theirs->counter.find(dot.actor) != nullptr ||
+                                                      theirs->siblings.find(dot) != nullptr);
+        if (!held && seen.covers(dot)) out.emplace_back(key, dot);
+      });
+      const Counter* other = theirs == nullptr ? nullptr : &theirs->counter;
+      StaleWrites::find_slots(key, cell->counter, other, seen, out);
+    }
+  }
+  return out;
+}
+
+void RemoteApplier::apply(const SyncSlice& slice, const SliceContext& context) {
+  CAPSTAN_ASSERT(!writer_.has_batch());
+  const auto sender = [&](Bucket bucket) {
+    return Sender{Source::kSlice, {context.vector, find_ahead(slice.ahead, bucket)}};
+  };
+  for (const CellState& state : slice.cells) {
+    const Bucket bucket = bucket_of(state.key);
+    if (bucket < slice.first_bucket || bucket > slice.end_bucket) continue;
+    const auto saw = [seen = causal_.context(bucket)](const Dot& dot) { return seen.covers(dot); };
+    const bool new_register = state.dot && !saw(state.dot);
+    if (!new_register && std::ranges::all_of(state.counter.slots(), saw, &CounterSlot::dot) &&
+        std::ranges::all_of(state.siblings.all(), saw, &Sibling::dot)) {
+      continue;
+    }
+    Cell cell;
+    if (!context.drops.empty() &&
+        std::ranges::binary_search(context.drops, std::pair(state.key, state.dot))) {
+      stale_.discard_register(state.key, {state.stamp, state.dot}, state.value);
+    } else if (new_register) {
+      cell.tag = {state.stamp, state.dot};
+      cell.deletes = state.deletes;
+      cell.value = state.value;
+    }
+    cell.counter = state.counter;
+    if (!context.drops.empty()) stale_.discard_slots(state.key, cell.counter, context.drops);
+    cell.siblings = state.siblings;
+    merge(bucket, state.key, std::move(cell), sender(bucket));
+  }
+  for (const auto& [key, dot] : context.drops) drop(key, dot, sender(bucket_of(key))(dot));
+  causal_.add(slice, context.vector, context.cover);
+  stability_.raise_horizon(context.trimmed, context.forgotten);
+  if (slice.full) cells_.books().collected_unnamed(context.forgotten);
+}
+
+// Removes one write from a cell. The sender has either deleted it, or it is stale.
+void RemoteApplier::drop(const std::string& key, const Dot& dot, bool sender_saw) {
+  const std::optional<Cell> cell = cells_.load(key);
+  if (!cell) return;
+  Cell rest = *cell;
+  if (rest.tag.dot == dot) {
+    if (!sender_saw) stale_.discard_register(key, rest.tag, rest.value);
+    rest.tag = {};
+    rest.deletes = false;
+    rest.value.clear();
+  }
+  if (!sender_saw) stale_.discard_slots(key, rest.counter, {{key, dot}});
+  rest.counter.drop([&](const CounterSlot& slot) { return slot.dot() == dot; });
+  rest.siblings.drop([&](const Sibling& one) { return one.dot == dot; });
+  if (rest.empty()) {
+    cells_.erase(bucket_of(key), key, *cell);
+  } else if (rest.has_register() != cell->has_register() || rest.counter != cell->counter ||
+             rest.siblings != cell->siblings) {
+    cells_.store(bucket_of(key), key, std::move(rest), cell);
+  }
+}
+
+// The caller has left out an incoming register that this replica has seen.
+void RemoteApplier::merge(Bucket bucket, const std::string& key, Cell&& incoming,
+                          const Sender& sender) {
+  static const Cell kAbsent;
+  const std::optional<Cell> old = cells_.load(key);
+  const Cell& local = old ? *old : kAbsent;
+  const auto saw = [&](const Dot& dot) { return causal_.context(bucket).covers(dot); };
+  if (!mutants::old_slots_return) drop_collected_slots(local, incoming, saw);
+  CellMerge merged = merge_cell(
+      local, incoming, [&](const Dot& dot) { return !mutants::siblings_return && saw(dot); },
+      sender, {.whole_state = sender.source == Source::kSlice, .local_node = causal_.node()});
+  if (incoming.has_register()) causal_.clock().observe(incoming.tag.stamp);
+  note_register(key, merged.outcome, local, incoming, sender);
+  note_counter(local.counter, incoming.counter, sender);
+  for (const Sibling& one : local.siblings.all()) {
+    if (merged.siblings.find(one.dot) == nullptr) note_replaced(one.dot, sender.source);
+  }
+  if (!merged.changed) return;
+  const bool expiry = sender.source == Source::kExpiryDelta;
+  cells_.store(bucket, key, std::move(merged).result(local, std::move(incoming)), old,
+               expiry ? CellStore::Cause::kExpiry : CellStore::Cause::kWrite);
+}
+
+// A delta whose writer had seen the local write replaced exactly that write, because this replica
+// has seen all that the writer had. A slice proves less: its cell can be a later successor.
+void RemoteApplier::note_replaced(const Dot& dot, Source source) {
+  if (source == Source::kDelta) cells_.books().superseded(dot);
+  if (source == Source::kExpiryDelta) cells_.books().expired(dot);
+}
+
+void RemoteApplier::note_register(const std::string& key, RegisterMerge outcome, const Cell& local,
+                                  const Cell& incoming, const Sender& sender) {
+  switch (outcome) {
+    case RegisterMerge::kUnchanged:
+      return;
+    case RegisterMerge::kIncomingLost:
+      return cells_.books().lost(key, incoming, local);
+    case RegisterMerge::kLocalLost:
+      return cells_.books().lost(key, local, incoming);
+    case RegisterMerge::kSuperseded:
+      return note_replaced(local.tag.dot, sender.source);
+    case RegisterMerge::kCreated:
+      break;
+  }
+  const std::optional<LwwTag> collected = cells_.books().revived(key);
+  if (!collected) return;
+  // A writer that had not seen the collected delete did not supersede it. The delete is then lost,
+  // and the writer's replica recorded that when it merged the two.
+  if (sender.source != Source::kSlice && sender(collected->dot)) {
+    cells_.books().superseded(collected->dot);
+  }
+  if (incoming.tag < *collected && !incoming.deletes && !journal_.replaying()) {  // violates I9
+    ++resurrections_;
+    journal_.report(
+        {true, "returned",
+         "a deleted key reappeared because a replica still had it; delete it again to remove it",
+         key_of_row(key)});
+  }
+}
+
+// From any source, a slot shows which local increments a reset had seen, and whether a later
+// increment includes them. A new increment supersedes the resets that it had seen.
+void RemoteApplier::note_counter(const Counter& local, const Counter& incoming,
+                                 const Sender& sender) {
+  Books& books = cells_.books();
+  for (const CounterSlot& ours : local.slots()) {
+    if (sender.source == Source::kSlice || !incoming.live()) break;
+    if (!ours.live() && sender(ours.dot())) books.superseded(ours.dot());
+  }
+  for (const CounterSlot& theirs : incoming.slots()) {
+    const CounterSlot* ours = local.find(theirs.actor);
+    if (ours == nullptr || !ours->live() || theirs.begun < ours->begun) continue;
+    const Sequence reset =
+        theirs.begun == ours->begun ? std::min(theirs.seen, ours->last) : ours->last;
+    if (reset > ours->seen) {
+      const Dot dot{theirs.actor, reset};
+      sender.source == Source::kExpiryDelta ? books.expired(dot) : books.reset(dot);
+    }
+    if (theirs.actor.node == causal_.node() && reset < ours->last && theirs.last > ours->last) {
+      books.counted(ours->dot(), theirs.dot());
+    }
+  }
+}
+
+}  // namespace capstan::ap

@@ -1,0 +1,120 @@
+#include "ap/replica/stale_writes.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "ap/wire/mutants.h"
+
+namespace capstan::ap {
+namespace {
+
+bool has_sum(const CounterSlot& slot) { return slot.total != slot.taken; }
+
+// Whether `seen` has the start of the slot but not its end. A slot that records a reset itself is
+// trusted: the reset usually took everything, and otherwise the replicas differ until a comparison.
+bool is_partly_seen(const CounterSlot& slot, const BucketContext& seen) {
+  return !slot.seen && !seen.covers(slot.dot()) && seen.covers(Dot{slot.actor, slot.begun});
+}
+
+}  // namespace
+
+// A current actor needs no check, because of ap/replica/exposed_writes.h.
+void StaleWrites::find_incoming(const SyncSlice& slice, KeyDots& out) const {
+  if (mutants::outlived_return) return;
+  for (const CellState& state : slice.cells) {
+    const BucketContext seen = causal_.context(bucket_of(state.key));
+    const bool is_old = state.dot && !state.deletes && state.stamp <= stability_.forgotten() &&
+                        stability_.is_retired(state.dot.actor) && !seen.covers(state.dot);
+    const bool continues = std::ranges::any_of(
+        state.counter.slots(), [&](const CounterSlot& slot) { return is_partly_seen(slot, seen); });
+    if (!is_old && !continues) continue;
+    const std::optional<Cell> cell = cells_.load(state.key);
+    if (is_old && (!cell || !cell->has_register()) &&
+        cells_.books().outlived(state.key, {state.stamp, state.dot})) {
+      out.emplace_back(state.key, state.dot);
+    }
+    find_slots(state.key, state.counter, cell ? &cell->counter : nullptr, seen, out);
+  }
+}
+
+// If the other side has seen a slot start and no longer holds it, the slot was reset there.
+void StaleWrites::find_slots(const std::string& key, const Counter& counter, const Counter* other,
+                             const BucketContext& theirs, KeyDots& out) {
+  if (mutants::outlived_return) return;
+  for (const CounterSlot& slot : counter.slots()) {
+    const bool held = other != nullptr && other->find(slot.actor) != nullptr;
+    if (!held && is_partly_seen(slot, theirs)) out.emplace_back(key, slot.dot());
+  }
+}
+
+void StaleWrites::find_local(Bucket bucket, const VersionVector& theirs, Stamp forgotten,
+                             KeyDots& out) const {
+  if (mutants::outlived_return) return;
+  std::vector<std::string> keys;
+  cells_.index().missing(bucket, theirs, keys);
+  for (const std::string& key : keys) {
+    const std::optional<Cell> cell = cells_.load(key);
+    const LwwTag& tag = cell->tag;
+    if (!tag.dot || cell->deletes || tag.stamp > forgotten || theirs.covers(tag.dot)) continue;
+    if (stability_.is_retired(tag.dot.actor) && !exposed_.dots().covers(tag.dot)) {
+      out.emplace_back(key, tag.dot);
+    }
+  }
+}
+
+void StaleWrites::log_loss(const std::string& key, const LwwTag& tag, const std::string& value) {
+  Cell loser, winner;
+  loser.tag = tag;
+  loser.value = value;
+  winner.tag.stamp = std::max(stability_.forgotten(), tag.stamp);
+  winner.deletes = true;
+  cells_.books().lost(key, loser, winner);
+}
+
+void StaleWrites::discard_register(const std::string& key, const LwwTag& tag,
+                                   const std::string& value) {
+  log_loss(key, tag, value);
+  deletes_.emplace_back(key, CounterSlot());
+}
+
+void StaleWrites::discard_slots(const std::string& key, Counter& counter, const KeyDots& drops) {
+  counter.drop([&](const CounterSlot& slot) {
+    if (!slot.live() || !std::ranges::binary_search(drops, std::pair(key, slot.dot())))
+      return false;
+    if (has_sum(slot)) {
+      log_loss(key, {{}, slot.dot()}, std::to_string(slot.total));
+    } else {
+      cells_.books().merged(slot.dot());
+    }
+    deletes_.emplace_back(key, slot);
+    return true;
+  });
+}
+
+void StaleWrites::write_deletes() {
+  std::size_t count = 0;
+  for (const auto& [key, slot] : std::exchange(deletes_, {})) {
+    const std::optional<Cell> cell = cells_.load(key);
+    if (!slot.actor.node) {
+      if (cell && cell->has_register()) continue;  // written since
+      writer_.write(key, std::nullopt, {.resets_counter = false});
+    } else {
+      if (cell && cell->counter.find(slot.actor) != nullptr) continue;
+      Counter part;
+      part.take(slot);
+      writer_.reset(key, part);
+      if (!has_sum(slot)) {
+        writer_.add(key, 0);  // the element stays present
+        continue;
+      }
+    }
+    ++count;
+  }
+  if (count == 0) return;
+  journal_.report({false, "outlived",
+                   std::to_string(count) +
+                       " unreplicated values were discarded because they are older than "
+                       "garbage-collected tombstones; see `capstan conflicts`"});
+}
+
+}  // namespace capstan::ap

@@ -1,0 +1,242 @@
+#include "ap/replica/sync_client.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "ap/wire/mutants.h"
+#include "ap/wire/packed.h"
+#include "core/util/check.h"
+
+namespace capstan::ap {
+namespace {
+
+constexpr std::uint64_t kPushLagTicks = 10;  // lag that pushes may still repair
+constexpr std::uint64_t kRelayLagTicks = 2;  // lag of writes whose origin is unreachable
+constexpr std::uint64_t kAheadTicks = 50;    // for buckets that stay ahead at a peer
+// A silent session restarts and keeps its coverage. The timeout doubles until a slice arrives, so
+// that a slow disk cannot cause endless restarts.
+constexpr std::uint64_t kSyncTimeoutTicksMax = 240;
+
+}  // namespace
+
+void SyncClient::remove_peer(MemberId peer) {
+  cancel(peer);
+  lags_.erase(peer);
+}
+
+void SyncClient::reconnected(MemberId peer) {
+  lags_.at(peer).reconnected = true;
+  lags_.at(peer).missing.reset();
+}
+
+void SyncClient::cancel(MemberId peer) {
+  if (session_ && session_->peer == peer) session_.reset();
+}
+
+void SyncClient::claim_changed(MemberId peer) {
+  Lag& lag = lags_.at(peer);
+  lag.covered = false;
+  update_lag(peer, lag);
+  consider_start();
+}
+
+void SyncClient::tick() {
+  ++ticks_;
+  for (auto& [peer, lag] : lags_) update_lag(peer, lag);
+  if (session_ && !session_->requested) send_request();
+  if (session_ && !session_->sketch.symbols.empty()) send_sketch();
+}
+
+void SyncClient::request_if_due() {
+  if (session_ && session_->owed > 0) request_more(true);
+  consider_start();
+}
+
+void SyncClient::update_lag(MemberId peer, Lag& lag) {
+  const PeerTable::Peer& theirs = peers_.at(peer);
+  const VersionVector& ours = causal_.vector();
+  if (lag.missing && ours.covers(*lag.missing)) lag.missing.reset();
+  if (!lag.covered) lag.covered = ours.covers(theirs.claim.vector);
+  if (lag.covered) {
+    lag.reconnected = false;
+  } else if (!lag.missing) {
+    lag.missing = theirs.claim.vector;
+    lag.missing_since = ticks_;
+  }
+  // Buckets are ahead during every sync. If the server then loses its disk, no vector will ever
+  // cover them, and the other replicas must still get them.
+  const bool only_buckets_differ = theirs.ahead_hash != 0 && theirs.claim.vector == ours &&
+                                   theirs.ahead_hash != causal_.ahead_hash();
+  if (!only_buckets_differ) {
+    lag.ahead_since = 0;
+  } else if (lag.ahead_since == 0) {
+    lag.ahead_since = ticks_;
+  }
+}
+
+// Whether `theirs` has a missing write whose actor cannot push to this replica.
+bool SyncClient::lacks_relayed(const VersionVector& theirs) const {
+  return std::ranges::any_of(theirs.entries(), [&](const VersionVector::Entry& entry) {
+    return !causal_.vector().covers({entry.first, entry.second}) &&
+           std::ranges::none_of(peers_.all(), [&](const auto& at) {
+             return at.second.reachable && at.second.actor == entry.first;
+           });
+  });
+}
+
+void SyncClient::consider_start() {
+  if (session_) {
+    if (ticks_ - session_->active_tick <= timeout_ticks_) return;
+    timeout_ticks_ = std::min(2 * timeout_ticks_, kSyncTimeoutTicksMax);
+    // A peer with a hung disk sends heartbeats but no data, so the next peer gets a turn.
+    const auto& all = peers_.all();
+    auto next = all.find(session_->peer);
+    session_.reset();
+    for (std::size_t i = 1; i < all.size() && !paused_; ++i) {
+      if (++next == all.end()) next = all.begin();
+      const auto& [id, peer] = *next;
+      if (peer.reachable && causal_.vector().lacks(peer.claim.vector) > 0) return start(id, false);
+    }
+  }
+  if (ticks_ < next_start_tick_ || paused_) return;
+  if (const MemberId peer = choose_peer()) start(peer, false);
+}
+
+// Returns no member if no sync is due.
+MemberId SyncClient::choose_peer() {
+  for (const MemberId id : applier_.buffer().overdue_senders()) {
+    if (const auto* peer = peers_.find(id); peer != nullptr && peer->reachable) return id;
+  }
+  MemberId best;
+  std::uint64_t most = 0;
+  for (const auto& [id, lag] : lags_) {
+    if (!lag.missing || !peers_.at(id).reachable) continue;
+    const VersionVector& theirs = peers_.at(id).claim.vector;
+    const std::uint64_t wait = lag.reconnected         ? 0
+                               : lacks_relayed(theirs) ? kRelayLagTicks
+                                                       : kPushLagTicks;
+    if (ticks_ - lag.missing_since < wait) continue;
+    if (const std::uint64_t count = causal_.vector().lacks(theirs); count > most) {
+      most = count;
+      best = id;
+    }
+  }
+  if (best) return best;
+  for (auto& [id, lag] : lags_) {
+    if (lag.ahead_since == 0 || ticks_ - lag.ahead_since < kAheadTicks) continue;
+    if (!peers_.at(id).reachable) continue;
+    lag.ahead_since = ticks_;  // delays the next attempt
+    return id;
+  }
+  return {};
+}
+
+void SyncClient::start(MemberId peer, bool full) {
+  writer_.close_batch();
+  session_ = Session();
+  session_->id = rng_.next();
+  session_->peer = peer;
+  if (full) {
+    session_->progress.listing =
+        cells_.list_keys(KeyListing::Role::kRequester, options_.list_keys_max);
+  }
+  send_request();
+}
+
+void SyncClient::send_request() {
+  session_->active_tick = ticks_;
+  if (session_->full() && !session_->progress.listing->advance()) return;
+  session_->requested = true;
+  SyncRequest request{session_->id, causal_.vector(), causal_.ahead(), session_->full(), {}};
+  for (std::size_t b = 0; request.full && b < kBuckets; ++b) {
+    request.digests.push_back(cells_.digest(b));
+  }
+  Body body = std::move(request);
+  journal_.sync_bytes().ident += pack(body).size() + kEnvelopeBytes;
+  journal_.send_sync(session_->peer, std::move(body));
+}
+
+bool SyncClient::is_session(MemberId peer, std::uint64_t id) const {
+  return session_ && session_->peer == peer && session_->id == id;
+}
+
+bool SyncClient::expects(MemberId from, const SyncSlice& slice) const {
+  return is_session(from, slice.session) && session_->next_number == slice.number &&
+         session_->next_bucket == slice.first_bucket && session_->full() == slice.full &&
+         (slice.number == 0 || session_->run == slice.run);
+}
+
+void SyncClient::receive(SyncSlice slice) {
+  CAPSTAN_ASSERT(session_ && session_->next_number == slice.number);
+  Session& session = *session_;
+  SyncProgress& progress = session.progress;
+  if (!slice.packed) slice.packed = shared_bytes(pack_slice(slice));
+  session.active_tick = ticks_;
+  timeout_ticks_ = kSyncTimeoutTicks;
+  if (!slice.vector.empty()) progress.vector = slice.vector;
+  if (session.next_number++ == 0) progress.first_vector = progress.vector;
+  session.run = slice.run;
+  session.next_bucket = slice.end_bucket;
+  const bool unfinished = slice.unfinished, last = slice.last;
+  slice.vector = progress.vector;
+  for (const auto& [bucket, vector] : slice.ahead) progress.ahead[bucket] = vector;
+  session.parts.push_back(std::move(slice));
+  if (!unfinished) applier_.receive(std::exchange(session.parts, {}), progress);
+  if (mutants::early_cover) {
+    for (const auto& [actor, upto] : progress.first_vector.entries()) causal_.add(Dot{actor, upto});
+  }
+  if (last) return finish();
+  ++session.owed;
+  request_more(!unfinished);  // an unfinished part wrote nothing to wait for
+}
+
+// The disk sets the pace in two ways. A slice is durable before the next one is requested. Data
+// that arrives faster than checkpoints can write it waits at the peer, not in memory.
+void SyncClient::request_more(bool after_durable) {
+  session_->active_tick = ticks_;
+  if (cells_.table().bytes() > options_.table_bytes_max) return;
+  for (; session_->owed > 0; --session_->owed) {
+    journal_.send_sync(session_->peer, SyncMore{session_->id}, after_durable);
+  }
+}
+
+void SyncClient::finish() {
+  const MemberId peer = session_->peer;
+  peers_.correct_vector(peer, session_->progress.vector);
+  session_.reset();
+  lags_.at(peer).missing.reset();
+  claim_changed(peer);
+}
+
+void SyncClient::receive(MemberId from, const SketchWanted& wanted) {
+  if (!is_session(from, wanted.session) || !session_->requested || !session_->full() ||
+      session_->next_number > 0) {
+    return;
+  }
+  session_->progress.listing->select(wanted.buckets);
+  session_->sketch = {wanted.first, std::vector<Symbol>(wanted.last - wanted.first)};
+  send_sketch();
+}
+
+void SyncClient::send_sketch() {
+  session_->active_tick = ticks_;
+  if (!session_->progress.listing->encode(session_->sketch)) return;
+  SymbolRange done = std::exchange(session_->sketch, {});
+  journal_.send_sync(session_->peer, Sketch{session_->id, static_cast<std::uint32_t>(done.first),
+                                            std::move(done.symbols)});
+}
+
+void SyncClient::receive(MemberId from, const SyncRefused& refused) {
+  if (!is_session(from, refused.session)) return;
+  if (refused.why == SyncRefused::Why::kNeedFull && !session_->full()) return start(from, true);
+  session_.reset();
+  next_start_tick_ = ticks_ + kPushLagTicks;
+}
+
+bool SyncClient::keep_alive(MemberId from, const SyncMore& more) {
+  if (!is_session(from, more.session)) return false;
+  session_->active_tick = ticks_;
+  return true;
+}
+
+}  // namespace capstan::ap

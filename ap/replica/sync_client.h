@@ -1,0 +1,106 @@
+// The requesting side of anti-entropy. It notices missing writes, picks one peer that has them, and
+// sends it the local vectors. ap/replica/sync_server.h describes the answer.
+//
+// A sync starts when a heartbeat shows missing dots. It starts at once if the link has just come
+// back, or if their origin is unreachable. Otherwise a push is probably on its way, so it waits
+// 100 ms. After the last slice, the replica covers the vector that the first slice carried.
+//
+// Invariants: at most one session runs, and its slices are applied in order. The parts of a split
+// bucket are applied together.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <vector>
+
+#include "ap/replica/remote_applier.h"
+#include "core/util/random.h"
+
+namespace capstan::ap {
+
+class SyncClient {
+ public:
+  SyncClient(const ReplicaOptions& options, Rng& rng, Journal& journal, PeerTable& peers,
+             CausalState& causal, CellStore& cells, LocalWriter& writer, RemoteApplier& applier)
+      : options_(options),
+        rng_(rng),
+        journal_(journal),
+        peers_(peers),
+        causal_(causal),
+        cells_(cells),
+        writer_(writer),
+        applier_(applier) {}
+
+  void add_peer(MemberId peer) { lags_.try_emplace(peer); }
+  void remove_peer(MemberId peer);
+  void reconnected(MemberId peer);
+  // Abandons a session with this peer.
+  void cancel(MemberId peer);
+  // Call this after PeerTable::record().
+  void claim_changed(MemberId peer);
+  void pause(bool paused) { paused_ = paused; }
+
+  // Advances time, and the listing or sketch of a full sync.
+  void tick();
+  // Asks for the slices that had to wait for a checkpoint, and starts a session if one is due.
+  void request_if_due();
+
+  // Whether `slice` is the next one of the session. receive() requires that.
+  bool expects(MemberId from, const SyncSlice& slice) const;
+  void receive(SyncSlice slice);
+  void receive(MemberId from, const SketchWanted& wanted);
+  void receive(MemberId from, const SyncRefused& refused);
+  // Returns true if `more` is a keep-alive for this client's session.
+  bool keep_alive(MemberId from, const SyncMore& more);
+
+ private:
+  struct Lag {
+    bool reconnected = false;              // its next heartbeat can start a sync at once
+    bool covered = false;                  // the local vector covers its claim
+    std::optional<VersionVector> missing;  // its claim when the lag was first noticed
+    std::uint64_t missing_since = 0;       // tick
+    std::uint64_t ahead_since = 0;         // tick since which only buckets differ, or 0
+  };
+  struct Session {
+    std::uint64_t id = 0;
+    MemberId peer;
+    bool requested = false;  // a full sync lists the local keys first
+    std::uint32_t run = 0, next_number = 0;
+    std::uint16_t next_bucket = 0;
+    SyncProgress progress;
+    std::vector<SyncSlice> parts;  // of a split bucket
+    int owed = 0;                  // slices received for which no successor has been requested
+    std::uint64_t active_tick = 0;
+    SymbolRange sketch;  // that the server has asked for; empty if none
+
+    bool full() const { return progress.listing != nullptr; }
+  };
+
+  bool is_session(MemberId peer, std::uint64_t id) const;
+  void update_lag(MemberId peer, Lag& lag);
+  bool lacks_relayed(const VersionVector& theirs) const;
+  void consider_start();
+  MemberId choose_peer();
+  void start(MemberId peer, bool full);
+  void send_request();
+  void send_sketch();
+  void request_more(bool after_durable);
+  void finish();
+
+  const ReplicaOptions& options_;
+  Rng& rng_;
+  Journal& journal_;
+  PeerTable& peers_;
+  CausalState& causal_;
+  CellStore& cells_;
+  LocalWriter& writer_;
+  RemoteApplier& applier_;
+  std::map<MemberId, Lag> lags_;
+  std::optional<Session> session_;
+  bool paused_ = false;
+  std::uint64_t ticks_ = 0, next_start_tick_ = 0;
+  std::uint64_t timeout_ticks_ = kSyncTimeoutTicks;
+};
+
+}  // namespace capstan::ap

@@ -1,0 +1,106 @@
+// The answering side of anti-entropy. It sends the current state of the cells that the requester
+// lacks, bucket by bucket, in slices of about 1 MiB. A slice is one consistent read.
+//
+// A requester below the GC horizon, such as a restored backup, needs a full sync (I8 in
+// ap/replica/replica.h). The replicas then use a sketch (ap/wire/sketch.h) to find the cells that
+// differ:
+//
+//     client ── SyncRequest, one digest per bucket ──► server
+//     client ◄─ SketchWanted, the buckets that differ ─ server
+//     client ── Sketch ──────────────────────────────► server    repeated with more symbols
+//     client ◄─ SyncSlice, SyncSlice ... ───────────── server
+//
+// Buckets are sent whole if the requester is empty, if there is little to save, or if so much
+// differs that symbols would cost as much.
+//
+// Invariants: a peer has at most one session, with at most two unacknowledged slices. A slice
+// leaves only after the state that it shows is durable.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "ap/replica/local_writer.h"
+#include "ap/replica/stability.h"
+#include "core/util/random.h"
+
+namespace capstan::ap {
+
+// The caller passes in messages of known peers only.
+class SyncServer {
+ public:
+  SyncServer(const ReplicaOptions& options, Rng& rng, Journal& journal, const CausalState& causal,
+             CellStore& cells, const ExposedWrites& exposed, const Stability& stability,
+             LocalWriter& writer)
+      : options_(options),
+        rng_(rng),
+        journal_(journal),
+        causal_(causal),
+        cells_(cells),
+        exposed_(exposed),
+        stability_(stability),
+        writer_(writer) {}
+
+  void receive(MemberId from, const SyncRequest& request);
+  void receive(MemberId from, const SyncMore& more);
+  void receive(MemberId from, Sketch sketch);
+  // Advances listings and comparisons, and expires idle sessions.
+  void tick();
+  void cancel(MemberId peer) { sessions_.erase(peer); }
+  void remove_peer(MemberId peer);
+  // A full sync relies on the change index from its start, so no tombstone may be collected.
+  bool serves_full_sync() const;
+
+ private:
+  enum class Comparison : std::uint8_t { kNone, kRunning, kDone };
+  struct Session {
+    SyncRequest request;
+    std::uint32_t run = 0, next_number = 0;
+    std::uint16_t next_bucket = 0;
+    bool in_bucket = false;  // `keys` belong to next_bucket, which is partly sent
+    bool whole = false;      // that bucket is sent whole
+    std::deque<std::string> keys;
+    VersionVector gathered_at;  // the bucket's vector when `keys` were gathered
+    std::optional<VersionVector> sent_vector;
+    VersionVector sent_trimmed;
+    int credit = 0;
+    std::uint64_t active_tick = 0;
+
+    // For a full sync only.
+    std::shared_ptr<KeyListing> listing;
+    Comparison comparison = Comparison::kNone;
+    SymbolRange ours;
+    std::vector<Symbol> theirs;      // the same range; empty until it arrives
+    std::vector<Symbol> difference;  // of all earlier ranges
+    std::size_t symbols_max = 0;
+  };
+
+  void compare_or_serve(MemberId to, Session& session);
+  void request_symbols(MemberId to, Session& session);
+  void compare(MemberId to, Session& session);
+  void send_keep_alive(MemberId to, const Session& session);
+  // Erases the session after its last slice.
+  void serve(MemberId to, Session& session);
+  SyncSlice next_slice(Session& session);
+  bool gather(Session& session, Bucket bucket);
+
+  const ReplicaOptions& options_;
+  Rng& rng_;
+  Journal& journal_;
+  const CausalState& causal_;
+  CellStore& cells_;
+  const ExposedWrites& exposed_;
+  const Stability& stability_;
+  LocalWriter& writer_;
+  std::map<MemberId, Session> sessions_;
+  std::map<MemberId, std::uint64_t> finished_;  // each peer's last completed session
+  std::uint64_t ticks_ = 0;
+};
+
+}  // namespace capstan::ap

@@ -1,0 +1,132 @@
+#include "ap/replica/timestamp_repair.h"
+
+#include <algorithm>
+#include <cstdlib>
+#include <vector>
+
+#include "ap/replica/log_record.h"
+#include "ap/replica/moment.h"
+#include "ap/wire/mutants.h"
+
+namespace capstan::ap {
+
+void TimestampRepair::check_exposed(MemberId from, const Beat& beat) {
+  const Actor actor = causal_.actor();
+  if (exposed_.sound_actor() != actor && (!beat.exposed || peers_.all_heard())) {
+    writer_.close_batch();
+    exposed_.set_sound_actor(actor);
+    journal_.log_mark(mark_of(RecordKind::kSound, actor));
+  }
+  causal_.clock().observe(beat.forgotten);
+  if (exposed_.is_checked(from) || beat.you != actor) return;
+  if (!mutants::keep_exposed) rewrite_exposed(beat);
+  if (exposed_.mark_checked(from, peers_.all().size())) {
+    journal_.log_mark(mark_of(RecordKind::kAllHeeded, actor));
+  }
+}
+
+void TimestampRepair::rewrite_exposed(const Beat& beat) {
+  const std::vector<std::string> keys = exposed_.older_than_horizon(beat, cells_);
+  if (keys.empty()) return;
+  writer_.cancel_pushes();  // the batches hold the original writes
+  for (const std::string& key : keys) restamp(key, *cells_.load(key), std::nullopt);
+  journal_.report({false, "clock_behind",
+                   "this node restarted with missing data and its clock behind: " +
+                       std::to_string(keys.size()) +
+                       " of its writes were older than garbage-collected tombstones and were "
+                       "rewritten with new timestamps"});
+}
+
+void TimestampRepair::restamp(const std::string& key, const Cell& cell,
+                              std::optional<Stamp> stamp) {
+  writer_.move_expiry(key, cell.tag.dot, writer_.rewrite(key, cell, stamp));
+}
+
+bool TimestampRepair::needs_correction(Micros tolerance) const {
+  if (!provisional_.any()) return false;
+  const ClockReading& time = causal_.time();
+  const Micros possible = std::max(time.now, provisional_.floor().wall()) + tolerance;
+  if (causal_.clock().last().wall() > possible) return true;
+  return std::ranges::any_of(provisional_.times(), [&](const ProvisionalWrites::Time& then) {
+    const Micros age = time.monotonic - then.monotonic;
+    return std::abs(time.now - age - then.now) > tolerance ||
+           time.latest - age - then.latest > tolerance;
+  });
+}
+
+// A TTL that counted from a slow clock would end early on every replica.
+void TimestampRepair::correct_deadline(const std::string& row, Micros tolerance) {
+  const ClockReading& time = causal_.time();
+  const Cell cell = cells_.load(row).value_or(Cell());
+  for (const Sibling& one : cell.siblings.all()) {
+    if (!one.value || one.dot.actor != causal_.actor()) continue;
+    const ProvisionalWrites::Time then = provisional_.time_of(one.dot.sequence);
+    const Micros short_by = time.latest - (time.monotonic - then.monotonic) - then.latest;
+    Moment expiry = decode_moment(*one.value);
+    expiry.ms += short_by / kMillisecond;
+    if (short_by > tolerance && expiry.ms < kNever) writer_.assign(row, encode_moment(expiry));
+  }
+}
+
+void TimestampRepair::correct_provisional(Beat peer, Micros tolerance, bool conclusive) {
+  const ClockReading& time = causal_.time();
+  // If this directory is a copy, the original may have published the writes of earlier starts.
+  // Those are corrected only if their timestamps are impossible and the peer has none of them.
+  const Micros possible =
+      std::max({time.now, provisional_.floor().wall(), peer.clock.wall()}) + tolerance;
+  bool earlier_starts =
+      conclusive && provisional_.inherited().wall() > possible && causal_.expand(peer);
+  std::vector<std::string> keys;
+  for (const auto& [actor, last] : provisional_.dots().entries()) {
+    if (peer.vector.of(actor)) earlier_starts = false;
+    cells_.index().of(actor, last, keys);
+  }
+  for (const std::string& key : keys) {
+    if (is_expiry(key)) correct_deadline(key, tolerance);
+  }
+
+  const Stamp floor = earlier_starts ? provisional_.floor() : provisional_.inherited();
+  const Micros slack = tolerance + provisional_.resolution();
+  const auto corrected = [&](const LwwTag& tag) {
+    const Micros claimed = tag.stamp.wall();
+    if (tag.dot.actor != causal_.actor()) {  // its time is unknown, so it gets the earliest one
+      return earlier_starts && claimed > possible ? Hlc(floor).draw(0) : tag.stamp;
+    }
+    const Micros age = time.monotonic - provisional_.time_of(tag.dot.sequence).monotonic;
+    const Stamp actual = Hlc(floor).draw(time.now - age);
+    const bool is_expiry_tombstone = tag.stamp.value % 2 == 1;  // backdated on purpose
+    const bool wrong = claimed > actual.wall() + slack ||
+                       (claimed < actual.wall() - slack && !is_expiry_tombstone);
+    return wrong ? actual : tag.stamp;
+  };
+  const VersionVector originals = provisional_.dots();
+  Hlc clock(floor);
+  std::size_t count = 0;
+  for (const std::string& key : keys) {
+    const Cell cell = cells_.load(key).value_or(Cell());
+    if (!cell.has_register() || !originals.covers(cell.tag.dot)) continue;
+    const Stamp stamp = corrected(cell.tag);
+    clock.observe(stamp);
+    if (stamp == cell.tag.stamp) continue;
+    restamp(key, cell, stamp);
+    writer_.close_batch_if_large();
+    ++count;
+  }
+  clock.draw(time.now);
+  causal_.clock() = clock;
+  journal_.report({false, "timestamps_corrected",
+                   "this node accepted writes before it could verify its clock, and the clock "
+                   "differs from its peers': " +
+                       std::to_string(count) + " timestamps were corrected"});
+}
+
+void TimestampRepair::close_provisional() {
+  if (provisional_.any()) {
+    // Peers pull these writes, and a pull is served only after the record below is durable.
+    writer_.cancel_pushes();
+    journal_.log_mark(mark_of(RecordKind::kInUse, causal_.actor(), causal_.clock().draw(0).value));
+  }
+  provisional_.close();
+}
+
+}  // namespace capstan::ap

@@ -1,0 +1,132 @@
+#include "ap/replica/wal_replay.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "ap/replica/saved_state.h"
+#include "ap/wire/packed.h"
+#include "core/util/check.h"
+#include "core/util/hash.h"
+
+namespace capstan::ap {
+
+bool WalReplay::run(const Recovered& recovered) {
+  const auto provisional_start = [this] { return causal_.last_incarnation(provisional_.dots()); };
+  if (provisional_start() == 0) provisional_.close();  // another node's backup
+  const Incarnation checkpointed =
+      std::max(exposed_.sound_actor().incarnation, causal_.last_incarnation(causal_.vector()));
+  bool gap = !recovered.impaired.empty();
+  for (const RecoveredRecord& record : recovered.records) {
+    if (record.position < rebuild_.first_wal_position()) continue;
+    if (gap && record.position >= std::max(recovered.impaired_position, recovered.impaired_last)) {
+      const Incarnation start = start_after_gap(record, checkpointed);
+      gap = start == 0;
+      if (provisional_start() < start) provisional_.close();
+    }
+    const Result<LogRecord> read = read_record(record);
+    CAPSTAN_ASSERT(read);  // the WAL has verified its checksums
+    replay(*read, gap && record.position >= recovered.impaired_position);
+  }
+  if (gap) provisional_.close();  // the first contact may be in the gap
+  exposed_.set_sound_actor({});   // this start has not heard from any peer yet
+  return gap;
+}
+
+std::uint64_t WalReplay::gap_number() const {
+  std::string bytes;
+  put_vector(bytes, causal_.vector());
+  put_u64(bytes, causal_.ahead_hash());
+  return xxh3(bytes) | kGapRecovered;
+}
+
+// A gap stays in the WAL after the start that recovered from it. That start's records do not depend
+// on the missing ones, provided that replay has reached the same state or a later checkpoint.
+// Returns its incarnation if `record` is its first one and this holds, and otherwise 0.
+Incarnation WalReplay::start_after_gap(const RecoveredRecord& record,
+                                       Incarnation checkpointed) const {
+  if (record.type != RecordType::kMark) return 0;
+  const Result<LogRecord> mark = read_record(record);
+  if (!mark || mark->kind != RecordKind::kInUse) return 0;
+  const std::uint64_t number = mark->dot.sequence.value;
+  if ((number & kGapRecovered) != kGapRecovered) return 0;
+  const Incarnation start = mark->dot.actor.incarnation;
+  return checkpointed >= start || number == gap_number() ? start : 0;
+}
+
+void WalReplay::replay(const LogRecord& record, bool after_gap) {
+  if (record.kind != RecordKind::kSlice || after_gap) parts_.clear();
+  switch (record.kind) {
+    case RecordKind::kLocal:
+    case RecordKind::kBroughtBack:
+    case RecordKind::kRemote:
+      return replay_delta(record, after_gap);
+    case RecordKind::kSlice:
+      if (!after_gap) replay_slice(record);
+      return;
+    case RecordKind::kClean:
+      return exposed_.set_sound_actor({});
+    case RecordKind::kInUse:
+      if (record.dot.sequence.value == kRebuildEnds && !after_gap) rebuild_.mark_filled();
+      return replay_provisional(record);
+    case RecordKind::kSound:
+      exposed_.set_sound_actor(record.dot.actor);
+      return replay_provisional(record);
+    case RecordKind::kAllHeeded:
+      return exposed_.clear();
+    case RecordKind::kEpisode:
+      return keep_episode(table_, record.episode);
+    case RecordKind::kGroup:
+      return peers_.set_group(record.group);
+    case RecordKind::kPastLives:
+      causal_.retired().learn(record.past_lives);
+      return;
+  }
+}
+
+// The checkpoint can be newer than the record.
+void WalReplay::replay_provisional(const LogRecord& record) {
+  const std::uint64_t number = record.dot.sequence.value;
+  if (number % 2 == 1 && number != kProvisionalBegins) return;
+  provisional_actor_ = number == kProvisionalBegins ? record.dot.actor : Actor();
+  if (number == kProvisionalBegins || !provisional_.any() ||
+      record.dot.actor.incarnation < causal_.last_incarnation(provisional_.dots())) {
+    return;
+  }
+  if (number != 0) causal_.clock() = Hlc({number});
+  provisional_.close();
+}
+
+void WalReplay::replay_delta(const LogRecord& record, bool after_gap) {
+  Result<Delta> delta = unpack_delta(record.packed);
+  CAPSTAN_ASSERT(delta);
+  if (causal_.covers(*delta) || !causal_.follows(*delta) || !causal_.expand(*delta)) return;
+  if (after_gap && !causal_.has_dependencies(*delta)) return;
+  const Dot last{delta->origin, delta->last};
+  if (record.kind != RecordKind::kRemote) exposed_.add({delta->updates.front().stamp, last});
+  if (record.kind == RecordKind::kBroughtBack) rebuild_.mark_restored(record.row);
+  if (record.kind == RecordKind::kLocal &&
+      (last.actor == provisional_actor_ || provisional_.dots().of(last.actor))) {
+    provisional_.add(last, causal_.clock().last());
+  } else {
+    provisional_.close();
+  }
+  applier_.apply(*delta);
+}
+
+void WalReplay::replay_slice(const LogRecord& record) {
+  Result<SyncSlice> slice = unpack_slice(record.packed);
+  CAPSTAN_ASSERT(slice);
+  if (!parts_.empty()) {
+    const SyncSlice& before = parts_.back().first;
+    const bool follows = slice->session == before.session && slice->run == before.run &&
+                         slice->number == before.number + 1;
+    if (!follows) parts_.clear();
+  }
+  const bool unfinished = slice->unfinished;
+  parts_.emplace_back(*std::move(slice), record.slice);
+  if (unfinished) return;
+  for (const auto& [part, context] : std::exchange(parts_, {})) applier_.apply(part, context);
+}
+
+}  // namespace capstan::ap

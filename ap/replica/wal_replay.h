@@ -1,0 +1,58 @@
+// Replays the WAL over the state of the last checkpoint. It exists only during recovery. Dots that
+// the checkpoint covers are skipped one by one, so the checkpoint can be ahead of any record.
+//
+// A record after a gap in the WAL may depend on missing ones. A delta names its dependencies, so
+// the causal delivery check decides. A slice depends on the whole state, so it is skipped. The
+// peers have all that is skipped.
+//
+// Invariant: the parts of a split bucket are applied together or not at all. Cells that no vector
+// covers would never be sent to a peer, and would show up as a divergence.
+#pragma once
+
+#include <cstdint>
+#include <utility>
+#include <vector>
+
+#include "ap/replica/log_record.h"
+#include "ap/replica/rebuild.h"
+#include "ap/replica/remote_applier.h"
+#include "engine/engine.h"
+
+namespace capstan::ap {
+
+class WalReplay {
+ public:
+  WalReplay(Table& table, PeerTable& peers, CausalState& causal, ProvisionalWrites& provisional,
+            ExposedWrites& exposed, Rebuild& rebuild, RemoteApplier& applier)
+      : table_(table),
+        peers_(peers),
+        causal_(causal),
+        provisional_(provisional),
+        exposed_(exposed),
+        rebuild_(rebuild),
+        applier_(applier) {}
+
+  // Returns true if it found a gap that no earlier start has recovered from. The first record of
+  // this start must then be a kInUse mark with gap_number().
+  bool run(const Recovered& recovered);
+  std::uint64_t gap_number() const;
+
+ private:
+  Incarnation start_after_gap(const RecoveredRecord& record, Incarnation checkpointed) const;
+  void replay(const LogRecord& record, bool after_gap);
+  void replay_provisional(const LogRecord& record);
+  void replay_delta(const LogRecord& record, bool after_gap);
+  void replay_slice(const LogRecord& record);
+
+  Table& table_;  // for Space::kMeta only
+  PeerTable& peers_;
+  CausalState& causal_;
+  ProvisionalWrites& provisional_;
+  ExposedWrites& exposed_;
+  Rebuild& rebuild_;
+  RemoteApplier& applier_;
+  std::vector<std::pair<SyncSlice, SliceContext>> parts_;  // of a split bucket
+  Actor provisional_actor_;  // its writes are provisional at this point of the WAL
+};
+
+}  // namespace capstan::ap
