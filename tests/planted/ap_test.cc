@@ -4,6 +4,7 @@
 #include <doctest/doctest.h>
 
 #include <string>
+#include <utility>
 
 #include "tests/ap/engine/removals.h"
 #include "tests/ap/replica/directed.h"
@@ -59,58 +60,28 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
     CHECK(seed > 0);
     MESSAGE("late_relay caught by seed ", seed);
   }
-  {
-    const Planted planted(mutants::gc_ack_only);
-    CHECK(late_write_meets_tombstone() != "");
+  const std::pair<bool*, std::string (*)()> directed[] = {
+      {&mutants::gc_ack_only, late_write_meets_tombstone},
+      {&mutants::no_horizon, old_copy_returns},
+      {&mutants::outlived_return, [] { return old_value_meets_forgotten_delete(true); }},
+      {&mutants::outlived_return, [] { return old_value_meets_forgotten_delete(false); }},
+      {&mutants::outlived_return, [] { return old_addition_meets_forgotten_reset(true); }},
+      {&mutants::outlived_return, [] { return old_addition_meets_forgotten_reset(false); }},
+      {&mutants::past_forgotten, write_replaces_that_of_past_life},
+      {&mutants::keep_exposed, early_write_meets_forgotten_delete},
+      {&mutants::old_slots_return, [] { return old_count_returns(true); }},
+      {&mutants::end_wins, write_meets_end},
+      {&mutants::other_group, peer_knows_another_member},
+      {&mutants::removal_early, removal_waits_for_addition},
+      {&mutants::removal_early, clear_waits_for_additions},
+  };
+  for (const auto& row : directed) {
+    INFO("directed schedule ", &row - directed);
+    CHECK(row.second() == "");
+    const Planted planted(*row.first);
+    CHECK(row.second() != "");
   }
-  {
-    const Planted planted(mutants::no_horizon);
-    CHECK(old_copy_returns() != "");
-  }
-  {
-    const Planted planted(mutants::outlived_return);
-    CHECK(old_value_meets_forgotten_delete(true) != "");
-    CHECK(old_value_meets_forgotten_delete(false) != "");
-    CHECK(old_addition_meets_forgotten_reset(true) != "");
-    CHECK(old_addition_meets_forgotten_reset(false) != "");
-  }
-  {
-    const Planted planted(mutants::past_forgotten);
-    CHECK(write_replaces_that_of_past_life() != "");
-  }
-  {
-    const Planted planted(mutants::keep_exposed);
-    CHECK(early_write_meets_forgotten_delete() != "");
-  }
-  {
-    const Planted planted(mutants::old_slots_return);
-    CHECK(old_count_returns(true) != "");
-  }
-  {
-    const Planted planted(mutants::end_wins);
-    CHECK(write_meets_end() != "");
-  }
-  {
-    const Planted planted(mutants::other_group);
-    CHECK(peer_knows_another_member() != "");
-  }
-  {
-    const Planted planted(mutants::removal_early);
-    CHECK(removal_waits_for_addition() != "");
-    CHECK(clear_waits_for_additions() != "");
-  }
-  CHECK(peer_knows_another_member() == "");
-  CHECK(write_meets_end() == "");
-  CHECK(write_replaces_that_of_past_life() == "");
-  CHECK(late_write_meets_tombstone() == "");
-  CHECK(old_copy_returns() == "");
-  CHECK(old_addition_meets_forgotten_reset(true) == "");
-  CHECK(old_addition_meets_forgotten_reset(false) == "");
   CHECK(old_count_returns(false) == "");
-  CHECK(old_count_returns(true) == "");
-  CHECK(early_write_meets_forgotten_delete() == "");
-  CHECK(old_value_meets_forgotten_delete(true) == "");
-  CHECK(old_value_meets_forgotten_delete(false) == "");
 }
 
 }  // namespace capstan::ap::test
