@@ -86,8 +86,7 @@ capstan_library(capstan_net capstan_cp capstan_ap PRIVATE capstan_web capstan_sc
 target_include_directories(capstan_net SYSTEM PRIVATE ${BEAST_INCLUDE})
 capstan_unit(capstan_net http_reader FILES net/http/http_reader.cc)
 capstan_unit(capstan_net peer FILES net/io/*.cc net/peer/*.cc net/client/grpc_*.cc)
-capstan_unit(capstan_net http_client COLD FILES net/client/*.cc net/http/json_reply_read.cc
-  net/http/json_request_write.cc)
+capstan_unit(capstan_net http_client COLD FILES net/client/*.cc)
 capstan_unit(capstan_net server FILES net/*.cc
   LOCAL grpc_service_messages:decode grpc_service_messages:decoded reasons:Row reasons:kRows
         resp_text:hex_digit service_claim:hex)

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/util/check.h"
 #include "engine/request_traits.h"
 #include "net/http/http_relay.h"
 #include "net/http/http_replies.h"
@@ -34,15 +35,6 @@ void submit_api_request(DoorContext& context, Request request, HttpAnswer answer
   });
 }
 
-void submit_api_query(DoorContext& context, RequestBody body, const HttpRequest& http,
-                      HttpAnswer answer) {
-  Request request;
-  request.body = std::move(body);
-  request.caller = http.caller;
-  request.epoch = {http.number("epoch", http.epoch->value)};
-  submit_api_request(context, std::move(request), std::move(answer));
-}
-
 }  // namespace
 
 void serve_operation(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
@@ -64,35 +56,14 @@ void serve_lab(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer)
   });
 }
 
-void serve_status(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
-  submit_api_query(context, StatusRequest{}, request, std::move(answer));
-}
-
-void serve_members(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
-  submit_api_query(context, MembersRequest{}, request, std::move(answer));
-}
-
-void serve_ledger(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
-  submit_api_query(context, BooksRequest{}, request, std::move(answer));
-}
-
-void serve_session(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
-  constexpr std::uint64_t kMost = 1'000'000'000;
-  const auto number = [&](std::string_view name) {
-    return static_cast<int>(std::min(request.number(name, 0), kMost));
-  };
-  const bool bounded = !request.parameter("max_age_ms").value_or("").empty();
-  const SessionRequest body{.after = std::string(request.parameter("after").value_or("")),
-                            .replicas = number("replicas"),
-                            .age = bounded ? number("max_age_ms") * kMillisecond : -1,
-                            .wait = number("wait_ms") * kMillisecond};
-  submit_api_query(context, body, request, std::move(answer));
-}
-
-void serve_conflicts(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
-  const ConflictsRequest body{.after = request.number("after", 0),
-                              .limit = request.number("limit", 1000)};
-  submit_api_query(context, body, request, std::move(answer));
+void serve_query(DoorContext& context, HttpRequest&& http, HttpAnswer&& answer) {
+  const auto query = std::ranges::find(api_queries(), http.path, &ApiQuery::path);
+  CAPSTAN_ASSERT(query != api_queries().end());
+  Request request;
+  request.body = query->parse(http);
+  request.caller = std::move(http.caller);
+  request.epoch = {http.number("epoch", http.epoch->value)};
+  submit_api_request(context, std::move(request), std::move(answer));
 }
 
 void serve_heal_report(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {

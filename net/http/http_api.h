@@ -7,11 +7,7 @@ namespace capstan::net {
 
 HttpHandler serve_operation;
 HttpHandler serve_lab;
-HttpHandler serve_status;
-HttpHandler serve_members;
-HttpHandler serve_session;
-HttpHandler serve_ledger;
-HttpHandler serve_conflicts;
+HttpHandler serve_query;  // for every route of api_queries()
 HttpHandler serve_heal_report;
 
 }  // namespace capstan::net

@@ -1,8 +1,11 @@
 #include "net/http/http_routes.h"
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 #include <utility>
+#include <vector>
 
+#include "net/grpc/grpc_messages.h"
 #include "net/http/http_api.h"
 #include "net/http/http_gateway.h"
 #include "net/http/http_pages.h"
@@ -16,15 +19,6 @@ namespace capstan::net {
 
 namespace {
 
-// The permission that a route requires while authentication is enabled.
-enum class RouteAccess : std::uint8_t {
-  kPublic,
-  kLogin,
-  kPerKey,  // depends on the body; the engine that runs the request checks it (engine/access.h)
-  kReadAll,
-  kRoot,
-  kLabToken,  // is part of the body; AdminHandler::lab() checks it
-};
 constexpr std::string_view kRouteAccessNames[] = {"public",   "login", "per-key",
                                                   "read-all", "root",  "lab-token"};
 
@@ -32,7 +26,7 @@ struct HttpRoute {
   // The constructor keeps a row without a permission from compiling.
   constexpr HttpRoute(std::string_view verb, std::string_view pattern, RouteAccess required,
                       HttpHandler& handler)
-      : method(verb), path(pattern), access(required), serve(handler) {}
+      : method(verb), path(pattern), access(required), serve(&handler) {}
 
   // The first placeholder matches the rest of the path.
   bool matches(std::string_view given) const {
@@ -42,7 +36,7 @@ struct HttpRoute {
   std::string_view method;  // GET includes HEAD
   std::string_view path;
   RouteAccess access;
-  HttpHandler& serve;
+  HttpHandler* serve;
 };
 
 HttpHandler serve_route_list;
@@ -96,12 +90,7 @@ constexpr HttpRoute kHttpRoutes[] = {
     {"POST", "/v3/auth/role/grant", RouteAccess::kRoot, serve_gateway},
     {"POST", "/v3/auth/role/revoke", RouteAccess::kRoot, serve_gateway},
     {"POST", "/api/v1/lab", RouteAccess::kLabToken, serve_lab},
-    {"GET", "/api/v1/status", RouteAccess::kPublic, serve_status},
-    {"GET", "/api/v1/members", RouteAccess::kPublic, serve_members},
-    {"GET", "/api/v1/session", RouteAccess::kLogin, serve_session},
-    {"GET", "/api/v1/books", RouteAccess::kLogin, serve_ledger},
     {"GET", "/api/v1/heal-report", RouteAccess::kLogin, serve_heal_report},
-    {"GET", "/api/v1/conflicts", RouteAccess::kReadAll, serve_conflicts},
     {"GET", "/api/v1/routes", RouteAccess::kPublic, serve_route_list},
     {"GET", "/api/v1/events", RouteAccess::kPublic, serve_events},
     {"GET", "/api/v1/at/{mode}/{node}/{path}", RouteAccess::kPerKey, serve_relay},
@@ -115,9 +104,23 @@ constexpr HttpRoute kHttpRoutes[] = {
     {"GET", "/web/{file}", RouteAccess::kPublic, serve_file},
 };
 
+// Adds the GET routes of the request types. They surround the heal report, in order of permission.
+const std::vector<HttpRoute>& http_routes() {
+  static const std::vector<HttpRoute> kAll = [] {
+    std::vector<HttpRoute> all(std::begin(kHttpRoutes), std::end(kHttpRoutes));
+    for (const ApiQuery& query : api_queries()) {
+      const auto report = std::ranges::find(all, &serve_heal_report, &HttpRoute::serve);
+      all.insert(query.access > report->access ? report + 1 : report,
+                 {"GET", query.path, query.access, serve_query});
+    }
+    return all;
+  }();
+  return kAll;
+}
+
 void serve_route_list(DoorContext&, HttpRequest&&, HttpAnswer&& answer) {
   nlohmann::ordered_json json;
-  for (const HttpRoute& route : kHttpRoutes) {
+  for (const HttpRoute& route : http_routes()) {
     auto& row = json["http"].emplace_back();
     row["method"] = route.method;
     row["path"] = route.path;
@@ -205,7 +208,7 @@ void route_http(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer
   }
   if (request.method == "HEAD") request.method.assign("GET");  // the server omits the body
   std::string allowed;
-  for (const HttpRoute& route : kHttpRoutes) {
+  for (const HttpRoute& route : http_routes()) {
     if (!route.matches(request.path)) continue;
     if (route.method != request.method) {
       allowed.append(allowed.empty() ? "" : ", ").append(route.method);

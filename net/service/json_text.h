@@ -16,8 +16,4 @@ std::string base64_encoded(ByteView bytes);
 // Both alphabets, padding optional, line breaks ignored; nullopt for anything else.
 std::optional<std::string> base64_decoded(std::string_view text);
 
-// Fates in their order (core/api/request.h), of which an answer has very many: "400S3R" is 400
-// writes that survived and then 3 that were replaced, that is, superseded.
-inline constexpr std::string_view kFateLetters = "SERLM-";
-
 }  // namespace capstan::net

@@ -2,7 +2,10 @@
 
 #include <doctest/doctest.h>
 
+#include <set>
+
 #include "net/service/reasons.h"
+#include "tests/net/http/arbitrary.h"
 #include "tests/net/http/http_script.h"
 
 namespace capstan::net {
@@ -14,6 +17,31 @@ namespace {
 std::string wrong_with(const std::string& json) {
   const Result<Request> request = decode_api_request(json);
   return request ? "" : request.error().context;
+}
+
+// These remove from a random value what the API refuses or does not carry.
+void make_valid(auto& /*body*/) {}
+void make_valid(AuthRequest& r) {
+  using enum AuthRequest::Action;
+  if (r.action != kAddUser && r.action != kSetPassword) r.secret.clear();
+}
+void make_valid(KeyspaceRequest& r) {
+  if (r.action != KeyspaceRequest::Action::kCreate) r.rule.types.reset();
+}
+void make_valid(FatesRequest& r) {
+  for (WriteRange& w : r.writes) w = {w.actor, {w.after.value / 2}, {w.upto.value / 2}};
+}
+void make_valid(TxnRequest& r) {
+  for (auto* ops : {&r.success, &r.failure}) {
+    std::erase_if(*ops, [](const RequestOp& op) { return op.op.index() == 0; });
+    for (RequestOp& op : *ops) std::visit([](auto& body) { make_valid(body); }, op.op);
+  }
+}
+void make_valid(KeyspacesResult& r) {
+  r.writes.resize(r.rules.size());
+  for (KeyspaceRule& rule : r.rules) {
+    for (CopyReport& copy : rule.proof.copies) copy = {copy.member};
+  }
 }
 
 }  // namespace
@@ -85,25 +113,60 @@ TEST_CASE("api: a field nobody knows or of the wrong kind is named in the error"
         "success: unknown field \"kee\"");
   CHECK(wrong_with(R"({"op":"put","key":"a","timeout_micros":-1})") ==
         "timeout_micros must not be negative");
+  CHECK(wrong_with(R"({"op":"txn","compare":1})") == "compare: must be a list");
+  CHECK(wrong_with(R"({"op":"fates"})") == "writes: must be a list");
+  CHECK(wrong_with(R"({"op":"keyspace_switch"})") == "mode must be one of cp, ap");
+  CHECK(wrong_with(R"({"op":"keyspace_switch","mode":"cp","without":[1]})") ==
+        "without must be a list of member ids");
   HttpScript script;
   const std::string refused = script.post("/api/v1/kv", "{}");
   CHECK(status_in(refused) == 400);
-  CHECK(
-      body_in(refused) ==
-      R"({"v":1,"outcome":"failed","reason":"invalid",)"
-      R"("detail":"op must be one of get, put, delete, txn, compact, hash, lease_grant, )"
-      R"(lease_revoke, lease_keep_alive, lease_time_to_live, leases, move_leader, )"
-      R"(defragment, alarm, member_add, member_remove, member_update, member_promote, )"
-      R"(keyspace_create, keyspace_drop, keyspace_switch, keyspaces, )"
-      R"(keyspace_orphans, keyspace_merge_orphans, keyspace_drop_orphans, )"
-      R"(keyspace_obstacles, keyspace_certificates, range, )"
-      R"(outcome, explain, episodes, fates, authenticate, auth_enable, auth_disable, user_add, user_delete, )"
-      R"(user_password, )"
-      R"(user_grant, user_revoke, role_add, role_delete, role_grant, role_revoke, )"
-      R"(auth_status, user_get, user_list, role_get, role_list"})");
+  CHECK(body_in(refused) ==
+        R"({"v":1,"outcome":"failed","reason":"invalid","detail":")" + wrong_with("{}") + "\"}");
 }
 
-TEST_CASE("api: every request survives the way out and in") {
+TEST_CASE("api: random requests of every op survive encoding and decoding") {
+  std::set<std::string> ops{"range"};  // only an alias
+  for (std::uint64_t seed = 1; seed <= 10'000; ++seed) {
+    Rng rng{seed};
+    Request request{Arbitrary(rng, /*binary=*/false), "r-1", 250'000, Epoch{2}, {}};
+    std::visit([](auto& body) { make_valid(body); }, request.body);
+    const std::string once = encode_api_request(request);
+    if (!once.starts_with(R"({"op":")")) continue;  // the type has no POST route
+    ops.insert(once.substr(7, once.find('"', 7) - 7));
+    INFO("seed ", seed, ": ", once);
+    const Result<Request> back = decode_api_request(once);
+    REQUIRE(back);
+    CHECK(back->request_id == "r-1");
+    CHECK(back->timeout == 250'000);
+    CHECK(back->epoch == Epoch{2});
+    CHECK(back->body.index() == request.body.index());
+    CHECK(encode_api_request(*back) == once);
+  }
+  CHECK(ops == std::set<std::string>(api_operations().begin(), api_operations().end()));
+}
+
+TEST_CASE("api: random replies of every type survive encoding and decoding") {
+  const FakeHandler handler;
+  std::set<std::size_t> types;
+  for (std::uint64_t seed = 1; seed <= 3'000; ++seed) {
+    Rng rng{seed};
+    auto reply = Arbitrary(rng, /*binary=*/true).make<Reply>();
+    std::visit([](auto& body) { make_valid(body); }, reply.body);
+    if (std::holds_alternative<SessionResult>(reply.body)) reply.write_id = {};  // not a write
+    types.insert(reply.body.index());
+    const std::string once = encode_api_reply(reply, handler);
+    INFO("seed ", seed, ": ", once);
+    Result<ApiReply> back = decode_api_reply(once);
+    REQUIRE(back);
+    CHECK(back->reply.body.index() == reply.body.index());
+    back->reply.write_id = reply.write_id;
+    CHECK(encode_api_reply(back->reply, handler) == once);
+  }
+  CHECK(types.size() == std::variant_size_v<ReplyBody>);
+}
+
+TEST_CASE("api: a transaction is encoded with exactly these bytes") {
   RangeRequest range;
   range.range = {"a", "b"};
   range.limit = 3;
@@ -131,69 +194,11 @@ TEST_CASE("api: every request survives the way out and in") {
                  {CompareResult::kLess, CompareTarget::kLease, {"a", "b"}, 7, ""}};
   txn.success = {{put}, {range}};
   txn.failure = {{inner}};
-  for (const RequestBody& body :
-       {RequestBody(range),
-        RequestBody(put),
-        RequestBody(erase),
-        RequestBody(txn),
-        RequestBody(
-            KeyspaceRequest{.action = KeyspaceRequest::Action::kSwitch,
-                            .rule = {.prefix = "k/", .mode = Mode::kCp, .without = {{3}, {4}}}}),
-        RequestBody(KeyspaceRequest{.action = KeyspaceRequest::Action::kCreate,
-                                    .rule = {.prefix = "k/",
-                                             .mode = Mode::kAp,
-                                             .merge = MergeRule::kLww,
-                                             .types = kNumbersOnly,
-                                             .durability = Durability::kNone}}),
-        RequestBody(KeyspaceRequest{.action = KeyspaceRequest::Action::kObstacles,
-                                    .rule = {.prefix = "k/", .mode = Mode::kCp, .without = {{3}}},
-                                    .from = "k/7"}),
-        RequestBody(KeyspaceRequest{.action = KeyspaceRequest::Action::kMergeOrphans,
-                                    .rule = {.prefix = "k/"}}),
-        RequestBody(CompactRequest{17, true}),
-        RequestBody(HashRequest{17}),
-        RequestBody(LeaseGrantRequest{60, -1}),
-        RequestBody(LeaseRevokeRequest{7}),
-        RequestBody(LeaseKeepAliveRequest{INT64_MAX}),
-        RequestBody(LeaseTimeToLiveRequest{7, true}),
-        RequestBody(LeasesRequest{}),
-        RequestBody(MoveLeaderRequest{{UINT64_MAX}}),
-        RequestBody(DefragmentRequest{}),
-        RequestBody(AlarmRequest{}),
-        RequestBody(OutcomeRequest{.write = "n1:3:17"}),
-        RequestBody(OutcomeRequest{.of_request = "order"}),
-        RequestBody(EpisodesRequest{}),
-        RequestBody(FatesRequest{{{{{UINT64_MAX}, 2}, {5}, {9}}}}),
-        RequestBody(AuthenticateRequest{"u", "p"}),
-        RequestBody(AuthRequest{}),
-        RequestBody(
-            AuthRequest{.action = AuthRequest::Action::kAddUser, .user = "u", .secret = "p"}),
-        RequestBody(AuthRequest{.action = AuthRequest::Action::kGrantPermission,
-                                .role = "r",
-                                .permission = {Permission::Kind::kReadWrite, {"a", "b"}}}),
-        RequestBody(MemberChangeRequest{MemberChangeRequest::Action::kAdd, {}, "h:1", true}),
-        RequestBody(MemberChangeRequest{MemberChangeRequest::Action::kPromote, {UINT64_MAX}}),
-        RequestBody(AlarmRequest{AlarmRequest::Action::kClear, {7}, AlarmType::kCorrupt, false})}) {
-    Request request;
-    request.body = body;
-    request.request_id = "r-1";
-    request.timeout = 250'000;
-    request.epoch = Epoch{2};
-    const std::string once = encode_api_request(request);
-    CAPTURE(once);
-    const Result<Request> back = decode_api_request(once);
-    REQUIRE(back);
-    CHECK(back->request_id == "r-1");
-    CHECK(back->timeout == 250'000);
-    CHECK(back->epoch == Epoch{2});
-    CHECK(back->body.index() == body.index());
-    CHECK(encode_api_request(*back) == once);
-  }
-  CHECK(encode_api_request([&] {
-          Request request;
-          request.body = txn;
-          return request;
-        }()) ==
+  Request request;
+  request.body = txn;
+  const std::string text = encode_api_request(request);
+  CHECK(encode_api_request(decode_api_request(text).value()) == text);
+  CHECK(text ==
         R"({"op":"txn","compare":[{"key":"a","target":"value","result":"!=","value":"v"},)"
         R"({"key":"a","end":"b","target":"lease","result":"<",)"
         R"("lease":"0000000000000007"}],)"
@@ -241,8 +246,6 @@ TEST_CASE("api: every reply survives the way out and in") {
   CHECK(again(reply).write_id == "n1:1:5");
   reply.body = LeaseGrantResult{-2, 60};
   CHECK(std::get<LeaseGrantResult>(again(reply).reply.body).id == -2);
-  reply.body = LeaseRevokeResult{};
-  again(reply);
   KeyspacesResult keyspaces{.rules = {{.prefix = "k/", .mode = Mode::kCp, .without = {{3}}}}};
   keyspaces.writes = {{1, 2, 3, 4}};
   keyspaces.orphans = {{.member = {3}, .name = "k/1", .value = "v"},
@@ -263,10 +266,6 @@ TEST_CASE("api: every reply survives the way out and in") {
   CHECK(read.obstacles == keyspaces.obstacles);
   CHECK(read.next == keyspaces.next);
   CHECK(read.rules.back() == keyspaces.rules.back());
-  reply.body = MoveLeaderResult{};
-  again(reply);
-  reply.body = DefragmentResult{};
-  again(reply);
   PeerStatus learner;
   learner.name = "n4";
   learner.learner = learner.witness = true;
@@ -303,37 +302,6 @@ TEST_CASE("api: every reply survives the way out and in") {
   reply.age_at_least = 4'100'000;
   reply.body = range;
   CHECK(again(reply).reply.age_at_least == 4'100'000);
-  Conflict conflict{.number = 3,
-                    .key = "k",
-                    .loser_id = "n1:1:2",
-                    .winner_id = "n2:1:1",
-                    .loser_value = "a",
-                    .winner_value = "b",
-                    .loser_deletes = true,
-                    .winner_deletes = false,
-                    .loser_wall = 10,
-                    .winner_wall = 11,
-                    .rule = "lww"};
-  reply.body = ConflictsResult{.conflicts = {conflict}, .total = 4, .dropped = 1};
-  again(reply);
-  reply.body = BooksResult{.survived = {"n1:1:1"},
-                           .expired = {"n1:1:4"},
-                           .superseded = {"n1:1:2"},
-                           .lost = {"n2:1:3"},
-                           .merged = {"n3:1:1"}};
-  again(reply);
-  reply.body = FatesResult{.runs = {{WriteFate::kSurvived, 400},
-                                    {WriteFate::kNowhere, 1},
-                                    {WriteFate::kSuperseded, UINT64_MAX}},
-                           .all_kept = false};
-  again(reply);
-  reply.body = EpisodesResult{.episodes = {{.number = 3,
-                                            .began = 1,
-                                            .ended = 2,
-                                            .settled = true,
-                                            .away = {"n2", "n3"},
-                                            .writes = {{{{UINT64_MAX}, 2}, {5}, {9}}}}}};
-  again(reply);
   const std::vector<DataResult> each = {
       {3}, {2.5}, {"b\xff"}, {DataWord{"OK"}}, {DataError{"ERR no"}}, {}};
   reply.body = TxnResult{true, {{DataResult{each}, {1}}}};
@@ -342,22 +310,7 @@ TEST_CASE("api: every reply survives the way out and in") {
   CHECK(std::get<std::vector<DataResult>>(std::get<DataResult>(found).value).size() == each.size());
   Request status;
   status.body = StatusRequest{};
-  handler.handle(std::move(status), [&](Reply r) {
-    auto& s = *status_in(r.body);
-    s.errors = {"an alarm"};
-    s.vector_text = "n1:1:5";
-    s.digest_text = "00ff00ff00ff00ff";
-    s.divergence_alarm = true;
-    s.sync_ident_bytes = 512;
-    s.alone_for = 7;
-    s.commit_stall = 2'100'000;
-    s.disk_stall = 3;
-    s.reads = 4;
-    s.writes = 5;
-    s.refused = 6;
-    s.unknown = 7;
-    s.half_within = 8;
-    s.most_within = 9;
+  handler.handle(std::move(status), [&](const Reply& r) {
     const ApiReply back = again(r);
     CHECK(status_in(back.reply.body)->peers.size() == 2);
     CHECK(status_in(back.reply.body)->leader == MemberId{0x8e9e05c52164694d});
