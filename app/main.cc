@@ -95,7 +95,7 @@ int unknown(const std::string& word, const char* what) {
   } else {
     text += "; see capstan help.\n";
   }
-  std::fputs(text.c_str(), stderr);
+  capstan::node::write_text(stderr, text);
   return capstan::node::kExitUsage;
 }
 

@@ -9,6 +9,7 @@
 #include "cli/completion.h"
 #include "node/config/exit_codes.h"
 #include "node/config/options.h"
+#include "node/config/output.h"
 #include "node/config/serve_config.h"
 
 namespace capstan::node {
@@ -33,7 +34,7 @@ complete -c capstan -f -a '(__capstan)'
 )sh";
 
 int complain(const std::string& sentence) {
-  std::fprintf(stderr, "capstan %s\n", sentence.c_str());
+  write_text(stderr, "capstan " + sentence + "\n");
   return kExitUsage;
 }
 

@@ -12,6 +12,7 @@
 #include "cli/reload.h"
 #include "net/io/uv_loop.h"
 #include "node/config/exit_codes.h"
+#include "node/config/output.h"
 #include "node/server/bootstrap.h"
 #include "node/server/join.h"
 #include "node/server/node.h"
@@ -21,7 +22,7 @@ namespace capstan::node {
 namespace {
 
 int complain(const std::string& sentence, int code) {
-  std::fprintf(stderr, "capstan serve: %s\n", sentence.c_str());
+  write_text(stderr, "capstan serve: " + sentence + "\n");
   return code;
 }
 

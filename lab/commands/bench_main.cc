@@ -10,6 +10,7 @@
 #include "lab/bench/bench_report.h"
 #include "lab/commands/commands.h"
 #include "node/config/exit_codes.h"
+#include "node/config/output.h"
 
 namespace capstan::lab {
 namespace {
@@ -129,7 +130,7 @@ std::string plain_text(const BenchPlan& plan, const BenchResult& result) {
 }
 
 int bench_error(const std::string& message, int code) {
-  std::fprintf(stderr, "capstan bench: %s\n", message.c_str());
+  node::write_text(stderr, "capstan bench: " + message + "\n");
   return code;
 }
 

@@ -41,7 +41,7 @@ constexpr Option kOptions[] = {
 constexpr std::size_t kShrunkMost = 5000;
 
 int complain(const std::string& sentence) {
-  std::fprintf(stderr, "capstan check: %s\n", sentence.c_str());
+  node::write_text(stderr, "capstan check: " + sentence + "\n");
   return node::kExitUsage;
 }
 

@@ -27,6 +27,7 @@
 #include "net/peer/codec_cp.h"
 #include "node/config/exit_codes.h"
 #include "node/config/options.h"
+#include "node/config/output.h"
 #include "node/config/serve_config.h"
 #include "node/machine/machine.h"
 #include "node/machine/recovered.h"
@@ -264,7 +265,7 @@ std::string directory_for_this_life() {
 }
 
 int complain(const std::string& sentence) {
-  std::fprintf(stderr, "capstan maelstrom: %s\n", sentence.c_str());
+  node::write_text(stderr, "capstan maelstrom: " + sentence + "\n");
   return node::kExitUsage;
 }
 

@@ -36,7 +36,7 @@ constexpr WriteFate kReplayedFates[] = {WriteFate::kSurvived, WriteFate::kSupers
                                         WriteFate::kMerged, WriteFate::kLost, WriteFate::kExpired};
 
 int complain(const std::string& sentence) {
-  std::fprintf(stderr, "capstan replay: %s\n", sentence.c_str());
+  node::write_text(stderr, "capstan replay: " + sentence + "\n");
   return node::kExitUsage;
 }
 
@@ -237,7 +237,7 @@ int replay_main(std::span<const std::string> args) {
   for (const WhatIfOptions& mode : modes) {
     runs.push_back(run_what_if(*incident, mode));
     if (runs.back().failure.empty()) continue;
-    std::fprintf(stderr, "capstan replay: could not run: %s\n", runs.back().failure.c_str());
+    node::write_text(stderr, "capstan replay: could not run: " + runs.back().failure + "\n");
     return node::kExitUnknown;
   }
   std::string text;

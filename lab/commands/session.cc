@@ -20,6 +20,7 @@
 #include "net/http/json_api.h"
 #include "node/admin/api_client.h"
 #include "node/config/exit_codes.h"
+#include "node/config/output.h"
 
 extern char** environ;
 
@@ -32,7 +33,7 @@ constexpr Micros kWritePatience = 5 * kSecond;
 }  // namespace
 
 int complain(const std::string& sentence) {
-  std::fprintf(stderr, "%s\n", sentence.c_str());
+  node::write_text(stderr, sentence + "\n");
   return node::kExitUsage;
 }
 

@@ -66,6 +66,15 @@ TEST_CASE("help: docs/reference.md is what the program says, and man can read it
   CHECK(contains(page, "--request-id=ID"));
 }
 
+TEST_CASE("usage errors: a control character in an argument does not reach the terminal") {
+  if (!installed("/usr/bin/script")) return;
+  for (const char* command : {"", "put", "serve", "config show", "check", "bench", "demo"}) {
+    CAPTURE(command);
+    const std::string line = capstan_program() + " " + command + " --\x1b";
+    CHECK(contains(said_by("script -qc '" + line + "' /dev/null </dev/null"), "--\\x1b"));
+  }
+}
+
 TEST_CASE("config show: what serve would take, and where it is from") {
   const RunResult shown =
       run_capstan({"config", "show", "--mode=ap", "--lab", "--lab-token=secret"},
