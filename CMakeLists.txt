@@ -97,7 +97,7 @@ capstan_unit(capstan_node setup COLD FILES node/config/*.cc node/admin/api_clien
 capstan_unit(capstan_node server FILES node/*.cc LOCAL kFewRows)
 
 capstan_library(capstan_cli capstan_node)
-capstan_unit(capstan_cli all COLD FILES cli/*.cc LOCAL Plan)
+capstan_unit(capstan_cli all COLD FILES cli/*.cc)
 
 capstan_library(capstan_fake_disk capstan_core)  # the engines' tests need no other part of sim/
 capstan_unit(capstan_fake_disk all FILES sim/fake_disk.cc)

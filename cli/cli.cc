@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdio>
 #include <cstdlib>
+#include <iostream>
 #include <iterator>
 #include <nlohmann/json.hpp>
 #include <utility>
@@ -46,19 +47,16 @@ std::string served_by(const ApiAnswer& answer) {
          std::to_string(tenths % 10) + " ms";
 }
 
-std::expected<Cli, int> Cli::open(std::string_view command, std::span<const std::string> args) {
-  Cli cli;
-  cli.command_ = command;
-  auto parsed = parse_command(command, args);
-  if (!parsed) {
-    write_text(stderr, "capstan " + cli.command_ + ": " + parsed.error().sentence + "\n");
-    return std::unexpected(int{kExitUsage});
-  }
-  cli.flags_ = std::move(*parsed);
+std::string nodes_json(const std::string& answers) {
+  return R"({"v":1,"outcome":"ok","nodes":[)" + answers + "]}";
+}
+
+OrExit<Cli> Cli::open(const Invocation& call, Parsed flags) {
+  Cli cli(call, std::move(flags));
   cli.out_ = ink_of(STDOUT_FILENO, cli.flags_.on("no-color"));
   cli.err_ = ink_of(STDERR_FILENO, cli.flags_.on("no-color"));
   // A question about the cluster goes to everyone, and one who is frozen must not hold it up.
-  const bool asks_all = command == "status" || command == "members" || command == "lab";
+  const bool asks_all = call.command.asks_all_members;
   const Micros patience =
       asks_all && !cli.flags_.has("timeout") ? kAskAllPatience : cli.flags_.micros("timeout");
   // The system's authorities are not read for nothing.
@@ -90,12 +88,25 @@ void Cli::complain(const std::string& text) const {
   if (!json()) write_text(stderr, with_newline(text));
 }
 
-int Cli::usage(const std::string& sentence) const {
-  write_text(stderr, "capstan " + command_ + ": " + sentence + "\n");
-  return kExitUsage;
+OrExit<std::string> Cli::verb(const std::string& hint) const {
+  const std::string word = words().empty() ? "" : words()[0];
+  const std::vector<std::string> verbs = split(call_.command.verbs, ' ');
+  if (std::ranges::count(verbs, word) > 0) return word;
+  const auto similar = nearest(word, std::vector<std::string_view>(verbs.begin(), verbs.end()));
+  return std::unexpected(
+      usage((word.empty() ? "expected a subcommand; " : "unknown subcommand \"" + word + "\"; ") +
+            (similar ? "did you mean " + *similar + "?" : hint)));
 }
 
-std::optional<std::vector<Endpoint>> Cli::endpoints(int* exit) const {
+bool Cli::confirmed(const std::string& name, const std::string& prompt) const {
+  if (flags_.has("confirm")) return flags_.text("confirm") == name;
+  if (!out_.terminal || json()) return false;
+  talk(prompt);
+  std::string typed;
+  return std::getline(std::cin, typed) && typed == name;
+}
+
+OrExit<std::vector<Endpoint>> Cli::endpoints() const {
   std::vector<Endpoint> out;
   std::string_view rest;
   const std::string text = flags_.text("endpoints");
@@ -103,22 +114,16 @@ std::optional<std::vector<Endpoint>> Cli::endpoints(int* exit) const {
     const std::string part{rest.substr(0, rest.find(','))};
     rest.remove_prefix(std::min(part.size() + 1, rest.size()));
     const std::optional<Endpoint> at = endpoint_of(part, asks_for_tls(flags_));
-    if (!at) {
-      *exit = usage("--endpoints: \"" + part + "\" is not HOST:PORT.");
-      return std::nullopt;
-    }
+    if (!at) return std::unexpected(usage("--endpoints: \"" + part + "\" is not HOST:PORT."));
     out.push_back(*at);
   }
-  if (out.empty()) {
-    *exit = usage("--endpoints is empty; expected HOST:PORT,...");
-    return std::nullopt;
-  }
+  if (out.empty()) return std::unexpected(usage("--endpoints is empty; expected HOST:PORT,..."));
   return out;
 }
 
-std::optional<std::vector<PeerStatus>> Cli::members(int* exit) {
-  const auto all = endpoints(exit);
-  if (!all) return std::nullopt;
+OrExit<std::vector<PeerStatus>> Cli::members() {
+  const auto all = endpoints();
+  if (!all) return std::unexpected(all.error());
   ApiAnswer answer;
   for (const Endpoint& at : *all) {
     answer = client_->ask({at, "GET", "/api/v1/members", ""});
@@ -127,27 +132,25 @@ std::optional<std::vector<PeerStatus>> Cli::members(int* exit) {
       return std::move(result->members);
     }
   }
-  *exit = unreachable(answer, false);
-  return std::nullopt;
+  return std::unexpected(unreachable(answer, false));
 }
 
-std::optional<std::vector<PeerStatus>> Cli::members_to_ask(int* exit) {
-  auto list = members(exit);
-  if (!list) return std::nullopt;
-  const auto all = endpoints(exit);
+OrExit<std::vector<PeerStatus>> Cli::members_to_ask() {
+  auto list = members();
+  if (!list) return std::unexpected(list.error());
+  const auto all = endpoints();
   std::optional<ApiAnswer> problem;
   for (const Endpoint& at : *all) {
     problem = log_in(at);
     if (!problem) return list;
     if (problem->failure == ApiAnswer::Failure::kNone) break;
   }
-  *exit = problem->failure == ApiAnswer::Failure::kNone ? refuse(*problem, true)
-                                                        : unreachable(*problem, false);
-  return std::nullopt;
+  return std::unexpected(problem->failure == ApiAnswer::Failure::kNone
+                             ? refuse(*problem, true)
+                             : unreachable(*problem, false));
 }
 
-std::optional<std::vector<KeyspaceRule>> Cli::ap_keyspaces(const std::vector<PeerStatus>& members,
-                                                           int* exit) {
+OrExit<std::vector<KeyspaceRule>> Cli::ap_keyspaces(const std::vector<PeerStatus>& members) {
   Request request;
   request.body = KeyspaceRequest{};
   const std::string wanted = flags_.text("keyspace");
@@ -164,46 +167,42 @@ std::optional<std::vector<KeyspaceRule>> Cli::ap_keyspaces(const std::vector<Pee
         return rule.mode == Mode::kAp && (!one || rule.prefix == wanted);
       });
     } else if (answer.reply.mode == Mode::kCp) {
-      *exit = refuse(answer, true);
-      return std::nullopt;
+      return std::unexpected(refuse(answer, true));
     }
     break;
   }
   if (found.empty() && one) {
     complain("AP keyspace " + printable(wanted) + " not found; see capstan keyspace list.");
-    *exit = kExitNotFound;
-    return std::nullopt;
+    return std::unexpected(kExitNotFound);
   }
   if (found.empty()) found.push_back({.epoch = {}});
   return found;
 }
 
-std::optional<ApiAnswer> Cli::get(const std::string& path, int* exit) {
-  return send({{}, "GET", path, ""}, false, exit);
-}
+OrExit<ApiAnswer> Cli::get(const std::string& path) { return send({{}, "GET", path, ""}, false); }
 
-std::optional<ApiAnswer> Cli::send(ApiCall call, bool is_write, int* exit) {
+OrExit<ApiAnswer> Cli::send(ApiCall call, bool is_write) {
   std::vector<Endpoint> targets;
   if (flags_.has("node")) {
     const std::string name = flags_.text("node");
-    const auto list = members(exit);
-    if (!list) return std::nullopt;
+    const auto list = members();
+    if (!list) return std::unexpected(list.error());
     const auto found = std::ranges::find(*list, name, &PeerStatus::name);
     if (found == list->end()) {
       std::vector<std::string> names;
       for (const PeerStatus& member : *list) names.push_back(member.name);
-      *exit = usage("unknown member " + name + "; the members are " + listed(names) + ".");
-      return std::nullopt;
+      return std::unexpected(
+          usage("unknown member " + name + "; the members are " + listed(names) + "."));
     }
     const std::optional<Endpoint> at = client_address(*found);
     if (!at) {
-      *exit = usage("the client address of " + name + " is not known yet; use --endpoints.");
-      return std::nullopt;
+      return std::unexpected(
+          usage("the client address of " + name + " is not known yet; use --endpoints."));
     }
     targets = {*at};
   } else {
-    const auto all = endpoints(exit);
-    if (!all) return std::nullopt;
+    const auto all = endpoints();
+    if (!all) return std::unexpected(all.error());
     targets = *all;
   }
   const auto attempt = [&] {
@@ -227,20 +226,24 @@ std::optional<ApiAnswer> Cli::send(ApiCall call, bool is_write, int* exit) {
     set_reply(answer, refused(Reason::kLimitExceeded, answer.why + ". Read the data in pages."));
   }
   if (answer.failure == ApiAnswer::Failure::kNone) return answer;
-  *exit = unreachable(answer, is_write);
-  return std::nullopt;
+  return std::unexpected(unreachable(answer, is_write));
 }
 
-std::optional<ApiAnswer> Cli::ask(RequestBody body, int* exit, Micros timeout) {
+OrExit<ApiAnswer> Cli::ask(RequestBody body, Micros timeout) {
   Request request;
   request.timeout = timeout;
   request.body = std::move(body);
   request.request_id = flags_.text("request-id");
   if (std::optional<std::string> json = encode_if_utf8(request)) {
-    return send({{}, "POST", "/api/v1/kv", *std::move(json)}, is_write(request.body), exit);
+    return send({{}, "POST", "/api/v1/kv", *std::move(json)}, is_write(request.body));
   }
-  *exit = usage(kNotUtf8);
-  return std::nullopt;
+  return std::unexpected(usage(kNotUtf8));
+}
+
+OrExit<ApiAnswer> Cli::ask_ok(RequestBody body, Micros timeout) {
+  OrExit<ApiAnswer> answer = ask(std::move(body), timeout);
+  if (!answer || answer->reply.outcome == Outcome::kOk) return answer;
+  return std::unexpected(refuse(*answer, false));
 }
 
 std::vector<Asked> Cli::ask_each(const std::vector<PeerStatus>& members, const std::string& method,

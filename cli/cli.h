@@ -4,8 +4,11 @@
 #include <expected>
 #include <optional>
 #include <string>
+#include <utility>
+#include <variant>
 #include <vector>
 
+#include "cli/subcommand.h"
 #include "node/admin/api_client.h"
 #include "node/config/exit_codes.h"
 #include "node/config/options.h"
@@ -23,11 +26,24 @@ struct Asked {
 // "served by 127.0.0.1:2379 in 161.5 ms"
 std::string served_by(const ApiAnswer& answer);
 
+// The --json output of a command that asks every node. `answers` are comma-separated JSON objects.
+std::string nodes_json(const std::string& answers);
+
+// A value, or the exit code of a failure that has already been reported.
+template <class T>
+using OrExit = std::expected<T, int>;
+
+// An answer whose body is a `Body`.
+template <class Body>
+struct AnswerWith : ApiAnswer {
+  const Body& result() const { return std::get<Body>(reply.body); }
+};
+
 // One run of a command that asks nodes.
 class Cli {
  public:
-  // Parses; on a mistake prints the sentence and returns exit 2 through the error.
-  static std::expected<Cli, int> open(std::string_view command, std::span<const std::string> args);
+  // Fails if the TLS flags are invalid.
+  static OrExit<Cli> open(const Invocation& call, Parsed flags);
 
   const Parsed& flags() const { return flags_; }
   const std::vector<std::string>& words() const { return flags_.words; }
@@ -37,24 +53,38 @@ class Cli {
   bool verbose() const { return flags_.on("verbose"); }
   ApiClient& client() { return *client_; }
 
-  // Asks the member of --node, else the first of --endpoints that answers. Nullopt: nobody did, and
-  // it has been said; leave with `*exit`.
-  std::optional<ApiAnswer> get(const std::string& path, int* exit);
+  // Asks the member of --node, else the first of --endpoints that answers.
+  OrExit<ApiAnswer> get(const std::string& path);
   // The same of /api/v1/kv, under --request-id where the command has it. `timeout` is for the
   // server; 0 selects its default.
-  std::optional<ApiAnswer> ask(RequestBody body, int* exit, Micros timeout = 0);
+  OrExit<ApiAnswer> ask(RequestBody body, Micros timeout = 0);
+  // Like ask(), but reports a reply whose outcome is not kOk as a refusal.
+  OrExit<ApiAnswer> ask_ok(RequestBody body, Micros timeout = 0);
+  // Like ask(), but reports a reply without a `Body` as a refusal.
+  template <class Body>
+  OrExit<AnswerWith<Body>> ask_for(RequestBody body, bool is_read) {
+    OrExit<ApiAnswer> answer = ask(std::move(body));
+    if (!answer) return std::unexpected(answer.error());
+    if (std::holds_alternative<Body>(answer->reply.body))
+      return AnswerWith<Body>{*std::move(answer)};
+    return std::unexpected(refuse(*answer, is_read));
+  }
   // Every configured member as the first endpoint that answers knows them.
-  std::optional<std::vector<PeerStatus>> members(int* exit);
+  OrExit<std::vector<PeerStatus>> members();
   // The same to ask each of them through client(): logged in, if --user says so. A token is good at
   // all.
-  std::optional<std::vector<PeerStatus>> members_to_ask(int* exit);
+  OrExit<std::vector<PeerStatus>> members_to_ask();
   // All at once; `bodies` one a member, or none.
   std::vector<Asked> ask_each(const std::vector<PeerStatus>& members, const std::string& method,
                               const std::string& path, const std::vector<std::string>& bodies = {});
   // The AP keyspaces, as the first of these members that answers knows them: that of --keyspace, or
   // all. Where the cluster has none, one without an epoch, which asks about its own keys.
-  std::optional<std::vector<KeyspaceRule>> ap_keyspaces(const std::vector<PeerStatus>& members,
-                                                        int* exit);
+  OrExit<std::vector<KeyspaceRule>> ap_keyspaces(const std::vector<PeerStatus>& members);
+
+  // The first argument, if the descriptor lists it as a verb. `hint` ends the usage error.
+  OrExit<std::string> verb(const std::string& hint) const;
+  // True if --confirm, or else the answer to `prompt` on a terminal, repeats `name`.
+  bool confirmed(const std::string& name, const std::string& prompt) const;
 
   // The key, or with --prefix all that start with it.
   KeyRange range_of(const std::string& key) const;
@@ -75,14 +105,14 @@ class Cli {
   int refuse(const ApiAnswer& answer, bool is_read);
   // A request that nobody answered. Returns the exit code.
   int unreachable(const ApiAnswer& answer, bool is_write) const;
-  int usage(const std::string& sentence) const;
+  int usage(const std::string& sentence) const { return call_.fail(sentence); }
 
   const Ink& out_ink() const { return out_; }
 
  private:
-  Cli() = default;
-  std::optional<std::vector<Endpoint>> endpoints(int* exit) const;
-  std::optional<ApiAnswer> send(ApiCall call, bool is_write, int* exit);
+  Cli(const Invocation& call, Parsed flags) : call_(call), flags_(std::move(flags)) {}
+  OrExit<std::vector<Endpoint>> endpoints() const;
+  OrExit<ApiAnswer> send(ApiCall call, bool is_write);
   // Logs in there, once, if --user says so. Nullopt: it did, or need not; else what came back.
   std::optional<ApiAnswer> log_in(const Endpoint& at);
   // The way out of a refusal for want of a quorum, as a sentence; empty: none is known.
@@ -90,7 +120,7 @@ class Cli {
 
   bool logged_in_ = false;
   std::optional<std::string> password_;  // kept, so that a second login does not prompt
-  std::string command_;
+  Invocation call_;
   Parsed flags_;
   std::shared_ptr<net::TlsContext> tls_;
   std::unique_ptr<ApiClient> client_;

@@ -1,11 +1,9 @@
 // capstan auth, user, role: who may do what, once auth is on.
 #include <algorithm>
-#include <iostream>
 #include <span>
 #include <string>
 
 #include "cli/cli.h"
-#include "cli/commands.h"
 #include "core/api/key_range.h"
 #include "net/service/json_text.h"
 
@@ -26,9 +24,8 @@ int say(Cli& cli, const ApiAnswer& answer, const std::string& result) {
 }
 
 int carry_out(Cli& cli, AuthRequest request, const std::string& done) {
-  int exit = kExitDone;
-  const auto answer = cli.ask(std::move(request), &exit);
-  if (!answer) return exit;
+  const auto answer = cli.ask(std::move(request));
+  if (!answer) return answer.error();
   const Outcome outcome = answer->reply.outcome;
   const std::string scope = outcome == Outcome::kOkLocal ? "ok (local): " : "";
   return say(cli, *answer, outcome_sign(outcome, cli.out_ink()) + scope + done);
@@ -37,11 +34,8 @@ int carry_out(Cli& cli, AuthRequest request, const std::string& done) {
 // A question; `text` makes its answer readable.
 template <class Text>
 int look(Cli& cli, AuthRequest request, Text text) {
-  int exit = kExitDone;
-  const auto answer = cli.ask(std::move(request), &exit);
-  if (!answer) return exit;
-  const auto* result = std::get_if<AuthResult>(&answer->reply.body);
-  return result == nullptr ? cli.refuse(*answer, true) : say(cli, *answer, text(cli, *result));
+  const auto answer = cli.ask_for<AuthResult>(std::move(request), true);
+  return answer ? say(cli, *answer, text(cli, answer->result())) : answer.error();
 }
 
 std::string lines_of(const Cli& cli, const AuthResult& result) {
@@ -94,82 +88,73 @@ std::string permissions_text(const AuthResult& result, bool plain) {
   return text;
 }
 
-}  // namespace
-
-int auth_command(Args args) {
-  auto cli = Cli::open("auth", args);
-  if (!cli) return cli.error();
-  const std::vector<std::string>& words = cli->words();
+int auth_command(Cli& cli) {
+  const std::vector<std::string>& words = cli.words();
   const std::string verb = words.size() == 1 ? words[0] : "";
   if (verb == "enable") {
-    return carry_out(*cli, {.action = Action::kEnable},
+    return carry_out(cli, {.action = Action::kEnable},
                      "authentication enabled: clients must log in (--user=NAME)");
   }
   if (verb == "disable") {
-    return carry_out(*cli, {.action = Action::kDisable},
+    return carry_out(cli, {.action = Action::kDisable},
                      "authentication disabled: all clients have full access");
   }
   if (verb == "status") {
-    return look(*cli, {.action = Action::kStatus}, [](const Cli&, const AuthResult& result) {
+    return look(cli, {.action = Action::kStatus}, [](const Cli&, const AuthResult& result) {
       return std::string(result.enabled ? "on" : "off") + "\trevision " +
              std::to_string(result.revision);
     });
   }
-  return cli->usage("expected a subcommand: enable, disable or status.");
+  return cli.usage("expected a subcommand: enable, disable or status.");
 }
 
-int user_command(Args args) {
-  auto cli = Cli::open("user", args);
-  if (!cli) return cli.error();
-  const std::vector<std::string>& words = cli->words();
+int user_command(Cli& cli) {
+  const std::vector<std::string>& words = cli.words();
   const std::string verb = words.empty() ? "list" : words[0];
   if (verb == "list" && words.size() <= 1) {
-    return look(*cli, {.action = Action::kUsers}, lines_of);
+    return look(cli, {.action = Action::kUsers}, lines_of);
   }
   if (words.size() == 2) {
     const std::string& name = words[1];
-    if (verb == "add") return set_password(*cli, Action::kAddUser, name, "added ");
+    if (verb == "add") return set_password(cli, Action::kAddUser, name, "added ");
     if (verb == "password") {
-      return set_password(*cli, Action::kSetPassword, name, "changed the password of ");
+      return set_password(cli, Action::kSetPassword, name, "changed the password of ");
     }
-    if (verb == "show") return look(*cli, {.action = Action::kUser, .user = name}, lines_of);
+    if (verb == "show") return look(cli, {.action = Action::kUser, .user = name}, lines_of);
     if (verb == "delete") {
-      return carry_out(*cli, {.action = Action::kDeleteUser, .user = name}, "deleted " + name);
+      return carry_out(cli, {.action = Action::kDeleteUser, .user = name}, "deleted " + name);
     }
   }
   if (words.size() == 3 && (verb == "grant" || verb == "revoke")) {
     const bool grants = verb == "grant";
-    return carry_out(*cli,
+    return carry_out(cli,
                      {.action = grants ? Action::kGrantRole : Action::kRevokeRole,
                       .user = words[1],
                       .role = words[2]},
                      words[1] + (grants ? " has" : " no longer has") + " the role " + words[2]);
   }
-  return cli->usage(
+  return cli.usage(
       "expected one of: list, add NAME[:PASSWORD], delete NAME, password NAME, show NAME, grant "
       "NAME ROLE, revoke NAME ROLE.");
 }
 
-int role_command(Args args) {
-  auto cli = Cli::open("role", args);
-  if (!cli) return cli.error();
-  const std::vector<std::string>& words = cli->words();
+int role_command(Cli& cli) {
+  const std::vector<std::string>& words = cli.words();
   const std::string verb = words.empty() ? "list" : words[0];
   if (verb == "list" && words.size() <= 1) {
-    return look(*cli, {.action = Action::kRoles}, lines_of);
+    return look(cli, {.action = Action::kRoles}, lines_of);
   }
   if (words.size() == 2) {
     AuthRequest request{.role = words[1]};
     if (verb == "show") {
       request.action = Action::kRole;
-      return look(*cli, std::move(request), [&](const Cli&, const AuthResult& result) {
-        return permissions_text(result, cli->plain());
+      return look(cli, std::move(request), [&](const Cli&, const AuthResult& result) {
+        return permissions_text(result, cli.plain());
       });
     }
     if (verb == "add" || verb == "delete") {
       request.action = verb == "add" ? Action::kAddRole : Action::kDeleteRole;
-      return carry_out(*cli, std::move(request),
-                       (verb == "add" ? "added " : "deleted ") + words[1]);
+      return carry_out(cli, std::move(request), (verb == "add" ? "added " : "deleted ") + words[1]);
     }
   }
   const auto access =
@@ -177,18 +162,58 @@ int role_command(Args args) {
   if (verb == "grant" && words.size() >= 4 && words.size() <= 5 && access != kAccessWords.end()) {
     AuthRequest request{.action = Action::kGrantPermission, .role = words[1]};
     request.permission = {static_cast<Permission::Kind>(access - kAccessWords.begin()),
-                          range_of(*cli, std::span(words).subspan(3))};
-    return carry_out(*cli, std::move(request),
+                          range_of(cli, std::span(words).subspan(3))};
+    return carry_out(cli, std::move(request),
                      words[1] + " was granted " + std::string(*access) + " permission");
   }
   if (verb == "revoke" && words.size() >= 3 && words.size() <= 4) {
     AuthRequest request{.action = Action::kRevokePermission, .role = words[1]};
-    request.permission.range = range_of(*cli, std::span(words).subspan(2));
-    return carry_out(*cli, std::move(request), words[1] + " no longer has this permission");
+    request.permission.range = range_of(cli, std::span(words).subspan(2));
+    return carry_out(cli, std::move(request), words[1] + " no longer has this permission");
   }
-  return cli->usage(
+  return cli.usage(
       "expected one of: list, add NAME, delete NAME, show NAME, grant NAME read|write|readwrite "
       "KEY [END], revoke NAME KEY [END].");
 }
+
+}  // namespace
+
+extern const Subcommand kAuthCommand{
+    .name = "auth",
+    .group = "Cluster",
+    .summary = "manage authentication and permissions",
+    .verbs = "enable disable status",
+    .run = auth_command,
+    .help = R"(capstan auth enable|disable|status [flags]    manage authentication
+
+    capstan user add root
+    capstan user grant root root
+    capstan auth enable                   requires user root with role root
+)"};
+
+extern const Subcommand kUserCommand{
+    .name = "user",
+    .group = "Cluster",
+    .verbs = "list add delete password show grant revoke",
+    .run = user_command,
+    .help = R"(capstan user list|add|delete|password|show|grant|revoke [flags]    manage users
+
+    capstan user add alice                prompts; or give alice:PASSWORD
+    capstan user grant alice readers
+    capstan user password alice           also invalidates the user's tokens
+)"};
+
+extern const Subcommand kRoleCommand{
+    .name = "role",
+    .group = "Cluster",
+    .verbs = "list add delete show grant revoke",
+    .run = role_command,
+    .help = R"(capstan role list|add|delete|show|grant|revoke [flags]    manage roles
+
+    capstan role add readers
+    capstan role grant readers read user/ --prefix
+    capstan role grant writers readwrite a f  the key range [a, f)
+    capstan role revoke readers user/ --prefix
+)"};
 
 }  // namespace capstan::node

@@ -13,7 +13,6 @@
 #include <vector>
 
 #include "cli/cli.h"
-#include "cli/commands.h"
 #include "core/storage/file.h"
 #include "net/client/http_client.h"
 #include "net/io/uv_loop.h"
@@ -224,11 +223,10 @@ int save_backup(Cli& cli, const std::string& path) {
   if (exists(target) && !is_regular_file(target)) {
     return cli.usage(path + " is not a regular file.");
   }
-  int exit = kExitDone;
-  const auto there = cli.get("/api/v1/status", &exit);  // also logs in
-  if (!there) return exit;
-  const auto keyspaces = cli.ask(KeyspaceRequest{}, &exit);
-  if (!keyspaces) return exit;
+  const auto there = cli.get("/api/v1/status");  // also logs in
+  if (!there) return there.error();
+  const auto keyspaces = cli.ask(KeyspaceRequest{});
+  if (!keyspaces) return keyspaces.error();
   NewFile file(path);
   if (!file.trouble().empty()) return cli.usage(file.trouble());
   auto backup = download_backup(cli, there->at, file);
@@ -253,23 +251,35 @@ int save_backup(Cli& cli, const std::string& path) {
   return kExitDone;
 }
 
-}  // namespace
-
-int backup_command(Args args) {
-  auto cli = Cli::open("backup", args);
-  if (!cli) return cli.error();
-  const bool verify = cli->flags().on("verify");
-  if (cli->words().size() != 1 || cli->words()[0].empty()) {
-    return cli->usage(verify ? "expected a backup file: capstan backup --verify FILE"
-                             : "expected an output file: capstan backup FILE");
+int backup_command(Cli& cli) {
+  const bool verify = cli.flags().on("verify");
+  if (cli.words().size() != 1 || cli.words()[0].empty()) {
+    return cli.usage(verify ? "expected a backup file: capstan backup --verify FILE"
+                            : "expected an output file: capstan backup FILE");
   }
   // As a standing setting, it would make every backup job succeed without saving anything.
-  if (verify && cli->flags().source("verify") != Source::kFlag) {
-    return cli->usage(cli->flags().with_sources("--verify is accepted only on the command line."));
+  if (verify && cli.flags().source("verify") != Source::kFlag) {
+    return cli.usage(cli.flags().with_sources("--verify is accepted only on the command line."));
   }
-  const auto path = expand_home(cli->words()[0], process_environment());
-  if (!path) return cli->usage("cannot expand " + cli->words()[0] + ": HOME is not set.");
-  return verify ? verify_backup(*cli, *path) : save_backup(*cli, *path);
+  const auto path = expand_home(cli.words()[0], process_environment());
+  if (!path) return cli.usage("cannot expand " + cli.words()[0] + ": HOME is not set.");
+  return verify ? verify_backup(cli, *path) : save_backup(cli, *path);
 }
+
+}  // namespace
+
+extern const Subcommand kBackupCommand{
+    .name = "backup",
+    .group = "Cluster",
+    .summary = "save or verify a backup",
+    .run = backup_command,
+    .help = R"(capstan backup FILE [flags]    save all data of a running cluster
+
+    capstan backup FILE             like etcdctl snapshot save
+    capstan backup --verify FILE    check a file and list its contents
+
+FILE appears only when it is complete and synced. A warning names unreachable
+members that may hold additional writes.
+)"};
 
 }  // namespace capstan::node

@@ -101,16 +101,14 @@ std::string json_with(const std::string& answer, const std::vector<KeyspaceRule>
 }  // namespace
 
 int print_certificates(Cli& cli, const std::string& prefix, Epoch only) {
-  int exit = kExitDone;
-  const auto members = cli.members(&exit);
-  if (!members) return exit;
-  const auto answer = cli.ask(
+  const auto members = cli.members();
+  if (!members) return members.error();
+  const auto answer = cli.ask_for<KeyspacesResult>(
       KeyspaceRequest{.action = KeyspaceRequest::Action::kCertificates, .rule = {.prefix = prefix}},
-      &exit);
-  if (!answer) return exit;
-  const auto* kept = std::get_if<KeyspacesResult>(&answer->reply.body);
-  if (kept == nullptr) return cli.refuse(*answer, true);
-  std::vector<KeyspaceRule> rules = kept->rules;
+      true);
+  if (!answer) return answer.error();
+  const KeyspacesResult& kept = answer->result();
+  std::vector<KeyspaceRule> rules = kept.rules;
   if (!rules.empty()) rules.back().proof.after = writes_since(cli, rules.back().epoch, *members);
   std::erase_if(rules, [only](const KeyspaceRule& rule) { return only && rule.epoch != only; });
   if (cli.json()) {
@@ -119,7 +117,7 @@ int print_certificates(Cli& cli, const std::string& prefix, Epoch only) {
   }
   std::string out;
   for (const KeyspaceRule& rule : rules) {
-    const bool holds = rule.epoch == kept->rules.back().epoch;
+    const bool holds = rule.epoch == kept.rules.back().epoch;
     out += (out.empty() ? "" : "\n") + certificate(rule, holds, *members);
   }
   cli.print(out.empty() ? printable(prefix) + " has not changed mode since it was created." : out);

@@ -1,10 +1,9 @@
 // capstan status, lab.
+#include "cli/commands_cluster.h"
+
 #include <algorithm>
-#include <set>
 #include <string>
 
-#include "cli/cli.h"
-#include "cli/commands.h"
 #include "cli/status_table.h"
 #include "net/http/json_api.h"
 #include "net/peer/faults.h"
@@ -25,24 +24,32 @@ std::string short_failure(const ApiAnswer& answer) {
   }
 }
 
+int status_command(Cli& cli) {
+  if (!cli.words().empty()) {
+    return cli.usage("expected no arguments; use --node=NAME to query one node.");
+  }
+  return show_status(cli, {});
+}
+
 }  // namespace
 
-int status_command(Args args) {
-  auto cli = Cli::open("status", args);
-  if (!cli) return cli.error();
-  if (!cli->words().empty()) {
-    return cli->usage("expected no arguments; use --node=NAME to query one node.");
-  }
-  return show_status(*cli, {});
-}
+extern const Subcommand kStatusCommand{
+    .name = "status",
+    .group = "Cluster",
+    .summary = "show reachability, leader and convergence",
+    .asks_all_members = true,
+    .run = status_command,
+    .help = R"(capstan status [flags]    show reachability, leader and convergence
+
+The command queries every node. With --node, it shows one node's view.
+)"};
 
 int show_status(Cli& cli, Epoch keyspace) {
   std::string path = "/api/v1/status";
   if (keyspace) path += "?epoch=" + std::to_string(keyspace.value);
-  int exit = kExitDone;
   if (cli.flags().has("node")) {
-    const auto answer = cli.get(path, &exit);
-    if (!answer) return exit;
+    const auto answer = cli.get(path);
+    if (!answer) return answer.error();
     if (cli.json()) {
       cli.print(answer->json);
       return kExitDone;
@@ -52,8 +59,8 @@ int show_status(Cli& cli, Epoch keyspace) {
     cli.print(cli.plain() ? status_plain({view}) : status_table({view}));
     return kExitDone;
   }
-  const auto members = cli.members(&exit);
-  if (!members) return exit;
+  const auto members = cli.members();
+  if (!members) return members.error();
   const std::vector<Asked> asked = cli.ask_each(*members, "GET", path);
   std::vector<NodeView> views;
   std::string json;
@@ -71,7 +78,7 @@ int show_status(Cli& cli, Epoch keyspace) {
     views.push_back(std::move(view));
   }
   if (cli.json()) {
-    cli.print(R"({"v":1,"outcome":"ok","nodes":[)" + json + "]}");
+    cli.print(nodes_json(json));
   } else {
     cli.print(cli.plain() ? status_plain(views) : status_table(views));
   }
@@ -84,12 +91,12 @@ namespace {
 
 using Kind = net::LabCommand::Kind;
 
-struct Plan {
+struct FaultPlan {
   std::vector<net::LabCommand> commands = {};  // one a member
   std::vector<std::string> notes = {};
   std::string done = {};  // what to say when all are told
 };
-using Planned = std::expected<Plan, std::string>;  // or what is wrong with the words
+using Planned = std::expected<FaultPlan, std::string>;  // or what is wrong with the words
 
 constexpr char kSooner[] = "; to heal earlier, run: capstan lab heal";
 
@@ -104,8 +111,8 @@ Planned plan_cut(const Cli& cli, const std::string& verb, const std::vector<std:
   const Result<net::Cut> cut =
       verb == "cut" ? net::parse_cut(text, names) : net::parse_oneway(text, names);
   if (!cut) return std::unexpected(cut.error().context);
-  Plan plan{.notes = cut->notes,
-            .done = "partitioned for " + duration_text(cli.flags().micros("for")) + kSooner};
+  FaultPlan plan{.notes = cut->notes,
+                 .done = "partitioned for " + duration_text(cli.flags().micros("for")) + kSooner};
   for (const std::string& name : names) {
     net::LabCommand command;
     command.kind = Kind::kDrop;
@@ -135,7 +142,7 @@ Planned plan_hindrance(const Cli& cli, const std::string& verb,
   }
   const Result<net::Cut> cut = net::parse_cut(words_from(cli, 2), names, form);
   if (!cut) return std::unexpected(cut.error().context);
-  Plan plan;
+  FaultPlan plan;
   for (const std::string& name : names) {
     net::LabCommand command{.kind = delays ? Kind::kDelay : Kind::kLoss};
     command.for_micros = cli.flags().micros("for");
@@ -183,7 +190,7 @@ Planned plan_disk(const Cli& cli, const std::vector<std::string>& names) {
   }
   const auto hit = nodes_from(cli, 2, "disk 200ms", names);
   if (!hit) return std::unexpected(hit.error());
-  Plan plan;
+  FaultPlan plan;
   for (const std::string& name : names) {
     net::LabCommand& command = plan.commands.emplace_back();
     if (std::ranges::find(*hit, name) == hit->end()) continue;
@@ -200,7 +207,7 @@ Planned plan_disk(const Cli& cli, const std::vector<std::string>& names) {
 Planned plan_blow(const Cli& cli, const std::string& verb, const std::vector<std::string>& names) {
   const auto hit = nodes_from(cli, 1, verb, names);
   if (!hit) return std::unexpected(hit.error());
-  Plan plan;
+  FaultPlan plan;
   for (const std::string& name : names) {
     net::LabCommand& command = plan.commands.emplace_back();
     if (std::ranges::find(*hit, name) == hit->end()) continue;
@@ -222,9 +229,9 @@ Planned plan_lab(const Cli& cli, const std::string& verb, const std::vector<Peer
   if (verb == "disk") return plan_disk(cli, names);
   if (verb == "pause" || verb == "kill") return plan_blow(cli, verb, names);
   const bool heals = verb == "heal";
-  return Plan{.commands = std::vector<net::LabCommand>(members.size(),
-                                                       {.kind = heals ? Kind::kHeal : Kind::kShow}),
-              .done = heals ? "healed: injected network and disk faults removed" : ""};
+  return FaultPlan{.commands = std::vector<net::LabCommand>(
+                       members.size(), {.kind = heals ? Kind::kHeal : Kind::kShow}),
+                   .done = heals ? "healed: injected network and disk faults removed" : ""};
 }
 
 std::string describe_faults(const std::string& name, const std::vector<net::LabFault>& faults) {
@@ -236,63 +243,82 @@ std::string describe_faults(const std::string& name, const std::vector<net::LabF
   return out;
 }
 
-}  // namespace
+int lab_command(Cli& cli) {
+  const auto chosen = cli.verb("try cut n1 or heal, or see capstan help lab.");
+  if (!chosen) return chosen.error();
+  const std::string& verb = *chosen;
+  const auto members = cli.members();
+  if (!members) return members.error();
 
-int lab_command(Args args) {
-  auto cli = Cli::open("lab", args);
-  if (!cli) return cli.error();
-  const std::string verb = cli->words().empty() ? "" : cli->words()[0];
-  static constexpr std::string_view kVerbs[] = {"cut",  "oneway", "heal", "delay", "loss",
-                                                "disk", "pause",  "kill", "show"};
-  if (std::ranges::find(kVerbs, verb) == std::end(kVerbs)) {
-    const auto near = nearest(verb, kVerbs);
-    return cli->usage(
-        (verb.empty() ? "expected a subcommand" : "unknown subcommand \"" + verb + "\"") +
-        (near ? "; did you mean " + *near + "?"
-              : "; try cut n1 or heal, or see capstan help lab."));
-  }
-  int exit = kExitDone;
-  const auto members = cli->members(&exit);
-  if (!members) return exit;
-
-  if (cli->flags().micros("for") <= 0) return cli->usage("--for must be greater than 0.");
-  Planned plan = plan_lab(*cli, verb, *members);
-  if (!plan) return cli->usage(plan.error());
+  if (cli.flags().micros("for") <= 0) return cli.usage("--for must be greater than 0.");
+  Planned plan = plan_lab(cli, verb, *members);
+  if (!plan) return cli.usage(plan.error());
   std::vector<std::string> bodies;
   for (net::LabCommand& command : plan->commands) {
-    command.token = cli->flags().text("lab-token");
+    command.token = cli.flags().text("lab-token");
     bodies.push_back(net::encode_api_lab_command(command));
   }
-  const std::vector<Asked> asked = cli->ask_each(*members, "POST", "/api/v1/lab", bodies);
+  const std::vector<Asked> asked = cli.ask_each(*members, "POST", "/api/v1/lab", bodies);
 
   std::string shown, json;
   int missing = 0;
   for (const Asked& one : asked) {
     if (one.answer.failure != ApiAnswer::Failure::kNone) {
       ++missing;
-      cli->complain("note: " + one.member.name + " did not confirm the command: " +
-                    (one.at ? short_failure(one.answer) : "its client address is unknown") + ".");
+      cli.complain("note: " + one.member.name + " did not confirm the command: " +
+                   (one.at ? short_failure(one.answer) : "its client address is unknown") + ".");
       continue;
     }
     if (one.answer.reply.outcome == Outcome::kFailed) {
-      cli->complain(
+      cli.complain(
           one.member.name + " refused the command." +
           (verb == "show" ? "" : " Other nodes may have applied it; see capstan lab show."));
-      return cli->refuse(one.answer, false);
+      return cli.refuse(one.answer, false);
     }
     json += (json.empty() ? "" : ",") + one.answer.json;
     shown += describe_faults(one.member.name, one.answer.lab.faults);
   }
-  if (missing == static_cast<int>(asked.size())) return cli->unreachable(asked[0].answer, false);
-  for (const std::string& note : plan->notes) cli->complain("note: " + note);
-  if (cli->json()) {
-    cli->print(R"({"v":1,"outcome":"ok","nodes":[)" + json + "]}");
+  if (missing == static_cast<int>(asked.size())) return cli.unreachable(asked[0].answer, false);
+  for (const std::string& note : plan->notes) cli.complain("note: " + note);
+  if (cli.json()) {
+    cli.print(nodes_json(json));
   } else if (verb == "show") {
-    cli->print(shown);
+    cli.print(shown);
   } else {
-    cli->talk(plan->done);
+    cli.talk(plan->done);
   }
   return kExitDone;
 }
+
+}  // namespace
+
+extern const Subcommand kLabCommand{
+    .name = "lab",
+    .group = "Testing",
+    .summary = "inject network, disk and process faults",
+    .verbs = "cut oneway heal delay loss disk pause kill show",
+    .completes = Completes::kMembers,
+    .asks_all_members = true,
+    .run = lab_command,
+    .help = R"(capstan lab SUBCOMMAND ... [flags]    inject faults into nodes run with --lab
+
+    capstan lab cut n1                    isolate n1
+    capstan lab cut n1 / n2,n3            partition into two sides
+    capstan lab oneway n1 n2              drop frames from n1 to n2
+    capstan lab delay 100ms n1 / n2,n3    a bare number is milliseconds
+    capstan lab loss 20% n1 / n2
+    capstan lab disk 200ms n1             delay each disk write
+    capstan lab pause n2 --for=5s
+    capstan lab kill n2                   crash n2; it is not restarted
+    capstan lab show
+    capstan lab heal
+
+Faults run inside the nodes, need no root and expire after --for. Network faults
+affect only peer traffic. A new partition replaces the previous one. A delay or
+loss of 0 clears that fault. A delay must be below the election timeout.
+
+A pause blocks the event loop; ports stay open and pending disk writes finish.
+It lasts 10 s by default and 60 s at most. Only SIGKILL interrupts it.
+)"};
 
 }  // namespace capstan::node

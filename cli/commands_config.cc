@@ -5,11 +5,10 @@
 #include <string>
 #include <vector>
 
-#include "cli/commands.h"
 #include "cli/completion.h"
+#include "cli/subcommand.h"
 #include "node/config/exit_codes.h"
 #include "node/config/options.h"
-#include "node/config/output.h"
 #include "node/config/serve_config.h"
 
 namespace capstan::node {
@@ -32,11 +31,6 @@ constexpr char kFish[] = R"sh(function __capstan
 end
 complete -c capstan -f -a '(__capstan)'
 )sh";
-
-int complain(const std::string& sentence) {
-  write_text(stderr, "capstan " + sentence + "\n");
-  return kExitUsage;
-}
 
 std::string_view origin_of(Source source) {
   switch (source) {
@@ -74,17 +68,15 @@ Checked<ServeConfig> validate_for_serve(Parsed parsed) {
   return serve_config(parsed);
 }
 
-}  // namespace
-
-int config_command(Args args) {
-  if (args.empty() || ascii_lower(args[0]) != "show")
-    return complain("config: expected a subcommand. Usage: capstan config show [serve flags]");
-  const auto parsed = parse_command("serve", args.subspan(1));
-  if (!parsed) return complain("config: " + parsed.error().sentence);
+int config_command(const Invocation& call) {
+  if (call.args.empty() || ascii_lower(call.args[0]) != "show")
+    return call.fail("expected a subcommand. Usage: capstan config show [serve flags]");
+  const auto parsed = parse_command("serve", call.args.subspan(1));
+  if (!parsed) return call.fail(parsed.error().sentence);
   const auto config = validate_for_serve(*parsed);
-  if (!config) return complain("config: " + config.error().sentence);
+  if (!config) return call.fail(config.error().sentence);
   for (const std::string& note : config->notes) std::fprintf(stderr, "%s\n", note.c_str());
-  const auto file = find_config(option_table(), args.subspan(1), process_environment());
+  const auto file = find_config(option_table(), call.args.subspan(1), process_environment());
   std::printf("# Effective configuration of capstan serve%s\n",
               file && !file->path.empty() ? (", with " + file->path).c_str() : "");
   for (const Option& option : option_table()) {
@@ -97,26 +89,82 @@ int config_command(Args args) {
   return kExitDone;
 }
 
-int completion_command(Args args) {
-  const std::string shell = args.size() == 1 ? ascii_lower(args[0]) : "";
+int completion_command(const Invocation& call) {
+  const std::string shell = call.args.size() == 1 ? ascii_lower(call.args[0]) : "";
   const char* script = shell == "bash"   ? kBash
                        : shell == "zsh"  ? kZsh
                        : shell == "fish" ? kFish
                                          : nullptr;
-  if (script == nullptr) return complain("completion: expected one shell name: bash, zsh or fish.");
+  if (script == nullptr) return call.fail("expected one shell name: bash, zsh or fish.");
   std::fputs(script, stdout);
   return kExitDone;
 }
 
-int complete_command(Args args) {
-  std::vector<std::string> words(args.begin(), args.end());
+int complete_command(const Invocation& call) {
+  std::vector<std::string> words(call.args.begin(), call.args.end());
   if (!words.empty() && words[0] == "--") words.erase(words.begin());
   const std::string word = words.empty() ? "" : words.back();
   if (!words.empty()) words.pop_back();
   const auto endpoints = process_environment()("CAPSTAN_ENDPOINTS");
-  for (const std::string& one : completions(words, word, endpoints.value_or("127.0.0.1:2379")))
+  for (const std::string& one :
+       completions(call.registry, words, word, endpoints.value_or("127.0.0.1:2379")))
     std::printf("%s\n", one.c_str());
   return kExitDone;
 }
+
+}  // namespace
+
+extern const Subcommand kConfigCommand{
+    .name = "config",
+    .group = "Other",
+    .summary = "validate and print the configuration",
+    .verbs = "show",
+    .run = config_command,
+    .help = R"(capstan config show [serve flags]    validate and print settings and sources
+
+Each setting comes from the first of these sources that defines it:
+
+    1. a flag: --data-dir=DIR, --data-dir DIR or -data-dir DIR (-- ends flags)
+    2. a variable such as CAPSTAN_DATA_DIR
+    3. a variable such as ETCD_DATA_DIR, for serve flags shared with etcd
+    4. the configuration file, for commands that accept --config
+    5. the default
+
+The file is --config, or the first that exists of ./capstan.toml,
+$XDG_CONFIG_HOME/capstan/capstan.toml and /etc/capstan/capstan.toml:
+
+    mode = "cp"
+    name = "n1"
+    join = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
+
+Values have the same syntax in every source:
+
+    TIME, MS   250ms, 1.5s, 1h30m, 1d, 2w; a bare number is seconds (MS: ms)
+    BYTES      65536, 64KiB, 8Gi, 8GB; all units are powers of 1024
+    FILE, DIR  a leading ~ or ~USER expands, unless the path exists as written
+    HOST:PORT  also [IPV6]:PORT, :PORT or a URL; https:// requires TLS
+    X,...      comma-separated items, a repeated flag or a TOML array
+    keywords   any letter case: --mode=CP
+    booleans   true, yes, on, 1 or false, no, off, 0
+
+An omitted host means all IPv4 interfaces in a listen flag and 127.0.0.1
+elsewhere. A repeated single-valued flag prints a warning and uses the last
+value (--config uses the first).
+)"};
+
+extern const Subcommand kCompletionCommand{
+    .name = "completion",
+    .group = "Other",
+    .summary = "print a shell completion script",
+    .verbs = "bash zsh fish",
+    .run = completion_command,
+    .help = R"(capstan completion bash|zsh|fish    print a shell completion script
+
+    source <(capstan completion bash)
+    capstan completion bash > /etc/bash_completion.d/capstan
+    capstan completion fish > ~/.config/fish/completions/capstan.fish
+)"};
+
+extern const Subcommand kCompleteCommand{.name = "complete", .run = complete_command};
 
 }  // namespace capstan::node

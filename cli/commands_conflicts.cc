@@ -9,7 +9,6 @@
 #include <vector>
 
 #include "cli/cli.h"
-#include "cli/commands.h"
 #include "cli/tables.h"
 #include "datatypes/element.h"
 #include "net/http/json_api.h"
@@ -48,12 +47,11 @@ bool read_log(Cli& cli, const Endpoint& at, Epoch keyspace, std::map<std::string
 
 // What all members have noted, by the id of the write that lost. Each notes what it saw itself;
 // each keyspace counts its writes by itself, so two may have lost one of the same id.
-std::optional<std::multimap<std::string, Conflict>> all_conflicts(Cli& cli, std::uint64_t& dropped,
-                                                                  int* exit) {
-  const auto members = cli.members_to_ask(exit);
-  if (!members) return std::nullopt;
-  const auto keyspaces = cli.ap_keyspaces(*members, exit);
-  if (!keyspaces) return std::nullopt;
+OrExit<std::multimap<std::string, Conflict>> all_conflicts(Cli& cli, std::uint64_t& dropped) {
+  const auto members = cli.members_to_ask();
+  if (!members) return std::unexpected(members.error());
+  const auto keyspaces = cli.ap_keyspaces(*members);
+  if (!keyspaces) return std::unexpected(keyspaces.error());
   std::multimap<std::string, Conflict> all;
   std::set<std::string> missing;
   std::optional<ApiAnswer> refused;
@@ -66,10 +64,7 @@ std::optional<std::multimap<std::string, Conflict>> all_conflicts(Cli& cli, std:
       if (!at || !read_log(cli, *at, keyspace.epoch, lost, dropped_here, refused)) {
         missing.insert(member.name);
       }
-      if (refused) {
-        *exit = cli.refuse(*refused, true);
-        return std::nullopt;
-      }
+      if (refused) return std::unexpected(cli.refuse(*refused, true));
     }
     all.merge(lost);
     dropped += dropped_here;
@@ -91,88 +86,106 @@ Micros now() {
       .count();
 }
 
-}  // namespace
-
-int conflicts_command(Args args) {
-  auto cli = Cli::open("conflicts", args);
-  if (!cli) return cli.error();
-  if (cli->words().size() > 1) {
-    return cli->usage("expected at most one key: capstan conflicts [KEY]");
+int conflicts_command(Cli& cli) {
+  if (cli.words().size() > 1) {
+    return cli.usage("expected at most one key: capstan conflicts [KEY]");
   }
-  int exit = kExitDone;
   std::uint64_t dropped = 0;
-  const auto all = all_conflicts(*cli, dropped, &exit);
-  if (!all) return exit;
+  const auto all = all_conflicts(cli, dropped);
+  if (!all) return all.error();
   std::vector<const Conflict*> shown;
   for (const auto& [id, conflict] : *all) {
     const bool wanted =
-        cli->words().empty() || conflict.key == cli->words()[0] ||
-        (is_element(conflict.key) && collection_of(conflict.key).key == cli->words()[0]);
+        cli.words().empty() || conflict.key == cli.words()[0] ||
+        (is_element(conflict.key) && collection_of(conflict.key).key == cli.words()[0]);
     if (wanted) shown.push_back(&conflict);
   }
   std::ranges::sort(shown, {}, &Conflict::loser_wall);
-  if (cli->json()) {
+  if (cli.json()) {
     ConflictsResult result;
     result.total = shown.size();
     result.dropped = dropped;
     for (const Conflict* one : shown) result.conflicts.push_back(*one);
-    cli->print(net::encode_api_summary(result));
+    cli.print(net::encode_api_summary(result));
     return kExitDone;
   }
   for (const Conflict* one : shown) {
     const std::string lost = value_of(one->loser_value, one->loser_deletes);
     const std::string won = value_of(one->winner_value, one->winner_deletes);
-    if (cli->plain()) {
-      cli->print(row_text(one->key) + "\t" + one->loser_id + "\t" + lost + "\t" + one->winner_id +
-                 "\t" + won);
+    if (cli.plain()) {
+      cli.print(row_text(one->key) + "\t" + one->loser_id + "\t" + lost + "\t" + one->winner_id +
+                "\t" + won);
     } else {
-      cli->print(row_text(one->key) + "  " + lost + "  lost to  " + won + "  " +
-                 duration_text(std::max<Micros>(now() - one->loser_wall, 0)) + " ago  " +
-                 one->loser_id);
+      cli.print(row_text(one->key) + "  " + lost + "  lost to  " + won + "  " +
+                duration_text(std::max<Micros>(now() - one->loser_wall, 0)) + " ago  " +
+                one->loser_id);
     }
   }
-  if (shown.empty()) cli->talk("(no write was lost to a concurrent write)");
-  if (!shown.empty()) cli->talk("(capstan restore ID reapplies a lost write as a new write)");
+  if (shown.empty()) cli.talk("(no write was lost to a concurrent write)");
+  if (!shown.empty()) cli.talk("(capstan restore ID reapplies a lost write as a new write)");
   if (dropped > 0) {
-    cli->talk("(older conflicts with only their IDs retained: " + std::to_string(dropped) + ")");
+    cli.talk("(older conflicts with only their IDs retained: " + std::to_string(dropped) + ")");
   }
   return kExitDone;
 }
 
-int restore_lost_command(Args args) {
-  auto cli = Cli::open("restore", args);
-  if (!cli) return cli.error();
-  if (cli->words().size() != 1) {
-    return cli->usage(
+int restore_command(Cli& cli) {
+  if (cli.words().size() != 1) {
+    return cli.usage(
         "expected the ID of a lost write: capstan restore n1:3:17 (see capstan conflicts).");
   }
-  int exit = kExitDone;
   std::uint64_t dropped = 0;
-  const auto all = all_conflicts(*cli, dropped, &exit);
-  if (!all) return exit;
-  const auto [found, end] = all->equal_range(cli->words()[0]);
+  const auto all = all_conflicts(cli, dropped);
+  if (!all) return all.error();
+  const auto [found, end] = all->equal_range(cli.words()[0]);
   if (found == end) {
-    cli->complain("write " + printable(cli->words()[0]) +
-                  " is not in the conflict log; see capstan conflicts.");
+    cli.complain("write " + printable(cli.words()[0]) +
+                 " is not in the conflict log; see capstan conflicts.");
     return kExitNotFound;
   }
   const Conflict& lost = found->second;
   if (std::next(found) != end) {
-    return cli->usage("this write ID exists in several keyspaces, for the keys " +
-                      row_text(lost.key) + " and " + row_text(std::next(found)->second.key) +
-                      ". Select one with --keyspace=PREFIX. Nothing changed.");
+    return cli.usage("this write ID exists in several keyspaces, for the keys " +
+                     row_text(lost.key) + " and " + row_text(std::next(found)->second.key) +
+                     ". Select one with --keyspace=PREFIX. Nothing changed.");
   }
   if (is_element(lost.key)) {
-    cli->complain("cannot restore a hash field; use HSET in redis-cli for " + row_text(lost.key) +
-                  " " + value_of(lost.loser_value, lost.loser_deletes));
+    cli.complain("cannot restore a hash field; use HSET in redis-cli for " + row_text(lost.key) +
+                 " " + value_of(lost.loser_value, lost.loser_deletes));
     return kExitUsage;
   }
   RequestBody again = PutRequest{.key = lost.key, .value = lost.loser_value};
   if (lost.loser_deletes) again = DeleteRangeRequest{.range = {lost.key, ""}};
-  const auto answer = cli->ask(std::move(again), &exit);
-  if (!answer) return exit;
-  return cli->say_written(*answer, row_text(lost.key) + " restored to " +
-                                       value_of(lost.loser_value, lost.loser_deletes));
+  const auto answer = cli.ask(std::move(again));
+  if (!answer) return answer.error();
+  return cli.say_written(*answer, row_text(lost.key) + " restored to " +
+                                      value_of(lost.loser_value, lost.loser_deletes));
 }
+
+}  // namespace
+
+extern const Subcommand kConflictsCommand{
+    .name = "conflicts",
+    .group = "Data",
+    .summary = "show the conflict log (AP)",
+    .completes = Completes::kKey,
+    .run = conflicts_command,
+    .help = R"(capstan conflicts [KEY] [flags]    show the conflict log (AP)
+
+When two writes to a key are concurrent, the later one wins. This command
+collects the losing writes from all nodes. With --plain, the columns are key,
+losing ID, losing value, winning ID and winning value.
+)"};
+
+extern const Subcommand kRestoreCommand{
+    .name = "restore",
+    .group = "Data",
+    .summary = "reapply a write that lost a conflict (AP)",
+    .run = restore_command,
+    .help = R"(capstan restore ID [flags]    reapply a write that lost a conflict (AP)
+
+The value is written again and replaces the current one. An ID that is not in
+capstan conflicts exits with 3.
+)"};
 
 }  // namespace capstan::node

@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "cli/cli.h"
-#include "cli/commands.h"
 #include "net/http/json_api.h"
 
 namespace capstan::node {
@@ -48,15 +47,10 @@ Parts told_of(const ExplainResult& result) {
   return parts;
 }
 
-}  // namespace
-
-int explain_command(Args args) {
-  auto cli = Cli::open("explain", args);
-  if (!cli) return cli.error();
-  if (cli->words().size() != 1) return cli->usage("expected one key: capstan explain KEY");
-  int exit = kExitDone;
-  const auto members = cli->members_to_ask(&exit);
-  if (!members) return exit;
+int explain_command(Cli& cli) {
+  if (cli.words().size() != 1) return cli.usage("expected one key: capstan explain KEY");
+  const auto members = cli.members_to_ask();
+  if (!members) return members.error();
   std::map<Parts, std::pair<std::vector<std::string>, ExplainResult>> views;
   std::map<std::string, Conflict> lost;
   std::vector<std::string> silent;
@@ -68,14 +62,14 @@ int explain_command(Args args) {
       continue;
     }
     Request request;
-    request.body = ExplainRequest{cli->words()[0]};
+    request.body = ExplainRequest{cli.words()[0]};
     ApiAnswer answer =
-        cli->client().ask({*at, "POST", "/api/v1/kv", net::encode_api_request(request)});
+        cli.client().ask({*at, "POST", "/api/v1/kv", net::encode_api_request(request)});
     auto* result = std::get_if<ExplainResult>(&answer.reply.body);
     if (answer.failure != ApiAnswer::Failure::kNone) {
       silent.push_back(member.name);
     } else if (result == nullptr) {
-      return cli->refuse(answer, true);
+      return cli.refuse(answer, true);
     } else {
       json += (json.empty() ? "" : ",") + ("{\"name\":\"" + member.name + "\",") +
               answer.json.substr(1);
@@ -88,35 +82,49 @@ int explain_command(Args args) {
   const bool found = !lost.empty() || std::ranges::any_of(views, [](const auto& view) {
     return !view.second.second.parts.empty();
   });
-  if (cli->json()) {
+  if (cli.json()) {
     std::string missing;
     for (const std::string& name : silent) missing += (missing.empty() ? "\"" : ",\"") + name + '"';
-    cli->print(R"({"v":1,"outcome":"ok","nodes":[)" + json + R"(],"silent":[)" + missing + "]}");
+    cli.print(R"({"v":1,"outcome":"ok","nodes":[)" + json + R"(],"silent":[)" + missing + "]}");
     return found ? kExitDone : kExitNotFound;
   }
   for (const auto& [parts, seen] : views) {
     const auto& [names, view] = seen;
     std::string who;
     for (const std::string& name : names) who += (who.empty() ? "" : " ") + name;
-    if (view.parts.empty()) cli->print(who + "  (not found)");
-    for (const ExplainResult::Part& part : view.parts) cli->print(who + "  " + line_of(part));
+    if (view.parts.empty()) cli.print(who + "  (not found)");
+    for (const ExplainResult::Part& part : view.parts) cli.print(who + "  " + line_of(part));
   }
   if (views.size() > 1) {
-    cli->talk("(the replicas differ; they converge once they can reach each other)");
+    cli.talk("(the replicas differ; they converge once they can reach each other)");
   }
   for (const auto& [id, conflict] : lost) {
-    cli->print("lost  " + (conflict.loser_deletes ? "(deleted)" : printable(conflict.loser_value)) +
-               "  written " + ago(conflict.loser_wall) + "  " + id + ", overwritten by " +
-               conflict.winner_id);
+    cli.print("lost  " + (conflict.loser_deletes ? "(deleted)" : printable(conflict.loser_value)) +
+              "  written " + ago(conflict.loser_wall) + "  " + id + ", overwritten by " +
+              conflict.winner_id);
   }
   if (!lost.empty()) {
-    cli->talk(
+    cli.talk(
         "(the concurrent write with the latest timestamp wins; capstan restore ID reapplies a lost "
         "write)");
   }
-  if (!silent.empty()) cli->talk("(no response from " + listed(silent) + ")");
-  if (!found) cli->talk("(key not found, and no node has a tombstone or conflict for it)");
+  if (!silent.empty()) cli.talk("(no response from " + listed(silent) + ")");
+  if (!found) cli.talk("(key not found, and no node has a tombstone or conflict for it)");
   return found ? kExitDone : kExitNotFound;
 }
+
+}  // namespace
+
+extern const Subcommand kExplainCommand{
+    .name = "explain",
+    .group = "Data",
+    .summary = "show a key's state on every replica (AP)",
+    .completes = Completes::kKey,
+    .run = explain_command,
+    .help = R"(capstan explain KEY [flags]    show a key's state on every replica (AP)
+
+The output has the value, the write that set it, counter components, the expiry
+time and the losing writes.
+)"};
 
 }  // namespace capstan::node

@@ -2,15 +2,14 @@
 // keys are held in which mode.
 #include <algorithm>
 #include <chrono>
-#include <iostream>
 #include <map>
 #include <set>
 #include <string>
 #include <thread>
 
 #include "cli/cli.h"
-#include "cli/commands.h"
 #include "cli/commands_certificates.h"
+#include "cli/commands_cluster.h"
 #include "cli/commands_orphans.h"
 #include "cli/tables.h"
 #include "net/http/json_api.h"
@@ -18,21 +17,12 @@
 namespace capstan::node {
 namespace {
 
-std::optional<ApiAnswer> ask_for_all(Cli& cli, int* exit) {
-  auto answer = cli.ask(KeyspaceRequest{}, exit);
-  if (answer && !std::holds_alternative<KeyspacesResult>(answer->reply.body)) {
-    *exit = cli.refuse(*answer, true);
-    return std::nullopt;
-  }
-  return answer;
-}
-
-std::optional<KeyspaceRule> find_rule(Cli& cli, const std::string& prefix, int* exit,
-                                      const std::string& if_none = {}) {
-  const auto answer = ask_for_all(cli, exit);
-  if (!answer) return std::nullopt;
+OrExit<KeyspaceRule> find_rule(Cli& cli, const std::string& prefix,
+                               const std::string& if_none = {}) {
+  const auto answer = cli.ask_for<KeyspacesResult>(KeyspaceRequest{}, true);
+  if (!answer) return std::unexpected(answer.error());
   std::string known;
-  for (const KeyspaceRule& rule : std::get<KeyspacesResult>(answer->reply.body).rules) {
+  for (const KeyspaceRule& rule : answer->result().rules) {
     if (!prefix.empty() && rule.prefix == prefix) return rule;
     if (!rule.prefix.empty()) known += (known.empty() ? "" : ", ") + printable(rule.prefix);
   }
@@ -40,8 +30,7 @@ std::optional<KeyspaceRule> find_rule(Cli& cli, const std::string& prefix, int* 
                    ? if_none
                    : "unknown keyspace " + printable(prefix) +
                          "; existing keyspaces: " + (known.empty() ? "none" : known) + ".");
-  *exit = if_none.empty() ? kExitNotFound : kExitRefused;
-  return std::nullopt;
+  return std::unexpected(if_none.empty() ? kExitNotFound : kExitRefused);
 }
 
 std::string merge_of(const KeyspaceRule& rule) {
@@ -53,15 +42,14 @@ std::string name_of(const Cli& cli, const KeyspaceRule& rule) {
 }
 
 int list(Cli& cli) {
-  int exit = kExitDone;
-  const auto answer = ask_for_all(cli, &exit);
-  if (!answer) return exit;
+  const auto answer = cli.ask_for<KeyspacesResult>(KeyspaceRequest{}, true);
+  if (!answer) return answer.error();
   if (cli.json()) {
     cli.print(answer->json);
-    return exit;
+    return kExitDone;
   }
   std::vector<TableRow> rows{{"PREFIX", "MODE", "MERGE", "TYPES", "DURABILITY", "EPOCH"}};
-  for (const KeyspaceRule& rule : std::get<KeyspacesResult>(answer->reply.body).rules) {
+  for (const KeyspaceRule& rule : answer->result().rules) {
     rows.push_back({name_of(cli, rule), std::string(to_text(rule.mode)), merge_of(rule),
                     rule.takes().any() ? capstan::to_text(rule.takes()) : "all",
                     rule.durability ? std::string(to_text(*rule.durability)) : "-",
@@ -73,9 +61,8 @@ int list(Cli& cli) {
 
 // How all nodes together have answered the writes of each.
 int scores(Cli& cli) {
-  int exit = kExitDone;
-  const auto members = cli.members_to_ask(&exit);
-  if (!members) return exit;
+  const auto members = cli.members_to_ask();
+  if (!members) return members.error();
   Request request;
   request.body = KeyspaceRequest{};
   const std::vector<std::string> bodies(members->size(), net::encode_api_request(request));
@@ -96,7 +83,7 @@ int scores(Cli& cli) {
     }
   }
   if (cli.json()) {
-    cli.print(R"({"v":1,"outcome":"ok","nodes":[)" + json + "]}");
+    cli.print(nodes_json(json));
     return kExitDone;
   }
   std::vector<TableRow> rows{{"PREFIX", "MODE", "OK", "OK-LOCAL", "FAILED", "UNKNOWN"}};
@@ -124,11 +111,10 @@ std::optional<Enum> word_of(const Cli& cli, const char* flag,
   return static_cast<Enum>(known - words.begin());
 }
 
-// What the flags ask for; nullopt: they make no sense, which was said.
-std::optional<KeyspaceRule> wanted_rule(Cli& cli, const std::string& prefix, int* exit) {
+// What the flags ask for.
+OrExit<KeyspaceRule> wanted_rule(Cli& cli, const std::string& prefix) {
   const auto wrong = [&](const std::string& why) {
-    *exit = cli.usage(why + " Nothing changed.");
-    return std::nullopt;
+    return std::unexpected(cli.usage(why + " Nothing changed."));
   };
   const auto invalid = [&](std::string_view flag, std::string_view expected) {
     return wrong(cli.flags().invalid(flag, expected).sentence);
@@ -160,34 +146,29 @@ std::optional<KeyspaceRule> wanted_rule(Cli& cli, const std::string& prefix, int
 }
 
 // Members are named, and known by their ids.
-bool take_without(Cli& cli, KeyspaceRule& rule, int* exit) {
-  std::string names = cli.flags().text("without");
-  if (names.empty()) return true;
-  const auto members = cli.members(exit);
-  if (!members) return false;
+OrExit<void> take_without(Cli& cli, KeyspaceRule& rule) {
+  const std::string names = cli.flags().text("without");
+  if (names.empty()) return {};
+  const auto members = cli.members();
+  if (!members) return std::unexpected(members.error());
   for (std::size_t at = 0; at <= names.size();) {
     const std::size_t end = std::min(names.find(',', at), names.size());
     const std::string name = names.substr(at, end - at);
     const auto member = std::ranges::find(*members, name, &PeerStatus::name);
     if (member == members->end()) {
-      *exit = cli.usage("--without: unknown member " + printable(name) +
-                        "; see capstan members. Nothing changed.");
-      return false;
+      return std::unexpected(cli.usage("--without: unknown member " + printable(name) +
+                                       "; see capstan members. Nothing changed."));
     }
     rule.without.push_back(member->id);
     at = end + 1;
   }
-  return true;
+  return {};
 }
 
 // The keys of an AP keyspace go with it.
 bool confirmed(const Cli& cli, const std::string& prefix) {
-  if (cli.flags().has("confirm")) return cli.flags().text("confirm") == prefix;
-  if (!cli.out_ink().terminal || cli.json()) return false;
-  cli.talk("This deletes the keys under " + printable(prefix) +
-           " on every node. Type the prefix to confirm:");
-  std::string typed;
-  return std::getline(std::cin, typed) && typed == prefix;
+  return cli.confirmed(prefix, "This deletes the keys under " + printable(prefix) +
+                                   " on every node. Type the prefix to confirm:");
 }
 
 int drop(Cli& cli, const KeyspaceRule& rule) {
@@ -197,12 +178,10 @@ int drop(Cli& cli, const KeyspaceRule& rule) {
     return cli.usage("drop deletes every key of an AP keyspace and requires --confirm=" + name +
                      ". Nothing changed.");
   }
-  int exit = kExitDone;
   const KeyspaceRequest request{.action = KeyspaceRequest::Action::kDrop,
                                 .rule = {.prefix = rule.prefix}};
-  const auto answer = cli.ask(request, &exit);
-  if (!answer) return exit;
-  if (answer->reply.outcome != Outcome::kOk) return cli.refuse(*answer, false);
+  const auto answer = cli.ask_ok(request);
+  if (!answer) return answer.error();
   return done(cli, *answer,
               loses ? name + " was dropped and its keys were deleted"
                     : name + " was dropped; its keys remain in CP mode");
@@ -214,11 +193,9 @@ int show(Cli& cli, const KeyspaceRule& rule) {
               (rule.merge == MergeRule::kNone ? "" : ", merge rule " + merge_of(rule)) +
               (rule.siblings ? ", siblings: " + std::string(to_text(*rule.siblings)) : "") +
               ", epoch " + std::to_string(rule.epoch.value) + "\n");
-    int exit = kExitDone;
-    const std::string alone =
-        rule.mode == Mode::kCp ? orphans_text(cli, rule, &exit) : std::string();
-    if (exit != kExitDone) return exit;
-    if (!alone.empty()) cli.print(alone);
+    const auto alone = rule.mode == Mode::kCp ? orphans_text(cli, rule) : std::string();
+    if (!alone) return alone.error();
+    if (!alone->empty()) cli.print(*alone);
     cli.print("\n");
   }
   return show_status(cli, rule.epoch);
@@ -233,29 +210,24 @@ std::string way_out(const std::string& missing) {
 }
 
 // What the node asked has of these keys that keeps them from that mode, as a table; empty: nothing.
-std::string obstacles_text(Cli& cli, const KeyspaceRule& wanted, int* exit) {
+OrExit<std::string> obstacles_text(Cli& cli, const KeyspaceRule& wanted) {
   constexpr std::size_t kShown = 20;
   std::vector<TableRow> rows{{"KEY", "BLOCKED BECAUSE"}};
   std::size_t more = 0;
   for (KeyspaceRequest ask{.action = KeyspaceRequest::Action::kObstacles, .rule = wanted};;) {
-    const auto answer = cli.ask(ask, exit);
-    if (!answer) return {};
-    const auto* found = std::get_if<KeyspacesResult>(&answer->reply.body);
-    if (found == nullptr) {
-      *exit = cli.refuse(*answer, true);
-      return {};
-    }
-    for (const Obstacle& one : found->obstacles) {
+    const auto answer = cli.ask_for<KeyspacesResult>(ask, true);
+    if (!answer) return std::unexpected(answer.error());
+    for (const Obstacle& one : answer->result().obstacles) {
       if (rows.size() <= kShown) {
         rows.push_back({row_text(one.name), one.why});
       } else {
         ++more;
       }
     }
-    ask.from = found->next;
+    ask.from = answer->result().next;
     if (ask.from.empty()) break;
   }
-  if (rows.size() == 1) return {};
+  if (rows.size() == 1) return "";
   return table(cli, std::move(rows)) +
          (more > 0 ? "and " + std::to_string(more) + " more\n" : std::string());
 }
@@ -300,9 +272,8 @@ std::string out_of_reach(Cli& cli, const KeyspaceRule& wanted,
 // What would happen now.
 int dry_run(Cli& cli, const KeyspaceRule& rule, const KeyspaceRule& wanted) {
   const Mode into = wanted.mode;
-  int exit = kExitDone;
-  const auto members = cli.members(&exit);
-  if (!members) return exit;
+  const auto members = cli.members();
+  if (!members) return members.error();
   bool few = false;
   const std::string missing = out_of_reach(cli, wanted, *members, &few);
   const std::string name = printable(rule.prefix);
@@ -316,11 +287,11 @@ int dry_run(Cli& cli, const KeyspaceRule& rule, const KeyspaceRule& wanted) {
     cli.print(name + " would stay in AP mode. Unreachable members may have unreplicated writes: " +
               missing + ". " + way_out(missing));
     return kExitRefused;
-  } else if (const std::string keys = obstacles_text(cli, wanted, &exit); !keys.empty()) {
-    cli.print(name + " would stay in " + std::string(to_text(rule.mode)) + " mode.\n" + keys);
+  } else if (const auto keys = obstacles_text(cli, wanted); !keys) {
+    return keys.error();
+  } else if (!keys->empty()) {
+    cli.print(name + " would stay in " + std::string(to_text(rule.mode)) + " mode.\n" + *keys);
     return kExitRefused;
-  } else if (exit != kExitDone) {
-    return exit;
   } else {
     cli.print(name + " would switch to " + std::string(to_text(into)) +
               " mode; writes would pause briefly." +
@@ -345,12 +316,11 @@ bool is_told(const KeyspaceRule& rule, const std::vector<PeerStatus>& members) {
 
 // After a change of mode that was given up.
 int say_why_it_stays(Cli& cli, const KeyspaceRule& begun) {
-  int exit = kExitRefused;
   const bool in_ap = begun.next_mode() == Mode::kCp;
-  const std::string keys = obstacles_text(cli, wanted_by(begun), &exit);
+  const auto keys = obstacles_text(cli, wanted_by(begun));
   std::string why = printable(begun.prefix) + " stays in " + (in_ap ? "AP" : "CP") + " mode: ";
-  if (!keys.empty()) {
-    why += "these keys block the switch. No data was lost.\n" + keys;
+  if (keys && !keys->empty()) {
+    why += "these keys block the switch. No data was lost.\n" + *keys;
   } else if (in_ap) {
     why +=
         "not every node reported its state in time; see the leader's server log. No data was lost. "
@@ -360,25 +330,24 @@ int say_why_it_stays(Cli& cli, const KeyspaceRule& begun) {
     why += "a key was attached to a lease during the switch. No data was lost.";
   }
   cli.complain(why);
-  return exit;
+  return keys ? kExitRefused : keys.error();
 }
 
 // Follows a change of mode that has begun as `begun`, until the log says how it ended.
 int see_it_through(Cli& cli, const KeyspaceRule& begun) {
-  int exit = kExitDone;
-  const auto members = cli.members(&exit);
-  if (!members) return exit;
+  const auto members = cli.members();
+  if (!members) return members.error();
   // One that is created within an AP keyspace is there as long as it is on its way out of that.
   const std::string not_created = printable(begun.prefix) +
                                   " was not created: a node did not report its state, or some keys "
                                   "cannot be migrated to CP mode. No data was lost.";
-  auto rule = std::optional(begun);
+  OrExit<KeyspaceRule> rule = begun;
   // True once `wanted` holds; false: it took too long, or nobody answers any more.
   const auto wait = [&](auto within, auto wanted) {
     const auto until = std::chrono::steady_clock::now() + within;
     while (rule && !wanted() && std::chrono::steady_clock::now() < until) {
       std::this_thread::sleep_for(kLooksEvery);
-      rule = find_rule(cli, begun.prefix, &exit, not_created);
+      rule = find_rule(cli, begun.prefix, not_created);
     }
     return rule && wanted();
   };
@@ -387,9 +356,9 @@ int see_it_through(Cli& cli, const KeyspaceRule& begun) {
     if (!rule) {
       KeyspaceRule wanted = wanted_by(begun);
       if (begun.merge != MergeRule::kNone) wanted.siblings = SiblingRule::kKeep;  // it was to pass
-      const std::string keys = obstacles_text(cli, wanted, &exit);
-      if (!keys.empty()) cli.complain(keys);
-      return exit;
+      const auto keys = obstacles_text(cli, wanted);
+      if (keys && !keys->empty()) cli.complain(*keys);
+      return keys ? rule.error() : keys.error();
     }
     cli.complain(printable(begun.prefix) + " is still switching to " +
                  std::string(to_text(begun.next_mode())) +
@@ -402,20 +371,18 @@ int see_it_through(Cli& cli, const KeyspaceRule& begun) {
     return say_why_it_stays(cli, begun);
   }
   wait(kToldWithin, [&] { return is_told(*rule, *members); });
-  if (!rule) return exit;
+  if (!rule) return rule.error();
   return print_certificates(cli, rule->prefix, rule->epoch);
 }
 
 // Keys that are there already go into AP mode with it.
 int create(Cli& cli, const std::string& prefix) {
-  int exit = kExitDone;
-  const auto wanted = wanted_rule(cli, prefix, &exit);
-  if (!wanted) return exit;
+  const auto wanted = wanted_rule(cli, prefix);
+  if (!wanted) return wanted.error();
   const auto answer =
-      cli.ask(KeyspaceRequest{.action = KeyspaceRequest::Action::kCreate, .rule = *wanted}, &exit);
-  if (!answer) return exit;
-  if (answer->reply.outcome != Outcome::kOk) return cli.refuse(*answer, false);
-  const auto rule = find_rule(cli, prefix, &exit);
+      cli.ask_ok(KeyspaceRequest{.action = KeyspaceRequest::Action::kCreate, .rule = *wanted});
+  if (!answer) return answer.error();
+  const auto rule = find_rule(cli, prefix);
   if (rule && rule->is_changing()) return see_it_through(cli, *rule);
   return done(cli, *answer,
               printable(prefix) + (wanted->mode == Mode::kCp
@@ -423,67 +390,102 @@ int create(Cli& cli, const std::string& prefix) {
                                        : " created in AP mode: every node accepts writes"));
 }
 
-}  // namespace
-
-int switch_mode_command(Args args) {
-  auto cli = Cli::open("switch-mode", args);
-  if (!cli) return cli.error();
-  if (cli->words().size() != 1) {
-    return cli->usage(
-        "expected a keyspace and its new mode: capstan switch-mode likes/ --mode=cp.");
+int switch_mode_command(Cli& cli) {
+  if (cli.words().size() != 1) {
+    return cli.usage("expected a keyspace and its new mode: capstan switch-mode likes/ --mode=cp.");
   }
-  int exit = kExitDone;
-  auto wanted = wanted_rule(*cli, cli->words()[0], &exit);
-  if (!wanted || !take_without(*cli, *wanted, &exit)) return exit;
-  const auto there = find_rule(*cli, wanted->prefix, &exit);
-  if (!there) return exit;
-  if (cli->flags().on("dry-run")) return dry_run(*cli, *there, *wanted);
+  auto wanted = wanted_rule(cli, cli.words()[0]);
+  if (!wanted) return wanted.error();
+  if (const auto taken = take_without(cli, *wanted); !taken) return taken.error();
+  const auto there = find_rule(cli, wanted->prefix);
+  if (!there) return there.error();
+  if (cli.flags().on("dry-run")) return dry_run(cli, *there, *wanted);
   const auto begun =
-      cli->ask(KeyspaceRequest{.action = KeyspaceRequest::Action::kSwitch, .rule = *wanted}, &exit);
-  if (!begun) return exit;
+      cli.ask(KeyspaceRequest{.action = KeyspaceRequest::Action::kSwitch, .rule = *wanted});
+  if (!begun) return begun.error();
   if (begun->reply.outcome != Outcome::kOk) {
     // Whoever did not hear how it went may say it again: then the log refuses, being there already.
-    const auto now = find_rule(*cli, wanted->prefix, &exit);
+    const auto now = find_rule(cli, wanted->prefix);
     const bool same = now && now->next_mode() == wanted->mode;
     const bool merges_so =
-        cli->flags().text("merge").empty() || (now && now->merge == wanted->merge);
+        cli.flags().text("merge").empty() || (now && now->merge == wanted->merge);
     if (begun->reply.reason == Reason::kInvalid && same && merges_so) {
-      return see_it_through(*cli, *now);
+      return see_it_through(cli, *now);
     }
-    return cli->refuse(*begun, false);
+    return cli.refuse(*begun, false);
   }
   const auto& rules = std::get<KeyspacesResult>(begun->reply.body).rules;
   const auto rule = std::ranges::find(rules, wanted->prefix, &KeyspaceRule::prefix);
-  return see_it_through(*cli, rule == rules.end() ? *there : *rule);
+  return see_it_through(cli, rule == rules.end() ? *there : *rule);
 }
 
-int keyspace_command(Args args) {
-  auto cli = Cli::open("keyspace", args);
-  if (!cli) return cli.error();
-  const std::vector<std::string>& words = cli->words();
+int keyspace_command(Cli& cli) {
+  const std::vector<std::string>& words = cli.words();
   const std::string verb = words.empty() ? "list" : words[0];
-  if (verb == "list" && words.size() <= 1) return list(*cli);
-  if (verb == "scores" && words.size() == 1) return scores(*cli);
+  if (verb == "list" && words.size() <= 1) return list(cli);
+  if (verb == "scores" && words.size() == 1) return scores(cli);
   const std::set<std::string_view> about_one{"show",    "certificates",  "drop",
                                              "orphans", "merge-orphans", "drop-orphans"};
   if ((verb != "create" && !about_one.contains(verb)) || words.size() != 2) {
-    return cli->usage(
+    return cli.usage(
         "expected one of: list, scores, create PREFIX --mode=cp|ap, "
         "show|certificates|drop|orphans|merge-orphans|drop-orphans PREFIX.");
   }
-  if (verb == "create") return create(*cli, words[1]);
-  int exit = kExitDone;
-  const auto rule = find_rule(*cli, words[1], &exit);
-  if (!rule) return exit;
-  if (verb == "show") return show(*cli, *rule);
-  if (verb == "certificates") return print_certificates(*cli, rule->prefix);
-  if (verb == "drop") return drop(*cli, *rule);
-  if (verb == "orphans") return list_orphans(*cli, *rule);
-  if (verb == "drop-orphans" && !confirmed(*cli, rule->prefix)) {
-    return cli->usage("drop-orphans discards acknowledged writes and requires --confirm=" +
-                      printable(rule->prefix) + ". Nothing changed.");
+  if (verb == "create") return create(cli, words[1]);
+  const auto rule = find_rule(cli, words[1]);
+  if (!rule) return rule.error();
+  if (verb == "show") return show(cli, *rule);
+  if (verb == "certificates") return print_certificates(cli, rule->prefix);
+  if (verb == "drop") return drop(cli, *rule);
+  if (verb == "orphans") return list_orphans(cli, *rule);
+  if (verb == "drop-orphans" && !confirmed(cli, rule->prefix)) {
+    return cli.usage("drop-orphans discards acknowledged writes and requires --confirm=" +
+                     printable(rule->prefix) + ". Nothing changed.");
   }
-  return settle_orphans(*cli, *rule, verb == "merge-orphans");
+  return settle_orphans(cli, *rule, verb == "merge-orphans");
 }
+
+}  // namespace
+
+extern const Subcommand kKeyspaceCommand{
+    .name = "keyspace",
+    .group = "Cluster",
+    .summary = "set the mode per key prefix",
+    .listed_after = "members",
+    .verbs = "list create show scores drop certificates orphans merge-orphans drop-orphans",
+    .run = keyspace_command,
+    .help = R"(capstan keyspace SUBCOMMAND [PREFIX] [flags]    set the mode per key prefix
+
+    capstan keyspace create likes/ --mode=ap --merge=counter
+
+    list            list the keyspaces
+    create          create a keyspace, migrating existing keys
+    show            show its replicas
+    certificates    show its migration reports
+    scores          count write outcomes per keyspace
+    drop            remove it; an AP keyspace also loses its keys
+    orphans         list its orphans
+    merge-orphans   apply them
+    drop-orphans    discard them
+
+Migrating keys out of AP mode requires every node. Orphans are the unreplicated
+writes of a member excluded by switch-mode --without. Merging applies all
+increments, and other writes if the key is unchanged. The rest stay listed.
+)"};
+
+extern const Subcommand kSwitchModeCommand{
+    .name = "switch-mode",
+    .group = "Cluster",
+    .summary = "migrate a keyspace online",
+    .listed_after = "keyspace",
+    .run = switch_mode_command,
+    .help = R"(capstan switch-mode PREFIX --mode=cp|ap [flags]    migrate a keyspace online
+
+    capstan switch-mode likes/ --mode=cp --dry-run
+
+Writes pause briefly, and no acknowledged write is lost. The command prints a
+migration report. A switch to CP fails if a member is unreachable, unless
+--without excludes it. Its unreplicated writes become orphans (see keyspace).
+)"};
 
 }  // namespace capstan::node

@@ -1,4 +1,4 @@
-// capstan put, get, del, compact.
+// capstan put, get, list, del, compact.
 #include <algorithm>
 #include <charconv>
 #include <cstdint>
@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "cli/cli.h"
-#include "cli/commands.h"
 #include "net/service/json_text.h"
 
 namespace capstan::node {
@@ -65,76 +64,62 @@ void say_details(Cli& cli, const ApiAnswer& answer, const std::vector<KeyValue>&
   cli.talk(served_by(answer));
 }
 
-}  // namespace
-
-int put_command(Args args) {
-  auto cli = Cli::open("put", args);
-  if (!cli) return cli.error();
-  if (cli->words().size() != 2) {
-    return cli->usage(
+int put_command(Cli& cli) {
+  if (cli.words().size() != 2) {
+    return cli.usage(
         "expected a key and a value: capstan put KEY VALUE (use - to read the value from standard "
         "input).");
   }
-  const std::string lease = cli->flags().text("lease");
+  const std::string lease = cli.flags().text("lease");
   const auto id = lease.empty() ? std::optional<std::int64_t>(0) : id_of_text(lease);
   if (!id) {
-    return cli->usage("--lease=" + lease +
-                      " is not a hexadecimal lease ID; see capstan lease list.");
+    return cli.usage("--lease=" + lease +
+                     " is not a hexadecimal lease ID; see capstan lease list.");
   }
-  int exit = kExitDone;
   const auto answer =
-      cli->ask(PutRequest{.key = cli->words()[0],
-                          .value = cli->words()[1] == "-" ? read_stdin() : cli->words()[1],
-                          .lease = *id},
-               &exit);
-  return answer ? cli->say_written(*answer, "") : exit;
+      cli.ask(PutRequest{.key = cli.words()[0],
+                         .value = cli.words()[1] == "-" ? read_stdin() : cli.words()[1],
+                         .lease = *id});
+  return answer ? cli.say_written(*answer, "") : answer.error();
 }
 
-int del_command(Args args) {
-  auto cli = Cli::open("del", args);
-  if (!cli) return cli.error();
-  if (cli->words().size() != 1) return cli->usage("expected one key: capstan del KEY [--prefix]");
-  int exit = kExitDone;
-  const auto answer = cli->ask(DeleteRangeRequest{.range = range_of(*cli)}, &exit);
-  if (!answer) return exit;
+int del_command(Cli& cli) {
+  if (cli.words().size() != 1) return cli.usage("expected one key: capstan del KEY [--prefix]");
+  const auto answer = cli.ask(DeleteRangeRequest{.range = range_of(cli)});
+  if (!answer) return answer.error();
   const auto* result = std::get_if<DeleteRangeResult>(&answer->reply.body);
   const std::int64_t deleted = result == nullptr ? 0 : result->deleted;
   const int code =
-      cli->say_written(*answer, std::to_string(deleted) + (deleted == 1 ? " key" : " keys"));
+      cli.say_written(*answer, std::to_string(deleted) + (deleted == 1 ? " key" : " keys"));
   return code == kExitDone && deleted == 0 ? int{kExitNotFound} : code;
 }
 
-int compact_command(Args args) {
-  auto cli = Cli::open("compact", args);
-  if (!cli) return cli.error();
+int compact_command(Cli& cli) {
   std::int64_t revision = 0;
-  const std::string word = cli->words().size() == 1 ? cli->words()[0] : "";
+  const std::string word = cli.words().size() == 1 ? cli.words()[0] : "";
   const auto read = std::from_chars(word.data(), word.data() + word.size(), revision);
   if (word.empty() || read.ec != std::errc{} || read.ptr != word.data() + word.size()) {
-    return cli->usage(
+    return cli.usage(
         "expected a revision: capstan compact REVISION (capstan status --json shows the current "
         "revision).");
   }
-  int exit = kExitDone;
-  const auto answer = cli->ask(CompactRequest{revision, cli->flags().on("physical")}, &exit);
-  return answer ? cli->say_written(*answer, "compacted to revision " + word) : exit;
+  const auto answer = cli.ask(CompactRequest{revision, cli.flags().on("physical")});
+  return answer ? cli.say_written(*answer, "compacted to revision " + word) : answer.error();
 }
 
-int get_command(Args args) {
-  auto cli = Cli::open("get", args);
-  if (!cli) return cli.error();
-  const bool prefix = cli->flags().on("prefix");
-  if (cli->words().size() != 1 && !(prefix && cli->words().empty())) {
-    return cli->usage("expected one key: capstan get KEY [--prefix] [--stale]");
+int get_command(Cli& cli) {
+  const bool prefix = cli.flags().on("prefix");
+  if (cli.words().size() != 1 && !(prefix && cli.words().empty())) {
+    return cli.usage("expected one key: capstan get KEY [--prefix] [--stale]");
   }
   RangeRequest range;
-  range.range = range_of(*cli);
-  range.revision = cli->flags().number("rev");
-  range.serializable = cli->flags().on("stale");
-  range.keys_only = cli->flags().on("keys-only");
+  range.range = range_of(cli);
+  range.revision = cli.flags().number("rev");
+  range.serializable = cli.flags().on("stale");
+  range.keys_only = cli.flags().on("keys-only");
   // JSON is one document; lines come page by page, all of the first one's revision.
-  const std::int64_t limit = cli->flags().number("limit");
-  const bool paged = prefix && !cli->json();
+  const std::int64_t limit = cli.flags().number("limit");
+  const bool paged = prefix && !cli.json();
   std::int64_t left = limit > 0 ? limit : INT64_MAX;
   std::int64_t page_keys = kPageKeys;
   bool found = false, more = true;
@@ -142,9 +127,8 @@ int get_command(Args args) {
   while (more && left > 0) {
     const bool first = !found;
     range.limit = paged ? std::min(left, page_keys) : limit;
-    int exit = kExitDone;
-    const auto answer = cli->ask(range, &exit);
-    if (!answer) return exit;
+    const auto answer = cli.ask(range);
+    if (!answer) return answer.error();
     const Reply& reply = answer->reply;
     if (paged && reply.reason == Reason::kLimitExceeded && range.limit > 1) {
       page_keys = (range.limit + 7) / 8;
@@ -157,28 +141,28 @@ int get_command(Args args) {
       range.revision = 0;
       continue;
     }
-    if (!succeeded(reply.outcome)) return cli->refuse(*answer, true);
+    if (!succeeded(reply.outcome)) return cli.refuse(*answer, true);
     const auto* result = std::get_if<RangeResult>(&reply.body);
     const std::vector<KeyValue> none;
     const std::vector<KeyValue>& kvs = result != nullptr ? result->kvs : none;
     found = found || !kvs.empty();
     more = paged && result != nullptr && result->more && !kvs.empty();
     left -= static_cast<std::int64_t>(kvs.size());
-    if (cli->json()) {
-      cli->print(answer->json);
+    if (cli.json()) {
+      cli.print(answer->json);
       break;
     }
     std::string out;
-    for (const KeyValue& kv : kvs) out += shown(*cli, kv, prefix) + "\n";
-    if (!out.empty()) cli->print(out);
+    for (const KeyValue& kv : kvs) out += shown(cli, kv, prefix) + "\n";
+    if (!out.empty()) cli.print(out);
     if (result != nullptr && result->more && (!more || left == 0)) {
-      cli->talk("(more keys follow; raise --limit)");
+      cli.talk("(more keys follow; raise --limit)");
     }
-    if (first && !cli->quiet() && !cli->plain()) {
-      const std::string note = view_note(*answer, found, alone_note(*cli, *answer));
-      if (!note.empty()) cli->talk(note);
+    if (first && !cli.quiet() && !cli.plain()) {
+      const std::string note = view_note(*answer, found, alone_note(cli, *answer));
+      if (!note.empty()) cli.talk(note);
     }
-    if (cli->verbose() && !kvs.empty()) say_details(*cli, *answer, kvs);
+    if (cli.verbose() && !kvs.empty()) say_details(cli, *answer, kvs);
     if (!more) break;
     range.range.key = kvs.back().key + '\0';
     if (pins_revision && reply.mode == Mode::kCp && range.revision == 0) {
@@ -187,5 +171,67 @@ int get_command(Args args) {
   }
   return found ? kExitDone : kExitNotFound;
 }
+
+}  // namespace
+
+extern const Subcommand kPutCommand{.name = "put",
+                                    .group = "Data",
+                                    .summary = "write, read and delete keys",
+                                    .completes = Completes::kKey,
+                                    .run = put_command,
+                                    .help = R"(capstan put KEY VALUE [flags]    write a key
+
+    capstan put greeting hello
+    capstan put config - < file           read the value from standard input
+)"};
+
+extern const Subcommand kDelCommand{
+    .name = "del",
+    .group = "Data",
+    .completes = Completes::kKey,
+    .run = del_command,
+    .help = R"(capstan del KEY [flags]    delete a key or a key prefix
+
+    capstan del user/ --prefix
+)"};
+
+extern const Subcommand kCompactCommand{
+    .name = "compact",
+    .group = "Data",
+    .summary = "discard old revisions (CP)",
+    .run = compact_command,
+    .help = R"(capstan compact REVISION [flags]    discard old revisions (CP)
+
+Each key keeps its newest version at or below REVISION. Reads and watches at
+older revisions then fail. Nodes reclaim the space in the background.
+)"};
+
+extern const Subcommand kGetCommand{.name = "get",
+                                    .group = "Data",
+                                    .completes = Completes::kKey,
+                                    .run = get_command,
+                                    .help = R"(capstan get KEY [flags]    read a key or a key prefix
+
+    capstan get greeting
+    capstan get user/ --prefix            print tab-separated keys and values
+
+If the key does not exist, the command prints no value and exits with 3.
+)"};
+
+static int list_command(const Invocation& call) {
+  std::vector<std::string> words(call.args.begin(), call.args.end());
+  words.insert(words.begin(), {"--prefix", "--keys-only"});
+  return run_subcommand({kGetCommand, words, call.registry});
+}
+
+extern const Subcommand kListCommand{.name = "list",
+                                     .group = "Data",
+                                     .summary = "list keys and stream changes",
+                                     .completes = Completes::kKey,
+                                     .run = list_command,
+                                     .help = R"(capstan list [PREFIX] [flags]    list keys
+
+    capstan list user/ --limit=20
+)"};
 
 }  // namespace capstan::node

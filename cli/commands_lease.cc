@@ -1,11 +1,9 @@
 // capstan lease grant, revoke, keep-alive, show, list.
-#include <algorithm>
 #include <chrono>
 #include <string>
 #include <thread>
 
 #include "cli/cli.h"
-#include "cli/commands.h"
 #include "core/util/limits.h"
 #include "node/config/output.h"
 
@@ -39,22 +37,19 @@ int grant(Cli& cli) {
         "grant requires a positive TTL in whole seconds, such as 60 or 1m30s: capstan lease grant "
         "60");
   }
-  int exit = kExitDone;
-  const auto answer = cli.ask(request, &exit);
-  if (!answer) return exit;
-  const auto* result = std::get_if<LeaseGrantResult>(&answer->reply.body);
-  if (result == nullptr) return cli.refuse(*answer, false);
-  const std::string id = id_text(result->id);
+  const auto answer = cli.ask_for<LeaseGrantResult>(request, false);
+  if (!answer) return answer.error();
+  const LeaseGrantResult& result = answer->result();
+  const std::string id = id_text(result.id);
   return say(cli, *answer, id,
-             "granted with a TTL of " + std::to_string(result->ttl) +
+             "granted with a TTL of " + std::to_string(result.ttl) +
                  " s. Attach keys: capstan put KEY VALUE --lease=" + id +
                  ". Renew it: capstan lease keep-alive " + id);
 }
 
 int revoke(Cli& cli, std::int64_t id) {
-  int exit = kExitDone;
-  const auto answer = cli.ask(LeaseRevokeRequest{id}, &exit);
-  if (!answer) return exit;
+  const auto answer = cli.ask(LeaseRevokeRequest{id});
+  if (!answer) return answer.error();
   return say(cli, *answer,
              outcome_sign(answer->reply.outcome, cli.out_ink()) +
                  "revoked the lease and deleted its keys, revision " +
@@ -63,9 +58,8 @@ int revoke(Cli& cli, std::int64_t id) {
 }
 
 int show(Cli& cli, std::int64_t id) {
-  int exit = kExitDone;
-  const auto answer = cli.ask(LeaseTimeToLiveRequest{id, cli.flags().on("keys")}, &exit);
-  if (!answer) return exit;
+  const auto answer = cli.ask(LeaseTimeToLiveRequest{id, cli.flags().on("keys")});
+  if (!answer) return answer.error();
   if (!is_ok(*answer)) return cli.refuse(*answer, true);
   const auto* result = std::get_if<LeaseTimeToLiveResult>(&answer->reply.body);
   if (result == nullptr || result->ttl < 0) return gone(cli, *answer, id);
@@ -76,9 +70,8 @@ int show(Cli& cli, std::int64_t id) {
 }
 
 int list_leases(Cli& cli) {
-  int exit = kExitDone;
-  const auto answer = cli.ask(LeasesRequest{}, &exit);
-  if (!answer) return exit;
+  const auto answer = cli.ask(LeasesRequest{});
+  if (!answer) return answer.error();
   if (!is_ok(*answer)) return cli.refuse(*answer, true);
   std::string text;
   if (const auto* result = std::get_if<LeasesResult>(&answer->reply.body)) {
@@ -95,8 +88,7 @@ int keep_alive(Cli& cli, std::int64_t id) {
   std::int64_t ttl = kLeaseTtlMin;
   for (;;) {
     const Clock::time_point sent = Clock::now();
-    int exit = kExitDone;
-    const auto answer = cli.ask(LeaseKeepAliveRequest{id}, &exit);
+    const auto answer = cli.ask(LeaseKeepAliveRequest{id});
     if (answer && is_ok(*answer)) {
       const auto* kept = std::get_if<LeaseKeepAliveResult>(&answer->reply.body);
       if (kept == nullptr || kept->ttl == 0) return gone(cli, *answer, id);
@@ -105,35 +97,44 @@ int keep_alive(Cli& cli, std::int64_t id) {
       say(cli, *answer, id_text(id) + "\t" + std::to_string(ttl) + " s", "");
       if (cli.flags().on("once") || output_failed()) return kExitDone;
     } else {
-      const int code = answer ? cli.refuse(*answer, false) : exit;
+      const int code = answer ? cli.refuse(*answer, false) : answer.error();
       if (cli.flags().on("once") || !lives_until || Clock::now() >= *lives_until) return code;
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(ttl * 1000 / 3));
   }
 }
 
+int lease_command(Cli& cli) {
+  const auto chosen = cli.verb("use grant TTL, revoke ID, keep-alive ID, show ID or list.");
+  if (!chosen) return chosen.error();
+  const std::string& verb = *chosen;
+  if (verb == "grant") return grant(cli);
+  if (verb == "list") return list_leases(cli);
+  const auto id = cli.words().size() == 2 ? id_of_text(cli.words()[1]) : std::nullopt;
+  if (!id) {
+    return cli.usage(verb + " requires a hexadecimal lease ID; see capstan lease list.");
+  }
+  if (verb == "revoke") return revoke(cli, *id);
+  return verb == "show" ? show(cli, *id) : keep_alive(cli, *id);
+}
+
 }  // namespace
 
-int lease_command(Args args) {
-  auto cli = Cli::open("lease", args);
-  if (!cli) return cli.error();
-  const std::string verb = cli->words().empty() ? "" : cli->words()[0];
-  static constexpr std::string_view kVerbs[] = {"grant", "revoke", "keep-alive", "show", "list"};
-  if (std::ranges::find(kVerbs, verb) == std::end(kVerbs)) {
-    const auto near = nearest(verb, kVerbs);
-    return cli->usage(
-        (verb.empty() ? "expected a subcommand" : "unknown subcommand \"" + verb + "\"") +
-        (near ? "; did you mean " + *near + "?"
-              : "; use grant TTL, revoke ID, keep-alive ID, show ID or list."));
-  }
-  if (verb == "grant") return grant(*cli);
-  if (verb == "list") return list_leases(*cli);
-  const auto id = cli->words().size() == 2 ? id_of_text(cli->words()[1]) : std::nullopt;
-  if (!id) {
-    return cli->usage(verb + " requires a hexadecimal lease ID; see capstan lease list.");
-  }
-  if (verb == "revoke") return revoke(*cli, *id);
-  return verb == "show" ? show(*cli, *id) : keep_alive(*cli, *id);
-}
+extern const Subcommand kLeaseCommand{
+    .name = "lease",
+    .group = "Data",
+    .summary = "manage leases",
+    .listed_after = "txn",
+    .verbs = "grant revoke keep-alive show list",
+    .run = lease_command,
+    .help = R"(capstan lease grant|revoke|keep-alive|show|list [flags]    manage leases
+
+    capstan lease grant 1m30s             print the ID of a new lease
+    capstan put worker/1 up --lease=ID
+    capstan lease keep-alive ID           renew until interrupted
+
+In CP mode, a lease never expires before its TTL, even across leader changes,
+and its keys are deleted in one revision. An unknown ID exits with 3.
+)"};
 
 }  // namespace capstan::node

@@ -1,10 +1,8 @@
 // capstan members list, add, remove, promote, update, move-leader.
 #include <algorithm>
-#include <iostream>
 #include <string>
 
 #include "cli/cli.h"
-#include "cli/commands.h"
 
 namespace capstan::node {
 namespace {
@@ -16,14 +14,13 @@ std::string called(const PeerStatus& member) {
 }
 
 int list_members(Cli& cli) {
-  int exit = kExitDone;
   if (cli.json()) {
-    const auto answer = cli.get("/api/v1/members", &exit);
+    const auto answer = cli.get("/api/v1/members");
     if (answer) cli.print(answer->json);
-    return exit;
+    return answer ? kExitDone : answer.error();
   }
-  const auto members = cli.members(&exit);
-  if (!members) return exit;
+  const auto members = cli.members();
+  if (!members) return members.error();
   std::size_t width = 4;
   for (const PeerStatus& member : *members) width = std::max(width, called(member).size());
   std::string out;
@@ -61,9 +58,9 @@ std::string peer_of(std::string text) {
 }
 
 // By its name or its id.
-std::optional<PeerStatus> find(Cli& cli, const std::string& word, int* exit) {
-  const auto members = cli.members(exit);
-  if (!members) return std::nullopt;
+OrExit<PeerStatus> find(Cli& cli, const std::string& word) {
+  const auto members = cli.members();
+  if (!members) return std::unexpected(members.error());
   const std::optional<std::int64_t> id = id_of_text(word);
   std::string known;
   for (const PeerStatus& member : *members) {
@@ -72,16 +69,13 @@ std::optional<PeerStatus> find(Cli& cli, const std::string& word, int* exit) {
     known += (known.empty() ? "" : ", ") + called(member);
   }
   cli.complain("unknown member " + word + "; the members are " + known + ".");
-  *exit = kExitNotFound;
-  return std::nullopt;
+  return std::unexpected(kExitNotFound);
 }
 
 int carry_out(Cli& cli, RequestBody body, const std::string& done) {
-  int exit = kExitDone;
   // A removal waits this long for the handover.
-  const auto answer = cli.ask(std::move(body), &exit, cli.flags().micros("timeout"));
-  if (!answer) return exit;
-  if (answer->reply.outcome != Outcome::kOk) return cli.refuse(*answer, false);
+  const auto answer = cli.ask_ok(std::move(body), cli.flags().micros("timeout"));
+  if (!answer) return answer.error();
   if (cli.json()) {
     cli.print(answer->json);
   } else {
@@ -107,54 +101,61 @@ int add(Cli& cli, const std::string& address) {
 }
 
 // What is removed does not come back: its id is not used again.
-bool confirmed(const Cli& cli, const PeerStatus& member) {
-  const std::string name = called(member);
-  if (cli.flags().has("confirm")) return cli.flags().text("confirm") == name;
-  if (!cli.out_ink().terminal || cli.json()) return false;
-  cli.talk("This removes " + name + " permanently. Type its name to confirm:");
-  std::string typed;
-  return std::getline(std::cin, typed) && typed == name;
-}
-
 int remove(Cli& cli, const PeerStatus& member) {
-  if (!confirmed(cli, member)) {
-    return cli.usage("removal is permanent and requires --confirm=" + called(member) +
-                     ". Nothing changed.");
+  const std::string name = called(member);
+  if (!cli.confirmed(name, "This removes " + name + " permanently. Type its name to confirm:")) {
+    return cli.usage("removal is permanent and requires --confirm=" + name + ". Nothing changed.");
   }
   MemberChangeRequest request{.action = MemberAction::kRemove, .member = member.id};
   request.force = cli.flags().on("force");
-  return carry_out(cli, request,
-                   "removed " + called(member) + "; stop its process if it is still running");
+  return carry_out(cli, request, "removed " + name + "; stop its process if it is still running");
+}
+
+int members_command(Cli& cli) {
+  const std::vector<std::string>& words = cli.words();
+  const std::string verb = words.empty() ? "list" : words[0];
+  if (verb == "list" && words.size() <= 1) return list_members(cli);
+  if (verb == "add" && words.size() == 2) return add(cli, words[1]);
+  const std::size_t wanted = verb == "update" ? 3 : 2;
+  const bool knows = verb == "remove" || verb == "promote" || verb == "update" || verb == "lead";
+  if (!knows || words.size() != wanted) {
+    return cli.usage(
+        "expected one of: list, add HOST:PORT, remove NAME, promote NAME, update NAME HOST:PORT, "
+        "lead NAME.");
+  }
+  const auto member = find(cli, words[1]);
+  if (!member) return member.error();
+  if (verb == "remove") return remove(cli, *member);
+  if (verb == "lead") {
+    return carry_out(cli, MoveLeaderRequest{member->id}, called(*member) + " is now the leader");
+  }
+  MemberChangeRequest request{.action = MemberAction::kPromote, .member = member->id};
+  if (verb == "promote") return carry_out(cli, request, called(*member) + " is now a voter");
+  request.action = MemberAction::kUpdate;
+  request.peer = peer_of(words[2]);
+  return carry_out(cli, request, called(*member) + " now has the peer address " + request.peer);
 }
 
 }  // namespace
 
-int members_command(Args args) {
-  auto cli = Cli::open("members", args);
-  if (!cli) return cli.error();
-  const std::vector<std::string>& words = cli->words();
-  const std::string verb = words.empty() ? "list" : words[0];
-  if (verb == "list" && words.size() <= 1) return list_members(*cli);
-  if (verb == "add" && words.size() == 2) return add(*cli, words[1]);
-  const std::size_t wanted = verb == "update" ? 3 : 2;
-  const bool knows = verb == "remove" || verb == "promote" || verb == "update" || verb == "lead";
-  if (!knows || words.size() != wanted) {
-    return cli->usage(
-        "expected one of: list, add HOST:PORT, remove NAME, promote NAME, update NAME HOST:PORT, "
-        "lead NAME.");
-  }
-  int exit = kExitDone;
-  const auto member = find(*cli, words[1], &exit);
-  if (!member) return exit;
-  if (verb == "remove") return remove(*cli, *member);
-  if (verb == "lead") {
-    return carry_out(*cli, MoveLeaderRequest{member->id}, called(*member) + " is now the leader");
-  }
-  MemberChangeRequest request{.action = MemberAction::kPromote, .member = member->id};
-  if (verb == "promote") return carry_out(*cli, request, called(*member) + " is now a voter");
-  request.action = MemberAction::kUpdate;
-  request.peer = peer_of(words[2]);
-  return carry_out(*cli, request, called(*member) + " now has the peer address " + request.peer);
-}
+extern const Subcommand kMembersCommand{
+    .name = "members",
+    .group = "Cluster",
+    .summary = "manage members",
+    .verbs = "list add remove promote update lead",
+    .completes = Completes::kMembers,
+    .asks_all_members = true,
+    .run = members_command,
+    .help = R"(capstan members list|add|remove|promote|update|lead [flags]    manage members
+
+    capstan members add 10.0.0.4:2380     peer address; votes once caught up
+    capstan members promote n4            make a learner a voter
+    capstan members remove n1 --confirm=n1
+    capstan members update n2 HOST:PORT   change the peer address
+    capstan members lead n2               transfer leadership; send to leader
+
+Removal is permanent. CP mode applies one change at a time, before it responds.
+AP mode has no voters and allows concurrent changes.
+)"};
 
 }  // namespace capstan::node

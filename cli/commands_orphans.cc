@@ -11,14 +11,10 @@ namespace {
 
 using OrphansAction = KeyspaceRequest::Action;
 
-std::optional<ApiAnswer> ask_for_orphans(Cli& cli, const KeyspaceRule& rule, OrphansAction action,
-                                         int* exit) {
-  auto answer = cli.ask(KeyspaceRequest{.action = action, .rule = {.prefix = rule.prefix}}, exit);
-  if (answer && !std::holds_alternative<KeyspacesResult>(answer->reply.body)) {
-    *exit = cli.refuse(*answer, action == OrphansAction::kOrphans);
-    return std::nullopt;
-  }
-  return answer;
+OrExit<AnswerWith<KeyspacesResult>> ask_for_orphans(Cli& cli, const KeyspaceRule& rule,
+                                                    OrphansAction action) {
+  const KeyspaceRequest request{.action = action, .rule = {.prefix = rule.prefix}};
+  return cli.ask_for<KeyspacesResult>(request, action == OrphansAction::kOrphans);
 }
 
 TableRow row_of(const Orphan& orphan, const std::string& member) {
@@ -48,14 +44,14 @@ std::string owed_text(const KeyspaceRule& rule, const std::vector<PeerStatus>& m
          printable(rule.prefix) + ".\n";
 }
 
-std::string orphans_text(Cli& cli, const KeyspaceRule& rule, int* exit) {
-  const auto members = cli.members(exit);
-  if (!members) return {};
-  const auto answer = ask_for_orphans(cli, rule, OrphansAction::kOrphans, exit);
-  if (!answer) return {};
+OrExit<std::string> orphans_text(Cli& cli, const KeyspaceRule& rule) {
+  const auto members = cli.members();
+  if (!members) return std::unexpected(members.error());
+  const auto answer = ask_for_orphans(cli, rule, OrphansAction::kOrphans);
+  if (!answer) return std::unexpected(answer.error());
   std::string out = owed_text(rule, *members);
   std::map<MemberId, std::uint64_t> counts;
-  for (const Orphan& orphan : std::get<KeyspacesResult>(answer->reply.body).orphans) {
+  for (const Orphan& orphan : answer->result().orphans) {
     ++counts[orphan.member];
   }
   for (const auto& [member, count] : counts) {
@@ -67,16 +63,15 @@ std::string orphans_text(Cli& cli, const KeyspaceRule& rule, int* exit) {
 }
 
 int list_orphans(Cli& cli, const KeyspaceRule& rule) {
-  int exit = kExitDone;
-  const auto members = cli.members(&exit);
-  if (!members) return exit;
-  const auto answer = ask_for_orphans(cli, rule, OrphansAction::kOrphans, &exit);
-  if (!answer) return exit;
+  const auto members = cli.members();
+  if (!members) return members.error();
+  const auto answer = ask_for_orphans(cli, rule, OrphansAction::kOrphans);
+  if (!answer) return answer.error();
   if (cli.json()) {
     cli.print(answer->json);
     return kExitDone;
   }
-  const auto& orphans = std::get<KeyspacesResult>(answer->reply.body).orphans;
+  const auto& orphans = answer->result().orphans;
   std::vector<TableRow> rows{{"MEMBER", "KEY", "CHANGE", "VALUE"}};
   for (const Orphan& orphan : orphans) {
     rows.push_back(row_of(orphan, member_name(orphan.member, *members)));
@@ -93,20 +88,19 @@ int list_orphans(Cli& cli, const KeyspaceRule& rule) {
 
 // Some at a time, until none is left that this would take.
 int settle_orphans(Cli& cli, const KeyspaceRule& rule, bool merges) {
-  int exit = kExitDone;
   const OrphansAction action = merges ? OrphansAction::kMergeOrphans : OrphansAction::kDropOrphans;
   for (bool more = true; more;) {
-    const auto answer = ask_for_orphans(cli, rule, action, &exit);
-    if (!answer) return exit;
-    more = !std::get<KeyspacesResult>(answer->reply.body).orphans.empty();
+    const auto answer = ask_for_orphans(cli, rule, action);
+    if (!answer) return answer.error();
+    more = !answer->result().orphans.empty();
   }
-  const auto left = ask_for_orphans(cli, rule, OrphansAction::kOrphans, &exit);
-  if (!left) return exit;
+  const auto left = ask_for_orphans(cli, rule, OrphansAction::kOrphans);
+  if (!left) return left.error();
   if (cli.json()) {
     cli.print(left->json);
     return kExitDone;
   }
-  const std::size_t stay = std::get<KeyspacesResult>(left->reply.body).orphans.size();
+  const std::size_t stay = left->result().orphans.size();
   const std::string name = printable(rule.prefix);
   if (!merges) {
     cli.print("The orphaned writes in " + name + " were discarded.");

@@ -16,7 +16,7 @@ int settle_orphans(Cli& cli, const KeyspaceRule& rule, bool merges);
 // Of a keyspace that returned: who has yet to say what it alone had; empty: nobody.
 std::string owed_text(const KeyspaceRule& rule, const std::vector<PeerStatus>& members);
 // And what there is of that; empty: nothing.
-std::string orphans_text(Cli& cli, const KeyspaceRule& rule, int* exit);
+OrExit<std::string> orphans_text(Cli& cli, const KeyspaceRule& rule);
 
 std::string member_name(MemberId member, const std::vector<PeerStatus>& members);
 

@@ -1,11 +1,9 @@
 // capstan incr, redis: commands of the Redis protocol on numbers and collections.
-#include <algorithm>
 #include <charconv>
 #include <string>
 #include <vector>
 
 #include "cli/cli.h"
-#include "cli/commands.h"
 #include "core/util/overloaded.h"
 
 namespace capstan::node {
@@ -37,9 +35,8 @@ int run(Cli& cli, std::vector<std::string> args) {
   TxnRequest txn;
   txn.in_order = true;
   txn.success.push_back({DataRequest{std::move(args)}});
-  int exit = kExitDone;
-  const auto answer = cli.ask(std::move(txn), &exit);
-  if (!answer) return exit;
+  const auto answer = cli.ask(std::move(txn));
+  if (!answer) return answer.error();
   const auto* done = std::get_if<TxnResult>(&answer->reply.body);
   if (done == nullptr || done->responses.empty()) {
     return cli.say_written(*answer, "already applied with this request ID");
@@ -59,28 +56,46 @@ int run(Cli& cli, std::vector<std::string> args) {
   return nothing ? kExitNotFound : kExitDone;
 }
 
-}  // namespace
-
-int incr_command(Args args) {
-  auto cli = Cli::open("incr", args);
-  if (!cli) return cli.error();
-  if (cli->words().size() != 1) return cli->usage("expected one key: capstan incr KEY [--by=N]");
-  return run(*cli, {"incrby", cli->words()[0], std::to_string(cli->flags().number("by"))});
+int incr_command(Cli& cli) {
+  if (cli.words().size() != 1) return cli.usage("expected one key: capstan incr KEY [--by=N]");
+  return run(cli, {"incrby", cli.words()[0], std::to_string(cli.flags().number("by"))});
 }
 
-int redis_command(Args args) {
-  auto cli = Cli::open("redis", args);
-  if (!cli) return cli.error();
-  std::vector<std::string> words = cli->words();
+int redis_command(Cli& cli) {
+  std::vector<std::string> words = cli.words();
   if (words.empty()) {
-    return cli->usage(
+    return cli.usage(
         "expected a Redis data command: capstan redis SADD basket apple. Use redis-cli for other "
         "commands.");
   }
-  std::ranges::transform(words[0], words[0].begin(), [](char c) {
-    return static_cast<char>(c >= 'A' && c <= 'Z' ? c + 32 : c);
-  });
-  return run(*cli, std::move(words));
+  words[0] = ascii_lower(words[0]);
+  return run(cli, std::move(words));
 }
+
+}  // namespace
+
+extern const Subcommand kIncrCommand{.name = "incr",
+                                     .group = "Data",
+                                     .summary = "use counters and Redis data types",
+                                     .completes = Completes::kKey,
+                                     .run = incr_command,
+                                     .help = R"(capstan incr KEY [flags]    increment a counter
+
+    capstan incr stock --by=-3
+
+In AP mode, increments from both sides of a partition are summed.
+)"};
+
+extern const Subcommand kRedisCommand{
+    .name = "redis",
+    .group = "Data",
+    .run = redis_command,
+    .help = R"(capstan redis COMMAND [ARGUMENT...] [flags]    run a Redis data command
+
+    capstan redis SADD basket apple pear
+    capstan redis BOUNDED.TAKE stock 2
+
+A rejected command exits with 4. Use redis-cli for the full command set.
+)"};
 
 }  // namespace capstan::node

@@ -3,7 +3,7 @@
 #include <cstdio>
 #include <string>
 
-#include "cli/commands.h"
+#include "cli/subcommand.h"
 #include "core/api/request.h"
 #include "node/config/exit_codes.h"
 #include "node/config/output.h"
@@ -12,11 +12,6 @@
 
 namespace capstan::node {
 namespace {
-
-int refuse(const std::string& sentence, int code) {
-  write_text(stderr, "capstan restore-backup: " + sentence + "\n");
-  return code;
-}
 
 void report_restore(const RestoreFrom& from, const Restored& done, const std::string& data_dir) {
   const BackupManifest& source = done.source;
@@ -52,60 +47,70 @@ void report_restore(const RestoreFrom& from, const Restored& done, const std::st
   write_text(stderr, talk + "\n");
 }
 
-}  // namespace
-
-int restore_command(Args args) {
-  auto parsed = parse_command("restore-backup", args);
-  if (!parsed) return refuse(parsed.error().sentence, kExitUsage);
+int restore_backup_command(const Invocation& call, const Parsed& flags) {
+  Parsed parsed = flags;
   RestoreFrom from;
-  from.data_dir = parsed->text("from-data-dir");
-  const std::vector<std::string> words = std::exchange(parsed->words, {});
+  from.data_dir = parsed.text("from-data-dir");
+  const std::vector<std::string> words = std::exchange(parsed.words, {});
   if (words.size() + (from.data_dir.empty() ? 0 : 1) != 1) {
-    return refuse("expected one source: a backup file or --from-data-dir=DIR.", kExitUsage);
+    return call.fail("expected one source: a backup file or --from-data-dir=DIR.");
   }
   if (!words.empty()) {
     const auto path = expand_home(words[0], process_environment());
-    if (!path) return refuse("cannot expand " + words[0] + ": HOME is not set.", kExitUsage);
+    if (!path) return call.fail("cannot expand " + words[0] + ": HOME is not set.");
     from.backup = *path;
   }
-  const std::int64_t bump = parsed->number("bump-revision");
+  const std::int64_t bump = parsed.number("bump-revision");
   if (bump < 0) {
-    return refuse(parsed->invalid("bump-revision", "a positive number").sentence, kExitUsage);
+    return call.fail(parsed.invalid("bump-revision", "a positive number").sentence);
   }
-  if ((bump > 0) != parsed->on("mark-compacted")) {
-    return refuse("--bump-revision=N (above 0) and --mark-compacted must be used together.",
-                  kExitUsage);
+  if ((bump > 0) != parsed.on("mark-compacted")) {
+    return call.fail("--bump-revision=N (above 0) and --mark-compacted must be used together.");
   }
   from.revision_bump = static_cast<std::uint64_t>(bump);
-  auto config = serve_config(*parsed);
-  if (!config) return refuse(config.error().sentence, kExitUsage);
+  auto config = serve_config(parsed);
+  if (!config) return call.fail(config.error().sentence);
   if (config->max_cluster_version < ClusterVersion::kNewest) {
-    return refuse("a restored cluster uses the newest formats; omit --max-cluster-version.",
-                  kExitUsage);
+    return call.fail("a restored cluster uses the newest formats; omit --max-cluster-version.");
   }
   if (config->joins) {
-    return refuse("a restore creates a new cluster: list all its members, including this node.",
-                  kExitUsage);
+    return call.fail("a restore creates a new cluster: list all its members, including this node.");
   }
   if (std::ranges::any_of(config->members, &ConfiguredMember::witness)) {
-    return refuse(
+    return call.fail(
         "--witness is not allowed. Restore the data members first, then run capstan members add "
-        "HOST:PORT --as-witness.",
-        kExitUsage);
+        "HOST:PORT --as-witness.");
   }
   if (!from.data_dir.empty() && config->members.size() > 1) {
-    return refuse(
+    return call.fail(
         "--from-data-dir creates a single-node cluster: list only this node. Add the others "
-        "afterwards with --join and empty data directories.",
-        kExitUsage);
+        "afterwards with --join and empty data directories.");
   }
   const auto done = restore(from, *config);
   if (!done) {
     const Error& error = done.error();
-    return refuse(error.context, error.code == ErrorCode::kInvalid ? kExitUsage : kExitNo);
+    return call.fail(error.context, error.code == ErrorCode::kInvalid ? kExitUsage : kExitNo);
   }
   report_restore(from, *done, config->data_dir);
   return kExitDone;
 }
+
+}  // namespace
+
+extern const Subcommand kRestoreBackupCommand{
+    .name = "restore-backup",
+    .group = "Cluster",
+    .summary = "restore into a new cluster",
+    .run = restore_backup_command,
+    .help = R"(capstan restore-backup FILE [serve flags]    restore into a new cluster
+
+    capstan restore-backup FILE --mode=cp --listen=HOST:PORT --data-dir=DIR
+    capstan serve --mode=cp --listen=HOST:PORT --data-dir=DIR
+
+The command creates a data directory with a new cluster ID and reports possible
+data loss. Other members join with empty directories or restore the same file
+with the same member list. After permanent quorum loss, use --from-data-dir.
+--mode must match the source cluster.
+)"};
 
 }  // namespace capstan::node

@@ -8,11 +8,10 @@
 #include <cstdio>
 #include <memory>
 
-#include "cli/commands.h"
 #include "cli/reload.h"
+#include "cli/subcommand.h"
 #include "net/io/uv_loop.h"
 #include "node/config/exit_codes.h"
-#include "node/config/output.h"
 #include "node/server/bootstrap.h"
 #include "node/server/join.h"
 #include "node/server/node.h"
@@ -20,11 +19,6 @@
 
 namespace capstan::node {
 namespace {
-
-int complain(const std::string& sentence, int code) {
-  write_text(stderr, "capstan serve: " + sentence + "\n");
-  return code;
-}
 
 // True unless another process listens there already. Asked before the data directory is touched, so
 // that a second start by mistake writes nothing; the listeners themselves ask again.
@@ -64,16 +58,14 @@ int exit_of(const Error& error) {
   }
 }
 
-}  // namespace
-
-int serve_command(Args args) {
+int serve_command(const Invocation& call) {
   // Who reloads it while it still starts must not end it.
   const bool at_terminal = isatty(STDIN_FILENO) == 1;
   if (!at_terminal) std::signal(SIGHUP, SIG_IGN);
-  auto parsed = parse_command("serve", args);
-  if (!parsed) return complain(parsed.error().sentence, kExitUsage);
+  auto parsed = parse_command("serve", call.args);
+  if (!parsed) return call.fail(parsed.error().sentence);
   auto config = restart_config(*parsed);
-  if (!config) return complain(config.error().sentence, kExitUsage);
+  if (!config) return call.fail(config.error().sentence);
   set_trace_level(config->log_level);
   set_trace_format(config->log_format);
   for (const std::string& note : config->notes) std::fprintf(stderr, "%s\n", note.c_str());
@@ -82,21 +74,20 @@ int serve_command(Args args) {
     for (const HostPort& at : *list) {
       if (looks_free(at)) continue;
       const bool client = list == &config->listen_client;
-      return complain((client ? "the client address " : "the peer address ") + to_text(at) +
-                          " is in use by another process. Stop that process, or choose another "
-                          "address with --listen=HOST:PORT" +
-                          (client ? " or --listen-client-urls."
-                                  : " (peers use PORT + 1) or --listen-peer-urls."),
-                      kExitUsage);
+      return call.fail(
+          (client ? "the client address " : "the peer address ") + to_text(at) +
+          " is in use by another process. Stop that process, or choose another "
+          "address with --listen=HOST:PORT" +
+          (client ? " or --listen-client-urls." : " (peers use PORT + 1) or --listen-peer-urls."));
     }
   }
 
   net::Loop loop;
   if (auto joined = join_cluster(loop, *config, join_login(*parsed)); !joined) {
-    return complain(joined.error(), kExitNo);
+    return call.fail(joined.error(), kExitNo);
   }
   Result<std::unique_ptr<Node>> node = Node::start(loop, std::move(*config));
-  if (!node) return complain(node.error().context, exit_of(node.error()));
+  if (!node) return call.fail(node.error().context, exit_of(node.error()));
 
   bool stopping = false;
   const auto on_stop = [&] {
@@ -110,7 +101,7 @@ int serve_command(Args args) {
   // Also what a terminal says when it closes: who was started there then stops with it.
   loop.on_signal(SIGHUP, [&] {
     if (at_terminal && isatty(STDIN_FILENO) == 0) return on_stop();
-    reload(args, *parsed, **node);
+    reload(call.args, *parsed, **node);
   });
   std::printf("%s\n", (*node)->ready_line().c_str());
   std::fflush(stdout);
@@ -124,5 +115,28 @@ int serve_command(Args args) {
   node->reset();
   return kExitDone;
 }
+
+}  // namespace
+
+extern const Subcommand kServeCommand{.name = "serve",
+                                      .group = "Cluster",
+                                      .summary = "run a node",
+                                      .is_server = true,
+                                      .run = serve_command,
+                                      .help = R"(capstan serve --mode=cp|ap [flags]    run a node
+
+    capstan serve --mode=cp
+    capstan serve --mode=ap --name=n1 --join=10.0.0.1,10.0.0.2,10.0.0.3
+    capstan serve --mode=cp --name=n1 --join=:2379,:2479,:2579
+
+Unnamed members in --join are called n1, n2, ... in order. etcd's URL flags and
+--initial-cluster are an alternative to --listen and --join. All client
+protocols share one port. A port with a certificate accepts only TLS.
+A new node needs --user=NAME:PASSWORD to join a cluster that requires a login.
+
+SIGTERM shuts the node down gracefully. SIGHUP reloads the log level and format,
+the disk limits and the TLS files. Other settings require a restart.
+Under systemd (Type=notify), the node sends READY=1 once its ports are open.
+)"};
 
 }  // namespace capstan::node

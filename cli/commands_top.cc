@@ -12,7 +12,6 @@
 #include <vector>
 
 #include "cli/cli.h"
-#include "cli/commands.h"
 #include "cli/status_table.h"
 #include "core/util/escape.h"
 #include "net/http/json_api.h"
@@ -129,17 +128,12 @@ std::string keys_text(const Apart& apart) {
          (chosen.empty() ? "" : ", c: isolate " + chosen) + ", h: heal\n";
 }
 
-}  // namespace
-
-int top_command(Args args) {
-  auto cli = Cli::open("top", args);
-  if (!cli) return cli.error();
-  if (!cli->words().empty()) return cli->usage("expected no arguments.");
+int top_command(Cli& cli) {
+  if (!cli.words().empty()) return cli.usage("expected no arguments.");
   const bool terminal = isatty(STDIN_FILENO) == 1 && isatty(STDOUT_FILENO) == 1;
-  if (!terminal) return cli->usage("a terminal is required; use capstan status in scripts.");
-  int exit = kExitDone;
-  std::optional<std::vector<PeerStatus>> members = cli->members(&exit);
-  if (!members) return exit;
+  if (!terminal) return cli.usage("a terminal is required; use capstan status in scripts.");
+  auto members = cli.members();
+  if (!members) return members.error();
 
   for (const int number : {SIGINT, SIGTERM, SIGHUP})
     std::signal(number, [](int which) { ended_by = which; });
@@ -156,7 +150,7 @@ int top_command(Args args) {
       calls.push_back({*at, "GET", "/api/v1/status", ""});
       views.push_back({member.name, to_text(*at), {}, "no answer"});
     }
-    const std::vector<ApiAnswer> answers = cli->client().ask_all(calls);
+    const std::vector<ApiAnswer> answers = cli.client().ask_all(calls);
     for (std::size_t i = 0; i < answers.size(); ++i) {
       if (const auto* status = status_in(answers[i].reply.body)) {
         views[i].status = *status;
@@ -176,11 +170,24 @@ int top_command(Args args) {
       if (key >= '1' && key <= '9') choose(apart, *members, key);
       if (key == 'h' || (key == 'c' && !apart.empty())) {
         if (key == 'h') apart.clear();
-        said = order(*cli, *members, apart) + "\n";
+        said = order(cli, *members, apart) + "\n";
       }
     }
   }
   return kExitInterrupted;
 }
+
+}  // namespace
+
+extern const Subcommand kTopCommand{
+    .name = "top",
+    .group = "Cluster",
+    .summary = "show node status and request rates every second",
+    .run = top_command,
+    .help = R"(capstan top [flags]    show node status and request rates every second
+
+Press q to quit. If the nodes run with --lab, 1 to 9 select rows, c isolates the
+selected nodes for 60 s, and h heals the partition.
+)"};
 
 }  // namespace capstan::node

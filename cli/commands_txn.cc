@@ -3,7 +3,6 @@
 #include <vector>
 
 #include "cli/cli.h"
-#include "cli/commands.h"
 #include "cli/txn_words.h"
 #include "node/config/words.h"
 
@@ -29,24 +28,20 @@ int say_failed(const Cli& cli, const ApiAnswer& answer, const std::vector<Compar
   return kExitCondition;
 }
 
-}  // namespace
-
-int txn_command(Args args) {
-  auto cli = Cli::open("txn", args);
-  if (!cli) return cli.error();
-  std::vector<std::string> words = cli->words();
+int txn_command(Cli& cli) {
+  std::vector<std::string> words = cli.words();
   if (words.empty()) {
-    return cli->usage(
+    return cli.usage(
         "expected a transaction: capstan txn if value KEY = OLD then put KEY NEW (use - to read it "
         "from standard input).");
   }
   if (words == std::vector<std::string>{"-"}) {
     auto read = split_words(read_stdin());
-    if (!read) return cli->usage("unterminated quote in standard input.");
+    if (!read) return cli.usage("unterminated quote in standard input.");
     words = std::move(*read);
   }
   auto txn = parse_txn(words);
-  if (!txn) return cli->usage(txn.error().sentence);
+  if (!txn) return cli.usage(txn.error().sentence);
 
   const std::vector<Compare> asked = txn->compare;
   const bool has_else = !txn->failure.empty();
@@ -56,28 +51,45 @@ int txn_command(Args args) {
     txn->failure.emplace_back().op =
         RangeRequest{.range = each.range, .keys_only = each.target != CompareTarget::kValue};
   }
-  int exit = kExitDone;
-  const auto answer = cli->ask(std::move(*txn), &exit);
-  if (!answer) return exit;
-  const auto* result = std::get_if<TxnResult>(&answer->reply.body);
-  if (result == nullptr) return cli->refuse(*answer, false);
-  if (!result->succeeded && !has_else) return say_failed(*cli, *answer, asked, *result);
-  if (cli->json()) return cli->say_written(*answer, "");
+  const auto answer = cli.ask_for<TxnResult>(std::move(*txn), false);
+  if (!answer) return answer.error();
+  const TxnResult& result = answer->result();
+  if (!result.succeeded && !has_else) return say_failed(cli, *answer, asked, result);
+  if (cli.json()) return cli.say_written(*answer, "");
 
   bool wrote = false;
-  for (const ResponseOp& each : result->responses) {
+  for (const ResponseOp& each : result.responses) {
     const auto* found = std::get_if<RangeResult>(&each.result);
     wrote = wrote || found == nullptr;
     if (found == nullptr) continue;
-    for (const KeyValue& kv : found->kvs)
-      cli->print(cli->shown(kv.key) + "\t" + cli->shown(kv.value));
+    for (const KeyValue& kv : found->kvs) cli.print(cli.shown(kv.key) + "\t" + cli.shown(kv.value));
   }
-  const std::string held = asked.empty()       ? ""
-                           : result->succeeded ? "condition succeeded"
-                                               : "condition failed";
-  if (wrote) return cli->say_written(*answer, held);
-  if (!held.empty()) cli->talk("(" + held + ")");
+  const std::string held = asked.empty()      ? ""
+                           : result.succeeded ? "condition succeeded"
+                                              : "condition failed";
+  if (wrote) return cli.say_written(*answer, held);
+  if (!held.empty()) cli.talk("(" + held + ")");
   return kExitDone;
 }
+
+}  // namespace
+
+extern const Subcommand kTxnCommand{
+    .name = "txn",
+    .group = "Data",
+    .summary = "run a transaction",
+    .verbs = "if put get del",
+    .run = txn_command,
+    .help = R"(capstan txn [if CONDITION...] [then] OPERATION... [else OPERATION...] [flags]
+
+    capstan txn if version lock = 0 then put lock me else get lock
+    capstan txn if mod a = 17 and mod b = 20 then put a 1 and del b
+    capstan txn - < file                  read from standard input
+
+The operations apply atomically. A condition is value KEY = TEXT or
+version|create|mod KEY = NUMBER; !=, '<' and '>' also work. The numbers are the
+key's write count, creation revision and last revision, or 0 for a missing key.
+A failed condition without else exits with 6. Conditions require CP mode.
+)"};
 
 }  // namespace capstan::node

@@ -1,10 +1,9 @@
-// capstan list, watch.
+// capstan watch.
 #include <cstdio>
 #include <nlohmann/json.hpp>
 #include <string>
 
 #include "cli/cli.h"
-#include "cli/commands.h"
 #include "net/client/http_client.h"
 #include "net/io/uv_loop.h"
 #include "net/service/json_text.h"
@@ -31,30 +30,19 @@ void say(const Cli& cli, const Json& event) {
   cli.print(line);
 }
 
-}  // namespace
-
-int list_command(Args args) {
-  std::vector<std::string> words(args.begin(), args.end());
-  words.insert(words.begin(), {"--prefix", "--keys-only"});
-  return get_command(words);
-}
-
-int watch_command(Args args) {
-  auto cli = Cli::open("watch", args);
-  if (!cli) return cli.error();
-  if (cli->words().size() != 1) return cli->usage("expected one key: capstan watch KEY [--prefix]");
+int watch_command(Cli& cli) {
+  if (cli.words().size() != 1) return cli.usage("expected one key: capstan watch KEY [--prefix]");
   // Also finds out who answers, and logs in.
-  int exit = kExitDone;
-  const auto there = cli->get("/api/v1/status", &exit);
-  if (!there) return exit;
-  const KeyRange range = cli->range_of(cli->words()[0]);
+  const auto there = cli.get("/api/v1/status");
+  if (!there) return there.error();
+  const KeyRange range = cli.range_of(cli.words()[0]);
   Json create{{"key", net::base64_encoded(range.key)}};
   if (!range.end.empty()) create["range_end"] = net::base64_encoded(range.end);
-  if (const std::int64_t from = cli->flags().number("rev")) create["start_revision"] = from;
+  if (const std::int64_t from = cli.flags().number("rev")) create["start_revision"] = from;
 
   net::Loop loop;
   const auto http = net::HttpClient::create(loop);
-  net::HttpCall call = cli->client().call_to(there->at);
+  net::HttpCall call = cli.client().call_to(there->at);
   call.method = "POST";
   call.path = "/v3/watch";
   call.body = Json{{"create_request", create}}.dump();
@@ -62,19 +50,19 @@ int watch_command(Args args) {
   std::string rest;
   int code = kExitDone;
   const auto take = [&](const Json& line) {
-    if (cli->json()) cli->print(line.dump());
+    if (cli.json()) cli.print(line.dump());
     const Json& problem = line.contains("error") ? line["error"] : Json();
     const Json& result = line.contains("result") ? line["result"] : Json::object();
     if (problem.is_object() || result.value("canceled", false)) {
       const std::string oldest = result.value("compact_revision", std::string());
       const std::string why =
           oldest.empty() ? "?" : "the revision has been compacted; history begins at " + oldest;
-      cli->complain("watch ended: " + (problem.is_object() ? problem.value("message", why)
-                                                           : result.value("cancel_reason", why)));
+      cli.complain("watch ended: " + (problem.is_object() ? problem.value("message", why)
+                                                          : result.value("cancel_reason", why)));
       code = kExitRefused;
     }
-    if (cli->json() || !result.contains("events")) return;
-    for (const Json& event : result["events"]) say(*cli, event);
+    if (cli.json() || !result.contains("events")) return;
+    for (const Json& event : result["events"]) say(cli, event);
   };
   call.on_body = [&](std::string_view piece) {
     rest += piece;
@@ -87,8 +75,8 @@ int watch_command(Args args) {
   };
   http->call(std::move(call), [&](Result<net::HttpResponse> response) {
     if (!response) {
-      cli->complain("watch ended: " + response.error().context +
-                    ". Restart the watch and read the keys again.");
+      cli.complain("watch ended: " + response.error().context +
+                   ". Restart the watch and read the keys again.");
       code = kExitUnreachable;
     }
     loop.stop();
@@ -96,5 +84,19 @@ int watch_command(Args args) {
   loop.run();
   return code;
 }
+
+}  // namespace
+
+extern const Subcommand kWatchCommand{
+    .name = "watch",
+    .group = "Data",
+    .completes = Completes::kKey,
+    .run = watch_command,
+    .help = R"(capstan watch KEY [flags]    stream changes, one per line
+
+    capstan watch user/ --prefix
+
+In AP mode, the stream includes changes merged from other replicas.
+)"};
 
 }  // namespace capstan::node

@@ -1,10 +1,8 @@
 #include "cli/completion.h"
 
 #include <algorithm>
-#include <iterator>
 #include <string_view>
 
-#include "cli/commands.h"
 #include "core/api/key_range.h"
 #include "net/http/json_api.h"
 #include "net/service/json_text.h"
@@ -17,29 +15,6 @@ namespace {
 
 constexpr Micros kCompletesWithin = 200 * kMillisecond;
 constexpr std::int64_t kKeysMost = 100;
-
-struct Verbs {
-  std::string_view command;
-  std::vector<std::string> words;
-};
-const std::vector<Verbs>& verbs() {
-  static const std::vector<Verbs> kVerbs = {
-      {"lab", {"cut", "oneway", "heal", "delay", "loss", "disk", "pause", "kill", "show"}},
-      {"plan", {"cut", "oneway"}},
-      {"members", {"list", "add", "remove", "promote", "update", "lead"}},
-      {"keyspace",
-       {"list", "create", "show", "scores", "drop", "certificates", "orphans", "merge-orphans",
-        "drop-orphans"}},
-      {"txn", {"if", "put", "get", "del"}},
-      {"lease", {"grant", "revoke", "keep-alive", "show", "list"}},
-      {"auth", {"enable", "disable", "status"}},
-      {"user", {"list", "add", "delete", "password", "show", "grant", "revoke"}},
-      {"role", {"list", "add", "delete", "show", "grant", "revoke"}},
-      {"config", {"show"}},
-      {"completion", {"bash", "zsh", "fish"}},
-  };
-  return kVerbs;
-}
 
 // The first that answers.
 ApiAnswer ask(const std::string& endpoints, ApiCall call) {
@@ -83,27 +58,25 @@ std::vector<std::string> keys(const std::string& prefix, const std::string& endp
 
 }  // namespace
 
-std::vector<std::string> completions(const std::vector<std::string>& before,
+std::vector<std::string> completions(Registry registry, const std::vector<std::string>& before,
                                      const std::string& word, const std::string& endpoints) {
   std::vector<std::string> all;
-  const std::string command = before.empty() ? "" : before[0];
-  constexpr std::string_view kOfKeys[] = {"get",   "put",  "del",     "list",
-                                          "watch", "incr", "explain", "conflicts"};
-  constexpr std::string_view kOfNodes[] = {"lab", "plan", "members"};
-  const auto verb = std::ranges::find(verbs(), command, &Verbs::command);
-  if (before.empty() || command == "help") {
-    for (const std::string_view name : command_names()) all.emplace_back(name);
+  const Subcommand unknown{};
+  const Subcommand* found = before.empty() ? nullptr : find_subcommand(registry, before[0]);
+  const Subcommand& command = found != nullptr ? *found : unknown;
+  if (before.empty() || command.completes == Completes::kTopics) {
+    for (const std::string_view name : help_topics(registry)) all.emplace_back(name);
   } else if (before.back() == "--node") {
     all = nodes(endpoints);
   } else if (word.starts_with('-')) {
     for (const Option& option : option_table()) {
-      if (takes(option, command)) all.push_back("--" + std::string(option.name));
+      if (takes(option, command.name)) all.push_back("--" + std::string(option.name));
     }
-  } else if (verb != verbs().end() && before.size() == 1) {
-    all = verb->words;
-  } else if (std::ranges::find(kOfNodes, command) != std::end(kOfNodes)) {
+  } else if (!command.verbs.empty() && before.size() == 1) {
+    all = split(command.verbs, ' ');
+  } else if (command.completes == Completes::kMembers) {
     all = nodes(endpoints);
-  } else if (before.size() == 1 && std::ranges::find(kOfKeys, command) != std::end(kOfKeys)) {
+  } else if (command.completes == Completes::kKey && before.size() == 1) {
     all = keys(word, endpoints);
   }
   std::erase_if(all, [&](const std::string& one) { return !one.starts_with(word); });

@@ -4,9 +4,10 @@
 #include <map>
 #include <vector>
 
-#include "cli/commands.h"
+#include "cli/help.h"
 #include "core/util/version.h"
 #include "node/config/options.h"
+#include "node/config/terminal.h"
 
 namespace capstan::node {
 namespace {
@@ -43,50 +44,23 @@ struct ManualSection {
   std::string note = {};
 };
 
-// Splits a help page into its text and the rows that options_help() wrote below "Flags".
-ManualSection read_section(std::string_view topic, const PageOf& page_of) {
-  constexpr std::string_view kHeading = "\nFlags\n";
-  const std::string page = page_of(topic);
-  const std::size_t heading = page.find(kHeading);
-  ManualSection section{std::string(topic), page.substr(0, heading)};
-  if (!section.text.ends_with('\n')) section.text += '\n';
-  if (heading == std::string::npos) return section;
-  std::string_view rest = std::string_view(page).substr(heading + kHeading.size());
-  while (rest.starts_with("  ")) {
-    std::string_view line = rest.substr(0, rest.find('\n'));
-    rest.remove_prefix(std::min(line.size() + 1, rest.size()));
-    if (line.starts_with("  --") || section.flags.empty()) {
-      const std::size_t end = std::min(line.find(' ', 2), line.size());
-      section.flags.push_back({std::string(line.substr(2, end - 2)), ""});
-      line.remove_prefix(end);
-    }
-    std::string& description = section.flags.back().description;
-    description += (description.empty() ? "" : " ") + std::string(trim_whitespace(line));
+ManualSection section_of(const Subcommand& command) {
+  ManualSection section{std::string(command.name), std::string(command.help)};
+  for (const Option& option : options_of(command)) {
+    section.flags.push_back({flag_usage(option), flag_description(option)});
   }
   return section;
 }
 
-void append_item(std::string& list, std::string_view item) {
-  list += (list.empty() ? "" : ", ") + std::string(item);
-}
-
-bool command_takes(std::string_view command, const std::string& flag) {
-  return std::ranges::any_of(option_table(), [&](const Option& option) {
-    return option.name == flag.substr(2) && takes(option, command);
-  });
-}
-
-bool is_client_command(std::string_view command) { return command_takes(command, "--endpoints"); }
-
 // Adds the client commands that do not accept a common flag to its description.
-void note_exceptions(FlagEntry& entry) {
-  std::string exceptions;
-  for (const std::string_view command : command_names()) {
-    if (is_client_command(command) && !command_takes(command, entry.flag())) {
-      append_item(exceptions, command);
+void note_exceptions(Registry registry, FlagEntry& entry) {
+  std::vector<std::string> exceptions;
+  for (const Subcommand* command : registry) {
+    if (is_client(*command) && std::ranges::count(section_of(*command).flags, entry) == 0) {
+      exceptions.emplace_back(command->name);
     }
   }
-  if (!exceptions.empty()) entry.description += " (not for " + exceptions + ")";
+  if (!exceptions.empty()) entry.description += " (not for " + comma_separated(exceptions) + ")";
 }
 
 // Replaces each flag that an earlier section describes by a cross-reference. `described` maps a
@@ -100,33 +74,35 @@ void remove_repeats(ManualSection& section, std::map<FlagEntry, std::string>& de
   });
   if (section.title == "restore-backup") return;  // its synopsis refers to the serve flags
   for (const auto& [title, flags] : repeats) {
-    for (const std::string& flag : flags) append_item(section.note, flag);
-    section.note += " (see " + title + ")";
+    section.note +=
+        (section.note.empty() ? "" : ", ") + comma_separated(flags) + " (see " + title + ")";
   }
   if (!section.note.empty()) section.note = "Also: " + section.note + ".";
 }
 
-std::vector<ManualSection> manual_sections(const PageOf& page_of) {
+std::vector<ManualSection> manual_sections(Registry registry) {
   // The auth command has every common flag and no other.
-  const std::vector<FlagEntry> common_flags = read_section("auth", page_of).flags;
+  const std::vector<FlagEntry> common_flags = section_of(*find_subcommand(registry, "auth")).flags;
   ManualSection common{.title = "Common flags", .flags = common_flags};
   std::map<FlagEntry, std::string> described;
   remove_repeats(common, described);
-  std::ranges::for_each(common.flags, note_exceptions);
+  for (FlagEntry& entry : common.flags) note_exceptions(registry, entry);
 
-  std::vector<ManualSection> sections{{"Configuration", page_of("config")}};
-  std::string clients;
-  for (const std::string_view topic : command_names()) {
+  std::vector<ManualSection> sections{
+      {"Configuration", help_page(*find_subcommand(registry, "config"))}};
+  std::vector<std::string> clients;
+  for (const std::string_view topic : help_topics(registry)) {
     if (topic == "help" || topic == "version" || topic == "config") continue;
-    ManualSection section = read_section(topic, page_of);
-    if (is_client_command(topic)) {
-      append_item(clients, topic);
+    const Subcommand& command = *find_subcommand(registry, topic);
+    ManualSection section = section_of(command);
+    if (is_client(command)) {
+      clients.emplace_back(topic);
       for (const FlagEntry& entry : common_flags) std::erase(section.flags, entry);
     }
     remove_repeats(section, described);
     sections.push_back(std::move(section));
   }
-  common.note = "These flags apply to " + clients + ".";
+  common.note = "These flags apply to " + comma_separated(clients) + ".";
   sections.insert(sections.begin() + 1, std::move(common));
   return sections;
 }
@@ -141,14 +117,14 @@ std::string markdown_lines(const std::string& text, const std::string& indent = 
 
 }  // namespace
 
-std::string man_page(const PageOf& page_of) {
+std::string man_page(Registry registry) {
   std::string out =
       ".TH CAPSTAN 1 \"\" \"capstan " + std::string(kVersion) +
       "\" \"\"\n.nh\n.ad l\n.SH NAME\ncapstan \\- replicated key\\-value store with CP and AP "
       "modes\n.SH SYNOPSIS\n.B capstan\nCOMMAND [ARGUMENT ...] [FLAGS]\n"
       ".SH COMMANDS\n.nf\n" +
-      verbatim(all_commands()) + ".fi\n";
-  for (const ManualSection& section : manual_sections(page_of)) {
+      verbatim(command_overview(registry)) + ".fi\n";
+  for (const ManualSection& section : manual_sections(registry)) {
     std::string heading = section.title;
     for (char& c : heading) c = static_cast<char>(c >= 'a' && c <= 'z' ? c - 32 : c);
     out += ".SH " + verbatim(heading) + "\n.nf\n" + verbatim(section.text) + ".fi\n";
@@ -160,13 +136,13 @@ std::string man_page(const PageOf& page_of) {
   return out;
 }
 
-std::string reference_page(const PageOf& page_of) {
+std::string reference_page(Registry registry) {
   std::string out =
       "# Command and configuration reference\n\n"
       "`capstan help reference` generates this page. `capstan help COMMAND` shows one command.\n\n"
       "```\n" +
-      all_commands() + "```\n";
-  for (const ManualSection& section : manual_sections(page_of)) {
+      command_overview(registry) + "```\n";
+  for (const ManualSection& section : manual_sections(registry)) {
     out += "\n## " + section.title + "\n";
     if (!section.text.empty()) out += "\n```\n" + section.text + "```\n";
     if (!section.flags.empty()) out += "\n";

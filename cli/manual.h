@@ -1,14 +1,13 @@
 // All pages of `capstan help` as one: for man, and for docs/reference.md.
 #pragma once
 
-#include <functional>
 #include <string>
-#include <string_view>
+
+#include "cli/subcommand.h"
 
 namespace capstan::node {
 
-using PageOf = std::function<std::string(std::string_view topic)>;
-std::string man_page(const PageOf& page_of);
-std::string reference_page(const PageOf& page_of);
+std::string man_page(Registry registry);
+std::string reference_page(Registry registry);
 
 }  // namespace capstan::node

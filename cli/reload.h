@@ -1,7 +1,7 @@
 // SIGHUP: a running node reads its configuration again.
 #pragma once
 
-#include "cli/commands.h"
+#include "cli/subcommand.h"
 #include "node/config/options.h"
 #include "node/server/node.h"
 

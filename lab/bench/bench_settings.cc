@@ -18,56 +18,49 @@ using node::OptionKind;
 
 constexpr Option kBenchOptions[] = {
     {"endpoints", OptionKind::kText, "HOST:PORT,...", "127.0.0.1:2379", "",
-     "endpoints to spread connections over; https:// enables TLS", "bench"},
-    {"cacert", OptionKind::kText, "FILE", "", "", "CA certificates in PEM (default: system CAs)",
-     "bench"},
-    {"cert", OptionKind::kText, "FILE", "", "", "TLS client certificate", "bench"},
-    {"key", OptionKind::kText, "FILE", "", "", "private key for --cert", "bench"},
+     "endpoints to spread connections over; https:// enables TLS"},
+    {"cacert", OptionKind::kText, "FILE", "", "", "CA certificates in PEM (default: system CAs)"},
+    {"cert", OptionKind::kText, "FILE", "", "", "TLS client certificate"},
+    {"key", OptionKind::kText, "FILE", "", "", "private key for --cert"},
     {"insecure-skip-tls-verify", OptionKind::kSwitch, "", "", "",
-     "do not verify server certificates (insecure)", "bench"},
-    {"leader", OptionKind::kSwitch, "", "", "", "send only to the leader", "bench"},
-    {"op", OptionKind::kText, "put|get|mixed", "put", "", "request type", "bench"},
-    {"get-percent", OptionKind::kNumber, "N", "50", "", "percentage of gets in --op=mixed",
-     "bench"},
-    {"consistency", OptionKind::kText, "l|s", "l", "", "linearizable or serializable (local) reads",
-     "bench"},
-    {"clients", OptionKind::kNumber, "N", "64", "", "number of connections", "bench"},
-    {"inflight", OptionKind::kNumber, "N", "1", "", "open requests per connection", "bench"},
-    {"rate", OptionKind::kNumber, "N", "0", "", "total requests per second; 0: closed loop",
-     "bench"},
-    {"keys", OptionKind::kNumber, "N", "100000", "", "number of distinct keys", "bench"},
-    {"key-bytes", OptionKind::kBytes, "SIZE", "16", "", "key size", "bench"},
-    {"value-bytes", OptionKind::kBytes, "SIZE", "256", "", "value size", "bench"},
-    {"duration", OptionKind::kDuration, "TIME", "5s", "s", "measurement time", "bench"},
-    {"warmup", OptionKind::kDuration, "TIME", "1s", "s", "unmeasured warm-up time", "bench"},
-    {"every", OptionKind::kDuration, "TIME", "0s", "s", "progress report interval; 0: off",
-     "bench"},
-    {"preload", OptionKind::kSwitch, "", "", "", "write every key once first", "bench"},
-    {"seed", OptionKind::kNumber, "N", "1", "", "random seed", "bench"},
-    {"json", OptionKind::kSwitch, "", "", "", "print JSON Lines", "bench"},
+     "do not verify server certificates (insecure)"},
+    {"leader", OptionKind::kSwitch, "", "", "", "send only to the leader"},
+    {"op", OptionKind::kText, "put|get|mixed", "put", "", "request type"},
+    {"get-percent", OptionKind::kNumber, "N", "50", "", "percentage of gets in --op=mixed"},
+    {"consistency", OptionKind::kText, "l|s", "l", "",
+     "linearizable or serializable (local) reads"},
+    {"clients", OptionKind::kNumber, "N", "64", "", "number of connections"},
+    {"inflight", OptionKind::kNumber, "N", "1", "", "open requests per connection"},
+    {"rate", OptionKind::kNumber, "N", "0", "", "total requests per second; 0: closed loop"},
+    {"keys", OptionKind::kNumber, "N", "100000", "", "number of distinct keys"},
+    {"key-bytes", OptionKind::kBytes, "SIZE", "16", "", "key size"},
+    {"value-bytes", OptionKind::kBytes, "SIZE", "256", "", "value size"},
+    {"duration", OptionKind::kDuration, "TIME", "5s", "s", "measurement time"},
+    {"warmup", OptionKind::kDuration, "TIME", "1s", "s", "unmeasured warm-up time"},
+    {"every", OptionKind::kDuration, "TIME", "0s", "s", "progress report interval; 0: off"},
+    {"preload", OptionKind::kSwitch, "", "", "", "write every key once first"},
+    {"seed", OptionKind::kNumber, "N", "1", "", "random seed"},
+    {"json", OptionKind::kSwitch, "", "", "", "print JSON Lines"},
     {"protocol", OptionKind::kText, "grpc|resp", "", "",
-     "client protocol (default: grpc, or resp if the run needs it)", "bench"},
+     "client protocol (default: grpc, or resp if the run needs it)"},
     {"user", OptionKind::kText, "NAME[:PASSWORD]", "", "",
-     "log in; prompts if no password is given", "bench"},
-    {"password", OptionKind::kText, "PASSWORD", "", "", "password for --user", "bench"},
+     "log in; prompts if no password is given"},
+    {"password", OptionKind::kText, "PASSWORD", "", "", "password for --user"},
     {"workload", OptionKind::kText, "NAME", "", "",
-     "ycsb-a to ycsb-f or a TOML file; preloads its keys", "bench"},
+     "ycsb-a to ycsb-f or a TOML file; preloads its keys"},
     {"scenario", OptionKind::kText, "none", "", "",
-     "run a workload without its faults and invariants", "bench", false, node::kAnyCase},
+     "run a workload without its faults and invariants", "", false, node::kAnyCase},
     {"compare", OptionKind::kSwitch, "", "", "",
-     "start and compare local clusters; the flags below need it", "bench"},
+     "start and compare local clusters; the flags below need it"},
     {"against", OptionKind::kText, "STORE,...", "", "", "add etcd or redis; redis implies --leader",
-     "bench", false, node::kAnyCase},
-    {"nodes", OptionKind::kNumber, "N", "3", "", "nodes per cluster", "bench"},
+     "", false, node::kAnyCase},
+    {"nodes", OptionKind::kNumber, "N", "3", "", "nodes per cluster"},
     {"durability", OptionKind::kText, "sync|interval|none", "sync", "",
-     "fsync policy of every store", "bench"},
-    {"rtt", OptionKind::kDuration, "TIME", "0", "ms", "round-trip time between nodes", "bench"},
-    {"repeat", OptionKind::kNumber, "N", "1", "", "alternating rounds; reports medians and ranges",
-     "bench"},
-    {"quick", OptionKind::kSwitch, "", "", "", "fewer and shorter measurements, about 15 s",
-     "bench"},
-    {"out", OptionKind::kText, "DIR", "out", "", "directory for the HTML, JSON and SVG reports",
-     "bench"},
+     "fsync policy of every store"},
+    {"rtt", OptionKind::kDuration, "TIME", "0", "ms", "round-trip time between nodes"},
+    {"repeat", OptionKind::kNumber, "N", "1", "", "alternating rounds; reports medians and ranges"},
+    {"quick", OptionKind::kSwitch, "", "", "", "fewer and shorter measurements, about 15 s"},
+    {"out", OptionKind::kText, "DIR", "out", "", "directory for the HTML, JSON and SVG reports"},
 };
 
 constexpr std::uint64_t kOpenRequestsMax = 1'000'000;
@@ -368,10 +361,10 @@ void BenchFlags::name_reports() {
 
 }  // namespace
 
-node::Checked<BenchSettings> read_bench_settings(std::span<const std::string> args) {
-  const auto parsed = node::parse_command(kBenchOptions, "bench", args);
-  if (!parsed) return std::unexpected(parsed.error());
-  return BenchFlags(*parsed).read();
+std::span<const node::Option> bench_options() { return kBenchOptions; }
+
+node::Checked<BenchSettings> read_bench_settings(const node::Parsed& flags) {
+  return BenchFlags(flags).read();
 }
 
 std::string bench_load_name(const BenchPlan& plan) {
@@ -390,25 +383,6 @@ std::string bench_data_text(const BenchPlan& plan) {
     parts.push_back(std::to_string(data.keys) + ' ' + std::string(to_text(data.type)) + " keys");
   }
   return node::listed(parts);
-}
-
-std::string bench_help() {
-  return "capstan bench [FLAGS]\n\n"
-         "Measures the throughput and latency of Capstan, etcd or Redis. It overwrites\n"
-         "keys at the endpoints.\n\n"
-         "  capstan bench --compare --against etcd,redis\n"
-         "  capstan bench --compare --quick --workload ycsb-a --rtt 80ms\n"
-         "  capstan bench --clients 16 --inflight 64\n"
-         "  capstan bench --op get --preload --leader --endpoints a:2379,b:2379,c:2379\n"
-         "  capstan bench --rate 5000 --duration 1m --every 1s --protocol resp\n\n"
-         "--compare starts a CP and an AP cluster in turn, for about 30 s each. It\n"
-         "measures each at --rate, at its peak and at fractions of its peak. Its defaults\n"
-         "are --clients=16 --inflight=64 --keys=10000 --rate=1000 --duration=3s.\n"
-         "With link latency, the default of --inflight rises to at most 1024.\n\n"
-         "Exit code: 0 measured, 1 requests failed, 5 the comparison could not run,\n"
-         "7 unreachable, 8 login refused.\n\n"
-         "Flags\n" +
-         node::options_help(kBenchOptions, "bench");
 }
 
 }  // namespace capstan::lab

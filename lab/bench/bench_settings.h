@@ -37,7 +37,8 @@ struct BenchSettings {
   }
 };
 
-node::Checked<BenchSettings> read_bench_settings(std::span<const std::string> args);
+std::span<const node::Option> bench_options();
+node::Checked<BenchSettings> read_bench_settings(const node::Parsed& flags);
 
 // "put", "get", "mixed" or the name of the workload.
 std::string bench_load_name(const BenchPlan& plan);

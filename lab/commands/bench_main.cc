@@ -1,16 +1,14 @@
 #include <cstdio>
 #include <filesystem>
-#include <fstream>
 #include <nlohmann/json.hpp>
 
 #include <unistd.h>
 
+#include "cli/subcommand.h"
 #include "lab/bench/bench_gateway.h"
 #include "lab/bench/bench_load.h"
 #include "lab/bench/bench_report.h"
-#include "lab/commands/commands.h"
-#include "node/config/exit_codes.h"
-#include "node/config/output.h"
+#include "lab/run/child_process.h"
 
 namespace capstan::lab {
 namespace {
@@ -129,11 +127,6 @@ std::string plain_text(const BenchPlan& plan, const BenchResult& result) {
   return out;
 }
 
-int bench_error(const std::string& message, int code) {
-  node::write_text(stderr, "capstan bench: " + message + "\n");
-  return code;
-}
-
 Result<BenchResult> measure_endpoints(BenchLoop& loop, BenchSettings& settings) {
   BenchPlan& plan = settings.plan;
   if (!plan.user.empty() && (plan.protocol != BenchProtocol::kResp || settings.leader)) {
@@ -151,31 +144,31 @@ Result<BenchResult> measure_endpoints(BenchLoop& loop, BenchSettings& settings) 
   return run_bench(loop, plan, requests);
 }
 
-int bench_endpoints(BenchLoop& loop, BenchSettings& settings) {
+int bench_endpoints(const node::Invocation& call, BenchLoop& loop, BenchSettings& settings) {
   const Result<BenchResult> result = measure_endpoints(loop, settings);
   if (!result) {
     const bool denied = result.error().code == ErrorCode::kInvalid;
-    return bench_error(result.error().context,
-                       denied ? node::kExitNotAllowed : node::kExitUnreachable);
+    return call.fail(result.error().context,
+                     denied ? node::kExitNotAllowed : node::kExitUnreachable);
   }
   std::fputs((settings.json ? json_text : plain_text)(settings.plan, *result).c_str(), stdout);
   return result->errors.empty() ? node::kExitDone : node::kExitNo;
 }
 
-int bench_local_clusters(BenchLoop& loop, const BenchSettings& settings) {
+int bench_local_clusters(const node::Invocation& call, BenchLoop& loop,
+                         const BenchSettings& settings) {
   const std::string out = std::filesystem::path(settings.report_stem).parent_path();
   std::error_code error;
   std::filesystem::create_directories(out, error);
   if (!error && ::access(out.c_str(), W_OK) != 0) error = {errno, std::generic_category()};
-  if (error)
-    return bench_error("cannot write to " + out + ": " + error.message(), node::kExitUsage);
+  if (error) return call.fail("cannot write to " + out + ": " + error.message());
 
   const Result<BenchSweep> sweep = run_bench_sweep(loop, settings, [](const std::string& progress) {
     std::fprintf(stderr, "%s\n", progress.c_str());
   });
   if (loop.interrupted())
-    return bench_error("interrupted; all nodes were stopped", node::kExitInterrupted);
-  if (!sweep) return bench_error(sweep.error().context, node::kExitUnknown);
+    return call.fail("interrupted; all nodes were stopped", node::kExitInterrupted);
+  if (!sweep) return call.fail(sweep.error().context, node::kExitUnknown);
 
   const BenchReport report(settings, *sweep);
   std::fputs((settings.json ? report.json() : '\n' + report.text() + '\n').c_str(), stdout);
@@ -184,27 +177,49 @@ int bench_local_clusters(BenchLoop& loop, const BenchSettings& settings) {
        {std::pair(".html", report.html()), std::pair(".json", report.json()),
         std::pair(".svg", report.svg())}) {
     const std::string path = settings.report_stem + extension;
-    std::ofstream file(path, std::ios::trunc);
-    file << content;
-    file.close();
-    if (!file) return bench_error("cannot write " + path, node::kExitUsage);
+    if (!write_file(path, content)) return call.fail("cannot write " + path);
     std::fprintf(settings.json ? stderr : stdout, "wrote %s\n", path.c_str());
   }
   return report.has_errors() ? node::kExitNo : node::kExitDone;
 }
 
-}  // namespace
-
-int bench_main(std::span<const std::string> args) {
-  auto settings = read_bench_settings(args);
-  if (!settings) return bench_error(settings.error().sentence, node::kExitUsage);
+int bench_command(const node::Invocation& call, const node::Parsed& flags) {
+  auto settings = read_bench_settings(flags);
+  if (!settings) return call.fail(settings.error().sentence);
   for (const std::string& warning : settings->warnings) {
     std::fprintf(stderr, "capstan bench: warning: %s\n", warning.c_str());
   }
   BenchLoop loop;
-  const int code = settings->systems.empty() ? bench_endpoints(loop, *settings)
-                                             : bench_local_clusters(loop, *settings);
+  const int code = settings->systems.empty() ? bench_endpoints(call, loop, *settings)
+                                             : bench_local_clusters(call, loop, *settings);
   return loop.interrupted() ? node::kExitInterrupted : code;
 }
+
+}  // namespace
+
+extern const node::Subcommand kBenchCommand{.name = "bench",
+                                            .group = "Testing",
+                                            .summary = "measure throughput and latency",
+                                            .options = bench_options(),
+                                            .run = bench_command,
+                                            .help = R"(capstan bench [FLAGS]
+
+Measures the throughput and latency of Capstan, etcd or Redis. It overwrites
+keys at the endpoints.
+
+  capstan bench --compare --against etcd,redis
+  capstan bench --compare --quick --workload ycsb-a --rtt 80ms
+  capstan bench --clients 16 --inflight 64
+  capstan bench --op get --preload --leader --endpoints a:2379,b:2379,c:2379
+  capstan bench --rate 5000 --duration 1m --every 1s --protocol resp
+
+--compare starts a CP and an AP cluster in turn, for about 30 s each. It
+measures each at --rate, at its peak and at fractions of its peak. Its defaults
+are --clients=16 --inflight=64 --keys=10000 --rate=1000 --duration=3s.
+With link latency, the default of --inflight rises to at most 1024.
+
+Exit code: 0 measured, 1 requests failed, 5 the comparison could not run,
+7 unreachable, 8 login refused.
+)"};
 
 }  // namespace capstan::lab

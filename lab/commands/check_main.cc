@@ -3,23 +3,21 @@
 #include <cstdint>
 #include <cstdio>
 #include <filesystem>
-#include <fstream>
 #include <map>
 #include <nlohmann/json.hpp>
 #include <string>
 
+#include "cli/subcommand.h"
 #include "lab/check/causal.h"
 #include "lab/check/history_file.h"
 #include "lab/check/history_record.h"
 #include "lab/check/last_reads.h"
 #include "lab/check/linearizable.h"
 #include "lab/check/revisions.h"
-#include "lab/commands/commands.h"
 #include "lab/report/counterexample.h"
 #include "lab/report/figures.h"
+#include "lab/run/child_process.h"
 #include "lab/run/user_input.h"
-#include "node/config/exit_codes.h"
-#include "node/config/options.h"
 #include "node/config/output.h"
 
 namespace capstan::lab {
@@ -28,22 +26,17 @@ namespace {
 using node::Option;
 using node::OptionKind;
 
-constexpr Option kOptions[] = {
+constexpr Option kCheckOptions[] = {
     {"for", OptionKind::kText, "PROPERTY", "linearizable", "",
      "linearizable, revisions (one order across all keys), causal, convergence or accounts (no "
      "acknowledged write is lost)",
-     "check", false, node::kAnyCase},
-    {"svg", OptionKind::kText, "FILE", "", "", "draw the counterexample", "check"},
-    {"json", OptionKind::kSwitch, "", "", "", "print the result as JSON", "check"},
+     "", false, node::kAnyCase},
+    {"svg", OptionKind::kText, "FILE", "", "", "draw the counterexample"},
+    {"json", OptionKind::kSwitch, "", "", "", "print the result as JSON"},
 };
 
 // More than that is no pleasure to shrink, nor to wait for.
 constexpr std::size_t kShrunkMost = 5000;
-
-int complain(const std::string& sentence) {
-  node::write_text(stderr, "capstan check: " + sentence + "\n");
-  return node::kExitUsage;
-}
 
 std::string read_all(const std::string& path) {
   std::FILE* file = path == "-" ? stdin : std::fopen(path.c_str(), "rb");
@@ -200,66 +193,70 @@ void print_check_result(const HistoryFile& file, const std::string& property, co
   node::write_text(stdout, text);
 }
 
-}  // namespace
-
-std::string check_help() {
-  return "capstan check FILE [FLAGS]\n\n"
-         "Checks a history for a consistency property and prints a reduced counterexample\n"
-         "if it fails. Use - to read standard input.\n\n"
-         "  capstan compare --history\n"
-         "  capstan check out/compare-7.cp.jsonl\n"
-         "  capstan check out/compare-7.ap.jsonl --for=accounts --svg=why.svg\n"
-         "  capstan check store/latest/history.edn --json\n\n"
-         "Each line is a JSON object: client, node, op (get, put, delete, cas, add, take,\n"
-         "insert), key, value, start_us, end_us, outcome (ok, ok-local, failed, unknown),\n"
-         "read (null if absent), previous (the replaced value), revision (CP only). A cas\n"
-         "has expected and swapped (true or false). Every key starts absent. Reads started\n"
-         "after the last write give the final state.\n\n"
-         "Jepsen register histories (read, write, cas) are recognized in EDN, JSON and log\n"
-         "form.\n\n"
-         "Exit code: 0 passed, 1 failed, 2 invalid input, 5 undecided.\n\n"
-         "Flags\n" +
-         node::options_help(kOptions, "check");
-}
-
-int check_main(std::span<const std::string> args) {
-  const auto parsed = node::parse_command(kOptions, "check", args);
-  if (!parsed) return complain(parsed.error().sentence);
-  const std::string promise = parsed->text("for");
-  if (parsed->words.size() != 1) return complain("expected one history file: capstan check FILE");
+int check_command(const node::Invocation& call, const node::Parsed& flags) {
+  const std::string promise = flags.text("for");
+  if (flags.words.size() != 1) return call.fail("expected one history file: capstan check FILE");
   const auto* judge = std::ranges::find(kPromises, promise, &Promise::name);
   if (judge == std::end(kPromises)) {
-    return complain(
-        parsed->invalid("for", "linearizable, revisions, causal, convergence or accounts")
-            .sentence);
+    return call.fail(
+        flags.invalid("for", "linearizable, revisions, causal, convergence or accounts").sentence);
   }
-  const std::string path = path_arguments(*parsed).front();
+  const std::string path = path_arguments(flags).front();
   const std::string text = read_all(path);
-  if (text.empty()) return complain(path + " is empty or cannot be read.");
+  if (text.empty()) return call.fail(path + " is empty or cannot be read.");
   const Result<HistoryFile> input = read_history(text);
-  if (!input) return complain(path + ": " + input.error().context + '.');
+  if (!input) return call.fail(path + ": " + input.error().context + '.');
   const History& history = input->operations;
-  if (history.empty()) return complain(path + " contains no operations.");
+  if (history.empty()) return call.fail(path + " contains no operations.");
   for (const std::string& field : input->ignored_fields) {
     std::fprintf(stderr, "capstan check: warning: %s: the unknown field \"%s\" is ignored.\n",
                  path.c_str(), field.c_str());
   }
   const auto merges = [](const Operation& op) { return op.counts() || op.kind == OpKind::kInsert; };
   if (judge->of_registers && std::ranges::any_of(history, merges))
-    return complain(path +
-                    " contains counter or set operations; use --for=convergence or accounts.");
+    return call.fail(path +
+                     " contains counter or set operations; use --for=convergence or accounts.");
   if (const Status ok = check_assumptions(*input, promise); !ok) {
-    return complain(path + ": " + ok.error().context + '.');
+    return call.fail(path + ": " + ok.error().context + '.');
   }
   const Judged judged = judge->judge(history);
-  print_check_result(*input, promise, judged, parsed->on("json"));
-  if (parsed->has("svg") && !judged.guilty.empty()) {
-    std::ofstream file(parsed->text("svg"), std::ios::trunc);
-    file << timeline_svg(judged.guilty, "Failed check: " + promise);
-    file.close();
-    if (!file) return complain("cannot write " + parsed->text("svg"));
+  print_check_result(*input, promise, judged, flags.on("json"));
+  if (flags.has("svg") && !judged.guilty.empty()) {
+    const std::string drawing = timeline_svg(judged.guilty, "Failed check: " + promise);
+    if (!write_file(flags.text("svg"), drawing))
+      return call.fail("cannot write " + flags.text("svg"));
   }
   return exit_code(judged.verdict);
 }
+
+}  // namespace
+
+extern const node::Subcommand kCheckCommand{
+    .name = "check",
+    .group = "Testing",
+    .summary = "check a history against a consistency model",
+    .options = kCheckOptions,
+    .run = check_command,
+    .help = R"(capstan check FILE [FLAGS]
+
+Checks a history for a consistency property and prints a reduced counterexample
+if it fails. Use - to read standard input.
+
+  capstan compare --history
+  capstan check out/compare-7.cp.jsonl
+  capstan check out/compare-7.ap.jsonl --for=accounts --svg=why.svg
+  capstan check store/latest/history.edn --json
+
+Each line is a JSON object: client, node, op (get, put, delete, cas, add, take,
+insert), key, value, start_us, end_us, outcome (ok, ok-local, failed, unknown),
+read (null if absent), previous (the replaced value), revision (CP only). A cas
+has expected and swapped (true or false). Every key starts absent. Reads started
+after the last write give the final state.
+
+Jepsen register histories (read, write, cas) are recognized in EDN, JSON and log
+form.
+
+Exit code: 0 passed, 1 failed, 2 invalid input, 5 undecided.
+)"};
 
 }  // namespace capstan::lab

@@ -3,20 +3,18 @@
 #include <algorithm>
 #include <cstdio>
 #include <filesystem>
-#include <fstream>
 #include <map>
 #include <thread>
 
+#include "cli/subcommand.h"
 #include "core/util/trace.h"
 #include "lab/check/last_reads.h"
-#include "lab/commands/commands.h"
 #include "lab/commands/compare_settings.h"
 #include "lab/commands/comparison.h"
 #include "lab/report/report.h"
 #include "lab/report/scorecard.h"
 #include "lab/run/child_process.h"
 #include "lab/run/hosts.h"
-#include "node/config/exit_codes.h"
 #include "node/config/options.h"
 #include "node/config/output.h"
 
@@ -34,10 +32,8 @@ std::string write_reports(const CompareSettings& settings, const OutputFiles& fi
   std::filesystem::create_directories(settings.out, error);
   if (error) return "cannot create directory " + settings.out + ": " + error.message();
   for (const auto& [extension, text] : files) {
-    std::ofstream file(settings.stem + extension, std::ios::binary | std::ios::trunc);
-    file << text;
-    file.close();
-    if (!file) return "cannot write " + settings.stem + extension;
+    if (!write_file(settings.stem + extension, text))
+      return "cannot write " + settings.stem + extension;
   }
   return "";
 }
@@ -75,16 +71,11 @@ struct CompareOutput {
 };
 using CompareAttempt = std::expected<CompareOutput, RunFailure>;
 
-std::string compare_executable() {
-  std::error_code error;
-  return std::filesystem::read_symlink("/proc/self/exe", error).string();
-}
-
 // Progress goes to `story` unless it is null.
 std::expected<RunRecord, RunFailure> record_comparison(const PlanOptions& plan, std::FILE* story) {
   ComparisonOptions options;
   options.plan = plan;
-  options.executable = compare_executable();
+  options.executable = own_executable();
   options.serve_flags = {"--durability=" + std::string(capstan::to_text(plan.durability))};
   if (story != nullptr) {
     options.on_start = [story](const std::string& url) {
@@ -108,7 +99,7 @@ std::expected<WorkloadReport, RunFailure> record_deployments(const Experiment& e
   for (const Deployment deployment : deployments_of(report.workload)) {
     const std::string label = deployment_label(deployment);
     if (story != nullptr) print(story, "running    " + label + '\n');
-    const auto run = run_workload(report.workload, report.plan, deployment, compare_executable());
+    const auto run = run_workload(report.workload, report.plan, deployment, own_executable());
     if (!run)
       return std::unexpected(
           RunFailure{run.error().interrupted, label + ": " + run.error().message});
@@ -199,37 +190,13 @@ CompareAttempt compare_sweep(const CompareSettings& settings, std::FILE* story) 
       results.verdict(), results.text(), {{".json", results.json()}, {".html", results.html()}}};
 }
 
-}  // namespace
-
-std::string compare_help() {
-  return "capstan compare [FLAGS]\n\n"
-         "Runs the same workload on a local CP cluster and a local AP cluster, partitions\n"
-         "and heals both, and checks the recorded histories. Prints a scorecard and writes\n"
-         "HTML and JSON reports.\n\n"
-         "  capstan compare --quick\n"
-         "  capstan compare --nodes 5 --cut n1,n2/n3,n4/n5\n"
-         "  capstan compare --scenario kill --type counter\n"
-         "  capstan compare --net virtual --seed 8 --json\n"
-         "  capstan compare --workload examples/bank.toml\n"
-         "  capstan compare --workload ycsb-a --scenario none --rtt 80ms\n"
-         "  capstan compare --scenario none --sweep rtt=0ms,40ms,80ms\n\n"
-         "The package installs the example workloads in /usr/share/capstan/examples.\n\n"
-         "Exit code: 0 all checks passed, 1 a check failed, 5 undecided.\n\n"
-         "Flags\n" +
-         node::options_help(compare_options(), "compare");
-}
-
-int compare_main(std::span<const std::string> args) {
-  const auto settings = compare_settings(args);
-  if (!settings) {
-    print(stderr, "capstan compare: " + settings.error().sentence + '\n');
-    return node::kExitUsage;
-  }
+int compare_command(const node::Invocation& call, const node::Parsed& flags) {
+  const auto settings = compare_settings(flags);
+  if (!settings) return call.fail(settings.error().sentence);
   const Experiment& first = settings->experiments.front();
   if (first.plan.net == Network::kNetns) {
     if (const Status there = Hosts::move_in(); !there) {
-      print(stderr, "capstan compare: " + there.error().context + '\n');
-      return node::kExitNotAllowed;
+      return call.fail(there.error().context, node::kExitNotAllowed);
     }
   }
   std::FILE* story = settings->json ? stderr : stdout;
@@ -242,10 +209,7 @@ int compare_main(std::span<const std::string> args) {
     print(stderr, "interrupted; all nodes were stopped\n");
     return node::kExitInterrupted;
   }
-  if (!output) {
-    print(stderr, "capstan compare: could not run: " + output.error().message + '\n');
-    return node::kExitUnknown;
-  }
+  if (!output) return call.fail("could not run: " + output.error().message, node::kExitUnknown);
   const std::string failure = write_reports(*settings, output->files);
   if (settings->json) {
     print(stdout, output->files.at(".json"));
@@ -256,5 +220,31 @@ int compare_main(std::span<const std::string> args) {
   if (!failure.empty()) print(stderr, failure + '\n');
   return exit_code(output->verdict);
 }
+
+}  // namespace
+
+extern const node::Subcommand kCompareCommand{.name = "compare",
+                                              .group = "Start",
+                                              .summary = "compare both modes under the same fault",
+                                              .options = compare_options(),
+                                              .run = compare_command,
+                                              .help = R"(capstan compare [FLAGS]
+
+Runs the same workload on a local CP cluster and a local AP cluster, partitions
+and heals both, and checks the recorded histories. Prints a scorecard and writes
+HTML and JSON reports.
+
+  capstan compare --quick
+  capstan compare --nodes 5 --cut n1,n2/n3,n4/n5
+  capstan compare --scenario kill --type counter
+  capstan compare --net virtual --seed 8 --json
+  capstan compare --workload examples/bank.toml
+  capstan compare --workload ycsb-a --scenario none --rtt 80ms
+  capstan compare --scenario none --sweep rtt=0ms,40ms,80ms
+
+The package installs the example workloads in /usr/share/capstan/examples.
+
+Exit code: 0 all checks passed, 1 a check failed, 5 undecided.
+)"};
 
 }  // namespace capstan::lab

@@ -13,52 +13,48 @@ using node::Option;
 using node::OptionKind;
 
 constexpr Option kCompareOptions[] = {
-    {"seed", OptionKind::kNumber, "N", "7", "", "random seed of the workload", "compare"},
-    {"quick", OptionKind::kSwitch, "", "", "", "run for about 6 s instead of 20 s", "compare"},
+    {"seed", OptionKind::kNumber, "N", "7", "", "random seed of the workload"},
+    {"quick", OptionKind::kSwitch, "", "", "", "run for about 6 s instead of 20 s"},
     {"workload", OptionKind::kText, "NAME|FILE", "", "",
-     "ycsb-a to ycsb-f, or a TOML workload file; other flags override it", "compare"},
+     "ycsb-a to ycsb-f, or a TOML workload file; other flags override it"},
     {"duration", OptionKind::kDuration, "TIME", "", "s",
-     "length of the load (default: 14s); faults move in proportion", "compare"},
-    {"rtt", OptionKind::kDuration, "TIME", "", "ms", "round-trip time between nodes, up to 500ms",
-     "compare"},
+     "length of the load (default: 14s); faults move in proportion"},
+    {"rtt", OptionKind::kDuration, "TIME", "", "ms", "round-trip time between nodes, up to 500ms"},
     {"sweep", OptionKind::kText, "NAME[=VALUES]", "", "",
      "vary rtt, partition (its length), skew or nodes and plot the results; --net defaults to "
      "virtual",
-     "compare", false, node::kAnyCase},
-    {"seeds", OptionKind::kNumber, "N", "3", "", "seeds per value of --sweep", "compare"},
+     "", false, node::kAnyCase},
+    {"seeds", OptionKind::kNumber, "N", "3", "", "seeds per value of --sweep"},
     {"rate", OptionKind::kNumber, "N", "200", "",
      "writes per second per node, with twice as many reads; with --workload, operations per second "
-     "per node",
-     "compare"},
-    {"nodes", OptionKind::kNumber, "N", "3", "", "nodes per cluster, 2 to 7", "compare"},
+     "per node"},
+    {"nodes", OptionKind::kNumber, "N", "3", "", "nodes per cluster, 2 to 7"},
     {"cut", OptionKind::kText, "SIDES", "", "",
-     "sides of the partition, or the nodes to isolate (default: n1)", "compare"},
+     "sides of the partition, or the nodes to isolate (default: n1)"},
     {"scenario", OptionKind::kText, "NAME", "", "",
      "fault to inject: minority-leader, minority-follower, deaf, deaf-leader (inbound loss), mute, "
      "mute-leader (outbound loss), bridge (partial partition), mtu-hole, slow-disk, flap, pause, "
      "kill, 2|2|1 (five nodes, no majority), none",
-     "compare", false, node::kAnyCase},
+     "", false, node::kAnyCase},
     {"type", OptionKind::kText, "NAME", "register", "",
      "data type: register (last writer wins), counter, set, siblings (multi-value register) or "
      "bounded (escrow counter)",
-     "compare", false, node::kAnyCase},
+     "", false, node::kAnyCase},
     {"net", OptionKind::kText, "loopback|netns|virtual", "loopback", "",
      "local processes, network namespaces with iptables (no root needed), or a deterministic "
-     "simulation",
-     "compare"},
+     "simulation"},
     {"against", OptionKind::kText, "etcd", "", "",
-     "run the installed etcd instead of the AP cluster", "compare"},
-    {"mixed", OptionKind::kSwitch, "", "", "", "run one cluster with CP and AP keyspaces",
-     "compare"},
-    {"keys", OptionKind::kNumber, "N", "500", "", "number of keys", "compare"},
-    {"zipf", OptionKind::kSwitch, "", "", "", "use a Zipfian key distribution", "compare"},
+     "run the installed etcd instead of the AP cluster"},
+    {"mixed", OptionKind::kSwitch, "", "", "", "run one cluster with CP and AP keyspaces"},
+    {"keys", OptionKind::kNumber, "N", "500", "", "number of keys"},
+    {"zipf", OptionKind::kSwitch, "", "", "", "use a Zipfian key distribution"},
     {"durability", OptionKind::kText, "sync|interval|none", "sync", "",
-     "WAL sync policy of both clusters", "compare"},
+     "WAL sync policy of both clusters"},
     {"out", OptionKind::kText, "DIR", "out", "",
-     "directory for compare-SEED[-SCENARIO].json and .html", "compare"},
+     "directory for compare-SEED[-SCENARIO].json and .html"},
     {"history", OptionKind::kSwitch, "", "", "",
-     "also write the operation histories for capstan check", "compare"},
-    {"json", OptionKind::kSwitch, "", "", "", "print JSON; progress goes to stderr", "compare"},
+     "also write the operation histories for capstan check"},
+    {"json", OptionKind::kSwitch, "", "", "", "print JSON; progress goes to stderr"},
 };
 
 constexpr Micros kQuickWorkload = 3 * kSecond;
@@ -388,10 +384,7 @@ std::string output_name(const node::Parsed& flags, const CompareSettings& settin
 
 std::span<const node::Option> compare_options() { return kCompareOptions; }
 
-node::Checked<CompareSettings> compare_settings(std::span<const std::string> args) {
-  const auto parsed = node::parse_command(kCompareOptions, "compare", args);
-  if (!parsed) return std::unexpected(parsed.error());
-  const node::Parsed& flags = *parsed;
+node::Checked<CompareSettings> compare_settings(const node::Parsed& flags) {
   if (!flags.words.empty()) return node::wrong(unexpected_argument(flags));
   Experiment base;
   if (const auto error = read_plan_flags(flags, base.plan)) return std::unexpected(*error);

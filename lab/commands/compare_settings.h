@@ -29,6 +29,6 @@ struct CompareSettings {
 };
 
 std::span<const node::Option> compare_options();
-node::Checked<CompareSettings> compare_settings(std::span<const std::string> args);
+node::Checked<CompareSettings> compare_settings(const node::Parsed& flags);
 
 }  // namespace capstan::lab

@@ -1,22 +1,16 @@
 // capstan demo: someone plays with both modes.
 #include <unistd.h>
 
-#include <csignal>
 #include <cstdio>
-#include <filesystem>
 
-#include "core/api/request.h"
-#include "lab/commands/commands.h"
+#include "cli/subcommand.h"
 #include "lab/commands/leaving.h"
 #include "lab/commands/line_editor.h"
 #include "lab/commands/session.h"
 #include "lab/commands/stage.h"
 #include "lab/run/sides.h"
 #include "lab/run/user_input.h"
-#include "node/config/exit_codes.h"
-#include "node/config/options.h"
 #include "node/config/output.h"
-#include "node/server/entropy.h"
 
 namespace capstan::lab {
 namespace {
@@ -24,10 +18,10 @@ namespace {
 using node::Option;
 using node::OptionKind;
 
-constexpr Option kOptions[] = {
+constexpr Option kDemoOptions[] = {
     {"load", OptionKind::kNumber, "N", "10", "",
-     "requests per second per node, to keys under load/; 0: off", "demo"},
-    {"keep-going", OptionKind::kSwitch, "", "", "", "continue after a piped command fails", "demo"},
+     "requests per second per node, to keys under load/; 0: off"},
+    {"keep-going", OptionKind::kSwitch, "", "", "", "continue after a piped command fails"},
 };
 
 void greet(const Stage& stage, const std::string& lab_token) {
@@ -52,44 +46,16 @@ void greet(const Stage& stage, const std::string& lab_token) {
   node::write_text(stdout, text);
 }
 
-}  // namespace
-
-std::string demo_help() {
-  return "capstan demo [FLAGS]\n\n"
-         "Starts local three-node CP and AP clusters under light load and opens a prompt.\n"
-         "The prompt accepts every capstan command and the following:\n\n"
-         "  use cp|ap              select a cluster\n"
-         "  node [NAME]            select a node (default: any)\n"
-         "  lab cut n1             isolate n1; lab commands affect both clusters\n"
-         "  lab load N|off         change --load\n"
-         "  lab load N counters    make the load increment counters\n"
-         "  quit\n\n"
-         "Killed nodes restart after a few seconds. Commands can also be piped in.\n\n"
-         "Flags\n" +
-         node::options_help(kOptions, "demo");
-}
-
-int demo_main(std::span<const std::string> args) {
-  const auto parsed = node::parse_command(kOptions, "demo", args);
-  std::string mistake = parsed ? "" : parsed.error().sentence;
-  if (parsed && !parsed->words.empty()) mistake = unexpected_argument(*parsed);
-  if (parsed && (parsed->number("load") < 0 || parsed->number("load") > kLoadMax))
-    mistake = parsed->invalid("load", "0 to " + std::to_string(kLoadMax)).sentence;
-  if (!mistake.empty()) return complain("capstan demo: " + mistake);
-
-  leave_on_signals();
-  std::error_code unread;
-  const StageOptions options{.executable = std::filesystem::read_symlink("/proc/self/exe", unread),
-                             .per_second = static_cast<std::uint32_t>(parsed->number("load")),
-                             .lab_token = id_text(static_cast<std::int64_t>(node::entropy()))};
-  const auto stage = Stage::start(options);
-  if (!stage) {
-    if (asked_to_leave != 0) return node::kExitInterrupted;
-    complain("capstan demo: could not start: " + stage.error());
-    return node::kExitNo;
+int demo_command(const node::Invocation& call, const node::Parsed& flags) {
+  if (flags.number("load") < 0 || flags.number("load") > kLoadMax) {
+    return call.fail(flags.invalid("load", "0 to " + std::to_string(kLoadMax)).sentence);
   }
+  if (!flags.words.empty()) return call.fail(unexpected_argument(flags));
+  StageOptions options{.per_second = static_cast<std::uint32_t>(flags.number("load"))};
+  const auto stage = start_stage(call, options);
+  if (!stage) return stage.error();
   greet(**stage, options.lab_token);
-  Session session(**stage, options);
+  Session session(**stage, options, call.registry);
   LineEditor lines(
       [&](const auto& before, const std::string& word) { return session.complete(before, word); });
   const bool terminal = isatty(STDIN_FILENO) == 1;
@@ -105,10 +71,33 @@ int demo_main(std::span<const std::string> args) {
       if (!ended) return node::kExitDone;
       code = *ended;
     }
-    if (code != node::kExitDone && !terminal && !parsed->on("keep-going")) return code;
+    if (code != node::kExitDone && !terminal && !flags.on("keep-going")) return code;
   }
   if (terminal) std::printf("\n");
   return asked_to_leave != 0 ? node::kExitInterrupted : node::kExitDone;
 }
+
+}  // namespace
+
+extern const node::Subcommand kDemoCommand{
+    .name = "demo",
+    .group = "Start",
+    .summary = "start local clusters with an interactive prompt",
+    .options = kDemoOptions,
+    .run = demo_command,
+    .help = R"(capstan demo [FLAGS]
+
+Starts local three-node CP and AP clusters under light load and opens a prompt.
+The prompt accepts every capstan command and the following:
+
+  use cp|ap              select a cluster
+  node [NAME]            select a node (default: any)
+  lab cut n1             isolate n1; lab commands affect both clusters
+  lab load N|off         change --load
+  lab load N counters    make the load increment counters
+  quit
+
+Killed nodes restart after a few seconds. Commands can also be piped in.
+)"};
 
 }  // namespace capstan::lab

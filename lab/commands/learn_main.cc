@@ -10,20 +10,16 @@
 #include <nlohmann/json.hpp>
 #include <thread>
 
+#include "cli/subcommand.h"
 #include "core/api/reply.h"
-#include "core/api/request.h"
-#include "lab/commands/commands.h"
 #include "lab/commands/leaving.h"
 #include "lab/commands/lessons.h"
 #include "lab/commands/line_editor.h"
 #include "lab/commands/session.h"
 #include "lab/commands/stage.h"
 #include "lab/run/user_input.h"
-#include "node/config/exit_codes.h"
-#include "node/config/options.h"
 #include "node/config/output.h"
 #include "node/config/words.h"
-#include "node/server/entropy.h"
 
 namespace capstan::lab {
 namespace {
@@ -32,10 +28,10 @@ using Json = nlohmann::ordered_json;
 using node::Option;
 using node::OptionKind;
 
-constexpr Option kOptions[] = {
+constexpr Option kLearnOptions[] = {
     {"file", OptionKind::kText, "FILE", "capstan-learn.json", "",
-     "progress file, to resume or submit", "learn"},
-    {"grade", OptionKind::kSwitch, "", "", "", "grade the given progress files", "learn"},
+     "progress file, to resume or submit"},
+    {"grade", OptionKind::kSwitch, "", "", "", "grade the given progress files"},
 };
 
 void say(const std::string& text) { node::write_text(stdout, text); }
@@ -56,10 +52,7 @@ class Record {
     return record;
   }
   bool write(const std::string& path) const {
-    std::ofstream file(path, std::ios::trunc);
-    file << json_.dump(1, ' ', false, Json::error_handler_t::replace) << '\n';
-    file.close();
-    return bool(file);
+    return write_file(path, json_.dump(1, ' ', false, Json::error_handler_t::replace) + '\n');
   }
   // Of a lesson that is done again, the attempt that got further counts.
   void begin() { attempt_ = Json::array(); }
@@ -225,58 +218,34 @@ std::optional<int> Teacher::give(std::size_t number) {
   return std::nullopt;
 }
 
-}  // namespace
-
-std::string learn_help() {
-  return "capstan learn [N] [FLAGS]\n\n"
-         "Teaches the CAP theorem in ten short lessons on local clusters. Resumes from\n"
-         "the progress file, or starts at lesson N. The prompt accepts every capstan\n"
-         "command; show completes the current step for you.\n\n"
-         "  capstan learn 3\n"
-         "  capstan learn --grade submissions/*.json\n\n"
-         "Flags\n" +
-         node::options_help(kOptions, "learn");
-}
-
-int learn_main(std::span<const std::string> args) {
-  const auto parsed = node::parse_command(kOptions, "learn", args);
-  if (!parsed) return complain("capstan learn: " + parsed.error().sentence);
-  if (parsed->on("grade")) {
-    if (parsed->words.empty()) return complain("capstan learn: --grade requires a progress file.");
-    return grade(path_arguments(*parsed));
+int learn_command(const node::Invocation& call, const node::Parsed& flags) {
+  if (flags.on("grade")) {
+    if (flags.words.empty()) return call.fail("--grade requires a progress file.");
+    return grade(path_arguments(flags));
   }
-  const std::string path = parsed->text("file");
+  const std::string path = flags.text("file");
   std::optional<Record> record = Record::read(path);
-  if (!record)
-    return complain("capstan learn: " + path +
-                    " is not a progress file; choose another with --file=FILE.");
+  if (!record) return call.fail(path + " is not a progress file; choose another with --file=FILE.");
   std::size_t next = 0;
   while (next + 1 < lessons().size() && record->whole(next)) ++next;
-  if (!parsed->words.empty()) {
-    const std::int64_t number = node::integer_value(parsed->words[0]).value_or(0);
-    if (parsed->words.size() > 1 || number < 1 || number > std::ssize(lessons())) {
-      return complain("capstan learn: expected one lesson number between 1 and " +
-                      std::to_string(lessons().size()) + '.');
+  if (!flags.words.empty()) {
+    const std::int64_t number = node::integer_value(flags.words[0]).value_or(0);
+    if (flags.words.size() > 1 || number < 1 || number > std::ssize(lessons())) {
+      return call.fail("expected one lesson number between 1 and " +
+                       std::to_string(lessons().size()) + '.');
     }
     next = static_cast<std::size_t>(number - 1);
   }
 
-  leave_on_signals();
-  std::error_code unread;
-  const StageOptions options{.executable = std::filesystem::read_symlink("/proc/self/exe", unread),
-                             .lab_token = id_text(static_cast<std::int64_t>(node::entropy()))};
-  const auto stage = Stage::start(options);
-  if (!stage) {
-    if (asked_to_leave != 0) return node::kExitInterrupted;
-    complain("capstan learn: could not start: " + stage.error());
-    return node::kExitNo;
-  }
+  StageOptions options;
+  const auto stage = start_stage(call, options);
+  if (!stage) return stage.error();
   say("Started a CP and an AP cluster of three nodes each. Dashboard:\nhttp://127.0.0.1:" +
       std::to_string((*stage)->ports(Mode::kCp)[0]) + "/#token=" + options.lab_token +
       "\nType the command for each step, or show to have it run for you. Other commands\n"
       "also work. Type quit to exit. Progress is saved in " +
       path + ".\n");
-  Session session(**stage, options);
+  Session session(**stage, options, call.registry);
   LineEditor lines(
       [&](const auto& before, const std::string& word) { return session.complete(before, word); });
   Teacher teacher(session, lines, *record, path);
@@ -292,5 +261,22 @@ Progress file to submit: )" +
       path + '\n');
   return node::kExitDone;
 }
+
+}  // namespace
+
+extern const node::Subcommand kLearnCommand{.name = "learn",
+                                            .group = "Start",
+                                            .summary = "study the CAP theorem in ten lessons",
+                                            .options = kLearnOptions,
+                                            .run = learn_command,
+                                            .help = R"(capstan learn [N] [FLAGS]
+
+Teaches the CAP theorem in ten short lessons on local clusters. Resumes from
+the progress file, or starts at lesson N. The prompt accepts every capstan
+command; show completes the current step for you.
+
+  capstan learn 3
+  capstan learn --grade submissions/*.json
+)"};
 
 }  // namespace capstan::lab

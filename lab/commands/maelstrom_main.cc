@@ -13,10 +13,10 @@
 #include <utility>
 #include <vector>
 
+#include "cli/subcommand.h"
 #include "core/storage/data_dir.h"
 #include "core/storage/disk_thread.h"
 #include "core/util/trace.h"
-#include "lab/commands/commands.h"
 #include "lab/commands/maelstrom.h"
 #include "lab/run/child_process.h"
 #include "lab/run/user_input.h"
@@ -25,9 +25,6 @@
 #include "net/io/uv_timer.h"
 #include "net/peer/codec_ap.h"
 #include "net/peer/codec_cp.h"
-#include "node/config/exit_codes.h"
-#include "node/config/options.h"
-#include "node/config/output.h"
 #include "node/config/serve_config.h"
 #include "node/machine/machine.h"
 #include "node/machine/recovered.h"
@@ -39,20 +36,19 @@ namespace {
 using node::Option;
 using node::OptionKind;
 
-constexpr Option kOptions[] = {
-    {"workload", OptionKind::kText, "NAME", "lin-kv", "", "workload, as in Maelstrom's -w",
-     "maelstrom", false, node::kAnyCase},
-    {"mode", OptionKind::kText, "cp|ap", "", "", "override the workload's default mode",
-     "maelstrom"},
-    {"data-dir", OptionKind::kText, "DIR", "", "", "persistent data directory (default: temporary)",
-     "maelstrom"},
+constexpr Option kMaelstromOptions[] = {
+    {"workload", OptionKind::kText, "NAME", "lin-kv", "", "workload, as in Maelstrom's -w", "",
+     false, node::kAnyCase},
+    {"mode", OptionKind::kText, "cp|ap", "", "", "override the workload's default mode"},
+    {"data-dir", OptionKind::kText, "DIR", "", "",
+     "persistent data directory (default: temporary)"},
     {"election-timeout", OptionKind::kDuration, "MS", "250", "ms",
-     "Raft election timeout; at least 10 times Maelstrom's --latency", "maelstrom"},
+     "Raft election timeout; at least 10 times Maelstrom's --latency"},
 };
 
 constexpr std::size_t kSegmentBytes = 4 * 1024 * 1024;
 
-struct Settings {
+struct MaelstromSettings {
   std::string workload;
   Mode mode = Mode::kCp;
   std::string data_dir;
@@ -68,7 +64,7 @@ struct Settings {
 
 class MaelstromNode final : public net::TurnUser, public node::PeerSender {
  public:
-  MaelstromNode(net::Loop& loop, Settings settings)
+  MaelstromNode(net::Loop& loop, MaelstromSettings settings)
       : loop_(loop), settings_(std::move(settings)), ticks_(loop), wanted_turn_(loop) {
     loop_.add_turn_user(*this);
   }
@@ -220,7 +216,7 @@ class MaelstromNode final : public net::TurnUser, public node::PeerSender {
   }
 
   net::Loop& loop_;
-  const Settings settings_;
+  const MaelstromSettings settings_;
   std::string unread_;  // of a line that is not over yet
   std::string said_;    // in this turn
   std::string self_;
@@ -264,11 +260,6 @@ std::string directory_for_this_life() {
   return made;
 }
 
-int complain(const std::string& sentence) {
-  node::write_text(stderr, "capstan maelstrom: " + sentence + "\n");
-  return node::kExitUsage;
-}
-
 std::string workload_names() {
   std::string names;
   for (const MaelstromWorkload& each : maelstrom_workloads()) {
@@ -277,42 +268,27 @@ std::string workload_names() {
   return names;
 }
 
-}  // namespace
-
-std::string maelstrom_help() {
-  return "capstan maelstrom [FLAGS]\n\n"
-         "Runs one node under Maelstrom, Jepsen's test harness for distributed systems.\n\n"
-         "  maelstrom test -w lin-kv --bin \"$(command -v capstan)\" --node-count 5 \\\n"
-         "    --nemesis partition -- maelstrom --workload=lin-kv\n\n"
-         "lin-kv, txn-rw-register and txn-list-append run in CP mode; add --mode=ap to see\n"
-         "consistency violations. g-set, broadcast, g-counter and pn-counter run in AP.\n\n"
-         "Flags\n" +
-         node::options_help(kOptions, "maelstrom");
-}
-
-int maelstrom_main(std::span<const std::string> args) {
-  const auto parsed = node::parse_command(kOptions, "maelstrom", args);
-  if (!parsed) return complain(parsed.error().sentence);
-  if (!parsed->words.empty()) return complain(unexpected_argument(*parsed));
-  Settings settings;
-  settings.workload = parsed->text("workload");
+int maelstrom_command(const node::Invocation& call, const node::Parsed& flags) {
+  if (!flags.words.empty()) return call.fail(unexpected_argument(flags));
+  MaelstromSettings settings;
+  settings.workload = flags.text("workload");
   const auto workload =
       std::ranges::find(maelstrom_workloads(), settings.workload, &MaelstromWorkload::name);
   if (workload == maelstrom_workloads().end()) {
-    return complain(parsed->invalid("workload", "one of " + workload_names()).sentence);
+    return call.fail(flags.invalid("workload", "one of " + workload_names()).sentence);
   }
-  const std::string mode = parsed->text("mode");
+  const std::string mode = flags.text("mode");
   if (!mode.empty() && mode != "cp" && mode != "ap") {
-    return complain(parsed->invalid("mode", "cp or ap").sentence);
+    return call.fail(flags.invalid("mode", "cp or ap").sentence);
   }
   settings.mode = mode.empty() ? workload->mode : mode == "cp" ? Mode::kCp : Mode::kAp;
-  settings.election_timeout = parsed->micros("election-timeout");
+  settings.election_timeout = flags.micros("election-timeout");
   if (settings.election_timeout < 5 * kTick)
-    return complain(parsed->invalid("election-timeout", "at least 50ms").sentence);
-  settings.data_dir = parsed->text("data-dir");
+    return call.fail(flags.invalid("election-timeout", "at least 50ms").sentence);
+  settings.data_dir = flags.text("data-dir");
   if (settings.data_dir.empty()) settings.data_dir = directory_for_this_life();
   if (settings.data_dir.empty()) {
-    return complain("cannot create a temporary data directory; set --data-dir=DIR.");
+    return call.fail("cannot create a temporary data directory; set --data-dir=DIR.");
   }
 
   net::Loop loop;
@@ -321,9 +297,28 @@ int maelstrom_main(std::span<const std::string> args) {
     if (bytes.empty()) return loop.stop();
     member.hear(bytes);
   });
-  if (!input) return complain("standard input must be a pipe; run this command under Maelstrom.");
+  if (!input) return call.fail("standard input must be a pipe; run this command under Maelstrom.");
   loop.run();
   return node::kExitDone;
 }
+
+}  // namespace
+
+extern const node::Subcommand kMaelstromCommand{
+    .name = "maelstrom",
+    .group = "Testing",
+    .summary = "run a node for Jepsen's Maelstrom",
+    .options = kMaelstromOptions,
+    .run = maelstrom_command,
+    .help = R"help(capstan maelstrom [FLAGS]
+
+Runs one node under Maelstrom, Jepsen's test harness for distributed systems.
+
+  maelstrom test -w lin-kv --bin "$(command -v capstan)" --node-count 5 \
+    --nemesis partition -- maelstrom --workload=lin-kv
+
+lin-kv, txn-rw-register and txn-list-append run in CP mode; add --mode=ap to see
+consistency violations. g-set, broadcast, g-counter and pn-counter run in AP.
+)help"};
 
 }  // namespace capstan::lab

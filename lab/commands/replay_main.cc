@@ -6,14 +6,12 @@
 #include <string>
 #include <vector>
 
+#include "cli/subcommand.h"
 #include "core/util/trace.h"
-#include "lab/commands/commands.h"
 #include "lab/commands/what_if.h"
 #include "lab/report/scorecard.h"
 #include "lab/run/child_process.h"
 #include "lab/run/user_input.h"
-#include "node/config/exit_codes.h"
-#include "node/config/options.h"
 #include "node/config/output.h"
 
 namespace capstan::lab {
@@ -22,23 +20,18 @@ namespace {
 using node::Option;
 using node::OptionKind;
 
-constexpr Option kOptions[] = {
+constexpr Option kReplayOptions[] = {
     {"as", OptionKind::kText, "MODE,...", "", "",
      "comma-separated list of cp, ap and ap:counter, which replays writes as increments (default: "
      "the other mode)",
-     "replay", false, node::kAnyCase},
+     "", false, node::kAnyCase},
     {"prefix", OptionKind::kText, "PREFIX", "", "",
-     "replay only the keys with this prefix, such as one keyspace", "replay"},
-    {"json", OptionKind::kSwitch, "", "", "", "print JSON", "replay"},
+     "replay only the keys with this prefix, such as one keyspace"},
+    {"json", OptionKind::kSwitch, "", "", "", "print JSON"},
 };
 
 constexpr WriteFate kReplayedFates[] = {WriteFate::kSurvived, WriteFate::kSuperseded,
                                         WriteFate::kMerged, WriteFate::kLost, WriteFate::kExpired};
-
-int complain(const std::string& sentence) {
-  node::write_text(stderr, "capstan replay: " + sentence + "\n");
-  return node::kExitUsage;
-}
 
 // Empty: a word of it is none of them.
 std::vector<WhatIfOptions> modes_in(const std::string& text) {
@@ -190,29 +183,12 @@ nlohmann::ordered_json json_of(const Incident& incident, const std::vector<WhatI
   return json;
 }
 
-}  // namespace
-
-std::string replay_help() {
-  return "capstan replay DIRECTORY... [FLAGS]\n\n"
-         "Replays a recorded outage in the other mode, in a deterministic simulation with\n"
-         "the same requests, timing and partitions. Reads the data directories or\n"
-         "incident.jsonl files of nodes run with serve --record, or a compare JSON report.\n\n"
-         "  capstan replay n1.jsonl n2.jsonl n3.jsonl\n"
-         "  capstan replay /var/lib/capstan --as ap,ap:counter\n"
-         "  capstan replay out/compare-7.json --as cp,ap\n\n"
-         "Recordings omit values and requests that reached no node.\n\n"
-         "Flags\n" +
-         node::options_help(kOptions, "replay");
-}
-
-int replay_main(std::span<const std::string> args) {
-  const auto parsed = node::parse_command(kOptions, "replay", args);
-  if (!parsed) return complain(parsed.error().sentence);
-  if (parsed->words.empty()) {
-    return complain("expected the data directories of nodes that ran with serve --record.");
+int replay_command(const node::Invocation& call, const node::Parsed& flags) {
+  if (flags.words.empty()) {
+    return call.fail("expected the data directories of nodes that ran with serve --record.");
   }
   std::vector<std::string> files, names;
-  for (std::string path : path_arguments(*parsed)) {
+  for (std::string path : path_arguments(flags)) {
     if (std::filesystem::is_directory(path)) path += "/incident.jsonl";
     // What came before, where the file had to begin anew.
     const std::size_t before = files.size();
@@ -222,14 +198,14 @@ int replay_main(std::span<const std::string> args) {
       files.push_back(std::move(text));
       names.push_back(name);
     }
-    if (files.size() == before) return complain(path + " is empty or cannot be read.");
+    if (files.size() == before) return call.fail(path + " is empty or cannot be read.");
   }
-  const Result<Incident> incident = read_incident(files, names, parsed->text("prefix"));
-  if (!incident) return complain("invalid recording: " + incident.error().context + '.');
+  const Result<Incident> incident = read_incident(files, names, flags.text("prefix"));
+  if (!incident) return call.fail("invalid recording: " + incident.error().context + '.');
   std::vector<WhatIfOptions> modes{{.mode = incident->mode == Mode::kCp ? Mode::kAp : Mode::kCp}};
-  if (parsed->has("as")) modes = modes_in(parsed->text("as"));
+  if (flags.has("as")) modes = modes_in(flags.text("as"));
   if (modes.empty()) {
-    return complain(parsed->invalid("as", "a comma-separated list of cp, ap, ap:counter").sentence);
+    return call.fail(flags.invalid("as", "a comma-separated list of cp, ap, ap:counter").sentence);
   }
 
   set_trace_level(Level::kOff);  // the nodes' lines would be this process's
@@ -237,11 +213,10 @@ int replay_main(std::span<const std::string> args) {
   for (const WhatIfOptions& mode : modes) {
     runs.push_back(run_what_if(*incident, mode));
     if (runs.back().failure.empty()) continue;
-    node::write_text(stderr, "capstan replay: could not run: " + runs.back().failure + "\n");
-    return node::kExitUnknown;
+    return call.fail("could not run: " + runs.back().failure, node::kExitUnknown);
   }
   std::string text;
-  if (parsed->on("json")) {
+  if (flags.on("json")) {
     text = json_of(*incident, runs).dump(1) + '\n';
   } else {
     text = std::to_string(incident->nodes.size()) + " nodes, " + duration_text(incident->length) +
@@ -267,5 +242,25 @@ int replay_main(std::span<const std::string> args) {
   node::write_text(stdout, text);
   return node::kExitDone;
 }
+
+}  // namespace
+
+extern const node::Subcommand kReplayCommand{.name = "replay",
+                                             .group = "Testing",
+                                             .summary = "replay a recorded incident in either mode",
+                                             .options = kReplayOptions,
+                                             .run = replay_command,
+                                             .help = R"(capstan replay DIRECTORY... [FLAGS]
+
+Replays a recorded outage in the other mode, in a deterministic simulation with
+the same requests, timing and partitions. Reads the data directories or
+incident.jsonl files of nodes run with serve --record, or a compare JSON report.
+
+  capstan replay n1.jsonl n2.jsonl n3.jsonl
+  capstan replay /var/lib/capstan --as ap,ap:counter
+  capstan replay out/compare-7.json --as cp,ap
+
+Recordings omit values and requests that reached no node.
+)"};
 
 }  // namespace capstan::lab

@@ -21,6 +21,7 @@
 #include "node/admin/api_client.h"
 #include "node/config/exit_codes.h"
 #include "node/config/output.h"
+#include "node/server/entropy.h"
 
 extern char** environ;
 
@@ -35,6 +36,17 @@ constexpr Micros kWritePatience = 5 * kSecond;
 int complain(const std::string& sentence) {
   node::write_text(stderr, sentence + "\n");
   return node::kExitUsage;
+}
+
+std::expected<std::unique_ptr<Stage>, int> start_stage(const node::Invocation& call,
+                                                       StageOptions& options) {
+  leave_on_signals();
+  options.executable = own_executable();
+  options.lab_token = id_text(static_cast<std::int64_t>(node::entropy()));
+  auto stage = Stage::start(options);
+  if (stage) return *std::move(stage);
+  if (asked_to_leave != 0) return std::unexpected(node::kExitInterrupted);
+  return std::unexpected(call.fail("could not start: " + stage.error(), node::kExitNo));
 }
 
 std::vector<std::string> Session::nodes() const {
@@ -210,7 +222,7 @@ int Session::race(const std::string& key, const std::string& value,
 
 std::vector<std::string> Session::complete(const std::vector<std::string>& before,
                                            const std::string& word) const {
-  std::vector<std::string> all = node::completions(before, word, endpoints(mode_));
+  std::vector<std::string> all = node::completions(registry_, before, word, endpoints(mode_));
   std::vector<std::string> own;
   if (before.empty()) own = {"use", "node", "quit"};
   if (before.size() == 1 && before[0] == "use") own = {"cp", "ap"};

@@ -2,11 +2,14 @@
 // shell, with the stage's nodes to talk to; a few words are the session's own.
 #pragma once
 
+#include <expected>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "cli/status_table.h"
+#include "cli/subcommand.h"
 #include "core/util/types.h"
 #include "lab/commands/stage.h"
 
@@ -16,10 +19,16 @@ namespace capstan::lab {
 //   returns   exit code 2
 int complain(const std::string& sentence);
 
+// Installs the signal handlers of the prompt and starts the clusters. Sets the executable and a
+// random lab token in `options`. A failure is reported and returned as an exit code.
+std::expected<std::unique_ptr<Stage>, int> start_stage(const node::Invocation& call,
+                                                       StageOptions& options);
+
 class Session {
  public:
-  // Both must outlive it.
-  Session(Stage& stage, const StageOptions& options) : stage_(stage), options_(options) {}
+  // The arguments must outlive it.
+  Session(Stage& stage, const StageOptions& options, node::Registry registry)
+      : stage_(stage), options_(options), registry_(registry) {}
 
   Mode mode() const { return mode_; }
   const std::string& node() const { return node_; }  // empty: whichever answers
@@ -53,6 +62,7 @@ class Session {
 
   Stage& stage_;
   const StageOptions& options_;
+  node::Registry registry_;
   Mode mode_ = Mode::kCp;
   std::string node_;
   bool seen_ = true;

@@ -63,5 +63,10 @@ Result<std::uint16_t> free_port_pair();
 
 // The file's whole text; empty when it cannot be read.
 std::string file_text(const std::string& path);
+// Replaces the contents of the file. Returns false if they could not be written.
+bool write_file(const std::string& path, const std::string& text);
+
+// The path of the running program; empty if it is unknown.
+std::string own_executable();
 
 }  // namespace capstan::lab

@@ -3,22 +3,21 @@
 #include <algorithm>
 #include <array>
 #include <cstdlib>
+#include <iterator>
 #include <limits>
+#include <utility>
 
 #include "core/util/check.h"
 #include "node/config/addresses.h"
+#include "node/config/terminal.h"
 
 namespace capstan::node {
 namespace {
 
-constexpr std::string_view kTalk =
+constexpr std::string_view kClientCommands =
     "put get del list watch backup incr redis txn compact lease outcome conflicts restore explain "
-    "heal-report "
-    "status top members keyspace switch-mode auth user role lab plan";
-constexpr std::string_view kLogIn =
-    "put get del list watch backup incr redis txn compact lease outcome conflicts restore explain "
-    "heal-report "
-    "members keyspace switch-mode auth user role serve";
+    "heal-report status top members keyspace switch-mode auth user role lab plan";
+constexpr std::string_view kLogIn = "clients -status -top -lab -plan serve";
 
 constexpr Option kOptions[] = {
     // serve
@@ -202,33 +201,29 @@ constexpr Option kOptions[] = {
      "members"},
     {"for", OptionKind::kDuration, "TIME", "60s", "s", "duration of the fault", "lab"},
     {"endpoints", OptionKind::kText, "HOST:PORT,...", "127.0.0.1:2379", "",
-     "node addresses, tried in order; use https:// for TLS", kTalk},
+     "node addresses, tried in order; use https:// for TLS", "clients"},
     {"cacert", OptionKind::kText, "FILE", "", "", "CA certificates in PEM (default: system CAs)",
-     kTalk},
-    {"cert", OptionKind::kText, "FILE", "", "", "TLS client certificate", kTalk},
-    {"key", OptionKind::kText, "FILE", "", "", "private key for --cert", kTalk},
+     "clients"},
+    {"cert", OptionKind::kText, "FILE", "", "", "TLS client certificate", "clients"},
+    {"key", OptionKind::kText, "FILE", "", "", "private key for --cert", "clients"},
     {"insecure-skip-tls-verify", OptionKind::kSwitch, "", "", "",
-     "do not verify server certificates (insecure)", kTalk},
+     "do not verify server certificates (insecure)", "clients"},
     {"user", OptionKind::kText, "NAME[:PASSWORD]", "", "",
      "log in; prompts if no password is given", kLogIn},
     {"password", OptionKind::kText, "PASSWORD", "", "", "password for --user", kLogIn},
     {"node", OptionKind::kText, "NAME", "", "", "send the request to this member",
-     "put get del list watch backup incr redis txn compact lease outcome restore status keyspace "
-     "switch-mode "
-     "auth user role"},
+     "clients -conflicts -explain -heal-report -top -members -lab -plan"},
     {"timeout", OptionKind::kDuration, "TIME", "5s", "s",
-     "response timeout; keep it above the server's own", kTalk},
-    {"json", OptionKind::kSwitch, "", "", "", "print JSON with stable field names", kTalk},
+     "response timeout; keep it above the server's own", "clients"},
+    {"json", OptionKind::kSwitch, "", "", "", "print JSON with stable field names", "clients"},
     {"plain", OptionKind::kSwitch, "", "", "", "print tab-separated fields without a header",
-     kTalk},
-    {"quiet", OptionKind::kSwitch, "", "", "", "print only errors (-q)", kTalk},
+     "clients"},
+    {"quiet", OptionKind::kSwitch, "", "", "", "print only errors (-q)", "clients"},
     {"verbose", OptionKind::kSwitch, "", "", "", "also print IDs, revisions and timings (-v)",
-     kTalk},
-    {"no-color", OptionKind::kSwitch, "", "", "", "disable color, as NO_COLOR does", kTalk},
+     "clients"},
+    {"no-color", OptionKind::kSwitch, "", "", "", "disable color, as NO_COLOR does", "clients"},
     {"config", OptionKind::kText, "FILE", "", "", "configuration file; see capstan help config",
-     "serve put get del list watch backup incr redis txn compact lease outcome conflicts restore "
-     "explain "
-     "heal-report status top members keyspace switch-mode auth user role lab plan"},
+     "serve clients"},
 };
 
 std::string environment_name(std::string_view prefix, std::string_view name) {
@@ -264,15 +259,12 @@ std::size_t edit_distance(std::string_view a, std::string_view b) {
 
 UsageError unknown_flag(std::span<const Option> table, std::string_view command,
                         std::string_view written, std::string_view name) {
-  std::string owners;
+  std::vector<std::string> owners;
   for (const Option& option : table) {
-    if (option.name == name) owners += (owners.empty() ? "" : " ") + std::string(option.commands);
+    if (option.name == name) std::ranges::move(commands_of(option), std::back_inserter(owners));
   }
   if (!owners.empty()) {
-    for (std::size_t at = 0; (at = owners.find(' ', at)) != std::string::npos; at += 2) {
-      owners.replace(at, 1, ", ");
-    }
-    return {"--" + std::string(name) + " applies to " + owners + ", not to " +
+    return {"--" + std::string(name) + " applies to " + comma_separated(owners) + ", not to " +
             std::string(command) + "."};
   }
   std::vector<std::string_view> known;
@@ -427,17 +419,23 @@ std::vector<std::string> wrap_words(std::string_view text, std::size_t width) {
 
 std::span<const Option> option_table() { return kOptions; }
 
+std::vector<std::string> commands_of(const Option& option) {
+  std::vector<std::string> names;
+  for (const std::string& word : split(option.commands, ' ')) {
+    if (word.starts_with('-')) {
+      std::erase(names, word.substr(1));
+    } else {
+      std::ranges::move(split(word == "clients" ? kClientCommands : word, ' '),
+                        std::back_inserter(names));
+    }
+  }
+  return names;
+}
+
 bool takes(const Option& option, std::string_view command) {
   // It is told about a node as serve is.
   if (command == "restore-backup" && takes(option, "serve")) return true;
-  std::string_view rest = option.commands;
-  while (!rest.empty()) {
-    const std::size_t space = rest.find(' ');
-    if (rest.substr(0, space) == command) return true;
-    if (space == std::string_view::npos) break;
-    rest.remove_prefix(space + 1);
-  }
-  return false;
+  return option.commands.empty() || std::ranges::count(commands_of(option), command) > 0;
 }
 
 bool Parsed::has(std::string_view name) const {
@@ -533,28 +531,28 @@ std::expected<Parsed, UsageError> parse(std::span<const Option> table, std::stri
   return parsed;
 }
 
+std::string flag_usage(const Option& option) {
+  return "--" + std::string(option.name) + (option.value.empty() ? "" : "=") +
+         std::string(option.value);
+}
+
+std::string flag_description(const Option& option) {
+  if (option.fallback.empty()) return std::string(option.help);
+  const bool bare = option.fallback.back() >= '0' && option.fallback.back() <= '9';
+  return std::string(option.help) + " (default: " + std::string(option.fallback) +
+         (bare && !option.unit.empty() ? " " + std::string(option.unit) : "") + ")";
+}
+
 std::string options_help(std::span<const Option> table, std::string_view command) {
   constexpr std::size_t kColumn = 30, kWidth = 80;
   std::string out;
   for (const Option& option : table) {
     if (!takes(option, command)) continue;
-    std::string left = "  --" + std::string(option.name);
-    if (!option.value.empty()) left += "=" + std::string(option.value);
-    std::string right{option.help};
-    if (!option.fallback.empty()) {
-      const bool bare = option.fallback.back() >= '0' && option.fallback.back() <= '9';
-      right += " (default: " + std::string(option.fallback) +
-               (bare && !option.unit.empty() ? " " + std::string(option.unit) : "") + ")";
-    }
-    bool first = true;
-    if (left.size() + 2 > kColumn) {
-      out += left + "\n";
-      left.clear();
-    }
-    for (const std::string& line : wrap_words(right, kWidth - kColumn)) {
-      out += (first ? left : std::string{}) +
-             std::string(kColumn - (first ? left.size() : 0), ' ') + line + "\n";
-      first = false;
+    std::string left = "  " + flag_usage(option);
+    if (left.size() + 2 > kColumn) out += std::exchange(left, "") + "\n";
+    for (const std::string& line : wrap_words(flag_description(option), kWidth - kColumn)) {
+      left.resize(kColumn, ' ');
+      out += std::exchange(left, "") + line + "\n";
     }
   }
   return out;

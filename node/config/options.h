@@ -37,13 +37,16 @@ struct Option {
   std::string_view fallback;  // the default as text; empty: none
   std::string_view unit;      // of a bare number: "ms"; empty: none
   std::string_view help;
-  std::string_view commands;  // who takes it, by spaces: "serve", "put get del"
+  // The commands that accept it, such as "put get del". "clients" stands for all commands that
+  // query nodes, and "-top" excludes one of them. Empty: the command that owns the table.
+  std::string_view commands = {};
   bool etcd = false;          // etcd has it under the same name, so ETCD_X speaks as well
   bool any_case = false;      // takes keywords that `value` does not list
 };
 
-// Every option of every command that node/ owns.
+// The options that serve and the client commands share with the configuration file.
 std::span<const Option> option_table();
+std::vector<std::string> commands_of(const Option& option);
 bool takes(const Option& option, std::string_view command);
 
 enum class Source { kDefault, kFile, kEtcdEnvironment, kEnvironment, kFlag };
@@ -125,6 +128,10 @@ std::expected<Parsed, UsageError> parse_command(std::span<const Option> table,
 
 // Breaks `text` at spaces into lines of at most `width` columns.
 std::vector<std::string> wrap_words(std::string_view text, std::size_t width);
+
+// The two columns of a help row: "--limit=N", and the description with the default.
+std::string flag_usage(const Option& option);
+std::string flag_description(const Option& option);
 
 // The rows of one command, wrapped at 80 columns.
 std::string options_help(std::span<const Option> table, std::string_view command);

@@ -31,6 +31,8 @@ std::string duration_text(Micros t);
 std::string fault_text(const net::LabFault& fault);
 // "n2 and n3", "n2, n3 and n4".
 std::string listed(const std::vector<std::string>& names);
+// "n2, n3, n4".
+std::string comma_separated(const std::vector<std::string>& names);
 
 // All of stdin.
 std::string read_stdin();

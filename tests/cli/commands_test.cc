@@ -1,8 +1,8 @@
 // Golden pages: what a person sees first. A change here is read in review like prose.
-#include "cli/commands.h"
-
 #include <doctest/doctest.h>
 
+#include "app/subcommands.h"
+#include "cli/help.h"
 #include "node/config/exit_codes.h"
 #include "node/config/terminal.h"
 
@@ -38,25 +38,8 @@ All commands: capstan help     One command: capstan help put
   CHECK(widest(first_page()) <= 80);
 }
 
-TEST_CASE("help: every command of this floor has a page with its flags, other words have none") {
-  for (const char* topic :
-       {"serve",   "put",     "get",         "del",  "incr", "redis", "txn",     "compact",
-        "lease",   "status",  "members",     "auth", "user", "role",  "outcome", "conflicts",
-        "restore", "explain", "heal-report", "lab",  "list", "watch", "backup",  "restore-backup",
-        "plan",    "top"}) {
-    CAPTURE(topic);
-    const std::string page = help_page(topic);
-    CHECK(page.starts_with("capstan " + std::string(topic)));
-    CHECK(page.find("\nFlags\n") != std::string::npos);
-    CHECK(widest(page) <= 80);
-    CHECK(all_commands().find(topic) != std::string::npos);
-  }
-  CHECK(help_page("exit").find("unknown: may or may not be applied") != std::string::npos);
-  CHECK(help_page("srve").empty());
-}
-
 TEST_CASE("help: the page of get, word for word") {
-  CHECK(help_page("get") == R"(capstan get KEY [flags]    read a key or a key prefix
+  CHECK(help_page(kGetCommand) == R"(capstan get KEY [flags]    read a key or a key prefix
 
     capstan get greeting
     capstan get user/ --prefix            print tab-separated keys and values

@@ -10,7 +10,6 @@
 #include <nlohmann/json.hpp>
 #include <sstream>
 
-#include "lab/commands/commands.h"
 #include "lab/run/child_process.h"
 #include "node/config/exit_codes.h"
 #include "tests/lab/commands/run_compare.h"
@@ -262,17 +261,6 @@ TEST_CASE("compare: killed outright, it takes its nodes with it") {
   for (pid_t node : nodes) CHECK(gone(node));
 }
 
-TEST_CASE("help: the lab's pages fit a terminal of 80 columns") {
-  for (const std::string& page : {compare_help(), demo_help(), learn_help(), check_help(),
-                                  maelstrom_help(), bench_help(), replay_help()}) {
-    std::istringstream lines(page);
-    for (std::string line; std::getline(lines, line);) {
-      CAPTURE(line);
-      CHECK(line.size() <= 80);
-    }
-  }
-}
-
 TEST_CASE("compare and bench: a wrong call is a sentence and exit 2, nothing is started") {
   struct Row {
     std::vector<std::string> args;
@@ -308,17 +296,6 @@ TEST_CASE("compare and bench: a wrong call is a sentence and exit 2, nothing is 
     CAPTURE(program.output());
     CHECK(program.output().find(row.sentence) != std::string::npos);
     CHECK(fs::is_empty(directory->path()));
-  }
-}
-
-TEST_CASE("compare and bench: their pages fit 80 columns and name every flag") {
-  for (const std::string& page : {compare_help(), bench_help()}) {
-    for (std::size_t at = 0; at < page.size();) {
-      const std::size_t end = std::min(page.find('\n', at), page.size());
-      CHECK_MESSAGE(end - at <= 80, page.substr(at, end - at));
-      at = end + 1;
-    }
-    CHECK(page.find("--seed=N") != std::string::npos);
   }
 }
 

@@ -30,16 +30,6 @@ std::string upper(std::string_view name) {
   return out;
 }
 
-std::vector<std::string> commands_of(const Option& option) {
-  std::vector<std::string> out;
-  std::string_view rest = option.commands;
-  while (!rest.empty()) {
-    out.emplace_back(rest.substr(0, rest.find(' ')));
-    rest.remove_prefix(std::min(out.back().size() + 1, rest.size()));
-  }
-  return out;
-}
-
 // A value that every kind but its own would refuse, as far as that goes.
 std::string sample(OptionKind kind) {
   switch (kind) {
