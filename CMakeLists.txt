@@ -112,9 +112,7 @@ capstan_unit(capstan_lab load_and_checkers FILES lab/check/*.cc lab/bench/bench_
 capstan_unit(capstan_lab workload_file COLD FILES lab/run/workload_file.cc)
 capstan_unit(capstan_lab workloads COLD FILES lab/workload_*.cc lab/report/sweep.cc
   lab/compare_*.cc)
-capstan_unit(capstan_lab commands COLD FILES lab/*.cc
-  LOCAL Json kOptions Settings settings_of kStartPatience kSettlePatience
-        check_main:complain maelstrom_main:complain replay_main:complain scorecard:number)
+capstan_unit(capstan_lab commands COLD FILES lab/*.cc LOCAL Json)
 
 include(cmake/Schemas.cmake)
 

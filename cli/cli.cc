@@ -47,6 +47,12 @@ std::string served_by(const ApiAnswer& answer) {
          std::to_string(tenths % 10) + " ms";
 }
 
+std::string kv_request_json(RequestBody body) {
+  Request request;
+  request.body = std::move(body);
+  return net::encode_api_request(request);
+}
+
 std::string nodes_json(const std::string& answers) {
   return R"({"v":1,"outcome":"ok","nodes":[)" + answers + "]}";
 }
@@ -81,6 +87,10 @@ std::string Cli::shown(const std::string& bytes) const {
 }
 
 void Cli::print(const std::string& text) const { write_text(stdout, with_newline(text)); }
+int Cli::finish(const std::string& text) const {
+  print(text);
+  return kExitDone;
+}
 void Cli::talk(const std::string& text) const {
   if (!quiet() && !json()) write_text(stderr, with_newline(text));
 }
@@ -151,8 +161,6 @@ OrExit<std::vector<PeerStatus>> Cli::members_to_ask() {
 }
 
 OrExit<std::vector<KeyspaceRule>> Cli::ap_keyspaces(const std::vector<PeerStatus>& members) {
-  Request request;
-  request.body = KeyspaceRequest{};
   const std::string wanted = flags_.text("keyspace");
   const bool one = flags_.has("keyspace");
   std::vector<KeyspaceRule> found;
@@ -160,7 +168,7 @@ OrExit<std::vector<KeyspaceRule>> Cli::ap_keyspaces(const std::vector<PeerStatus
     const std::optional<Endpoint> at = client_address(member);
     if (!at || member.witness) continue;
     const ApiAnswer answer =
-        client_->ask({*at, "POST", "/api/v1/kv", net::encode_api_request(request)});
+        client_->ask({*at, "POST", "/api/v1/kv", kv_request_json(KeyspaceRequest{})});
     if (answer.failure != ApiAnswer::Failure::kNone) continue;
     if (const auto* all = std::get_if<KeyspacesResult>(&answer.reply.body)) {
       std::ranges::copy_if(all->rules, std::back_inserter(found), [&](const KeyspaceRule& rule) {

@@ -26,6 +26,8 @@ struct Asked {
 // "served by 127.0.0.1:2379 in 161.5 ms"
 std::string served_by(const ApiAnswer& answer);
 
+// The body of a POST to /api/v1/kv.
+std::string kv_request_json(RequestBody body);
 // The --json output of a command that asks every node. `answers` are comma-separated JSON objects.
 std::string nodes_json(const std::string& answers);
 
@@ -94,6 +96,8 @@ class Cli {
 
   // stdout, and whether it is to be spoken at all.
   void print(const std::string& text) const;
+  // Prints the final result of a command and returns exit code 0.
+  int finish(const std::string& text) const;
   // stderr; not with --quiet or --json.
   void talk(const std::string& text) const;
   // stderr, always, unless --json (which says it on stdout).

@@ -178,7 +178,7 @@ int role_command(Cli& cli) {
 
 }  // namespace
 
-extern const Subcommand kAuthCommand{
+extern const Subcommand kAuthCommand = {
     .name = "auth",
     .group = "Cluster",
     .summary = "manage authentication and permissions",
@@ -191,7 +191,7 @@ extern const Subcommand kAuthCommand{
     capstan auth enable                   requires user root with role root
 )"};
 
-extern const Subcommand kUserCommand{
+extern const Subcommand kUserCommand = {
     .name = "user",
     .group = "Cluster",
     .verbs = "list add delete password show grant revoke",
@@ -203,7 +203,7 @@ extern const Subcommand kUserCommand{
     capstan user password alice           also invalidates the user's tokens
 )"};
 
-extern const Subcommand kRoleCommand{
+extern const Subcommand kRoleCommand = {
     .name = "role",
     .group = "Cluster",
     .verbs = "list add delete show grant revoke",

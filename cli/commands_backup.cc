@@ -268,7 +268,7 @@ int backup_command(Cli& cli) {
 
 }  // namespace
 
-extern const Subcommand kBackupCommand{
+extern const Subcommand kBackupCommand = {
     .name = "backup",
     .group = "Cluster",
     .summary = "save or verify a backup",

@@ -7,7 +7,6 @@
 
 #include "cli/commands_orphans.h"
 #include "cli/tables.h"
-#include "net/http/json_api.h"
 
 namespace capstan::node {
 namespace {
@@ -66,9 +65,7 @@ std::string certificate(const KeyspaceRule& rule, bool holds,
 
 // Of the last change each node tells its own.
 WriteCounts writes_since(Cli& cli, Epoch epoch, const std::vector<PeerStatus>& members) {
-  Request request;
-  request.body = KeyspaceRequest{};
-  const std::vector<std::string> bodies(members.size(), net::encode_api_request(request));
+  const std::vector<std::string> bodies(members.size(), kv_request_json(KeyspaceRequest{}));
   WriteCounts all{};
   for (const Asked& one : cli.ask_each(members, "POST", "/api/v1/kv", bodies)) {
     if (const auto* said = std::get_if<KeyspacesResult>(&one.answer.reply.body)) {
@@ -111,17 +108,14 @@ int print_certificates(Cli& cli, const std::string& prefix, Epoch only) {
   std::vector<KeyspaceRule> rules = kept.rules;
   if (!rules.empty()) rules.back().proof.after = writes_since(cli, rules.back().epoch, *members);
   std::erase_if(rules, [only](const KeyspaceRule& rule) { return only && rule.epoch != only; });
-  if (cli.json()) {
-    cli.print(json_with(answer->json, rules));
-    return kExitDone;
-  }
+  if (cli.json()) return cli.finish(json_with(answer->json, rules));
   std::string out;
   for (const KeyspaceRule& rule : rules) {
     const bool holds = rule.epoch == kept.rules.back().epoch;
     out += (out.empty() ? "" : "\n") + certificate(rule, holds, *members);
   }
-  cli.print(out.empty() ? printable(prefix) + " has not changed mode since it was created." : out);
-  return kExitDone;
+  return cli.finish(out.empty() ? printable(prefix) + " has not changed mode since it was created."
+                                : out);
 }
 
 }  // namespace capstan::node

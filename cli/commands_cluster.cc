@@ -33,7 +33,7 @@ int status_command(Cli& cli) {
 
 }  // namespace
 
-extern const Subcommand kStatusCommand{
+extern const Subcommand kStatusCommand = {
     .name = "status",
     .group = "Cluster",
     .summary = "show reachability, leader and convergence",
@@ -50,14 +50,10 @@ int show_status(Cli& cli, Epoch keyspace) {
   if (cli.flags().has("node")) {
     const auto answer = cli.get(path);
     if (!answer) return answer.error();
-    if (cli.json()) {
-      cli.print(answer->json);
-      return kExitDone;
-    }
+    if (cli.json()) return cli.finish(answer->json);
     NodeView view{cli.flags().text("node"), to_text(answer->at), {}, ""};
     if (const auto* status = status_in(answer->reply.body)) view.status = *status;
-    cli.print(cli.plain() ? status_plain({view}) : status_table({view}));
-    return kExitDone;
+    return cli.finish(cli.plain() ? status_plain({view}) : status_table({view}));
   }
   const auto members = cli.members();
   if (!members) return members.error();
@@ -77,12 +73,8 @@ int show_status(Cli& cli, Epoch keyspace) {
     }
     views.push_back(std::move(view));
   }
-  if (cli.json()) {
-    cli.print(nodes_json(json));
-  } else {
-    cli.print(cli.plain() ? status_plain(views) : status_table(views));
-  }
-  return kExitDone;
+  if (cli.json()) return cli.finish(nodes_json(json));
+  return cli.finish(cli.plain() ? status_plain(views) : status_table(views));
 }
 
 // ---- lab ----------------------------------------------------------------------------------------
@@ -292,7 +284,7 @@ int lab_command(Cli& cli) {
 
 }  // namespace
 
-extern const Subcommand kLabCommand{
+extern const Subcommand kLabCommand = {
     .name = "lab",
     .group = "Testing",
     .summary = "inject network, disk and process faults",

@@ -32,21 +32,8 @@ end
 complete -c capstan -f -a '(__capstan)'
 )sh";
 
-std::string_view origin_of(Source source) {
-  switch (source) {
-    case Source::kFlag:
-      return "flag";
-    case Source::kEnvironment:
-      return "CAPSTAN_...";
-    case Source::kEtcdEnvironment:
-      return "ETCD_...";
-    case Source::kFile:
-      return "file";
-    case Source::kDefault:
-      break;
-  }
-  return "default";
-}
+// Indexed by Source.
+constexpr const char* kSourceNames[] = {"default", "file", "ETCD_...", "CAPSTAN_...", "flag"};
 
 std::string toml_value(const Option& option, const Parsed& parsed) {
   if (option.name == "lab-token" || option.name == "user" || option.name == "password") {
@@ -84,7 +71,7 @@ int config_command(const Invocation& call) {
     if (!takes(option, "serve") || setting == parsed->settings.end()) continue;
     std::string line = std::string(option.name) + " = " + toml_value(option, *parsed);
     line.resize(std::max<std::size_t>(line.size() + 2, 50), ' ');
-    std::printf("%s# %s\n", line.c_str(), std::string(origin_of(setting->second.source)).c_str());
+    std::printf("%s# %s\n", line.c_str(), kSourceNames[static_cast<int>(setting->second.source)]);
   }
   return kExitDone;
 }
@@ -114,7 +101,7 @@ int complete_command(const Invocation& call) {
 
 }  // namespace
 
-extern const Subcommand kConfigCommand{
+extern const Subcommand kConfigCommand = {
     .name = "config",
     .group = "Other",
     .summary = "validate and print the configuration",
@@ -152,7 +139,7 @@ elsewhere. A repeated single-valued flag prints a warning and uses the last
 value (--config uses the first).
 )"};
 
-extern const Subcommand kCompletionCommand{
+extern const Subcommand kCompletionCommand = {
     .name = "completion",
     .group = "Other",
     .summary = "print a shell completion script",
@@ -165,6 +152,6 @@ extern const Subcommand kCompletionCommand{
     capstan completion fish > ~/.config/fish/completions/capstan.fish
 )"};
 
-extern const Subcommand kCompleteCommand{.name = "complete", .run = complete_command};
+extern const Subcommand kCompleteCommand = {.name = "complete", .run = complete_command};
 
 }  // namespace capstan::node

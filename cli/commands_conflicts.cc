@@ -1,6 +1,5 @@
 // capstan conflicts, restore: what concurrent writes overwrote, and bringing it back (ap).
 #include <algorithm>
-#include <chrono>
 #include <iterator>
 #include <map>
 #include <optional>
@@ -80,12 +79,6 @@ std::string value_of(const std::string& value, bool deletes) {
   return deletes ? "(deleted)" : printable(value);
 }
 
-Micros now() {
-  return std::chrono::duration_cast<std::chrono::microseconds>(
-             std::chrono::system_clock::now().time_since_epoch())
-      .count();
-}
-
 int conflicts_command(Cli& cli) {
   if (cli.words().size() > 1) {
     return cli.usage("expected at most one key: capstan conflicts [KEY]");
@@ -106,8 +99,7 @@ int conflicts_command(Cli& cli) {
     result.total = shown.size();
     result.dropped = dropped;
     for (const Conflict* one : shown) result.conflicts.push_back(*one);
-    cli.print(net::encode_api_summary(result));
-    return kExitDone;
+    return cli.finish(net::encode_api_summary(result));
   }
   for (const Conflict* one : shown) {
     const std::string lost = value_of(one->loser_value, one->loser_deletes);
@@ -117,8 +109,7 @@ int conflicts_command(Cli& cli) {
                 "\t" + won);
     } else {
       cli.print(row_text(one->key) + "  " + lost + "  lost to  " + won + "  " +
-                duration_text(std::max<Micros>(now() - one->loser_wall, 0)) + " ago  " +
-                one->loser_id);
+                time_ago(one->loser_wall) + "  " + one->loser_id);
     }
   }
   if (shown.empty()) cli.talk("(no write was lost to a concurrent write)");
@@ -164,7 +155,7 @@ int restore_command(Cli& cli) {
 
 }  // namespace
 
-extern const Subcommand kConflictsCommand{
+extern const Subcommand kConflictsCommand = {
     .name = "conflicts",
     .group = "Data",
     .summary = "show the conflict log (AP)",
@@ -177,7 +168,7 @@ collects the losing writes from all nodes. With --plain, the columns are key,
 losing ID, losing value, winning ID and winning value.
 )"};
 
-extern const Subcommand kRestoreCommand{
+extern const Subcommand kRestoreCommand = {
     .name = "restore",
     .group = "Data",
     .summary = "reapply a write that lost a conflict (AP)",

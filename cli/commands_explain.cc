@@ -1,13 +1,12 @@
 // capstan explain: why a key is as it is, on every node (ap).
 #include <algorithm>
-#include <chrono>
 #include <map>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "cli/cli.h"
-#include "net/http/json_api.h"
+#include "cli/tables.h"
 
 namespace capstan::node {
 namespace {
@@ -15,20 +14,14 @@ namespace {
 // "n1:3:17" wrote it on n1.
 std::string by(const std::string& id) { return id.empty() ? "" : "  " + id; }
 
-std::string ago(Micros wall) {
-  using std::chrono::microseconds, std::chrono::system_clock;
-  const auto now = std::chrono::duration_cast<microseconds>(system_clock::now().time_since_epoch());
-  return duration_text(std::max<Micros>(now.count() - wall, 0)) + " ago";
-}
-
 std::string line_of(const ExplainResult::Part& part) {
   if (part.what == "value" && part.id.empty()) {
     return printable(part.value) + "  written before the keyspace switched to AP mode";
   }
   if (part.what == "value") {
-    return printable(part.value) + "  written " + ago(part.wall) + by(part.id);
+    return printable(part.value) + "  written " + time_ago(part.wall) + by(part.id);
   }
-  if (part.what == "deleted") return "(deleted)  " + ago(part.wall) + by(part.id);
+  if (part.what == "deleted") return "(deleted)  " + time_ago(part.wall) + by(part.id);
   if (part.what == "counted") return part.value + "  net increments from one node" + by(part.id);
   if (part.what == "ends") return "expires in " + part.value + " s" + by(part.id);
   if (part.what == "stays") return "no expiry (overrides concurrent TTLs)" + by(part.id);
@@ -61,10 +54,8 @@ int explain_command(Cli& cli) {
       silent.push_back(member.name);
       continue;
     }
-    Request request;
-    request.body = ExplainRequest{cli.words()[0]};
-    ApiAnswer answer =
-        cli.client().ask({*at, "POST", "/api/v1/kv", net::encode_api_request(request)});
+    ApiAnswer answer = cli.client().ask(
+        {*at, "POST", "/api/v1/kv", kv_request_json(ExplainRequest{cli.words()[0]})});
     auto* result = std::get_if<ExplainResult>(&answer.reply.body);
     if (answer.failure != ApiAnswer::Failure::kNone) {
       silent.push_back(member.name);
@@ -100,7 +91,7 @@ int explain_command(Cli& cli) {
   }
   for (const auto& [id, conflict] : lost) {
     cli.print("lost  " + (conflict.loser_deletes ? "(deleted)" : printable(conflict.loser_value)) +
-              "  written " + ago(conflict.loser_wall) + "  " + id + ", overwritten by " +
+              "  written " + time_ago(conflict.loser_wall) + "  " + id + ", overwritten by " +
               conflict.winner_id);
   }
   if (!lost.empty()) {
@@ -115,7 +106,7 @@ int explain_command(Cli& cli) {
 
 }  // namespace
 
-extern const Subcommand kExplainCommand{
+extern const Subcommand kExplainCommand = {
     .name = "explain",
     .group = "Data",
     .summary = "show a key's state on every replica (AP)",

@@ -67,7 +67,7 @@ int heal_report_command(Cli& cli) {
 
 }  // namespace
 
-extern const Subcommand kHealReportCommand{
+extern const Subcommand kHealReportCommand = {
     .name = "heal-report",
     .group = "Data",
     .summary = "account for writes during a partition (AP)",

@@ -12,7 +12,6 @@
 #include "cli/commands_cluster.h"
 #include "cli/commands_orphans.h"
 #include "cli/tables.h"
-#include "net/http/json_api.h"
 
 namespace capstan::node {
 namespace {
@@ -44,10 +43,7 @@ std::string name_of(const Cli& cli, const KeyspaceRule& rule) {
 int list(Cli& cli) {
   const auto answer = cli.ask_for<KeyspacesResult>(KeyspaceRequest{}, true);
   if (!answer) return answer.error();
-  if (cli.json()) {
-    cli.print(answer->json);
-    return kExitDone;
-  }
+  if (cli.json()) return cli.finish(answer->json);
   std::vector<TableRow> rows{{"PREFIX", "MODE", "MERGE", "TYPES", "DURABILITY", "EPOCH"}};
   for (const KeyspaceRule& rule : answer->result().rules) {
     rows.push_back({name_of(cli, rule), std::string(to_text(rule.mode)), merge_of(rule),
@@ -55,17 +51,14 @@ int list(Cli& cli) {
                     rule.durability ? std::string(to_text(*rule.durability)) : "-",
                     std::to_string(rule.epoch.value)});
   }
-  cli.print(table(cli, std::move(rows)));
-  return kExitDone;
+  return cli.finish(table(cli, std::move(rows)));
 }
 
 // How all nodes together have answered the writes of each.
 int scores(Cli& cli) {
   const auto members = cli.members_to_ask();
   if (!members) return members.error();
-  Request request;
-  request.body = KeyspaceRequest{};
-  const std::vector<std::string> bodies(members->size(), net::encode_api_request(request));
+  const std::vector<std::string> bodies(members->size(), kv_request_json(KeyspaceRequest{}));
   std::map<Epoch, std::pair<KeyspaceRule, WriteCounts>> sums;
   std::string silent, json;
   for (const Asked& one : cli.ask_each(*members, "POST", "/api/v1/kv", bodies)) {
@@ -82,10 +75,7 @@ int scores(Cli& cli) {
       counts = sum(counts, said->writes[i]);
     }
   }
-  if (cli.json()) {
-    cli.print(nodes_json(json));
-    return kExitDone;
-  }
+  if (cli.json()) return cli.finish(nodes_json(json));
   std::vector<TableRow> rows{{"PREFIX", "MODE", "OK", "OK-LOCAL", "FAILED", "UNKNOWN"}};
   for (const auto& [epoch, one] : sums) {
     rows.push_back({name_of(cli, one.first), std::string(to_text(one.first.mode))});
@@ -97,8 +87,7 @@ int scores(Cli& cli) {
 }
 
 int done(Cli& cli, const ApiAnswer& answer, const std::string& what) {
-  cli.print(cli.json() ? answer.json : outcome_sign(Outcome::kOk, cli.out_ink()) + what);
-  return kExitDone;
+  return cli.finish(cli.json() ? answer.json : outcome_sign(Outcome::kOk, cli.out_ink()) + what);
 }
 
 // The flag's word, as a number; nullopt: there is none. `good`: it is one of these.
@@ -447,7 +436,7 @@ int keyspace_command(Cli& cli) {
 
 }  // namespace
 
-extern const Subcommand kKeyspaceCommand{
+extern const Subcommand kKeyspaceCommand = {
     .name = "keyspace",
     .group = "Cluster",
     .summary = "set the mode per key prefix",
@@ -473,7 +462,7 @@ writes of a member excluded by switch-mode --without. Merging applies all
 increments, and other writes if the key is unchanged. The rest stay listed.
 )"};
 
-extern const Subcommand kSwitchModeCommand{
+extern const Subcommand kSwitchModeCommand = {
     .name = "switch-mode",
     .group = "Cluster",
     .summary = "migrate a keyspace online",

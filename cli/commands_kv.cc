@@ -172,20 +172,26 @@ int get_command(Cli& cli) {
   return found ? kExitDone : kExitNotFound;
 }
 
+int list_command(const Invocation& call) {
+  std::vector<std::string> words(call.args.begin(), call.args.end());
+  words.insert(words.begin(), {"--prefix", "--keys-only"});
+  return run_subcommand({*find_subcommand(call.registry, "get"), words, call.registry});
+}
+
 }  // namespace
 
-extern const Subcommand kPutCommand{.name = "put",
-                                    .group = "Data",
-                                    .summary = "write, read and delete keys",
-                                    .completes = Completes::kKey,
-                                    .run = put_command,
-                                    .help = R"(capstan put KEY VALUE [flags]    write a key
+extern const Subcommand kPutCommand = {.name = "put",
+                                       .group = "Data",
+                                       .summary = "write, read and delete keys",
+                                       .completes = Completes::kKey,
+                                       .run = put_command,
+                                       .help = R"(capstan put KEY VALUE [flags]    write a key
 
     capstan put greeting hello
     capstan put config - < file           read the value from standard input
 )"};
 
-extern const Subcommand kDelCommand{
+extern const Subcommand kDelCommand = {
     .name = "del",
     .group = "Data",
     .completes = Completes::kKey,
@@ -195,7 +201,7 @@ extern const Subcommand kDelCommand{
     capstan del user/ --prefix
 )"};
 
-extern const Subcommand kCompactCommand{
+extern const Subcommand kCompactCommand = {
     .name = "compact",
     .group = "Data",
     .summary = "discard old revisions (CP)",
@@ -206,11 +212,12 @@ Each key keeps its newest version at or below REVISION. Reads and watches at
 older revisions then fail. Nodes reclaim the space in the background.
 )"};
 
-extern const Subcommand kGetCommand{.name = "get",
-                                    .group = "Data",
-                                    .completes = Completes::kKey,
-                                    .run = get_command,
-                                    .help = R"(capstan get KEY [flags]    read a key or a key prefix
+extern const Subcommand kGetCommand = {
+    .name = "get",
+    .group = "Data",
+    .completes = Completes::kKey,
+    .run = get_command,
+    .help = R"(capstan get KEY [flags]    read a key or a key prefix
 
     capstan get greeting
     capstan get user/ --prefix            print tab-separated keys and values
@@ -218,18 +225,12 @@ extern const Subcommand kGetCommand{.name = "get",
 If the key does not exist, the command prints no value and exits with 3.
 )"};
 
-static int list_command(const Invocation& call) {
-  std::vector<std::string> words(call.args.begin(), call.args.end());
-  words.insert(words.begin(), {"--prefix", "--keys-only"});
-  return run_subcommand({kGetCommand, words, call.registry});
-}
-
-extern const Subcommand kListCommand{.name = "list",
-                                     .group = "Data",
-                                     .summary = "list keys and stream changes",
-                                     .completes = Completes::kKey,
-                                     .run = list_command,
-                                     .help = R"(capstan list [PREFIX] [flags]    list keys
+extern const Subcommand kListCommand = {.name = "list",
+                                        .group = "Data",
+                                        .summary = "list keys and stream changes",
+                                        .completes = Completes::kKey,
+                                        .run = list_command,
+                                        .help = R"(capstan list [PREFIX] [flags]    list keys
 
     capstan list user/ --limit=20
 )"};

@@ -120,7 +120,7 @@ int lease_command(Cli& cli) {
 
 }  // namespace
 
-extern const Subcommand kLeaseCommand{
+extern const Subcommand kLeaseCommand = {
     .name = "lease",
     .group = "Data",
     .summary = "manage leases",

@@ -16,8 +16,7 @@ std::string called(const PeerStatus& member) {
 int list_members(Cli& cli) {
   if (cli.json()) {
     const auto answer = cli.get("/api/v1/members");
-    if (answer) cli.print(answer->json);
-    return answer ? kExitDone : answer.error();
+    return answer ? cli.finish(answer->json) : answer.error();
   }
   const auto members = cli.members();
   if (!members) return members.error();
@@ -45,8 +44,7 @@ int list_members(Cli& cli) {
                                       : "") +
            "\n";
   }
-  cli.print(out);
-  return kExitDone;
+  return cli.finish(out);
 }
 
 // HOST:PORT, or a URL as etcd's tools write it.
@@ -76,14 +74,9 @@ int carry_out(Cli& cli, RequestBody body, const std::string& done) {
   // A removal waits this long for the handover.
   const auto answer = cli.ask_ok(std::move(body), cli.flags().micros("timeout"));
   if (!answer) return answer.error();
-  if (cli.json()) {
-    cli.print(answer->json);
-  } else {
-    const std::string& detail = answer->reply.detail;
-    cli.print(outcome_sign(answer->reply.outcome, cli.out_ink()) +
-              (detail.empty() ? done : detail));
-  }
-  return kExitDone;
+  if (cli.json()) return cli.finish(answer->json);
+  const std::string& detail = answer->reply.detail;
+  return cli.finish(outcome_sign(Outcome::kOk, cli.out_ink()) + (detail.empty() ? done : detail));
 }
 
 int add(Cli& cli, const std::string& address) {
@@ -138,7 +131,7 @@ int members_command(Cli& cli) {
 
 }  // namespace
 
-extern const Subcommand kMembersCommand{
+extern const Subcommand kMembersCommand = {
     .name = "members",
     .group = "Cluster",
     .summary = "manage members",

@@ -67,10 +67,7 @@ int list_orphans(Cli& cli, const KeyspaceRule& rule) {
   if (!members) return members.error();
   const auto answer = ask_for_orphans(cli, rule, OrphansAction::kOrphans);
   if (!answer) return answer.error();
-  if (cli.json()) {
-    cli.print(answer->json);
-    return kExitDone;
-  }
+  if (cli.json()) return cli.finish(answer->json);
   const auto& orphans = answer->result().orphans;
   std::vector<TableRow> rows{{"MEMBER", "KEY", "CHANGE", "VALUE"}};
   for (const Orphan& orphan : orphans) {
@@ -96,10 +93,7 @@ int settle_orphans(Cli& cli, const KeyspaceRule& rule, bool merges) {
   }
   const auto left = ask_for_orphans(cli, rule, OrphansAction::kOrphans);
   if (!left) return left.error();
-  if (cli.json()) {
-    cli.print(left->json);
-    return kExitDone;
-  }
+  if (cli.json()) return cli.finish(left->json);
   const std::size_t stay = left->result().orphans.size();
   const std::string name = printable(rule.prefix);
   if (!merges) {

@@ -34,7 +34,7 @@ int outcome_command(Cli& cli) {
 
 }  // namespace
 
-extern const Subcommand kOutcomeCommand{
+extern const Subcommand kOutcomeCommand = {
     .name = "outcome",
     .group = "Data",
     .summary = "resolve a write with an unknown outcome (CP)",

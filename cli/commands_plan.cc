@@ -27,17 +27,16 @@ int plan_command(Cli& cli) {
       verb == "cut" ? net::parse_cut(text, names) : net::parse_oneway(text, names);
   if (!cut) return cli.usage(cut.error().context);
   const std::string would = plan_text(*status, *cut);
-  cli.print(
+  return cli.finish(
       cli.json()
           ? nlohmann::json{{"v", 1}, {"outcome", "ok"}, {"type", "plan"}, {"text", would}}.dump(
                 -1, ' ', false, nlohmann::json::error_handler_t::replace)
           : would);
-  return kExitDone;
 }
 
 }  // namespace
 
-extern const Subcommand kPlanCommand{
+extern const Subcommand kPlanCommand = {
     .name = "plan",
     .group = "Testing",
     .summary = "predict the effect of a partition",

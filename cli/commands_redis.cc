@@ -74,19 +74,19 @@ int redis_command(Cli& cli) {
 
 }  // namespace
 
-extern const Subcommand kIncrCommand{.name = "incr",
-                                     .group = "Data",
-                                     .summary = "use counters and Redis data types",
-                                     .completes = Completes::kKey,
-                                     .run = incr_command,
-                                     .help = R"(capstan incr KEY [flags]    increment a counter
+extern const Subcommand kIncrCommand = {.name = "incr",
+                                        .group = "Data",
+                                        .summary = "use counters and Redis data types",
+                                        .completes = Completes::kKey,
+                                        .run = incr_command,
+                                        .help = R"(capstan incr KEY [flags]    increment a counter
 
     capstan incr stock --by=-3
 
 In AP mode, increments from both sides of a partition are summed.
 )"};
 
-extern const Subcommand kRedisCommand{
+extern const Subcommand kRedisCommand = {
     .name = "redis",
     .group = "Data",
     .run = redis_command,

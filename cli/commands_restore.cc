@@ -97,7 +97,7 @@ int restore_backup_command(const Invocation& call, const Parsed& flags) {
 
 }  // namespace
 
-extern const Subcommand kRestoreBackupCommand{
+extern const Subcommand kRestoreBackupCommand = {
     .name = "restore-backup",
     .group = "Cluster",
     .summary = "restore into a new cluster",

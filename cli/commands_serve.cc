@@ -118,12 +118,12 @@ int serve_command(const Invocation& call) {
 
 }  // namespace
 
-extern const Subcommand kServeCommand{.name = "serve",
-                                      .group = "Cluster",
-                                      .summary = "run a node",
-                                      .is_server = true,
-                                      .run = serve_command,
-                                      .help = R"(capstan serve --mode=cp|ap [flags]    run a node
+extern const Subcommand kServeCommand = {.name = "serve",
+                                         .group = "Cluster",
+                                         .summary = "run a node",
+                                         .is_server = true,
+                                         .run = serve_command,
+                                         .help = R"(capstan serve --mode=cp|ap [flags]    run a node
 
     capstan serve --mode=cp
     capstan serve --mode=ap --name=n1 --join=10.0.0.1,10.0.0.2,10.0.0.3

@@ -179,7 +179,7 @@ int top_command(Cli& cli) {
 
 }  // namespace
 
-extern const Subcommand kTopCommand{
+extern const Subcommand kTopCommand = {
     .name = "top",
     .group = "Cluster",
     .summary = "show node status and request rates every second",

@@ -74,7 +74,7 @@ int txn_command(Cli& cli) {
 
 }  // namespace
 
-extern const Subcommand kTxnCommand{
+extern const Subcommand kTxnCommand = {
     .name = "txn",
     .group = "Data",
     .summary = "run a transaction",

@@ -23,10 +23,9 @@ void say(const Cli& cli, const Json& event) {
   const Json& kv = event.contains("kv") ? event["kv"] : Json::object();
   const bool deleted = event.value("type", std::string()) == "DELETE";
   const std::string key = bytes_in(kv, "key"), value = bytes_in(kv, "value");
-  const bool terminal = cli.out_ink().terminal;
-  const std::string part = cli.plain() || !terminal ? "\t" : " ";
-  std::string line = (deleted ? "delete" : "put") + part + (terminal ? printable(key) : key);
-  if (!deleted) line += part + (terminal ? printable(value) : value);
+  const std::string part = cli.plain() || !cli.out_ink().terminal ? "\t" : " ";
+  std::string line = (deleted ? "delete" : "put") + part + cli.shown(key);
+  if (!deleted) line += part + cli.shown(value);
   cli.print(line);
 }
 
@@ -87,7 +86,7 @@ int watch_command(Cli& cli) {
 
 }  // namespace
 
-extern const Subcommand kWatchCommand{
+extern const Subcommand kWatchCommand = {
     .name = "watch",
     .group = "Data",
     .completes = Completes::kKey,

@@ -38,7 +38,7 @@ int version_command(const Invocation&) {
 
 }  // namespace
 
-extern const Subcommand kHelpCommand{
+extern const Subcommand kHelpCommand = {
     .name = "help",
     .group = "Other",
     .summary = "a command, config, exit, reference or man",
@@ -49,16 +49,16 @@ extern const Subcommand kHelpCommand{
     .help = R"(capstan help TOPIC    a command, config, exit, reference or man
 )"};
 
-extern const Subcommand kVersionCommand{.name = "version",
-                                        .aliases = "--version -version",
-                                        .group = "Other",
-                                        .summary = "print the version",
-                                        .takes_help_flag = false,
-                                        .run = version_command,
-                                        .help = R"(capstan version    print the version
+extern const Subcommand kVersionCommand = {.name = "version",
+                                           .aliases = "--version -version",
+                                           .group = "Other",
+                                           .summary = "print the version",
+                                           .takes_help_flag = false,
+                                           .run = version_command,
+                                           .help = R"(capstan version    print the version
 )"};
 
-extern const Subcommand kExitCommand{.name = "exit", .help = R"(Exit codes
+extern const Subcommand kExitCommand = {.name = "exit", .help = R"(Exit codes
 
   0    success
   1    failure, or a check found a violation

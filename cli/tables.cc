@@ -1,5 +1,8 @@
 #include "cli/tables.h"
 
+#include <algorithm>
+#include <chrono>
+
 #include "datatypes/data_registers.h"
 #include "datatypes/element.h"
 
@@ -11,6 +14,12 @@ std::string row_text(const std::string& name) {
   if (!data::siblings_prefix(name).empty()) return printable(within.key);  // has no name for people
   return printable(within.key) + " field " +
          printable(name.substr(collection_name(within.key, within.type).size()));
+}
+
+std::string time_ago(Micros wall) {
+  const auto now =
+      std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
+  return duration_text(std::max<Micros>(now - wall, 0)) + " ago";
 }
 
 std::string table(const Cli& cli, std::vector<TableRow> rows, const std::set<std::size_t>& right) {

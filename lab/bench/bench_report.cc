@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <cmath>
-#include <cstdio>
 #include <limits>
 #include <nlohmann/json.hpp>
 
+#include "lab/report/formatted.h"
 #include "node/config/terminal.h"
 
 namespace capstan::lab {
@@ -64,9 +64,7 @@ RoundSpread over_rounds(const BenchPoint& point, const BenchMetric& metric) {
 
 std::string metric_digits(double value, const BenchMetric& metric) {
   if (std::isnan(value)) return "-";
-  char text[32];
-  std::snprintf(text, sizeof text, "%.*f", metric.decimals, value);
-  return text;
+  return formatted("%.*f", metric.decimals, value);
 }
 
 std::string metric_with_unit(const BenchPoint& point, const BenchMetric& metric) {
@@ -303,18 +301,14 @@ LineChart BenchReport::latency_chart() const {
 }
 
 std::string BenchReport::text() const {
-  std::string out;
-  const auto paragraph = [&](const std::string& words) {
-    for (const std::string& row : node::wrap_words(words, 80)) out += row + '\n';
-  };
-  paragraph(setup());
+  std::string out = plain_paragraph(setup());
   ReportTable results = table();
   results.rows.insert(results.rows.begin(), results.columns);
   out += '\n' + node::aligned(results.rows, {1, 2, 3, 4, 5, 6, 7, 8, 9, 10}) + '\n';
-  paragraph(summary());
-  for (const std::string& warning : warnings()) paragraph("warning: " + warning);
+  out += plain_paragraph(summary());
+  for (const std::string& warning : warnings()) out += plain_paragraph("warning: " + warning);
   out += '\n';
-  for (const std::string& condition : conditions()) paragraph(condition);
+  for (const std::string& condition : conditions()) out += plain_paragraph(condition);
   return out;
 }
 

@@ -124,10 +124,6 @@ std::vector<bool> find_lacking_reads(const History& history) {
   return stale;
 }
 
-StaleReads count_lacking_reads(const History& history, Micros from, Micros to) {
-  return count_marked_reads(history, find_lacking_reads(history), from, to);
-}
-
 LinearizableResult check_reads_of_elements(const History& history) {
   const Values values(history);
   LinearizableResult result;

@@ -21,9 +21,8 @@ std::vector<std::string_view> values_in(std::string_view content);
 // it. What is there counts as merged in AP mode, as survived in CP.
 Accounts settle_elements(Mode mode, const History& history, std::span<const FinalState> nodes);
 
-// As count_stale_reads(): reads that lacked a value which was acknowledged before they began, and
+// As find_stale_reads(): reads that lacked a value which was acknowledged before they began, and
 // which nobody had begun to replace before they ended.
-StaleReads count_lacking_reads(const History& history, Micros from, Micros to);
 std::vector<bool> find_lacking_reads(const History& history);
 
 // Necessary for linearizability, and not enough for it: no read lacked such a value, nor saw one

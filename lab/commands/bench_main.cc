@@ -8,6 +8,7 @@
 #include "lab/bench/bench_gateway.h"
 #include "lab/bench/bench_load.h"
 #include "lab/bench/bench_report.h"
+#include "lab/report/formatted.h"
 #include "lab/run/child_process.h"
 
 namespace capstan::lab {
@@ -84,13 +85,10 @@ void print_part(const BenchPart& part, bool json) {
 
 std::string line(const char* name, const Histogram& h) {
   if (h.count() == 0) return "";
-  char text[200];
   const auto ms = [](std::uint64_t micros) { return static_cast<double>(micros) / 1000.0; };
-  std::snprintf(text, sizeof text,
-                "%-5s latency ms   p50 %.2f   p90 %.2f   p99 %.2f   p99.9 %.2f   max %.2f\n", name,
-                ms(h.quantile(0.5)), ms(h.quantile(0.9)), ms(h.quantile(0.99)),
-                ms(h.quantile(0.999)), ms(h.max()));
-  return text;
+  return formatted("%-5s latency ms   p50 %.2f   p90 %.2f   p99 %.2f   p99.9 %.2f   max %.2f\n",
+                   name, ms(h.quantile(0.5)), ms(h.quantile(0.9)), ms(h.quantile(0.99)),
+                   ms(h.quantile(0.999)), ms(h.max()));
 }
 
 std::string plain_text(const BenchPlan& plan, const BenchResult& result) {
@@ -197,12 +195,12 @@ int bench_command(const node::Invocation& call, const node::Parsed& flags) {
 
 }  // namespace
 
-extern const node::Subcommand kBenchCommand{.name = "bench",
-                                            .group = "Testing",
-                                            .summary = "measure throughput and latency",
-                                            .options = bench_options(),
-                                            .run = bench_command,
-                                            .help = R"(capstan bench [FLAGS]
+extern const node::Subcommand kBenchCommand = {.name = "bench",
+                                               .group = "Testing",
+                                               .summary = "measure throughput and latency",
+                                               .options = bench_options(),
+                                               .run = bench_command,
+                                               .help = R"(capstan bench [FLAGS]
 
 Measures the throughput and latency of Capstan, etcd or Redis. It overwrites
 keys at the endpoints.

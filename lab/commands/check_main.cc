@@ -231,7 +231,7 @@ int check_command(const node::Invocation& call, const node::Parsed& flags) {
 
 }  // namespace
 
-extern const node::Subcommand kCheckCommand{
+extern const node::Subcommand kCheckCommand = {
     .name = "check",
     .group = "Testing",
     .summary = "check a history against a consistency model",

@@ -223,12 +223,13 @@ int compare_command(const node::Invocation& call, const node::Parsed& flags) {
 
 }  // namespace
 
-extern const node::Subcommand kCompareCommand{.name = "compare",
-                                              .group = "Start",
-                                              .summary = "compare both modes under the same fault",
-                                              .options = compare_options(),
-                                              .run = compare_command,
-                                              .help = R"(capstan compare [FLAGS]
+extern const node::Subcommand kCompareCommand = {
+    .name = "compare",
+    .group = "Start",
+    .summary = "compare both modes under the same fault",
+    .options = compare_options(),
+    .run = compare_command,
+    .help = R"(capstan compare [FLAGS]
 
 Runs the same workload on a local CP cluster and a local AP cluster, partitions
 and heals both, and checks the recorded histories. Prints a scorecard and writes

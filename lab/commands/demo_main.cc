@@ -79,7 +79,7 @@ int demo_command(const node::Invocation& call, const node::Parsed& flags) {
 
 }  // namespace
 
-extern const node::Subcommand kDemoCommand{
+extern const node::Subcommand kDemoCommand = {
     .name = "demo",
     .group = "Start",
     .summary = "start local clusters with an interactive prompt",

@@ -264,12 +264,12 @@ Progress file to submit: )" +
 
 }  // namespace
 
-extern const node::Subcommand kLearnCommand{.name = "learn",
-                                            .group = "Start",
-                                            .summary = "study the CAP theorem in ten lessons",
-                                            .options = kLearnOptions,
-                                            .run = learn_command,
-                                            .help = R"(capstan learn [N] [FLAGS]
+extern const node::Subcommand kLearnCommand = {.name = "learn",
+                                               .group = "Start",
+                                               .summary = "study the CAP theorem in ten lessons",
+                                               .options = kLearnOptions,
+                                               .run = learn_command,
+                                               .help = R"(capstan learn [N] [FLAGS]
 
 Teaches the CAP theorem in ten short lessons on local clusters. Resumes from
 the progress file, or starts at lesson N. The prompt accepts every capstan

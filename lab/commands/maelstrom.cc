@@ -9,6 +9,7 @@
 
 #include "core/api/key_range.h"
 #include "core/util/limits.h"
+#include "lab/run/recorded_clients.h"
 #include "net/service/json_text.h"
 
 namespace capstan::lab {
@@ -148,14 +149,6 @@ std::optional<Question> list_transaction(const Json& body) { return transaction(
 
 // ---- Sets and numbers ---------------------------------------------------------------------------
 
-// As Redis's clients ask for it.
-TxnRequest command(std::vector<std::string> args) {
-  TxnRequest txn;
-  txn.in_order = true;
-  txn.success.push_back({DataRequest{std::move(args)}});
-  return txn;
-}
-
 Said done(const ReplyBody& reply) {
   const auto& result = std::get<DataResult>(std::get<TxnResult>(reply).responses.at(0).result);
   const auto* error = std::get_if<DataError>(&result.value);
@@ -164,10 +157,10 @@ Said done(const ReplyBody& reply) {
 }
 
 Question add_to_set(const Json& element) {
-  return {command({"sadd", "set", text_of(element)}), done};
+  return {single_command({"sadd", "set", text_of(element)}), done};
 }
 Question read_set(const char* name) {
-  return {command({"smembers", "set"}), [name](const ReplyBody& reply) -> Said {
+  return {single_command({"smembers", "set"}), [name](const ReplyBody& reply) -> Said {
             const auto& all =
                 std::get<DataResult>(std::get<TxnResult>(reply).responses.at(0).result);
             Json elements = Json::array();
@@ -185,7 +178,7 @@ std::optional<Question> read_messages(const Json&) { return read_set("messages")
 
 std::optional<Question> add(const Json& body) {
   const auto delta = body.at("delta").get<std::int64_t>();
-  return Question{command({"incrby", "counter", std::to_string(delta)}), done};
+  return Question{single_command({"incrby", "counter", std::to_string(delta)}), done};
 }
 std::optional<Question> add_only(const Json& body) {
   return body.at("delta") < 0 ? std::nullopt : add(body);

@@ -304,13 +304,12 @@ int maelstrom_command(const node::Invocation& call, const node::Parsed& flags) {
 
 }  // namespace
 
-extern const node::Subcommand kMaelstromCommand{
-    .name = "maelstrom",
-    .group = "Testing",
-    .summary = "run a node for Jepsen's Maelstrom",
-    .options = kMaelstromOptions,
-    .run = maelstrom_command,
-    .help = R"help(capstan maelstrom [FLAGS]
+extern const node::Subcommand kMaelstromCommand = {.name = "maelstrom",
+                                                   .group = "Testing",
+                                                   .summary = "run a node for Jepsen's Maelstrom",
+                                                   .options = kMaelstromOptions,
+                                                   .run = maelstrom_command,
+                                                   .help = R"help(capstan maelstrom [FLAGS]
 
 Runs one node under Maelstrom, Jepsen's test harness for distributed systems.
 

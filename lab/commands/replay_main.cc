@@ -245,12 +245,13 @@ int replay_command(const node::Invocation& call, const node::Parsed& flags) {
 
 }  // namespace
 
-extern const node::Subcommand kReplayCommand{.name = "replay",
-                                             .group = "Testing",
-                                             .summary = "replay a recorded incident in either mode",
-                                             .options = kReplayOptions,
-                                             .run = replay_command,
-                                             .help = R"(capstan replay DIRECTORY... [FLAGS]
+extern const node::Subcommand kReplayCommand = {
+    .name = "replay",
+    .group = "Testing",
+    .summary = "replay a recorded incident in either mode",
+    .options = kReplayOptions,
+    .run = replay_command,
+    .help = R"(capstan replay DIRECTORY... [FLAGS]
 
 Replays a recorded outage in the other mode, in a deterministic simulation with
 the same requests, timing and partitions. Reads the data directories or

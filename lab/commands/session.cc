@@ -16,6 +16,7 @@
 
 #include "cli/completion.h"
 #include "lab/commands/leaving.h"
+#include "lab/run/child_process.h"
 #include "lab/run/sides.h"
 #include "net/http/json_api.h"
 #include "node/admin/api_client.h"
@@ -123,12 +124,6 @@ int Session::start(const std::vector<std::string>& words, const std::string& end
   std::vector<std::string> variables = {"CAPSTAN_ENDPOINTS=" + endpoints,
                                         "CAPSTAN_LAB_TOKEN=" + options_.lab_token};
   for (char** at = environ; *at != nullptr; ++at) variables.emplace_back(*at);
-  const auto pointers = [](std::vector<std::string>& texts) {
-    std::vector<char*> out;
-    for (std::string& text : texts) out.push_back(text.data());
-    out.push_back(nullptr);
-    return out;
-  };
   posix_spawnattr_t attributes;
   posix_spawnattr_init(&attributes);
   sigset_t ours;
@@ -143,7 +138,7 @@ int Session::start(const std::vector<std::string>& words, const std::string& end
   }
   pid_t pid = 0;
   const int problem = posix_spawn(&pid, options_.executable.c_str(), &actions, &attributes,
-                                  pointers(arguments).data(), pointers(variables).data());
+                                  exec_array(arguments).data(), exec_array(variables).data());
   posix_spawn_file_actions_destroy(&actions);
   posix_spawnattr_destroy(&attributes);
   if (problem != 0) return complain("cannot start " + options_.executable);

@@ -14,7 +14,7 @@
 namespace capstan::lab {
 namespace {
 
-constexpr Micros kStartPatience = 20 * kSecond;
+constexpr Micros kStageStartTimeout = 20 * kSecond;
 constexpr Micros kAskReady = 10 * kMillisecond;
 constexpr std::uint64_t kKeys = 40;
 constexpr int kSecondsDown = 3;
@@ -111,8 +111,8 @@ struct Stage::Show {
       actor->ask_ready();
     }
     if (cp.is_ready() && ap.is_ready()) return "";
-    if (since_start < kStartPatience) return std::nullopt;
-    return "the nodes were not ready within " + std::to_string(kStartPatience / kSecond) + " s";
+    if (since_start < kStageStartTimeout) return std::nullopt;
+    return "the nodes were not ready within " + std::to_string(kStageStartTimeout / kSecond) + " s";
   }
 
   Actor cp, ap;

@@ -251,11 +251,6 @@ bool faults_had_effect(const Figures& figures) {
          std::ranges::any_of(figures.ap.faults, delayed_writes);
 }
 
-Verdict worse(Verdict a, Verdict b) {
-  if (a == Verdict::kNo || b == Verdict::kNo) return Verdict::kNo;
-  return a == Verdict::kUnknown || b == Verdict::kUnknown ? Verdict::kUnknown : Verdict::kYes;
-}
-
 }  // namespace
 
 ModeFigures client_figures(const ModeRun& run, const PlanOptions& plan,
@@ -328,14 +323,14 @@ Figures figures_of(const RunRecord& record) {
   }
 
   Verdict all = figures.cp.linearizable.verdict;
-  if (figures.ap.mode == Mode::kCp) all = worse(all, figures.ap.linearizable.verdict);
+  if (figures.ap.mode == Mode::kCp) all = combine_verdicts(all, figures.ap.linearizable.verdict);
   for (const ModeFigures* mode : {&figures.cp, &figures.ap}) {
-    all = worse(all, mode->convergence.verdict);
-    all = worse(all, mode->accounts.verdict);
+    all = combine_verdicts(all, mode->convergence.verdict);
+    all = combine_verdicts(all, mode->accounts.verdict);
   }
-  all = worse(all, figures.cut_was_real);
+  all = combine_verdicts(all, figures.cut_was_real);
   if (!record.cp.problems.empty() || !record.ap.problems.empty()) {
-    all = worse(all, Verdict::kUnknown);
+    all = combine_verdicts(all, Verdict::kUnknown);
   }
   figures.verdict = all;
   return figures;

@@ -103,6 +103,11 @@ ModeFigures client_figures(const ModeRun& run, const PlanOptions& plan,
 ModeFigures mode_figures(const ModeRun& run, const PlanOptions& plan);
 Figures figures_of(const RunRecord& record);
 
+// kNo outweighs kUnknown, which outweighs kYes.
+inline Verdict combine_verdicts(Verdict a, Verdict b) {
+  return a == Verdict::kNo || b == Verdict::kYes ? a : b;
+}
+
 // 0, 1 or 5.
 int exit_code(Verdict verdict);
 

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <cmath>
-#include <cstdio>
 #include <iterator>
 #include <limits>
 
+#include "lab/report/formatted.h"
 #include "lab/report/svg_chart.h"
 
 namespace capstan::lab {
@@ -21,11 +21,7 @@ constexpr const char* kMarkerPaths[] = {"m-3.5 0a3.5 3.5 0 1 0 7 0a3.5 3.5 0 1 0
                                         "m0-4.5l4.5 4.5l-4.5 4.5l-4.5-4.5z"};
 constexpr double kGlyphWidth = 7;
 
-std::string svg_number(double value) {
-  char text[32];
-  std::snprintf(text, sizeof text, "%g", value);
-  return text;
-}
+std::string svg_number(double value) { return formatted("%g", value); }
 
 std::string svg_pixels(double value) { return svg_number(std::round(value * 10) / 10); }
 std::string svg_point(double x, double y) { return svg_pixels(x) + ' ' + svg_pixels(y); }

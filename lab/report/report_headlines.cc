@@ -1,7 +1,8 @@
 #include "lab/report/report_headlines.h"
 
-#include <cstdio>
 #include <string>
+
+#include "lab/report/formatted.h"
 
 namespace capstan::lab {
 namespace {
@@ -14,9 +15,7 @@ std::string headline_share(std::uint64_t part, std::uint64_t whole) {
   const double percent = 100 * static_cast<double>(part) / static_cast<double>(whole);
   if (percent < 0.1) return "<0.1%";
   if (percent > 99.9) return ">99.9%";
-  char text[32];
-  std::snprintf(text, sizeof text, "%.1f%%", percent);
-  return text;
+  return formatted("%.1f%%", percent);
 }
 
 struct HeadlineText {
@@ -52,9 +51,7 @@ std::vector<HeadlineText> headline_texts(const ModeFigures& mode, std::size_t fa
 std::string report_latency_text(Micros latency) {
   if (latency < 0) return "-";
   const double ms = static_cast<double>(latency) / kMillisecond;
-  char text[32];
-  std::snprintf(text, sizeof text, "%.*f ms", ms < 1 ? 2 : ms < 100 ? 1 : 0, ms);
-  return text;
+  return formatted("%.*f ms", ms < 1 ? 2 : ms < 100 ? 1 : 0, ms);
 }
 
 std::vector<Headline> compare_headlines(const RunRecord& record, const Figures& figures) {

@@ -1,9 +1,9 @@
 #include <algorithm>
 #include <array>
-#include <cstdio>
 #include <map>
 #include <span>
 
+#include "lab/report/formatted.h"
 #include "lab/report/replay.h"
 #include "lab/report/report.h"
 #include "lab/report/report_headlines.h"
@@ -218,8 +218,7 @@ std::string checks_html(const RunRecord& record, const Figures& figures) {
 std::string story_html(const RunRecord& record) {
   ReportTable table{.columns = {"Time", "Source", "Event"}, .text_columns = 3};
   for (const Event& event : record.events) {
-    char at[32];
-    std::snprintf(at, sizeof at, "%.1f s", static_cast<double>(event.at) / kSecond);
+    const std::string at = formatted("%.1f s", static_cast<double>(event.at) / kSecond);
     table.rows.push_back({at, event.who, event.text});
   }
   return report_table(table);

@@ -1,7 +1,10 @@
+// The JSON reports of a comparison and of a workload.
 #include <nlohmann/json.hpp>
 
+#include "core/util/version.h"
 #include "lab/report/report.h"
 #include "lab/report/scorecard.h"
+#include "lab/report/workload_report.h"
 
 namespace capstan::lab {
 namespace {
@@ -34,9 +37,8 @@ Json read_write_json(const ReadWriteLatency& latency) {
   return {{"writes", percentiles_json(latency.writes)}, {"reads", percentiles_json(latency.reads)}};
 }
 
-Json phase_figures_json(const PhaseFigures& phase) {
-  Json json = side_json(phase.total);
-  json["stale_reads"] = phase.stale.stale;
+// Appends the latency and the t-visibility of a PhaseFigures or a WorkloadPhase to `json`.
+Json phase_latency_json(const auto& phase, Json json = {}) {
   json["latency"] = read_write_json(phase.latency);
   for (std::uint32_t node = 0; node < phase.nodes.size(); ++node) {
     json["latency_by_node"][node_name(node)] = read_write_json(phase.nodes[node]);
@@ -51,6 +53,12 @@ Json phase_figures_json(const PhaseFigures& phase) {
   }
   if (phase.visibility.stale_until >= 0) json["stale_until_us"] = phase.visibility.stale_until;
   return json;
+}
+
+Json phase_figures_json(const PhaseFigures& phase) {
+  Json json = side_json(phase.total);
+  json["stale_reads"] = phase.stale.stale;
+  return phase_latency_json(phase, std::move(json));
 }
 
 Json fault_figures_json(const FaultFigures& fault) {
@@ -148,6 +156,70 @@ Json mode_json(const ModeRun& run, const ModeFigures& f, const Sides& sides) {
   return json;
 }
 
+Json completions_json(const CompletionCounts& counts) {
+  Json json{{"attempted", counts.attempted}};
+  for (std::size_t i = 0; i < counts.by_completion.size(); ++i)
+    json[std::string(kCompletions[i])] = counts.by_completion[i];
+  json["acknowledged_ok_local"] = counts.ok_local;
+  return json;
+}
+
+Json deployment_json(const WorkloadFigures& f) {
+  Json json{{"verdict", to_text(f.verdict)},
+            {"invariants", Json::array()},
+            {"refusals", f.writes.refusals() + f.reads.refusals()},
+            {"lost_updates", f.lost_updates},
+            {"writes", completions_json(f.writes)},
+            {"reads", completions_json(f.reads)},
+            {"register_reads", f.stale.reads},
+            {"stale_register_reads", f.stale.stale},
+            {"faults", Json::array()},
+            {"problems", f.problems},
+            {"warnings", f.warnings},
+            {"healthy", phase_latency_json(f.healthy)}};
+  if (!f.faults.empty()) json["faulted"] = phase_latency_json(f.faulted);
+  for (const auto& [invariant, dataset, violations] : f.invariants) {
+    json["invariants"].push_back(
+        {{"name", invariant.name},
+         {"rule", kInvariantRules[static_cast<std::size_t>(invariant.rule)]},
+         {"data", dataset},
+         {"violations", violations.operations},
+         {"keys", violations.keys},
+         {"example", violations.example}});
+  }
+  for (const FaultWindow& fault : f.faults) {
+    json["faults"].push_back({{"fault", to_text(fault.fault)},
+                              {"sides", cut_text(fault.sides)},
+                              {"from_us", fault.from},
+                              {"to_us", fault.to}});
+  }
+  return json;
+}
+
+Json workload_plan_json(const Workload& workload, const PlanOptions& plan) {
+  Json json{{"seed", plan.seed},
+            {"nodes", plan.nodes},
+            {"net", kNetworks[static_cast<std::size_t>(plan.net)]},
+            {"durability", capstan::to_text(plan.durability)},
+            {"duration_us", plan.load_end},
+            {"rate", *workload.rate},
+            {"leader", node_name(plan.leader.value_or(0))},
+            {"election_timeout_us", plan.links.election_timeout()},
+            {"regions", plan.links.regions}};
+  for (std::uint32_t from = 0; from < plan.nodes; ++from) {
+    for (std::uint32_t to = 0; to < plan.nodes; ++to)
+      json["rtt_us"][from][to] = plan.links.between(from, to);
+  }
+  for (const Dataset& data : workload.data) {
+    json["data"].push_back(
+        {{"name", data.name},
+         {"type", to_text(data.type)},
+         {"keys", data.keys},
+         {"distribution", kKeyDistributions[static_cast<std::size_t>(data.distribution)]}});
+  }
+  return json;
+}
+
 }  // namespace
 
 std::string report_json(const RunRecord& record, const Figures& figures) {
@@ -188,6 +260,43 @@ std::string report_json(const RunRecord& record, const Figures& figures) {
                   {plan.against_etcd ? "etcd" : "ap", mode_json(record.ap, figures.ap, plan.sides)},
                   {"events", std::move(events)}};
   return json.dump(1, ' ', false, Json::error_handler_t::replace) + '\n';
+}
+
+std::string workload_json(const WorkloadReport& report) {
+  Json json{{"v", 1},
+            {"kind", "workload"},
+            {"workload", report.workload.name},
+            {"verdict", to_text(report.verdict())},
+            {"command", report.plan.command},
+            {"version", node::kVersion},
+            {"machine", report.machine},
+            {"plan", workload_plan_json(report.workload, report.plan)}};
+  for (const WorkloadFigures& f : report.columns)
+    json[deployment_key(f.deployment)] = deployment_json(f);
+  return json.dump(1, ' ', false, Json::error_handler_t::replace) + '\n';
+}
+
+std::string operations_jsonl(const WorkloadRun& run) {
+  std::string text;
+  for (const ExecutedOperation& op : run.operations) {
+    Json line{{"op", to_text(op.planned.action)},
+              {"key", op.planned.key},
+              {"node", node_name(op.node)},
+              {"start_us", op.start},
+              {"end_us", op.end},
+              {"result", kCompletions[static_cast<std::size_t>(op.completion)]}};
+    if (op.reason != Reason::kNone) line["reason"] = capstan::to_text(op.reason);
+    if (op.planned.count > 0) line["count"] = op.planned.count;
+    if (op.planned.action == WorkloadAction::kScan) line["rows"] = op.rows;
+    if (!op.id.empty()) line["id"] = op.id;
+    text += line.dump() + '\n';
+  }
+  for (const auto& [key, content] : run.final_state) {
+    Json line{{"op", "final"}, {"key", key}, {"number", content.number}, {"ids", Json::array()}};
+    for (const std::string& value : content.values) line["ids"].push_back(write_id_in(value));
+    text += line.dump() + '\n';
+  }
+  return text;
 }
 
 }  // namespace capstan::lab

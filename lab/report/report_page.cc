@@ -2,8 +2,11 @@
 
 #include <algorithm>
 #include <cctype>
+#include <set>
 
 #include "lab/report/svg_chart.h"
+#include "node/config/options.h"
+#include "node/config/terminal.h"
 #include "web/files.h"
 
 namespace capstan::lab {
@@ -116,6 +119,25 @@ std::string chart_grid(const std::vector<LineChart>& charts) {
   std::string out = "<div class=\"pair\">";
   for (const LineChart& chart : charts) out += page_chart(chart, 520);
   return out + "</div>\n";
+}
+
+std::string plain_table(const ReportTable& table) {
+  std::vector<node::TableRow> rows{table.columns};
+  rows.insert(rows.end(), table.rows.begin(), table.rows.end());
+  std::set<std::size_t> right;
+  for (std::size_t i = table.text_columns; i < table.columns.size(); ++i) {
+    right.insert(i);
+    for (node::TableRow& row : rows) {
+      if (i < row.size()) row[i].insert(0, "  ");
+    }
+  }
+  return (table.caption.empty() ? "" : table.caption + '\n') + node::aligned(rows, right);
+}
+
+std::string plain_paragraph(const std::string& text, std::size_t width) {
+  std::string lines;
+  for (const std::string& line : node::wrap_words(text, width)) lines += line + '\n';
+  return lines;
 }
 
 }  // namespace capstan::lab

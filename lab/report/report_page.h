@@ -59,4 +59,8 @@ std::string report_note(const std::string& text);              // small print
 std::string chart_figure(const LineChart& chart);              // full width, with title and caption
 std::string chart_grid(const std::vector<LineChart>& charts);  // two per row
 
+// The same building blocks for the terminal.
+std::string plain_table(const ReportTable& table);
+std::string plain_paragraph(const std::string& text, std::size_t width = 80);
+
 }  // namespace capstan::lab

@@ -1,8 +1,9 @@
 #include "lab/report/scorecard.h"
 
 #include <algorithm>
-#include <cstdio>
 
+#include "lab/report/formatted.h"
+#include "lab/report/report_page.h"
 #include "lab/run/recorded_clients.h"
 
 namespace capstan::lab {
@@ -10,12 +11,6 @@ namespace {
 
 constexpr std::size_t kWidth = 81;
 constexpr std::size_t kApWidth = 14, kCellGap = 2;
-
-std::string formatted(const char* format, double number) {
-  char text[48];
-  std::snprintf(text, sizeof text, format, number);
-  return text;
-}
 
 std::string right(std::string text, std::size_t width) {
   if (text.size() < width) text.insert(0, width - text.size(), ' ');
@@ -65,25 +60,7 @@ std::string writes_of(std::uint64_t part, std::uint64_t whole) {
   return number(part) + " of " + counted(whole, "write");
 }
 
-// Broken into lines at blanks.
-std::string wrapped(const std::string& text) {
-  std::string out;
-  std::size_t column = 0;
-  for (std::size_t at = 0; at < text.size();) {
-    const std::size_t end = std::min(text.find(' ', at), text.size());
-    if (column > 0 && column + 1 + (end - at) > kWidth) {
-      out += '\n';
-      column = 0;
-    } else if (column > 0) {
-      out += ' ';
-      ++column;
-    }
-    out += text.substr(at, end - at);
-    column += end - at;
-    at = end + 1;
-  }
-  return out + '\n';
-}
+std::string wrapped(const std::string& text) { return plain_paragraph(text, kWidth); }
 
 std::string keys_text(std::uint64_t keys) { return keys == 0 ? "0" : counted(keys, "key"); }
 
@@ -318,10 +295,9 @@ std::string bytes_text(std::int64_t bytes) {
 }
 
 std::string event_line(const Event& event) {
-  char text[64];
-  std::snprintf(text, sizeof text, "  %5.1f s  %-6s ", static_cast<double>(event.at) / kSecond,
-                event.who.c_str());
-  std::string line = text + event.text;
+  std::string line =
+      formatted("  %5.1f s  %-6s ", static_cast<double>(event.at) / kSecond, event.who.c_str()) +
+      event.text;
   line.erase(line.find_last_not_of(' ') + 1);
   return line + '\n';
 }

@@ -2,7 +2,8 @@
 
 #include <algorithm>
 #include <cmath>
-#include <cstdio>
+
+#include "lab/report/formatted.h"
 
 namespace capstan::lab {
 namespace {
@@ -11,16 +12,12 @@ constexpr double kChartWidth = 420, kPlotHeight = 150, kLaneHeight = 26;
 constexpr double kLeft = 46, kRight = 16, kTop = 42, kBottom = 24;
 constexpr double kSignRadius = 4;
 
-std::string number(double value, int digits = 1) {
-  char text[40];
-  std::snprintf(text, sizeof text, "%.*f", digits, value);
-  return text;
-}
+std::string fixed(double value, int digits = 1) { return formatted("%.*f", digits, value); }
 
 std::string tick_text(double value) {
   if (value >= 1 || value == 0)
-    return number(value, value < 10 && value != std::floor(value) ? 1 : 0);
-  return number(value, value >= 0.1 ? 1 : 2);
+    return fixed(value, value < 10 && value != std::floor(value) ? 1 : 0);
+  return fixed(value, value >= 0.1 ? 1 : 2);
 }
 
 double largest(const Chart& chart) {
@@ -77,21 +74,21 @@ class Axes {
 };
 
 std::string text_at(double x, double y, const char* anchor, const std::string& text) {
-  return "<text x=\"" + number(x) + "\" y=\"" + number(y) + "\" text-anchor=\"" + anchor + "\">" +
+  return "<text x=\"" + fixed(x) + "\" y=\"" + fixed(y) + "\" text-anchor=\"" + anchor + "\">" +
          escaped(text) + "</text>";
 }
 
 std::string line_at(const char* style, double x1, double x2, double y) {
-  return "<line class=\"" + std::string(style) + "\" x1=\"" + number(x1) + "\" x2=\"" + number(x2) +
-         "\" y1=\"" + number(y) + "\" y2=\"" + number(y) + "\"/>";
+  return "<line class=\"" + std::string(style) + "\" x1=\"" + fixed(x1) + "\" x2=\"" + fixed(x2) +
+         "\" y1=\"" + fixed(y) + "\" y2=\"" + fixed(y) + "\"/>";
 }
 
 // The cut reaches up between legend and plot, where no value can cover its words.
 std::string cut(const Chart& chart, const ShadedInterval& interval, const Axes& axes) {
   const double from = axes.x(interval.from), to = axes.x(interval.to);
-  std::string out = "<rect class=\"cut\" x=\"" + number(from) + "\" y=\"" + number(kTop - 18) +
-                    "\" width=\"" + number(to - from) + "\" height=\"" +
-                    number(axes.height() + 18) + "\"/>";
+  std::string out = "<rect class=\"cut\" x=\"" + fixed(from) + "\" y=\"" + fixed(kTop - 18) +
+                    "\" width=\"" + fixed(to - from) + "\" height=\"" + fixed(axes.height() + 18) +
+                    "\"/>";
   if (chart.cuts.size() == 1) out += text_at((from + to) / 2, kTop - 5, "middle", interval.label);
   for (const std::size_t above : chart.splits) {
     out += line_at("split", from, to, kTop + kLaneHeight * static_cast<double>(above));
@@ -124,11 +121,11 @@ std::string frame(const Chart& chart, const Axes& axes) {
 // One path with all of a series' signs, in page coordinates; "?" and "!" are letters.
 std::string signs(Sign sign, const std::vector<std::pair<double, double>>& at) {
   const std::string style(to_text(sign));
-  const std::string r = number(kSignRadius, 0), d = number(2 * kSignRadius, 0);
+  const std::string r = fixed(kSignRadius, 0), d = fixed(2 * kSignRadius, 0);
   const std::string half = "a" + r + ' ' + r + " 0 0 0 0 " + d;
   std::string filled, drawn, letters;
   for (const auto& [x, y] : at) {
-    const std::string top = "M" + number(x) + ' ' + number(y - kSignRadius);
+    const std::string top = "M" + fixed(x) + ' ' + fixed(y - kSignRadius);
     switch (sign) {
       case Sign::kOk:
         filled += top + half + "a" + r + ' ' + r + " 0 0 0 0 -" + d;
@@ -138,12 +135,12 @@ std::string signs(Sign sign, const std::vector<std::pair<double, double>>& at) {
         drawn += top + "a" + r + ' ' + r + " 0 0 1 0 " + d;
         break;
       case Sign::kRefused:
-        drawn += "M" + number(x - 3) + ' ' + number(y - 3) + "l6 6m0 -6l-6 6";
+        drawn += "M" + fixed(x - 3) + ' ' + fixed(y - 3) + "l6 6m0 -6l-6 6";
         break;
       case Sign::kUnknown:
       case Sign::kLost:
-        letters += "<text class=\"sign " + style + "\" x=\"" + number(x) + "\" y=\"" +
-                   number(y + 4.5) + "\" text-anchor=\"middle\">" +
+        letters += "<text class=\"sign " + style + "\" x=\"" + fixed(x) + "\" y=\"" +
+                   fixed(y + 4.5) + "\" text-anchor=\"middle\">" +
                    (sign == Sign::kLost ? '!' : '?') + "</text>";
         break;
     }
@@ -157,7 +154,7 @@ std::string line(const ChartSeries& series, const Chart& chart, const Axes& axes
   std::string out;
   double before = -1e9;
   for (const auto& [x, y] : series.points) {
-    const std::string at = number(axes.x(x)) + ' ' + number(axes.y(y));
+    const std::string at = fixed(axes.x(x)) + ' ' + fixed(axes.y(y));
     out +=
         x - before > chart.gap || out.empty() ? "M" + at + "h0" : "L" + at;  // h0: a dot if alone
     before = x;
@@ -187,7 +184,7 @@ std::string legend(const Chart& chart) {
       right -= 14;
     } else {
       right -= 30;
-      out += "<path class=\"" + series->style + "\" d=\"M" + number(right) + " 10h24\"/>";
+      out += "<path class=\"" + series->style + "\" d=\"M" + fixed(right) + " 10h24\"/>";
       right -= 10;
     }
   }
@@ -197,19 +194,8 @@ std::string legend(const Chart& chart) {
 }  // namespace
 
 std::string_view to_text(Sign sign) {
-  switch (sign) {
-    case Sign::kOk:
-      return "ok";
-    case Sign::kLocal:
-      return "ok-local";
-    case Sign::kRefused:
-      return "refused";
-    case Sign::kUnknown:
-      return "unknown";
-    case Sign::kLost:
-      return "lost";
-  }
-  return "";
+  constexpr std::string_view kWords[] = {"ok", "ok-local", "refused", "unknown", "lost"};
+  return kWords[static_cast<std::size_t>(sign)];
 }
 
 std::string inline_sign(Sign sign) {
@@ -251,8 +237,8 @@ void same_scale(Chart& a, Chart& b) { a.top = b.top = std::max(largest(a), large
 
 std::string svg(const Chart& chart) {
   const Axes axes(chart);
-  std::string out = "<svg viewBox=\"0 0 " + number(kChartWidth, 0) + ' ' +
-                    number(axes.bottom() + kBottom, 0) + "\" role=\"img\" aria-label=\"" +
+  std::string out = "<svg viewBox=\"0 0 " + fixed(kChartWidth, 0) + ' ' +
+                    fixed(axes.bottom() + kBottom, 0) + "\" role=\"img\" aria-label=\"" +
                     escaped(chart.title + ". " + chart.summary) + "\"><title>" +
                     escaped(chart.title) + "</title>";
   out += frame(chart, axes);

@@ -3,12 +3,12 @@
 #include <algorithm>
 #include <charconv>
 #include <cmath>
-#include <cstdio>
 #include <nlohmann/json.hpp>
 #include <numeric>
 
 #include "core/util/version.h"
 #include "lab/check/elements.h"
+#include "lab/report/formatted.h"
 #include "lab/report/scorecard.h"
 #include "node/config/option_values.h"
 
@@ -38,18 +38,12 @@ std::optional<double> parse_sweep_value(const SweepAxis& axis, std::string_view 
 }
 
 // Three significant digits, or all digits before the decimal point.
-std::string sweep_number(double value) {
-  char text[32];
-  std::snprintf(text, sizeof text, value >= 100 ? "%.0f" : "%.3g", value);
-  return text;
-}
+std::string sweep_number(double value) { return formatted(value >= 100 ? "%.0f" : "%.3g", value); }
 
 }  // namespace
 
 std::string Sweep::value_text(std::size_t point) const {
-  char text[32];
-  std::snprintf(text, sizeof text, "%g", values[point]);
-  return text + std::string(axis.unit);
+  return formatted("%g", values[point]) + std::string(axis.unit);
 }
 
 std::expected<Sweep, std::string> parse_sweep(std::string_view text) {

@@ -62,9 +62,4 @@ std::string deployment_key(Deployment deployment);    // "ap_lww"
 WorkloadFigures workload_figures(const Workload& workload, const PlanOptions& plan,
                                  const WorkloadRun& run);
 
-// kNo outweighs kUnknown, which outweighs kYes.
-inline Verdict combine_verdicts(Verdict a, Verdict b) {
-  return a == Verdict::kNo || b == Verdict::kYes ? a : b;
-}
-
 }  // namespace capstan::lab

@@ -4,7 +4,6 @@
 
 #include "core/util/version.h"
 #include "lab/report/scorecard.h"
-#include "node/config/options.h"
 #include "node/config/terminal.h"
 
 namespace capstan::lab {
@@ -238,25 +237,6 @@ std::string links_text(const LinkLatency& links) {
   return (links.regions.empty() ? "round-trip time " : "round-trip times up to ") +
          flag_duration(links.longest()) + ", election timeout " +
          flag_duration(links.election_timeout());
-}
-
-std::string plain_table(const ReportTable& table) {
-  std::vector<node::TableRow> rows{table.columns};
-  rows.insert(rows.end(), table.rows.begin(), table.rows.end());
-  std::set<std::size_t> right;
-  for (std::size_t i = table.text_columns; i < table.columns.size(); ++i) {
-    right.insert(i);
-    for (node::TableRow& row : rows) {
-      if (i < row.size()) row[i].insert(0, "  ");
-    }
-  }
-  return (table.caption.empty() ? "" : table.caption + '\n') + node::aligned(rows, right);
-}
-
-std::string plain_paragraph(const std::string& text) {
-  std::string lines;
-  for (const std::string& line : node::wrap_words(text, 80)) lines += line + '\n';
-  return lines;
 }
 
 std::vector<std::string> workload_setup(const Workload& workload, const PlanOptions& plan) {

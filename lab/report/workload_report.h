@@ -29,8 +29,5 @@ std::string operations_jsonl(const WorkloadRun& run);
 
 // "round-trip time 80ms, election timeout 250ms"
 std::string links_text(const LinkLatency& links);
-// For the terminal.
-std::string plain_table(const ReportTable& table);
-std::string plain_paragraph(const std::string& text);
 
 }  // namespace capstan::lab

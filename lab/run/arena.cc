@@ -9,7 +9,7 @@ namespace {
 constexpr Micros kSampleInterval = 250 * kMillisecond;
 constexpr Micros kHealSampleInterval = 20 * kMillisecond;
 constexpr Micros kOnItsWay = 100 * kMillisecond;  // a younger value may still be travelling
-constexpr Micros kSettlePatience = 8 * kSecond;   // after the last answer
+constexpr Micros kConvergeTimeout = 8 * kSecond;  // after the last answer
 constexpr Micros kMinute = 60 * kSecond;
 
 bool is_on(const Side& side, const std::string& name) {
@@ -208,7 +208,7 @@ void Arena::heal(Micros now) {
 
 void Arena::settle(Micros now) {
   if (finished_ || asking_finals_ || clients_->open() > 0) return;
-  if (settle_until_ < 0) settle_until_ = now + kSettlePatience;
+  if (settle_until_ < 0) settle_until_ = now + kConvergeTimeout;
   const bool sees_equal = !healed_ || run_.equal_after >= 0 || now > settle_until_;
   if (!sees_equal) return;
   run_.load_end = load_ended_;

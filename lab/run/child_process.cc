@@ -73,9 +73,7 @@ class BoundSocket {
 
 Result<std::unique_ptr<ChildProcess>> ChildProcess::start(const std::vector<std::string>& args,
                                                           const std::string& output_path) {
-  std::vector<char*> argv;
-  for (const std::string& arg : args) argv.push_back(const_cast<char*>(arg.c_str()));
-  argv.push_back(nullptr);
+  const std::vector<char*> argv = exec_array(args);
   std::vector<char*> envp;
   for (char** variable = environ; *variable != nullptr; ++variable) {
     const std::string_view text = *variable;
@@ -169,6 +167,12 @@ bool write_file(const std::string& path, const std::string& text) {
   file << text;
   file.close();
   return !file.fail();
+}
+
+std::vector<char*> exec_array(const std::vector<std::string>& strings) {
+  std::vector<char*> array(strings.size() + 1);
+  for (std::size_t i = 0; i < strings.size(); ++i) array[i] = const_cast<char*>(strings[i].c_str());
+  return array;
 }
 
 std::string own_executable() {

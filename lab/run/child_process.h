@@ -66,6 +66,8 @@ std::string file_text(const std::string& path);
 // Replaces the contents of the file. Returns false if they could not be written.
 bool write_file(const std::string& path, const std::string& text);
 
+// A null-terminated array for exec. It points into `strings`.
+std::vector<char*> exec_array(const std::vector<std::string>& strings);
 // The path of the running program; empty if it is unknown.
 std::string own_executable();
 

@@ -243,15 +243,10 @@ void Cluster::books_of(Epoch keyspace, std::uint32_t node,
 
 void Cluster::count_ready(std::function<void(std::uint32_t)> done) {
   if (!all_said_ready()) return done(0);
-  struct Count {
-    std::uint32_t left, ready = 0;
-    std::function<void(std::uint32_t)> done;
-  };
-  auto count = std::make_shared<Count>(options_.nodes, 0, std::move(done));
+  const auto count = ready_counter(options_.nodes, std::move(done));
   for (std::uint32_t node = 0; node < options_.nodes; ++node) {
     call(node, "GET", "/readyz", "", [this, node, count](Result<net::HttpResponse> response) {
-      if (response && response->status == 200 && faults_[node]->settle()) ++count->ready;
-      if (--count->left == 0) count->done(count->ready);
+      count(response && response->status == 200 && faults_[node]->settle());
     });
   }
 }
@@ -333,10 +328,8 @@ void Cluster::let_lead(std::uint32_t node, std::function<void(bool)> done) {
     if (status->leader == status->id) return done(true);
     const auto leader = std::ranges::find(nodes_, status->leader_name, &Node::name);
     if (leader == nodes_.end()) return done(false);
-    Request request;
-    request.body = MoveLeaderRequest{status->id};
-    call(static_cast<std::uint32_t>(leader - nodes_.begin()), "POST", "/api/v1/kv",
-         net::encode_api_request(request), [done](Result<net::HttpResponse>) { done(false); });
+    post(static_cast<std::uint32_t>(leader - nodes_.begin()), MoveLeaderRequest{status->id},
+         [done](const Result<net::ApiReply>&) { done(false); });
   });
 }
 

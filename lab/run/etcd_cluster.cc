@@ -128,16 +128,11 @@ void EtcdCluster::status(std::uint32_t node, std::function<void(Result<StatusRes
 }
 
 void EtcdCluster::count_ready(std::function<void(std::uint32_t)> done) {
-  struct Count {
-    std::uint32_t left, ready = 0;
-    std::function<void(std::uint32_t)> done;
-  };
-  auto count = std::make_shared<Count>(size_, 0, std::move(done));
+  const auto count = ready_counter(size_, std::move(done));
   for (std::uint32_t node = 0; node < size_; ++node) {
     status(node, [count](Result<StatusResult> status) {
       // Once all have told their ids.
-      if (status && !status->leader_name.empty()) ++count->ready;
-      if (--count->left == 0) count->done(count->ready);
+      count(status && !status->leader_name.empty());
     });
   }
 }

@@ -81,15 +81,10 @@ void Half::make_keyspace(std::function<void(std::uint32_t)> done) {
       done(0);
     });
   }
-  struct Count {
-    std::uint32_t left, ready = 0;
-    std::function<void(std::uint32_t)> done;
-  };
-  auto count = std::make_shared<Count>(size(), 0, std::move(done));
+  const auto count = ready_counter(size(), std::move(done));
   for (std::uint32_t node = 0; node < size(); ++node) {
     status(node, [count](const Result<StatusResult>& status) {
-      if (status && status->role == "replica") ++count->ready;
-      if (--count->left == 0) count->done(count->ready);
+      count(status && status->role == "replica");
     });
   }
 }

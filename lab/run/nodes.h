@@ -9,6 +9,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "core/api/reply.h"
@@ -69,6 +70,17 @@ class Nodes {
   virtual void kill(std::uint32_t node) = 0;
   virtual Status restart(std::uint32_t node) = 0;
 };
+
+// Returns a function to call once per node. After the last call, `done` receives the number of
+// calls with `true`.
+inline auto ready_counter(std::uint32_t nodes, std::function<void(std::uint32_t)> done) {
+  auto answers = std::make_shared<std::vector<bool>>();
+  return [nodes, answers, done = std::move(done)](bool ready) {
+    answers->push_back(ready);
+    if (answers->size() == nodes)
+      done(static_cast<std::uint32_t>(std::ranges::count(*answers, true)));
+  };
+}
 
 inline constexpr Micros kFlapInterval = 500 * kMillisecond;
 

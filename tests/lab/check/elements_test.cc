@@ -1,4 +1,5 @@
 #include "lab/check/elements.h"
+#include "tests/lab/check/operations.h"
 
 #include <doctest/doctest.h>
 
@@ -8,22 +9,9 @@ namespace {
 Operation insert(const char* value, Micros start, Micros end,
                  std::optional<std::string> previous = std::nullopt,
                  Outcome outcome = Outcome::kOk) {
-  return {.kind = OpKind::kInsert,
-          .key = "k",
-          .value = value,
-          .start = start,
-          .end = end,
-          .outcome = outcome,
-          .saw_previous = previous.has_value(),
-          .previous = previous};
-}
-Operation read_of(Micros start, Micros end, const char* content) {
-  return {.kind = OpKind::kGet,
-          .key = "k",
-          .start = start,
-          .end = end,
-          .outcome = Outcome::kOk,
-          .read = content == nullptr ? std::nullopt : std::optional<std::string>(content)};
+  Operation op = put(value, start, end, outcome);
+  op.kind = OpKind::kInsert;
+  return previous ? with_previous(op, std::move(previous)) : op;
 }
 Accounts accounts_of(const History& history, const char* content) {
   const FinalState nodes[] = {{.name = "n1", .dump = {{"k", {content}}}}};
@@ -49,19 +37,21 @@ TEST_CASE("elements: what was acknowledged is there, or replaced by who had seen
 
 TEST_CASE("elements: a read has what was acknowledged before it, and nothing from later") {
   struct Row {
-    const char* content;
+    std::optional<std::string> content;
     bool fits, lacks;
   };
   const History writes{insert("a", 0, 1), insert("b", 2, 3), insert("c", 8, 20, "a"),
                        insert("z", 16, 18)};
   for (const auto& [content, fits, lacks] :
        {Row{"a,b", true, false}, Row{"b,c", true, false}, Row{"b", true, false},
-        Row{"a", false, true}, Row{nullptr, false, true}, Row{"b,z", false, false}}) {
+        Row{"a", false, true}, Row{{}, false, true}, Row{"b,z", false, false}}) {
     History history = writes;
-    history.push_back(read_of(10, 15, content));
-    INFO((content == nullptr ? "nothing" : content));
+    history.push_back(got(content, 10, 15));
+    const std::string shown = content.value_or("nothing");
+    INFO(shown);
     CHECK((check_reads_of_elements(history).verdict == Verdict::kYes) == fits);
-    CHECK(count_lacking_reads(history, 0, 100).stale == (lacks ? 1 : 0));
+    CHECK(count_marked_reads(history, find_lacking_reads(history), 0, 100).stale ==
+          (lacks ? 1 : 0));
   }
 }
 
