@@ -35,10 +35,6 @@ struct GuardedCluster : TestCluster {
     words.push_back("--node=" + node);
     CHECK(run_until(8, words).exit == 8);
   }
-  std::string port(std::size_t node) const {
-    const std::string at = address(node);
-    return at.substr(at.rfind(':') + 1);
-  }
 };
 
 }  // namespace
@@ -69,10 +65,7 @@ TEST_CASE("AP auth: users made at one node count at every other, over each proto
   CHECK(cluster.at("n3", {"get", "a/1", "--user=alice:wrong"}).exit == 8);
   CHECK(cluster.run({"members", "remove", "n1", "--confirm=n1", "--user=alice:apw"}).exit == 8);
   if (installed("/usr/bin/etcdctl")) {
-    const auto etcdctl = [&](const std::string& line) {
-      return said_by("env ETCDCTL_API=3 /usr/bin/etcdctl --endpoints=" + cluster.address(2) + " " +
-                     line + " 2>&1");
-    };
+    const auto etcdctl = [&](const std::string& line) { return cluster.etcdctl(2, line); };
     CHECK(etcdctl("--user=alice:apw put a/2 w") == "OK\n");
     CHECK(etcdctl("--user=alice:apw get a/2") == "a/2\nw\n");
     CHECK(etcdctl("--user=alice:apw get b").contains("permission denied"));
@@ -85,9 +78,7 @@ TEST_CASE("AP auth: users made at one node count at every other, over each proto
     CHECK(etcdctl("--user=root:rpw get '' --prefix --keys-only") == "a/1\n\na/2\n\nb\n\n");
   }
   if (installed("/usr/bin/redis-cli")) {
-    const auto redis = [&](const std::string& line) {
-      return said_by("redis-cli -p " + cluster.port(1) + " " + line + " 2>&1");
-    };
+    const auto redis = [&](const std::string& line) { return cluster.redis_cli(1, line); };
     const std::string alice = "--user alice --pass apw --no-auth-warning ";
     CHECK(redis("get b").contains("NOAUTH"));
     CHECK(redis(alice + "set a/3 x") == "OK\n");

@@ -6,7 +6,6 @@
 
 #include "tests/app/processes.h"
 #include "tests/support/asked.h"
-#include "tests/support/certificates.h"
 #include "tests/support/free_ports.h"
 
 namespace capstan::node {
@@ -94,11 +93,12 @@ void walk_etcd(const std::string& program, const std::vector<Line>& lines, const
 
 }  // namespace
 
-TlsGround::TlsGround() {
-  const test::Authority authority("ca");
+TlsGround::TlsGround(const std::vector<std::string>& names) {
   authority.write(path("ca.pem"));
   authority.issue(path("node.pem"), path("node.key"));
-  authority.issue(path("client.pem"), path("client.key"), {.common_name = "client"});
+  for (const std::string& name : names) {
+    authority.issue(path(name + ".pem"), path(name + ".key"), {.common_name = name});
+  }
   flags = {"--cert-file=" + path("node.pem"), "--key-file=" + path("node.key")};
   etcdctl = "--cacert=" + path("ca.pem");
 }

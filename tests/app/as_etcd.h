@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "tests/support/certificates.h"
 #include "tests/support/temp_dir.h"
 
 namespace capstan::node {
@@ -24,12 +25,13 @@ struct Ground {
   bool cluster = false;              // three nodes and no less, etcd's too
 };
 
-// TLS on the clients' port, and files for who comes there: ca.pem, client.pem, client.key.
+// TLS on the clients' port, and files for who comes there: ca.pem, NAME.pem, NAME.key.
 struct TlsGround : Ground {
-  TlsGround();
+  explicit TlsGround(const std::vector<std::string>& names = {"client"});
   std::string path(const std::string& name) const { return directory.path() + "/" + name; }
 
   test::TempDir directory;
+  test::Authority authority{"ca"};
 };
 
 // Against one node, three nodes (in turns) and etcd; slow builds: three nodes. Needs etcdctl.

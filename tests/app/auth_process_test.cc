@@ -7,7 +7,6 @@
 
 #include "tests/app/as_etcd.h"
 #include "tests/app/processes.h"
-#include "tests/support/certificates.h"
 #include "tests/support/free_ports.h"
 #include "tests/support/temp_dir.h"
 
@@ -190,52 +189,24 @@ TEST_CASE("as etcd: tokens over the gateway, and the services of locks act for t
   }));
 }
 
-namespace {
-
-// A node's port with TLS, an authority, and certificates of users.
-struct Certificates {
-  test::TempDir directory;
-  test::Authority authority{"ca"};
-
-  std::string path(const std::string& name) const { return directory.path() + "/" + name; }
-  explicit Certificates(const std::vector<std::string>& users) {
-    authority.write(path("ca.pem"));
-    authority.issue(path("server.pem"), path("server.key"));
-    for (const std::string& name : users) {
-      authority.issue(path(name + ".pem"), path(name + ".key"), {.common_name = name});
-    }
-  }
-  std::vector<std::string> serve() const {
-    return {"--cert-file=" + path("server.pem"), "--key-file=" + path("server.key")};
-  }
-};
-
-std::vector<std::string> joined(std::vector<std::string> words,
-                                const std::vector<std::string>& more) {
-  words.insert(words.end(), more.begin(), more.end());
-  return words;
-}
-
-}  // namespace
-
 TEST_CASE("auth: python3-etcd3 logs in, and its token lives as long as it is used") {
   if (!installed("/usr/bin/python3")) return;
-  const Certificates files({});
-  const TestCluster cluster(Mode::kCp, 1, joined(files.serve(), {"--auth-token-ttl=2"}));
+  const TlsGround files;
+  const TestCluster cluster(Mode::kCp, 1, combined(files.flags, {"--auth-token-ttl=2"}));
   for (const std::vector<std::string>& words : {std::vector<std::string>{"user", "add", "root:rpw"},
                                                 {"user", "grant", "root", "root"},
                                                 {"auth", "enable"}}) {
-    CHECK(run_capstan(joined(words, {"--endpoints=https://" + cluster.address(0),
-                                     "--cacert=" + files.path("ca.pem")}))
+    CHECK(run_capstan(combined(words, {"--endpoints=https://" + cluster.address(0),
+                                       "--cacert=" + files.path("ca.pem")}))
               .exit == 0);
   }
-  const std::string address = cluster.address(0);
+
   // Its call credentials want TLS. It does not log in again by itself.
   const std::string said = said_by(
       "/usr/bin/python3 -c '\n"
       "import etcd3, time\n"
       "c = etcd3.client(host=\"127.0.0.1\", port=" +
-      address.substr(address.rfind(':') + 1) + ", ca_cert=\"" + files.path("ca.pem") +
+      cluster.port(0) + ", ca_cert=\"" + files.path("ca.pem") +
       "\", user=\"root\", password=\"rpw\")\n"
       "c.put(\"k\", \"v\")\n"
       "for i in range(12):\n"
@@ -284,15 +255,15 @@ TEST_CASE("auth: two hundred logins of a user cost one hash, and strangers keep 
 }
 
 TEST_CASE("auth: a client's certificate names its user, and a token goes before it") {
-  const Certificates files({"root", "alice", "eve"});
+  const TlsGround files({"root", "alice", "eve"});
   const auto path = [&](const std::string& name) { return files.path(name); };
   const TestCluster cluster(
       Mode::kCp, 1,
-      joined(files.serve(), {"--trusted-ca-file=" + path("ca.pem"), "--client-cert-auth"}));
+      combined(files.flags, {"--trusted-ca-file=" + path("ca.pem"), "--client-cert-auth"}));
   const auto as_user = [&](const std::string& name, const std::vector<std::string>& words) {
     return run_capstan(
-        joined(words, {"--endpoints=https://" + cluster.address(0), "--cacert=" + path("ca.pem"),
-                       "--cert=" + path(name + ".pem"), "--key=" + path(name + ".key")}));
+        combined(words, {"--endpoints=https://" + cluster.address(0), "--cacert=" + path("ca.pem"),
+                         "--cert=" + path(name + ".pem"), "--key=" + path(name + ".key")}));
   };
   const std::vector<std::vector<std::string>> set_up{{"user", "add", "root", "--no-password"},
                                                      {"user", "grant", "root", "root"},
@@ -335,18 +306,14 @@ TEST_CASE("auth: it is there again after a restart, and in a backup") {
   CHECK(cluster.run({"get", "k", "--user=root:other"}).exit == 8);
   if (!installed("/usr/bin/etcdctl")) return;
   const test::TempDir directory;
-  const std::string etcdctl =
-      "env ETCDCTL_API=3 /usr/bin/etcdctl --endpoints=" + cluster.address(0) + " --user=root:rpw ";
   const std::string file = directory.path() + "/backup";
-  CHECK(said_by("env ETCDCTL_API=3 /usr/bin/etcdctl --endpoints=" + cluster.address(0) +
-                " snapshot save " + file + " 2>&1")
-            .contains("user name is empty"));
-  CHECK(said_by(etcdctl + "snapshot save " + file + " 2>&1").contains("Snapshot saved"));
+  CHECK(cluster.etcdctl(0, "snapshot save " + file).contains("user name is empty"));
+  CHECK(cluster.etcdctl(0, "--user=root:rpw snapshot save " + file).contains("Snapshot saved"));
   // A new cluster of it has its users, and takes none of its tokens.
   const std::string at = "127.0.0.1:" + std::to_string(test::free_ports(1, 2)[0]);
   std::vector<std::string> flags{"--mode=cp", "--name=r1", "--listen=" + at,
                                  "--data-dir=" + directory.path() + "/r1"};
-  CHECK(run_capstan(joined({"restore-backup", file}, flags)).exit == 0);
+  CHECK(run_capstan(combined({"restore-backup", file}, flags)).exit == 0);
   NodeProcess restored(flags);
   REQUIRE(!restored.wait_ready().empty());
   const auto ask = [&](std::vector<std::string> words) {

@@ -19,17 +19,10 @@ TEST_CASE("conflicts: a write that lost is listed by key and id, and restored as
   CHECK(cluster.run({"put", "k", "earlier", "--node=n1"}).exit == 0);
   CHECK(cluster.run({"put", "k", "later", "--node=n3"}).exit == 0);
   CHECK(cluster.run({"put", "other", "v", "--node=n3"}).exit == 0);
-  std::string status;
-  for (int i = 0; i < 1000 && !status.contains("n1 is missing 2 writes"); ++i) {
-    status = cluster.run({"status"}).out;
-  }
-  CHECK(status.contains("n1 is missing 2 writes"));
+  cluster.expect_output({"status"}, "n1 is missing 2 writes", 1000);
   CHECK(cluster.run({"explain", "k"}).err.contains("the replicas differ"));
   REQUIRE(cluster.run({"lab", "heal"}).exit == 0);
-  RunResult listed;
-  for (int i = 0; i < 1000 && listed.out.empty(); ++i) {
-    listed = cluster.run({"conflicts", "--plain"});
-  }
+  const RunResult listed = cluster.expect_output({"conflicts", "--plain"}, "\n", 1000);
   // key, id, value; once, whoever has noted it
   REQUIRE(listed.out.starts_with("k\tn1:1:"));
   CHECK(listed.out.contains("\tearlier\tn3:1:"));
@@ -39,10 +32,7 @@ TEST_CASE("conflicts: a write that lost is listed by key and id, and restored as
   CHECK(cluster.run({"conflicts", "k"}).out.starts_with("k  earlier  lost to  later  "));
 
   // One node has noted it; the others may be a moment behind.
-  RunResult why;
-  for (int i = 0; i < 1000 && !why.out.starts_with("n1 n2 n3  "); ++i) {
-    why = cluster.run({"explain", "k"});
-  }
+  const RunResult why = cluster.expect_output({"explain", "k"}, "n1 n2 n3  ", 1000);
   CHECK(why.out.starts_with("n1 n2 n3  later  written "));
   CHECK(why.out.contains("\nlost  earlier  written "));
   CHECK(cluster.run({"explain", "never"}).exit == 3);
@@ -70,13 +60,9 @@ TEST_CASE("conflicts: there are none where writes have one order") {
 TEST_CASE("heal-report: the writes of a cut add up, whatever became of them") {
   if (!installed("/usr/bin/redis-cli")) return;
   TestCluster cluster(Mode::kAp, 3, {"--lab"});
-  const auto redis = [&](std::size_t node, const std::string& line) {
-    const std::string address = cluster.address(node);
-    return said_by("redis-cli -p " + address.substr(address.rfind(':') + 1) + " " + line);
-  };
   CHECK(cluster.run({"heal-report", "0"}).exit == 2);
-  redis(0, "set k before");
-  REQUIRE(redis(0, "wait 2 20000") == "2\n");
+  cluster.redis_cli(0, "set k before");
+  REQUIRE(cluster.redis_cli(0, "wait 2 20000") == "2\n");
   const auto until = [&](std::initializer_list<const char*> parts) {
     RunResult report;
     for (int i = 0; i < 1000; ++i) {
@@ -91,10 +77,10 @@ TEST_CASE("heal-report: the writes of a cut add up, whatever became of them") {
   cluster.run({"put", "k", "earlier", "--node=n1"});
   cluster.run({"put", "k", "passing", "--node=n2"});
   cluster.run({"put", "k", "later", "--node=n2"});
-  for (const std::size_t node : {0u, 0u, 1u, 2u}) redis(node, "incr visits");
-  redis(0, "sadd tags a");
-  redis(2, "sadd tags b");
-  redis(2, "set passing-by v px 100");  // the key, and when it ends
+  for (const std::size_t node : {0u, 0u, 1u, 2u}) cluster.redis_cli(node, "incr visits");
+  cluster.redis_cli(0, "sadd tags a");
+  cluster.redis_cli(2, "sadd tags b");
+  cluster.redis_cli(2, "set passing-by v px 100");  // the key, and when it ends
   REQUIRE(cluster.run({"lab", "heal"}).exit == 0);
 
   // Two lives of the key's own: it is taken away once all copies have met.

@@ -13,6 +13,14 @@
 
 namespace capstan::node {
 
+static void expect_orphans(const Shop& shop, const std::string& keyspace, const std::string& rows) {
+  RunResult last;
+  for (int i = 0; i < 1000 && last.out != rows; ++i) {
+    last = shop.cluster.run({"keyspace", "orphans", keyspace, "--plain"});
+  }
+  CHECK_MESSAGE(last.out == rows, last.err);
+}
+
 TEST_CASE("keyspaces: behind a cut the bank refuses and the likes go on, in one cluster") {
   const Shop shop;
   shop.make({"put", "bank/alice", "100"});
@@ -280,10 +288,7 @@ TEST_CASE("keyspaces: siblings keep one from CP mode, and are listed, unless a r
 TEST_CASE("keyspaces: Redis's clients go through the keys of all, and of those that answer") {
   if (!installed("/usr/bin/redis-cli")) return;
   const Shop shop;
-  const std::string address = shop.cluster.address(0);
-  const auto redis = [&](const std::string& line) {
-    return said_by("redis-cli -p " + address.substr(address.rfind(':') + 1) + " " + line);
-  };
+  const auto redis = [&](const std::string& line) { return shop.cluster.redis_cli(0, line); };
   shop.make({"put", "bank/alice", "100"});
   shop.make({"put", "zoo", "1"});
   for (const char* line :
@@ -310,11 +315,7 @@ TEST_CASE("keyspaces: what lost in a cut is listed, accounted for and restored, 
   shop.make({"keyspace", "create", "seen/", "--mode=ap"});
   shop.make({"lab", "cut", "n1", "/", "n2,n3"});
   const auto until = [&](const std::vector<std::string>& args, const std::string& part) {
-    RunResult last;
-    for (int i = 0; i < 1000 && !contains(last.out, part); ++i) last = shop.cluster.run(args);
-    INFO(last.out, last.err);
-    CHECK(contains(last.out, part));
-    return last.out;
+    shop.cluster.expect_output(args, part, 1000);
   };
   until({"heal-report"}, "n1 could not reach n2 n3");
   // Each keyspace counts by itself: the first write of a node has the same id in both.
@@ -514,26 +515,18 @@ TEST_CASE("keyspaces: one returns without a node, and what that alone had is mer
       contains(shop.at("n1", {"switch-mode", "likes/", "--mode=ap"}).err, "has not yet reported"));
 
   shop.make({"lab", "heal"});
-  const auto listed = [&](const std::string& keyspace, const std::string& wanted) {
-    RunResult last;
-    for (int i = 0; i < 1000 && last.out != wanted; ++i) {
-      last = shop.cluster.run({"keyspace", "orphans", keyspace, "--plain"});
-    }
-    INFO(last.err);
-    CHECK(last.out == wanted);
-  };
-  listed("likes/", "n3\tlikes/7\tadded\t3\nn3\tlikes/9\tadded\t4\n");
-  listed("cart/", "n3\tcart/7\twritten\tlamp\nn3\tcart/8\twritten\tpen\n");
+  expect_orphans(shop, "likes/", "n3\tlikes/7\tadded\t3\nn3\tlikes/9\tadded\t4\n");
+  expect_orphans(shop, "cart/", "n3\tcart/7\twritten\tlamp\nn3\tcart/8\twritten\tpen\n");
   shop.wait_everywhere({"get", "likes/7"}, "1210\n");
 
   shop.make({"keyspace", "merge-orphans", "likes/"});
   shop.wait_everywhere({"get", "likes/7"}, "1213\n");
   shop.wait_everywhere({"get", "likes/9"}, "4\n");
-  listed("likes/", "");
+  expect_orphans(shop, "likes/", "");
   shop.make({"keyspace", "merge-orphans", "cart/"});
   shop.wait_everywhere({"get", "cart/8"}, "pen\n");
   shop.wait_everywhere({"get", "cart/7"}, "desk\n");
-  listed("cart/", "n3\tcart/7\twritten\tlamp\n");
+  expect_orphans(shop, "cart/", "n3\tcart/7\twritten\tlamp\n");
   CHECK(shop.cluster.run({"keyspace", "drop-orphans", "cart/"}).exit == 2);
   shop.make({"keyspace", "drop-orphans", "cart/", "--confirm=cart/"});
   shop.make({"switch-mode", "cart/", "--mode=ap"});
@@ -549,12 +542,7 @@ TEST_CASE("keyspaces: a node that was down tells what it alone had once it has s
   shop.make({"switch-mode", "likes/", "--mode=cp", "--without=n3", "--node=n1"});
   shop.cluster.start(2);
   shop.make({"lab", "heal"});
-  RunResult last;
-  for (int i = 0; i < 1000 && last.out != "n3\tlikes/7\tadded\t20\n"; ++i) {
-    last = shop.cluster.run({"keyspace", "orphans", "likes/", "--plain"});
-  }
-  INFO(last.err);
-  CHECK(last.out == "n3\tlikes/7\tadded\t20\n");
+  expect_orphans(shop, "likes/", "n3\tlikes/7\tadded\t20\n");
   shop.make({"keyspace", "merge-orphans", "likes/"});
   shop.wait_everywhere({"get", "likes/7"}, "21\n");
 }

@@ -42,10 +42,7 @@ std::vector<std::string> long_form(const Newcomer& who, const TestCluster& clust
                                    const std::string& mode = "cp") {
   std::string list = who.name + "=http://" + who.peer();
   for (std::size_t i = 0; i < 3; ++i) {
-    const std::string at = cluster.address(i);
-    const std::size_t colon = at.rfind(':');
-    list += ",n" + std::to_string(i + 1) + "=http://" + at.substr(0, colon + 1) +
-            std::to_string(std::stoi(at.substr(colon + 1)) + 1);
+    list += ",n" + std::to_string(i + 1) + "=http://" + cluster.peer_address(i);
   }
   return {"--mode=" + mode,
           "--name=" + who.name,
@@ -54,12 +51,6 @@ std::vector<std::string> long_form(const Newcomer& who, const TestCluster& clust
           "--initial-cluster=" + list,
           "--initial-cluster-state=existing",
           "--data-dir=" + who.data()};
-}
-
-// One that does not come up.
-RunResult serve(std::vector<std::string> args) {
-  args.insert(args.begin(), "serve");
-  return run_capstan(std::move(args));
 }
 
 void start(Newcomer& who, const std::vector<std::string>& args) {
@@ -79,13 +70,7 @@ std::string leader_of(const TestCluster& cluster, const std::string& at) {
 // Waits until a node counts so many voters.
 void wait_voters(const TestCluster& cluster, const std::string& at, int voters) {
   const std::string want = "\"voters\":" + std::to_string(voters) + ",";
-  std::string status;
-  for (int i = 0; i < 2000 && !contains(status, want); ++i) {
-    status =
-        cluster.run({"status", "--node=" + std::string("n2"), "--json", "--endpoints=" + at}).out;
-  }
-  INFO(status);
-  CHECK(contains(status, want));
+  cluster.expect_output({"status", "--node=n2", "--json", "--endpoints=" + at}, want, 2000);
 }
 
 }  // namespace
@@ -96,7 +81,7 @@ TEST_CASE("nodes join by etcd's flags and by --join, are counted, and stay throu
 
   Newcomer n4("n4");
   // It has not been added: it says how that is done, and leaves nothing behind.
-  const RunResult early = serve(long_form(n4, cluster));
+  const RunResult early = run_serve(long_form(n4, cluster));
   CHECK(early.exit == 1);
   CHECK(contains(early.err, "does not know the peer address of n4"));
   CHECK(contains(early.err, "members add"));
@@ -116,12 +101,12 @@ TEST_CASE("nodes join by etcd's flags and by --join, are counted, and stay throu
 
   // A name that is taken is said before anything is written.
   Newcomer twin("n5");
-  const RunResult taken = serve(short_form(twin, cluster));
+  const RunResult taken = run_serve(short_form(twin, cluster));
   CHECK(taken.exit == 1);
   CHECK(contains(taken.err, "has a member named n5"));
   // So is another mode: who cannot speak with the others does not become a member.
   Newcomer n6("n6");
-  const RunResult other = serve(short_form(n6, cluster, "ap"));
+  const RunResult other = run_serve(short_form(n6, cluster, "ap"));
   CHECK(other.exit == 1);
   CHECK(contains(other.err, "All nodes must use the same --mode"));
   CHECK(!contains(cluster.run({"members"}).out, n6.peer()));
@@ -291,7 +276,7 @@ TEST_CASE("ap: nodes join while all serve, and one that is removed leaves nothin
   CHECK(reads("--endpoints=" + cluster.address(2), "from", "n4\n") == "n4\n");
 
   Newcomer n5("n5");
-  const RunResult early = serve(long_form(n5, cluster, "ap"));
+  const RunResult early = run_serve(long_form(n5, cluster, "ap"));
   CHECK(early.exit == 1);
   CHECK(contains(early.err, "members add"));
   CHECK(cluster.run({"members", "add", n5.peer()}).exit == 0);

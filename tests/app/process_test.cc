@@ -133,12 +133,7 @@ TEST_CASE("AP under a cut: both sides accept as ok (local), and agree after the 
   CHECK(cluster.run({"get", "key1", "--node=n2"}).out == "other\n");
 
   REQUIRE(cluster.run({"lab", "heal"}).exit == 0);
-  RunResult status;
-  for (int i = 0; i < 500 && !contains(status.out, "converged"); ++i) {
-    status = cluster.run({"status"});
-  }
-  INFO(status.out);
-  CHECK(contains(status.out, "converged"));
+  cluster.expect_output({"status"}, "converged", 500);
   const std::string agreed = cluster.run({"get", "key1", "--node=n1"}).out;
   CHECK(agreed == "other\n");  // the later write wins
   CHECK(cluster.run({"get", "key1", "--node=n3"}).out == agreed);
@@ -188,14 +183,7 @@ TEST_CASE("kill -9 of all nodes under load loses nothing that was acknowledged")
     REQUIRE(acknowledged.size() >= 20);
     for (std::size_t i = 0; i < 3; ++i) cluster.start(i);
     wait_serving(cluster, 3);
-    if (mode == Mode::kAp) {
-      RunResult status;
-      for (int i = 0; i < 500 && !contains(status.out, "converged"); ++i) {
-        status = cluster.run({"status"});
-      }
-      INFO(status.out);
-      CHECK(contains(status.out, "converged"));
-    }
+    if (mode == Mode::kAp) cluster.expect_output({"status"}, "converged", 500);
     const std::string found = cluster.run({"get", "k", "--prefix", "--plain"}).out;
     for (const std::string& key : acknowledged) {
       CHECK(contains("\n" + found, "\n" + key + "\tv" + key + "\n"));
@@ -245,9 +233,7 @@ TEST_CASE("etcd's own flags and environment start the same cluster") {
   }
   for (const auto& node : nodes) REQUIRE(!node->wait_ready().empty());
   const std::string at = "--endpoints=127.0.0.1:" + std::to_string(ports[0]);
-  RunResult put;
-  for (int i = 0; i < 1000 && put.exit != 0; ++i) put = run_capstan({"put", "a", "b", at});
-  REQUIRE(put.exit == 0);
+  REQUIRE(run_capstan_until(0, {"put", "a", "b", at}, 1000).exit == 0);
   // n1 learned the others' client addresses from themselves: the list has only their peer ports
   CHECK(run_capstan({"get", "a", "--node=n3", at}).out == "b\n");
 }
@@ -301,12 +287,7 @@ TEST_CASE("kill -9 of the leader: the two others elect one and keep every acknow
   TestCluster cluster(Mode::kCp, 3);
   wait_serving(cluster, 3);
   REQUIRE(cluster.run({"put", "before", "kept"}).exit == 0);
-  const std::string table = cluster.run({"status", "--plain"}).out;
-  std::size_t leader = 0;
-  for (std::size_t i = 0; i < 3; ++i) {
-    if (contains(table, cluster.address(i) + "\tleader\t")) leader = i;
-  }
-  REQUIRE(contains(table, "\tleader\t"));
+  const std::size_t leader = cluster.leader();
   cluster.kill(leader);
   const std::string at = "--endpoints=" + cluster.address((leader + 1) % 3);
   CHECK(cluster.run_until_ok({"put", "after", "the crash", at}).exit == 0);
@@ -411,28 +392,26 @@ TEST_CASE("over the quota: puts are refused with the way out, and it ends by its
 TEST_CASE("leases of etcdctl's in AP mode: granted, kept alive and revoked at any node; no locks") {
   if (!installed("/usr/bin/etcdctl")) return;
   const TestCluster cluster(Mode::kAp, 3);
-  const auto ask = [&](std::size_t node, const std::string& command) {
-    return said_by("env ETCDCTL_API=3 /usr/bin/etcdctl --endpoints=" + cluster.address(node) + ' ' +
-                   command + " 2>&1");
-  };
   const auto becomes = [&](std::size_t node, const std::string& command, const std::string& says) {
     std::string said;
-    for (int i = 0; i < 1000 && (said = ask(node, command)) != says; ++i) {
+    for (int i = 0; i < 1000 && (said = cluster.etcdctl(node, command)) != says; ++i) {
     }
     return said;
   };
-  const std::string granted = ask(0, "lease grant 60");
+  const std::string granted = cluster.etcdctl(0, "lease grant 60");
   CHECK(contains(granted, "granted with TTL(60s)"));
   const std::string id = granted.substr(6, 16);
-  CHECK(ask(0, "put --lease=" + id + " service/a 10.0.0.1") == "OK\n");
+  CHECK(cluster.etcdctl(0, "put --lease=" + id + " service/a 10.0.0.1") == "OK\n");
   CHECK(becomes(1, "get service/a", "service/a\n10.0.0.1\n") == "service/a\n10.0.0.1\n");
-  CHECK(ask(1, "lease keep-alive --once " + id) == "lease " + id + " keepalived with TTL(60)\n");
-  CHECK(contains(ask(2, "lease timetolive --keys " + id), "attached keys([service/a])"));
-  CHECK(ask(2, "lease list") == "found 1 leases\n" + id + "\n");
-  CHECK(ask(2, "lease revoke " + id) == "lease " + id + " revoked\n");
+  CHECK(cluster.etcdctl(1, "lease keep-alive --once " + id) ==
+        "lease " + id + " keepalived with TTL(60)\n");
+  CHECK(
+      contains(cluster.etcdctl(2, "lease timetolive --keys " + id), "attached keys([service/a])"));
+  CHECK(cluster.etcdctl(2, "lease list") == "found 1 leases\n" + id + "\n");
+  CHECK(cluster.etcdctl(2, "lease revoke " + id) == "lease " + id + " revoked\n");
   CHECK(becomes(0, "get service/a", "") == "");
-  CHECK(contains(ask(0, "put --lease=" + id + " k v"), "requested lease not found"));
-  CHECK(contains(ask(0, "lock l"), "compare-and-set requires CP mode"));
+  CHECK(contains(cluster.etcdctl(0, "put --lease=" + id + " k v"), "requested lease not found"));
+  CHECK(contains(cluster.etcdctl(0, "lock l"), "compare-and-set requires CP mode"));
 }
 
 TEST_CASE("a node without --lab refuses to be cut, with exit 8") {
@@ -450,8 +429,7 @@ TEST_CASE("a data directory of another mode or name is refused with exit 2") {
   const auto again = [&](std::size_t index, const std::string& instead) {
     std::vector<std::string> args = cluster.serve_args(0);
     args[index] = instead;
-    args.insert(args.begin(), "serve");
-    return run_capstan(args);
+    return run_serve(args);
   };
   const RunResult mode = again(0, "--mode=ap");
   CHECK(mode.exit == 2);
@@ -464,9 +442,7 @@ TEST_CASE("a data directory of another mode or name is refused with exit 2") {
   cluster.start(0);
   CHECK(cluster.run_until_ok({"get", "a"}).out == "b\n");
   // the lock: a second process on the same data and ports
-  std::vector<std::string> args = cluster.serve_args(0);
-  args.insert(args.begin(), "serve");
-  const RunResult second = run_capstan(args);
+  const RunResult second = run_serve(cluster.serve_args(0));
   CHECK(second.exit == 2);
   CHECK(contains(second.err, "in use"));
 }

@@ -1,11 +1,9 @@
 #include "tests/app/processes.h"
 
-#include <arpa/inet.h>
 #include <doctest/doctest.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <sys/prctl.h>
-#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -13,16 +11,13 @@
 #include <chrono>
 #include <csignal>
 #include <cstdlib>
-#include <filesystem>
-#include <fstream>
-#include <sstream>
 
+#include "lab/run/child_process.h"
 #include "tests/support/free_ports.h"
 
 namespace capstan::node {
 namespace {
 
-namespace fs = std::filesystem;
 using Clock = std::chrono::steady_clock;
 constexpr auto kPatience = std::chrono::seconds(30);
 
@@ -31,25 +26,19 @@ struct Child {
   int out, err;
 };
 
-Child spawn(const std::vector<std::string>& args, const std::vector<std::string>& environment) {
+Child spawn(std::vector<std::string> args, std::vector<std::string> environment) {
   int out[2], err[2];
   REQUIRE(pipe2(out, O_CLOEXEC) == 0);
   REQUIRE(pipe2(err, O_CLOEXEC) == 0);
-  const std::string program = capstan_program();
-  std::vector<char*> argv{const_cast<char*>(program.c_str())};
-  for (const std::string& arg : args) argv.push_back(const_cast<char*>(arg.c_str()));
-  argv.push_back(nullptr);
-  std::vector<char*> env;
-  for (const std::string& one : environment) env.push_back(const_cast<char*>(one.c_str()));
+  args.insert(args.begin(), capstan_program());
   // How a sanitizer reports is the suite's to say, for the processes it starts as well; by PATH it
   // finds what names the functions.
-  std::vector<std::string> passed_on;
+
   for (const char* name : {"ASAN_OPTIONS", "TSAN_OPTIONS", "UBSAN_OPTIONS", "PATH"}) {
     const char* value = std::getenv(name);
-    if (value != nullptr) passed_on.push_back(std::string(name) + '=' + value);
+    if (value != nullptr) environment.push_back(std::string(name) + '=' + value);
   }
-  for (std::string& one : passed_on) env.push_back(one.data());
-  env.push_back(nullptr);
+  const std::vector<char*> argv = lab::exec_array(args), env = lab::exec_array(environment);
   const pid_t parent = getpid();
   const pid_t pid = fork();
   REQUIRE(pid >= 0);
@@ -60,7 +49,7 @@ Child spawn(const std::vector<std::string>& args, const std::vector<std::string>
     dup2(null, STDIN_FILENO);
     dup2(out[1], STDOUT_FILENO);
     dup2(err[1], STDERR_FILENO);
-    execve(program.c_str(), argv.data(), env.data());
+    execve(argv[0], argv.data(), env.data());
     _exit(98);
   }
   close(out[1]);
@@ -117,12 +106,7 @@ Beside::~Beside() {
   waitpid(pid_, nullptr, 0);
 }
 
-std::string Beside::said() const {
-  std::ifstream in(file_);
-  std::ostringstream out;
-  out << in.rdbuf();
-  return out.str();
-}
+std::string Beside::said() const { return lab::file_text(file_); }
 
 std::string Beside::wait_for(const std::string& text) const {
   const auto deadline = Clock::now() + kPatience;
@@ -143,11 +127,21 @@ std::string npm_modules() {
 }
 
 RunResult run_capstan(std::vector<std::string> args, std::vector<std::string> environment) {
-  const Child child = spawn(args, environment);
+  const Child child = spawn(std::move(args), std::move(environment));
   RunResult result;
   read_both(child, result.out, result.err);
   result.exit = wait_for(child.pid);
   return result;
+}
+
+RunResult run_capstan_until(int exit, const std::vector<std::string>& args, int tries) {
+  RunResult last;
+  for (int i = 0; i < tries && last.exit != exit; ++i) last = run_capstan(args);
+  return last;
+}
+
+RunResult run_serve(const std::vector<std::string>& flags) {
+  return run_capstan(combined({"serve"}, flags));
 }
 
 NodeProcess::NodeProcess(std::vector<std::string> args,
@@ -219,9 +213,6 @@ bool NodeProcess::says(const std::string& part) {
 
 TestCluster::TestCluster(Mode mode, std::size_t nodes, std::vector<std::string> flags)
     : mode_(mode), flags_(std::move(flags)), ports_(test::free_ports(nodes, 2)), nodes_(nodes) {
-  std::string pattern = (fs::temp_directory_path() / "capstan-test-XXXXXX").string();
-  REQUIRE(mkdtemp(pattern.data()) != nullptr);
-  directory_ = pattern;
   for (std::size_t i = 0; i < nodes; ++i) {
     nodes_[i] = std::make_unique<NodeProcess>(serve_args(i));
   }
@@ -230,18 +221,10 @@ TestCluster::TestCluster(Mode mode, std::size_t nodes, std::vector<std::string> 
   }
 }
 
-TestCluster::~TestCluster() {
-  nodes_.clear();
-  std::error_code ignored;
-  fs::remove_all(directory_, ignored);
-}
-
 std::vector<std::string> TestCluster::serve_args(std::size_t i) const {
-  std::string join;
-  for (std::size_t n = 0; n < ports_.size(); ++n) join += (n == 0 ? "" : ",") + address(n);
   std::vector<std::string> args{"--mode=" + std::string(to_text(mode_)),
                                 "--name=n" + std::to_string(i + 1),
-                                "--join=" + join,
+                                "--join=" + endpoints(),
                                 "--data-dir=" + data_dir(i),
                                 "--wal-segment-bytes=1MiB",
                                 "--free-bytes-min=1MiB",
@@ -252,7 +235,7 @@ std::vector<std::string> TestCluster::serve_args(std::size_t i) const {
 }
 
 std::string TestCluster::data_dir(std::size_t i) const {
-  return directory_ + "/n" + std::to_string(i + 1);
+  return directory_.path() + "/n" + std::to_string(i + 1);
 }
 std::string TestCluster::address(std::size_t i) const {
   return "127.0.0.1:" + std::to_string(ports_[i]);
@@ -277,6 +260,14 @@ void TestCluster::kill(std::size_t i) {
   nodes_[i]->wait_end();
 }
 
+std::size_t TestCluster::leader() const {
+  const std::string table = run({"status", "--plain"}).out;
+  std::size_t i = 0;
+  while (i < ports_.size() && !table.contains(address(i) + "\tleader\t")) ++i;
+  REQUIRE_MESSAGE(i < ports_.size(), table);
+  return i;
+}
+
 RunResult TestCluster::run(std::vector<std::string> args) const {
   return run_capstan(std::move(args), {"NO_COLOR=1", "CAPSTAN_ENDPOINTS=" + endpoints()});
 }
@@ -290,6 +281,22 @@ RunResult TestCluster::run_until(int exit, const std::vector<std::string>& args)
     result = run(args);
   }
   return result;
+}
+
+RunResult TestCluster::expect_output(const std::vector<std::string>& args, const std::string& part,
+                                     int tries) const {
+  RunResult last;
+  for (int i = 0; i < tries && !last.out.contains(part); ++i) last = run(args);
+  CHECK_MESSAGE(last.out.contains(part), "expected ", part, " in ", last.out, last.err);
+  return last;
+}
+
+std::string TestCluster::etcdctl(std::size_t i, const std::string& arguments) const {
+  return said_by("env ETCDCTL_API=3 /usr/bin/etcdctl --endpoints=" + address(i) + ' ' + arguments);
+}
+
+std::string TestCluster::redis_cli(std::size_t i, const std::string& arguments) const {
+  return said_by("redis-cli -p " + port(i) + ' ' + arguments);
 }
 
 }  // namespace capstan::node

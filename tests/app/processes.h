@@ -18,6 +18,12 @@ inline bool contains(const std::string& text, const std::string& part) {
   return text.find(part) != std::string::npos;
 }
 
+inline std::vector<std::string> combined(std::vector<std::string> some,
+                                         const std::vector<std::string>& more) {
+  some.insert(some.end(), more.begin(), more.end());
+  return some;
+}
+
 using test::capstan_program;
 using test::installed;
 using test::said_by;
@@ -32,6 +38,11 @@ struct RunResult {
 // Runs the program to its end.
 RunResult run_capstan(std::vector<std::string> args,
                       std::vector<std::string> environment = {"NO_COLOR=1"});
+
+// Repeats the program, at most `tries` times, until it exits with `exit`.
+RunResult run_capstan_until(int exit, const std::vector<std::string>& args, int tries);
+// Runs `capstan serve` with flags that make it exit.
+RunResult run_serve(const std::vector<std::string>& flags);
 
 // A line of the shell, which begins with a command, that runs beside the test and is killed with
 // it; what it has said so far.
@@ -84,28 +95,38 @@ class NodeProcess {
 class TestCluster {
  public:
   TestCluster(Mode mode, std::size_t nodes, std::vector<std::string> flags = {});
-  ~TestCluster();
 
   // Starts node `i` (0 ..) on its old data, or anew; waits until it is ready.
   void start(std::size_t i);
   NodeProcess& node(std::size_t i) { return *nodes_[i]; }
   void kill(std::size_t i);  // -9
   std::string address(std::size_t i) const;
+  std::string port(std::size_t i) const { return std::to_string(ports_[i]); }
   std::string peer_address(std::size_t i) const;
   std::string endpoints() const;
   std::vector<std::string> serve_args(std::size_t i) const;
   std::string data_dir(std::size_t i) const;
+
+  // The index of the CP leader. The test fails if there is none.
+  std::size_t leader() const;
 
   // Runs a command against these nodes.
   RunResult run(std::vector<std::string> args) const;
   // Repeats a command until it exits so, for at most a loose 30 s; what it said last.
   RunResult run_until(int exit, const std::vector<std::string>& args) const;
   RunResult run_until_ok(const std::vector<std::string>& args) const { return run_until(0, args); }
+  // Repeats a command, at most `tries` times, until its stdout contains `part`. Checks that it
+  // does.
+  RunResult expect_output(const std::vector<std::string>& args, const std::string& part,
+                          int tries) const;
+  // Runs etcdctl or redis-cli against node `i` and returns both outputs.
+  std::string etcdctl(std::size_t i, const std::string& arguments) const;
+  std::string redis_cli(std::size_t i, const std::string& arguments) const;
 
  private:
   Mode mode_;
   std::vector<std::string> flags_;
-  std::string directory_;
+  test::TempDir directory_;  // outlives the nodes
   std::vector<std::uint16_t> ports_;
   std::vector<std::unique_ptr<NodeProcess>> nodes_;
 };

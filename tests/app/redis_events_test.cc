@@ -54,10 +54,7 @@ left 1
 TEST_CASE("redis: what a cut kept back is told when it comes") {
   if (!installed("/usr/bin/redis-cli")) return;
   const TestCluster cluster(Mode::kAp, 3, {"--lab"});
-  const auto cli_at = [&](std::size_t node) {
-    const std::string address = cluster.address(node);
-    return "redis-cli -p " + address.substr(address.rfind(':') + 1) + ' ';
-  };
+  const auto cli_at = [&](std::size_t node) { return "redis-cli -p " + cluster.port(node) + ' '; };
   const auto told = [](const std::string& key, const std::string& what) {
     return "pmessage\n__keyspace@0__:*\n__keyspace@0__:" + key + "\n" + what + "\n";
   };

@@ -265,10 +265,8 @@ TEST_CASE("redis: registers of our own") {
     CAPTURE(static_cast<int>(mode));
     const TestCluster cluster(mode, 3);
     REQUIRE(cluster.run_until(3, {"get", "nothing", "--node=n2"}).exit == 3);
-    const std::string address = cluster.address(1);
     const auto says = [&](const std::string& command) {
-      return said_by("redis-cli -p " + address.substr(address.rfind(':') + 1) + ' ' + command +
-                     " 2>&1 | tr '\n' ' '");
+      return cluster.redis_cli(1, command + " 2>&1 | tr '\n' ' '");
     };
     CHECK(says("mv.get cart") == " ");
     CHECK(says("mv.set cart milk") == "OK ");
@@ -313,9 +311,7 @@ TEST_CASE(
   if (!installed("/usr/bin/redis-cli")) return;
   const TestCluster cluster(Mode::kAp, 3, {"--lab"});
   const auto says = [&](std::size_t node, const std::string& command) {
-    const std::string address = cluster.address(node);
-    return said_by("redis-cli -p " + address.substr(address.rfind(':') + 1) + ' ' + command +
-                   " 2>&1 | tr '\n' ' '");
+    return cluster.redis_cli(node, command + " 2>&1 | tr '\n' ' '");
   };
   CHECK(says(0, "set k v") == "OK ");
   CHECK(says(0, "wait 2 10000") == "2 ");
@@ -340,9 +336,7 @@ TEST_CASE("redis: what both sides of a cut wrote comes together") {
   if (!installed("/usr/bin/redis-cli")) return;
   const TestCluster cluster(Mode::kAp, 3, {"--lab"});
   const auto ask = [&](std::size_t node, const std::string& command) {
-    const std::string address = cluster.address(node);
-    return said_by("redis-cli -p " + address.substr(address.rfind(':') + 1) + " " + command +
-                   " 2>&1 | sort | tr '\n' ' '");
+    return cluster.redis_cli(node, command + " 2>&1 | sort | tr '\n' ' '");
   };
   const auto becomes = [&](std::size_t node, const std::string& command, const std::string& says) {
     std::string said;

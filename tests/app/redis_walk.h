@@ -68,8 +68,7 @@ inline void walk(const std::vector<Line>& lines, const std::vector<Line>& says_i
     // Until there is a leader, and this node knows it: no such key.
     REQUIRE(cluster.run_until(3, {"get", "nothing", "--node=n2"}).exit == 3);
     // A follower or the leader: either takes everything.
-    const std::string address = cluster.address(1);
-    walk_at(address.substr(address.rfind(':') + 1), mode == Mode::kAp);
+    walk_at(cluster.port(1), mode == Mode::kAp);
   }
   // It is the same beside every build; the slow ones look for faults of memory and threads.
   if (judge == Judge::kNone || test::share_of(100) < 100) return;

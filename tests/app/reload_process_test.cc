@@ -35,10 +35,7 @@ class Configured {
   // Repeats it until it ends so.
   bool comes_to(int exit, std::vector<std::string> command) const {
     command.push_back("--endpoints=" + address_);
-    for (int i = 0; i < 3000; ++i) {
-      if (run_capstan(command).exit == exit) return true;
-    }
-    return false;
+    return run_capstan_until(exit, command, 3000).exit == exit;
   }
   const std::string& address() const { return address_; }
 
@@ -113,11 +110,7 @@ TEST_CASE("a node that was started at a terminal ends when that is closed") {
     }
     REQUIRE(contains(terminal.said(), " ready: "));
   }
-  int exit = 0;
-  for (int i = 0; i < 3000 && exit != 7; ++i) {
-    exit = run_capstan({"get", "k", "--endpoints=" + address}).exit;
-  }
-  CHECK(exit == 7);
+  CHECK(run_capstan_until(7, {"get", "k", "--endpoints=" + address}, 3000).exit == 7);
 }
 
 }  // namespace capstan::node

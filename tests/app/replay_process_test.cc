@@ -6,16 +6,12 @@
 #include <fstream>
 #include <nlohmann/json.hpp>
 
+#include "lab/run/child_process.h"
 #include "node/admin/incident_log.h"
 #include "tests/app/processes.h"
 
 namespace capstan::node {
 namespace {
-
-std::string text_of(const std::string& path) {
-  std::ifstream file(path);
-  return {std::istreambuf_iterator<char>(file), {}};
-}
 
 TEST_CASE("replay: a recorded outage costs the same in its own mode, and nothing refused in ap") {
   TestCluster cluster(Mode::kCp, 3, {"--record", "--lab"});
@@ -93,12 +89,12 @@ TEST_CASE("incidents: a file has a bound, and the later half is there") {
       (*log)->answered(IncidentLog::asked_in(put), Outcome::kOk, i, 5);
       // So that it is written in more than one go.
       if (i % 100 == 99) {
-        while (!contains(text_of(path), put.key + '"')) {
+        while (!contains(lab::file_text(path), put.key + '"')) {
         }
       }
     }
   }
-  const std::string before = text_of(path + ".before"), now = text_of(path);
+  const std::string before = lab::file_text(path + ".before"), now = lab::file_text(path);
   CHECK(before.size() + now.size() < 40'000);
   CHECK(contains(now, "\"incident\":\"n1\""));
   CHECK(contains(now, "\"key 599\""));

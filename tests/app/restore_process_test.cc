@@ -4,11 +4,11 @@
 #include <atomic>
 #include <filesystem>
 #include <fstream>
-#include <sstream>
 #include <string>
 #include <thread>
 #include <vector>
 
+#include "lab/run/child_process.h"
 #include "tests/app/processes.h"
 #include "tests/support/free_ports.h"
 
@@ -16,13 +16,6 @@ namespace capstan::node {
 namespace {
 
 namespace fs = std::filesystem;
-
-std::string bytes_of(const std::string& path) {
-  std::ifstream file(path, std::ios::binary);
-  std::stringstream all;
-  all << file.rdbuf();
-  return all.str();
-}
 
 // One node of a new cluster: its flags, which restore-backup and serve share.
 struct NewNode {
@@ -36,21 +29,14 @@ struct NewNode {
   std::string data() const { return directory / "r1"; }
   RunResult run(std::vector<std::string> args) const {
     args.push_back("--endpoints=" + at());
-    RunResult out;
-    for (int i = 0; i < 300; ++i) {
-      out = run_capstan(args);
-      if (out.exit == 0) break;
-    }
-    return out;
+    return run_capstan_until(0, args, 300);
   }
   int port = test::free_ports(1, 2)[0];
   test::TempDir directory;
 };
 
 RunResult restore(const NewNode& node, const std::string& from) {
-  std::vector<std::string> args = node.flags(from);
-  args.insert(args.begin(), "restore-backup");
-  return run_capstan(args);
+  return run_capstan(combined({"restore-backup"}, node.flags(from)));
 }
 
 // With etcdctl, while somebody writes.
@@ -59,9 +45,7 @@ void save(const TestCluster& cluster, const std::string& path) {
   std::thread writer([&] {
     while (!stop) cluster.run({"put", "busy", "b"});
   });
-  const std::string said =
-      said_by("env ETCDCTL_API=3 /usr/bin/etcdctl --endpoints=" + cluster.address(1) +
-              " snapshot save " + path + " 2>/dev/null");
+  const std::string said = cluster.etcdctl(1, "snapshot save " + path + " 2>/dev/null");
   stop = true;
   writer.join();
   CHECK(said == "Snapshot saved at " + path + "\n");
@@ -154,7 +138,7 @@ TEST_CASE("a backup that is damaged, cut or none is refused, and nothing is writ
   const NewNode fresh;
   const std::string file = fresh.directory / "backup", bad = fresh.directory / "bad";
   save(cluster, file);
-  const std::string good = bytes_of(file);
+  const std::string good = lab::file_text(file);
   const auto refused = [&](const std::string& bytes, const std::string& why) {
     std::ofstream(bad, std::ios::binary) << bytes;
     const RunResult result = restore(fresh, bad);
@@ -180,9 +164,7 @@ TEST_CASE("a restore that was interrupted is no node's directory") {
   const NewNode fresh;
   REQUIRE(restore(fresh, "--from-data-dir=" + cluster.data_dir(0)).exit == 0);
   std::ofstream(fresh.data() + "/restoring");
-  std::vector<std::string> args = fresh.flags("");
-  args.insert(args.begin(), "serve");
-  const RunResult serve = run_capstan(args);
+  const RunResult serve = run_serve(fresh.flags(""));
   CHECK(serve.exit == 2);
   CHECK(contains(serve.err, "an incomplete restore"));
 }

@@ -15,27 +15,11 @@
 namespace capstan::node {
 namespace {
 
-std::vector<std::string> combined(std::vector<std::string> some,
-                                  const std::vector<std::string>& others) {
-  some.insert(some.end(), others.begin(), others.end());
-  return some;
-}
-
 // An authority, a certificate for this machine and one for a client.
-struct Files {
-  Files() {
-    authority.write(path("ca.pem"));
-    authority.issue(path("node.pem"), path("node.key"));
-    authority.issue(path("client.pem"), path("client.key"), {.common_name = "client"});
-  }
-  std::string path(const std::string& name) const { return directory / name; }
-
+struct Files : TlsGround {
   // Of serve: TLS on the client port, with certificates demanded or not.
   std::vector<std::string> client_port(bool demand) const {
-    std::vector<std::string> out{"--cert-file=" + path("node.pem"),
-                                 "--key-file=" + path("node.key")};
-    if (demand) out.push_back("--trusted-ca-file=" + path("ca.pem"));
-    return out;
+    return demand ? combined(flags, {"--trusted-ca-file=" + path("ca.pem")}) : flags;
   }
   std::vector<std::string> peer_port() const {
     return {"--peer-cert-file=" + path("node.pem"), "--peer-key-file=" + path("node.key"),
@@ -49,7 +33,7 @@ struct Files {
     return {ca(), "--cert=" + path("client.pem"), "--key=" + path("client.key")};
   }
   // The same of other people's.
-  std::string etcdctl(const std::string& endpoints) const {
+  std::string etcdctl_at(const std::string& endpoints) const {
     return "env ETCDCTL_API=3 /usr/bin/etcdctl --endpoints " + endpoints + " --cacert " +
            path("ca.pem") + " --cert " + path("client.pem") + " --key " + path("client.key") + " ";
   }
@@ -57,9 +41,6 @@ struct Files {
     return "curl -sS --cacert " + path("ca.pem") + " --cert " + path("client.pem") + " --key " +
            path("client.key") + " ";
   }
-
-  test::TempDir directory;
-  test::Authority authority{"test authority"};
 };
 
 // One node; `https` is its address.
@@ -142,8 +123,7 @@ TEST_CASE("tls: a node that demands certificates serves who shows one, and nobod
   const Files files;
   const OneNode at(files.client_port(true));
   const std::string endpoints = "--endpoints=" + at.https;
-  std::vector<std::string> known = files.known();
-  known.push_back(endpoints);
+  const auto known = combined(files.known(), {endpoints});
   CHECK(at.run({"put", "k", "v"}, known).exit == 0);
   CHECK(at.run({"get", "k"}, known).out == "v\n");
   const RunResult unknown = at.run({"put", "k", "w"}, {endpoints, files.ca()});
@@ -190,8 +170,7 @@ TEST_CASE("tls: curl, etcdctl and python3-etcd3 are served as they are") {
 TEST_CASE("tls: the load generator finds the leader and loads it over https") {
   const Files files;
   const OneNode at(files.client_port(true));
-  std::vector<std::string> known = files.known();
-  known.push_back("--endpoints=" + at.https);
+  const auto known = combined(files.known(), {"--endpoints=" + at.https});
   CHECK(at.run({"put", "k", "v"}, known).exit == 0);
   const std::vector<std::string> bench{"bench",         "--leader",    "--clients=2",
                                        "--duration=1s", "--warmup=0s", "--json"};
@@ -246,7 +225,7 @@ TEST_CASE("tls: a renewed certificate is used without a restart, and an open wat
   CHECK(at.run({"put", "k", "1"}, {endpoints, files.ca()}).exit == 0);
   std::unique_ptr<Beside> watch;
   if (installed("/usr/bin/etcdctl")) {
-    watch = std::make_unique<Beside>(files.etcdctl(at.https) + "watch k --rev=1");
+    watch = std::make_unique<Beside>(files.etcdctl_at(at.https) + "watch k --rev=1");
     CHECK(watch->wait_for("PUT\nk\n1\n") == "PUT\nk\n1\n");
   }
   test::Authority other("another authority");
@@ -300,7 +279,7 @@ TEST_CASE("tls: etcdctl with a certificate works on three nodes, and without one
   std::string all;
   for (std::size_t i = 0; i < 3; ++i)
     all += (i == 0 ? "https://" : ",https://") + cluster.address(i);
-  const std::string etcdctl = files.etcdctl(all);
+  const std::string etcdctl = files.etcdctl_at(all);
   CHECK(said_by(etcdctl + "put a 2") == "OK\n");
   CHECK(said_by(etcdctl + "get a") == "a\n2\n");
   const std::string seen = "PUT\na\n1\nPUT\na\n2\n";
@@ -395,10 +374,7 @@ TEST_CASE("tls: without --peer-trusted-ca-file nodes trust the system's authorit
       strangers.nodes[0]->says("its certificate is not signed by a system CA; specify its CA with "
                                "--peer-trusted-ca-file=FILE"));
   const TwoNodes known(own, own, {"NO_COLOR=1", "SSL_CERT_FILE=" + files.path("ca.pem")});
-  RunResult put;
-  for (int i = 0; i < 300 && put.exit != 0; ++i)
-    put = run_capstan({"put", "k", "v", known.endpoints[0]});
-  CHECK(put.exit == 0);
+  CHECK(run_capstan_until(0, {"put", "k", "v", known.endpoints[0]}, 300).exit == 0);
 }
 
 TEST_CASE("tls: what a node cannot use for TLS is said before it starts") {

@@ -37,11 +37,7 @@ TEST_CASE("etcdctl watches at every node, from the beginning and through the lea
   }
   for (const auto& watcher : watchers) CHECK(watcher->wait_for(want) == want);
 
-  const std::string table = cluster.run({"status", "--plain"}).out;
-  std::size_t leader = 0;
-  for (std::size_t i = 0; i < 3; ++i) {
-    if (table.find(cluster.address(i) + "\tleader\t") != std::string::npos) leader = i;
-  }
+  const std::size_t leader = cluster.leader();
   cluster.kill(leader);
   const std::string at = "--endpoints=" + cluster.address((leader + 1) % 3);
   REQUIRE(cluster.run_until_ok({"put", "w/6", "v6", at}).exit == 0);

@@ -90,11 +90,7 @@ TEST_CASE(
   auto witness = std::make_unique<NodeProcess>(args);
   INFO(witness->err());
   REQUIRE(contains(witness->wait_ready(), "witness: votes, holds no data"));
-  std::string status;
-  for (int i = 0; i < 2000 && !contains(status, "\"voters\":3,"); ++i) {
-    status = cluster.run({"status", "--node=n1", "--json"}).out;
-  }
-  CHECK(contains(status, "\"voters\":3,"));
+  cluster.expect_output({"status", "--node=n1", "--json"}, "\"voters\":3,", 2000);
   const RunResult second = cluster.run({"members", "add", "127.0.0.1:9", "--as-witness"});
   CHECK(contains(second.err, "already has a witness"));
   cluster.kill(0);

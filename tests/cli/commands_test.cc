@@ -1,23 +1,14 @@
 // Golden pages: what a person sees first. A change here is read in review like prose.
 #include <doctest/doctest.h>
 
+#include <sstream>
+
 #include "app/subcommands.h"
 #include "cli/help.h"
 #include "node/config/exit_codes.h"
 #include "node/config/terminal.h"
 
 namespace capstan::node {
-namespace {
-
-std::size_t widest(const std::string& text) {
-  std::size_t most = 0, begin = 0;
-  for (std::size_t end; (end = text.find('\n', begin)) != std::string::npos; begin = end + 1) {
-    most = std::max(most, end - begin);
-  }
-  return most;
-}
-
-}  // namespace
 
 TEST_CASE("help: the first page is short and names only commands that exist") {
   CHECK(first_page() ==
@@ -35,7 +26,8 @@ TEST_CASE("help: the first page is short and names only commands that exist") {
 
 All commands: capstan help     One command: capstan help put
 )");
-  CHECK(widest(first_page()) <= 80);
+  std::istringstream lines(first_page());
+  for (std::string line; std::getline(lines, line);) CHECK(line.size() <= 80);
 }
 
 TEST_CASE("help: the page of get, word for word") {

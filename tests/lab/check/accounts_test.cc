@@ -1,4 +1,6 @@
 #include "lab/check/accounts.h"
+#include "tests/lab/check/operations.h"
+#include "tests/lab/report/lab_fixture.h"
 
 #include <doctest/doctest.h>
 
@@ -13,7 +15,7 @@ struct Wrote {
   Outcome outcome = Outcome::kOk;
   std::uint32_t node = 0;
 };
-Operation put(Wrote wrote) {
+Operation stored(Wrote wrote) {
   Operation op{.node = wrote.node,
                .kind = OpKind::kPut,
                .key = "k",
@@ -23,24 +25,16 @@ Operation put(Wrote wrote) {
                .outcome = wrote.outcome,
                .write_id = wrote.id,
                .revision = wrote.revision};
-  if (wrote.replaced) {
-    op.saw_previous = true;
-    op.previous = *wrote.replaced;
-  }
-  return op;
-}
-FinalState node(std::string name, Dump dump) {
-  FinalState state{.name = std::move(name), .dump = std::move(dump)};
-  return state;
+  return wrote.replaced ? with_previous(op, *wrote.replaced) : op;
 }
 const std::optional<std::string> kNothing;
 
 TEST_CASE("accounts ap: a race leaves one survivor, one lost, and the overwritten superseded") {
   // n1 wrote a then b; cut off, n2 wrote c onto a. b wins.
-  const History history{put({.value = "a", .id = "n1:1:1", .replaced = kNothing}),
-                        put({.value = "b", .id = "n1:1:2", .replaced = "a"}),
-                        put({.value = "c", .id = "n2:1:1", .replaced = "a", .node = 1})};
-  FinalState n1 = node("n1", {{"k", {"b", 0}}});
+  const History history{stored({.value = "a", .id = "n1:1:1", .replaced = kNothing}),
+                        stored({.value = "b", .id = "n1:1:2", .replaced = "a"}),
+                        stored({.value = "c", .id = "n2:1:1", .replaced = "a", .node = 1})};
+  FinalState n1 = final_state("n1", {{"k", {"b", 0}}});
   n1.survived_ids = {"n1:1:2"};
   FinalState n2 = n1;
   n2.name = "n2";
@@ -59,9 +53,9 @@ TEST_CASE("accounts ap: a race leaves one survivor, one lost, and the overwritte
 }
 
 TEST_CASE("accounts ap: a write gone without a trace is unaccounted, and the verdict is no") {
-  const History history{put({.value = "a", .id = "n1:1:1", .replaced = kNothing}),
-                        put({.value = "c", .id = "n2:1:1", .replaced = kNothing})};
-  FinalState n1 = node("n1", {{"k", {"c", 0}}});
+  const History history{stored({.value = "a", .id = "n1:1:1", .replaced = kNothing}),
+                        stored({.value = "c", .id = "n2:1:1", .replaced = kNothing})};
+  FinalState n1 = final_state("n1", {{"k", {"c", 0}}});
   n1.survived_ids = {"n2:1:1"};  // and a is in no conflict log
   const FinalState nodes[] = {n1};
   const Accounts accounts = settle_accounts(Mode::kAp, history, nodes);
@@ -72,27 +66,29 @@ TEST_CASE("accounts ap: a write gone without a trace is unaccounted, and the ver
 }
 
 TEST_CASE("accounts ap: a later blind write of the same life of a node had seen the earlier one") {
-  const History history{put({.value = "a", .id = "n1:1:7"}), put({.value = "b", .id = "n1:1:9"})};
-  const FinalState nodes[] = {node("n1", {{"k", {"b", 0}}})};
+  const History history{stored({.value = "a", .id = "n1:1:7"}),
+                        stored({.value = "b", .id = "n1:1:9"})};
+  const FinalState nodes[] = {final_state("n1", {{"k", {"b", 0}}})};
   CHECK(settle_accounts(Mode::kAp, history, nodes).superseded == 1);
   // The log's word is stronger: it lost to a third write, which b then replaced.
   FinalState logged = nodes[0];
   logged.lost_ids = {"n1:1:7"};
   CHECK(settle_accounts(Mode::kAp, history, std::span(&logged, 1)).lost == 1);
   // And a later write that says what it replaced is no evidence for anything else.
-  const History told{put({.value = "a", .id = "n1:1:7"}),
-                     put({.value = "b", .id = "n1:1:9", .replaced = "z"}),
-                     put({.value = "z", .id = "n2:1:1"})};
+  const History told{stored({.value = "a", .id = "n1:1:7"}),
+                     stored({.value = "b", .id = "n1:1:9", .replaced = "z"}),
+                     stored({.value = "z", .id = "n2:1:1"})};
   CHECK(settle_accounts(Mode::kAp, told, nodes).unaccounted == 1);
   // Another life of the node may have lost the value: no evidence.
-  const History lives{put({.value = "a", .id = "n1:1:7"}), put({.value = "b", .id = "n1:2:9"})};
+  const History lives{stored({.value = "a", .id = "n1:1:7"}),
+                      stored({.value = "b", .id = "n1:2:9"})};
   CHECK(settle_accounts(Mode::kAp, lives, nodes).unaccounted == 1);
 }
 
 TEST_CASE("accounts ap: what only an unknown write could have replaced is undecided, not yes") {
-  const History history{put({.value = "a", .id = "n1:1:1"}),
-                        put({.value = "b", .id = "", .outcome = Outcome::kUnknown})};
-  const FinalState nodes[] = {node("n1", {{"k", {"b", 0}}})};
+  const History history{stored({.value = "a", .id = "n1:1:1"}),
+                        stored({.value = "b", .id = "", .outcome = Outcome::kUnknown})};
+  const FinalState nodes[] = {final_state("n1", {{"k", {"b", 0}}})};
   const Accounts accounts = settle_accounts(Mode::kAp, history, nodes);
   CHECK(accounts.verdict == Verdict::kUnknown);
   CHECK(accounts.undecided == 1);
@@ -100,10 +96,10 @@ TEST_CASE("accounts ap: what only an unknown write could have replaced is undeci
 }
 
 TEST_CASE("accounts ap: books that contradict the data are a no") {
-  const History history{put({.value = "a", .id = "n1:1:1"})};
-  FinalState n1 = node("n1", {{"k", {"a", 0}}});
+  const History history{stored({.value = "a", .id = "n1:1:1"})};
+  FinalState n1 = final_state("n1", {{"k", {"a", 0}}});
   n1.survived_ids = {"n1:1:1"};
-  FinalState n2 = node("n2", {{"k", {"a", 0}}});
+  FinalState n2 = final_state("n2", {{"k", {"a", 0}}});
   SUBCASE("visible, but one node does not count it") {
     const FinalState nodes[] = {n1, n2};
     CHECK(settle_accounts(Mode::kAp, history, nodes).verdict == Verdict::kNo);
@@ -131,9 +127,9 @@ TEST_CASE("accounts ap: books that contradict the data are a no") {
 }
 
 TEST_CASE("accounts cp: every acknowledged write stands or has a later revision above it") {
-  const History history{put({.value = "a", .id = "n1:1:1", .revision = 2}),
-                        put({.value = "b", .id = "n1:1:2", .revision = 3})};
-  const FinalState nodes[] = {node("n1", {{"k", {"b", 3}}})};
+  const History history{stored({.value = "a", .id = "n1:1:1", .revision = 2}),
+                        stored({.value = "b", .id = "n1:1:2", .revision = 3})};
+  const FinalState nodes[] = {final_state("n1", {{"k", {"b", 3}}})};
   const Accounts accounts = settle_accounts(Mode::kCp, history, nodes);
   CHECK(accounts.verdict == Verdict::kYes);
   CHECK(accounts.survived == 1);
@@ -141,44 +137,44 @@ TEST_CASE("accounts cp: every acknowledged write stands or has a later revision 
 }
 
 TEST_CASE("accounts cp: an acknowledged write that vanished is a no") {
-  const History history{put({.value = "a", .id = "n1:1:1", .revision = 2}),
-                        put({.value = "b", .id = "n1:1:2", .revision = 3})};
+  const History history{stored({.value = "a", .id = "n1:1:1", .revision = 2}),
+                        stored({.value = "b", .id = "n1:1:2", .revision = 3})};
   SUBCASE("an older one is back") {
-    const FinalState nodes[] = {node("n1", {{"k", {"a", 2}}})};
+    const FinalState nodes[] = {final_state("n1", {{"k", {"a", 2}}})};
     const Accounts accounts = settle_accounts(Mode::kCp, history, nodes);
     CHECK(accounts.verdict == Verdict::kNo);
     CHECK(accounts.unaccounted == 1);
   }
   SUBCASE("the key is gone") {
-    const FinalState nodes[] = {node("n1", {})};
+    const FinalState nodes[] = {final_state("n1", {})};
     CHECK(settle_accounts(Mode::kCp, history, nodes).unaccounted == 1);
   }
   SUBCASE("it stands at another revision than was promised") {
-    const FinalState nodes[] = {node("n1", {{"k", {"b", 9}}})};
+    const FinalState nodes[] = {final_state("n1", {{"k", {"b", 9}}})};
     CHECK(settle_accounts(Mode::kCp, history, nodes).verdict == Verdict::kNo);
   }
 }
 
 TEST_CASE("accounts: a value that nobody wrote, or only a failed write, is a no in both modes") {
-  const History history{put({.value = "a", .id = "", .outcome = Outcome::kFailed})};
+  const History history{stored({.value = "a", .id = "", .outcome = Outcome::kFailed})};
   for (Mode mode : {Mode::kCp, Mode::kAp}) {
-    const FinalState failed[] = {node("n1", {{"k", {"a", 2}}})};
+    const FinalState failed[] = {final_state("n1", {{"k", {"a", 2}}})};
     CHECK(settle_accounts(mode, history, failed).verdict == Verdict::kNo);
-    const FinalState phantom[] = {node("n1", {{"z", {"?", 2}}})};
+    const FinalState phantom[] = {final_state("n1", {{"z", {"?", 2}}})};
     CHECK(settle_accounts(mode, history, phantom).verdict == Verdict::kNo);
-    const FinalState nothing[] = {node("n1", {})};
+    const FinalState nothing[] = {final_state("n1", {})};
     CHECK(settle_accounts(mode, history, nothing).verdict == Verdict::kYes);
   }
 }
 
 TEST_CASE("accounts cp: unknown writes are told apart by who saw them") {
   const auto unknown = [](std::string value) {
-    return put({.value = std::move(value), .id = "", .outcome = Outcome::kUnknown});
+    return stored({.value = std::move(value), .id = "", .outcome = Outcome::kUnknown});
   };
   SUBCASE("replaced by an acknowledged one: applied; seen by none: not applied") {
     const History history{unknown("u"), unknown("w"),
-                          put({.value = "a", .id = "n2:1:1", .revision = 3, .replaced = "u"})};
-    const FinalState nodes[] = {node("n1", {{"k", {"a", 3}}})};
+                          stored({.value = "a", .id = "n2:1:1", .revision = 3, .replaced = "u"})};
+    const FinalState nodes[] = {final_state("n1", {{"k", {"a", 3}}})};
     const Accounts accounts = settle_accounts(Mode::kCp, history, nodes);
     CHECK(accounts.unknown == 2);
     CHECK(accounts.unknown_applied == 1);
@@ -186,41 +182,25 @@ TEST_CASE("accounts cp: unknown writes are told apart by who saw them") {
     CHECK(accounts.unknown_undecided == 1);
   }
   SUBCASE("nothing unknown was applied, and everybody told what it replaced") {
-    const History history{unknown("w"),
-                          put({.value = "a", .id = "n2:1:1", .revision = 2, .replaced = kNothing})};
-    const FinalState nodes[] = {node("n1", {{"k", {"a", 2}}})};
+    const History history{
+        unknown("w"), stored({.value = "a", .id = "n2:1:1", .revision = 2, .replaced = kNothing})};
+    const FinalState nodes[] = {final_state("n1", {{"k", {"a", 2}}})};
     CHECK(settle_accounts(Mode::kCp, history, nodes).unknown_not_applied == 1);
   }
 }
 
 TEST_CASE("stale reads: older than a write acknowledged before the read began, and only those") {
-  const auto write = [](std::string value, Micros start, Micros end) {
-    return Operation{.kind = OpKind::kPut,
-                     .key = "k",
-                     .value = std::move(value),
-                     .start = start,
-                     .end = end,
-                     .outcome = Outcome::kOk};
-  };
-  const auto read = [](std::optional<std::string> value, Micros start) {
-    return Operation{.kind = OpKind::kGet,
-                     .key = "k",
-                     .start = start,
-                     .end = start + 1,
-                     .outcome = Outcome::kOk,
-                     .read = std::move(value)};
-  };
   struct Row {
     History history;
     std::uint64_t want;
   };
   const Row rows[] = {
-      {{write("a", 0, 1), write("b", 2, 3), read("a", 4)}, 1},
-      {{write("a", 0, 1), write("b", 2, 3), read("b", 4)}, 0},
-      {{write("a", 0, 1), read(std::nullopt, 4)}, 1},
-      {{write("a", 0, 1), write("b", 2, 9), read("a", 4)}, 0},   // b not acknowledged yet
-      {{write("a", 0, 9), write("b", 2, 3), read("a", 10)}, 0},  // overlapping: either order
-      {{write("b", 2, 3), read("unheard of", 4)}, 0},
+      {{put("a", 0, 1), put("b", 2, 3), got("a", 4, 5)}, 1},
+      {{put("a", 0, 1), put("b", 2, 3), got("b", 4, 5)}, 0},
+      {{put("a", 0, 1), got(std::nullopt, 4, 5)}, 1},
+      {{put("a", 0, 1), put("b", 2, 9), got("a", 4, 5)}, 0},    // b not acknowledged yet
+      {{put("a", 0, 9), put("b", 2, 3), got("a", 10, 11)}, 0},  // overlapping: either order
+      {{put("b", 2, 3), got("unheard of", 4, 5)}, 0},
   };
   for (const Row& row : rows) {
     CAPTURE(&row - rows);

@@ -1,4 +1,5 @@
 #include "lab/check/additions.h"
+#include "tests/lab/check/operations.h"
 
 #include <doctest/doctest.h>
 
@@ -7,14 +8,6 @@ namespace {
 
 Operation add(Micros start, Micros end, Outcome outcome = Outcome::kOk) {
   return {.kind = OpKind::kAdd, .key = "k", .start = start, .end = end, .outcome = outcome};
-}
-Operation sum_read(Micros start, Micros end, const char* value) {
-  return {.kind = OpKind::kGet,
-          .key = "k",
-          .start = start,
-          .end = end,
-          .outcome = Outcome::kOk,
-          .read = value == nullptr ? std::nullopt : std::optional<std::string>(value)};
 }
 Accounts settled(const History& history, const char* value) {
   const FinalState nodes[] = {{.name = "n1", .dump = {{"k", {value, 1}}}}};
@@ -36,12 +29,12 @@ TEST_CASE("additions: the number is what was acknowledged, and what was unknown 
 
 TEST_CASE("additions: a read sees all that was acknowledged before it, and nothing from later") {
   struct Row {
-    const char* value;
+    std::optional<std::string> value;
     bool fits, is_short;
   };
-  for (const auto& [value, fits, is_short] : {Row{nullptr, false, true}, Row{"1", true, false},
+  for (const auto& [value, fits, is_short] : {Row{{}, false, true}, Row{"1", true, false},
                                               Row{"2", true, false}, Row{"3", false, false}}) {
-    const History history{add(0, 5), add(8, 20), sum_read(10, 15, value), add(16, 18)};
+    const History history{add(0, 5), add(8, 20), got(value, 10, 15), add(16, 18)};
     CHECK((check_reads_of_numbers(history).verdict == Verdict::kYes) == fits);
     CHECK(count_short_reads(history, 0, 100).stale == (is_short ? 1 : 0));
   }

@@ -9,23 +9,20 @@
 #include "lab/check/linearizable.h"
 #include "lab/report/counterexample.h"
 #include "lab/run/child_process.h"
+#include "tests/lab/check/operations.h"
 #include "tests/lab/commands/run_compare.h"
 #include "tests/support/shell.h"
 
 namespace capstan::lab {
 namespace {
 
-Operation put(std::uint32_t client, Micros at, const std::string& value) {
-  return {.client = client,
-          .kind = OpKind::kPut,
-          .key = "k",
-          .value = value,
-          .start = at,
-          .end = at + 5,
-          .outcome = Outcome::kOk};
+Operation put_by(std::uint32_t client, Micros at, const std::string& value) {
+  Operation op = put(value, at, at + 5);
+  op.client = client;
+  return op;
 }
 Operation get(std::uint32_t client, Micros at, const std::string& value) {
-  Operation op = put(client, at, "");
+  Operation op = put_by(client, at, "");
   op.kind = OpKind::kGet;
   op.read = value;
   return op;
@@ -39,7 +36,7 @@ History with_old_read(std::uint64_t seed) {
   for (Micros at = 0; at < 4000; at += 10) {
     if (values.empty() || rng.chance(0.3)) {
       values.push_back("v" + std::to_string(at));
-      history.push_back(put(static_cast<std::uint32_t>(rng.below(4)), at, values.back()));
+      history.push_back(put_by(static_cast<std::uint32_t>(rng.below(4)), at, values.back()));
     } else {
       history.push_back(get(static_cast<std::uint32_t>(rng.below(4)), at, values.back()));
     }
@@ -75,10 +72,7 @@ TEST_CASE("check: a value that nobody wrote is shown by whoever read it") {
 // By the client of that number, who had seen `previous` in its place.
 Operation replacing(std::uint32_t client, Micros at, const std::string& value,
                     std::optional<std::string> previous) {
-  Operation op = put(client, at, value);
-  op.saw_previous = true;
-  op.previous = std::move(previous);
-  return op;
+  return with_previous(put_by(client, at, value), std::move(previous));
 }
 
 TEST_CASE("check: what the nodes show in the end, and whether all that was acknowledged is in it") {
@@ -106,10 +100,11 @@ TEST_CASE("check: what the nodes show in the end, and whether all that was ackno
   const History one_after_other{writes[0], writes[1], get(4, 30, "c")};
   CHECK(judge_accounts(one_after_other).verdict == Verdict::kYes);
   // Somebody who was never answered may have replaced it.
-  Operation silent = put(6, 25, "x");
+  Operation silent = put_by(6, 25, "x");
   silent.outcome = Outcome::kUnknown;
   CHECK(judge_accounts(with({silent, get(4, 40, "d")})).verdict == Verdict::kUnknown);
-  CHECK(judge_accounts(with({put(1, 24, "blind"), get(4, 40, "d")})).verdict == Verdict::kUnknown);
+  CHECK(judge_accounts(with({put_by(1, 24, "blind"), get(4, 40, "d")})).verdict ==
+        Verdict::kUnknown);
   // Of a key that nobody has looked at nothing is known; nor where only one node was asked.
   Operation elsewhere = replacing(7, 20, "y", std::nullopt);
   elsewhere.key = "other";
@@ -118,7 +113,7 @@ TEST_CASE("check: what the nodes show in the end, and whether all that was ackno
   CHECK(half.why.ends_with("; 1 more unchecked (no final read)"));
   CHECK(judge_convergence(with({get(4, 30, "d")})).verdict == Verdict::kUnknown);
   // Elements stay elements where another key was deleted.
-  Operation element = put(1, 0, "x"), erased = replacing(2, 10, "", "y");
+  Operation element = put_by(1, 0, "x"), erased = replacing(2, 10, "", "y");
   element.kind = OpKind::kInsert;
   erased.kind = OpKind::kDelete;
   erased.key = "other";

@@ -3,6 +3,7 @@
 #include <doctest/doctest.h>
 
 #include "lab/check/convergence.h"
+#include "tests/lab/report/lab_fixture.h"
 
 namespace capstan::lab {
 namespace {
@@ -62,12 +63,8 @@ TEST_CASE("history: a line that is no operation is refused by its number") {
   }
 }
 
-FinalState node_of(std::string name, Dump dump) {
-  return {.name = std::move(name), .dump = std::move(dump)};
-}
-
 TEST_CASE("convergence: the same everywhere is yes; a value, a key, a vector, a digest off is no") {
-  FinalState a = node_of("n1", {{"x", {"1", 2}}, {"y", {"2", 3}}});
+  FinalState a = final_state("n1", {{"x", {"1", 2}}, {"y", {"2", 3}}});
   a.vector_text = "n1:1=5";
   a.digest_text = "00ff";
   FinalState b = a;

@@ -6,35 +6,16 @@
 #include <set>
 
 #include "core/util/random.h"
+#include "tests/lab/check/operations.h"
 
 namespace capstan::lab {
 namespace {
 
-Operation put(std::string value, Micros start, Micros end, Outcome outcome = Outcome::kOk) {
-  return {.kind = OpKind::kPut,
-          .key = "k",
-          .value = std::move(value),
-          .start = start,
-          .end = end,
-          .outcome = outcome};
-}
-Operation got(std::optional<std::string> value, Micros start, Micros end) {
-  return {.kind = OpKind::kGet,
-          .key = "k",
-          .start = start,
-          .end = end,
-          .outcome = Outcome::kOk,
-          .read = std::move(value)};
-}
 Operation deleted(Micros start, Micros end, Outcome outcome = Outcome::kOk) {
   return {.kind = OpKind::kDelete, .key = "k", .start = start, .end = end, .outcome = outcome};
 }
-Operation swapped(std::string value, std::optional<std::string> previous, Micros start,
-                  Micros end) {
-  Operation op = put(std::move(value), start, end);
-  op.saw_previous = true;
-  op.previous = std::move(previous);
-  return op;
+Operation swapped(const char* value, const char* previous, Micros start, Micros end) {
+  return with_previous(put(value, start, end), previous);
 }
 
 TEST_CASE("linearizable: the table of small histories is judged right") {

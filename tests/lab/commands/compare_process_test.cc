@@ -31,21 +31,37 @@ std::vector<std::string> quick_args(const std::string& out) {
   return {"compare", "--quick", "--seed=3", "--rate=40", "--keys=60", "--out=" + out};
 }
 
-struct Ran {
+// A quick comparison with more flags, run to its end in a scratch directory.
+struct QuickRun {
+  explicit QuickRun(const std::vector<std::string>& flags) {
+    std::vector<std::string> args = quick_args(out);
+    args.insert(args.end(), flags.begin(), flags.end());
+    // A machine that stands still for seconds can leave a write's fate open (5); a broken promise
+    // (1) is never tried again.
+    for (int attempt = 0; attempt < 3 && code == 5; ++attempt) {
+      RunningProgram compare(args, directory->path());
+      code = compare.wait();
+      said += compare.output();
+    }
+  }
+  // Requires that the run passed.
+  nlohmann::json report(const std::string& name) const {
+    REQUIRE(code == 0);
+    auto json = nlohmann::json::parse(file_text(out + name), nullptr, false);
+    REQUIRE(json.is_object());
+    return json;
+  }
+  void check_only_reports_remain() const {
+    fs::remove_all(out);
+    CHECK(fs::is_empty(directory->path()));
+    CHECK(processes_mentioning(directory->path()).empty());
+  }
+
+  std::unique_ptr<ScratchDirectory> directory = scratch();
+  std::string out = directory->path() + "/out";
   int code = 5;
   std::string said;
 };
-// A machine that stands still for seconds can leave a write's fate open (5); a broken promise (1)
-// is never tried again.
-Ran run_whole(const std::vector<std::string>& args, const std::string& scratch) {
-  Ran ran;
-  for (int attempt = 0; attempt < 3 && ran.code == 5; ++attempt) {
-    RunningProgram compare(args, scratch);
-    ran.code = compare.wait();
-    ran.said += compare.output();
-  }
-  return ran;
-}
 
 // The last moment of the run that a report's page shows again, by group.
 nlohmann::json last_picture(const std::string& page) {
@@ -59,13 +75,9 @@ nlohmann::json last_picture(const std::string& page) {
 }
 
 TEST_CASE("compare: a quick run keeps every promise, writes its reports and leaves nothing else") {
-  const auto directory = scratch();
-  const std::string out = directory->path() + "/out";
-  const auto [code, said] = run_whole(quick_args(out), directory->path());
-  INFO(said);
-  REQUIRE(code == 0);
-  const auto json = nlohmann::json::parse(file_text(out + "/compare-3.json"), nullptr, false);
-  REQUIRE(json.is_object());
+  const QuickRun run(std::vector<std::string>{});
+  INFO(run.said);
+  const auto json = run.report("/compare-3.json");
   CHECK(json["verdict"] == "yes");
   CHECK(json["cp"]["checks"]["linearizable"]["verdict"] == "yes");
   CHECK(json["cp"]["n1"]["accepted"].get<int>() < json["cp"]["n1"]["writes"].get<int>());
@@ -73,27 +85,19 @@ TEST_CASE("compare: a quick run keeps every promise, writes its reports and leav
   CHECK(json["ap"]["keys_with_two_values"].get<int>() > 0);
   CHECK(json["ap"]["accounts"]["lost"].get<int>() > 0);
   CHECK(json["ap"]["lost_writes"].size() == json["ap"]["accounts"]["lost"].get<std::size_t>());
-  CHECK(file_text(out + "/compare-3.html").starts_with("<!doctype html>"));
-  fs::remove_all(out);
-  CHECK(fs::is_empty(directory->path()));
-  CHECK(processes_mentioning(directory->path()).empty());
+  CHECK(file_text(run.out + "/compare-3.html").starts_with("<!doctype html>"));
+  run.check_only_reports_remain();
 }
 
 TEST_CASE("compare: of keys of both modes in one cluster each half keeps its own promise") {
-  const auto directory = scratch();
-  const std::string out = directory->path() + "/out";
-  std::vector<std::string> args = quick_args(out);
-  args.push_back("--mixed");
-  const auto [code, said] = run_whole(args, directory->path());
-  INFO(said);
-  REQUIRE(code == 0);
-  const auto json = nlohmann::json::parse(file_text(out + "/compare-3-mixed.json"), nullptr, false);
-  REQUIRE(json.is_object());
+  const QuickRun run({"--mixed"});
+  INFO(run.said);
+  const auto json = run.report("/compare-3-mixed.json");
   CHECK(json["cp"]["checks"]["linearizable"]["verdict"] == "yes");
   CHECK(json["cp"]["n1"]["accepted"].get<int>() < json["cp"]["n1"]["writes"].get<int>());
   CHECK(json["ap"]["n1"]["accepted"] == json["ap"]["n1"]["writes"]);
   CHECK(json["ap"]["keys_with_two_values"].get<int>() > 0);
-  const auto halves = last_picture(file_text(out + "/compare-3-mixed.html"));
+  const auto halves = last_picture(file_text(run.out + "/compare-3-mixed.html"));
   REQUIRE(halves.size() == 2);
   CHECK(halves[0]["mode"] == "cp");
   CHECK(halves[1]["mode"] == "ap");
@@ -102,25 +106,18 @@ TEST_CASE("compare: of keys of both modes in one cluster each half keeps its own
   CHECK(bank["refused"].get<int>() > 0);
   CHECK(likes["writes"].get<int>() > 0);
   CHECK(likes["refused"] == 0);
-  fs::remove_all(out);
-  CHECK(fs::is_empty(directory->path()));
-  CHECK(processes_mentioning(directory->path()).empty());
+  run.check_only_reports_remain();
 }
 
 TEST_CASE("compare: hosts of their own, cut by the kernel's firewall, leave nothing either") {
-  const auto directory = scratch();
-  std::vector<std::string> args = quick_args(directory->path() + "/out");
-  args.insert(args.end(), {"--net=netns", "--type=siblings"});
-  const auto [code, said] = run_whole(args, directory->path());
-  INFO(said);
-  if (code == node::kExitNotAllowed) {
-    test::skip(said);
+  const QuickRun run({"--net=netns", "--type=siblings"});
+  INFO(run.said);
+  if (run.code == node::kExitNotAllowed) {
+    test::skip(run.said);
     return;
   }
-  CHECK(code == 0);
-  fs::remove_all(directory->path() + "/out");
-  CHECK(fs::is_empty(directory->path()));
-  CHECK(processes_mentioning(directory->path()).empty());
+  CHECK(run.code == 0);
+  run.check_only_reports_remain();
 }
 
 // Five nodes of each mode, real processes, cut 2 | 2 | 1 and then 3 | 2.
@@ -129,7 +126,7 @@ TEST_CASE("compare: with five nodes AP takes every write on every side, CP only 
     const char* cut;
     std::vector<const char*> sides;  // by their names in the report
     std::vector<bool> cp_goes_on;
-    const char* stem;
+    std::string stem;
   };
   const Row rows[] = {
       {"n1,n2 / n3,n4 / n5", {"n1_n2", "n3_n4", "n5"}, {false, false, false},
@@ -138,15 +135,9 @@ TEST_CASE("compare: with five nodes AP takes every write on every side, CP only 
   };
   for (const Row& row : rows) {
     CAPTURE(row.cut);
-    const auto directory = scratch();
-    const std::string out = directory->path() + "/out";
-    std::vector<std::string> args = quick_args(out);
-    args.insert(args.end(), {"--nodes=5", std::string("--cut=") + row.cut});
-    const auto [code, said] = run_whole(args, directory->path());
-    INFO(said);
-    REQUIRE(code == 0);
-    const auto json = nlohmann::json::parse(file_text(out + row.stem + ".json"), nullptr, false);
-    REQUIRE(json.is_object());
+    const QuickRun run({"--nodes=5", std::string("--cut=") + row.cut});
+    INFO(run.said);
+    const auto json = run.report(row.stem + ".json");
     for (std::size_t i = 0; i < row.sides.size(); ++i) {
       CAPTURE(row.sides[i]);
       REQUIRE(json["ap"].contains(row.sides[i]));
@@ -170,23 +161,16 @@ TEST_CASE("compare: with five nodes AP takes every write on every side, CP only 
               accounts["lost"].get<int>() ==
           accounts["acknowledged"].get<int>());
     CHECK(json["ap"].contains("equal_again_after_us"));
-    const std::string page = file_text(out + row.stem + ".html");
+    const std::string page = file_text(run.out + row.stem + ".html");
     CHECK(page.find(">n5</text>") != std::string::npos);
     CHECK(page.find("The CAP trade-off") == std::string::npos);  // which has n1 | n2 n3
   }
 }
 
 TEST_CASE("compare: of numbers that both sides add to nothing is lost") {
-  const auto directory = scratch();
-  const std::string out = directory->path() + "/out";
-  std::vector<std::string> args = quick_args(out);
-  args.insert(args.end(), {"--type=counter", "--history"});
-  const auto [code, said] = run_whole(args, directory->path());
-  INFO(said);
-  REQUIRE(code == 0);
-  const auto json =
-      nlohmann::json::parse(file_text(out + "/compare-3-counter.json"), nullptr, false);
-  REQUIRE(json.is_object());
+  const QuickRun run({"--type=counter", "--history"});
+  INFO(run.said);
+  const auto json = run.report("/compare-3-counter.json");
   const auto& accounts = json["ap"]["accounts"];
   CHECK(json["ap"]["n1"]["accepted"] == json["ap"]["n1"]["writes"]);
   CHECK(json["ap"]["keys_with_two_values"].get<int>() > 0);
@@ -194,7 +178,7 @@ TEST_CASE("compare: of numbers that both sides add to nothing is lost") {
   CHECK(accounts["lost"] == 0);
   CHECK(json["cp"]["n1"]["accepted"] == 0);
   CHECK(json["cp"]["keys_with_two_values"] == 0);
-  RunningProgram judge({"check", out + "/compare-3-counter.ap.jsonl"}, directory->path());
+  RunningProgram judge({"check", run.out + "/compare-3-counter.ap.jsonl"}, run.directory->path());
   CHECK(judge.wait() == 2);
 }
 
@@ -205,21 +189,14 @@ TEST_CASE("compare: other faults than a cut, and the accounts close") {
   };
   for (const auto& [scenario, ap_refuses] : {Row{"kill", true}, Row{"mute", false}}) {
     CAPTURE(scenario);
-    const auto directory = scratch();
-    const std::string out = directory->path() + "/out";
-    std::vector<std::string> args = quick_args(out);
-    args.push_back("--scenario=" + scenario);
-    const auto [code, said] = run_whole(args, directory->path());
-    INFO(said);
-    REQUIRE(code == 0);
-    const auto json =
-        nlohmann::json::parse(file_text(out + "/compare-3-" + scenario + ".json"), nullptr, false);
-    REQUIRE(json.is_object());
+    const QuickRun run({"--scenario=" + scenario});
+    INFO(run.said);
+    const auto json = run.report("/compare-3-" + scenario + ".json");
     CHECK(json["plan"]["fault"] == scenario);
     CHECK(json["cp"]["n1"]["accepted"].get<int>() < json["cp"]["n1"]["writes"].get<int>());
     CHECK((json["ap"]["n1"]["accepted"] < json["ap"]["n1"]["writes"]) == ap_refuses);
-    CHECK(said.find("--scenario " + scenario) != std::string::npos);
-    CHECK(processes_mentioning(directory->path()).empty());
+    CHECK(run.said.find("--scenario " + scenario) != std::string::npos);
+    CHECK(processes_mentioning(run.directory->path()).empty());
   }
 }
 

@@ -3,7 +3,6 @@
 
 #include <filesystem>
 #include <fstream>
-#include <iterator>
 
 #include "lab/commands/lessons.h"
 #include "lab/run/child_process.h"
@@ -59,8 +58,7 @@ TEST_CASE("learn: who has everything shown gets through, and the file says so") 
   CHECK(run(learn + " --grade capstan-learn.json").code == 0);
 
   // A refusal that is said to have been none does not fit any more, nor what comes behind it.
-  std::ifstream in(scratch->path() + "/capstan-learn.json");
-  std::string text{std::istreambuf_iterator<char>(in), {}};
+  std::string text = file_text(scratch->path() + "/capstan-learn.json");
   text.replace(text.find("\"code\": 4"), 9, "\"code\": 0");
   std::ofstream(scratch->path() + "/other.json") << text;
   const test::Said caught = run(learn + " --grade other.json");

@@ -12,6 +12,8 @@
 #include <fstream>
 #include <iterator>
 
+#include "lab/run/child_process.h"
+
 namespace capstan::lab {
 namespace {
 
@@ -32,12 +34,6 @@ RunningProgram::RunningProgram(std::vector<std::string> args, const std::string&
   args.insert(args.begin(), capstan_program());
   std::vector<std::string> environment{"TMPDIR=" + scratch, "NO_COLOR=1", "PATH=/usr/bin:/bin",
                                        "TERM=xterm", "LC_ALL=" + locale};
-  const auto pointers = [](std::vector<std::string>& texts) {
-    std::vector<char*> out;
-    for (std::string& text : texts) out.push_back(text.data());
-    out.push_back(nullptr);
-    return out;
-  };
   posix_spawn_file_actions_t actions;
   posix_spawn_file_actions_init(&actions);
   posix_spawnattr_t attributes;
@@ -50,8 +46,8 @@ RunningProgram::RunningProgram(std::vector<std::string> args, const std::string&
   const int out = on == On::kTerminal ? STDIN_FILENO : ends[1];
   posix_spawn_file_actions_adddup2(&actions, out, STDOUT_FILENO);
   posix_spawn_file_actions_adddup2(&actions, out, STDERR_FILENO);
-  if (posix_spawn(&pid_, args[0].c_str(), &actions, &attributes, pointers(args).data(),
-                  pointers(environment).data()) != 0) {
+  if (posix_spawn(&pid_, args[0].c_str(), &actions, &attributes, exec_array(args).data(),
+                  exec_array(environment).data()) != 0) {
     pid_ = -1;
   }
   posix_spawnattr_destroy(&attributes);

@@ -1,9 +1,7 @@
 // The command line beside put and get: on real nodes, as a person or a shell uses it.
 #include <doctest/doctest.h>
 
-#include <fstream>
-#include <iterator>
-
+#include "lab/run/child_process.h"
 #include "node/config/options.h"
 #include "tests/app/processes.h"
 
@@ -54,8 +52,7 @@ TEST_CASE("the shell completes commands, flags, nodes and keys") {
 }
 
 TEST_CASE("help: docs/reference.md is what the program says, and man can read it") {
-  std::ifstream file(CAPSTAN_SOURCE_DIR "/docs/reference.md");
-  const std::string committed{std::istreambuf_iterator<char>(file), {}};
+  const std::string committed = lab::file_text(CAPSTAN_SOURCE_DIR "/docs/reference.md");
   // To write it anew: capstan help reference > docs/reference.md
   CHECK(run_capstan({"help", "reference"}).out == committed);
   if (!installed("/usr/bin/man")) return;
