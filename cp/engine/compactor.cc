@@ -7,6 +7,7 @@
 #include <variant>
 #include <vector>
 
+#include "core/util/check.h"
 #include "core/util/trace.h"
 #include "cp/raft/mutants.h"
 
@@ -44,6 +45,7 @@ void Compactor::begin_sweep() {
   }
   if (ctx_.since(wanted_since_) < kSweepPatience && watches_.any_behind(target)) return;
   if (ranges_.blocks_sweep(target)) return;
+  CAPSTAN_ASSERT(target <= compacted);
   wanted_since_ = -1;
   ctx_.machine.begin_sweep(target);
 }

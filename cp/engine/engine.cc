@@ -165,8 +165,9 @@ void Engine::State::tick() {
   snapshot_sender.advance();
   catch_up.advance();
   if (const auto compaction = compactor.auto_compaction()) submit_own(*compaction);
-  if (const auto raise = space.check_quota())
+  if (const auto raise = space.check_quota()) {
     submit_own(own_alarm(config.self, AlarmType::kNoSpace, *raise));
+  }
   space.tick();
   compactor.sweep();
   reconfiguration.tick();
@@ -181,15 +182,17 @@ void Engine::State::end_turn() {
   if (halted) return;
   const bool new_term = std::exchange(last_term, raft.term()) != raft.term();
   if (new_term) proposals.on_term_changed();
-  if (std::exchange(last_leader, raft.leader()) != raft.leader() || new_term)
+  if (std::exchange(last_leader, raft.leader()) != raft.leader() || new_term) {
     reads.on_leader_changed();
+  }
   transfer.poll();
   offer_writes();
   reads.request_index();
   carry_out(raft.take_ready(log.apply_limit()));
   if (halted) return;
-  if (raft.handed_out() < std::min(raft.commit(), log.apply_limit()) && !ctx.installing)
+  if (raft.handed_out() < std::min(raft.commit(), log.apply_limit()) && !ctx.installing) {
     ctx.request_turn();
+  }
   follow_members();
   // A restart without a quorum must know the current users and roles.
   const std::uint64_t auth_before = std::exchange(last_auth_revision, machine.auth().revision());
@@ -411,8 +414,9 @@ void Engine::stop(std::move_only_function<void()> done) {
   s.stop_deadline = s.ctx.now.monotonic + kSecond;
   s.raft.transfer_leadership();
   // Serializable reads resume from here after a restart without a quorum.
-  if (applied() > std::max(checkpointed(), s.known_at_start) && s.ctx.disk.writes_allowed())
+  if (applied() > std::max(checkpointed(), s.known_at_start) && s.ctx.disk.writes_allowed()) {
     s.log.record_commit();
+  }
 }
 
 std::expected<std::unique_ptr<TableSnapshot>, Refusal> Engine::snapshot() {

@@ -67,8 +67,9 @@ std::optional<Refusal> Engine::State::check_member() const {
 std::optional<Refusal> Engine::State::dispatch(Request& request, Answer& answer) {
   using Verdict = std::optional<Refusal>;
   Verdict damage;
-  if (verifier.damaged() && !request.caller.node_itself)
+  if (verifier.damaged() && !request.caller.node_itself) {
     damage = {Reason::kCorrupt, "refused: " + verifier.damage_text()};
+  }
   Proposals::Options options;
   std::string_view invalid;
   const auto denied = [&] { return access.denied(request.caller, request.body); };
@@ -87,8 +88,9 @@ std::optional<Refusal> Engine::State::dispatch(Request& request, Answer& answer)
   const auto write = [&](const auto&... complete) {
     Who who;
     options.adds_data = takes_space(request.body);
-    if (Verdict no = damage ? damage : check_write(request, options.adds_data, invalid, who))
+    if (Verdict no = damage ? damage : check_write(request, options.adds_data, invalid, who)) {
       return no;
+    }
     (complete(), ...);
     return proposals.add(request, who, options, answer);
   };
@@ -113,8 +115,9 @@ std::optional<Refusal> Engine::State::dispatch(Request& request, Answer& answer)
         return write();
       },
       [&](CompactRequest& compact) {
-        if (compact.physical && compact.revision > 0)
+        if (compact.physical && compact.revision > 0) {
           options.physical = {static_cast<std::uint64_t>(compact.revision)};
+        }
         return write();
       },
       [&](LeaseGrantRequest& grant) {
@@ -146,8 +149,9 @@ std::optional<Refusal> Engine::State::dispatch(Request& request, Answer& answer)
       },
       [&](MoveLeaderRequest& move) { return transfer.request(move.target, answer); },
       [&](KeyspaceRequest& keyspace) {
-        if (is_write(request.body))
+        if (is_write(request.body)) {
           return write([&] { keyspace.rule.founders = raft.config().holders(); });
+        }
         return local(
             [&](Reply& out, Verdict&) { list_keyspaces(machine.keyspaces(), keyspace, out); });
       },
@@ -181,8 +185,9 @@ std::optional<Refusal> Engine::State::dispatch(Request& request, Answer& answer)
 // Sets `who`. A non-empty `invalid` is reported only to a caller that has access.
 std::optional<Refusal> Engine::State::check_write(const Request& request, bool adds_data,
                                                   std::string_view invalid, Who& who) {
-  if (request.request_id.size() > kRequestIdBytesMax)
+  if (request.request_id.size() > kRequestIdBytesMax) {
     return Refusal{Reason::kInvalid, "refused: the request ID is longer than 256 bytes"};
+  }
   // If the log holds the users, access is checked when the write is applied. A caller that has not
   // logged in is refused without a log entry.
   who = access.authenticate(request.caller);
@@ -190,8 +195,9 @@ std::optional<Refusal> Engine::State::check_write(const Request& request, bool a
     if (auto no = access.denied(who, request.body)) return no;
   }
   if (!invalid.empty()) return Refusal{Reason::kInvalid, std::string(invalid)};
-  if (adds_data && machine.alarms().any(AlarmType::kNoSpace))
+  if (adds_data && machine.alarms().any(AlarmType::kNoSpace)) {
     return alarm_refusal(AlarmType::kNoSpace);
+  }
   if (auto no = space.write_refusal(adds_data)) return no;
   if (quorum.unavailable()) return quorum.refusal(kNotApplied);
   return std::nullopt;
@@ -285,8 +291,9 @@ std::string Engine::State::alarm_text(const MemberAlarm& alarm) const {
 
 Refusal Engine::State::alarm_refusal(AlarmType type) const {
   std::string text;
-  for (const MemberAlarm& alarm : machine.alarms().list({}, type).alarms)
+  for (const MemberAlarm& alarm : machine.alarms().list({}, type).alarms) {
     text += (text.empty() ? "" : " ") + alarm_text(alarm);
+  }
   return {type == AlarmType::kNoSpace ? Reason::kNoSpace : Reason::kCorrupt,
           "refused: " + text + " Not applied."};
 }

@@ -53,8 +53,9 @@ std::optional<Refusal> ForwardInbox::accept(MemberId from, Forward& forward) {
   if (no) return no;
   ctx_.raft.member_awaits_commit(from);
   if (change) return reconfiguration_.enqueue(*change, from, forward.number);
-  for (std::size_t i = 0; i < costs.size(); ++i)
+  for (std::size_t i = 0; i < costs.size(); ++i) {
     accepted_.push_back({std::move(forward.commands[i]), costs[i]});
+  }
   if (needs_time) leases_.require_time();
   return std::nullopt;
 }

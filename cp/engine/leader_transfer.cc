@@ -21,18 +21,21 @@ std::optional<Refusal> LeaderTransfer::request(MemberId target, Answer& answer) 
         ctx_.config.name + " is not the leader; " +
             (leader.empty() ? "no leader is reachable." : "send the request to " + leader + "."));
   }
-  if (name.empty())
+  if (name.empty()) {
     return refuse(Reason::kBadTransferee, "no member has that ID; see capstan members --json.");
-  if (raft.is_witness(target))
+  }
+  if (raft.is_witness(target)) {
     return refuse(Reason::kBadTransferee, name + " is a witness and cannot become the leader.");
+  }
   if (target == ctx_.config.self) {
     Reply done = ctx_.reply();
     done.body = MoveLeaderResult{};
     answer(std::move(done));
     return std::nullopt;
   }
-  if (requested_ || raft.transferring())
+  if (requested_ || raft.transferring()) {
     return refuse(Reason::kOverloaded, "a leadership transfer is already in progress.");
+  }
   if (!raft.transfer_leadership(target)) {
     return refuse(Reason::kTimeout, name + " is unreachable or is not a voter; " +
                                         ctx_.config.name + " remains the leader.");

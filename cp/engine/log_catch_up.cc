@@ -58,8 +58,9 @@ bool LogCatchUp::advance(MemberId to, Follower& follower, Index match) {
     return true;
   }
   if (ctx_.since(follower.progress_at) >= kGiveUp) return false;
-  if (ctx_.since(std::max(follower.sent_at, follower.progress_at)) >= kResend)
+  if (ctx_.since(std::max(follower.sent_at, follower.progress_at)) >= kResend) {
     send_batch(to, follower);
+  }
   return true;
 }
 
@@ -142,8 +143,9 @@ void LogCatchUp::on_rejected(MemberId from, const AppendReply& reply) {
   const auto at = followers_.find(from);
   if (at == followers_.end() || reply.index != at->second.has.index) return;
   const auto shared = past_.last_not_after(reply.hint.term, reply.hint.index);
-  if (!shared || shared->index >= reply.index || !begin_after(from, shared->index))
+  if (!shared || shared->index >= reply.index || !begin_after(from, shared->index)) {
     send_snapshot(from);
+  }
 }
 
 void LogCatchUp::send_snapshot(MemberId to) {

@@ -56,8 +56,9 @@ void LogWriter::on_durable(WriteNumber write) {
   CAPSTAN_ASSERT(write <= last_write_);
   durable_write_ = write;
   ctx_.raft.persisted(write);
-  for (; !held_.empty() && held_.front().first <= write; held_.pop_front())
+  for (; !held_.empty() && held_.front().first <= write; held_.pop_front()) {
     send(held_.front().second);
+  }
 }
 
 void LogWriter::send(std::vector<Outgoing>& messages) {

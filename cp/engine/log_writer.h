@@ -48,8 +48,7 @@ class LogWriter {
 
   // Takes the loaded state machine as the checkpoint, after a snapshot was installed.
   void reset();
-  // Marks the WAL's earlier entries as void and releases them. `done` runs when the mark is
-  // durable.
+  // Voids and releases the WAL's earlier entries. `done` runs when that is durable.
   void restart_log(std::move_only_function<void()> done);
 
   Index checkpointed() const { return checkpointed_; }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/util/check.h"
 #include "core/util/trace.h"
 
 namespace capstan::cp {
@@ -28,8 +29,9 @@ bool Membership::refresh() {
 
 bool Membership::detect_removal() {
   const Raft& raft = ctx_.raft;
-  if (removed_ || !raft.config().was_removed(raft.self()) || raft.config_index() > raft.commit())
+  if (removed_ || !raft.config().was_removed(raft.self()) || raft.config_index() > raft.commit()) {
     return false;
+  }
   removed_ = true;
   peers_.clear();
   trace(Level::kError, "removed", removed_text());
@@ -43,6 +45,7 @@ void Membership::greet(MemberId peer) const {
 }
 
 void Membership::greet_all() const {
+  if (removed_) CAPSTAN_ASSERT(peers_.empty());
   for (MemberId peer : peers_) greet(peer);
   // A member that was started with an old list may have a leader that is not on it.
   const MemberId leader = ctx_.raft.leader();

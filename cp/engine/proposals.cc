@@ -52,8 +52,9 @@ std::optional<Refusal> Proposals::encode(const Request& request, const Who& who,
   write.command =
       encode_command({ctx_.actor, {++last_sequence_}}, request.request_id, request.body,
                      who.value_or(std::nullopt), ctx_.machine.keyspaces().last_epoch(), limits);
-  if (write.command.size() > kRequestBytesMax + kKeyBytesMax)
+  if (write.command.size() > kRequestBytesMax + kKeyBytesMax) {
     return Refusal{Reason::kTooLarge, "refused: the request is larger than 1.5 MiB"};
+  }
   if (!write.options.always_decodes && !decode_command(write.command)) {
     return Refusal{Reason::kInvalid,
                    "refused: the request has a field that is out of range, or too many "
@@ -61,8 +62,9 @@ std::optional<Refusal> Proposals::encode(const Request& request, const Who& who,
   }
   // No member can refuse a logged command that has no limits, so it runs on the local state first.
   if (limits || request.caller.node_itself || ctx_.installing ||
-      is_surely_within(write.cost, configured))
+      is_surely_within(write.cost, configured)) {
     return std::nullopt;
+  }
   return ctx_.machine.try_within(write.command, configured);
 }
 
@@ -228,8 +230,9 @@ std::optional<Proposals::Write> Proposals::take_applied(std::uint64_t sequence) 
 
 std::optional<Proposals::Write> Proposals::take_applied(const Config& config) {
   const auto at = writes_.find(config.asked.sequence.value);
-  if (config.asked.actor != ctx_.actor || at == writes_.end() || !at->second.options.member)
+  if (config.asked.actor != ctx_.actor || at == writes_.end() || !at->second.options.member) {
     return std::nullopt;
+  }
   if (!config.joint()) return std::move(writes_.extract(at).mapped());
   at->second.joint = true;
   return std::nullopt;

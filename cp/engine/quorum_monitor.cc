@@ -102,8 +102,7 @@ std::string QuorumMonitor::no_quorum_text() const {
          seconds_text(silent) + ".";
 }
 
-// Either an election is running, or the reachable voters follow a leader that this member cannot
-// reach.
+// Either an election is running, or the reachable voters follow an unreachable leader.
 std::string QuorumMonitor::no_leader_text() const {
   const std::string others = unreachable_voters(" or ");
   return "no leader. " + reach_text() + ", but has had no leader for " +

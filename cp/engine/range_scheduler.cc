@@ -7,6 +7,7 @@
 
 #include "core/api/key_range.h"
 #include "core/api/range_stream.h"
+#include "core/util/check.h"
 #include "cp/raft/mutants.h"
 #include "engine/request_cost.h"
 
@@ -118,6 +119,7 @@ bool RangeScheduler::grant_slice(Stream& stream) {
 }
 
 void RangeScheduler::begin_turn() {
+  CAPSTAN_ASSERT(waiting_.size() <= streams_.size());
   slice_granted_ = false;
   if (waiting_.empty() || ctx_.installing) return;
   // A stream that did not use its turn goes to the back.

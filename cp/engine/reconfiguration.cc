@@ -37,8 +37,9 @@ std::optional<Refusal> Reconfiguration::enqueue(const Command& command, MemberId
   const bool outdated = ctx_.applied.term != ctx_.raft.term() ||
                         command.knows < ctx_.machine.keyspaces().last_epoch();
   if (ends_handover(request) && outdated) return keyspaces_changed();
-  if (queue_.size() >= kQueuedMax)
+  if (queue_.size() >= kQueuedMax) {
     return safe_to_retry(Reason::kOverloaded, "too many membership changes are pending.");
+  }
   queue_.push_back({request, command.who, command.id, from, number});
   return std::nullopt;
 }
@@ -76,8 +77,9 @@ std::optional<Refusal> Reconfiguration::start(const Pending& change) {
         "changed. Start the unreachable members, or first remove those that are permanently lost."};
   }
   const KeyspaceRules& rules = ctx_.machine.keyspaces().rules();
-  if (ends_handover(change.request) && std::ranges::any_of(rules.all(), &KeyspaceRule::fenced))
+  if (ends_handover(change.request) && std::ranges::any_of(rules.all(), &KeyspaceRule::fenced)) {
     return keyspaces_changed();
+  }
   // A member with AP keyspaces first becomes leaving, and confirms its removal after the handover.
   // A second request removes it if it is unreachable. An AP cluster tracks this state by gossip.
   const bool may_hold_writes = rules.own().mode == Mode::kCp && !current.is_witness(member) &&

@@ -82,8 +82,9 @@ std::optional<Refusal> SpaceMonitor::write_refusal(bool adds_data) const {
                   " is nearly full. Not applied. Reads, deletes and compaction still work.");
   };
   if (paused_) return refuse(paused_text() + " Not applied.");
-  if (!ctx_.disk.deletes_allowed())
+  if (!ctx_.disk.deletes_allowed()) {
     return refuse("the disk of " + ctx_.config.name + " is full. Not applied.");
+  }
   if (!adds_data) return std::nullopt;
   if (!ctx_.disk.writes_allowed()) return nearly_full(ctx_.config.name);
   if (full_.empty() || !ctx_.raft.is_leader()) return std::nullopt;

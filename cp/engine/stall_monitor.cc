@@ -8,8 +8,7 @@ namespace capstan::cp {
 namespace {
 
 constexpr Micros kStallReportedAfter = 2 * kSecond;
-// A connection that large packets break reconnects all the time. Its peer still counts as
-// reachable.
+// A connection that large packets break keeps reconnecting. Its peer still counts as reachable.
 constexpr Micros kHeardLately = kSecond;
 
 }  // namespace

@@ -81,8 +81,9 @@ void StateVerifier::describe(StatusResult& status) const {
     const StateCompare::Answer answer = compare_.verdict(peer.id, ctx_.now.monotonic).answer;
     peer.state = to_text(answer);
     if (answer == StateCompare::Answer::kDifferent) status.divergence_alarm = true;
-    if (std::string text = warning(peer.id); !text.empty())
+    if (std::string text = warning(peer.id); !text.empty()) {
       status.errors.push_back(std::move(text));
+    }
   }
 }
 

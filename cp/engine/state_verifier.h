@@ -1,5 +1,4 @@
-// Exchanges state digests with the peers (state_compare.h) and decides whether the local replica is
-// corrupted.
+// Exchanges state digests with the peers (state_compare.h) and detects a damaged local replica.
 //
 // A replica is damaged if it differs from at least half of the voters with data. It then raises the
 // CORRUPT alarm in its own name, refuses requests and gives up leadership. The others continue. If

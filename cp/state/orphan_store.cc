@@ -227,8 +227,9 @@ std::optional<Refusal> OrphanStore::resolve(const KeyspaceRules& rules, const Ke
   for (const auto& [name, was_there, orphan] : some) {
     table_.erase(Space::kMeta, name);
     --state->second.orphans;
-    if (merges && !merge(rules, orphan, was_there, state->second.switched_at))
+    if (merges && !merge(rules, orphan, was_there, state->second.switched_at)) {
       put(rule, orphan, true);
+    }
   }
   mvcc_.end();
   erase_if_resolved(rule);

@@ -3,6 +3,7 @@
 
 #include <doctest/doctest.h>
 
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -30,6 +31,7 @@ struct MemberOptions {
   int members = 3;
   std::uint64_t seed = 1;
   Incarnation incarnation = 0;  // of the life to announce
+  bool named = false;           // the configuration has records for n1, n2, ...
 };
 
 inline cp::Raft member(const MemberOptions& options) {
@@ -45,6 +47,7 @@ inline cp::Raft member(const MemberOptions& options) {
   }
   for (std::uint64_t m = 1; m <= static_cast<std::uint64_t>(options.members); ++m) {
     state.config.voters.push_back({m});
+    if (options.named) state.config.members.push_back({{m}, "n" + std::to_string(m)});
   }
   cp::RaftOptions raft;
   raft.self = options.self;

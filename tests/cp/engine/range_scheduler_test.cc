@@ -1,4 +1,6 @@
 // Long ranges of an engine: slice by slice, at one revision.
+#include "cp/engine/range_scheduler.h"
+
 #include <doctest/doctest.h>
 
 #include <map>
@@ -8,8 +10,7 @@
 #include <utility>
 
 #include "core/api/range_stream.h"
-#include "cp/engine/engine.h"
-#include "tests/cp/engine/cp_cluster.h"
+#include "tests/cp/engine/rig.h"
 
 using namespace capstan;
 using test::CpCluster;
@@ -205,4 +206,18 @@ TEST_CASE("engine: a long range outlives neither its node nor a crash of it") {
   cluster.crash(leader);
   CHECK(!reader.take());
   CHECK(reader.refusal->reason == Reason::kShuttingDown);
+}
+
+TEST_CASE_FIXTURE(test::FollowerRig, "range scheduler: one slice a turn; an idle stream is ended") {
+  config.range_slice_keys = 1;
+  for (const char* key : {"k1", "k2", "k3"}) apply(PutRequest{key, "v"});
+  cp::RangeScheduler ranges(ctx);
+  Reply reply;
+  REQUIRE(!ranges.read(all_keys(), [] {}, reply));
+  CHECK(reply.range->next().has_value());
+  CHECK(!reply.range->next().has_value());
+  CHECK(ranges.blocks_sweep({9}));
+  pass(60 * kSecond);
+  CHECK(!ranges.blocks_sweep({9}));
+  CHECK(reply.range->next().value().error().reason == Reason::kTimeout);
 }

@@ -1,11 +1,12 @@
 // Grey failures of an engine: everybody is heard, and nothing goes on.
+#include "cp/engine/stall_monitor.h"
+
 #include <doctest/doctest.h>
 
 #include <string>
 
-#include "cp/engine/engine.h"
 #include "cp/engine/log_ages.h"
-#include "tests/cp/engine/cp_cluster.h"
+#include "tests/cp/engine/rig.h"
 
 using namespace capstan;
 using namespace capstan::cp;
@@ -164,4 +165,15 @@ TEST_CASE("grey: a cluster of one and one without a quorum have nobody to hand o
   cluster.run(5 * kSecondOfTicks);
   CHECK(!errors(cluster, cut_off).contains("degraded"));
   CHECK(errors(cluster, cut_off).contains("no quorum"));
+}
+
+TEST_CASE_FIXTURE(test::FollowerRig, "stall monitor: a stall counts only while a peer is heard") {
+  StallMonitor stalls(ctx, members, quorum, log);
+  stalls.tick(true);
+  pass(2 * kSecond);
+  CHECK(!stalls.trouble());
+  quorum.on_message(test::k2);
+  CHECK(stalls.trouble().value().contains("although n2 is reachable"));
+  stalls.on_own_write_applied();
+  CHECK(!stalls.trouble());
 }

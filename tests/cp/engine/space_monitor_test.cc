@@ -1,7 +1,9 @@
 // The engine's behaviour when disks or quotas are full.
+#include "cp/engine/space_monitor.h"
+
 #include <doctest/doctest.h>
 
-#include "tests/cp/engine/cp_cluster.h"
+#include "tests/cp/engine/rig.h"
 
 using namespace capstan;
 using test::CpCluster;
@@ -64,4 +66,14 @@ TEST_CASE("quota: the Raft group of an AP cluster raises alarms and serves maint
   CHECK(cluster.put_now(2, "c/k", "v").reason == Reason::kNoSpace);
   cluster.engine(1).set_quota(0);
   CHECK(alarms().empty());
+}
+
+TEST_CASE_FIXTURE(test::LeaderRig, "space monitor: puts need a quorum with space, deletes do not") {
+  cp::SpaceMonitor space(ctx, members, quorum, log);
+  quorum.on_message(test::k3);
+  space.set_full(test::k2, true);
+  CHECK(!space.write_refusal(true));
+  space.set_full(test::k3, true);
+  CHECK(space.write_refusal(true).value().reason == Reason::kNoSpace);
+  CHECK(!space.write_refusal(false));
 }

@@ -1,10 +1,11 @@
 // Members that miss more than Raft's window holds: the log from disk, or the state itself.
+#include "cp/engine/log_catch_up.h"
+
 #include <doctest/doctest.h>
 
 #include <string>
 
-#include "cp/engine/engine.h"
-#include "tests/cp/engine/cp_cluster.h"
+#include "tests/cp/engine/rig.h"
 
 using namespace capstan;
 using test::CpCluster;
@@ -144,4 +145,21 @@ TEST_CASE("engine: small writes meanwhile do not make the log go out faster than
   }
   CHECK(ticks > 450);
   CHECK(ticks < 800);
+}
+
+TEST_CASE_FIXTURE(test::LeaderRig, "log catch-up: entries that the disk lacks cause a snapshot") {
+  log.request_checkpoint();
+  log.checkpoint([] {});
+  disk.work();
+  cp::PastLog past;
+  past.reset(ctx.applied);
+  past.written({2}, 1, 0);
+  cp::SnapshotSender snapshots(ctx, members);
+  cp::LogCatchUp catch_up(ctx, past, snapshots);
+  catch_up.begin(test::k3);
+  snapshots.advance();
+  CHECK(sent.empty());
+  catch_up.on_rejected(test::k3, {true, true, {}, {1}, {}});  // it lacks entry 1, too
+  snapshots.advance();
+  CHECK(take<cp::SnapshotChunk>().size() == 1);
 }

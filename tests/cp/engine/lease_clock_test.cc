@@ -1,10 +1,12 @@
 // Expiring keys in CP mode (datatypes/expiry.h).
+#include "cp/engine/lease_clock.h"
+
 #include <doctest/doctest.h>
 
 #include <string>
 #include <vector>
 
-#include "tests/cp/engine/cp_cluster.h"
+#include "tests/cp/engine/rig.h"
 
 using namespace capstan;
 using test::CpCluster;
@@ -189,4 +191,16 @@ TEST_CASE("cp expiry: a clock step to before the upgrade moves no deadline") {
   cluster.clock_errors[1] = 0;
   cluster.run(200);
   CHECK(number(run(cluster, 1, {"pexpiretime", "old"})) == deadline);
+}
+
+TEST_CASE_FIXTURE(test::LeaderRig, "lease clock: a stall does not count; expiry is proposed once") {
+  cp::LeaseClock leases(ctx);
+  leases.tick();
+  apply(LeaseGrantRequest{.ttl = 2, .id = 1});
+  for (int stalls = 1; stalls <= 12; ++stalls) {  // each counts as one election timeout, 250 ms
+    pass(60 * kSecond);
+    leases.tick();
+    leases.propose_expiries();
+    if (stalls != 9) CHECK(raft.log().last_index().value == (stalls < 9 ? 1 : 2));
+  }
 }

@@ -1,11 +1,12 @@
+#include "cp/engine/state_verifier.h"
+
 #include <doctest/doctest.h>
 
 #include <string>
 
 #include "core/util/coding.h"
-#include "cp/engine/engine.h"
 #include "cp/state/state_machine.h"
-#include "tests/cp/engine/cp_cluster.h"
+#include "tests/cp/engine/rig.h"
 
 using namespace capstan;
 using test::CpCluster;
@@ -138,4 +139,16 @@ TEST_CASE("engine: a member that cannot be compared with is no equal one") {
   CHECK(status_of(cluster, leader).errors[0].find("has not been verified for") !=
         std::string::npos);
   CHECK(!status_of(cluster, leader).divergence_alarm);
+}
+
+TEST_CASE_FIXTURE(test::FollowerRig, "state verifier: a replica is damaged once it is outvoted") {
+  cp::StateVerifier verifier(ctx, members, quorum);
+  apply(PutRequest{"k", "v"});
+  verifier.on_applied();
+  for (const MemberId peer : {test::k2, test::k3}) {
+    CHECK(!verifier.damaged());
+    verifier.on_digest(peer, {{1}, ~machine.fingerprint()});
+    CHECK(verifier.tick().alarm.value_or(false) == (peer == test::k3));
+  }
+  CHECK(verifier.damaged());
 }

@@ -1,4 +1,6 @@
 // Members that come and go: the configuration, and engines that change it while they serve.
+#include "cp/engine/reconfiguration.h"
+
 #include <doctest/doctest.h>
 
 #include <algorithm>
@@ -6,7 +8,7 @@
 #include <variant>
 
 #include "cp/raft/config.h"
-#include "tests/cp/engine/cp_cluster.h"
+#include "tests/cp/engine/rig.h"
 #include "tests/cp/raft/raft_builder.h"
 
 using namespace capstan;
@@ -358,4 +360,15 @@ TEST_CASE("members: one that is left out still leads where only it has what the 
   CHECK(raft.role() == cp::Role::kFollower);  // done: the other goes on
   for (int i = 0; i < 200; ++i) raft.tick();
   CHECK(raft.role() == cp::Role::kFollower);
+}
+
+TEST_CASE_FIXTURE(LeaderRig, "reconfiguration: changes start in order and one at a time") {
+  cp::Reconfiguration changes(ctx, members, quorum);
+  for (std::uint64_t sequence = 0; const auto& request : {remove(9), add(4, true), add(5, true)}) {
+    const std::string command = cp::encode_command({ctx.actor, {++sequence}}, "", request);
+    REQUIRE(!changes.enqueue(*cp::decode_command(command)));
+  }
+  CHECK(changes.advance().value().why.reason == Reason::kMemberNotFound);
+  CHECK(!changes.advance());
+  CHECK(raft.config().learners == ids({4}));
 }

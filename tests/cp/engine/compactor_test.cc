@@ -1,9 +1,11 @@
+#include "cp/engine/compactor.h"
+
 #include <doctest/doctest.h>
 
 #include <string>
 
-#include "cp/engine/engine.h"
-#include "tests/cp/engine/cp_cluster.h"
+#include "cp/state/watch_history.h"
+#include "tests/cp/engine/rig.h"
 
 using namespace capstan;
 using test::CpCluster;
@@ -155,4 +157,20 @@ TEST_CASE("engine: history is compacted by rule, also under the next leader") {
   for (int i = 0; i < 10; ++i) cluster.put_now(leader, "k", "later");
   CHECK(cluster.run_until([&] { return compacted(leader) == 16; }));
   CHECK(cluster.wait(cluster.submit(leader, at_revision(16))).outcome == Outcome::kOk);
+}
+
+TEST_CASE_FIXTURE(test::FollowerRig, "compactor: no sweep begins before the checkpoint") {
+  const cp::MvccHistory history(machine.mvcc());
+  const Watches watches(history, {}, [] { return ReplyHeader{}; });
+  cp::RangeScheduler ranges(ctx);
+  cp::Compactor compactor(ctx, log, ranges, watches);
+  for (const char* value : {"a", "b"}) apply(PutRequest{"k", value});
+  apply(CompactRequest{.revision = 3});
+  compactor.hold({3}, {std::move(client()), {}, 0, 2 * kSecond});
+  compactor.sweep();
+  CHECK(!disk.work());
+  CHECK(replies.empty());
+  pass(kSecond);
+  compactor.sweep();
+  CHECK(replies.at(0).reason == Reason::kTimeout);
 }
