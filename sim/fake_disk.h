@@ -1,6 +1,5 @@
-// The disk of every simulation and engine test. Like DiskThread, it has two queues: appends go to
-// the log, and jobs (checkpoints, installs, log reads) go to the backend. Each queue keeps its
-// order.
+// The disk of every simulation and engine test. Like DiskThread, it has two ordered queues: appends
+// go to the log, and jobs (checkpoints, installs, log reads) go to the backend.
 //
 //   manual  Requests wait until the owner calls work().
 //   timed   Requests complete in virtual time. All waiting appends form one group commit. Jobs run
@@ -9,8 +8,7 @@
 // The log is a list in memory. A timed disk can use the real WAL instead. It then also seals the
 // WAL after 10 ms without a write, and prepares spare segments.
 //
-// A crash is the destructor: nothing completes afterwards, and only the durable records are in
-// `log`.
+// A crash is the destructor. Nothing completes afterwards, and `log` has only durable records.
 #pragma once
 
 #include <cstdint>

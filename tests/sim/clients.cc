@@ -323,7 +323,6 @@ void Clients::finish(std::size_t operation, const Reply& reply, Done done) {
     const auto* range = std::get_if<RangeRequest>(&asked.request.body);
     if (range != nullptr && range->revision > 0) counters_.add("old revision read");
     note_what_was_seen(asked);
-    ++acknowledged_;
   }
   if (reply.reason == Reason::kCompacted) counters_.add("refused as compacted");
   counters_.add(asked.op.acknowledged()                 ? "acknowledged"

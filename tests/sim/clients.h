@@ -61,7 +61,6 @@ class Clients {
   std::size_t ask(std::uint32_t client, int node, Request request, Micros timeout, Done done = {});
 
   const std::vector<std::unique_ptr<Asked>>& all() const { return all_; }
-  std::uint64_t acknowledged() const { return acknowledged_; }
   std::string key(std::uint64_t number) const { return "k" + std::to_string(number); }
 
  private:
@@ -81,7 +80,6 @@ class Clients {
   std::vector<std::unique_ptr<Asked>> all_;
   std::size_t budget_ = 400;
   std::size_t open_ = 0;
-  std::uint64_t acknowledged_ = 0;
   std::uint64_t values_ = 0;
   std::uint64_t newest_ = 1;  // revision seen
   bool stopped_ = false;

@@ -5,10 +5,8 @@
 //            the schedule says `late`, arrives all the same long after; a replayed one arrives a
 //            second time, whatever has become of its connection, as long as the receiver lives
 //   block    one direction of one pair swallows everything; blocks of several faults overlap
-//   hole     around a node what is larger than kHoleBytes is lost, and, where the fault says so,
-//   with
-//            it all that is sent behind it until the connection has been silent for E and is made
-//            anew, as TCP has it
+//   hole     around a node, messages above kHoleBytes are lost. If the hole `breaks`, so is all
+//            that follows, as in TCP, until the connection has been silent for E and is redialled
 #pragma once
 
 #include <vector>

@@ -105,7 +105,6 @@ WalOptions SimNode::wal_options(const Identity& identity) {
 void SimNode::start() {
   CAPSTAN_ASSERT(!running());
   begin_life();
-  stopped_because_.clear();
   std::unique_ptr<Directory> root = fs_->directory(kRoot);
   Result<Identity> found = load_identity(*root);
   Identity identity;
@@ -225,7 +224,6 @@ FakeDisk::Host SimNode::disk_host() {
 
 // A process that ends in the middle of one of its own turns is torn down when the turn is over.
 void SimNode::die_of(const Error& error) {
-  stopped_because_ = error.context;
   counters_.add("stopped by an I/O error");
   world_.note(Kind::kCrash, static_cast<std::uint64_t>(number()), 0, 0, error.context);
   dying_ = true;

@@ -1,5 +1,4 @@
-// A node of the simulator: the process of sim/node.h on a file system that can lose and damage
-// data.
+// A node of the simulator: the process of sim/node.h on a file system that can lose data.
 //
 // A turn begins a drawn moment after its first event. It takes the whole inbox or, where the
 // schedule says so, a few tasks of each source, as a loop does that reads a bounded number of bytes
@@ -118,7 +117,6 @@ class SimNode final : public Node {
   MemberId id() const { return self().id; }
   // Of this life: what the log gave back.
   bool impaired_at_start() const { return impaired_at_start_; }
-  const std::string& stopped_because() const { return stopped_because_; }
 
   std::string new_address;  // announced at every start; empty: the node has not moved
 
@@ -166,7 +164,6 @@ class SimNode final : public Node {
   std::map<int, Micros> clock_measured_at_;  // of the connected peers
   bool in_turn_ = false, dying_ = false, stopping_ = false;
   bool impaired_at_start_ = false;
-  std::string stopped_because_;
 };
 
 struct Nodes : std::vector<std::unique_ptr<SimNode>> {

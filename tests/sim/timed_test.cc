@@ -26,12 +26,14 @@ Options calm(Mode mode, int nodes) {
   return options;
 }
 
-// A cluster, one client a node that writes without a pause, and what each saw.
+// A cluster, one client a node that writes without a pause, and what each saw. A CP
+// cluster begins with a leader.
 struct Story {
   Story(std::uint64_t seed, Mode mode, int nodes) : Story(seed, calm(mode, nodes)) {}
   Story(std::uint64_t seed, Options options)
       : cluster(seed, options, counters, hooks()), oracle(cluster.world, counters, cluster.nodes) {
     cluster.start_all();
+    if (options.mode == Mode::kCp) elect();
   }
 
   Cluster::Hooks hooks() {
@@ -115,7 +117,6 @@ TEST_CASE(
   for (std::uint64_t seed = 1; seed <= kSeeds; ++seed) {
     CAPTURE(seed);
     Story story(seed, Mode::kCp, 3);
-    story.elect();
     const int leader = story.leader();
     const std::size_t in_flight = story.put(leader);
     story.cluster.faults->cut({{leader}, story.all_but(leader)});
@@ -136,7 +137,6 @@ TEST_CASE("cp: the majority accepts writes again within 1.5 s of losing its lead
   for (std::uint64_t seed = 1; seed <= kSeeds; ++seed) {
     CAPTURE(seed);
     Story story(seed, Mode::kCp, 3);
-    story.elect();
     const int leader = story.leader();
     const int other = (leader + 1) % 3;
     story.cluster.faults->cut({{leader}, story.all_but(leader)});
@@ -153,7 +153,6 @@ TEST_CASE(
   for (std::uint64_t seed = 1; seed <= kSeeds; ++seed) {
     CAPTURE(seed);
     Story story(seed, Mode::kCp, 3);
-    story.elect();
     const int minority = static_cast<int>(seed % 3);
     const std::vector<int> majority = story.all_but(minority);
     const int cut = story.cluster.faults->cut({{minority}, majority});
@@ -175,7 +174,6 @@ TEST_CASE(
   std::vector<Micros> gaps;
   for (std::uint64_t seed = 1; seed <= kSeeds; ++seed) {
     Story story(seed, Mode::kCp, 3);
-    story.elect();
     const int leader = story.leader();
     const std::vector<int> others = story.all_but(leader);
     for (const int node : others) story.keep_writing(node);
@@ -198,7 +196,6 @@ TEST_CASE("cp: a leader in a hole for large packets is replaced, others write ag
       CAPTURE(seed);
       CAPTURE(breaks);
       Story story(seed, Mode::kCp, seed % 2 == 0 ? 3 : 5);
-      story.elect();
       const int leader = story.leader();
       story.cluster.net->open_hole(leader, story.now() + 60 * kSecond, breaks);
       const Micros hole = story.now();
@@ -220,7 +217,6 @@ TEST_CASE("cp: a leader whose disk hangs hands over, and no write waits long for
   for (std::uint64_t seed = 1; seed <= kSeeds; ++seed) {
     CAPTURE(seed);
     Story story(seed, Mode::kCp, 3);
-    story.elect();
     const int leader = story.leader();
     for (const int node : story.all_but(leader)) story.keep_writing(node);
     story.run_for(200 * kMillisecond);
@@ -253,7 +249,6 @@ TEST_CASE("cp: two members with data and a witness go on without any one of the 
       CAPTURE(seed);
       CAPTURE(role);
       Story story(seed, beside_a_witness());
-      story.elect();
       const auto [leader, other] = with_data(story);
       REQUIRE(leader != 2);
       const int dies = role == 0 ? leader : role == 1 ? other : 2;
@@ -282,7 +277,6 @@ TEST_CASE("cp: a member with data that was away is caught up, and then the other
   for (std::uint64_t seed = 1; seed <= kSeeds; ++seed) {
     CAPTURE(seed);
     Story story(seed, beside_a_witness());
-    story.elect();
     const auto [leader, other] = with_data(story);
     const int cut = story.cluster.faults->cut({{other}, {leader, 2}});
     const Micros alone = story.now();
@@ -307,7 +301,6 @@ TEST_CASE("cp: beside a witness, a disk that hangs holds writes up for a second 
   for (std::uint64_t seed = 1; seed <= kSeeds; ++seed) {
     CAPTURE(seed);
     Story story(seed, beside_a_witness());
-    story.elect();
     const auto [leader, other] = with_data(story);
     story.keep_writing(leader);
     story.run_for(200 * kMillisecond);
@@ -330,7 +323,6 @@ TEST_CASE(
   for (std::uint64_t seed = 1; seed <= kSeeds; ++seed) {
     CAPTURE(seed);
     Story story(seed, Mode::kCp, 3);
-    story.elect();
     const int leader = story.leader();
     const int upstart = static_cast<int>((static_cast<std::uint64_t>(leader) + 1 + seed % 2) % 3);
     for (const int node : story.all_but(-1)) story.keep_writing(node);
