@@ -29,7 +29,13 @@ namespace capstan::sim {
 // The state that all disks of a node share.
 struct Volume {
   // Each level includes the earlier ones (core/storage/disk_space.h).
-  enum class Fill { kNone, kBelowReserve, kCheckpointsWait, kReplicationPaused, kWalWaits };
+  enum class Fill : std::uint8_t {
+    kNone,
+    kBelowReserve,
+    kCheckpointsWait,
+    kReplicationPaused,
+    kWalWaits
+  };
   Fill fill = Fill::kNone;  // survives restarts
   Micros stalled_until = 0;
 };
@@ -43,7 +49,7 @@ struct MemoryLog {
 class FakeDisk final : public Disk {
  public:
   using Completion = std::move_only_function<void()>;
-  enum class Job { kCheckpoint, kAmend, kReadLog, kStage, kInstall, kDropStaged };
+  enum class Job : std::uint8_t { kCheckpoint, kAmend, kReadLog, kStage, kInstall, kDropStaged };
 
   // The surroundings of a timed disk.
   struct Host {

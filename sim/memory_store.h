@@ -26,8 +26,8 @@ struct MemoryStore {
     disk = std::make_unique<FakeDisk>(*base, std::move(host));
     disk->log = std::move(log);
   }
-  void replace_base(MemoryBase::Contents contents) {
-    base = std::make_unique<MemoryBase>(std::move(contents));
+  void replace_base(const MemoryBase::Contents& contents) {
+    base = std::make_unique<MemoryBase>(contents);
     reopen();
   }
   Backup back_up() const { return {base->contents(), disk->recovered(), incarnation}; }

@@ -19,7 +19,7 @@ Result<node::PeerMessage> decode(const node::PeerMessage& sent, const std::strin
   return net::decode_ap(frame);
 }
 
-Network::Network(VirtualTime& time, std::vector<Port*> ports, bool running)
+Network::Network(VirtualTime& time, const std::vector<Port*>& ports, bool running)
     : time_(time), links_(ports.size() * ports.size()), blocks_(links_.size()) {
   for (Port* port : ports) ends_.push_back({port, running});
 }

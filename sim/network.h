@@ -53,7 +53,7 @@ class Network {
 
  protected:
   // `running`: the initial state of all nodes. Links are dialled only after started().
-  Network(VirtualTime& time, std::vector<Port*> ports, bool running);
+  Network(VirtualTime& time, const std::vector<Port*>& ports, bool running);
 
   virtual Micros dial_time(int a, int b) = 0;
   virtual Micros silence_timeout() = 0;

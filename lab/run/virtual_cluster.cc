@@ -27,8 +27,8 @@ MemberId member_at(int node) { return {static_cast<std::uint64_t>(node) + 1}; }
 
 class VirtualCluster::Network final : public sim::Network {
  public:
-  Network(VirtualCluster& cluster, std::vector<sim::Port*> ports)
-      : sim::Network(cluster.time_, std::move(ports), true),
+  Network(VirtualCluster& cluster, const std::vector<sim::Port*>& ports)
+      : sim::Network(cluster.time_, ports, true),
         cluster_(cluster),
         ways_(std::size_t{cluster.size()} * cluster.size()) {}
 
@@ -176,7 +176,7 @@ VirtualCluster::VirtualCluster(VirtualTime& time, VirtualClusterOptions options)
   for (std::uint32_t i = 0; i < size(); ++i) {
     ports[i] = nodes_.emplace_back(std::make_unique<Node>(*this, i)).get();
   }
-  network_ = std::make_unique<Network>(*this, std::move(ports));
+  network_ = std::make_unique<Network>(*this, ports);
   for (const auto& node : nodes_) node->connect(*network_);
   for (const auto& node : nodes_) node->start();
   for (const auto& node : nodes_) network_->started(node->number());

@@ -17,7 +17,7 @@ Cluster::Cluster(std::uint64_t seed, Options drawn, Counters& counts, Hooks hook
     nodes.back()->drift(drift);
     ports.push_back(nodes.back().get());
   }
-  net = std::make_unique<SimNet>(world, options, counters, std::move(ports));
+  net = std::make_unique<SimNet>(world, options, counters, ports);
   for (auto& node : nodes) node->connect(*net);
   faults = std::make_unique<Faults>(world, options, counters, nodes, *net, std::move(hooks.whole));
 }
