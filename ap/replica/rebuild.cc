@@ -88,7 +88,7 @@ void Rebuild::restore(const std::string& key, const Cell& salvaged) {
     const bool occupied = now && now->siblings.live();
     if (one.value && is_missing(one.dot) &&
         (!occupied || (is_about_users(key) && *one.value > text_of(*now)))) {
-      writer_.assign(key, *one.value);
+      writer_.assign(key, std::optional(one.value));
     }
   }
 }
