@@ -39,8 +39,9 @@ class VirtualCluster::Network final : public sim::Network {
     if (!linked(from, to) || blocked(from, to)) return 0;
     Direction& way = ways_[index(from, to)];
     const std::string frame = sim::encode(message);
+    if (way.hole && frame.size() > kHoleBytes) return frame.size();
     Result<node::PeerMessage> decoded = sim::decode(message, frame);
-    if (!decoded || (way.hole && frame.size() > kHoleBytes)) return frame.size();
+    if (!decoded) return frame.size();
     const Micros transit = round_trip(from, to) / 2 + cluster_.rng_.between(kFrameMin, kFrameMax);
     way.last_arrival = std::max(way.last_arrival, cluster_.now() + transit);
     cluster_.time_.at(way.last_arrival, [this, from, to, m = *std::move(decoded),
