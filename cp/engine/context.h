@@ -94,8 +94,8 @@ struct Context {
   template <class F>
   auto guard(F function) const {
     return [alive = std::weak_ptr<char>(lifetime),
-            function = std::move(function)](auto... args) mutable {
-      if (!alive.expired()) function(std::move(args)...);
+            function = std::move(function)](auto&&... args) mutable {
+      if (!alive.expired()) function(std::forward<decltype(args)>(args)...);
     };
   }
 };
