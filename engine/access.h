@@ -26,13 +26,15 @@
 #include "core/api/request.h"
 #include "core/util/cluster_version.h"
 #include "engine/auth.h"
+#include "engine/request_traits.h"
 
 namespace capstan {
 
 using KeysOfLease = std::function<std::vector<std::string>(std::int64_t lease)>;
 
-// To be asked while auth is on. A visitor of RequestBody. It has no default case, so a request type
-// without a declared permission does not compile.
+// To be asked while auth is on. A visitor of RequestBody. It applies the type's traits entry,
+// unless the type has an overload. A type whose entry needs an overload does not compile without
+// one.
 class AccessCheck {
  public:
   using Denied = std::optional<Refusal>;
@@ -42,8 +44,21 @@ class AccessCheck {
               ClusterVersion rules = ClusterVersion::kNewest)
       : auth_(auth), keys_of_(keys_of), who_(who), rules_(rules) {}
 
+  template <class T>
+  Denied operator()(const T& request) const {
+    constexpr RequestTraits kOfType = kTraits<T>;
+    static_assert(kOfType.access != traits::kByAction);
+    if constexpr (kOfType.access == traits::kItsKeys) {
+      static_assert(kOfType.effect != traits::kMayWrite);
+      const auto& keys = keys_of_request(request);
+      return kOfType.effect == traits::kWrites ? auth_.must_write(who_, keys)
+                                               : auth_.must_read(who_, keys);
+    }
+    if (kOfType.access == traits::kRoot) return auth_.must_be_root(who_);
+    if (kOfType.access == traits::kReadAllKeys) return reads_all();
+    return kOfType.access == traits::kPublic ? std::nullopt : logged_in();
+  }
   Denied operator()(std::monostate) const { return std::nullopt; }
-  Denied operator()(const RangeRequest& r) const { return auth_.must_read(who_, r.range); }
   Denied operator()(const PutRequest& r) const { return put(r.key, r.prev_kv, r.lease); }
   Denied operator()(const DeleteRangeRequest& r) const;
   Denied operator()(const TxnRequest& r) const;
@@ -54,33 +69,13 @@ class AccessCheck {
   Denied operator()(const AlarmRequest& r) const {
     return r.action == AlarmRequest::Action::kList ? std::nullopt : auth_.must_be_root(who_);
   }
-  Denied operator()(const MemberChangeRequest&) const { return auth_.must_be_root(who_); }
   Denied operator()(const KeyspaceRequest& r) const {
     return r.action == KeyspaceRequest::Action::kList ? auth_.must_be_known(who_)
                                                       : auth_.must_be_root(who_);
   }
-  Denied operator()(const KeyspaceStep&) const { return auth_.must_be_root(who_); }
-  Denied operator()(const HashRequest&) const { return auth_.must_be_root(who_); }
-  Denied operator()(const DefragmentRequest&) const { return auth_.must_be_root(who_); }
-  Denied operator()(const ConflictsRequest&) const { return reads_all(); }
-  Denied operator()(const ExplainRequest& r) const { return auth_.must_read(who_, {r.key, ""}); }
-
-  Denied operator()(const AuthenticateRequest&) const { return std::nullopt; }
-  Denied operator()(const MoveLeaderRequest&) const { return std::nullopt; }
   Denied operator()(const StatusRequest& r) const {
     return r.needs_login ? logged_in() : std::nullopt;
   }
-  Denied operator()(const MembersRequest&) const { return std::nullopt; }
-
-  Denied operator()(const BooksRequest&) const { return logged_in(); }
-  Denied operator()(const CompactRequest&) const { return logged_in(); }
-  Denied operator()(const EpisodesRequest&) const { return logged_in(); }
-  Denied operator()(const FatesRequest&) const { return logged_in(); }
-  Denied operator()(const LeaseGrantRequest&) const { return logged_in(); }
-  Denied operator()(const LeaseKeepAliveRequest&) const { return logged_in(); }
-  Denied operator()(const LeasesRequest&) const { return logged_in(); }
-  Denied operator()(const OutcomeRequest&) const { return logged_in(); }
-  Denied operator()(const SessionRequest&) const { return logged_in(); }
 
  protected:
   Denied put(ByteView key, bool prev_kv, std::int64_t lease) const;

@@ -15,6 +15,7 @@
 #include "datatypes/data_json.h"
 #include "datatypes/element.h"
 #include "datatypes/json_path.h"
+#include "engine/request_traits.h"
 
 namespace capstan {
 namespace {
@@ -60,9 +61,12 @@ Problem check_key(const std::string& key) {
   return std::nullopt;
 }
 
-Problem check(const RangeRequest& r) { return check_key(r.range.key); }
-Problem check(const DeleteRangeRequest& r) { return check_key(r.range.key); }
-Problem check(const ExplainRequest& r) { return check_key(r.key); }
+// The default for a request type without an overload.
+template <class T>
+Problem check(const T& r) {
+  if constexpr (kTraits<T>.scope == traits::kKeys) return check_key(keys_of_request(r).key);
+  return std::nullopt;
+}
 Problem check(const PutRequest& r) {
   if (Problem bad = check_key(r.key)) return bad;
   if (r.ignore_value && !r.value.empty()) {
@@ -334,12 +338,7 @@ std::optional<Refusal> check_request(const RequestBody& body) {
                                           " bytes; the limit is " +
                                           std::to_string(kRequestBytesMax)};
   }
-  return std::visit(
-      [](const auto& r) -> Problem {
-        if constexpr (requires { check(r); }) return check(r);
-        return std::nullopt;
-      },
-      body);
+  return std::visit([](const auto& r) { return check(r); }, body);
 }
 
 }  // namespace capstan

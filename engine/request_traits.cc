@@ -22,32 +22,24 @@ bool writes(const std::vector<RequestOp>& ops) {
   });
 }
 
+bool writes(const TxnRequest& txn) { return writes(txn.success) || writes(txn.failure); }
+bool writes(const AlarmRequest& alarm) { return alarm.action != AlarmRequest::Action::kList; }
+bool writes(const AuthRequest& auth) { return auth.action < AuthRequest::Action::kStatus; }
+bool writes(const KeyspaceRequest& keyspace) {
+  using enum KeyspaceRequest::Action;
+  return keyspace.action != kList && keyspace.action != kOrphans && keyspace.action != kObstacles &&
+         keyspace.action != kCertificates;
+}
+
 }  // namespace
 
 bool is_write(const RequestBody& body) {
-  if (const auto* alarm = std::get_if<AlarmRequest>(&body)) {
-    return alarm->action != AlarmRequest::Action::kList;
-  }
-  if (const auto* txn = std::get_if<TxnRequest>(&body)) {
-    return writes(txn->success) || writes(txn->failure);
-  }
-  if (const auto* auth = std::get_if<AuthRequest>(&body)) {
-    return auth->action < AuthRequest::Action::kStatus;
-  }
-  if (const auto* keyspace = std::get_if<KeyspaceRequest>(&body)) {
-    using enum KeyspaceRequest::Action;
-    return keyspace->action != kList && keyspace->action != kOrphans &&
-           keyspace->action != kObstacles && keyspace->action != kCertificates;
-  }
-  return std::holds_alternative<PutRequest>(body) || std::holds_alternative<KeyspaceStep>(body) ||
-         std::holds_alternative<DeleteRangeRequest>(body) ||
-         std::holds_alternative<CompactRequest>(body) ||
-         std::holds_alternative<LeaseGrantRequest>(body) ||
-         std::holds_alternative<LeaseRevokeRequest>(body) ||
-         std::holds_alternative<LeaseKeepAliveRequest>(body) ||
-         std::holds_alternative<MoveLeaderRequest>(body) ||
-         std::holds_alternative<OutcomeRequest>(body) ||
-         std::holds_alternative<MemberChangeRequest>(body);
+  return std::visit(
+      []<class T>(const T& request) {
+        if constexpr (kTraits<T>.effect == traits::kMayWrite) return writes(request);
+        return kTraits<T>.effect == traits::kWrites;
+      },
+      body);
 }
 
 }  // namespace capstan

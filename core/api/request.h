@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "core/api/keyspace.h"
+#include "core/api/traits.h"
 #include "core/util/time.h"
 #include "core/util/types.h"
 
@@ -313,6 +314,7 @@ struct SessionRequest {
 
 // ---- A request ----------------------------------------------------------------------------------
 
+// Add a new type at the end: the order of the types that CP logs is stored (cp/state/command.h).
 using RequestBody =
     std::variant<RangeRequest, PutRequest, DeleteRangeRequest, TxnRequest, StatusRequest,
                  MembersRequest, ConflictsRequest, BooksRequest, CompactRequest, HashRequest,
@@ -321,6 +323,56 @@ using RequestBody =
                  AlarmRequest, MemberChangeRequest, AuthRequest, AuthenticateRequest,
                  OutcomeRequest, SessionRequest, ExplainRequest, EpisodesRequest, FatesRequest,
                  KeyspaceRequest, KeyspaceStep>;
+
+// One entry for each type of RequestBody. A type without an entry does not compile.
+namespace traits {
+template <class T>
+constexpr RequestTraits entry() = delete;
+#define CAPSTAN_REQUEST(Type, ...)        \
+  template <>                             \
+  constexpr RequestTraits entry<Type>() { \
+    return {__VA_ARGS__};                 \
+  }                                       \
+  static_assert(true)
+CAPSTAN_REQUEST(RangeRequest, kReads, kKeys, kItsKeys, kCpQuorum, kInAp, kGet);
+CAPSTAN_REQUEST(PutRequest, kWrites, kKeys, kItsKeys, kCpQuorum, kInAp, kPut);
+CAPSTAN_REQUEST(DeleteRangeRequest, kWrites, kKeys, kItsKeys, kCpQuorum, kInAp, kDelete);
+CAPSTAN_REQUEST(TxnRequest, kMayWrite, kKeys, kItsKeys, kCpQuorum, kInAp, kTxn);
+CAPSTAN_REQUEST(StatusRequest, kReads, kNode, kByAction, kNotInCp, kNotInAp, kOther);
+CAPSTAN_REQUEST(MembersRequest, kReads, kNode, kPublic, kNotInCp, kNotInAp, kOther);
+CAPSTAN_REQUEST(ConflictsRequest, kReads, kGroup, kReadAllKeys, kNotInCp, kInAp, kOther);
+CAPSTAN_REQUEST(BooksRequest, kReads, kGroup, kLogin, kNotInCp, kInAp, kOther);
+CAPSTAN_REQUEST(CompactRequest, kWrites, kRaftLog, kLogin, kCpQuorum, kNotInAp, kCompact);
+CAPSTAN_REQUEST(HashRequest, kReads, kGroup, kRoot, kCpLocal, kNotInAp, kOther);
+CAPSTAN_REQUEST(LeaseGrantRequest, kWrites, kGroup, kLogin, kCpQuorum, kInAp, kLease);
+CAPSTAN_REQUEST(LeaseRevokeRequest, kWrites, kGroup, kItsKeys, kCpQuorum, kInAp, kLease);
+CAPSTAN_REQUEST(LeaseKeepAliveRequest, kWrites, kGroup, kLogin, kCpQuorum, kInAp, kLease);
+CAPSTAN_REQUEST(LeaseTimeToLiveRequest, kReads, kGroup, kItsKeys, kCpQuorum, kInAp, kOther);
+CAPSTAN_REQUEST(LeasesRequest, kReads, kGroup, kLogin, kCpQuorum, kInAp, kOther);
+CAPSTAN_REQUEST(MoveLeaderRequest, kWrites, kGroup, kPublic, kCpLocal, kNotInAp, kOther);
+CAPSTAN_REQUEST(DefragmentRequest, kReads, kGroup, kRoot, kCpLocal, kInAp, kOther);
+CAPSTAN_REQUEST(AlarmRequest, kMayWrite, kRaftLog, kByAction, kCpQuorum, kInAp, kOther);
+CAPSTAN_REQUEST(MemberChangeRequest, kWrites, kGroup, kRoot, kCpQuorum, kInAp, kOther);
+CAPSTAN_REQUEST(AuthRequest, kMayWrite, kUsers, kByAction, kCpQuorum, kInAp, kOther);
+CAPSTAN_REQUEST(AuthenticateRequest, kReads, kUsers, kPublic, kCpQuorum, kInAp, kOther);
+CAPSTAN_REQUEST(OutcomeRequest, kWrites, kRaftLog, kLogin, kCpQuorum, kNotInAp, kOther);
+CAPSTAN_REQUEST(SessionRequest, kReads, kGroup, kLogin, kNotInCp, kInAp, kOther);
+CAPSTAN_REQUEST(ExplainRequest, kReads, kKeys, kItsKeys, kNotInCp, kInAp, kOther);
+CAPSTAN_REQUEST(EpisodesRequest, kReads, kGroup, kLogin, kNotInCp, kInAp, kOther);
+CAPSTAN_REQUEST(FatesRequest, kReads, kGroup, kLogin, kNotInCp, kInAp, kOther);
+CAPSTAN_REQUEST(KeyspaceRequest, kMayWrite, kRaftLog, kByAction, kCpLocal, kNotInAp, kOther);
+CAPSTAN_REQUEST(KeyspaceStep, kWrites, kGroup, kRoot, kCpQuorum, kNotInAp, kOther);
+#undef CAPSTAN_REQUEST
+}  // namespace traits
+
+template <class T>
+inline constexpr RequestTraits kTraits = traits::entry<T>();
+
+template <class... Types>
+const RequestTraits& traits_of(const std::variant<Types...>& body) {
+  static constexpr std::array kTable{kTraits<Types>...};
+  return kTable[body.index()];
+}
 
 struct Request {
   RequestBody body;

@@ -1,6 +1,8 @@
 // One visitor of a variant from several lambdas.
 #pragma once
 
+#include <concepts>
+
 namespace capstan {
 
 template <class... Fs>
@@ -9,5 +11,8 @@ struct Overloaded : Fs... {
 };
 template <class... Fs>
 Overloaded(Fs...) -> Overloaded<Fs...>;
+
+template <class T, class... Types>
+concept OneOf = (std::same_as<T, Types> || ...);
 
 }  // namespace capstan

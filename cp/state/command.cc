@@ -1,6 +1,7 @@
 #include "cp/state/command.h"
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "core/util/check.h"
@@ -207,19 +208,7 @@ RequestOp decode_op(Reader& in, std::size_t depth) {
       return {decode_data(in)};
     case Kind::kEmpty:
       return {};
-    case Kind::kCompact:
-    case Kind::kLeaseGrant:
-    case Kind::kLeaseRevoke:
-    case Kind::kLeaseKeepAlive:
-    case Kind::kLeaseTime:
-    case Kind::kLeaseExpiry:
-    case Kind::kAlarm:
-    case Kind::kMemberChange:
-    case Kind::kAuth:
-    case Kind::kOutcome:
-    case Kind::kKeyspace:
-    case Kind::kKeyspaceStep:
-    case Kind::kWallTime:
+    default:
       break;  // not within a transaction
   }
   in.reject();
@@ -360,6 +349,65 @@ OutcomeRequest decode_outcome(Reader& in) {
   return outcome;
 }
 
+void encode(std::string& out, const CompactRequest& compact) { put_signed(out, compact.revision); }
+void encode(std::string& out, const LeaseGrantRequest& grant) {
+  put_signed(out, grant.id);
+  put_signed(out, grant.ttl);
+}
+void encode(std::string& out, const LeaseRevokeRequest& revoke) { put_signed(out, revoke.id); }
+void encode(std::string& out, const LeaseKeepAliveRequest& keep) { put_signed(out, keep.id); }
+void encode(std::string& out, const KeyspaceRequest& keyspace) { put_change(out, keyspace); }
+void encode(std::string& out, const KeyspaceStep& step) { put_step(out, step); }
+
+template <class T>
+T decode_number(Reader& in) {
+  return T{read_signed(in)};
+}
+
+// The stored kind and the decoder of each type of CommandBody. A type without them does not
+// compile. Kinds 21 and 22 are taken by the limits.
+template <class T>
+struct Codec {
+  Kind kind;
+  T (*decode)(Reader&);
+};
+constexpr std::tuple kCodecs{
+    Codec{Kind::kPut, decode_put},
+    Codec{Kind::kDelete, decode_delete},
+    Codec{Kind::kTxn, +[](Reader& in) { return decode_txn(in, 1, false); }},
+    Codec{Kind::kCompact, decode_number<CompactRequest>},
+    Codec{Kind::kLeaseGrant, decode_grant},
+    Codec{Kind::kLeaseRevoke, decode_number<LeaseRevokeRequest>},
+    Codec{Kind::kLeaseKeepAlive, decode_number<LeaseKeepAliveRequest>},
+    Codec{Kind::kLeaseTime, decode_time},
+    Codec{Kind::kLeaseExpiry, decode_expiry},
+    Codec{Kind::kAlarm, decode_alarm},
+    Codec{Kind::kMemberChange, decode_change},
+    Codec{Kind::kAuth, decode_auth},
+    Codec{Kind::kOutcome, decode_outcome},
+    Codec{Kind::kKeyspace, read_change},
+    Codec{Kind::kKeyspaceStep, read_step},
+    Codec{Kind::kWallTime, decode_wall_time},
+};
+template <class T>
+constexpr Codec<T> kCodec = std::get<Codec<T>>(kCodecs);
+
+template <class T, class... Types>
+void encode_body(std::string& out, const T& body, std::type_identity<std::variant<Types...>>) {
+  constexpr bool kLogged = OneOf<T, Types...>;
+  CAPSTAN_ASSERT(kLogged);
+  if constexpr (kLogged) {
+    if (!std::same_as<T, TxnRequest>) put_kind(out, kCodec<T>.kind);
+    encode(out, body);
+  }
+}
+
+// False if `kind` is unknown.
+template <class... Types>
+bool decode_body(Reader& in, Kind kind, std::variant<Types...>& body) {
+  return ((kind == kCodec<Types>.kind && (body = kCodec<Types>.decode(in), true)) || ...);
+}
+
 void put_head(std::string& out, const WriteId& id, ByteView request_id,
               const std::optional<Principal>& who, Epoch knows = {1}) {
   const std::uint8_t format = who ? kFormatWithWho : kCommandFormat;
@@ -424,48 +472,10 @@ std::string encode_command(const WriteId& id, ByteView request_id, const Request
   if (put != nullptr) out.reserve(48 + request_id.size() + put->key.size() + put->value.size());
   put_head(out, id, request_id, who, knows);
   if (limits) put_limits(out, *limits);
-  if (put != nullptr) {
-    put_kind(out, Kind::kPut);
-    encode(out, view_of(*put));
-  } else if (const auto* erase = std::get_if<DeleteRangeRequest>(&body)) {
-    put_kind(out, Kind::kDelete);
-    encode(out, *erase);
-  } else if (const auto* compact = std::get_if<CompactRequest>(&body)) {
-    put_kind(out, Kind::kCompact);
-    put_signed(out, compact->revision);
-  } else if (const auto* alarm = std::get_if<AlarmRequest>(&body)) {
-    put_kind(out, Kind::kAlarm);
-    encode(out, *alarm);
-  } else if (const auto* change = std::get_if<MemberChangeRequest>(&body)) {
-    put_kind(out, Kind::kMemberChange);
-    encode(out, *change);
-  } else if (const auto* auth = std::get_if<AuthRequest>(&body)) {
-    put_kind(out, Kind::kAuth);
-    encode(out, *auth);
-  } else if (const auto* outcome = std::get_if<OutcomeRequest>(&body)) {
-    put_kind(out, Kind::kOutcome);
-    encode(out, *outcome);
-  } else if (const auto* keyspace = std::get_if<KeyspaceRequest>(&body)) {
-    put_kind(out, Kind::kKeyspace);
-    put_change(out, *keyspace);
-  } else if (const auto* step = std::get_if<KeyspaceStep>(&body)) {
-    put_kind(out, Kind::kKeyspaceStep);
-    put_step(out, *step);
-  } else if (const auto* grant = std::get_if<LeaseGrantRequest>(&body)) {
-    put_kind(out, Kind::kLeaseGrant);
-    put_signed(out, grant->id);
-    put_signed(out, grant->ttl);
-  } else if (const auto* revoke = std::get_if<LeaseRevokeRequest>(&body)) {
-    put_kind(out, Kind::kLeaseRevoke);
-    put_signed(out, revoke->id);
-  } else if (const auto* keep = std::get_if<LeaseKeepAliveRequest>(&body)) {
-    put_kind(out, Kind::kLeaseKeepAlive);
-    put_signed(out, keep->id);
-  } else {
-    const auto* txn = std::get_if<TxnRequest>(&body);
-    CAPSTAN_ASSERT(txn != nullptr);
-    encode(out, *txn);
-  }
+  constexpr std::type_identity<CommandBody> kCommands;
+  std::visit(Overloaded{[&](const PutRequest& r) { encode_body(out, view_of(r), kCommands); },
+                        [&](const auto& r) { encode_body(out, r, kCommands); }},
+             body);
   return out;
 }
 
@@ -500,58 +510,10 @@ std::optional<Command> decode_command(ByteView bytes) {
   Reader in(bytes);
   Command command;
   const Kind kind = read_command_head(in, command);
-  switch (kind) {
-    case Kind::kPut:
-      command.body = decode_put(in);
-      break;
-    case Kind::kDelete:
-      command.body = decode_delete(in);
-      break;
-    case Kind::kTxn:
-    case Kind::kTxnInOrder:
-      command.body = decode_txn(in, 1, kind == Kind::kTxnInOrder);
-      break;
-    case Kind::kCompact:
-      command.body = CompactRequest{.revision = read_signed(in)};
-      break;
-    case Kind::kLeaseGrant:
-      command.body = decode_grant(in);
-      break;
-    case Kind::kLeaseRevoke:
-      command.body = LeaseRevokeRequest{read_signed(in)};
-      break;
-    case Kind::kLeaseKeepAlive:
-      command.body = LeaseKeepAliveRequest{read_signed(in)};
-      break;
-    case Kind::kLeaseTime:
-      command.body = decode_time(in);
-      break;
-    case Kind::kLeaseExpiry:
-      command.body = decode_expiry(in);
-      break;
-    case Kind::kAlarm:
-      command.body = decode_alarm(in);
-      break;
-    case Kind::kMemberChange:
-      command.body = decode_change(in);
-      break;
-    case Kind::kAuth:
-      command.body = decode_auth(in);
-      break;
-    case Kind::kOutcome:
-      command.body = decode_outcome(in);
-      break;
-    case Kind::kKeyspace:
-      command.body = read_change(in);
-      break;
-    case Kind::kKeyspaceStep:
-      command.body = read_step(in);
-      break;
-    case Kind::kWallTime:
-      command.body = decode_wall_time(in);
-      break;
-    default:
-      in.reject();
+  if (kind == Kind::kTxnInOrder) {
+    command.body = decode_txn(in, 1, true);
+  } else if (!decode_body(in, kind, command.body)) {
+    in.reject();
   }
   if (!in.done()) return std::nullopt;
   return command;

@@ -8,6 +8,7 @@
 
 #include <optional>
 #include <string>
+#include <type_traits>
 #include <variant>
 
 #include "core/api/request.h"
@@ -48,6 +49,29 @@ struct WallTime {
 };
 inline constexpr Micros kWallTimeMax = Micros{1} << 60;
 
+// Appends to the variant `Body` each request type that CP logs and that `Body` lacks.
+template <class Body, class Requests>
+struct WithLoggedRequests {
+  using Type = Body;
+};
+template <class... Listed, class Next, class... Rest>
+struct WithLoggedRequests<std::variant<Listed...>, std::variant<Next, Rest...>> {
+  static constexpr bool kAppends = kTraits<Next>.cp == traits::kCpQuorum &&
+                                   kTraits<Next>.effect != traits::kReads &&
+                                   !OneOf<Next, PutRequest, Listed...>;
+  using Type = typename WithLoggedRequests<
+      std::conditional_t<kAppends, std::variant<Listed..., Next>, std::variant<Listed...>>,
+      std::variant<Rest...>>::Type;
+};
+
+// The row of a request ID stores the index of the command's type, so the order must not change.
+using CommandBody = WithLoggedRequests<
+    std::variant<PutView, DeleteRangeRequest, TxnRequest, CompactRequest, LeaseGrantRequest,
+                 LeaseRevokeRequest, LeaseKeepAliveRequest, LeaseTime, LeaseExpiry, AlarmRequest,
+                 MemberChangeRequest, AuthRequest, OutcomeRequest, KeyspaceRequest, KeyspaceStep,
+                 WallTime>,
+    RequestBody>::Type;
+
 // Views into the bytes it was decoded from. A change of members only travels so, from the node that
 // was asked to the leader; what the log gets is the configuration that follows.
 struct Command {
@@ -56,11 +80,7 @@ struct Command {
   std::optional<Principal> who = {};
   Epoch knows{1};  // the latest of a keyspace that its node knew of
   std::optional<RequestLimits> limits = {};  // see cp/state/command_budget.h
-  std::variant<PutView, DeleteRangeRequest, TxnRequest, CompactRequest, LeaseGrantRequest,
-               LeaseRevokeRequest, LeaseKeepAliveRequest, LeaseTime, LeaseExpiry, AlarmRequest,
-               MemberChangeRequest, AuthRequest, OutcomeRequest, KeyspaceRequest, KeyspaceStep,
-               WallTime>
-      body;
+  CommandBody body;
 };
 
 // See engine/request_cost.h.
@@ -71,7 +91,7 @@ bool puts_something(const TxnRequest& txn);
 // True if it matters to a branch what time it is.
 bool counts_time(const TxnRequest& txn);
 
-// `body` is a write (core/api/request.h, is_write; asserted), of a lease's grant with its id and a time
+// `body` is a write (is_write(); asserted), of a lease's grant with its id and a time
 // to live within the limits. Whether a compaction is physical is no part of it: that concerns only
 // the node that was asked. `limits` requires cluster version 2.
 std::string encode_command(const WriteId& id, ByteView request_id, const RequestBody& body,

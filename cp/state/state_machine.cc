@@ -250,69 +250,65 @@ void StateMachine::apply_body(const Command& command, Term term, const Answerer*
     return;
   }
   if ((out.refusal = alarms_.refusal(command))) return;
-  if (const auto* put = std::get_if<PutView>(&command.body)) {
-    if ((out.refusal = check_put(mvcc_, leases_, *put))) return;
-    mvcc_.begin();
-    PutView write = *put;
-    write.prev_kv = put->prev_kv && answers;
-    out.body = put_key(mvcc_, leases_, write);
-  } else if (has_budget(command)) {
+  const auto budgeted = [&] {
     CommandBudget budget(command.limits, answers,
                          answerer != nullptr ? answerer->limits : RequestLimits());
     run_undoable(command, budget, out);
-    return out.refusal ? mvcc_.roll_back() : mvcc_.commit();
-  } else if (const auto* compact = std::get_if<CompactRequest>(&command.body)) {
-    if (!(out.refusal = mvcc_.compact(compact->revision))) out.body = CompactResult{};
-    return;
-  } else if (const auto* alarm = std::get_if<AlarmRequest>(&command.body)) {
-    // One that is gone could never take back what it raised.
-    const bool gone = std::ranges::find(removed_, alarm->member) != removed_.end();
-    out.body = gone ? AlarmResult{} : alarms_.apply(*alarm);
-    return;
-  } else if (const auto* auth = std::get_if<AuthRequest>(&command.body)) {
-    if (!(out.refusal = auth_.apply(*auth))) out.body = AuthResult{};
-    return;
-  } else if (const auto* outcome = std::get_if<OutcomeRequest>(&command.body)) {
-    out.body = decide(command, *outcome);
-    return;
-  } else if (const auto* keyspace = std::get_if<KeyspaceRequest>(&command.body)) {
-    if (!(out.refusal = keyspaces_.apply(*keyspace))) {
-      out.body = keyspaces_.answer(*keyspace);
-    }
-    return;
-  } else if (const auto* step = std::get_if<KeyspaceStep>(&command.body)) {
-    out.refusal = keyspaces_.apply(*step, command.id.actor);
-    return;
-  } else {
-    out.refusal = apply_lease(command, term, out.body);
-    return;
-  }
-  mvcc_.end();
-}
-
-std::optional<Refusal> StateMachine::apply_lease(const Command& command, Term term,
-                                                 ReplyBody& out) {
-  if (const auto* time = std::get_if<LeaseTime>(&command.body)) {
-    leases_.tell_time(time->time);
-  } else if (const auto* wall = std::get_if<WallTime>(&command.body)) {
-    mvcc_.clock().apply(*wall, leases_.facts().time, mvcc_.moments().any());
-  } else if (const auto* grant = std::get_if<LeaseGrantRequest>(&command.body)) {
-    if (auto refusal = leases_.grant(*grant)) return refusal;
-    out = LeaseGrantResult{grant->id, grant->ttl};
-  } else if (const auto* keep = std::get_if<LeaseKeepAliveRequest>(&command.body)) {
-    out = LeaseKeepAliveResult{keep->id, leases_.renew(keep->id)};
-  } else if (const auto* revoke = std::get_if<LeaseRevokeRequest>(&command.body)) {
-    if (!leases_.holds(revoke->id)) return no_lease(revoke->id);
-    end_lease(revoke->id);
-    out = LeaseRevokeResult{};
-  } else {
-    const auto& expiry = std::get<LeaseExpiry>(command.body);
-    const std::optional<Leases::Lease> lease = leases_.find(expiry.id);
-    if (expiry.term == term && lease && lease->generation == expiry.generation) {
-      end_lease(expiry.id);
-    }
-  }
-  return std::nullopt;
+    out.refusal ? mvcc_.roll_back() : mvcc_.commit();
+  };
+  // No default case: a command type without a handler does not compile.
+  const Overloaded handlers{
+      [&](PutView put) {
+        if ((out.refusal = check_put(mvcc_, leases_, put))) return;
+        mvcc_.begin();
+        put.prev_kv = put.prev_kv && answers;
+        out.body = put_key(mvcc_, leases_, put);
+        mvcc_.end();
+      },
+      [&](const DeleteRangeRequest&) { budgeted(); },
+      [&](const TxnRequest&) { budgeted(); },
+      [&](const CompactRequest& compact) {
+        if (!(out.refusal = mvcc_.compact(compact.revision))) out.body = CompactResult{};
+      },
+      [&](const AlarmRequest& alarm) {
+        // One that is gone could never take back what it raised.
+        const bool gone = std::ranges::find(removed_, alarm.member) != removed_.end();
+        out.body = gone ? AlarmResult{} : alarms_.apply(alarm);
+      },
+      [&](const MemberChangeRequest&) {},
+      [&](const AuthRequest& auth) {
+        if (!(out.refusal = auth_.apply(auth))) out.body = AuthResult{};
+      },
+      [&](const OutcomeRequest& outcome) { out.body = decide(command, outcome); },
+      [&](const KeyspaceRequest& keyspace) {
+        if (!(out.refusal = keyspaces_.apply(keyspace))) out.body = keyspaces_.answer(keyspace);
+      },
+      [&](const KeyspaceStep& step) { out.refusal = keyspaces_.apply(step, command.id.actor); },
+      [&](const LeaseTime& time) { leases_.tell_time(time.time); },
+      [&](const WallTime& wall) {
+        mvcc_.clock().apply(wall, leases_.facts().time, mvcc_.moments().any());
+      },
+      [&](const LeaseGrantRequest& grant) {
+        if (!(out.refusal = leases_.grant(grant))) out.body = LeaseGrantResult{grant.id, grant.ttl};
+      },
+      [&](const LeaseKeepAliveRequest& keep) {
+        out.body = LeaseKeepAliveResult{keep.id, leases_.renew(keep.id)};
+      },
+      [&](const LeaseRevokeRequest& revoke) {
+        if (!leases_.holds(revoke.id)) {
+          out.refusal = no_lease(revoke.id);
+          return;
+        }
+        end_lease(revoke.id);
+        out.body = LeaseRevokeResult{};
+      },
+      [&](const LeaseExpiry& expiry) {
+        const std::optional<Leases::Lease> lease = leases_.find(expiry.id);
+        if (expiry.term == term && lease && lease->generation == expiry.generation) {
+          end_lease(expiry.id);
+        }
+      }};
+  std::visit(handlers, command.body);
 }
 
 void StateMachine::end_lease(std::int64_t id) {
@@ -417,28 +413,23 @@ std::optional<Applied> StateMachine::recall(const Command& command) const {
   } else if (kind != command.body.index()) {
     out.refusal =
         Refusal{Reason::kInvalid, "this request ID was already used for a different request"};
-  } else if (kind == 0) {
-    out.body = PutResult{};
-  } else if (kind == 1) {
-    out.body = DeleteRangeResult{static_cast<std::int64_t>(detail), {}};
-  } else if (kind == 2) {
-    out.body = TxnResult{detail != 0, {}};
-  } else if (kind == 3) {
-    out.body = CompactResult{};
-  } else if (kind == 4) {
-    out.body = LeaseGrantResult{lease_id, ttl};
-  } else if (kind == 5) {
-    out.body = LeaseRevokeResult{};
-  } else if (kind == 6) {
-    out.body = LeaseKeepAliveResult{lease_id, ttl};
-  } else if (std::holds_alternative<AuthRequest>(command.body)) {
-    out.body = AuthResult{};
-  } else if (const auto* outcome = std::get_if<OutcomeRequest>(&command.body)) {
-    out.body = this->outcome(*outcome);
-  } else if (const auto* keyspace = std::get_if<KeyspaceRequest>(&command.body)) {
-    out.body = keyspaces_.answer(*keyspace);
   } else {
-    out.body = AlarmResult{};  // the alarm is not remembered, only that it was done
+    const auto deleted = static_cast<std::int64_t>(detail);
+    // An alarm is not remembered, only that it was done.
+    const Overloaded repeat{
+        [&](const PutView&) { out.body = PutResult{}; },
+        [&](const DeleteRangeRequest&) { out.body = DeleteRangeResult{deleted, {}}; },
+        [&](const TxnRequest&) { out.body = TxnResult{detail != 0, {}}; },
+        [&](const CompactRequest&) { out.body = CompactResult{}; },
+        [&](const LeaseGrantRequest&) { out.body = LeaseGrantResult{lease_id, ttl}; },
+        [&](const LeaseRevokeRequest&) { out.body = LeaseRevokeResult{}; },
+        [&](const LeaseKeepAliveRequest&) { out.body = LeaseKeepAliveResult{lease_id, ttl}; },
+        [&](const AuthRequest&) { out.body = AuthResult{}; },
+        [&](const OutcomeRequest& request) { out.body = outcome(request); },
+        [&](const KeyspaceRequest& request) { out.body = keyspaces_.answer(request); },
+        [&]<OneOf<AlarmRequest, MemberChangeRequest, KeyspaceStep, LeaseTime, LeaseExpiry, WallTime>
+                T>(const T&) { out.body = AlarmResult{}; }};
+    std::visit(repeat, command.body);
   }
   return out;
 }

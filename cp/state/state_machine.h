@@ -129,7 +129,6 @@ class StateMachine {
   // Runs a transaction or a delete. The caller commits or rolls back.
   void run_undoable(const Command& command, CommandBudget& budget, Applied& out);
   OutcomeResult decide(const Command& command, const OutcomeRequest& request);
-  std::optional<Refusal> apply_lease(const Command& command, Term term, ReplyBody& out);
   void end_lease(std::int64_t id);
   std::optional<Applied> recall(const Command& command) const;
   void remember(const Command& command, const Applied& applied);
