@@ -51,8 +51,8 @@ class AccessCheck {
     if constexpr (kOfType.access == traits::kItsKeys) {
       static_assert(kOfType.effect != traits::kMayWrite);
       const auto& keys = keys_of_request(request);
-      return kOfType.effect == traits::kWrites ? auth_.must_write(who_, keys)
-                                               : auth_.must_read(who_, keys);
+      return kOfType.effect != traits::kReads ? auth_.must_write(who_, keys)
+                                              : auth_.must_read(who_, keys);
     }
     if (kOfType.access == traits::kRoot) return auth_.must_be_root(who_);
     if (kOfType.access == traits::kReadAllKeys) return reads_all();

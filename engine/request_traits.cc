@@ -37,7 +37,7 @@ bool is_write(const RequestBody& body) {
   return std::visit(
       []<class T>(const T& request) {
         if constexpr (kTraits<T>.effect == traits::kMayWrite) return writes(request);
-        return kTraits<T>.effect == traits::kWrites;
+        return kTraits<T>.effect != traits::kReads;
       },
       body);
 }

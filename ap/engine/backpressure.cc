@@ -45,8 +45,7 @@ bool needs_space(const RequestBody& body) {
   if (const auto* txn = std::get_if<TxnRequest>(&body)) {
     return std::ranges::any_of(txn->success, op_needs_space);  // AP runs no failure branch
   }
-  return std::holds_alternative<PutRequest>(body) ||
-         std::holds_alternative<LeaseGrantRequest>(body);
+  return traits_of(body).effect == traits::kAddsData;
 }
 
 }  // namespace capstan::ap

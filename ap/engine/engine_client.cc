@@ -25,9 +25,7 @@ constexpr std::size_t kErasedAtOnce = 1000;
 
 // Of keys, users and roles: a repeated one of these is not done again.
 bool is_done_once(const RequestBody& body) {
-  return std::holds_alternative<PutRequest>(body) ||
-         std::holds_alternative<DeleteRangeRequest>(body) ||
-         std::holds_alternative<TxnRequest>(body) || std::holds_alternative<AuthRequest>(body);
+  return traits_of(body).scope == traits::kKeys || traits_of(body).scope == traits::kUsers;
 }
 
 // A large reply that waits for the disk counts towards its connection's memory.

@@ -86,7 +86,15 @@ Executed Requests::run(const RequestBody& body) {
             "refused: AP mode has no global revision history to hash. Use capstan status to "
             "check whether the replicas have converged.");
       },
-      [&](const auto&) { no = refused(Reason::kInvalid, "refused: not a key-value request."); }};
+      [&]<class T>(const T&) {
+        // The engine serves the listed types itself (ap/engine/engine_client.cc).
+        static_assert(kTraits<T>.ap == traits::kNotInAp ||
+                          OneOf<T, ConflictsRequest, BooksRequest, ExplainRequest, EpisodesRequest,
+                                FatesRequest, MemberChangeRequest, SessionRequest, AuthRequest,
+                                AuthenticateRequest>,
+                      "a request type that AP mode serves needs a handler");
+        not_in_ap("refused: this request requires CP mode.");
+      }};
   std::visit(serve, body);
   if (no) done.reply = std::move(*no);
   return done;

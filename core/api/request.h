@@ -335,7 +335,7 @@ constexpr RequestTraits entry() = delete;
   }                                       \
   static_assert(true)
 CAPSTAN_REQUEST(RangeRequest, kReads, kKeys, kItsKeys, kCpQuorum, kInAp, kGet);
-CAPSTAN_REQUEST(PutRequest, kWrites, kKeys, kItsKeys, kCpQuorum, kInAp, kPut);
+CAPSTAN_REQUEST(PutRequest, kAddsData, kKeys, kItsKeys, kCpQuorum, kInAp, kPut);
 CAPSTAN_REQUEST(DeleteRangeRequest, kWrites, kKeys, kItsKeys, kCpQuorum, kInAp, kDelete);
 CAPSTAN_REQUEST(TxnRequest, kMayWrite, kKeys, kItsKeys, kCpQuorum, kInAp, kTxn);
 CAPSTAN_REQUEST(StatusRequest, kReads, kNode, kByAction, kNotInCp, kNotInAp, kOther);
@@ -344,7 +344,7 @@ CAPSTAN_REQUEST(ConflictsRequest, kReads, kGroup, kReadAllKeys, kNotInCp, kInAp,
 CAPSTAN_REQUEST(BooksRequest, kReads, kGroup, kLogin, kNotInCp, kInAp, kOther);
 CAPSTAN_REQUEST(CompactRequest, kWrites, kRaftLog, kLogin, kCpQuorum, kNotInAp, kCompact);
 CAPSTAN_REQUEST(HashRequest, kReads, kGroup, kRoot, kCpLocal, kNotInAp, kOther);
-CAPSTAN_REQUEST(LeaseGrantRequest, kWrites, kGroup, kLogin, kCpQuorum, kInAp, kLease);
+CAPSTAN_REQUEST(LeaseGrantRequest, kAddsData, kGroup, kLogin, kCpQuorum, kInAp, kLease);
 CAPSTAN_REQUEST(LeaseRevokeRequest, kWrites, kGroup, kItsKeys, kCpQuorum, kInAp, kLease);
 CAPSTAN_REQUEST(LeaseKeepAliveRequest, kWrites, kGroup, kLogin, kCpQuorum, kInAp, kLease);
 CAPSTAN_REQUEST(LeaseTimeToLiveRequest, kReads, kGroup, kItsKeys, kCpQuorum, kInAp, kOther);

@@ -10,6 +10,7 @@ namespace traits {
 enum Effect : std::uint8_t {
   kReads,
   kWrites,
+  kAddsData,  // a write that is refused while the disk or the quota is full
   kMayWrite,  // engine/request_traits.cc decides for each request
 };
 

@@ -526,12 +526,4 @@ bool is_version_1_kind(ByteView bytes) {
   return in.ok() && !command.limits && kind >= Kind::kPut && kind <= Kind::kKeyspaceStep;
 }
 
-std::optional<WriteId> command_id(ByteView bytes) {
-  Reader in(bytes);
-  const std::uint8_t format = in.u8();
-  const WriteId id = read_id(in, format);
-  if (!in.ok()) return std::nullopt;
-  return id;
-}
-
 }  // namespace capstan::cp

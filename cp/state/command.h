@@ -104,12 +104,16 @@ std::string encode_command(const LeaseExpiry& expiry);
 // A request, or the body of a command: what a node with no room for more refuses.
 template <class Body>
 bool takes_space(const Body& body) {
-  return std::visit(
-      Overloaded{[](const PutView&) { return true; }, [](const PutRequest&) { return true; },
-                 [](const LeaseGrantRequest&) { return true; },
-                 [](const TxnRequest& txn) { return puts_something(txn); },
-                 [](const auto&) { return false; }},
-      body);
+  return std::visit(Overloaded{[](const PutView&) { return true; },
+                               [](const TxnRequest& txn) { return puts_something(txn); },
+                               []<class T>(const T&) {
+                                 if constexpr (OneOf<T, LeaseTime, LeaseExpiry, WallTime>) {
+                                   return false;
+                                 } else {
+                                   return kTraits<T>.effect == traits::kAddsData;
+                                 }
+                               }},
+                    body);
 }
 // What makes a lease or a key last from now on, by this clock or that: the log must know what time
 // it is.
@@ -137,9 +141,6 @@ std::optional<Command> decode_command(ByteView bytes);
 
 // True if the command has a format and a kind of cluster version 1, whatever its body holds.
 bool is_version_1_kind(ByteView bytes);
-
-// The id alone, without decoding the rest.
-std::optional<WriteId> command_id(ByteView bytes);
 
 PutView view_of(const PutRequest& put);
 

@@ -19,11 +19,6 @@ constexpr std::size_t kAccessDelayedMax = 1024;
 constexpr std::size_t kAccessDelayedBytesMax = std::size_t{8} << 20;
 constexpr Micros kAccessSaveRetry = 5 * kSecond;
 
-template <class... Types>
-bool is_one_of(const RequestBody& body) {
-  return (std::holds_alternative<Types>(body) || ...);
-}
-
 // The CP engine checks these at their position in the log, where the rules are always current.
 bool is_checked_in_log(const RequestBody& body) {
   if (is_write(body)) return true;
@@ -31,22 +26,19 @@ bool is_checked_in_log(const RequestBody& body) {
   if (const auto* txn = std::get_if<TxnRequest>(&body)) {
     return check_request(body) || !cp::is_serializable(*txn);
   }
-  return is_one_of<AuthenticateRequest, AuthRequest, AlarmRequest, LeasesRequest,
-                   LeaseTimeToLiveRequest>(body);
+  return traits_of(body).cp == traits::kCpQuorum;
 }
 
 // Clients of AP keyspaces need these, and they return no CP keys.
 bool supports_ap_clients(const RequestBody& body) {
   const auto* keyspace = std::get_if<KeyspaceRequest>(&body);
   return keyspace != nullptr ? keyspace->action == KeyspaceRequest::Action::kList
-                             : is_one_of<SessionRequest>(body);
+                             : std::holds_alternative<SessionRequest>(body);
 }
 
 bool is_administration(const RequestBody& body) {
-  return is_write(body) &&
-         !is_one_of<PutRequest, DeleteRangeRequest, TxnRequest, LeaseGrantRequest,
-                    LeaseKeepAliveRequest, LeaseRevokeRequest, CompactRequest, OutcomeRequest>(
-             body);
+  const traits::Access access = traits_of(body).access;
+  return is_write(body) && access != traits::kLogin && access != traits::kItsKeys;
 }
 
 }  // namespace
@@ -205,7 +197,7 @@ std::optional<Refusal> AccessGate::refusal(Target target, const Request& request
     why.reset();
   }
   if (!why && is_unconfirmed() &&
-      (is_administration(body) || is_one_of<AuthenticateRequest>(body))) {
+      (is_administration(body) || std::holds_alternative<AuthenticateRequest>(body))) {
     return unconfirmed_refusal();
   }
   return why;
@@ -224,7 +216,7 @@ bool AccessGate::admit(Target target, Request& request, Answer& answer) {
   // The engine would check these against older users, or with the rules of cluster version 1.
   if (!why && snapshot_.enabled() && known_ &&
       (behind_ || (cp::log_access_rules(log_->mvcc()) < ClusterVersion::k2 &&
-                   is_one_of<TxnRequest>(request.body) && is_write(request.body)))) {
+                   std::holds_alternative<TxnRequest>(request.body) && is_write(request.body)))) {
     why = denied(request.caller, request.body);
   }
   if (why) {

@@ -25,9 +25,7 @@ namespace {
 // Those that accounts are kept of.
 bool writes_of_client(const Request& request) {
   return !request.caller.node_itself && is_write(request.body) &&
-         (std::holds_alternative<PutRequest>(request.body) ||
-          std::holds_alternative<DeleteRangeRequest>(request.body) ||
-          std::holds_alternative<TxnRequest>(request.body));
+         traits_of(request.body).scope == traits::kKeys;
 }
 
 // Without keys, and of no meaning in AP mode.
@@ -37,15 +35,7 @@ bool is_about_log(const RequestBody& body, const cp::Engine& log) {
     return alarm->action != AlarmRequest::Action::kList || log.alarms().any(AlarmType::kNoSpace) ||
            log.alarms().any(AlarmType::kCorrupt);
   }
-  return std::holds_alternative<KeyspaceRequest>(body) ||
-         std::holds_alternative<OutcomeRequest>(body) ||
-         std::holds_alternative<CompactRequest>(body);
-}
-
-// Only the default group stores users.
-bool is_about_users(const RequestBody& body) {
-  return std::holds_alternative<AuthRequest>(body) ||
-         std::holds_alternative<AuthenticateRequest>(body);
+  return traits_of(body).scope == traits::kRaftLog;
 }
 
 Refusal stale_epoch(const KeyspaceRule& rule, Epoch named) {
@@ -300,7 +290,7 @@ const KeyspaceRule* Machine::rule_for(const Request& request, std::optional<Refu
     const auto named = std::ranges::find(known.all(), request.epoch, &KeyspaceRule::epoch);
     if (touched.rule() != nullptr) {
       rule = touched.rule();
-    } else if (named != known.all().end() && !is_about_users(request.body)) {
+    } else if (named != known.all().end() && traits_of(request.body).scope != traits::kUsers) {
       rule = &*named;
     }
     if (touched.minds_types()) no = refuse_type(known, request.body);
@@ -375,7 +365,7 @@ void Machine::submit(Request&& request, Answer answer, bool waited) {
   }
   // The refusal would name keyspaces.
   if (no) no = access_->denied(request.caller, KeyspaceRequest{}).value_or(*no);
-  if (is_about_node(request.body)) {
+  if (traits_of(request.body).scope == traits::kNode) {
     if (!no) no = access_->denied(request.caller, request.body);
     if (no) return refuse(no->reason, std::move(no->detail));
     return answer_about_node(rule, request, std::move(answer));

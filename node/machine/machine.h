@@ -71,12 +71,6 @@ inline Epoch default_group_id(Mode mode, const EngineConfig& config) {
   return mode == Mode::kCp ? kLogStore : config.epoch;
 }
 
-// The machine answers these requests itself, without an engine.
-inline bool is_about_node(const RequestBody& body) {
-  return std::holds_alternative<StatusRequest>(body) ||
-         std::holds_alternative<MembersRequest>(body);
-}
-
 class Machine {
  public:
   // All that is referred to outlives the machine. Without `stores` there are no keyspaces beside

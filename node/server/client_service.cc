@@ -154,7 +154,7 @@ void ClientService::submit(Request&& request, Answer answer) {
   if (incidents_) answer = with_incident_record(request.body, std::move(answer));
   if (std::exchange(turn_ended_, false)) loop_.defer([] {});
   const RequestMetrics::Ticket ticket = metrics_.begin(request.body, loop_.now().monotonic);
-  const bool about_node = is_about_node(request.body);
+  const bool about_node = traits_of(request.body).scope == traits::kNode;
   const Epoch keyspace = request.epoch;
   machine_.submit(std::move(request), [this, ticket, about_node, keyspace,
                                        answer = std::move(answer)](Reply&& reply) mutable {

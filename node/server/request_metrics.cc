@@ -12,23 +12,9 @@
 namespace capstan::node {
 namespace {
 
-RequestMetrics::Op metric_class(const RequestBody& body) {
-  using enum RequestMetrics::Op;
-  if (std::holds_alternative<RangeRequest>(body)) return kGet;
-  if (std::holds_alternative<PutRequest>(body)) return kPut;
-  if (std::holds_alternative<DeleteRangeRequest>(body)) return kDelete;
-  if (std::holds_alternative<TxnRequest>(body)) return kTxn;
-  if (std::holds_alternative<CompactRequest>(body)) return kCompact;
-  if (std::holds_alternative<LeaseGrantRequest>(body) ||
-      std::holds_alternative<LeaseRevokeRequest>(body) ||
-      std::holds_alternative<LeaseKeepAliveRequest>(body)) {
-    return kLease;
-  }
-  return kOther;
-}
-
 std::string op_label(std::size_t op) {
   static constexpr std::array kNames{"get", "put", "delete", "txn", "compact", "lease", "other"};
+  static_assert(kNames.size() == traits::kMetricCount);
   return metric_label("op", kNames[op]);
 }
 
@@ -37,7 +23,7 @@ std::string op_label(std::size_t op) {
 RequestMetrics::Ticket RequestMetrics::begin(const RequestBody& body, Micros now) {
   const bool writes = is_write(body);
   if (writes) ++totals_.pending_writes;
-  return {now, metric_class(body), writes, std::holds_alternative<LeaseGrantRequest>(body)};
+  return {now, traits_of(body).metric, writes, std::holds_alternative<LeaseGrantRequest>(body)};
 }
 
 void RequestMetrics::finish(Ticket ticket, const Reply& reply, Micros now,
@@ -55,7 +41,7 @@ void RequestMetrics::finish(Ticket ticket, const Reply& reply, Micros now,
   ++counts_[{ticket.op, reply.outcome, reply.reason}];
   const Micros duration = now - ticket.began;
   latency_[ticket.op].record(static_cast<std::uint64_t>(std::max<Micros>(duration, 0)));
-  if (ticket.op <= kTxn) data_.record(ticket.writes, reply, duration, now, rules);
+  if (ticket.op <= traits::kTxn) data_.record(ticket.writes, reply, duration, now, rules);
 }
 
 void RequestMetrics::write(MetricsText& out) const {
@@ -66,7 +52,7 @@ void RequestMetrics::write(MetricsText& out) const {
                     metric_label("reason", capstan::to_text(reason)),
                 static_cast<double>(count));
   }
-  for (std::size_t op = 0; op < kOps; ++op) {
+  for (std::size_t op = 0; op < traits::kMetricCount; ++op) {
     if (latency_[op].count() == 0) continue;
     out.histogram_seconds("capstan_request_duration_seconds", "Request latency in seconds.",
                           op_label(op), latency_[op]);

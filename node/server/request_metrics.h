@@ -16,11 +16,10 @@ namespace capstan::node {
 
 class RequestMetrics {
  public:
-  enum Op : std::uint8_t { kGet, kPut, kDelete, kTxn, kCompact, kLease, kOther, kOps };
   // The facts about a request that finish() needs after the request has been moved away.
   struct Ticket {
     Micros began;
-    Op op;
+    traits::Metric op;
     bool writes, grants_lease;
   };
   struct Totals {
@@ -39,8 +38,8 @@ class RequestMetrics {
   void write(MetricsText& out) const;
 
  private:
-  std::map<std::tuple<Op, Outcome, Reason>, std::uint64_t> counts_;
-  std::array<Histogram, kOps> latency_;
+  std::map<std::tuple<traits::Metric, Outcome, Reason>, std::uint64_t> counts_;
+  std::array<Histogram, traits::kMetricCount> latency_;
   Totals totals_;
   DataFigures data_;
 };
