@@ -32,9 +32,8 @@ namespace capstan::cp {
 
 class Engine final : public capstan::Engine {
  public:
-  // `recovered.fresh` must be true exactly when the WAL is intact and empty of records and the base
-  // holds nothing: then nothing was ever promised. config.node and config.incarnation must be this
-  // disk's, or a wiped disk could not be told from the one that voted.
+  // config.node and config.incarnation must be this disk's, or a wiped disk could not be told from
+  // the one that voted.
   // `own`: the mode of keys that no keyspace names; kAp: they are not in this log.
   Engine(EngineConfig config, Base& base, Disk& disk, Sender& sender, Recovered recovered,
          Mode own = Mode::kCp);

@@ -59,10 +59,10 @@ std::optional<Refusal> Engine::State::check_member() const {
   return safe_to_retry(Reason::kOverloaded, "too many requests are pending.");
 }
 
-// Every request type that CP mode serves has one overload here, which picks one of three paths:
+// Picks one of three paths. A type needs an overload only if its traits entry does not say enough.
 //
 //   local   answered at once from this member's state, also if that is damaged
-//   read    queued, and later evaluated by the given member function of ReadExecutor
+//   read    queued, and later evaluated by ReadExecutor
 //   write   checked, then completed by the given function if there is one, then proposed
 std::optional<Refusal> Engine::State::dispatch(Request& request, Answer& answer) {
   using Verdict = std::optional<Refusal>;
@@ -80,9 +80,9 @@ std::optional<Refusal> Engine::State::dispatch(Request& request, Answer& answer)
     if (!no) answer(std::move(out));
     return no;
   };
-  const auto read = [&](Read::Query query, bool serializable = false) {
+  const auto read = [&](bool serializable = false) {
     Verdict no = damage || serializable ? damage : check_linearizable_read();
-    if (!no) reads.add(std::move(request), std::move(answer), query, serializable);
+    if (!no) reads.add(std::move(request), std::move(answer), serializable);
     return no;
   };
   const auto write = [&](const auto&... complete) {
@@ -94,11 +94,9 @@ std::optional<Refusal> Engine::State::dispatch(Request& request, Answer& answer)
     (complete(), ...);
     return proposals.add(request, who, options, answer);
   };
-  const auto read_or_write = [&](Read::Query query) {
-    return is_write(request.body) ? write() : read(query);
-  };
+  const auto read_or_write = [&] { return is_write(request.body) ? write() : read(); };
   const Overloaded handlers{
-      [&](RangeRequest& range) { return read(&ReadExecutor::range, range.serializable); },
+      [&](RangeRequest& range) { return read(range.serializable); },
       [&](PutRequest&) {
         options.always_decodes = true;
         return write();
@@ -109,7 +107,7 @@ std::optional<Refusal> Engine::State::dispatch(Request& request, Answer& answer)
       },
       [&](TxnRequest& txn) {
         if (!damage) leases.adapt_expiry(txn, answer);
-        if (!is_write(request.body)) return read(&ReadExecutor::txn, is_serializable(txn));
+        if (!is_write(request.body)) return read(is_serializable(txn));
         options.has_budget = true;
         options.always_decodes = always_decodes(txn);
         return write();
@@ -126,21 +124,16 @@ std::optional<Refusal> Engine::State::dispatch(Request& request, Answer& answer)
           while (grant.id == 0) grant.id = static_cast<std::int64_t>(rng.next() >> 1);
         });
       },
-      [&](LeaseRevokeRequest&) { return write(); },
-      [&](LeaseKeepAliveRequest&) { return write(); },
-      [&](LeaseTimeToLiveRequest&) { return read(&ReadExecutor::lease_ttl); },
-      [&](LeasesRequest&) { return read(&ReadExecutor::leases); },
       [&](AlarmRequest&) {
         damage.reset();  // an operator must be able to list and clear the alarm
-        return read_or_write(&ReadExecutor::alarms);
+        return read_or_write();
       },
       [&](AuthRequest& auth) {
         if (auth.action == AuthRequest::Action::kEnable && auth.secret.size() != kAuthKeyBytes) {
           invalid = "refused: enabling authentication requires a token signing key";
         }
-        return read_or_write(&ReadExecutor::auth);
+        return read_or_write();
       },
-      [&](AuthenticateRequest&) { return read(&ReadExecutor::authenticate); },
       [&](MemberChangeRequest& change) {
         return write([&] {
           while (!change.member) change.member = {rng.next()};
@@ -155,7 +148,6 @@ std::optional<Refusal> Engine::State::dispatch(Request& request, Answer& answer)
         return local(
             [&](Reply& out, Verdict&) { list_keyspaces(machine.keyspaces(), keyspace, out); });
       },
-      [&](KeyspaceStep&) { return write(); },
       [&](OutcomeRequest& outcome) {
         if (Verdict no = denied()) return no;
         // A decided outcome is final. An open one is decided through the log.
@@ -174,7 +166,9 @@ std::optional<Refusal> Engine::State::dispatch(Request& request, Answer& answer)
           out.body = DefragmentResult{};
         });
       },
-      [&](auto&) -> Verdict {
+      [&]<class T>(T&) -> Verdict {
+        static_assert(kTraits<T>.cp != traits::kCpLocal, "a local request needs an overload");
+        if (kTraits<T>.cp == traits::kCpQuorum) return read_or_write();
         return damage.value_or(
             Refusal{Reason::kNotSupported,
                     "refused: the conflict log and write ledger exist only in AP mode"});

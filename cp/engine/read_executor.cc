@@ -4,6 +4,8 @@
 #include <utility>
 #include <variant>
 
+#include "core/util/check.h"
+#include "core/util/overloaded.h"
 #include "engine/request_cost.h"
 
 namespace capstan::cp {
@@ -61,48 +63,46 @@ std::optional<Refusal> ReadExecutor::evaluate(const Read& read, Reply& out) {
       out.epoch = touched.rule()->epoch;
     }
   }
-  return (this->*read.query)(read, out);
+  return query(read, out);
 }
 
-std::optional<Refusal> ReadExecutor::range(const Read& read, Reply& out) {
-  return ranges_.read(read.body, read.more_ready, out);
-}
-
-std::optional<Refusal> ReadExecutor::txn(const Read& read, Reply& out) {
-  return ctx_.machine.read(std::get<TxnRequest>(read.body), out.body.emplace<TxnResult>(),
-                           limits_for_read(read.body, ctx_.config.request_limits));
-}
-
-std::optional<Refusal> ReadExecutor::lease_ttl(const Read& read, Reply& out) {
+std::optional<Refusal> ReadExecutor::query(const Read& read, Reply& out) {
+  std::optional<Refusal> no;
+  StateMachine& machine = ctx_.machine;
   RequestBudget budget(ctx_.config.request_limits);
-  out.body = leases_.time_to_live(std::get<LeaseTimeToLiveRequest>(read.body), budget);
-  return budget.exceeded() ? std::optional(budget.refusal()) : std::nullopt;
-}
-
-std::optional<Refusal> ReadExecutor::leases(const Read&, Reply& out) {
-  RequestBudget budget(ctx_.config.request_limits);
-  auto& ids = out.body.emplace<LeasesResult>().ids;
-  ctx_.machine.leases().each_ending(kLeaseTimeMax, [&](std::int64_t id, std::uint64_t) {
-    ids.push_back(id);
-    return budget.hold(kElementCost);
-  });
-  return budget.exceeded() ? std::optional(budget.refusal()) : std::nullopt;
-}
-
-std::optional<Refusal> ReadExecutor::alarms(const Read& read, Reply& out) {
-  const auto& request = std::get<AlarmRequest>(read.body);
-  out.body = ctx_.machine.alarms().list(request.member, request.type);
-  return std::nullopt;
-}
-
-std::optional<Refusal> ReadExecutor::auth(const Read& read, Reply& out) {
-  return ctx_.machine.auth().answer(std::get<AuthRequest>(read.body),
-                                    out.body.emplace<AuthResult>());
-}
-
-std::optional<Refusal> ReadExecutor::authenticate(const Read& read, Reply& out) {
-  return access_.log_in(std::get<AuthenticateRequest>(read.body).user,
-                        out.body.emplace<AuthenticateResult>());
+  const Overloaded handlers{
+      [&](const RangeRequest&) { no = ranges_.read(read.body, read.more_ready, out); },
+      [&](const TxnRequest& txn) {
+        no = machine.read(txn, out.body.emplace<TxnResult>(),
+                          limits_for_read(read.body, ctx_.config.request_limits));
+      },
+      [&](const LeaseTimeToLiveRequest& lease) { out.body = leases_.time_to_live(lease, budget); },
+      [&](const LeasesRequest&) {
+        auto& ids = out.body.emplace<LeasesResult>().ids;
+        machine.leases().each_ending(kLeaseTimeMax, [&](std::int64_t id, std::uint64_t) {
+          ids.push_back(id);
+          return budget.hold(kElementCost);
+        });
+      },
+      [&](const AlarmRequest& alarm) {
+        out.body = machine.alarms().list(alarm.member, alarm.type);
+      },
+      [&](const AuthRequest& auth) {
+        no = machine.auth().answer(auth, out.body.emplace<AuthResult>());
+      },
+      [&](const AuthenticateRequest& login) {
+        no = access_.log_in(login.user, out.body.emplace<AuthenticateResult>());
+      },
+      []<class T>(const T&) {
+        constexpr bool kQueued =
+            kTraits<T>.cp == traits::kCpQuorum &&
+            (kTraits<T>.effect == traits::kReads || kTraits<T>.effect == traits::kMayWrite);
+        static_assert(!kQueued, "a linearizable read needs a handler");
+        CAPSTAN_ASSERT(kQueued);
+      }};
+  std::visit(handlers, read.body);
+  if (budget.exceeded()) no = budget.refusal();
+  return no;
 }
 
 }  // namespace capstan::cp

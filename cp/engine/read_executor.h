@@ -35,18 +35,10 @@ class ReadExecutor {
   // Requests another turn if the budget runs out.
   void run(ReadQueue& queue);
 
-  // The values of Read::query. Each requires its own request type in Read::body.
-  std::optional<Refusal> range(const Read& read, Reply& out);
-  std::optional<Refusal> txn(const Read& read, Reply& out);
-  std::optional<Refusal> lease_ttl(const Read& read, Reply& out);
-  std::optional<Refusal> leases(const Read& read, Reply& out);
-  std::optional<Refusal> alarms(const Read& read, Reply& out);
-  std::optional<Refusal> auth(const Read& read, Reply& out);
-  std::optional<Refusal> authenticate(const Read& read, Reply& out);
-
  private:
   void answer(Read& read);
   std::optional<Refusal> evaluate(const Read& read, Reply& out);
+  std::optional<Refusal> query(const Read& read, Reply& out);
 
   const Context& ctx_;
   const Membership& members_;

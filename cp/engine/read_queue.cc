@@ -9,12 +9,11 @@
 
 namespace capstan::cp {
 
-void ReadQueue::add(Request&& request, Answer&& answer, Read::Query query, bool serializable) {
+void ReadQueue::add(Request&& request, Answer&& answer, bool serializable) {
   Read read{std::move(request.body),
             std::move(request.caller),
             std::move(answer),
             std::move(request.more_ready),
-            query,
             serializable,
             ctx_.now.monotonic,
             ctx_.deadline(request)};

@@ -21,16 +21,11 @@
 
 namespace capstan::cp {
 
-class ReadExecutor;
-
 struct Read {
-  using Query = std::optional<Refusal> (ReadExecutor::*)(const Read&, Reply&);
-
   RequestBody body;
   Caller caller;
   Answer answer;
   std::function<void()> more_ready;  // see Request
-  Query query = nullptr;             // evaluates `body`
   bool serializable = false;
   Micros since = 0;
   Micros deadline = 0;
@@ -42,7 +37,7 @@ class ReadQueue {
 
   ReadQueue(const Context& ctx, const QuorumMonitor& quorum) : ctx_(ctx), quorum_(quorum) {}
 
-  void add(Request&& request, Answer&& answer, Read::Query query, bool serializable);
+  void add(Request&& request, Answer&& answer, bool serializable);
   // For admission control. A follower's batch counts once, and a running round does not count.
   std::size_t load() const { return queued_.size() + indexed_.size() + requested_.size(); }
   // Asks for an index for the queued reads, if a leader is known.

@@ -21,8 +21,7 @@ TEST_CASE_FIXTURE(test::FollowerRig,
   ReadExecutor executor(ctx, members, quorum, access, leases, ranges, budget);
   ReadQueue reads(ctx, quorum);
   for (int i = 0; i < 3; ++i) {
-    reads.add(test::request_of(RangeRequest{{"k", ""}}), std::move(client()), &ReadExecutor::range,
-              true);
+    reads.add(test::request_of(RangeRequest{{"k", ""}}), std::move(client()), true);
   }
   executor.run(reads);
   CHECK(replies.size() == 2);

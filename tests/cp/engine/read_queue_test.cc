@@ -14,7 +14,7 @@ namespace {
 TEST_CASE_FIXTURE(test::FollowerRig,
                   "read queue: a read needs the current leader's index, applied") {
   ReadQueue reads(ctx, quorum);
-  reads.add(test::request_of(RangeRequest{}), std::move(client()), nullptr, false);
+  reads.add(test::request_of(RangeRequest{}), std::move(client()), false);
   for (const std::uint64_t term : {2U, 3U}) {
     follow(term);
     reads.on_leader_changed();
