@@ -5,6 +5,7 @@
 
 #include "cli/cli.h"
 #include "core/api/key_range.h"
+#include "core/util/ascii.h"
 #include "net/service/json_text.h"
 
 namespace capstan::node {

@@ -7,6 +7,7 @@
 
 #include "cli/completion.h"
 #include "cli/subcommand.h"
+#include "core/util/ascii.h"
 #include "node/config/exit_codes.h"
 #include "node/config/options.h"
 #include "node/config/serve_config.h"

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "cli/cli.h"
+#include "core/util/ascii.h"
 #include "core/util/overloaded.h"
 
 namespace capstan::node {

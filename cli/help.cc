@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "cli/manual.h"
+#include "core/util/ascii.h"
 #include "core/util/check.h"
 #include "core/util/version.h"
 #include "node/config/output.h"

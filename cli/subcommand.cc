@@ -6,6 +6,7 @@
 
 #include "cli/cli.h"
 #include "cli/help.h"
+#include "core/util/ascii.h"
 #include "core/util/check.h"
 #include "node/config/addresses.h"
 #include "node/config/output.h"

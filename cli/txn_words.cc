@@ -4,6 +4,7 @@
 #include <array>
 #include <charconv>
 
+#include "core/util/ascii.h"
 #include "node/config/option_values.h"
 #include "node/config/terminal.h"
 

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/util/ascii.h"
 #include "core/util/limits.h"
 #include "datatypes/data_command.h"
 #include "datatypes/element.h"
@@ -49,9 +50,7 @@ inline std::optional<std::int64_t> integer(const std::string& text) {
 
 // In any case of letters; `word` is in lower case.
 inline bool is(const std::string& text, std::string_view word) {
-  return std::ranges::equal(text, word, {}, [](char c) {
-    return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-  });
+  return std::ranges::equal(text, word, {}, lower_letter);
 }
 
 // ---- One collection -----------------------------------------------------------------------------

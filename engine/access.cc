@@ -4,6 +4,7 @@
 #include <utility>
 #include <variant>
 
+#include "core/util/ascii.h"
 #include "datatypes/command_access.h"
 #include "datatypes/data_command.h"
 #include "engine/router.h"
@@ -13,9 +14,8 @@ namespace {
 
 bool has_reading_option(const command_access::Row& row, const DataCommand::Args& args) {
   if (row.reading_option.empty()) return false;
-  const auto lower = [](char c) { return c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c; };
   for (const std::string& arg : std::span(args).subspan(row.options_from)) {
-    if (std::ranges::equal(arg, row.reading_option, {}, lower)) return true;
+    if (std::ranges::equal(arg, row.reading_option, {}, lower_letter)) return true;
     // The members after ZADD's first score can have any name.
     if (row.name == "zadd" && arg.find_first_of("0123456789") != std::string::npos) break;
   }

@@ -2,6 +2,8 @@
 
 #include <charconv>
 
+#include "core/util/ascii.h"
+
 namespace capstan {
 
 std::optional<HostPort> address_of(std::string_view text) {
@@ -25,9 +27,7 @@ std::string to_text(const HostPort& address) {
 }
 
 std::string comparable_host(std::string host) {
-  for (char& c : host) {
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  }
+  host = ascii_lower(host);
   return host == "localhost" || host == "::1" ? "127.0.0.1" : host;
 }
 

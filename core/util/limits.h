@@ -85,7 +85,6 @@ inline constexpr std::size_t kSweepBytes = 8 * 1024 * 1024;
 
 // Disk
 inline constexpr std::size_t kWalSegmentBytes = 64 * 1024 * 1024;
-inline constexpr std::size_t kWalSegmentBytesLab = 4 * 1024 * 1024;
 // Of AP keyspaces, which come and go: a new log is zeros first, and all syncs wait for those.
 inline constexpr std::size_t kWalSegmentBytesKeyspace = 4 * 1024 * 1024;
 inline constexpr std::size_t kWalSegmentBytesMin = 1024 * 1024;

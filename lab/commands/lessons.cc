@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/util/ascii.h"
 #include "lab/run/sides.h"
 #include "node/config/exit_codes.h"
 #include "node/config/option_values.h"
@@ -20,7 +21,7 @@ bool has(const Did& did, std::string_view word) {
   return std::ranges::find(did.words, word) != did.words.end();
 }
 bool has_keyword(const Did& did, std::string_view keyword) {
-  return std::ranges::find(did.words, keyword, node::ascii_lower) != did.words.end();
+  return std::ranges::find(did.words, keyword, ascii_lower) != did.words.end();
 }
 
 bool cuts_n1_off(const Did& did) {

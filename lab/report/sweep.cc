@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 #include <numeric>
 
+#include "core/util/ascii.h"
 #include "core/util/version.h"
 #include "lab/check/elements.h"
 #include "lab/report/formatted.h"
@@ -240,7 +241,7 @@ std::string SweepReport::json() const {
                    {"machine", machine_}};
   for (const Metric& metric : metrics_) {
     for (const Curve& curve : metric.curves) {
-      std::string series = node::ascii_lower(curve.series);
+      std::string series = ascii_lower(curve.series);
       std::ranges::replace(series, ' ', '_');
       for (const auto& [point, samples] : curve.samples) {
         const LinePoint at = summary(curve, point);

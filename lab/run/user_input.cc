@@ -1,5 +1,6 @@
 #include "lab/run/user_input.h"
 
+#include "core/util/ascii.h"
 #include "node/config/option_values.h"
 #include "node/config/words.h"
 
@@ -27,13 +28,13 @@ std::optional<std::vector<std::string>> prompt_arguments(std::string_view line) 
   }
   const bool sets_load = args.size() > 1 && args[0] == "lab" && args[1] == "load";
   if (args[0] == "use" || sets_load || is_mode_name(args[0])) {
-    for (std::string& arg : args) arg = node::ascii_lower(arg);
+    for (std::string& arg : args) arg = ascii_lower(arg);
   }
   return split;
 }
 
 bool is_mode_name(std::string_view text) {
-  const std::string lower = node::ascii_lower(text);
+  const std::string lower = ascii_lower(text);
   return lower == "cp" || lower == "ap";
 }
 

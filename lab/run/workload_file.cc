@@ -10,6 +10,7 @@
 #include <span>
 #include <sstream>
 
+#include "core/util/ascii.h"
 #include "lab/run/workload.h"
 #include "node/config/options.h"
 
@@ -136,7 +137,7 @@ class WorkloadField {
   }
   std::size_t keyword(std::span<const std::string_view> words) const {
     const std::string accepted = word_alternatives(words);
-    const auto found = std::ranges::find(words, node::ascii_lower(text(accepted)));
+    const auto found = std::ranges::find(words, ascii_lower(text(accepted)));
     if (found == words.end()) expected(accepted);
     return static_cast<std::size_t>(found - words.begin());
   }
@@ -350,7 +351,7 @@ Result<Workload> parse_workload(std::string_view text, const std::string& path) 
 }
 
 Result<Workload> load_workload(const std::string& source) {
-  if (auto preset = ycsb_workload(node::ascii_lower(source))) return *std::move(preset);
+  if (auto preset = ycsb_workload(ascii_lower(source))) return *std::move(preset);
   std::ifstream file(node::expand_home(source, node::process_environment()).value_or(source),
                      std::ios::binary);
   std::string text(kWorkloadFileBytesMax + 1, '\0');

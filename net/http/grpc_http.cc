@@ -3,6 +3,7 @@
 #include <cstring>
 #include <utility>
 
+#include "core/util/ascii.h"
 #include "net/grpc/grpc_session.h"
 #include "net/http/http_routes.h"
 
@@ -20,7 +21,7 @@ Http2Fields http2_fields(const HttpReply& reply) {
   for (std::string_view rest = reply.headers; !rest.empty();) {
     const std::string_view line = rest.substr(0, rest.find("\r\n"));
     const std::size_t colon = line.find(": ");
-    fields.emplace_back(http_lower(line.substr(0, colon)), line.substr(colon + 2));
+    fields.emplace_back(ascii_lower(line.substr(0, colon)), line.substr(colon + 2));
     rest.remove_prefix(line.size() + 2);
   }
   return fields;

@@ -8,6 +8,7 @@
 #include <optional>
 #include <utility>
 
+#include "core/util/ascii.h"
 #include "net/service/http_message.h"
 
 namespace capstan::net {
@@ -50,7 +51,7 @@ class BeastParser final : public beast::http::basic_parser<kRequest> {
     if (field == beast::http::field::transfer_encoding && !beast::iequals(value, "chunked")) {
       error = beast::http::error::bad_transfer_encoding;
     }
-    on_header_(http_lower(view(name)), view(value));
+    on_header_(ascii_lower(view(name)), view(value));
   }
   void on_header_impl(Code&) override {
     head_.keep_alive = this->keep_alive();

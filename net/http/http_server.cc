@@ -7,6 +7,7 @@
 #include <optional>
 #include <utility>
 
+#include "core/util/ascii.h"
 #include "core/util/check.h"
 #include "net/http/http_reader.h"
 #include "net/http/http_routes.h"
@@ -145,7 +146,7 @@ bool HttpSession::charge_input() {
 void HttpSession::take_header(std::string_view name, std::string_view value) {
   header_bytes_ += value.size();
   request_.add_header(name, value);
-  if (name == "expect") expects_continue_ = http_lower(value) == "100-continue";
+  if (name == "expect") expects_continue_ = ascii_lower(value) == "100-continue";
 }
 
 void HttpSession::take_event(const HttpEvent& event) {

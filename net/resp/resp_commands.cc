@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "core/api/key_range.h"
+#include "core/util/ascii.h"
 #include "core/util/overloaded.h"
 #include "datatypes/data_command.h"
 #include "datatypes/request_budget.h"
@@ -163,11 +164,9 @@ Planned plan_getrange(const RespArgs& args) {
 
 // ---- Numbers and collections (datatypes/data_command.h) ----------------------------------------------
 
-char lower(char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; }
-
 Planned plan_data(const RespArgs& args) {
   std::string name(args[0]);
-  std::ranges::transform(name, name.begin(), lower);
+  std::ranges::transform(name, name.begin(), lower_letter);
   return data_plan(std::move(name), args);
 }
 
@@ -344,7 +343,7 @@ std::span<const RespCommand> resp_commands() {
 const RespCommand* find_resp_command(ByteView name) {
   std::array<char, 16> word;
   if (name.size() > word.size()) return nullptr;
-  std::ranges::transform(name, word.begin(), lower);
+  std::ranges::transform(name, word.begin(), lower_letter);
   const std::string_view wanted(word.data(), name.size());
   const auto all = resp_commands();
   const auto at = std::ranges::lower_bound(all, wanted, {}, &RespCommand::name);
@@ -352,7 +351,7 @@ const RespCommand* find_resp_command(ByteView name) {
 }
 
 bool is_word(ByteView text, std::string_view word) {
-  return std::ranges::equal(text, word, {}, lower);
+  return std::ranges::equal(text, word, {}, lower_letter);
 }
 
 std::optional<std::int64_t> resp_number(ByteView text) {

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/api/keyspace.h"
+#include "core/util/ascii.h"
 #include "core/util/limits.h"
 
 namespace capstan::net {
@@ -35,7 +36,8 @@ void HttpRequest::add_header(std::string_view name, std::string_view value) {
   if (name == "sec-fetch-mode") has_fetch_mode = true;
   if (name == "authorization") {
     constexpr std::string_view kBearer = "bearer ";  // etcd's gateway takes the bare token
-    if (http_lower(value.substr(0, kBearer.size())) == kBearer) value.remove_prefix(kBearer.size());
+    if (ascii_lower(value.substr(0, kBearer.size())) == kBearer)
+      value.remove_prefix(kBearer.size());
     caller.token = value;
   }
 }
@@ -69,14 +71,6 @@ std::string http_limit_text(std::string_view part, std::size_t bytes) {
 bool is_monitoring_target(std::string_view target) {
   const std::string_view path = target.substr(0, target.find('?'));
   return path == "/metrics" || path == "/health" || path == "/livez" || path == "/readyz";
-}
-
-std::string http_lower(std::string_view text) {
-  std::string out(text);
-  for (char& c : out) {
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  }
-  return out;
 }
 
 }  // namespace capstan::net

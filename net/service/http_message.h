@@ -88,6 +88,5 @@ HttpReply text_reply(int status, std::string body);
 std::string http_limit_text(std::string_view part, std::size_t bytes);
 // Whether a request target names a health check or the metrics.
 bool is_monitoring_target(std::string_view target);
-std::string http_lower(std::string_view text);
 
 }  // namespace capstan::net

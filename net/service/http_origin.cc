@@ -4,6 +4,8 @@
 #include <utility>
 #include <vector>
 
+#include "core/util/ascii.h"
+
 namespace capstan::net {
 
 namespace {
@@ -18,7 +20,7 @@ bool is_from_browser(const HttpRequest& request) {
 
 bool allow_list_has(const std::vector<std::string>& list, std::string_view lower_case) {
   return std::ranges::any_of(list, [&](const std::string& entry) {
-    return entry == "*" || http_lower(entry) == lower_case;
+    return entry == "*" || ascii_lower(entry) == lower_case;
   });
 }
 
@@ -53,8 +55,8 @@ class LaterWithHeaders final : public HttpLater {
 
 std::optional<std::string> browser_refusal(const DoorOptions& options, const HttpRequest& request) {
   if (!is_from_browser(request) || is_cors_origin(options, request.origin)) return std::nullopt;
-  const std::string host = http_lower(request.host);
-  const std::string origin = http_lower(request.origin);
+  const std::string host = ascii_lower(request.host);
+  const std::string origin = ascii_lower(request.origin);
   // A proxy may add TLS in front of a plaintext port.
   const bool same_origin = origin.empty() || origin == "https://" + host ||
                            (options.tls == nullptr && origin == "http://" + host);
@@ -68,7 +70,7 @@ std::optional<std::string> browser_refusal(const DoorOptions& options, const Htt
 }
 
 bool is_cors_origin(const DoorOptions& options, std::string_view origin) {
-  return !origin.empty() && allow_list_has(options.cors, http_lower(origin));
+  return !origin.empty() && allow_list_has(options.cors, ascii_lower(origin));
 }
 
 HttpAnswer with_cors_headers(const std::string& origin, HttpAnswer answer) {

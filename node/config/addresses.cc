@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "core/util/ascii.h"
+
 namespace capstan::node {
 
 std::optional<Endpoint> endpoint_of(std::string text, bool tls) {

@@ -9,6 +9,8 @@
 #include <cmath>
 #include <filesystem>
 
+#include "core/util/ascii.h"
+
 namespace capstan::node {
 namespace {
 
@@ -79,14 +81,6 @@ std::optional<std::string> passwd_home(const std::string& user) {
 }
 
 }  // namespace
-
-std::string ascii_lower(std::string_view text) {
-  std::string out(text);
-  for (char& c : out) {
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  }
-  return out;
-}
 
 std::string_view trim_whitespace(std::string_view text) {
   constexpr std::string_view kWhitespace = " \t\r\n";

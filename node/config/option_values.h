@@ -15,7 +15,6 @@ using Environment = std::function<std::optional<std::string>(const std::string& 
 enum class ValueError : std::uint8_t { kMalformed, kOutOfRange };
 using NumericValue = std::expected<std::int64_t, ValueError>;
 
-std::string ascii_lower(std::string_view text);
 std::string_view trim_whitespace(std::string_view text);
 
 // These four ignore letter case and surrounding whitespace.

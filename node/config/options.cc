@@ -7,6 +7,7 @@
 #include <limits>
 #include <utility>
 
+#include "core/util/ascii.h"
 #include "core/util/check.h"
 #include "node/config/addresses.h"
 #include "node/config/terminal.h"

@@ -8,6 +8,7 @@
 #include <fstream>
 #include <sstream>
 
+#include "core/util/ascii.h"
 #include "node/config/options.h"
 
 namespace capstan::node {
