@@ -324,8 +324,13 @@ Problem check(const TxnRequest& txn) {
 
 std::size_t request_bytes(const RequestBody& body) {
   return std::visit(
-      [](const auto& r) -> std::size_t {
-        if constexpr (requires { bytes_of(r); }) return bytes_of(r);
+      []<class T>(const T& r) -> std::size_t {
+        if constexpr (requires { bytes_of(r); }) {
+          return bytes_of(r);
+        } else if constexpr (kTraits<T>.scope == traits::kKeys &&
+                             kTraits<T>.effect != traits::kReads) {
+          return r.payload_bytes();  // a write to keys must count towards the size limits
+        }
         return 0;
       },
       body);

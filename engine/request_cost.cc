@@ -130,8 +130,12 @@ std::uint64_t worst_case_cost(const TxnRequest& txn) {
 }
 
 std::uint64_t worst_case_cost(const RequestBody& body) {
-  return std::visit(Overloaded{OperationCost(), [](const auto&) { return std::uint64_t{0}; }},
-                    body);
+  const auto other = []<class T>(const T&) {
+    const bool writes_keys =
+        kTraits<T>.scope == traits::kKeys && kTraits<T>.effect != traits::kReads;
+    return writes_keys ? kUnboundedCost : 0;
+  };
+  return std::visit(Overloaded{OperationCost(), other}, body);
 }
 
 bool is_surely_within(std::uint64_t cost, const RequestLimits& limits) {

@@ -14,9 +14,14 @@ class TypeCheck {
  public:
   explicit TypeCheck(const KeyspaceRules& rules) : rules_(rules) {}
 
-  template <class Other>
-  void operator()(const Other&) {}
-  void operator()(const PutRequest& put) { look(put.key, KeyType::kString); }
+  void operator()(std::monostate) {}
+  // Only data commands write types other than strings.
+  template <class T>
+  void operator()(const T& request) {
+    if constexpr (kTraits<T>.scope == traits::kKeys && kTraits<T>.effect == traits::kAddsData) {
+      look(request.key, KeyType::kString);
+    }
+  }
   void operator()(const TxnRequest& txn) {
     for (const auto* branch : {&txn.success, &txn.failure}) {
       for (const RequestOp& op : *branch) std::visit(*this, op.op);

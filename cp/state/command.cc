@@ -41,7 +41,8 @@ enum class Kind : std::uint8_t {
   kData = 17,
   kKeyspace = 18,
   kKeyspaceStep = 19,
-  kWallTime = 20
+  kWallTime = 20,
+  kLastReserved = kWithOwnLimits,
 };
 
 void put_kind(std::string& out, Kind kind) { put_u8(out, static_cast<std::uint8_t>(kind)); }
@@ -365,7 +366,7 @@ T decode_number(Reader& in) {
 }
 
 // The stored kind and the decoder of each type of CommandBody. A type without them does not
-// compile. Kinds 21 and 22 are taken by the limits.
+// compile.
 template <class T>
 struct Codec {
   Kind kind;
