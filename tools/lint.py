@@ -72,6 +72,8 @@ def tidy_units(files: list[str]) -> list[list[str]]:
             continue
         pattern = "|".join(re.escape(file) for file in (main, *others))
         units.append([main, f"--header-filter=/({pattern})$",
+                      # doctest needs exceptions, but a simulator beside it is built without them.
+                      *(["--extra-arg=-fexceptions"] if main.startswith("tests/") else []),
                       "--checks=-bugprone-suspicious-include",  # would report the next line
                       *(f"--extra-arg=-include{ROOT / file}" for file in others)])
     return units

@@ -1,8 +1,8 @@
 // The writes that a replica accepts between its start and its first contact with a peer.
 //
 // Their timestamps come from an unverified clock. The replica exchanges no data while it has such
-// writes, so it can still correct them (ap/replica/timestamp_repair.h). This class records which writes
-// they are and when they were made. The dots survive a restart, but the times do not.
+// writes, so it can still correct them (ap/replica/timestamp_repair.h). This class records which
+// writes they are and when they were made. The dots survive a restart, but the times do not.
 #pragma once
 
 #include <vector>

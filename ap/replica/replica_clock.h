@@ -5,7 +5,7 @@
 //   no majority now, but one earlier     that time, advanced by the monotonic clock
 //   no majority since the start          the earlier of the disagreeing clocks; new TTLs count from
 //                                        the later one
-//   no measurement since the start       the wall clock, unverified (ap/replica/provisional_writes.h)
+//   no measurement since the start       the wall clock, unverified (provisional_writes.h)
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
-// Decides what a store accepts while its disk fills up (see core/storage/disk.h), and how many spare WAL
-// segments it keeps.
+// Decides what a store accepts while its disk fills up (see core/storage/disk.h), and how many
+// spare WAL segments it keeps.
 //
 // The spares let deletes reach the WAL when no byte is free. If a checkpoint does not fit, all but
 // one are deleted to make room for it. Client writes resume when the reserve is free, the spares

@@ -50,9 +50,9 @@ void WatchService::end_all(const Refusal& why) {
 void WatchService::on_installed() {
   watches_.hold(false);
   listeners_.end_all(
-      {Reason::kRecovering,
-       ctx_.config.name + " caught up from a snapshot, so some keyspace notifications were "
-                          "skipped. Subscribe again and reread the keys."});
+      {Reason::kRecovering, ctx_.config.name +
+                                " caught up from a snapshot, so some keyspace notifications were "
+                                "skipped. Subscribe again and reread the keys."});
 }
 
 }  // namespace capstan::cp

@@ -1,7 +1,8 @@
 // Parses a sequence of HTTP/1 messages with Boost.Beast, which no other file includes.
 //
-// The reader bounds the request target, the headers and each chunk header (net/service/http_message.h). The
-// caller bounds the body. Header lines may end in a bare LF. Trailers are discarded.
+// The reader bounds the request target, the headers and each chunk header
+// (net/service/http_message.h). The caller bounds the body. Header lines may end in a bare LF.
+// Trailers are discarded.
 #pragma once
 
 #include <cstdint>

@@ -4,15 +4,8 @@
 #include <cstring>
 #include <vector>
 
-// Cap'n Proto 0.9 and clang 19 disagree about comparing StringPtr under C++20; these two, seen
-// first, settle it (contract, "Toolchain").
-#ifdef __clang__
-#include <kj/string.h>
-namespace kj {
-inline bool operator==(const char* a, const StringPtr& b) { return b == StringPtr(a); }
-inline bool operator!=(const char* a, const StringPtr& b) { return !(b == StringPtr(a)); }
-}  // namespace kj
-#endif
+#include "net/peer/codec_compat.h"
+
 #include <capnp/message.h>
 #include <capnp/serialize.h>
 #include <kj/exception.h>

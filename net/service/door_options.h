@@ -35,10 +35,10 @@ struct DoorOptions {
   std::size_t connections_max = kConnectionsMax;
   std::size_t reply_bytes_max = RequestLimits().reply_bytes;
   std::size_t memory_bytes_max = kClientMemoryDefault;
-  std::size_t buffered_bytes_max = 256 * 1024 * 1024;  // incomplete requests of all connections
-  Micros first_word_timeout = 10 * kSecond;            // from accept to knowing the protocol
-  Micros http_request_timeout = 10 * kSecond;          // from a request's first byte to its last
-  Micros http_idle_timeout = 120 * kSecond;            // a kept-alive connection without a request
+  std::size_t buffered_bytes_max = std::size_t{256} << 20;  // all incomplete requests
+  Micros first_word_timeout = 10 * kSecond;                 // from accept to knowing the protocol
+  Micros http_request_timeout = 10 * kSecond;  // from a request's first byte to its last
+  Micros http_idle_timeout = 120 * kSecond;    // a kept-alive connection without a request
 };
 
 // For /metrics and tests.

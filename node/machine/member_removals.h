@@ -3,7 +3,7 @@
 // A member that may hold unreplicated writes gets 1.5 s to show that it is alive, so a partition
 // that has just healed costs no data. The reply is one of:
 //
-//   ok                 the member handed over its data (node/machine/handover.h) and can be destroyed
+//   ok                 the member handed over its data (handover.h) and can be destroyed
 //   ok with a detail   the member was unreachable, and the detail says what is lost
 //   unknown            the removal may still complete; the request can be repeated
 //   failed             this request did not remove the member
