@@ -45,8 +45,9 @@ def address(targets: str) -> Build:
     return Build("address", "build-asan", targets)
 
 
-UNIT_PROGRAMS = "core_tests crdt_tests cp_tests ap_tests net_tests sim_tests"
-DRIVERS = optimised("capstan node_tests lab_tests")
+UNIT_PROGRAMS = ("core_tests crdt_tests datatypes_tests engine_tests cp_tests ap_tests net_tests"
+                 " sim_tests")
+DRIVERS = optimised("capstan app_tests lab_tests")
 
 # Each key is a test preset in CMakePresets.json. Its tests are in the last build of its list.
 TIERS = {
