@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "net/grpc/grpc_messages.h"
+
 namespace capstan::net {
 
 // The format is etcd's.
