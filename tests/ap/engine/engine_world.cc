@@ -126,9 +126,9 @@ void EngineWorld::damage(std::size_t i, const std::function<bool(ByteView key)>&
       if (!(lost && lost(key)) && !visit(key, value)) return;
     }
   };
-  capstan::MemoryBase anew;
-  CAPSTAN_ASSERT(anew.commit(refill_rows(each, disk(i).recovered())));
-  node.store.replace_base(anew.contents());
+  capstan::MemoryBase rebuilt;
+  CAPSTAN_ASSERT(rebuilt.commit(refill_rows(each, disk(i).recovered())));
+  node.store.replace_base(rebuilt.contents());
 }
 
 const capstan::MemoryBase& EngineWorld::base(std::size_t i) const { return *nodes_[i]->store.base; }
