@@ -2,14 +2,12 @@
 
 #include <linux/magic.h>
 #include <sys/vfs.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <csignal>
 #include <cstdlib>
 #include <ctime>
 #include <filesystem>
-#include <sstream>
 
 #include "lab/bench/bench_gateway.h"
 
@@ -30,14 +28,7 @@ Result<std::string> server_program(BenchStore store) {
   }
   const bool etcd = store == BenchStore::kEtcd;
   const std::string name = etcd ? "etcd" : "redis-server";
-  const char* path = std::getenv("PATH");
-  std::istringstream directories(path == nullptr ? "" : path);
-  for (std::string directory; std::getline(directories, directory, ':');) {
-    std::string file = directory + '/' + name;
-    if (std::filesystem::is_regular_file(file, error) && ::access(file.c_str(), X_OK) == 0) {
-      return file;
-    }
-  }
+  if (std::string file = program_on_path(name); !file.empty()) return file;
   return fail(ErrorCode::kNotFound, name + " was not found in PATH; on Debian, install the " +
                                         (etcd ? "etcd-server" : name) + " package.");
 }

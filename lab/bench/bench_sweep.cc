@@ -1,12 +1,9 @@
 #include "lab/bench/bench_sweep.h"
 
-#include <sys/utsname.h>
-
 #include <algorithm>
-#include <cstdio>
-#include <thread>
 
 #include "lab/bench/bench_load.h"
+#include "lab/report/formatted.h"
 
 namespace capstan::lab {
 namespace {
@@ -64,11 +61,7 @@ std::vector<const BenchPoint*> BenchCurve::points() const {
 
 Result<BenchSweep> run_bench_sweep(BenchLoop& loop, const BenchSettings& settings,
                                    const BenchProgress& progress) {
-  BenchSweep sweep;
-  if (utsname system; uname(&system) == 0) {
-    sweep.machine = std::to_string(std::thread::hardware_concurrency()) + " cores, " +
-                    system.sysname + ' ' + system.release;
-  }
+  BenchSweep sweep{.machine = machine_description()};
   for (const BenchSystem& system : settings.systems) {
     sweep.curves.push_back({.system = system, .common = {.offered = settings.plan.rate}});
   }
@@ -79,12 +72,10 @@ Result<BenchSweep> run_bench_sweep(BenchLoop& loop, const BenchSettings& setting
            " s");
   int done = 0;
   const PointMeasured measured = [&](const BenchCurve& curve, const BenchPoint& point) {
-    char text[200];
-    std::snprintf(text, sizeof text, "[%2d/%d] %-9s %9s: %7.0f ops/s, p99 %.2f ms", ++done,
-                  static_cast<int>(total), curve.system.name.c_str(), point.label().c_str(),
-                  point.runs.back().per_second(),
-                  static_cast<double>(point.runs.back().latency.all.quantile(0.99)) / 1000);
-    progress(text);
+    progress(formatted("[%2d/%d] %-9s %9s: %7.0f ops/s, p99 %.2f ms", ++done,
+                       static_cast<int>(total), curve.system.name.c_str(), point.label().c_str(),
+                       point.runs.back().per_second(),
+                       static_cast<double>(point.runs.back().latency.all.quantile(0.99)) / 1000));
   };
   for (std::uint32_t round = 0; round < settings.repeat; ++round) {
     for (BenchCurve& curve : sweep.curves) {

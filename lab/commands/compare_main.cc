@@ -1,10 +1,7 @@
-#include <sys/utsname.h>
-
 #include <algorithm>
 #include <cstdio>
 #include <filesystem>
 #include <map>
-#include <thread>
 
 #include "cli/subcommand.h"
 #include "core/util/trace.h"
@@ -38,13 +35,8 @@ std::string write_reports(const CompareSettings& settings, const OutputFiles& fi
   return "";
 }
 
-// "2 cores, Linux 6.1.0"
 std::string machine_text(const PlanOptions& plan) {
-  if (plan.net == Network::kVirtual) return "simulated time";
-  utsname name;
-  if (uname(&name) != 0) return "";
-  return std::to_string(std::thread::hardware_concurrency()) + " cores, " + name.sysname + ' ' +
-         name.release;
+  return plan.net == Network::kVirtual ? "simulated time" : machine_description();
 }
 
 // As this program was called, for who has it on no path: "build/capstan".
@@ -72,11 +64,8 @@ struct CompareOutput {
 using CompareAttempt = std::expected<CompareOutput, RunFailure>;
 
 // Progress goes to `story` unless it is null.
-std::expected<RunRecord, RunFailure> record_comparison(const PlanOptions& plan, std::FILE* story) {
-  ComparisonOptions options;
-  options.plan = plan;
-  options.executable = own_executable();
-  options.serve_flags = {"--durability=" + std::string(capstan::to_text(plan.durability))};
+ComparisonResult record_comparison(const PlanOptions& plan, std::FILE* story) {
+  ComparisonOptions options{.plan = plan};
   if (story != nullptr) {
     options.on_start = [story](const std::string& url) {
       print(story, "dashboard  " + url + "\n\n");
@@ -85,10 +74,8 @@ std::expected<RunRecord, RunFailure> record_comparison(const PlanOptions& plan, 
     options.pictures = plan.net == Network::kLoopback && !plan.against_etcd;
   }
   ComparisonResult result = run_comparison(options);
-  if (result.end != ComparisonEnd::kDone)
-    return std::unexpected(RunFailure{result.end == ComparisonEnd::kInterrupted, result.failure});
-  result.record.machine = machine_text(plan);
-  return std::move(result.record);
+  if (result) result->machine = machine_text(plan);
+  return result;
 }
 
 // Runs the deployments in turn. `story` and `histories` may be null.
@@ -99,7 +86,7 @@ std::expected<WorkloadReport, RunFailure> record_deployments(const Experiment& e
   for (const Deployment deployment : deployments_of(report.workload)) {
     const std::string label = deployment_label(deployment);
     if (story != nullptr) print(story, "running    " + label + '\n');
-    const auto run = run_workload(report.workload, report.plan, deployment, own_executable());
+    const auto run = run_workload(report.workload, report.plan, deployment);
     if (!run)
       return std::unexpected(
           RunFailure{run.error().interrupted, label + ": " + run.error().message});

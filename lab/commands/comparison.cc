@@ -3,20 +3,18 @@
 #include <algorithm>
 #include <array>
 #include <memory>
+#include <optional>
 #include <utility>
 
 #include "core/util/version.h"
 #include "lab/report/replay.h"
 #include "lab/run/arena.h"
-#include "lab/run/child_process.h"
 #include "lab/run/cluster.h"
 #include "lab/run/etcd_cluster.h"
 #include "lab/run/half.h"
-#include "lab/run/hosts.h"
-#include "lab/run/signals.h"
+#include "lab/run/process_run.h"
 #include "lab/run/virtual_cluster.h"
 #include "net/io/uv_loop.h"
-#include "net/io/uv_timer.h"
 
 namespace capstan::lab {
 namespace {
@@ -29,11 +27,10 @@ class Comparison {
  public:
   Comparison(const ComparisonOptions& options, Nodes& cp, Nodes& ap)
       : options_(options), plan_(plan_load(options.plan)), started_(cp.now()) {
-    RunRecord& record = result_.record;
-    record.plan = options.plan;
-    record.version = std::string(node::kVersion);
+    record_.plan = options.plan;
+    record_.version = std::string(node::kVersion);
     for (Nodes* nodes : {&cp, &ap}) {
-      ModeRun& run = nodes == &cp ? record.cp : record.ap;
+      ModeRun& run = nodes == &cp ? record_.cp : record_.ap;
       arenas_[nodes == &cp ? 0 : 1] = std::make_unique<Arena>(
           *nodes, run, options.plan, [this](Event event) { say(std::move(event)); });
       run.mode = nodes->mode();
@@ -45,11 +42,6 @@ class Comparison {
   // Called every millisecond; false once it is over.
   bool tick();
   bool has_begun() const { return origin_ >= 0; }
-  void stop(ComparisonEnd end, std::string failure = "") {
-    if (std::exchange(stopped_, true)) return;
-    result_.end = end;
-    result_.failure = std::move(failure);
-  }
   ComparisonResult take();
 
  private:
@@ -57,30 +49,32 @@ class Comparison {
   void drive(Micros now);
   void say(Event event) {
     if (options_.on_event) options_.on_event(event);
-    result_.record.events.push_back(std::move(event));
+    record_.events.push_back(std::move(event));
   }
 
   const ComparisonOptions& options_;
   std::vector<PlannedOperation> plan_;
   std::size_t next_ = 0;
-  ComparisonResult result_;
+  RunRecord record_;
+  std::string failure_;
   std::array<std::unique_ptr<Arena>, 2> arenas_;
   Micros started_, origin_ = -1;
   bool cut_ = false, probed_ = false, healed_ = false, load_ended_ = false;
-  bool stopped_ = false;
+  bool finished_ = false;
 };
 
 bool Comparison::tick() {
   const Micros clock = arenas_[0]->nodes().now();
-  if (stopped_) return false;
+  if (finished_ || !failure_.empty()) return false;
   has_begun() ? drive(clock - origin_) : begin_when_ready(clock);
-  return !stopped_;
+  return !finished_ && failure_.empty();
 }
 
 void Comparison::begin_when_ready(Micros clock) {
   for (const auto& arena : arenas_) {
     if (std::string trouble = arena->nodes().trouble(); !trouble.empty()) {
-      return stop(ComparisonEnd::kFailed, std::string(arena->nodes().label()) + " node " + trouble);
+      failure_ = std::string(arena->nodes().label()) + " node " + trouble;
+      return;
     }
     arena->ask_ready();
   }
@@ -93,8 +87,8 @@ void Comparison::begin_when_ready(Micros clock) {
              std::to_string(2 * plan.writes_per_second) + " reads/s per node, " +
              std::to_string(plan.keys) + " keys"});
   } else if (clock - started_ > kStartPatience) {
-    stop(ComparisonEnd::kFailed,
-         "the nodes were not all ready within " + std::to_string(kStartPatience / kSecond) + " s");
+    failure_ =
+        "the nodes were not all ready within " + std::to_string(kStartPatience / kSecond) + " s";
   }
 }
 
@@ -123,19 +117,15 @@ void Comparison::drive(Micros now) {
     for (const auto& arena : arenas_) arena->end_load(now);
   }
   for (const auto& arena : arenas_) arena->watch(now);
-  if (std::ranges::all_of(arenas_, [](const auto& arena) { return arena->finished(); })) {
-    stop(ComparisonEnd::kDone);
-  }
+  finished_ = std::ranges::all_of(arenas_, &Arena::finished);
 }
 
 ComparisonResult Comparison::take() {
-  RunRecord& record = result_.record;
-  if (has_begun() && result_.end == ComparisonEnd::kDone) {
-    for (const auto& arena : arenas_) arena->close_books();
-    // One window for both: from the moment the last node of either confirmed the cut.
-    record.cp.cut_at = record.ap.cut_at = std::max(record.cp.cut_at, record.ap.cut_at);
-  }
-  return std::move(result_);
+  if (!failure_.empty()) return std::unexpected(RunFailure{.message = failure_});
+  for (const auto& arena : arenas_) arena->close_books();
+  // One window for both: from the moment the last node of either confirmed the cut.
+  record_.cp.cut_at = record_.ap.cut_at = std::max(record_.cp.cut_at, record_.ap.cut_at);
+  return std::move(record_);
 }
 
 // Looks at the dashboard all the time, at the last node, which no fault concerns.
@@ -158,82 +148,39 @@ class Viewer {
 };
 
 ComparisonResult run_on_processes(const ComparisonOptions& options) {
-  const auto failed = [](const Error& error) {
-    return ComparisonResult{ComparisonEnd::kFailed, error.context, {}};
-  };
-  net::Loop loop;
-  // Before there is anything that a signal would leave behind.
-  bool interrupted = false;
-  std::function<void()> interrupt = [&] {
-    interrupted = true;
-    loop.stop();
-  };
-  const Signals signals(loop, [&] { interrupt(); });
-  Result<std::unique_ptr<ScratchDirectory>> directory =
-      ScratchDirectory::create("capstan-compare-");
-  if (!directory) return failed(directory.error());
-  std::unique_ptr<Hosts> hosts;
-  if (options.plan.net == Network::kNetns) {
-    Result<std::unique_ptr<Hosts>> built =
-        Hosts::build(loop, options.plan.nodes, (*directory)->path());
-    if (interrupted) return {ComparisonEnd::kInterrupted, "", {}};
-    if (!built) return failed(built.error());
-    hosts = std::move(*built);
-  }
-  const auto cluster = [&](Mode mode) {
-    return std::make_unique<Cluster>(
-        loop, ClusterOptions{.mode = mode,
-                             .nodes = options.plan.nodes,
-                             .executable = options.executable,
-                             .directory = (*directory)->path() + '/' + std::string(to_text(mode)),
-                             .serve_flags = options.serve_flags,
-                             .hosts = hosts.get(),
-                             .links = options.plan.links});
-  };
-  for (const Mode mode : {Mode::kCp, Mode::kAp}) {
-    const Status made = make_directory((*directory)->path() + '/' + std::string(to_text(mode)));
-    if (!made) return failed(made.error());
-  }
-  const std::unique_ptr<Cluster> cp = cluster(Mode::kCp);
-  std::unique_ptr<Cluster> ap;
-  std::unique_ptr<EtcdCluster> etcd;
-  Half bank(*cp, Mode::kCp), likes(*cp, Mode::kAp);
+  const PlanOptions& plan = options.plan;
+  ProcessRun run(plan);
+  if (const Status ok = run.prepare(); !ok) return run.failure(ok);
+  Cluster cp(run.loop(), run.cluster_options(Mode::kCp));
+  Cluster ap(run.loop(), run.cluster_options(Mode::kAp));
+  EtcdCluster etcd(run.loop(), plan.nodes, run.cluster_options(Mode::kAp).directory);
+  Half bank(cp, Mode::kCp), likes(cp, Mode::kAp);
+  std::array<Nodes*, 2> compared{&cp, &ap};
   Status started;
-  if (options.plan.mixed) {
-    started = cp->start();
-  } else if (options.plan.against_etcd) {
-    etcd = std::make_unique<EtcdCluster>(loop, options.plan.nodes, (*directory)->path() + "/ap");
-    started = etcd->start();
-    if (started) started = cp->start();
+  if (plan.mixed) {
+    compared = {&bank, &likes};
+    started = cp.start();
+  } else if (plan.against_etcd) {
+    compared = {&cp, &etcd};
+    started = etcd.start();
+    if (started) started = cp.start();
   } else {
-    ap = cluster(Mode::kAp);
-    started = Cluster::start_beside(*cp, *ap);
+    started = Cluster::start_beside(cp, ap);
   }
-  if (!started) return failed(started.error());
-  if (options.on_start && !hosts)
-    options.on_start("http://127.0.0.1:" + std::to_string(cp->port(0)) + '/');
+  if (!started) return run.failure(started);
+  if (options.on_start && plan.net != Network::kNetns)
+    options.on_start("http://127.0.0.1:" + std::to_string(cp.port(0)) + '/');
 
-  Nodes& one = options.plan.mixed ? static_cast<Nodes&>(bank) : *cp;
-  Nodes& other = options.plan.mixed ? static_cast<Nodes&>(likes)
-                 : etcd             ? static_cast<Nodes&>(*etcd)
-                                    : *ap;
-  Comparison comparison(options, one, other);
-  interrupt = [&] {
-    comparison.stop(ComparisonEnd::kInterrupted);
-    loop.stop();
-  };
-  std::unique_ptr<Viewer> viewer;
-  net::Timer ticks(loop);
-  ticks.every(kMillisecond, [&] {
-    if (!comparison.tick()) return loop.stop();
-    if (options.pictures && !viewer && comparison.has_begun()) {
-      viewer = std::make_unique<Viewer>(loop, *cp);
-    }
+  Comparison comparison(options, *compared[0], *compared[1]);
+  std::optional<Viewer> viewer;
+  const Status ended = run.drive([&] {
+    if (!comparison.tick()) return false;
+    if (options.pictures && !viewer && comparison.has_begun()) viewer.emplace(run.loop(), cp);
+    return true;
   });
-  loop.run();
-  ticks.cancel();
+  if (!ended) return run.failure(ended);
   ComparisonResult result = comparison.take();
-  if (viewer) result.record.pictures = viewer->pictures();
+  if (result && viewer) result->pictures = viewer->pictures();
   return result;
 }
 

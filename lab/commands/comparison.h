@@ -9,31 +9,23 @@
 //   after      until all nodes hold the same, at most a few seconds
 #pragma once
 
+#include <expected>
 #include <functional>
 #include <string>
 
-#include "core/util/result.h"
 #include "lab/run/run_record.h"
 
 namespace capstan::lab {
 
 struct ComparisonOptions {
-  PlanOptions plan;
-  std::string executable;  // of capstan
+  PlanOptions plan = {};
   // Where both can be seen while it runs; may be null.
-  std::function<void(const std::string& url)> on_start;
-  std::function<void(const Event&)> on_event;  // as it happens; likewise
-  std::vector<std::string> serve_flags{};      // for every node
+  std::function<void(const std::string& url)> on_start = {};
+  std::function<void(const Event&)> on_event = {};  // as it happens; likewise
   bool pictures = false;                       // keep what the dashboard shows, for the report
 };
 
-enum class ComparisonEnd { kDone, kInterrupted, kFailed };
-
-struct ComparisonResult {
-  ComparisonEnd end = ComparisonEnd::kDone;
-  std::string failure;  // kFailed: a sentence
-  RunRecord record;
-};
+using ComparisonResult = std::expected<RunRecord, RunFailure>;
 
 // Blocks until it is over: about plan.load_end and a few seconds. SIGINT and SIGTERM end it early.
 // Whatever happens, the processes and directories it made are gone when it returns; a second signal

@@ -120,7 +120,7 @@ std::string told(const Incident& incident, const std::vector<WhatIf>& runs) {
   counted("  unknown", &Incident::Counts::unknown);
   counted("reads answered", &Incident::Counts::read);
   row("  stale reads", unknown_then,
-      [](const WhatIf& run) { return std::to_string(run.stale.stale); });
+      [](const WhatIf& run) { return std::to_string(run.stale_reads); });
   accounted("accepted writes lost to concurrent writes", &Accounts::lost);
   accounted("accepted writes merged", &Accounts::merged);
   accounted("accepted writes unaccounted for", &Accounts::unaccounted);
@@ -161,7 +161,7 @@ nlohmann::ordered_json json_of(const Incident& incident, const std::vector<WhatI
   for (const WhatIf& run : runs) {
     nlohmann::ordered_json one{{"as", run.options.text()}};
     one.update(counts(run.counts));
-    one.update({{"stale_reads", run.stale.stale},
+    one.update({{"stale_reads", run.stale_reads},
                 {"survived", run.accounts.survived},
                 {"superseded", run.accounts.superseded},
                 {"merged", run.accounts.merged},

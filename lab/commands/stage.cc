@@ -59,7 +59,7 @@ struct Stage::Show {
           op.key += "/count";
         } else if (writes) {
           op.kind = OpKind::kPut;
-          op.value = std::to_string(++writes_) + " by " + cluster_.name(node);
+          op.value = std::to_string(++writes_) + " by " + node_name(node);
         }
         clients_->begin(op);
       }

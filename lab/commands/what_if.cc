@@ -41,21 +41,15 @@ WhatIf compare_again(PlanOptions plan, WhatIfOptions options) {
   plan.net = Network::kVirtual;
   plan.against_etcd = false;
   if (options.counts) plan.type = ValueType::kCounter;
-  ComparisonOptions again;
-  again.plan = plan;
-  ComparisonResult result = run_comparison(again);
-  WhatIf out{.options = options};
-  if (result.end != ComparisonEnd::kDone) {
-    out.failure = result.failure;
-    return out;
-  }
-  const ModeRun& run = options.mode == Mode::kCp ? result.record.cp : result.record.ap;
+  const ComparisonResult record = run_comparison({.plan = plan});
+  if (!record) return {.options = options, .failure = record.error().message};
+  const ModeRun& run = options.mode == Mode::kCp ? record->cp : record->ap;
   const ModeFigures judged = mode_figures(run, plan);
-  out.counts = counts_of(run.history);
-  out.stale = judged.stale_overall;
-  out.accounts = judged.accounts;
-  out.equal_after = judged.equal_after;
-  return out;
+  return {.options = options,
+          .counts = counts_of(run.history),
+          .stale_reads = judged.stale_overall.stale,
+          .accounts = judged.accounts,
+          .equal_after = judged.equal_after};
 }
 
 // The keys that data commands or range deletes touch.
@@ -299,26 +293,11 @@ void Rerun::settle() {
                     [this, end, most = committed()] { return has_all_before(end, most); });
 }
 
-void add(Accounts& sum, const Accounts& more) {
-  sum.acknowledged += more.acknowledged;
-  sum.survived += more.survived;
-  sum.superseded += more.superseded;
-  sum.merged += more.merged;
-  sum.lost += more.lost;
-  sum.expired += more.expired;
-  sum.unaccounted += more.unaccounted;
-  sum.undecided += more.undecided;
-  sum.unknown += more.unknown;
-  sum.unknown_applied += more.unknown_applied;
-  sum.detail += more.detail;
-  if (sum.verdict == Verdict::kYes || more.verdict == Verdict::kNo) sum.verdict = more.verdict;
-}
-
 void Rerun::judge(const History& history) {
   const ReplayedCommands::Totals& commands = commands_.totals();
   out_.counts = counts_of(history, commands.counts);
   out_.counts.refused += still_refused_;
-  out_.stale = {commands.counts.read, commands.stale_reads};
+  out_.stale_reads = commands.stale_reads;
   out_.accounts.survived = commands.counts.accepted - commands.overwritten;
   out_.accounts.superseded = commands.overwritten;
   const Dump dump = cluster_.mode() == Mode::kCp ? final_dump() : Dump();
@@ -332,17 +311,17 @@ void Rerun::judge(const History& history) {
     std::ranges::copy_if(history, std::back_inserter(part),
                          [&](const Operation& op) { return numbers.contains(op.key) == number; });
     if (part.empty()) continue;
-    const StaleReads stale =
-        number ? count_short_reads(part, 0, INT64_MAX) : count_stale_reads(part, 0, INT64_MAX);
-    out_.stale.reads += stale.reads;
-    out_.stale.stale += stale.stale;
+    out_.stale_reads += (number ? count_short_reads : count_stale_reads)(part, 0, INT64_MAX).stale;
     if (cluster_.mode() != Mode::kCp) continue;
     std::vector<FinalState> nodes(1);
     for (const Operation& op : part) {
       if (const auto row = dump.find(op.key); row != dump.end()) nodes[0].dump.insert(*row);
     }
-    add(out_.accounts, number ? settle_additions(Mode::kCp, part, nodes)
-                              : settle_accounts(Mode::kCp, part, nodes));
+    const Accounts settled =
+        number ? settle_additions(Mode::kCp, part, nodes) : settle_accounts(Mode::kCp, part, nodes);
+    out_.accounts.survived += settled.survived;
+    out_.accounts.superseded += settled.superseded;
+    out_.accounts.unaccounted += settled.unaccounted;
   }
 }
 

@@ -2,6 +2,7 @@
 // nodes and moments, the same nodes out of reach of each other.
 #pragma once
 
+#include <cstdint>
 #include <string>
 
 #include "lab/check/accounts.h"
@@ -21,7 +22,7 @@ struct WhatIfOptions {
 struct WhatIf {
   WhatIfOptions options{};
   Incident::Counts counts{};
-  StaleReads stale{};   // of the whole time
+  std::uint64_t stale_reads = 0;  // of the whole time
   Accounts accounts{};  // of the acknowledged writes
   std::vector<node::HealReport> heal_reports = {};  // AP recordings: one per partition
   // From the last moment at which two nodes were apart until every node had all that was written

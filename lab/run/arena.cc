@@ -83,20 +83,9 @@ void Arena::ask_bytes_across(std::function<void(std::int64_t)> done) {
 }
 
 void Arena::dump_all(bool stale, std::function<void(std::vector<std::unique_ptr<Dump>>)> done) {
-  struct Round {
-    std::vector<std::unique_ptr<Dump>> dumps;
-    std::uint32_t left;
-    std::function<void(std::vector<std::unique_ptr<Dump>>)> done;
-  };
-  auto round = std::make_shared<Round>();
-  round->dumps.resize(nodes_.size());
-  round->left = nodes_.size();
-  round->done = std::move(done);
+  const auto answer = gather_answers<std::unique_ptr<Dump>>(nodes_.size(), std::move(done));
   for (std::uint32_t node = 0; node < nodes_.size(); ++node) {
-    clients_->dump(node, stale, [round, node](std::unique_ptr<Dump> dump) {
-      round->dumps[node] = std::move(dump);
-      if (--round->left == 0) round->done(std::move(round->dumps));
-    });
+    clients_->dump(node, stale, std::bind_front(answer, node));
   }
 }
 
@@ -139,16 +128,13 @@ void Arena::watch(Micros now) {
   if (now >= next_leader_ && load_ended_ < 0) {
     next_leader_ = now + kSampleInterval / 2;
     ask_leader();
-    std::string trouble = stands_still() ? "" : nodes_.trouble();
-    if (!trouble.empty()) problem(std::move(trouble));
+    if (!stands_still()) problem(nodes_.trouble());
   }
   if (plan_.fault == Fault::kFlap && cut_done_ && !healed_ && now >= next_flap_) {
     next_flap_ = now + kFlapInterval;
     cuts_now_ = !cuts_now_;
-    const auto told = [this](std::string failure) {
-      if (!failure.empty()) problem(std::move(failure));
-    };
-    cuts_now_ ? nodes_.cut(sides_, Nodes::Way::kBoth, kMinute, told) : nodes_.heal(told);
+    const auto told = std::bind_front(&Arena::problem, this);
+    cuts_now_ ? nodes_.cut(sides_, Fault::kCut, kMinute, told) : nodes_.heal(told);
   }
   if (load_ended_ >= 0) settle(now);
 }
@@ -158,7 +144,7 @@ void Arena::cut(Micros now, Micros for_micros) {
   leader_.clear();
   run_.cut_at = now;
   const auto done = [this](std::string failure) {
-    if (!failure.empty()) problem(std::move(failure));
+    problem(std::move(failure));
     run_.cut_at = time();
     next_flap_ = run_.cut_at + kFlapInterval;
     cut_done_ = true;
@@ -177,7 +163,7 @@ void Arena::cut(Micros now, Micros for_micros) {
       plan_.fault == Fault::kKill ? nodes_.kill(node) : nodes_.pause(node);
     return done("");
   }
-  nodes_.cut(sides_, way_of(plan_.fault), for_micros, done);
+  nodes_.cut(sides_, plan_.fault, for_micros, done);
 }
 
 void Arena::probe_two_values(Micros now) {
@@ -201,9 +187,7 @@ void Arena::heal(Micros now) {
     }
   }
   if (plan_.fault == Fault::kPause || plan_.fault == Fault::kKill) return;
-  nodes_.heal([this](std::string failure) {
-    if (!failure.empty()) problem(std::move(failure));
-  });
+  nodes_.heal(std::bind_front(&Arena::problem, this));
 }
 
 void Arena::settle(Micros now) {
@@ -212,15 +196,11 @@ void Arena::settle(Micros now) {
   const bool sees_equal = !healed_ || run_.equal_after >= 0 || now > settle_until_;
   if (!sees_equal) return;
   run_.load_end = load_ended_;
-  ask_finals();
-}
-
-// Again until all are equal or patience ends.
-void Arena::ask_finals() {
   asking_finals_ = true;
-  lab::ask_finals(nodes_, *clients_, [this](Finals finals) { got_finals(std::move(finals)); });
+  ask_finals(nodes_, *clients_, std::bind_front(&Arena::got_finals, this));
 }
 
+// settle() asks again until all nodes are equal or the wait ends.
 void Arena::got_finals(Finals finals) {
   asking_finals_ = false;
   const bool equal =

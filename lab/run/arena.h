@@ -61,10 +61,10 @@ class Arena {
   void ask_leader();
   void ask_bytes_across(std::function<void(std::int64_t)> done);
   void settle(Micros now);
-  void ask_finals();
   void got_finals(Finals finals);
   void problem(std::string sentence) {
-    if (run_.problems.size() < 10) run_.problems.push_back(std::move(sentence));
+    if (!sentence.empty() && run_.problems.size() < 10)
+      run_.problems.push_back(std::move(sentence));
   }
   // One dump of each node; `done` once all have answered or failed.
   void dump_all(bool stale, std::function<void(std::vector<std::unique_ptr<Dump>>)> done);

@@ -6,6 +6,7 @@
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/utsname.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -18,6 +19,7 @@
 #include <random>
 #include <sstream>
 #include <string_view>
+#include <thread>
 
 namespace capstan::lab {
 namespace {
@@ -178,6 +180,25 @@ std::vector<char*> exec_array(const std::vector<std::string>& strings) {
 std::string own_executable() {
   std::error_code error;
   return std::filesystem::read_symlink("/proc/self/exe", error).string();
+}
+
+std::string program_on_path(const std::string& name) {
+  const char* path = std::getenv("PATH");
+  std::istringstream directories(path == nullptr ? "" : path);
+  std::error_code ignored;
+  for (std::string file; std::getline(directories, file, ':');) {
+    file += '/' + name;
+    if (std::filesystem::is_regular_file(file, ignored) && access(file.c_str(), X_OK) == 0)
+      return file;
+  }
+  return "";
+}
+
+std::string machine_description() {
+  utsname system;
+  if (uname(&system) != 0) return "";
+  return std::to_string(std::thread::hardware_concurrency()) + " cores, " + system.sysname + ' ' +
+         system.release;
 }
 
 }  // namespace capstan::lab

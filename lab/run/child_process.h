@@ -70,5 +70,9 @@ bool write_file(const std::string& path, const std::string& text);
 std::vector<char*> exec_array(const std::vector<std::string>& strings);
 // The path of the running program; empty if it is unknown.
 std::string own_executable();
+// The path of a program in PATH; empty if there is none.
+std::string program_on_path(const std::string& name);
+// "2 cores, Linux 6.1.0"
+std::string machine_description();
 
 }  // namespace capstan::lab

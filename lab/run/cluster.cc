@@ -72,17 +72,11 @@ Cluster::Cluster(net::Loop& loop, ClusterOptions options)
 
 Micros Cluster::now() const { return net::Loop::clock().monotonic; }
 
-std::vector<NodeAddress> Cluster::client_addresses() const {
+Ask Cluster::asker() {
   std::vector<NodeAddress> nodes;
   for (const Node& node : nodes_) nodes.push_back({node.host, node.port});
-  return nodes;
+  return ask_over_network(loop_, std::move(nodes));
 }
-
-std::unique_ptr<RecordedClients> Cluster::clients(Micros origin) {
-  return std::make_unique<RecordedClients>(loop_, client_addresses(), origin);
-}
-
-Ask Cluster::asker() { return ask_over_network(loop_, client_addresses()); }
 
 Status Cluster::reserve() {
   for (std::uint32_t i = 0; i < options_.nodes; ++i) {
@@ -95,14 +89,10 @@ Status Cluster::reserve() {
       port = free_port_pair();
     }
     if (!port) return std::unexpected(port.error());
-    Node node{.name = node_name(i),
-              .host = options_.hosts != nullptr ? Hosts::address(i) : kHost,
-              .port = *port,
-              .output = {},
-              .command = {},
-              .process = {}};
-    node.output = options_.directory + '/' + node.name + ".out";
-    nodes_.push_back(std::move(node));
+    nodes_.push_back({.name = node_name(i),
+                      .host = options_.hosts != nullptr ? Hosts::address(i) : kHost,
+                      .port = *port,
+                      .output = options_.directory + '/' + node_name(i) + ".out"});
   }
   return {};
 }
@@ -163,12 +153,6 @@ std::string Cluster::data_dir(std::uint32_t node) const {
   return options_.directory + '/' + nodes_[node].name;
 }
 
-bool Cluster::all_said_ready() {
-  return std::ranges::all_of(nodes_, [](const Node& node) {
-    return file_text(node.output).find(" ready: ") != std::string::npos;
-  });
-}
-
 std::string Cluster::trouble() {
   for (Node& node : nodes_) {
     const std::string ending = node.process ? node.process->ending() : "";
@@ -179,14 +163,6 @@ std::string Cluster::trouble() {
     if (!sender->failure().empty()) return sender->failure();
   }
   return "";
-}
-
-void Cluster::end() {
-  for (Node& node : nodes_) {
-    if (node.process) node.process->signal(SIGKILL);
-  }
-  for (const auto& sender : faults_) sender->killed();
-  nodes_.clear();
 }
 
 void Cluster::call(std::uint32_t node, std::string method, std::string path, std::string body,
@@ -242,11 +218,13 @@ void Cluster::books_of(Epoch keyspace, std::uint32_t node,
 }
 
 void Cluster::count_ready(std::function<void(std::uint32_t)> done) {
-  if (!all_said_ready()) return done(0);
+  for (const Node& node : nodes_) {
+    if (!file_text(node.output).contains(" ready: ")) return done(0);
+  }
   const auto count = ready_counter(options_.nodes, std::move(done));
   for (std::uint32_t node = 0; node < options_.nodes; ++node) {
     call(node, "GET", "/readyz", "", [this, node, count](Result<net::HttpResponse> response) {
-      count(response && response->status == 200 && faults_[node]->settle());
+      count(node, response && response->status == 200 && faults_[node]->settle());
     });
   }
 }
@@ -258,40 +236,29 @@ void Cluster::peer_bytes(std::uint32_t node, std::function<void(std::int64_t)> d
 }
 
 void Cluster::conflicts_of(Epoch keyspace, std::uint32_t node,
-                           std::function<void(Result<std::vector<Conflict>>)> done) {
-  conflicts_after(keyspace, node, 0, std::make_shared<std::vector<Conflict>>(), std::move(done));
-}
-
-void Cluster::conflicts_after(Epoch keyspace, std::uint32_t node, std::uint64_t after,
-                              std::shared_ptr<std::vector<Conflict>> found,
-                              std::function<void(Result<std::vector<Conflict>>)> done) {
-  get(node,
-      "/api/v1/conflicts?limit=1000&after=" + std::to_string(after) + "&" + epoch_query(keyspace),
-      [this, keyspace, node, found, done = std::move(done)](Result<net::ApiReply> reply) {
+                           std::function<void(Result<std::vector<Conflict>>)> done,
+                           std::vector<Conflict> found) {
+  const std::string after = std::to_string(found.empty() ? 0 : found.back().number);
+  get(node, "/api/v1/conflicts?limit=1000&after=" + after + "&" + epoch_query(keyspace),
+      [this, keyspace, node, found = std::move(found),
+       done = std::move(done)](Result<net::ApiReply> reply) mutable {
         if (!reply) return done(std::unexpected(reply.error()));
         auto* page = std::get_if<ConflictsResult>(&reply->reply.body);
         if (page == nullptr)
           return done(fail(ErrorCode::kMalformed, "invalid conflict log response"));
-        if (page->conflicts.empty()) return done(std::move(*found));
-        const std::uint64_t last = page->conflicts.back().number;
-        std::ranges::move(page->conflicts, std::back_inserter(*found));
-        conflicts_after(keyspace, node, last, found, done);
+        if (page->conflicts.empty()) return done(std::move(found));
+        std::ranges::move(page->conflicts, std::back_inserter(found));
+        conflicts_of(keyspace, node, done, std::move(found));
       });
 }
 
-void Cluster::lab_all(std::function<net::LabCommand(std::uint32_t node)> command,
-                      std::function<void(std::string)> done) {
-  struct Waiting {
-    std::uint32_t left;
-    std::string failure;
-    std::function<void(std::string)> done;
-  };
-  auto waiting = std::make_shared<Waiting>(options_.nodes, "", std::move(done));
-  for (std::uint32_t node = 0; node < options_.nodes; ++node) {
-    faults_[node]->send(command(node), [waiting](std::string failure) {
-      if (!failure.empty()) waiting->failure = std::move(failure);
-      if (--waiting->left == 0) waiting->done(waiting->failure);
-    });
+void Cluster::lab_all(const std::vector<net::LabCommand>& commands, const FaultSender::Done& done) {
+  const auto confirm = gather_answers<std::string>(size(), [done](std::vector<std::string> errors) {
+    std::erase(errors, "");
+    done(errors.empty() ? "" : errors.back());
+  });
+  for (std::uint32_t node = 0; node < size(); ++node) {
+    faults_[node]->send(commands[node], std::bind_front(confirm, node));
   }
 }
 
@@ -333,57 +300,40 @@ void Cluster::let_lead(std::uint32_t node, std::function<void(bool)> done) {
   });
 }
 
-void Cluster::cut(const Sides& sides, Way way, Micros for_micros,
+void Cluster::cut(const Sides& sides, Fault fault, Micros for_micros,
                   std::function<void(std::string)> done) {
-  if (options_.hosts != nullptr && way != Way::kSlowDisk) {
-    return cut_hosts(sides, way, std::move(done));
-  }
-  lab_all(
-      [&](std::uint32_t node) {
-        net::LabCommand command;
-        command.kind = net::LabCommand::Kind::kDrop;
-        command.for_micros = for_micros;
-        if (way == Way::kSlowDisk) {
-          command.kind = net::LabCommand::Kind::kDisk;
-          if (side_of(sides, node) == 0) command.delay = kSlowDisk;
-        }
-        if (way == Way::kHole) {
-          command.kind = net::LabCommand::Kind::kLoss;
-          command.loss_percent = 100;
-          command.above_bytes = kHoleBytes;
-        }
-        const bool told = (way != Way::kIn && way != Way::kOut) || side_of(sides, node) == 0;
-        for (std::uint32_t peer = 0; told && peer < options_.nodes; ++peer) {
-          if (!parts(sides, way, node, peer)) continue;
-          command.to.push_back(nodes_[peer].name);
-          command.drops.push_back(
-              {.peer = nodes_[peer].name, .in = way != Way::kOut, .out = way != Way::kIn});
-        }
-        return command;
-      },
-      std::move(done));
-}
-
-// With the same rules on both sides, whoever sends first.
-void Cluster::cut_hosts(const Sides& sides, Way way, std::function<void(std::string)> done) {
+  const bool in = fault != Fault::kMute, out = fault != Fault::kDeaf;
   std::vector<Hosts::Drop> drops;
-  for (std::uint32_t node = 0; node < options_.nodes; ++node) {
-    const bool told = (way != Way::kIn && way != Way::kOut) || side_of(sides, node) == 0;
-    for (std::uint32_t peer = 0; told && peer < options_.nodes; ++peer) {
-      if (!parts(sides, way, node, peer)) continue;
-      drops.push_back(
-          {node, peer, way != Way::kOut, way != Way::kIn, way == Way::kHole ? kHoleBytes : 0});
+  std::vector<net::LabCommand> commands(size());
+  for (std::uint32_t node = 0; node < size(); ++node) {
+    const bool affected = side_of(sides, node) == 0;
+    net::LabCommand& command = commands[node];
+    command.kind = net::LabCommand::Kind::kDrop;
+    command.for_micros = for_micros;
+    if (fault == Fault::kSlowDisk) {
+      command.kind = net::LabCommand::Kind::kDisk;
+      if (affected) command.delay = kSlowDisk;
+    } else if (fault == Fault::kHole) {
+      command.kind = net::LabCommand::Kind::kLoss;
+      command.loss_percent = 100;
+      command.above_bytes = kHoleBytes;
+    }
+    // Both sides get the rules of a symmetric fault, because either may send first.
+    for (std::uint32_t peer = 0; (affected || (in && out)) && peer < size(); ++peer) {
+      if (!parts(sides, fault, node, peer)) continue;
+      command.to.push_back(nodes_[peer].name);
+      command.drops.push_back({.peer = nodes_[peer].name, .in = in, .out = out});
+      drops.push_back({node, peer, in, out, fault == Fault::kHole ? kHoleBytes : 0});
     }
   }
+  if (options_.hosts == nullptr || fault == Fault::kSlowDisk) return lab_all(commands, done);
   options_.hosts->drop(drops, std::move(done));
 }
 
 void Cluster::heal(std::function<void(std::string)> done) {
   const auto heal_nodes = [this, done = std::move(done)](const std::string& failure) {
     if (!failure.empty()) return done(failure);
-    net::LabCommand command;
-    command.kind = net::LabCommand::Kind::kHeal;
-    lab_all([command](std::uint32_t) { return command; }, done);
+    lab_all(std::vector<net::LabCommand>(size(), {.kind = net::LabCommand::Kind::kHeal}), done);
   };
   options_.hosts == nullptr ? heal_nodes("") : options_.hosts->heal(heal_nodes);
 }

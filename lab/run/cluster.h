@@ -55,20 +55,14 @@ class Cluster final : public Nodes {
   ChildProcess& process(std::uint32_t node) { return *nodes_[node].process; }
   bool runs(std::uint32_t node) { return nodes_[node].process && nodes_[node].process->running(); }
   std::string data_dir(std::uint32_t node) const;
-  // Every node's last line at start has been printed.
-  bool all_said_ready();
   // With the last of what it said.
   std::string trouble() override;
-  // Kills and reaps every node.
-  void end();
   void let_lead(std::uint32_t node, std::function<void(bool)> done) override;
 
   Mode mode() const override { return options_.mode; }
   std::uint32_t size() const override { return options_.nodes; }
-  const std::string& name(std::uint32_t node) const override { return nodes_[node].name; }
   Micros now() const override;
-  std::unique_ptr<RecordedClients> clients(Micros origin) override;
-  Ask asker();
+  Ask asker() override;
   std::uint16_t port(std::uint32_t node) const { return nodes_[node].port; }
 
   using ReplyCallback = std::function<void(Result<net::ApiReply>)>;
@@ -80,7 +74,7 @@ class Cluster final : public Nodes {
   void books(std::uint32_t node, std::function<void(Result<BooksResult>)> done) override {
     books_of({}, node, std::move(done));
   }
-  // Those that say so at /readyz. Nobody is asked before all_said_ready(): 0.
+  // Those that say so at /readyz. The count is 0 until every node has logged that it is ready.
   void count_ready(std::function<void(std::uint32_t)> done) override;
   void peer_bytes(std::uint32_t node, std::function<void(std::int64_t)> done) override;
   void conflicts(std::uint32_t node,
@@ -91,10 +85,12 @@ class Cluster final : public Nodes {
   void status_of(Epoch keyspace, std::uint32_t node,
                  std::function<void(Result<StatusResult>)> done);
   void books_of(Epoch keyspace, std::uint32_t node, std::function<void(Result<BooksResult>)> done);
+  // `found` holds the pages that were already read.
   void conflicts_of(Epoch keyspace, std::uint32_t node,
-                    std::function<void(Result<std::vector<Conflict>>)> done);
+                    std::function<void(Result<std::vector<Conflict>>)> done,
+                    std::vector<Conflict> found = {});
 
-  void cut(const Sides& sides, Way way, Micros for_micros,
+  void cut(const Sides& sides, Fault fault, Micros for_micros,
            std::function<void(std::string)> done) override;
   void heal(std::function<void(std::string)> done) override;
   void pause(std::uint32_t node) override;
@@ -106,21 +102,15 @@ class Cluster final : public Nodes {
     std::string name, host;
     std::uint16_t port = 0;
     std::string output;
-    std::vector<std::string> command;
-    std::unique_ptr<ChildProcess> process;
+    std::vector<std::string> command = {};
+    std::unique_ptr<ChildProcess> process = {};
   };
   Status reserve();  // names and ports
   std::string addresses() const;
   void call(std::uint32_t node, std::string method, std::string path, std::string body,
             net::HttpCallback done);
-  void lab_all(std::function<net::LabCommand(std::uint32_t node)> command,
-               std::function<void(std::string)> done);
+  void lab_all(const std::vector<net::LabCommand>& commands, const FaultSender::Done& done);
   void post_fault(std::uint32_t node, net::LabCommand command, FaultSender::Done done);
-  void cut_hosts(const Sides& sides, Way way, std::function<void(std::string)> done);
-  std::vector<NodeAddress> client_addresses() const;
-  void conflicts_after(Epoch keyspace, std::uint32_t node, std::uint64_t after,
-                       std::shared_ptr<std::vector<Conflict>> found,
-                       std::function<void(Result<std::vector<Conflict>>)> done);
 
   net::Loop& loop_;
   ClusterOptions options_;

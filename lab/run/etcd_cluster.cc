@@ -1,11 +1,8 @@
 #include "lab/run/etcd_cluster.h"
 
-#include <unistd.h>
-
 #include <algorithm>
 #include <charconv>
 #include <csignal>
-#include <cstdlib>
 #include <nlohmann/json.hpp>
 #include <utility>
 
@@ -14,19 +11,6 @@
 
 namespace capstan::lab {
 namespace {
-
-// Empty: there is none.
-std::string program_on_path(const std::string& name) {
-  const char* const path = std::getenv("PATH");
-  const std::string all = path != nullptr ? path : "";
-  for (std::size_t from = 0; from < all.size();) {
-    const std::size_t end = std::min(all.find(':', from), all.size());
-    const std::string file = all.substr(from, end - from) + '/' + name;
-    if (::access(file.c_str(), X_OK) == 0) return file;
-    from = end + 1;
-  }
-  return "";
-}
 
 // etcd writes numbers of 64 bits as texts.
 std::uint64_t number_at(const nlohmann::json& json, const char* field) {
@@ -87,10 +71,10 @@ Status EtcdCluster::start() {
 
 Micros EtcdCluster::now() const { return net::Loop::clock().monotonic; }
 
-std::unique_ptr<RecordedClients> EtcdCluster::clients(Micros origin) {
+Ask EtcdCluster::asker() {
   std::vector<NodeAddress> nodes;
   for (const Node& node : nodes_) nodes.push_back({"127.0.0.1", node.port});
-  return std::make_unique<RecordedClients>(loop_, std::move(nodes), origin);
+  return ask_over_network(loop_, std::move(nodes));
 }
 
 void EtcdCluster::post(std::uint32_t node, const std::string& path, const std::string& body,
@@ -130,9 +114,9 @@ void EtcdCluster::status(std::uint32_t node, std::function<void(Result<StatusRes
 void EtcdCluster::count_ready(std::function<void(std::uint32_t)> done) {
   const auto count = ready_counter(size_, std::move(done));
   for (std::uint32_t node = 0; node < size_; ++node) {
-    status(node, [count](Result<StatusResult> status) {
+    status(node, [count, node](Result<StatusResult> status) {
       // Once all have told their ids.
-      count(status && !status->leader_name.empty());
+      count(node, status && !status->leader_name.empty());
     });
   }
 }
@@ -156,7 +140,7 @@ std::string EtcdCluster::trouble() {
   return "";
 }
 
-void EtcdCluster::cut(const Sides& sides, Way, Micros, std::function<void(std::string)> done) {
+void EtcdCluster::cut(const Sides& sides, Fault, Micros, std::function<void(std::string)> done) {
   for (std::uint32_t to = 0; to < size_; ++to) {
     nodes_[to].proxy->hold([this, sides, to](const std::string& id) {
       std::uint64_t number = 0;

@@ -26,9 +26,8 @@ class EtcdCluster final : public Nodes {
   Mode mode() const override { return Mode::kCp; }
   std::string_view label() const override { return "etcd"; }
   std::uint32_t size() const override { return size_; }
-  const std::string& name(std::uint32_t node) const override { return nodes_[node].name; }
   Micros now() const override;
-  std::unique_ptr<RecordedClients> clients(Micros origin) override;
+  Ask asker() override;
   void count_ready(std::function<void(std::uint32_t)> done) override;
   void let_lead(std::uint32_t node, std::function<void(bool)> done) override;
   void status(std::uint32_t node, std::function<void(Result<StatusResult>)> done) override;
@@ -41,7 +40,7 @@ class EtcdCluster final : public Nodes {
   void peer_bytes(std::uint32_t, std::function<void(std::int64_t)> done) override { done(-1); }
   std::string trouble() override;
   // Both ways only: a connection that is heard one way is none.
-  void cut(const Sides& sides, Way way, Micros for_micros,
+  void cut(const Sides& sides, Fault fault, Micros for_micros,
            std::function<void(std::string)> done) override;
   void heal(std::function<void(std::string)> done) override;
   void pause(std::uint32_t node) override;

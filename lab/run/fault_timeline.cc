@@ -37,7 +37,7 @@ void FaultTimeline::apply(const Transition& step, Micros now) {
   };
   if (window.fault != Fault::kPause && window.fault != Fault::kKill) {
     if (!step.injects) return nodes_.heal(done);
-    return nodes_.cut(window.sides, way_of(window.fault), 2 * kLoadDurationMax, done);
+    return nodes_.cut(window.sides, window.fault, 2 * kLoadDurationMax, done);
   }
   std::string failure;
   for (const std::uint32_t node : window.sides.front()) {

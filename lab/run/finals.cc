@@ -13,7 +13,10 @@ struct Round {
   std::uint32_t left = 0;
   std::function<void(Finals)> done;
 
-  void got() {
+  // Counts one reply. A node that fails a query about its `state` has an unknown final state.
+  void got(bool answered, FinalState* state = nullptr) {
+    if (!answered) finals.whole = false;
+    if (!answered && state != nullptr) state->told = false;
     if (--left > 0) return;
     for (std::size_t node = 0; node < conflicts.size(); ++node) {
       for (Conflict& conflict : conflicts[node]) {
@@ -36,37 +39,31 @@ void ask_finals(Nodes& nodes, RecordedClients& clients, std::function<void(Final
   round->conflicts.resize(nodes.size());
   for (std::uint32_t node = 0; node < nodes.size(); ++node) {
     FinalState& state = round->finals.nodes[node];
-    state.name = nodes.name(node);
+    state.name = node_name(node);
     clients.dump(node, true, [round, &state](std::unique_ptr<Dump> dump) {
-      state.told = state.told && dump != nullptr;
-      dump ? void(state.dump = std::move(*dump)) : void(round->finals.whole = false);
-      round->got();
+      if (dump) state.dump = std::move(*dump);
+      round->got(dump != nullptr, &state);
     });
     if (!ap) continue;
     nodes.status(node, [round, &state](Result<StatusResult> status) {
-      round->finals.whole = round->finals.whole && status.has_value();
-      state.told = state.told && status.has_value();
       if (status) {
         state.vector_text = status->vector_text;
         state.digest_text = status->digest_text;
       }
-      round->got();
+      round->got(status.has_value(), &state);
     });
     nodes.books(node, [round, &state](Result<BooksResult> books) {
-      round->finals.whole = round->finals.whole && books.has_value();
-      state.told = state.told && books.has_value();
       if (books) {
         state.survived_ids = {books->survived.begin(), books->survived.end()};
         state.lost_ids = {books->lost.begin(), books->lost.end()};
         state.superseded_ids = {books->superseded.begin(), books->superseded.end()};
         state.merged_ids = {books->merged.begin(), books->merged.end()};
       }
-      round->got();
+      round->got(books.has_value(), &state);
     });
     nodes.conflicts(node, [round, node](Result<std::vector<Conflict>> conflicts) {
-      round->finals.whole = round->finals.whole && conflicts.has_value();
       if (conflicts) round->conflicts[node] = std::move(*conflicts);
-      round->got();
+      round->got(conflicts.has_value());
     });
   }
 }

@@ -43,19 +43,16 @@ class Under {
 
 }  // namespace
 
-std::unique_ptr<RecordedClients> Half::clients(Micros origin) {
-  return std::make_unique<RecordedClients>(
-      size(),
-      [ask = cluster_.asker(), under = Under(prefix())](std::uint32_t node, RequestBody body,
-                                                        Micros patience, ClientCallback done) {
-        std::visit(under, body);
-        ask(node, std::move(body), patience,
-            [under, done = std::move(done)](ClientReply reply) mutable {
-              under.strip(reply);
-              done(std::move(reply));
-            });
-      },
-      [this, origin] { return now() - origin; });
+Ask Half::asker() {
+  return [ask = cluster_.asker(), under = Under(prefix())](std::uint32_t node, RequestBody body,
+                                                           Micros patience, ClientCallback done) {
+    std::visit(under, body);
+    ask(node, std::move(body), patience,
+        [under, done = std::move(done)](ClientReply reply) mutable {
+          under.strip(reply);
+          done(std::move(reply));
+        });
+  };
 }
 
 void Half::count_ready(std::function<void(std::uint32_t)> done) {
@@ -83,8 +80,8 @@ void Half::make_keyspace(std::function<void(std::uint32_t)> done) {
   }
   const auto count = ready_counter(size(), std::move(done));
   for (std::uint32_t node = 0; node < size(); ++node) {
-    status(node, [count](const Result<StatusResult>& status) {
-      count(status && status->role == "replica");
+    status(node, [count, node](const Result<StatusResult>& status) {
+      count(node, status && status->role == "replica");
     });
   }
 }

@@ -5,7 +5,6 @@
 
 #include <cstdint>
 #include <functional>
-#include <memory>
 #include <string>
 #include <vector>
 
@@ -21,9 +20,8 @@ class Half final : public Nodes {
 
   Mode mode() const override { return mode_; }
   std::uint32_t size() const override { return cluster_.size(); }
-  const std::string& name(std::uint32_t node) const override { return cluster_.name(node); }
   Micros now() const override { return cluster_.now(); }
-  std::unique_ptr<RecordedClients> clients(Micros origin) override;
+  Ask asker() override;
 
   void count_ready(std::function<void(std::uint32_t)> done) override;
   void let_lead(std::uint32_t node, std::function<void(bool)> done) override {
@@ -43,9 +41,9 @@ class Half final : public Nodes {
   void peer_bytes(std::uint32_t, std::function<void(std::int64_t)> done) override { done(-1); }
   std::string trouble() override { return cluster_.trouble(); }
 
-  void cut(const Sides& sides, Way way, Micros for_micros,
+  void cut(const Sides& sides, Fault fault, Micros for_micros,
            std::function<void(std::string)> done) override {
-    cluster_.cut(sides, way, for_micros, std::move(done));
+    cluster_.cut(sides, fault, for_micros, std::move(done));
   }
   void heal(std::function<void(std::string)> done) override { cluster_.heal(std::move(done)); }
   void pause(std::uint32_t node) override { cluster_.pause(node); }

@@ -6,6 +6,7 @@
 #include <filesystem>
 #include <utility>
 
+#include "lab/run/sides.h"
 #include "net/io/uv_loop.h"
 
 namespace capstan::lab {
@@ -15,8 +16,6 @@ constexpr char kMark[] = "LAB_HOSTS";  // in the environment: we have moved in
 constexpr char kPath[] = "/usr/sbin:/usr/bin:/sbin:/bin";
 const std::vector<std::string> kUnshare{"/usr/bin/unshare", "--user", "--map-root-user", "--net",
                                         "--mount"};
-
-std::string host_name(std::uint32_t host) { return "n" + std::to_string(host + 1); }
 
 // The tools keep their files in /run, which is not ours. A later run of the same process reuses
 // the bridge and the hosts.
@@ -66,12 +65,9 @@ Status Hosts::move_in() {
   for (std::size_t at = line.find('\0') + 1; at < line.size(); at = line.find('\0', at) + 1) {
     words.emplace_back(line.c_str() + at);
   }
-  std::vector<char*> argv;
-  for (std::string& word : words) argv.push_back(word.data());
-  argv.push_back(nullptr);
   ::setenv(kMark, "1", 1);
   directory->reset();
-  ::execv(argv[0], argv.data());
+  ::execv(words[0].c_str(), exec_array(words).data());
   return cannot("cannot run unshare");
 }
 
@@ -81,7 +77,7 @@ Result<std::unique_ptr<Hosts>> Hosts::build(net::Loop& loop, std::uint32_t count
   std::unique_ptr<Hosts> hosts(new Hosts(loop, count, std::move(directory)));
   std::string script = kFirst;
   for (std::uint32_t host = 0; host < count; ++host) {
-    script += "host=" + host_name(host) + " address=" + address(host) + '\n' + kEach;
+    script += "host=" + node_name(host) + " address=" + address(host) + '\n' + kEach;
   }
   std::string failure;
   hosts->run(script, [&](std::string why) {
@@ -94,7 +90,7 @@ Result<std::unique_ptr<Hosts>> Hosts::build(net::Loop& loop, std::uint32_t count
 }
 
 std::vector<std::string> Hosts::under(std::uint32_t host) {
-  return {"/usr/bin/env", "ip", "netns", "exec", host_name(host)};
+  return {"/usr/bin/env", "ip", "netns", "exec", node_name(host)};
 }
 
 void Hosts::run(const std::string& script, std::function<void(std::string)> done) {
@@ -119,7 +115,7 @@ void Hosts::run(const std::string& script, std::function<void(std::string)> done
 void Hosts::drop(const std::vector<Drop>& drops, std::function<void(std::string)> done) {
   std::string script = "set -e\n";
   for (const Drop& one : drops) {
-    const std::string rule = "ip netns exec " + host_name(one.host) + " iptables -w -A ";
+    const std::string rule = "ip netns exec " + node_name(one.host) + " iptables -w -A ";
     const std::string length =
         one.above_bytes > 0 ? " -m length --length " + std::to_string(one.above_bytes) + ":65535"
                             : "";
@@ -133,7 +129,7 @@ void Hosts::drop(const std::vector<Drop>& drops, std::function<void(std::string)
 void Hosts::heal(std::function<void(std::string)> done) {
   std::string script = "set -e\n";
   for (std::uint32_t host = 0; host < count_; ++host) {
-    script += "ip netns exec " + host_name(host) + " iptables -w -F\n";
+    script += "ip netns exec " + node_name(host) + " iptables -w -F\n";
   }
   run(script, std::move(done));
 }

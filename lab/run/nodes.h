@@ -26,11 +26,14 @@ class Nodes {
   virtual Mode mode() const = 0;
   virtual std::string_view label() const { return mode() == Mode::kCp ? "CP" : "AP"; }
   virtual std::uint32_t size() const = 0;
-  virtual const std::string& name(std::uint32_t node) const = 0;
 
   virtual Micros now() const = 0;  // any origin, the same for all clusters of a run
+  virtual Ask asker() = 0;
   // Clients of all of them, who record times from `origin` on.
-  virtual std::unique_ptr<RecordedClients> clients(Micros origin) = 0;
+  std::unique_ptr<RecordedClients> clients(Micros origin) {
+    return std::make_unique<RecordedClients>(size(), asker(),
+                                             [this, origin] { return now() - origin; });
+  }
 
   // How many are ready for clients.
   virtual void count_ready(std::function<void(std::uint32_t)> done) = 0;
@@ -46,21 +49,18 @@ class Nodes {
   // A sentence about the first node that has ended by itself; empty: none has.
   virtual std::string trouble() = 0;
 
-  // Parts the sides from each other: each node drops what comes from and goes to other sides. With
-  // kIn and kOut only the first side does: it does not hear them, or is not heard. With kBridge the
-  // last node goes on hearing everybody, and is heard; with kHole only frames above kHoleBytes are
-  // lost; with kSlowDisk nobody is parted, but each write to the first side's disks takes kSlowDisk
-  // longer. `done` gets an empty string once every node has confirmed, else a sentence.
-  enum class Way : std::uint8_t { kBoth, kIn, kOut, kBridge, kHole, kSlowDisk };
+  // Injects a network or disk fault. A flap is a plain cut, which the caller repeats. kHole drops
+  // the frames above kHoleBytes, and kSlowDisk delays each disk write by kSlowDisk. `done` gets an
+  // empty string once every node has confirmed, and otherwise the error.
   static constexpr std::size_t kHoleBytes = 1400;
   static constexpr Micros kSlowDisk = 500 * kMillisecond;
-  virtual void cut(const Sides& sides, Way way, Micros for_micros,
+  virtual void cut(const Sides& sides, Fault fault, Micros for_micros,
                    std::function<void(std::string)> done) = 0;
   virtual void heal(std::function<void(std::string)> done) = 0;
   // Does such a cut concern these two?
-  bool parts(const Sides& sides, Way way, std::uint32_t a, std::uint32_t b) const {
-    return way != Way::kSlowDisk && side_of(sides, a) != side_of(sides, b) &&
-           (way != Way::kBridge || std::max(a, b) + 1 < size());
+  bool parts(const Sides& sides, Fault fault, std::uint32_t a, std::uint32_t b) const {
+    return fault != Fault::kSlowDisk && side_of(sides, a) != side_of(sides, b) &&
+           (fault != Fault::kBridge || std::max(a, b) + 1 < size());
   }
 
   // It stands still, and goes on where it stood.
@@ -71,34 +71,25 @@ class Nodes {
   virtual Status restart(std::uint32_t node) = 0;
 };
 
-// Returns a function to call once per node. After the last call, `done` receives the number of
-// calls with `true`.
-inline auto ready_counter(std::uint32_t nodes, std::function<void(std::uint32_t)> done) {
-  auto answers = std::make_shared<std::vector<bool>>();
-  return [nodes, answers, done = std::move(done)](bool ready) {
-    answers->push_back(ready);
-    if (answers->size() == nodes)
-      done(static_cast<std::uint32_t>(std::ranges::count(*answers, true)));
+// Returns a function that takes the answer of one node. Once every node has answered, `done`
+// receives the answers by node.
+template <class Value>
+auto gather_answers(std::uint32_t nodes, auto done) {
+  const auto state = std::make_shared<std::pair<std::vector<Value>, std::uint32_t>>(nodes, nodes);
+  return [state, done = std::move(done)](std::uint32_t node, Value answer) {
+    auto& [answers, missing] = *state;
+    answers[node] = std::move(answer);
+    if (--missing == 0) done(std::move(answers));
   };
 }
 
-inline constexpr Micros kFlapInterval = 500 * kMillisecond;
-
-inline Nodes::Way way_of(Fault fault) {
-  switch (fault) {
-    case Fault::kDeaf:
-      return Nodes::Way::kIn;
-    case Fault::kMute:
-      return Nodes::Way::kOut;
-    case Fault::kBridge:
-      return Nodes::Way::kBridge;
-    case Fault::kHole:
-      return Nodes::Way::kHole;
-    case Fault::kSlowDisk:
-      return Nodes::Way::kSlowDisk;
-    default:
-      return Nodes::Way::kBoth;
-  }
+// As gather_answers(), but `done` receives the number of nodes that answered `true`.
+inline auto ready_counter(std::uint32_t nodes, std::function<void(std::uint32_t)> done) {
+  return gather_answers<bool>(nodes, [done = std::move(done)](const std::vector<bool>& ready) {
+    done(static_cast<std::uint32_t>(std::ranges::count(ready, true)));
+  });
 }
+
+inline constexpr Micros kFlapInterval = 500 * kMillisecond;
 
 }  // namespace capstan::lab

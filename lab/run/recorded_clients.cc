@@ -166,10 +166,6 @@ Ask ask_over_network(net::Loop& loop, std::vector<NodeAddress> nodes) {
 RecordedClients::RecordedClients(std::uint32_t nodes, Ask ask, std::function<Micros()> clock)
     : ask_(std::move(ask)), clock_(std::move(clock)), idle_clients_(nodes) {}
 
-RecordedClients::RecordedClients(net::Loop& loop, std::vector<NodeAddress> nodes, Micros origin)
-    : RecordedClients(static_cast<std::uint32_t>(nodes.size()), ask_over_network(loop, nodes),
-                      [origin] { return net::Loop::clock().monotonic - origin; }) {}
-
 std::uint32_t RecordedClients::take_client(std::uint32_t node) {
   std::vector<std::uint32_t>& idle = idle_clients_[node];
   if (idle.empty()) return ++clients_;

@@ -50,9 +50,6 @@ class RecordedClients {
  public:
   // Times are those of `clock`.
   RecordedClients(std::uint32_t nodes, Ask ask, std::function<Micros()> clock);
-  // Real ones, of the nodes at these addresses. Times are recorded from `origin` of the loop's
-  // clock. Loop thread only.
-  RecordedClients(net::Loop& loop, std::vector<NodeAddress> nodes, Micros origin);
 
   // What reads look for, and dumps.
   void expect(ValueType type) { type_ = type; }

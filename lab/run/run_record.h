@@ -75,6 +75,11 @@ inline std::vector<FaultWindow> fault_windows(const ModeRun& run, const PlanOpti
   return {{.fault = plan.fault, .sides = plan.sides, .from = run.cut_at, .to = run.heal_at}};
 }
 
+struct RunFailure {
+  bool interrupted = false;
+  std::string message = {};
+};
+
 struct RunRecord {
   PlanOptions plan{};
   // What `ap` is called: it holds etcd's run in a comparison against that.

@@ -72,11 +72,6 @@ class VirtualCluster::Network final : public sim::Network {
 };
 
 struct VirtualCluster::Node final : sim::Node {
-  // Of a client, until it is answered.
-  struct Call {
-    ClientCallback done;
-  };
-
   Node(VirtualCluster& in, std::uint32_t number)
       : sim::Node(in.time_, static_cast<int>(number)),
         cluster(in),
@@ -115,7 +110,7 @@ struct VirtualCluster::Node final : sim::Node {
   sim::MemoryStore store;
   Micros disk_delay = 0;  // of each write to the log; survives a restart
   Micros next_sync = 0;   // with Durability::kInterval
-  std::set<std::shared_ptr<Call>> calls;
+  std::set<std::shared_ptr<ClientCallback>> calls;  // of the unanswered requests
   std::int64_t peer_bytes = 0;
 };
 
@@ -187,8 +182,6 @@ VirtualCluster::~VirtualCluster() {
   for (const auto& node : nodes_) node->stop();
 }
 
-const std::string& VirtualCluster::name(std::uint32_t node) const { return nodes_[node]->name; }
-
 // ---- Faults -------------------------------------------------------------------------------------
 
 void VirtualCluster::connect(std::uint32_t a, std::uint32_t b) {
@@ -200,18 +193,19 @@ void VirtualCluster::block(std::uint32_t from, std::uint32_t to, bool blocked) {
   if (network_->blocked(a, b) != blocked) blocked ? network_->block(a, b) : network_->unblock(a, b);
 }
 
-void VirtualCluster::cut(const Sides& sides, Way way, Micros,
+void VirtualCluster::cut(const Sides& sides, Fault fault, Micros,
                          std::function<void(std::string)> done) {
   for (std::uint32_t from = 0; from < size(); ++from) {
-    if (way == Way::kSlowDisk && side_of(sides, from) == 0) nodes_[from]->disk_delay = kSlowDisk;
+    if (fault == Fault::kSlowDisk && side_of(sides, from) == 0)
+      nodes_[from]->disk_delay = kSlowDisk;
     for (std::uint32_t to = 0; to < size(); ++to) {
-      if (!parts(sides, way, from, to)) continue;
-      if (way == Way::kHole) {
+      if (!parts(sides, fault, from, to)) continue;
+      if (fault == Fault::kHole) {
         network_->set_hole(nodes_[from]->number(), nodes_[to]->number(), true);
         continue;
       }
-      const bool one_way = way == Way::kIn || way == Way::kOut;
-      if (!one_way || side_of(sides, way == Way::kOut ? from : to) == 0) block(from, to, true);
+      const bool one_way = fault == Fault::kDeaf || fault == Fault::kMute;
+      if (!one_way || side_of(sides, fault == Fault::kMute ? from : to) == 0) block(from, to, true);
     }
   }
   done("");
@@ -236,7 +230,7 @@ void VirtualCluster::kill(std::uint32_t node) {
   nodes_[node]->stop();
   network_->died(nodes_[node]->number(), false);
   for (const auto& call : std::exchange(nodes_[node]->calls, {})) {
-    time_.after(kToClient, [call] { std::exchange(call->done, {})({}); });
+    time_.after(kToClient, [call] { std::exchange(*call, {})({}); });
   }
 }
 
@@ -302,11 +296,6 @@ void VirtualCluster::peer_bytes(std::uint32_t node, std::function<void(std::int6
 
 // ---- Clients ------------------------------------------------------------------------------------
 
-std::unique_ptr<RecordedClients> VirtualCluster::clients(Micros origin) {
-  return std::make_unique<RecordedClients>(size(), asker(),
-                                           [this, origin] { return now() - origin; });
-}
-
 Ask VirtualCluster::asker() {
   return [this](std::uint32_t node, RequestBody body, Micros patience, ClientCallback done) {
     ask_as_client(node, std::move(body), patience, std::move(done));
@@ -325,10 +314,10 @@ void VirtualCluster::ask_as_client(std::uint32_t node, RequestBody body, Micros 
     });
     return;
   }
-  auto call = std::make_shared<Node::Call>(std::move(done));
+  auto call = std::make_shared<ClientCallback>(std::move(done));
   at.calls.insert(call);
   const auto finish = [&at, call](ClientReply reply) {
-    if (at.calls.erase(call) > 0) std::exchange(call->done, {})(std::move(reply));
+    if (at.calls.erase(call) > 0) std::exchange(*call, {})(std::move(reply));
   };
   time_.after(patience, [finish] { finish({}); });
   time_.after(kToClient, [this, node, finish, life = at.life(), b = std::move(body)]() mutable {

@@ -41,10 +41,8 @@ class VirtualCluster final : public Nodes {
 
   Mode mode() const override { return options_.mode; }
   std::uint32_t size() const override { return options_.nodes; }
-  const std::string& name(std::uint32_t node) const override;
   Micros now() const override { return time_.now(); }
-  std::unique_ptr<RecordedClients> clients(Micros origin) override;
-  Ask asker();
+  Ask asker() override;
 
   void count_ready(std::function<void(std::uint32_t)> done) override;
   void let_lead(std::uint32_t node, std::function<void(bool)> done) override;
@@ -55,7 +53,7 @@ class VirtualCluster final : public Nodes {
   void peer_bytes(std::uint32_t node, std::function<void(std::int64_t)> done) override;
   std::string trouble() override { return ""; }
 
-  void cut(const Sides& sides, Way way, Micros for_micros,
+  void cut(const Sides& sides, Fault fault, Micros for_micros,
            std::function<void(std::string)> done) override;
   void heal(std::function<void(std::string)> done) override;
   // Frames from one to the other vanish, or arrive again.

@@ -1,14 +1,11 @@
 #include "lab/run/workload_run.h"
 
 #include <algorithm>
-#include <memory>
 #include <utility>
 
-#include "lab/run/cluster.h"
 #include "lab/run/fault_timeline.h"
-#include "lab/run/signals.h"
+#include "lab/run/process_run.h"
 #include "lab/run/virtual_cluster.h"
-#include "net/io/uv_timer.h"
 
 namespace capstan::lab {
 namespace {
@@ -24,11 +21,11 @@ std::int64_t operation_count(const Workload& workload, const PlanOptions& plan) 
 class WorkloadDriver {
  public:
   WorkloadDriver(const Workload& workload, const PlanOptions& plan, Deployment deployment,
-                 Nodes& nodes, Ask ask)
+                 Nodes& nodes)
       : workload_(workload),
         plan_(plan),
         nodes_(nodes),
-        ask_(std::move(ask)),
+        ask_(nodes.asker()),
         client_(workload, deployment, ask_, [this] { return nodes_.now() - origin_; }),
         generator_(workload, plan.seed),
         arrivals_(~plan.seed),
@@ -162,12 +159,12 @@ void WorkloadDriver::preload_batch() {
 // CP needs no wait, because its reads are linearizable.
 void WorkloadDriver::ask_converged(const std::function<void(bool)>& done) {
   if (nodes_.mode() == Mode::kCp) return done(true);
-  const auto states = std::make_shared<std::vector<std::string>>();
+  const auto answer = gather_answers<std::string>(nodes_.size(), [done](const auto& states) {
+    done(!states[0].empty() && std::ranges::count(states, states[0]) == std::ssize(states));
+  });
   for (std::uint32_t node = 0; node < nodes_.size(); ++node) {
-    nodes_.status(node, [states, done, size = nodes_.size()](const Result<StatusResult>& status) {
-      states->push_back(status ? status->vector_text + ' ' + status->digest_text : "");
-      if (states->size() == size)
-        done(status && std::ranges::count(*states, states->back()) == size);
+    nodes_.status(node, [answer, node](const Result<StatusResult>& status) {
+      answer(node, status ? status->vector_text + ' ' + status->digest_text : "");
     });
   }
 }
@@ -206,47 +203,6 @@ void WorkloadDriver::inspect_batch() {
                       unread_.erase(at);
                     });
   }
-}
-
-Mode mode_of_deployment(Deployment deployment) {
-  return deployment == Deployment::kCp ? Mode::kCp : Mode::kAp;
-}
-
-std::expected<WorkloadRun, RunFailure> run_workload_on_processes(const Workload& workload,
-                                                                 const PlanOptions& plan,
-                                                                 Deployment deployment,
-                                                                 const std::string& executable) {
-  net::Loop loop;
-  bool interrupted = false;
-  const Signals signals(loop, [&] {
-    interrupted = true;
-    loop.stop();
-  });
-  const auto failed = [&](const std::string& message) {
-    return std::unexpected(RunFailure{interrupted, message});
-  };
-  const auto directory = ScratchDirectory::create("capstan-compare-");
-  if (!directory) return failed(directory.error().context);
-  Result<std::unique_ptr<Hosts>> hosts;
-  if (plan.net == Network::kNetns) hosts = Hosts::build(loop, plan.nodes, (*directory)->path());
-  if (!hosts) return failed(hosts.error().context);
-  Cluster cluster(
-      loop, {.mode = mode_of_deployment(deployment),
-             .nodes = plan.nodes,
-             .executable = executable,
-             .directory = (*directory)->path(),
-             .serve_flags = {"--durability=" + std::string(capstan::to_text(plan.durability))},
-             .hosts = hosts->get(),
-             .links = plan.links});
-  if (const Status started = cluster.start(); !started) return failed(started.error().context);
-  WorkloadDriver driver(workload, plan, deployment, cluster, cluster.asker());
-  net::Timer ticks(loop);
-  ticks.every(kMillisecond, [&] {
-    if (interrupted || !driver.tick()) loop.stop();
-  });
-  loop.run();
-  if (interrupted) return failed("");
-  return driver.take();
 }
 
 }  // namespace
@@ -294,14 +250,22 @@ Status check_workload_size(const Workload& workload, const PlanOptions& plan) {
 }
 
 std::expected<WorkloadRun, RunFailure> run_workload(const Workload& workload,
-                                                    const PlanOptions& plan, Deployment deployment,
-                                                    const std::string& executable) {
-  if (plan.net != Network::kVirtual)
-    return run_workload_on_processes(workload, plan, deployment, executable);
-  VirtualTime time;
-  VirtualCluster cluster(time, virtual_options(mode_of_deployment(deployment), plan));
-  WorkloadDriver driver(workload, plan, deployment, cluster, cluster.asker());
-  while (driver.tick()) time.run_until(time.now() + kMillisecond);
+                                                    const PlanOptions& plan,
+                                                    Deployment deployment) {
+  const Mode mode = deployment == Deployment::kCp ? Mode::kCp : Mode::kAp;
+  if (plan.net == Network::kVirtual) {
+    VirtualTime time;
+    VirtualCluster cluster(time, virtual_options(mode, plan));
+    WorkloadDriver driver(workload, plan, deployment, cluster);
+    while (driver.tick()) time.run_until(time.now() + kMillisecond);
+    return driver.take();
+  }
+  ProcessRun run(plan);
+  if (const Status ok = run.prepare(); !ok) return run.failure(ok);
+  Cluster cluster(run.loop(), run.cluster_options(mode));
+  if (const Status ok = cluster.start(); !ok) return run.failure(ok);
+  WorkloadDriver driver(workload, plan, deployment, cluster);
+  if (const Status ok = run.drive([&] { return driver.tick(); }); !ok) return run.failure(ok);
   return driver.take();
 }
 

@@ -22,11 +22,6 @@ struct WorkloadRun {
   std::map<std::string, KeyContent> final_state = {};  // of the keys that the load wrote
 };
 
-struct RunFailure {
-  bool interrupted = false;
-  std::string message = {};
-};
-
 // CP and AP with LWW, and also AP with CRDTs if the workload has other types than registers.
 std::vector<Deployment> deployments_of(const Workload& workload);
 
@@ -36,7 +31,6 @@ Status check_workload_size(const Workload& workload, const PlanOptions& plan);
 // `workload` provides the data, the rate and the faults. `plan` provides the seed, the cluster, its
 // links and the duration. Fails if the replicas do not converge after the load.
 std::expected<WorkloadRun, RunFailure> run_workload(const Workload& workload,
-                                                    const PlanOptions& plan, Deployment deployment,
-                                                    const std::string& executable);
+                                                    const PlanOptions& plan, Deployment deployment);
 
 }  // namespace capstan::lab

@@ -218,7 +218,8 @@ void Soak::cut_off(std::uint32_t node) {
   lab::Sides sides(2);
   for (std::uint32_t each = 0; each < kNodes; ++each) sides[each == node ? 0 : 1].push_back(each);
   cut_until_ = std::max(cut_until_, now() + length + kSecond);
-  cluster_->cut(sides, lab::Cluster::Way::kBoth, length, [](const std::string&) {});  // who is down hears nothing of it
+  cluster_->cut(sides, lab::Fault::kCut, length,
+                [](const std::string&) {});  // who is down hears nothing of it
 }
 
 void Soak::crash(std::uint32_t node, bool power) {

@@ -10,16 +10,12 @@ namespace {
 
 History of_virtual_run(Fault fault, std::uint64_t seed) {
   set_trace_level(Level::kOff);
-  ComparisonOptions options;
-  options.plan = quick({.seed = seed,
-                        .keys = 20,
-                        .writes_per_second = 50,
-                        .fault = fault,
-                        .net = Network::kVirtual});
-  ComparisonResult result = run_comparison(options);
+  const PlanOptions plan{
+      .seed = seed, .keys = 20, .writes_per_second = 50, .fault = fault, .net = Network::kVirtual};
+  ComparisonResult result = run_comparison({.plan = quick(plan)});
   set_trace_level(Level::kInfo);
-  REQUIRE(result.end == ComparisonEnd::kDone);
-  return std::move(result.record.cp.history);
+  REQUIRE(result.has_value());
+  return std::move(result->cp.history);
 }
 
 TEST_CASE("revisions: their order explains what clients of a consistent cluster saw") {

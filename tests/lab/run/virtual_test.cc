@@ -21,13 +21,10 @@ VirtualRun run_virtual(PlanOptions plan) {
   plan.net = Network::kVirtual;
   plan.keys = 100;
   plan.writes_per_second = 50;
-  ComparisonOptions options;
-  options.plan = quick(plan);
-  ComparisonResult result = run_comparison(options);
+  const ComparisonResult result = run_comparison({.plan = quick(plan)});
   set_trace_level(Level::kInfo);
-  REQUIRE(result.end == ComparisonEnd::kDone);
-  const Figures figures = figures_of(result.record);
-  return {std::move(result.record), figures};
+  REQUIRE(result.has_value());
+  return {*result, figures_of(*result)};
 }
 
 TEST_CASE("virtual: one plan gives one report, to the byte, and another seed another") {
