@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "lab/bench/bench_client.h"
+#include "lab/report/formatted.h"
 #include "net/io/uv_timer.h"
 
 namespace capstan::lab {
@@ -70,7 +71,6 @@ class Bench final : private BenchClient::Listener {
   void end_window();
   bool measured(Micros at) const { return at >= window_begin_ && at < window_end_; }
   Micros next_due() const { return begin_ + static_cast<Micros>(issued_ * 1'000'000 / plan_.rate); }
-  static double seconds(Micros time) { return static_cast<double>(time) / kSecond; }
 
   BenchLoop& loop_;
   const BenchPlan& plan_;
@@ -246,13 +246,13 @@ void Bench::note_error(const std::string& message) {
 }
 
 void Bench::add_cpu_times(double sign) {
-  result_.cpu_seconds += sign * seconds(clock_micros(CLOCK_PROCESS_CPUTIME_ID));
+  result_.cpu_seconds += sign * in_seconds(clock_micros(CLOCK_PROCESS_CPUTIME_ID));
   if (plan_.server_cpu_seconds) result_.server_cpu_seconds += sign * plan_.server_cpu_seconds();
 }
 
 void Bench::end_part(Micros now) {
-  part_.from = seconds(part_begin_ - window_begin_);
-  part_.seconds = seconds(std::min(now, window_end_) - part_begin_);
+  part_.from = in_seconds(part_begin_ - window_begin_);
+  part_.seconds = in_seconds(std::min(now, window_end_) - part_begin_);
   plan_.on_part(std::exchange(part_, {}));
   part_begin_ = now;
 }
@@ -261,7 +261,7 @@ void Bench::end_window() {
   phase_ = Phase::kDraining;
   loop_.wake();
   add_cpu_times(1);
-  result_.seconds = seconds(window_end_ - window_begin_);
+  result_.seconds = in_seconds(window_end_ - window_begin_);
   // A request that was due and never sent has waited until now at least.
   for (; plan_.rate > 0 && next_due() < window_end_; ++issued_) {
     if (!measured(next_due())) continue;

@@ -100,7 +100,7 @@ void Comparison::drive(Micros now) {
   const bool has_fault = plan.fault != Fault::kNone;
   if (has_fault && !cut_ && now >= plan.cut_at) {
     cut_ = true;
-    say({now, plan.fault == Fault::kCut ? "CUT" : "FAULT", fault_text(plan)});
+    say({now, plan.fault == Fault::kCut ? "CUT" : "FAULT", fault_text(plan.fault, plan.sides)});
     for (const auto& arena : arenas_) arena->cut(now, 2 * (plan.heal_at - plan.cut_at) + kSecond);
   }
   if (has_fault && !probed_ && now >= plan.heal_at - kProbeBeforeHeal) {

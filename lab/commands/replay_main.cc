@@ -53,7 +53,7 @@ std::vector<WhatIfOptions> modes_in(const std::string& text) {
 std::string what_happened(const Incident& incident) {
   if (const auto& plan = incident.plan) {
     if (plan->fault == Fault::kNone) return "no fault";
-    return fault_text(*plan) + " from " + duration_text(plan->cut_at) + " to " +
+    return fault_text(plan->fault, plan->sides) + " from " + duration_text(plan->cut_at) + " to " +
            duration_text(plan->heal_at);
   }
   constexpr std::size_t kListedMax = 4;
@@ -73,34 +73,24 @@ std::string what_happened(const Incident& incident) {
   return text;
 }
 
-class Table {
- public:
-  explicit Table(std::size_t columns) : columns_(columns) {}
-  void row(const std::string& label, const std::vector<std::string>& cells) {
-    std::string line = label;
-    line.resize(std::max(line.size(), kLabel), ' ');
-    for (std::size_t i = 0; i < columns_; ++i) {
-      const std::string& cell = i < cells.size() ? cells[i] : "";
-      line += std::string(kCell - std::min(cell.size(), kCell - 1), ' ') + cell;
-    }
-    text += line.substr(0, line.find_last_not_of(' ') + 1) + '\n';
-  }
-  std::string text;
-
- private:
-  static constexpr std::size_t kLabel = 42, kCell = 14;
-  std::size_t columns_;
-};
+// A label, then right-aligned cells.
+std::string replay_row(std::string line, const std::vector<std::string>& cells) {
+  constexpr std::size_t kLabel = 42, kCell = 14;
+  line.resize(std::max(line.size(), kLabel), ' ');
+  for (const std::string& cell : cells)
+    line += std::string(kCell - std::min(cell.size(), kCell - 1), ' ') + cell;
+  return line + '\n';
+}
 
 std::string told(const Incident& incident, const std::vector<WhatIf>& runs) {
   const bool recorded =
       incident.counts.reads + incident.counts.accepted + incident.counts.refused > 0;
-  Table table(runs.size() + (recorded ? 1 : 0));
+  std::string table;
   const auto row = [&](const std::string& label, auto was, auto is) {
     std::vector<std::string> cells;
     if (recorded) cells.push_back(was(incident));
     for (const WhatIf& run : runs) cells.push_back(is(run));
-    table.row(label, cells);
+    table += replay_row(label, cells);
   };
   const auto counted = [&](const std::string& label, std::uint64_t Incident::Counts::* which) {
     row(
@@ -137,7 +127,7 @@ std::string told(const Incident& incident, const std::vector<WhatIf>& runs) {
   }
   row("time to converge after the last heal", unknown_then,
       [](const WhatIf& run) { return duration_text(run.equal_after); });
-  return table.text;
+  return table;
 }
 
 nlohmann::ordered_json json_of(const Incident& incident, const std::vector<WhatIf>& runs) {

@@ -230,8 +230,7 @@ CheckedHistory judge(const ModeRun& run, const PlanOptions& plan) {
     case ValueType::kBounded:
       break;
   }
-  const std::int64_t stock =
-      plan.type == ValueType::kBounded ? stock_at_each_node(plan) * plan.nodes : 0;
+  const std::int64_t stock = initial_stock(plan);
   return {find_short_reads(history, stock), settle_additions(run.mode, history, run.finals, stock),
           check_reads_of_numbers(history, stock)};
 }
@@ -251,8 +250,7 @@ bool faults_had_effect(const Figures& figures) {
          std::ranges::any_of(figures.ap.faults, delayed_writes);
 }
 
-}  // namespace
-
+// The figures that need no checker. `stale` marks the stale reads of the history.
 ModeFigures client_figures(const ModeRun& run, const PlanOptions& plan,
                            const std::vector<bool>& stale) {
   const History& history = run.history;
@@ -275,7 +273,6 @@ ModeFigures client_figures(const ModeRun& run, const PlanOptions& plan,
   for (std::size_t i = 0; i < windows.size(); ++i) {
     add_fault_figures(history, stale, windows[i], during_any({&scopes[i], 1}), figures);
   }
-  figures.stale = figures.faulted.stale;
   figures.stale_overall = count_marked_reads(history, stale, 0, Operation::kNever);
 
   const ReadWriteLatency overall = latency_within(history, [](const Operation&) { return true; });
@@ -296,6 +293,8 @@ ModeFigures client_figures(const ModeRun& run, const PlanOptions& plan,
   figures.reconcile_bytes = run.reconcile_bytes;
   return figures;
 }
+
+}  // namespace
 
 ModeFigures mode_figures(const ModeRun& run, const PlanOptions& plan) {
   CheckedHistory checked = judge(run, plan);

@@ -70,7 +70,6 @@ struct ModeFigures {
   std::vector<SideFigures> sides{};         // of the first fault, in the order of the plan
   SideFigures alone{};                      // the first of them
   SideFigures together{};                   // all others, taken together
-  StaleReads stale{};                       // during the cut
   StaleReads stale_overall = {};
   std::uint64_t keys_with_two_values = 0;
   Micros write_p50 = 0, write_p99 = 0;  // of accepted writes, the whole run
@@ -97,9 +96,6 @@ struct Figures {
   std::vector<std::string> warnings = {};
 };
 
-// The figures that need no checker. `stale` marks the stale reads of the run's history.
-ModeFigures client_figures(const ModeRun& run, const PlanOptions& plan,
-                           const std::vector<bool>& stale);
 ModeFigures mode_figures(const ModeRun& run, const PlanOptions& plan);
 Figures figures_of(const RunRecord& record);
 

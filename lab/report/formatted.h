@@ -1,8 +1,11 @@
 #pragma once
 
 #include <cstdarg>
+#include <cstdint>
 #include <cstdio>
 #include <string>
+
+#include "core/util/time.h"
 
 namespace capstan::lab {
 
@@ -14,6 +17,14 @@ namespace capstan::lab {
   std::vsnprintf(text, sizeof text, format, values);
   va_end(values);
   return text;
+}
+
+inline double in_seconds(Micros time) { return static_cast<double>(time) / kSecond; }
+inline double in_millis(Micros time) { return static_cast<double>(time) / kMillisecond; }
+
+// "3 of 5"
+inline std::string part_of(std::uint64_t part, std::uint64_t whole) {
+  return std::to_string(part) + " of " + std::to_string(whole);
 }
 
 }  // namespace capstan::lab

@@ -87,12 +87,7 @@ class AxisScale {
     ticks_.push_back({value, label});
   }
   void choose_linear_ticks(double count) {
-    const double rough = (high_ - low_) / count;
-    const double power = std::pow(10.0, std::floor(std::log10(rough)));
-    double step = 10 * power;
-    for (const double factor : {5.0, 2.0, 1.0}) {
-      if (factor * power >= rough) step = factor * power;
-    }
+    const double step = round_step((high_ - low_) / count);
     const double first = std::floor(low_ / step + kRounding);
     const double last = std::ceil(high_ / step - kRounding);
     if (!is_limit(axis_.min)) low_ = first * step;
@@ -278,6 +273,14 @@ class LineChartPainter {
 };
 
 }  // namespace
+
+double round_step(double rough) {
+  const double power = std::pow(10.0, std::floor(std::log10(rough)));
+  for (const double factor : {1.0, 2.0, 5.0}) {
+    if (factor * power >= rough) return factor * power;
+  }
+  return 10 * power;
+}
 
 std::string line_chart_element(const LineChart& chart, int width) {
   return LineChartPainter(chart, width, 0).element("class=\"chart\"", "");

@@ -60,6 +60,9 @@ struct LineChart {
   std::vector<ShadedInterval> shaded = {};  // on the x axis
 };
 
+// Rounds the distance between two ticks up to 1, 2 or 5 times a power of ten.
+double round_step(double rough);
+
 // An <svg> element with legend and axes, laid out for a width in pixels. See also chart_figure().
 std::string line_chart_element(const LineChart& chart, int width);
 

@@ -121,14 +121,13 @@ std::string lost_html(const std::string& name, const ModeRun& run, const Account
   const std::size_t in_sight = std::min(lost.size(), kLostInSight);
   const std::size_t shown = std::min(lost.size(), kLostShown);
   std::string out =
-      "<p>" + name + ": " + std::to_string(lost.size()) + " of " +
-      std::to_string(accounts.acknowledged) +
+      "<p>" + name + ": " + part_of(lost.size(), accounts.acknowledged) +
       " acknowledged writes were lost to concurrent writes. The last writer wins, ordered by "
       "hybrid logical clock. The conflict log keeps the lost values.</p>\n" +
       lost_rows(lost.first(in_sight), conflicts);
   if (shown > in_sight) {
-    out += "<details><summary>" + std::to_string(shown - in_sight) + " more</summary>\n" +
-           lost_rows(lost.subspan(in_sight, shown - in_sight), conflicts) + "</details>\n";
+    out += html_folded(std::to_string(shown - in_sight) + " more",
+                       lost_rows(lost.subspan(in_sight, shown - in_sight), conflicts));
   }
   if (lost.size() > shown) {
     out += report_note(std::to_string(lost.size() - shown) + " more are in the JSON report.");
@@ -198,8 +197,7 @@ std::string checks_html(const RunRecord& record, const Figures& figures) {
                           std::to_string(mode.convergence.differing_keys) + " keys differ",
                       mode.convergence.detail);
     out += check_line(name + ": is every acknowledged write accounted for", accounts.verdict,
-                      std::to_string(accounts.accounted()) + " of " +
-                          std::to_string(accounts.acknowledged) + ": " +
+                      part_of(accounts.accounted(), accounts.acknowledged) + ": " +
                           std::to_string(accounts.survived + accounts.merged) + " survived, " +
                           std::to_string(accounts.superseded) + " superseded, " +
                           std::to_string(accounts.lost) + " lost and logged",
@@ -218,7 +216,7 @@ std::string checks_html(const RunRecord& record, const Figures& figures) {
 std::string story_html(const RunRecord& record) {
   ReportTable table{.columns = {"Time", "Source", "Event"}, .text_columns = 3};
   for (const Event& event : record.events) {
-    const std::string at = formatted("%.1f s", static_cast<double>(event.at) / kSecond);
+    const std::string at = formatted("%.1f s", in_seconds(event.at));
     table.rows.push_back({at, event.who, event.text});
   }
   return report_table(table);

@@ -119,8 +119,8 @@ Json mode_json(const ModeRun& run, const ModeFigures& f, const Sides& sides) {
             {"durability", run.durability},
             {"operations", run.history.size()}};
   for (const SideFigures& side : f.sides) json[names_of(side.nodes, "_")] = side_json(side);
-  json["reads_during_cut"] = f.stale.reads;
-  json["stale_reads_during_cut"] = f.stale.stale;
+  json["reads_during_cut"] = f.faulted.stale.reads;
+  json["stale_reads_during_cut"] = f.faulted.stale.stale;
   json["stale_reads"] = f.stale_overall.stale;
   json["keys_with_two_values"] = f.keys_with_two_values;
   json["write_us_p50"] = f.write_p50;
@@ -224,8 +224,6 @@ Json workload_plan_json(const Workload& workload, const PlanOptions& plan) {
 
 std::string report_json(const RunRecord& record, const Figures& figures) {
   const PlanOptions& plan = record.plan;
-  const std::int64_t stock =
-      plan.type == ValueType::kBounded ? stock_at_each_node(plan) * plan.nodes : 0;
   Json events = Json::array();
   for (const Event& event : record.events) {
     events.push_back({{"at_us", event.at}, {"who", event.who}, {"text", event.text}});
@@ -250,7 +248,7 @@ std::string report_json(const RunRecord& record, const Figures& figures) {
                     {"fault", to_text(plan.fault)},
                     {"leader", plan.leader ? node_name(*plan.leader) : ""},
                     {"type", to_text(plan.type)},
-                    {"initial_value", stock},
+                    {"initial_value", initial_stock(plan)},
                     {"skew", plan.zipf ? plan.skew : 0.0},
                     {"rtt_us", plan.links.rtt},
                     {"durability", capstan::to_text(plan.durability)}}},

@@ -5,6 +5,8 @@
 #include <string>
 #include <utility>
 
+#include "lab/report/formatted.h"
+
 namespace capstan::lab {
 namespace {
 
@@ -13,13 +15,10 @@ using OverlayPoints = std::vector<LinePoint>;
 // Bounds the size of the page, whatever the length of the run.
 constexpr std::size_t kOverlayPointsMax = 200;
 
-double overlay_seconds(Micros time) { return static_cast<double>(time) / kSecond; }
-double overlay_millis(Micros time) { return static_cast<double>(time) / kMillisecond; }
-
 // The second line is dashed, so that the first one stays visible where they coincide.
 LineChart time_overlay(const RunRecord& record, std::string title, OverlayPoints cp,
                        OverlayPoints ap) {
-  double end = overlay_seconds(record.cp.load_end);
+  double end = in_seconds(record.cp.load_end);
   for (const OverlayPoints* points : {&cp, &ap}) {
     if (!points->empty()) end = std::max(end, points->back().x);
   }
@@ -34,13 +33,12 @@ LineChart rate_overlay(const RunRecord& record, const Figures& figures, std::str
                        const char* unit, std::uint64_t TimelineStep::* count) {
   const auto rates = [count](const std::vector<TimelineStep>& steps) {
     const std::size_t width = std::max<std::size_t>(2, steps.size() / kOverlayPointsMax + 1);
-    const double span = overlay_seconds(kTimelineStep) * static_cast<double>(width);
+    const double span = in_seconds(kTimelineStep) * static_cast<double>(width);
     OverlayPoints points;
     for (std::size_t begin = 0; begin + width <= steps.size(); begin += width) {
       std::uint64_t sum = 0;
       for (std::size_t i = begin; i < begin + width; ++i) sum += steps[i].*count;
-      points.push_back(
-          {overlay_seconds(steps[begin].at) + span / 2, static_cast<double>(sum) / span});
+      points.push_back({in_seconds(steps[begin].at) + span / 2, static_cast<double>(sum) / span});
     }
     return points;
   };
@@ -83,7 +81,7 @@ LineChart latency_overlay(const RunRecord& record, const Figures& figures, std::
     for (std::uint32_t permille = 0; permille < 1000; permille += permille < 980 ? 10 : 1) {
       if (latency.count() * (1000 - permille) < 1000) break;  // too few samples to resolve it
       const Micros value = permille == 0 ? latency.sorted().front() : latency.at_permille(permille);
-      points.push_back({percentile_position(permille), overlay_millis(std::max<Micros>(value, 1))});
+      points.push_back({percentile_position(permille), in_millis(std::max<Micros>(value, 1))});
     }
     return points;
   };
@@ -110,7 +108,7 @@ OverlayPoints visibility_points(const PhaseFigures& phase) {
     reads += count;
     remaining -= count;
     stale += static_cast<double>(bucket.stale);
-    age += count * overlay_millis(bucket.from + bucket.to) / 2;
+    age += count * in_millis(bucket.from + bucket.to) / 2;
     if (remaining > 0 && std::min(reads, remaining) < kReadsPerPoint) continue;
     points.push_back({age / reads, 100 * stale / reads});
     reads = stale = age = 0;
@@ -123,7 +121,7 @@ OverlayPoints divergence_points(const std::vector<DivergenceSample>& samples) {
   const std::size_t width = samples.size() / kOverlayPointsMax + 1;
   OverlayPoints points;
   for (std::size_t i = 0; i < samples.size(); ++i) {
-    const LinePoint point{overlay_seconds(samples[i].at), static_cast<double>(samples[i].keys)};
+    const LinePoint point{in_seconds(samples[i].at), static_cast<double>(samples[i].keys)};
     if (i % width == 0 || i + 1 == samples.size()) points.push_back(point);
     if (point.y > points.back().y) points.back() = point;
   }
@@ -134,12 +132,10 @@ OverlayPoints divergence_points(const std::vector<DivergenceSample>& samples) {
 
 std::vector<ShadedInterval> fault_shading(const ModeRun& run, const PlanOptions& plan) {
   std::vector<ShadedInterval> intervals;
-  PlanOptions single = plan;
   for (const FaultWindow& window : fault_windows(run, plan)) {
-    single.fault = window.fault;
-    single.sides = window.sides;
-    intervals.push_back({overlay_seconds(window.from), overlay_seconds(window.to),
-                         (window.fault == Fault::kCut ? "partition: " : "") + fault_text(single)});
+    intervals.push_back({in_seconds(window.from), in_seconds(window.to),
+                         (window.fault == Fault::kCut ? "partition: " : "") +
+                             fault_text(window.fault, window.sides)});
   }
   return intervals;
 }

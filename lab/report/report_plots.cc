@@ -5,6 +5,7 @@
 #include <map>
 #include <vector>
 
+#include "lab/report/formatted.h"
 #include "lab/report/report_overlays.h"
 #include "lab/report/scorecard.h"
 #include "lab/report/svg_chart.h"
@@ -12,9 +13,6 @@
 
 namespace capstan::lab {
 namespace {
-
-double seconds(Micros t) { return static_cast<double>(t) / kSecond; }
-double millis(Micros t) { return static_cast<double>(t) / kMillisecond; }
 
 // Whom the plots tell apart: the first side, and all others.
 bool is_first(const RunRecord& record, const Operation& op) {
@@ -34,10 +32,6 @@ std::string listed(const Side& nodes) {
   return node::listed(names);
 }
 
-std::string part_of(std::uint64_t part, std::uint64_t whole) {
-  return std::to_string(part) + " of " + std::to_string(whole);
-}
-
 // All plots of a record end together, also where the nodes took longer than the load.
 double seconds_shown(const RunRecord& record) {
   Micros end = 0;
@@ -45,7 +39,7 @@ double seconds_shown(const RunRecord& record) {
     end = std::max(end, run->load_end);
     if (!run->divergence.empty()) end = std::max(end, run->divergence.back().at);
   }
-  return seconds(end);
+  return in_seconds(end);
 }
 
 Chart chart_of(const RunRecord& record, const ModeRun& run, const std::string& title,
@@ -113,7 +107,7 @@ Chart lanes_chart(const RunRecord& record, const ModeRun& run, const ModeFigures
   }
   for (const auto& [place, sign] : worst) {
     chart.series[static_cast<std::size_t>(sign)].points.emplace_back(
-        seconds(place.first * slot + slot / 2), place.second);
+        in_seconds(place.first * slot + slot / 2), place.second);
   }
   return chart;
 }
@@ -142,8 +136,8 @@ Chart accepted_chart(const RunRecord& record, const ModeRun& run, const ModeFigu
   chart.series = {{first(record), "n1"}, {names_of(others(record)), "others"}};
   for (std::size_t side = 0; side < 2; ++side) {
     for (std::size_t i = 0; i < buckets; ++i) {
-      chart.series[side].points.emplace_back((static_cast<double>(i) + 0.5) * seconds(kBucket),
-                                             counts[side][i] / seconds(kBucket));
+      chart.series[side].points.emplace_back((static_cast<double>(i) + 0.5) * in_seconds(kBucket),
+                                             counts[side][i] / in_seconds(kBucket));
     }
   }
   return chart;
@@ -178,7 +172,7 @@ Chart latency_chart(const RunRecord& record, const ModeRun& run, const ModeFigur
                   {"unknown", "", Sign::kUnknown}};
   for (std::size_t i = 0; i < slowest.size(); ++i) {
     for (const auto& [slot, worst] : slowest[i]) {
-      chart.series[i].points.emplace_back(seconds(slot * kSlot + kSlot / 2), millis(worst));
+      chart.series[i].points.emplace_back(in_seconds(slot * kSlot + kSlot / 2), in_millis(worst));
     }
   }
   return chart;
@@ -226,17 +220,8 @@ bool is_usual_cut(const PlanOptions& plan) {
 }
 
 Sign sign_of(Outcome outcome) {
-  switch (outcome) {
-    case Outcome::kOk:
-      return Sign::kOk;
-    case Outcome::kOkLocal:
-      return Sign::kLocal;
-    case Outcome::kFailed:
-      return Sign::kRefused;
-    case Outcome::kUnknown:
-      return Sign::kUnknown;
-  }
-  return Sign::kUnknown;
+  constexpr Sign kByOutcome[] = {Sign::kOk, Sign::kLocal, Sign::kRefused, Sign::kUnknown};
+  return kByOutcome[static_cast<std::size_t>(outcome)];
 }
 
 std::string lanes_plots(const RunRecord& record, const Figures& figures) {

@@ -28,9 +28,6 @@ std::string text_row(const ScoreRow& row, std::size_t ap_width) {
   return row.label + right(cells, kWidth - row.label.size()) + '\n';
 }
 
-std::string of(std::uint64_t part, std::uint64_t whole) {
-  return std::to_string(part) + " of " + std::to_string(whole);
-}
 std::string slash(std::uint64_t a, std::uint64_t b) {
   return std::to_string(a) + " / " + std::to_string(b);
 }
@@ -134,10 +131,10 @@ void add_healthy_rows(const RunRecord& record, const Figures& figures, Rows& row
   const bool detailed = whole_run || record.cp.round_trip > 0;
   rows.push_back({"healthy cluster"});
   if (whole_run) {
-    rows.push_back({"  writes accepted", of(cp.total.accepted, cp.total.writes),
-                    of(ap.total.accepted, ap.total.writes)});
-    rows.push_back({"  reads answered", of(cp.total.reads_answered, cp.total.reads),
-                    of(ap.total.reads_answered, ap.total.reads)});
+    rows.push_back({"  writes accepted", part_of(cp.total.accepted, cp.total.writes),
+                    part_of(ap.total.accepted, ap.total.writes)});
+    rows.push_back({"  reads answered", part_of(cp.total.reads_answered, cp.total.reads),
+                    part_of(ap.total.reads_answered, ap.total.reads)});
   }
   add_latency_rows(cp, ap, detailed, rows);
   rows.push_back({"  stale reads", stale_text(cp.stale), stale_text(ap.stale)});
@@ -156,8 +153,8 @@ void side_rows(const SideFigures& cp, const SideFigures& ap, std::size_t name_wi
     if (cp.*count + ap.*count == 0) return;
     rows.push_back({indent + label, number(cp.*count), number(ap.*count)});
   };
-  rows.push_back(
-      {"  " + name + "writes accepted", of(cp.accepted, cp.writes), of(ap.accepted, ap.writes)});
+  rows.push_back({"  " + name + "writes accepted", part_of(cp.accepted, cp.writes),
+                  part_of(ap.accepted, ap.writes)});
   add_if_any("  delayed until the heal", &SideFigures::writes_late);
   if (!cp.majority || cp.refused + cp.unknown + ap.refused + ap.unknown > 0) {
     rows.push_back({indent + "  refused / unknown", slash(cp.refused, cp.unknown),
@@ -171,27 +168,25 @@ void side_rows(const SideFigures& cp, const SideFigures& ap, std::size_t name_wi
     rows.push_back({indent + "  refusal latency p99", duration_text(cp.refusal_p99),
                     duration_text(ap.refusal_p99)});
   }
-  rows.push_back({indent + "reads answered", of(cp.reads_answered, cp.reads),
-                  of(ap.reads_answered, ap.reads)});
+  rows.push_back({indent + "reads answered", part_of(cp.reads_answered, cp.reads),
+                  part_of(ap.reads_answered, ap.reads)});
   add_if_any("  delayed until the heal", &SideFigures::reads_late);
   add_if_any("  refused", &SideFigures::reads_refused);
 }
 
 // "partition: n1 | n2 n3"
-std::string fault_heading(PlanOptions plan, const FaultWindow& window) {
-  plan.fault = window.fault;
-  plan.sides = window.sides;
-  return (window.fault == Fault::kCut ? "partition: " : "fault: ") + fault_text(plan);
+std::string fault_heading(const FaultWindow& window) {
+  return (window.fault == Fault::kCut ? "partition: " : "fault: ") +
+         fault_text(window.fault, window.sides);
 }
 
-void during_the_cut(const PlanOptions& plan, const ModeFigures& cp, const ModeFigures& ap,
-                    Rows& rows) {
+void during_the_cut(const ModeFigures& cp, const ModeFigures& ap, Rows& rows) {
   const bool several = cp.faults.size() > 1;
   for (std::size_t n = 0; n < cp.faults.size(); ++n) {
     const FaultFigures& fault = cp.faults[n];
     const FaultWindow& window = fault.window;
     if (several) {
-      rows.push_back({fault_heading(plan, window) + ", " + duration_text(window.from) + " to " +
+      rows.push_back({fault_heading(window) + ", " + duration_text(window.from) + " to " +
                       duration_text(window.to)});
     } else {
       rows.push_back({window.fault == Fault::kCut ? "during the partition" : "during the fault"});
@@ -206,7 +201,7 @@ void during_the_cut(const PlanOptions& plan, const ModeFigures& cp, const ModeFi
   }
   if (several) rows.push_back({"during all faults"});
   add_latency_rows(cp.faulted, ap.faulted, false, rows);
-  rows.push_back({"  stale reads", stale_text(cp.stale), stale_text(ap.stale)});
+  rows.push_back({"  stale reads", stale_text(cp.faulted.stale), stale_text(ap.faulted.stale)});
   rows.push_back(
       {"  divergent keys", keys_text(cp.keys_with_two_values), keys_text(ap.keys_with_two_values)});
 }
@@ -279,7 +274,7 @@ std::string indented(const std::string& text) {
 
 std::string duration_text(Micros micros) {
   if (micros < 0) return "-";
-  const double ms = static_cast<double>(micros) / kMillisecond;
+  const double ms = in_millis(micros);
   if (ms < 100) return formatted("%.1f ms", ms);
   if (ms < 999.5) return formatted("%.0f ms", ms);
   if (ms < 10'000) return formatted("%.1f s", ms / 1000);
@@ -296,8 +291,7 @@ std::string bytes_text(std::int64_t bytes) {
 
 std::string event_line(const Event& event) {
   std::string line =
-      formatted("  %5.1f s  %-6s ", static_cast<double>(event.at) / kSecond, event.who.c_str()) +
-      event.text;
+      formatted("  %5.1f s  %-6s ", in_seconds(event.at), event.who.c_str()) + event.text;
   line.erase(line.find_last_not_of(' ') + 1);
   return line + '\n';
 }
@@ -367,13 +361,13 @@ static std::string in_the_end(ValueType type, const Accounts& ap) {
 static std::string healthy_sentences(const RunRecord& record, const Figures& figures) {
   const auto median = [](const ModeFigures& mode) {
     const Micros p50 = mode.healthy.latency.writes.p50();
-    return p50 < 0 ? "-" : formatted("%.1f ms", static_cast<double>(p50) / kMillisecond);
+    return p50 < 0 ? "-" : formatted("%.1f ms", in_millis(p50));
   };
   std::string out = "Without a fault, the median write took " + median(figures.cp) + " in CP and " +
                     median(figures.ap) + " in " + record.other() + '.';
   if (record.plan.against_etcd) return out;
   const PhaseFigures& ap = figures.ap.healthy;
-  out += " In AP, " + of(ap.stale.stale, ap.stale.reads) + " reads were stale";
+  out += " In AP, " + part_of(ap.stale.stale, ap.stale.reads) + " reads were stale";
   if (ap.visibility.stale_until >= 0) {
     out += ", up to " + duration_text(ap.visibility.stale_until) + " after a write";
   }
@@ -383,8 +377,9 @@ static std::string healthy_sentences(const RunRecord& record, const Figures& fig
 static std::string timeline_sentences(const RunRecord& record, const Figures& figures) {
   const SideFigures &cp = figures.cp.faulted.total, &ap = figures.ap.faulted.total;
   return "During " + counted(figures.cp.faults.size(), "fault") + ", CP accepted " +
-         of(cp.accepted, cp.writes) + " writes and lost none. " + record.other() + " accepted " +
-         of(ap.accepted, ap.writes) + ", and " + in_the_end(record.plan.type, figures.ap.accounts);
+         part_of(cp.accepted, cp.writes) + " writes and lost none. " + record.other() +
+         " accepted " + part_of(ap.accepted, ap.writes) + ", and " +
+         in_the_end(record.plan.type, figures.ap.accounts);
 }
 
 std::string verdict_sentences(const RunRecord& record, const Figures& figures) {
@@ -392,7 +387,7 @@ std::string verdict_sentences(const RunRecord& record, const Figures& figures) {
   if (figures.cp.faults.empty()) return wrapped(healthy_sentences(record, figures));
   if (!record.cp.faults.empty()) return wrapped(timeline_sentences(record, figures));
   const Micros cut = record.cp.heal_at - record.cp.cut_at;
-  const std::string seconds = formatted("%.1f s", static_cast<double>(cut) / kSecond);
+  const std::string seconds = formatted("%.1f s", in_seconds(cut));
   if (record.plan.fault == Fault::kSlowDisk) {
     const std::string who = names_of(record.plan.sides.front());
     return wrapped("The slowest accepted write through " + who + " took " +
@@ -413,7 +408,8 @@ std::string verdict_sentences(const RunRecord& record, const Figures& figures) {
     std::string text =
         " did not accept " + writes_of(sent - accepted, sent) + " sent to " + minority + when;
     if (most.accepted == most.writes) return text;
-    return text + ", nor " + of(most.writes - most.accepted, most.writes) + " sent to the others,";
+    return text + ", nor " + part_of(most.writes - most.accepted, most.writes) +
+           " sent to the others,";
   };
   std::string out, when;
   if (has_majority) {
@@ -438,7 +434,7 @@ std::string broken_promises(const RunRecord& record, const Figures& figures) {
   std::string out;
   for (const ModeRun* run : {&record.cp, &record.ap}) {
     const ModeFigures& mode = run == &record.cp ? figures.cp : figures.ap;
-    const std::string name = run == &record.cp ? "CP" : record.other();
+    const std::string name = record.name_of(*run);
     for (const std::string& problem : run->problems) out += name + ": " + problem + '\n';
     if (run->mode == Mode::kCp && mode.linearizable.verdict != Verdict::kYes) {
       out += name + ": linearizable: " + std::string(to_text(mode.linearizable.verdict)) + '\n' +
@@ -467,11 +463,11 @@ std::string score_title(const RunRecord& record) {
   } else if (!record.cp.faults.empty()) {
     title += counted(faults.size(), "fault");
   } else {
-    title += fault_heading(plan, faults.front()) + " for " +
-             formatted("%.1f s", static_cast<double>(plan.heal_at - plan.cut_at) / kSecond);
+    title += fault_heading(faults.front()) + " for " +
+             formatted("%.1f s", in_seconds(plan.heal_at - plan.cut_at));
   }
   if (record.cp.round_trip == 0) return title;
-  return title + formatted(", RTT %g ms", static_cast<double>(record.cp.round_trip) / kMillisecond);
+  return title + formatted(", RTT %g ms", in_millis(record.cp.round_trip));
 }
 
 std::vector<ScoreRow> score_rows(const RunRecord& record, const Figures& figures) {
@@ -480,7 +476,7 @@ std::vector<ScoreRow> score_rows(const RunRecord& record, const Figures& figures
   Rows rows;
   add_healthy_rows(record, figures, rows);
   if (!cp.faults.empty() && cp.faults.size() == ap.faults.size()) {
-    during_the_cut(record.plan, cp, ap, rows);
+    during_the_cut(cp, ap, rows);
     after_the_heal(cp, ap, rows);
   }
   add_ledger_rows(cp, ap, rows);

@@ -10,7 +10,7 @@ namespace {
 
 constexpr double kChartWidth = 420, kPlotHeight = 150, kLaneHeight = 26;
 constexpr double kLeft = 46, kRight = 16, kTop = 42, kBottom = 24;
-constexpr double kSignRadius = 4;
+constexpr double kSignRadius = 4, kLogarithmicMin = 0.1;
 
 std::string fixed(double value, int digits = 1) { return formatted("%.*f", digits, value); }
 
@@ -36,8 +36,8 @@ class Axes {
     if (!chart.lanes.empty()) {
       height_ = kLaneHeight * static_cast<double>(chart.lanes.size());
     } else if (chart.logarithmic) {
-      low_ = std::floor(std::log10(chart.least));
-      high_ = std::max(low_ + 1, std::ceil(std::log10(std::max(most, chart.least))));
+      low_ = std::floor(std::log10(kLogarithmicMin));
+      high_ = std::max(low_ + 1, std::ceil(std::log10(std::max(most, kLogarithmicMin))));
       for (double e = low_; e <= high_; ++e) ticks_.push_back(std::pow(10.0, e));
     } else {
       const double step = round_step(std::max(most, 1.0) / 4);
@@ -51,7 +51,7 @@ class Axes {
   }
   double y(double value) const {
     if (!chart_.lanes.empty()) return kTop + (value + 0.5) * kLaneHeight;
-    const double v = chart_.logarithmic ? std::log10(std::max(value, chart_.least)) : value;
+    const double v = chart_.logarithmic ? std::log10(std::max(value, kLogarithmicMin)) : value;
     return bottom() - height_ * (v - low_) / (high_ - low_);
   }
   double height() const { return height_; }
@@ -59,15 +59,6 @@ class Axes {
   const std::vector<double>& ticks() const { return ticks_; }
 
  private:
-  // The next of 1, 2, 5, 10, 20, 50 ...
-  static double round_step(double rough) {
-    const double power = std::pow(10.0, std::floor(std::log10(rough)));
-    for (double factor : {1.0, 2.0, 5.0}) {
-      if (factor * power >= rough) return factor * power;
-    }
-    return 10 * power;
-  }
-
   const Chart& chart_;
   double height_ = kPlotHeight, low_ = 0, high_ = 1;
   std::vector<double> ticks_;
@@ -204,30 +195,16 @@ std::string inline_sign(Sign sign) {
 }
 
 std::string escaped(std::string_view text) {
+  constexpr std::string_view kSpecial = "&<>\"'";
+  constexpr std::string_view kEntities[] = {"&amp;", "&lt;", "&gt;", "&quot;", "&#39;"};
   std::string out;
   for (const char c : text) {
-    switch (c) {
-      case '&':
-        out += "&amp;";
-        break;
-      case '<':
-        out += "&lt;";
-        break;
-      case '>':
-        out += "&gt;";
-        break;
-      case '"':
-        out += "&quot;";
-        break;
-      case '\'':
-        out += "&#39;";
-        break;
-      default:
-        if (static_cast<unsigned char>(c) < 0x20 && c != '\n' && c != '\t') {
-          out += "\xef\xbf\xbd";
-        } else {
-          out += c;
-        }
+    if (const std::size_t at = kSpecial.find(c); at != std::string_view::npos) {
+      out += kEntities[at];
+    } else if (static_cast<unsigned char>(c) < 0x20 && c != '\n' && c != '\t') {
+      out += "\xef\xbf\xbd";
+    } else {
+      out += c;
     }
   }
   return out;

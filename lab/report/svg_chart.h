@@ -42,8 +42,7 @@ struct Chart {
   // Where that is numbered, if it is not of seconds.
   std::vector<double> marks{};
   std::vector<ShadedInterval> cuts{};
-  bool logarithmic = false;           // values below `least` are drawn at it
-  double least = 0.1;                 //
+  bool logarithmic = false;           // values below 0.1 are drawn at 0.1
   double top = 0;                     // the vertical axis reaches at least this
   double gap = 1e9;                   // seconds without a point that end a line
   std::vector<std::string> lanes{};   // instead of a vertical axis

@@ -136,9 +136,8 @@ WorkloadFigures workload_figures(const Workload& workload, const PlanOptions& pl
     return workload.faults.empty() || end < workload.faults.front().at;
   });
   figures.faulted = workload_phase(plan, run, stale, [&](Micros start, Micros) {
-    return std::ranges::any_of(run.faults, [&](const FaultWindow& fault) {
-      return fault.from <= start && start < fault.to;
-    });
+    return std::ranges::any_of(run.faults,
+                               [&](const auto& fault) { return fault.contains(start); });
   });
   check_guarantees(workload, run, figures);
   figures.warnings = overload_warnings(plan, run, figures.healthy.latency);

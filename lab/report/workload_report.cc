@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/util/version.h"
+#include "lab/report/formatted.h"
 #include "lab/report/scorecard.h"
 #include "node/config/terminal.h"
 
@@ -65,9 +66,8 @@ void add_outcome_rows(const WorkloadReport& report, DeploymentTable& table) {
   completed("refused: unavailable", Completion::kRefused);
   completed("no answer", Completion::kUnknown);
   if (report.columns.back().stale.reads == 0) return;
-  table.row("stale register reads", [](const auto& f) {
-    return std::to_string(f.stale.stale) + " of " + std::to_string(f.stale.reads);
-  });
+  table.row("stale register reads",
+            [](const auto& f) { return part_of(f.stale.stale, f.stale.reads); });
 }
 
 void add_latency_rows(const WorkloadReport& report, DeploymentTable& table) {
@@ -156,10 +156,9 @@ std::string read_modify_write_note(const Workload& workload) {
               : "";
 }
 
-std::string timed_fault_text(const TimedFault& fault, PlanOptions plan) {
-  plan.fault = fault.kind;
-  plan.sides = *parse_sides(fault.nodes, plan.nodes);
-  return (fault.kind == Fault::kCut ? "partition " : "") + fault_text(plan);
+std::string timed_fault_text(const TimedFault& fault, const PlanOptions& plan) {
+  return (fault.kind == Fault::kCut ? "partition " : "") +
+         fault_text(fault.kind, *parse_sides(fault.nodes, plan.nodes));
 }
 
 SeriesColor deployment_color(const WorkloadFigures& f) {
@@ -168,8 +167,7 @@ SeriesColor deployment_color(const WorkloadFigures& f) {
 }
 
 LineChart served_operations_chart(const WorkloadReport& report) {
-  const auto seconds = [](Micros time) { return static_cast<double>(time) / kSecond; };
-  const double step = seconds(report.plan.load_end) / kWorkloadTimelineSteps;
+  const double step = in_seconds(report.plan.load_end) / kWorkloadTimelineSteps;
   LineChart chart{.title = "Operations served",
                   .caption = "Reads and writes of all nodes that were acknowledged or declined.",
                   .x = {.label = "Time", .unit = "s"},
@@ -185,7 +183,7 @@ LineChart served_operations_chart(const WorkloadReport& report) {
   }
   for (const TimedFault& fault : report.workload.faults)
     chart.shaded.push_back(
-        {seconds(fault.at), seconds(fault.until), timed_fault_text(fault, report.plan)});
+        {in_seconds(fault.at), in_seconds(fault.until), timed_fault_text(fault, report.plan)});
   return chart;
 }
 

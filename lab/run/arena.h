@@ -28,7 +28,7 @@ class Arena {
         majority_(majority_side(sides_)),
         said_refusal_(sides_.size()),
         stock_(nodes, plan),
-        divergence_(stock_at_each_node(plan) * plan.nodes),
+        divergence_(initial_stock(plan)),
         say_(std::move(say)) {}
 
   Nodes& nodes() { return nodes_; }

@@ -31,10 +31,6 @@ std::unexpected<Error> malformed(const std::string& file, std::string_view text,
 
 PlanOptions recorded_plan(IncidentFields& fields) {
   constexpr std::string_view kDistributions[] = {"uniform", "zipf"};
-  std::vector<std::string_view> faults;
-  for (int i = 0; i <= static_cast<int>(Fault::kNone); ++i) {
-    faults.push_back(to_text(static_cast<Fault>(i)));
-  }
   PlanOptions plan;
   plan.seed = static_cast<std::uint64_t>(fields.integer("seed", 0, INT64_MAX));
   plan.nodes = static_cast<std::uint32_t>(fields.integer("nodes", 2, kLabNodesMax));
@@ -46,7 +42,7 @@ PlanOptions recorded_plan(IncidentFields& fields) {
   plan.heal_at = fields.integer("heal_at_us", plan.cut_at, kLoadDurationMax);
   plan.load_end = fields.integer("load_end_us", plan.heal_at, kLoadDurationMax);
   plan.type = static_cast<ValueType>(fields.choice("type", kValueTypes));
-  plan.fault = static_cast<Fault>(fields.choice("fault", faults));
+  plan.fault = static_cast<Fault>(fields.choice("fault", kFaults));
   if (Result<Sides> sides = parse_sides(fields.text("cut"), plan.nodes)) {
     plan.sides = *std::move(sides);
   } else {

@@ -38,18 +38,7 @@ class KeyDraw {
   std::vector<double> reached_;
 };
 
-constexpr std::string_view kFaults[] = {"cut",       "deaf", "mute",  "bridge", "mtu-hole",
-                                        "slow-disk", "flap", "pause", "kill",   "none"};
-
 }  // namespace
-
-std::string_view to_text(Fault fault) { return kFaults[static_cast<std::size_t>(fault)]; }
-
-std::optional<Fault> fault_of(std::string_view text) {
-  const auto* known = std::ranges::find(kFaults, text);
-  if (known == std::end(kFaults)) return std::nullopt;
-  return static_cast<Fault>(known - std::begin(kFaults));
-}
 
 std::span<const Scenario> scenarios() {
   static constexpr Scenario kAll[] = {
@@ -71,15 +60,15 @@ const Scenario* scenario_of(const PlanOptions& options) {
   return nullptr;
 }
 
-std::string fault_text(const PlanOptions& options) {
-  const std::string first = names_of(options.sides.front());
-  switch (options.fault) {
+std::string fault_text(Fault fault, const Sides& sides) {
+  const std::string first = names_of(sides.front());
+  switch (fault) {
     case Fault::kDeaf:
       return first + " cannot receive";
     case Fault::kMute:
       return first + " cannot send";
     case Fault::kBridge:
-      return "only " + node_name(options.nodes - 1) + " reaches all nodes";
+      return "only " + node_name(nodes_in(sides) - 1) + " reaches all nodes";
     case Fault::kFlap:
       return first + " has flapping links";
     case Fault::kHole:
@@ -95,7 +84,7 @@ std::string fault_text(const PlanOptions& options) {
     case Fault::kCut:
       break;
   }
-  return to_text(options.sides);
+  return to_text(sides);
 }
 
 std::string flag_duration(Micros duration) {
@@ -113,6 +102,10 @@ bool bridge_separates(const Sides& sides, std::uint32_t nodes) {
 
 std::int64_t stock_at_each_node(const PlanOptions& options) {
   return options.load_end / kSecond * options.writes_per_second / options.keys + 1;
+}
+
+std::int64_t initial_stock(const PlanOptions& options) {
+  return options.type == ValueType::kBounded ? stock_at_each_node(options) * options.nodes : 0;
 }
 
 PlanOptions quick(PlanOptions options) {

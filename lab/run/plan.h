@@ -31,8 +31,9 @@ enum class Fault : std::uint8_t {
   kNone,      // no fault: cut_at and heal_at equal load_end
 };
 // As reports call it: "cut", "deaf", ...
-std::string_view to_text(Fault fault);
-std::optional<Fault> fault_of(std::string_view text);
+inline constexpr std::string_view kFaults[] = {"cut",       "deaf", "mute",  "bridge", "mtu-hole",
+                                               "slow-disk", "flap", "pause", "kill",   "none"};
+inline std::string_view to_text(Fault fault) { return kFaults[static_cast<std::size_t>(fault)]; }
 
 // What is written, and what becomes of two writes at the same time.
 enum class ValueType : std::uint8_t {
@@ -103,9 +104,11 @@ const Scenario* scenario_of(const PlanOptions& options);
 // Bounded: what each number is in the beginning, the same at each node. About what the load will
 // take: some sell out, and many more at one of the nodes.
 std::int64_t stock_at_each_node(const PlanOptions& options);
+// The initial value of each key: the stock of all nodes if it is bounded, otherwise 0.
+std::int64_t initial_stock(const PlanOptions& options);
 
 // "n1 | n2 n3", "n1 killed".
-std::string fault_text(const PlanOptions& options);
+std::string fault_text(Fault fault, const Sides& sides);
 
 // The whole about 20 s, or with --quick about 6 s, set-up and settling included.
 PlanOptions quick(PlanOptions options);

@@ -103,17 +103,6 @@ TxnRequest all_of(const DataCommands& commands, bool stale) {
   return txn;
 }
 
-std::vector<std::string> reading(ValueType type, const std::string& key) {
-  switch (type) {
-    case ValueType::kSet:
-      return {"smembers", key};
-    case ValueType::kSiblings:
-      return {"mv.get", key};
-    default:
-      return {"bounded.get", key};
-  }
-}
-
 bool is_plain(ValueType type) {
   return type == ValueType::kRegister || type == ValueType::kCounter;
 }
@@ -129,6 +118,11 @@ TxnRequest single_command(std::vector<std::string> args) {
   txn.in_order = true;
   txn.success.emplace_back().op = DataRequest{std::move(args)};
   return txn;
+}
+
+std::vector<std::string> read_command(ValueType type, const std::string& key) {
+  if (type == ValueType::kSet) return {"smembers", key};
+  return {type == ValueType::kSiblings ? "mv.get" : "bounded.get", key};
 }
 
 std::vector<DataResult> data_in(ReplyBody body) {
@@ -188,25 +182,20 @@ void RecordedClients::begin(const PlannedOperation& planned) {
   if (op.kind == OpKind::kInsert && type_ == ValueType::kSiblings) return insert_beside(index);
   RequestBody body;
   if (op.kind == OpKind::kPut) {
-    PutRequest request;
-    request.key = op.key;
-    request.value = op.value;
-    request.prev_kv = true;  // the reply names what it replaced: evidence for the accounts
-    body = std::move(request);
+    // The reply names what it replaced: evidence for the accounts.
+    body = PutRequest{.key = op.key, .value = op.value, .prev_kv = true};
   } else if (op.kind == OpKind::kAdd) {
-    body = all_of({{"incrby", op.key, "1"}}, false);
+    body = single_command({"incrby", op.key, "1"});
   } else if (op.kind == OpKind::kTake) {
-    body = all_of({{"bounded.take", op.key, "1"}}, false);
+    body = single_command({"bounded.take", op.key, "1"});
   } else if (op.kind == OpKind::kInsert) {
-    body = all_of({{"sadd", op.key, op.value}}, false);
+    body = single_command({"sadd", op.key, op.value});
   } else if (op.kind == OpKind::kDelete) {
     body = DeleteRangeRequest{.range = {op.key, ""}, .prev_kv = true};
   } else if (is_plain(type_)) {
-    RangeRequest request;
-    request.range.key = op.key;
-    body = std::move(request);
+    body = RangeRequest{.range = {op.key, ""}};
   } else {
-    body = all_of({reading(type_, op.key)}, false);
+    body = single_command(read_command(type_, op.key));
   }
   ask_(planned.node, std::move(body), kClientPatience,
        [this, index](const ClientReply& reply) { answered(index, reply); });
@@ -215,10 +204,9 @@ void RecordedClients::begin(const PlannedOperation& planned) {
 // In place of what its client reads first.
 void RecordedClients::insert_beside(std::size_t index) {
   const std::uint32_t node = history_[index].node;
-  ask_(node, all_of({reading(type_, history_[index].key)}, false), kClientPatience,
+  ask_(node, single_command(read_command(type_, history_[index].key)), kClientPatience,
        [this, index, node](ClientReply seen) {
-         const bool read = seen.outcome == Outcome::kOk || seen.outcome == Outcome::kOkLocal;
-         if (!read || seen.data.empty()) {
+         if (!seen.acknowledged() || seen.data.empty()) {
            seen.outcome = Outcome::kFailed;  // nothing was written
            return answered(index, seen);
          }
@@ -230,7 +218,7 @@ void RecordedClients::insert_beside(std::size_t index) {
            const auto& all = std::get<std::vector<DataResult>>(seen.data.front().value);
            args.push_back(std::get<std::string>(all.front().value));
          }
-         ask_(node, all_of({args}, false), kClientPatience,
+         ask_(node, single_command(args), kClientPatience,
               [this, index](const ClientReply& reply) { answered(index, reply); });
        });
 }
@@ -271,9 +259,9 @@ void RecordedClients::run(std::uint32_t node, const DataCommands& commands, bool
                           std::function<void(const std::optional<std::vector<DataResult>>&)> done) {
   ask_(node, all_of(commands, stale), patience,
        [done = std::move(done), count = commands.size()](ClientReply reply) {
-         const bool ok = reply.outcome == Outcome::kOk || reply.outcome == Outcome::kOkLocal;
-         done(ok && reply.data.size() == count ? std::optional(std::move(reply.data))
-                                               : std::nullopt);
+         done(reply.acknowledged() && reply.data.size() == count
+                  ? std::optional(std::move(reply.data))
+                  : std::nullopt);
        });
 }
 
@@ -281,7 +269,7 @@ void RecordedClients::dump(std::uint32_t node, bool stale,
                            std::function<void(std::unique_ptr<Dump>)> done) {
   if (!is_plain(type_)) {
     DataCommands reads;
-    for (const std::string& key : keys_) reads.push_back(reading(type_, key));
+    for (const std::string& key : keys_) reads.push_back(read_command(type_, key));
     return run(node, reads, stale, kSecond,
                [keys = keys_, type = type_, done = std::move(done)](const auto& said) {
                  if (!said) return done(nullptr);
@@ -298,9 +286,7 @@ void RecordedClients::dump(std::uint32_t node, bool stale,
   request.range = {std::string(1, '\0'), std::string(1, '\0')};  // every key
   request.serializable = stale;
   ask_(node, std::move(request), kSecond, [done = std::move(done)](ClientReply reply) {
-    if (reply.outcome != Outcome::kOk && reply.outcome != Outcome::kOkLocal) {
-      return done(nullptr);
-    }
+    if (!reply.acknowledged()) return done(nullptr);
     auto dump = std::make_unique<Dump>();
     for (KeyValue& kv : reply.kvs) {
       dump->emplace_hint(dump->end(), std::move(kv.key),

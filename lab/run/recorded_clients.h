@@ -28,10 +28,13 @@ inline constexpr Micros kClientPatience = 3 * kSecond;
 // What a client is told; of data commands (datatypes/data_command.h) what each of them said.
 struct ClientReply : net::GrpcReply {
   std::vector<DataResult> data{};
+  bool acknowledged() const { return outcome == Outcome::kOk || outcome == Outcome::kOkLocal; }
 };
 std::vector<DataResult> data_in(ReplyBody body);
 // The request that runs one data command.
 TxnRequest single_command(std::vector<std::string> args);
+// The data command that reads a set, siblings or a bounded counter.
+std::vector<std::string> read_command(ValueType type, const std::string& key);
 // What such a command read of a key; nullopt: nothing is there.
 std::optional<std::string> content_of(ValueType type, const DataResult& read);
 

@@ -18,7 +18,7 @@ RequestBody replayed_write(const Incident::Request& request) {
 }
 
 bool command_succeeded(const ClientReply& reply) {
-  return (reply.outcome == Outcome::kOk || reply.outcome == Outcome::kOkLocal) &&
+  return reply.acknowledged() &&
          (reply.data.empty() || !std::holds_alternative<DataError>(reply.data.front().value));
 }
 

@@ -6,15 +6,12 @@
 #include "net/peer/faults.h"
 
 namespace capstan::lab {
-namespace {
 
-std::size_t nodes_in(const Sides& sides) {
-  std::size_t count = 0;
-  for (const Side& side : sides) count += side.size();
+std::uint32_t nodes_in(const Sides& sides) {
+  std::uint32_t count = 0;
+  for (const Side& side : sides) count += static_cast<std::uint32_t>(side.size());
   return count;
 }
-
-}  // namespace
 
 std::string node_name(std::uint32_t node) { return "n" + std::to_string(node + 1); }
 

@@ -18,6 +18,7 @@ namespace capstan::lab {
 using Side = std::vector<std::uint32_t>;
 using Sides = std::vector<Side>;
 
+std::uint32_t nodes_in(const Sides& sides);
 // "n1" for node 0.
 std::string node_name(std::uint32_t node);
 

@@ -110,8 +110,7 @@ std::vector<PreloadBatch> WorkloadClient::plan_preload(WorkloadGenerator& genera
 RequestBody WorkloadClient::read_request(const Dataset& data, const std::string& key) const {
   if (in_register(data) || data.type == ValueType::kCounter)
     return RangeRequest{.range = {key, ""}};
-  if (data.type == ValueType::kBounded) return single_command({"bounded.get", key});
-  return single_command({data.type == ValueType::kSet ? "smembers" : "mv.get", key});
+  return single_command(read_command(data.type, key));
 }
 
 KeyContent WorkloadClient::content_in(const Dataset& data, const ClientReply& reply) const {

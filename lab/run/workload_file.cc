@@ -281,12 +281,12 @@ LinkLatency read_links(const WorkloadField& table) {
 }
 
 TimedFault read_fault(const WorkloadField& table, const std::string& path) {
+  // In the order of Fault.
   constexpr std::string_view kKinds[] = {"partition", "deaf", "mute",  "bridge", "mtu-hole",
                                          "slow-disk", "flap", "pause", "kill"};
   table.allow({"kind", "nodes", "at", "for"}, "in [[fault]]");
   TimedFault fault{.origin = path + ':' + std::to_string(table.line())};
-  const std::size_t kind = table.required("kind", "kind = \"partition\"").keyword(kKinds);
-  fault.kind = fault_of(kKinds[kind]).value_or(Fault::kCut);
+  fault.kind = static_cast<Fault>(table.required("kind", "kind = \"partition\"").keyword(kKinds));
   fault.at = table.required("at", "at = \"2s\"").duration(0, kLoadDurationMax);
   fault.until = fault.at + table.required("for", "for = \"5s\"").duration(kTick, kLoadDurationMax);
   if (table["nodes"]) fault.nodes.clear();

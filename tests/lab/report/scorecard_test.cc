@@ -153,8 +153,8 @@ TEST_CASE("figures: sides, silences, stale reads and the heal are counted from t
   CHECK(figures.cp.together.longest_silence == 6 * kSecond - 1000);  // from its end to the heal
   CHECK(figures.cp.correct_after == 101 * kMillisecond);
   CHECK(figures.ap.alone.accepted == 1);
-  CHECK(figures.ap.stale.reads == 2);
-  CHECK(figures.ap.stale.stale == 2);  // v3 while v2 stood at n1, v1 at n3
+  CHECK(figures.ap.faulted.stale.reads == 2);
+  CHECK(figures.ap.faulted.stale.stale == 2);  // v3 while v2 stood at n1, v1 at n3
   CHECK(figures.ap.accounts.lost == 1);
 }
 
