@@ -4,5 +4,5 @@
 #     cmake -S . -B build -G Ninja -DCAPSTAN_BENCH=ON && ninja -C build micro && build/bench/micro
 find_package(benchmark REQUIRED)
 file(GLOB micro CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/micro*.cc)
-add_executable(micro ${micro})
+add_executable(micro ${micro} ${CMAKE_SOURCE_DIR}/tests/support/temp_dir.cc)
 target_link_libraries(micro PRIVATE capstan_cp capstan_ap capstan_net benchmark::benchmark_main)

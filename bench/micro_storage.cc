@@ -1,8 +1,6 @@
 // The storage floor, piece by piece: log, table, base, coding, hashes. TMPDIR says which disk.
 #include <benchmark/benchmark.h>
 
-#include <cstdlib>
-#include <filesystem>
 #include <string>
 
 #include "bench/no_base.h"
@@ -13,31 +11,14 @@
 #include "core/util/hash.h"
 #include "core/util/metrics.h"
 #include "core/util/random.h"
+#include "tests/support/temp_dir.h"
 
 namespace capstan {
 namespace {
 
-// A directory below TMPDIR for one benchmark.
-class Scratch {
- public:
-  Scratch() {
-    const char* root = std::getenv("TMPDIR");
-    path_ = std::string(root != nullptr ? root : "/tmp") + "/capstan-micro-XXXXXX";
-    CAPSTAN_ASSERT(::mkdtemp(path_.data()) != nullptr);
-  }
-  ~Scratch() {
-    std::error_code ignored;
-    std::filesystem::remove_all(path_, ignored);
-  }
-  const std::string& path() const { return path_; }
-
- private:
-  std::string path_;
-};
-
 // Records of 256 bytes, as many as fill a group of range(0) bytes; range(1): with the sync.
 void wal_append(benchmark::State& state) {
-  const Scratch scratch;
+  const test::TempDir scratch;
   const auto directory = *open_directory(scratch.path(), false);
   Wal::Recovery log = *Wal::open(*directory, {.cluster = {1}, .node = {2}, .salt_seed = 3});
   const auto bytes = static_cast<std::size_t>(state.range(0));
@@ -92,7 +73,7 @@ BENCHMARK(table_get)->ArgName("keys")->Arg(1000)->Arg(100'000);
 
 // A checkpoint of range(0) keys in order, synced, over a base of 200 000; and gets from it.
 void base_commit(benchmark::State& state) {
-  const Scratch scratch;
+  const test::TempDir scratch;
   const auto base = *open_lmdb_base(scratch.path());
   const auto keys = static_cast<std::uint64_t>(state.range(0));
   std::uint64_t round = 0;
@@ -118,7 +99,7 @@ BENCHMARK(base_commit)
     ->Unit(benchmark::kMillisecond);
 
 void base_get(benchmark::State& state) {
-  const Scratch scratch;
+  const test::TempDir scratch;
   const auto base = *open_lmdb_base(scratch.path());
   std::vector<Change> changes;
   for (std::uint64_t i = 0; i < 200'000; ++i) {

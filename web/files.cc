@@ -17,35 +17,39 @@
   extern "C" const char capstan_web_##symbol[]; \
   extern "C" const char capstan_web_##symbol##_end[]
 
-#define CAPSTAN_FILE(symbol, name) CAPSTAN_EMBED(symbol, CAPSTAN_WEB name)
+// Each file of this directory: its symbol, name and content type.
+#define CAPSTAN_FILES(X)                             \
+  X(app, "app.js", kScript)                          \
+  X(books, "books.js", kScript)                      \
+  X(bytes, "bytes.js", kScript)                      \
+  X(charts, "charts.js", kScript)                    \
+  X(dom, "dom.js", kScript)                          \
+  X(feed, "feed.js", kScript)                        \
+  X(format, "format.js", kScript)                    \
+  X(icon, "icon.svg", "image/svg+xml")               \
+  X(index, "index.html", "text/html; charset=utf-8") \
+  X(key_browser, "key_browser.js", kScript)          \
+  X(key_reader, "key_reader.js", kScript)            \
+  X(keys, "keys.js", kScript)                        \
+  X(lab, "lab.js", kScript)                          \
+  X(lanes, "lanes.js", kScript)                      \
+  X(load, "load.js", kScript)                        \
+  X(login, "login.js", kScript)                      \
+  X(model, "model.js", kScript)                      \
+  X(nodes, "nodes.js", kScript)                      \
+  X(replay, "replay.js", kScript)                    \
+  X(report, "report.css", kStyleSheet)               \
+  X(ring, "ring.js", kScript)                        \
+  X(session, "session.js", kScript)                  \
+  X(style, "style.css", kStyleSheet)                 \
+  X(theme, "theme.css", kStyleSheet)                 \
+  X(timeline, "timeline.js", kScript)                \
+  X(view, "view.js", kScript)
+
+#define CAPSTAN_EMBED_FILE(symbol, name, type) CAPSTAN_EMBED(symbol, CAPSTAN_WEB name);
 
 CAPSTAN_EMBED(dygraphs, CAPSTAN_DYGRAPHS);
-CAPSTAN_FILE(app, "app.js");
-CAPSTAN_FILE(books, "books.js");
-CAPSTAN_FILE(bytes, "bytes.js");
-CAPSTAN_FILE(charts, "charts.js");
-CAPSTAN_FILE(dom, "dom.js");
-CAPSTAN_FILE(feed, "feed.js");
-CAPSTAN_FILE(format, "format.js");
-CAPSTAN_FILE(icon, "icon.svg");
-CAPSTAN_FILE(index, "index.html");
-CAPSTAN_FILE(key_browser, "key_browser.js");
-CAPSTAN_FILE(key_reader, "key_reader.js");
-CAPSTAN_FILE(keys, "keys.js");
-CAPSTAN_FILE(lab, "lab.js");
-CAPSTAN_FILE(lanes, "lanes.js");
-CAPSTAN_FILE(load, "load.js");
-CAPSTAN_FILE(login, "login.js");
-CAPSTAN_FILE(model, "model.js");
-CAPSTAN_FILE(nodes, "nodes.js");
-CAPSTAN_FILE(replay, "replay.js");
-CAPSTAN_FILE(report, "report.css");
-CAPSTAN_FILE(ring, "ring.js");
-CAPSTAN_FILE(session, "session.js");
-CAPSTAN_FILE(style, "style.css");
-CAPSTAN_FILE(theme, "theme.css");
-CAPSTAN_FILE(timeline, "timeline.js");
-CAPSTAN_FILE(view, "view.js");
+CAPSTAN_FILES(CAPSTAN_EMBED_FILE)
 
 namespace capstan::web {
 namespace {
@@ -53,6 +57,7 @@ namespace {
 #define CAPSTAN_BYTES(symbol)            \
   std::string_view(capstan_web_##symbol, \
                    std::size_t(capstan_web_##symbol##_end - capstan_web_##symbol))
+#define CAPSTAN_ENTRY(symbol, name, type) {name, type, CAPSTAN_BYTES(symbol)},
 
 constexpr std::string_view kStyleSheet = "text/css; charset=utf-8";
 constexpr std::string_view kScript = "text/javascript; charset=utf-8";
@@ -60,35 +65,8 @@ constexpr std::string_view kScript = "text/javascript; charset=utf-8";
 }  // namespace
 
 const File* file(std::string_view name) {
-  static const File kFiles[] = {
-      {"dygraph.min.js", kScript, CAPSTAN_BYTES(dygraphs)},
-      {"app.js", kScript, CAPSTAN_BYTES(app)},
-      {"books.js", kScript, CAPSTAN_BYTES(books)},
-      {"bytes.js", kScript, CAPSTAN_BYTES(bytes)},
-      {"charts.js", kScript, CAPSTAN_BYTES(charts)},
-      {"dom.js", kScript, CAPSTAN_BYTES(dom)},
-      {"feed.js", kScript, CAPSTAN_BYTES(feed)},
-      {"format.js", kScript, CAPSTAN_BYTES(format)},
-      {"icon.svg", "image/svg+xml", CAPSTAN_BYTES(icon)},
-      {"index.html", "text/html; charset=utf-8", CAPSTAN_BYTES(index)},
-      {"key_browser.js", kScript, CAPSTAN_BYTES(key_browser)},
-      {"key_reader.js", kScript, CAPSTAN_BYTES(key_reader)},
-      {"keys.js", kScript, CAPSTAN_BYTES(keys)},
-      {"lab.js", kScript, CAPSTAN_BYTES(lab)},
-      {"lanes.js", kScript, CAPSTAN_BYTES(lanes)},
-      {"load.js", kScript, CAPSTAN_BYTES(load)},
-      {"login.js", kScript, CAPSTAN_BYTES(login)},
-      {"model.js", kScript, CAPSTAN_BYTES(model)},
-      {"nodes.js", kScript, CAPSTAN_BYTES(nodes)},
-      {"replay.js", kScript, CAPSTAN_BYTES(replay)},
-      {"report.css", kStyleSheet, CAPSTAN_BYTES(report)},
-      {"ring.js", kScript, CAPSTAN_BYTES(ring)},
-      {"session.js", kScript, CAPSTAN_BYTES(session)},
-      {"style.css", kStyleSheet, CAPSTAN_BYTES(style)},
-      {"theme.css", kStyleSheet, CAPSTAN_BYTES(theme)},
-      {"timeline.js", kScript, CAPSTAN_BYTES(timeline)},
-      {"view.js", kScript, CAPSTAN_BYTES(view)},
-  };
+  static const File kFiles[] = {{"dygraph.min.js", kScript, CAPSTAN_BYTES(dygraphs)},
+                                CAPSTAN_FILES(CAPSTAN_ENTRY)};
   const auto* found = std::ranges::find(kFiles, name, &File::name);
   return found == std::end(kFiles) ? nullptr : found;
 }

@@ -27,8 +27,7 @@ std::optional<IdParts> parts_of(std::string_view id) {
 // All writes of one key and what is known of each other's fate.
 class KeyBooks {
  public:
-  KeyBooks(Mode mode, std::span<const FinalState> nodes, const Evidence& evidence)
-      : mode_(mode), nodes_(nodes), evidence_(evidence) {}
+  KeyBooks(Mode mode, std::span<const FinalState> nodes) : mode_(mode), nodes_(nodes) {}
 
   void add(const Operation& op) {
     if (!op.is_write()) {
@@ -85,14 +84,10 @@ class KeyBooks {
   bool superseded_in_the_same_life(const Operation& op) const;
   bool superseded_cp(const Operation& op) const;
   bool claim_unanswered_successor(const Operation& op);
-  bool in_a_conflict_log(const Operation& op) const {
+  // Whether any node has the write in this list.
+  bool listed(const Operation& op, std::set<std::string> FinalState::* ids) const {
     return !op.write_id.empty() && std::ranges::any_of(nodes_, [&](const FinalState& node) {
-      return node.lost_ids.contains(op.write_id);
-    });
-  }
-  bool called_merged(const Operation& op) const {
-    return !op.write_id.empty() && std::ranges::any_of(nodes_, [&](const FinalState& node) {
-      return node.merged_ids.contains(op.write_id);
+      return (node.*ids).contains(op.write_id);
     });
   }
   // A log that was read with bodies must hold what was written.
@@ -108,14 +103,9 @@ class KeyBooks {
   bool books_kept() const {
     return std::ranges::any_of(nodes_, [](const auto& n) { return !n.survived_ids.empty(); });
   }
-  static void no(Accounts& accounts, std::string detail) {
-    accounts.verdict = Verdict::kNo;
-    if (std::ranges::count(accounts.detail, '\n') < 5) accounts.detail += detail + '\n';
-  }
 
   Mode mode_;
   std::span<const FinalState> nodes_;
-  const Evidence& evidence_;
   const Stored* final_ = nullptr;
   std::vector<const Operation*> writes_;  // acknowledged and unknown
   std::vector<const Operation*> unanswered_;  // not yet claimed as the successor of a write
@@ -132,16 +122,15 @@ class KeyBooks {
 void KeyBooks::check_final_value(const std::string& key, Accounts& accounts) {
   if (final_ == nullptr || writers_.contains(final_->value)) return;
   const bool refused = failed_values_.contains(final_->value);
-  no(accounts, "key " + key + " holds " + final_->value +
-                   (refused ? ", although that write was reported as not applied"
-                            : ", which no recorded operation wrote"));
+  accounts.fail_check("key " + key + " holds " + final_->value +
+                      (refused ? ", although that write was reported as not applied"
+                               : ", which no recorded operation wrote"));
 }
 
 bool KeyBooks::visible(const Operation& op) const {
   if (op.kind == OpKind::kPut) return final_ != nullptr && final_->value == op.value;
   if (mode_ == Mode::kCp) return final_ == nullptr && op.revision >= highest_revision_;
-  return std::ranges::any_of(
-      nodes_, [&](const FinalState& node) { return node.survived_ids.contains(op.write_id); });
+  return listed(op, &FinalState::survived_ids);
 }
 
 bool KeyBooks::superseded_cp(const Operation& op) const {
@@ -156,7 +145,6 @@ bool KeyBooks::superseded_cp(const Operation& op) const {
 
 bool KeyBooks::superseded(const Operation& op) const {
   if (op.kind == OpKind::kPut && replaced_.contains(op.value)) return true;
-  if (evidence_.seen.contains(op.write_id)) return true;
   return mode_ == Mode::kCp && superseded_cp(op);
 }
 
@@ -180,33 +168,35 @@ void KeyBooks::settle_acknowledged(const Operation& op, Accounts& accounts) {
   // A delete that found nothing writes nothing; AP gives it no id.
   if (mode_ == Mode::kAp && op.kind == OpKind::kDelete && op.write_id.empty()) return;
   ++accounts.acknowledged;
-  if (called_merged(op)) {
+  if (listed(op, &FinalState::merged_ids)) {
     ++accounts.merged;
-    no(accounts, describe(op) + " is a register write but is counted as merged");
+    accounts.fail_check(describe(op) + " is a register write but is counted as merged");
   } else if (visible(op)) {
     ++accounts.survived;
     if (mode_ == Mode::kCp && op.kind == OpKind::kPut && op.revision != 0 &&
         final_->mod_revision != op.revision) {
-      no(accounts, describe(op) + " was acknowledged at revision " + std::to_string(op.revision) +
-                       " but is stored at revision " + std::to_string(final_->mod_revision));
+      accounts.fail_check(describe(op) + " was acknowledged at revision " +
+                          std::to_string(op.revision) + " but is stored at revision " +
+                          std::to_string(final_->mod_revision));
     }
     if (mode_ != Mode::kAp || !books_kept()) return;
     for (const FinalState& node : nodes_) {
       if (!node.survived_ids.contains(op.write_id)) {
-        no(accounts, describe(op) + " is visible, but the write ledger of " + node.name +
-                         " does not count it as survived");
+        accounts.fail_check(describe(op) + " is visible, but the write ledger of " + node.name +
+                            " does not count it as survived");
       }
       if (node.lost_ids.contains(op.write_id)) {
-        no(accounts, describe(op) + " is visible, but " + node.name + " recorded it as lost");
+        accounts.fail_check(describe(op) + " is visible, but " + node.name +
+                            " recorded it as lost");
       }
     }
   } else if (superseded(op)) {
     ++accounts.superseded;
-  } else if (mode_ == Mode::kAp && in_a_conflict_log(op)) {
+  } else if (mode_ == Mode::kAp && listed(op, &FinalState::lost_ids)) {
     ++accounts.lost;
     accounts.lost_writes.push_back(op);
     if (!body_kept(op))
-      no(accounts, describe(op) + " was lost but its value is not in the conflict log");
+      accounts.fail_check(describe(op) + " was lost but its value is not in the conflict log");
   } else if (mode_ == Mode::kAp &&
              (superseded_in_the_same_life(op) || claim_unanswered_successor(op))) {
     ++accounts.superseded;
@@ -215,18 +205,15 @@ void KeyBooks::settle_acknowledged(const Operation& op, Accounts& accounts) {
   } else {
     ++accounts.unaccounted;
     accounts.unaccounted_writes.push_back(op);
-    no(accounts,
-       describe(op) + " was acknowledged but is not visible, superseded or in a conflict log");
+    accounts.fail_check(describe(op) +
+                        " was acknowledged but is not visible, superseded or in a conflict log");
   }
 }
 
 void KeyBooks::settle_unknown(const Operation& op, Accounts& accounts) {
   ++accounts.unknown;
   const bool seen = op.kind == OpKind::kPut && (visible(op) || observed_.contains(op.value));
-  const bool named = !op.write_id.empty() && std::ranges::any_of(nodes_, [&](const auto& node) {
-    return node.survived_ids.contains(op.write_id) || node.lost_ids.contains(op.write_id);
-  });
-  if (seen || named) {
+  if (seen || listed(op, &FinalState::survived_ids) || listed(op, &FinalState::lost_ids)) {
     ++accounts.unknown_applied;
     return;
   }
@@ -243,15 +230,19 @@ void KeyBooks::settle_unknown(const Operation& op, Accounts& accounts) {
 
 }  // namespace
 
-Accounts settle_accounts(Mode mode, const History& history, std::span<const FinalState> nodes,
-                         const Evidence& evidence) {
+void Accounts::fail_check(const std::string& reason) {
+  verdict = Verdict::kNo;
+  if (std::ranges::count(detail, '\n') < 5) detail += reason + '\n';
+}
+
+Accounts settle_accounts(Mode mode, const History& history, std::span<const FinalState> nodes) {
   std::map<std::string, KeyBooks> books;
   std::unordered_set<std::string_view> lost_values;
   for (const FinalState& node : nodes) {
     for (const auto& [id, value] : node.lost_bodies) lost_values.insert(value);
   }
   for (const Operation& op : history) {
-    KeyBooks& key_books = books.try_emplace(op.key, mode, nodes, evidence).first->second;
+    KeyBooks& key_books = books.try_emplace(op.key, mode, nodes).first->second;
     key_books.add(op);
     if (op.kind == OpKind::kPut && lost_values.contains(op.value)) {
       key_books.add_lost_value(op.value);
@@ -259,7 +250,7 @@ Accounts settle_accounts(Mode mode, const History& history, std::span<const Fina
   }
   if (!nodes.empty()) {
     for (const auto& [key, stored] : nodes.front().dump) {
-      books.try_emplace(key, mode, nodes, evidence);
+      books.try_emplace(key, mode, nodes);
     }
   }
   Accounts accounts;

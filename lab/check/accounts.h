@@ -13,7 +13,6 @@
 // Evidence that y had seen x, both writes of one key, strongest first:
 //   replaced   y's reply said that it replaced x's value (writes that ask for the previous value)
 //   revision   CP: one history for all, and y's revision is higher
-//   given      the caller knows (the simulator sees more than a client does): Evidence::seen
 //   same life  only where y did not say what it replaced and no conflict log names x: both ids
 //              are of the same node and incarnation, and y's sequence is higher. It is the weakest:
 //              x may have lost to a third write before y came
@@ -39,11 +38,6 @@
 
 namespace capstan::lab {
 
-struct Evidence {
-  // Ids of writes known by other means to have been seen and overwritten.
-  std::set<std::string> seen;
-};
-
 struct Accounts {
   std::uint64_t acknowledged = 0;
   std::uint64_t survived = 0, superseded = 0, merged = 0, lost = 0, expired = 0;
@@ -62,12 +56,13 @@ struct Accounts {
   std::vector<Operation> unaccounted_writes;
 
   std::uint64_t accounted() const { return survived + superseded + merged + lost + expired; }
+  // Sets the verdict to no. Only the first five reasons are kept.
+  void fail_check(const std::string& reason);
 };
 
 // All nodes of `nodes` must have ended equal for the result to mean anything: settle after
 // check_convergence said yes; otherwise each write is looked up in the first node's dump only.
-Accounts settle_accounts(Mode mode, const History& history, std::span<const FinalState> nodes,
-                         const Evidence& evidence = {});
+Accounts settle_accounts(Mode mode, const History& history, std::span<const FinalState> nodes);
 
 // Gets answered ok during [from, to) that returned something older than a write acknowledged before
 // the get began: the value read was itself overwritten, in real time, by that write.

@@ -71,13 +71,6 @@ Accounts settle_additions(Mode mode, const History& history, std::span<const Fin
     ++(op.acknowledged() ? keys[op.key].acknowledged : keys[op.key].unknown);
   }
   Accounts accounts;
-  const auto no = [&](const std::string& key, const Key& counted, std::uint64_t there) {
-    accounts.verdict = Verdict::kNo;
-    if (std::ranges::count(accounts.detail, '\n') >= 5) return;
-    accounts.detail += key + " changed by " + std::to_string(there) + " after " +
-                       std::to_string(counted.acknowledged) + " acknowledged updates and " +
-                       std::to_string(counted.unknown) + " with unknown outcome\n";
-  };
   for (const auto& [key, counted] : keys) {
     std::int64_t number = 0;
     if (!nodes.empty()) {
@@ -93,7 +86,11 @@ Accounts settle_additions(Mode mode, const History& history, std::span<const Fin
     accounts.unknown += counted.unknown;
     accounts.unknown_applied += std::min(more, counted.unknown);
     accounts.unknown_not_applied += counted.unknown - std::min(more, counted.unknown);
-    if (there < counted.acknowledged || more > counted.unknown) no(key, counted, there);
+    if (there < counted.acknowledged || more > counted.unknown) {
+      accounts.fail_check(key + " changed by " + std::to_string(there) + " after " +
+                          std::to_string(counted.acknowledged) + " acknowledged updates and " +
+                          std::to_string(counted.unknown) + " with unknown outcome");
+    }
   }
   return accounts;
 }

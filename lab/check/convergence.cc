@@ -17,23 +17,6 @@ std::string shown(const Dump& dump, const std::string& key) {
 
 }  // namespace
 
-std::uint64_t differing_keys(const Dump& a, const Dump& b) {
-  std::uint64_t count = 0;
-  auto left = a.begin();
-  auto right = b.begin();
-  while (left != a.end() || right != b.end()) {
-    if (right == b.end() || (left != a.end() && left->first < right->first)) {
-      ++count, ++left;
-    } else if (left == a.end() || right->first < left->first) {
-      ++count, ++right;
-    } else {
-      count += left->second.value != right->second.value ? 1 : 0;
-      ++left, ++right;
-    }
-  }
-  return count;
-}
-
 ConvergenceResult check_convergence(Mode mode, std::span<const FinalState> nodes) {
   ConvergenceResult result;
   const auto differ = [&](std::string detail) {

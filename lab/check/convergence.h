@@ -42,7 +42,4 @@ struct ConvergenceResult {
 };
 ConvergenceResult check_convergence(Mode mode, std::span<const FinalState> nodes);
 
-// How many keys do not have the same value in both (absent is a value).
-std::uint64_t differing_keys(const Dump& a, const Dump& b);
-
 }  // namespace capstan::lab

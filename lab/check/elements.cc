@@ -77,16 +77,13 @@ std::vector<std::string_view> values_in(std::string_view content) {
 Accounts settle_elements(Mode mode, const History& history, std::span<const FinalState> nodes) {
   const Values values(history);
   Accounts accounts;
-  const auto no = [&](const std::string& what) {
-    accounts.verdict = Verdict::kNo;
-    if (std::ranges::count(accounts.detail, '\n') < 5) accounts.detail += what + '\n';
-  };
   std::map<std::string, std::vector<std::string_view>> there;
   if (!nodes.empty()) {
     for (const auto& [key, stored] : nodes.front().dump) {
       for (const std::string_view value : there[key] = values_in(stored.value)) {
         if (values.of(key, value) == nullptr) {
-          no(key + " contains " + std::string(value) + ", which was never written");
+          accounts.fail_check(key + " contains " + std::string(value) +
+                              ", which was never written");
         }
       }
     }
@@ -109,7 +106,7 @@ Accounts settle_elements(Mode mode, const History& history, std::span<const Fina
     } else {
       ++accounts.unaccounted;
       accounts.unaccounted_writes.push_back(op);
-      no(describe(op));
+      accounts.fail_check(describe(op));
     }
   }
   return accounts;

@@ -71,8 +71,7 @@ std::string_view to_text(Verdict verdict);  // yes, no, unknown
 // `origin`.
 std::string describe(const Operation& op, Micros origin = 0);
 
-// One JSON object a line; from_jsonl gives back what to_jsonl took.
+// One JSON object a line, in the form that read_history() accepts.
 std::string to_jsonl(const History& history);
-Result<History> from_jsonl(std::string_view text);
 
 }  // namespace capstan::lab

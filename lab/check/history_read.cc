@@ -154,10 +154,4 @@ Result<HistoryFile> read_history(std::string_view text) {
   return file;
 }
 
-Result<History> from_jsonl(std::string_view text) {
-  Result<HistoryFile> file = read_history(text);
-  if (!file) return std::unexpected(file.error());
-  return std::move(file->operations);
-}
-
 }  // namespace capstan::lab

@@ -14,8 +14,6 @@ namespace {
 Judged undecided(std::string why) { return {.verdict = Verdict::kUnknown, .why = std::move(why)}; }
 constexpr char kNobodyLooked[] = "no read started after the last write";
 
-bool counts(const Operation& op) { return op.counts(); }
-
 bool of_register(const Operation& op) {
   return op.kind == OpKind::kPut || op.kind == OpKind::kDelete;
 }
@@ -29,8 +27,7 @@ void as_elements(Operation& op) {
   if (op.read) std::ranges::replace(*op.read, ',', kNoComma);
 }
 
-}  // namespace
-
+// The last read of each key at each node that began after all writes, ordered by key.
 History last_reads(const History& history) {
   Micros over = INT64_MIN;
   for (const Operation& op : history) {
@@ -47,6 +44,8 @@ History last_reads(const History& history) {
   for (const auto& [where, read] : last) out.push_back(*read);
   return out;
 }
+
+}  // namespace
 
 void add_last_reads(History& history, std::span<const FinalState> nodes) {
   Micros end = 0;
@@ -124,7 +123,7 @@ Judged judge_accounts(const History& history) {
     if (registers) as_elements(read);
     if (read.read) end.dump.try_emplace(read.key, *read.read);
   }
-  Accounts accounts = std::ranges::any_of(history, counts)
+  Accounts accounts = std::ranges::any_of(history, &Operation::counts)
                           ? settle_additions(Mode::kCp, writes, std::span(&end, 1))
                           : settle_elements(Mode::kCp, writes, std::span(&end, 1));
   const auto open = std::erase_if(accounts.unaccounted_writes,

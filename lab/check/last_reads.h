@@ -9,9 +9,6 @@
 
 namespace capstan::lab {
 
-// The last such read of each key at each node, ordered by key.
-History last_reads(const History& history);
-
 // Appends what each node held, as reads of a client of its own. All keys of the history are read.
 void add_last_reads(History& history, std::span<const FinalState> nodes);
 

@@ -3,7 +3,8 @@
 #include <doctest/doctest.h>
 
 #include "lab/check/convergence.h"
-#include "tests/lab/report/lab_fixture.h"
+#include "lab/check/history_file.h"
+#include "tests/lab/check/operations.h"
 
 namespace capstan::lab {
 namespace {
@@ -28,13 +29,8 @@ TEST_CASE("history: what is written as lines comes back the same") {
        .start = 6,
        .outcome = Outcome::kUnknown,
        .reason = Reason::kTimeout},
-      {.kind = OpKind::kGet,
-       .key = "k",
-       .start = 1,
-       .end = 2,
-       .outcome = Outcome::kOk,
-       .read = "w"},
-      {.kind = OpKind::kGet, .key = "k", .start = 1, .end = 2, .outcome = Outcome::kOk},
+      got("w", 1, 2),
+      got(std::nullopt, 1, 2),
       {.kind = OpKind::kDelete,
        .key = "k",
        .start = 1,
@@ -42,9 +38,9 @@ TEST_CASE("history: what is written as lines comes back the same") {
        .outcome = Outcome::kFailed,
        .reason = Reason::kNoQuorum},
   };
-  const Result<History> back = from_jsonl(to_jsonl(history));
+  const Result<HistoryFile> back = read_history(to_jsonl(history));
   REQUIRE(back.has_value());
-  CHECK(*back == history);
+  CHECK(back->operations == history);
 }
 
 TEST_CASE("history: a line that is no operation is refused by its number") {
@@ -57,14 +53,14 @@ TEST_CASE("history: a line that is no operation is refused by its number") {
        "\"outcome\" must be ok, ok-local, failed or unknown"},
       {R"({"op":"get","outcome":"ok"})", "the required field \"start_us\" is missing"}};
   for (const auto& [bad, error] : rows) {
-    const Result<History> back = from_jsonl("\n" + std::string(bad));
+    const Result<HistoryFile> back = read_history("\n" + std::string(bad));
     REQUIRE(!back.has_value());
     CHECK(back.error().context == "line 2: " + error);
   }
 }
 
 TEST_CASE("convergence: the same everywhere is yes; a value, a key, a vector, a digest off is no") {
-  FinalState a = final_state("n1", {{"x", {"1", 2}}, {"y", {"2", 3}}});
+  FinalState a{.name = "n1", .dump = {{"x", {"1", 2}}, {"y", {"2", 3}}}};
   a.vector_text = "n1:1=5";
   a.digest_text = "00ff";
   FinalState b = a;
@@ -101,6 +97,10 @@ TEST_CASE("convergence: the same everywhere is yes; a value, a key, a vector, a 
 }
 
 TEST_CASE("convergence: differing keys are counted from both sides") {
+  const auto differing_keys = [](const Dump& one, const Dump& other) {
+    const FinalState nodes[] = {{.name = "n1", .dump = one}, {.name = "n2", .dump = other}};
+    return check_convergence(Mode::kAp, nodes).differing_keys;
+  };
   const Dump a{{"a", {"1", 0}}, {"b", {"1", 0}}, {"d", {"1", 0}}};
   const Dump b{{"b", {"1", 5}}, {"c", {"1", 0}}, {"d", {"2", 0}}};
   CHECK(differing_keys(a, b) == 3);
