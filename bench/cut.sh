@@ -13,15 +13,12 @@
 #   stall     the majority's longest time without an accepted write after the heal
 # Firewall: lab/netns.sh PROGRAM cp, TIMES runs, needs root; its times include starting the command
 # line. Prints every run and the medians.
-set -eu
+# shellcheck source=bench/common.sh
+. "$(dirname "$0")/common.sh"
 
-program=${1:-build/capstan}
 times=${2:-10}
 here=$(cd "$(dirname "$0")" && pwd)
 case $program in /*) ;; *) program=$PWD/$program ;; esac
-dir=$(mktemp -d)
-trap 'rm -rf "$dir"' EXIT
-trap 'exit 130' INT TERM
 cd "$dir"
 
 medians() { # file: rows of numbers; "-" is left out

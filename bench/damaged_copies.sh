@@ -12,51 +12,28 @@
 # Each time: seconds until all three hold the same (asked every 0.1 s), what n3 received, and whether a
 # deleted key has come back. Ends with 1 where one has, or where the nodes do not become equal. Then a
 # fourth node joins: seconds until it serves.
-set -eu
+# shellcheck source=bench/common.sh
+. "$(dirname "$0")/common.sh"
 
-program=${1:-build/capstan}
 keys=${2:-1000000}
 value_bytes=${3:-256}
 changed=${4:-$keys}
-ports='25300 25310 25320'  # below what the kernel draws for outgoing connections
-dir=$(mktemp -d)
-trap 'kill -9 $(cat "$dir"/*.pid) 2>/dev/null; rm -rf "$dir"' EXIT
-trap 'exit 130' INT TERM
+use_ports 25300 25310 25320
 
-join=$(echo "$ports" | sed 's/[0-9]*/127.0.0.1:&/g; s/ /,/g')
-export CAPSTAN_ENDPOINTS="$join" NO_COLOR=1
-
-start() { # name, more flags
-  name=$1 && shift
-  "$program" serve --mode=ap --name="$name" --join="$join" --data-dir="$dir/$name" --free-bytes-min=64MiB \
-    --log-level=info "$@" >>"$dir/$name.out" 2>&1 &
-  echo $! >"$dir/$name.pid"
-}
+start() { serve "$@" --mode=ap --free-bytes-min=64MiB --log-level=info; } # name, more flags
 end() { # name
-  kill -9 "$(cat "$dir/$1.pid")"
-  wait "$(cat "$dir/$1.pid")" 2>/dev/null || true
+  kill -9 "$(pid_of "$1")"
+  wait "$(pid_of "$1")" 2>/dev/null || true
   rm "$dir/$1.pid"
 }
 await() { # command...: until it succeeds, at most about a minute
-  tries=0
-  until "$@" >/dev/null 2>&1; do
-    tries=$((tries + 1))
-    [ "$tries" -lt 600 ] || {
-      echo "gave up waiting for: $*" >&2
-      "$program" status >&2 || true
-      tail -n 4 "$dir"/n?.out >&2
-      exit 1
-    }
-    sleep 0.1
-  done
+  retry 600 "$@" && return
+  echo "gave up waiting for: $*" >&2
+  "$program" status >&2 || true
+  tail -n 4 "$dir"/n?.out >&2
+  exit 1
 }
-different() { "$program" status --json | grep -o "\"$1\":\"[^\"]*\"" | sort -u | wc -l; }
-connected() { [ "$("$program" status --json | grep -o '"reachable":true' | wc -l)" = 9 ]; }
 equal() { connected && [ "$(different vector)" = 1 ] && [ "$(different digest)" = 1 ]; }
-received() { # by n3 from its peers, since it started
-  curl -s "http://127.0.0.1:25320/metrics" |
-    awk '/^capstan_peer_bytes_total/ && /direction="in"/ { n += $2 } END { printf "%.0f\n", n }'
-}
 fill() { # endpoint, keys
   "$program" bench --op=put --preload --endpoints="$1" --keys="$2" --key-bytes=16 \
     --value-bytes="$value_bytes" --clients=16 --inflight=4 --warmup=0s --duration=1ms >/dev/null
@@ -78,13 +55,13 @@ with open(sys.argv[1], "r+b") as file:
 filled() { grep -q ' filled ' "$dir/n3.out"; }
 came_back() { # how, flags
   how=$1 && shift
-  began=$(date +%s%N)
+  began=$(now)
   start n3 "$@"
   [ "$how" != damaged ] || await filled
   await equal
-  took=$((($(date +%s%N) - began) / 1000000))
+  took=$(($(now) - began))
   left=$("$program" get --prefix gone/ --endpoints=127.0.0.1:25320 --keys-only 2>/dev/null | grep -c gone/ || true)
-  awk -v how="$how" -v t="$took" -v b="$(received)" -v left="$left" 'BEGIN {
+  awk -v how="$how" -v t="$took" -v b="$(received 25320)" -v left="$left" 'BEGIN {
     printf "%-8s equal after %6.1f s   received %8.1f MB   deleted keys that came back %d\n", how, t / 1000, b / 1e6, left
     exit left > 0
   }'
@@ -114,7 +91,7 @@ end n3
 flip "$dir/n3/base.lmdb"
 came_back damaged --scrub-interval=1s # it may lie where nobody reads
 
-began=$(date +%s%N)
+began=$(now)
 start n4 --listen=127.0.0.1:25330
 await curl -sf http://127.0.0.1:25330/readyz
-awk -v t="$((($(date +%s%N) - began) / 1000000))" 'BEGIN { printf "new      serves after %5.1f s\n", t / 1000 }'
+awk -v t="$(($(now) - began))" 'BEGIN { printf "new      serves after %5.1f s\n", t / 1000 }'

@@ -9,45 +9,36 @@
 # cores and a disk of its own as far as one machine can give them, since what is asked is what the leader
 # pays: the idle scheduling class, and its files in memory. Then puts at four times the rate that the
 # nodes can take: what is taken of it, and how the rest is answered.
-set -eu
+# shellcheck source=bench/common.sh
+. "$(dirname "$0")/common.sh"
 
-program=${1:-build/capstan}
 rate=${2:-2000}
-ports='25130 25140 25150'  # below what the kernel draws for outgoing connections
-dir=$(mktemp -d "${TMPDIR:-/tmp}/capstan-disturbed.XXXXXX")
+ports='25130 25140 25150'
+# shellcheck disable=SC2086 # a list of ports
+use_ports $ports
 memory=$(mktemp -d /dev/shm/capstan-disturbed.XXXXXX)
-trap 'kill -9 $(cat "$dir"/*.pid) 2>/dev/null; rm -rf "$dir" "$memory"' EXIT
-trap 'exit 130' INT TERM
-join=$(echo "$ports" | sed 's/[0-9]*/127.0.0.1:&/g; s/ /,/g')
-export CAPSTAN_ENDPOINTS="$join" NO_COLOR=1
+trap 'stop_all; rm -rf "$dir" "$memory"' EXIT
 
 start() { # name, port, command to start it with...
   name_=$1 port_=$2
   shift 2
-  "$@" "$program" serve --mode=cp --name="$name_" --join="$join" --data-dir="$dir/$name_" \
-    --listen="127.0.0.1:$port_" --log-level=warn >>"$dir/$name_.out" 2>&1 &
-  echo $! >"$dir/$name_.pid"
+  spawn "$name_" "$@" "$program" serve --mode=cp --name="$name_" --join="$join" --data-dir="$dir/$name_" \
+    --listen="127.0.0.1:$port_" --log-level=warn
 }
 metric() { curl -s "127.0.0.1:$1/metrics" | awk -v name="$2" '$1 == name { print $2; exit }'; }
 bench() { "$program" bench --endpoints="$join" --leader --warmup=1s "$@" || [ $? = 1 ]; } # 1: requests failed
 fill() { bench --clients=16 --inflight=64 --duration="$1" >/dev/null; }
-now() { date +%s%N | cut -c1-13; } # milliseconds
 
 start n1 25130; start n2 25140; start n3 25150
-tries=0
-until "$program" put warm up >/dev/null 2>&1; do
-  tries=$((tries + 1))
-  [ "$tries" -lt 200 ] || { echo "the nodes did not come up" >&2; exit 1; }
-  sleep 0.1
-done
+retry 200 "$program" put warm up || die "the nodes did not come up"
 for port in $ports; do
   if [ "$(metric "$port" capstan_is_leader)" = 1 ]; then leader=$port; else away=$port; fi
 done
 name=n$(((away - 25130) / 10 + 1))
 
 fill 4s
-kill -9 "$(cat "$dir/$name.pid")"
-while kill -0 "$(cat "$dir/$name.pid")" 2>/dev/null; do sleep 0.1; done
+kill -9 "$(pid_of "$name")"
+while kill -0 "$(pid_of "$name")" 2>/dev/null; do sleep 0.1; done
 mv "$dir/$name" "$memory"
 ln -s "$memory/$name" "$dir/$name"
 missed=$(metric "$leader" capstan_revision)
@@ -78,7 +69,7 @@ target=$(metric "$leader" capstan_revision)
 start "$name" "$away" chrt --idle 0
 until here=$(metric "$away" capstan_revision) && [ "${here:-0}" -ge "$target" ]; do sleep 2; done
 echo "catching-up $from $(now)" >>"$dir/marks"
-chrt --all-tasks --other --pid 0 "$(cat "$dir/$name.pid")"
+chrt --all-tasks --other --pid 0 "$(pid_of "$name")"
 echo "caught up with $((target - missed)) puts in $((($(now) - from) / 1000)) s"
 sleep 3
 from=$(now)

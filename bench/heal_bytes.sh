@@ -14,26 +14,16 @@
 # another for suspect or unreachable while the heal was under way.
 # Ends with 1 where a bound of the first issue does not hold: 1.10 x the payload, and 512 B + 32 B an
 # actor to find out what is missing.
-set -eu
+# shellcheck source=bench/common.sh
+. "$(dirname "$0")/common.sh"
 
-program=${1:-build/capstan}
 keys=${2:-1000000}
 differing=${3:-100000}
 value_bytes=${4:-256}
 key_bytes=16
-ports='25200 25210 25220'  # below what the kernel draws for outgoing connections
-dir=$(mktemp -d)
-trap 'kill -9 $(cat "$dir"/*.pid) 2>/dev/null; rm -rf "$dir"' EXIT
-trap 'exit 130' INT TERM
+use_ports 25200 25210 25220
 
-join=$(echo "$ports" | sed 's/[0-9]*/127.0.0.1:&/g; s/ /,/g')
-export CAPSTAN_ENDPOINTS="$join" NO_COLOR=1
-
-for name in n1 n2 n3; do
-  "$program" serve --mode=ap --lab --name="$name" --join="$join" --data-dir="$dir/$name" \
-    --free-bytes-min=64MiB --log-level=info >"$dir/$name.out" 2>&1 &
-  echo $! >"$dir/$name.pid"
-done
+for name in n1 n2 n3; do serve $name --mode=ap --lab --free-bytes-min=64MiB --log-level=info; done
 
 await() { # command...: until it succeeds, at most about two minutes
   tries=0
@@ -47,18 +37,12 @@ await() { # command...: until it succeeds, at most about two minutes
     sleep 0.05
   done
 }
-different() { "$program" status --json | grep -o "\"$1\":\"[^\"]*\"" | sort -u | wc -l; }
 equal() {
   memory_now >>"$dir/memory"
   [ "$(different vector)" = 1 ] && [ "$(different digest)" = 1 ]
 }
-connected() { [ "$("$program" status --json | grep -o '"reachable":true' | wc -l)" = 9 ]; }
 sum_of() { # field: over all nodes
   "$program" status --json | grep -o "\"$1\":[0-9]*" | awk -F: '{ n += $2 } END { printf "%.0f\n", n }'
-}
-frames_in() { # what n1 has received from its peers
-  curl -s "http://127.0.0.1:${ports%% *}/metrics" |
-    awk '/^capstan_peer_bytes_total/ && /direction="in"/ { n += $2 } END { printf "%.0f\n", n }'
 }
 actors() { # in the vector of n1
   curl -s "http://127.0.0.1:25200/api/v1/status" | sed -n 's/.*"vector":"\([^"]*\)".*/\1/p' | wc -w
@@ -91,16 +75,16 @@ await others_equal
 sent=$(sum_of sync_bytes_out)
 ident=$(sum_of sync_ident_bytes)
 payload_sent=$(sum_of sync_payload_bytes)
-frames=$(frames_in)
+frames=$(received 25200)
 before=$(memory_now)
 : >"$dir/memory"
-began=$(date +%s%N)
+began=$(now)
 "$program" lab heal >/dev/null 2>&1
 silent=$(silences)
 await equal
 silent=$(($(silences) - silent))
-took=$((($(date +%s%N) - began) / 1000000))
-frames=$(($(frames_in) - frames))
+took=$(($(now) - began))
+frames=$(($(received 25200) - frames))
 sent=$(($(sum_of sync_bytes_out) - sent))
 ident=$(($(sum_of sync_ident_bytes) - ident))
 payload_sent=$(($(sum_of sync_payload_bytes) - payload_sent))

@@ -6,31 +6,24 @@
 #
 # KEYS (default 12500000) of 16 bytes with values of BYTES (default 4000; LMDB keeps each in whole pages
 # of 4 KiB, the key and 16 bytes more included): 50 GB. Needs as much disk and 2 GiB.
-set -eu
+# shellcheck source=bench/common.sh
+. "$(dirname "$0")/common.sh"
 
-program=${1:-build/capstan}
 keys=${2:-12500000}
 bytes=${3:-4000}
-dir=$(mktemp -d "${TMPDIR:-/tmp}/capstan-large.XXXXXX")
-trap 'kill -9 "$(cat "$dir/pid")" 2>/dev/null; rm -rf "$dir"' EXIT
-trap 'exit 130' INT TERM
 at=127.0.0.1:25500 # below what the kernel draws for outgoing connections
-export NO_COLOR=1
 
-now() { date +%s%N | cut -c1-13; } # milliseconds
 start() {
-  "$program" serve --mode=cp --name=n1 --data-dir="$dir/n1" --listen="$at" --log-level=error \
-    >"$dir/out" 2>&1 &
-  echo $! >"$dir/pid"
+  spawn n1 "$program" serve --mode=cp --name=n1 --data-dir="$dir/n1" --listen="$at" --log-level=error
   began=$(now)
   until curl -sf "$at/readyz" >/dev/null; do
-    [ $(($(now) - began)) -lt 60000 ] || { echo "the node did not come up" >&2; exit 1; }
+    [ $(($(now) - began)) -lt 60000 ] || die "the node did not come up"
     sleep 0.01
   done
   echo "ready after $(($(now) - began)) ms"
 }
 bench() { "$program" bench --endpoints="$at" --keys="$keys" --value-bytes="$bytes" --clients=16 "$@"; }
-resident() { awk -v when="$1" '/^RssAnon/ { printf "%s: %d MiB of its own in memory\n", when, $2 / 1024 }' "/proc/$(cat "$dir/pid")/status"; }
+resident() { awk -v when="$1" '/^RssAnon/ { printf "%s: %d MiB of its own in memory\n", when, $2 / 1024 }' "/proc/$(pid_of n1)/status"; }
 
 start
 began=$(now)
@@ -38,7 +31,7 @@ bench --inflight=64 --preload --op=get --duration=50ms --warmup=0s >/dev/null &
 load=$!
 most=0
 while kill -0 "$load" 2>/dev/null; do
-  anon=$(awk '/^RssAnon/ { print int($2 / 1024) }' "/proc/$(cat "$dir/pid")/status")
+  anon=$(awk '/^RssAnon/ { print int($2 / 1024) }' "/proc/$(pid_of n1)/status")
   [ "$anon" -le "$most" ] || most=$anon
   sleep 1
 done
@@ -48,7 +41,7 @@ echo "$keys puts in $((took / 1000)) s; at most $most MiB of its own in memory"
 sleep 40 # a checkpoint comes after 30 s at the latest
 du -sh "$dir/n1" | awk '{ print "on disk: " $1 }'
 resident 'at rest'
-kill -9 "$(cat "$dir/pid")"
+kill -9 "$(pid_of n1)"
 start
 resident 'started again'
 bench --inflight=4 --op=get --duration=20s

@@ -6,27 +6,22 @@
 #
 # KEYS (default 1000000) of 16 bytes with values of 256. ETCD (default: etcd, where it is there) is
 # asked the same afterwards.
-set -eu
+# shellcheck source=bench/common.sh
+. "$(dirname "$0")/common.sh"
 
-program=${1:-build/capstan}
 keys=${2:-1000000}
 etcd=${3-$(command -v etcd || true)}
-dir=$(mktemp -d "${TMPDIR:-/tmp}/capstan-memory.XXXXXX")
-trap 'stop; rm -rf "$dir"' EXIT
-trap 'exit 130' INT TERM
 endpoints=127.0.0.1:25180,127.0.0.1:25190,127.0.0.1:25200 # below what the kernel draws
 peers=n1=http://127.0.0.1:25181,n2=http://127.0.0.1:25191,n3=http://127.0.0.1:25201
 
-stop() { kill -9 $(cat "$dir"/*.pid 2>/dev/null) 2>/dev/null || true; }
 start() { # command...
   for i in 1 2 3; do
     port=$((25170 + 10 * i))
-    "$@" --name="n$i" --data-dir="$dir/n$i" --listen-client-urls="http://127.0.0.1:$port" \
+    spawn "n$i" "$@" --name="n$i" --data-dir="$dir/n$i" --listen-client-urls="http://127.0.0.1:$port" \
       --advertise-client-urls="http://127.0.0.1:$port" \
       --listen-peer-urls="http://127.0.0.1:$((port + 1))" \
       --initial-advertise-peer-urls="http://127.0.0.1:$((port + 1))" --initial-cluster="$peers" \
-      --log-level=error >"$dir/n$i.out" 2>&1 &
-    echo $! >"$dir/n$i.pid"
+      --log-level=error
   done
 }
 load() { "$program" bench --endpoints="$endpoints" --leader --keys="$keys" --clients=16 --inflight=64 "$@"; }
@@ -38,12 +33,7 @@ resident() { # when
   echo ' MiB'
 }
 measure() { # store
-  tries=0
-  until load --op=put --duration=50ms --warmup=0s >/dev/null 2>&1; do
-    tries=$((tries + 1))
-    [ "$tries" -lt 200 ] || { echo "$1 does not serve" >&2; exit 1; }
-    sleep 0.1
-  done
+  retry 200 load --op=put --duration=50ms --warmup=0s || die "$1 does not serve"
   echo "$1"
   load --op=get --preload --duration=100ms --warmup=0s >/dev/null
   resident 'loaded'
@@ -51,7 +41,7 @@ measure() { # store
   resident '6 s of random puts'
   sleep 60 # a checkpoint comes after 30 s at the latest
   resident 'a minute later'
-  stop
+  stop_all
   rm -rf "$dir"/*
 }
 

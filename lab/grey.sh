@@ -83,17 +83,14 @@ try() { # hole, crawl or disk
   began=$(millis)
   load &
   loader=$!
-  within $soon noticed
-  check "noticed by /readyz and status on n$alone within 5 s" "$([ $? -eq 0 ] && echo yes || echo no)"
+  check "noticed by /readyz and status on n$alone within 5 s" within $soon noticed
   told '     after' "$(($(millis) - began)) ms"
   at "$alone" curl -s -m 1 "http://$(address "$alone"):2379/readyz" | grep '^\[-\]' | sed 's/^/     | /'
-  within $((soon - $(millis) + began)) capstan "$other" put key meanwhile --timeout=1s
-  check "a write through n$other is accepted within 5 s" "$([ $? -eq 0 ] && echo yes || echo no)"
+  check "a write through n$other is accepted within 5 s" \
+    within $((soon - $(millis) + began)) capstan "$other" put key meanwhile --timeout=1s
   told '     after' "$(($(millis) - began)) ms"
-  within 10000 capstan "$other" put key again --timeout=1s
-  check "a second write is accepted" "$([ $? -eq 0 ] && echo yes || echo no)"
-  within $((soon - $(millis) + began)) follows "$alone"
-  check "n$alone steps down within 5 s" "$([ $? -eq 0 ] && echo yes || echo no)"
+  check "a second write is accepted" within 10000 capstan "$other" put key again --timeout=1s
+  check "n$alone steps down within 5 s" within $((soon - $(millis) + began)) follows "$alone"
   told '     after' "$(($(millis) - began)) ms"
 
   "$1" -D
@@ -102,11 +99,11 @@ try() { # hole, crawl or disk
   healed=$(millis)
   for i in $hosts; do
     within 15000 capstan "$i" put "key$i" after --timeout=1s && within 15000 is_clean "$i"
-    check "healed: n$i accepts writes and reports no error" "$([ $? -eq 0 ] && echo yes || echo no)"
+    check "healed: n$i accepts writes and reports no error" [ $? -eq 0 ]
   done
   told '     after' "$(($(millis) - healed)) ms"
-  [ "$(capstan "$alone" get key 2>/dev/null)" = again ]
-  check "healed: n$alone reads the value written during the fault" "$([ $? -eq 0 ] && echo yes || echo no)"
+  check "healed: n$alone reads the value written during the fault" \
+    [ "$(capstan "$alone" get key 2>/dev/null)" = again ]
   stop_nodes
   for i in $hosts; do rm -rf "$work/cp-n$i"/*; done
 }

@@ -106,8 +106,9 @@ find_leader() { # sets `alone`
 
 # ---- what was seen; `failed` is the verdict ------------------------------------------------------
 
-check() { # what must hold, then yes or no
-  [ "$2" = yes ] || failed=1
-  printf '  %-66s %s\n' "$1" "$2"
+check() { # what must hold, command...
+  claim=$1
+  shift
+  if "$@"; then told "$claim" yes; else told "$claim" no && failed=1; fi
 }
 told() { printf '  %-66s %s\n' "$1" "$2"; }

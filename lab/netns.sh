@@ -66,8 +66,7 @@ exercise() { # mode
   say "mode $1: n1 10.77.0.1, n2 10.77.0.2, n3 10.77.0.3, real packets dropped by iptables"
   start_nodes "$1" || return 1
   within 10000 capstan 1 put key1 before || { say 'no write was accepted before the partition'; return 1; }
-  within 5000 all_read key1 before
-  check 'before: every node reads the same value' "$([ $? -eq 0 ] && echo yes || echo no)"
+  check 'before: every node reads the same value' within 5000 all_read key1 before
   alone=1
   [ "$1" = ap ] || within 10000 find_leader || { say 'no leader was elected'; return 1; }
   other=$((alone % 3 + 1))
@@ -91,61 +90,58 @@ exercise() { # mode
   stop_nodes
 }
 
+not_accepted() { [ "$1" -eq 4 ] || [ "$1" -eq 5 ]; } # exit code
+
 during_cp() {
   (put_timed "$alone" inflight alone && echo "$code $took" >"$work/inflight") &
   first=$!
-  within 10000 capstan "$other" put key1 majority --timeout=1s
-  check "partition: the majority accepts writes again" "$([ $? -eq 0 ] && echo yes || echo no)"
+  check "partition: the majority accepts writes again" \
+    within 10000 capstan "$other" put key1 majority --timeout=1s
   told '     after the partition began' "$(($(millis) - cut_at)) ms"
   wait "$first"
   read -r code took <"$work/inflight"
   check "partition: the write in flight is unknown (5) or refused (4), never accepted" \
-    "$(case $code in 4 | 5) echo yes ;; *) echo no ;; esac)"
+    not_accepted "$code"
   told "     exit $code after" "$took ms"
   put_timed "$alone" refused alone
-  check "partition: a later write on n$alone is refused (exit 4)" "$([ $code -eq 4 ] && echo yes || echo no)"
+  check "partition: a later write on n$alone is refused (exit 4)" [ "$code" -eq 4 ]
   told '     in' "$took ms"
   sed 's/^/     | /' "$work/said"
   capstan "$alone" get key1 >/dev/null 2>&1
-  check "partition: a linearizable read on n$alone is refused too" "$([ $? -eq 4 ] && echo yes || echo no)"
+  check "partition: a linearizable read on n$alone is refused too" [ $? -eq 4 ]
   check "partition: a stale read there still shows the old value" \
-    "$([ "$(capstan "$alone" get key1 --stale 2>/dev/null)" = before ] && echo yes || echo no)"
+    [ "$(capstan "$alone" get key1 --stale 2>/dev/null)" = before ]
 }
 
 after_cp() {
-  within 10000 reads "$alone" key1 majority
-  check "heal: n$alone returns the majority's value" "$([ $? -eq 0 ] && echo yes || echo no)"
+  check "heal: n$alone returns the majority's value" within 10000 reads "$alone" key1 majority
   told '     after the heal began' "$(($(millis) - healed_at)) ms"
-  within 5000 all_read key1 majority
-  check 'heal: every node reads the same value' "$([ $? -eq 0 ] && echo yes || echo no)"
+  check 'heal: every node reads the same value' within 5000 all_read key1 majority
   capstan "$other" get refused >/dev/null 2>&1
-  check 'heal: the refused write was not applied' "$([ $? -eq 3 ] && echo yes || echo no)"
+  check 'heal: the refused write was not applied' [ $? -eq 3 ]
 }
 
 during_ap() {
   put_timed "$alone" key1 alone
-  check "partition: isolated n$alone accepts a write" "$([ $code -eq 0 ] && echo yes || echo no)"
+  check "partition: isolated n$alone accepts a write" [ "$code" -eq 0 ]
   told '     in' "$took ms"
   put_timed "$other" key1 majority
-  check "partition: the majority accepts a write to the same key" "$([ $code -eq 0 ] && echo yes || echo no)"
+  check "partition: the majority accepts a write to the same key" [ "$code" -eq 0 ]
   capstan "$alone" put onlyhere yes >/dev/null 2>&1
-  check 'partition: each side reads its own value' \
-    "$(reads "$alone" key1 alone && reads "$other" key1 majority && echo yes || echo no)"
+  reads "$alone" key1 alone && reads "$other" key1 majority
+  check 'partition: each side reads its own value' [ $? -eq 0 ]
   within 5000 reaches_nobody "$alone"
   put_timed "$alone" key2 alone
   sed 's/^/     | /' "$work/said"
 }
 
 after_ap() {
-  within 10000 all_read onlyhere yes
-  check "heal: the write to n$alone reached every node" "$([ $? -eq 0 ] && echo yes || echo no)"
-  within 10000 all_agree key1
-  check 'heal: the conflicting key has converged' \
-    "$([ $? -eq 0 ] && echo yes || echo no)"
+  check "heal: the write to n$alone reached every node" within 10000 all_read onlyhere yes
+  check 'heal: the conflicting key has converged' within 10000 all_agree key1
   told '     after the heal began' "$(($(millis) - healed_at)) ms"
   told '     value' "${value:-nothing}"
   capstan "$other" status --json 2>/dev/null | tr -d ' \n' | grep -q '"conflicts":[1-9]'
-  check 'heal: the losing write is in the conflict log' "$([ $? -eq 0 ] && echo yes || echo no)"
+  check 'heal: the losing write is in the conflict log' [ $? -eq 0 ]
 }
 
 # ---- main ---------------------------------------------------------------------------------------
