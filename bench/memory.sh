@@ -42,7 +42,7 @@ measure() { # store
   sleep 60 # a checkpoint comes after 30 s at the latest
   resident 'a minute later'
   stop_all
-  rm -rf "$dir"/*
+  rm -rf "${dir:?}"/*
 }
 
 start "$program" serve --mode=cp

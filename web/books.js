@@ -1,5 +1,5 @@
 // What became of the writes that were taken in AP mode during the last cut. They add up.
-import {element} from './dom.js';
+import { element } from './dom.js';
 
 const INTERVAL_MS = 2000;
 const FATES = [['survived', ''], ['superseded', ''], ['merged', ''], ['lost', 'lost'], ['expired', '']];
@@ -28,9 +28,8 @@ export class Books {
     const rows = [['accepted during the last partition', report.writes, ''],
       ...FATES.map(([fate, kind]) => [fate, report[fate], kind])];
     if (report.unaccounted > 0) rows.push(['unaccounted for', report.unaccounted, 'lost']);
-    this.list.replaceChildren(...rows.map(
-        ([name, count, kind], i) => element(
-            'div', {className: `${i === 0 ? 'sum' : ''} ${count > 0 ? kind : ''}`},
-            element('dt', {}, name), element('dd', {}, String(count)))));
+    this.list.replaceChildren(...rows.map(([name, count, kind], i) =>
+      element('div', { className: `${i === 0 ? 'sum' : ''} ${count > 0 ? kind : ''}` },
+        element('dt', {}, name), element('dd', {}, String(count)))));
   }
 }

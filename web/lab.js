@@ -1,5 +1,6 @@
 // Orders to the lab. What a link suffers is told to the nodes at its ends, of every cluster alike, and
 // ends by itself after a minute.
+import { element } from './dom.js';
 import { inForce } from './model.js';
 import { recall, remember } from './session.js';
 
@@ -62,9 +63,7 @@ export class Lab {
     if (names.join() === this.names?.join()) return;
     this.names = names;
     this.apart.replaceChildren(this.apart.firstElementChild, ...names.map((name, i) => {
-      const button = document.createElement('button');
-      button.type = 'button';
-      button.textContent = name;
+      const button = element('button', { type: 'button' }, name);
       button.setAttribute('aria-pressed', String(i === 0));
       button.addEventListener('click', () =>
         button.setAttribute('aria-pressed', String(button.getAttribute('aria-pressed') !== 'true')));
@@ -149,6 +148,6 @@ export class Lab {
     const lines = inForce(told, this.still, now);
     if (lines.join() === this.lines) return;
     this.lines = lines.join();
-    this['in-force'].replaceChildren(...lines.map((text) => Object.assign(document.createElement('li'), { textContent: text })));
+    this['in-force'].replaceChildren(...lines.map((text) => element('li', {}, text)));
   }
 }

@@ -387,9 +387,7 @@ await test('where users are enabled the page asks who looks', async () => {
   await page.getByLabel('Password').fill('wrong');
   await page.getByRole('button', { name: 'Log in' }).click();
   await sees(page, '#login output', 'CP: ');
-  await page.getByLabel('Password').fill('sesame');
-  await page.getByRole('button', { name: 'Log in' }).click();
-  await page.locator('#login').waitFor({ state: 'hidden' });
+  await logIn(page, 'root', 'sesame');
   await write(page, 'CP n3', 'by root');
   await sees(page, card('CP n2') + ' .held', 'by root');
 

@@ -29,6 +29,10 @@ Operation stored(Wrote wrote) {
 }
 const std::optional<std::string> kNothing;
 
+Accounts settled(Mode mode, const History& history, const std::vector<FinalState>& nodes) {
+  return settle_accounts(mode, history, nodes);
+}
+
 TEST_CASE("accounts ap: a race leaves one survivor, one lost, and the overwritten superseded") {
   // n1 wrote a then b; cut off, n2 wrote c onto a. b wins.
   const History history{stored({.value = "a", .id = "n1:1:1", .replaced = kNothing}),
@@ -39,8 +43,7 @@ TEST_CASE("accounts ap: a race leaves one survivor, one lost, and the overwritte
   FinalState n2 = n1;
   n2.name = "n2";
   n2.lost_ids = {"n2:1:1"};
-  const FinalState nodes[] = {n1, n2};
-  const Accounts accounts = settle_accounts(Mode::kAp, history, nodes);
+  const Accounts accounts = settled(Mode::kAp, history, {n1, n2});
   INFO(accounts.detail);
   CHECK(accounts.verdict == Verdict::kYes);
   CHECK(accounts.acknowledged == 3);
@@ -57,8 +60,7 @@ TEST_CASE("accounts ap: a write gone without a trace is unaccounted, and the ver
                         stored({.value = "c", .id = "n2:1:1", .replaced = kNothing})};
   FinalState n1 = final_state("n1", {{"k", {"c", 0}}});
   n1.survived_ids = {"n2:1:1"};  // and a is in no conflict log
-  const FinalState nodes[] = {n1};
-  const Accounts accounts = settle_accounts(Mode::kAp, history, nodes);
+  const Accounts accounts = settled(Mode::kAp, history, {n1});
   CHECK(accounts.verdict == Verdict::kNo);
   CHECK(accounts.unaccounted == 1);
   CHECK(accounts.accounted() + accounts.unaccounted == accounts.acknowledged);
@@ -88,8 +90,7 @@ TEST_CASE("accounts ap: a later blind write of the same life of a node had seen 
 TEST_CASE("accounts ap: what only an unknown write could have replaced is undecided, not yes") {
   const History history{stored({.value = "a", .id = "n1:1:1"}),
                         stored({.value = "b", .id = "", .outcome = Outcome::kUnknown})};
-  const FinalState nodes[] = {final_state("n1", {{"k", {"b", 0}}})};
-  const Accounts accounts = settle_accounts(Mode::kAp, history, nodes);
+  const Accounts accounts = settled(Mode::kAp, history, {final_state("n1", {{"k", {"b", 0}}})});
   CHECK(accounts.verdict == Verdict::kUnknown);
   CHECK(accounts.undecided == 1);
   CHECK(accounts.unknown_applied == 1);
@@ -101,36 +102,31 @@ TEST_CASE("accounts ap: books that contradict the data are a no") {
   n1.survived_ids = {"n1:1:1"};
   FinalState n2 = final_state("n2", {{"k", {"a", 0}}});
   SUBCASE("visible, but one node does not count it") {
-    const FinalState nodes[] = {n1, n2};
-    CHECK(settle_accounts(Mode::kAp, history, nodes).verdict == Verdict::kNo);
+    CHECK(settled(Mode::kAp, history, {n1, n2}).verdict == Verdict::kNo);
   }
   SUBCASE("visible and recorded as lost") {
     n2.survived_ids = n1.survived_ids;
     n2.lost_ids = {"n1:1:1"};
-    const FinalState nodes[] = {n1, n2};
-    CHECK(settle_accounts(Mode::kAp, history, nodes).verdict == Verdict::kNo);
+    CHECK(settled(Mode::kAp, history, {n1, n2}).verdict == Verdict::kNo);
   }
   SUBCASE("a register that is said to have merged") {
     n2.survived_ids = n1.survived_ids;
     n2.merged_ids = {"n1:1:1"};
-    const FinalState nodes[] = {n1, n2};
-    const Accounts accounts = settle_accounts(Mode::kAp, history, nodes);
+    const Accounts accounts = settled(Mode::kAp, history, {n1, n2});
     CHECK(accounts.verdict == Verdict::kNo);
     CHECK(accounts.merged == 1);
     CHECK(accounts.accounted() == accounts.acknowledged);
   }
   SUBCASE("all agree") {
     n2.survived_ids = n1.survived_ids;
-    const FinalState nodes[] = {n1, n2};
-    CHECK(settle_accounts(Mode::kAp, history, nodes).verdict == Verdict::kYes);
+    CHECK(settled(Mode::kAp, history, {n1, n2}).verdict == Verdict::kYes);
   }
 }
 
 TEST_CASE("accounts cp: every acknowledged write stands or has a later revision above it") {
   const History history{stored({.value = "a", .id = "n1:1:1", .revision = 2}),
                         stored({.value = "b", .id = "n1:1:2", .revision = 3})};
-  const FinalState nodes[] = {final_state("n1", {{"k", {"b", 3}}})};
-  const Accounts accounts = settle_accounts(Mode::kCp, history, nodes);
+  const Accounts accounts = settled(Mode::kCp, history, {final_state("n1", {{"k", {"b", 3}}})});
   CHECK(accounts.verdict == Verdict::kYes);
   CHECK(accounts.survived == 1);
   CHECK(accounts.superseded == 1);
@@ -140,30 +136,25 @@ TEST_CASE("accounts cp: an acknowledged write that vanished is a no") {
   const History history{stored({.value = "a", .id = "n1:1:1", .revision = 2}),
                         stored({.value = "b", .id = "n1:1:2", .revision = 3})};
   SUBCASE("an older one is back") {
-    const FinalState nodes[] = {final_state("n1", {{"k", {"a", 2}}})};
-    const Accounts accounts = settle_accounts(Mode::kCp, history, nodes);
+    const Accounts accounts = settled(Mode::kCp, history, {final_state("n1", {{"k", {"a", 2}}})});
     CHECK(accounts.verdict == Verdict::kNo);
     CHECK(accounts.unaccounted == 1);
   }
   SUBCASE("the key is gone") {
-    const FinalState nodes[] = {final_state("n1", {})};
-    CHECK(settle_accounts(Mode::kCp, history, nodes).unaccounted == 1);
+    CHECK(settled(Mode::kCp, history, {final_state("n1", {})}).unaccounted == 1);
   }
   SUBCASE("it stands at another revision than was promised") {
-    const FinalState nodes[] = {final_state("n1", {{"k", {"b", 9}}})};
-    CHECK(settle_accounts(Mode::kCp, history, nodes).verdict == Verdict::kNo);
+    CHECK(settled(Mode::kCp, history, {final_state("n1", {{"k", {"b", 9}}})}).verdict ==
+          Verdict::kNo);
   }
 }
 
 TEST_CASE("accounts: a value that nobody wrote, or only a failed write, is a no in both modes") {
   const History history{stored({.value = "a", .id = "", .outcome = Outcome::kFailed})};
   for (Mode mode : {Mode::kCp, Mode::kAp}) {
-    const FinalState failed[] = {final_state("n1", {{"k", {"a", 2}}})};
-    CHECK(settle_accounts(mode, history, failed).verdict == Verdict::kNo);
-    const FinalState phantom[] = {final_state("n1", {{"z", {"?", 2}}})};
-    CHECK(settle_accounts(mode, history, phantom).verdict == Verdict::kNo);
-    const FinalState nothing[] = {final_state("n1", {})};
-    CHECK(settle_accounts(mode, history, nothing).verdict == Verdict::kYes);
+    CHECK(settled(mode, history, {final_state("n1", {{"k", {"a", 2}}})}).verdict == Verdict::kNo);
+    CHECK(settled(mode, history, {final_state("n1", {{"z", {"?", 2}}})}).verdict == Verdict::kNo);
+    CHECK(settled(mode, history, {final_state("n1", {})}).verdict == Verdict::kYes);
   }
 }
 
@@ -174,8 +165,7 @@ TEST_CASE("accounts cp: unknown writes are told apart by who saw them") {
   SUBCASE("replaced by an acknowledged one: applied; seen by none: not applied") {
     const History history{unknown("u"), unknown("w"),
                           stored({.value = "a", .id = "n2:1:1", .revision = 3, .replaced = "u"})};
-    const FinalState nodes[] = {final_state("n1", {{"k", {"a", 3}}})};
-    const Accounts accounts = settle_accounts(Mode::kCp, history, nodes);
+    const Accounts accounts = settled(Mode::kCp, history, {final_state("n1", {{"k", {"a", 3}}})});
     CHECK(accounts.unknown == 2);
     CHECK(accounts.unknown_applied == 1);
     // w could hide under u, whose own reply never told what it replaced.
@@ -184,8 +174,8 @@ TEST_CASE("accounts cp: unknown writes are told apart by who saw them") {
   SUBCASE("nothing unknown was applied, and everybody told what it replaced") {
     const History history{
         unknown("w"), stored({.value = "a", .id = "n2:1:1", .revision = 2, .replaced = kNothing})};
-    const FinalState nodes[] = {final_state("n1", {{"k", {"a", 2}}})};
-    CHECK(settle_accounts(Mode::kCp, history, nodes).unknown_not_applied == 1);
+    CHECK(settled(Mode::kCp, history, {final_state("n1", {{"k", {"a", 2}}})}).unknown_not_applied ==
+          1);
   }
 }
 

@@ -12,6 +12,7 @@
 #include "tests/lab/check/operations.h"
 #include "tests/lab/commands/run_compare.h"
 #include "tests/support/shell.h"
+#include "tests/support/temp_dir.h"
 
 namespace capstan::lab {
 namespace {
@@ -123,14 +124,14 @@ TEST_CASE("check: what the nodes show in the end, and whether all that was ackno
 }
 
 TEST_CASE("check: verdict, exit code and picture, as on the command line") {
-  const auto scratch = *ScratchDirectory::create("check-test-");
+  const test::TempDir scratch;
   const auto run = [&](const std::string& rest) {
-    return test::run_line("cd " + scratch->path() + " && " + rest);
+    return test::run_line("cd " + scratch.path() + " && " + rest);
   };
-  std::ofstream(scratch->path() + "/bad") << to_jsonl(with_old_read(3));
+  std::ofstream(scratch.path() + "/bad") << to_jsonl(with_old_read(3));
   History good = with_old_read(3);
   good.pop_back();
-  std::ofstream(scratch->path() + "/good") << to_jsonl(good);
+  std::ofstream(scratch.path() + "/good") << to_jsonl(good);
   const std::string check = capstan_program() + " check ";
   CHECK(run(check + "good").out == "linearizable: yes, 400 operations\n");
   CHECK(run("cat good | " + check + "- --for=causal").out == "causal: yes, 400 operations\n");
@@ -139,7 +140,7 @@ TEST_CASE("check: verdict, exit code and picture, as on the command line") {
   CHECK(no.out.starts_with(
       "linearizable: no, 401 operations\nno linearization exists for these operations on k"));
   CHECK(std::ranges::count(no.out, '\n') == 5);
-  const std::string picture = file_text(scratch->path() + "/why.svg");
+  const std::string picture = file_text(scratch.path() + "/why.svg");
   CHECK(picture.starts_with("<svg "));
   CHECK(picture.find("client 9") != std::string::npos);
   run("echo nonsense >> bad");

@@ -15,17 +15,14 @@
 #include "tests/lab/commands/run_compare.h"
 #include "tests/support/shell.h"
 #include "tests/support/skip.h"
+#include "tests/support/temp_dir.h"
 
 namespace capstan::lab {
 namespace {
 
 namespace fs = std::filesystem;
 
-std::unique_ptr<ScratchDirectory> scratch() {
-  auto made = ScratchDirectory::create("compare-test-");
-  REQUIRE(made.has_value());
-  return std::move(*made);
-}
+std::string free_address() { return "127.0.0.1:" + std::to_string(free_port_pair().value()); }
 
 std::vector<std::string> quick_args(const std::string& out) {
   return {"compare", "--quick", "--seed=3", "--rate=40", "--keys=60", "--out=" + out};
@@ -39,7 +36,7 @@ struct QuickRun {
     // A machine that stands still for seconds can leave a write's fate open (5); a broken promise
     // (1) is never tried again.
     for (int attempt = 0; attempt < 3 && code == 5; ++attempt) {
-      RunningProgram compare(args, directory->path());
+      RunningProgram compare(args, directory.path());
       code = compare.wait();
       said += compare.output();
     }
@@ -53,12 +50,12 @@ struct QuickRun {
   }
   void check_only_reports_remain() const {
     fs::remove_all(out);
-    CHECK(fs::is_empty(directory->path()));
-    CHECK(processes_mentioning(directory->path()).empty());
+    CHECK(fs::is_empty(directory.path()));
+    CHECK(processes_mentioning(directory.path()).empty());
   }
 
-  std::unique_ptr<ScratchDirectory> directory = scratch();
-  std::string out = directory->path() + "/out";
+  test::TempDir directory;
+  std::string out = directory.path() + "/out";
   int code = 5;
   std::string said;
 };
@@ -178,7 +175,7 @@ TEST_CASE("compare: of numbers that both sides add to nothing is lost") {
   CHECK(accounts["lost"] == 0);
   CHECK(json["cp"]["n1"]["accepted"] == 0);
   CHECK(json["cp"]["keys_with_two_values"] == 0);
-  RunningProgram judge({"check", run.out + "/compare-3-counter.ap.jsonl"}, run.directory->path());
+  RunningProgram judge({"check", run.out + "/compare-3-counter.ap.jsonl"}, run.directory.path());
   CHECK(judge.wait() == 2);
 }
 
@@ -196,42 +193,42 @@ TEST_CASE("compare: other faults than a cut, and the accounts close") {
     CHECK(json["cp"]["n1"]["accepted"].get<int>() < json["cp"]["n1"]["writes"].get<int>());
     CHECK((json["ap"]["n1"]["accepted"] < json["ap"]["n1"]["writes"]) == ap_refuses);
     CHECK(run.said.find("--scenario " + scenario) != std::string::npos);
-    CHECK(processes_mentioning(run.directory->path()).empty());
+    CHECK(processes_mentioning(run.directory.path()).empty());
   }
 }
 
 TEST_CASE("compare: Ctrl-C leaves no process, no directory and no report, whenever it comes") {
   for (const char* moment : {"compare ", "load:", "CUT", "HEAL"}) {
     CAPTURE(moment);
-    const auto directory = scratch();
-    RunningProgram compare(quick_args(directory->path() + "/out"), directory->path());
+    const test::TempDir directory;
+    RunningProgram compare(quick_args(directory.path() + "/out"), directory.path());
     const bool reached = compare.read_until(moment);
     INFO(compare.output());
     REQUIRE(reached);
     compare.signal(SIGINT);
     CHECK(compare.wait() == 130);
-    CHECK(fs::is_empty(directory->path()));
-    CHECK(processes_mentioning(directory->path()).empty());
+    CHECK(fs::is_empty(directory.path()));
+    CHECK(processes_mentioning(directory.path()).empty());
   }
 }
 
 TEST_CASE("compare: who reads only the first line leaves nothing behind") {
-  const auto directory = scratch();
+  const test::TempDir directory;
   const test::Said said = test::run_line(
-      "TMPDIR=" + directory->path() + ' ' + capstan_program() +
-      " compare --quick --rate=40 --keys=60 --out=" + directory->path() + "/out | head -1");
+      "TMPDIR=" + directory.path() + ' ' + capstan_program() +
+      " compare --quick --rate=40 --keys=60 --out=" + directory.path() + "/out | head -1");
   CHECK(said.out.starts_with("compare    3 CP + 3 AP nodes"));
   CHECK(std::ranges::count(said.out, '\n') == 1);  // nor any word of a broken pipe
-  fs::remove_all(directory->path() + "/out");
-  CHECK(fs::is_empty(directory->path()));
-  CHECK(processes_mentioning(directory->path()).empty());
+  fs::remove_all(directory.path() + "/out");
+  CHECK(fs::is_empty(directory.path()));
+  CHECK(processes_mentioning(directory.path()).empty());
 }
 
 TEST_CASE("compare: killed outright, it takes its nodes with it") {
-  const auto directory = scratch();
-  RunningProgram compare(quick_args(directory->path() + "/out"), directory->path());
+  const test::TempDir directory;
+  RunningProgram compare(quick_args(directory.path() + "/out"), directory.path());
   REQUIRE(compare.read_until("load:"));
-  const std::vector<pid_t> nodes = processes_mentioning("--data-dir=" + directory->path());
+  const std::vector<pid_t> nodes = processes_mentioning("--data-dir=" + directory.path());
   CHECK(nodes.size() == 6);
   compare.signal(SIGKILL);
   CHECK(compare.wait() == 128 + SIGKILL);
@@ -267,31 +264,27 @@ TEST_CASE("compare and bench: a wrong call is a sentence and exit 2, nothing is 
       {{"bench", "--clients=0"}, "--clients=0 is invalid; expected 1 to 10000."},
   };
   for (const Row& row : rows) {
-    const auto directory = scratch();
-    RunningProgram program(row.args, directory->path());
+    const test::TempDir directory;
+    RunningProgram program(row.args, directory.path());
     CHECK(program.wait() == 2);
     CAPTURE(program.output());
     CHECK(program.output().find(row.sentence) != std::string::npos);
-    CHECK(fs::is_empty(directory->path()));
+    CHECK(fs::is_empty(directory.path()));
   }
 }
 
 TEST_CASE("bench: nobody at the address is exit 7") {
-  const auto port = free_port_pair();
-  REQUIRE(port.has_value());
-  const auto directory = scratch();
-  RunningProgram bench({"bench", "--endpoints=127.0.0.1:" + std::to_string(*port)},
-                       directory->path());
+  const std::string address = free_address();
+  const test::TempDir directory;
+  RunningProgram bench({"bench", "--endpoints=" + address}, directory.path());
   CHECK(bench.wait() == 7);
 }
 
 TEST_CASE("bench: started with closed standard streams, as by a service, it ends in order") {
-  const auto port = free_port_pair();
-  REQUIRE(port.has_value());
+  const std::string address = free_address();
   for (const char* streams : {"<&-", ">&-", "2>&-", "<&- >&- 2>&-"}) {
     CAPTURE(streams);
-    const std::string command = "'" + capstan_program() +
-                                "' bench --endpoints=127.0.0.1:" + std::to_string(*port) +
+    const std::string command = "'" + capstan_program() + "' bench --endpoints=" + address +
                                 " >/dev/null 2>/dev/null " + streams;
     const int status = std::system(command.c_str());
     REQUIRE(WIFEXITED(status));
@@ -300,10 +293,10 @@ TEST_CASE("bench: started with closed standard streams, as by a service, it ends
 }
 
 TEST_CASE("compare: against a real etcd, the same cut leaves the same side without writes") {
-  const auto directory = scratch();
+  const test::TempDir directory;
   const std::string program = test::etcd_program();
   if (!test::installed(program.c_str())) return;
-  const std::string out = directory->path() + "/out";
+  const std::string out = directory.path() + "/out";
   std::string line =
       "PATH=$PATH:" + fs::path(program).parent_path().string() + ' ' + capstan_program();
   for (const std::string& arg : quick_args(out)) line += ' ' + arg;
@@ -325,21 +318,19 @@ TEST_CASE("compare: against a real etcd, the same cut leaves the same side witho
 }
 
 TEST_CASE("bench: against a real node it counts what was answered, closed loop and fixed rate") {
-  const auto directory = scratch();
-  const auto port = free_port_pair();
-  REQUIRE(port.has_value());
-  const std::string address = "127.0.0.1:" + std::to_string(*port);
+  const test::TempDir directory;
+  const std::string address = free_address();
   RunningProgram node({"serve", "--mode=cp", "--name=n1", "--listen=" + address,
-                       "--join=n1=" + address, "--data-dir=" + directory->path() + "/n1",
+                       "--join=n1=" + address, "--data-dir=" + directory.path() + "/n1",
                        "--free-bytes-min=64MiB", "--wal-segment-bytes=4MiB"},
-                      directory->path());
+                      directory.path());
   REQUIRE(node.read_until(" ready: "));
   for (const char* rate : {"--rate=0", "--rate=200"}) {
     CAPTURE(rate);
     RunningProgram bench(
         {"bench", "--endpoints=" + address, "--op=mixed", "--clients=2", "--inflight=2",
          "--keys=50", "--preload", "--duration=300ms", "--warmup=100ms", "--json", rate},
-        directory->path());
+        directory.path());
     const int code = bench.wait();
     INFO(bench.output());
     CHECK(code == 0);
@@ -355,7 +346,7 @@ TEST_CASE("bench: against a real node it counts what was answered, closed loop a
   }
   RunningProgram parts({"bench", "--endpoints=" + address, "--clients=2", "--duration=500ms",
                         "--warmup=0s", "--every=100ms", "--json"},
-                       directory->path());
+                       directory.path());
   CHECK(parts.wait() == 0);
   std::istringstream lines(parts.output());
   int count = 0;

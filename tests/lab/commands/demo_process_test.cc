@@ -4,9 +4,9 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "lab/run/child_process.h"
 #include "tests/lab/commands/run_compare.h"
 #include "tests/support/shell.h"
+#include "tests/support/temp_dir.h"
 
 namespace capstan::lab {
 namespace {
@@ -15,10 +15,9 @@ namespace fs = std::filesystem;
 
 // A demo at a terminal whose nodes are all gone in the end.
 struct Played {
-  Played() : scratch(*ScratchDirectory::create("demo-test-")) {}
   ~Played() {
-    CHECK(fs::is_empty(scratch->path()));
-    CHECK(processes_mentioning(scratch->path()).empty());
+    CHECK(fs::is_empty(scratch.path()));
+    CHECK(processes_mentioning(scratch.path()).empty());
   }
   bool sees(const std::string& text) { return demo.read_until(text); }
   // What is typed before the prompt is there may be read in another way.
@@ -26,9 +25,18 @@ struct Played {
     REQUIRE(sees("> "));
     demo.type(line);
   }
+  // Repeats `line` in the CP cluster until its output contains `text`.
+  void until_seen(const std::string& line, const std::string& text) {
+    for (bool seen = false; !seen;) {
+      const std::size_t before = demo.output().size();
+      enter(line);
+      enter("use cp\n");
+      seen = demo.output().find(text, before) != std::string::npos;
+    }
+  }
 
-  std::unique_ptr<ScratchDirectory> scratch;
-  RunningProgram demo{{"demo"}, scratch->path(), RunningProgram::On::kTerminal};
+  test::TempDir scratch;
+  RunningProgram demo{{"demo"}, scratch.path(), RunningProgram::On::kTerminal};
 };
 
 TEST_CASE("demo: a cut that CP refuses to write through and AP does not") {
@@ -38,12 +46,7 @@ TEST_CASE("demo: a cut that CP refuses to write through and AP does not") {
   at.enter("lab cut n1 / n2,n3\n");
   CHECK(at.sees("partitioned for 60.0 s"));
   // Of a write that was on its way when the cut came nobody knows.
-  for (bool refused = false; !refused;) {
-    const std::size_t before = at.demo.output().size();
-    at.enter("put greeting salut --node n1\n");
-    at.enter("use cp\n");
-    refused = at.demo.output().find("refused: no quorum", before) != std::string::npos;
-  }
+  at.until_seen("put greeting salut --node n1\n", "refused: no quorum");
   at.enter("use ap\n");
   at.enter("node n1\n");
   CHECK(at.sees("ap n1"));
@@ -57,8 +60,8 @@ TEST_CASE("demo: a cut that CP refuses to write through and AP does not") {
 }
 
 TEST_CASE("demo: where the terminal takes no UTF-8 every word is plain ASCII") {
-  const auto scratch = *ScratchDirectory::create("demo-test-");
-  RunningProgram demo({"demo"}, scratch->path(), RunningProgram::On::kTerminal, "C");
+  const test::TempDir scratch;
+  RunningProgram demo({"demo"}, scratch.path(), RunningProgram::On::kTerminal, "C");
   REQUIRE(demo.read_until("> "));
   demo.type("put greeting hello\n");
   REQUIRE(demo.read_until("ok n"));
@@ -104,20 +107,12 @@ TEST_CASE("demo: the load is what one wants, and a node that was killed comes ba
   CHECK(at.sees("usage: lab load N [counters], or lab load off"));
   at.enter("lab load 50 counters\n");
   // Until somebody has counted.
-  const auto until_seen = [&](const std::string& line, const std::string& text) {
-    for (bool seen = false; !seen;) {
-      const std::size_t before = at.demo.output().size();
-      at.enter(line);
-      at.enter("use cp\n");
-      seen = at.demo.output().find(text, before) != std::string::npos;
-    }
-  };
-  until_seen("list load/ --limit=100\n", "/count\r\n");
+  at.until_seen("list load/ --limit=100\n", "/count\r\n");
   at.enter("lab load off\n");
   at.enter("lab kill n2\n");
   CHECK(at.sees("n2 is down"));
-  until_seen("status\n", "unreachable");
-  until_seen("status\n", "3 of 3 voters, tolerates 1 failure");
+  at.until_seen("status\n", "unreachable");
+  at.until_seen("status\n", "3 of 3 voters, tolerates 1 failure");
   at.enter("quit\n");
   CHECK(at.demo.wait() == 0);
 }
@@ -147,9 +142,9 @@ TEST_CASE("top: draws the nodes again and again, cuts and heals, and gives the t
 }
 
 TEST_CASE("demo: commands from a pipe, as far as the first that fails") {
-  const auto scratch = *ScratchDirectory::create("demo-test-");
+  const test::TempDir scratch;
   const auto piped = [&](const std::string& lines, const std::string& flags) {
-    return test::run_line("printf '" + lines + "' | TMPDIR=" + scratch->path() + ' ' +
+    return test::run_line("printf '" + lines + "' | TMPDIR=" + scratch.path() + ' ' +
                           capstan_program() + " demo " + flags);
   };
   const std::string lines = "use ap\\nput a 1\\nget none --quiet\\nget a\\n";
@@ -158,7 +153,7 @@ TEST_CASE("demo: commands from a pipe, as far as the first that fails") {
   CHECK(!stops.out.ends_with("\n1\n"));
   CHECK(goes_on.code == 0);
   CHECK(goes_on.out.ends_with("\n1\n"));
-  CHECK(fs::is_empty(scratch->path()));
+  CHECK(fs::is_empty(scratch.path()));
 }
 
 }  // namespace

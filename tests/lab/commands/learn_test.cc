@@ -8,6 +8,7 @@
 #include "lab/run/child_process.h"
 #include "tests/lab/commands/run_compare.h"
 #include "tests/support/shell.h"
+#include "tests/support/temp_dir.h"
 
 namespace capstan::lab {
 namespace {
@@ -30,9 +31,9 @@ TEST_CASE("learn: ten lessons, each step done by its own line and by nothing els
 }
 
 TEST_CASE("learn: who has everything shown gets through, and the file says so") {
-  const auto scratch = *ScratchDirectory::create("learn-test-");
+  const test::TempDir scratch;
   const auto run = [&](const std::string& line) {
-    return test::run_line("cd " + scratch->path() + " && TMPDIR=. " + line);
+    return test::run_line("cd " + scratch.path() + " && TMPDIR=. " + line);
   };
   const std::string learn = capstan_program() + " learn";
   const test::Said all = run("yes show | head -50 | " + learn);
@@ -58,9 +59,9 @@ TEST_CASE("learn: who has everything shown gets through, and the file says so") 
   CHECK(run(learn + " --grade capstan-learn.json").code == 0);
 
   // A refusal that is said to have been none does not fit any more, nor what comes behind it.
-  std::string text = file_text(scratch->path() + "/capstan-learn.json");
+  std::string text = file_text(scratch.path() + "/capstan-learn.json");
   text.replace(text.find("\"code\": 4"), 9, "\"code\": 0");
-  std::ofstream(scratch->path() + "/other.json") << text;
+  std::ofstream(scratch.path() + "/other.json") << text;
   const test::Said caught = run(learn + " --grade other.json");
   CHECK(caught.code == 1);
   CHECK(caught.out ==

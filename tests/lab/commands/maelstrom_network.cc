@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "core/util/check.h"
+#include "lab/run/child_process.h"
 #include "tests/lab/commands/run_compare.h"
 #include "tests/support/loop_until.h"
 
@@ -22,10 +23,7 @@ std::string process_name(std::size_t node) { return "n" + std::to_string(node); 
 }  // namespace
 
 MaelstromNetwork::MaelstromNetwork(MaelstromRun run)
-    : run_(std::move(run)),
-      rng_(run_.seed),
-      scratch_(*ScratchDirectory::create("capstan-test-")),
-      nodes_(run_.nodes) {
+    : run_(std::move(run)), rng_(run_.seed), nodes_(run_.nodes) {
   for (std::size_t i = 0; i < nodes_.size(); ++i) start(i);
 }
 
@@ -39,21 +37,18 @@ void MaelstromNetwork::start(std::size_t node) {
   fcntl(in[1], F_SETPIPE_SZ, kPipeBytes);
   fcntl(out[1], F_SETPIPE_SZ, kPipeBytes);
   std::vector<std::string> args{capstan_program(), "maelstrom"};
-  if (run_.keeps_disks) args.push_back("--data-dir=" + scratch_->path());
+  if (run_.keeps_disks) args.push_back("--data-dir=" + scratch_.path());
   args.insert(args.end(), run_.flags.begin(), run_.flags.end());
-  std::string directory = "TMPDIR=" + scratch_->path();
+  std::string directory = "TMPDIR=" + scratch_.path();
   char* environment[] = {directory.data(), nullptr};
-  std::vector<char*> pointers;
-  for (std::string& arg : args) pointers.push_back(arg.data());
-  pointers.push_back(nullptr);
   posix_spawn_file_actions_t actions;
   posix_spawn_file_actions_init(&actions);
   posix_spawn_file_actions_adddup2(&actions, in[0], STDIN_FILENO);
   posix_spawn_file_actions_adddup2(&actions, out[1], STDOUT_FILENO);
   posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
   Node& started = nodes_[node];
-  CAPSTAN_ASSERT(
-      posix_spawn(&started.pid, pointers[0], &actions, nullptr, pointers.data(), environment) == 0);
+  CAPSTAN_ASSERT(posix_spawn(&started.pid, args[0].c_str(), &actions, nullptr,
+                             exec_array(args).data(), environment) == 0);
   posix_spawn_file_actions_destroy(&actions);
   close(in[0]);
   close(out[1]);

@@ -3,6 +3,8 @@
 // are real processes, so a run is not replayed byte for byte.
 #pragma once
 
+#include <sys/types.h>
+
 #include <functional>
 #include <map>
 #include <memory>
@@ -12,10 +14,10 @@
 #include <vector>
 
 #include "core/util/random.h"
-#include "lab/run/child_process.h"
 #include "net/io/uv_input.h"
 #include "net/io/uv_loop.h"
 #include "net/io/uv_timer.h"
+#include "tests/support/temp_dir.h"
 
 namespace capstan::lab {
 
@@ -53,7 +55,7 @@ class MaelstromNetwork {
   void start(std::size_t node);
 
   std::size_t nodes() const { return nodes_.size(); }
-  const std::string& directory() const { return scratch_->path(); }  // of all that they write
+  const std::string& directory() const { return scratch_.path(); }  // of all that they write
   Rng& rng() { return rng_; }
   Micros now() const { return net::Loop::clock().monotonic; }
 
@@ -72,7 +74,7 @@ class MaelstromNetwork {
 
   MaelstromRun run_;
   Rng rng_;
-  std::unique_ptr<ScratchDirectory> scratch_;
+  test::TempDir scratch_;
   net::Loop loop_;
   std::vector<Node> nodes_;
   std::set<std::size_t> side_;

@@ -9,8 +9,6 @@
 
 #include <csignal>
 #include <filesystem>
-#include <fstream>
-#include <iterator>
 
 #include "lab/run/child_process.h"
 
@@ -110,9 +108,7 @@ std::vector<pid_t> processes_mentioning(const std::string& text) {
     const std::string name = entry.path().filename();
     if (name.find_first_not_of("0123456789") != std::string::npos) continue;
     const auto pid = static_cast<pid_t>(std::stol(name));
-    std::ifstream file(entry.path() / "cmdline", std::ios::binary);
-    const std::string line{std::istreambuf_iterator<char>(file), {}};
-    if (pid != getpid() && line.find(text) != std::string::npos) found.push_back(pid);
+    if (pid != getpid() && file_text(entry.path() / "cmdline").contains(text)) found.push_back(pid);
   }
   return found;
 }

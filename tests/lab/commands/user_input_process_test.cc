@@ -2,12 +2,11 @@
 #include <doctest/doctest.h>
 
 #include <filesystem>
-#include <memory>
 #include <string>
 
 #include "lab/commands/lessons.h"
-#include "lab/run/child_process.h"
 #include "tests/support/shell.h"
+#include "tests/support/temp_dir.h"
 
 namespace capstan::lab {
 namespace {
@@ -16,15 +15,13 @@ namespace {
 class TemporaryHome {
  public:
   test::Said run(const std::string& arguments, const std::string& input = "") const {
-    return test::run_line("cd " + directory_->path() + " && printf '" + input +
+    return test::run_line("cd " + directory_.path() + " && printf '" + input +
                           "' | HOME=$PWD TMPDIR=$PWD " + test::capstan_program() + ' ' + arguments);
   }
-  bool has(const std::string& path) const {
-    return std::filesystem::exists(directory_->path() + '/' + path);
-  }
+  bool has(const std::string& path) const { return std::filesystem::exists(directory_ / path); }
 
  private:
-  std::unique_ptr<ScratchDirectory> directory_ = *ScratchDirectory::create("input-test-");
+  test::TempDir directory_;
 };
 
 TEST_CASE("input: demo accepts a leading program name and values in any case") {

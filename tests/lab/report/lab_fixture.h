@@ -9,22 +9,23 @@
 
 namespace capstan::lab {
 
+// A write to the key "a".
 struct Seen {
   std::uint32_t node = 0;
-  std::string key{}, value{};
+  std::string value{};
   Micros start = 0;
   Micros took = 1000;
   Outcome outcome = Outcome::kOk;
   std::string id{};
-  std::uint64_t revision = 0;
   std::optional<std::string> previous{};
+  std::uint64_t revision = 0;
 };
 
 inline Operation wrote(Seen seen) {
   Operation op{.client = seen.node,
                .node = seen.node,
                .kind = OpKind::kPut,
-               .key = seen.key,
+               .key = "a",
                .value = seen.value,
                .start = seen.start,
                .end = seen.start + seen.took,
@@ -50,8 +51,7 @@ inline Operation read_at(std::uint32_t node, std::string key, std::optional<std:
 }
 
 inline FinalState final_state(std::string name, Dump dump) {
-  FinalState state{.name = std::move(name), .dump = std::move(dump)};
-  return state;
+  return {.name = std::move(name), .dump = std::move(dump)};
 }
 
 // CP: key a written before, refused at n1 and overwritten at n2 during the cut, again after it.
@@ -77,55 +77,23 @@ inline RunRecord small_record() {
   ap.keys_with_two_values = 1;
   ap.reconcile_bytes = 800;
 
+  using enum Outcome;
+  // Node, value, start, duration, outcome, write ID, replaced value, revision.
   cp.history = {
-      wrote({.key = "a", .value = "v1", .start = kSecond, .id = "n1:1:1", .revision = 2}),
-      wrote({.key = "a",
-             .value = "v2",
-             .start = 4 * kSecond,
-             .took = 400,
-             .outcome = Outcome::kFailed}),
-      wrote({.node = 0,
-             .key = "a",
-             .value = "v9",
-             .start = 3 * kSecond + 1,
-             .took = 600 * kMillisecond,
-             .outcome = Outcome::kUnknown}),
-      wrote({.node = 1,
-             .key = "a",
-             .value = "v3",
-             .start = 5 * kSecond,
-             .id = "n2:1:1",
-             .revision = 3,
-             .previous = "v1"}),
+      wrote({0, "v1", kSecond, 1000, kOk, "n1:1:1", {}, 2}),
+      wrote({0, "v2", 4 * kSecond, 400, kFailed}),
+      wrote({0, "v9", 3 * kSecond + 1, 600 * kMillisecond, kUnknown}),
+      wrote({1, "v3", 5 * kSecond, 1000, kOk, "n2:1:1", "v1", 3}),
       read_at(1, "a", "v3", 6 * kSecond),
-      wrote({.node = 0,
-             .key = "a",
-             .value = "v4",
-             .start = 11 * kSecond + 100'000,
-             .id = "n1:1:2",
-             .revision = 4,
-             .previous = "v3"}),
+      wrote({0, "v4", 11 * kSecond + 100'000, 1000, kOk, "n1:1:2", "v3", 4}),
   };
   cp.finals = {final_state("n1", {{"a", {"v4", 4}}}), final_state("n2", {{"a", {"v4", 4}}}),
                final_state("n3", {{"a", {"v4", 4}}})};
 
   ap.history = {
-      wrote({.key = "a", .value = "v1", .start = kSecond, .took = 200, .id = "n1:1:1"}),
-      wrote({.node = 1,
-             .key = "a",
-             .value = "v3",
-             .start = 5 * kSecond,
-             .took = 200,
-             .outcome = Outcome::kOkLocal,
-             .id = "n2:1:1",
-             .previous = "v1"}),
-      wrote({.key = "a",
-             .value = "v2",
-             .start = 6 * kSecond,
-             .took = 200,
-             .outcome = Outcome::kOkLocal,
-             .id = "n1:1:2",
-             .previous = "v1"}),
+      wrote({0, "v1", kSecond, 200, kOk, "n1:1:1"}),
+      wrote({1, "v3", 5 * kSecond, 200, kOkLocal, "n2:1:1", "v1"}),
+      wrote({0, "v2", 6 * kSecond, 200, kOkLocal, "n1:1:2", "v1"}),
       read_at(1, "a", "v3", 7 * kSecond),
       read_at(2, "a", "v1", 8 * kSecond),
   };

@@ -15,6 +15,8 @@
 namespace capstan::lab {
 namespace {
 
+std::string html_of(const RunRecord& record) { return report_html(record, figures_of(record)); }
+
 std::size_t count_of(const std::string& text, const std::string& part) {
   std::size_t count = 0;
   for (std::size_t at = text.find(part); at != std::string::npos; at = text.find(part, at + 1)) {
@@ -40,7 +42,7 @@ TEST_CASE("report: keys, values and sentences of a run cannot become markup") {
   record.machine = evil;
   record.version = evil;
   for (ModeRun* run : {&record.cp, &record.ap}) run->durability = evil;
-  const std::string html = report_html(record, figures_of(record));
+  const std::string html = html_of(record);
   CHECK(html.find("<script") == std::string::npos);
   CHECK(html.find("<img") == std::string::npos);
   CHECK(html.find("&lt;script&gt;") != std::string::npos);
@@ -69,8 +71,7 @@ std::string between(const std::string& text, const std::string& from, const std:
 
 TEST_CASE(
     "report: the verdict comes first, then what it cost, when, what was lost, how to repeat") {
-  const RunRecord record = small_record();
-  const std::string html = report_html(record, figures_of(record));
+  const std::string html = html_of(small_record());
   std::size_t last = 0;
   for (const char* part :
        {"<h1>", "class=\"verdict\">CP did not accept 2 of 2 writes sent to n1",
@@ -87,8 +88,7 @@ TEST_CASE(
 }
 
 TEST_CASE("report: every plot is there for CP and then AP, the cut shaded and its sides named") {
-  const RunRecord record = small_record();
-  const std::string html = report_html(record, figures_of(record));
+  const std::string html = html_of(small_record());
   auto labels = pictures(html);
   CHECK(labels.size() == 21);  // 7 overlays in 2 layouts, 3 pairs and the diagram
   std::erase_if(labels, [](const std::string& label) { return label.find("P: ") != 1; });
@@ -112,8 +112,7 @@ TEST_CASE("report: every plot is there for CP and then AP, the cut shaded and it
 }
 
 TEST_CASE("report: an answer has its own sign and colour, and a node its lane") {
-  const RunRecord record = small_record();
-  const std::string html = report_html(record, figures_of(record));
+  const std::string html = html_of(small_record());
   const std::string cp = between(html, "aria-label=\"CP: write outcomes", "</svg>");
   const std::string ap = between(html, "aria-label=\"AP: write outcomes", "</svg>");
   for (const char* lane : {">n1</text>", ">n2</text>", ">n3</text>"}) {
@@ -132,8 +131,7 @@ TEST_CASE("report: an answer has its own sign and colour, and a node its lane") 
 
 TEST_CASE(
     "report: the line of n1's latency does not run through a cut in which it accepted nothing") {
-  const RunRecord record = small_record();
-  const std::string html = report_html(record, figures_of(record));
+  const std::string html = html_of(small_record());
   const std::string cp = between(html, "aria-label=\"CP: write latency", "</svg>");
   CHECK(count_of(between(cp, "<path class=\"n1\"", "/>"), "M") == 2);  // before it and after it
 }
@@ -141,7 +139,7 @@ TEST_CASE(
 TEST_CASE("report: CP and AP are drawn on one scale, that of the larger") {
   RunRecord record = small_record();
   record.ap.divergence = {{3 * kSecond, 0}, {9 * kSecond, 700}};
-  const std::string html = report_html(record, figures_of(record));
+  const std::string html = html_of(record);
   const std::string chart = between(html, "aria-label=\"Keys that differ", "</svg>");
   for (const char* text : {">800<", ">CP behind<", ">AP diverged<"}) CHECK(chart.contains(text));
 }
@@ -191,7 +189,7 @@ TEST_CASE("report: a run without a fault leads with latency and shades nothing")
   RunRecord record = small_record();
   record.plan.fault = Fault::kNone;
   for (ModeRun* run : {&record.cp, &record.ap}) run->cut_at = run->heal_at = run->load_end;
-  const std::string html = report_html(record, figures_of(record));
+  const std::string html = html_of(record);
   CHECK(html.contains("<h1>CP and AP without a fault"));
   CHECK(pictures(html).at(0).starts_with("Write latency distribution"));
   for (const char* absent : {"<rect", "uring the", "did the fault"}) CHECK(!html.contains(absent));
@@ -212,14 +210,11 @@ TEST_CASE("report: the first screen shades each fault of a timeline and shows wa
 
 TEST_CASE("report: every check says yes, no or undecided, and on what evidence") {
   RunRecord record = small_record();
-  const auto checks = [&record] {
-    return between(report_html(record, figures_of(record)), "<h2>Checks", "</section>");
-  };
+  const auto checks = [&record] { return between(html_of(record), "<h2>Checks", "</section>"); };
   const std::string good = checks();
   CHECK(count_of(good, "<li>") == 7);
   CHECK(count_of(good, "class=\"yes\">yes") == 6);
-  CHECK(good.find("AP: is the history linearizable? <span class=\"yes\">no</span>") !=
-        std::string::npos);
+  CHECK(good.contains("AP: is the history linearizable? <span class=\"yes\">no</span>"));
   CHECK(good.find("class=\"bad\"") == std::string::npos);
   CHECK(good.find("3 of 3: 1 survived, 1 superseded, 1 lost and logged") != std::string::npos);
   CHECK(good.find("3 replicas compared, 0 keys differ") != std::string::npos);
@@ -227,11 +222,9 @@ TEST_CASE("report: every check says yes, no or undecided, and on what evidence")
   record.cp.history.push_back(read_at(2, "a", "v1", 8 * kSecond));
   record.ap.finals.clear();
   const std::string bad = checks();
-  CHECK(bad.find("CP: is the history linearizable? <span class=\"bad\">no</span>") !=
-        std::string::npos);
+  CHECK(bad.contains("CP: is the history linearizable? <span class=\"bad\">no</span>"));
   CHECK(bad.find("<pre>key a: no order") != std::string::npos);
-  CHECK(bad.find("AP: did the replicas converge? <span class=\"bad\">undecided</span>") !=
-        std::string::npos);
+  CHECK(bad.contains("AP: did the replicas converge? <span class=\"bad\">undecided</span>"));
   CHECK(bad.find("final states are missing") != std::string::npos);
 }
 
@@ -249,8 +242,7 @@ TEST_CASE("report: most lost writes are folded away, and the JSON is named for t
 }
 
 TEST_CASE("report: the diagram's boxes carry this run's counts") {
-  const RunRecord record = small_record();
-  const std::string html = report_html(record, figures_of(record));
+  const std::string html = html_of(small_record());
   const std::string diagram = between(html, "<svg class=\"diagram\"", "</svg>");
   for (const char* count :
        {">n1 | n2 n3 for 8.0 s<", "refused\" text-anchor=\"middle\" x=\"103\"", ">1 refused<",
@@ -261,8 +253,7 @@ TEST_CASE("report: the diagram's boxes carry this run's counts") {
 }
 
 TEST_CASE("report: the page stands alone and needs no script") {
-  const RunRecord record = small_record();
-  const std::string html = report_html(record, figures_of(record));
+  const std::string html = html_of(small_record());
   CHECK(html.starts_with("<!doctype html>"));
   for (const char* elsewhere : {"src=", "url(h", "@import", "<script", "http:", "https:"}) {
     CAPTURE(elsewhere);
@@ -275,7 +266,7 @@ TEST_CASE("report: the page stands alone and needs no script") {
 
 TEST_CASE("report: the same record gives the same bytes") {
   const RunRecord record = small_record();
-  CHECK(report_html(record, figures_of(record)) == report_html(record, figures_of(record)));
+  CHECK(html_of(record) == html_of(record));
   CHECK(report_json(record, figures_of(record)) == report_json(record, figures_of(record)));
 }
 
@@ -313,8 +304,7 @@ TEST_CASE("report: the JSON says verdicts, units and the evidence of what broke"
   CHECK(json["verdict"] == "no");
   CHECK(json["exit_code"] == 1);
   CHECK(json["cp"]["checks"]["linearizable"]["verdict"] == "no");
-  CHECK(json["cp"]["checks"]["linearizable"]["evidence"].get<std::string>().find("key a") !=
-        std::string::npos);
+  CHECK(json["cp"]["checks"]["linearizable"]["evidence"].get<std::string>().contains("key a"));
   CHECK(json["ap"]["checks"]["linearizable"]["promised"] == false);
   CHECK(json["ap"]["accounts"]["lost"] == 1);
   CHECK(json["ap"]["lost_writes"][0]["winner_value"] == "v2");

@@ -166,31 +166,18 @@ RunRecord record_of_five() {
   record.plan.sides = {{0, 1}, {2, 3}, {4}};
   std::erase_if(record.cp.history,
                 [](const Operation& op) { return op.node == 1 || op.start > 10 * kSecond; });
-  record.cp.history.push_back(wrote({.node = 2,
-                                     .key = "a",
-                                     .value = "v5",
-                                     .start = 6 * kSecond,
-                                     .took = 3000,
-                                     .outcome = Outcome::kFailed}));
+  record.cp.history.push_back(wrote({2, "v5", 6 * kSecond, 3000, Outcome::kFailed}));
   for (std::uint32_t node = 0; node < 5; ++node) {
-    const std::string value = "w" + std::to_string(node);
-    record.cp.history.push_back(
-        wrote({.node = node,
-               .key = "a",
-               .value = value,
-               .start = 11 * kSecond + (node + 1) * 100 * kMillisecond,
-               .id = node_name(node) + ":1:9",
-               .revision = 3 + node,
-               .previous = node == 0 ? "v1" : "w" + std::to_string(node - 1)}));
+    const std::string previous = node == 0 ? "v1" : "w" + std::to_string(node - 1);
+    const Micros start = 11 * kSecond + (node + 1) * 100 * kMillisecond;
+    record.cp.history.push_back(wrote({node, "w" + std::to_string(node), start, 1000, Outcome::kOk,
+                                       node_name(node) + ":1:9", previous, 3 + node}));
   }
-  for (std::uint32_t node = 2; node < 5; node += 2) {
-    record.ap.history.push_back(wrote({.node = node,
-                                       .key = node_name(node),
-                                       .value = "w",
-                                       .start = 7 * kSecond,
-                                       .took = 200,
-                                       .outcome = Outcome::kOkLocal,
-                                       .id = node_name(node) + ":1:1"}));
+  for (const std::uint32_t node : {2U, 4U}) {
+    const std::string name = node_name(node);
+    record.ap.history.push_back(
+        wrote({node, "w", 7 * kSecond, 200, Outcome::kOkLocal, name + ":1:1"}));
+    record.ap.history.back().key = name;
   }
   record.cp.finals.clear();
   const FinalState ap = record.ap.finals[0];
@@ -229,8 +216,7 @@ TEST_CASE("scorecard: a cut into three sides has rows for each, and none is call
 
 TEST_CASE("scorecard: refusals on any side of an AP cut are told") {
   RunRecord record = record_of_five();
-  record.ap.history.push_back(wrote(
-      {.node = 3, .key = "a", .value = "x", .start = 7 * kSecond, .outcome = Outcome::kFailed}));
+  record.ap.history.push_back(wrote({3, "x", 7 * kSecond, 1000, Outcome::kFailed}));
   const std::string text = scorecard(record, figures_of(record));
   CHECK(text.find("AP accepted every write") == std::string::npos);
   CHECK(squeezed(text).find("AP accepted 4 of 5 writes") != std::string::npos);

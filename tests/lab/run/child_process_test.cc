@@ -8,14 +8,14 @@
 #include "lab/bench/bench_load.h"
 #include "lab/run/divergence_meter.h"
 #include "tests/lab/commands/run_compare.h"
+#include "tests/support/temp_dir.h"
 
 namespace capstan::lab {
 namespace {
 
 TEST_CASE("child process: its output is kept, and its ending is told") {
-  auto directory = ScratchDirectory::create("child-test-");
-  REQUIRE(directory.has_value());
-  const std::string output = (*directory)->path() + "/out";
+  const test::TempDir directory;
+  const std::string output = directory / "out";
   auto child = ChildProcess::start({"/bin/sh", "-c", "echo here; exit 3"}, output);
   REQUIRE(child.has_value());
   REQUIRE(gone((*child)->pid()));
@@ -25,10 +25,9 @@ TEST_CASE("child process: its output is kept, and its ending is told") {
 }
 
 TEST_CASE("child process: destroyed while running, it is killed and reaped") {
-  auto directory = ScratchDirectory::create("child-test-");
-  REQUIRE(directory.has_value());
+  const test::TempDir directory;
   auto child = ChildProcess::start({"/bin/sh", "-c", "while :; do read x </dev/zero; done"},
-                                   (*directory)->path() + "/out");
+                                   directory / "out");
   REQUIRE(child.has_value());
   CHECK((*child)->running());
   CHECK((*child)->ending().empty());
@@ -38,9 +37,8 @@ TEST_CASE("child process: destroyed while running, it is killed and reaped") {
 }
 
 TEST_CASE("child process: a program that is not there ends with 127, and is not mistaken for one") {
-  auto directory = ScratchDirectory::create("child-test-");
-  REQUIRE(directory.has_value());
-  auto child = ChildProcess::start({"/no/such/program"}, (*directory)->path() + "/out");
+  const test::TempDir directory;
+  auto child = ChildProcess::start({"/no/such/program"}, directory / "out");
   REQUIRE(child.has_value());
   REQUIRE(gone((*child)->pid()));
   CHECK((*child)->ending() == "exited with code 127");
