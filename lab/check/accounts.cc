@@ -264,20 +264,16 @@ Accounts settle_accounts(Mode mode, const History& history, std::span<const Fina
   return accounts;
 }
 
-StaleReads count_marked_reads(const History& history, const std::vector<bool>& stale, Micros from,
-                              Micros to) {
+StaleReads count_marked_reads(const History& history, const std::vector<bool>& stale,
+                              const std::function<bool(const Operation&)>& included) {
   StaleReads result;
   for (std::size_t i = 0; i < history.size(); ++i) {
     const Operation& op = history[i];
-    if (op.is_write() || !op.acknowledged() || op.start < from || op.start >= to) continue;
+    if (op.is_write() || !op.acknowledged() || !included(op)) continue;
     ++result.reads;
     result.stale += stale[i] ? 1 : 0;
   }
   return result;
-}
-
-StaleReads count_stale_reads(const History& history, Micros from, Micros to) {
-  return count_marked_reads(history, find_stale_reads(history), from, to);
 }
 
 std::vector<bool> find_stale_reads(const History& history) {

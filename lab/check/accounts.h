@@ -26,6 +26,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <set>
 #include <span>
@@ -64,16 +65,17 @@ struct Accounts {
 // check_convergence said yes; otherwise each write is looked up in the first node's dump only.
 Accounts settle_accounts(Mode mode, const History& history, std::span<const FinalState> nodes);
 
-// Gets answered ok during [from, to) that returned something older than a write acknowledged before
+// Gets answered ok that returned something older than a write acknowledged before
 // the get began: the value read was itself overwritten, in real time, by that write.
 struct StaleReads {
   std::uint64_t reads = 0;
   std::uint64_t stale = 0;
 };
-StaleReads count_stale_reads(const History& history, Micros from, Micros to);
 // One entry per operation: true for such a read.
 std::vector<bool> find_stale_reads(const History& history);
-StaleReads count_marked_reads(const History& history, const std::vector<bool>& stale, Micros from,
-                              Micros to);
+// Counts the answered reads for which `included` holds, and the marked ones among them.
+StaleReads count_marked_reads(
+    const History& history, const std::vector<bool>& stale,
+    const std::function<bool(const Operation&)>& included = [](const Operation&) { return true; });
 
 }  // namespace capstan::lab

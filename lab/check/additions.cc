@@ -105,10 +105,6 @@ std::vector<bool> find_short_reads(const History& history, std::int64_t stock) {
   return stale;
 }
 
-StaleReads count_short_reads(const History& history, Micros from, Micros to) {
-  return count_marked_reads(history, find_short_reads(history), from, to);
-}
-
 LinearizableResult check_reads_of_numbers(const History& history, std::int64_t stock) {
   const Additions additions(history);
   LinearizableResult result;

@@ -21,8 +21,7 @@ std::int64_t number_in(const std::string& text);
 Accounts settle_additions(Mode mode, const History& history, std::span<const FinalState> nodes,
                           std::int64_t stock = 0);
 
-// As count_stale_reads(): reads that saw less than had been acknowledged before they began.
-StaleReads count_short_reads(const History& history, Micros from, Micros to);
+// As find_stale_reads(): reads that saw less than had been acknowledged before they began.
 std::vector<bool> find_short_reads(const History& history, std::int64_t stock = 0);
 
 // Necessary for linearizability, and not enough for it: no read saw less than had been acknowledged

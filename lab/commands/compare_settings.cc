@@ -156,8 +156,8 @@ FlagError read_fault_flags(const node::Parsed& flags, PlanOptions& plan) {
   }
   if (!flags.has("scenario")) return std::nullopt;
   const std::string name = flags.text("scenario");
-  const auto known = std::ranges::find(scenarios(), name, &Scenario::name);
-  if (known != scenarios().end()) {
+  const auto* known = std::ranges::find(kScenarios, name, &Scenario::name);
+  if (known != std::end(kScenarios)) {
     plan.fault = known->fault;
     plan.leader = plan.sides[known->leader_side].front();
   } else if (name == "2|2|1") {
@@ -167,7 +167,7 @@ FlagError read_fault_flags(const node::Parsed& flags, PlanOptions& plan) {
     plan.fault = Fault::kNone;
   } else {
     std::string all;
-    for (const Scenario& one : scenarios()) all += std::string(one.name) + ", ";
+    for (const Scenario& one : kScenarios) all += std::string(one.name) + ", ";
     return flags.invalid("scenario", "one of " + all + "2|2|1, none");
   }
   return std::nullopt;

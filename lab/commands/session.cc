@@ -42,7 +42,6 @@ int complain(const std::string& sentence) {
 std::expected<std::unique_ptr<Stage>, int> start_stage(const node::Invocation& call,
                                                        StageOptions& options) {
   leave_on_signals();
-  options.executable = own_executable();
   options.lab_token = id_text(static_cast<std::int64_t>(node::entropy()));
   auto stage = Stage::start(options);
   if (stage) return *std::move(stage);
@@ -119,7 +118,7 @@ std::optional<int> Session::run(const std::vector<std::string>& words) {
 int Session::start(const std::vector<std::string>& words, const std::string& endpoints) const {
   std::fflush(stdout);
   std::vector<std::string> arguments = words;
-  arguments.insert(arguments.begin(), options_.executable);
+  arguments.insert(arguments.begin(), own_executable());
   // The first of two that have the same name counts.
   std::vector<std::string> variables = {"CAPSTAN_ENDPOINTS=" + endpoints,
                                         "CAPSTAN_LAB_TOKEN=" + options_.lab_token};
@@ -137,11 +136,11 @@ int Session::start(const std::vector<std::string>& words, const std::string& end
     if (!seen_) posix_spawn_file_actions_addopen(&actions, out, "/dev/null", O_WRONLY, 0);
   }
   pid_t pid = 0;
-  const int problem = posix_spawn(&pid, options_.executable.c_str(), &actions, &attributes,
+  const int problem = posix_spawn(&pid, arguments[0].c_str(), &actions, &attributes,
                                   exec_array(arguments).data(), exec_array(variables).data());
   posix_spawn_file_actions_destroy(&actions);
   posix_spawnattr_destroy(&attributes);
-  if (problem != 0) return complain("cannot start " + options_.executable);
+  if (problem != 0) return complain("cannot start " + arguments[0]);
   int status = 0;
   while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
   }

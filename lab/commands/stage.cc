@@ -93,16 +93,10 @@ struct Stage::Show {
   static ClusterOptions cluster_options(const StageOptions& options, Mode mode,
                                         const std::string& directory) {
     return {.mode = mode,
-            .nodes = options.nodes,
-            .executable = options.executable,
+            .executable = own_executable(),
             .directory = directory + '/' + std::string(to_text(mode)),
             .first_port = static_cast<std::uint16_t>(mode == Mode::kCp ? 2379 : 3379),
             .lab_token = options.lab_token};
-  }
-  std::string start() {
-    if (Status ok = Cluster::start_beside(cp.cluster(), ap.cluster()); !ok)
-      return ok.error().context;
-    return "";
   }
   // Empty: all are ready; else what went wrong. Nullopt: not yet.
   std::optional<std::string> news(Micros since_start) {
@@ -141,12 +135,13 @@ std::expected<std::unique_ptr<Stage>, std::string> Stage::start(StageOptions opt
                     options, directory = stage->directory(), ready = std::move(ready)]() mutable {
         Show show(loop, options, directory);
         shown = &show;
-        if (std::string why = show.start(); !why.empty()) return ready.set_value(std::move(why));
+        if (const Status ok = Cluster::start_beside(show.cp.cluster(), show.ap.cluster()); !ok)
+          return ready.set_value(ok.error().context);
         const Micros begun = net::Loop::clock().monotonic;
         show.starting.every(kAskReady, [&] {
           std::optional<std::string> news = show.news(net::Loop::clock().monotonic - begun);
           if (!news) return;
-          for (std::uint32_t i = 0; i < options.nodes; ++i) {
+          for (std::uint32_t i = 0; i < show.cp.cluster().size(); ++i) {
             cp.push_back(show.cp.cluster().port(i));
             ap.push_back(show.ap.cluster().port(i));
           }

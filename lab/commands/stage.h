@@ -22,8 +22,6 @@ struct Load {
 inline constexpr std::uint32_t kLoadMax = 1000;  // a second
 
 struct StageOptions {
-  std::string executable = {};    // of capstan
-  std::uint32_t nodes = 3;        // of each mode
   std::uint32_t per_second = 10;  // Load::per_second
   std::string lab_token = {};
 };

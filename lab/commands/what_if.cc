@@ -311,7 +311,8 @@ void Rerun::judge(const History& history) {
     std::ranges::copy_if(history, std::back_inserter(part),
                          [&](const Operation& op) { return numbers.contains(op.key) == number; });
     if (part.empty()) continue;
-    out_.stale_reads += (number ? count_short_reads : count_stale_reads)(part, 0, INT64_MAX).stale;
+    out_.stale_reads +=
+        count_marked_reads(part, number ? find_short_reads(part) : find_stale_reads(part)).stale;
     if (cluster_.mode() != Mode::kCp) continue;
     std::vector<FinalState> nodes(1);
     for (const Operation& op : part) {

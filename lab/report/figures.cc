@@ -108,13 +108,7 @@ SideFigures side_figures(const History& history, const OperationScope& scope, Si
 
 StaleReads stale_within(const History& history, const std::vector<bool>& stale,
                         const OperationScope& scope) {
-  StaleReads result;
-  for (std::size_t i = 0; i < history.size(); ++i) {
-    if (history[i].is_write() || !scope.served(history[i])) continue;
-    ++result.reads;
-    result.stale += stale[i] ? 1 : 0;
-  }
-  return result;
+  return count_marked_reads(history, stale, [&](const Operation& op) { return scope.served(op); });
 }
 
 ReadWriteLatency latency_within(const History& history, const OperationFilter& includes) {
@@ -273,7 +267,7 @@ ModeFigures client_figures(const ModeRun& run, const PlanOptions& plan,
   for (std::size_t i = 0; i < windows.size(); ++i) {
     add_fault_figures(history, stale, windows[i], during_any({&scopes[i], 1}), figures);
   }
-  figures.stale_overall = count_marked_reads(history, stale, 0, Operation::kNever);
+  figures.stale_overall = count_marked_reads(history, stale);
 
   const ReadWriteLatency overall = latency_within(history, [](const Operation&) { return true; });
   figures.write_p50 = std::max<Micros>(overall.writes.p50(), 0);

@@ -258,7 +258,7 @@ std::string report_html(const RunRecord& record, const Figures& figures) {
       .warnings = figures.warnings,
       .headlines = compare_headlines(record, figures),
       .lead_html = broken.empty() ? "" : "<pre class=\"card\">" + escaped(broken) + "</pre>\n",
-      .command = repeat_command(record.plan),
+      .command = record.plan.command,
       .footer = "Capstan " + record.version +
                 (record.machine.empty() ? "" : ", " + record.machine) +
                 ". The results come from a single run."};

@@ -3,7 +3,6 @@
 
 #include "core/util/version.h"
 #include "lab/report/report.h"
-#include "lab/report/scorecard.h"
 #include "lab/report/workload_report.h"
 
 namespace capstan::lab {
@@ -233,7 +232,7 @@ std::string report_json(const RunRecord& record, const Figures& figures) {
                   {"version", record.version},
                   {"verdict", to_text(figures.verdict)},
                   {"exit_code", exit_code(figures.verdict)},
-                  {"repeat", repeat_command(plan)},
+                  {"repeat", plan.command},
                   {"plan",
                    {{"seed", plan.seed},
                     {"nodes", plan.nodes},

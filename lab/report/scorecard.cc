@@ -296,30 +296,6 @@ std::string event_line(const Event& event) {
   return line + '\n';
 }
 
-std::string repeat_command(const PlanOptions& plan) {
-  if (!plan.command.empty()) return plan.command;
-  const PlanOptions standard;
-  std::string text = "capstan compare --seed " + std::to_string(plan.seed);
-  if (plan.nodes != standard.nodes) text += " --nodes " + std::to_string(plan.nodes);
-  if (plan.sides != first_alone(plan.nodes)) text += " --cut " + cut_text(plan.sides, "/");
-  if (plan.heal_at < standard.heal_at) text += " --quick";
-  if (plan.writes_per_second != standard.writes_per_second) {
-    text += " --rate " + std::to_string(plan.writes_per_second);
-  }
-  if (plan.keys != standard.keys) text += " --keys " + std::to_string(plan.keys);
-  if (plan.zipf) text += " --zipf";
-  if (plan.net != standard.net) {
-    text += " --net " + std::string(kNetworks[static_cast<std::size_t>(plan.net)]);
-  }
-  if (plan.against_etcd) text += " --against etcd";
-  if (plan.mixed) text += " --mixed";
-  if (plan.type != standard.type) text += " --type " + std::string(to_text(plan.type));
-  if (const Scenario* scenario = scenario_of(plan)) {
-    text += " --scenario " + std::string(scenario->name);
-  }
-  return text;
-}
-
 // Both give up the same; what differs is when a client hears of it.
 static std::string etcd_sentence(const Figures& figures) {
   const auto failures = [](const std::string& name, const SideFigures& side) {
@@ -450,7 +426,7 @@ std::string broken_promises(const RunRecord& record, const Figures& figures) {
   if (figures.cut_was_real != Verdict::kYes) {
     out += "the fault had no effect: CP refused no write and no key diverged in AP\n";
   }
-  if (!out.empty()) out += "to reproduce: " + repeat_command(record.plan) + '\n';
+  if (!out.empty()) out += "to reproduce: " + record.plan.command + '\n';
   return out;
 }
 

@@ -31,9 +31,6 @@ std::string verdict_sentences(const RunRecord& record, const Figures& figures);
 // What went wrong, with evidence; empty when every check holds.
 std::string broken_promises(const RunRecord& record, const Figures& figures);
 
-// "capstan compare --seed 7 --quick": repeats this run's plan.
-std::string repeat_command(const PlanOptions& plan);
-
 // 0.4 ms, 31.0 ms, 0.9 s, 12 s; "-" below 0.
 std::string duration_text(Micros micros);
 // 812 B, 52 KB, 1.3 MB (powers of 1000); "-" below 0.

@@ -37,18 +37,11 @@ WorkloadPhase workload_phase(const PlanOptions& plan, const WorkloadRun& run,
 
 StaleReads stale_register_reads(const Workload& workload, const History& history,
                                 const std::vector<bool>& stale) {
-  StaleReads count;
-  for (const Dataset& data : workload.data) {
-    if (data.type != ValueType::kRegister) continue;
-    const std::string prefix = data.name + '/';
-    for (std::size_t i = 0; i < history.size(); ++i) {
-      const Operation& op = history[i];
-      if (op.is_write() || !op.acknowledged() || !op.key.starts_with(prefix)) continue;
-      ++count.reads;
-      if (stale[i]) ++count.stale;
-    }
-  }
-  return count;
+  return count_marked_reads(history, stale, [&](const Operation& op) {
+    return std::ranges::any_of(workload.data, [&](const Dataset& data) {
+      return data.type == ValueType::kRegister && op.key.starts_with(data.name + '/');
+    });
+  });
 }
 
 void check_guarantees(const Workload& workload, const WorkloadRun& run, WorkloadFigures& figures) {

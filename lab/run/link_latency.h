@@ -20,6 +20,7 @@ struct LinkLatency {
   // Nodes are dealt over the regions in turn: n1 is in the first, n2 in the second, and so on.
   std::vector<std::string> regions = {};
   std::vector<std::vector<Micros>> matrix = {};  // symmetric, indexed by region
+  friend bool operator==(const LinkLatency&, const LinkLatency&) = default;
 
   std::string region_of(std::uint32_t node) const {
     return regions.empty() ? "" : regions[node % regions.size()];

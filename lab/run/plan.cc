@@ -40,26 +40,6 @@ class KeyDraw {
 
 }  // namespace
 
-std::span<const Scenario> scenarios() {
-  static constexpr Scenario kAll[] = {
-      {"minority-leader", Fault::kCut, 0}, {"minority-follower", Fault::kCut, 1},
-      {"deaf-leader", Fault::kDeaf, 0},    {"deaf", Fault::kDeaf, 1},
-      {"mute-leader", Fault::kMute, 0},    {"mute", Fault::kMute, 1},
-      {"bridge", Fault::kBridge, 0},       {"mtu-hole", Fault::kHole, 0},
-      {"slow-disk", Fault::kSlowDisk, 0},  {"flap", Fault::kFlap, 0},
-      {"pause", Fault::kPause, 0},         {"kill", Fault::kKill, 0}};
-  return kAll;
-}
-
-const Scenario* scenario_of(const PlanOptions& options) {
-  if (!options.leader) return nullptr;
-  const std::uint32_t side = side_of(options.sides, *options.leader) == 0 ? 0 : 1;
-  for (const Scenario& one : scenarios()) {
-    if (one.fault == options.fault && one.leader_side == side) return &one;
-  }
-  return nullptr;
-}
-
 std::string fault_text(Fault fault, const Sides& sides) {
   const std::string first = names_of(sides.front());
   switch (fault) {

@@ -83,6 +83,7 @@ struct PlanOptions {
   LinkLatency links = {};
   Durability durability = Durability::kSync;
   std::string command = {};  // "capstan compare --seed 7 --quick": repeats the run
+  friend bool operator==(const PlanOptions&, const PlanOptions&) = default;
 };
 
 // An exact duration in the syntax of flags: "2s", "1500ms", "250us".
@@ -97,9 +98,13 @@ struct Scenario {
   Fault fault = Fault::kCut;
   std::uint32_t leader_side = 0;  // who leads when it comes: 0: the side that is hit, 1: another
 };
-std::span<const Scenario> scenarios();
-// Null: the plan has none.
-const Scenario* scenario_of(const PlanOptions& options);
+inline constexpr Scenario kScenarios[] = {
+    {"minority-leader", Fault::kCut, 0}, {"minority-follower", Fault::kCut, 1},
+    {"deaf-leader", Fault::kDeaf, 0},    {"deaf", Fault::kDeaf, 1},
+    {"mute-leader", Fault::kMute, 0},    {"mute", Fault::kMute, 1},
+    {"bridge", Fault::kBridge, 0},       {"mtu-hole", Fault::kHole, 0},
+    {"slow-disk", Fault::kSlowDisk, 0},  {"flap", Fault::kFlap, 0},
+    {"pause", Fault::kPause, 0},         {"kill", Fault::kKill, 0}};
 
 // Bounded: what each number is in the beginning, the same at each node. About what the load will
 // take: some sell out, and many more at one of the nodes.

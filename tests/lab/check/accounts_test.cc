@@ -194,9 +194,11 @@ TEST_CASE("stale reads: older than a write acknowledged before the read began, a
   };
   for (const Row& row : rows) {
     CAPTURE(&row - rows);
-    CHECK(count_stale_reads(row.history, 0, 100).stale == row.want);
+    CHECK(count_marked_reads(row.history, find_stale_reads(row.history)).stale == row.want);
   }
-  CHECK(count_stale_reads(rows[0].history, 5, 100).reads == 0);  // outside the window
+  const auto in_window = [](const Operation& op) { return op.start >= 5; };
+  const History& first = rows[0].history;
+  CHECK(count_marked_reads(first, find_stale_reads(first), in_window).reads == 0);
 }
 
 }  // namespace

@@ -36,7 +36,7 @@ TEST_CASE("additions: a read sees all that was acknowledged before it, and nothi
                                               Row{"2", true, false}, Row{"3", false, false}}) {
     const History history{add(0, 5), add(8, 20), got(value, 10, 15), add(16, 18)};
     CHECK((check_reads_of_numbers(history).verdict == Verdict::kYes) == fits);
-    CHECK(count_short_reads(history, 0, 100).stale == (is_short ? 1 : 0));
+    CHECK(count_marked_reads(history, find_short_reads(history)).stale == (is_short ? 1 : 0));
   }
 }
 

@@ -50,8 +50,7 @@ TEST_CASE("elements: a read has what was acknowledged before it, and nothing fro
     const std::string shown = content.value_or("nothing");
     INFO(shown);
     CHECK((check_reads_of_elements(history).verdict == Verdict::kYes) == fits);
-    CHECK(count_marked_reads(history, find_lacking_reads(history), 0, 100).stale ==
-          (lacks ? 1 : 0));
+    CHECK(count_marked_reads(history, find_lacking_reads(history)).stale == (lacks ? 1 : 0));
   }
 }
 

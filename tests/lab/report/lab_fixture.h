@@ -58,7 +58,7 @@ inline FinalState final_state(std::string name, Dump dump) {
 // AP: key a written on both sides during the cut; n2's write loses.
 inline RunRecord small_record() {
   RunRecord record;
-  record.plan.seed = 7;
+  record.plan.command = "capstan compare --seed 7";
   record.version = "0.1.0";
   record.events = {{0, "load:", "a few writes"}, {3 * kSecond, "CUT", "n1 | n2 n3"}};
   ModeRun& cp = record.cp;

@@ -2,6 +2,8 @@
 
 #include <doctest/doctest.h>
 
+#include "lab/commands/compare_settings.h"
+#include "node/config/addresses.h"
 #include "tests/lab/report/lab_fixture.h"
 
 namespace capstan::lab {
@@ -244,18 +246,17 @@ TEST_CASE("figures: all is well after the heal once the last node that was cut o
 }
 
 TEST_CASE("scorecard: the command that repeats a run names every flag that was not standard") {
-  PlanOptions plan;
-  plan.seed = 9;
-  CHECK(repeat_command(plan) == "capstan compare --seed 9");
-  plan = quick(plan);
-  plan.writes_per_second = 50;
-  plan.keys = 20;
-  plan.zipf = true;
-  CHECK(repeat_command(plan) == "capstan compare --seed 9 --quick --rate 50 --keys 20 --zipf");
-  plan = PlanOptions{.nodes = 5, .sides = first_alone(5)};
-  CHECK(repeat_command(plan) == "capstan compare --seed 7 --nodes 5");
-  plan.sides = {{0, 1}, {2, 3}, {4}};
-  CHECK(repeat_command(plan) == "capstan compare --seed 7 --nodes 5 --cut n1,n2/n3,n4/n5");
+  const auto repeated = [](const std::string& flags) {
+    const auto parsed = node::parse(compare_options(), "compare", node::split(flags, ' '),
+                                    [](const std::string&) { return std::nullopt; });
+    return compare_settings(parsed.value()).value().experiments.front().plan.command;
+  };
+  CHECK(repeated("--seed=9") == "capstan compare --seed 9");
+  CHECK(repeated("--zipf --keys=20 --rate=50 --quick --seed=9") ==
+        "capstan compare --seed 9 --quick --rate 50 --keys 20 --zipf");
+  CHECK(repeated("--nodes=5") == "capstan compare --seed 7 --nodes 5");
+  CHECK(repeated("--cut=n1,n2/n3,n4/n5 --nodes=5") ==
+        "capstan compare --seed 7 --nodes 5 --cut n1,n2/n3,n4/n5");
 }
 
 TEST_CASE("scorecard: durations and sizes carry their unit") {

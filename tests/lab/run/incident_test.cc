@@ -3,7 +3,6 @@
 #include <doctest/doctest.h>
 
 #include "lab/report/report.h"
-#include "lab/report/scorecard.h"
 #include "tests/lab/report/lab_fixture.h"
 
 namespace capstan::lab {
@@ -23,7 +22,7 @@ TEST_CASE("incident: a comparison is done again as it was planned") {
   const Result<Incident> incident = read_incident({json});
   REQUIRE(incident);
   REQUIRE(incident->plan);
-  CHECK(repeat_command(*incident->plan) == repeat_command(record.plan));
+  CHECK(*incident->plan == record.plan);
   CHECK(plan_load(*incident->plan) == plan_load(record.plan));
   CHECK(incident->plan->cut_at == 2 * kSecond);
   CHECK(incident->nodes.size() == 5);

@@ -43,7 +43,7 @@ TEST_CASE("virtual: whatever happens to whom, both modes keep what they promise"
       plans.push_back({.type = static_cast<ValueType>(type), .fault = fault});
     }
   }
-  for (const Scenario& one : scenarios()) {
+  for (const Scenario& one : kScenarios) {
     plans.push_back({.fault = one.fault, .leader = one.leader_side});
   }
   for (const std::uint32_t nodes : {2u, 4u, 5u, 7u}) {
