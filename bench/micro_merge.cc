@@ -8,7 +8,7 @@
 
 #include "ap/replica/replica.h"
 #include "ap/wire/packed.h"
-#include "bench/no_base.h"
+#include "core/storage/memory_base.h"
 #include "core/util/check.h"
 
 namespace capstan::ap {
@@ -61,7 +61,7 @@ struct Pair {
     turn(to);
   }
 
-  NoBase base;
+  MemoryBase base;  // stays empty
   Table tables[2] = {Table(base), Table(base)};
   std::optional<Replica> replicas[2];
   std::int64_t turns = 0;

@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "bench/no_base.h"
+#include "core/storage/memory_base.h"
 #include "core/util/check.h"
 #include "cp/raft/raft.h"
 #include "cp/state/mvcc.h"
@@ -127,7 +127,7 @@ BENCHMARK(raft_read_round);
 // Applying one put of 256 bytes: what each member does for each command. A freeze at 64 MiB, as in
 // a node.
 void mvcc_put(benchmark::State& state) {
-  const NoBase base;
+  const MemoryBase base;  // stays empty
   Table table(base);
   Mvcc mvcc(table);
   Rng rng{1};

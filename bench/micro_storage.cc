@@ -3,8 +3,8 @@
 
 #include <string>
 
-#include "bench/no_base.h"
 #include "core/storage/base.h"
+#include "core/storage/memory_base.h"
 #include "core/storage/table.h"
 #include "core/storage/wal.h"
 #include "core/util/coding.h"
@@ -43,7 +43,7 @@ std::string key_of(std::uint64_t n) { return "key-" + std::to_string(10'000'000 
 
 // Random puts of 256-byte values; a freeze at each 64 MiB, as in a node.
 void table_put(benchmark::State& state) {
-  const NoBase base;
+  const MemoryBase base;  // stays empty
   Table table(base);
   Rng rng{1};
   const std::string value(256, 'v');
@@ -59,7 +59,7 @@ void table_put(benchmark::State& state) {
 BENCHMARK(table_put)->ArgName("keys")->Arg(1000)->Arg(100'000)->Arg(10'000'000);
 
 void table_get(benchmark::State& state) {
-  const NoBase base;
+  const MemoryBase base;  // stays empty
   Table table(base);
   Rng rng{1};
   const auto keys = static_cast<std::uint64_t>(state.range(0));

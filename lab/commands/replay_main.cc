@@ -3,6 +3,7 @@
 #include <cstdio>
 #include <filesystem>
 #include <nlohmann/json.hpp>
+#include <sstream>
 #include <string>
 #include <vector>
 
@@ -36,10 +37,8 @@ constexpr WriteFate kReplayedFates[] = {WriteFate::kSurvived, WriteFate::kSupers
 // Empty: a word of it is none of them.
 std::vector<WhatIfOptions> modes_in(const std::string& text) {
   std::vector<WhatIfOptions> out;
-  for (std::size_t from = 0; from <= text.size();) {
-    const std::size_t end = std::min(text.find(',', from), text.size());
-    const std::string word = text.substr(from, end - from);
-    from = end + 1;
+  std::istringstream words(text + ',');
+  for (std::string word; std::getline(words, word, ',');) {
     for (const WhatIfOptions& one :
          {WhatIfOptions{.mode = Mode::kCp}, WhatIfOptions{}, WhatIfOptions{.counts = true}}) {
       if (word == one.text()) out.push_back(one);

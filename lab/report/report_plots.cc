@@ -56,7 +56,9 @@ std::string figure(const std::string& name, const Chart& chart) {
          escaped(chart.summary) + "</figcaption></figure>\n";
 }
 
-std::string pair(const RunRecord& record, Chart cp, Chart ap) {
+std::string pair(const RunRecord& record, const Figures& figures,
+                 Chart (*draw)(const RunRecord&, const ModeRun&, const ModeFigures&)) {
+  Chart cp = draw(record, record.cp, figures.cp), ap = draw(record, record.ap, figures.ap);
   same_scale(cp, ap);
   return "<div class=\"pair\">" + figure("CP", cp) + figure(record.other(), ap) + "</div>\n";
 }
@@ -225,21 +227,18 @@ Sign sign_of(Outcome outcome) {
 }
 
 std::string lanes_plots(const RunRecord& record, const Figures& figures) {
-  return pair(record, lanes_chart(record, record.cp, figures.cp),
-              lanes_chart(record, record.ap, figures.ap)) +
+  return pair(record, figures, lanes_chart) +
          "<p class=\"note\">Each symbol shows the worst outcome in its interval. ok-local: "
          "accepted by this node while a peer was unreachable. refused: not applied. unknown: may "
          "or may not have been applied.</p>\n";
 }
 
 std::string accepted_plots(const RunRecord& record, const Figures& figures) {
-  return pair(record, accepted_chart(record, record.cp, figures.cp),
-              accepted_chart(record, record.ap, figures.ap));
+  return pair(record, figures, accepted_chart);
 }
 
 std::string latency_plots(const RunRecord& record, const Figures& figures) {
-  return pair(record, latency_chart(record, record.cp, figures.cp),
-              latency_chart(record, record.ap, figures.ap));
+  return pair(record, figures, latency_chart);
 }
 
 std::string exercise_diagram(const RunRecord& record, const Figures& figures) {

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "net/io/uv_loop.h"
+#include "node/config/addresses.h"
 
 namespace capstan::lab {
 namespace {
@@ -26,15 +27,10 @@ std::string last_lines(const std::string& text, std::size_t bytes_max) {
 std::string epoch_query(Epoch keyspace) { return "epoch=" + std::to_string(keyspace.value); }
 
 // The sum of all samples of one metric family.
-std::int64_t sum_of_family(std::string_view text, std::string_view family) {
+std::int64_t sum_of_family(std::string_view text, const std::string& family) {
   std::int64_t sum = -1;
-  while (!text.empty()) {
-    const std::size_t end = std::min(text.find('\n'), text.size());
-    const std::string_view line = text.substr(0, end);
-    text.remove_prefix(std::min(end + 1, text.size()));
-    if (!line.starts_with(family) || line.size() == family.size()) continue;
-    const char next = line[family.size()];
-    if (next != '{' && next != ' ') continue;
+  for (const std::string_view line : node::split(text, '\n')) {
+    if (!line.starts_with(family + '{') && !line.starts_with(family + ' ')) continue;
     const std::string_view number = line.substr(line.rfind(' ') + 1);
     double value = 0;
     std::from_chars(number.data(), number.data() + number.size(), value);

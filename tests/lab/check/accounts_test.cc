@@ -16,15 +16,10 @@ struct Wrote {
   std::uint32_t node = 0;
 };
 Operation stored(Wrote wrote) {
-  Operation op{.node = wrote.node,
-               .kind = OpKind::kPut,
-               .key = "k",
-               .value = wrote.value,
-               .start = 0,
-               .end = 1,
-               .outcome = wrote.outcome,
-               .write_id = wrote.id,
-               .revision = wrote.revision};
+  Operation op = put(wrote.value, 0, 1, wrote.outcome);
+  op.node = wrote.node;
+  op.write_id = wrote.id;
+  op.revision = wrote.revision;
   return wrote.replaced ? with_previous(op, *wrote.replaced) : op;
 }
 const std::optional<std::string> kNothing;

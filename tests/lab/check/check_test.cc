@@ -23,9 +23,8 @@ Operation put_by(std::uint32_t client, Micros at, const std::string& value) {
   return op;
 }
 Operation get(std::uint32_t client, Micros at, const std::string& value) {
-  Operation op = put_by(client, at, "");
-  op.kind = OpKind::kGet;
-  op.read = value;
+  Operation op = got(value, at, at + 5);
+  op.client = client;
   return op;
 }
 
@@ -46,10 +45,9 @@ History with_old_read(std::uint64_t seed) {
   return history;
 }
 
+bool fails(const History& rest) { return check_linearizable(rest).verdict == Verdict::kNo; }
+
 TEST_CASE("check: three operations are enough to show an old read") {
-  const auto fails = [](const History& rest) {
-    return check_linearizable(rest).verdict == Verdict::kNo;
-  };
   for (std::uint64_t seed = 1; seed <= 20; ++seed) {
     CAPTURE(seed);
     const History left = smallest(with_old_read(seed), fails);
@@ -63,9 +61,7 @@ TEST_CASE("check: three operations are enough to show an old read") {
 TEST_CASE("check: a value that nobody wrote is shown by whoever read it") {
   History history = with_old_read(1);
   history.back().read = "from nowhere";
-  const History left = smallest(std::move(history), [](const History& rest) {
-    return check_linearizable(rest).verdict == Verdict::kNo;
-  });
+  const History left = smallest(std::move(history), fails);
   REQUIRE(left.size() == 1);
   CHECK(left[0].read == "from nowhere");
 }

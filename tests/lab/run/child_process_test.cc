@@ -7,6 +7,7 @@
 
 #include "lab/bench/bench_load.h"
 #include "lab/run/divergence_meter.h"
+#include "tests/lab/check/operations.h"
 #include "tests/lab/commands/run_compare.h"
 #include "tests/support/temp_dir.h"
 
@@ -61,14 +62,8 @@ TEST_CASE("divergence: a difference counts unless one of its values may still be
   const auto dump = [](Dump content) { return std::make_unique<Dump>(std::move(content)); };
   History history;
   const auto put = [&](const char* key, Micros at, std::optional<std::string> previous = {}) {
-    history.push_back({.kind = OpKind::kPut,
-                       .key = key,
-                       .value = std::to_string(at),
-                       .start = at,
-                       .end = at,
-                       .outcome = Outcome::kOkLocal,
-                       .saw_previous = true,
-                       .previous = std::move(previous)});
+    const Operation op = lab::put(std::to_string(at), at, at, Outcome::kOkLocal);
+    history.emplace_back(with_previous(op, std::move(previous))).key = key;
   };
   put("a", 1);
   put("a", 2);
