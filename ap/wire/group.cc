@@ -118,9 +118,8 @@ Group read_group(Reader& in) {
   for (std::uint64_t i = 0; i < count && in.ok(); ++i) {
     GroupMember each;
     each.member.id.value = in.u64();
-    const std::uint8_t standing = in.u8();
-    if (standing > 3 || !each.member.id) in.reject();
-    each.standing = static_cast<Standing>(standing);
+    each.standing = read_enum(in, Standing::kRemoved);
+    if (!each.member.id) in.reject();
     each.version = in.varint();
     each.member.name = read_text(in);
     each.member.peer = read_text(in);

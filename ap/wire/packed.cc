@@ -14,13 +14,6 @@ namespace {
 constexpr std::size_t kActorsMax = 65'536;  // each start that writes adds one
 constexpr std::uint8_t kNamingFormat = 3;   // of a delta that names past lives
 
-std::uint64_t zigzag(std::int64_t v) {
-  return (static_cast<std::uint64_t>(v) << 1) ^ static_cast<std::uint64_t>(v >> 63);
-}
-std::int64_t unzigzag(std::uint64_t v) {
-  return static_cast<std::int64_t>(v >> 1) ^ -static_cast<std::int64_t>(v & 1);
-}
-
 // Milliseconds as a difference, the counter as it is: neighbours are written close in time.
 class StampCoder {
  public:

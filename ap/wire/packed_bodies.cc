@@ -6,6 +6,7 @@
 
 #include "ap/wire/packed_parts.h"
 #include "core/util/check.h"
+#include "core/util/fields.h"
 #include "core/util/limits.h"
 #include "core/util/overloaded.h"
 
@@ -13,151 +14,112 @@ namespace capstan::ap {
 namespace {
 
 constexpr std::uint8_t kBeatFormat = 7;
+constexpr std::uint64_t kLifeMax = UINT32_MAX / 2;
 
-std::string pack_small(const Beat& b) {
-  std::string out;
-  put_u8(out, kBeatFormat);
-  put_actor(out, b.actor);
-  put_vector(out, b.vector);
-  put_u64(out, b.ahead_hash);
-  put_hash(out, b.digest);
-  put_u64(out, b.clock.value);
-  put_u64(out, b.forgotten.value);
-  put_u8(out, b.you.node ? 1 : 0);
-  if (b.you.node) put_actor(out, b.you);
-  put_u8(out, static_cast<std::uint8_t>(b.exposed | b.keeps_back << 1 | b.names_more << 2 |
-                                        static_cast<int>(b.login) << 3));
-  put_u64(out, static_cast<std::uint64_t>(b.time));
-  put_u64(out, b.group);
-  put_u64(out, b.past_lives);
-  put_varint(out, b.life);
-  put_varint(out, b.views.size());
-  for (const MemberView& v : b.views) {
-    put_u64(out, v.member.value);
-    put_varint(out, v.life);
-    put_u8(out, static_cast<std::uint8_t>(v.liveness));
-  }
-  return out;
+void fields(auto io, Like<Hash128> auto& hash) {
+  io.u64(hash.low);
+  io.u64(hash.high);
 }
 
-std::uint32_t read_life(Reader& in) {
-  const std::uint64_t life = in.varint();
-  if (life > UINT32_MAX / 2) in.reject();
-  return static_cast<std::uint32_t>(life);
+constexpr auto kAsView = [](auto io, auto& view) {
+  io.u64(view.member);
+  io.varint(view.life, kLifeMax);
+  io.enumeration(view.liveness, Liveness::kUnreachable);
+};
+
+void fields(auto io, Like<Beat> auto& b) {
+  io.constant(kBeatFormat);
+  io.custom(b.actor, put_actor, read_actor);
+  io.custom(b.vector, put_vector, read_vector);
+  io.u64(b.ahead_hash);
+  fields(io, b.digest);
+  io.u64(b.clock, kStampMax - 1);
+  io.u64(b.forgotten, kStampMax - 1);
+  bool names_you = bool(b.you.node);
+  io.flags(names_you);
+  if (names_you) io.custom(b.you, put_actor, read_actor);
+  int flags = b.exposed | b.keeps_back << 1 | b.names_more << 2 | static_cast<int>(b.login) << 3;
+  io.u8(flags);
+  io.assign(b.exposed, (flags & 1) != 0);
+  io.assign(b.keeps_back, (flags & 2) != 0);
+  io.assign(b.names_more, (flags & 4) != 0);
+  io.assign(b.login, static_cast<Beat::Login>(flags >> 3));
+  io.require(b.login <= Beat::Login::kRequired);
+  io.u64(b.time, kStampMax - 1);
+  io.u64(b.group);
+  io.u64(b.past_lives);
+  io.varint(b.life, kLifeMax);
+  io.list(b.views, kAsView, kApMembersMax);
 }
 
-Result<Body> unpack_beat(Reader& in) {
-  Beat b;
-  expect_format(in, kBeatFormat);
-  b.actor = read_actor(in);
-  b.vector = read_vector(in);
-  b.ahead_hash = in.u64();
-  b.digest = read_hash(in);
-  b.clock = read_stamp(in);
-  b.forgotten = read_stamp(in);
-  if (read_flag(in)) b.you = read_actor(in);
-  const std::uint8_t flags = in.u8();
-  b.login = static_cast<Beat::Login>(flags >> 3);
-  if (b.login > Beat::Login::kRequired) in.reject();
-  b.exposed = (flags & 1) != 0;
-  b.keeps_back = (flags & 2) != 0;
-  b.names_more = (flags & 4) != 0;
-  b.time = read_time(in);
-  b.group = in.u64();
-  b.past_lives = in.u64();
-  b.life = read_life(in);
-  const std::uint64_t count = in.varint();
-  if (count > kApMembersMax) in.reject();
-  for (std::uint64_t i = 0; i < count && in.ok(); ++i) {
-    MemberView v;
-    v.member.value = in.u64();
-    v.life = read_life(in);
-    const std::uint8_t liveness = in.u8();
-    if (liveness > 2) in.reject();
-    v.liveness = static_cast<Liveness>(liveness);
-    b.views.push_back(v);
-  }
-  return finished<Body>(in, std::move(b), "malformed AP heartbeat");
+void fields(auto io, Like<SyncRequest> auto& r) {
+  io.constant(kMessageFormat);
+  io.u64(r.session);
+  io.custom(r.vector, put_vector, read_vector);
+  io.custom(r.ahead, put_ahead, read_ahead);
+  io.flags(r.full);
+  if (!r.full) return;
+  if constexpr (decltype(io)::kReads) r.digests.resize(kBuckets);
+  CAPSTAN_ASSERT(r.digests.size() == kBuckets);
+  for (auto& digest : r.digests) fields(io, digest);
 }
 
-std::string pack_small(const SyncRequest& r) {
-  std::string out;
-  put_u8(out, kMessageFormat);
-  put_u64(out, r.session);
-  put_vector(out, r.vector);
-  put_ahead(out, r.ahead);
-  put_u8(out, r.full ? 1 : 0);
-  if (r.full) {
-    CAPSTAN_ASSERT(r.digests.size() == kBuckets);
-    for (const Hash128& h : r.digests) put_hash(out, h);
-  }
-  return out;
+void fields(auto io, Like<SketchWanted> auto& w) {
+  io.u64(w.session);
+  io.varint(w.first, kSymbolsMax);
+  io.varint(w.last, kSymbolsMax);
+  io.list(w.buckets, kAsU8);
+  io.require(w.first < w.last && std::ranges::is_sorted(w.buckets, std::ranges::less_equal()));
 }
 
-Result<Body> unpack_request(Reader& in) {
-  SyncRequest r;
-  expect_format(in);
-  r.session = in.u64();
-  r.vector = read_vector(in);
-  r.ahead = read_ahead(in);
-  const std::uint8_t full = in.u8();
-  if (full > 1) in.reject();
-  r.full = full == 1;
-  if (r.full && in.plausible(kBuckets, 16)) {
-    for (std::size_t i = 0; i < kBuckets; ++i) r.digests.push_back(read_hash(in));
-  }
-  return finished<Body>(in, std::move(r), "malformed AP sync request");
+constexpr auto kAsSymbol = [](auto io, auto& symbol) {
+  io.u64(symbol.key);
+  io.u64(symbol.state);
+  io.u64(symbol.check);
+  io.varint(symbol.count, INT64_MAX);
+};
+
+void fields(auto io, Like<Sketch> auto& sketch) {
+  io.u64(sketch.session);
+  io.varint(sketch.first, kSymbolsMax);
+  io.list(sketch.symbols, kAsSymbol, kSymbolsMax);
 }
 
-std::string pack_small(const SketchWanted& w) {
-  std::string out;
-  put_u64(out, w.session);
-  put_varint(out, w.first);
-  put_varint(out, w.last);
-  put_bytes(out, std::string(w.buckets.begin(), w.buckets.end()));
-  return out;
+void fields(auto io, Like<Pong> auto& m) {
+  io.u64(m.number);
+  io.u64(m.about);
 }
 
-Result<Body> unpack_sketch_wanted(Reader& in) {
-  SketchWanted w;
-  w.session = in.u64();
-  const std::uint64_t first = in.varint(), last = in.varint();
-  if (first >= last || last > kSymbolsMax) in.reject();
-  w.first = static_cast<std::uint32_t>(first);
-  w.last = static_cast<std::uint32_t>(last);
-  const ByteView buckets = in.bytes();
-  if (in.ok()) w.buckets.assign(buckets.begin(), buckets.end());
-  if (!std::ranges::is_sorted(w.buckets, std::ranges::less_equal())) in.reject();
-  return finished<Body>(in, std::move(w), "malformed AP IBLT request");
+void fields(auto io, Like<PingFor> auto& m) {
+  io.u64(m.number);
+  io.u64(m.target);
 }
 
-std::string pack_small(const Sketch& sketch) {
-  std::string out;
-  put_u64(out, sketch.session);
-  put_varint(out, sketch.first);
-  put_varint(out, sketch.symbols.size());
-  for (const Symbol& s : sketch.symbols) {
-    put_u64(out, s.key);
-    put_u64(out, s.state);
-    put_u64(out, s.check);
-    put_varint(out, static_cast<std::uint64_t>(s.count));
-  }
-  return out;
+void fields(auto io, Like<SyncRefused> auto& m) {
+  io.u64(m.session);
+  io.enumeration(m.why, SyncRefused::Why::kUnknownSession);
 }
 
-Result<Body> unpack_sketch(Reader& in) {
-  Sketch sketch;
-  sketch.session = in.u64();
-  const std::uint64_t first = in.varint(), count = in.varint();
-  if (first > kSymbolsMax || count > kSymbolsMax || !in.plausible(count, 25)) in.reject();
-  sketch.first = static_cast<std::uint32_t>(first);
-  for (std::uint64_t i = 0; i < count && in.ok(); ++i) {
-    Symbol s{in.u64(), in.u64(), in.u64(), 0};
-    s.count = static_cast<std::int64_t>(in.varint());
-    if (s.count < 0) in.reject();
-    sketch.symbols.push_back(s);
-  }
-  return finished<Body>(in, std::move(sketch), "malformed AP IBLT");
+void fields(auto io, Like<Want> auto& m) {
+  io.custom(m.key, put_bytes, read_key);
+  io.varint(m.amount, kSequenceMax);
+  io.require(m.amount > 0);
+}
+
+void fields(auto io, Like<Still> auto& m) {
+  io.u64(m.beat);
+  io.u64(m.time, kStampMax - 1);
+}
+
+void fields(auto io, Like<Ping> auto& m) { io.u64(m.number); }
+void fields(auto io, Like<SyncMore> auto& m) { io.u64(m.session); }
+void fields(auto io, Like<Ask> auto& m) { io.flags(m.whole); }
+
+template <class T>
+Result<Body> unpack_fields(Reader& in, const char* error) {
+  T message;
+  fields(Fields(in), message);
+  return finished<Body>(in, std::move(message), error);
 }
 
 }  // namespace
@@ -172,61 +134,17 @@ std::string pack(const Body& body) {
   return std::visit(Overloaded{
                         [](const Delta& m) { return m.packed ? *m.packed : pack_delta(m); },
                         [](const SyncSlice& m) { return m.packed ? *m.packed : pack_slice(m); },
-                        [](const Beat& m) { return pack_small(m); },
-                        [](const SyncRequest& m) { return pack_small(m); },
-                        [](const SketchWanted& m) { return pack_small(m); },
-                        [](const Sketch& m) { return pack_small(m); },
-                        [](const Ping& m) {
-                          std::string out;
-                          put_u64(out, m.number);
-                          return out;
-                        },
-                        [](const Pong& m) {
-                          std::string out;
-                          put_u64(out, m.number);
-                          put_u64(out, m.about.value);
-                          return out;
-                        },
-                        [](const PingFor& m) {
-                          std::string out;
-                          put_u64(out, m.number);
-                          put_u64(out, m.target.value);
-                          return out;
-                        },
-                        [](const SyncMore& m) {
-                          std::string out;
-                          put_u64(out, m.session);
-                          return out;
-                        },
-                        [](const SyncRefused& m) {
-                          std::string out;
-                          put_u64(out, m.session);
-                          put_u8(out, static_cast<std::uint8_t>(m.why));
-                          return out;
-                        },
                         [](const Group& m) { return encode_group(m); },
-                        [](const Want& m) {
-                          std::string out;
-                          put_bytes(out, m.key);
-                          put_varint(out, static_cast<std::uint64_t>(m.amount));
-                          return out;
-                        },
-                        [](const Still& m) {
-                          std::string out;
-                          put_u64(out, m.beat);
-                          put_u64(out, static_cast<std::uint64_t>(m.time));
-                          return out;
-                        },
-                        [](const Ask& m) {
-                          std::string out;
-                          put_u8(out, m.whole ? 1 : 0);
-                          return out;
-                        },
                         [](const Relayed& m) {
                           std::string out;
                           put_u64(out, m.first.value);
                           put_u64(out, m.last.value);
                           return out + (m.delta.packed ? *m.delta.packed : pack_delta(m.delta));
+                        },
+                        [](const auto& m) {
+                          std::string out;
+                          fields(Fields(out), m);
+                          return out;
                         },
                     },
                     body);
@@ -246,59 +164,31 @@ Result<Body> unpack(Kind kind, SharedBytes bytes) {
       return Body{std::move(*slice)};
     }
     case Kind::kBeat:
-      return unpack_beat(in);
+      return unpack_fields<Beat>(in, "malformed AP heartbeat");
     case Kind::kSyncRequest:
-      return unpack_request(in);
+      return unpack_fields<SyncRequest>(in, "malformed AP sync request");
     case Kind::kSketchWanted:
-      return unpack_sketch_wanted(in);
+      return unpack_fields<SketchWanted>(in, "malformed AP IBLT request");
     case Kind::kSketch:
-      return unpack_sketch(in);
-    case Kind::kPing: {
-      const Ping m{in.u64()};
-      return finished<Body>(in, m, "malformed AP ping");
-    }
-    case Kind::kPong: {
-      Pong m;
-      m.number = in.u64();
-      m.about.value = in.u64();
-      return finished<Body>(in, m, "malformed AP pong");
-    }
-    case Kind::kPingFor: {
-      PingFor m;
-      m.number = in.u64();
-      m.target.value = in.u64();
-      return finished<Body>(in, m, "malformed AP indirect ping");
-    }
-    case Kind::kSyncMore: {
-      const SyncMore m{in.u64()};
-      return finished<Body>(in, m, "malformed AP sync continuation");
-    }
-    case Kind::kSyncRefused: {
-      SyncRefused m;
-      m.session = in.u64();
-      const std::uint8_t why = in.u8();
-      if (why > 1) in.reject();
-      m.why = static_cast<SyncRefused::Why>(why);
-      return finished<Body>(in, m, "malformed AP sync refusal");
-    }
+      return unpack_fields<Sketch>(in, "malformed AP IBLT");
+    case Kind::kPing:
+      return unpack_fields<Ping>(in, "malformed AP ping");
+    case Kind::kPong:
+      return unpack_fields<Pong>(in, "malformed AP pong");
+    case Kind::kPingFor:
+      return unpack_fields<PingFor>(in, "malformed AP indirect ping");
+    case Kind::kSyncMore:
+      return unpack_fields<SyncMore>(in, "malformed AP sync continuation");
+    case Kind::kSyncRefused:
+      return unpack_fields<SyncRefused>(in, "malformed AP sync refusal");
     case Kind::kGroup:
       return finished<Body>(in, read_group(in), "malformed AP membership message");
-    case Kind::kWant: {
-      Want m;
-      m.key = read_key(in);
-      const std::uint64_t amount = in.varint();
-      if (amount == 0 || amount > kSequenceMax) in.reject();
-      m.amount = static_cast<std::int64_t>(amount);
-      return finished<Body>(in, std::move(m), "malformed AP rights request");
-    }
-    case Kind::kStill: {
-      Still m;
-      m.beat = in.u64();
-      m.time = read_time(in);
-      return finished<Body>(in, m, "malformed AP no-change heartbeat");
-    }
+    case Kind::kWant:
+      return unpack_fields<Want>(in, "malformed AP rights request");
+    case Kind::kStill:
+      return unpack_fields<Still>(in, "malformed AP no-change heartbeat");
     case Kind::kAsk:
-      return finished<Body>(in, Ask{read_flag(in)}, "malformed AP heartbeat request");
+      return unpack_fields<Ask>(in, "malformed AP heartbeat request");
     case Kind::kRelayed: {
       constexpr std::size_t kHead = 16;
       Relayed m;

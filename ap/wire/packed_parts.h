@@ -16,27 +16,10 @@ inline constexpr std::uint8_t kMessageFormat = 2;
 inline constexpr std::uint64_t kStampMax = std::uint64_t{1} << 62;
 inline constexpr std::uint64_t kSequenceMax = std::uint64_t{1} << 56;
 
-inline void put_hash(std::string& out, const Hash128& hash) {
-  put_u64(out, hash.low);
-  put_u64(out, hash.high);
-}
-inline Hash128 read_hash(Reader& in) {
-  Hash128 hash;
-  hash.low = in.u64();
-  hash.high = in.u64();
-  return hash;
-}
-
 inline Stamp read_stamp(Reader& in) {
   const std::uint64_t value = in.u64();
   if (value >= kStampMax) in.reject();
   return {value};
-}
-
-inline Micros read_time(Reader& in) {
-  const std::uint64_t value = in.u64();
-  if (value >= kStampMax) in.reject();
-  return static_cast<Micros>(value);
 }
 
 inline Sequence read_sequence(Reader& in) {
@@ -57,8 +40,8 @@ inline bool read_flag(Reader& in) {
   return flag == 1;
 }
 
-inline void expect_format(Reader& in, std::uint8_t format = kMessageFormat) {
-  if (in.u8() != format) in.reject();
+inline void expect_format(Reader& in) {
+  if (in.u8() != kMessageFormat) in.reject();
 }
 
 template <class T>

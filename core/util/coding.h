@@ -33,6 +33,13 @@ inline void put_varint(std::string& out, std::uint64_t v) {
   bytes[size++] = static_cast<char>(v);
   out.append(bytes, size);
 }
+// Maps signed numbers to unsigned ones so that small magnitudes make short varints.
+inline std::uint64_t zigzag(std::int64_t v) {
+  return (static_cast<std::uint64_t>(v) << 1) ^ static_cast<std::uint64_t>(v >> 63);
+}
+inline std::int64_t unzigzag(std::uint64_t v) {
+  return static_cast<std::int64_t>(v >> 1) ^ -static_cast<std::int64_t>(v & 1);
+}
 inline void put_bytes(std::string& out, ByteView bytes) {
   put_varint(out, bytes.size());
   out.append(bytes);

@@ -5,6 +5,7 @@
 
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "core/util/fields.h"
 
 namespace capstan::cp {
 namespace {
@@ -33,6 +34,18 @@ std::string encode_position(EntryId id, std::uint8_t kind) {
   put_varint(out, id.index.value);
   put_u8(out, kind);
   return out;
+}
+
+void hard_state_fields(auto io, Like<HardState> auto& hard) {
+  io.constant(kFormat);
+  io.varint(hard.term);
+  io.u64(hard.vote);
+  io.enumeration(hard.standing, Standing::kImpaired);
+  actor_fields(io, hard.life);
+  io.list(hard.roll, [](auto stream, auto& entry) {
+    stream.u64(entry.member);
+    actor_fields(stream, entry.life);
+  });
 }
 
 // The entries the log ends with, as they come by.
@@ -80,24 +93,8 @@ bool is_readable(const Entry& entry) {
 
 std::optional<HardState> decode_hard_state(ByteView bytes) {
   Reader in(bytes);
-  if (in.u8() != kFormat) return std::nullopt;
   HardState hard;
-  hard.term = {in.varint()};
-  hard.vote = {in.u64()};
-  const std::uint8_t standing = in.u8();
-  if (standing > static_cast<std::uint8_t>(Standing::kImpaired)) return std::nullopt;
-  hard.standing = static_cast<Standing>(standing);
-  const auto read_life = [&in] {
-    const NodeId node{in.u64()};
-    return Actor{node, static_cast<Incarnation>(in.varint())};
-  };
-  hard.life = read_life();
-  const std::uint64_t size = in.varint();
-  if (!in.plausible(size, 17)) return std::nullopt;
-  for (std::uint64_t i = 0; i < size; ++i) {
-    const MemberId member{in.u64()};
-    hard.roll.push_back({member, read_life()});
-  }
+  hard_state_fields(Fields(in), hard);
   if (!in.done()) return std::nullopt;
   return hard;
 }
@@ -116,21 +113,7 @@ std::optional<Entry> entry_of(const RecoveredRecord& record) {
 
 Record hard_state_record(const HardState& hard) {
   Record record{RecordType::kHardState, {}, nullptr};
-  std::string& out = record.head;
-  const auto put_life = [&out](const Actor& life) {
-    put_u64(out, life.node.value);
-    put_varint(out, life.incarnation);
-  };
-  put_u8(out, kFormat);
-  put_varint(out, hard.term.value);
-  put_u64(out, hard.vote.value);
-  put_u8(out, static_cast<std::uint8_t>(hard.standing));
-  put_life(hard.life);
-  put_varint(out, hard.roll.size());
-  for (const RollEntry& entry : hard.roll) {
-    put_u64(out, entry.member.value);
-    put_life(entry.life);
-  }
+  hard_state_fields(Fields(record.head), hard);
   // Release 0.1.0 ignores the body.
   if (std::string marks = hard.marks.encode(); !marks.empty()) {
     record.body = shared_bytes(std::move(marks));

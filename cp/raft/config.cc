@@ -1,9 +1,11 @@
 #include "cp/raft/config.h"
 
 #include <algorithm>
+#include <functional>
 
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "core/util/fields.h"
 #include "core/util/limits.h"
 #include "cp/raft/mutants.h"
 
@@ -18,21 +20,37 @@ bool has(const std::vector<MemberId>& sorted, MemberId member) {
   return std::ranges::binary_search(sorted, member);
 }
 
-void put_ids(std::string& out, const std::vector<MemberId>& ids) {
-  put_varint(out, ids.size());
-  for (MemberId id : ids) put_u64(out, id.value);
+// Ascending, without repetition and without 0.
+void id_fields(auto io, auto& ids, std::size_t max = kMembersMax) {
+  io.list(ids, kAsU64, max);
+  io.require(std::ranges::adjacent_find(ids, std::greater_equal()) == ids.end() &&
+             (ids.empty() || ids.front()));
 }
 
-// Sorted and without repetition, as it is written.
-bool take_ids(Reader& in, std::size_t max, std::vector<MemberId>& out) {
-  const std::uint64_t size = in.varint();
-  if (size > max || !in.plausible(size, 8)) return false;
-  for (std::uint64_t i = 0; i < size; ++i) {
-    const MemberId id{in.u64()};
-    if (!id || (!out.empty() && out.back() >= id)) return false;
-    out.push_back(id);
+constexpr auto kAsMember = [](auto io, auto& member) {
+  io.u64(member.id);
+  io.bytes(member.name);
+  io.bytes(member.peer);
+  io.list(member.client_urls, kAsBytes, kClientUrlsMax);
+};
+
+void config_fields(auto io, Like<Config> auto& config, std::vector<MemberId>& witnesses) {
+  std::uint8_t format = witnesses.empty() ? kConfigFormat : kFormatWithWitness;
+  if (!config.leaving.empty()) format = kFormatWithLeaving;
+  io.u8(format, kFormatWithLeaving);
+  io.require(format >= kConfigFormat);
+  for (auto* ids : {&config.voters, &config.outgoing, &config.learners, &config.joining}) {
+    id_fields(io, *ids);
   }
-  return true;
+  io.list(config.removed, kAsU64, kRemovedMax);
+  io.list(config.members, kAsMember, 3 * kMembersMax);
+  io.require(std::ranges::adjacent_find(config.members, std::greater_equal(), &Member::id) ==
+             config.members.end());
+  write_id_fields(io, config.asked);
+  if (format >= kFormatWithWitness) id_fields(io, witnesses);
+  if (format >= kFormatWithLeaving) id_fields(io, config.leaving, kMembersMax + kRemovedMax);
+  if (format == kFormatWithWitness) io.require(!witnesses.empty());
+  if (format == kFormatWithLeaving) io.require(!config.leaving.empty());
 }
 
 void insert(std::vector<MemberId>& sorted, MemberId member) {
@@ -200,74 +218,21 @@ std::string encode_config(const Config& config) {
   for (const Member& member : config.members) {
     if (member.witness) witnesses.push_back(member.id);
   }
-  std::uint8_t format = witnesses.empty() ? kConfigFormat : kFormatWithWitness;
-  if (!config.leaving.empty()) format = kFormatWithLeaving;
-  put_u8(out, format);
-  put_ids(out, config.voters);
-  put_ids(out, config.outgoing);
-  put_ids(out, config.learners);
-  put_ids(out, config.joining);
-  put_varint(out, config.removed.size());
-  for (MemberId id : config.removed) put_u64(out, id.value);
-  put_varint(out, config.members.size());
-  for (const Member& member : config.members) {
-    put_u64(out, member.id.value);
-    put_bytes(out, member.name);
-    put_bytes(out, member.peer);
-    put_varint(out, member.client_urls.size());
-    for (const std::string& url : member.client_urls) put_bytes(out, url);
-  }
-  put_u64(out, config.asked.actor.node.value);
-  put_varint(out, config.asked.actor.incarnation);
-  put_varint(out, config.asked.sequence.value);
-  if (format >= kFormatWithWitness) put_ids(out, witnesses);
-  if (format >= kFormatWithLeaving) put_ids(out, config.leaving);
+  config_fields(Fields(out), config, witnesses);
   return out;
 }
 
 std::optional<Config> decode_config(ByteView bytes) {
   Reader in(bytes);
-  const std::uint8_t format = in.u8();
-  if (format < kConfigFormat || format > kFormatWithLeaving) return std::nullopt;
   Config out;
-  if (!take_ids(in, kMembersMax, out.voters) || !take_ids(in, kMembersMax, out.outgoing) ||
-      !take_ids(in, kMembersMax, out.learners) || !take_ids(in, kMembersMax, out.joining)) {
-    return std::nullopt;
-  }
-  const std::uint64_t removed = in.varint();
-  if (removed > kRemovedMax || !in.plausible(removed, 8)) return std::nullopt;
-  for (std::uint64_t i = 0; i < removed; ++i) out.removed.push_back({in.u64()});
-  const std::uint64_t size = in.varint();
-  if (size > 3 * kMembersMax || !in.plausible(size, 11)) return std::nullopt;
-  for (std::uint64_t i = 0; i < size; ++i) {
-    Member member;
-    member.id = {in.u64()};
-    if (!out.members.empty() && out.members.back().id >= member.id) return std::nullopt;
-    member.name = in.bytes();
-    member.peer = in.bytes();
-    const std::uint64_t urls = in.varint();
-    if (urls > kClientUrlsMax || !in.plausible(urls, 1)) return std::nullopt;
-    for (std::uint64_t url = 0; url < urls; ++url) member.client_urls.emplace_back(in.bytes());
-    out.members.push_back(std::move(member));
-  }
-  out.asked.actor.node = {in.u64()};
-  out.asked.actor.incarnation = static_cast<Incarnation>(in.varint());
-  out.asked.sequence = {in.varint()};
-  if (format >= kFormatWithWitness) {
-    std::vector<MemberId> witnesses;
-    if (!take_ids(in, kMembersMax, witnesses)) return std::nullopt;
-    if (format == kFormatWithWitness && witnesses.empty()) return std::nullopt;
-    for (MemberId id : witnesses) {
-      const auto at = std::ranges::lower_bound(out.members, id, {}, &Member::id);
-      if (at == out.members.end() || at->id != id) return std::nullopt;
-      at->witness = true;
-    }
-  }
-  if (format >= kFormatWithLeaving &&
-      (!take_ids(in, kMembersMax + kRemovedMax, out.leaving) || out.leaving.empty())) {
-    return std::nullopt;
-  }
+  std::vector<MemberId> witnesses;
+  config_fields(Fields(in), out, witnesses);
   if (!in.done()) return std::nullopt;
+  for (MemberId id : witnesses) {
+    const auto at = std::ranges::lower_bound(out.members, id, {}, &Member::id);
+    if (at == out.members.end() || at->id != id) return std::nullopt;
+    at->witness = true;
+  }
   return out;
 }
 

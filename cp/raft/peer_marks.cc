@@ -1,12 +1,19 @@
 #include "cp/raft/peer_marks.h"
 
 #include "core/util/coding.h"
+#include "core/util/fields.h"
 
 namespace capstan::cp {
 namespace {
 
 constexpr std::uint8_t kPeerMarksFormat = 1;
 constexpr std::size_t kOwnStartsKept = 16;
+
+constexpr auto kAsDiskMark = [](auto io, auto& mark) {
+  actor_fields(io, mark.life);
+  io.varint(mark.start);
+  io.u64(mark.nonce);
+};
 
 }  // namespace
 
@@ -38,19 +45,8 @@ std::string PeerMarks::encode() const {
   std::string out;
   if (marks_.empty() && own_nonces_.empty()) return out;
   put_u8(out, kPeerMarksFormat);
-  put_varint(out, marks_.size());
-  for (const auto& [peer, mark] : marks_) {
-    put_u64(out, peer.value);
-    put_u64(out, mark.life.node.value);
-    put_varint(out, mark.life.incarnation);
-    put_varint(out, mark.start);
-    put_u64(out, mark.nonce);
-  }
-  put_varint(out, own_nonces_.size());
-  for (const auto& [start, nonce] : own_nonces_) {
-    put_varint(out, start);
-    put_u64(out, nonce);
-  }
+  Fields(out).map(marks_, kAsU64, kAsDiskMark);
+  Fields(out).map(own_nonces_, kAsVarint, kAsU64);
   return out;
 }
 
@@ -58,13 +54,7 @@ PeerMarks PeerMarks::decode(ByteView bytes) {
   Reader in(bytes);
   if (in.u8() != kPeerMarksFormat) return {};
   PeerMarks out;
-  for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
-    DiskMark& mark = out.marks_[{in.u64()}];
-    mark.life.node = {in.u64()};
-    mark.life.incarnation = static_cast<Incarnation>(in.varint());
-    mark.start = static_cast<Incarnation>(in.varint());
-    mark.nonce = in.u64();
-  }
+  Fields(in).map(out.marks_, kAsU64, kAsDiskMark);
   for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
     const auto start = static_cast<Incarnation>(in.varint());
     out.started(start, in.u64());

@@ -6,6 +6,7 @@
 
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "core/util/fields.h"
 #include "core/util/hash.h"
 
 namespace capstan::cp {
@@ -13,6 +14,15 @@ namespace {
 
 constexpr std::uint8_t kAlarmsFormat = 1;
 constexpr ByteView kAlarmsKey = "cp/alarms";  // in Space::kMeta
+
+void alarm_fields(auto io, auto& alarms) {
+  const auto key = [](auto stream, auto& alarm) {
+    stream.u64(alarm.member);
+    stream.u8(alarm.type);
+  };
+  io.constant(kAlarmsFormat);
+  io.map(alarms, key, kAsU8);
+}
 
 // Of what a client asks for.
 bool changes_something(const Command& command) {
@@ -30,27 +40,14 @@ void Alarms::load() {
   const auto row = table_.get(Space::kMeta, kAlarmsKey);
   if (!row) return;
   Reader in(*row);
-  const std::uint8_t format = in.u8();
-  CAPSTAN_ASSERT(format == kAlarmsFormat);
-  for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
-    MemberAlarm alarm;
-    alarm.member = {in.u64()};
-    alarm.type = static_cast<AlarmType>(in.u8());
-    alarms_[alarm] = in.u8() != 0;
-  }
+  alarm_fields(Fields(in), alarms_);
   CAPSTAN_ASSERT(in.done());
   digest_ = xxh3(*row, 0);
 }
 
 void Alarms::store() {
   std::string row;
-  put_u8(row, kAlarmsFormat);
-  put_varint(row, alarms_.size());
-  for (const auto& [alarm, by_itself] : alarms_) {
-    put_u64(row, alarm.member.value);
-    put_u8(row, static_cast<std::uint8_t>(alarm.type));
-    put_u8(row, by_itself);
-  }
+  alarm_fields(Fields(row), alarms_);
   digest_ = xxh3(row, 0);
   table_.put(Space::kMeta, kAlarmsKey, std::move(row));
 }

@@ -53,11 +53,7 @@ void StoredAuth::load() {
     if (!key.starts_with(kUserPrefix)) return false;
     User& user = users_[std::string(key.substr(kUserPrefix.size()))];
     Reader in = row_reader(row);
-    user.hash = in.bytes();
-    user.since = in.varint();
-    for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
-      user.roles.emplace(in.bytes());
-    }
+    kAsUser(Fields(in), user);
     CAPSTAN_ASSERT(in.done());
     return true;
   });
@@ -65,10 +61,7 @@ void StoredAuth::load() {
     if (!key.starts_with(kRolePrefix)) return false;
     Role& role = roles_[std::string(key.substr(kRolePrefix.size()))];
     Reader in = row_reader(row);
-    for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
-      std::string from(in.bytes()), to(in.bytes());
-      role[{std::move(from), std::move(to)}] = static_cast<Permission::Kind>(in.u8());
-    }
+    kAsRole(Fields(in), role);
     CAPSTAN_ASSERT(in.done());
     return true;
   });
@@ -95,24 +88,14 @@ void StoredAuth::store() {
 }
 
 void StoredAuth::store_user(const std::string& name) {
-  const User& user = users_.at(name);
   std::string row = begin_row();
-  put_bytes(row, user.hash);
-  put_varint(row, user.since);
-  put_varint(row, user.roles.size());
-  for (const std::string& role : user.roles) put_bytes(row, role);
+  kAsUser(Fields(row), users_.at(name));
   put(user_key(name), std::move(row));
 }
 
 void StoredAuth::store_role(const std::string& name) {
-  const Role& role = roles_.at(name);
   std::string row = begin_row();
-  put_varint(row, role.size());
-  for (const auto& [range, kind] : role) {
-    put_bytes(row, range.first);
-    put_bytes(row, range.second);
-    put_u8(row, static_cast<std::uint8_t>(kind));
-  }
+  kAsRole(Fields(row), roles_.at(name));
   put(role_key(name), std::move(row));
 }
 

@@ -14,9 +14,18 @@
 #include <string>
 
 #include "core/storage/table.h"
+#include "core/util/fields.h"
 #include "engine/auth.h"
 
 namespace capstan::cp {
+
+// Field lists of a user and a role, in rows and in snapshots.
+inline constexpr auto kAsUser = [](auto io, auto& user) {
+  io.bytes(user.hash);
+  io.varint(user.since);
+  io.list(user.roles, kAsBytes);
+};
+inline constexpr auto kAsRole = [](auto io, auto& role) { io.map(role, kAsBytesPair, kAsU8); };
 
 class StoredAuth final : public Auth {
  public:

@@ -13,6 +13,9 @@ class AuthSnapshot final : public Auth {
   std::string encode() const;
   // Returns false and changes nothing if the bytes are malformed.
   bool decode(ByteView bytes);
+
+ private:
+  static void fields(auto io, auto& snapshot);
 };
 
 }  // namespace capstan::cp

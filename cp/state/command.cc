@@ -1,10 +1,10 @@
 #include "cp/state/command.h"
 
-#include <algorithm>
 #include <tuple>
 #include <utility>
 
 #include "core/util/check.h"
+#include "core/util/fields.h"
 #include "core/util/limits.h"
 #include "cp/state/keyspace_parts.h"
 #include "datatypes/data_command.h"
@@ -45,406 +45,206 @@ enum class Kind : std::uint8_t {
   kLastReserved = kWithOwnLimits,
 };
 
-void put_kind(std::string& out, Kind kind) { put_u8(out, static_cast<std::uint8_t>(kind)); }
-// Signed numbers are nearly always small and not negative, but must survive if they are.
-void put_signed(std::string& out, std::int64_t v) {
-  put_varint(out, (static_cast<std::uint64_t>(v) << 1) ^ static_cast<std::uint64_t>(v >> 63));
-}
-std::int64_t read_signed(Reader& in) {
-  const std::uint64_t v = in.varint();
-  return static_cast<std::int64_t>(v >> 1) ^ -static_cast<std::int64_t>(v & 1);
+// The stored kind of each type of CommandBody and RequestOp. A type without one does not compile.
+template <class T>
+struct StoredAs {
+  Kind kind;
+};
+constexpr std::tuple kKinds{
+    StoredAs<PutView>{Kind::kPut},
+    StoredAs<PutRequest>{Kind::kPut},
+    StoredAs<DeleteRangeRequest>{Kind::kDelete},
+    StoredAs<TxnRequest>{Kind::kTxn},
+    StoredAs<RangeRequest>{Kind::kRange},
+    StoredAs<std::monostate>{Kind::kEmpty},
+    StoredAs<CompactRequest>{Kind::kCompact},
+    StoredAs<LeaseGrantRequest>{Kind::kLeaseGrant},
+    StoredAs<LeaseRevokeRequest>{Kind::kLeaseRevoke},
+    StoredAs<LeaseKeepAliveRequest>{Kind::kLeaseKeepAlive},
+    StoredAs<LeaseTime>{Kind::kLeaseTime},
+    StoredAs<LeaseExpiry>{Kind::kLeaseExpiry},
+    StoredAs<AlarmRequest>{Kind::kAlarm},
+    StoredAs<MemberChangeRequest>{Kind::kMemberChange},
+    StoredAs<AuthRequest>{Kind::kAuth},
+    StoredAs<OutcomeRequest>{Kind::kOutcome},
+    StoredAs<DataRequest>{Kind::kData},
+    StoredAs<KeyspaceRequest>{Kind::kKeyspace},
+    StoredAs<KeyspaceStep>{Kind::kKeyspaceStep},
+    StoredAs<WallTime>{Kind::kWallTime},
+};
+template <class T>
+constexpr Kind kKindOf = std::get<StoredAs<T>>(kKinds).kind;
+
+void fields(auto io, Like<KeyRange> auto& range) {
+  io.bytes(range.key);
+  io.bytes(range.end);
 }
 
-void put_range(std::string& out, const KeyRange& range) {
-  put_bytes(out, range.key);
-  put_bytes(out, range.end);
-}
-KeyRange read_range(Reader& in) {
-  KeyRange range;
-  range.key = in.bytes();
-  range.end = in.bytes();
-  return range;
+void fields(auto io, Like<PutView, PutRequest> auto& put) {
+  io.bytes(put.key);
+  io.bytes(put.value);
+  io.signed_varint(put.lease);
+  io.flags(put.prev_kv, put.ignore_value, put.ignore_lease);
 }
 
-void encode(std::string& out, const PutView& put) {
-  put_bytes(out, put.key);
-  put_bytes(out, put.value);
-  put_signed(out, put.lease);
-  put_u8(out,
-         static_cast<std::uint8_t>(put.prev_kv | put.ignore_value << 1 | put.ignore_lease << 2));
-}
-PutView decode_put(Reader& in) {
-  PutView put;
-  put.key = in.bytes();
-  put.value = in.bytes();
-  put.lease = read_signed(in);
-  const std::uint8_t flags = read_flags(in, 7);
-  put.prev_kv = flags & 1;
-  put.ignore_value = flags & 2;
-  put.ignore_lease = flags & 4;
-  return put;
+void fields(auto io, Like<DeleteRangeRequest> auto& erase) {
+  fields(io, erase.range);
+  io.flags(erase.prev_kv);
 }
 
-void encode(std::string& out, const DeleteRangeRequest& erase) {
-  put_range(out, erase.range);
-  put_u8(out, erase.prev_kv);
-}
-DeleteRangeRequest decode_delete(Reader& in) {
-  DeleteRangeRequest erase;
-  erase.range = read_range(in);
-  erase.prev_kv = read_flags(in, 1);
-  return erase;
-}
-
-void encode(std::string& out, const RangeRequest& range) {
-  put_range(out, range.range);
-  put_signed(out, range.limit);
-  put_signed(out, range.revision);
-  put_u8(out, static_cast<std::uint8_t>(range.sort_order));
-  put_u8(out, static_cast<std::uint8_t>(range.sort_target));
-  put_u8(out, static_cast<std::uint8_t>(range.serializable | range.keys_only << 1 |
-                                        range.count_only << 2));
-  put_signed(out, range.min_mod_revision);
-  put_signed(out, range.max_mod_revision);
-  put_signed(out, range.min_create_revision);
-  put_signed(out, range.max_create_revision);
-}
-RangeRequest decode_range(Reader& in) {
-  RangeRequest range;
-  range.range = read_range(in);
-  range.limit = read_signed(in);
-  range.revision = read_signed(in);
-  range.sort_order = read_enum(in, SortOrder::kDescend);
-  range.sort_target = read_enum(in, SortTarget::kValue);
-  const std::uint8_t flags = read_flags(in, 7);
-  range.serializable = flags & 1;
-  range.keys_only = flags & 2;
-  range.count_only = flags & 4;
-  range.min_mod_revision = read_signed(in);
-  range.max_mod_revision = read_signed(in);
-  range.min_create_revision = read_signed(in);
-  range.max_create_revision = read_signed(in);
-  return range;
+void fields(auto io, Like<RangeRequest> auto& range) {
+  fields(io, range.range);
+  io.signed_varint(range.limit);
+  io.signed_varint(range.revision);
+  io.enumeration(range.sort_order, SortOrder::kDescend);
+  io.enumeration(range.sort_target, SortTarget::kValue);
+  io.flags(range.serializable, range.keys_only, range.count_only);
+  io.signed_varint(range.min_mod_revision);
+  io.signed_varint(range.max_mod_revision);
+  io.signed_varint(range.min_create_revision);
+  io.signed_varint(range.max_create_revision);
 }
 
-void encode(std::string& out, const Compare& compare) {
-  put_u8(out, static_cast<std::uint8_t>(compare.result));
-  put_u8(out, static_cast<std::uint8_t>(compare.target));
-  put_range(out, compare.range);
-  put_signed(out, compare.number);
-  put_bytes(out, compare.value);
-}
-Compare decode_compare(Reader& in) {
-  Compare compare;
-  compare.result = read_enum(in, CompareResult::kNotEqual);
-  compare.target = read_enum(in, CompareTarget::kLease);
-  compare.range = read_range(in);
-  compare.number = read_signed(in);
-  compare.value = in.bytes();
-  return compare;
+void fields(auto io, Like<DataRequest> auto& data) {
+  io.list(data.args, kAsBytes);
+  if constexpr (decltype(io)::kReads) io.require(command_of(data) != nullptr);
 }
 
-// With its kind.
-void encode(std::string& out, const TxnRequest& txn);
-
-void encode(std::string& out, const RequestOp& op) {
-  if (const auto* range = std::get_if<RangeRequest>(&op.op)) {
-    put_kind(out, Kind::kRange);
-    encode(out, *range);
-  } else if (const auto* put = std::get_if<PutRequest>(&op.op)) {
-    put_kind(out, Kind::kPut);
-    encode(out, view_of(*put));
-  } else if (const auto* erase = std::get_if<DeleteRangeRequest>(&op.op)) {
-    put_kind(out, Kind::kDelete);
-    encode(out, *erase);
-  } else if (const auto* txn = std::get_if<TxnRequest>(&op.op)) {
-    encode(out, *txn);
-  } else if (const auto* data = std::get_if<DataRequest>(&op.op)) {
-    put_kind(out, Kind::kData);
-    put_varint(out, data->args.size());
-    for (const std::string& arg : data->args) put_bytes(out, arg);
-  } else {
-    put_kind(out, Kind::kEmpty);
-  }
+void fields(auto io, Like<LeaseGrantRequest> auto& grant) {
+  io.signed_varint(grant.id);
+  io.signed_varint(grant.ttl);
+  io.require(grant.id != 0 && grant.ttl >= kLeaseTtlMin && grant.ttl <= kLeaseTtlMax);
 }
 
-void encode(std::string& out, const TxnRequest& txn) {
-  put_kind(out, txn.in_order ? Kind::kTxnInOrder : Kind::kTxn);
-  put_varint(out, txn.compare.size());
-  for (const Compare& compare : txn.compare) encode(out, compare);
-  put_varint(out, txn.success.size());
-  for (const RequestOp& op : txn.success) encode(out, op);
-  put_varint(out, txn.failure.size());
-  for (const RequestOp& op : txn.failure) encode(out, op);
+void fields(auto io, Like<LeaseRevokeRequest, LeaseKeepAliveRequest> auto& lease) {
+  io.signed_varint(lease.id);
 }
 
-TxnRequest decode_txn(Reader& in, std::size_t depth, bool in_order);
-
-DataRequest decode_data(Reader& in) {
-  DataRequest data;
-  const std::uint64_t count = in.varint();
-  if (!in.plausible(count)) in.reject();
-  while (in.ok() && data.args.size() < count) data.args.emplace_back(in.bytes());
-  if (command_of(data) == nullptr) in.reject();
-  return data;
+void fields(auto io, Like<WallTime> auto& time) {
+  io.varint(time.earliest, kWallTimeMax);
+  io.varint(time.latest, kWallTimeMax);
 }
 
-RequestOp decode_op(Reader& in, std::size_t depth) {
-  const auto kind = static_cast<Kind>(in.u8());
-  switch (kind) {
-    case Kind::kRange:
-      return {decode_range(in)};
-    case Kind::kPut: {
-      const PutView put = decode_put(in);
-      return {PutRequest{std::string(put.key), std::string(put.value), put.lease, put.prev_kv,
-                         put.ignore_value, put.ignore_lease}};
-    }
-    case Kind::kDelete:
-      return {decode_delete(in)};
-    case Kind::kTxn:
-    case Kind::kTxnInOrder:
-      if (depth < kTxnDepthMax) return {decode_txn(in, depth + 1, kind == Kind::kTxnInOrder)};
-      break;
-    case Kind::kData:
-      return {decode_data(in)};
-    case Kind::kEmpty:
-      return {};
-    default:
-      break;  // not within a transaction
-  }
-  in.reject();
-  return {};
+void fields(auto io, Like<LeaseExpiry> auto& expiry) {
+  io.varint(expiry.term);
+  io.signed_varint(expiry.id);
+  io.varint(expiry.generation);
 }
 
-std::vector<RequestOp> decode_ops(Reader& in, std::size_t depth, std::size_t most) {
-  const std::uint64_t count = in.varint();
-  std::vector<RequestOp> ops;
-  if (!in.plausible(count) || count > most) {
-    in.reject();
-    return ops;
-  }
-  ops.reserve(count);
-  while (in.ok() && ops.size() < count) ops.push_back(decode_op(in, depth));
-  return ops;
+void fields(auto io, Like<AlarmRequest> auto& alarm) {
+  io.enumeration(alarm.action, AlarmRequest::Action::kClear);
+  io.require(alarm.action != AlarmRequest::Action::kList);
+  io.u64(alarm.member);
+  io.enumeration(alarm.type, AlarmType::kCorrupt);
+  io.flags(alarm.by_itself);
 }
 
-TxnRequest decode_txn(Reader& in, std::size_t depth, bool in_order) {
-  TxnRequest txn;
-  txn.in_order = in_order;
-  const std::size_t most = in_order ? kTxnOpsMaxInOrder : kTxnOpsMax;
-  const std::uint64_t compares = in.varint();
-  if (!in.plausible(compares, 6) || compares > most) {
-    in.reject();
-    return txn;
-  }
-  txn.compare.reserve(compares);
-  while (in.ok() && txn.compare.size() < compares) txn.compare.push_back(decode_compare(in));
-  txn.success = decode_ops(in, depth, most);
-  txn.failure = decode_ops(in, depth, most);
-  return txn;
+void fields(auto io, Like<MemberChangeRequest> auto& change) {
+  io.enumeration(change.action, MemberChangeRequest::Action::kPromote);
+  io.u64(change.member);
+  io.bytes(change.peer);
+  io.flags(change.learner, change.witness, change.confirmed);
+  io.require(change.member && change.peer.size() <= kPeerAddressMax);
 }
 
-LeaseGrantRequest decode_grant(Reader& in) {
-  LeaseGrantRequest grant;
-  grant.id = read_signed(in);
-  grant.ttl = read_signed(in);
-  if (grant.id == 0 || grant.ttl < kLeaseTtlMin || grant.ttl > kLeaseTtlMax) in.reject();
-  return grant;
-}
-
-LeaseTime decode_time(Reader& in) {
-  const std::uint64_t time = in.varint();
-  if (time > static_cast<std::uint64_t>(kLeaseTimeMax)) in.reject();
-  return {static_cast<Micros>(time)};
-}
-
-WallTime decode_wall_time(Reader& in) {
-  const std::uint64_t earliest = in.varint();
-  const std::uint64_t latest = in.varint();
-  if (std::max(earliest, latest) > static_cast<std::uint64_t>(kWallTimeMax)) in.reject();
-  return {static_cast<Micros>(earliest), static_cast<Micros>(latest)};
-}
-
-LeaseExpiry decode_expiry(Reader& in) {
-  LeaseExpiry expiry;
-  expiry.term = {in.varint()};
-  expiry.id = read_signed(in);
-  expiry.generation = in.varint();
-  return expiry;
-}
-
-void encode(std::string& out, const AlarmRequest& alarm) {
-  put_u8(out, static_cast<std::uint8_t>(alarm.action));
-  put_u64(out, alarm.member.value);
-  put_u8(out, static_cast<std::uint8_t>(alarm.type));
-  put_u8(out, alarm.by_itself);
-}
-AlarmRequest decode_alarm(Reader& in) {
-  AlarmRequest alarm;
-  alarm.action = read_enum(in, AlarmRequest::Action::kClear);
-  if (alarm.action == AlarmRequest::Action::kList) in.reject();
-  alarm.member = {in.u64()};
-  alarm.type = read_enum(in, AlarmType::kCorrupt);
-  alarm.by_itself = read_flags(in, 1) != 0;
-  return alarm;
-}
-
-void encode(std::string& out, const MemberChangeRequest& change) {
-  put_u8(out, static_cast<std::uint8_t>(change.action));
-  put_u64(out, change.member.value);
-  put_bytes(out, change.peer);
-  put_u8(out,
-         static_cast<std::uint8_t>(change.learner | change.witness << 1 | change.confirmed << 2));
-}
-MemberChangeRequest decode_change(Reader& in) {
-  MemberChangeRequest change;
-  change.action = read_enum(in, MemberChangeRequest::Action::kPromote);
-  change.member = {in.u64()};
-  change.peer = in.bytes();
-  const std::uint8_t flags = read_flags(in, 7);
-  change.learner = (flags & 1) != 0;
-  change.witness = (flags & 2) != 0;
-  change.confirmed = (flags & 4) != 0;
-  if (!change.member || change.peer.size() > kPeerAddressMax) in.reject();
-  return change;
-}
-
-void encode(std::string& out, const AuthRequest& auth) {
-  put_u8(out, static_cast<std::uint8_t>(auth.action));
-  put_bytes(out, auth.user);
-  put_bytes(out, auth.role);
-  put_bytes(out, auth.secret);
-  put_u8(out, static_cast<std::uint8_t>(auth.permission.kind));
-  put_range(out, auth.permission.range);
-}
-AuthRequest decode_auth(Reader& in) {
-  AuthRequest auth;
-  auth.action = read_enum(in, AuthRequest::Action::kRevokePermission);
-  auth.user = in.bytes();
-  auth.role = in.bytes();
-  auth.secret = in.bytes();
-  auth.permission.kind = read_enum(in, Permission::Kind::kReadWrite);
-  auth.permission.range = read_range(in);
-  return auth;
+void fields(auto io, Like<AuthRequest> auto& auth) {
+  io.enumeration(auth.action, AuthRequest::Action::kRevokePermission);
+  io.bytes(auth.user);
+  io.bytes(auth.role);
+  io.bytes(auth.secret);
+  io.enumeration(auth.permission.kind, Permission::Kind::kReadWrite);
+  fields(io, auth.permission.range);
 }
 
 // Of the two ways to name it the other is empty.
-void encode(std::string& out, const OutcomeRequest& outcome) {
-  put_u64(out, outcome.id.actor.node.value);
-  put_varint(out, outcome.id.actor.incarnation);
-  put_varint(out, outcome.id.sequence.value);
-  put_bytes(out, outcome.of_request);
-}
-Incarnation read_incarnation(Reader& in) {
-  const std::uint64_t incarnation = in.varint();
-  if (incarnation > UINT32_MAX) in.reject();
-  return static_cast<Incarnation>(incarnation);
-}
-OutcomeRequest decode_outcome(Reader& in) {
-  OutcomeRequest outcome;
-  outcome.id.actor.node = {in.u64()};
-  outcome.id.actor.incarnation = read_incarnation(in);
-  outcome.id.sequence = {in.varint()};
-  outcome.of_request = in.bytes();
-  if (bool(outcome.id) != outcome.of_request.empty()) in.reject();
-  return outcome;
+void fields(auto io, Like<OutcomeRequest> auto& outcome) {
+  write_id_fields(io, outcome.id, UINT32_MAX);
+  io.bytes(outcome.of_request);
+  io.require(bool(outcome.id) == outcome.of_request.empty());
 }
 
-void encode(std::string& out, const CompactRequest& compact) { put_signed(out, compact.revision); }
-void encode(std::string& out, const LeaseGrantRequest& grant) {
-  put_signed(out, grant.id);
-  put_signed(out, grant.ttl);
-}
-void encode(std::string& out, const LeaseRevokeRequest& revoke) { put_signed(out, revoke.id); }
-void encode(std::string& out, const LeaseKeepAliveRequest& keep) { put_signed(out, keep.id); }
-void encode(std::string& out, const KeyspaceRequest& keyspace) { put_change(out, keyspace); }
-void encode(std::string& out, const KeyspaceStep& step) { put_step(out, step); }
+void fields(auto, Like<std::monostate> auto&) {}
+void fields(auto io, Like<CompactRequest> auto& compact) { io.signed_varint(compact.revision); }
+void fields(auto io, Like<LeaseTime> auto& time) { io.varint(time.time, kLeaseTimeMax); }
+void fields(auto io, Like<KeyspaceRequest> auto& keyspace) { change_fields(io, keyspace); }
+void fields(auto io, Like<KeyspaceStep> auto& step) { step_fields(io, step); }
 
-template <class T>
-T decode_number(Reader& in) {
-  return T{read_signed(in)};
-}
-
-// The stored kind and the decoder of each type of CommandBody. A type without them does not
-// compile.
-template <class T>
-struct Codec {
-  Kind kind;
-  T (*decode)(Reader&);
+constexpr auto kAsCompare = [](auto io, auto& compare) {
+  io.enumeration(compare.result, CompareResult::kNotEqual);
+  io.enumeration(compare.target, CompareTarget::kLease);
+  fields(io, compare.range);
+  io.signed_varint(compare.number);
+  io.bytes(compare.value);
 };
-constexpr std::tuple kCodecs{
-    Codec{Kind::kPut, decode_put},
-    Codec{Kind::kDelete, decode_delete},
-    Codec{Kind::kTxn, +[](Reader& in) { return decode_txn(in, 1, false); }},
-    Codec{Kind::kCompact, decode_number<CompactRequest>},
-    Codec{Kind::kLeaseGrant, decode_grant},
-    Codec{Kind::kLeaseRevoke, decode_number<LeaseRevokeRequest>},
-    Codec{Kind::kLeaseKeepAlive, decode_number<LeaseKeepAliveRequest>},
-    Codec{Kind::kLeaseTime, decode_time},
-    Codec{Kind::kLeaseExpiry, decode_expiry},
-    Codec{Kind::kAlarm, decode_alarm},
-    Codec{Kind::kMemberChange, decode_change},
-    Codec{Kind::kAuth, decode_auth},
-    Codec{Kind::kOutcome, decode_outcome},
-    Codec{Kind::kKeyspace, read_change},
-    Codec{Kind::kKeyspaceStep, read_step},
-    Codec{Kind::kWallTime, decode_wall_time},
-};
+
+// The kind and the fields. `depth` is the number of transactions around the operation.
+void operation_fields(FieldWriter io, const RequestOp& op, std::size_t depth);
+void operation_fields(FieldReader io, RequestOp& op, std::size_t depth);
+
+// The kind determines `in_order`.
+void fields(auto io, Like<TxnRequest> auto& txn, std::size_t depth = 1) {
+  const std::size_t most = txn.in_order ? kTxnOpsMaxInOrder : kTxnOpsMax;
+  const auto operation = [depth](auto stream, auto& op) { operation_fields(stream, op, depth); };
+  io.list(txn.compare, kAsCompare, most);
+  io.list(txn.success, operation, most);
+  io.list(txn.failure, operation, most);
+}
+
 template <class T>
-constexpr Codec<T> kCodec = std::get<Codec<T>>(kCodecs);
+void write_body(FieldWriter io, const T& body) {
+  Kind kind = kKindOf<T>;
+  if constexpr (std::same_as<T, TxnRequest>) kind = body.in_order ? Kind::kTxnInOrder : kind;
+  io.u8(kind);
+  fields(io, body);
+}
+
+// Rejects a kind that `body` cannot hold.
+template <class... Types>
+void read_body(FieldReader io, Kind kind, std::variant<Types...>& body, std::size_t depth) {
+  if (kind == Kind::kTxn || kind == Kind::kTxnInOrder) {
+    if (depth >= kTxnDepthMax) return io.require(false);
+    TxnRequest& txn = body.template emplace<TxnRequest>();
+    txn.in_order = kind == Kind::kTxnInOrder;
+    return fields(io, txn, depth + 1);
+  }
+  io.require(
+      ((kind == kKindOf<Types> && (fields(io, body.template emplace<Types>()), true)) || ...));
+}
+
+void operation_fields(FieldWriter io, const RequestOp& op, std::size_t /*depth*/) {
+  std::visit([io](const auto& body) { write_body(io, body); }, op.op);
+}
+
+void operation_fields(FieldReader io, RequestOp& op, std::size_t depth) {
+  Kind kind = Kind::kEmpty;
+  io.u8(kind);
+  read_body(io, kind, op.op, depth);
+}
 
 template <class T, class... Types>
-void encode_body(std::string& out, const T& body, std::type_identity<std::variant<Types...>>) {
-  constexpr bool kLogged = OneOf<T, Types...>;
+void write_request(FieldWriter io, const T& body, std::type_identity<std::variant<Types...>>) {
+  constexpr bool kLogged = OneOf<T, PutRequest, Types...>;
   CAPSTAN_ASSERT(kLogged);
-  if constexpr (kLogged) {
-    if (!std::same_as<T, TxnRequest>) put_kind(out, kCodec<T>.kind);
-    encode(out, body);
+  if constexpr (kLogged) write_body(io, body);
+}
+
+void head_fields(auto io, auto& id, auto& request_id, auto& who, auto& knows) {
+  unsigned format = who ? kFormatWithWho : kCommandFormat;
+  if (knows > Epoch{1}) format += kFormatsWithEpoch;
+  io.u8(format, kFormatWithWho + kFormatsWithEpoch);
+  io.require(format >= kCommandFormat);
+  write_id_fields(io, id, UINT32_MAX);
+  io.bytes(request_id);
+  if (format == kFormatWithWho || format == kFormatWithWho + kFormatsWithEpoch) {
+    auto& principal = io.content(who);
+    io.bytes(principal.name);
+    io.varint(principal.since);
   }
-}
-
-// False if `kind` is unknown.
-template <class... Types>
-bool decode_body(Reader& in, Kind kind, std::variant<Types...>& body) {
-  return ((kind == kCodec<Types>.kind && (body = kCodec<Types>.decode(in), true)) || ...);
-}
-
-void put_head(std::string& out, const WriteId& id, ByteView request_id,
-              const std::optional<Principal>& who, Epoch knows = {1}) {
-  const std::uint8_t format = who ? kFormatWithWho : kCommandFormat;
-  const bool epochs = knows > Epoch{1};
-  put_u8(out, epochs ? format + kFormatsWithEpoch : format);
-  put_u64(out, id.actor.node.value);
-  put_varint(out, id.actor.incarnation);
-  put_varint(out, id.sequence.value);
-  put_bytes(out, request_id);
-  if (who) {
-    put_bytes(out, who->name);
-    put_varint(out, who->since);
-  }
-  if (epochs) put_varint(out, knows.value);
-}
-
-WriteId read_id(Reader& in, std::uint8_t format) {
-  WriteId id;
-  if (format < kCommandFormat || format > kFormatWithWho + kFormatsWithEpoch) in.reject();
-  id.actor.node = {in.u64()};
-  id.actor.incarnation = read_incarnation(in);
-  id.sequence = {in.varint()};
-  return id;
+  if (format > kFormatsWithEpoch) io.varint(knows);
 }
 
 Kind read_command_head(Reader& in, Command& command) {
-  const std::uint8_t format = in.u8();
-  command.id = read_id(in, format);
-  command.request_id = in.bytes();
-  const bool epochs = format > kFormatsWithEpoch;
-  if (format - (epochs ? kFormatsWithEpoch : 0) == kFormatWithWho) {
-    Principal& who = command.who.emplace();
-    who.name = in.bytes();
-    who.since = in.varint();
-  }
-  if (epochs) command.knows = {in.varint()};
+  head_fields(Fields(in), command.id, command.request_id, command.who, command.knows);
   const std::uint8_t kind = in.u8();
   if (kind == kWithStandardLimits) command.limits = kStandardLimits;
   if (kind == kWithOwnLimits) command.limits = RequestLimits{in.varint(), in.varint(), in.varint()};
@@ -459,6 +259,15 @@ void put_limits(std::string& out, const RequestLimits& limits) {
   put_varint(out, limits.write_bytes);
 }
 
+// A command of the leader, without an ID or a user.
+std::string encode_leader_command(const auto& body) {
+  std::string out;
+  const Command head{};
+  head_fields(Fields(out), head.id, head.request_id, head.who, head.knows);
+  write_body(Fields(out), body);
+  return out;
+}
+
 }  // namespace
 
 PutView view_of(const PutRequest& put) {
@@ -471,51 +280,22 @@ std::string encode_command(const WriteId& id, ByteView request_id, const Request
   std::string out;
   const auto* put = std::get_if<PutRequest>(&body);
   if (put != nullptr) out.reserve(48 + request_id.size() + put->key.size() + put->value.size());
-  put_head(out, id, request_id, who, knows);
+  head_fields(Fields(out), id, request_id, who, knows);
   if (limits) put_limits(out, *limits);
   constexpr std::type_identity<CommandBody> kCommands;
-  std::visit(Overloaded{[&](const PutRequest& r) { encode_body(out, view_of(r), kCommands); },
-                        [&](const auto& r) { encode_body(out, r, kCommands); }},
-             body);
+  std::visit([&](const auto& request) { write_request(Fields(out), request, kCommands); }, body);
   return out;
 }
 
-std::string encode_command(const LeaseTime& time) {
-  std::string out;
-  put_head(out, {}, {}, {});
-  put_kind(out, Kind::kLeaseTime);
-  put_varint(out, static_cast<std::uint64_t>(time.time));
-  return out;
-}
-
-std::string encode_command(const WallTime& time) {
-  std::string out;
-  put_head(out, {}, {}, {});
-  put_kind(out, Kind::kWallTime);
-  put_varint(out, static_cast<std::uint64_t>(time.earliest));
-  put_varint(out, static_cast<std::uint64_t>(time.latest));
-  return out;
-}
-
-std::string encode_command(const LeaseExpiry& expiry) {
-  std::string out;
-  put_head(out, {}, {}, {});
-  put_kind(out, Kind::kLeaseExpiry);
-  put_varint(out, expiry.term.value);
-  put_signed(out, expiry.id);
-  put_varint(out, expiry.generation);
-  return out;
-}
+std::string encode_command(const LeaseTime& time) { return encode_leader_command(time); }
+std::string encode_command(const WallTime& time) { return encode_leader_command(time); }
+std::string encode_command(const LeaseExpiry& expiry) { return encode_leader_command(expiry); }
 
 std::optional<Command> decode_command(ByteView bytes) {
   Reader in(bytes);
   Command command;
   const Kind kind = read_command_head(in, command);
-  if (kind == Kind::kTxnInOrder) {
-    command.body = decode_txn(in, 1, true);
-  } else if (!decode_body(in, kind, command.body)) {
-    in.reject();
-  }
+  read_body(Fields(in), kind, command.body, 0);
   if (!in.done()) return std::nullopt;
   return command;
 }

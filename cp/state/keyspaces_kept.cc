@@ -8,6 +8,7 @@
 #include "core/api/key_range.h"
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "core/util/fields.h"
 #include "core/util/hash.h"
 #include "core/util/limits.h"
 #include "cp/state/keyspace_parts.h"
@@ -19,6 +20,12 @@ namespace {
 // The second only where it is needed: members of older versions do not know it.
 constexpr std::uint8_t kKeyspacesFormat = 1, kWholeFormat = 2;
 constexpr ByteView kKeyspacesKey = "cp/keyspaces";
+
+constexpr auto kAsCarried = [](auto io, auto& carried) {
+  actor_fields(io, carried.by);
+  io.varint(carried.batches);
+  io.varint(carried.rows);
+};
 
 std::string certificates_of(const std::string& prefix) {
   std::string name = "cp/certificate/";
@@ -45,16 +52,12 @@ void Keyspaces::load() {
   const std::uint8_t format = in.u8();
   CAPSTAN_ASSERT(format == kKeyspacesFormat || format == kWholeFormat);
   last_ = {in.varint()};
-  for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
-    Carried& carried = carried_[{in.varint()}];
-    carried.by.node = {in.u64()};
-    carried.by.incarnation = static_cast<Incarnation>(in.varint());
-    carried.batches = in.varint();
-    carried.rows = in.varint();
-  }
+  Fields(in).map(carried_, kAsVarint, kAsCarried);
   orphans_.decode(in);
   for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
-    rules_.set(read_rule(in, format == kWholeFormat));
+    KeyspaceRule rule;
+    rule_fields(Fields(in), rule, format == kWholeFormat);
+    rules_.set(std::move(rule));
   }
   CAPSTAN_ASSERT(in.done());
   digest_ = xxh3(*row, 0);
@@ -65,19 +68,12 @@ void Keyspaces::store() {
   std::string row;
   put_u8(row, whole ? kWholeFormat : kKeyspacesFormat);
   put_varint(row, last_.value);
-  put_varint(row, carried_.size());
-  for (const auto& [attempt, carried] : carried_) {
-    put_varint(row, attempt.value);
-    put_u64(row, carried.by.node.value);
-    put_varint(row, carried.by.incarnation);
-    put_varint(row, carried.batches);
-    put_varint(row, carried.rows);
-  }
+  Fields(row).map(carried_, kAsVarint, kAsCarried);
   orphans_.encode(row);
   put_varint(row, rules_.all().size() - 1);
   for (const KeyspaceRule& rule : rules_.all()) {
     // The cluster's own is what its nodes were started with.
-    if (!rule.prefix.empty()) put_rule(row, rule, whole);
+    if (!rule.prefix.empty()) rule_fields(Fields(row), rule, whole);
   }
   digest_ = xxh3(row, 0);
   ++version_;
@@ -102,7 +98,7 @@ void Keyspaces::keep_certificate(const KeyspaceRule& over) {
   if (!over.proof.from) return;
   std::string name = certificates_of(over.prefix), row;
   put_u64_be(name, over.epoch.value);
-  put_rule(row, over, true);
+  rule_fields(Fields(row), over, true);
   table_.put(Space::kMeta, name, row);
   forget_certificates(over.prefix, kCertificatesMax - 1);  // the last is with the rule
 }
@@ -122,7 +118,7 @@ std::vector<KeyspaceRule> Keyspaces::certificates(const std::string& prefix) con
   std::vector<KeyspaceRule> all;
   table_.scan(Space::kMeta, from, end_of_prefix(from), [&](ByteView, ByteView row) {
     Reader in(row);
-    all.push_back(read_rule(in, true));
+    rule_fields(Fields(in), all.emplace_back(), true);
     return true;
   });
   const KeyspaceRule* now = rules_.find(prefix);

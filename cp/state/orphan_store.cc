@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/util/coding.h"
+#include "core/util/fields.h"
 #include "core/util/limits.h"
 #include "cp/raft/mutants.h"
 #include "cp/state/keyspace_parts.h"
@@ -144,7 +145,7 @@ void OrphanStore::put(const KeyspaceRule& rule, const Orphan& orphan, bool manua
   Counters& state = counters_[ended(rule)];
   std::string row;
   put_u8(row, !orphan.name.empty() && mvcc_.get(orphan.name));  // no name: it was removed
-  put_orphan(row, orphan);
+  orphan_fields(Fields(row), orphan);
   table_.put(Space::kMeta, orphan_name(rule, manual, state.next++), row);
   ++state.orphans;
 }
@@ -157,7 +158,7 @@ std::vector<Orphan> OrphanStore::list(const KeyspaceRule& rule,
   each_orphan(rule, [&](ByteView name, ByteView row) {
     if (action == Action::kMergeOrphans && is_manual(name)) return false;
     Reader in(row.substr(1));
-    orphans.push_back(read_orphan(in));
+    orphan_fields(Fields(in), orphans.emplace_back());
     bytes += row.size();
     return action == Action::kOrphans && bytes < kListedBytes;
   });
@@ -219,7 +220,8 @@ std::optional<Refusal> OrphanStore::resolve(const KeyspaceRules& rules, const Ke
     if (merges && is_manual(name)) return false;
     Reader in(row);
     const bool was_there = in.u8() != 0;
-    some.push_back({std::string(name), was_there, read_orphan(in)});
+    some.push_back({std::string(name), was_there, {}});
+    orphan_fields(Fields(in), some.back().orphan);
     bytes += row.size();
     return some.size() < kMergedAtOnce && bytes < kMergedBytes;
   });

@@ -6,6 +6,7 @@
 
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "core/util/fields.h"
 #include "core/util/hash.h"
 
 namespace capstan::cp {
@@ -66,9 +67,7 @@ void Outcomes::load() {
     Reader in(row);
     const std::uint8_t format = in.u8();
     WriteId id;
-    id.actor.node = {in.u64()};
-    id.actor.incarnation = static_cast<Incarnation>(in.varint());
-    id.sequence = {in.varint()};
+    write_id_fields(Fields(in), id);
     settled_in_order_[name.u64_be()] = id;
     settled_.insert(id);
     CAPSTAN_ASSERT(in.done() && name.done() && format == kOutcomesFormat);
@@ -158,9 +157,7 @@ void Outcomes::settle(const WriteId& id) {
   settled_in_order_[number] = id;
   std::string row;
   put_u8(row, kOutcomesFormat);
-  put_u64(row, id.actor.node.value);
-  put_varint(row, id.actor.incarnation);
-  put_varint(row, id.sequence.value);
+  write_id_fields(Fields(row), id);
   table_.put(Space::kMeta, settled_key(number), row);
   if (settled_in_order_.size() <= kSettledMax) return;
   const auto oldest = settled_in_order_.begin();
