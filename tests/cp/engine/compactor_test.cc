@@ -39,7 +39,7 @@ RangeRequest at_revision(std::int64_t revision) {
 TEST_CASE("engine: a compaction asked of a follower frees space on every member by itself") {
   CpCluster cluster(3);
   const int follower = with_history(cluster) % 3 + 1;
-  const Reply reply = cluster.wait(cluster.submit(follower, CompactRequest{.revision = 9}));
+  const Reply reply = cluster.ask(follower, CompactRequest{.revision = 9});
   CHECK(reply.outcome == Outcome::kOk);
   CHECK(reply.header.revision == Revision{11});
   CHECK(cluster.run_until([&] {
@@ -48,25 +48,23 @@ TEST_CASE("engine: a compaction asked of a follower frees space on every member 
     return all;
   }));
   for (int n = 1; n <= 3; ++n) {
-    CHECK(cluster.wait(cluster.submit(n, at_revision(8))).reason == Reason::kCompacted);
-    CHECK(cluster.wait(cluster.submit(n, at_revision(9))).outcome == Outcome::kOk);
+    CHECK(cluster.ask(n, at_revision(8)).reason == Reason::kCompacted);
+    CHECK(cluster.ask(n, at_revision(9)).outcome == Outcome::kOk);
   }
-  const Reply again = cluster.wait(cluster.submit(follower, CompactRequest{.revision = 9}));
+  const Reply again = cluster.ask(follower, CompactRequest{.revision = 9});
   CHECK(again.outcome == Outcome::kFailed);
   CHECK(again.reason == Reason::kCompacted);
-  CHECK(cluster.wait(cluster.submit(follower, CompactRequest{.revision = 99})).reason ==
-        Reason::kFutureRevision);
+  CHECK(cluster.ask(follower, CompactRequest{.revision = 99}).reason == Reason::kFutureRevision);
 }
 
 TEST_CASE("engine: a sweep goes on by itself, slice by slice, also over a restart") {
   CpCluster cluster({.members = 1, .sweep_changes = 10});
   with_history(cluster);
   for (int i = 0; i < 400; ++i) cluster.put_now(1, "k", "more");
-  REQUIRE(cluster.wait(cluster.submit(1, CompactRequest{.revision = 400})).outcome == Outcome::kOk);
+  REQUIRE(cluster.ask(1, CompactRequest{.revision = 400}).outcome == Outcome::kOk);
   REQUIRE(cluster.run_until([&] { return cluster.disk(1).amendments == 20; }));
   CHECK(changes_in_base(cluster, 1) > 200);
-  cluster.crash(1);
-  cluster.start(1);
+  cluster.restart(1);
   REQUIRE(cluster.run_until([&] { return changes_kept(cluster.engine(1)) == 12; }));
   CHECK(changes_in_base(cluster, 1) == 12);
   CHECK(cluster.disk(1).amendments < 25);  // of the new life: it did not begin anew
@@ -79,7 +77,7 @@ TEST_CASE("engine: a physical compaction is answered when the base has let go") 
   const auto reply = cluster.submit(leader, CompactRequest{.revision = 11, .physical = true});
   cluster.run(600);  // longer than a write may take
   CHECK(!reply->has_value());
-  CHECK(cluster.wait(cluster.submit(leader, at_revision(10))).reason == Reason::kCompacted);
+  CHECK(cluster.ask(leader, at_revision(10)).reason == Reason::kCompacted);
   cluster.disk(leader).checkpoints_held = false;
   CHECK(cluster.wait(reply).outcome == Outcome::kOk);
   CHECK(changes_in_base(cluster, leader) == 1);
@@ -108,17 +106,15 @@ TEST_CASE("engine: a full disk takes compactions and deletes, at a follower and 
   CpCluster cluster(3);
   const int leader = with_history(cluster);
   for (int n = 1; n <= 3; ++n) cluster.disk(n).space = false;
-  CHECK(cluster.wait(cluster.submit(leader, CompactRequest{.revision = 5})).outcome ==
-        Outcome::kOk);
-  CHECK(cluster.wait(cluster.submit(leader % 3 + 1, CompactRequest{.revision = 6})).outcome ==
-        Outcome::kOk);
+  CHECK(cluster.ask(leader, CompactRequest{.revision = 5}).outcome == Outcome::kOk);
+  CHECK(cluster.ask(leader % 3 + 1, CompactRequest{.revision = 6}).outcome == Outcome::kOk);
   TxnRequest erase;
   erase.success = {{DeleteRangeRequest{.range = {"k", ""}}}};
-  CHECK(cluster.wait(cluster.submit(leader, erase)).outcome == Outcome::kOk);
-  CHECK(cluster.wait(cluster.submit(leader % 3 + 1, erase)).outcome == Outcome::kOk);
+  CHECK(cluster.ask(leader, erase).outcome == Outcome::kOk);
+  CHECK(cluster.ask(leader % 3 + 1, erase).outcome == Outcome::kOk);
   TxnRequest put = erase;
   put.failure = {{PutRequest{.key = "k", .value = "v"}}};
-  CHECK(cluster.wait(cluster.submit(leader, put)).reason == Reason::kNoSpace);
+  CHECK(cluster.ask(leader, put).reason == Reason::kNoSpace);
 }
 
 TEST_CASE("engine: a watch that keeps up is not canceled; one that does not, after a second") {
@@ -132,7 +128,7 @@ TEST_CASE("engine: a watch that keeps up is not canceled; one that does not, aft
   };
   const auto prompt = open();
   const auto slow = open();
-  REQUIRE(cluster.wait(cluster.submit(1, CompactRequest{.revision = 11})).outcome == Outcome::kOk);
+  REQUIRE(cluster.ask(1, CompactRequest{.revision = 11}).outcome == Outcome::kOk);
   cluster.run(50);
   const auto events = prompt->next();
   REQUIRE(events);
@@ -156,7 +152,7 @@ TEST_CASE("engine: history is compacted by rule, also under the next leader") {
   leader = cluster.elect();
   for (int i = 0; i < 10; ++i) cluster.put_now(leader, "k", "later");
   CHECK(cluster.run_until([&] { return compacted(leader) == 16; }));
-  CHECK(cluster.wait(cluster.submit(leader, at_revision(16))).outcome == Outcome::kOk);
+  CHECK(cluster.ask(leader, at_revision(16)).outcome == Outcome::kOk);
 }
 
 TEST_CASE_FIXTURE(test::FollowerRig, "compactor: no sweep begins before the checkpoint") {

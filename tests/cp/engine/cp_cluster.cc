@@ -46,6 +46,28 @@ void CpCluster::add_machine(int n) {
   wipe(n);
 }
 
+void CpCluster::join(int n) {
+  add_machine(n);
+  start(n);
+}
+
+void CpCluster::restart(int n) {
+  crash(n);
+  start(n);
+}
+
+void CpCluster::restart_all() {
+  for (const auto& [n, node] : nodes_) crash(n);
+  for (const auto& [n, node] : nodes_) start(n);
+}
+
+StatusResult CpCluster::status(int n) {
+  StatusResult status;
+  for (int peer = 1; peer <= options_.members; ++peer) status.peers.emplace_back().id = id(peer);
+  engine(n).describe(status);
+  return status;
+}
+
 void CpCluster::wipe(int n) {
   Node& node = *nodes_.at(n);
   REQUIRE(node.engine == nullptr);
@@ -212,9 +234,8 @@ int CpCluster::elect() {
 
 void CpCluster::cut(std::set<int> side) { side_ = std::move(side); }
 
-std::shared_ptr<std::optional<Reply>> CpCluster::submit(int n, RequestBody body,
-                                                        std::string request_id, Micros timeout,
-                                                        Caller caller) {
+PendingReply CpCluster::submit(int n, RequestBody body, std::string request_id, Micros timeout,
+                               Caller caller) {
   Request request;
   request.body = std::move(body);
   request.request_id = std::move(request_id);
@@ -223,7 +244,7 @@ std::shared_ptr<std::optional<Reply>> CpCluster::submit(int n, RequestBody body,
   return submit(n, std::move(request));
 }
 
-std::shared_ptr<std::optional<Reply>> CpCluster::submit(int n, Request request) {
+PendingReply CpCluster::submit(int n, Request request) {
   auto place = std::make_shared<std::optional<Reply>>();
   auto shared = std::make_shared<Request>(std::move(request));
   nodes_.at(n)->calls.push_back([shared, place](cp::Engine& e) {
@@ -235,23 +256,25 @@ std::shared_ptr<std::optional<Reply>> CpCluster::submit(int n, Request request) 
   return place;
 }
 
-std::shared_ptr<std::optional<Reply>> CpCluster::put(int n, std::string key, std::string value) {
-  PutRequest put;
-  put.key = std::move(key);
-  put.value = std::move(value);
-  return submit(n, std::move(put));
+PendingReply CpCluster::put(int n, std::string key, std::string value) {
+  return submit(n, PutRequest{std::move(key), std::move(value)});
 }
 
-std::shared_ptr<std::optional<Reply>> CpCluster::get(int n, std::string key, bool serializable) {
-  RangeRequest range;
-  range.range.key = std::move(key);
-  range.serializable = serializable;
-  return submit(n, std::move(range));
+PendingReply CpCluster::get(int n, std::string key, bool serializable) {
+  return submit(n, RangeRequest{.range = {std::move(key), ""}, .serializable = serializable});
 }
 
-Reply CpCluster::wait(const std::shared_ptr<std::optional<Reply>>& reply) {
+Reply CpCluster::wait(const PendingReply& reply) {
   REQUIRE(run_until([&] { return reply->has_value(); }));
   return **reply;
+}
+
+Reply CpCluster::ask(int n, RequestBody body, Caller caller) {
+  return wait(submit(n, std::move(body), {}, 0, std::move(caller)));
+}
+
+void CpCluster::put_keys(int n, int count, const std::string& value) {
+  for (int i = 0; i < count; ++i) put_now(n, "k" + std::to_string(i), value);
 }
 
 Reply CpCluster::put_now(int n, std::string key, std::string value) {

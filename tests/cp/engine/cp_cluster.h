@@ -13,6 +13,7 @@
 #include <set>
 #include <string>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "core/storage/memory_base.h"
@@ -22,6 +23,8 @@
 namespace capstan::test {
 
 using CpDisk = sim::FakeDisk;
+// Filled in when the reply comes.
+using PendingReply = std::shared_ptr<std::optional<Reply>>;
 
 class CpCluster {
  public:
@@ -48,6 +51,9 @@ class CpCluster {
   CpDisk& disk(int n);
   const MemoryBase& base(int n) const;
   bool up(int n) const;
+  // True if member `n` is neither fresh nor impaired.
+  bool is_normal(int n) { return engine(n).raft().standing() == cp::Standing::kNormal; }
+  StatusResult status(int n);
 
   // Lets `ticks` of 10 ms pass, every message and disk write carried out within each.
   void run(int ticks = 1);
@@ -65,8 +71,10 @@ class CpCluster {
   void heal() { side_.clear(), pair_ = {}; }
   void crash(int n);  // loses what is not durable; the others see connections break
   void start(int n);
-  // A machine beyond the first members, which starts as one that joins them.
-  void add_machine(int n);
+  void restart(int n);
+  void restart_all();
+  // Starts a machine beyond the first members, which joins them.
+  void join(int n);
   void wipe(int n);  // while down: a new disk, with a new node id
   // While down: one row of its base becomes another.
   void change_base(int n, Space space, const std::string& key,
@@ -76,15 +84,18 @@ class CpCluster {
   std::function<void()> copy_disk(int n);
 
   // Submits and returns the place the reply will be put.
-  std::shared_ptr<std::optional<Reply>> submit(int n, Request request);
-  std::shared_ptr<std::optional<Reply>> submit(int n, RequestBody body, std::string request_id = {},
-                                               Micros timeout = 0, Caller caller = {});
-  std::shared_ptr<std::optional<Reply>> put(int n, std::string key, std::string value);
-  std::shared_ptr<std::optional<Reply>> get(int n, std::string key, bool serializable = false);
+  PendingReply submit(int n, Request request);
+  PendingReply submit(int n, RequestBody body, std::string request_id = {}, Micros timeout = 0,
+                      Caller caller = {});
+  PendingReply put(int n, std::string key, std::string value);
+  PendingReply get(int n, std::string key, bool serializable = false);
   // The same, run to the end.
+  Reply ask(int n, RequestBody body, Caller caller = {});
   Reply put_now(int n, std::string key, std::string value);
   Reply get_now(int n, std::string key);
-  Reply wait(const std::shared_ptr<std::optional<Reply>>& reply);
+  // Puts the keys k0, k1, ... one after another.
+  void put_keys(int n, int count, const std::string& value = "v");
+  Reply wait(const PendingReply& reply);
 
   Micros now() const { return now_.monotonic; }
   // Time passes and nobody turns.
@@ -96,6 +107,13 @@ class CpCluster {
   int turns_wanted = 0;  // by any engine
   // Looks at, and may swallow, every message: return false to drop it.
   std::function<bool(int from, int to, const cp::Message&)> filter;
+  // Sets `filter` to drop the messages of one type: those to member `to`, or all if it is 0.
+  template <class Body>
+  void drop(int to = 0) {
+    filter = [to](int, int receiver, const cp::Message& message) {
+      return (to != 0 && receiver != to) || !std::holds_alternative<Body>(message.body);
+    };
+  }
   // Messages held by a test and let go later.
   void inject(int from, int to, cp::Message message);
 
@@ -109,6 +127,7 @@ class CpCluster {
     return side_.contains(a) == side_.contains(b) && pair_ != std::pair{a, b} &&
            pair_ != std::pair{b, a};
   }
+  void add_machine(int n);
   bool turn(Node& node, bool tick);
 
   Options options_;
@@ -126,5 +145,12 @@ std::string value_of(const Reply& reply);
 int follower_of(CpCluster& cluster, int leader, int members = 3);
 // All have applied the same; then their states must be equal, too.
 bool same_state(CpCluster& cluster, int members = 3);
+
+// A fixture: three members that have elected a leader.
+struct Elected {
+  CpCluster cluster{3};
+  const int leader = cluster.elect();
+  const int follower = follower_of(cluster, leader);
+};
 
 }  // namespace capstan::test

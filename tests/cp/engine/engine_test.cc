@@ -12,6 +12,7 @@
 
 using namespace capstan;
 using test::CpCluster;
+using test::Elected;
 using test::follower_of;
 using test::same_state;
 using test::value_of;
@@ -41,11 +42,27 @@ class Traced {
   std::vector<std::string> lines_;
 };
 
+// The one version of "k" that member `n` reads.
+KeyValue key_k_at(CpCluster& cluster, int n) {
+  const auto kvs = std::get<RangeResult>(cluster.get_now(n, "k").body).kvs;
+  REQUIRE(kvs.size() == 1);
+  return kvs[0];
+}
+
+// Records the follower's forwards.
+struct Forwarding : Elected {
+  Forwarding() {
+    cluster.filter = [this](int from, int, const cp::Message& m) {
+      if (from == follower && std::holds_alternative<cp::Forward>(m.body)) copies.push_back(m);
+      return true;
+    };
+  }
+  std::vector<cp::Message> copies;
+};
+
 }  // namespace
 
-TEST_CASE("engine: three fresh members form a cluster, elect and serve") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
+TEST_CASE_FIXTURE(Elected, "engine: three fresh members form a cluster, elect and serve") {
   const Reply put = cluster.put_now(leader, "color", "red");
   CHECK(put.outcome == Outcome::kOk);
   CHECK(put.header.revision == Revision{2});
@@ -72,10 +89,7 @@ TEST_CASE("engine: a cluster of one acknowledges nothing before its disk has it"
   CHECK(cluster.wait(reply).outcome == Outcome::kOk);
 }
 
-TEST_CASE("engine: followers take writes and linearizable reads for the leader") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
-  const int follower = follower_of(cluster, leader);
+TEST_CASE_FIXTURE(Elected, "engine: followers take writes and linearizable reads for the leader") {
   const Reply put = cluster.put_now(follower, "k", "v1");
   CHECK(put.outcome == Outcome::kOk);
   CHECK(put.header.member == CpCluster::id(follower));
@@ -85,10 +99,8 @@ TEST_CASE("engine: followers take writes and linearizable reads for the leader")
   CHECK(value_of(cluster.get_now(follower, "k")) == "v2");
 }
 
-TEST_CASE("engine: a follower is read however long the leader's answers are on their way") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
-  const int follower = follower_of(cluster, leader);
+TEST_CASE_FIXTURE(Elected,
+                  "engine: a follower is read however long the leader's answers are on their way") {
   cluster.put_now(leader, "k", "v");
   std::deque<std::pair<Micros, cp::Message>> late;
   std::size_t arriving = 0;
@@ -110,21 +122,17 @@ TEST_CASE("engine: a follower is read however long the leader's answers are on t
   CHECK(value_of(**reply) == "v");
 }
 
-TEST_CASE("engine: a write is not acknowledged before a majority holds it durably") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
+TEST_CASE_FIXTURE(Elected,
+                  "engine: a write is not acknowledged before a majority holds it durably") {
   for (int n = 1; n <= 3; ++n) cluster.disk(n).held = n != leader;
   const auto reply = cluster.put(leader, "k", "v");
   cluster.run(5);
   CHECK(!reply->has_value());
-  const int follower = follower_of(cluster, leader);
   cluster.disk(follower).held = false;
   CHECK(cluster.wait(reply).outcome == Outcome::kOk);
 }
 
-TEST_CASE("engine: two followers commit without the leader's own disk") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
+TEST_CASE_FIXTURE(Elected, "engine: two followers commit without the leader's own disk") {
   cluster.disk(leader).held = true;
   CHECK(cluster.put_now(leader, "k", "v").outcome == Outcome::kOk);
 }
@@ -175,10 +183,9 @@ TEST_CASE("engine: a leader cut off answers unknown in time, refuses at once, an
   CHECK(cluster.now() - heal_at <= 500 * kMillisecond);
 }
 
-TEST_CASE("engine: a member that reaches a majority but not its leader refuses at once, and why") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
-  const int follower = follower_of(cluster, leader);
+TEST_CASE_FIXTURE(
+    Elected,
+    "engine: a member that reaches a majority but not its leader refuses at once, and why") {
   cluster.cut_pair(leader, follower);
   cluster.run(200);
   CHECK(cluster.leader() == leader);  // the third keeps it
@@ -200,10 +207,7 @@ TEST_CASE("engine: a member that reaches a majority but not its leader refuses a
   CHECK(cluster.put_now(follower, "k", "x").outcome == Outcome::kOk);
 }
 
-TEST_CASE("engine: the majority is not disturbed when a minority comes back") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
-  const int follower = follower_of(cluster, leader);
+TEST_CASE_FIXTURE(Elected, "engine: the majority is not disturbed when a minority comes back") {
   cluster.cut({follower});
   cluster.run(200);
   const Term term = cluster.engine(leader).raft().term();
@@ -214,52 +218,29 @@ TEST_CASE("engine: the majority is not disturbed when a minority comes back") {
   CHECK(cluster.engine(follower).raft().term() == term);
 }
 
-TEST_CASE("engine: a write given to a leader that dies is offered again, once") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
-  const int follower = follower_of(cluster, leader);
+TEST_CASE_FIXTURE(Elected, "engine: a write given to a leader that dies is offered again, once") {
   // The forward never reaches the leader.
-  cluster.filter = [](int, int, const cp::Message& m) {
-    return !std::holds_alternative<cp::Forward>(m.body);
-  };
+  cluster.drop<cp::Forward>();
   const auto reply = cluster.put(follower, "k", "v");
   cluster.settle();
   cluster.filter = nullptr;
   cluster.crash(leader);
   const Reply done = cluster.wait(reply);
   CHECK(done.outcome == Outcome::kOk);
-  const auto kvs = std::get<RangeResult>(cluster.get_now(follower, "k").body).kvs;
-  REQUIRE(kvs.size() == 1);
-  CHECK(kvs[0].version == 1);
+  CHECK(key_k_at(cluster, follower).version == 1);
 }
 
-TEST_CASE("engine: a forward that arrives twice is one write") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
-  const int follower = follower_of(cluster, leader);
-  std::vector<cp::Message> copies;
-  cluster.filter = [&](int from, int, const cp::Message& m) {
-    if (from == follower && std::holds_alternative<cp::Forward>(m.body)) copies.push_back(m);
-    return true;
-  };
+TEST_CASE_FIXTURE(Forwarding, "engine: a forward that arrives twice is one write") {
   CHECK(cluster.put_now(follower, "k", "v").outcome == Outcome::kOk);
   REQUIRE(copies.size() == 1);
   cluster.inject(follower, leader, copies[0]);
   cluster.run(5);
-  const auto kvs = std::get<RangeResult>(cluster.get_now(follower, "k").body).kvs;
-  REQUIRE(kvs.size() == 1);
-  CHECK(kvs[0].version == 1);
+  CHECK(key_k_at(cluster, follower).version == 1);
 }
 
-TEST_CASE("engine: a forward of a disk that was wiped since, arriving again, is still one write") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
-  const int follower = follower_of(cluster, leader);
-  std::vector<cp::Message> copies;
-  cluster.filter = [&](int from, int, const cp::Message& m) {
-    if (from == follower && std::holds_alternative<cp::Forward>(m.body)) copies.push_back(m);
-    return true;
-  };
+TEST_CASE_FIXTURE(
+    Forwarding,
+    "engine: a forward of a disk that was wiped since, arriving again, is still one write") {
   CHECK(cluster.put_now(follower, "k", "old disk").outcome == Outcome::kOk);
   cluster.crash(follower);
   cluster.wipe(follower);
@@ -269,10 +250,9 @@ TEST_CASE("engine: a forward of a disk that was wiped since, arriving again, is 
   REQUIRE(cluster.leader() == leader);
   for (const cp::Message& copy : copies) cluster.inject(follower, leader, copy);
   cluster.run(5);
-  const auto kvs = std::get<RangeResult>(cluster.get_now(leader, "k").body).kvs;
-  REQUIRE(kvs.size() == 1);
-  CHECK(kvs[0].version == 2);
-  CHECK(kvs[0].value == "new disk");
+  const KeyValue kv = key_k_at(cluster, leader);
+  CHECK(kv.version == 2);
+  CHECK(kv.value == "new disk");
 }
 
 TEST_CASE("engine: the leader killed, the next write is acknowledged within 300 ms") {
@@ -288,26 +268,20 @@ TEST_CASE("engine: the leader killed, the next write is acknowledged within 300 
   }
 }
 
-TEST_CASE("engine: everything acknowledged survives the crash of all") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
+TEST_CASE_FIXTURE(Elected, "engine: everything acknowledged survives the crash of all") {
   for (int i = 0; i < 20; ++i) {
     CHECK(cluster.put_now(leader, "k" + std::to_string(i), "v").outcome == Outcome::kOk);
   }
-  for (int n = 1; n <= 3; ++n) cluster.crash(n);
-  for (int n = 1; n <= 3; ++n) cluster.start(n);
+  cluster.restart_all();
   const int next = cluster.elect();
   for (int i = 0; i < 20; ++i) {
     CHECK(value_of(cluster.get_now(next, "k" + std::to_string(i))) == "v");
   }
 }
 
-TEST_CASE("engine: a retry under the same request id applies once and says what was done") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
-  PutRequest put;
-  put.key = "k";
-  put.value = "v";
+TEST_CASE_FIXTURE(Elected,
+                  "engine: a retry under the same request id applies once and says what was done") {
+  const PutRequest put{"k", "v"};
   const Reply first = cluster.wait(cluster.submit(leader, put, "request-1"));
   cluster.put_now(leader, "k", "other");
   const Reply again = cluster.wait(cluster.submit(follower_of(cluster, leader), put, "request-1"));
@@ -327,8 +301,7 @@ TEST_CASE("engine: a checkpoint holds data and position together, and the log is
   CHECK(cluster.disk(leader).checkpoints > 0);
   CHECK(cluster.disk(leader).records() < 80);
   const std::uint64_t digest = cluster.engine(leader).state_digest();
-  for (int n = 1; n <= 3; ++n) cluster.crash(n);
-  for (int n = 1; n <= 3; ++n) cluster.start(n);
+  cluster.restart_all();
   const int next = cluster.elect();
   CHECK(cluster.engine(next).state_digest() == digest);
   CHECK(cluster.engine(next).revision() == Revision{101});
@@ -355,16 +328,14 @@ TEST_CASE("engine: a checkpoint does not run ahead of the member's own log") {
 TEST_CASE("engine: a wiped member follows without a vote until the leader has restored it") {
   CpCluster cluster({.checkpoint_table_bytes = 4096});
   const int leader = cluster.elect();
-  for (int i = 0; i < 50; ++i)
-    cluster.put_now(leader, "k" + std::to_string(i), std::string(100, 'v'));
+  cluster.put_keys(leader, 50, std::string(100, 'v'));
   const int victim = follower_of(cluster, leader);
   cluster.crash(victim);
   cluster.wipe(victim);
   cluster.start(victim);
   cluster.settle();
   CHECK(cluster.engine(victim).raft().standing() != cp::Standing::kNormal);
-  CHECK(cluster.run_until(
-      [&] { return cluster.engine(victim).raft().standing() == cp::Standing::kNormal; }));
+  CHECK(cluster.run_until([&] { return cluster.is_normal(victim); }));
   CHECK(cluster.run_until([&] { return same_state(cluster); }));
   // It is a full member again: with it and the leader alone, writes commit.
   const int other = 6 - leader - victim;
@@ -372,9 +343,7 @@ TEST_CASE("engine: a wiped member follows without a vote until the leader has re
   CHECK(cluster.put_now(leader, "more", "v").outcome == Outcome::kOk);
 }
 
-TEST_CASE("engine: a wiped member and one voter are no majority") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
+TEST_CASE_FIXTURE(Elected, "engine: a wiped member and one voter are no majority") {
   CHECK(cluster.put_now(leader, "k", "v").outcome == Outcome::kOk);
   const int victim = follower_of(cluster, leader);
   const int other = 6 - leader - victim;
@@ -391,27 +360,21 @@ TEST_CASE("engine: a wiped member and one voter are no majority") {
   CHECK(value_of(cluster.get_now(other, "k")) == "v");
 }
 
-TEST_CASE("engine: a member with a rotten log is filled again before it votes") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
-  for (int i = 0; i < 30; ++i) cluster.put_now(leader, "k" + std::to_string(i), "v");
+TEST_CASE_FIXTURE(Elected, "engine: a member with a rotten log is filled again before it votes") {
+  cluster.put_keys(leader, 30);
   const int victim = follower_of(cluster, leader);
   cluster.crash(victim);
   cluster.rot(victim);
   cluster.start(victim);
   CHECK(cluster.engine(victim).raft().standing() == cp::Standing::kImpaired);
-  CHECK(cluster.run_until(
-      [&] { return cluster.engine(victim).raft().standing() == cp::Standing::kNormal; }));
+  CHECK(cluster.run_until([&] { return cluster.is_normal(victim); }));
   CHECK(cluster.run_until([&] { return same_state(cluster); }));
   // Restored is remembered, though the disk still tells of the gap.
-  cluster.crash(victim);
-  cluster.start(victim);
-  CHECK(cluster.engine(victim).raft().standing() == cp::Standing::kNormal);
+  cluster.restart(victim);
+  CHECK(cluster.is_normal(victim));
 }
 
-TEST_CASE("engine: stop hands the office over before it is done") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
+TEST_CASE_FIXTURE(Elected, "engine: stop hands the office over before it is done") {
   bool stopped = false;
   cluster.engine(leader).stop([&] { stopped = true; });
   CHECK(cluster.run_until([&] { return stopped; }));
@@ -419,28 +382,24 @@ TEST_CASE("engine: stop hands the office over before it is done") {
   CHECK(cluster.leader() != 0);
 }
 
-TEST_CASE("engine: a full disk refuses puts with the reason and keeps reading and deleting") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
+TEST_CASE_FIXTURE(
+    Elected, "engine: a full disk refuses puts with the reason and keeps reading and deleting") {
   cluster.put_now(leader, "k", "v");
   cluster.disk(leader).space = false;
   CHECK(cluster.put_now(leader, "k", "w").reason == Reason::kNoSpace);
   CHECK(cluster.put_now(follower_of(cluster, leader), "k", "w").reason == Reason::kNoSpace);
   CHECK(value_of(cluster.get_now(leader, "k")) == "v");
-  DeleteRangeRequest erase;
-  erase.range.key = "k";
-  CHECK(cluster.wait(cluster.submit(leader, erase)).outcome == Outcome::kOk);
+  CHECK(cluster.ask(leader, DeleteRangeRequest{{"k", ""}}).outcome == Outcome::kOk);
   cluster.disk(leader).space = true;
   CHECK(cluster.put_now(leader, "k", "x").outcome == Outcome::kOk);
 }
 
-TEST_CASE(
+TEST_CASE_FIXTURE(
+    Elected,
     "engine: more writes than it can do in a second are refused at once, and those taken done") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
   for (int n = 1; n <= 3; ++n) cluster.disk(n).held = true;
-  std::vector<std::shared_ptr<std::optional<Reply>>> taken;
-  std::shared_ptr<std::optional<Reply>> last;
+  std::vector<test::PendingReply> taken;
+  test::PendingReply last;
   for (int i = 0; i < 20'000 && !(last && *last); ++i) {
     taken.push_back(last = cluster.put(leader, "k", std::to_string(i)));
     if (i % 100 == 0) cluster.settle();
@@ -478,7 +437,7 @@ TEST_CASE("engine: the leader hands over to whom it is told, and no write fails 
   int leader = cluster.elect();
   for (int round = 0; round < 6; ++round) {
     const int target = leader % 3 + 1;
-    std::vector<std::shared_ptr<std::optional<Reply>>> writes;
+    std::vector<test::PendingReply> writes;
     const auto put_everywhere = [&] {
       for (int n = 1; n <= 3; ++n) writes.push_back(cluster.put(n, "k", std::to_string(n)));
     };
@@ -495,13 +454,11 @@ TEST_CASE("engine: the leader hands over to whom it is told, and no write fails 
   }
 }
 
-TEST_CASE("engine: a leader does not hand over to nobody, and says so when it did not work out") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
+TEST_CASE_FIXTURE(
+    Elected,
+    "engine: a leader does not hand over to nobody, and says so when it did not work out") {
   const int other = leader % 3 + 1;
-  const auto ask = [&](int n, MemberId target) {
-    return cluster.wait(cluster.submit(n, MoveLeaderRequest{target}));
-  };
+  const auto ask = [&](int n, MemberId to) { return cluster.ask(n, MoveLeaderRequest{to}); };
   const Reply at_follower = ask(other, CpCluster::id(other));
   CHECK(at_follower.reason == Reason::kLeaderOnly);
   CHECK(at_follower.detail.find("send the request to n" + std::to_string(leader)) !=
@@ -509,9 +466,7 @@ TEST_CASE("engine: a leader does not hand over to nobody, and says so when it di
   CHECK(ask(leader, {99}).reason == Reason::kBadTransferee);
   CHECK(ask(leader, CpCluster::id(leader)).outcome == Outcome::kOk);
   // It is there, but never hears that it may lead.
-  cluster.filter = [](int, int, const cp::Message& message) {
-    return !std::holds_alternative<cp::TimeoutNow>(message.body);
-  };
+  cluster.drop<cp::TimeoutNow>();
   const auto lost = cluster.submit(leader, MoveLeaderRequest{CpCluster::id(other)});
   cluster.run();
   CHECK(ask(leader, CpCluster::id(other)).reason == Reason::kOverloaded);
@@ -531,17 +486,13 @@ TEST_CASE("engine: a disk that takes no checkpoint holds writes up, and the tabl
   CpCluster cluster({.checkpoint_table_bytes = kPart});
   const int leader = cluster.elect();
   for (int n = 1; n <= 3; ++n) cluster.disk(n).checkpoints_held = true;
-  std::vector<std::shared_ptr<std::optional<Reply>>> replies;
+  std::vector<test::PendingReply> replies;
   for (int i = 0; i < 200; ++i) {
     replies.push_back(cluster.put(leader, "k" + std::to_string(i), std::string(1000, 'v')));
     cluster.run();
   }
   CHECK(!*replies.back());
-  for (int n = 1; n <= 3; ++n) {
-    StatusResult status;
-    cluster.engine(n).describe(status);
-    CHECK(status.table_bytes < 9 * kPart);
-  }
+  for (int n = 1; n <= 3; ++n) CHECK(cluster.status(n).table_bytes < 9 * kPart);
   for (int n = 1; n <= 3; ++n) cluster.disk(n).checkpoints_held = false;
   for (const auto& reply : replies) CHECK(cluster.wait(reply).outcome == Outcome::kOk);
 }

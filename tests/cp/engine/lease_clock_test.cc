@@ -10,12 +10,12 @@
 
 using namespace capstan;
 using test::CpCluster;
+using test::Elected;
 
 namespace {
 
 DataResult run(CpCluster& cluster, int n, std::vector<std::string> args) {
-  const Reply reply =
-      cluster.wait(cluster.submit(n, TxnRequest{{}, {{DataRequest{std::move(args)}}}, {}, true}));
+  const Reply reply = cluster.ask(n, TxnRequest{{}, {{DataRequest{std::move(args)}}}, {}, true});
   REQUIRE(reply.outcome == Outcome::kOk);
   return std::get<DataResult>(std::get<TxnResult>(reply.body).responses.at(0).result);
 }
@@ -34,9 +34,8 @@ void stop_all_for(CpCluster& cluster, Micros downtime) {
 
 }  // namespace
 
-TEST_CASE("cp expiry: a key is there until its moment and goes soon after, on every member") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect(), follower = leader % 3 + 1;
+TEST_CASE_FIXTURE(
+    Elected, "cp expiry: a key is there until its moment and goes soon after, on every member") {
   run(cluster, follower, {"set", "k", "v", "px", "1500"});
   run(cluster, follower, {"sadd", "s", "a", "b"});
   CHECK(number(run(cluster, follower, {"pexpire", "s", "1500"})) == 1);
@@ -79,12 +78,8 @@ TEST_CASE("cp expiry: what takes a moment away, and what keeps it") {
   for (const char* key : {"put", "deleted", "counted"}) {
     run(cluster, 1, {"set", key, "1", "px", "2000"});
   }
-  PutRequest put;
-  put.key = "put";
-  CHECK(cluster.wait(cluster.submit(1, put)).outcome == Outcome::kOk);
-  DeleteRangeRequest erase;
-  erase.range.key = "deleted";
-  CHECK(cluster.wait(cluster.submit(1, erase)).outcome == Outcome::kOk);
+  CHECK(cluster.ask(1, PutRequest{"put", ""}).outcome == Outcome::kOk);
+  CHECK(cluster.ask(1, DeleteRangeRequest{{"deleted", ""}}).outcome == Outcome::kOk);
   run(cluster, 1, {"incr", "deleted"});
   run(cluster, 1, {"incr", "counted"});
   CHECK(number(run(cluster, 1, {"pttl", "put"})) == -1);
@@ -100,7 +95,7 @@ TEST_CASE("cp expiry: downtime counts for keys and not for leases") {
   cluster.elect();
   run(cluster, 1, {"set", "far", "v", "pxat", "4000000000123"});
   run(cluster, 1, {"set", "near", "v", "px", "5000"});
-  cluster.wait(cluster.submit(1, LeaseGrantRequest{.ttl = 5, .id = 1}));
+  cluster.ask(1, LeaseGrantRequest{.ttl = 5, .id = 1});
   stop_all_for(cluster, 60 * kSecond);
   for (int n = 1; n <= 3; ++n) cluster.start(n);
   const auto first_read = cluster.get(2, "near");
@@ -184,8 +179,7 @@ TEST_CASE("cp expiry: a clock step to before the upgrade moves no deadline") {
   cluster.clock_errors[1] = -kClockError;
   run(cluster, 1, {"set", "new", "v", "px", "500"});
   CHECK(number(run(cluster, 1, {"pttl", "new"})) == 500);
-  cluster.crash(1);
-  cluster.start(1);
+  cluster.restart(1);
   cluster.run(100);
   CHECK(!there(cluster, 1, "new"));
   cluster.clock_errors[1] = 0;

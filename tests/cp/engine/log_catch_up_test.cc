@@ -21,31 +21,26 @@ TEST_CASE("engine: a member too far behind gets the state, and crashes on the wa
   cluster.put_now(leader, "before", "v");
   cluster.run(10);
   cluster.crash(victim);
-  for (int i = 0; i < 100; ++i) {
-    cluster.put_now(leader, "k" + std::to_string(i), std::string(100, 'v'));
-  }
+  cluster.put_keys(leader, 100, std::string(100, 'v'));
   SUBCASE("plainly") { cluster.start(victim); }
   SUBCASE("its disk wiped besides") {
     cluster.wipe(victim);
     cluster.start(victim);
-    CHECK(cluster.run_until(
-        [&] { return cluster.engine(victim).raft().standing() == cp::Standing::kNormal; }));
+    CHECK(cluster.run_until([&] { return cluster.is_normal(victim); }));
   }
   SUBCASE("crashing while pieces are staged") {
     cluster.start(victim);
     cluster.disk(victim).checkpoints_held = true;
     cluster.run(30);
-    cluster.crash(victim);
-    cluster.start(victim);
+    cluster.restart(victim);
   }
   SUBCASE("crashing after the install, before the log knows of it") {
     cluster.start(victim);
     CHECK(cluster.run_until([&] {
-      cluster.disk(victim).held = cluster.engine(victim).raft().standing() == cp::Standing::kNormal;
+      cluster.disk(victim).held = cluster.is_normal(victim);
       return cluster.disk(victim).installs > 0;
     }));
-    cluster.crash(victim);
-    cluster.start(victim);
+    cluster.restart(victim);
   }
   SUBCASE("while writes go on") {
     cluster.start(victim);
@@ -56,8 +51,7 @@ TEST_CASE("engine: a member too far behind gets the state, and crashes on the wa
   }
   CHECK(cluster.run_until([&] { return same_state(cluster); }));
   CHECK(cluster.put_now(victim, "after", "v").outcome == Outcome::kOk);
-  for (int n = 1; n <= 3; ++n) cluster.crash(n);
-  for (int n = 1; n <= 3; ++n) cluster.start(n);
+  cluster.restart_all();
   cluster.elect();
   CHECK(value_of(cluster.get_now(victim, "k99")) == std::string(100, 'v'));
   CHECK(value_of(cluster.get_now(victim, "after")) == "v");
@@ -71,11 +65,7 @@ TEST_CASE("engine: what the window does not hold any more is sent from the log o
   for (int n = 1; n <= 3; ++n) cluster.disk(n).past_kept = true;
   cluster.put_now(leader, "before", "v");
   cluster.run(10);
-  const auto write = [&] {
-    for (int i = 0; i < 100; ++i) {
-      cluster.put_now(leader, "k" + std::to_string(i), std::string(100, 'v'));
-    }
-  };
+  const auto write = [&] { cluster.put_keys(leader, 100, std::string(100, 'v')); };
   bool by_state = false;
   int sent = 0;
   SUBCASE("to one that was away") {

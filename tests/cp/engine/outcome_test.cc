@@ -10,6 +10,7 @@
 using namespace capstan;
 using namespace capstan::cp;
 using test::CpCluster;
+using test::Elected;
 
 namespace {
 
@@ -125,9 +126,8 @@ TEST_CASE("outcome: what was applied is told, what was not is settled and refuse
   CHECK(other.outcome({.id = id_of(1, 1, 1)}).fate == Fate::kApplied);
 }
 
-TEST_CASE("engine: a write answered unknown is asked about at another member, and stays so") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
+TEST_CASE_FIXTURE(
+    Elected, "engine: a write answered unknown is asked about at another member, and stays so") {
   CHECK(cluster.put_now(leader, "k", "1").outcome == Outcome::kOk);
   // The leader's entries reach nobody, then nobody's reach it.
   cluster.cut({leader});
@@ -135,28 +135,22 @@ TEST_CASE("engine: a write answered unknown is asked about at another member, an
   cluster.run_until([&] { return put->has_value(); });
   REQUIRE((*put)->outcome == Outcome::kUnknown);
   CHECK((*put)->detail.contains("Check with: capstan outcome"));
-  const WriteId id = (*put)->write_id;
   const int other = cluster.elect();
   REQUIRE(other != leader);
-  const auto ask = [&](int n, OutcomeRequest question) {
-    return cluster.wait(cluster.submit(n, std::move(question)));
-  };
+  const OutcomeRequest question{.id = (*put)->write_id};
   // The side without a majority cannot decide.
-  CHECK(ask(leader, {.id = id}).outcome != Outcome::kOk);
-  const Reply told = ask(other, {.id = id});
+  CHECK(cluster.ask(leader, question).outcome != Outcome::kOk);
+  const Reply told = cluster.ask(other, question);
   CHECK(std::get<OutcomeResult>(told.body).fate == Fate::kNotApplied);
   cluster.heal();
   cluster.run(100);
   for (int n = 1; n <= 3; ++n) {
-    CHECK(std::get<OutcomeResult>(ask(n, {.id = id}).body).fate == Fate::kNotApplied);
+    CHECK(std::get<OutcomeResult>(cluster.ask(n, question).body).fate == Fate::kNotApplied);
     CHECK(std::get<RangeResult>(cluster.get_now(n, "k").body).kvs.at(0).value == "1");
   }
 }
 
-TEST_CASE("engine: a write that is still waiting when it is settled is refused") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
-  const int follower = leader % 3 + 1;
+TEST_CASE_FIXTURE(Elected, "engine: a write that is still waiting when it is settled is refused") {
   // What the follower forwards does not arrive.
   cluster.filter = [&](int from, int, const Message& message) {
     return from != follower || !std::holds_alternative<Forward>(message.body);
@@ -164,7 +158,7 @@ TEST_CASE("engine: a write that is still waiting when it is settled is refused")
   const auto put = cluster.submit(follower, kPut, "order");
   cluster.run(5);
   CHECK(!put->has_value());
-  const Reply told = cluster.wait(cluster.submit(leader, OutcomeRequest{.of_request = "order"}));
+  const Reply told = cluster.ask(leader, OutcomeRequest{.of_request = "order"});
   CHECK(std::get<OutcomeResult>(told.body).fate == Fate::kNotApplied);
   cluster.filter = nullptr;
   const Reply answer = cluster.wait(put);

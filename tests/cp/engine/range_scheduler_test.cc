@@ -74,8 +74,7 @@ TEST_CASE("engine: a long range is what was there when it was asked for, whateve
   CHECK(reader.read.size() == kSliceKeys);
   cluster.put_now(leader, "k25", "newer");
   cluster.put_now(leader, "k255", "added");
-  cluster.wait(
-      cluster.submit(leader, DeleteRangeRequest{.range = {"k30", "k35"}, .prev_kv = false}));
+  cluster.ask(leader, DeleteRangeRequest{.range = {"k30", "k35"}, .prev_kv = false});
   reader.take_all(cluster);
   REQUIRE(reader.last);
   CHECK(reader.last->count == 30);
@@ -135,7 +134,7 @@ TEST_CASE("engine: what a long range still reads is not swept away, unless it ta
   SliceReader reader(cluster, leader, all_keys()), idle(cluster, leader, all_keys());
   REQUIRE((reader.stream && idle.stream));
   cluster.put_now(leader, "k25", "newer");
-  cluster.wait(cluster.submit(leader, CompactRequest{.revision = 62, .physical = false}));
+  cluster.ask(leader, CompactRequest{.revision = 62, .physical = false});
   const auto swept = [&] { return cluster.engine(leader).mvcc().sweep_state().swept.value; };
   cluster.run(1000);
   CHECK(swept() == 0);
@@ -155,10 +154,9 @@ TEST_CASE(
   CpCluster cluster({.members = 3, .range_slice_keys = kSliceKeys});
   const int leader = with_keys(cluster);
   const auto erase_and_compact = [&](const std::string& key) {
-    cluster.wait(cluster.submit(leader, DeleteRangeRequest{.range = {key, ""}}));
+    cluster.ask(leader, DeleteRangeRequest{.range = {key, ""}});
     const auto now = static_cast<std::int64_t>(cluster.engine(leader).revision().value);
-    REQUIRE(cluster.wait(cluster.submit(leader, CompactRequest{.revision = now})).outcome ==
-            Outcome::kOk);
+    REQUIRE(cluster.ask(leader, CompactRequest{.revision = now}).outcome == Outcome::kOk);
   };
   erase_and_compact("k39");
   SliceReader reader(cluster, leader, all_keys());
@@ -188,7 +186,7 @@ TEST_CASE("engine: a long range ends with the reason when its node installs a co
   REQUIRE(reader.stream != nullptr);
   cluster.cut({behind});
   for (int i = 10; i < 40; ++i) cluster.put_now(leader, "k" + std::to_string(i), "newer");
-  cluster.wait(cluster.submit(leader, CompactRequest{.revision = 91, .physical = false}));
+  cluster.ask(leader, CompactRequest{.revision = 91, .physical = false});
   cluster.run(500);
   const int installs = cluster.disk(behind).installs;
   cluster.heal();

@@ -23,9 +23,6 @@ MemberChangeRequest add(int n, bool learner = false) {
 MemberChangeRequest remove(int n) { return {Action::kRemove, CpCluster::id(n)}; }
 MemberChangeRequest promote(int n) { return {Action::kPromote, CpCluster::id(n)}; }
 
-Reply change(CpCluster& cluster, int at, const MemberChangeRequest& request) {
-  return cluster.wait(cluster.submit(at, request));
-}
 const cp::Config& config(CpCluster& cluster, int n) { return cluster.engine(n).raft().config(); }
 std::vector<MemberId> ids(std::initializer_list<int> numbers) {
   std::vector<MemberId> out;
@@ -37,7 +34,6 @@ bool settled(CpCluster& cluster, int at, std::initializer_list<int> voters) {
   return !now.joint() && now.voters == ids(voters) && now.learners.empty() &&
          cluster.engine(at).raft().config_index() <= cluster.engine(at).applied();
 }
-int other_than(int leader) { return leader == 1 ? 2 : 1; }
 
 }  // namespace
 
@@ -75,13 +71,12 @@ TEST_CASE("config: a leaving member stays listed only if it confirms its removal
   CHECK(cp::changed(leaving, request, {})->left().leaving == ids({2}));
 }
 
-TEST_CASE("members: one that is added takes the log, votes by itself, and is counted") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
-  for (int i = 0; i < 20; ++i) cluster.put_now(leader, "k" + std::to_string(i), "v");
+TEST_CASE_FIXTURE(Elected,
+                  "members: one that is added takes the log, votes by itself, and is counted") {
+  cluster.put_keys(leader, 20);
   const Revision before = cluster.engine(leader).revision();
 
-  const Reply added = change(cluster, other_than(leader), add(4));
+  const Reply added = cluster.ask(follower, add(4));
   REQUIRE(added.outcome == Outcome::kOk);
   const auto& result = std::get<MemberChangeResult>(added.body);
   CHECK(result.member == CpCluster::id(4));
@@ -93,8 +88,7 @@ TEST_CASE("members: one that is added takes the log, votes by itself, and is cou
   cluster.run(100);
   CHECK(config(cluster, leader).voters == ids({1, 2, 3}));  // nobody is there to vote
 
-  cluster.add_machine(4);
-  cluster.start(4);
+  cluster.join(4);
   REQUIRE(cluster.run_until([&] { return settled(cluster, 4, {1, 2, 3, 4}); }));
   CHECK(cluster.get_now(4, "k7").outcome == Outcome::kOk);
   CHECK(cluster.engine(4).state_digest() == cluster.engine(leader).state_digest());
@@ -112,20 +106,18 @@ TEST_CASE("members: one that is added takes the log, votes by itself, and is cou
 
 TEST_CASE("members: one that was started with an old list speaks with whoever leads now") {
   CpCluster cluster(3);
-  change(cluster, cluster.elect(), add(4));
-  cluster.add_machine(4);
-  cluster.start(4);
+  cluster.ask(cluster.elect(), add(4));
+  cluster.join(4);
   REQUIRE(cluster.run_until([&] { return settled(cluster, 4, {1, 2, 3, 4}); }));
-  cluster.wait(cluster.submit(cluster.elect(), MoveLeaderRequest{CpCluster::id(4)}));
+  cluster.ask(cluster.elect(), MoveLeaderRequest{CpCluster::id(4)});
   REQUIRE(cluster.run_until([&] { return cluster.leader() == 4; }));
-  change(cluster, 4, add(5));
-  cluster.add_machine(5);
+  cluster.ask(4, add(5));
   int hellos = 0;
   cluster.filter = [&](int from, int to, const cp::Message& message) {
     hellos += from == 5 && to == 4 && std::holds_alternative<cp::Hello>(message.body);
     return to != 5 || !std::holds_alternative<cp::Append>(message.body);  // its list stays old
   };
-  cluster.start(5);
+  cluster.join(5);
   cluster.run(50);
   CHECK(!config(cluster, 5).is_member(CpCluster::id(4)));
   const int at_first = std::exchange(hellos, 0);
@@ -136,30 +128,24 @@ TEST_CASE("members: one that was started with an old list speaks with whoever le
   CHECK(cluster.run_until([&] { return settled(cluster, 5, {1, 2, 3, 4, 5}); }));
 }
 
-TEST_CASE("members: a learner stays one until it is promoted, and only in step") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
-  REQUIRE(change(cluster, leader, add(4, true)).outcome == Outcome::kOk);
-  CHECK(change(cluster, leader, add(5, true)).reason == Reason::kTooManyLearners);
-  CHECK(change(cluster, leader, promote(4)).reason == Reason::kLearnerNotReady);
-  CHECK(change(cluster, leader, promote(1)).reason == Reason::kNotLearner);
-  CHECK(change(cluster, leader, promote(9)).reason == Reason::kMemberNotFound);
-  cluster.add_machine(4);
-  cluster.start(4);
+TEST_CASE_FIXTURE(Elected, "members: a learner stays one until it is promoted, and only in step") {
+  REQUIRE(cluster.ask(leader, add(4, true)).outcome == Outcome::kOk);
+  CHECK(cluster.ask(leader, add(5, true)).reason == Reason::kTooManyLearners);
+  CHECK(cluster.ask(leader, promote(4)).reason == Reason::kLearnerNotReady);
+  CHECK(cluster.ask(leader, promote(1)).reason == Reason::kNotLearner);
+  CHECK(cluster.ask(leader, promote(9)).reason == Reason::kMemberNotFound);
+  cluster.join(4);
   cluster.run(300);
   CHECK(config(cluster, leader).learners == ids({4}));
-  REQUIRE(change(cluster, 4, promote(4)).outcome == Outcome::kOk);
+  REQUIRE(cluster.ask(4, promote(4)).outcome == Outcome::kOk);
   CHECK(settled(cluster, 4, {1, 2, 3, 4}));
 }
 
-TEST_CASE("members: a learner is in no quorum, and never campaigns") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
-  REQUIRE(change(cluster, leader, add(4, true)).outcome == Outcome::kOk);
-  cluster.add_machine(4);
-  cluster.start(4);
+TEST_CASE_FIXTURE(Elected, "members: a learner is in no quorum, and never campaigns") {
+  REQUIRE(cluster.ask(leader, add(4, true)).outcome == Outcome::kOk);
+  cluster.join(4);
   cluster.run(200);
-  REQUIRE(cluster.engine(4).raft().standing() == cp::Standing::kNormal);
+  REQUIRE(cluster.is_normal(4));
   const Term term = cluster.engine(leader).raft().term();
   const int a = leader == 1 ? 2 : 1, b = 6 - leader - a;
   cluster.crash(a);
@@ -173,36 +159,31 @@ TEST_CASE("members: a learner is in no quorum, and never campaigns") {
   CHECK(cluster.engine(4).raft().role() == cp::Role::kFollower);
 }
 
-TEST_CASE("members: what cannot be is refused, with nothing changed") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
-  const int other = other_than(leader);
-  for (int at : {leader, other}) {
-    CHECK(change(cluster, at, remove(9)).reason == Reason::kMemberNotFound);
-    CHECK(change(cluster, at, add(2)).reason == Reason::kMemberExists);
+TEST_CASE_FIXTURE(Elected, "members: what cannot be is refused, with nothing changed") {
+  for (int at : {leader, follower}) {
+    CHECK(cluster.ask(at, remove(9)).reason == Reason::kMemberNotFound);
+    CHECK(cluster.ask(at, add(2)).reason == Reason::kMemberExists);
     MemberChangeRequest taken = add(4);
     taken.peer = CpCluster::member(1).peer;
-    const Reply refused = change(cluster, at, taken);
+    const Reply refused = cluster.ask(at, taken);
     CHECK(refused.reason == Reason::kPeerUrlExists);
     CHECK(refused.detail.find("n1") != std::string::npos);
     CHECK(refused.outcome == Outcome::kFailed);
   }
   CHECK(config(cluster, leader).voters == ids({1, 2, 3}));
   // Of n1..n3 one is down: without another the two left would be one that is heard.
-  const int down = 6 - leader - other;
+  const int down = 6 - leader - follower;
   cluster.crash(down);
   cluster.run(60);
-  CHECK(change(cluster, leader, remove(other)).reason == Reason::kTooFewStarted);
-  CHECK(change(cluster, leader, remove(down)).outcome == Outcome::kOk);
+  CHECK(cluster.ask(leader, remove(follower)).reason == Reason::kTooFewStarted);
+  CHECK(cluster.ask(leader, remove(down)).outcome == Outcome::kOk);
   CHECK(config(cluster, leader).voters.size() == 2);
 }
 
-TEST_CASE("members: a removed follower hears of it and serves nothing more") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
-  const int gone = other_than(leader);
+TEST_CASE_FIXTURE(Elected, "members: a removed follower hears of it and serves nothing more") {
+  const int gone = follower;
   cluster.put_now(leader, "k", "v");
-  REQUIRE(change(cluster, gone, remove(gone)).outcome == Outcome::kOk);
+  REQUIRE(cluster.ask(gone, remove(gone)).outcome == Outcome::kOk);
   REQUIRE(cluster.run_until(
       [&] { return cluster.put_now(gone, "k", "w").reason == Reason::kRemoved; }));
   CHECK(!cluster.engine(gone).ready());
@@ -211,19 +192,17 @@ TEST_CASE("members: a removed follower hears of it and serves nothing more") {
   CHECK(cluster.engine(leader).raft().term() == term);  // it disturbs nobody
   CHECK(cluster.put_now(leader, "k", "x").outcome == Outcome::kOk);
   // It knows so after a restart as well, and its id is not used again.
-  cluster.crash(gone);
-  cluster.start(gone);
+  cluster.restart(gone);
   cluster.run(50);
   CHECK(cluster.get_now(gone, "k").reason == Reason::kRemoved);
-  CHECK(change(cluster, leader, add(gone)).reason == Reason::kMemberExists);
+  CHECK(cluster.ask(leader, add(gone)).reason == Reason::kMemberExists);
 }
 
-TEST_CASE("members: one that is out of reach when it is removed hears of it a little later") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
-  const int gone = other_than(leader);
-  cluster.filter = [gone](int, int to, const cp::Message&) { return to != gone; };
-  REQUIRE(change(cluster, leader, remove(gone)).outcome == Outcome::kOk);
+TEST_CASE_FIXTURE(
+    Elected, "members: one that is out of reach when it is removed hears of it a little later") {
+  const int gone = follower;
+  cluster.filter = [&](int, int to, const cp::Message&) { return to != gone; };
+  REQUIRE(cluster.ask(leader, remove(gone)).outcome == Outcome::kOk);
   cluster.run(100);
   CHECK(cluster.get_now(gone, "k").reason != Reason::kRemoved);  // how should it know
   cluster.filter = nullptr;
@@ -232,14 +211,12 @@ TEST_CASE("members: one that is out of reach when it is removed hears of it a li
   CHECK(!cluster.engine(leader).raft().progress().contains(CpCluster::id(gone)));
 }
 
-TEST_CASE("members: a leader that is removed hands over first; no write fails for it") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
-  const int other = other_than(leader);
-  std::vector<std::shared_ptr<std::optional<Reply>>> writes;
+TEST_CASE_FIXTURE(Elected,
+                  "members: a leader that is removed hands over first; no write fails for it") {
+  std::vector<PendingReply> writes;
   const auto removed = cluster.submit(leader, remove(leader));
   for (int i = 0; i < 30; ++i) {
-    writes.push_back(cluster.put(other, "k" + std::to_string(i), "v"));
+    writes.push_back(cluster.put(follower, "k" + std::to_string(i), "v"));
     cluster.run();
   }
   CHECK(cluster.wait(removed).outcome == Outcome::kOk);
@@ -254,15 +231,14 @@ TEST_CASE("members: the last voter of two leaves, and the one that stays goes on
   CpCluster cluster(2);
   const int leader = cluster.elect();
   const int other = 3 - leader;
-  REQUIRE(change(cluster, leader, remove(leader)).outcome == Outcome::kOk);
+  REQUIRE(cluster.ask(leader, remove(leader)).outcome == Outcome::kOk);
   REQUIRE(cluster.run_until([&] { return cluster.engine(other).raft().established(); }));
   CHECK(cluster.put_now(other, "k", "v").outcome == Outcome::kOk);
-  CHECK(change(cluster, other, remove(other)).reason == Reason::kInvalid);
+  CHECK(cluster.ask(other, remove(other)).reason == Reason::kInvalid);
 }
 
-TEST_CASE("members: a configuration whose entry is replaced does not count any more") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
+TEST_CASE_FIXTURE(Elected,
+                  "members: a configuration whose entry is replaced does not count any more") {
   cluster.cut({leader});
   const auto lost = cluster.submit(leader, add(4));
   cluster.run(3);
@@ -282,66 +258,48 @@ TEST_CASE("members: a configuration whose entry is replaced does not count any m
 TEST_CASE("members: the configuration survives restarts, checkpoints and snapshots") {
   CpCluster cluster({.members = 3, .checkpoint_table_bytes = 2000, .log_window_bytes = 500});
   int leader = cluster.elect();
-  REQUIRE(change(cluster, leader, add(4)).outcome == Outcome::kOk);
-  for (int i = 0; i < 60; ++i) {
-    cluster.put_now(leader, "k" + std::to_string(i), std::string(100, 'v'));
-  }
-  cluster.add_machine(4);
-  cluster.start(4);  // far behind the window: by snapshot
+  REQUIRE(cluster.ask(leader, add(4)).outcome == Outcome::kOk);
+  cluster.put_keys(leader, 60, std::string(100, 'v'));
+  cluster.join(4);  // far behind the window: by snapshot
   REQUIRE(cluster.run_until([&] { return settled(cluster, 4, {1, 2, 3, 4}); }));
   CHECK(cluster.disk(4).installs > 0);
-  for (int n : {1, 2, 3, 4}) cluster.crash(n);
-  for (int n : {1, 2, 3, 4}) cluster.start(n);
+  cluster.restart_all();
   leader = cluster.elect();
   for (int n : {1, 2, 3, 4}) CHECK(config(cluster, n).voters == ids({1, 2, 3, 4}));
-  REQUIRE(change(cluster, leader, remove(leader)).outcome == Outcome::kOk);
+  REQUIRE(cluster.ask(leader, remove(leader)).outcome == Outcome::kOk);
   CHECK(cluster.put_now(cluster.elect(), "k", "v").outcome == Outcome::kOk);
 }
 
-TEST_CASE("members: the alarm of a member goes with it") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
-  const int gone = other_than(leader);
-  cluster.wait(cluster.submit(leader, AlarmRequest{AlarmRequest::Action::kRaise,
-                                                   CpCluster::id(gone), AlarmType::kNoSpace}));
+TEST_CASE_FIXTURE(Elected, "members: the alarm of a member goes with it") {
+  const int gone = follower;
+  cluster.ask(leader,
+              AlarmRequest{AlarmRequest::Action::kRaise, CpCluster::id(gone), AlarmType::kNoSpace});
   CHECK(cluster.put_now(leader, "k", "v").reason == Reason::kNoSpace);
-  REQUIRE(change(cluster, leader, remove(gone)).outcome == Outcome::kOk);
+  REQUIRE(cluster.ask(leader, remove(gone)).outcome == Outcome::kOk);
   CHECK(cluster.put_now(leader, "k", "v").outcome == Outcome::kOk);
 }
 
-TEST_CASE("members: an alarm that comes when its member has gone is none") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
-  const int gone = other_than(leader);
-  REQUIRE(change(cluster, leader, remove(gone)).outcome == Outcome::kOk);
+TEST_CASE_FIXTURE(Elected, "members: an alarm that comes when its member has gone is none") {
+  const int gone = follower;
+  REQUIRE(cluster.ask(leader, remove(gone)).outcome == Outcome::kOk);
   const AlarmRequest late{AlarmRequest::Action::kRaise, CpCluster::id(gone), AlarmType::kNoSpace,
                           true};
-  CHECK(cluster.wait(cluster.submit(leader, late)).outcome == Outcome::kOk);
+  CHECK(cluster.ask(leader, late).outcome == Outcome::kOk);
   CHECK(cluster.put_now(leader, "k", "v").outcome == Outcome::kOk);
 }
 
-TEST_CASE("members: a new address is written down") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
+TEST_CASE_FIXTURE(Elected, "members: a new address is written down") {
   MemberChangeRequest update{Action::kUpdate, CpCluster::id(2)};
   update.peer = "elsewhere:2380";
-  REQUIRE(change(cluster, leader, update).outcome == Outcome::kOk);
+  REQUIRE(cluster.ask(leader, update).outcome == Outcome::kOk);
   cluster.run(5);
   for (int n : {1, 2, 3}) CHECK(config(cluster, n).record({2})->peer == "elsewhere:2380");
 }
 
 TEST_CASE("members: one that is left out still leads where only it has what the others need") {
-  cp::RaftState state;
-  state.hard.term = {1};
-  state.hard.standing = cp::Standing::kNormal;
-  state.hard.life = life_of(k1);
-  state.hard.roll = full_roll(2);
-  state.config.voters = {k1, k2};
+  cp::RaftState state = state_of({.members = 2});
   const cp::Config joint{.voters = {k2}, .outgoing = {k1, k2}};
-  const auto entry = [](std::uint64_t index, const cp::Config& config) {
-    return cp::Entry{{1}, {index}, cp::EntryKind::kConfig, shared_bytes(cp::encode_config(config))};
-  };
-  state.entries = {entry(1, joint), entry(2, joint.left())};
+  state.entries = joint_entries(joint);
   cp::RaftOptions options;
   options.self = k1;
   cp::Raft raft(options, state, Rng{1});

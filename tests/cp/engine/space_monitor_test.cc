@@ -44,10 +44,10 @@ TEST_CASE("full disk: without space on a quorum, only puts are refused") {
   for (int n = 1; n <= 3; ++n) {
     CHECK(cluster.put_now(n, "k", "v").reason == Reason::kNoSpace);
     for (const RequestBody& request : allowed) {
-      CHECK(cluster.wait(cluster.submit(n, request)).outcome == Outcome::kOk);
+      CHECK(cluster.ask(n, request).outcome == Outcome::kOk);
     }
   }
-  CHECK(cluster.wait(cluster.submit(1, CompactRequest{.revision = 3})).outcome == Outcome::kOk);
+  CHECK(cluster.ask(1, CompactRequest{.revision = 3}).outcome == Outcome::kOk);
 }
 
 TEST_CASE("quota: the Raft group of an AP cluster raises alarms and serves maintenance requests") {
@@ -57,10 +57,10 @@ TEST_CASE("quota: the Raft group of an AP cluster raises alarms and serves maint
                                .rule = {.prefix = "c/", .mode = Mode::kCp}};
   const auto alarms = [&] {
     cluster.run(150);
-    return std::get<AlarmResult>(cluster.wait(cluster.submit(2, AlarmRequest{})).body).alarms;
+    return std::get<AlarmResult>(cluster.ask(2, AlarmRequest{}).body).alarms;
   };
   for (const auto& request : std::vector<RequestBody>{create, HashRequest{}, DefragmentRequest{}}) {
-    CHECK(cluster.wait(cluster.submit(2, request)).outcome == Outcome::kOk);
+    CHECK(cluster.ask(2, request).outcome == Outcome::kOk);
   }
   CHECK(alarms().size() == 1);
   CHECK(cluster.put_now(2, "c/k", "v").reason == Reason::kNoSpace);

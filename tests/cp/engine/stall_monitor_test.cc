@@ -11,17 +11,14 @@
 using namespace capstan;
 using namespace capstan::cp;
 using test::CpCluster;
+using test::Elected;
 
 namespace {
 
 constexpr int kSecondOfTicks = 100;
 
-std::string errors(const CpCluster& cluster, int n) {
-  StatusResult status;
-  for (int m = 1; m <= 3; ++m) {
-    status.peers.emplace_back().id = CpCluster::id(m);
-  }
-  const_cast<CpCluster&>(cluster).engine(n).describe(status);
+std::string errors(CpCluster& cluster, int n) {
+  const StatusResult status = cluster.status(n);
   std::string out;
   for (const std::string& error : status.errors) out += error + '\n';
   return out;
@@ -104,9 +101,7 @@ TEST_CASE("grey: a leader whose large packets vanish is replaced within 5 s, and
   }
 }
 
-TEST_CASE("grey: a leader whose disk does not answer hands over, and says so") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
+TEST_CASE_FIXTURE(Elected, "grey: a leader whose disk does not answer hands over, and says so") {
   cluster.put_now(leader, "k", "before");
   cluster.disk(leader).held = true;
   CHECK(cluster.put_now(leader, "k", "by the others").outcome == Outcome::kOk);
@@ -122,9 +117,9 @@ TEST_CASE("grey: a leader whose disk does not answer hands over, and says so") {
   CHECK(errors(cluster, leader).empty());
 }
 
-TEST_CASE("grey: where nobody could do better the leader asks more and more seldom, and goes on") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
+TEST_CASE_FIXTURE(
+    Elected,
+    "grey: where nobody could do better the leader asks more and more seldom, and goes on") {
   cluster.put_now(leader, "k", "before");
   int told = 0;
   cluster.filter = [&told](int, int, const Message& message) {

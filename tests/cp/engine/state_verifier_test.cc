@@ -10,35 +10,27 @@
 
 using namespace capstan;
 using test::CpCluster;
+using test::Elected;
 
 namespace {
 
-StatusResult status_of(CpCluster& cluster, int n) {
-  StatusResult status;
-  for (int peer = 1; peer <= 3; ++peer) {
-    status.peers.emplace_back().id = CpCluster::id(peer);
-  }
-  cluster.engine(n).describe(status);
-  return status;
-}
 std::string state(CpCluster& cluster, int n, int of) {
-  return status_of(cluster, n).peers[static_cast<std::size_t>(of - 1)].state;
+  return cluster.status(n).peers[static_cast<std::size_t>(of - 1)].state;
 }
 
 constexpr int kRound = static_cast<int>(kCompareInterval / kTick);
 
 }  // namespace
 
-TEST_CASE("engine: members compare their states every ten seconds, also while nothing happens") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
+TEST_CASE_FIXTURE(
+    Elected, "engine: members compare their states every ten seconds, also while nothing happens") {
   cluster.put_now(leader, "k", "v");
   CHECK(state(cluster, 1, 2) == "unknown");
   cluster.run(kRound + 10);
   for (int n = 1; n <= 3; ++n) {
     for (int of = 1; of <= 3; ++of) CHECK(state(cluster, n, of) == (n == of ? "" : "equal"));
-    CHECK(!status_of(cluster, n).divergence_alarm);
-    CHECK(status_of(cluster, n).errors.empty());
+    CHECK(!cluster.status(n).divergence_alarm);
+    CHECK(cluster.status(n).errors.empty());
   }
 }
 
@@ -71,13 +63,12 @@ TEST_CASE("engine: whose state is not that of the others answers nobody, and the
   SUBCASE("it follows") {}
   SUBCASE("it leads, until that is known") {
     cluster.run(20);
-    CHECK(cluster.wait(cluster.submit(leader, MoveLeaderRequest{CpCluster::id(odd)})).outcome ==
-          Outcome::kOk);
+    CHECK(cluster.ask(leader, MoveLeaderRequest{CpCluster::id(odd)}).outcome == Outcome::kOk);
     CHECK(cluster.leader() == odd);
   }
   cluster.run(2 * kRound);
   for (int n = 1; n <= 3; ++n) {
-    CHECK(status_of(cluster, n).divergence_alarm);
+    CHECK(cluster.status(n).divergence_alarm);
     CHECK(corrupt(cluster, n) == 1);
     for (int of = 1; of <= 3; ++of) {
       if (n == of) continue;
@@ -89,7 +80,7 @@ TEST_CASE("engine: whose state is not that of the others answers nobody, and the
     CHECK(!cluster.engine(n).trouble());
   }
   const std::string name = "n" + std::to_string(odd);
-  CHECK(status_of(cluster, leader).errors[0].contains(" and " + name + " have differed since"));
+  CHECK(cluster.status(leader).errors[0].contains(" and " + name + " have differed since"));
   CHECK(cluster.leader() != odd);
   CHECK(cluster.engine(odd).trouble()->contains("differs from the other replicas"));
   CHECK(cluster.put_now(odd, "k", "x").reason == Reason::kCorrupt);
@@ -97,8 +88,7 @@ TEST_CASE("engine: whose state is not that of the others answers nobody, and the
   CHECK(cluster.wait(cluster.get(odd, "k", true)).reason == Reason::kCorrupt);
 
   // Started as it is, it does not forget; begun anew from the others, it takes its alarm back.
-  cluster.crash(odd);
-  cluster.start(odd);
+  cluster.restart(odd);
   cluster.run(50);
   CHECK(cluster.wait(cluster.get(odd, "k", true)).reason == Reason::kCorrupt);
   cluster.crash(odd);
@@ -107,7 +97,7 @@ TEST_CASE("engine: whose state is not that of the others answers nobody, and the
   cluster.run(3 * kRound);
   for (int n = 1; n <= 3; ++n) {
     CHECK(corrupt(cluster, n) == 0);
-    CHECK(!status_of(cluster, n).divergence_alarm);
+    CHECK(!cluster.status(n).divergence_alarm);
     CHECK(cluster.get_now(n, "k").outcome == Outcome::kOk);
   }
 }
@@ -123,22 +113,19 @@ TEST_CASE("engine: where as many differ as agree, nobody is believed") {
   for (int n = 1; n <= 2; ++n) CHECK(cluster.get_now(n, "k").reason == Reason::kCorrupt);
 }
 
-TEST_CASE("engine: a member that cannot be compared with is no equal one") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
+TEST_CASE_FIXTURE(Elected, "engine: a member that cannot be compared with is no equal one") {
   cluster.put_now(leader, "k", "v");
   cluster.run(kRound + 10);
   const int gone = leader % 3 + 1;
   cluster.crash(gone);
   cluster.run(5 * kRound);
   CHECK(state(cluster, leader, gone) == "equal");  // it was, within the minute
-  CHECK(status_of(cluster, leader).errors.empty());
+  CHECK(cluster.status(leader).errors.empty());
   cluster.run(2 * kRound);
   CHECK(state(cluster, leader, gone) == "unknown");
-  REQUIRE(status_of(cluster, leader).errors.size() == 1);
-  CHECK(status_of(cluster, leader).errors[0].find("has not been verified for") !=
-        std::string::npos);
-  CHECK(!status_of(cluster, leader).divergence_alarm);
+  REQUIRE(cluster.status(leader).errors.size() == 1);
+  CHECK(cluster.status(leader).errors[0].find("has not been verified for") != std::string::npos);
+  CHECK(!cluster.status(leader).divergence_alarm);
 }
 
 TEST_CASE_FIXTURE(test::FollowerRig, "state verifier: a replica is damaged once it is outvoted") {

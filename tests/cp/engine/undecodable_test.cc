@@ -7,6 +7,7 @@
 
 using namespace capstan;
 using test::CpCluster;
+using test::Elected;
 
 namespace {
 
@@ -19,9 +20,7 @@ TxnRequest oversized_nested_txn() {
 
 }  // namespace
 
-TEST_CASE("undecodable: a follower stops once the entry is committed") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect(), follower = leader % 3 + 1;
+TEST_CASE_FIXTURE(Elected, "undecodable: a follower stops once the entry is committed") {
   cluster.run(10);
   const cp::EntryId last = cluster.engine(follower).raft().log().last();
   cp::Entry entry{last.term, next(last.index), cp::EntryKind::kCommands, shared_bytes("\2\77\1")};
@@ -49,15 +48,13 @@ TEST_CASE("undecodable: a configuration in the WAL stops the start") {
   CHECK(cluster.halted.contains(1));
 }
 
-TEST_CASE("undecodable: no request or forwarded command gets into the log") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
+TEST_CASE_FIXTURE(Elected, "undecodable: no request or forwarded command gets into the log") {
   const std::vector<RequestBody> requests{
       oversized_nested_txn(), AlarmRequest{AlarmRequest::Action::kRaise, {1}, AlarmType{9}},
       MemberChangeRequest{MemberChangeRequest::Action::kRemove, {2}, std::string(9'999, 'x')}};
   for (const RequestBody& request : requests) {
     for (int n = 1; n <= 3; ++n) {
-      CHECK(cluster.wait(cluster.submit(n, request)).reason == Reason::kInvalid);
+      CHECK(cluster.ask(n, request).reason == Reason::kInvalid);
     }
   }
   cluster.inject(leader % 3 + 1, leader,

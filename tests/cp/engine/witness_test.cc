@@ -14,8 +14,13 @@ namespace {
 
 constexpr int kWitness = 3;
 
-CpCluster beside_a_witness() { return CpCluster({.members = 3, .witness = kWitness}); }
-int someone_but(int leader) { return leader == 1 ? 2 : 1; }
+// A fixture: two members with data and a witness, after an election.
+struct Witnessed {
+  CpCluster cluster{{.members = 3, .witness = kWitness}};
+  const int leader = cluster.elect();
+  const int other = follower_of(cluster, leader);
+};
+
 MemberChangeRequest added(int n, bool witness) {
   MemberChangeRequest request{Action::kAdd, CpCluster::id(n), CpCluster::member(n).peer};
   request.witness = witness;
@@ -75,7 +80,7 @@ TEST_CASE("config: a witness is added beside two members with data, once, and ne
 }
 
 TEST_CASE("witness: votes and commits, is sent no command, holds nothing, and never leads") {
-  CpCluster cluster = beside_a_witness();
+  CpCluster cluster({.members = 3, .witness = kWitness});
   bool commands_sent = false;
   look_for_commands(cluster, commands_sent);
   const int leader = cluster.elect();
@@ -91,7 +96,7 @@ TEST_CASE("witness: votes and commits, is sent no command, holds nothing, and ne
   CHECK(cluster.engine(kWitness).ready());
 
   // Alone with the one that does not lead, it lets that one lead; alone with nobody, nobody does.
-  const int other = someone_but(leader);
+  const int other = follower_of(cluster, leader);
   cluster.crash(leader);
   REQUIRE(cluster.elect() == other);
   CHECK(cluster.put_now(other, "k", "v").outcome == Outcome::kOk);
@@ -101,15 +106,12 @@ TEST_CASE("witness: votes and commits, is sent no command, holds nothing, and ne
   CHECK(!cluster.engine(kWitness).raft().is_leader());
 }
 
-TEST_CASE("witness: refuses clients, with the names of those who hold data") {
-  CpCluster cluster = beside_a_witness();
-  cluster.elect();
+TEST_CASE_FIXTURE(Witnessed, "witness: refuses clients, with the names of those who hold data") {
   cluster.run(50);
   for (const Reply& reply :
        {cluster.put_now(kWitness, "k", "v"), cluster.get_now(kWitness, "k"),
-        cluster.wait(cluster.get(kWitness, "k", true)),
-        cluster.wait(cluster.submit(kWitness, HashRequest{})),
-        cluster.wait(cluster.submit(kWitness, LeaseGrantRequest{.ttl = 10}))}) {
+        cluster.wait(cluster.get(kWitness, "k", true)), cluster.ask(kWitness, HashRequest{}),
+        cluster.ask(kWitness, LeaseGrantRequest{.ttl = 10})}) {
     CHECK(reply.outcome == Outcome::kFailed);
     CHECK(reply.reason == Reason::kWitness);
     CHECK(reply.detail.contains("n3 is a witness"));
@@ -128,17 +130,13 @@ TEST_CASE("witness: refuses clients, with the names of those who hold data") {
   REQUIRE(!backup.has_value());
   CHECK(backup.error().reason == Reason::kWitness);
 
-  StatusResult status;
-  for (int n : {1, 2, 3}) status.peers.emplace_back().id = CpCluster::id(n);
-  cluster.engine(kWitness).describe(status);
+  const StatusResult status = cluster.status(kWitness);
   CHECK(status.role == "witness");
   CHECK(status.errors.empty());
 }
 
-TEST_CASE("witness: is not told what a member with data in step has not confirmed") {
-  CpCluster cluster = beside_a_witness();
-  const int leader = cluster.elect();
-  const int other = someone_but(leader);
+TEST_CASE_FIXTURE(Witnessed,
+                  "witness: is not told what a member with data in step has not confirmed") {
   cluster.run(50);
   const Index before = last(cluster, leader);
   cluster.disk(other).held = true;
@@ -184,9 +182,7 @@ TEST_CASE("witness: far behind, it is sent where the state ends and nothing of i
       {.members = 3, .checkpoint_table_bytes = 2000, .log_window_bytes = 500, .witness = kWitness});
   const int leader = cluster.elect();
   cluster.crash(kWitness);
-  for (int i = 0; i < 60; ++i) {
-    cluster.put_now(leader, "k" + std::to_string(i), std::string(100, 'v'));
-  }
+  cluster.put_keys(leader, 60, std::string(100, 'v'));
   cluster.start(kWitness);
   REQUIRE(cluster.run_until([&] { return last(cluster, kWitness) == last(cluster, leader); }));
   CHECK(cluster.disk(kWitness).installs > 0);
@@ -199,9 +195,8 @@ TEST_CASE("witness: far behind, it is sent where the state ends and nothing of i
     CHECK(read.has_value());
   }
   // And it counts, after a restart too.
-  cluster.crash(kWitness);
-  cluster.start(kWitness);
-  cluster.crash(someone_but(leader));
+  cluster.restart(kWitness);
+  cluster.crash(follower_of(cluster, leader));
   CHECK(cluster.put_now(leader, "k", "v").outcome == Outcome::kOk);
 }
 
@@ -214,8 +209,7 @@ TEST_CASE("witness: far behind as it is removed, it is sent no command on its wa
   cluster.crash(kWitness);
   cluster.put_now(leader, "k", "v");
   const MemberId id = CpCluster::id(kWitness);
-  REQUIRE(cluster.wait(cluster.submit(leader, MemberChangeRequest{Action::kRemove, id})).outcome ==
-          Outcome::kOk);
+  REQUIRE(cluster.ask(leader, MemberChangeRequest{Action::kRemove, id}).outcome == Outcome::kOk);
   // Until no configuration that is kept knows it.
   for (int i = 0; i < 30; ++i) cluster.put_now(leader, "k", std::string(100, 'v'));
   const cp::Raft& raft = cluster.engine(leader).raft();
@@ -230,16 +224,15 @@ TEST_CASE("witness: far behind as it is removed, it is sent no command on its wa
 TEST_CASE("witness: one that is added votes by itself; one whose disk is lost is restored") {
   CpCluster cluster(2);
   const int leader = cluster.elect();
-  const Reply joined = cluster.wait(cluster.submit(leader, added(3, true)));
+  const Reply joined = cluster.ask(leader, added(3, true));
   REQUIRE(joined.outcome == Outcome::kOk);
   const auto& list = std::get<MemberChangeResult>(joined.body).members;
   CHECK(list.back().witness);
-  cluster.add_machine(3);
-  cluster.start(3);
+  cluster.join(3);
   REQUIRE(cluster.run_until([&] { return cluster.engine(3).raft().config().is_voter({3}); }));
   cluster.run(20);
   CHECK(cluster.engine(3).is_witness());
-  const int other = someone_but(leader);
+  const int other = follower_of(cluster, leader);
   cluster.crash(other);
   CHECK(cluster.put_now(leader, "k", "v").outcome == Outcome::kOk);
   cluster.start(other);
@@ -248,8 +241,7 @@ TEST_CASE("witness: one that is added votes by itself; one whose disk is lost is
   cluster.crash(3);
   cluster.wipe(3);
   cluster.start(3);
-  REQUIRE(cluster.run_until(
-      [&] { return cluster.engine(3).raft().standing() == cp::Standing::kNormal; }));
+  REQUIRE(cluster.run_until([&] { return cluster.is_normal(3); }));
   cluster.run(20);
   CHECK(cluster.engine(3).is_witness());
   cluster.crash(leader);
@@ -261,17 +253,14 @@ TEST_CASE("witness: one that learns that it is one refuses what it took from cli
   CpCluster cluster(2);
   const int leader = cluster.elect();
   REQUIRE(cluster.put_now(leader, "k", "v").outcome == Outcome::kOk);
-  REQUIRE(cluster.wait(cluster.submit(leader, added(3, true))).outcome == Outcome::kOk);
-  cluster.add_machine(3);
-  cluster.start(3);
+  REQUIRE(cluster.ask(leader, added(3, true)).outcome == Outcome::kOk);
+  cluster.join(3);
   REQUIRE(!cluster.engine(3).is_witness());
   const auto stream = cluster.engine(3).watch({.ready = [] {}});
   stream->create({.range = {"k", ""}});
   REQUIRE(stream->next()->created);
   // It hears of its leader, and asks it, before the log tells what it is.
-  cluster.filter = [](int, int to, const cp::Message& message) {
-    return to != 3 || !std::holds_alternative<cp::Append>(message.body);
-  };
+  cluster.drop<cp::Append>(3);
   REQUIRE(cluster.run_until([&] { return bool(cluster.engine(3).raft().leader()); }));
   const auto read = cluster.get(3, "k");
   const auto write = cluster.put(3, "k", "w");
@@ -289,30 +278,19 @@ TEST_CASE("witness: one that learns that it is one refuses what it took from cli
   CHECK(last_word->end->reason == Reason::kWitness);
 }
 
-TEST_CASE("witness: the office is never handed to it") {
-  CpCluster cluster = beside_a_witness();
-  const int leader = cluster.elect();
-  const Reply reply =
-      cluster.wait(cluster.submit(leader, MoveLeaderRequest{CpCluster::id(kWitness)}));
+TEST_CASE_FIXTURE(Witnessed, "witness: the office is never handed to it") {
+  const Reply reply = cluster.ask(leader, MoveLeaderRequest{CpCluster::id(kWitness)});
   CHECK(reply.reason == Reason::kBadTransferee);
   CHECK(cluster.leader() == leader);
 }
 
 TEST_CASE("witness: one that is being removed does not lead by the configuration without it") {
-  cp::RaftState state;
-  state.hard.term = {1};
-  state.hard.standing = cp::Standing::kNormal;
-  state.hard.life = life_of(k3);
-  state.hard.roll = full_roll(3);
-  state.config.voters = {k1, k2, k3};
+  cp::RaftState state = state_of({.self = k3});
   for (int n : {1, 2, 3}) state.config.members.push_back(CpCluster::member(n));
   state.config.members[2].witness = true;
   const auto joint = cp::changed(state.config, {Action::kRemove, k3}, {});
   REQUIRE(joint.has_value());
-  const auto entry = [](std::uint64_t index, const cp::Config& config) {
-    return cp::Entry{{1}, {index}, cp::EntryKind::kConfig, shared_bytes(cp::encode_config(config))};
-  };
-  state.entries = {entry(1, *joint), entry(2, joint->left())};
+  state.entries = joint_entries(*joint);
   cp::RaftOptions options;
   options.self = k3;
   cp::Raft raft(options, state, Rng{1});
@@ -332,19 +310,16 @@ TEST_CASE("witness: one that is being removed does not lead by the configuration
   CHECK(other.hard_state().vote == MemberId{});
 }
 
-TEST_CASE("witness: a leader that is elected anew does not wait for one that is far behind") {
-  CpCluster cluster = beside_a_witness();
-  const int leader = cluster.elect();
-  const int other = someone_but(leader);
+TEST_CASE_FIXTURE(
+    Witnessed, "witness: a leader that is elected anew does not wait for one that is far behind") {
   cluster.crash(other);
-  for (int i = 0; i < 200; ++i) cluster.put_now(leader, "k" + std::to_string(i), "v");
+  cluster.put_keys(leader, 200);
   cluster.start(other);
-  cluster.filter = [other](int, int to, const cp::Message& message) {
+  cluster.filter = [this](int, int to, const cp::Message& message) {
     const auto* append = std::get_if<cp::Append>(&message.body);
     return to != other || append == nullptr || append->entries.size() <= 1;  // it takes very long
   };
-  cluster.crash(leader);
-  cluster.start(leader);
+  cluster.restart(leader);
   REQUIRE(cluster.run_until([&] { return cluster.engine(leader).raft().is_leader(); }));
   const Micros elected = cluster.now();
   REQUIRE(cluster.run_until([&] { return cluster.engine(leader).raft().established(); }));
@@ -352,10 +327,8 @@ TEST_CASE("witness: a leader that is elected anew does not wait for one that is 
   CHECK(cluster.put_now(leader, "k", "v").outcome == Outcome::kOk);
 }
 
-TEST_CASE("witness: a disk that confirms now and then is not waited for again and again") {
-  CpCluster cluster = beside_a_witness();
-  const int leader = cluster.elect();
-  const int other = someone_but(leader);
+TEST_CASE_FIXTURE(Witnessed,
+                  "witness: a disk that confirms now and then is not waited for again and again") {
   cluster.run(50);
   int slow = 0;
   for (int i = 0; i < 50; ++i) {

@@ -34,7 +34,7 @@ struct MemberOptions {
   bool named = false;           // the configuration has records for n1, n2, ...
 };
 
-inline cp::Raft member(const MemberOptions& options) {
+inline cp::RaftState state_of(const MemberOptions& options) {
   cp::RaftState state;
   state.hard.term = {options.term};
   state.hard.vote = options.vote;
@@ -49,10 +49,20 @@ inline cp::Raft member(const MemberOptions& options) {
     state.config.voters.push_back({m});
     if (options.named) state.config.members.push_back({{m}, "n" + std::to_string(m)});
   }
+  return state;
+}
+
+// Entries 1 and 2 of term 1: a joint configuration and the one that follows it.
+inline std::vector<cp::Entry> joint_entries(const cp::Config& joint) {
+  return {{{1}, {1}, cp::EntryKind::kConfig, shared_bytes(cp::encode_config(joint))},
+          {{1}, {2}, cp::EntryKind::kConfig, shared_bytes(cp::encode_config(joint.left()))}};
+}
+
+inline cp::Raft member(const MemberOptions& options) {
   cp::RaftOptions raft;
   raft.self = options.self;
   raft.life = {life_of(options.self).node, options.incarnation};
-  return cp::Raft(raft, std::move(state), Rng{options.seed});
+  return cp::Raft(raft, state_of(options), Rng{options.seed});
 }
 
 inline cp::Message ask(std::uint64_t term, cp::EntryId last, bool pre = false) {

@@ -58,8 +58,7 @@ TEST_CASE("rollback: a copy does not elect a member that lacks committed writes"
     cluster.cut({behind});
   }
   SUBCASE("the peer has seen a later start, and restarts itself") {
-    cluster.crash(copied);
-    cluster.start(copied);
+    cluster.restart(copied);
     cluster.run(20);
     cluster.crash(behind);
   }
@@ -95,10 +94,9 @@ TEST_CASE("rollback: a whole cluster starts from snapshots of different ages") {
 TEST_CASE("members: a power failure during the promotion of a second voter stops nothing") {
   CpCluster cluster(1);
   cluster.elect();
-  cluster.wait(cluster.submit(
-      1, MemberChangeRequest{MemberChangeRequest::Action::kAdd, CpCluster::id(2), "n2:2380"}));
-  cluster.add_machine(2);
-  cluster.start(2);
+  cluster.ask(1,
+              MemberChangeRequest{MemberChangeRequest::Action::kAdd, CpCluster::id(2), "n2:2380"});
+  cluster.join(2);
   cluster.filter = [&](int, int, const cp::Message& message) {
     cluster.disk(2).held |= std::holds_alternative<cp::Restored>(message.body);
     return true;
@@ -106,8 +104,7 @@ TEST_CASE("members: a power failure during the promotion of a second voter stops
   cluster.run(100);
   REQUIRE(cluster.disk(2).held);
   cluster.filter = {};
-  cluster.crash(2);
-  cluster.start(2);
+  cluster.restart(2);
   cluster.run(200);
   CHECK(cluster.engine(1).raft().config().voters.size() == 2);
   CHECK(cluster.put_now(2, "k", "v").outcome == Outcome::kOk);

@@ -73,7 +73,7 @@ class Story {
   struct Waiting {
     std::string what;
     Micros since;
-    std::shared_ptr<std::optional<Reply>> reply;
+    test::PendingReply reply;
   };
 
   void on_node(const std::string& verb, int n, const std::string& name, const std::string& rest) {
@@ -107,7 +107,7 @@ class Story {
     }
   }
 
-  void ask(std::string what, std::shared_ptr<std::optional<Reply>> reply) {
+  void ask(std::string what, test::PendingReply reply) {
     waiting_.push_back({std::move(what), cluster_->now(), std::move(reply)});
     cluster_->settle();
   }

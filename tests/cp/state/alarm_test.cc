@@ -20,28 +20,15 @@ AlarmRequest alarm(AlarmAction action, AlarmType type, std::uint64_t member = 7)
   return {.action = action, .member = {member}, .type = type, .by_itself = false};
 }
 
-struct AlarmStore : test::MachineStore {
-  Reason refused(const RequestBody& body) {
-    const Applied done = run(body);
-    return done.refusal ? done.refusal->reason : Reason::kNone;
-  }
-};
-
-TxnRequest txn_of(RequestOp op) {
-  TxnRequest txn;
-  txn.success = {std::move(op)};
-  return txn;
-}
-
 std::size_t raised(CpCluster& cluster, int n) {
-  const Reply reply = cluster.wait(cluster.submit(n, AlarmRequest{}));
+  const Reply reply = cluster.ask(n, AlarmRequest{});
   return std::get<AlarmResult>(reply.body).alarms.size();
 }
 
 }  // namespace
 
 TEST_CASE("alarm: NOSPACE refuses what takes space, CORRUPT every change, and both are cleared") {
-  AlarmStore store;
+  test::MachineStore store;
   store.run(PutRequest{.key = "k", .value = "v"});
   store.run(LeaseGrantRequest{.ttl = 10, .id = 5});
   const std::uint64_t calm = store.machine.fingerprint();
@@ -49,9 +36,10 @@ TEST_CASE("alarm: NOSPACE refuses what takes space, CORRUPT every change, and bo
             .alarms.size() == 1);
   CHECK(store.machine.fingerprint() != calm);
   CHECK(store.refused(PutRequest{.key = "k", .value = "w"}) == Reason::kNoSpace);
-  CHECK(store.refused(txn_of({PutRequest{.key = "k", .value = "w"}})) == Reason::kNoSpace);
+  CHECK(store.refused(test::txn_of({{PutRequest{.key = "k", .value = "w"}}})) == Reason::kNoSpace);
   CHECK(store.refused(LeaseGrantRequest{.ttl = 10, .id = 6}) == Reason::kNoSpace);
-  CHECK(store.refused(txn_of({DeleteRangeRequest{.range = {"none", ""}}})) == Reason::kNone);
+  CHECK(store.refused(test::txn_of({{DeleteRangeRequest{.range = {"none", ""}}}})) ==
+        Reason::kNone);
   CHECK(store.refused(DeleteRangeRequest{.range = {"k", ""}}) == Reason::kNone);
   CHECK(store.refused(CompactRequest{.revision = 2}) == Reason::kNone);
   CHECK(store.refused(LeaseKeepAliveRequest{5}) == Reason::kNone);
@@ -81,7 +69,7 @@ TEST_CASE("alarm: NOSPACE refuses what takes space, CORRUPT every change, and bo
 }
 
 TEST_CASE("alarm: a checkpoint holds them, with who raised them") {
-  AlarmStore store;
+  test::MachineStore store;
   store.run(alarm(AlarmAction::kRaise, AlarmType::kCorrupt));
   AlarmRequest own = alarm(AlarmAction::kRaise, AlarmType::kNoSpace, 1);
   own.by_itself = true;
@@ -117,10 +105,8 @@ TEST_CASE("engine: over the quota of any member puts are refused, until there is
     CHECK(cluster.get_now(n, "k").outcome == Outcome::kOk);
   }
   const auto now = static_cast<std::int64_t>(cluster.engine(1).revision().value);
-  CHECK(cluster.wait(cluster.submit(2, DeleteRangeRequest{.range = {"k", ""}})).outcome ==
-        Outcome::kOk);
-  CHECK(cluster.wait(cluster.submit(3, CompactRequest{.revision = now + 1})).outcome ==
-        Outcome::kOk);
+  CHECK(cluster.ask(2, DeleteRangeRequest{.range = {"k", ""}}).outcome == Outcome::kOk);
+  CHECK(cluster.ask(3, CompactRequest{.revision = now + 1}).outcome == Outcome::kOk);
   CHECK(cluster.run_until([&] { return !cluster.engine(2).alarms().any(AlarmType::kNoSpace); }));
   for (int n = 1; n <= 3; ++n) {
     CHECK(cluster.put_now(n, "k", "v").outcome == Outcome::kOk);
@@ -130,15 +116,15 @@ TEST_CASE("engine: over the quota of any member puts are refused, until there is
 TEST_CASE("engine: what was raised by hand stays until it is cleared by hand") {
   CpCluster cluster({.quota_bytes = 1'000'000'000});
   const int leader = cluster.elect();
-  REQUIRE(cluster.wait(cluster.submit(leader, alarm(AlarmAction::kRaise, AlarmType::kNoSpace, 1)))
-              .outcome == Outcome::kOk);
+  REQUIRE(cluster.ask(leader, alarm(AlarmAction::kRaise, AlarmType::kNoSpace, 1)).outcome ==
+          Outcome::kOk);
   cluster.run(300);
   CHECK(raised(cluster, leader) == 1);
   CHECK(cluster.put_now(leader, "k", "v").detail.find("raised manually") != std::string::npos);
   const auto clear = alarm(AlarmAction::kClear, AlarmType::kNoSpace, 1);
-  CHECK(cluster.wait(cluster.submit(leader % 3 + 1, clear)).outcome == Outcome::kOk);
+  CHECK(cluster.ask(leader % 3 + 1, clear).outcome == Outcome::kOk);
   CHECK(cluster.put_now(leader, "k", "v").outcome == Outcome::kOk);
-  cluster.wait(cluster.submit(leader, alarm(AlarmAction::kRaise, AlarmType::kCorrupt, 1)));
+  cluster.ask(leader, alarm(AlarmAction::kRaise, AlarmType::kCorrupt, 1));
   const Reply corrupt = cluster.put_now(leader % 3 + 1, "k", "v");
   CHECK(corrupt.reason == Reason::kCorrupt);
   CHECK(corrupt.detail.find("etcdctl alarm disarm") != std::string::npos);
@@ -149,7 +135,7 @@ TEST_CASE("engine: over the quota, and the alarm is raised by hand already: noth
   cluster.elect();
   cluster.put_now(1, "k", std::string(5000, 'x'));
   const auto raise = alarm(AlarmAction::kRaise, AlarmType::kNoSpace, 1);
-  REQUIRE(cluster.wait(cluster.submit(1, raise)).outcome == Outcome::kOk);
+  REQUIRE(cluster.ask(1, raise).outcome == Outcome::kOk);
   cluster.run(200);
   CHECK(cluster.engine(1).alarms().raised_by_itself(CpCluster::id(1), AlarmType::kNoSpace) ==
         false);

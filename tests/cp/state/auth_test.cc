@@ -30,16 +30,21 @@ AuthRequest add_role(std::string name) { return {.action = AuthAction::kAddRole,
 AuthRequest give(std::string user, std::string role) {
   return {.action = AuthAction::kGrantRole, .user = user, .role = role};
 }
+AuthRequest take_away(std::string user, std::string role) {
+  return {.action = AuthAction::kRevokeRole, .user = user, .role = role};
+}
+AuthRequest drop_user(std::string name) {
+  return {.action = AuthAction::kDeleteUser, .user = name};
+}
+AuthRequest drop_role(std::string name) {
+  return {.action = AuthAction::kDeleteRole, .role = name};
+}
 AuthRequest allow(std::string role, Kind kind, KeyRange range) {
   return {.action = AuthAction::kGrantPermission, .role = role, .permission = {kind, range}};
 }
 const std::vector<AuthRequest> kMakesRoot{add_user("root"), give("root", "root")};
 
 struct AuthStore : test::MachineStore {
-  Reason refused(const RequestBody& body, const std::optional<Principal>& who = {}) {
-    const Applied done = run(body, "", who);
-    return done.refusal ? done.refusal->reason : Reason::kNone;
-  }
   Principal user(const std::string& name) { return machine.auth().login(name).value().principal; }
   Reason as(const std::string& name, const RequestBody& body) { return refused(body, user(name)); }
   // root, and alice, who may write [a, c) and read [b, d).
@@ -56,11 +61,7 @@ struct AuthStore : test::MachineStore {
   }
 };
 
-TxnRequest txn_with(RequestOp op) {
-  TxnRequest txn;
-  txn.failure = {std::move(op)};
-  return txn;
-}
+TxnRequest txn_with(RequestOp op) { return test::txn_of({}, {std::move(op)}); }
 
 }  // namespace
 
@@ -77,13 +78,9 @@ TEST_CASE("auth: what users and roles are asked to become, etcd's refusals") {
   CHECK(store.refused(add_role("r")) == Reason::kRoleExists);
   CHECK(store.refused(give("nobody", "r")) == Reason::kUserNotFound);
   CHECK(store.refused(give("root", "nothing")) == Reason::kRoleNotFound);
-  CHECK(store.refused(
-            {AuthRequest{.action = AuthAction::kRevokeRole, .user = "root", .role = "r"}}) ==
-        Reason::kRoleNotGranted);
-  CHECK(store.refused({AuthRequest{.action = AuthAction::kDeleteUser, .user = "nobody"}}) ==
-        Reason::kUserNotFound);
-  CHECK(store.refused({AuthRequest{.action = AuthAction::kDeleteRole, .role = "nothing"}}) ==
-        Reason::kRoleNotFound);
+  CHECK(store.refused(take_away("root", "r")) == Reason::kRoleNotGranted);
+  CHECK(store.refused(drop_user("nobody")) == Reason::kUserNotFound);
+  CHECK(store.refused(drop_role("nothing")) == Reason::kRoleNotFound);
   CHECK(store.refused(allow("nothing", Kind::kRead, {"a", ""})) == Reason::kRoleNotFound);
   AuthRequest revoke{.action = AuthAction::kRevokePermission, .role = "r"};
   revoke.permission.range = {"a", "b"};
@@ -94,13 +91,9 @@ TEST_CASE("auth: what users and roles are asked to become, etcd's refusals") {
   const std::uint64_t revision = store.machine.auth().revision();
   CHECK(store.refused(enable()) == Reason::kNone);
   CHECK(store.machine.auth().revision() == revision + 1);
-  CHECK(store.as("root", AuthRequest{.action = AuthAction::kDeleteUser, .user = "root"}) ==
-        Reason::kInvalidAuth);
-  CHECK(store.as("root",
-                 AuthRequest{.action = AuthAction::kRevokeRole, .user = "root", .role = "root"}) ==
-        Reason::kInvalidAuth);
-  CHECK(store.as("root", AuthRequest{.action = AuthAction::kDeleteRole, .role = "root"}) ==
-        Reason::kInvalidAuth);
+  CHECK(store.as("root", drop_user("root")) == Reason::kInvalidAuth);
+  CHECK(store.as("root", take_away("root", "root")) == Reason::kInvalidAuth);
+  CHECK(store.as("root", drop_role("root")) == Reason::kInvalidAuth);
   CHECK(store.machine.auth().revision() == revision + 1);
   CHECK(store.as("root", AuthRequest{.action = AuthAction::kDisable}) == Reason::kNone);
   CHECK(!store.machine.auth().enabled());
@@ -141,8 +134,7 @@ TEST_CASE("auth: permissions of all roles count together, and must cover all tha
   grant(Kind::kWrite, {"z", "y"});
   CHECK(store.as("alice", PutRequest{.key = "z", .value = "1"}) == Reason::kPermissionDenied);
   // Taken back.
-  CHECK(store.as("root", AuthRequest{.action = AuthAction::kDeleteRole, .role = "r"}) ==
-        Reason::kNone);
+  CHECK(store.as("root", drop_role("r")) == Reason::kNone);
   CHECK(!store.may_read("alice", {"b", ""}));
   CHECK(store.may_read("alice", {"e", ""}));
 }
@@ -199,8 +191,7 @@ TEST_CASE("auth: what each change needs") {
   CHECK(store.refused(PutRequest{.key = "a", .value = "1"}, before) == Reason::kInvalidToken);
   CHECK(alice(PutRequest{.key = "a", .value = "1"}) == Reason::kNone);
   const Principal gone = store.user("alice");
-  CHECK(store.as("root", AuthRequest{.action = AuthAction::kDeleteUser, .user = "alice"}) ==
-        Reason::kNone);
+  CHECK(store.as("root", drop_user("alice")) == Reason::kNone);
   CHECK(store.as("root", add_user("alice")) == Reason::kNone);
   CHECK(store.refused(CompactRequest{.revision = 3}, gone) == Reason::kInvalidToken);
   // By certificate, whoever has the name now.
@@ -246,8 +237,8 @@ TEST_CASE("auth: a checkpoint holds all of it, and the fingerprint every change"
   AuthStore store;
   std::uint64_t before = store.machine.fingerprint();
   store.begin();
-  for (const AuthRequest& each : {allow("r", Kind::kReadWrite, {"x", ""}), add_user("bob"),
-                                  AuthRequest{.action = AuthAction::kDeleteUser, .user = "bob"}}) {
+  for (const AuthRequest& each :
+       {allow("r", Kind::kReadWrite, {"x", ""}), add_user("bob"), drop_user("bob")}) {
     CHECK(store.as("root", each) == Reason::kNone);
     CHECK(store.machine.fingerprint() != before);
     before = store.machine.fingerprint();
@@ -275,9 +266,7 @@ TEST_CASE("auth: a retry under its request id is told what was done, though nobo
   store.begin();
   const PutRequest put{.key = "a", .value = "1"};
   const Revision done = store.run(put, "id", store.user("alice")).revision;
-  CHECK(store.as("root",
-                 AuthRequest{.action = AuthAction::kRevokeRole, .user = "alice", .role = "r"}) ==
-        Reason::kNone);
+  CHECK(store.as("root", take_away("alice", "r")) == Reason::kNone);
   const Applied again = store.run(put, "id", store.user("alice"));
   CHECK(!again.refusal);
   CHECK(again.revision == done);
@@ -321,13 +310,9 @@ TEST_CASE("token: good for its key, its cluster and its time, and nothing else")
 
 namespace {
 
-struct Guarded {
-  CpCluster cluster{3};
+struct Guarded : CpCluster {
   Caller root, alice;
 
-  Reply ask(int n, RequestBody body, Caller caller = {}) {
-    return cluster.wait(cluster.submit(n, std::move(body), {}, 0, std::move(caller)));
-  }
   Caller login(int n, const std::string& user) {
     const Reply reply = ask(n, AuthenticateRequest{user, "not looked at here"});
     const auto* got = std::get_if<AuthenticateResult>(&reply.body);
@@ -335,14 +320,14 @@ struct Guarded {
     CHECK(got->hash == "hash of " + user);
     return {.token = got->token};
   }
-  Guarded() {
-    cluster.elect();
+  Guarded() : CpCluster(3) {
+    elect();
     for (const AuthRequest& each :
          {add_user("root"), give("root", "root"), add_user("alice"), add_role("r"),
           give("alice", "r"), allow("r", Kind::kReadWrite, {"a", "b"}), enable()}) {
       CHECK(ask(1, each).outcome == Outcome::kOk);
     }
-    cluster.run(5);  // every member knows
+    run(5);  // every member knows
     root = login(2, "root");
     alice = login(3, "alice");
   }
@@ -393,7 +378,7 @@ TEST_CASE("engine: with auth on a token counts at every member, and nothing else
 TEST_CASE("engine: what is taken back is gone at every member, also for watches that run") {
   Guarded g;
   int notes = 0;
-  auto stream = g.cluster.engine(2).watch({.ready = [&] { ++notes; }, .caller = g.alice});
+  auto stream = g.engine(2).watch({.ready = [&] { ++notes; }, .caller = g.alice});
   stream->create({.range = {"a", ""}});
   stream->create({.range = {"x", ""}});
   CHECK(stream->next()->created);
@@ -401,18 +386,16 @@ TEST_CASE("engine: what is taken back is gone at every member, also for watches 
   CHECK(refused->created);
   CHECK(refused->canceled);
   CHECK(refused->cancel_reason.contains("etcdserver: permission denied"));
-  auto nobodys = g.cluster.engine(2).watch({.ready = [] {}});
+  auto nobodys = g.engine(2).watch({.ready = [] {}});
   nobodys->create({.range = {"a", ""}});
   CHECK(nobodys->next()->canceled);
 
   CHECK(g.ask(1, PutRequest{.key = "a", .value = "1"}, g.alice).outcome == Outcome::kOk);
-  g.cluster.run(5);
+  g.run(5);
   CHECK(stream->next()->events.size() == 1);
-  CHECK(
-      g.ask(3, AuthRequest{.action = AuthAction::kRevokeRole, .user = "alice", .role = "r"}, g.root)
-          .outcome == Outcome::kOk);
+  CHECK(g.ask(3, take_away("alice", "r"), g.root).outcome == Outcome::kOk);
   CHECK(g.ask(1, PutRequest{.key = "a", .value = "2"}, g.root).outcome == Outcome::kOk);
-  g.cluster.run(5);
+  g.run(5);
   const auto ended = stream->next();
   REQUIRE(ended);
   CHECK(ended->canceled);
@@ -422,7 +405,7 @@ TEST_CASE("engine: what is taken back is gone at every member, also for watches 
     CHECK(g.ask(n, read_of("a"), g.alice).reason == Reason::kPermissionDenied);
   }
   CHECK(g.ask(1, AuthRequest{.action = AuthAction::kDisable}, g.root).outcome == Outcome::kOk);
-  g.cluster.run(5);
+  g.run(5);
   for (int n = 1; n <= 3; ++n) {
     CHECK(g.ask(n, read_of("a")).outcome == Outcome::kOk);
     CHECK(g.ask(n, read_of("a"), g.alice).outcome == Outcome::kOk);
@@ -433,34 +416,26 @@ TEST_CASE("engine: what is taken back is gone at every member, also for watches 
 TEST_CASE("engine: a write of one who was allowed when it was taken is not, when it is applied") {
   Guarded g;
   // The member that takes the write does not hear of the change before it.
-  const int leader = g.cluster.leader();
+  const int leader = g.leader();
   const int far = leader % 3 + 1;
-  g.cluster.filter = [&](int, int to, const Message& message) {
-    return to != far || !std::holds_alternative<Append>(message.body);
-  };
-  const auto revoked = g.cluster.submit(
-      leader, AuthRequest{.action = AuthAction::kRevokeRole, .user = "alice", .role = "r"}, {}, 0,
-      g.root);
-  CHECK(g.cluster.wait(revoked).outcome == Outcome::kOk);
-  const auto put = g.cluster.submit(far, PutRequest{.key = "a", .value = "1"}, {}, 0, g.alice);
-  g.cluster.run(5);
-  g.cluster.filter = nullptr;
-  CHECK(g.cluster.wait(put).reason == Reason::kPermissionDenied);
+  g.drop<Append>(far);
+  CHECK(g.ask(leader, take_away("alice", "r"), g.root).outcome == Outcome::kOk);
+  const auto put = g.submit(far, PutRequest{.key = "a", .value = "1"}, {}, 0, g.alice);
+  g.run(5);
+  g.filter = nullptr;
+  CHECK(g.wait(put).reason == Reason::kPermissionDenied);
   CHECK(std::get<RangeResult>(g.ask(far, read_of("a"), g.root).body).kvs.empty());
 }
 
 TEST_CASE("engine: what a node does by itself needs no user") {
   CpCluster cluster({.auto_compaction = {.keep_revisions = 10, .revision_interval = kSecond}});
   cluster.elect();
-  const auto ask = [&](RequestBody body, Caller caller = {}) {
-    return cluster.wait(cluster.submit(1, std::move(body), {}, 0, std::move(caller)));
-  };
-  for (const AuthRequest& each : kMakesRoot) CHECK(ask(each).outcome == Outcome::kOk);
-  CHECK(ask(LeaseGrantRequest{.ttl = 2, .id = 5}).outcome == Outcome::kOk);
-  CHECK(ask(enable()).outcome == Outcome::kOk);
+  for (const AuthRequest& each : kMakesRoot) CHECK(cluster.ask(1, each).outcome == Outcome::kOk);
+  CHECK(cluster.ask(1, LeaseGrantRequest{.ttl = 2, .id = 5}).outcome == Outcome::kOk);
+  CHECK(cluster.ask(1, enable()).outcome == Outcome::kOk);
   const Caller root{.certificate_name = "root"};
   for (int i = 0; i < 30; ++i) {
-    CHECK(ask(PutRequest{.key = "k", .value = "v"}, root).outcome == Outcome::kOk);
+    CHECK(cluster.ask(1, PutRequest{.key = "k", .value = "v"}, root).outcome == Outcome::kOk);
   }
   CHECK(cluster.run_until([&] {
     const cp::Engine& leader = cluster.engine(cluster.elect());

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "cp/state/state_machine.h"
+#include "tests/cp/state/machine_store.h"
 #include "tests/cp/state/mvcc_twin.h"
 
 using namespace capstan;
@@ -190,38 +191,23 @@ TEST_CASE("compaction: reads, digests and events do not depend on how far each h
   }
 }
 
-TEST_CASE("compaction: a pass goes on where the base holds it") {
-  MemoryBase base;
-  Table table{base};
-  StateMachine machine{table};
-  std::uint64_t sequence = 0;
-  const auto apply = [&](const RequestBody& body) {
-    return machine.apply(encode_command({{NodeId{1}, 1}, {++sequence}}, "", body), {1});
-  };
-  for (int i = 0; i < 10; ++i) apply(PutRequest{.key = "k", .value = std::to_string(i)});
-  const Applied done = apply(CompactRequest{.revision = 10});
+TEST_CASE_FIXTURE(MachineStore, "compaction: a pass goes on where the base holds it") {
+  for (int i = 0; i < 10; ++i) run(PutRequest{.key = "k", .value = std::to_string(i)});
+  const Applied done = run(CompactRequest{.revision = 10});
   CHECK(!done.refusal);
   CHECK(std::holds_alternative<CompactResult>(done.body));
   CHECK(done.revision == Revision{11});
-  CHECK(apply(CompactRequest{.revision = 10}).refusal->reason == Reason::kCompacted);
+  CHECK(run(CompactRequest{.revision = 10}).refusal->reason == Reason::kCompacted);
   machine.save({{{1}, {12}}, {{{1}}}});
   REQUIRE(base.commit(*table.freeze()).has_value());
   machine.begin_sweep({10});
-  const auto amend = [&](const Mvcc::Sweep& from, std::size_t changes) {
-    REQUIRE(base.amend([&](const BaseView& view) -> Result<std::vector<Change>> {
-                  auto slice = Mvcc::sweep_slice(view, from, {.changes = changes});
-                  REQUIRE(slice);
-                  return std::move(slice->changes);
-                })
-                .has_value());
-  };
-  amend(machine.mvcc().sweep_state(), 4);
+  sweep_slice(base, machine.mvcc().sweep_state(), {.changes = 4});
   Table again{base};
   StateMachine other{again};
   CHECK(other.facts().compacted == Revision{10});
   CHECK(other.mvcc().sweep_state().under_way());
   CHECK(other.mvcc().sweep_state().next == Place{6, 0});
-  amend(other.mvcc().sweep_state(), 100);
+  sweep_slice(base, other.mvcc().sweep_state(), {.changes = 100});
   other.load();
   CHECK(!other.mvcc().sweep_state().under_way());
   std::size_t left = 0;

@@ -10,10 +10,12 @@
 #include "datatypes/expiry.h"
 #include "tests/cp/engine/cp_cluster.h"
 #include "tests/cp/state/machine_store.h"
+#include "tests/support/request_ops.h"
 
 using namespace capstan;
 using namespace capstan::cp;
 using test::CpCluster;
+using test::Elected;
 
 namespace {
 
@@ -24,19 +26,23 @@ KeyspaceRequest make_keyspace(std::string prefix, Mode mode = Mode::kAp) {
   return {.action = KeyspaceAction::kCreate,
           .rule = {.prefix = std::move(prefix), .mode = mode, .merge = merge}};
 }
+KeyspaceRequest switch_keyspace(std::string prefix, Mode into) {
+  KeyspaceRequest change = make_keyspace(std::move(prefix), into);
+  change.action = KeyspaceAction::kSwitch;
+  return change;
+}
+// A member's report of its copy.
+KeyspaceStep copy_report(std::string prefix, Epoch about, CopyReport copy) {
+  return {.prefix = std::move(prefix), .about = about, .copy = std::move(copy)};
+}
 KeyspaceRequest drop_keyspace(std::string prefix) {
   return {.action = KeyspaceAction::kDrop, .rule = {.prefix = std::move(prefix)}};
 }
 
 struct KeyspaceStore : test::MachineStore {
-  Reason refused(const RequestBody& body) {
-    const Applied done = run(body);
-    return done.refusal ? done.refusal->reason : Reason::kNone;
-  }
   void run_data(std::vector<std::string> args) {
     run(TxnRequest{{}, {{DataRequest{std::move(args)}}}, {}, true});
   }
-  void tell_time(Micros time) { machine.apply(encode_command(LeaseTime{time}), {1}); }
   // As a leader does.
   void end_keys() {
     if (const auto end = machine.keyspaces().end_of_keys(machine.leases().facts().time)) run(*end);
@@ -61,9 +67,7 @@ TEST_CASE("keyspaces: what has left the log is refused where it is applied, whol
   CHECK(store.refused(make_keyspace("likes/")) == Reason::kNone);
   CHECK(store.machine.fingerprint() != before);
   CHECK(store.refused(PutRequest{.key = "likes/1", .value = "v"}) == Reason::kWrongEpoch);
-  TxnRequest both;
-  both.success = {{PutRequest{.key = "a", .value = "v"}},
-                  {PutRequest{.key = "likes/1", .value = "v"}}};
+  const TxnRequest both = test::txn_of({test::put("a"), test::put("likes/1")});
   CHECK(store.refused(both) == Reason::kWrongEpoch);
   CHECK(!store.machine.mvcc().get("a"));
   CHECK(store.refused(DeleteRangeRequest{.range = {"a", "z"}}) == Reason::kWrongEpoch);
@@ -95,21 +99,16 @@ TEST_CASE("keyspaces: the certificates of the last changes are kept, until their
                                        .members = {{1}},
                                        .batch = batch}) == Reason::kNone);
   };
-  const auto begin = [&](Mode into) {
-    KeyspaceRequest change = make_keyspace("cart/", into);
-    change.action = KeyspaceAction::kSwitch;
-    REQUIRE(store.refused(change) == Reason::kNone);
-  };
   const auto kept = [&](const char* prefix) {
     const KeyspaceRequest ask{.action = KeyspaceAction::kCertificates, .rule = {.prefix = prefix}};
     return store.machine.keyspaces().answer(ask).rules;
   };
   for (std::size_t changes = 0; changes <= kCertificatesMax; changes += 2) {
     REQUIRE(kept("cart/").size() == changes);
-    begin(Mode::kCp);
+    REQUIRE(store.refused(switch_keyspace("cart/", Mode::kCp)) == Reason::kNone);
     for (const Kind kind : {Kind::kCarry, Kind::kFence, Kind::kReport}) say(kind);
     say(Kind::kArrive, 1);
-    begin(Mode::kAp);
+    REQUIRE(store.refused(switch_keyspace("cart/", Mode::kAp)) == Reason::kNone);
     say(Kind::kLeave);
   }
   const std::vector<KeyspaceRule> all = kept("cart/");
@@ -124,10 +123,7 @@ TEST_CASE("keyspaces: the certificates of the last changes are kept, until their
 TEST_CASE("keyspaces: rows stand still in the log until every founder has them, and then go") {
   KeyspaceStore store;
   store.run(PutRequest{.key = "cart/1", .value = "v"});
-  TxnRequest add;
-  add.in_order = true;
-  add.success = {{DataRequest{{"sadd", "cart/s", "a", "b"}}}};
-  store.run(add);
+  store.run_data({"sadd", "cart/s", "a", "b"});
   KeyspaceRequest change = make_keyspace("cart/");
   change.rule.founders = {{1}, {2}};
   CHECK(store.refused(change) == Reason::kNone);
@@ -141,14 +137,11 @@ TEST_CASE("keyspaces: rows stand still in the log until every founder has them, 
   CHECK(store.refused(step) == Reason::kWrongEpoch);
   // Said before it left, and late: whoever said it has no copy yet.
   const std::string makes_ready(kMakesReady);
-  CHECK(store.refused(KeyspaceStep{
-            .prefix = "cart/", .about = {3}, .copy = {.member = {1}, .vector = makes_ready}}) ==
+  CHECK(store.refused(copy_report("cart/", {3}, {.member = {1}, .vector = makes_ready})) ==
         Reason::kWrongEpoch);
   for (const std::uint64_t member : {1U, 2U}) {
     CHECK(store.refused(step) == Reason::kWrongEpoch);
-    CHECK(store.refused(KeyspaceStep{
-              .prefix = "cart/", .about = {3}, .copy = {.member = {member}, .digest = "d"}}) ==
-          Reason::kNone);
+    CHECK(store.refused(copy_report("cart/", {3}, {{member}, "", "d"})) == Reason::kNone);
   }
   CHECK(store.refused(step) == Reason::kNone);
   CHECK(store.names("cart/").empty());
@@ -159,8 +152,7 @@ TEST_CASE(
   using Kind = KeyspaceStep::Kind;
   KeyspaceStore store;
   store.run(make_keyspace("cart/"));
-  CHECK(store.refused(KeyspaceRequest{.action = KeyspaceAction::kSwitch,
-                                      .rule = {.prefix = "cart/"}}) == Reason::kNone);
+  CHECK(store.refused(switch_keyspace("cart/", Mode::kCp)) == Reason::kNone);
   const auto say = [&](Kind kind, std::uint64_t batch = 0, const std::string& row = {},
                        const std::string& gone = {}) {
     KeyspaceStep step{.kind = kind, .prefix = "cart/", .about = {3}};
@@ -174,9 +166,7 @@ TEST_CASE(
   CHECK(say(Kind::kCarry, 2, "3") == Reason::kWrongEpoch);
   CHECK(say(Kind::kCarry, 1, "2") == Reason::kNone);
   CHECK(say(Kind::kArrive, 2) == Reason::kWrongEpoch);  // nobody has said what it holds
-  CHECK(store.refused(KeyspaceStep{
-            .prefix = "cart/", .about = {3}, .copy = {.member = {1}, .digest = "d"}}) ==
-        Reason::kNone);
+  CHECK(store.refused(copy_report("cart/", {3}, {{1}, "", "d"})) == Reason::kNone);
   CHECK(say(Kind::kArrive, 2) == Reason::kWrongEpoch);  // clients still write
   CHECK(say(Kind::kFence) == Reason::kNone);
   CHECK(say(Kind::kCarry, 2, "1", "2") == Reason::kNone);
@@ -230,8 +220,7 @@ TEST_CASE(
     for (const char* digest : {"", "d"}) {
       CHECK(say(Kind::kArrive) == Reason::kWrongEpoch);
       const CopyReport copy{.member = {1}, .vector = "v", .digest = digest};
-      CHECK(store.refused(KeyspaceStep{
-                .prefix = "cart/paid/", .about = part.returning, .copy = copy}) == Reason::kNone);
+      CHECK(store.refused(copy_report("cart/paid/", part.returning, copy)) == Reason::kNone);
     }
     CHECK(say(Kind::kArrive) == Reason::kNone);
     const KeyspaceRule& there = *store.rules().find("cart/paid/");
@@ -263,8 +252,7 @@ TEST_CASE("keyspaces: one that is to leave the log serves there until its member
   using Kind = KeyspaceStep::Kind;
   KeyspaceStore store;
   store.run(make_keyspace("cart/", Mode::kCp));
-  KeyspaceRequest change = make_keyspace("cart/");
-  change.action = KeyspaceAction::kSwitch;
+  const KeyspaceRequest change = switch_keyspace("cart/", Mode::kAp);
   CHECK(store.refused(change) == Reason::kNone);
   CHECK(store.refused(change) == Reason::kInvalid);
   CHECK(store.rules().find("cart/")->next_mode() == Mode::kAp);
@@ -331,9 +319,7 @@ TEST_CASE("keyspaces: what has left the log ends there no more, and goes with it
     store.end_keys();
     CHECK(store.names("cart/") == rows);
     CHECK(!store.machine.mvcc().get("other"));
-    CHECK(store.refused(KeyspaceStep{
-              .prefix = "cart/", .about = {3}, .copy = {.member = {1}, .digest = "d"}}) ==
-          Reason::kNone);
+    CHECK(store.refused(copy_report("cart/", {3}, {{1}, "", "d"})) == Reason::kNone);
     REQUIRE(say(Kind::kForget) == Reason::kNone);
     CHECK(!store.machine.mvcc().moments().any());
   }
@@ -344,7 +330,7 @@ TEST_CASE("keyspaces: what returns ends in the log's time, and if it has, never 
   KeyspaceStore store;
   store.tell_time(100 * kSecond);
   store.run(make_keyspace("cart/"));
-  store.run(KeyspaceRequest{.action = KeyspaceAction::kSwitch, .rule = {.prefix = "cart/"}});
+  store.run(switch_keyspace("cart/", Mode::kCp));
   KeyspaceStep step{.kind = Kind::kCarry, .prefix = "cart/", .about = {3}};
   step.rows = {{"cart/1", "v"},
                {"cart/2", "v"},
@@ -356,7 +342,7 @@ TEST_CASE("keyspaces: what returns ends in the log's time, and if it has, never 
   CHECK(store.names("cart/").size() == 4);  // it is not the log's yet
   REQUIRE(store.refused(KeyspaceStep{.kind = Kind::kFence, .prefix = "cart/", .about = {3}}) ==
           Reason::kNone);
-  store.run(KeyspaceStep{.prefix = "cart/", .about = {3}, .copy = {.member = {1}, .digest = "d"}});
+  store.run(copy_report("cart/", {3}, {{1}, "", "d"}));
   step = {.kind = Kind::kArrive, .prefix = "cart/", .about = {3}, .members = {{1}}, .batch = 1};
   step.wall = 9 * kSecond;
   REQUIRE(store.refused(step) == Reason::kNone);
@@ -376,7 +362,7 @@ struct LeftOutStore : KeyspaceStore {
   using Kind = KeyspaceStep::Kind;
   LeftOutStore() {
     run(make_keyspace("likes/"));
-    KeyspaceRequest change{.action = KeyspaceAction::kSwitch, .rule = {.prefix = "likes/"}};
+    KeyspaceRequest change = switch_keyspace("likes/", Mode::kCp);
     change.rule.founders = {{1}, {2}, {3}};
     change.rule.without = {{3}};
     CHECK(refused(change) == Reason::kNone);
@@ -436,8 +422,7 @@ TEST_CASE("keyspaces: one that returned without a member keeps what it alone had
   CHECK(store.rule().without == std::vector<MemberId>{{3}});
   CHECK(store.machine.keyspaces().outline(store.rule(), "likes/sum") == "outline");
   // Its epoch must not end before that.
-  KeyspaceRequest away = make_keyspace("likes/");
-  away.action = KeyspaceAction::kSwitch;
+  const KeyspaceRequest away = switch_keyspace("likes/", Mode::kAp);
   CHECK(store.refused(away) == Reason::kRecovering);
   CHECK(store.refused(drop_keyspace("likes/")) == Reason::kRecovering);
 
@@ -488,7 +473,7 @@ TEST_CASE("keyspaces: merged, additions count once, and what was written since s
 TEST_CASE("keyspaces: only members that hold data can be left out, and not all of them") {
   KeyspaceStore store;
   store.run(make_keyspace("likes/"));
-  KeyspaceRequest change{.action = KeyspaceAction::kSwitch, .rule = {.prefix = "likes/"}};
+  KeyspaceRequest change = switch_keyspace("likes/", Mode::kCp);
   change.rule.founders = {{1}, {2}};
   change.rule.without = {{3}};
   CHECK(store.refused(change) == Reason::kInvalid);
@@ -513,17 +498,14 @@ TEST_CASE("keyspaces: the rules are part of the state, and come back with it") {
   CHECK(again.keyspaces().last_epoch() == Epoch{4});
 }
 
-TEST_CASE("keyspaces: a node that starts cut off knows which have left the log") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
-  CHECK(cluster.wait(cluster.submit(leader, make_keyspace("likes/"))).outcome == Outcome::kOk);
+TEST_CASE_FIXTURE(Elected, "keyspaces: a node that starts cut off knows which have left the log") {
+  CHECK(cluster.ask(leader, make_keyspace("likes/")).outcome == Outcome::kOk);
   const int other = leader % 3 + 1;
   REQUIRE(cluster.run_until(
       [&] { return cluster.engine(other).keyspaces().rules().find("likes/") != nullptr; }));
   cluster.run();  // its disk has heard of it
   cluster.cut({other});
-  cluster.crash(other);
-  cluster.start(other);
+  cluster.restart(other);
   cluster.run(2);
   const KeyspaceRule* rule = cluster.engine(other).keyspaces().rules().find("likes/");
   REQUIRE(rule != nullptr);

@@ -12,6 +12,7 @@
 using namespace capstan;
 using namespace capstan::cp;
 using test::CpCluster;
+using test::Elected;
 
 namespace {
 
@@ -20,7 +21,6 @@ PutRequest leased(std::string key, std::int64_t lease) {
 }
 
 struct LeaseStore : test::MachineStore {
-  void tell(Micros time) { machine.apply(encode_command(LeaseTime{time}), {1}); }
   // What a leader of `term` proposes of a lease as it is now.
   std::string expiry(std::int64_t id, Term term) {
     return encode_command(LeaseExpiry{term, id, machine.leases().find(id)->generation});
@@ -33,13 +33,13 @@ bool holds(CpCluster& cluster, int n, std::int64_t id) {
 }
 
 Reply grant(CpCluster& cluster, int n, std::int64_t id, std::int64_t ttl) {
-  Reply reply = cluster.wait(cluster.submit(n, LeaseGrantRequest{.ttl = ttl, .id = id}));
+  Reply reply = cluster.ask(n, LeaseGrantRequest{.ttl = ttl, .id = id});
   REQUIRE(reply.outcome == Outcome::kOk);
   return reply;
 }
 
 std::int64_t remaining(CpCluster& cluster, int n, std::int64_t id) {
-  const Reply reply = cluster.wait(cluster.submit(n, LeaseTimeToLiveRequest{id}));
+  const Reply reply = cluster.ask(n, LeaseTimeToLiveRequest{id});
   return std::get<LeaseTimeToLiveResult>(reply.body).ttl;
 }
 
@@ -113,11 +113,11 @@ TEST_CASE("lease: a transaction puts under a lease that is there, or does nothin
 
 TEST_CASE("lease: it ends a time to live after the last renewal, by the time that was told") {
   LeaseStore store;
-  store.tell(10 * kSecond);
+  store.tell_time(10 * kSecond);
   store.run(LeaseGrantRequest{.ttl = 5, .id = 1});
   CHECK(store.machine.leases().find(1)->ends == 15 * kSecond);
-  store.tell(12 * kSecond);
-  store.tell(11 * kSecond);  // time does not go back
+  store.tell_time(12 * kSecond);
+  store.tell_time(11 * kSecond);  // time does not go back
   CHECK(std::get<LeaseKeepAliveResult>(store.run(LeaseKeepAliveRequest{1}).body).ttl == 5);
   CHECK(store.machine.leases().find(1)->ends == 17 * kSecond);
   std::vector<std::int64_t> ending;
@@ -154,7 +154,7 @@ TEST_CASE("lease: the word that one is over counts for its term and its renewal 
 TEST_CASE(
     "lease: a checkpoint holds all of it; what differs in leases differs in the fingerprint") {
   LeaseStore store;
-  store.tell(10 * kSecond);
+  store.tell_time(10 * kSecond);
   store.run(LeaseGrantRequest{.ttl = 5, .id = 1});
   store.run(LeaseGrantRequest{.ttl = 7, .id = -1});
   store.run(leased("k", -1));
@@ -188,16 +188,15 @@ TEST_CASE("lease: a request repeated under its id is done once and answered alik
   CHECK(!store.run(LeaseRevokeRequest{9}, "r").refusal);
 }
 
-TEST_CASE("engine: a lease ends by itself, not before its time and soon after, on every member") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
-  const int follower = leader % 3 + 1;
+TEST_CASE_FIXTURE(
+    Elected,
+    "engine: a lease ends by itself, not before its time and soon after, on every member") {
   const Micros asked = cluster.now();
   const Reply granted = grant(cluster, follower, 0, 3);
   const auto& lease = std::get<LeaseGrantResult>(granted.body);
   CHECK(lease.id > 0);
   CHECK(lease.ttl == 3);
-  REQUIRE(cluster.wait(cluster.submit(follower, leased("k", lease.id))).outcome == Outcome::kOk);
+  REQUIRE(cluster.ask(follower, leased("k", lease.id)).outcome == Outcome::kOk);
   CHECK(remaining(cluster, leader, lease.id) == 2);
   until_gone(cluster, leader, lease.id);
   CHECK(cluster.now() - asked >= 3 * kSecond);
@@ -215,23 +214,21 @@ TEST_CASE("engine: the shortest time to live is two seconds") {
   cluster.elect();
   CHECK(std::get<LeaseGrantResult>(grant(cluster, 1, 7, 0).body).ttl == 2);
   CHECK(std::get<LeaseGrantResult>(grant(cluster, 1, 8, -5).body).ttl == 2);
-  const Reply all = cluster.wait(cluster.submit(1, LeasesRequest{}));
+  const Reply all = cluster.ask(1, LeasesRequest{});
   CHECK(std::get<LeasesResult>(all.body).ids == std::vector<std::int64_t>{7, 8});
 }
 
-TEST_CASE("engine: a lease that is kept alive at any member lives on") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
+TEST_CASE_FIXTURE(Elected, "engine: a lease that is kept alive at any member lives on") {
   grant(cluster, leader, 1, 2);
   for (int i = 0; i < 9; ++i) {
     cluster.run(100);
     const int n = i % 3 + 1;
-    const Reply kept = cluster.wait(cluster.submit(n, LeaseKeepAliveRequest{1}));
+    const Reply kept = cluster.ask(n, LeaseKeepAliveRequest{1});
     REQUIRE(kept.outcome == Outcome::kOk);
     CHECK(std::get<LeaseKeepAliveResult>(kept.body).ttl == 2);
   }
   until_gone(cluster, leader, 1);
-  const Reply late = cluster.wait(cluster.submit(leader, LeaseKeepAliveRequest{1}));
+  const Reply late = cluster.ask(leader, LeaseKeepAliveRequest{1});
   CHECK(std::get<LeaseKeepAliveResult>(late.body).ttl == 0);
 }
 
@@ -256,22 +253,18 @@ TEST_CASE("engine: remaining time survives leaders: none ends early, none begins
   CHECK(counted < 10 * kSecond);
 }
 
-TEST_CASE("engine: a renewal that was answered outlives the leader that took it") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
+TEST_CASE_FIXTURE(Elected, "engine: a renewal that was answered outlives the leader that took it") {
   grant(cluster, leader, 1, 4);
   cluster.run(300);
   const Micros renewed = cluster.now();
-  REQUIRE(cluster.wait(cluster.submit(leader, LeaseKeepAliveRequest{1})).outcome == Outcome::kOk);
+  REQUIRE(cluster.ask(leader, LeaseKeepAliveRequest{1}).outcome == Outcome::kOk);
   cluster.crash(leader);
   const int heir = cluster.elect();
   until_gone(cluster, heir, 1);
   CHECK(cluster.now() - renewed >= 4 * kSecond);
 }
 
-TEST_CASE("engine: while nobody leads, time stands still") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
+TEST_CASE_FIXTURE(Elected, "engine: while nobody leads, time stands still") {
   grant(cluster, leader, 1, 3);
   cluster.cut({leader});
   cluster.crash(leader % 3 + 1);
@@ -309,18 +302,14 @@ TEST_CASE("engine: the disk is slow, and the sign of life in front of the end wi
   until_gone(cluster, 1, 1);
 }
 
-TEST_CASE("engine: a full disk takes renewals and revokes, and no grants") {
-  CpCluster cluster(3);
-  const int leader = cluster.elect();
+TEST_CASE_FIXTURE(Elected, "engine: a full disk takes renewals and revokes, and no grants") {
   grant(cluster, leader, 1, 2);
   for (int n = 1; n <= 3; ++n) cluster.disk(n).space = false;
   for (const int n : {leader, leader % 3 + 1}) {
-    CHECK(cluster.wait(cluster.submit(n, LeaseGrantRequest{.ttl = 2, .id = 2})).reason ==
-          Reason::kNoSpace);
-    CHECK(cluster.wait(cluster.submit(n, LeaseKeepAliveRequest{1})).outcome == Outcome::kOk);
+    CHECK(cluster.ask(n, LeaseGrantRequest{.ttl = 2, .id = 2}).reason == Reason::kNoSpace);
+    CHECK(cluster.ask(n, LeaseKeepAliveRequest{1}).outcome == Outcome::kOk);
   }
-  CHECK(cluster.wait(cluster.submit(leader % 3 + 1, LeaseRevokeRequest{1})).outcome ==
-        Outcome::kOk);
+  CHECK(cluster.ask(leader % 3 + 1, LeaseRevokeRequest{1}).outcome == Outcome::kOk);
 }
 
 TEST_CASE("engine: a member that gets the state itself has the leases with it") {
@@ -329,8 +318,8 @@ TEST_CASE("engine: a member that gets the state itself has the leases with it") 
   const int late = leader % 3 + 1;
   cluster.crash(late);
   grant(cluster, leader, 1, 60);
-  for (int i = 0; i < 20; ++i) cluster.put_now(leader, "k" + std::to_string(i), "v");
-  REQUIRE(cluster.wait(cluster.submit(leader, leased("k", 1))).outcome == Outcome::kOk);
+  cluster.put_keys(leader, 20);
+  REQUIRE(cluster.ask(leader, leased("k", 1)).outcome == Outcome::kOk);
   cluster.run(100);
   cluster.start(late);
   REQUIRE(cluster.run_until([&] { return holds(cluster, late, 1); }));
@@ -343,7 +332,7 @@ TEST_CASE("engine: a member that gets the state itself has the leases with it") 
 TEST_CASE("engine: ten thousand leases that end at once end within a second") {
   CpCluster cluster(1);
   cluster.elect();
-  std::vector<std::shared_ptr<std::optional<Reply>>> granted;
+  std::vector<test::PendingReply> granted;
   for (int i = 1; i <= 10'000; ++i) {
     granted.push_back(cluster.submit(1, LeaseGrantRequest{.ttl = 2, .id = i}));
   }

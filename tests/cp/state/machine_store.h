@@ -20,6 +20,12 @@ struct MachineStore {
                                             machine.keyspaces().last_epoch()),
                          {1});
   }
+  // Runs `body`, and returns the reason of its refusal, or kNone.
+  Reason refused(const RequestBody& body, const std::optional<Principal>& who = {}) {
+    const cp::Applied done = run(body, "", who);
+    return done.refusal ? done.refusal->reason : Reason::kNone;
+  }
+  void tell_time(Micros time) { machine.apply(cp::encode_command(cp::LeaseTime{time}), {1}); }
 };
 
 }  // namespace capstan::test

@@ -34,8 +34,7 @@ TEST_CASE("mvcc: every read at every revision agrees with a store that copies ev
       } else if (dice < 15) {
         store.checkpoint();
       } else {
-        RangeRequest request;
-        request.range = any_range(rng);
+        RangeRequest request{.range = any_range(rng)};
         request.revision = static_cast<std::int64_t>(rng.below(twin.revision() + 1));
         const std::uint64_t at =
             request.revision > 0 ? static_cast<std::uint64_t>(request.revision) : twin.revision();
@@ -134,8 +133,7 @@ TEST_CASE("mvcc: limit, more, count, filters and sorts are etcd's") {
   store.put("b", "1");
   store.put("c", "2");
   store.put("a", "3");  // version 2, mod 5
-  RangeRequest all;
-  all.range = {"a", "z"};
+  RangeRequest all{.range = {"a", "z"}};
   const auto keys = [&](const RangeRequest& request) {
     std::string out;
     for (const KeyValue& kv : store.mvcc.range(request).kvs) out += kv.key;
@@ -196,9 +194,7 @@ TEST_CASE("mvcc: a range that ends before it begins is empty, and zero bytes mea
   store.put("a", "1");
   store.put("b", "2");
   const auto count = [&](KeyRange range) {
-    RangeRequest request;
-    request.range = std::move(range);
-    return store.mvcc.range(request).count;
+    return store.mvcc.range({.range = std::move(range)}).count;
   };
   CHECK(count({"b", "a"}) == 0);
   CHECK(count({"b", "b"}) == 0);
@@ -230,8 +226,7 @@ TEST_CASE("mvcc: an old version of a key with a long history takes few reads of 
     }
   }
   store.checkpoint();
-  RangeRequest request;
-  request.range = {"k", ""};
+  RangeRequest request{.range = {"k", ""}};
   std::uint64_t most = 0;
   for (int i = 0; i < kVersions; i += 7) {
     request.revision = i + 2;
@@ -255,8 +250,7 @@ TEST_CASE("mvcc: counting and keys alone read no values") {
   Store store;
   for (int i = 0; i < 100; ++i) store.put("k" + std::to_string(i), "v");
   store.checkpoint();
-  RangeRequest request;
-  request.range = {"k", "l"};
+  RangeRequest request{.range = {"k", "l"}};
   request.count_only = true;
   CHECK(store.mvcc.range(request).count == 100);
   request.count_only = false;
@@ -283,14 +277,10 @@ TEST_CASE("mvcc: a future revision and a compacted one are told apart") {
   CHECK(!store.mvcc.check_revision(10));
 }
 
-TEST_CASE("state machine: the request window forgets the oldest and nothing else") {
-  MemoryBase base;
-  Table table{base};
-  StateMachine machine{table};
+TEST_CASE_FIXTURE(MachineStore,
+                  "state machine: the request window forgets the oldest and nothing else") {
   const auto apply = [&](std::uint64_t n, const std::string& request_id) {
-    PutRequest put;
-    put.key = "k";
-    put.value = std::to_string(n);
+    const PutRequest put{"k", std::to_string(n)};
     return machine.apply(encode_command({{NodeId{1}, 1}, {n}}, request_id, put), {1});
   };
   apply(1, "first");
@@ -322,21 +312,15 @@ TEST_CASE("state machine: a command that was refused is not taken for done when 
   CHECK(run("bounded.take", "10", "b") == "0");
 }
 
-TEST_CASE("state machine: what is no command changes nothing") {
-  MemoryBase base;
-  Table table{base};
-  StateMachine machine{table};
+TEST_CASE_FIXTURE(MachineStore, "state machine: what is no command changes nothing") {
   CHECK(machine.apply("nonsense", {1}).refusal.has_value());
   CHECK(machine.apply("", {1}).refusal.has_value());
   CHECK(machine.revision() == Revision{1});
 }
 
-TEST_CASE("state machine: its position and facts come back from a checkpoint") {
-  MemoryBase base;
-  Table table{base};
-  StateMachine machine{table};
-  PutRequest put;
-  put.key = "k";
+TEST_CASE_FIXTURE(MachineStore,
+                  "state machine: its position and facts come back from a checkpoint") {
+  const PutRequest put{"k", ""};
   machine.apply(encode_command({{NodeId{1}, 1}, {1}}, "id", put), {1});
   machine.save({{{3}, {17}}, {{{1}, {2}}}});
   REQUIRE(base.commit(*table.freeze()).has_value());

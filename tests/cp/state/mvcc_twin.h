@@ -47,6 +47,19 @@ struct Twin {
   }
 };
 
+// One slice of a sweep, as the keeper does it. Returns the state after the slice.
+inline Mvcc::Sweep sweep_slice(Base& base, const Mvcc::Sweep& from, Mvcc::SweepBudget budget) {
+  Mvcc::Sweep after;
+  const Status amended = base.amend([&](const BaseView& view) -> Result<std::vector<Change>> {
+    auto slice = Mvcc::sweep_slice(view, from, budget);
+    REQUIRE(slice);
+    after = slice->after;
+    return std::move(slice->changes);
+  });
+  REQUIRE(amended.has_value());
+  return after;
+}
+
 struct Store {
   MemoryBase base;
   Table table{base};
@@ -63,17 +76,8 @@ struct Store {
     mvcc.end();
     return out;
   }
-  // One slice of a sweep, as the keeper does it.
   void sweep(Mvcc::SweepBudget budget) {
-    Mvcc::Sweep after;
-    REQUIRE(base.amend([&](const BaseView& view) -> Result<std::vector<Change>> {
-                  auto slice = Mvcc::sweep_slice(view, mvcc.sweep_state(), budget);
-                  REQUIRE(slice);
-                  after = slice->after;
-                  return std::move(slice->changes);
-                })
-                .has_value());
-    mvcc.swept(after);
+    mvcc.swept(sweep_slice(base, mvcc.sweep_state(), budget));
   }
   void begin_sweep() {
     checkpoint();

@@ -19,9 +19,7 @@ Compare compare(std::string key, CompareTarget target, CompareResult result, std
 }
 
 struct TxnStore : test::MachineStore {
-  void put(std::string key, std::string value) {
-    run(PutRequest{std::move(key), std::move(value), 0, false, false, false});
-  }
+  void put(std::string key, std::string value) { run(put_of(std::move(key), std::move(value))); }
   bool holds(Compare c) {
     TxnRequest request;
     request.compare = {std::move(c)};
@@ -76,11 +74,8 @@ TEST_CASE("txn: every compare target, on a key and on none") {
 TEST_CASE("txn: what cannot be done on the chosen path leaves everything as it was") {
   TxnStore store;
   store.put("k", "v");
-  TxnRequest request;
-  RangeRequest future;
-  future.range.key = "k";
-  future.revision = 99;
-  request.success = {put("k", "w"), RequestOp{future}};
+  const RangeRequest future{.range = {"k", ""}, .revision = 99};
+  TxnRequest request = txn_of({put("k", "w"), RequestOp{future}});
   Applied done = store.run(request);
   REQUIRE(done.refusal);
   CHECK(done.refusal->reason == Reason::kFutureRevision);
@@ -90,16 +85,12 @@ TEST_CASE("txn: what cannot be done on the chosen path leaves everything as it w
   request.success = {put("k", "w")};
   CHECK(!store.run(request).refusal);
 
-  PutRequest keep;
-  keep.key = "absent";
-  keep.ignore_value = true;
+  const PutRequest keep{.key = "absent", .value = "", .ignore_value = true};
   request.success = {put("l"), txn({RequestOp{keep}})};
   done = store.run(request);
   REQUIRE(done.refusal);
   CHECK(done.refusal->reason == Reason::kKeyNotFound);
-  PutRequest leased;
-  leased.key = "k";
-  leased.lease = 5;
+  const PutRequest leased{.key = "k", .value = "", .lease = 5};
   CHECK(store.run(leased).refusal->reason == Reason::kLeaseNotFound);
 }
 
@@ -107,8 +98,7 @@ TEST_CASE(
     "txn: one that writes nothing adds no revision, and nested compares see the state before") {
   TxnStore store;
   store.put("k", "v");
-  TxnRequest request;
-  request.success = {get("k"), del("none")};
+  TxnRequest request = txn_of({get("k"), del("none")});
   CHECK(store.run(request).revision == Revision{2});
   TxnRequest inner;
   inner.compare = {compare("k", CompareTarget::kValue, CompareResult::kEqual, 0, "v")};
@@ -116,8 +106,7 @@ TEST_CASE(
   inner.failure = {put("inner", "no")};
   request.success = {put("k", "changed"), RequestOp{inner}};
   store.run(request);
-  RangeRequest read;
-  read.range.key = "inner";
+  const RangeRequest read{.range = {"inner", ""}};
   RangeResult out;
   CHECK(!store.machine.read(read, out));
   CHECK(out.kvs[0].value == "yes");
@@ -129,8 +118,8 @@ TEST_CASE("txn: one in order decides what is within it when its turn comes") {
   within.compare = {compare("k", CompareTarget::kValue, CompareResult::kEqual, 0, "2")};
   within.success = {put("seen", "yes")};
   within.failure = {put("seen", "no")};
-  TxnRequest request;
-  request.success = {put("k", "1"), put("k", "2"), RequestOp{within}, del("k"), get("k")};
+  TxnRequest request =
+      txn_of({put("k", "1"), put("k", "2"), RequestOp{within}, del("k"), get("k")});
   for (const bool in_order : {false, true}) {
     request.in_order = in_order;
     const Applied done = store.run(request);
@@ -144,9 +133,8 @@ TEST_CASE("txn: a key written again in one revision has one change there, the la
   TxnStore store;
   store.put("old", "1");
   const auto run = [&](std::vector<RequestOp> ops) {
-    TxnRequest request;
+    TxnRequest request = txn_of(std::move(ops));
     request.in_order = true;
-    request.success = std::move(ops);
     return store.run(request);
   };
   const auto changes_at = [&](Revision revision) {
@@ -188,9 +176,7 @@ TEST_CASE("txn: what is read-only and what may be served locally") {
   TxnRequest request;
   CHECK(!is_write(request));
   CHECK(!is_serializable(request));  // its compares would be answered from old state
-  RangeRequest range;
-  range.range.key = "k";
-  range.serializable = true;
+  const RangeRequest range{.range = {"k", ""}, .serializable = true};
   request.success = {RequestOp{range}};
   CHECK(is_serializable(request));
   request.failure = {get("k")};
@@ -199,9 +185,7 @@ TEST_CASE("txn: what is read-only and what may be served locally") {
   CHECK(is_write(request));
   // Commands that read go with such a range; alone they have no way to say so.
   const auto with = [&](std::vector<RequestOp> ops) {
-    TxnRequest txn;
-    txn.success = std::move(ops);
-    return is_serializable(txn);
+    return is_serializable(txn_of(std::move(ops)));
   };
   CHECK(with({{range}, {DataRequest{{"smembers", "s"}}}}));
   CHECK(!with({{DataRequest{{"smembers", "s"}}}}));
@@ -211,8 +195,7 @@ TEST_CASE("txn: what is read-only and what may be served locally") {
 TEST_CASE("txn: operations run in order in one revision, and a get sees what came before it") {
   TxnStore store;
   store.put("k", "old");
-  TxnRequest request;
-  request.success = {get("k"), put("k", "new"), get("k"), put("l"), del("k")};
+  TxnRequest request = txn_of({get("k"), put("k", "new"), get("k"), put("l"), del("k")});
   const Applied done = store.run(request);
   CHECK(done.revision == Revision{3});
   const auto& result = std::get<TxnResult>(done.body);
@@ -224,9 +207,7 @@ TEST_CASE("txn: operations run in order in one revision, and a get sees what cam
   CHECK(std::get<RangeResult>(result.responses[2].result).kvs[0].value == "new");
   CHECK(result.responses[2].revision == Revision{3});
   CHECK(std::get<DeleteRangeResult>(result.responses[4].result).deleted == 1);
-  RangeRequest past;
-  past.range.key = "k";
-  past.revision = 2;
+  RangeRequest past{.range = {"k", ""}, .revision = 2};
   RangeResult out;
   CHECK(!store.machine.read(past, out));
   REQUIRE(out.kvs.size() == 1);
