@@ -73,6 +73,15 @@ Rows scanned(const Base& base, Space space, ByteView from, ByteView to, bool bac
   return rows;
 }
 
+// Rows of equal size whose keys are the numbers in [from, to).
+std::vector<Change> numbered_rows(Space space, int from, int to, std::size_t value_bytes) {
+  std::vector<Change> changes;
+  for (int i = from; i < to; ++i) {
+    changes.push_back(put(space, std::to_string(i), std::string(value_bytes, 'v')));
+  }
+  return changes;
+}
+
 TEST_CASE_TEMPLATE("base: a commit is seen at once and after a restart", T, EVERY_BASE) {
   T one;
   REQUIRE(one.base->commit({put(Space::kMeta, "a", "1"), put(Space::kNow, "a", "2")}).has_value());
@@ -165,14 +174,11 @@ TEST_CASE_TEMPLATE("base: a scan stops when told, and may read while it goes", T
   for (char c = 'a'; c <= 'z'; ++c) changes.push_back(put(Space::kNow, std::string(1, c), "v"));
   REQUIRE(one.base->commit(changes).has_value());
   std::string seen;
-  REQUIRE(one.base
-              ->scan(Space::kNow, "c", "",
-                     [&](ByteView key, ByteView) {
-                       CHECK(one.base->get(Space::kNow, key)->has_value());
-                       seen += key;
-                       return key != "f";
-                     })
-              .has_value());
+  REQUIRE(one.base->scan(Space::kNow, "c", "", [&](ByteView key, ByteView) {
+    CHECK(one.base->get(Space::kNow, key)->has_value());
+    seen += key;
+    return key != "f";
+  }));
   CHECK(seen == "cdef");
 }
 
@@ -185,13 +191,10 @@ TEST_CASE_TEMPLATE("base: a view stays as it was, through commits and an install
   REQUIRE(one.base->stage({put(Space::kNow, "c", "staged")}).has_value());
   REQUIRE(one.base->install().has_value());
   Rows rows;
-  REQUIRE((*view)
-              ->scan(Space::kNow, "",
-                     [&](ByteView key, ByteView value) {
-                       rows.emplace_back(key, value);
-                       return true;
-                     })
-              .has_value());
+  REQUIRE((*view)->scan(Space::kNow, "", [&](ByteView key, ByteView value) {
+    rows.emplace_back(key, value);
+    return true;
+  }));
   CHECK((rows == Rows{{"a", "old"}}));
   CHECK((scanned(*one.base, Space::kNow, "", "") == Rows{{"c", "staged"}}));
   view->reset();
@@ -267,11 +270,7 @@ TEST_CASE("lmdb base: the bytes it reports are those it uses, not the address sp
   OfLmdb one;
   CHECK(one.base->bytes_used() < 64 * 1024);
   constexpr std::uint64_t kValues = 256, kValueBytes = 4000;
-  std::vector<Change> changes;
-  for (std::uint64_t i = 0; i < kValues; ++i) {
-    changes.push_back(put(Space::kNow, std::to_string(1000 + i), std::string(kValueBytes, 'v')));
-  }
-  REQUIRE(one.base->commit(changes).has_value());
+  REQUIRE(one.base->commit(numbered_rows(Space::kNow, 1000, 1000 + kValues, kValueBytes)));
   CHECK(one.base->bytes_used() > kValues * kValueBytes);
   CHECK(one.base->bytes_used() < 4 * kValues * kValueBytes);
 }
@@ -287,10 +286,7 @@ std::uint64_t resident(std::string_view kind) {
 
 TEST_CASE("lmdb base: what was read leaves memory when let go, and is read again all the same") {
   OfLmdb one;
-  std::vector<Change> changes;
-  for (int i = 1000; i < 3000; ++i) {
-    changes.push_back(put(Space::kHistory, std::to_string(i), std::string(8000, 'v')));
-  }
+  const std::vector<Change> changes = numbered_rows(Space::kHistory, 1000, 3000, 8000);
   REQUIRE(one.base->commit(changes).has_value());
   const auto of_files = [] { return resident("RssFile:"); };
   constexpr std::size_t kMost = 12'000;  // of the 16,000 kB, some of which may be there before
@@ -306,10 +302,7 @@ TEST_CASE("lmdb base: what was read leaves memory when let go, and is read again
 TEST_CASE("lmdb base: at rest it gives back what a large commit took, and holds all the same") {
   OfLmdb one;
   REQUIRE(one.base->stage({put(Space::kNow, "staged", "1")}).has_value());
-  std::vector<Change> changes;
-  for (int i = 10'000; i < 20'000; ++i) {
-    changes.push_back(put(Space::kNow, std::to_string(i), std::string(3000, 'v')));
-  }
+  std::vector<Change> changes = numbered_rows(Space::kNow, 10'000, 20'000, 3000);
   REQUIRE(one.base->commit(changes).has_value());
   const std::uint64_t busy = resident("RssAnon:");
   constexpr std::uint64_t kMost = 30'000;  // of the 40,000 kB in 10,000 pages
@@ -363,11 +356,7 @@ TEST_CASE("lmdb base: a map that is full refuses the commit and keeps the last o
   const test::TempDir directory;
   const auto base = *open_lmdb_base(directory.path(), 1 << 20);
   REQUIRE(base->commit({put(Space::kNow, "a", "1")}).has_value());
-  std::vector<Change> changes;
-  for (int i = 100; i < 999; ++i) {
-    changes.push_back(put(Space::kNow, std::to_string(i), std::string(4000, 'x')));
-  }
-  const Status full = base->commit(changes);
+  const Status full = base->commit(numbered_rows(Space::kNow, 100, 999, 4000));
   REQUIRE(!full.has_value());
   CHECK(full.error().code == ErrorCode::kNoSpace);
   CHECK((scanned(*base, Space::kNow, "", "") == Rows{{"a", "1"}}));

@@ -55,42 +55,48 @@ std::vector<Record> records(const std::string& text, std::size_t bytes = 0) {
   return {{RecordType::kEntry, text, shared_bytes(std::string(bytes, 'b'))}};
 }
 
-DiskThreadOptions small_disk() {
+// A WAL on a simulated file system, a backend in memory and a loop.
+struct SmallDisk {
+  SmallDisk() {
+    options.free_bytes_min = 1000;
+    options.free_share_min = 0;
+    options.space_check_interval = 2 * kMillisecond;
+    options.seal_after = 1 * kMillisecond;
+  }
+  Wal::Recovery recover() const {
+    Result<Wal::Recovery> log = Wal::open(*directory, kWalOptions);
+    REQUIRE(log.has_value());
+    return *std::move(log);
+  }
+  // The first thread takes `wal`. A later one opens the WAL again.
+  DiskThread start(Base& backend) {
+    return {*directory, wal ? std::move(wal) : recover().wal, backend, options, loop.wake()};
+  }
+  std::vector<std::string> heads() {
+    directory = fs.directory("wal");  // a crash invalidates the handle
+    const Wal::Recovery log = recover();
+    CHECK(!log.impaired);
+    std::vector<std::string> heads;
+    for (const RecoveredRecord& record : log.records) heads.push_back(record.head);
+    return heads;
+  }
+
+  FaultFs fs;
+  MemoryBase base;
+  Loop loop;
+  std::unique_ptr<Directory> directory = fs.directory("wal");
+  std::unique_ptr<Wal> wal = recover().wal;
   DiskThreadOptions options;
-  options.free_bytes_min = 1000;
-  options.free_share_min = 0;
-  options.space_check_interval = 2 * kMillisecond;
-  options.seal_after = 1 * kMillisecond;
-  return options;
-}
-
-std::unique_ptr<Wal> opened(Directory& directory) {
-  Result<Wal::Recovery> log = Wal::open(directory, kWalOptions);
-  REQUIRE(log.has_value());
-  return std::move(log->wal);
-}
-
-std::vector<std::string> heads(Directory& directory) {
-  Result<Wal::Recovery> log = Wal::open(directory, kWalOptions);
-  REQUIRE(log.has_value());
-  CHECK(!log->impaired);
-  std::vector<std::string> heads;
-  for (const RecoveredRecord& record : log->records) heads.push_back(record.head);
-  return heads;
-}
+};
 
 TEST_CASE("disk thread: everything appended is called back in order, durable, positions growing") {
   for (const Durability durability :
        {Durability::kSync, Durability::kInterval, Durability::kNone}) {
-    FaultFs fs;
-    MemoryBase base;
-    Loop loop;
-    const auto directory = fs.directory("wal");
+    SmallDisk small;
+    small.options.durability = durability;
     std::vector<std::string> texts;
     {
-      DiskThreadOptions options = small_disk();
-      options.durability = durability;
-      DiskThread disk(*directory, opened(*directory), base, options, loop.wake());
+      DiskThread disk = small.start(small.base);
       CHECK(disk.durability() == durability);
       int called = 0;
       std::uint64_t last = 0;
@@ -104,31 +110,26 @@ TEST_CASE("disk thread: everything appended is called back in order, durable, po
                     });
         if (i % 100 == 0) disk.deliver();
       }
-      loop.run(disk, [&] { return called == 500; });
+      small.loop.run(disk, [&] { return called == 500; });
       const DiskThread::Figures figures = disk.figures();
       CHECK(figures.records == 500);
       CHECK(figures.groups <= 500);
       CHECK(disk.wal_bytes() > 0);
     }
-    if (durability != Durability::kNone) fs.crash([](std::size_t) { return false; }, 0);
-    CHECK(heads(*fs.directory("wal")) == texts);
+    if (durability != Durability::kNone) small.fs.crash([](std::size_t) { return false; }, 0);
+    CHECK(small.heads() == texts);
   }
 }
 
-TEST_CASE("disk thread: with sync, nothing is called back before its sync returned") {
-  FaultFs fs;
-  MemoryBase base;
-  Loop loop;
+TEST_CASE_FIXTURE(SmallDisk,
+                  "disk thread: with sync, nothing is called back before its sync returned") {
   std::atomic<std::uint64_t> syncs = 0;
-  const auto directory = fs.directory("wal");
-  auto wal = opened(*directory);
   fs.set_hook([&](const FaultFs::Call& call) -> std::optional<Error> {
     if (call.op == FaultFs::Op::kSync && call.path.ends_with(".wal")) ++syncs;
     return std::nullopt;
   });
-  DiskThreadOptions options = small_disk();
   options.spares = 0;
-  DiskThread disk(*directory, std::move(wal), base, options, loop.wake());
+  DiskThread disk = start(base);
   std::uint64_t before = syncs;
   for (int i = 0; i < 20; ++i) {
     bool done = false;
@@ -141,12 +142,7 @@ TEST_CASE("disk thread: with sync, nothing is called back before its sync return
   }
 }
 
-TEST_CASE("disk thread: what arrives during a sync shares the next group") {
-  FaultFs fs;
-  MemoryBase base;
-  Loop loop;
-  const auto directory = fs.directory("wal");
-  auto wal = opened(*directory);
+TEST_CASE_FIXTURE(SmallDisk, "disk thread: what arrives during a sync shares the next group") {
   std::mutex mutex;
   std::condition_variable changed;
   bool in_sync = false, let_go = false;
@@ -158,9 +154,8 @@ TEST_CASE("disk thread: what arrives during a sync shares the next group") {
     changed.wait(lock, [&] { return let_go; });
     return std::nullopt;
   });
-  DiskThreadOptions options = small_disk();
   options.spares = 0;
-  DiskThread disk(*directory, std::move(wal), base, options, loop.wake());
+  DiskThread disk = start(base);
   std::vector<std::uint64_t> positions;
   const auto note = [&](std::uint64_t position) { positions.push_back(position); };
   disk.append(records("first"), note);
@@ -179,13 +174,10 @@ TEST_CASE("disk thread: what arrives during a sync shares the next group") {
   for (std::size_t i = 1; i < positions.size(); ++i) CHECK(positions[i] == positions[1]);
 }
 
-TEST_CASE("disk thread: an append of many megabytes is split, and all of it comes back") {
-  FaultFs fs;
-  MemoryBase base;
-  Loop loop;
-  const auto directory = fs.directory("wal");
+TEST_CASE_FIXTURE(SmallDisk,
+                  "disk thread: an append of many megabytes is split, and all of it comes back") {
   {
-    DiskThread disk(*directory, opened(*directory), base, small_disk(), loop.wake());
+    DiskThread disk = start(base);
     std::vector<Record> many;
     for (int i = 0; i < 40; ++i) {
       many.push_back({RecordType::kEntry, std::to_string(i),
@@ -197,15 +189,13 @@ TEST_CASE("disk thread: an append of many megabytes is split, and all of it come
     CHECK(position == 1);  // of its first group: releasing below it loses none of them
     CHECK(disk.figures().groups > 8);
   }
-  CHECK(heads(*directory).size() == 40);
+  CHECK(heads().size() == 40);
 }
 
-TEST_CASE("disk thread: checkpoints, stages and installs happen in the order they were asked for") {
-  FaultFs fs;
-  MemoryBase base;
-  Loop loop;
-  const auto directory = fs.directory("wal");
-  DiskThread disk(*directory, opened(*directory), base, small_disk(), loop.wake());
+TEST_CASE_FIXTURE(
+    SmallDisk,
+    "disk thread: checkpoints, stages and installs happen in the order they were asked for") {
+  DiskThread disk = start(base);
   Table table(base);
   table.put(Space::kNow, "k", "checkpointed");
   std::string order;
@@ -230,14 +220,12 @@ TEST_CASE("disk thread: checkpoints, stages and installs happen in the order the
   CHECK(disk.figures().checkpoint_micros.count() == 1);
 }
 
-TEST_CASE("disk thread: over LMDB, reads on the loop go on while the keeper commits") {
+TEST_CASE_FIXTURE(SmallDisk,
+                  "disk thread: over LMDB, reads on the loop go on while the keeper commits") {
   const test::TempDir temp;
-  FaultFs fs;
-  Loop loop;
-  const auto base = *open_lmdb_base(temp.path(), 1 << 26);
-  const auto directory = fs.directory("wal");
-  DiskThread disk(*directory, opened(*directory), *base, small_disk(), loop.wake());
-  Table table(*base);
+  const auto lmdb = *open_lmdb_base(temp.path(), 1 << 26);
+  DiskThread disk = start(*lmdb);
+  Table table(*lmdb);
   int rounds = 0;
   for (int i = 0; i < 20; ++i) {
     for (int k = 0; k < 200; ++k) table.put(Space::kNow, std::to_string(k), std::to_string(i));
@@ -261,11 +249,9 @@ TEST_CASE("disk thread: over LMDB, reads on the loop go on while the keeper comm
   }
 }
 
-TEST_CASE("disk thread: a full disk refuses writes, keeps what was begun, and recovers by itself") {
-  FaultFs fs;
-  MemoryBase base;
-  Loop loop;
-  const auto directory = fs.directory("wal");
+TEST_CASE_FIXTURE(
+    SmallDisk,
+    "disk thread: a full disk refuses writes, keeps what was begun, and recovers by itself") {
   std::atomic<bool> full = false;
   fs.set_hook([&](const FaultFs::Call& call) -> std::optional<Error> {
     const bool grows = call.op == FaultFs::Op::kCreate;
@@ -274,7 +260,7 @@ TEST_CASE("disk thread: a full disk refuses writes, keeps what was begun, and re
   });
   std::size_t called = 0, sent = 0;
   {
-    DiskThread disk(*directory, opened(*directory), base, small_disk(), loop.wake());
+    DiskThread disk = start(base);
     full = true;
     for (; sent < 60; ++sent) {
       disk.append(records("r" + std::to_string(sent), 6000), [&](std::uint64_t) { ++called; });
@@ -287,24 +273,20 @@ TEST_CASE("disk thread: a full disk refuses writes, keeps what was begun, and re
     loop.run(disk, [&] { return called == sent; });
     while (!disk.writes_allowed()) std::this_thread::yield();
   }
-  CHECK(heads(*directory).size() == 60);
+  CHECK(heads().size() == 60);
 }
 
-TEST_CASE("disk thread: on a full disk, what a checkpoint releases lets waiting writes through") {
-  FaultFs fs;
-  MemoryBase base;
-  Loop loop;
-  const auto directory = fs.directory("wal");
-  auto wal = opened(*directory);
+TEST_CASE_FIXTURE(
+    SmallDisk,
+    "disk thread: on a full disk, what a checkpoint releases lets waiting writes through") {
   while (*wal->prepare_spares(1) == Wal::Spares::kFilling) {
   }
   fs.set_hook([](const FaultFs::Call& call) -> std::optional<Error> {
     if (call.op != FaultFs::Op::kCreate) return std::nullopt;
     return Error{ErrorCode::kNoSpace, "No space left on device"};
   });
-  DiskThreadOptions options = small_disk();
   options.spares = 0;
-  DiskThread disk(*directory, std::move(wal), base, options, loop.wake());
+  DiskThread disk = start(base);
   std::vector<std::uint64_t> positions;
   while (disk.writes_allowed()) {  // two segments fill, then a third is refused
     const std::size_t before = positions.size();
@@ -317,41 +299,35 @@ TEST_CASE("disk thread: on a full disk, what a checkpoint releases lets waiting 
   loop.run(disk, [&] { return positions.size() > stuck; });
 }
 
-TEST_CASE("disk thread: below the free space asked for, writes are refused until there is more") {
-  FaultFs fs;
-  MemoryBase base;
-  const auto directory = fs.directory("wal");
-  DiskThreadOptions options = small_disk();
+TEST_CASE_FIXTURE(
+    SmallDisk,
+    "disk thread: below the free space asked for, writes are refused until there is more") {
   options.spares = 0;
-  auto wal = opened(*directory);
   const std::uint64_t used = directory->space()->total_bytes - directory->space()->free_bytes;
   fs.set_capacity(used + options.free_bytes_min - 1);
   {
-    const DiskThread disk(*directory, std::move(wal), base, options, [] {});
+    const DiskThread disk = start(base);
     CHECK(!disk.writes_allowed());
   }
   fs.set_capacity(used + options.free_bytes_min);
-  const DiskThread disk(*directory, opened(*directory), base, options, [] {});
+  const DiskThread disk = start(base);
   CHECK(disk.writes_allowed());
 }
 
-TEST_CASE("disk thread: a full base holds its checkpoint back and lets it through later") {
-  FaultFs fs;
-  MemoryBase base;
-  Loop loop;
-  const auto directory = fs.directory("wal");
+TEST_CASE_FIXTURE(SmallDisk,
+                  "disk thread: a full base holds its checkpoint back and lets it through later") {
   base.fail_writes(Error{ErrorCode::kNoSpace, "full"});
   Table table(base);
   table.put(Space::kNow, "k", "v");
   bool done = false;
   {
-    DiskThread disk(*directory, opened(*directory), base, small_disk(), loop.wake());
+    DiskThread disk = start(base);
     disk.checkpoint(table.freeze(), [&] { done = true; });
     while (disk.writes_allowed()) std::this_thread::yield();
     CHECK(!done);
   }  // and the stop is not held up
   base.fail_writes(std::nullopt);
-  DiskThread disk(*directory, opened(*directory), base, small_disk(), loop.wake());
+  DiskThread disk = start(base);
   table.thaw_done();
   table.put(Space::kNow, "k", "v");
   disk.checkpoint(table.freeze(), [&] { done = true; });
@@ -360,19 +336,17 @@ TEST_CASE("disk thread: a full base holds its checkpoint back and lets it throug
   CHECK(*base.get(Space::kNow, "k") == "v");
 }
 
-TEST_CASE("disk thread: a stop on a full disk writes nothing after the record that did not fit") {
-  FaultFs fs;
-  MemoryBase base;
-  const auto directory = fs.directory("wal");
-  auto wal = opened(*directory);
+TEST_CASE_FIXTURE(
+    SmallDisk,
+    "disk thread: a stop on a full disk writes nothing after the record that did not fit") {
   fs.set_capacity(kWalOptions.segment_bytes + 2000);
   {
-    DiskThread disk(*directory, std::move(wal), base, small_disk(), [] {});
+    DiskThread disk = start(base);
     disk.append(records("large", kWalOptions.segment_bytes), [](std::uint64_t) {});
     while (disk.deletes_allowed()) std::this_thread::yield();
     disk.append(records("small"), [](std::uint64_t) {});
   }
-  CHECK(heads(*directory).empty());
+  CHECK(heads().empty());
 }
 
 // Runs `body` in a child and returns its exit code.
@@ -391,24 +365,19 @@ int exit_code_of(const std::function<void()>& body) {
 TEST_CASE("disk thread: a failed sync, write or checkpoint ends the process with 74, unanswered") {
   const auto with_failing = [](FaultFs::Op op, bool base_fails) {
     return exit_code_of([=] {
-      FaultFs fs;
-      MemoryBase base;
-      Loop loop;
-      const auto directory = fs.directory("wal");
-      auto wal = opened(*directory);
-      fs.set_hook([=](const FaultFs::Call& call) -> std::optional<Error> {
+      SmallDisk small;
+      small.fs.set_hook([=](const FaultFs::Call& call) -> std::optional<Error> {
         if (base_fails || call.op != op) return std::nullopt;
         return Error{ErrorCode::kIo, "Input/output error"};
       });
-      if (base_fails) base.fail_writes(Error{ErrorCode::kIo, "Input/output error"});
-      DiskThreadOptions options = small_disk();
-      options.spares = 0;
-      DiskThread disk(*directory, std::move(wal), base, options, loop.wake());
-      Table table(base);
+      if (base_fails) small.base.fail_writes(Error{ErrorCode::kIo, "Input/output error"});
+      small.options.spares = 0;
+      DiskThread disk = small.start(small.base);
+      Table table(small.base);
       bool answered = false;
       disk.append(records("x"), [&](std::uint64_t) { answered = !base_fails; });
       if (base_fails) disk.checkpoint(table.freeze(), [&] { answered = true; });
-      loop.run(disk, [&] { return answered; });
+      small.loop.run(disk, [&] { return answered; });
     });
   };
   CHECK(with_failing(FaultFs::Op::kSync, false) == 74);
@@ -416,20 +385,16 @@ TEST_CASE("disk thread: a failed sync, write or checkpoint ends the process with
   CHECK(with_failing(FaultFs::Op::kSync, true) == 74);
 }
 
-TEST_CASE("disk thread: a quiet log seals itself, so that its last group is provably durable") {
-  FaultFs fs;
-  MemoryBase base;
-  Loop loop;
-  const auto directory = fs.directory("wal");
-  auto wal = opened(*directory);
+TEST_CASE_FIXTURE(
+    SmallDisk,
+    "disk thread: a quiet log seals itself, so that its last group is provably durable") {
   std::atomic<int> writes = 0;
   fs.set_hook([&](const FaultFs::Call& call) -> std::optional<Error> {
     if (call.op == FaultFs::Op::kWrite && call.path.ends_with(".wal")) ++writes;
     return std::nullopt;
   });
-  DiskThreadOptions options = small_disk();
   options.spares = 0;
-  DiskThread disk(*directory, std::move(wal), base, options, loop.wake());
+  DiskThread disk = start(base);
   disk.append(records("last"), [](std::uint64_t) {});
   while (writes < 2) std::this_thread::yield();  // the group, then the seal
 }

@@ -117,12 +117,10 @@ TEST_CASE("lmdb space: what a view still sees stays until it is closed") {
   one.few_commits();
   CHECK(one.base->bytes_used() > 90 * kMiB);
   std::map<std::string, std::string> seen;
-  REQUIRE(view->scan(Space::kHistory, "",
-                     [&](ByteView k, ByteView v) {
-                       seen.emplace(k, v);
-                       return true;
-                     })
-              .has_value());
+  REQUIRE(view->scan(Space::kHistory, "", [&](ByteView k, ByteView v) {
+    seen.emplace(k, v);
+    return true;
+  }));
   CHECK(seen == before);
   view = nullptr;
   one.few_commits();

@@ -8,7 +8,7 @@
 
 #include "core/storage/wal.h"
 #include "core/storage/wal_format.h"
-#include "tests/support/fault_fs.h"
+#include "tests/core/storage/wal_helpers.h"
 
 namespace capstan {
 namespace {
@@ -34,16 +34,21 @@ std::optional<int> number(const std::string& head) {
   return head == text(i) ? std::optional(i) : std::nullopt;
 }
 
+// Fails every call that changes the disk after the first `calls`.
+void lose_power_after(FaultFs& fs, std::uint64_t calls) {
+  fs.set_hook([calls](const FaultFs::Call& call) mutable -> std::optional<Error> {
+    if (call.op == FaultFs::Op::kRead || call.op == FaultFs::Op::kOpen) return std::nullopt;
+    if (calls == 0) return Error{ErrorCode::kIo, "the power is gone"};
+    --calls;
+    return std::nullopt;
+  });
+}
+
 // A start, appends, rolls, a seal, spares, releases, until `calls` calls have reached the disk;
 // then nothing more does.
 Promise work(FaultFs& fs, std::uint64_t calls, bool releases = true) {
   Promise promise;
-  std::uint64_t count = 0;
-  fs.set_hook([&, calls](const FaultFs::Call& call) -> std::optional<Error> {
-    if (call.op == FaultFs::Op::kRead || call.op == FaultFs::Op::kOpen) return std::nullopt;
-    if (count++ < calls) return std::nullopt;
-    return Error{ErrorCode::kIo, "the power is gone"};
-  });
+  lose_power_after(fs, calls);
   const auto directory = fs.directory("wal");
   Result<Wal::Recovery> log = Wal::open(*directory, kCrashOptions);
   std::vector<std::uint64_t> positions;
@@ -68,19 +73,17 @@ Promise work(FaultFs& fs, std::uint64_t calls, bool releases = true) {
 
 // Opens the log and holds it to the promise. Returns how many records there are now.
 void check(FaultFs& fs, const Promise& promise) {
-  const auto directory = fs.directory("wal");
-  Result<Wal::Recovery> log = Wal::open(*directory, kCrashOptions);
-  REQUIRE_MESSAGE(log.has_value(), (log ? "" : log.error().context));
-  CHECK_MESSAGE(!log->impaired, (log->impaired ? log->impaired->why : ""));
-  if (log->records.empty()) {
+  const test::OpenWal log = test::open_wal(fs, kCrashOptions);
+  CHECK_MESSAGE(!log.impaired, (log.impaired ? log.impaired->why : ""));
+  if (log.records.empty()) {
     CHECK(promise.acknowledged == 0);
     return;
   }
-  const std::optional<int> first = number(log->records.front().head);
+  const std::optional<int> first = number(log.records.front().head);
   REQUIRE(first.has_value());
   CHECK(*first <= promise.released);
   int next = *first;
-  for (const RecoveredRecord& record : log->records) CHECK(number(record.head) == next++);
+  for (const RecoveredRecord& record : log.records) CHECK(number(record.head) == next++);
   CHECK(next >= promise.acknowledged);
   CHECK(next <= promise.offered);
 }
@@ -90,17 +93,8 @@ void check_state(const FaultFs& crashed, const Promise& promise, Rng& rng) {
   FaultFs fs = crashed;
   check(fs, promise);
   FaultFs again = crashed;
-  std::uint64_t left = rng.below(8);
-  again.set_hook([&](const FaultFs::Call& call) -> std::optional<Error> {
-    if (call.op == FaultFs::Op::kRead || call.op == FaultFs::Op::kOpen) return std::nullopt;
-    if (left-- > 0) return std::nullopt;
-    left = 0;
-    return Error{ErrorCode::kIo, "the power is gone again"};
-  });
-  {
-    const auto directory = again.directory("wal");
-    const auto cut_short = Wal::open(*directory, kCrashOptions);
-  }
+  lose_power_after(again, rng.below(8));
+  static_cast<void>(Wal::open(*again.directory("wal"), kCrashOptions));  // it may be cut short
   again.set_hook(nullptr);
   again.crash(rng);
   check(again, promise);
@@ -143,9 +137,7 @@ TEST_CASE("wal: a durable group that rots after a crash is never cut as torn") {
     const Promise promise = work(fs, cut);
     if (promise.acknowledged < 3) continue;
     fs.crash(rng);
-    {
-      const auto opened = Wal::open(*fs.directory("wal"), kCrashOptions);
-    }  // all it shows is promised now
+    test::open_wal(fs, kCrashOptions);  // all it shows is promised now
     for (int hit = 0; hit < 10; ++hit) {
       FaultFs rotten = fs;
       std::string name;
@@ -156,12 +148,10 @@ TEST_CASE("wal: a durable group that rots after a crash is never cut as torn") {
       const std::string before = rotten.image(path);
       std::uint64_t at = 4096 + rng.below(6000);
       rotten.flip(path, at, static_cast<std::uint8_t>(1u << rng.below(8)));
-      const auto directory = rotten.directory("wal");
-      const auto intact = Wal::open(*fs.directory("wal"), kCrashOptions);
-      const auto log = Wal::open(*directory, kCrashOptions);
-      REQUIRE(log.has_value());
+      const test::OpenWal intact = test::open_wal(fs, kCrashOptions);
+      const test::OpenWal log = test::open_wal(rotten, kCrashOptions);
       // Either the bit was padding or beyond the end, and nothing is missing, or it was noticed.
-      CHECK((log->impaired.has_value() || log->records.size() == intact->records.size()));
+      CHECK((log.impaired.has_value() || log.records.size() == intact.records.size()));
     }
   }
 }
@@ -186,34 +176,18 @@ void spoil(std::string& image, Rng& rng) {
   }
 }
 
-// The last whole group of a segment.
-std::size_t last_group_of(const std::string& image) {
-  const std::uint64_t salt = wal::decode_segment_header(image)->salt;
-  std::size_t last = 0;
-  for (std::size_t at = wal::kPage;;) {
-    const wal::Found found = wal::group_at(image, at, salt);
-    if (!found.whole) return last;
-    last = at;
-    at += found.header->sectors_bytes;
-  }
-}
-
 TEST_CASE("wal: spoilt in any way, a sealed log loses nothing unnoticed and makes nothing up") {
   Rng rng{9};
   FaultFs whole;
   const Promise promise = work(whole, ~0ull, false);
-  {
-    const auto directory = whole.directory("wal");
-    const auto log = Wal::open(*directory, kCrashOptions);
-    REQUIRE(log->wal->seal().has_value());
-  }
+  REQUIRE(test::open_wal(whole, kCrashOptions).wal->seal().has_value());
   std::vector<std::string> segments;
   for (const std::string& name : whole.names("wal")) {
     if (name.ends_with(".wal")) segments.push_back("wal/" + name);
   }
   REQUIRE(segments.size() >= 2);
   // The seal is the proof; nothing can be known if rot takes it too.
-  const std::size_t seal_at = last_group_of(whole.image(segments.back()));
+  const std::size_t seal_at = test::group_offsets(whole.image(segments.back())).back();
   const std::string seal = whole.image(segments.back()).substr(seal_at, wal::kGroupHeaderBytes);
   int noticed = 0, refused = 0;
   for (int round = 0; round < 4000; ++round) {
@@ -256,21 +230,17 @@ TEST_CASE("wal: after a failed sync the next start believes the disk, not the pa
     return std::nullopt;
   });
   {
-    const auto directory = fs.directory("wal");
-    auto log = Wal::open(*directory, kCrashOptions);
-    REQUIRE(log.has_value());
+    const test::OpenWal log = test::open_wal(fs, kCrashOptions);
     const Record record{RecordType::kEntry, "lost", nullptr};
-    REQUIRE(log->wal->append(std::span(&record, 1)).has_value());
+    REQUIRE(log.wal->append(std::span(&record, 1)).has_value());
     fail_syncs = true;
-    CHECK(!log->wal->sync().has_value());
+    CHECK(!log.wal->sync().has_value());
   }
   fail_syncs = false;
   fs.kill();
-  const auto directory = fs.directory("wal");
-  const auto log = Wal::open(*directory, kCrashOptions);
-  REQUIRE(log.has_value());
-  CHECK(log->records.empty());
-  CHECK(!log->impaired);
+  const test::OpenWal log = test::open_wal(fs, kCrashOptions);
+  CHECK(log.records.empty());
+  CHECK(!log.impaired);
 }
 
 }  // namespace

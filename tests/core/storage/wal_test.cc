@@ -8,12 +8,14 @@
 #include <vector>
 
 #include "core/storage/wal_format.h"
-#include "tests/support/fault_fs.h"
+#include "tests/core/storage/wal_helpers.h"
 
 namespace capstan {
 namespace {
 
 using test::FaultFs;
+using test::group_offsets;
+using test::OpenWal;
 
 constexpr WalOptions kOptions{
     .cluster = {7}, .node = {9}, .segment_bytes = 64 * 1024, .salt_seed = 1};
@@ -24,12 +26,7 @@ Record record(std::string text) {
   return {.type = RecordType::kEntry, .head = text, .body = shared_bytes("body of " + text)};
 }
 
-// Opened or failing the test.
-Wal::Recovery reopened(Directory& directory, WalOptions options = kOptions) {
-  Result<Wal::Recovery> log = Wal::open(directory, options);
-  REQUIRE_MESSAGE(log.has_value(), (log ? "" : log.error().context));
-  return *std::move(log);
-}
+OpenWal reopened(FaultFs& fs) { return test::open_wal(fs, kOptions); }
 
 std::vector<std::string> heads(const std::vector<RecoveredRecord>& records) {
   std::vector<std::string> heads;
@@ -57,30 +54,16 @@ std::vector<std::string> numbered(int from, int to) {
 // A disk with a log of groups r0 ... r(count-1), each synced, no seal.
 FaultFs disk_with(int count) {
   FaultFs fs;
-  const auto directory = fs.directory("wal");
-  Wal::Recovery log = reopened(*directory);
+  OpenWal log = reopened(fs);
   for (int i = 0; i < count; ++i) append(*log.wal, "r" + std::to_string(i));
   return fs;
 }
 
-// Where the groups of a segment start, by the salt in its header.
-std::vector<std::size_t> group_offsets(const std::string& image) {
-  const std::uint64_t salt = wal::decode_segment_header(image)->salt;
-  std::vector<std::size_t> offsets;
-  for (std::size_t at = wal::kPage;;) {
-    const wal::Found found = wal::group_at(image, at, salt);
-    if (!found.whole) return offsets;
-    offsets.push_back(at);
-    at += found.header->sectors_bytes;
-  }
-}
-
 TEST_CASE("wal: what was synced comes back in order, across many starts") {
   FaultFs fs;
-  const auto directory = fs.directory("wal");
   int count = 0;
   for (int start = 0; start < 5; ++start) {
-    Wal::Recovery log = reopened(*directory);
+    OpenWal log = reopened(fs);
     CHECK(log.fresh == (start == 0));
     CHECK(!log.impaired);
     CHECK(heads(log.records) == numbered(0, count));
@@ -91,8 +74,7 @@ TEST_CASE("wal: what was synced comes back in order, across many starts") {
 // A part of a page that the kernel no longer caches would be read from the disk before each write.
 TEST_CASE("wal: a group is written up to the end of its page") {
   FaultFs fs;
-  const auto directory = fs.directory("wal");
-  Wal::Recovery log = reopened(*directory);
+  OpenWal log = reopened(fs);
   append(*log.wal, "makes the first segment");
   int groups = 0;
   fs.set_hook([&](const FaultFs::Call& call) -> std::optional<Error> {
@@ -108,16 +90,15 @@ TEST_CASE("wal: a group is written up to the end of its page") {
 
 TEST_CASE("wal: records keep their type, head, body and the difference between empty and none") {
   FaultFs fs;
-  const auto directory = fs.directory("wal");
   {
-    Wal::Recovery log = reopened(*directory);
+    OpenWal log = reopened(fs);
     const Record records[] = {{RecordType::kHardState, "vote", nullptr},
                               {RecordType::kDelta, "", shared_bytes("")},
                               {RecordType::kMark, std::string("\0x", 2), shared_bytes("z")}};
     REQUIRE(log.wal->append(records).has_value());
     REQUIRE(log.wal->sync().has_value());
   }
-  const Wal::Recovery log = reopened(*directory);
+  const OpenWal log = reopened(fs);
   REQUIRE(log.records.size() == 3);
   CHECK(log.records[0].type == RecordType::kHardState);
   CHECK(log.records[0].head == "vote");
@@ -146,12 +127,11 @@ TEST_CASE("wal: a log cut after any byte gives exactly the whole groups before t
       if (!found.whole) break;
       ++want;
     }
-    const auto directory = fs.directory("wal");
-    Wal::Recovery log = reopened(*directory);
+    OpenWal log = reopened(fs);
     CHECK(heads(log.records) == numbered(0, want));
     CHECK(log.impaired);
     append(*log.wal, "after");  // and it can go on
-    log = reopened(*directory);
+    log = reopened(fs);
     std::vector<std::string> expected = numbered(0, want);
     expected.push_back("after");
     CHECK(heads(log.records) == expected);
@@ -161,8 +141,7 @@ TEST_CASE("wal: a log cut after any byte gives exactly the whole groups before t
 TEST_CASE("wal: a log without its header is impaired, not empty") {
   FaultFs fs = disk_with(3);
   fs.set_image(kFirst, fs.image(kFirst).substr(0, wal::kSector - 1));
-  const auto directory = fs.directory("wal");
-  const Wal::Recovery log = reopened(*directory);
+  const OpenWal log = reopened(fs);
   REQUIRE(log.impaired.has_value());
   CHECK(log.impaired->position == 1);
   CHECK(log.records.empty());
@@ -172,8 +151,7 @@ TEST_CASE("wal: one bad copy of a segment's header is made good by the other") {
   for (const bool front : {true, false}) {
     FaultFs fs = disk_with(3);
     fs.flip(kFirst, front ? 40 : kOptions.segment_bytes - 30, 0x10);
-    const auto directory = fs.directory("wal");
-    const Wal::Recovery log = reopened(*directory);
+    const OpenWal log = reopened(fs);
     CHECK(!log.impaired);
     CHECK(heads(log.records) == numbered(0, 3));
   }
@@ -188,8 +166,7 @@ TEST_CASE("wal: a flipped bit in any group but the last is rot, and never a shor
       INFO("group ", g + 1, " byte ", byte);
       FaultFs fs = whole;
       fs.flip(kFirst, offsets[g] + byte, static_cast<std::uint8_t>(1u << (byte % 8)));
-      const auto directory = fs.directory("wal");
-      const Wal::Recovery log = reopened(*directory);
+      const OpenWal log = reopened(fs);
       REQUIRE(log.impaired.has_value());
       CHECK(log.impaired->position == g + 1);
       CHECK(heads(log.records) == numbered(0, static_cast<int>(g)));
@@ -202,15 +179,13 @@ TEST_CASE("wal: a bad last group is torn while nothing proves it, and rot once i
   for (const bool sealed : {false, true}) {
     FaultFs fs = disk_with(0);
     {
-      const auto directory = fs.directory("wal");
-      Wal::Recovery log = reopened(*directory);
+      OpenWal log = reopened(fs);
       for (int i = 0; i < 3; ++i) append(*log.wal, "r" + std::to_string(i));
       if (sealed) REQUIRE(log.wal->seal().has_value());
     }
     const std::vector<std::size_t> offsets = group_offsets(fs.image(kFirst));
     fs.flip(kFirst, offsets[2] + wal::kGroupHeaderBytes, 1);
-    const auto directory = fs.directory("wal");
-    const Wal::Recovery log = reopened(*directory);
+    const OpenWal log = reopened(fs);
     CHECK(heads(log.records) == numbered(0, 2));
     CHECK(log.impaired.has_value() == sealed);
     CHECK(log.torn_tail_cut == !sealed);
@@ -219,30 +194,26 @@ TEST_CASE("wal: a bad last group is torn while nothing proves it, and rot once i
 
 TEST_CASE("wal: what was found at a start counts as durable at the next") {
   FaultFs fs = disk_with(3);
-  {
-    reopened(*fs.directory("wal"));
-  }  // found r0..r2, told its engine
+  reopened(fs);  // found r0..r2, told its engine
   const std::vector<std::size_t> offsets = group_offsets(fs.image(kFirst));
   fs.flip(kFirst, offsets[2] + wal::kGroupHeaderBytes, 1);
-  const auto directory = fs.directory("wal");
-  const Wal::Recovery log = reopened(*directory);
+  const OpenWal log = reopened(fs);
   CHECK(log.impaired.has_value());
 }
 
 TEST_CASE("wal: an impaired log goes on behind the gap, and is whole once the gap is released") {
   FaultFs fs = disk_with(5);
   fs.flip(kFirst, group_offsets(fs.image(kFirst))[2], 1);
-  const auto directory = fs.directory("wal");
   std::uint64_t refilled = 0;
   {
-    Wal::Recovery log = reopened(*directory);
+    OpenWal log = reopened(fs);
     REQUIRE(log.impaired.has_value());
     CHECK(log.impaired->position == 3);
     refilled = append(*log.wal, "refilled");
     CHECK(refilled > 5);
   }
   {
-    Wal::Recovery log = reopened(*directory);
+    OpenWal log = reopened(fs);
     REQUIRE(log.impaired.has_value());
     CHECK(log.impaired->position == 3);
     CHECK(heads(log.records) == std::vector<std::string>{"r0", "r1", "refilled"});
@@ -252,7 +223,7 @@ TEST_CASE("wal: an impaired log goes on behind the gap, and is whole once the ga
     REQUIRE(log.wal->release(refilled).has_value());
     append(*log.wal, "later");
   }
-  const Wal::Recovery log = reopened(*directory);
+  const OpenWal log = reopened(fs);
   CHECK(!log.impaired);
   CHECK(heads(log.records) == std::vector<std::string>{"refilled", "later"});
 }
@@ -260,10 +231,9 @@ TEST_CASE("wal: an impaired log goes on behind the gap, and is whole once the ga
 TEST_CASE("wal: a log that rots again behind a gap names the first gap and the last") {
   FaultFs fs = disk_with(5);
   fs.flip(kFirst, group_offsets(fs.image(kFirst))[2], 1);
-  const auto directory = fs.directory("wal");
   std::uint64_t second = 0;
   {
-    Wal::Recovery log = reopened(*directory);
+    OpenWal log = reopened(fs);
     append(*log.wal, "refilled");
     second = append(*log.wal, "will rot");
     append(*log.wal, "lost too");
@@ -275,7 +245,7 @@ TEST_CASE("wal: a log that rots again behind a gap names the first gap and the l
   fs.flip(active, fs.image(active).find("will rot"), 1);
   for (int start = 0; start < 2; ++start) {  // and says the same again at the next start
     CAPTURE(start);
-    const Wal::Recovery log = reopened(*directory);
+    const OpenWal log = reopened(fs);
     REQUIRE(log.impaired.has_value());
     CHECK(log.impaired->position == 3);
     CHECK(log.impaired->last_position == second);
@@ -285,8 +255,7 @@ TEST_CASE("wal: a log that rots again behind a gap names the first gap and the l
 
 TEST_CASE("wal: segments roll, are released, recycled, and their old records stay dead") {
   FaultFs fs;
-  const auto directory = fs.directory("wal");
-  Wal::Recovery log = reopened(*directory);
+  OpenWal log = reopened(fs);
   const std::string large(6000, 'x');
   std::vector<std::uint64_t> positions;
   std::vector<std::string> texts;
@@ -298,7 +267,7 @@ TEST_CASE("wal: segments roll, are released, recycled, and their old records sta
       CHECK(log.wal->bytes() <= 5 * kOptions.segment_bytes);
     }
     if (i % 17 == 16) {
-      log = reopened(*directory);  // a crash between: nothing old comes alive
+      log = reopened(fs);  // a crash between: nothing old comes alive
       REQUIRE(!log.impaired);
       const std::vector<std::string> found = heads(log.records);
       REQUIRE(!found.empty());
@@ -313,14 +282,12 @@ TEST_CASE("wal: segments roll, are released, recycled, and their old records sta
 TEST_CASE("wal: a segment that is missing in the middle is noticed") {
   FaultFs fs;
   {
-    const auto directory = fs.directory("wal");
-    Wal::Recovery log = reopened(*directory);
+    OpenWal log = reopened(fs);
     for (int i = 0; i < 40; ++i) append(*log.wal, std::to_string(i) + std::string(6000, 'x'));
-    REQUIRE(directory->remove("0000000000000002.wal").has_value());
-    REQUIRE(directory->sync().has_value());
+    REQUIRE(log.directory->remove("0000000000000002.wal").has_value());
+    REQUIRE(log.directory->sync().has_value());
   }
-  const auto directory = fs.directory("wal");
-  const Wal::Recovery log = reopened(*directory);
+  const OpenWal log = reopened(fs);
   REQUIRE(log.impaired.has_value());
   CHECK(log.records.back().position + 1 == log.impaired->position);
   CHECK(!log.salvaged.empty());
@@ -328,40 +295,37 @@ TEST_CASE("wal: a segment that is missing in the middle is noticed") {
 
 TEST_CASE("wal: a group larger than a segment gets one of its own") {
   FaultFs fs;
-  const auto directory = fs.directory("wal");
   std::vector<std::string> texts = {"small", std::string(300'000, 'L'), "small again"};
   {
-    Wal::Recovery log = reopened(*directory);
+    OpenWal log = reopened(fs);
     for (const std::string& text : texts) append(*log.wal, text);
     const Record huge = record(std::string(kWalGroupBytesMax, 'H'));
     const auto refused = log.wal->append(std::span(&huge, 1));
     REQUIRE(!refused.has_value());
     CHECK(refused.error().code == ErrorCode::kTooLarge);
   }
-  Wal::Recovery log = reopened(*directory);
+  OpenWal log = reopened(fs);
   CHECK(heads(log.records) == texts);
   REQUIRE(log.wal->release(log.wal->position()).has_value());
-  log = reopened(*directory);
+  log = reopened(fs);
   CHECK(!log.impaired);
 }
 
 TEST_CASE("wal: another cluster's or node's log is refused, and so is a newer format") {
   FaultFs fs = disk_with(2);
-  const auto directory = fs.directory("wal");
   for (const bool cluster : {true, false}) {
     WalOptions other = kOptions;
     (cluster ? other.cluster.value : other.node.value) = 1234;
-    const auto refused = Wal::open(*directory, other);
+    const auto refused = Wal::open(*fs.directory("wal"), other);
     REQUIRE(!refused.has_value());
     CHECK(refused.error().code == ErrorCode::kMismatch);
   }
-  CHECK(heads(reopened(*directory).records) == numbered(0, 2));  // nothing was touched
+  CHECK(heads(reopened(fs).records) == numbered(0, 2));  // nothing was touched
 }
 
 TEST_CASE("wal: a full disk refuses a group that needs a new segment, and takes it later") {
   FaultFs fs;
-  const auto directory = fs.directory("wal");
-  Wal::Recovery log = reopened(*directory);
+  OpenWal log = reopened(fs);
   fs.set_capacity(kOptions.segment_bytes + 1000);
   CHECK(*log.wal->prepare_spares(1) == Wal::Spares::kNoSpace);
   std::vector<std::string> texts;
@@ -381,7 +345,7 @@ TEST_CASE("wal: a full disk refuses a group that needs a new segment, and takes 
   fs.set_capacity(4 * kOptions.segment_bytes);
   texts.push_back(text(texts.size()));
   append(*log.wal, texts.back());
-  log = reopened(*directory);
+  log = reopened(fs);
   CHECK(heads(log.records) == texts);
 }
 
@@ -389,8 +353,7 @@ TEST_CASE("wal: on a disk without room for a copy it goes on in the segment it h
   FaultFs fs = disk_with(4);
   fs.set_capacity(kOptions.segment_bytes + wal::kSector);
   for (int i = 4; i < 8; ++i) {
-    const auto directory = fs.directory("wal");
-    Wal::Recovery log = reopened(*directory);
+    OpenWal log = reopened(fs);
     CHECK(heads(log.records) == numbered(0, i));
     append(*log.wal, "r" + std::to_string(i));
     CHECK(fs.names("wal").size() == 2);  // with the manifest
@@ -399,8 +362,7 @@ TEST_CASE("wal: on a disk without room for a copy it goes on in the segment it h
 
 TEST_CASE("wal: spares are whole before they count, and a roll takes one instead of making one") {
   FaultFs fs;
-  const auto directory = fs.directory("wal");
-  Wal::Recovery log = reopened(*directory);
+  OpenWal log = reopened(fs);
   while (*log.wal->prepare_spares(2) == Wal::Spares::kFilling) {
   }
   CHECK(log.wal->spares() == 2);
@@ -418,8 +380,7 @@ TEST_CASE("wal: unsynced groups may be lost in any order without being taken for
     std::size_t synced = 0;
     std::vector<std::string> texts;
     {
-      const auto directory = fs.directory("wal");
-      Wal::Recovery log = reopened(*directory);
+      OpenWal log = reopened(fs);
       for (int i = 0; i < 8; ++i) {  // about three a segment
         texts.push_back(text(i));
         append(*log.wal, texts.back(), false);
@@ -430,8 +391,7 @@ TEST_CASE("wal: unsynced groups may be lost in any order without being taken for
       }
     }
     fs.crash(rng);
-    const auto directory = fs.directory("wal");
-    const Wal::Recovery log = reopened(*directory);
+    const OpenWal log = reopened(fs);
     CHECK(!log.impaired);
     const std::vector<std::string> found = heads(log.records);
     CHECK(found.size() >= synced);
@@ -453,8 +413,7 @@ TEST_CASE("wal: what a client writes cannot pass for a group, even if it knows a
   FaultFs fs;
   std::vector<std::string> texts;
   {
-    const auto directory = fs.directory("wal");
-    Wal::Recovery log = reopened(*directory);
+    OpenWal log = reopened(fs);
     while (!fs.has(kSecond)) {
       texts.push_back(std::to_string(texts.size()) + std::string(6000, 'x'));
       append(*log.wal, texts.back());
@@ -474,8 +433,7 @@ TEST_CASE("wal: what a client writes cannot pass for a group, even if it knows a
     REQUIRE(log.wal->append(std::span(&one, 1)).has_value());
   }
   fs.crash([](std::size_t sector) { return sector > 1; }, 0);  // its header is lost
-  const auto directory = fs.directory("wal");
-  const Wal::Recovery log = reopened(*directory);
+  const OpenWal log = reopened(fs);
   CHECK(!log.impaired);
   CHECK(heads(log.records) == texts);
 }
@@ -490,8 +448,7 @@ TEST_CASE("wal: a whole group of another history does not fit into the chain") {
   REQUIRE(other.size() == offsets[2] - offsets[1]);
   image.replace(offsets[1], other.size(), other);
   fs.set_image(kFirst, image);
-  const auto directory = fs.directory("wal");
-  const Wal::Recovery log = reopened(*directory);
+  const OpenWal log = reopened(fs);
   REQUIRE(log.impaired.has_value());
   CHECK(log.impaired->position == 3);
 }
