@@ -6,6 +6,7 @@
 #include <csignal>
 #include <cstdio>
 #include <cstring>
+#include <sstream>
 #include <string_view>
 #include <vector>
 
@@ -104,22 +105,16 @@ bool read_share(int fd, Share& total) {
   for (ssize_t got; (got = ::read(fd, buffer, sizeof buffer)) > 0;) {
     text.append(buffer, static_cast<std::size_t>(got));
   }
-  std::vector<std::string> lines;
-  for (std::size_t at = 0; at < text.size();) {
-    const std::size_t end = text.find('\n', at);
-    lines.push_back(text.substr(at, end - at));
-    at = end == std::string::npos ? text.size() : end + 1;
+  std::istringstream in(text);
+  Share share;
+  if (!(in >> share.red >> share.events >> share.simulated)) return false;
+  total.red += share.red;
+  total.events += share.events;
+  total.simulated += share.simulated;
+  std::uint64_t count = 0;
+  for (std::string name; std::getline(in >> count >> std::ws, name);) {
+    total.counters.add(name.c_str(), count);
   }
-  if (lines.size() < 3) return false;
-  total.red += std::stoull(lines[0]);
-  total.events += std::stoull(lines[1]);
-  total.simulated += std::stoll(lines[2]);
-  Counters counters;
-  for (std::size_t i = 3; i < lines.size(); ++i) {
-    const std::size_t space = lines[i].find(' ');
-    counters.set(lines[i].substr(space + 1), std::stoull(lines[i].substr(0, space)));
-  }
-  total.counters.merge(counters);
   return true;
 }
 

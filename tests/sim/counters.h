@@ -16,11 +16,7 @@ class Counters {
     const auto found = counts_.find(name);
     return found == counts_.end() ? 0 : found->second;
   }
-  void merge(const Counters& other) {
-    for (const auto& [name, count] : other.counts_) counts_[name] += count;
-  }
   const std::map<std::string, std::uint64_t>& all() const { return counts_; }
-  void set(const std::string& name, std::uint64_t count) { counts_[name] = count; }
 
  private:
   std::map<std::string, std::uint64_t> counts_;

@@ -123,9 +123,8 @@ class CpRun {
     for (int node = 0; node < cluster_.size(); ++node) members_.push_back(node);
     if (!cluster_.options.members) return;
     MemberChanges& changes = cluster_.faults->members();
-    const Micros limit = world().now() + 2 * kChangesEndWithin;
-    const bool ended =
-        cluster_.run_while_waiting(limit, [&] { return changes.open() == 0; }, 10 * kMillisecond);
+    const bool ended = cluster_.within(
+        2 * kChangesEndWithin, [&] { return changes.open() == 0; }, 10 * kMillisecond);
     cluster_.wait(kChangesEndWithin);
     const auto settled = [&] { return !(members_ = changes.settle()).empty(); };
     if (world().failed()) return;
@@ -164,15 +163,17 @@ class CpRun {
                          });
   }
 
-  void check_progress() {
-    const Micros healed = world().now();
+  // True if every member acknowledges a put in time.
+  bool all_write_within(Micros patience) {
+    reached_ = 0;
     for (int node : members_) probe(node);
+    return cluster_.within(patience, [this] { return reached_ == members_.size(); });
+  }
+
+  void check_progress() {
     // Who misses much waits for a few checkpoints of the leader's, since its disk reads the log in
     // turn.
-    const Micros disk = 10 * cluster_.options.checkpoint_max;
-    const bool all = cluster_.run_while_waiting(healed + kProgressWithin + disk,
-                                                [this] { return reached_ == members_.size(); });
-    if (!all) {
+    if (!all_write_within(kProgressWithin + 10 * cluster_.options.checkpoint_max)) {
       world().fail("progress",
                    "a node did not acknowledge a write soon after the heal:" + where_all_stand());
     }
@@ -200,12 +201,11 @@ class CpRun {
     std::string text;
     for (int node = 0; node < cluster_.size(); ++node) {
       text += "  " + cluster_.node(node).name();
-      const node::Machine* machine = cluster_.node(node).machine();
-      if (machine == nullptr) {
+      if (!cluster_.node(node).running()) {
         text += " down";
         continue;
       }
-      const cp::Raft& raft = cluster_.node(node).machine()->cp_engine()->raft();
+      const cp::Raft& raft = engine(node).raft();
       text += " " + std::string(to_text(raft.role())) + " t" + std::to_string(raft.term().value) +
               (raft.standing() == cp::Standing::kFresh      ? " fresh"
                : raft.standing() == cp::Standing::kImpaired ? " impaired"
@@ -227,9 +227,8 @@ class CpRun {
     guarded_keys_.stop();
     inquirer_.stop();
     keyspace_users_.stop();
-    const Micros limit = world().now() + 10 * kSecond;
-    if (!cluster_.run_while_waiting(
-            limit, [this] { return cluster_.clients.open() == 0; }, 10 * kMillisecond)) {
+    const auto all_answered = [this] { return cluster_.clients.open() == 0; };
+    if (!cluster_.within(10 * kSecond, all_answered, 10 * kMillisecond)) {
       world().fail("answers", "a request was never answered");
     }
     // With the longest time to live, the longest wait for a leader's word on time, and a little.
@@ -252,10 +251,7 @@ class CpRun {
   }
 
   bool no_lease_is_left() {
-    for (int node : members_) {
-      if (engine(node).leases().size() > 0) return false;
-    }
-    return true;
+    return std::ranges::all_of(members_, [this](int n) { return engine(n).leases().size() == 0; });
   }
 
   bool all_applied_alike() {
@@ -397,17 +393,13 @@ class CpRun {
       engine(node).describe(status);
       return status.peers.front().state;
     };
-    const auto everywhere = [&](const auto& holds) {
+    const bool all = cluster_.within(2 * cluster_.options.compare_interval + kSecond, [&] {
       for (int node : members_) {
         for (int other : members_) {
-          if (node != other && !holds(word(node, cluster_.node(other).id()))) return false;
+          if (node != other && word(node, cluster_.node(other).id()) != "equal") return false;
         }
       }
       return true;
-    };
-    const Micros limit = world().now() + 2 * cluster_.options.compare_interval + kSecond;
-    const bool all = cluster_.run_while_waiting(limit, [&] {
-      return everywhere([](const std::string& state) { return state == "equal"; });
     });
     if (!all) world().fail("states compared", "not all equal within two rounds");
   }
@@ -452,12 +444,8 @@ class CpRun {
     cluster_.node(leader).crash(true);
     cluster_.counters.add("leader lost beside a witness");
     std::erase(members_, leader);
-    reached_ = 0;
-    const Micros lost = world().now();
-    for (int node : members_) probe(node);
-    const bool all = cluster_.run_while_waiting(lost + kProgressWithin,
-                                                [this] { return reached_ == members_.size(); });
-    if (!all) world().fail("survives", "the loss of the leader stops all:" + where_all_stand());
+    if (all_write_within(kProgressWithin)) return;
+    world().fail("survives", "the loss of the leader stops all:" + where_all_stand());
   }
 
   Cluster cluster_;

@@ -7,14 +7,18 @@
 
 namespace capstan::ap::test {
 
+inline void deliver_beat(Schedule& s, std::size_t from, std::size_t to) {
+  s.beat(from, to);
+  s.deliver(from, to);
+}
+
 // B deletes the key. B forgets that, and C, for want of a beat, does not.
 inline bool half_forgotten_delete(Schedule& s, const std::string& key) {
   s.pass(100);
   s.write(1, key, std::nullopt);
   for (const std::size_t to : {0u, 2u}) {
     s.deliver(1, to);
-    s.beat(to, 1);
-    s.deliver(to, 1);
+    deliver_beat(s, to, 1);
   }
   s.tick(1, 5);
   return s.replica(1).tombstones() == 0 && s.replica(2).tombstones() == 1;
@@ -24,8 +28,7 @@ inline bool half_forgotten_delete(Schedule& s, const std::string& key) {
 inline void lose_but_for_copy(Schedule& s) {
   s.drop(0, 1);
   s.drop(0, 2);
-  s.beat(1, 0);
-  s.deliver(1, 0);  // and what is written there is on disk
+  deliver_beat(s, 1, 0);  // and what is written there is on disk
   s.back_up(0);
   s.wipe(0);
   s.heal();
@@ -42,10 +45,7 @@ inline std::string late_write_meets_tombstone() {
   s.write(0, "a", std::nullopt);
   s.deliver(0, 1);
   s.deliver(0, 2);
-  for (const std::size_t from : {1u, 2u}) {
-    s.beat(from, 0);
-    s.deliver(from, 0);
-  }
+  for (const std::size_t from : {1u, 2u}) deliver_beat(s, from, 0);
   s.drop(0, 1);  // whatever A asked for
   s.drop(0, 2);
   s.tick(0, 5);
@@ -123,8 +123,7 @@ inline std::string old_count_returns(bool asked) {
     s.add(0, "count", 2);
     s.drop(0, 1);
     for (int round = 0; round < 20 && !s.value(1, "count"); ++round) {
-      s.beat(0, 1);
-      s.deliver(0, 1);
+      deliver_beat(s, 0, 1);
       s.tick(1, 12);
       s.deliver(1, 0);
       s.deliver(0, 1);
@@ -168,8 +167,7 @@ inline std::string old_value_meets_forgotten_delete(bool asks) {
   const std::size_t first = asks ? 0 : 1, other = 1 - first;
   const VersionVector all = s.replica(other).vector();
   for (int round = 0; round < 20 && !s.replica(first).vector().covers(all); ++round) {
-    s.beat(other, first);
-    s.deliver(other, first);
+    deliver_beat(s, other, first);
     s.tick(first, 12);
     s.deliver(first, other);
   }
@@ -232,10 +230,8 @@ inline std::string half_a_full_join_serves() {
     return s.replica(node).bucket_vector(bucket_of(key)).covers(gone);
   };
   for (int round = 0; round < 20 && !knows(2); ++round) {
-    s.beat(1, 2);
-    s.deliver(1, 2);
-    s.beat(2, 1);
-    s.deliver(2, 1);
+    deliver_beat(s, 1, 2);
+    deliver_beat(s, 2, 1);
     s.tick(2, 5);
   }
   if (!knows(2) || s.replica(2).vector().covers(gone)) return "not as described";
@@ -245,10 +241,8 @@ inline std::string half_a_full_join_serves() {
   s.write(2, "d", "something to ask for");
   s.drop(2, 0);
   for (int round = 0; round < 40 && !knows(0); ++round) {
-    s.beat(2, 0);
-    s.deliver(2, 0);
-    s.beat(0, 2);
-    s.deliver(0, 2);
+    deliver_beat(s, 2, 0);
+    deliver_beat(s, 0, 2);
     s.tick(0, 15);
   }
   if (!knows(0)) return "never served";

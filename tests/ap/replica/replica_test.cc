@@ -19,11 +19,6 @@
 namespace capstan::ap::test {
 namespace {
 
-void beats(Schedule& s, std::size_t from, std::size_t to) {
-  s.beat(from, to);
-  s.deliver(from, to);
-}
-
 // Ends a turn in which nothing is sent.
 void persist(Replica& replica) {
   const Ready ready = replica.take_ready();
@@ -100,8 +95,8 @@ TEST_CASE("replica: what still comes of a life that ended is refused once the ne
   s.write(0, "a", std::nullopt);
   s.deliver(0, 1);
   s.deliver(0, 2);
-  beats(s, 2, 0);
-  beats(s, 1, 0);
+  deliver_beat(s, 2, 0);
+  deliver_beat(s, 1, 0);
   s.tick(0, 5);
   CHECK(s.replica(0).tombstones() == 0);  // all have it, nobody knows of anything older
   const VersionVector before = s.replica(0).vector();
@@ -230,6 +225,14 @@ struct Pair {
       a().write("key" + std::to_string(10'000 + i * step), std::string(256, 'v'));
     }
   }
+  // b misses the writes, and then learns of them from a heartbeat.
+  void write_during_cut(int keys, int step = 1) {
+    cut();
+    write_to_a(keys, step);
+    persist(a());
+    heal();
+    b().receive({1}, a().beat({2}));
+  }
   void cut() {
     a().peer_heard({2}, false);
     b().peer_heard({1}, false);
@@ -286,11 +289,7 @@ TEST_CASE("replica: after a cut only what lacks is sent, at little more than its
   pair.write_to_a(2000);
   pair.exchange();
   REQUIRE(pair.a().vector() == pair.b().vector());
-  pair.cut();
-  pair.write_to_a(200, 7);
-  persist(pair.a());
-  pair.heal();
-  pair.b().receive({1}, pair.a().beat({2}));
+  pair.write_during_cut(200, 7);
   pair.exchange();
   CHECK(pair.a().vector() == pair.b().vector());
   CHECK(pair.a().digest() == pair.b().digest());
@@ -304,11 +303,7 @@ TEST_CASE("replica: what a sync brings is applied slice by slice, so no turn get
   // About 2 KiB a bucket, sixteen buckets a slice.
   constexpr std::size_t kSliceBytes = 32 * 1024;
   Pair pair({.slice_bytes = kSliceBytes});
-  pair.cut();
-  pair.write_to_a(2000);
-  persist(pair.a());
-  pair.heal();
-  pair.b().receive({1}, pair.a().beat({2}));
+  pair.write_during_cut(2000);
   int slices = 0, requests = 0;
   std::uint64_t before = 0;
   pair.exchange([&](const Body& body) {
@@ -331,11 +326,7 @@ TEST_CASE("replica: what a sync brings is applied slice by slice, so no turn get
 TEST_CASE("replica: a sync waits for the checkpoint where more comes than memory should hold") {
   constexpr std::size_t kSliceBytes = 32 * 1024, kTableBytesMax = 128 * 1024;
   Pair pair({.slice_bytes = kSliceBytes, .table_bytes_max = kTableBytesMax});
-  pair.cut();
-  pair.write_to_a(4000);
-  persist(pair.a());
-  pair.heal();
-  pair.b().receive({1}, pair.a().beat({2}));
+  pair.write_during_cut(4000);
   int checkpoints = 0, requests = 0;
   const auto count = [&](const Body& body) {
     if (std::holds_alternative<SyncRequest>(body)) ++requests;
@@ -361,11 +352,7 @@ TEST_CASE("replica: a sync waits for the checkpoint where more comes than memory
 
 TEST_CASE("replica: a bucket larger than a slice is parted, and held until it is whole") {
   Pair pair({.slice_bytes = 1024});
-  pair.cut();
-  pair.write_to_a(2000);
-  persist(pair.a());
-  pair.heal();
-  pair.b().receive({1}, pair.a().beat({2}));
+  pair.write_during_cut(2000);
   int parts = 0;
   pair.exchange([&](const Body& body) {
     const auto* slice = std::get_if<SyncSlice>(&body);
@@ -378,11 +365,7 @@ TEST_CASE("replica: a bucket larger than a slice is parted, and held until it is
 
 TEST_CASE("replica: parts of a bucket whose last did not reach the disk are forgotten") {
   Pair pair({.slice_bytes = 1024});
-  pair.cut();
-  pair.write_to_a(300);
-  persist(pair.a());
-  pair.heal();
-  pair.b().receive({1}, pair.a().beat({2}));
+  pair.write_during_cut(300);
   pair.exchange();
   REQUIRE(pair.b().keys() == 300);
   std::uint64_t most = 0;
