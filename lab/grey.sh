@@ -32,17 +32,17 @@ soon=5000
 around() { # -A or -D, what else a packet must be...
   flag=$1
   shift
-  for other in $hosts; do
-    [ "$other" = "$alone" ] && continue
-    at "$alone" iptables -w "$flag" OUTPUT -d "$(address "$other")" "$@" -j DROP
-    at "$alone" iptables -w "$flag" INPUT -s "$(address "$other")" "$@" -j DROP
+  for peer in $hosts; do
+    [ "$peer" = "$alone" ] && continue
+    at "$alone" iptables -w "$flag" OUTPUT -d "$(address "$peer")" "$@" -j DROP
+    at "$alone" iptables -w "$flag" INPUT -s "$(address "$peer")" "$@" -j DROP
   done
 }
 hole() { around "$1" -m length --length 1000:65535; }
 crawl() {
-  for other in $hosts; do
-    [ "$other" = "$alone" ] || at "$alone" iptables -w "$1" OUTPUT -d "$(address "$other")" \
-      -m hashlimit --hashlimit-above 4kb/s --hashlimit-mode dstip --hashlimit-name "to$other" -j DROP
+  for peer in $hosts; do
+    [ "$peer" = "$alone" ] || at "$alone" iptables -w "$1" OUTPUT -d "$(address "$peer")" \
+      -m hashlimit --hashlimit-above 4kb/s --hashlimit-mode dstip --hashlimit-name "to$peer" -j DROP
   done
 }
 disk() {

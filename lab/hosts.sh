@@ -65,10 +65,10 @@ clean_up() {
 }
 
 rules() { # -A or -D, host
-  for other in $hosts; do
-    [ "$other" = "$2" ] && continue
-    at "$2" iptables -w "$1" INPUT -s "$(address "$other")" -j DROP
-    at "$2" iptables -w "$1" OUTPUT -d "$(address "$other")" -j DROP
+  for peer in $hosts; do
+    [ "$peer" = "$2" ] && continue
+    at "$2" iptables -w "$1" INPUT -s "$(address "$peer")" -j DROP
+    at "$2" iptables -w "$1" OUTPUT -d "$(address "$peer")" -j DROP
   done
 }
 
