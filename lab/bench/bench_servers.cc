@@ -101,8 +101,7 @@ Status BenchServers::reserve_ports() {
   while (endpoints_.size() < topology_.nodes) {
     const Result<std::uint16_t> port = free_port_pair();
     if (!port) return std::unexpected(port.error());
-    const auto overlaps = [&](const BenchEndpoint& at) { return std::abs(at.port - *port) < 2; };
-    if (std::ranges::none_of(endpoints_, overlaps)) endpoints_.push_back({kBenchHost, *port});
+    endpoints_.push_back({kBenchHost, *port});
   }
   return {};
 }

@@ -10,6 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <cerrno>
 #include <csignal>
 #include <cstdlib>
@@ -148,10 +149,10 @@ bool is_free_port_pair(std::uint16_t port) {
 Result<std::uint16_t> free_port_pair() {
   // Below what the system gives to outgoing connections (Linux: from 32,768 on), or one of those
   // could take a port before its node does.
-  std::random_device any;
-  std::uniform_int_distribution<int> port_in(10'000, 32'000);
+  constexpr unsigned kFirstPort = 10'000, kPairs = 11'000;
+  static std::atomic<unsigned> next_pair = std::random_device()() % kPairs;
   for (int attempt = 0; attempt < 200; ++attempt) {
-    const auto port = static_cast<std::uint16_t>(port_in(any));
+    const auto port = static_cast<std::uint16_t>(kFirstPort + 2 * (next_pair++ % kPairs));
     if (is_free_port_pair(port)) return port;
   }
   return fail(ErrorCode::kBusy, "no two consecutive loopback ports are free");

@@ -58,7 +58,7 @@ Status make_directory(const std::string& path);
 
 // This loopback port and the next, were they free a moment ago?
 bool is_free_port_pair(std::uint16_t port);
-// Two such neighbours; the first is returned.
+// Two such neighbours; the first is returned. The pairs that one process gets do not overlap.
 Result<std::uint16_t> free_port_pair();
 
 // The file's whole text; empty when it cannot be read.
