@@ -61,17 +61,6 @@ struct Call {
   }
 };
 
-constexpr std::string_view path_of(GrpcMethod method) {
-  switch (method) {
-    case GrpcMethod::kPut:
-      return "/etcdserverpb.KV/Put";
-    case GrpcMethod::kRange:
-      return "/etcdserverpb.KV/Range";
-    default:
-      return "/etcdserverpb.KV/DeleteRange";
-  }
-}
-
 nghttp2_nv header(std::string_view name, std::string_view value, bool constant) {
   const auto bytes = [](std::string_view text) {  // nghttp2 takes no pointer to const
     return reinterpret_cast<std::uint8_t*>(const_cast<char*>(text.data()));
@@ -301,7 +290,7 @@ void GrpcClientImpl::submit(Call& call, const GrpcCallOptions& options) {
   std::size_t count = 0;
   headers[count++] = header(":method", "POST", true);
   headers[count++] = header(":scheme", scheme_, true);
-  headers[count++] = header(":path", path_of(call.method), true);
+  headers[count++] = header(":path", grpc_path_of(call.method), true);
   headers[count++] = header(":authority", authority_, true);
   headers[count++] = header("content-type", "application/grpc", true);
   headers[count++] = header("te", "trailers", true);

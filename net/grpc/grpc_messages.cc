@@ -1,16 +1,14 @@
 #include "net/grpc/grpc_messages.h"
 
-#include <google/protobuf/arena.h>
-#include "net/schema/auth.pb.h"
 #include "net/schema/health.pb.h"
 
 #include <algorithm>
 #include <array>
+#include <tuple>
 #include <utility>
 
-#include "core/util/check.h"
 #include "core/util/limits.h"
-#include "net/grpc/grpc_arena.h"
+#include "net/grpc/grpc_methods.h"
 #include "net/grpc/grpc_protobuf.h"
 
 namespace capstan::net {
@@ -92,7 +90,7 @@ Result<Compare> to_compare(pb::Compare& m) {
   return c;
 }
 
-Result<TxnRequest> to_request(pb::TxnRequest& m, std::size_t depth);
+Result<TxnRequest> to_request(pb::TxnRequest& m, std::size_t depth = 1);
 
 Result<RequestOp> to_op(pb::RequestOp& m, std::size_t depth) {
   RequestOp op;
@@ -160,12 +158,6 @@ WatchRequest to_watch(pb::WatchCreateRequest& m) {
   return r;
 }
 
-template <class T>
-Result<RequestBody> as_body(Result<T> result) {
-  if (!result) return std::unexpected(result.error());
-  return RequestBody{std::move(*result)};
-}
-
 // A member has one peer address. What is none comes out empty, and is refused as such.
 template <class Urls>
 std::string peer_of(const Urls& urls) {
@@ -180,12 +172,41 @@ std::string peer_of(const Urls& urls) {
   return {};
 }
 
-template <class M, class Convert>
-Result<RequestBody> decoded(ParseMessage parse, ByteView bytes, Convert convert) {
-  ScratchArena arena;
-  M* message = new_message<M>(arena.get());
-  if (Status status = parse(*message, bytes); !status) return std::unexpected(status.error());
-  return convert(*message);
+CompactRequest to_request(pb::CompactionRequest& m) { return {m.revision(), m.physical()}; }
+HashRequest to_request(pb::HashRequest&) { return {}; }
+HashRequest to_request(pb::HashKVRequest& m) { return {m.revision()}; }
+LeaseGrantRequest to_request(pb::LeaseGrantRequest& m) { return {m.ttl(), m.id()}; }
+LeaseRevokeRequest to_request(pb::LeaseRevokeRequest& m) { return {m.id()}; }
+LeaseKeepAliveRequest to_request(pb::LeaseKeepAliveRequest& m) { return {m.id()}; }
+LeaseTimeToLiveRequest to_request(pb::LeaseTimeToLiveRequest& m) { return {m.id(), m.keys()}; }
+LeasesRequest to_request(pb::LeaseLeasesRequest&) { return {}; }
+MoveLeaderRequest to_request(pb::MoveLeaderRequest& m) { return {{m.targetid()}}; }
+DefragmentRequest to_request(pb::DefragmentRequest&) { return {}; }
+StatusRequest to_request(pb::StatusRequest&) { return {}; }
+MembersRequest to_request(pb::MemberListRequest&) { return {}; }
+AuthenticateRequest to_request(pb::AuthenticateRequest& m) { return {m.name(), m.password()}; }
+
+MemberChangeRequest to_request(pb::MemberAddRequest& m) {
+  return {MemberChangeRequest::Action::kAdd, {}, peer_of(m.peerurls()), m.islearner()};
+}
+MemberChangeRequest to_request(pb::MemberRemoveRequest& m) {
+  return {MemberChangeRequest::Action::kRemove, {m.id()}};
+}
+MemberChangeRequest to_request(pb::MemberUpdateRequest& m) {
+  return {MemberChangeRequest::Action::kUpdate, {m.id()}, peer_of(m.peerurls())};
+}
+MemberChangeRequest to_request(pb::MemberPromoteRequest& m) {
+  return {MemberChangeRequest::Action::kPromote, {m.id()}};
+}
+
+Result<AlarmRequest> to_request(pb::AlarmRequest& m) {
+  bool ok = true;
+  AlarmRequest r;
+  r.action = bounded_enum(static_cast<int>(m.action()), AlarmRequest::Action::kClear, ok);
+  r.member = {m.memberid()};
+  r.type = bounded_enum(static_cast<int>(m.alarm()), AlarmType::kCorrupt, ok);
+  if (!ok) return fail(ErrorCode::kInvalid, "unknown alarm action or type");
+  return r;
 }
 
 Result<Permission> to_permission(pb::Permission& m) {
@@ -198,280 +219,48 @@ Result<Permission> to_permission(pb::Permission& m) {
 }
 
 // What of it a message does not speak of stays empty.
-template <class M>
-Result<RequestBody> auth(AuthRequest::Action action, ParseMessage parse, ByteView bytes) {
-  return decoded<M>(parse, bytes, [action](M& m) -> Result<RequestBody> {
-    AuthRequest r;
-    r.action = action;
-    const bool of_role =
-        action == AuthRequest::Action::kAddRole || action == AuthRequest::Action::kGrantPermission;
-    if constexpr (requires { m.name(); }) (of_role ? r.role : r.user) = m.name();
-    if constexpr (requires { m.user(); }) r.user = m.user();
-    if constexpr (requires { m.role(); }) r.role = m.role();
-    if constexpr (requires { m.password(); }) r.secret = m.password();
-    if constexpr (requires { m.options(); }) {
-      if (m.options().no_password()) r.secret.clear();
-    }
-    if constexpr (requires { m.perm(); }) {
-      Result<Permission> permission = to_permission(*m.mutable_perm());
-      if (!permission) return std::unexpected(permission.error());
-      r.permission = std::move(*permission);
-    }
-    if constexpr (requires { m.range_end(); }) {
-      r.permission.range = {std::move(*m.mutable_key()), std::move(*m.mutable_range_end())};
-    }
-    return r;
-  });
-}
-
-Result<RequestBody> decode(GrpcMethod method, ByteView bytes, ParseMessage parse) {
-  switch (method) {
-    case GrpcMethod::kRange:
-      return decoded<pb::RangeRequest>(parse, bytes,
-                                       [](auto& m) { return as_body(to_request(m)); });
-    case GrpcMethod::kPut:
-      return decoded<pb::PutRequest>(parse, bytes,
-                                     [](auto& m) -> Result<RequestBody> { return to_request(m); });
-    case GrpcMethod::kDeleteRange:
-      return decoded<pb::DeleteRangeRequest>(
-          parse, bytes, [](auto& m) -> Result<RequestBody> { return to_request(m); });
-    case GrpcMethod::kTxn:
-      return decoded<pb::TxnRequest>(parse, bytes,
-                                     [](auto& m) { return as_body(to_request(m, 1)); });
-    case GrpcMethod::kCompact:
-      return decoded<pb::CompactionRequest>(parse, bytes, [](auto& m) -> Result<RequestBody> {
-        return CompactRequest{m.revision(), m.physical()};
-      });
-    case GrpcMethod::kHash:
-      return decoded<pb::HashRequest>(parse, bytes,
-                                      [](auto&) -> Result<RequestBody> { return HashRequest{}; });
-    case GrpcMethod::kHashKv:
-      return decoded<pb::HashKVRequest>(
-          parse, bytes, [](auto& m) -> Result<RequestBody> { return HashRequest{m.revision()}; });
-    case GrpcMethod::kLeaseGrant:
-      return decoded<pb::LeaseGrantRequest>(parse, bytes, [](auto& m) -> Result<RequestBody> {
-        return LeaseGrantRequest{m.ttl(), m.id()};
-      });
-    case GrpcMethod::kLeaseRevoke:
-      return decoded<pb::LeaseRevokeRequest>(
-          parse, bytes, [](auto& m) -> Result<RequestBody> { return LeaseRevokeRequest{m.id()}; });
-    case GrpcMethod::kLeaseKeepAlive:
-      return decoded<pb::LeaseKeepAliveRequest>(parse, bytes, [](auto& m) -> Result<RequestBody> {
-        return LeaseKeepAliveRequest{m.id()};
-      });
-    case GrpcMethod::kLeaseTimeToLive:
-      return decoded<pb::LeaseTimeToLiveRequest>(parse, bytes, [](auto& m) -> Result<RequestBody> {
-        return LeaseTimeToLiveRequest{m.id(), m.keys()};
-      });
-    case GrpcMethod::kLeaseLeases:
-      return decoded<pb::LeaseLeasesRequest>(
-          parse, bytes, [](auto&) -> Result<RequestBody> { return LeasesRequest{}; });
-    case GrpcMethod::kMoveLeader:
-      return decoded<pb::MoveLeaderRequest>(parse, bytes, [](auto& m) -> Result<RequestBody> {
-        return MoveLeaderRequest{{m.targetid()}};
-      });
-    case GrpcMethod::kDefragment:
-      return decoded<pb::DefragmentRequest>(
-          parse, bytes, [](auto&) -> Result<RequestBody> { return DefragmentRequest{}; });
-    case GrpcMethod::kAlarm:
-      return decoded<pb::AlarmRequest>(parse, bytes, [](auto& m) -> Result<RequestBody> {
-        bool ok = true;
-        AlarmRequest r;
-        r.action = bounded_enum(static_cast<int>(m.action()), AlarmRequest::Action::kClear, ok);
-        r.member = {m.memberid()};
-        r.type = bounded_enum(static_cast<int>(m.alarm()), AlarmType::kCorrupt, ok);
-        if (!ok) return fail(ErrorCode::kInvalid, "unknown alarm action or type");
-        return r;
-      });
-    case GrpcMethod::kStatus:
-      return decoded<pb::StatusRequest>(
-          parse, bytes, [](auto&) -> Result<RequestBody> { return StatusRequest{}; });
-    case GrpcMethod::kMemberList:
-      return decoded<pb::MemberListRequest>(
-          parse, bytes, [](auto&) -> Result<RequestBody> { return MembersRequest{}; });
-    case GrpcMethod::kMemberAdd:
-      return decoded<pb::MemberAddRequest>(parse, bytes, [](auto& m) -> Result<RequestBody> {
-        return MemberChangeRequest{
-            MemberChangeRequest::Action::kAdd, {}, peer_of(m.peerurls()), m.islearner()};
-      });
-    case GrpcMethod::kMemberRemove:
-      return decoded<pb::MemberRemoveRequest>(parse, bytes, [](auto& m) -> Result<RequestBody> {
-        return MemberChangeRequest{MemberChangeRequest::Action::kRemove, {m.id()}};
-      });
-    case GrpcMethod::kMemberUpdate:
-      return decoded<pb::MemberUpdateRequest>(parse, bytes, [](auto& m) -> Result<RequestBody> {
-        return MemberChangeRequest{
-            MemberChangeRequest::Action::kUpdate, {m.id()}, peer_of(m.peerurls())};
-      });
-    case GrpcMethod::kMemberPromote:
-      return decoded<pb::MemberPromoteRequest>(parse, bytes, [](auto& m) -> Result<RequestBody> {
-        return MemberChangeRequest{MemberChangeRequest::Action::kPromote, {m.id()}};
-      });
-    case GrpcMethod::kAuthenticate:
-      return decoded<pb::AuthenticateRequest>(parse, bytes, [](auto& m) -> Result<RequestBody> {
-        return AuthenticateRequest{m.name(), m.password()};
-      });
-    case GrpcMethod::kAuthEnable:
-      return auth<pb::AuthEnableRequest>(AuthRequest::Action::kEnable, parse, bytes);
-    case GrpcMethod::kAuthDisable:
-      return auth<pb::AuthDisableRequest>(AuthRequest::Action::kDisable, parse, bytes);
-    case GrpcMethod::kAuthStatus:
-      return auth<pb::AuthStatusRequest>(AuthRequest::Action::kStatus, parse, bytes);
-    case GrpcMethod::kUserAdd:
-      return auth<pb::AuthUserAddRequest>(AuthRequest::Action::kAddUser, parse, bytes);
-    case GrpcMethod::kUserGet:
-      return auth<pb::AuthUserGetRequest>(AuthRequest::Action::kUser, parse, bytes);
-    case GrpcMethod::kUserList:
-      return auth<pb::AuthUserListRequest>(AuthRequest::Action::kUsers, parse, bytes);
-    case GrpcMethod::kUserDelete:
-      return auth<pb::AuthUserDeleteRequest>(AuthRequest::Action::kDeleteUser, parse, bytes);
-    case GrpcMethod::kUserChangePassword:
-      return auth<pb::AuthUserChangePasswordRequest>(AuthRequest::Action::kSetPassword, parse,
-                                                     bytes);
-    case GrpcMethod::kUserGrantRole:
-      return auth<pb::AuthUserGrantRoleRequest>(AuthRequest::Action::kGrantRole, parse, bytes);
-    case GrpcMethod::kUserRevokeRole:
-      return auth<pb::AuthUserRevokeRoleRequest>(AuthRequest::Action::kRevokeRole, parse, bytes);
-    case GrpcMethod::kRoleAdd:
-      return auth<pb::AuthRoleAddRequest>(AuthRequest::Action::kAddRole, parse, bytes);
-    case GrpcMethod::kRoleGet:
-      return auth<pb::AuthRoleGetRequest>(AuthRequest::Action::kRole, parse, bytes);
-    case GrpcMethod::kRoleList:
-      return auth<pb::AuthRoleListRequest>(AuthRequest::Action::kRoles, parse, bytes);
-    case GrpcMethod::kRoleDelete:
-      return auth<pb::AuthRoleDeleteRequest>(AuthRequest::Action::kDeleteRole, parse, bytes);
-    case GrpcMethod::kRoleGrantPermission:
-      return auth<pb::AuthRoleGrantPermissionRequest>(AuthRequest::Action::kGrantPermission, parse,
-                                                      bytes);
-    case GrpcMethod::kRoleRevokePermission:
-      return auth<pb::AuthRoleRevokePermissionRequest>(AuthRequest::Action::kRevokePermission,
-                                                       parse, bytes);
-    case GrpcMethod::kHealthCheck:
-    case GrpcMethod::kHealthWatch:
-    case GrpcMethod::kWatch:
-    case GrpcMethod::kSnapshot:
-    case GrpcMethod::kUnknown:
-    case GrpcMethod::kLock:
-    case GrpcMethod::kUnlock:
-    case GrpcMethod::kCampaign:
-    case GrpcMethod::kProclaim:
-    case GrpcMethod::kResign:
-    case GrpcMethod::kLeader:
-    case GrpcMethod::kObserve:
-      break;
+Result<AuthRequest> to_auth_request(AuthRequest::Action action, auto& m) {
+  AuthRequest r;
+  r.action = action;
+  const bool of_role =
+      action == AuthRequest::Action::kAddRole || action == AuthRequest::Action::kGrantPermission;
+  if constexpr (requires { m.name(); }) (of_role ? r.role : r.user) = m.name();
+  if constexpr (requires { m.user(); }) r.user = m.user();
+  if constexpr (requires { m.role(); }) r.role = m.role();
+  if constexpr (requires { m.password(); }) r.secret = m.password();
+  if constexpr (requires { m.options(); }) {
+    if (m.options().no_password()) r.secret.clear();
   }
-  constexpr bool kAnswersMethod = false;
-  CAPSTAN_ASSERT(kAnswersMethod);
-  return fail(ErrorCode::kInvalid, "no such method");
-}
-
-struct NamedMethod {
-  std::string_view path;
-  std::string_view gateway;  // behind /v3 or /v3beta
-  GrpcMethod method;
-};
-constexpr NamedMethod kMethods[] = {
-    {"/etcdserverpb.KV/Put", "/kv/put", GrpcMethod::kPut},
-    {"/etcdserverpb.KV/Range", "/kv/range", GrpcMethod::kRange},
-    {"/etcdserverpb.KV/Txn", "/kv/txn", GrpcMethod::kTxn},
-    {"/etcdserverpb.KV/DeleteRange", "/kv/deleterange", GrpcMethod::kDeleteRange},
-    {"/etcdserverpb.KV/Compact", "/kv/compaction", GrpcMethod::kCompact},
-    {"/etcdserverpb.Lease/LeaseGrant", "/lease/grant", GrpcMethod::kLeaseGrant},
-    {"/etcdserverpb.Lease/LeaseRevoke", "/lease/revoke", GrpcMethod::kLeaseRevoke},
-    {"/etcdserverpb.Lease/LeaseKeepAlive", "/lease/keepalive", GrpcMethod::kLeaseKeepAlive},
-    {"/etcdserverpb.Lease/LeaseTimeToLive", "/lease/timetolive", GrpcMethod::kLeaseTimeToLive},
-    {"/etcdserverpb.Lease/LeaseLeases", "/lease/leases", GrpcMethod::kLeaseLeases},
-    {"/etcdserverpb.Maintenance/MoveLeader", "/maintenance/transfer-leadership",
-     GrpcMethod::kMoveLeader},
-    {"/etcdserverpb.Maintenance/Alarm", "/maintenance/alarm", GrpcMethod::kAlarm},
-    {"/etcdserverpb.Maintenance/Defragment", "/maintenance/defragment", GrpcMethod::kDefragment},
-    {"/grpc.health.v1.Health/Check", "", GrpcMethod::kHealthCheck},
-    {"/grpc.health.v1.Health/Watch", "", GrpcMethod::kHealthWatch},
-    {"/etcdserverpb.Maintenance/Hash", "/maintenance/hash", GrpcMethod::kHash},
-    {"/etcdserverpb.Maintenance/HashKV", "", GrpcMethod::kHashKv},
-    {"/etcdserverpb.Maintenance/Status", "/maintenance/status", GrpcMethod::kStatus},
-    {"/etcdserverpb.Cluster/MemberAdd", "/cluster/member/add", GrpcMethod::kMemberAdd},
-    {"/etcdserverpb.Cluster/MemberRemove", "/cluster/member/remove", GrpcMethod::kMemberRemove},
-    {"/etcdserverpb.Cluster/MemberUpdate", "/cluster/member/update", GrpcMethod::kMemberUpdate},
-    {"/etcdserverpb.Cluster/MemberPromote", "/cluster/member/promote", GrpcMethod::kMemberPromote},
-    {"/etcdserverpb.Cluster/MemberList", "/cluster/member/list", GrpcMethod::kMemberList},
-    {"/etcdserverpb.Auth/Authenticate", "/auth/authenticate", GrpcMethod::kAuthenticate},
-    {"/etcdserverpb.Auth/AuthEnable", "/auth/enable", GrpcMethod::kAuthEnable},
-    {"/etcdserverpb.Auth/AuthDisable", "/auth/disable", GrpcMethod::kAuthDisable},
-    {"/etcdserverpb.Auth/AuthStatus", "/auth/status", GrpcMethod::kAuthStatus},
-    {"/etcdserverpb.Auth/UserAdd", "/auth/user/add", GrpcMethod::kUserAdd},
-    {"/etcdserverpb.Auth/UserGet", "/auth/user/get", GrpcMethod::kUserGet},
-    {"/etcdserverpb.Auth/UserList", "/auth/user/list", GrpcMethod::kUserList},
-    {"/etcdserverpb.Auth/UserDelete", "/auth/user/delete", GrpcMethod::kUserDelete},
-    {"/etcdserverpb.Auth/UserChangePassword", "/auth/user/changepw",
-     GrpcMethod::kUserChangePassword},
-    {"/etcdserverpb.Auth/UserGrantRole", "/auth/user/grant", GrpcMethod::kUserGrantRole},
-    {"/etcdserverpb.Auth/UserRevokeRole", "/auth/user/revoke", GrpcMethod::kUserRevokeRole},
-    {"/etcdserverpb.Auth/RoleAdd", "/auth/role/add", GrpcMethod::kRoleAdd},
-    {"/etcdserverpb.Auth/RoleGet", "/auth/role/get", GrpcMethod::kRoleGet},
-    {"/etcdserverpb.Auth/RoleList", "/auth/role/list", GrpcMethod::kRoleList},
-    {"/etcdserverpb.Auth/RoleDelete", "/auth/role/delete", GrpcMethod::kRoleDelete},
-    {"/etcdserverpb.Auth/RoleGrantPermission", "/auth/role/grant",
-     GrpcMethod::kRoleGrantPermission},
-    {"/etcdserverpb.Auth/RoleRevokePermission", "/auth/role/revoke",
-     GrpcMethod::kRoleRevokePermission},
-    {"/etcdserverpb.Maintenance/Snapshot", "/maintenance/snapshot", GrpcMethod::kSnapshot},
-    {"/etcdserverpb.Watch/Watch", "/watch", GrpcMethod::kWatch},
-    {"/v3lockpb.Lock/Lock", "/lock/lock", GrpcMethod::kLock},
-    {"/v3lockpb.Lock/Unlock", "/lock/unlock", GrpcMethod::kUnlock},
-    {"/v3electionpb.Election/Campaign", "/election/campaign", GrpcMethod::kCampaign},
-    {"/v3electionpb.Election/Proclaim", "/election/proclaim", GrpcMethod::kProclaim},
-    {"/v3electionpb.Election/Resign", "/election/resign", GrpcMethod::kResign},
-    {"/v3electionpb.Election/Leader", "/election/leader", GrpcMethod::kLeader},
-    {"/v3electionpb.Election/Observe", "/election/observe", GrpcMethod::kObserve},
-};
-
-}  // namespace
-
-std::string too_large_text(std::size_t bytes) {
-  return "grpc: received message larger than max (" + std::to_string(bytes) + " vs. " +
-         std::to_string(kGrpcMessageBytesMax) + ")";
-}
-
-GrpcMethod grpc_method_of(std::string_view path) {
-  for (const NamedMethod& each : kMethods) {
-    if (each.path == path) return each.method;
+  if constexpr (requires { m.perm(); }) {
+    Result<Permission> permission = to_permission(*m.mutable_perm());
+    if (!permission) return std::unexpected(permission.error());
+    r.permission = std::move(*permission);
   }
-  return GrpcMethod::kUnknown;
-}
-
-std::string_view grpc_path_of(GrpcMethod method) {
-  for (const NamedMethod& each : kMethods) {
-    if (each.method == method) return each.path;
+  if constexpr (requires { m.range_end(); }) {
+    r.permission.range = {std::move(*m.mutable_key()), std::move(*m.mutable_range_end())};
   }
-  return "";
+  return r;
 }
 
-GrpcMethod gateway_method_of(std::string_view path) {
-  for (const std::string_view root : {"/v3beta", "/v3"}) {
-    if (!path.starts_with(root)) continue;
-    std::string_view rest = path.substr(root.size());
-    if (rest.starts_with("/kv/lease/")) rest.remove_prefix(3);  // an older name of the same
-    for (const NamedMethod& each : kMethods) {
-      if (!each.gateway.empty() && each.gateway == rest) return each.method;
-    }
+template <class M, class Response, class Body>
+Result<RequestBody> decode_body(const rpc::Rpc<M, Response, Body>& row, ByteView bytes,
+                                ParseMessage parse) {
+  Scratch<M> message;
+  if (Status status = parse(*message, bytes); !status) return std::unexpected(status.error());
+  if constexpr (std::is_same_v<Body, AuthResult>) {
+    return to_auth_request(row.action, *message);
+  } else {
+    return to_request(*message);
   }
-  return GrpcMethod::kUnknown;
 }
 
-Result<RequestBody> decode_etcd_request(GrpcMethod method, ByteView protobuf) {
-  return decode(method, protobuf, from_protobuf);
+Result<RequestBody> decode_body(GrpcMethod method, ByteView bytes, ParseMessage parse) {
+  return rpc::with_row<rpc::kRequests>(
+      method, [&](const auto& row) { return decode_body(row, bytes, parse); });
 }
-
-Result<RequestBody> decode_etcd_json(GrpcMethod method, ByteView json) {
-  return decode(method, json, from_json);
-}
-
-namespace {
 
 Result<WatchAsked> decode_watch(ByteView bytes, ParseMessage parse) {
-  ScratchArena arena;
-  auto* message = new_message<pb::WatchRequest>(arena.get());
+  Scratch<pb::WatchRequest> message;
   if (Status status = parse(*message, bytes); !status) return std::unexpected(status.error());
   switch (message->request_union_case()) {
     case pb::WatchRequest::kCreateRequest:
@@ -486,7 +275,51 @@ Result<WatchAsked> decode_watch(ByteView bytes, ParseMessage parse) {
   return WatchAsked{};
 }
 
+constexpr auto kMethods = std::apply(
+    [](const auto&... row) { return std::array{rpc::Rpc<>{row.method, row.path, row.gateway}...}; },
+    std::tuple_cat(rpc::kRequests, rpc::kServiceCalls, rpc::kOthers));
+static_assert(kMethods.size() == kGrpcMethods - 1, "each method but kUnknown needs a row");
+
 }  // namespace
+
+std::string too_large_text(std::size_t bytes) {
+  return "grpc: received message larger than max (" + std::to_string(bytes) + " vs. " +
+         std::to_string(kGrpcMessageBytesMax) + ")";
+}
+
+GrpcMethod grpc_method_of(std::string_view path) {
+  for (const auto& each : kMethods) {
+    if (each.path == path) return each.method;
+  }
+  return GrpcMethod::kUnknown;
+}
+
+std::string_view grpc_path_of(GrpcMethod method) {
+  for (const auto& each : kMethods) {
+    if (each.method == method) return each.path;
+  }
+  return "";
+}
+
+GrpcMethod gateway_method_of(std::string_view path) {
+  for (const std::string_view root : {"/v3beta", "/v3"}) {
+    if (!path.starts_with(root)) continue;
+    std::string_view rest = path.substr(root.size());
+    if (rest.starts_with("/kv/lease/")) rest.remove_prefix(3);  // an older name of the same
+    for (const auto& each : kMethods) {
+      if (!each.gateway.empty() && each.gateway == rest) return each.method;
+    }
+  }
+  return GrpcMethod::kUnknown;
+}
+
+Result<RequestBody> decode_etcd_request(GrpcMethod method, ByteView protobuf) {
+  return decode_body(method, protobuf, from_protobuf);
+}
+
+Result<RequestBody> decode_etcd_json(GrpcMethod method, ByteView json) {
+  return decode_body(method, json, from_json);
+}
 
 Result<bool> asks_health_of_all(ByteView protobuf) {
   grpc::health::v1::HealthCheckRequest message;
@@ -494,11 +327,6 @@ Result<bool> asks_health_of_all(ByteView protobuf) {
     return std::unexpected(status.error());
   }
   return message.service().empty();
-}
-
-Status decode_snapshot_request(ByteView protobuf) {
-  pb::SnapshotRequest message;
-  return from_protobuf(message, protobuf);
 }
 
 Result<WatchAsked> decode_watch_asked(ByteView protobuf) {

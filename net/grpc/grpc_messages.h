@@ -57,11 +57,6 @@ std::string range_head_json(const ReplyHeader& header);
 std::string range_row_json(KeyValue& kv);
 std::string range_tail_json(bool more, std::int64_t count);
 
-// A request of Maintenance.Snapshot says nothing; what comes back are pieces.
-Status decode_snapshot_request(ByteView protobuf);  // kMalformed
-void encode_snapshot_piece(const ReplyHeader& header, const std::string& blob, std::string& out);
-std::string encode_snapshot_json(const ReplyHeader& header, const std::string& blob);
-
 // gRPC's health protocol: there is one service, "". False: the message asks for another.
 Result<bool> asks_health_of_all(ByteView protobuf);  // kMalformed
 enum class HealthStatus : std::uint8_t { kUnknown, kServing, kNotServing, kServiceUnknown };

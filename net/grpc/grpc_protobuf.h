@@ -2,6 +2,7 @@
 // in many. For net/grpc_*.cc.
 #pragma once
 
+#include <array>
 #include <string>
 
 #include "core/api/reply.h"
@@ -18,6 +19,21 @@ template <class M>
 M* new_message(google::protobuf::Arena* arena) {
   return M::default_instance().New(arena);
 }
+
+// A message in an arena whose first block is on the stack: a small message costs no allocation of
+// its own but for long keys and values, and those are moved.
+template <class M>
+class Scratch {
+ public:
+  Scratch() : arena_(block_.data(), block_.size()), message_(new_message<M>(&arena_)) {}
+  M& operator*() { return *message_; }
+  M* operator->() { return message_; }
+
+ private:
+  alignas(16) std::array<char, 4096> block_;
+  google::protobuf::Arena arena_;
+  M* message_;
+};
 
 // errors  kMalformed  with what is wrong; JSON with the library's own account of it
 using ParseMessage = Status (*)(google::protobuf::Message&, ByteView);

@@ -1,5 +1,4 @@
 // The server's half of net/grpc/grpc_messages.h: answers as protobuf and as JSON.
-#include "net/schema/auth.pb.h"
 #include "net/schema/health.pb.h"
 
 #include <google/protobuf/io/coded_stream.h>
@@ -9,8 +8,9 @@
 
 #include "core/util/check.h"
 #include "core/util/coding.h"
-#include "net/grpc/grpc_arena.h"
+#include "core/util/overloaded.h"
 #include "net/grpc/grpc_messages.h"
+#include "net/grpc/grpc_methods.h"
 #include "net/grpc/grpc_protobuf.h"
 
 namespace capstan::net {
@@ -156,16 +156,9 @@ void fill(pb::Member& to, const PeerStatus& peer, bool tls) {
   to.set_islearner(peer.learner);
 }
 
-void fill(pb::MemberListResponse& to, MembersResult& result) {
-  for (const PeerStatus& peer : result.members) {
-    fill(*to.add_members(), peer, result.peer_tls);
-  }
-}
-
-// The four answers to a change; only that to an addition names the member.
+// The list of members, and the four answers to a change; only that to an addition names the member.
 template <class M>
-  requires requires(M& to) { to.add_members(); }
-void fill(M& to, MemberChangeResult& result) {
+void fill(M& to, OneOf<MembersResult, MemberChangeResult> auto& result) {
   for (const PeerStatus& peer : result.members) {
     fill(*to.add_members(), peer, result.peer_tls);
     if constexpr (requires { to.mutable_member(); }) {
@@ -203,113 +196,20 @@ void fill(M& to, AuthResult& result) {
 
 // Calls `use` with the reply as its protobuf message. The body is of the method's kind: the handler
 // answers what was asked.
-template <class M, class Body, class Use>
-void with(Reply& reply, Use use) {
-  ScratchArena arena;
-  M* message = new_message<M>(arena.get());
+template <class Request, class M, class Body>
+auto with_message(const rpc::Rpc<Request, M, Body>&, Reply& reply, const auto& use) {
+  Scratch<M> message;
   // etcd 3.4 leaves it out where it says nothing of keys.
   if constexpr (requires { message->mutable_header(); }) {
     fill(*message->mutable_header(), reply.header);
   }
   if (Body* body = std::get_if<Body>(&reply.body)) fill(*message, *body);
-  use(*message);
+  return use(*message);
 }
 
-template <class Use>
-void with_message(GrpcMethod method, Reply& reply, Use use) {
-  switch (method) {
-    case GrpcMethod::kRange:
-      return with<pb::RangeResponse, RangeResult>(reply, use);
-    case GrpcMethod::kPut:
-      return with<pb::PutResponse, PutResult>(reply, use);
-    case GrpcMethod::kDeleteRange:
-      return with<pb::DeleteRangeResponse, DeleteRangeResult>(reply, use);
-    case GrpcMethod::kTxn:
-      return with<pb::TxnResponse, TxnResult>(reply, use);
-    case GrpcMethod::kCompact:
-      return with<pb::CompactionResponse, CompactResult>(reply, use);
-    case GrpcMethod::kHash:
-      return with<pb::HashResponse, HashResult>(reply, use);
-    case GrpcMethod::kHashKv:
-      return with<pb::HashKVResponse, HashResult>(reply, use);
-    case GrpcMethod::kLeaseGrant:
-      return with<pb::LeaseGrantResponse, LeaseGrantResult>(reply, use);
-    case GrpcMethod::kLeaseRevoke:
-      return with<pb::LeaseRevokeResponse, LeaseRevokeResult>(reply, use);
-    case GrpcMethod::kLeaseKeepAlive:
-      return with<pb::LeaseKeepAliveResponse, LeaseKeepAliveResult>(reply, use);
-    case GrpcMethod::kLeaseTimeToLive:
-      return with<pb::LeaseTimeToLiveResponse, LeaseTimeToLiveResult>(reply, use);
-    case GrpcMethod::kLeaseLeases:
-      return with<pb::LeaseLeasesResponse, LeasesResult>(reply, use);
-    case GrpcMethod::kMoveLeader:
-      return with<pb::MoveLeaderResponse, MoveLeaderResult>(reply, use);
-    case GrpcMethod::kDefragment:
-      return with<pb::DefragmentResponse, DefragmentResult>(reply, use);
-    case GrpcMethod::kAlarm:
-      return with<pb::AlarmResponse, AlarmResult>(reply, use);
-    case GrpcMethod::kStatus:
-      return with<pb::StatusResponse, BoxedStatus>(reply, use);
-    case GrpcMethod::kMemberAdd:
-      return with<pb::MemberAddResponse, MemberChangeResult>(reply, use);
-    case GrpcMethod::kMemberRemove:
-      return with<pb::MemberRemoveResponse, MemberChangeResult>(reply, use);
-    case GrpcMethod::kMemberUpdate:
-      return with<pb::MemberUpdateResponse, MemberChangeResult>(reply, use);
-    case GrpcMethod::kMemberPromote:
-      return with<pb::MemberPromoteResponse, MemberChangeResult>(reply, use);
-    case GrpcMethod::kMemberList:
-      return with<pb::MemberListResponse, MembersResult>(reply, use);
-    case GrpcMethod::kAuthenticate:
-      return with<pb::AuthenticateResponse, AuthenticateResult>(reply, use);
-    case GrpcMethod::kAuthEnable:
-      return with<pb::AuthEnableResponse, AuthResult>(reply, use);
-    case GrpcMethod::kAuthDisable:
-      return with<pb::AuthDisableResponse, AuthResult>(reply, use);
-    case GrpcMethod::kAuthStatus:
-      return with<pb::AuthStatusResponse, AuthResult>(reply, use);
-    case GrpcMethod::kUserAdd:
-      return with<pb::AuthUserAddResponse, AuthResult>(reply, use);
-    case GrpcMethod::kUserGet:
-      return with<pb::AuthUserGetResponse, AuthResult>(reply, use);
-    case GrpcMethod::kUserList:
-      return with<pb::AuthUserListResponse, AuthResult>(reply, use);
-    case GrpcMethod::kUserDelete:
-      return with<pb::AuthUserDeleteResponse, AuthResult>(reply, use);
-    case GrpcMethod::kUserChangePassword:
-      return with<pb::AuthUserChangePasswordResponse, AuthResult>(reply, use);
-    case GrpcMethod::kUserGrantRole:
-      return with<pb::AuthUserGrantRoleResponse, AuthResult>(reply, use);
-    case GrpcMethod::kUserRevokeRole:
-      return with<pb::AuthUserRevokeRoleResponse, AuthResult>(reply, use);
-    case GrpcMethod::kRoleAdd:
-      return with<pb::AuthRoleAddResponse, AuthResult>(reply, use);
-    case GrpcMethod::kRoleGet:
-      return with<pb::AuthRoleGetResponse, AuthResult>(reply, use);
-    case GrpcMethod::kRoleList:
-      return with<pb::AuthRoleListResponse, AuthResult>(reply, use);
-    case GrpcMethod::kRoleDelete:
-      return with<pb::AuthRoleDeleteResponse, AuthResult>(reply, use);
-    case GrpcMethod::kRoleGrantPermission:
-      return with<pb::AuthRoleGrantPermissionResponse, AuthResult>(reply, use);
-    case GrpcMethod::kRoleRevokePermission:
-      return with<pb::AuthRoleRevokePermissionResponse, AuthResult>(reply, use);
-    case GrpcMethod::kHealthCheck:
-    case GrpcMethod::kHealthWatch:
-    case GrpcMethod::kWatch:
-    case GrpcMethod::kSnapshot:
-    case GrpcMethod::kUnknown:
-    case GrpcMethod::kLock:
-    case GrpcMethod::kUnlock:
-    case GrpcMethod::kCampaign:
-    case GrpcMethod::kProclaim:
-    case GrpcMethod::kResign:
-    case GrpcMethod::kLeader:
-    case GrpcMethod::kObserve:
-      break;
-  }
-  constexpr bool kAnswersMethod = false;
-  CAPSTAN_ASSERT(kAnswersMethod);
+auto with_message(GrpcMethod method, Reply& reply, const auto& use) {
+  return rpc::with_row<rpc::kRequests>(
+      method, [&](const auto& row) { return with_message(row, reply, use); });
 }
 
 void fill(pb::WatchResponse& to, WatchMessage& message) {
@@ -322,35 +222,15 @@ void fill(pb::WatchResponse& to, WatchMessage& message) {
   for (WatchEvent& event : message.events) fill(*to.add_events(), event);
 }
 
-// How much is to come is not known while it is walked; etcd's clients do not ask.
-void fill(pb::SnapshotResponse& to, const ReplyHeader& header, const std::string& blob) {
-  fill(*to.mutable_header(), header);
-  to.set_blob(blob);
-}
-
 }  // namespace
 
-void encode_snapshot_piece(const ReplyHeader& header, const std::string& blob, std::string& out) {
-  ScratchArena arena;
-  auto* to = new_message<pb::SnapshotResponse>(arena.get());
-  fill(*to, header, blob);
-  append_message(*to, to->ByteSizeLong(), out);
-}
-
-std::string encode_snapshot_json(const ReplyHeader& header, const std::string& blob) {
-  ScratchArena arena;
-  auto* to = new_message<pb::SnapshotResponse>(arena.get());
-  fill(*to, header, blob);
-  return as_json(*to);
-}
-
 bool encode_etcd_reply(GrpcMethod method, Reply& reply, std::string& out) {
-  bool fits = true;
-  with_message(method, reply, [&out, &fits](const google::protobuf::Message& message) {
+  return with_message(method, reply, [&out](const google::protobuf::Message& message) {
     const std::size_t bytes = message.ByteSizeLong();
-    if ((fits = bytes < std::size_t{1} << 31)) append_message(message, bytes, out);
+    const bool fits = bytes < std::size_t{1} << 31;
+    if (fits) append_message(message, bytes, out);
+    return fits;
   });
-  return fits;
 }
 
 // ---- A range in parts ---------------------------------------------------------------------------
@@ -363,16 +243,14 @@ std::string range_head(const ReplyHeader& header) {
 
 // A field of kvs: tag 2 of type 2, length, message.
 std::size_t range_row_bytes(KeyValue& kv) {
-  ScratchArena arena;
-  auto* row = new_message<mvccpb::KeyValue>(arena.get());
+  Scratch<mvccpb::KeyValue> row;
   fill(*row, kv);
   const std::size_t bytes = row->ByteSizeLong();
   return 1 + CodedOutputStream::VarintSize64(bytes) + bytes;
 }
 
 void append_range_row(KeyValue& kv, std::string& out) {
-  ScratchArena arena;
-  auto* row = new_message<mvccpb::KeyValue>(arena.get());
+  Scratch<mvccpb::KeyValue> row;
   fill(*row, kv);
   put_u8(out, pb::RangeResponse::kKvsFieldNumber << 3 | 2);
   put_varint(out, row->ByteSizeLong());
@@ -396,8 +274,7 @@ std::string range_head_json(const ReplyHeader& header) {
 }
 
 std::string range_row_json(KeyValue& kv) {
-  ScratchArena arena;
-  auto* row = new_message<mvccpb::KeyValue>(arena.get());
+  Scratch<mvccpb::KeyValue> row;
   fill(*row, kv);
   return as_json(*row);
 }
@@ -420,20 +297,18 @@ void encode_health(HealthStatus status, std::string& out) {
 }
 
 std::string encode_watch_json(WatchMessage& message) {
-  ScratchArena arena;
-  auto* to = new_message<pb::WatchResponse>(arena.get());
+  Scratch<pb::WatchResponse> to;
   fill(*to, message);
   return as_json(*to);
 }
 
 void encode_watch_message(WatchMessage& message, std::string& out) {
-  ScratchArena arena;
-  auto* to = new_message<pb::WatchResponse>(arena.get());
+  Scratch<pb::WatchResponse> to;
   fill(*to, message);
   const std::size_t bytes = to->ByteSizeLong();
   if (!message.may_split || bytes <= kGrpcMessageBytesMax) return append_message(*to, bytes, out);
   // Events one by one into parts of at most that size; a single one is not divided.
-  auto* part = new_message<pb::WatchResponse>(arena.get());
+  auto* part = new_message<pb::WatchResponse>(to->GetArena());
   *part->mutable_header() = to->header();
   part->set_watch_id(to->watch_id());
   std::size_t part_bytes = 0;
@@ -453,10 +328,7 @@ void encode_watch_message(WatchMessage& message, std::string& out) {
 }
 
 std::string encode_etcd_json(GrpcMethod method, Reply& reply) {
-  std::string out;
-  with_message(method, reply,
-               [&out](const google::protobuf::Message& message) { out = as_json(message); });
-  return out;
+  return with_message(method, reply, as_json);
 }
 
 }  // namespace capstan::net

@@ -10,7 +10,6 @@
 #include "core/util/check.h"
 #include "datatypes/request_budget.h"
 #include "engine/request_traits.h"
-#include "net/grpc/grpc_backup.h"
 #include "net/grpc/grpc_health.h"
 #include "net/grpc/grpc_keep_alive.h"
 #include "net/grpc/grpc_messages.h"
@@ -457,12 +456,10 @@ std::unique_ptr<GrpcStream> GrpcSession::make_talk(const Call& call) {
     case GrpcMethod::kHealthWatch:
       watches_health_ = true;
       return std::make_unique<GrpcHealthWatch>(context().admin);
-    case GrpcMethod::kSnapshot:
-      return std::make_unique<GrpcBackup>(asker_of(call), ready_of(call));
     case GrpcMethod::kLeaseKeepAlive:
       return std::make_unique<GrpcKeepAlive>(asker_of(call), ready_of(call));
     default:
-      if (!is_of_services(call.method)) return nullptr;
+      if (!is_of_services(call.method) && call.method != GrpcMethod::kSnapshot) return nullptr;
       return std::make_unique<GrpcService>(asker_of(call), call.method, ready_of(call));
   }
 }

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "net/grpc/grpc_service_messages.h"
+#include "net/service/absent.h"
 
 namespace capstan::net {
 
@@ -10,8 +11,11 @@ void GrpcService::take(ByteView message) {
   if (call_) return end({GrpcCode::kInternal, "more than one message in a unary request"});
   Result<ServiceRequest> request = decode_service_request(method_, message);
   if (!request) return end_malformed(request.error().context);
-  kept_ = message.size();
+  if (is_of_services(method_)) kept_ = message.size();
   call_ = open_service(asker_, std::move(*request), ready_);
+  if (call_) return;
+  const Absence absence = absence_of(grpc_path_of(method_), Mode::kAp);
+  end({absence.code, absence.sentence, absence.reason, absence.sentence});
 }
 
 void GrpcService::half_closed() {
@@ -29,7 +33,8 @@ bool GrpcService::produce(std::string& out) {
     return false;
   }
   encode_service_reply(method_, **message, out);
-  if (method_ != GrpcMethod::kObserve) end({GrpcCode::kOk, "", Reason::kNone});
+  const bool streams = method_ == GrpcMethod::kObserve || method_ == GrpcMethod::kSnapshot;
+  if (!streams) end({GrpcCode::kOk, "", Reason::kNone});
   return true;
 }
 

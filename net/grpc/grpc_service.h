@@ -1,5 +1,5 @@
-// A call of etcd's lock and election services on one HTTP/2 stream: one request, and the replies
-// that it gets in its time.
+// A call of etcd's lock and election services, or a snapshot, on one HTTP/2 stream: one request,
+// and the replies that it gets in its time.
 #pragma once
 
 #include <functional>

@@ -2,11 +2,8 @@
 
 #include <utility>
 
-#include "core/util/check.h"
-#include "net/grpc/grpc_arena.h"
+#include "net/grpc/grpc_methods.h"
 #include "net/grpc/grpc_protobuf.h"
-#include "net/schema/election.pb.h"
-#include "net/schema/lock.pb.h"
 
 namespace capstan::net {
 
@@ -27,50 +24,24 @@ std::optional<LeaderKey> leader_of(M& m) {
                    .lease = leader.lease()};
 }
 
-template <class M, class Convert>
-Result<ServiceRequest> decoded(ParseMessage parse, ByteView bytes, Convert convert) {
-  ScratchArena arena;
-  M* message = new_message<M>(arena.get());
-  if (Status status = parse(*message, bytes); !status) return std::unexpected(status.error());
-  return convert(*message);
+// A request has the fields of its message, under the same names.
+template <class M, class Response, class Body>
+Result<ServiceRequest> decode_call(const rpc::Rpc<M, Response, Body>&, ByteView bytes,
+                                   ParseMessage parse) {
+  Scratch<M> m;
+  if (Status status = parse(*m, bytes); !status) return std::unexpected(status.error());
+  Body r;
+  if constexpr (requires { r.name; }) r.name = std::move(*m->mutable_name());
+  if constexpr (requires { r.key; }) r.key = std::move(*m->mutable_key());
+  if constexpr (requires { r.value; }) r.value = std::move(*m->mutable_value());
+  if constexpr (requires { r.lease; }) r.lease = m->lease();
+  if constexpr (requires { r.leader; }) r.leader = leader_of(*m);
+  return r;
 }
 
-Result<ServiceRequest> decode(GrpcMethod method, ByteView bytes, ParseMessage parse) {
-  switch (method) {
-    case GrpcMethod::kLock:
-      return decoded<locks::LockRequest>(parse, bytes, [](auto& m) {
-        return LockRequest{.name = std::move(*m.mutable_name()), .lease = m.lease()};
-      });
-    case GrpcMethod::kUnlock:
-      return decoded<locks::UnlockRequest>(
-          parse, bytes, [](auto& m) { return UnlockRequest{.key = std::move(*m.mutable_key())}; });
-    case GrpcMethod::kCampaign:
-      return decoded<elections::CampaignRequest>(parse, bytes, [](auto& m) {
-        return CampaignRequest{.name = std::move(*m.mutable_name()),
-                               .lease = m.lease(),
-                               .value = std::move(*m.mutable_value())};
-      });
-    case GrpcMethod::kProclaim:
-      return decoded<elections::ProclaimRequest>(parse, bytes, [](auto& m) {
-        return ProclaimRequest{.leader = leader_of(m), .value = std::move(*m.mutable_value())};
-      });
-    case GrpcMethod::kResign:
-      return decoded<elections::ResignRequest>(
-          parse, bytes, [](auto& m) { return ResignRequest{.leader = leader_of(m)}; });
-    case GrpcMethod::kLeader:
-      return decoded<elections::LeaderRequest>(parse, bytes, [](auto& m) {
-        return LeaderRequest{.name = std::move(*m.mutable_name())};
-      });
-    case GrpcMethod::kObserve:
-      return decoded<elections::LeaderRequest>(parse, bytes, [](auto& m) {
-        return ObserveRequest{.name = std::move(*m.mutable_name())};
-      });
-    default:
-      break;
-  }
-  constexpr bool kIsOfTheServices = false;
-  CAPSTAN_ASSERT(kIsOfTheServices);
-  return fail(ErrorCode::kInvalid, "no such method");
+Result<ServiceRequest> decode_call(GrpcMethod method, ByteView bytes, ParseMessage parse) {
+  return rpc::with_row<rpc::kServiceCalls>(
+      method, [&](const auto& row) { return decode_call(row, bytes, parse); });
 }
 
 // ---- Replies ------------------------------------------------------------------------------------
@@ -90,60 +61,43 @@ void fill_own(elections::LeaderResponse& to, ServiceReply& reply) {
   fill(*to.mutable_kv(), reply.kv);
 }
 
-// Calls `use` with the reply as its protobuf message.
-template <class M, class Use>
-void with(ServiceReply& reply, Use use) {
-  ScratchArena arena;
-  M* message = new_message<M>(arena.get());
-  fill(*message->mutable_header(), reply.header);
-  if constexpr (requires { fill_own(*message, reply); }) fill_own(*message, reply);
-  use(*message);
+// How much is to come is not known while it is walked; etcd's clients do not ask.
+void fill_own(etcdserverpb::SnapshotResponse& to, ServiceReply& reply) {
+  to.set_blob(std::move(reply.blob));
 }
 
-template <class Use>
-void with_message(GrpcMethod method, ServiceReply& reply, Use use) {
-  switch (method) {
-    case GrpcMethod::kLock:
-      return with<locks::LockResponse>(reply, use);
-    case GrpcMethod::kUnlock:
-      return with<locks::UnlockResponse>(reply, use);
-    case GrpcMethod::kCampaign:
-      return with<elections::CampaignResponse>(reply, use);
-    case GrpcMethod::kProclaim:
-      return with<elections::ProclaimResponse>(reply, use);
-    case GrpcMethod::kResign:
-      return with<elections::ResignResponse>(reply, use);
-    case GrpcMethod::kLeader:
-    case GrpcMethod::kObserve:
-      return with<elections::LeaderResponse>(reply, use);
-    default:
-      break;
-  }
-  constexpr bool kIsOfTheServices = false;
-  CAPSTAN_ASSERT(kIsOfTheServices);
+// Calls `use` with the reply as its protobuf message.
+template <class Request, class M, class Body>
+auto with_response(const rpc::Rpc<Request, M, Body>&, ServiceReply& reply, const auto& use) {
+  Scratch<M> message;
+  fill(*message->mutable_header(), reply.header);
+  if constexpr (requires { fill_own(*message, reply); }) fill_own(*message, reply);
+  return use(*message);
+}
+
+auto with_response(GrpcMethod method, ServiceReply& reply, const auto& use) {
+  return rpc::with_row<rpc::kServiceCalls>(
+      method, [&](const auto& row) { return with_response(row, reply, use); });
 }
 
 }  // namespace
 
 Result<ServiceRequest> decode_service_request(GrpcMethod method, ByteView protobuf) {
-  return decode(method, protobuf, from_protobuf);
+  return decode_call(method, protobuf, from_protobuf);
 }
 
 Result<ServiceRequest> decode_service_json(GrpcMethod method, ByteView json) {
-  return decode(method, json, from_json);
+  return decode_call(method, json, from_json);
 }
 
 void encode_service_reply(GrpcMethod method, ServiceReply& reply, std::string& out) {
-  with_message(method, reply, [&out](const google::protobuf::Message& message) {
+  with_response(method, reply, [&out](const google::protobuf::Message& message) {
     append_message(message, message.ByteSizeLong(), out);
   });
 }
 
 std::string encode_service_json(GrpcMethod method, ServiceReply& reply) {
-  std::string out;
-  with_message(method, reply,
-               [&out](const google::protobuf::Message& message) { out = as_json(message); });
-  return out;
+  return with_response(method, reply, as_json);
 }
 
 }  // namespace capstan::net

@@ -11,7 +11,7 @@
 
 namespace capstan::net {
 
-// `method` is one of those services'.
+// `method` is one of those services', or kSnapshot.
 //   errors  kMalformed  not such a message
 Result<ServiceRequest> decode_service_request(GrpcMethod method, ByteView protobuf);
 Result<ServiceRequest> decode_service_json(GrpcMethod method, ByteView json);

@@ -1,19 +1,10 @@
 #include "net/grpc/grpc_text.h"
 
+#include <charconv>
+
 #include "core/util/check.h"
 
 namespace capstan::net {
-
-namespace {
-
-int hex_digit(char c) {
-  if (c >= '0' && c <= '9') return c - '0';
-  if (c >= 'a' && c <= 'f') return c - 'a' + 10;
-  if (c >= 'A' && c <= 'F') return c - 'A' + 10;
-  return -1;
-}
-
-}  // namespace
 
 std::string percent_encoded(std::string_view text, std::size_t bytes_max) {
   constexpr char kHex[] = "0123456789ABCDEF";
@@ -38,9 +29,11 @@ std::string percent_decoded(std::string_view text) {
   std::string out;
   out.reserve(text.size());
   for (std::size_t i = 0; i < text.size(); ++i) {
-    if (text[i] == '%' && i + 2 < text.size() && hex_digit(text[i + 1]) >= 0 &&
-        hex_digit(text[i + 2]) >= 0) {
-      out.push_back(static_cast<char>(hex_digit(text[i + 1]) * 16 + hex_digit(text[i + 2])));
+    unsigned char byte = 0;
+    const char* const at = text.data() + i;
+    if (*at == '%' && i + 2 < text.size() &&
+        std::from_chars(at + 1, at + 3, byte, 16).ptr == at + 3) {
+      out.push_back(static_cast<char>(byte));
       i += 2;
     } else {
       out.push_back(text[i]);

@@ -12,7 +12,6 @@
 #include "net/http/json_reply_limit.h"
 #include "net/service/absent.h"
 #include "net/service/asker.h"
-#include "net/service/backup_call.h"
 #include "net/service/service_step.h"
 
 namespace capstan::net {
@@ -131,43 +130,24 @@ class KeepAliveLines final : public Lines {
   std::size_t answered_ = 0;
 };
 
-class BackupLines final : public Lines {
+// The replies of Observe or Snapshot.
+class ServiceLines final : public Lines {
  public:
-  BackupLines(ReadyNote note, std::unique_ptr<BackupStream> stream)
-      : Lines(std::move(note)), call_(std::move(stream)) {}
-
- private:
-  std::optional<std::string> message() override {
-    auto piece = call_->next();
-    if (!piece) return std::nullopt;
-    if (*piece) return encode_snapshot_json((*piece)->header, (*piece)->blob);
-    if (piece->error().code == GrpcCode::kOk) {
-      end();
-    } else {
-      end(piece->error().code, piece->error().text);
-    }
-    return std::nullopt;
-  }
-  void close() override { call_.reset(); }
-
-  std::optional<BackupCall> call_;
-};
-
-class ObserveLines final : public Lines {
- public:
-  ObserveLines(ReadyNote note, std::unique_ptr<ServiceCall> call)
-      : Lines(std::move(note)), call_(std::move(call)) {}
+  ServiceLines(GrpcMethod method, ReadyNote note, std::unique_ptr<ServiceCall> call)
+      : Lines(std::move(note)), method_(method), call_(std::move(call)) {}
 
  private:
   std::optional<std::string> message() override {
     std::optional<ServiceMessage> message = call_->next();
     if (!message) return std::nullopt;
-    if (*message) return encode_service_json(GrpcMethod::kObserve, **message);
-    end(message->error().code, message->error().text);
+    if (*message) return encode_service_json(method_, **message);
+    const CallEnd& how = message->error();
+    how.code == GrpcCode::kOk ? end() : end(how.code, how.text);
     return std::nullopt;
   }
   void close() override { call_.reset(); }
 
+  const GrpcMethod method_;
   std::unique_ptr<ServiceCall> call_;
 };
 
@@ -218,20 +198,16 @@ void serve_gateway(DoorContext& context, HttpRequest&& request, HttpAnswer&& ans
       [method, writes, limit = context.options.reply_bytes_max, note, &handler = context.handler,
        answer = std::move(answer)](Reply reply) mutable {
         limit_json_reply(reply, writes, JsonBytes::kBase64, limit);
-        HttpReply out;
+        HttpReply out = reply.range != nullptr || is_ok(reply) ? HttpReply{} : gateway_error(reply);
+        out.headers = capstan_headers(reply, writes, handler);
         if (reply.range != nullptr) {
-          out.headers = capstan_headers(reply, writes, handler);
           out.stream =
               stream_range(note, std::move(reply.range),
                            {range_head_json(reply.header), false, range_row_json, range_tail_json});
-        } else if (reply.outcome == Outcome::kOk || reply.outcome == Outcome::kOkLocal) {
-          out.headers = capstan_headers(reply, writes, handler);
+        } else if (is_ok(reply)) {
           out.body = encode_etcd_json(method, reply);
           // The call is a stream in gRPC, so its reply has the format of a stream.
           if (method == GrpcMethod::kLeaseKeepAlive) out.body = "{\"result\":" + out.body + "}\n";
-        } else {
-          out = gateway_error(reply);
-          out.headers = capstan_headers(reply, writes, handler);
         }
         answer(std::move(out));
       });
@@ -272,11 +248,9 @@ void serve_keep_alive(DoorContext& context, HttpRequest&& request, HttpAnswer&& 
 
 void serve_snapshot(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
   const ReadyNote note;
-  std::unique_ptr<BackupStream> stream = asker_of(context, request).backup(note.giver());
-  if (stream == nullptr) return answer(absent(context, GrpcMethod::kSnapshot));
-  HttpReply reply;
-  reply.stream = std::make_unique<BackupLines>(note, std::move(stream));
-  answer(std::move(reply));
+  auto call = open_service(asker_of(context, request), BackupRequest{}, note.giver());
+  if (call == nullptr) return answer(absent(context, GrpcMethod::kSnapshot));
+  answer({.stream = std::make_unique<ServiceLines>(GrpcMethod::kSnapshot, note, std::move(call))});
 }
 
 void serve_lock_or_election(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
@@ -290,7 +264,7 @@ void serve_lock_or_election(DoorContext& context, HttpRequest&& request, HttpAns
   reply.unbounded = method == GrpcMethod::kLock || method == GrpcMethod::kCampaign ||
                     method == GrpcMethod::kObserve;
   if (method == GrpcMethod::kObserve) {
-    reply.stream = std::make_unique<ObserveLines>(note, std::move(call));
+    reply.stream = std::make_unique<ServiceLines>(method, note, std::move(call));
   } else {
     reply.later = std::make_unique<ServiceLater>(method, note, std::move(call));
   }

@@ -4,12 +4,12 @@
 
 namespace capstan::net {
 
-std::optional<std::expected<BackupPiece, CallEnd>> BackupCall::next() {
+std::optional<ServiceMessage> BackupCall::next() {
   if (hashed_) return std::unexpected(CallEnd{GrpcCode::kOk, "", Reason::kNone});
   auto piece = stream_->next();
   if (!piece) return std::nullopt;
   if (!*piece) return std::unexpected(end_of(piece->error()));
-  BackupPiece out{(*piece)->header, std::move((*piece)->bytes)};
+  ServiceReply out{.header = (*piece)->header, .blob = std::move((*piece)->bytes)};
   hash_.add(out.blob);
   if ((*piece)->last) {
     hashed_ = true;

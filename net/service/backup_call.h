@@ -2,29 +2,21 @@
 // the last one their SHA-256.
 #pragma once
 
-#include <expected>
 #include <memory>
 #include <optional>
-#include <string>
 #include <utility>
 
 #include "core/api/backup.h"
 #include "net/io/sha256.h"
-#include "net/service/reasons.h"
+#include "net/service/service_call.h"
 
 namespace capstan::net {
 
-struct BackupPiece {
-  ReplyHeader header;
-  std::string blob;
-};
-
-class BackupCall {
+class BackupCall final : public ServiceCall {
  public:
   explicit BackupCall(std::unique_ptr<BackupStream> stream) : stream_(std::move(stream)) {}
 
-  // What there is to say: a piece, or how it ended; nullopt: nothing now.
-  std::optional<std::expected<BackupPiece, CallEnd>> next();
+  std::optional<ServiceMessage> next() override;
 
  private:
   std::unique_ptr<BackupStream> stream_;

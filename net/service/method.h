@@ -48,7 +48,7 @@ enum class GrpcMethod : std::uint8_t {
   kHealthCheck,     // gRPC health checking; answered by the listener
   kHealthWatch,     // a stream; net/grpc/grpc_health.h
   kWatch,           // a stream; net/grpc/grpc_watch.h
-  kSnapshot,        // a stream; net/grpc/grpc_backup.h
+  kSnapshot,        // a stream; net/grpc/grpc_service.h
   kLeaseKeepAlive,  // a stream; net/grpc/grpc_keep_alive.h
   // The lock and election services; net/grpc/grpc_service.h
   kLock,

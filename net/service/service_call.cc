@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "core/util/overloaded.h"
+#include "net/service/backup_call.h"
 #include "net/service/service_claim.h"
 #include "net/service/service_observe.h"
 #include "net/service/service_step.h"
@@ -77,6 +78,10 @@ std::unique_ptr<ServiceCall> open_service(Asker asker, ServiceRequest request,
           },
           [&](ObserveRequest& r) -> Made {
             return std::make_unique<Observe>(asker, std::move(ready), std::move(r));
+          },
+          [&](BackupRequest&) -> Made {
+            std::unique_ptr<BackupStream> stream = asker.backup(std::move(ready));
+            return stream ? std::make_unique<BackupCall>(std::move(stream)) : nullptr;
           },
           [&](UnlockRequest& r) -> Made {
             return one(DeleteRangeRequest{.range = {std::move(r.key), ""}}, header_alone);

@@ -59,8 +59,10 @@ struct LeaderRequest {
 struct ObserveRequest {
   std::string name;
 };
+// Maintenance.Snapshot, whose replies are the pieces of a backup (net/service/backup_call.h).
+struct BackupRequest {};
 using ServiceRequest = std::variant<LockRequest, UnlockRequest, CampaignRequest, ProclaimRequest,
-                                    ResignRequest, LeaderRequest, ObserveRequest>;
+                                    ResignRequest, LeaderRequest, ObserveRequest, BackupRequest>;
 
 inline constexpr std::int64_t kSessionTtl = 60;  // seconds
 
@@ -69,6 +71,7 @@ struct ServiceReply {
   ReplyHeader header;
   LeaderKey claim = {};  // of a lock its key alone is told
   KeyValue kv = {};      // of the leader
+  std::string blob = {};  // of a backup
 };
 using ServiceMessage = std::expected<ServiceReply, CallEnd>;
 
@@ -76,12 +79,13 @@ using ServiceMessage = std::expected<ServiceReply, CallEnd>;
 class ServiceCall {
  public:
   virtual ~ServiceCall() = default;
-  // What there is to say: one reply, of ObserveRequest any number, or how it ended without.
+  // What there is to say: one reply, of a stream any number, or how it ended without.
   // Nullopt: nothing now; `ready` will be called when that may have changed.
   virtual std::optional<ServiceMessage> next() = 0;
 };
 
 // `ready` takes a note only; it may be called when the call is gone.
+// Returns null for a BackupRequest if the node provides no backups.
 std::unique_ptr<ServiceCall> open_service(Asker asker, ServiceRequest request,
                                           std::function<void()> ready);
 
