@@ -47,10 +47,19 @@ std::string served_by(const ApiAnswer& answer) {
          std::to_string(tenths % 10) + " ms";
 }
 
+std::vector<std::string> names_of(const std::vector<PeerStatus>& members) {
+  std::vector<std::string> names;
+  for (const PeerStatus& member : members) names.push_back(member.name);
+  return names;
+}
+
+KeyRange prefix_range(const std::string& prefix) {
+  // an empty prefix is every key; the first possible key stands for it
+  return {prefix.empty() ? std::string(1, '\0') : prefix, end_of_prefix(prefix)};
+}
+
 std::string kv_request_json(RequestBody body) {
-  Request request;
-  request.body = std::move(body);
-  return net::encode_api_request(request);
+  return net::encode_api_request({.body = std::move(body)});
 }
 
 std::string nodes_json(const std::string& answers) {
@@ -76,10 +85,7 @@ OrExit<Cli> Cli::open(const Invocation& call, Parsed flags) {
 }
 
 KeyRange Cli::range_of(const std::string& key) const {
-  if (!flags_.on("prefix")) return {key, ""};
-  // an empty prefix is every key; the first possible key stands for it
-  if (key.empty()) return {std::string(1, '\0'), std::string(1, '\0')};
-  return {key, end_of_prefix(key)};
+  return flags_.on("prefix") ? prefix_range(key) : KeyRange{key, ""};
 }
 
 std::string Cli::shown(const std::string& bytes) const {
@@ -197,10 +203,8 @@ OrExit<ApiAnswer> Cli::send(ApiCall call, bool is_write) {
     if (!list) return std::unexpected(list.error());
     const auto found = std::ranges::find(*list, name, &PeerStatus::name);
     if (found == list->end()) {
-      std::vector<std::string> names;
-      for (const PeerStatus& member : *list) names.push_back(member.name);
       return std::unexpected(
-          usage("unknown member " + name + "; the members are " + listed(names) + "."));
+          usage("unknown member " + name + "; the members are " + listed(names_of(*list)) + "."));
     }
     const std::optional<Endpoint> at = client_address(*found);
     if (!at) {
@@ -238,10 +242,8 @@ OrExit<ApiAnswer> Cli::send(ApiCall call, bool is_write) {
 }
 
 OrExit<ApiAnswer> Cli::ask(RequestBody body, Micros timeout) {
-  Request request;
-  request.timeout = timeout;
-  request.body = std::move(body);
-  request.request_id = flags_.text("request-id");
+  const Request request{
+      .body = std::move(body), .request_id = flags_.text("request-id"), .timeout = timeout};
   if (std::optional<std::string> json = encode_if_utf8(request)) {
     return send({{}, "POST", "/api/v1/kv", *std::move(json)}, is_write(request.body));
   }
@@ -280,8 +282,7 @@ std::optional<ApiAnswer> Cli::log_in(const Endpoint& at) {
                 : colon != std::string::npos ? user.substr(colon + 1)
                                              : read_secret("Password for " + user + ": ");
   }
-  Request request;
-  request.body = AuthenticateRequest{user.substr(0, colon), *password_};
+  const Request request{.body = AuthenticateRequest{user.substr(0, colon), *password_}};
   client_->set_token("");
   const std::optional<std::string> json = encode_if_utf8(request);
   if (!json) std::exit(usage(kNotUtf8));
@@ -390,9 +391,7 @@ std::string success(const ApiAnswer& answer, const std::string& what) {
 
 int Cli::say_written(const ApiAnswer& answer, const std::string& what) {
   const Reply& reply = answer.reply;
-  if (reply.outcome == Outcome::kFailed || reply.outcome == Outcome::kUnknown) {
-    return refuse(answer, false);
-  }
+  if (!succeeded(reply.outcome)) return refuse(answer, false);
   if (json()) {
     print(answer.json);
   } else if (!quiet()) {

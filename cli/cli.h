@@ -26,6 +26,9 @@ struct Asked {
 // "served by 127.0.0.1:2379 in 161.5 ms"
 std::string served_by(const ApiAnswer& answer);
 
+std::vector<std::string> names_of(const std::vector<PeerStatus>& members);
+// All keys that start with `prefix`.
+KeyRange prefix_range(const std::string& prefix);
 // The body of a POST to /api/v1/kv.
 std::string kv_request_json(RequestBody body);
 // The --json output of a command that asks every node. `answers` are comma-separated JSON objects.

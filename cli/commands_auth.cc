@@ -14,8 +14,7 @@ namespace {
 using Action = AuthRequest::Action;
 
 int say(Cli& cli, const ApiAnswer& answer, const std::string& result) {
-  const Outcome outcome = answer.reply.outcome;
-  if (outcome == Outcome::kFailed || outcome == Outcome::kUnknown) return cli.refuse(answer, false);
+  if (!succeeded(answer.reply.outcome)) return cli.refuse(answer, false);
   if (cli.json()) {
     cli.print(answer.json);
   } else if (!result.empty()) {

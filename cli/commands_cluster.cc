@@ -106,9 +106,7 @@ Planned plan_cut(const Cli& cli, const std::string& verb, const std::vector<std:
   FaultPlan plan{.notes = cut->notes,
                  .done = "partitioned for " + duration_text(cli.flags().micros("for")) + kSooner};
   for (const std::string& name : names) {
-    net::LabCommand command;
-    command.kind = Kind::kDrop;
-    command.for_micros = cli.flags().micros("for");
+    net::LabCommand command{.kind = Kind::kDrop, .for_micros = cli.flags().micros("for")};
     for (const net::NamedFault& fault : net::faults_of(*cut, name)) {
       command.drops.push_back({fault.peer, fault.drop_in, fault.drop_out});
     }
@@ -214,8 +212,7 @@ Planned plan_blow(const Cli& cli, const std::string& verb, const std::vector<std
 }
 
 Planned plan_lab(const Cli& cli, const std::string& verb, const std::vector<PeerStatus>& members) {
-  std::vector<std::string> names;
-  for (const PeerStatus& member : members) names.push_back(member.name);
+  const std::vector<std::string> names = names_of(members);
   if (verb == "cut" || verb == "oneway") return plan_cut(cli, verb, names);
   if (verb == "delay" || verb == "loss") return plan_hindrance(cli, verb, names);
   if (verb == "disk") return plan_disk(cli, names);

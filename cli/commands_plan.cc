@@ -19,8 +19,7 @@ int plan_command(Cli& cli) {
   if (!answer) return answer.error();
   const auto* status = status_in(answer->reply.body);
   if (status == nullptr) return cli.refuse(*answer, true);
-  std::vector<std::string> names;
-  for (const PeerStatus& peer : status->peers) names.push_back(peer.name);
+  const std::vector<std::string> names = names_of(status->peers);
   std::string text;
   for (std::size_t i = 1; i < cli.words().size(); ++i) text += cli.words()[i] + ' ';
   const Result<net::Cut> cut =

@@ -101,10 +101,8 @@ void choose(Apart& apart, const std::vector<PeerStatus>& members, char key) {
 
 // Cuts these off, or with none of them heals. Returns what came of it.
 std::string order(Cli& cli, const std::vector<PeerStatus>& members, const Apart& apart) {
-  std::vector<ApiCall> calls;
+  std::vector<std::string> bodies;
   for (const PeerStatus& member : members) {
-    const auto at = client_address(member);
-    if (!at) continue;
     net::LabCommand command;
     command.kind = apart.empty() ? net::LabCommand::Kind::kHeal : net::LabCommand::Kind::kDrop;
     command.token = cli.flags().text("lab-token");
@@ -112,9 +110,9 @@ std::string order(Cli& cli, const std::vector<PeerStatus>& members, const Apart&
       if (apart.contains(member.name) != apart.contains(other.name))
         command.drops.push_back({.peer = other.name});
     }
-    calls.push_back({*at, "POST", "/api/v1/lab", net::encode_api_lab_command(command)});
+    bodies.push_back(net::encode_api_lab_command(command));
   }
-  for (const ApiAnswer& answer : cli.client().ask_all(calls)) {
+  for (const auto& [member, at, answer] : cli.ask_each(members, "POST", "/api/v1/lab", bodies)) {
     if (answer.reply.outcome == Outcome::kFailed) {
       return "failed on at least one node: " + answer.reply.detail + " Press h to heal the others.";
     }
@@ -142,18 +140,12 @@ int top_command(Cli& cli) {
   Apart apart;
   std::string said;
   while (ended_by == 0) {
-    std::vector<ApiCall> calls;
     std::vector<NodeView> views;
-    for (const PeerStatus& member : *members) {
-      const auto at = client_address(member);
-      if (!at) continue;
-      calls.push_back({*at, "GET", "/api/v1/status", ""});
-      views.push_back({member.name, to_text(*at), {}, "no answer"});
-    }
-    const std::vector<ApiAnswer> answers = cli.client().ask_all(calls);
-    for (std::size_t i = 0; i < answers.size(); ++i) {
-      if (const auto* status = status_in(answers[i].reply.body)) {
-        views[i].status = *status;
+    for (const Asked& one : cli.ask_each(*members, "GET", "/api/v1/status")) {
+      if (!one.at) continue;
+      views.push_back({one.member.name, to_text(*one.at), {}, "no answer"});
+      if (const auto* status = status_in(one.answer.reply.body)) {
+        views.back().status = *status;
         members = status->peers;
       }
     }

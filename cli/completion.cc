@@ -3,10 +3,7 @@
 #include <algorithm>
 #include <string_view>
 
-#include "core/api/key_range.h"
-#include "net/http/json_api.h"
-#include "net/service/json_text.h"
-#include "node/admin/api_client.h"
+#include "cli/cli.h"
 #include "node/config/addresses.h"
 #include "node/config/options.h"
 
@@ -31,24 +28,14 @@ ApiAnswer ask(const std::string& endpoints, ApiCall call) {
 
 std::vector<std::string> nodes(const std::string& endpoints) {
   const ApiAnswer answer = ask(endpoints, {{}, "GET", "/api/v1/members", ""});
-  std::vector<std::string> names;
-  if (const auto* result = std::get_if<MembersResult>(&answer.reply.body)) {
-    for (const PeerStatus& member : result->members) names.push_back(member.name);
-  }
-  return names;
+  const auto* result = std::get_if<MembersResult>(&answer.reply.body);
+  return result != nullptr ? names_of(result->members) : std::vector<std::string>();
 }
 
 std::vector<std::string> keys(const std::string& prefix, const std::string& endpoints) {
-  RangeRequest range;
-  // Every key begins with nothing; the first there can be stands for it.
-  range.range = prefix.empty() ? KeyRange{std::string(1, '\0'), std::string(1, '\0')}
-                               : KeyRange{prefix, end_of_prefix(prefix)};
-  range.serializable = range.keys_only = true;
-  range.limit = kKeysMost;
-  Request request;
-  request.body = range;
-  const ApiAnswer answer =
-      ask(endpoints, {{}, "POST", "/api/v1/kv", net::encode_api_request(request)});
+  const RangeRequest range{
+      .range = prefix_range(prefix), .limit = kKeysMost, .serializable = true, .keys_only = true};
+  const ApiAnswer answer = ask(endpoints, {{}, "POST", "/api/v1/kv", kv_request_json(range)});
   std::vector<std::string> names;
   if (const auto* result = std::get_if<RangeResult>(&answer.reply.body)) {
     for (const KeyValue& kv : result->kvs) names.push_back(kv.key);

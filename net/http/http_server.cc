@@ -48,6 +48,7 @@ class HttpSession final : public Session, public std::enable_shared_from_this<Ht
   void take_header(std::string_view name, std::string_view value);
   void take_event(const HttpEvent& event);
   void request_done();
+  // Sends the last reply of this connection.
   void reject(int status, std::string_view why);
   bool charge_input();
 
@@ -66,9 +67,6 @@ class HttpSession final : public Session, public std::enable_shared_from_this<Ht
   }
   bool held_up() const { return complete_ || (!in_request_ && !unparsed_.empty()); }
   void give_back() { give_buffer(std::exchange(budget_, 0)); }
-  // The last thing this connection will say.
-  void say_and_close(HttpReply reply);
-  void push_slot(bool keep_alive);
 
   const std::unique_ptr<HttpReader> reader_ = HttpReader::for_requests(
       [this](std::string_view name, std::string_view value) { take_header(name, value); });
@@ -175,12 +173,12 @@ void HttpSession::request_done() {
   in_request_ = complete_ = false;
   ++context().counts.http_requests;
 
-  const bool keep_alive = head.keep_alive;
-  push_slot(keep_alive);
-  pipe_.back().head = request.method == "HEAD";
-  pipe_.back().http_1_0 = head.http_1_0;
-  if (!keep_alive) deaf_ = true;
-  const std::uint64_t number = pipe_.back().number;
+  const std::uint64_t number = next_number_++;
+  pipe_.push_back({.number = number,
+                   .keep_alive = head.keep_alive,
+                   .head = request.method == "HEAD",
+                   .http_1_0 = head.http_1_0});
+  if (!head.keep_alive) deaf_ = true;
   const auto charge = account().begin_request(request.body.size(), request.method == "POST");
   update_account();
   route_http(context(), std::move(request),
@@ -194,22 +192,14 @@ void HttpSession::request_done() {
 
 // ---- Bytes out ----------------------------------------------------------------------------------
 
-void HttpSession::push_slot(bool keep_alive) {
-  pipe_.push_back({.number = next_number_++, .keep_alive = keep_alive});
-}
-
 void HttpSession::reject(int status, std::string_view why) {
   if (deaf_) return;
   ++context().counts.protocol_errors;
-  say_and_close(text_reply(status, std::string(why) + '\n'));
-}
-
-void HttpSession::say_and_close(HttpReply reply) {
   give_back();
   std::exchange(request_, {});  // an assignment would keep the memory of the body
   deaf_ = true;
-  push_slot(/*keep_alive=*/false);
-  answer(pipe_.back().number, std::move(reply));
+  pipe_.push_back({.number = next_number_++, .keep_alive = false});
+  answer(pipe_.back().number, text_reply(status, std::string(why) + '\n'));
 }
 
 void HttpSession::answer(std::uint64_t number, HttpReply reply) {

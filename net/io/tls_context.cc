@@ -189,19 +189,11 @@ Result<SslContextPtr> make(const TlsOptions& options) {
   return made;
 }
 
-bool same(const timespec& a, const timespec& b) {
-  return a.tv_sec == b.tv_sec && a.tv_nsec == b.tv_nsec;
-}
-
-bool same(const FileMark& a, const FileMark& b) {
-  return a.there == b.there && a.device == b.device && a.inode == b.inode && a.size == b.size &&
-         same(a.modified, b.modified) && same(a.changed, b.changed);
-}
-
 FileMark mark_of(const TlsFile& file) {
   struct stat found{};
   if (file.path.empty() || stat(file.path.c_str(), &found) != 0) return {};
-  return {true, found.st_dev, found.st_ino, found.st_size, found.st_mtim, found.st_ctim};
+  return std::tuple(found.st_dev, found.st_ino, found.st_size, found.st_mtim.tv_sec,
+                    found.st_mtim.tv_nsec, found.st_ctim.tv_sec, found.st_ctim.tv_nsec);
 }
 
 FileMarks marks_of(const TlsOptions& options) {
@@ -221,8 +213,7 @@ std::string openssl_text() {
 
 SSL_CTX* TlsContext::State::fresh() {
   const FileMarks now = marks_of(options);
-  bool changed = false;
-  for (std::size_t i = 0; i < now.size(); ++i) changed = changed || !same(now[i], marks[i]);
+  const bool changed = now != marks;
   // Unchanged files can become usable, for example when the certificate's validity begins.
   const auto time = std::chrono::steady_clock::now();
   if (!changed && (failure.empty() || time < retry_at)) return ssl.get();

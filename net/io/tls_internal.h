@@ -7,7 +7,9 @@
 #include <array>
 #include <chrono>
 #include <memory>
+#include <optional>
 #include <string>
+#include <tuple>
 
 #include "net/io/tls_context.h"
 
@@ -23,14 +25,9 @@ struct Releases {
 using SslPtr = std::unique_ptr<SSL, Releases<SSL_free>>;
 using SslContextPtr = std::unique_ptr<SSL_CTX, Releases<SSL_CTX_free>>;
 
-// What tells a file from the one that was read.
-struct FileMark {
-  bool there = false;
-  dev_t device = 0;
-  ino_t inode = 0;
-  off_t size = 0;
-  timespec modified{}, changed{};
-};
+// What tells a file from the one that was read: device, inode, size, and the times of the last
+// modification and change in seconds and nanoseconds. Nullopt: there is no file.
+using FileMark = std::optional<std::tuple<dev_t, ino_t, off_t, time_t, long, time_t, long>>;
 using FileMarks = std::array<FileMark, 3>;
 
 struct TlsContext::State {

@@ -117,7 +117,6 @@ void Loop::on_signal(int number, std::function<void()> handler) {
     return;
   }
   auto* signal = new State::Signal{.handle = {}, .loop = &s, .handler = std::move(handler)};
-  signal->handle.data = signal;
   uv_signal_init(&s.uv, &signal->handle);
   signal->handle.data = signal;
   CAPSTAN_ASSERT(uv_signal_start(

@@ -88,7 +88,6 @@ class FrameDecoder {
   void feed(ByteView bytes);
   Result<bool> next(Frame& frame);  // true: `frame` holds one
 
-  std::size_t buffered_bytes() const { return end_ - begin_; }
   std::size_t capacity_bytes() const { return words_.size() * 8; }
   void set_frame_bytes_max(std::size_t bytes) { frame_bytes_max_ = bytes; }
 

@@ -189,10 +189,7 @@ void PeerTransport::State::greeted_by_dialler(Link& link, const Hello& theirs) {
     if (peer != nullptr) peer->seen.mismatch = *why;
     return refuse(link, theirs.name, *why);
   }
-  link.node = theirs.node;
-  link.versions = theirs.versions;
-  link.exchanges_clocks = theirs.wall != 0;
-  heard_of(*peer, theirs);
+  heard_of(*peer, link, theirs);
   link.stage = Link::Stage::kGreeted;
   send_own(*peer, link, FrameKind::kHello, encode_hello(hello_to(peer->address.id, false)));
   if (!theirs.knock) return;
@@ -213,11 +210,8 @@ void PeerTransport::State::greeted_by_acceptor(Link& link, Peer& peer, const Hel
     drop(link);
     return say_mismatch(peer.address.name, *why);
   }
-  heard_of(peer, theirs);
+  heard_of(peer, link, theirs);
   if (!peer.ours_to_dial) return drop(link);  // our knock was heard
-  link.node = theirs.node;
-  link.versions = theirs.versions;
-  link.exchanges_clocks = theirs.wall != 0;
   link.clock_offset = measured_clock_offset(theirs.wall, link.opened, Loop::clock());
   std::string wall;
   put_u64(wall, static_cast<std::uint64_t>(Loop::clock().wall));
@@ -225,7 +219,10 @@ void PeerTransport::State::greeted_by_acceptor(Link& link, Peer& peer, const Hel
   adopt(peer, take(link));
 }
 
-void PeerTransport::State::heard_of(Peer& peer, const Hello& theirs) {
+void PeerTransport::State::heard_of(Peer& peer, Link& link, const Hello& theirs) {
+  link.node = theirs.node;
+  link.versions = theirs.versions;
+  link.exchanges_clocks = theirs.wall != 0;
   peer.seen.client_urls = printable_urls(theirs);
   peer.announced = address_in(theirs);
   if (peer.address.name.empty()) peer.address.name = theirs.name;

@@ -85,7 +85,7 @@ struct PeerTransport::State final : LinkUser {
   void give_some();
   void greeted_by_dialler(Link& link, const Hello& theirs);
   void greeted_by_acceptor(Link& link, Peer& peer, const Hello& theirs);
-  static void heard_of(Peer& peer, const Hello& theirs);
+  static void heard_of(Peer& peer, Link& link, const Hello& theirs);
   void refuse(Link& link, const std::string& name, const std::string& sentence);
   void say_mismatch(const std::string& name, const std::string& sentence);
   std::optional<std::string> second_disk(const Peer& peer, const Hello& theirs) const;

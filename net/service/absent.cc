@@ -25,15 +25,10 @@ constexpr Row kRows[] = {
 Absence absence_of(std::string_view path, Mode mode) {
   for (const Row& row : kRows) {
     if (!path.starts_with(row.prefix)) continue;
-    const bool never = mode == Mode::kAp && !row.in_ap.empty();
-    if (!never && row.sentence.empty()) break;
-    Absence out;
-    out.sentence = never ? row.in_ap : row.sentence;
-    if (never) {
-      out.code = GrpcCode::kFailedPrecondition;
-      out.reason = Reason::kNotInAp;
+    if (mode == Mode::kAp && !row.in_ap.empty()) {
+      return {GrpcCode::kFailedPrecondition, Reason::kNotInAp, std::string(row.in_ap)};
     }
-    return out;
+    if (!row.sentence.empty()) return {.sentence = std::string(row.sentence)};
   }
   // As grpc itself says it.
   const std::size_t slash = path.rfind('/');

@@ -14,10 +14,7 @@ struct Asker {
   Caller caller = {};
 
   void ask(RequestBody body, Answer answer) const {
-    Request request;
-    request.body = std::move(body);
-    request.caller = caller;
-    handler.handle(std::move(request), std::move(answer));
+    handler.handle({.body = std::move(body), .caller = caller}, std::move(answer));
   }
   std::unique_ptr<WatchStream> watch(WatchOptions options) const {
     options.caller = caller;

@@ -67,15 +67,14 @@ std::unique_ptr<ServiceCall> open_service(Asker asker, ServiceRequest request,
   const auto one = [&](RequestBody body, OneRequest::Convert convert) {
     return std::make_unique<OneRequest>(asker, std::move(ready), std::move(body), convert);
   };
+  const auto claim = [&](CampaignRequest r, bool campaigns) {
+    return std::make_unique<Claim>(asker, std::move(ready), std::move(r), campaigns);
+  };
   using Made = std::unique_ptr<ServiceCall>;
   return std::visit(
       Overloaded{
-          [&](LockRequest& r) -> Made {
-            return std::make_unique<Claim>(asker, std::move(ready), std::move(r));
-          },
-          [&](CampaignRequest& r) -> Made {
-            return std::make_unique<Claim>(asker, std::move(ready), std::move(r));
-          },
+          [&](LockRequest& r) -> Made { return claim({std::move(r.name), r.lease, {}}, false); },
+          [&](CampaignRequest& r) -> Made { return claim(std::move(r), true); },
           [&](ObserveRequest& r) -> Made {
             return std::make_unique<Observe>(asker, std::move(ready), std::move(r));
           },

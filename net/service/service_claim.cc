@@ -38,15 +38,11 @@ void delete_claim(const Asker& asker, const std::string& key, std::int64_t revis
 
 }  // namespace
 
-Claim::Claim(Asker asker, std::function<void()> ready, LockRequest request)
-    : asker_(std::move(asker)), ready_(ready), step_(asker_, std::move(ready)), campaigns_(false) {
-  claim_.name = std::move(request.name);
-  claim_.lease = request.lease;
-  begin();
-}
-
-Claim::Claim(Asker asker, std::function<void()> ready, CampaignRequest request)
-    : asker_(std::move(asker)), ready_(ready), step_(asker_, std::move(ready)), campaigns_(true) {
+Claim::Claim(Asker asker, std::function<void()> ready, CampaignRequest request, bool campaigns)
+    : asker_(std::move(asker)),
+      ready_(ready),
+      step_(asker_, std::move(ready)),
+      campaigns_(campaigns) {
   claim_.name = std::move(request.name);
   claim_.lease = request.lease;
   value_ = std::move(request.value);

@@ -26,8 +26,8 @@ namespace capstan::net {
 
 class Claim final : public ServiceCall {
  public:
-  Claim(Asker asker, std::function<void()> ready, LockRequest request);
-  Claim(Asker asker, std::function<void()> ready, CampaignRequest request);
+  // `campaigns` is false for a lock, which has no value.
+  Claim(Asker asker, std::function<void()> ready, CampaignRequest request, bool campaigns);
   ~Claim() override;
 
   std::optional<ServiceMessage> next() override;
