@@ -57,8 +57,8 @@ capstan_test_program(ap_tests LINK ${engine} capstan_ap capstan_ap_harness ${doc
 capstan_test_program(net_tests LINK ${engine} capstan_net capstan_test_fakes ${doctest}
   FILES net/peer/*.cc EXCEPT net/peer/codec_ap_test.cc)
 capstan_unit(net_tests_code clients COLD FILES net/*.cc
-  LOCAL door_tls_test:Entrance door_tls_test:RawClient http_server_test:kWatch
-        http_server_test:kLock long_range_test:kRange service_call_test:lock_of)
+  LOCAL http_server_test:kWatch http_server_test:kLock long_range_test:kRange
+        service_call_test:lock_of)
 capstan_test_program(node_tests LINK ${all} ${doctest} FILES node/*.cc)
 capstan_test_program(cli_tests LINK ${all} ${doctest} FILES cli/*.cc)
 capstan_test_program(app_tests LINK ${all} ${doctest} FILES app/*.cc

@@ -10,6 +10,14 @@
 
 namespace capstan::test {
 
+// `edits`: (position, value) pairs of one byte each.
+inline std::string overwritten(std::string bytes, ByteView edits) {
+  for (; edits.size() >= 2; edits.remove_prefix(2)) {
+    bytes[static_cast<std::uint8_t>(edits[0]) % bytes.size()] = edits[1];
+  }
+  return bytes;
+}
+
 // `script`: one byte that names the sample, then (position, value) of two bytes and one. Not empty.
 inline std::string edited(const std::vector<std::string>& samples, ByteView script) {
   Reader in(script);

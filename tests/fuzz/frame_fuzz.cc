@@ -13,6 +13,7 @@
 #include "core/util/coding.h"
 #include "net/peer/frame.h"
 #include "net/peer/peer_hello.h"
+#include "tests/fuzz/edited.h"
 #include "tests/fuzz/reached.h"
 
 namespace {
@@ -28,11 +29,7 @@ std::string edited_hello(ByteView edits) {
   hello.name = "n1";
   hello.members = {{"n1", "127.0.0.1:2380"}, {"n2", "127.0.0.1:2480"}};
   hello.client_urls = {"http://127.0.0.1:2379"};
-  std::string bytes = encode_hello(hello);
-  for (; edits.size() >= 2; edits.remove_prefix(2)) {
-    bytes[static_cast<std::uint8_t>(edits[0]) % bytes.size()] = edits[1];
-  }
-  return bytes;
+  return test::overwritten(encode_hello(hello), edits);
 }
 
 // The stream that a script describes.

@@ -22,64 +22,53 @@ using namespace capstan::test;
 constexpr std::string_view kWatchPath = "/etcdserverpb.Watch/Watch";
 
 struct Call {
-  const char* path;
   net::GrpcMethod method;
   std::string message;
 };
 
 const Call& call_of(std::uint8_t number) {
+  using enum net::GrpcMethod;
   static const std::string put = pb_bytes(1, "key") + pb_bytes(2, "value") + pb_number(4, 1);
   static const std::string compare =
       pb_number(1, 0) + pb_number(2, 3) + pb_bytes(3, "key") + pb_bytes(7, "value");
   static const std::string leader =
       pb_bytes(1, "l") + pb_bytes(2, "l/8") + pb_number(3, 2) + pb_number(4, 8);
   static const Call calls[] = {
-      {"/etcdserverpb.KV/Put", net::GrpcMethod::kPut, put},
-      {"/etcdserverpb.KV/Range", net::GrpcMethod::kRange,
+      {kPut, put},
+      {kRange,
        pb_bytes(1, "a") + pb_bytes(2, "b") + pb_number(3, 7) + pb_number(5, 2) + pb_number(6, 4)},
-      {"/etcdserverpb.KV/Txn", net::GrpcMethod::kTxn,
-       pb_bytes(1, compare) + pb_bytes(2, pb_bytes(2, put)) +
-           pb_bytes(3, pb_bytes(4, pb_bytes(2, pb_bytes(3, pb_bytes(1, "key")))))},
-      {"/etcdserverpb.KV/DeleteRange", net::GrpcMethod::kDeleteRange,
-       pb_bytes(1, "a") + pb_bytes(2, "b")},
-      {"/etcdserverpb.KV/Compact", net::GrpcMethod::kCompact, pb_number(1, 7) + pb_number(2, 1)},
-      {"/etcdserverpb.Lease/LeaseGrant", net::GrpcMethod::kLeaseGrant,
-       pb_number(1, 60) + pb_number(2, 7)},
-      {"/etcdserverpb.Lease/LeaseRevoke", net::GrpcMethod::kLeaseRevoke, pb_number(1, 7)},
-      {"/etcdserverpb.Lease/LeaseKeepAlive", net::GrpcMethod::kLeaseKeepAlive, pb_number(1, 7)},
-      {"/etcdserverpb.Lease/LeaseTimeToLive", net::GrpcMethod::kLeaseTimeToLive,
-       pb_number(1, 7) + pb_number(2, 1)},
-      {"/etcdserverpb.Lease/LeaseLeases", net::GrpcMethod::kLeaseLeases, ""},
-      {"/etcdserverpb.Maintenance/MoveLeader", net::GrpcMethod::kMoveLeader, pb_number(1, 7)},
-      {"/etcdserverpb.Maintenance/Alarm", net::GrpcMethod::kAlarm,
-       pb_number(1, 1) + pb_number(2, 7) + pb_number(3, 1)},
-      {"/etcdserverpb.Maintenance/Defragment", net::GrpcMethod::kDefragment, ""},
-      {"/etcdserverpb.Maintenance/HashKV", net::GrpcMethod::kHashKv, pb_number(1, 7)},
-      {"/etcdserverpb.Maintenance/Status", net::GrpcMethod::kStatus, ""},
-      {"/etcdserverpb.Cluster/MemberAdd", net::GrpcMethod::kMemberAdd,
-       pb_bytes(1, "http://127.0.0.1:2380") + pb_number(2, 1)},
-      {"/etcdserverpb.Cluster/MemberRemove", net::GrpcMethod::kMemberRemove, pb_number(1, 7)},
-      {"/etcdserverpb.Cluster/MemberUpdate", net::GrpcMethod::kMemberUpdate,
-       pb_number(1, 7) + pb_bytes(2, "http://127.0.0.1:2380")},
-      {"/etcdserverpb.Cluster/MemberPromote", net::GrpcMethod::kMemberPromote, pb_number(1, 7)},
-      {"/etcdserverpb.Cluster/MemberList", net::GrpcMethod::kMemberList, pb_number(1, 1)},
-      {"/etcdserverpb.Auth/Authenticate", net::GrpcMethod::kAuthenticate,
-       pb_bytes(1, "u") + pb_bytes(2, "p")},
-      {"/etcdserverpb.Auth/UserAdd", net::GrpcMethod::kUserAdd,
-       pb_bytes(1, "u") + pb_bytes(2, "p") + pb_bytes(3, pb_number(1, 1))},
-      {"/etcdserverpb.Auth/RoleGrantPermission", net::GrpcMethod::kRoleGrantPermission,
+      {kTxn, pb_bytes(1, compare) + pb_bytes(2, pb_bytes(2, put)) +
+                 pb_bytes(3, pb_bytes(4, pb_bytes(2, pb_bytes(3, pb_bytes(1, "key")))))},
+      {kDeleteRange, pb_bytes(1, "a") + pb_bytes(2, "b")},
+      {kCompact, pb_number(1, 7) + pb_number(2, 1)},
+      {kLeaseGrant, pb_number(1, 60) + pb_number(2, 7)},
+      {kLeaseRevoke, pb_number(1, 7)},
+      {kLeaseKeepAlive, pb_number(1, 7)},
+      {kLeaseTimeToLive, pb_number(1, 7) + pb_number(2, 1)},
+      {kLeaseLeases, ""},
+      {kMoveLeader, pb_number(1, 7)},
+      {kAlarm, pb_number(1, 1) + pb_number(2, 7) + pb_number(3, 1)},
+      {kDefragment, ""},
+      {kHashKv, pb_number(1, 7)},
+      {kStatus, ""},
+      {kMemberAdd, pb_bytes(1, "http://127.0.0.1:2380") + pb_number(2, 1)},
+      {kMemberRemove, pb_number(1, 7)},
+      {kMemberUpdate, pb_number(1, 7) + pb_bytes(2, "http://127.0.0.1:2380")},
+      {kMemberPromote, pb_number(1, 7)},
+      {kMemberList, pb_number(1, 1)},
+      {kAuthenticate, pb_bytes(1, "u") + pb_bytes(2, "p")},
+      {kUserAdd, pb_bytes(1, "u") + pb_bytes(2, "p") + pb_bytes(3, pb_number(1, 1))},
+      {kRoleGrantPermission,
        pb_bytes(1, "r") + pb_bytes(2, pb_number(1, 2) + pb_bytes(2, "k") + pb_bytes(3, "l"))},
-      {"/etcdserverpb.Auth/RoleGet", net::GrpcMethod::kRoleGet, pb_bytes(1, "r")},
-      {"/v3lockpb.Lock/Lock", net::GrpcMethod::kLock, pb_bytes(1, "l") + pb_number(2, 7)},
-      {"/v3lockpb.Lock/Lock", net::GrpcMethod::kLock, pb_bytes(1, "l")},
-      {"/v3lockpb.Lock/Unlock", net::GrpcMethod::kUnlock, pb_bytes(1, "l/7")},
-      {"/v3electionpb.Election/Campaign", net::GrpcMethod::kCampaign,
-       pb_bytes(1, "l") + pb_number(2, 8) + pb_bytes(3, "v")},
-      {"/v3electionpb.Election/Proclaim", net::GrpcMethod::kProclaim,
-       pb_bytes(1, leader) + pb_bytes(2, "w")},
-      {"/v3electionpb.Election/Leader", net::GrpcMethod::kLeader, pb_bytes(1, "l")},
-      {"/v3electionpb.Election/Observe", net::GrpcMethod::kObserve, pb_bytes(1, "l")},
-      {"/v3electionpb.Election/Resign", net::GrpcMethod::kResign, pb_bytes(1, leader)},
+      {kRoleGet, pb_bytes(1, "r")},
+      {kLock, pb_bytes(1, "l") + pb_number(2, 7)},
+      {kLock, pb_bytes(1, "l")},
+      {kUnlock, pb_bytes(1, "l/7")},
+      {kCampaign, pb_bytes(1, "l") + pb_number(2, 8) + pb_bytes(3, "v")},
+      {kProclaim, pb_bytes(1, leader) + pb_bytes(2, "w")},
+      {kLeader, pb_bytes(1, "l")},
+      {kObserve, pb_bytes(1, "l")},
+      {kResign, pb_bytes(1, leader)},
   };
   return calls[number % std::size(calls)];
 }
@@ -130,7 +119,7 @@ std::string stream_of(Reader& script) {
         break;
       }
       case 2: {  // a call that goes on: later DATA frames of the script may be its
-        out += h2_frame(kHeaders, kEndHeaders, stream, h2_headers(call_headers(kWatchPath)));
+        out += h2_open(stream, kWatchPath);
         for (unsigned more = step / 5 % 4 + 1; more > 0; --more) {
           out += h2_frame(kData, 0, stream, grpc_message(watch_message(script)));
         }
@@ -142,7 +131,7 @@ std::string stream_of(Reader& script) {
         const std::string message =
             step % 5 == 3 ? std::string(script.raw(script.u8())) : edited(call.message, script);
         decode(call, message);
-        out += h2_call(stream, call.path, message);
+        out += h2_call(stream, net::grpc_path_of(call.method), message);
         stream += 2;
       }
     }

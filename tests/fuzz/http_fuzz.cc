@@ -8,6 +8,7 @@
 #include "net/http/http_server.h"
 #include "net/http/json_api.h"
 #include "tests/fuzz/door_talk.h"
+#include "tests/fuzz/edited.h"
 #include "tests/fuzz/reached.h"
 
 namespace {
@@ -34,13 +35,6 @@ const char* const kTargets[] = {"POST /api/v1/kv",          "POST /v3/kv/range",
                                 "POST /v3/lock/lock",       "POST /v3/election/proclaim",
                                 "POST /v3/election/observe"};
 
-std::string edited(std::string body, ByteView edits) {
-  for (; edits.size() >= 2; edits.remove_prefix(2)) {
-    body[static_cast<std::uint8_t>(edits[0]) % body.size()] = edits[1];
-  }
-  return body;
-}
-
 void decode(ByteView json) {
   const bool request = net::decode_api_request(json).has_value();
   const bool lab = net::decode_api_lab(json).has_value();
@@ -51,8 +45,9 @@ void decode(ByteView json) {
 
 std::string stream_of(std::uint8_t shape, ByteView rest) {
   if (shape % 4 == 0) return std::string(rest);
-  const std::string body =
-      shape % 4 == 1 ? std::string(rest) : edited(kBodies[shape / 4 % std::size(kBodies)], rest);
+  const std::string body = shape % 4 == 1
+                               ? std::string(rest)
+                               : test::overwritten(kBodies[shape / 4 % std::size(kBodies)], rest);
   decode(body);
   return std::string(kTargets[shape / 16 % std::size(kTargets)]) +
          " HTTP/1.1\r\nHost: x\r\nContent-Length: " + std::to_string(body.size()) + "\r\n\r\n" +

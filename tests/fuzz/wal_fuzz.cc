@@ -10,6 +10,7 @@
 #include "core/storage/wal_format.h"
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "tests/fuzz/edited.h"
 #include "tests/fuzz/reached.h"
 #include "tests/support/fault_fs.h"
 
@@ -41,14 +42,6 @@ std::string records_around(std::uint32_t records, ByteView contents) {
   return body;
 }
 
-// Bytes of a valid file changed one by one: (position, value) pairs.
-std::string edited(std::string bytes, ByteView edits) {
-  for (; edits.size() >= 2; edits.remove_prefix(2)) {
-    bytes[static_cast<std::uint8_t>(edits[0]) % bytes.size()] = edits[1];
-  }
-  return bytes;
-}
-
 std::string forged_header(ByteView edits) {
   const wal::SegmentHeader valid{.cluster = {7},
                                  .node = {9},
@@ -59,7 +52,8 @@ std::string forged_header(ByteView edits) {
                                  .previous = {},
                                  .gap_from = 5,
                                  .gap_why = "a reason"};
-  std::string bytes = edited(wal::encode(valid).substr(0, wal::kSector - sizeof(Hash128)), edits);
+  std::string bytes =
+      test::overwritten(wal::encode(valid).substr(0, wal::kSector - sizeof(Hash128)), edits);
   const Hash128 check = xxh3_128(bytes);
   put_u64(bytes, check.low);
   put_u64(bytes, check.high);
@@ -74,7 +68,8 @@ std::string forged_identity(ByteView edits) {
     CAPSTAN_ASSERT(store_identity(*directory, identity).has_value());
     return fs.image("data/identity");
   }();
-  std::string bytes = edited(valid.substr(0, valid.size() - sizeof(std::uint64_t)), edits);
+  std::string bytes =
+      test::overwritten(valid.substr(0, valid.size() - sizeof(std::uint64_t)), edits);
   put_u64(bytes, xxh3(bytes));
   return bytes;
 }

@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -14,6 +15,7 @@ namespace capstan::test {
 
 // What the node's side was asked, and what its next stream is to say.
 struct WatchScript {
+  std::vector<std::string> tokens;  // of the caller of each stream
   std::vector<WatchRequest> created;
   std::vector<std::int64_t> canceled;
   int progress = 0;
@@ -45,6 +47,7 @@ class ScriptedWatch final : public WatchStream {
 
 inline std::function<std::unique_ptr<WatchStream>(WatchOptions)> WatchScript::opener() {
   return [this](WatchOptions options) {
+    tokens.push_back(options.caller.token);
     require_leader = options.require_leader;
     ready = std::move(options.ready);
     return std::make_unique<ScriptedWatch>(*this);

@@ -61,6 +61,29 @@ std::size_t converse(Session& session, std::string_view bytes, Rng& rng) {
   return heard;
 }
 
+// Sends `start` and mutations of `input` to one new session per run. Returns the counters.
+DoorCounts converse_mutated(const auto& make, const std::string& start, const std::string& input,
+                            Rng rng) {
+  FakeHandler handler;
+  handler.keep_requests = false;
+  const DoorOptions options;
+  DoorContext context{handler, handler, options, {}, 1};
+  std::size_t most = 0;
+  for (int run = runs(); run > 0; --run) {
+    handler.defer_answers = rng.chance(0.2);
+    auto session = make(context, [] {});
+    most = std::max(most, converse(*session, start + mutated(input, rng), rng));
+    if (rng.chance(0.5)) handler.answer_waiting();
+    session.reset();
+    handler.answer_waiting();
+    REQUIRE(context.counts.buffered_bytes == 0);
+    REQUIRE(context.counts.waiting_out_bytes == 0);
+  }
+  CHECK(handler.handled > static_cast<std::uint64_t>(runs()) / 100);
+  CHECK(most < 64 * 1024);
+  return context.counts;
+}
+
 std::string put_message() { return pb_bytes(1, "key") + pb_bytes(2, "value") + pb_number(4, 1); }
 
 std::string txn_message() {
@@ -83,24 +106,7 @@ TEST_CASE("door: mutated HTTP/2 does no harm, and good calls among it are answer
       h2_call(5, "/etcdserverpb.KV/Txn", txn_message(), {{"grpc-timeout", "1S"}}) +
       h2_frame(kResetStream, 0, 5, h2_number(8)) +
       h2_call(7, "/etcdserverpb.Maintenance/Status", "") + h2_call(9, "/x/Y", "");
-  Rng rng(2026);
-  FakeHandler handler;
-  handler.keep_requests = false;
-  const DoorOptions options;
-  DoorContext context{handler, handler, options, {}, 1};
-  std::size_t most = 0;
-  for (int run = runs(); run > 0; --run) {
-    handler.defer_answers = rng.chance(0.2);
-    auto session = make_grpc_session(context, [] {});
-    most = std::max(most, converse(*session, start + mutated(calls, rng), rng));
-    if (rng.chance(0.5)) handler.answer_waiting();
-    session.reset();
-    handler.answer_waiting();
-    REQUIRE(context.counts.buffered_bytes == 0);
-    REQUIRE(context.counts.waiting_out_bytes == 0);
-  }
-  CHECK(handler.handled > static_cast<std::uint64_t>(runs()) / 100);
-  CHECK(most < 64 * 1024);
+  converse_mutated(make_grpc_session, start, calls, Rng(2026));
 }
 
 TEST_CASE("door: mutated protobuf is decoded or refused") {
@@ -134,25 +140,8 @@ TEST_CASE("door: mutated HTTP/1.1 does no harm, and every whole request is answe
       "POST /v3/kv/put HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n"
       "e\r\n{\"key\":\"Zm9v\"}\r\n0\r\n\r\n"
       "GET /api/v1/conflicts?after=1&limit=2 HTTP/1.1\r\nConnection: close\r\n\r\n";
-  Rng rng(12);
-  FakeHandler handler;
-  handler.keep_requests = false;
-  const DoorOptions options;
-  DoorContext context{handler, handler, options, {}, 1};
-  std::size_t most = 0;
-  for (int run = runs(); run > 0; --run) {
-    handler.defer_answers = rng.chance(0.2);
-    auto session = make_http_session(context, [] {});
-    most = std::max(most, converse(*session, mutated(requests, rng), rng));
-    if (rng.chance(0.5)) handler.answer_waiting();
-    session.reset();
-    handler.answer_waiting();
-    REQUIRE(context.counts.buffered_bytes == 0);
-    REQUIRE(context.counts.waiting_out_bytes == 0);
-  }
-  CHECK(handler.handled > static_cast<std::uint64_t>(runs()) / 100);
-  CHECK(context.counts.protocol_errors > static_cast<std::uint64_t>(runs()) / 100);
-  CHECK(most < 64 * 1024);
+  const DoorCounts counts = converse_mutated(make_http_session, "", requests, Rng(12));
+  CHECK(counts.protocol_errors > static_cast<std::uint64_t>(runs()) / 100);
 }
 
 TEST_CASE("door: mutated JSON is decoded or refused, on both sides of the API") {

@@ -8,7 +8,6 @@
 #include "net/grpc/grpc_server.h"
 #include "tests/net/grpc/h2_script.h"
 #include "tests/net/http/http_script.h"
-#include "tests/support/scripted_watch.h"
 
 namespace capstan::net {
 
@@ -16,32 +15,17 @@ using namespace test;
 
 namespace {
 
-// The handler, and the callers of every request and watch it was given.
-struct Heard {
-  WatchScript watches;
-  std::vector<std::string> watched_by;
-
-  void listen(FakeHandler& handler) {
-    handler.open_watch = [this, open = watches.opener()](WatchOptions options) mutable {
-      watched_by.push_back(options.caller.token);
-      return open(std::move(options));
-    };
-  }
-  static void check_all(const FakeHandler& handler, const std::string& token) {
-    CHECK(!handler.requests.empty());
-    for (const Request& request : handler.requests) CHECK(request.caller.token == token);
-  }
-};
+void check_callers(const FakeHandler& handler, const std::string& token) {
+  CHECK(!handler.requests.empty());
+  for (const Request& request : handler.requests) CHECK(request.caller.token == token);
+}
 
 }  // namespace
 
 TEST_CASE("caller: the token of a gRPC call goes with it, under either of its names") {
   for (const char* name : {"token", "authorization"}) {
     CAPTURE(name);
-    Heard heard;
-    H2Script script;
-    heard.listen(script.handler);
-    script.greet();
+    GreetedScript script;
     const Headers with{{name, "a.token"}};
     const std::string lock = pb_bytes(1, "l") + pb_number(2, 7);
     script.say(h2_call(1, "/etcdserverpb.KV/Put", pb_bytes(1, "k"), with));
@@ -51,12 +35,12 @@ TEST_CASE("caller: the token of a gRPC call goes with it, under either of its na
     script.say(h2_call(9, "/v3electionpb.Election/Observe", pb_bytes(1, "l"), with));
     script.say(h2_call(11, "/etcdserverpb.Watch/Watch", pb_bytes(1, pb_bytes(1, "k")), with));
     CHECK(script.handler.requests.size() >= 5);
-    Heard::check_all(script.handler, "a.token");
-    CHECK(heard.watched_by == std::vector<std::string>(3, "a.token"));
+    check_callers(script.handler, "a.token");
+    CHECK(script.watches.tokens == std::vector<std::string>(3, "a.token"));
     // A claim that is given up is given up in the same name.
     script.handler.requests.clear();
     script.say(h2_frame(kResetStream, 0, 7, h2_number(8)));
-    Heard::check_all(script.handler, "a.token");
+    check_callers(script.handler, "a.token");
     script.say(h2_call(13, "/etcdserverpb.KV/Put", pb_bytes(1, "k")));
     CHECK(script.handler.requests.back().caller.token.empty());
   }
@@ -64,9 +48,7 @@ TEST_CASE("caller: the token of a gRPC call goes with it, under either of its na
 
 TEST_CASE("caller: the Authorization of an HTTP request goes with it, and with no other") {
   for (const std::string before : {"", "Bearer ", "bearer "}) {
-    Heard heard;
     HttpScript script;
-    heard.listen(script.handler);
     const auto post = [&](const std::string& path, const std::string& body) {
       return script.say("POST " + path + " HTTP/1.1\r\nHost: x\r\nAuthorization: " + before +
                         "a.token\r\nContent-Length: " + std::to_string(body.size()) + "\r\n\r\n" +
@@ -75,11 +57,11 @@ TEST_CASE("caller: the Authorization of an HTTP request goes with it, and with n
     post("/v3/kv/put", R"({"key":"aw=="})");
     post("/api/v1/kv", R"({"op":"get","key":"k"})");
     post("/v3/lock/lock", R"({"name":"bA==","lease":"7"})");
-    Heard::check_all(script.handler, "a.token");
+    check_callers(script.handler, "a.token");
     script.get("/api/v1/status");
     CHECK(script.handler.requests.back().caller.token.empty());
     post("/v3/watch", R"({"create_request":{"key":"aw=="}})");
-    CHECK(heard.watched_by == std::vector<std::string>{"a.token"});
+    CHECK(script.watches.tokens == std::vector<std::string>{"a.token"});
   }
 }
 

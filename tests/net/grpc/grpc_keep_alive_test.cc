@@ -15,21 +15,17 @@ namespace {
 
 constexpr std::string_view kKeepAlive = "/etcdserverpb.Lease/LeaseKeepAlive";
 
-struct Keeping {
-  H2Script script;
-
+struct Keeping : GreetedScript {
   Keeping() {
-    script.greet();
-    const auto opened =
-        script.say(h2_frame(kHeaders, kEndHeaders, 1, h2_headers(call_headers(kKeepAlive))));
+    const auto opened = say(h2_open(1, kKeepAlive));
     REQUIRE(first_of(opened, kHeaders) != nullptr);
   }
   std::vector<H2Frame> ask(std::string_view bytes, std::uint8_t flags = 0) {
-    return script.say(h2_frame(kData, flags, 1, bytes));
+    return say(h2_frame(kData, flags, 1, bytes));
   }
   std::vector<H2Frame> answer() {
-    script.handler.answer_waiting();
-    return script.hear();
+    handler.answer_waiting();
+    return hear();
   }
 };
 
@@ -55,7 +51,7 @@ std::vector<std::string> replies_in(const std::vector<H2Frame>& frames) {
 
 TEST_CASE("grpc keep-alive: a reply for each request, in their order, whatever the pieces") {
   Keeping keeping;
-  keeping.script.handler.defer_answers = true;
+  keeping.handler.defer_answers = true;
   const std::string both = sign_of_life(7) + sign_of_life(8);
   keeping.ask(both.substr(0, 3));
   keeping.ask(both.substr(3, 6));
@@ -78,7 +74,7 @@ TEST_CASE("grpc keep-alive: who says no more is answered to the end, and then th
   Keeping silent;
   CHECK(status_of(silent.ask("", kEndStream), 1) == "0");
   Keeping keeping;
-  keeping.script.handler.defer_answers = true;
+  keeping.handler.defer_answers = true;
   CHECK(status_of(keeping.ask(sign_of_life(7), kEndStream), 1).empty());
   const auto frames = keeping.answer();
   CHECK(replies_in(frames).size() == 1);
@@ -92,13 +88,10 @@ TEST_CASE("grpc keep-alive: what goes wrong ends the stream, behind what went we
   unknown.outcome = Outcome::kUnknown;
   unknown.reason = Reason::kTimeout;
   unknown.detail = "unknown: no majority";
-  keeping.script.handler.forced = unknown;
+  keeping.handler.forced = unknown;
   const auto frames = keeping.ask(sign_of_life(7));
   CHECK(status_of(frames, 1) == "14");
-  CHECK(std::ranges::any_of(frames, [](const H2Frame& frame) {
-    const auto reason = frame.headers.find("capstan-reason");
-    return reason != frame.headers.end() && reason->second == "timeout";
-  }));
+  CHECK(header_of(frames, 1, "capstan-reason") == "timeout");
   CHECK(keeping.ask(sign_of_life(7)).empty());
   Keeping garbled;
   CHECK(status_of(garbled.ask(grpc_message("\xff")), 1) == "13");
@@ -106,7 +99,7 @@ TEST_CASE("grpc keep-alive: what goes wrong ends the stream, behind what went we
 
 TEST_CASE("grpc keep-alive: who asks and never reads is stopped at some point") {
   Keeping keeping;
-  keeping.script.handler.defer_answers = true;
+  keeping.handler.defer_answers = true;
   std::string many;
   for (int i = 0; i < 2000; ++i) many += sign_of_life(7);
   REQUIRE(many.size() < 16384);
@@ -117,21 +110,21 @@ TEST_CASE("grpc keep-alive: who asks and never reads is stopped at some point") 
   }
   CHECK(status == "8");
   CHECK(asked > kKeepAlivesMax);
-  CHECK(keeping.script.handler.waiting() == kKeepAlivesMax);
+  CHECK(keeping.handler.waiting() == kKeepAlivesMax);
 }
 
 TEST_CASE("grpc keep-alive: an answer that comes when the client has gone harms nobody") {
   Keeping keeping;
-  keeping.script.handler.defer_answers = true;
+  keeping.handler.defer_answers = true;
   keeping.ask(sign_of_life(7));
-  keeping.script.say(h2_frame(kResetStream, 0, 1, h2_number(8)));
+  keeping.say(h2_frame(kResetStream, 0, 1, h2_number(8)));
   keeping.answer();
-  keeping.script.session.reset();
+  keeping.session.reset();
   Keeping closing;
-  closing.script.handler.defer_answers = true;
+  closing.handler.defer_answers = true;
   closing.ask(sign_of_life(7));
-  closing.script.session->shut();
-  CHECK(status_of(closing.script.hear(), 1) == "14");
+  closing.session->shut();
+  CHECK(status_of(closing.hear(), 1) == "14");
 }
 
 }  // namespace capstan::net

@@ -18,14 +18,6 @@ std::string put_message(std::string_view key, std::string_view value) {
   return pb_bytes(1, key) + pb_bytes(2, value);
 }
 
-std::string header(const std::vector<H2Frame>& frames, std::uint32_t stream,
-                   const std::string& name) {
-  for (const H2Frame& frame : of_stream(frames, stream)) {
-    if (const auto at = frame.headers.find(name); at != frame.headers.end()) return at->second;
-  }
-  return "";
-}
-
 }  // namespace
 
 TEST_CASE("grpc: the server's SETTINGS come first, before the client has said a word") {
@@ -61,7 +53,7 @@ TEST_CASE("grpc: a put is answered with headers, one message and a status in the
 
 TEST_CASE("grpc: a message may come in single bytes and end with an empty DATA frame") {
   GreetedScript script;
-  script.say(h2_frame(kHeaders, kEndHeaders, 1, h2_headers(call_headers(kPut))));
+  script.say(h2_open(1, kPut));
   for (const char c : grpc_message(put_message("key", "value"))) {
     script.say(h2_frame(kData, 0, 1, std::string(1, c)));
   }
@@ -135,7 +127,7 @@ TEST_CASE("grpc: the window is given back, so that a put of 1.5 MiB gets through
   GreetedScript script;
   const std::string wire = grpc_message(put_message("k", std::string(kRequestBytesMax - 100, 'x')));
   std::size_t stream_window = 1024 * 1024, connection_window = 4 * 1024 * 1024;
-  script.say(h2_frame(kHeaders, kEndHeaders, 1, h2_headers(call_headers(kPut))));
+  script.say(h2_open(1, kPut));
   std::vector<H2Frame> frames;
   for (std::size_t at = 0; at < wire.size(); at += 16384) {
     const std::string piece = wire.substr(at, 16384);
@@ -178,9 +170,9 @@ TEST_CASE("grpc: an unknown outcome says so, with the id of the write") {
   script.handler.forced = reply;
   const auto frames = script.say(h2_call(1, kPut, put_message("k", "v")));
   CHECK(status_of(frames, 1) == "14");
-  CHECK(header(frames, 1, "grpc-message") == "etcdserver: request timed out");
-  CHECK(header(frames, 1, "capstan-outcome") == "unknown");
-  CHECK(header(frames, 1, "capstan-write-id") == "n1:2:9");
+  CHECK(header_of(frames, 1, "grpc-message") == "etcdserver: request timed out");
+  CHECK(header_of(frames, 1, "capstan-outcome") == "unknown");
+  CHECK(header_of(frames, 1, "capstan-write-id") == "n1:2:9");
 }
 
 TEST_CASE("grpc: an answer that is not a plain ok says everything, and every write its id") {
@@ -221,15 +213,13 @@ TEST_CASE("grpc: an unknown method is Unimplemented and the connection goes on")
   CHECK(status_of(script.say(h2_call(3, "/etcdserverpb.Maintenance/Snapshot", "")), 3) == "12");
   const auto frames = script.say(h2_call(5, "/nonsense/Method", ""));
   CHECK(status_of(frames, 5) == "12");
-  CHECK(header(frames, 5, "grpc-message") == "unknown method Method for service nonsense");
+  CHECK(header_of(frames, 5, "grpc-message") == "unknown method Method for service nonsense");
   CHECK(status_of(script.say(h2_call(7, kPut, put_message("k", "v"))), 7) == "0");
 }
 
 TEST_CASE("grpc: a stream refused before its end gets its status first and a reset after") {
   GreetedScript script;
-  const auto frames = of_stream(
-      script.say(h2_frame(kHeaders, kEndHeaders, 1, h2_headers(call_headers("/nonsense/Method")))),
-      1);
+  const auto frames = of_stream(script.say(h2_open(1, "/nonsense/Method")), 1);
   REQUIRE(frames.size() == 2);
   CHECK(frames[0].headers.at("grpc-status") == "12");
   CHECK(frames[1].type == kResetStream);
@@ -244,17 +234,17 @@ TEST_CASE("grpc: a compressed request is refused with the text clients know") {
   const auto frames =
       script.say(h2_call(1, kPut, put_message("k", "v"), {{"grpc-encoding", "gzip"}}));
   CHECK(status_of(frames, 1) == "12");
-  CHECK(header(frames, 1, "grpc-message") ==
+  CHECK(header_of(frames, 1, "grpc-message") ==
         "grpc: Decompressor is not installed for grpc-encoding \"gzip\"");
 }
 
 TEST_CASE("grpc: a message past the limit is refused at its length, before its bytes") {
   GreetedScript script;
-  script.say(h2_frame(kHeaders, kEndHeaders, 1, h2_headers(call_headers(kPut))));
+  script.say(h2_open(1, kPut));
   const auto frames =
       script.say(h2_frame(kData, 0, 1, std::string(1, '\0') + h2_number(3'000'000)));
   CHECK(status_of(frames, 1) == "8");
-  CHECK(header(frames, 1, "grpc-message") ==
+  CHECK(header_of(frames, 1, "grpc-message") ==
         "grpc: received message larger than max (3000000 vs. 2097152)");
   CHECK(script.context.counts.buffered_bytes == 0);
 }
@@ -274,10 +264,9 @@ TEST_CASE("grpc: what is not one whole message of the method is refused") {
   for (const std::string& body : bad) {
     CAPTURE(stream);
     const auto frames =
-        script.say(h2_frame(kHeaders, kEndHeaders, stream, h2_headers(call_headers(kPut))) +
-                   h2_frame(kData, kEndStream, stream, body));
+        script.say(h2_open(stream, kPut) + h2_frame(kData, kEndStream, stream, body));
     CHECK(status_of(frames, stream) == "13");
-    CHECK(header(frames, stream, "capstan-outcome") == "failed");
+    CHECK(header_of(frames, stream, "capstan-outcome") == "failed");
     stream += 2;
   }
   CHECK(script.handler.handled == 0);
@@ -313,16 +302,14 @@ TEST_CASE("grpc: past its deadline a write is unknown to the client and a read f
   script.handler.defer_answers = true;
   script.say(h2_call(1, kPut, put_message("k", "v"), {{"grpc-timeout", "100m"}}) +
              h2_call(3, kRange, pb_bytes(1, "k"), {{"grpc-timeout", "100m"}}));
-  script.context.now += 99 * kMillisecond;
-  script.session->tick();
+  script.advance(99 * kMillisecond);
   CHECK(script.hear().empty());
-  script.context.now += 2 * kMillisecond;
-  script.session->tick();
+  script.advance(2 * kMillisecond);
   const auto frames = script.hear();
   CHECK(status_of(frames, 1) == "4");
-  CHECK(header(frames, 1, "capstan-outcome") == "unknown");
+  CHECK(header_of(frames, 1, "capstan-outcome") == "unknown");
   CHECK(status_of(frames, 3) == "4");
-  CHECK(header(frames, 3, "capstan-outcome") == "failed");
+  CHECK(header_of(frames, 3, "capstan-outcome") == "failed");
   script.handler.answer_waiting();  // too late, and no harm
   CHECK(script.hear().empty());
 }
@@ -385,12 +372,12 @@ TEST_CASE("grpc: incomplete requests draw on one budget and are refused past it"
   script.greet();
   const std::string half = std::string(1, '\0') + h2_number(5000) + std::string(600, 'x');
   for (const std::uint32_t stream : {1u, 3u}) {
-    script.say(h2_frame(kHeaders, kEndHeaders, stream, h2_headers(call_headers(kPut))));
+    script.say(h2_open(stream, kPut));
   }
   CHECK(status_of(script.say(h2_frame(kData, 0, 1, half)), 1) == "");
   const auto frames = script.say(h2_frame(kData, 0, 3, half));
   CHECK(status_of(frames, 3) == "8");
-  CHECK(header(frames, 3, "grpc-message") == "etcdserver: too many requests");
+  CHECK(header_of(frames, 3, "grpc-message") == "etcdserver: too many requests");
   script.session.reset();
   CHECK(script.context.counts.buffered_bytes == 0);
 }
@@ -419,22 +406,18 @@ TEST_CASE("grpc: replies nobody takes are bounded, and new calls wait meanwhile"
 
 TEST_CASE("grpc: a silent client is asked for a sign of life, and let go without one") {
   GreetedScript script;
-  script.context.now += 121 * kSecond;
-  script.session->tick();
+  script.advance(121 * kSecond);
   const auto asked = script.hear();
   REQUIRE(asked.size() == 1);
   CHECK(asked[0].type == kPing);
   CHECK(asked[0].flags == 0);
   script.say(h2_frame(kPing, kAck, 0, asked[0].payload));
-  script.context.now += 100 * kSecond;
-  script.session->tick();
+  script.advance(100 * kSecond);
   CHECK(script.hear().empty());
-  script.context.now += 30 * kSecond;
-  script.session->tick();
+  script.advance(30 * kSecond);
   CHECK(script.hear().size() == 1);
   CHECK_FALSE(script.session->finished());
-  script.context.now += 20 * kSecond;
-  script.session->tick();
+  script.advance(20 * kSecond);
   CHECK(script.session->finished());
 }
 

@@ -74,10 +74,14 @@ Headers call_headers(std::string_view path, const Headers& more) {
   return headers;
 }
 
+std::string h2_open(std::uint32_t stream, std::string_view path, const Headers& more) {
+  return h2_frame(kHeaders, kEndHeaders, stream, h2_headers(call_headers(path, more)));
+}
+
 std::string h2_call(std::uint32_t stream, std::string_view path, std::string_view message,
                     const Headers& more) {
   constexpr std::size_t kFrameBytesMax = 16384;
-  std::string out = h2_frame(kHeaders, kEndHeaders, stream, h2_headers(call_headers(path, more)));
+  std::string out = h2_open(stream, path, more);
   const std::string body = grpc_message(message);
   for (std::size_t at = 0; at < body.size(); at += kFrameBytesMax) {
     const bool last = at + kFrameBytesMax >= body.size();
@@ -99,8 +103,7 @@ std::string pb_bytes(unsigned field, std::string_view bytes) {
   return out.append(bytes);
 }
 
-H2Script::H2Script() {
-  session = net::make_grpc_session(context, [] {});
+H2Script::H2Script() : SessionScript(net::make_grpc_session) {
   CAPSTAN_ASSERT(nghttp2_hd_inflate_new(&inflater_) == 0);
 }
 
@@ -112,11 +115,7 @@ void H2Script::greet() {
 }
 
 std::vector<H2Frame> H2Script::hear() {
-  std::string out;
-  for (std::size_t before = 1; before != out.size();) {
-    before = out.size();
-    session->produce(out, 64 * 1024);
-  }
+  const std::string out = drain();
   std::vector<H2Frame> frames;
   for (std::size_t at = 0; at < out.size();) {
     CAPSTAN_ASSERT(at + 9 <= out.size());
@@ -175,6 +174,14 @@ std::string data_of(const std::vector<H2Frame>& frames, std::uint32_t stream) {
     if (frame.type == kData) out += frame.payload;
   }
   return out;
+}
+
+std::string header_of(const std::vector<H2Frame>& frames, std::uint32_t stream,
+                      const std::string& name) {
+  for (const H2Frame& frame : of_stream(frames, stream)) {
+    if (const auto at = frame.headers.find(name); at != frame.headers.end()) return at->second;
+  }
+  return "";
 }
 
 std::string status_of(const std::vector<H2Frame>& frames, std::uint32_t stream) {

@@ -4,13 +4,12 @@
 
 #include <cstdint>
 #include <map>
-#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "net/grpc/grpc_server.h"
-#include "tests/support/fake_handler.h"
+#include "tests/net/session_script.h"
 
 struct nghttp2_hd_inflater;
 
@@ -49,6 +48,8 @@ std::string h2_headers(const Headers& headers);
 std::string grpc_message(std::string_view bytes);
 // Headers of a call of `path`, with `more` at the end.
 Headers call_headers(std::string_view path, const Headers& more = {});
+// The same as a HEADERS frame that leaves the stream open.
+std::string h2_open(std::uint32_t stream, std::string_view path, const Headers& more = {});
 // A whole unary call: HEADERS, then DATA of up to 16 KiB each, the last with END_STREAM.
 std::string h2_call(std::uint32_t stream, std::string_view path, std::string_view message,
                     const Headers& more = {});
@@ -57,15 +58,10 @@ std::string h2_call(std::uint32_t stream, std::string_view path, std::string_vie
 std::string pb_bytes(unsigned field, std::string_view bytes);
 std::string pb_number(unsigned field, std::uint64_t value);
 
-class H2Script {
+class H2Script : public SessionScript {
  public:
   H2Script();
   ~H2Script();
-
-  FakeHandler handler;
-  net::DoorOptions options;
-  net::DoorContext context{handler, handler, options, {}, 1000};
-  std::shared_ptr<net::Session> session;
 
   // Preface and empty SETTINGS with the server's answer taken off.
   void greet();
@@ -91,6 +87,9 @@ const H2Frame* first_of(const std::vector<H2Frame>& frames, std::uint8_t type);
 const H2Frame* first_of(std::vector<H2Frame>&&, std::uint8_t) = delete;
 // The payloads of the stream's DATA frames, joined.
 std::string data_of(const std::vector<H2Frame>& frames, std::uint32_t stream);
+// The first header or trailer of the stream with this name; "" if there is none.
+std::string header_of(const std::vector<H2Frame>& frames, std::uint32_t stream,
+                      const std::string& name);
 // grpc-status of the stream's end; "" if it has not ended in order.
 std::string status_of(const std::vector<H2Frame>& frames, std::uint32_t stream);
 

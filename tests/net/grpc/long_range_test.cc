@@ -54,9 +54,8 @@ std::string all_of(HttpScript& script, const std::string& target, const std::str
 
 TEST_CASE("long range: over gRPC it is the one message that it would be in one piece") {
   for (const std::uint64_t limit : {0u, 7u}) {
-    H2Script script;
+    GreetedScript script;
     fill(script.handler);
-    script.greet();
     const std::string asked = pb_bytes(1, "k") + pb_bytes(2, "l") + pb_number(3, limit);
     const std::string plain = data_of(script.say(h2_call(1, kRange, asked)), 1);
     CHECK(plain.size() > 1000);
@@ -74,9 +73,8 @@ TEST_CASE("long range: over gRPC it is the one message that it would be in one p
 }
 
 TEST_CASE("long range: a reader that takes nothing is read nothing for") {
-  H2Script script;
+  GreetedScript script;
   fill(script.handler, 60);
-  script.greet();
   script.say(h2_frame(kSettings, 0, 0, std::string("\0\4\0\0\0\0", 6)));  // no window at all
   script.handler.range_slice = 1;
   const std::string asked = pb_bytes(1, "k") + pb_bytes(2, "l");
@@ -89,9 +87,8 @@ TEST_CASE("long range: a reader that takes nothing is read nothing for") {
 TEST_CASE("long range: what is refused on its way is no answer, over gRPC") {
   for (const std::size_t slices : {0u, 3u, 25u, 27u}) {
     CAPTURE(slices);
-    H2Script script;
+    GreetedScript script;
     fill(script.handler);
-    script.greet();
     script.handler.range_slice = 1;
     script.handler.slices_left = slices;
     const auto frames = all_of(script, h2_call(1, kRange, pb_bytes(1, "k") + pb_bytes(2, "l")));

@@ -22,18 +22,14 @@ struct Browser : HttpScript {
   }
 };
 
-bool has(const std::string& text, std::string_view part) {
-  return text.find(part) != std::string::npos;
-}
-
 }  // namespace
 
 TEST_CASE("pages: the dashboard's files, for themselves alone") {
   Browser browser;
   const std::string page = browser.ask("GET", "/", "127.0.0.1:2379");
   CHECK(status_in(page) == 200);
-  CHECK(has(page, "Content-Type: text/html; charset=utf-8\r\n"));
-  CHECK(has(page, "Content-Security-Policy: default-src 'self';"));
+  CHECK(page.contains("Content-Type: text/html; charset=utf-8\r\n"));
+  CHECK(page.contains("Content-Security-Policy: default-src 'self';"));
   CHECK(body_in(page) == web::file("index.html")->bytes);
   // Whatever the page names is there.
   std::size_t named = 0;
@@ -91,7 +87,7 @@ TEST_CASE("pages: other nodes are asked through this one, in the name of whoever
 TEST_CASE("pages: pictures come one by one, the latest to who was slow") {
   Browser browser;
   const std::string head = browser.ask("GET", "/api/v1/events", "localhost");
-  CHECK(has(head, "Content-Type: text/event-stream\r\n"));
+  CHECK(head.contains("Content-Type: text/event-stream\r\n"));
   browser.handler.show("{\"a\":1}");
   CHECK(browser.hear() == "f\r\ndata: {\"a\":1}\n\n\r\n");
   CHECK(browser.hear().empty());

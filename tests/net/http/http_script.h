@@ -1,25 +1,18 @@
 // A scripted HTTP/1.1 client against a session: text in, text out.
 #pragma once
 
-#include <memory>
 #include <string>
 
 #include "net/http/http_server.h"
-#include "tests/support/fake_handler.h"
+#include "tests/net/session_script.h"
 
 namespace capstan::test {
 
-class HttpScript {
+class HttpScript : public SessionScript {
  public:
-  HttpScript() : session(net::make_http_session(context, [] {})) {}
+  HttpScript() : SessionScript(net::make_http_session) {}
 
-  FakeHandler handler;
-  net::DoorOptions options;
-  net::DoorContext context{handler, handler, options, {}, 1000};
-  std::shared_ptr<net::Session> session;
-
-  // All the server has to say now.
-  std::string hear();
+  std::string hear() { return drain(); }
   std::string say(std::string_view bytes) {
     session->receive(bytes);
     return hear();

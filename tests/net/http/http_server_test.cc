@@ -4,7 +4,6 @@
 
 #include "tests/net/http/http_script.h"
 #include "tests/support/echo_watch.h"
-#include "tests/support/scripted_watch.h"
 
 namespace capstan::net {
 
@@ -219,12 +218,10 @@ TEST_CASE("http: past each bound there is a clear error and the end of the conne
 TEST_CASE("http: a request that trickles in for too long is cut off") {
   HttpScript script;
   script.say("GET /livez HTTP/1.1\r\nHost:");
-  script.context.now += script.options.http_request_timeout - kSecond;
-  script.session->tick();
+  script.advance(script.options.http_request_timeout - kSecond);
   CHECK(script.hear().empty());
   script.say(" x");  // a byte now and then does not buy more time
-  script.context.now += 2 * kSecond;
-  script.session->tick();
+  script.advance(2 * kSecond);
   CHECK(status_in(script.hear()) == 408);
   CHECK(script.session->finished());
 }
@@ -233,13 +230,11 @@ TEST_CASE("http: an idle connection is closed, one that waits for its answer is 
   HttpScript script;
   script.handler.defer_answers = true;
   script.get("/api/v1/status");
-  script.context.now += 2 * script.options.http_idle_timeout;
-  script.session->tick();
+  script.advance(2 * script.options.http_idle_timeout);
   CHECK_FALSE(script.session->finished());
   script.handler.answer_waiting();
   CHECK(status_in(script.hear()) == 200);
-  script.context.now += script.options.http_idle_timeout + 1;
-  script.session->tick();
+  script.advance(script.options.http_idle_timeout + 1);
   CHECK(script.session->finished());
 }
 
@@ -286,8 +281,7 @@ TEST_CASE("http: a watch is an answer that goes on, a line a message") {
                   "\"YQ==\"}},{\"kv\":{\"value\":\"Yg==\"}}]}}\n"));
   CHECK(script.hear().empty());
   // The next request waits; nothing is closed for being quiet.
-  script.context.now += 2 * script.options.http_idle_timeout;
-  script.session->tick();
+  script.advance(2 * script.options.http_idle_timeout);
   CHECK(script.get("/livez").empty());
   echo->cancel(7);
   const std::string ended = script.hear();
@@ -317,22 +311,11 @@ TEST_CASE("http: a watch that cannot be is refused, one of a node that stops end
 }
 
 TEST_CASE("http: a client that leaves takes its watch along") {
-  int open = 0;
-  struct Counted final : WatchStream {
-    explicit Counted(int& open) : open_(open) { ++open_; }
-    ~Counted() override { --open_; }
-    void create(WatchRequest) override {}
-    void cancel(std::int64_t) override {}
-    void ask_progress() override {}
-    std::optional<WatchMessage> next() override { return std::nullopt; }
-    int& open_;
-  };
   HttpScript script;
-  script.handler.open_watch = [&](WatchOptions) { return std::make_unique<Counted>(open); };
   script.post("/v3/watch", kWatch);
-  CHECK(open == 1);
+  CHECK(script.watches.open == 1);
   script.session.reset();
-  CHECK(open == 0);
+  CHECK(script.watches.open == 0);
 }
 
 // ---- Locks and elections ------------------------------------------------------------------------
@@ -346,23 +329,14 @@ const std::string kLockAfter = R"({"name":"bA==","lease":"8"})";
 
 TEST_CASE("http: a lock that is free comes at once, one that is held when it is let go") {
   HttpScript script;
-  WatchScript watches;
-  script.handler.open_watch = watches.opener();
   const std::string held = script.post("/v3/lock/lock", kLock);
   CHECK(status_in(held) == 200);
   CHECK(body_in(held).find(R"("key":"bC83"})") != std::string::npos);
   CHECK(script.post("/v3/lock/lock", kLockAfter).empty());
   CHECK(script.get("/livez").empty());  // in its turn
-  script.context.now += 2 * script.options.http_idle_timeout;
-  script.session->tick();
+  script.advance(2 * script.options.http_idle_timeout);
   CHECK(!script.session->finished());
-  script.handler.ask(DeleteRangeRequest{.range = {"l/7", ""}});
-  WatchMessage gone;
-  gone.events.resize(1);
-  gone.events[0].deleted = true;
-  gone.events[0].kv.key = "l/7";
-  watches.say.push_back(gone);
-  watches.ready();
+  script.erase("l/7");
   const std::string both = script.hear();
   CHECK(status_in(both) == 200);
   CHECK(both.find(R"("key":"bC84"})") != std::string::npos);
@@ -372,21 +346,17 @@ TEST_CASE("http: a lock that is free comes at once, one that is held when it is 
 
 TEST_CASE("http: a client that leaves while it waits for a lock takes its claim along") {
   HttpScript script;
-  WatchScript watches;
-  script.handler.open_watch = watches.opener();
   script.post("/v3/lock/lock", kLock);
   script.post("/v3/lock/lock", kLockAfter);
   CHECK(script.handler.keys() == 2);
-  CHECK(watches.open == 1);
+  CHECK(script.watches.open == 1);
   script.session.reset();
   CHECK(script.handler.keys() == 1);
-  CHECK(watches.open == 0);
+  CHECK(script.watches.open == 0);
 }
 
 TEST_CASE("http: a node that stops says so to who waits for a lock or observes an election") {
   HttpScript waiting;
-  WatchScript watches;
-  waiting.handler.open_watch = watches.opener();
   waiting.post("/v3/lock/lock", kLock);
   waiting.post("/v3/lock/lock", kLockAfter);
   waiting.session->shut();
@@ -396,7 +366,6 @@ TEST_CASE("http: a node that stops says so to who waits for a lock or observes a
   CHECK(waiting.session->finished());
 
   HttpScript observing;
-  observing.handler.open_watch = watches.opener();
   observing.post("/v3/election/campaign", kLock);
   const std::string began = observing.post("/v3/election/observe", kLock.substr(0, 14) + "}");
   CHECK(began.find(R"({"result":{"header":{)") != std::string::npos);

@@ -233,19 +233,21 @@ TEST_CASE("api: every reply survives the way out and in") {
   reply.outcome = Outcome::kOkLocal;
   reply.replicas_have = 1;
   reply.replicas_all = 3;
+  const auto decoded = [&]<class Body>(const Body& body) {
+    reply.body = body;
+    return std::get<Body>(again(reply).reply.body);
+  };
   const KeyValue kv{"k", std::string("\xff", 1), {1}, {2}, 3, 4};
   RangeResult range{.kvs = {kv, kv}, .more = true, .count = 9};
   TxnResult txn;
   txn.succeeded = true;
   txn.responses = {{range, {7}}, {PutResult{kv}, {8}}, {DeleteRangeResult{2, {kv}}, {9}}};
-  reply.body = txn;
-  CHECK(again(reply).write_id == "n1:1:5");
-  reply.body = HashResult{0xfeedface, {7}};
-  CHECK(again(reply).write_id == "n1:1:5");
-  reply.body = CompactResult{};
-  CHECK(again(reply).write_id == "n1:1:5");
-  reply.body = LeaseGrantResult{-2, 60};
-  CHECK(std::get<LeaseGrantResult>(again(reply).reply.body).id == -2);
+  for (const ReplyBody& body :
+       std::vector<ReplyBody>{txn, HashResult{0xfeedface, {7}}, CompactResult{}}) {
+    reply.body = body;
+    CHECK(again(reply).write_id == "n1:1:5");
+  }
+  CHECK(decoded(LeaseGrantResult{-2, 60}).id == -2);
   KeyspacesResult keyspaces{.rules = {{.prefix = "k/", .mode = Mode::kCp, .without = {{3}}}}};
   keyspaces.writes = {{1, 2, 3, 4}};
   keyspaces.orphans = {{.member = {3}, .name = "k/1", .value = "v"},
@@ -259,9 +261,7 @@ TEST_CASE("api: every reply survives the way out and in") {
                              .merge = MergeRule::kLww,
                              .types = *key_types_of("set,hash"),
                              .durability = Durability::kInterval});
-  reply.body = keyspaces;
-  const Reply said = again(reply).reply;
-  const auto& read = std::get<KeyspacesResult>(said.body);
+  const auto read = decoded(keyspaces);
   CHECK(read.orphans == keyspaces.orphans);
   CHECK(read.obstacles == keyspaces.obstacles);
   CHECK(read.next == keyspaces.next);
@@ -269,34 +269,31 @@ TEST_CASE("api: every reply survives the way out and in") {
   PeerStatus learner;
   learner.name = "n4";
   learner.learner = learner.witness = true;
-  reply.body = MemberChangeResult{{7}, {learner}};
-  const auto after = std::get<MemberChangeResult>(again(reply).reply.body);
+  const auto after = decoded(MemberChangeResult{{7}, {learner}});
   CHECK(after.member == MemberId{7});
   CHECK(after.members.at(0).learner);
   CHECK(after.members.at(0).witness);
   reply.body = OutcomeResult{Fate::kApplied, {7}};
   CHECK(std::get<OutcomeResult>(again(reply).reply.body).fate == Fate::kApplied);
   CHECK(std::get<OutcomeResult>(again(reply).reply.body).revision == Revision{7});
-  reply.body = OutcomeResult{Fate::kForgotten, {}};
-  CHECK(std::get<OutcomeResult>(again(reply).reply.body).fate == Fate::kForgotten);
+  CHECK(decoded(OutcomeResult{Fate::kForgotten, {}}).fate == Fate::kForgotten);
   reply.body = AuthenticateResult{"a.token", "never told"};
   CHECK(std::get<AuthenticateResult>(again(reply).reply.body).token == "a.token");
   CHECK(std::get<AuthenticateResult>(again(reply).reply.body).hash.empty());
-  reply.body = AuthResult{true, 9, {"a", "b"}, {{Permission::Kind::kWrite, {"k", "l"}}}};
-  const auto auth = std::get<AuthResult>(again(reply).reply.body);
+  const auto auth =
+      decoded(AuthResult{true, 9, {"a", "b"}, {{Permission::Kind::kWrite, {"k", "l"}}}});
   CHECK(auth.enabled);
   CHECK(auth.revision == 9);
   CHECK(auth.names == std::vector<std::string>{"a", "b"});
   CHECK(auth.permissions.at(0).kind == Permission::Kind::kWrite);
   CHECK(auth.permissions.at(0).range.end == "l");
-  reply.body = AlarmResult{{{{1}, AlarmType::kNoSpace}, {{2}, AlarmType::kCorrupt}}};
-  CHECK(std::get<AlarmResult>(again(reply).reply.body).alarms[1].member == MemberId{2});
-  reply.body = LeaseKeepAliveResult{INT64_MAX, 60};
-  CHECK(std::get<LeaseKeepAliveResult>(again(reply).reply.body).ttl == 60);
-  reply.body = LeaseTimeToLiveResult{7, 59, 60, {"k", std::string("\xff", 1)}};
-  CHECK(std::get<LeaseTimeToLiveResult>(again(reply).reply.body).keys[1] == std::string("\xff", 1));
-  reply.body = LeasesResult{{7, -1}};
-  CHECK(std::get<LeasesResult>(again(reply).reply.body).ids == std::vector<std::int64_t>{7, -1});
+  CHECK(decoded(AlarmResult{{{{1}, AlarmType::kNoSpace}, {{2}, AlarmType::kCorrupt}}})
+            .alarms[1]
+            .member == MemberId{2});
+  CHECK(decoded(LeaseKeepAliveResult{INT64_MAX, 60}).ttl == 60);
+  CHECK(decoded(LeaseTimeToLiveResult{7, 59, 60, {"k", std::string("\xff", 1)}}).keys[1] ==
+        std::string("\xff", 1));
+  CHECK(decoded(LeasesResult{{7, -1}}).ids == std::vector<std::int64_t>{7, -1});
   reply.body = txn;
   CHECK(again(reply).reply.durability == Durability::kInterval);
   reply.age_at_least = 4'100'000;
@@ -304,9 +301,7 @@ TEST_CASE("api: every reply survives the way out and in") {
   CHECK(again(reply).reply.age_at_least == 4'100'000);
   const std::vector<DataResult> each = {
       {3}, {2.5}, {"b\xff"}, {DataWord{"OK"}}, {DataError{"ERR no"}}, {}};
-  reply.body = TxnResult{true, {{DataResult{each}, {1}}}};
-  const ApiReply done = again(reply);
-  const auto& found = std::get<TxnResult>(done.reply.body).responses.at(0).result;
+  const auto found = decoded(TxnResult{true, {{DataResult{each}, {1}}}}).responses.at(0).result;
   CHECK(std::get<std::vector<DataResult>>(std::get<DataResult>(found).value).size() == each.size());
   Request status;
   status.body = StatusRequest{};

@@ -45,6 +45,13 @@ struct End : StreamEvents {
   std::function<void()> on_plain;
 };
 
+// A client without a protocol.
+struct RawClient : End {
+  RawClient(Loop& loop, std::uint16_t port, std::shared_ptr<TlsContext> tls = nullptr)
+      : stream(TcpStream::connect(loop, "127.0.0.1", port, *this, std::move(tls))) {}
+  std::unique_ptr<TcpStream> stream;
+};
+
 // A stream that destroys itself when it hears of its end.
 struct DiesWithIt : End {
   void on_close(CloseReason reason, const std::string& text) override {
@@ -54,21 +61,33 @@ struct DiesWithIt : End {
   std::unique_ptr<TcpStream> stream;
 };
 
-// A port and who dials it, each with TLS or, if null, without.
-struct Pair {
-  Pair(std::shared_ptr<TlsContext> port, std::shared_ptr<TlsContext> dials) {
+// A port that keeps the newest connection.
+struct Port {
+  explicit Port(std::shared_ptr<TlsContext> tls = nullptr, const std::string& host = "127.0.0.1") {
     auto opened = TcpListener::listen(
-        loop, "127.0.0.1", 0,
+        loop, host, 0,
         [this](std::unique_ptr<TcpStream> s) {
           server = std::move(s);
           server->set_events(server_end);
         },
-        std::move(port));
+        std::move(tls));
     REQUIRE(opened);
     listener = std::move(*opened);
-    client = TcpStream::connect(loop, "127.0.0.1", listener->port(), client_end, std::move(dials));
   }
   bool until(const std::function<bool()>& holds) { return test::run_until(loop, holds); }
+
+  Loop loop;
+  End server_end;
+  std::unique_ptr<TcpListener> listener;
+  std::unique_ptr<TcpStream> server;
+};
+
+// A port and who dials it, each with TLS or, if null, without.
+struct Pair : Port {
+  Pair(std::shared_ptr<TlsContext> port, std::shared_ptr<TlsContext> dials)
+      : Port(std::move(port)) {
+    client = TcpStream::connect(loop, "127.0.0.1", listener->port(), client_end, std::move(dials));
+  }
   bool until_connected() {
     return until([&] { return server && client_end.connected; });
   }
@@ -76,10 +95,8 @@ struct Pair {
     return until([&] { return client_end.why.has_value() && server_end.why.has_value(); });
   }
 
-  Loop loop;
-  End client_end, server_end;
-  std::unique_ptr<TcpListener> listener;
-  std::unique_ptr<TcpStream> client, server;
+  End client_end;
+  std::unique_ptr<TcpStream> client;
 };
 
 // The two kinds of a connection that stands, for TEST_CASE_TEMPLATE: their owner sees no

@@ -49,6 +49,12 @@ struct Files {
     return options;
   }
 
+  // A client that trusts only another authority, whose certificate is other.pem.
+  TlsOptions distrusting_client() const {
+    TlsOptions options = client();
+    test::Authority("another authority").write(options.authority.path = path("other.pem"));
+    return options;
+  }
   // A node among its peers: port and dialler at once.
   TlsOptions peer() const {
     return {.certificate = {"--peer-cert-file", path("server.pem")},

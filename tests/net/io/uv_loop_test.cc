@@ -9,9 +9,8 @@
 #include <thread>
 #include <vector>
 
-#include "net/io/uv_tcp.h"
 #include "net/io/uv_timer.h"
-#include "tests/support/loop_until.h"
+#include "tests/net/io/stream_pair.h"
 
 namespace capstan::net {
 namespace {
@@ -195,30 +194,17 @@ TEST_CASE("timer: its own task may restart it, cancel it or destroy it") {
 
 // The rule the whole design rests on: a stalled process hears first and counts afterwards.
 TEST_CASE("loop: after a stall, what waits in the sockets is read before a timer that is due") {
-  Loop loop;
+  stream_test::Plain pair;
+  Loop& loop = pair.loop;
   std::string seen;
-  struct Sink : StreamEvents {
-    explicit Sink(std::string& s) : seen(s) {}
-    void on_bytes(ByteView) override { seen += 'r'; }
-    void on_close(CloseReason, const std::string&) override {}
-    std::string& seen;
-  } sink(seen);
-  std::unique_ptr<TcpStream> in;
-  auto listener = TcpListener::listen(loop, "127.0.0.1", 0, [&](std::unique_ptr<TcpStream> s) {
-    in = std::move(s);
-    in->set_events(sink);
-  });
-  REQUIRE(listener);
-  Sink other(seen);
-  auto out = TcpStream::connect(loop, "127.0.0.1", (*listener)->port(), other);
-  REQUIRE(test::run_until(loop, [&] { return in && out->connected(); }));
+  pair.client_end.then = pair.server_end.then = [&](ByteView) { seen += 'r'; };
 
   Timer timer(loop);
   timer.start(5 * kMillisecond, [&] {
     seen += 't';
     loop.stop();
   });
-  out->write("heartbeat");
+  pair.client->write("heartbeat");
   // The write leaves at the end of the turn; the turn after it oversleeps the timer.
   loop.defer([&] {
     loop.defer([] {

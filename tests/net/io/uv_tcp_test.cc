@@ -224,36 +224,23 @@ TEST_CASE("tcp: a flood does not keep timers waiting until all of it is read") {
 }
 
 TEST_CASE("tcp: bytes written before the connection stands wait for it") {
-  Loop loop;
-  End client_end, server_end;
-  std::unique_ptr<TcpStream> server;
-  auto listener = TcpListener::listen(loop, "localhost", 0, [&](std::unique_ptr<TcpStream> s) {
-    server = std::move(s);
-    server->set_events(server_end);
-  });
-  REQUIRE(listener);
-  CHECK((*listener)->address() == "127.0.0.1:" + std::to_string((*listener)->port()));
-  auto client =
-      TcpStream::connect(loop, "localhost", (*listener)->port(), client_end);  // looked up
+  Port at(nullptr, "localhost");
+  CHECK(at.listener->address() == "127.0.0.1:" + std::to_string(at.listener->port()));
+  End end;
+  auto client = TcpStream::connect(at.loop, "localhost", at.listener->port(), end);  // looked up
   client->write("early");
-  REQUIRE(run_until(loop, [&] { return server_end.got == "early"; }));
-  CHECK(client->remote() == (*listener)->address());
+  REQUIRE(at.until([&] { return at.server_end.got == "early"; }));
+  CHECK(client->remote() == at.listener->address());
 }
 
 TEST_CASE("tcp: a port without a listener is kCannotConnect, and says which") {
   Loop loop;
-  std::uint16_t port = 0;
-  {
-    auto listener = TcpListener::listen(loop, "127.0.0.1", 0, [](std::unique_ptr<TcpStream>) {});
-    REQUIRE(listener);
-    port = (*listener)->port();
-  }
-  End end;
-  auto stream = TcpStream::connect(loop, "127.0.0.1", port, end);
+  const std::uint16_t port = Port().listener->port();
+  RawClient end(loop, port);
   REQUIRE(run_until(loop, [&] { return end.why.has_value(); }));
   CHECK(*end.why == CloseReason::kCannotConnect);
   CHECK(end.why_text == "connect 127.0.0.1:" + std::to_string(port) + ": connection refused");
-  CHECK(!stream->open());
+  CHECK(!end.stream->open());
 }
 
 TEST_CASE("tcp: a host nobody knows is kCannotConnect") {
@@ -274,15 +261,12 @@ TEST_CASE("tcp: destroying a stream that is still looking up or dialling is safe
 }
 
 TEST_CASE("tcp: two listeners cannot have one address") {
-  Loop loop;
-  auto first = TcpListener::listen(loop, "127.0.0.1", 0, [](std::unique_ptr<TcpStream>) {});
-  REQUIRE(first);
-  auto second =
-      TcpListener::listen(loop, "127.0.0.1", (*first)->port(), [](std::unique_ptr<TcpStream>) {});
+  Port first;
+  auto second = TcpListener::listen(first.loop, "127.0.0.1", first.listener->port(), [](auto) {});
   REQUIRE(!second);
   CHECK(second.error().code == ErrorCode::kExists);
   CHECK(second.error().context.find("address already in use") != std::string::npos);
-  auto nowhere = TcpListener::listen(loop, "192.0.2.1", 0, [](std::unique_ptr<TcpStream>) {});
+  auto nowhere = TcpListener::listen(first.loop, "192.0.2.1", 0, [](auto) {});
   REQUIRE(!nowhere);
   CHECK(nowhere.error().code == ErrorCode::kNotFound);
 }

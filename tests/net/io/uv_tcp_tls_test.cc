@@ -72,13 +72,10 @@ TEST_CASE("tls stream: an end without a word is no end in order, since a tail ma
 TEST_CASE("tls stream: may be destroyed in its own callbacks") {
   const Files files;
   SUBCASE("on_close, of a handshake that fails") {
-    TlsOptions wrong = files.client();
-    test::Authority other("another authority");
-    other.write(wrong.authority.path = files.path("other.pem"));
     DiesWithIt dies;
     Pair pair(loaded(files.server()), nullptr);
-    dies.stream =
-        TcpStream::connect(pair.loop, "127.0.0.1", pair.listener->port(), dies, loaded(wrong));
+    dies.stream = TcpStream::connect(pair.loop, "127.0.0.1", pair.listener->port(), dies,
+                                     loaded(files.distrusting_client()));
     REQUIRE(pair.until([&] { return dies.why.has_value(); }));
     CHECK(*dies.why == CloseReason::kNoTls);
   }
@@ -96,10 +93,7 @@ TEST_CASE("tls stream: may be destroyed in its own callbacks") {
 TEST_CASE("tls stream: who cannot be verified is no partner, and both sides say why") {
   const Files files;
   SUBCASE("a stranger's certificate") {
-    TlsOptions wrong = files.client();
-    test::Authority other("another authority");
-    other.write(wrong.authority.path = files.path("other.pem"));
-    Pair pair(loaded(files.server()), loaded(wrong));
+    Pair pair(loaded(files.server()), loaded(files.distrusting_client()));
     pair.client->write("never to be sent");
     REQUIRE(pair.until_both_closed());
     CHECK(*pair.client_end.why == CloseReason::kNoTls);
@@ -231,11 +225,10 @@ TEST_CASE("tls stream: a connection cut after every byte of its handshake ends, 
   Pair pair(loaded(files.server()), nullptr);
   for (std::size_t size = 1; size < hello.size(); size += 7) {
     CAPTURE(size);
-    End cut;
     pair.server_end.why.reset();
-    auto stream = TcpStream::connect(pair.loop, "127.0.0.1", pair.listener->port(), cut);
-    stream->write(ByteView(hello).substr(0, size));
-    stream->finish();
+    RawClient cut(pair.loop, pair.listener->port());
+    cut.stream->write(ByteView(hello).substr(0, size));
+    cut.stream->finish();
     REQUIRE(pair.until([&] { return pair.server_end.why.has_value(); }));
     CHECK(*pair.server_end.why == CloseReason::kReset);
   }

@@ -80,14 +80,23 @@ struct Cluster {
   }
   End& operator[](std::size_t i) { return *ends[i - 1]; }
   PeerTransport& links(std::size_t i) { return *ends[i - 1]->links; }
-  void start(std::size_t i) { start(i, options(i)); }
+  void start(std::size_t i, std::shared_ptr<TlsContext> tls = nullptr) {
+    PeerOptions with = options(i);
+    with.tls = std::move(tls);
+    start(i, std::move(with));
+  }
   void start(std::size_t i, PeerOptions with) {
     auto opened = PeerTransport::open(loop, std::move(with), (*this)[i]);
     REQUIRE(opened);
     (*this)[i].links = std::move(*opened);
   }
-  void start_all() {
-    for (std::size_t i = 1; i <= ends.size(); ++i) start(i);
+  // Starts all nodes, each after `change` has edited its options, and waits for all links.
+  void start_all(const std::function<void(PeerOptions&)>& change = [](PeerOptions&) {}) {
+    for (std::size_t i = 1; i <= ends.size(); ++i) {
+      PeerOptions with = options(i);
+      change(with);
+      start(i, std::move(with));
+    }
     REQUIRE(until([&] { return all_connected(); }));
   }
   bool connected(std::size_t a, std::size_t b) {

@@ -4,6 +4,8 @@
 #include "tests/net/io/tls_files.h"
 #include "tests/net/peer/peer_cluster.h"
 
+#include <algorithm>
+
 namespace capstan::net {
 
 using namespace peer_test;
@@ -140,9 +142,7 @@ TEST_CASE("peers: one with TLS and one without never meet, and both say what to 
   for (const std::size_t with : {1u, 2u}) {  // whoever dials
     CAPTURE(with);
     Cluster c(2);
-    PeerOptions secure = c.options(with);
-    secure.tls = tls_test::loaded(files.peer());
-    c.start(with, secure);
+    c.start(with, tls_test::loaded(files.peer()));
     c.start(3 - with);
     const std::string one = "n" + std::to_string(with), other = "n" + std::to_string(3 - with);
     const std::string expects =
@@ -169,18 +169,11 @@ TEST_CASE("peers: whose certificate the authority did not sign is refused, and i
   strange.certificate.path = files.path("stranger.pem");
   strange.key.path = files.path("stranger.key");
   Cluster c(2);
-  PeerOptions one = c.options(1), two = c.options(2);
-  one.tls = tls_test::loaded(files.peer());
-  two.tls = tls_test::loaded(strange);
-  c.start(1, one);
-  c.start(2, two);
+  c.start(1, tls_test::loaded(files.peer()));
+  c.start(2, tls_test::loaded(strange));
   const auto heard = [&](std::size_t who, const std::string& part) {
-    return c.until([&] {
-      for (const std::string& each : c[who].mismatches) {
-        if (each.find(part) != std::string::npos) return true;
-      }
-      return false;
-    });
+    const auto has_part = [&](const std::string& each) { return each.contains(part); };
+    return c.until([&] { return std::ranges::any_of(c[who].mismatches, has_part); });
   };
   CHECK(heard(1, "n2: n1 cannot connect to n2: TLS handshake failed with 127.0.0.1:"));
   CHECK(
@@ -196,10 +189,9 @@ TEST_CASE("peers: a certificate must be for the address in the list of members")
   files.authority.issue(files.path("server.pem"), files.path("server.key"),
                         {.names = {"elsewhere.example"}});
   Cluster c(2);
-  PeerOptions one = c.options(1), two = c.options(2);
-  one.tls = two.tls = tls_test::loaded(files.peer());
-  c.start(1, one);
-  c.start(2, two);
+  const auto tls = tls_test::loaded(files.peer());
+  c.start(1, tls);
+  c.start(2, tls);
   const std::string want =
       "n1 cannot connect to n2: TLS handshake failed with 127.0.0.1:" +
       std::to_string(c.members[1].port) +
@@ -212,16 +204,12 @@ TEST_CASE("peers: a certificate must be for the address in the list of members")
 TEST_CASE("peers: who shows no certificate is not listened to, where one is required") {
   const tls_test::Files files;
   Cluster c(2);
-  PeerOptions one = c.options(1);
-  one.tls = tls_test::loaded(files.peer());
-  c.start(1, one);
+  c.start(1, tls_test::loaded(files.peer()));
   TlsOptions nameless = files.peer();
   nameless.certificate.path.clear();
   nameless.key.path.clear();
-  stream_test::End end;
-  const auto stream =
-      TcpStream::connect(c.loop, "127.0.0.1", c.members[0].port, end, tls_test::loaded(nameless));
-  stream->write("anything");
+  stream_test::RawClient end(c.loop, c.members[0].port, tls_test::loaded(nameless));
+  end.stream->write("anything");
   REQUIRE(c.until([&] { return end.why.has_value() && !c[1].mismatches.empty(); }));
   CHECK(end.got.empty());
   CHECK(*end.why == CloseReason::kNoTls);
@@ -236,12 +224,9 @@ TEST_CASE("peers: who shows no certificate is not listened to, where one is requ
 TEST_CASE("peers: what speaks plaintext to a peer port with TLS, and is no node, is told so") {
   const tls_test::Files files;
   Cluster c(2);
-  PeerOptions one = c.options(1);
-  one.tls = tls_test::loaded(files.peer());
-  c.start(1, one);
-  stream_test::End end;
-  const auto stream = TcpStream::connect(c.loop, "127.0.0.1", c.members[0].port, end);
-  stream->write("GET /members HTTP/1.1\r\n\r\n");
+  c.start(1, tls_test::loaded(files.peer()));
+  stream_test::RawClient end(c.loop, c.members[0].port);
+  end.stream->write("GET /members HTTP/1.1\r\n\r\n");
   REQUIRE(c.until([&] { return end.why.has_value() && !c[1].mismatches.empty(); }));
   CHECK(end.got.starts_with("HTTP/1.1 400 "));
   CHECK(end.got.ends_with("plaintext request sent to a TLS port: use https://.\n"));

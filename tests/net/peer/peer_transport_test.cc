@@ -13,7 +13,7 @@
 #include "net/io/uv_tcp.h"
 #include "net/io/uv_timer.h"
 #include "net/peer/peer_hello.h"
-#include "tests/net/io/tls_files.h"
+#include "tests/net/io/stream_pair.h"
 #include "tests/net/peer/peer_cluster.h"
 #include "tests/support/loop_until.h"
 
@@ -26,12 +26,7 @@ namespace {
 TEST_CASE("peers, tls: three nodes meet, and frames of every size cross") {
   const tls_test::Files files;
   Cluster c(3);
-  for (std::size_t i = 1; i <= 3; ++i) {
-    PeerOptions with = c.options(i);
-    with.tls = tls_test::loaded(files.peer());
-    c.start(i, with);
-  }
-  REQUIRE(c.until([&] { return c.all_connected(); }));
+  c.start_all([&](PeerOptions& with) { with.tls = tls_test::loaded(files.peer()); });
   const std::size_t sizes[] = {0, 1, 8, 1000, 100'000, 900'000};
   for (const std::size_t size : sizes) {
     c.links(1).send(MemberId{3}, FrameKind::kCp, std::string(size, 'x'));
@@ -85,12 +80,7 @@ TEST_CASE("peers: pings measure the round trip and keep an idle link alive beyon
 
 TEST_CASE("peers: where AP nodes only say that all is as it was, links are not pinged besides") {
   Cluster c(2);
-  for (const std::size_t i : {1u, 2u}) {
-    PeerOptions ap = c.options(i);
-    ap.mode = Mode::kAp;
-    c.start(i, ap);
-  }
-  REQUIRE(c.until([&] { return c.all_connected(); }));
+  c.start_all([](PeerOptions& with) { with.mode = Mode::kAp; });
   const auto pings_while = [&](const std::function<void()>& speak) {
     const auto pings = [&] {
       return c.links(1).counts().kinds[static_cast<std::size_t>(FrameKind::kPing)].frames_out;
@@ -157,12 +147,7 @@ TEST_CASE("peers: without a link, or with a full queue, send() refuses and count
 
 TEST_CASE("peers: the largest frame passes") {
   Cluster c(2);
-  for (std::size_t i : {1u, 2u}) {
-    PeerOptions with = c.options(i);
-    with.queue_bytes_max = 2 * kFrameBytesMax;
-    c.start(i, with);
-  }
-  REQUIRE(c.until([&] { return c.all_connected(); }));
+  c.start_all([](PeerOptions& with) { with.queue_bytes_max = 2 * kFrameBytesMax; });
   CHECK(c.links(2).send(MemberId{1}, FrameKind::kAp,
                         std::string(kFrameBytesMax - kFrameHeaderBytes, 'L')));
   REQUIRE(c.until([&] { return c[1].frames.size() == 1; }));
@@ -249,8 +234,8 @@ TEST_CASE("peers: a node that slept does not take its own silence for that of it
 
 // A peer made by hand: it shakes hands as member 2 and then does what the test says.
 struct Puppet : StreamEvents {
-  Puppet(Cluster& c, Loop& loop) : cluster(c) {
-    auto opened = TcpListener::listen(loop, "127.0.0.1", c.members[1].port,
+  explicit Puppet(Cluster& c) {
+    auto opened = TcpListener::listen(c.loop, "127.0.0.1", c.members[1].port,
                                       [this](std::unique_ptr<TcpStream> in) {
                                         answers = dials++ < greets;
                                         streams.push_back(std::move(in));
@@ -280,7 +265,6 @@ struct Puppet : StreamEvents {
   }
   void on_close(CloseReason why, const std::string&) override { closed.push_back(why); }
 
-  Cluster& cluster;
   std::unique_ptr<TcpListener> listener;
   std::vector<std::unique_ptr<TcpStream>> streams;
   std::vector<CloseReason> closed;
@@ -292,7 +276,7 @@ struct Puppet : StreamEvents {
 
 TEST_CASE("peers: a link without a frame for E is closed and redialled with a fresh connection") {
   Cluster c(2);
-  Puppet puppet(c, c.loop);
+  Puppet puppet(c);
   c.start(1);
   REQUIRE(c.until([&] { return c[1].story == "+2-2" && puppet.dials >= 3; }));
   CHECK(c[1].last_why.starts_with("no messages received for "));
@@ -301,7 +285,7 @@ TEST_CASE("peers: a link without a frame for E is closed and redialled with a fr
 
 TEST_CASE("peers: a refusal is shown as it came, but for what a terminal would obey") {
   Cluster c(2);
-  Puppet puppet(c, c.loop);
+  Puppet puppet(c);
   puppet.refusal = "go away\x1b[2J, n1\n";
   c.start(1);
   REQUIRE(c.until([&] { return !c[1].mismatches.empty(); }));
@@ -310,7 +294,7 @@ TEST_CASE("peers: a refusal is shown as it came, but for what a terminal would o
 
 TEST_CASE("peers: a frame of another cluster on a link ends it") {
   Cluster c(2);
-  Puppet puppet(c, c.loop);
+  Puppet puppet(c);
   c.start(1);
   REQUIRE(c.until([&] { return c[1].story == "+2"; }));
   puppet.streams.back()->write(ByteView(encode_frame(FrameKind::kCp, ClusterId{66}, "not ours")));
@@ -321,7 +305,7 @@ TEST_CASE("peers: a frame of another cluster on a link ends it") {
 
 TEST_CASE("peers: a corrupt frame costs its connection, is counted, and the next one works") {
   Cluster c(2);
-  Puppet puppet(c, c.loop);
+  Puppet puppet(c);
   puppet.greets = 2;
   c.start(1);
   REQUIRE(c.until([&] { return c[1].story == "+2"; }));
@@ -336,34 +320,22 @@ TEST_CASE("peers: a corrupt frame costs its connection, is counted, and the next
 TEST_CASE(
     "peers: strangers who talk nonsense or say nothing are closed, and cost a bounded crowd") {
   Cluster c(2);
-  for (std::size_t i : {1u, 2u}) {
-    PeerOptions with = c.options(i);
-    with.election_timeout = 60 * kSecond;  // nobody is closed for taking too long
-    c.start(i, with);
-  }
-  REQUIRE(c.until([&] { return c.all_connected(); }));
-  struct Stranger : StreamEvents {
-    void on_bytes(ByteView) override {}
-    void on_close(CloseReason, const std::string&) override { closed = true; }
-    std::unique_ptr<TcpStream> stream;
-    bool closed = false;
-  };
-  std::vector<std::unique_ptr<Stranger>> crowd;
+  // Nobody is closed for taking too long.
+  c.start_all([](PeerOptions& with) { with.election_timeout = 60 * kSecond; });
+  std::vector<std::unique_ptr<stream_test::RawClient>> crowd;
   const auto come = [&](std::string words) {
-    crowd.push_back(std::make_unique<Stranger>());
-    crowd.back()->stream =
-        TcpStream::connect(c.loop, "127.0.0.1", c.members[0].port, *crowd.back());
+    crowd.push_back(std::make_unique<stream_test::RawClient>(c.loop, c.members[0].port));
     crowd.back()->stream->write(std::move(words));
   };
   come("GET / HTTP/1.1\r\nHost: you\r\nAccept: everything\r\n\r\n");
   come(encode_frame(FrameKind::kHello, ClusterId{77}, "not a hello"));
   come(encode_frame(FrameKind::kCp, ClusterId{77}, "no hello first"));
-  REQUIRE(c.until([&] { return crowd[0]->closed && crowd[1]->closed && crowd[2]->closed; }));
+  REQUIRE(c.until([&] { return crowd[0]->why && crowd[1]->why && crowd[2]->why; }));
   CHECK(c.links(1).counts().bad_frames == 3);
   for (int i = 0; i < 300; ++i) come("CA");  // the beginning of a frame, for ever
   REQUIRE(c.until([&] {
     std::size_t closed = 0;
-    for (const auto& each : crowd) closed += each->closed ? 1 : 0;
+    for (const auto& each : crowd) closed += each->why ? 1 : 0;
     return closed >= 300 - 128;
   }));
   CHECK(c[1].story == "+2");

@@ -9,13 +9,10 @@ namespace capstan::net {
 namespace {
 
 void start_with_versions(peer_test::Cluster& cluster, ClusterVersion first, ClusterVersion second) {
-  for (const std::size_t i : {1U, 2U}) {
-    PeerOptions options = cluster.options(i);
-    options.versions.supported = i == 1 ? first : second;
+  cluster.start_all([&](PeerOptions& options) {
+    options.versions.supported = options.self == MemberId{1} ? first : second;
     options.election_timeout = 10 * kSecond;
-    cluster.start(i, options);
-  }
-  REQUIRE(cluster.until([&] { return cluster.all_connected(); }));
+  });
 }
 
 TEST_CASE("peer versions: an activation arrives before later frames, also after dropped ones") {
