@@ -1,7 +1,5 @@
 #include "net/client/grpc_client_messages.h"
 
-#include <google/protobuf/arena.h>
-
 #include <utility>
 
 #include "core/util/check.h"
@@ -12,7 +10,6 @@ namespace capstan::net {
 namespace {
 
 namespace pb = etcdserverpb;
-using google::protobuf::Arena;
 
 KeyValue to_kv(mvccpb::KeyValue& m) {
   return {.key = std::move(*m.mutable_key()),
@@ -47,10 +44,9 @@ void take(pb::DeleteRangeResponse& m, GrpcReply& reply) {
 }
 
 template <class M>
-bool decoded(ByteView bytes, GrpcReply& reply) {
-  Arena arena;
-  M* message = new_message<M>(&arena);
-  if (!message->ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return false;
+bool decoded(ByteView protobuf, GrpcReply& reply) {
+  Scratch<M> message;
+  if (!parse_message(*message, protobuf)) return false;
   take(message->header(), reply);
   take(*message, reply);
   return true;
@@ -98,19 +94,10 @@ void encode_etcd_request(const DeleteRangeRequest& request, std::string& out) {
 }
 
 bool decode_etcd_reply(GrpcMethod method, ByteView protobuf, GrpcReply& reply) {
-  switch (method) {
-    case GrpcMethod::kPut:
-      return decoded<pb::PutResponse>(protobuf, reply);
-    case GrpcMethod::kRange:
-      return decoded<pb::RangeResponse>(protobuf, reply);
-    case GrpcMethod::kDeleteRange:
-      return decoded<pb::DeleteRangeResponse>(protobuf, reply);
-    default:
-      break;
-  }
-  constexpr bool kCallsMethod = false;
-  CAPSTAN_ASSERT(kCallsMethod);
-  return false;
+  if (method == GrpcMethod::kPut) return decoded<pb::PutResponse>(protobuf, reply);
+  if (method == GrpcMethod::kRange) return decoded<pb::RangeResponse>(protobuf, reply);
+  CAPSTAN_ASSERT(method == GrpcMethod::kDeleteRange);
+  return decoded<pb::DeleteRangeResponse>(protobuf, reply);
 }
 
 }  // namespace capstan::net

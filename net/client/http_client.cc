@@ -38,9 +38,6 @@ class HttpClientImpl final : public HttpClient {
   void release(Link& link, bool reusable);
 
  private:
-  std::unique_ptr<Link> take_idle(const Address& address);
-  void dispose(std::unique_ptr<Link> link);
-
   Loop& loop_;
   std::map<Link*, std::unique_ptr<Link>> busy_;
   std::map<Address, std::vector<std::unique_ptr<Link>>> idle_;
@@ -186,23 +183,12 @@ void Link::finish(Result<HttpResponse> result, bool reusable) {
 
 void HttpClientImpl::call(HttpCall call, HttpCallback done) {
   const Address address{call.host, call.port, call.tls};
-  std::unique_ptr<Link> link = take_idle(address);
-  if (!link) link = std::make_unique<Link>(*this, address);
-  Link& started = *link;
-  busy_.emplace(&started, std::move(link));
+  auto& idle = idle_[address];
+  if (idle.empty()) idle.push_back(std::make_unique<Link>(*this, address));
+  Link& started = *idle.back();
+  busy_.emplace(&started, std::move(idle.back()));
+  idle.pop_back();
   started.start(std::move(call), std::move(done));
-}
-
-std::unique_ptr<Link> HttpClientImpl::take_idle(const Address& address) {
-  auto& links = idle_[address];
-  if (links.empty()) return nullptr;
-  std::unique_ptr<Link> link = std::move(links.back());
-  links.pop_back();
-  return link;
-}
-
-void HttpClientImpl::dispose(std::unique_ptr<Link> link) {
-  loop_.defer([link = std::move(link)]() mutable { link.reset(); });
 }
 
 void HttpClientImpl::release(Link& link, bool reusable) {
@@ -221,7 +207,7 @@ void HttpClientImpl::release(Link& link, bool reusable) {
   if (reusable && link.open() && idle.size() < kIdleAnAddress) {
     idle.push_back(std::move(owned));
   } else {
-    dispose(std::move(owned));
+    loop_.defer([owned = std::move(owned)]() mutable { owned.reset(); });
   }
 }
 

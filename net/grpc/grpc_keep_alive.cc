@@ -10,10 +10,7 @@ namespace capstan::net {
 void GrpcKeepAlive::take(ByteView message) {
   Result<RequestBody> body = decode_etcd_request(GrpcMethod::kLeaseKeepAlive, message);
   if (!body) return end_malformed(body.error().context);
-  if (asked_.size() >= kKeepAlivesMax) {
-    const GrpcStatus status = grpc_status_of(Outcome::kFailed, Reason::kOverloaded);
-    return end({status.code, std::string(status.text), Reason::kOverloaded});
-  }
+  if (asked_.size() >= kKeepAlivesMax) return end(end_of(Refusal{Reason::kOverloaded, ""}));
   asked_.push_back(std::make_shared<Asked>(ready_));
   asker_.ask(std::move(*body), [asked = std::weak_ptr(asked_.back())](Reply reply) {
     const auto waiting = asked.lock();

@@ -244,35 +244,15 @@ Result<AuthRequest> to_auth_request(AuthRequest::Action action, auto& m) {
 
 template <class M, class Response, class Body>
 Result<RequestBody> decode_body(const rpc::Rpc<M, Response, Body>& row, ByteView bytes,
-                                ParseMessage parse) {
+                                Syntax syntax) {
   Scratch<M> message;
-  if (Status status = parse(*message, bytes); !status) return std::unexpected(status.error());
+  if (Status status = parse_message(*message, bytes, syntax); !status)
+    return std::unexpected(status.error());
   if constexpr (std::is_same_v<Body, AuthResult>) {
     return to_auth_request(row.action, *message);
   } else {
     return to_request(*message);
   }
-}
-
-Result<RequestBody> decode_body(GrpcMethod method, ByteView bytes, ParseMessage parse) {
-  return rpc::with_row<rpc::kRequests>(
-      method, [&](const auto& row) { return decode_body(row, bytes, parse); });
-}
-
-Result<WatchAsked> decode_watch(ByteView bytes, ParseMessage parse) {
-  Scratch<pb::WatchRequest> message;
-  if (Status status = parse(*message, bytes); !status) return std::unexpected(status.error());
-  switch (message->request_union_case()) {
-    case pb::WatchRequest::kCreateRequest:
-      return to_watch(*message->mutable_create_request());
-    case pb::WatchRequest::kCancelRequest:
-      return CancelWatch{message->cancel_request().watch_id()};
-    case pb::WatchRequest::kProgressRequest:
-      return AskProgress{};
-    case pb::WatchRequest::REQUEST_UNION_NOT_SET:
-      break;
-  }
-  return WatchAsked{};
 }
 
 constexpr auto kMethods = std::apply(
@@ -302,37 +282,39 @@ std::string_view grpc_path_of(GrpcMethod method) {
 }
 
 GrpcMethod gateway_method_of(std::string_view path) {
-  for (const std::string_view root : {"/v3beta", "/v3"}) {
-    if (!path.starts_with(root)) continue;
-    std::string_view rest = path.substr(root.size());
-    if (rest.starts_with("/kv/lease/")) rest.remove_prefix(3);  // an older name of the same
-    for (const auto& each : kMethods) {
-      if (!each.gateway.empty() && each.gateway == rest) return each.method;
-    }
+  for (const auto& each : kMethods) {
+    if (!each.gateway.empty() && each.gateway == path.substr(3)) return each.method;
   }
   return GrpcMethod::kUnknown;
 }
 
-Result<RequestBody> decode_etcd_request(GrpcMethod method, ByteView protobuf) {
-  return decode_body(method, protobuf, from_protobuf);
-}
-
-Result<RequestBody> decode_etcd_json(GrpcMethod method, ByteView json) {
-  return decode_body(method, json, from_json);
+Result<RequestBody> decode_etcd_request(GrpcMethod method, ByteView bytes, Syntax syntax) {
+  return rpc::with_row<rpc::kRequests>(
+      method, [&](const auto& row) { return decode_body(row, bytes, syntax); });
 }
 
 Result<bool> asks_health_of_all(ByteView protobuf) {
   grpc::health::v1::HealthCheckRequest message;
-  if (Status status = from_protobuf(message, protobuf); !status) {
+  if (Status status = parse_message(message, protobuf); !status)
     return std::unexpected(status.error());
-  }
   return message.service().empty();
 }
 
-Result<WatchAsked> decode_watch_asked(ByteView protobuf) {
-  return decode_watch(protobuf, from_protobuf);
+Result<WatchAsked> decode_watch_asked(ByteView bytes, Syntax syntax) {
+  Scratch<pb::WatchRequest> message;
+  if (Status status = parse_message(*message, bytes, syntax); !status)
+    return std::unexpected(status.error());
+  switch (message->request_union_case()) {
+    case pb::WatchRequest::kCreateRequest:
+      return to_watch(*message->mutable_create_request());
+    case pb::WatchRequest::kCancelRequest:
+      return CancelWatch{message->cancel_request().watch_id()};
+    case pb::WatchRequest::kProgressRequest:
+      return AskProgress{};
+    case pb::WatchRequest::REQUEST_UNION_NOT_SET:
+      break;
+  }
+  return WatchAsked{};
 }
-
-Result<WatchAsked> decode_watch_json(ByteView json) { return decode_watch(json, from_json); }
 
 }  // namespace capstan::net

@@ -29,17 +29,18 @@ std::string too_large_text(std::size_t bytes);
 // "/etcdserverpb.KV/Put" -> kPut.
 GrpcMethod grpc_method_of(std::string_view path);
 std::string_view grpc_path_of(GrpcMethod method);  // "" of kUnknown
-// "/v3/kv/put" (or /v3beta/...) -> kPut.
+// "/v3/kv/put" -> kPut.
 GrpcMethod gateway_method_of(std::string_view path);
 
 constexpr bool is_of_services(GrpcMethod method) { return method >= GrpcMethod::kLock; }
+
+enum class Syntax : std::uint8_t { kProtobuf, kJson };
 
 // `method` is one whose requests are answered one by one: any that this build knows but the
 // streams, kHealthCheck and those of the services.
 //   errors  kMalformed  not such a message
 //           kInvalid    a message that asks for what cannot be: the context is the sentence
-Result<RequestBody> decode_etcd_request(GrpcMethod method, ByteView protobuf);
-Result<RequestBody> decode_etcd_json(GrpcMethod method, ByteView json);
+Result<RequestBody> decode_etcd_request(GrpcMethod method, ByteView bytes, Syntax syntax = {});
 
 // The answer of a reply that is ok. Takes keys and values out of `reply` rather than copy them.
 // The first appends a whole gRPC message, prefix included. False: it would be larger than protobuf
@@ -68,8 +69,7 @@ struct CancelWatch {
 };
 struct AskProgress {};
 using WatchAsked = std::variant<std::monostate, WatchRequest, CancelWatch, AskProgress>;
-Result<WatchAsked> decode_watch_asked(ByteView protobuf);  // kMalformed
-Result<WatchAsked> decode_watch_json(ByteView json);       // likewise
+Result<WatchAsked> decode_watch_asked(ByteView bytes, Syntax syntax = {});  // kMalformed
 // Appends one gRPC message or, if it may be split and is larger than kGrpcMessageBytesMax, several.
 void encode_watch_message(WatchMessage& message, std::string& out);
 std::string encode_watch_json(WatchMessage& message);

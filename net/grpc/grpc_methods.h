@@ -25,7 +25,7 @@ template <class RequestMessage = void, class ResponseMessage = void, class Body 
 struct Rpc {
   GrpcMethod method;
   std::string_view path;
-  std::string_view gateway;  // the path after /v3 or /v3beta; empty: there is none
+  std::string_view gateway;  // the path after /v3; empty: there is none
   Action action = {};        // only for methods with an AuthResult
 };
 

@@ -38,8 +38,6 @@ Status from_strict_json(google::protobuf::Message& message, ByteView json) {
   return fail(ErrorCode::kMalformed, std::string(status.message()));
 }
 
-}  // namespace
-
 // etcd accepts line-wrapped base64, and protobuf does not.
 Status from_json(google::protobuf::Message& message, ByteView json) {
   Status strict = from_strict_json(message, json);
@@ -51,7 +49,10 @@ Status from_json(google::protobuf::Message& message, ByteView json) {
   return from_strict_json(message, parsed.dump());
 }
 
-Status from_protobuf(google::protobuf::Message& message, ByteView bytes) {
+}  // namespace
+
+Status parse_message(google::protobuf::Message& message, ByteView bytes, Syntax syntax) {
+  if (syntax == Syntax::kJson) return from_json(message, bytes);
   if (message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return {};
   return fail(ErrorCode::kMalformed, "not a valid " + std::string(message.GetDescriptor()->name()));
 }

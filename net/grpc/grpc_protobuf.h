@@ -8,6 +8,7 @@
 #include "core/api/reply.h"
 #include "core/util/result.h"
 #include "core/util/types.h"
+#include "net/grpc/grpc_messages.h"
 #include "net/schema/kv.pb.h"
 #include "net/schema/rpc.pb.h"
 
@@ -36,10 +37,8 @@ class Scratch {
 };
 
 // errors  kMalformed  with what is wrong; JSON with the library's own account of it
-using ParseMessage = Status (*)(google::protobuf::Message&, ByteView);
-Status from_protobuf(google::protobuf::Message& message, ByteView bytes);
-// The text must have passed check_json_limits().
-Status from_json(google::protobuf::Message& message, ByteView json);
+// JSON must have passed check_json_limits().
+Status parse_message(google::protobuf::Message& message, ByteView bytes, Syntax syntax = {});
 
 // Appends a gRPC message: prefix and bytes. `bytes` is what ByteSizeLong() has just said.
 void append_message(const google::protobuf::Message& message, std::size_t bytes, std::string& out);

@@ -39,11 +39,6 @@ constexpr Micros kPingTimeout = 20 * kSecond;
 constexpr std::uint64_t kResetsBurst = 4096;
 constexpr std::uint64_t kResetsPerSecond = 1000;
 
-CallEnd call_end_for(Reason reason) {
-  const GrpcStatus status = grpc_status_of(Outcome::kFailed, reason);
-  return {status.code, std::string(status.text), reason};
-}
-
 }  // namespace
 
 GrpcSession::GrpcSession(DoorContext& context, std::function<void()> wake)
@@ -135,7 +130,7 @@ void GrpcSession::shut() {
                         NGHTTP2_NO_ERROR, nullptr, 0);
   for (Call* call : calls_.live()) {
     if (call->http) stop_http(*call);
-    if (call->talk) end_talk(*call, call_end_for(Reason::kShuttingDown));
+    if (call->talk) end_talk(*call, end_of(Refusal{Reason::kShuttingDown, ""}));
   }
   wake();
 }
@@ -349,7 +344,7 @@ void GrpcSession::hand_over(Call& call, ByteView message) {
 }
 
 void GrpcSession::refuse_overloaded(Call& call) {
-  const CallEnd end = call_end_for(Reason::kOverloaded);
+  const CallEnd end = end_of(Refusal{Reason::kOverloaded, ""});
   refuse(call, end.code, end.text, end.reason);
 }
 
@@ -471,7 +466,7 @@ void GrpcSession::take_talk(Call& call, ByteView bytes) {
   if (take_input(kept)) {
     call.budget = kept;
   } else {
-    call.talk->end(call_end_for(Reason::kOverloaded));
+    call.talk->end(end_of(Refusal{Reason::kOverloaded, ""}));
   }
   go_on(call.stream);
 }

@@ -27,9 +27,10 @@ std::optional<LeaderKey> leader_of(M& m) {
 // A request has the fields of its message, under the same names.
 template <class M, class Response, class Body>
 Result<ServiceRequest> decode_call(const rpc::Rpc<M, Response, Body>&, ByteView bytes,
-                                   ParseMessage parse) {
+                                   Syntax syntax) {
   Scratch<M> m;
-  if (Status status = parse(*m, bytes); !status) return std::unexpected(status.error());
+  if (Status status = parse_message(*m, bytes, syntax); !status)
+    return std::unexpected(status.error());
   Body r;
   if constexpr (requires { r.name; }) r.name = std::move(*m->mutable_name());
   if constexpr (requires { r.key; }) r.key = std::move(*m->mutable_key());
@@ -37,11 +38,6 @@ Result<ServiceRequest> decode_call(const rpc::Rpc<M, Response, Body>&, ByteView 
   if constexpr (requires { r.lease; }) r.lease = m->lease();
   if constexpr (requires { r.leader; }) r.leader = leader_of(*m);
   return r;
-}
-
-Result<ServiceRequest> decode_call(GrpcMethod method, ByteView bytes, ParseMessage parse) {
-  return rpc::with_row<rpc::kServiceCalls>(
-      method, [&](const auto& row) { return decode_call(row, bytes, parse); });
 }
 
 // ---- Replies ------------------------------------------------------------------------------------
@@ -82,12 +78,9 @@ auto with_response(GrpcMethod method, ServiceReply& reply, const auto& use) {
 
 }  // namespace
 
-Result<ServiceRequest> decode_service_request(GrpcMethod method, ByteView protobuf) {
-  return decode_call(method, protobuf, from_protobuf);
-}
-
-Result<ServiceRequest> decode_service_json(GrpcMethod method, ByteView json) {
-  return decode_call(method, json, from_json);
+Result<ServiceRequest> decode_service_request(GrpcMethod method, ByteView bytes, Syntax syntax) {
+  return rpc::with_row<rpc::kServiceCalls>(
+      method, [&](const auto& row) { return decode_call(row, bytes, syntax); });
 }
 
 void encode_service_reply(GrpcMethod method, ServiceReply& reply, std::string& out) {

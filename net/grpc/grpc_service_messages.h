@@ -13,8 +13,8 @@ namespace capstan::net {
 
 // `method` is one of those services', or kSnapshot.
 //   errors  kMalformed  not such a message
-Result<ServiceRequest> decode_service_request(GrpcMethod method, ByteView protobuf);
-Result<ServiceRequest> decode_service_json(GrpcMethod method, ByteView json);
+Result<ServiceRequest> decode_service_request(GrpcMethod method, ByteView bytes,
+                                              Syntax syntax = {});
 
 // Takes keys and values out of `reply`. The first appends a whole gRPC message, prefix included.
 void encode_service_reply(GrpcMethod method, ServiceReply& reply, std::string& out);

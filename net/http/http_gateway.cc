@@ -184,7 +184,7 @@ class ServiceLater final : public HttpLater {
 
 void serve_gateway(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
   const GrpcMethod method = gateway_method_of(request.path);
-  Result<RequestBody> body = decode_etcd_json(method, json_of(request));
+  Result<RequestBody> body = decode_etcd_request(method, json_of(request), Syntax::kJson);
   if (!body) return answer(gateway_error(GrpcCode::kInvalidArgument, body.error().context));
   const bool writes = is_write(*body);
   const ReadyNote note;
@@ -216,7 +216,7 @@ void serve_gateway(DoorContext& context, HttpRequest&& request, HttpAnswer&& ans
 void serve_watch(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
   std::vector<WatchRequest> watches;
   for (ByteView rest = json_of(request); !rest.empty();) {
-    Result<WatchAsked> asked = decode_watch_json(take_json_message(rest));
+    Result<WatchAsked> asked = decode_watch_asked(take_json_message(rest), Syntax::kJson);
     if (!asked) return answer(gateway_error(GrpcCode::kInvalidArgument, asked.error().context));
     auto* create = std::get_if<WatchRequest>(&*asked);
     if (create == nullptr) {
@@ -236,7 +236,7 @@ void serve_keep_alive(DoorContext& context, HttpRequest&& request, HttpAnswer&& 
   std::vector<LeaseKeepAliveRequest> renewals;
   for (ByteView rest = json_of(request); !rest.empty();) {
     const Result<RequestBody> body =
-        decode_etcd_json(GrpcMethod::kLeaseKeepAlive, take_json_message(rest));
+        decode_etcd_request(GrpcMethod::kLeaseKeepAlive, take_json_message(rest), Syntax::kJson);
     if (!body) return answer(gateway_error(GrpcCode::kInvalidArgument, body.error().context));
     renewals.push_back(std::get<LeaseKeepAliveRequest>(*body));
   }
@@ -256,7 +256,7 @@ void serve_snapshot(DoorContext& context, HttpRequest&& request, HttpAnswer&& an
 void serve_lock_or_election(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
   const GrpcMethod method = gateway_method_of(request.path);
   if (context.options.mode == Mode::kAp) return answer(absent(context, method));
-  Result<ServiceRequest> asked = decode_service_json(method, json_of(request));
+  Result<ServiceRequest> asked = decode_service_request(method, json_of(request), Syntax::kJson);
   if (!asked) return answer(gateway_error(GrpcCode::kInvalidArgument, asked.error().context));
   const ReadyNote note;
   auto call = open_service(asker_of(context, request), std::move(*asked), note.giver());

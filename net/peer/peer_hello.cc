@@ -62,31 +62,21 @@ Result<Hello> decode_hello(ByteView payload) {
   hello.to = {in.u64()};
   hello.node = {in.u64()};
   hello.name = printable(in.bytes());
-  const std::uint64_t count = in.varint();
-  if (!in.plausible(count, 2)) return fail(ErrorCode::kMalformed, "malformed handshake");
-  for (std::uint64_t i = 0; i < count; ++i) {
-    HelloMember member;
-    member.name = in.bytes();
-    member.address = in.bytes();
-    hello.members.push_back(std::move(member));
+  for (std::uint64_t left = in.varint(); left > 0 && in.plausible(left, 2); --left) {
+    hello.members.push_back({std::string(in.bytes()), std::string(in.bytes())});
   }
-  const std::uint64_t urls = in.varint();
-  if (!in.plausible(urls, 1)) return fail(ErrorCode::kMalformed, "malformed handshake");
-  for (std::uint64_t i = 0; i < urls; ++i) hello.client_urls.emplace_back(in.bytes());
+  for (std::uint64_t left = in.varint(); left > 0 && in.plausible(left, 1); --left) {
+    hello.client_urls.emplace_back(in.bytes());
+  }
   if (in.ok() && !in.done()) {  // a build before members could change ends here
     const std::uint8_t flags = in.u8();
     hello.formed = (flags & 1) != 0;
     hello.asks = (flags & 2) != 0;
     hello.copies = (flags & 4) != 0;
     hello.address = printable(in.bytes(), kPeerAddressMax);
-    const std::uint64_t known = in.varint();
-    if (!in.plausible(known, 10)) return fail(ErrorCode::kMalformed, "malformed handshake");
-    for (std::uint64_t i = 0; i < known; ++i) {
-      KnownMember member;
-      member.id = {in.u64()};
-      member.name = printable(in.bytes());
-      member.address = printable(in.bytes(), kPeerAddressMax);
-      hello.known.push_back(std::move(member));
+    for (std::uint64_t left = in.varint(); left > 0 && in.plausible(left, 10); --left) {
+      hello.known.push_back(
+          {{in.u64()}, printable(in.bytes()), printable(in.bytes(), kPeerAddressMax)});
     }
   }
   if (in.ok() && !in.done()) {  // a build before witnesses ends here

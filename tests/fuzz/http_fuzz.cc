@@ -38,7 +38,8 @@ const char* const kTargets[] = {"POST /api/v1/kv",          "POST /v3/kv/range",
 void decode(ByteView json) {
   const bool request = net::decode_api_request(json).has_value();
   const bool lab = net::decode_api_lab(json).has_value();
-  const bool range = net::decode_etcd_json(net::GrpcMethod::kRange, json).has_value();
+  const bool range =
+      net::decode_etcd_request(net::GrpcMethod::kRange, json, net::Syntax::kJson).has_value();
   bodies.saw(request || lab || range);
   (void)net::decode_api_reply(json);
 }

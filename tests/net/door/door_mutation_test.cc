@@ -169,7 +169,8 @@ TEST_CASE("door: mutated JSON is decoded or refused, on both sides of the API") 
     const std::string json = mutated(requests[rng.below(std::size(requests))], rng);
     bool any = decode_api_request(json).has_value();
     any |= decode_api_lab(json).has_value();
-    if (run % 4 == 0) any |= decode_etcd_json(GrpcMethod::kRange, json).has_value();
+    if (run % 4 == 0)
+      any |= decode_etcd_request(GrpcMethod::kRange, json, Syntax::kJson).has_value();
     ++(any ? decoded : refused);
     if (run % 4 == 1) {
       (void)decode_api_reply(mutated(replies[rng.below(replies.size())], rng));
