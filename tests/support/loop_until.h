@@ -3,28 +3,34 @@
 #pragma once
 
 #include <functional>
+#include <utility>
 
 #include "net/io/uv_loop.h"
 #include "net/io/uv_timer.h"
 
 namespace capstan::test {
 
+// Calls a function at the end of every turn of the loop.
+class AfterEachTurn final : net::TurnUser {
+ public:
+  AfterEachTurn(net::Loop& loop, std::function<void()> call) : loop_(loop), call_(std::move(call)) {
+    loop.add_turn_user(*this);
+  }
+  ~AfterEachTurn() override { loop_.remove_turn_user(*this); }
+
+ private:
+  void begin_turn(Now) override {}
+  void end_turn() override { call_(); }
+  net::Loop& loop_;
+  std::function<void()> call_;
+};
+
 // True: the condition held. False: it did not within `limit`, which only a broken test reaches.
 inline bool run_until(net::Loop& loop, const std::function<bool()>& holds,
                       Micros limit = 20 * kSecond) {
-  struct Watcher : net::TurnUser {
-    Watcher(net::Loop& l, const std::function<bool()>& h) : loop(l), holds(h) {
-      loop.add_turn_user(*this);
-    }
-    ~Watcher() override { loop.remove_turn_user(*this); }
-    void begin_turn(Now) override {}
-    void end_turn() override {
-      if (holds()) loop.stop();
-    }
-    net::Loop& loop;
-    const std::function<bool()>& holds;
-  };
-  Watcher watcher(loop, holds);
+  const AfterEachTurn watcher(loop, [&] {
+    if (holds()) loop.stop();
+  });
   net::Timer deadline(loop);
   bool late = false;
   deadline.start(limit, [&] {

@@ -106,8 +106,7 @@ TEST_CASE("door, tls: HttpClient says what is wrong, and that nothing was looked
   const auto refused = at.fetch(at.call_of("/health", loaded(at.distrusting_client())));
   REQUIRE(!refused);
   CHECK(refused.error().code == ErrorCode::kMismatch);
-  CHECK(refused.error().context.find("its certificate is not signed by --cacert=") !=
-        std::string::npos);
+  CHECK(refused.error().context.contains("its certificate is not signed by --cacert="));
 }
 
 }  // namespace capstan::net

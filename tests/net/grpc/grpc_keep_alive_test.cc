@@ -37,14 +37,7 @@ std::string reply_of(std::uint64_t id, std::uint64_t ttl) {
 }
 
 std::vector<std::string> replies_in(const std::vector<H2Frame>& frames) {
-  std::string bytes = data_of(frames, 1);
-  std::vector<std::string> out;
-  while (bytes.size() >= 5) {
-    const auto size = static_cast<unsigned char>(bytes[4]);
-    out.push_back(bytes.substr(5, size));
-    bytes.erase(0, 5 + size);
-  }
-  return out;
+  return messages_of(frames, 1);
 }
 
 }  // namespace

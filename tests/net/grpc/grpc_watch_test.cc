@@ -151,25 +151,13 @@ TEST_CASE("grpc watch: one that asked for fragments gets a large message in part
     WatchMessage large = event("k", std::string(900'000, 'x'));
     for (int i = 0; i < 5; ++i) large.events.push_back(large.events[0]);
     large.may_split = may_split;
-    const std::string payload = payload_of(watching.tell(large));
-    std::vector<std::uint32_t> sizes;
-    for (std::size_t at = 0; at < payload.size(); at += 5 + sizes.back()) {
-      std::uint32_t size = 0;
-      for (std::size_t i = 1; i < 5; ++i) {
-        size = size << 8 | static_cast<std::uint8_t>(payload[at + i]);
-      }
-      sizes.push_back(size);
-    }
-    if (!may_split) {
-      CHECK(sizes.size() == 1);
-      continue;
-    }
-    CHECK(sizes.size() == 3);
-    for (const std::uint32_t size : sizes) CHECK(size <= kGrpcMessageBytesMax);
+    const std::vector<std::string> parts = messages_of(watching.tell(large), 1);
+    REQUIRE(parts.size() == (may_split ? 3 : 1));
+    if (!may_split) continue;
+    for (const std::string& part : parts) CHECK(part.size() <= kGrpcMessageBytesMax);
     // fragment: true on all but the last
-    CHECK(payload.substr(5, 40).find(pb_number(7, 1)) != std::string::npos);
-    CHECK(payload.substr(payload.size() - sizes.back(), 40).find(pb_number(7, 1)) ==
-          std::string::npos);
+    CHECK(parts.front().substr(0, 40).contains(pb_number(7, 1)));
+    CHECK(!parts.back().substr(0, 40).contains(pb_number(7, 1)));
   }
 }
 

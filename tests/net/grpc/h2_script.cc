@@ -22,16 +22,16 @@ std::string hpack_string(std::string_view text) {
   return out.append(text);
 }
 
-}  // namespace
-
-std::uint32_t H2Frame::number(std::size_t at) const {
-  CAPSTAN_ASSERT(at + 4 <= payload.size());
+std::uint32_t big_endian(std::string_view bytes, std::size_t at, std::size_t size) {
+  CAPSTAN_ASSERT(at + size <= bytes.size());
   std::uint32_t value = 0;
-  for (std::size_t i = 0; i < 4; ++i) {
-    value = (value << 8) | static_cast<std::uint8_t>(payload[at + i]);
-  }
+  for (const char c : bytes.substr(at, size)) value = value << 8 | static_cast<std::uint8_t>(c);
   return value;
 }
+
+}  // namespace
+
+std::uint32_t H2Frame::number(std::size_t at) const { return big_endian(payload, at, 4); }
 
 std::string h2_number(std::uint32_t value) {
   std::string out;
@@ -118,15 +118,11 @@ std::vector<H2Frame> H2Script::hear() {
   const std::string out = drain();
   std::vector<H2Frame> frames;
   for (std::size_t at = 0; at < out.size();) {
-    CAPSTAN_ASSERT(at + 9 <= out.size());
-    const auto byte = [&](std::size_t i) {
-      return static_cast<std::uint32_t>(static_cast<std::uint8_t>(out[at + i]));
-    };
-    const std::size_t size = (byte(0) << 16) | (byte(1) << 8) | byte(2);
+    const std::size_t size = big_endian(out, at, 3);
     H2Frame frame;
-    frame.type = static_cast<std::uint8_t>(byte(3));
-    frame.flags = static_cast<std::uint8_t>(byte(4));
-    frame.stream = (byte(5) << 24) | (byte(6) << 16) | (byte(7) << 8) | byte(8);
+    frame.type = static_cast<std::uint8_t>(big_endian(out, at + 3, 1));
+    frame.flags = static_cast<std::uint8_t>(big_endian(out, at + 4, 1));
+    frame.stream = big_endian(out, at + 5, 4);
     CAPSTAN_ASSERT(at + 9 + size <= out.size());
     frame.payload = out.substr(at + 9, size);
     at += 9 + size;
@@ -172,6 +168,15 @@ std::string data_of(const std::vector<H2Frame>& frames, std::uint32_t stream) {
   std::string out;
   for (const H2Frame& frame : of_stream(frames, stream)) {
     if (frame.type == kData) out += frame.payload;
+  }
+  return out;
+}
+
+std::vector<std::string> messages_of(const std::vector<H2Frame>& frames, std::uint32_t stream) {
+  const std::string data = data_of(frames, stream);
+  std::vector<std::string> out;
+  for (std::size_t at = 0; at < data.size(); at += 5 + out.back().size()) {
+    out.push_back(data.substr(at + 5, big_endian(data, at + 1, 4)));
   }
   return out;
 }

@@ -87,6 +87,8 @@ const H2Frame* first_of(const std::vector<H2Frame>& frames, std::uint8_t type);
 const H2Frame* first_of(std::vector<H2Frame>&&, std::uint8_t) = delete;
 // The payloads of the stream's DATA frames, joined.
 std::string data_of(const std::vector<H2Frame>& frames, std::uint32_t stream);
+// The gRPC messages in those payloads, without their prefixes.
+std::vector<std::string> messages_of(const std::vector<H2Frame>& frames, std::uint32_t stream);
 // The first header or trailer of the stream with this name; "" if there is none.
 std::string header_of(const std::vector<H2Frame>& frames, std::uint32_t stream,
                       const std::string& name);

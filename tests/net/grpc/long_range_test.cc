@@ -50,6 +50,21 @@ std::string all_of(HttpScript& script, const std::string& target, const std::str
   return out;
 }
 
+// Checks that a range gives the same body in one piece and in slices of each size. Returns it.
+std::string body_in_slices(const std::string& target, const std::string& body) {
+  HttpScript script;
+  fill(script.handler);
+  std::string plain = body_in(script.post(target, body));
+  for (const std::size_t slice : {1u, 4u, 1000u}) {
+    script.handler.range_slice = slice;
+    bool whole = false;
+    CHECK(unchunked(all_of(script, target, body), whole) == plain);
+    CHECK(whole);
+  }
+  CHECK(script.context.counts.waiting_out_bytes == 0);
+  return plain;
+}
+
 }  // namespace
 
 TEST_CASE("long range: over gRPC it is the one message that it would be in one piece") {
@@ -104,19 +119,7 @@ TEST_CASE("long range: over HTTP it is the body that it would be in one piece") 
       {"/api/v1/kv", R"({"op":"get","key":"k","end":"l"})"},
       {"/api/v1/kv", R"({"op":"get","key":"k","end":"l","limit":7})"},
   };
-  for (const auto& [target, body] : asked) {
-    HttpScript script;
-    fill(script.handler);
-    const std::string plain = body_in(script.post(target, body));
-    CHECK(plain.size() > 1000);
-    for (const std::size_t slice : {1u, 4u, 1000u}) {
-      script.handler.range_slice = slice;
-      bool whole = false;
-      CHECK(unchunked(all_of(script, target, body), whole) == plain);
-      CHECK(whole);
-    }
-    CHECK(script.context.counts.waiting_out_bytes == 0);
-  }
+  for (const auto& [target, body] : asked) CHECK(body_in_slices(target, body).size() > 1000);
 }
 
 TEST_CASE("long range: what is refused on its way breaks the connection, over HTTP") {
@@ -139,15 +142,7 @@ TEST_CASE("long range: one of nothing, for a count or a revision long ago, is wh
       {"/api/v1/kv", R"({"op":"get","key":"k","end":"l","count_only":true})"},
       {"/api/v1/kv", R"({"op":"get","key":"x","end":"y"})"},
   };
-  for (const auto& [target, body] : asked) {
-    HttpScript script;
-    fill(script.handler);
-    const std::string plain = body_in(script.post(target, body));
-    script.handler.range_slice = 1;
-    bool whole = false;
-    CHECK(unchunked(all_of(script, target, body), whole) == plain);
-    CHECK(whole);
-  }
+  for (const auto& [target, body] : asked) body_in_slices(target, body);
 }
 
 }  // namespace capstan::net

@@ -87,10 +87,8 @@ TEST_CASE("http: etcd's gateway, request and reply to the letter") {
                                 R"("success":[{"request_put":{"key":"Zm9v","value":"MQ=="}}]})"));
   CHECK(txn.ends_with(
       R"("succeeded":true,"responses":[{"response_put":{"header":{"revision":"4"}}}]})"));
-  CHECK(body_in(script.post("/v3/maintenance/status", "")).find(R"("version":"3.4.23")") !=
-        std::string::npos);
-  CHECK(body_in(script.post("/v3/cluster/member/list", "{}")).find(R"("name":"n2")") !=
-        std::string::npos);
+  CHECK(body_in(script.post("/v3/maintenance/status", "")).contains(R"("version":"3.4.23")"));
+  CHECK(body_in(script.post("/v3/cluster/member/list", "{}")).contains(R"("name":"n2")"));
 }
 
 TEST_CASE("http: the gateway's errors carry etcd's text, gRPC's code and HTTP's") {
@@ -105,8 +103,7 @@ TEST_CASE("http: the gateway's errors carry etcd's text, gRPC's code and HTTP's"
   script.handler.forced = refused(Reason::kNoQuorum, "n1 is alone.");
   const std::string alone = script.post("/v3/kv/put", R"({"key":"Zm9v"})");
   CHECK(status_in(alone) == 503);
-  CHECK(alone.find("Capstan-Outcome: failed\r\nCapstan-Reason: no_quorum\r\n") !=
-        std::string::npos);
+  CHECK(alone.contains("Capstan-Outcome: failed\r\nCapstan-Reason: no_quorum\r\n"));
   script.handler.forced = refused(Reason::kNotInAp, "Compares are lies in AP mode.");
   CHECK(status_in(script.post("/v3/kv/txn", "{}")) == 412);
 }
@@ -302,10 +299,8 @@ TEST_CASE("http: a watch that cannot be is refused, one of a node that stops end
   CHECK(status_in(script.post("/v3/watch", kWatch)) == 200);
   script.session->shut();
   const std::string last = script.hear();
-  CHECK(
-      last.find(
-          R"({"error":{"grpc_code":14,"http_code":503,"message":"etcdserver: server stopped"}})") !=
-      std::string::npos);
+  CHECK(last.contains(
+      R"({"error":{"grpc_code":14,"http_code":503,"message":"etcdserver: server stopped"}})"));
   CHECK(last.ends_with("\r\n0\r\n\r\n"));
   CHECK(script.session->finished());
 }
@@ -388,8 +383,7 @@ TEST_CASE(
   script.options.mode = Mode::kAp;
   const std::string refused = script.post("/v3/lock/lock", kLock);
   CHECK(status_in(refused) == 412);
-  CHECK(body_in(refused).find("both sides of a partition could acquire the same lock") !=
-        std::string::npos);
+  CHECK(body_in(refused).contains("both sides of a partition could acquire the same lock"));
   CHECK(status_in(script.post("/v3/election/observe", "{}")) == 412);
   CHECK(script.handler.keys() == 0);
 }

@@ -400,8 +400,8 @@ TEST_CASE("api: questions are asked with GET, and their numbers come in the quer
           .ends_with(
               R"("type":"books","survived":["n1:3:2"],"expired":["n1:3:3"],"superseded":["n1:3:1"],)"
               R"("lost":["n2:1:4"],"merged":["n3:1:5"]})"));
-  CHECK(body_in(script.get("/api/v1/members")).find(R"("client_urls":["http://127.0.0.1:2381"])") !=
-        std::string::npos);
+  CHECK(body_in(script.get("/api/v1/members"))
+            .contains(R"("client_urls":["http://127.0.0.1:2381"])"));
   script.get("/api/v1/conflicts?after=17&limit=5");
   const auto& asked = std::get<ConflictsRequest>(script.handler.requests.back().body);
   CHECK(asked.after == 17);

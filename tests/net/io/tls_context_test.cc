@@ -41,6 +41,13 @@ bool shake_hands(TlsSession& one, TlsSession& two) {
   return one.stage() == TlsSession::Stage::kOpen && two.stage() == TlsSession::Stage::kOpen;
 }
 
+// Returns "met" if a client that dials `host` completes a handshake, or else the client's error.
+std::string meet(std::shared_ptr<TlsContext> dials, std::shared_ptr<TlsContext> port,
+                 const std::string& host = "localhost") {
+  const auto client = TlsSession::connect(std::move(dials), host);
+  return shake_hands(*client, *TlsSession::accept(std::move(port))) ? "met" : client->why();
+}
+
 }  // namespace
 
 TEST_CASE("tls files: what does not fit is said with its flag, the cause and the way out") {
@@ -94,8 +101,7 @@ TEST_CASE("tls files: what does not fit is said with its flag, the cause and the
   }
   SUBCASE("an encrypted key") {
     files.authority.issue(cert, key, {.key_password = "secret"});
-    CHECK(refusal(files.server()).find("is encrypted, which is not supported") !=
-          std::string::npos);
+    CHECK(refusal(files.server()).contains("is encrypted, which is not supported"));
   }
 }
 
@@ -109,17 +115,15 @@ TEST_CASE("tls files: replaced ones are used by new connections, the old ones go
   const auto knows_old = loaded(trusting);
   trusting.authority.path = files.path("other-ca.pem");
   const auto knows_new = loaded(trusting);
-  const auto meets = [&](const std::shared_ptr<TlsContext>& client) {
-    return shake_hands(*TlsSession::connect(client, "localhost"), *TlsSession::accept(server));
-  };
+
   const auto old_client = TlsSession::connect(knows_old, "localhost");
   const auto old_server = TlsSession::accept(server);
   REQUIRE(shake_hands(*old_client, *old_server));
-  CHECK(!meets(knows_new));
+  CHECK(meet(knows_new, server) != "met");
 
   other.issue(files.path("server.pem"), files.path("server.key"));
-  CHECK(meets(knows_new));
-  CHECK(!meets(knows_old));
+  CHECK(meet(knows_new, server) == "met");
+  CHECK(meet(knows_old, server) != "met");
   REQUIRE(old_client->write("still here"));
   const std::string wire = old_client->take_wire();
   old_server->feed(wire);
@@ -133,9 +137,7 @@ TEST_CASE("tls files: broken new ones leave the old ones in use, and are said on
   const Files files;
   const auto server = loaded(files.server());
   const auto client = loaded(files.client());
-  const auto meets = [&] {
-    return shake_hands(*TlsSession::connect(client, "localhost"), *TlsSession::accept(server));
-  };
+  const auto meets = [&] { return meet(client, server) == "met"; };
   std::vector<std::string> said;
   set_trace_sink([&](std::string_view line) { said.emplace_back(line); });
   REQUIRE(meets());
@@ -178,22 +180,20 @@ TEST_CASE("tls: a port takes the first of its protocols that is offered, and no 
 
 TEST_CASE("tls: who is dialled must have a certificate for the name or address it was dialled by") {
   const Files files;
-  const auto meet = [&](const std::string& host, std::vector<std::string> names) {
+  const auto dial = [&](const std::string& host, std::vector<std::string> names) {
     files.authority.issue(files.path("server.pem"), files.path("server.key"),
                           {.common_name = host, .names = std::move(names)});
-    const auto client = TlsSession::connect(loaded(files.client()), host);
-    const auto server = TlsSession::accept(loaded(files.server()));
-    return shake_hands(*client, *server) ? "met" : client->why();
+    return meet(loaded(files.client()), loaded(files.server()), host);
   };
-  CHECK(meet("localhost", {"localhost"}) == "met");
-  CHECK(meet("n1.example", {"n2.example", "n1.example"}) == "met");
-  CHECK(meet("127.0.0.1", {"127.0.0.1"}) == "met");
-  CHECK(meet("127.0.0.1", {"localhost", "10.0.0.7"}) ==
+  CHECK(dial("localhost", {"localhost"}) == "met");
+  CHECK(dial("n1.example", {"n2.example", "n1.example"}) == "met");
+  CHECK(dial("127.0.0.1", {"127.0.0.1"}) == "met");
+  CHECK(dial("127.0.0.1", {"localhost", "10.0.0.7"}) ==
         "its certificate is not valid for 127.0.0.1; it covers localhost, 10.0.0.7");
-  CHECK(meet("n1.example", {"n2.example"}) ==
+  CHECK(dial("n1.example", {"n2.example"}) ==
         "its certificate is not valid for n1.example; it covers n2.example");
   // as Go: the common name alone does not count
-  CHECK(meet("n1.example", {}) ==
+  CHECK(dial("n1.example", {}) ==
         "its certificate is not valid for n1.example; it covers no host name");
 }
 
@@ -201,20 +201,16 @@ TEST_CASE("tls: a certificate nobody vouches for is refused, unless nobody is to
   const Files files;
   test::Authority other("another authority");
   other.issue(files.path("server.pem"), files.path("server.key"));
-  const auto meet = [&](TlsOptions options) {
-    const auto client = TlsSession::connect(loaded(std::move(options)), "localhost");
-    const auto server = TlsSession::accept(loaded(files.server()));
-    return shake_hands(*client, *server) ? "met" : client->why();
-  };
-  CHECK(meet(files.client()) ==
+  const auto server = loaded(files.server());
+  CHECK(meet(loaded(files.client()), server) ==
         "its certificate is not signed by --cacert=" + files.path("ca.pem"));
   TlsOptions system = files.client();
   system.authority.path.clear();
-  CHECK(meet(system) ==
+  CHECK(meet(loaded(system), server) ==
         "its certificate is not signed by a system CA; specify its CA with --cacert=FILE");
   TlsOptions any = files.client();
   any.verify = false;
-  CHECK(meet(any) == "met");
+  CHECK(meet(loaded(any), server) == "met");
 }
 
 }  // namespace capstan::net

@@ -11,6 +11,7 @@
 
 #include "net/io/uv_timer.h"
 #include "tests/net/io/stream_pair.h"
+#include "tests/support/loop_until.h"
 
 namespace capstan::net {
 namespace {
@@ -62,25 +63,18 @@ TEST_CASE("loop: now() stands still within a turn and is the one begin_turn() wa
 
 TEST_CASE("loop: what an end of turn defers runs in the next turn, at once") {
   Loop loop;
-  struct Once : TurnUser {
-    explicit Once(Loop& l) : loop(l) { loop.add_turn_user(*this); }
-    ~Once() override { loop.remove_turn_user(*this); }
-    void begin_turn(Now) override { ++turns; }
-    void end_turn() override {
-      if (turns == 1) {
-        loop.defer([this] {
-          ran_in_turn = turns;
-          loop.stop();
-        });
-      }
-    }
-    Loop& loop;
-    int turns = 0;
-    int ran_in_turn = 0;
-  } once(loop);
+  std::string seen;
+  Recorder recorder(loop, seen);
+  const test::AfterEachTurn once(loop, [&] {
+    if (seen != "[]") return;
+    loop.defer([&] {
+      seen += 'd';
+      loop.stop();
+    });
+  });
   loop.post([] {});
   loop.run();
-  CHECK(once.ran_in_turn == 2);
+  CHECK(seen == "[][d]");
 }
 
 TEST_CASE("loop: posts from other threads all arrive, in each thread's order") {

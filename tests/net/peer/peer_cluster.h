@@ -102,6 +102,10 @@ struct Cluster {
   bool connected(std::size_t a, std::size_t b) {
     return links(a).state(MemberId{b}).connected && links(b).state(MemberId{a}).connected;
   }
+  // The frames of one kind that node `i` has exchanged with all peers.
+  KindCounts frames(std::size_t i, FrameKind kind) {
+    return links(i).counts().kinds[static_cast<std::size_t>(kind)];
+  }
   bool all_connected() {
     for (std::size_t a = 1; a <= ends.size(); ++a) {
       for (std::size_t b = a + 1; b <= ends.size(); ++b) {

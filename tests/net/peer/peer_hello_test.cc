@@ -97,10 +97,8 @@ TEST_CASE("hello: what does not fit is one sentence with both nodes, both facts 
           h.witness = "n2";
           h.formed = true;
         }) == "fits");
-  CHECK(said([](Hello& h) { h.token_hash = 9; }).find("different cluster tokens") !=
-        std::string::npos);
-  CHECK(said([](Hello& h) { h.cluster = ClusterId{6}; }).find("is not in the same cluster") !=
-        std::string::npos);
+  CHECK(said([](Hello& h) { h.token_hash = 9; }).contains("different cluster tokens"));
+  CHECK(said([](Hello& h) { h.cluster = ClusterId{6}; }).contains("is not in the same cluster"));
   CHECK(said([](Hello& h) { h.to = MemberId{3}; }) ==
         "n2 expected a different member at the address of n1: check --join");
   CHECK(said([](Hello& h) { h.self = MemberId{1}; }) ==

@@ -76,10 +76,7 @@ TEST_CASE("peers: a mismatch is said once in 5 s though every attempt meets it")
   two.mode = Mode::kAp;
   c.start(1);
   c.start(2, two);
-  const auto hellos = [&] {
-    return c.links(2).counts().kinds[static_cast<std::size_t>(FrameKind::kHello)].frames_in;
-  };
-  REQUIRE(c.until([&] { return hellos() >= 3; }));
+  REQUIRE(c.until([&] { return c.frames(2, FrameKind::kHello).frames_in >= 3; }));
   CHECK(c[1].mismatches.size() == 1);
   CHECK(c[2].mismatches.size() == 1);
 }
@@ -133,8 +130,7 @@ TEST_CASE("peers: something else at a member's address is said") {
   REQUIRE(web);
   c.start(1);
   REQUIRE(c.until([&] { return !c[1].mismatches.empty(); }));
-  CHECK(c[1].mismatches[0].find("did not respond with the Capstan peer protocol") !=
-        std::string::npos);
+  CHECK(c[1].mismatches[0].contains("did not respond with the Capstan peer protocol"));
 }
 
 TEST_CASE("peers: one with TLS and one without never meet, and both say what to do") {

@@ -82,15 +82,12 @@ TEST_CASE("peers: where AP nodes only say that all is as it was, links are not p
   Cluster c(2);
   c.start_all([](PeerOptions& with) { with.mode = Mode::kAp; });
   const auto pings_while = [&](const std::function<void()>& speak) {
-    const auto pings = [&] {
-      return c.links(1).counts().kinds[static_cast<std::size_t>(FrameKind::kPing)].frames_out;
-    };
-    const std::uint64_t before = pings();
+    const std::uint64_t before = c.frames(1, FrameKind::kPing).frames_out;
     for (int i = 0; i < 10; ++i) {
       speak();
       capstan::test::run_for(c.loop, 10 * kHeartbeat);
     }
-    return pings() - before;
+    return c.frames(1, FrameKind::kPing).frames_out - before;
   };
   const auto both_speak = [&] {
     c.links(1).send(MemberId{2}, FrameKind::kAp, "still");
@@ -189,45 +186,36 @@ TEST_CASE("peers: a restarted peer that may not dial knocks, and is dialled at o
   CHECK(c.until([&] { return c.connected(1, 2); }));
 }
 
-// Holds the loop up for 3 E at the end of a turn in which nothing is on its way, so that the next
-// turn begins with nothing to read and timers long due.
-struct Staller : TurnUser {
-  explicit Staller(Cluster& c) : cluster(c) { c.loop.add_turn_user(*this); }
-  ~Staller() override { cluster.loop.remove_turn_user(*this); }
-  void begin_turn(Now) override {}
-  void end_turn() override {
-    if (stalled || !nothing_under_way()) return;
-    stalled = true;
-    const Micros until = Loop::clock().monotonic + 3 * kSilence;
-    while (Loop::clock().monotonic < until) {
+bool nothing_under_way(Cluster& c) {
+  std::uint64_t in[2] = {0, 0}, out[2] = {0, 0};
+  for (std::size_t i = 0; i < 2; ++i) {
+    for (const KindCounts& kind : c.links(i + 1).counts().kinds) {
+      in[i] += kind.frames_in;
+      out[i] += kind.frames_out;
     }
   }
-  bool nothing_under_way() {
-    std::uint64_t in[2] = {0, 0}, out[2] = {0, 0};
-    for (std::size_t i = 0; i < 2; ++i) {
-      for (const KindCounts& kind : cluster.links(i + 1).counts().kinds) {
-        in[i] += kind.frames_in;
-        out[i] += kind.frames_out;
-      }
-    }
-    return in[0] == out[1] && in[1] == out[0];
-  }
-  Cluster& cluster;
-  bool stalled = false;
-};
+  return in[0] == out[1] && in[1] == out[0];
+}
 
 TEST_CASE("peers: a node that slept does not take its own silence for that of its peers") {
   Cluster c(2);
   c.start_all();
-  Staller staller(c);
+  // Holds the loop up for 3 E at the end of a turn in which nothing is on its way, so that the next
+  // turn begins with nothing to read and timers long due.
+  bool stalled = false;
+  const test::AfterEachTurn staller(c.loop, [&] {
+    if (stalled || !nothing_under_way(c)) return;
+    stalled = true;
+    const Micros until = Loop::clock().monotonic + 3 * kSilence;
+    while (Loop::clock().monotonic < until) {
+    }
+  });
   Timer wake(c.loop);
   wake.every(3 * kMillisecond, [] {});  // turns in which nobody pings
-  REQUIRE(c.until([&] { return staller.stalled; }));
-  const auto pings = [&] {
-    return c.links(1).counts().kinds[static_cast<std::size_t>(FrameKind::kPing)].frames_in;
-  };
-  const std::uint64_t before = pings();
-  REQUIRE(c.until([&] { return pings() >= before + 5; }));
+  REQUIRE(c.until([&] { return stalled; }));
+
+  const std::uint64_t before = c.frames(1, FrameKind::kPing).frames_in;
+  REQUIRE(c.until([&] { return c.frames(1, FrameKind::kPing).frames_in >= before + 5; }));
   CHECK(c[1].story == "+2");
   CHECK(c[2].story == "+1");
 }

@@ -23,6 +23,12 @@ struct Contest {
   std::unique_ptr<ServiceCall> open(ServiceRequest request) {
     return open_service({handler}, std::move(request), [this] { ++notes; });
   }
+  // Opens a call and checks that it has no reply yet.
+  std::unique_ptr<ServiceCall> waiting(ServiceRequest request) {
+    auto call = open(std::move(request));
+    CHECK(!call->next());
+    return call;
+  }
   ServiceReply ok(ServiceCall& call) {
     std::optional<ServiceMessage> message = call.next();
     REQUIRE(message);
@@ -45,21 +51,23 @@ struct Contest {
     tell(key, "", true);
   }
   void tell(const std::string& key, const std::string& value, bool deleted) {
-    WatchMessage message;
+    WatchMessage& message = watches.say.emplace_back();
     message.header.revision = {handler.revision()};
-    WatchEvent event;
+    WatchEvent& event = message.events.emplace_back();
     event.deleted = deleted;
     event.kv.key = key;
     event.kv.value = value;
     event.kv.mod_revision = {handler.revision()};
-    message.events.push_back(std::move(event));
-    watches.say.push_back(std::move(message));
     watches.ready();
   }
+  // Cancels the watch, as a compaction does.
+  void fall_behind() {
+    WatchMessage& message = watches.say.emplace_back();
+    message.canceled = true;
+    message.compacted = {9};
+  }
   bool has(const std::string& key) {
-    RangeRequest get;
-    get.range = {key, ""};
-    return !std::get<RangeResult>(handler.ask(get).body).kvs.empty();
+    return !std::get<RangeResult>(handler.ask(RangeRequest{{key, ""}}).body).kvs.empty();
   }
   template <class Body>
   std::vector<Body> asked() const {
@@ -94,15 +102,13 @@ TEST_CASE("lock: the first has it with one request; the key is the name and the 
 TEST_CASE("lock: each waits for the one just ahead of it alone, and has the lock when it is gone") {
   Contest contest;
   contest.ok(lock_of(1));
-  const auto second = contest.open(lock_of(2));
-  CHECK(!second->next());
+  const auto second = contest.waiting(lock_of(2));
   REQUIRE(contest.watches.created.size() == 2);
   CHECK(contest.watches.created[0].range.key == "l/1");
   CHECK(contest.watches.created[1].range.key == "l/2");
   CHECK(contest.watches.created[0].start_revision ==
         static_cast<std::int64_t>(contest.handler.revision()) + 1);
-  const auto third = contest.open(lock_of(3));
-  CHECK(!third->next());
+  const auto third = contest.waiting(lock_of(3));
   CHECK(contest.watches.created[2].range.key == "l/2");
   CHECK(contest.watches.open == 2);
 
@@ -123,10 +129,8 @@ TEST_CASE("lock: each waits for the one just ahead of it alone, and has the lock
 TEST_CASE("lock: one whose predecessor gives up waits for the next one ahead") {
   Contest contest;
   contest.ok(lock_of(1));
-  auto second = contest.open(lock_of(2));
-  CHECK(!second->next());
-  const auto third = contest.open(lock_of(3));
-  CHECK(!third->next());
+  auto second = contest.waiting(lock_of(2));
+  const auto third = contest.waiting(lock_of(3));
   second.reset();
   CHECK(!contest.has("l/2"));
   contest.tell("l/2", "", true);
@@ -140,16 +144,14 @@ TEST_CASE("lock: one whose predecessor gives up waits for the next one ahead") {
 TEST_CASE("lock: a client that goes while it waits takes its own key along, and no other") {
   Contest contest;
   contest.ok(lock_of(1));
-  auto waiting = contest.open(lock_of(2));
-  CHECK(!waiting->next());
+  auto waiting = contest.waiting(lock_of(2));
   CHECK(contest.has("l/2"));
   waiting.reset();
   CHECK(!contest.has("l/2"));
   CHECK(contest.has("l/1"));
   CHECK(contest.watches.open == 0);
   // A key of that name that somebody made later is not its own.
-  waiting = contest.open(lock_of(2));
-  CHECK(!waiting->next());
+  waiting = contest.waiting(lock_of(2));
   contest.erase("l/2");
   contest.put("l/2");
   waiting.reset();
@@ -177,8 +179,7 @@ TEST_CASE("lock: a client that goes before its put is answered leaves no key") {
 TEST_CASE("lock: a claim whose key is gone is told at once, and is granted nothing") {
   Contest contest;
   contest.ok(lock_of(1));
-  const auto waiting = contest.open(lock_of(2));
-  CHECK(!waiting->next());
+  const auto waiting = contest.waiting(lock_of(2));
   contest.erase("l/2");
   const std::uint64_t asked = contest.handler.handled;
   const CallEnd lost = contest.refusal(*waiting);
@@ -186,8 +187,7 @@ TEST_CASE("lock: a claim whose key is gone is told at once, and is granted nothi
   CHECK(lost.text == "mutex: session is expired");
   CHECK(lost.code == GrpcCode::kUnknown);
   CHECK(lost.reason == Reason::kLeaseNotFound);
-  const auto candidate = contest.open(campaign_of(3, "v"));
-  CHECK(!candidate->next());
+  const auto candidate = contest.waiting(campaign_of(3, "v"));
   contest.erase("l/3");
   contest.put("l/3");
   CHECK(contest.refusal(*candidate).text == "election: not leader");
@@ -202,8 +202,7 @@ TEST_CASE("lock: without a lease the node grants one, and takes it back from a c
   contest.handler.ask(DeleteRangeRequest{.range = {"l/77", ""}});
 
   contest.ok(lock_of(1));
-  auto waiting = contest.open(lock_of(0));
-  CHECK(!waiting->next());
+  auto waiting = contest.waiting(lock_of(0));
   CHECK(contest.asked<LeaseRevokeRequest>().empty());
   waiting.reset();
   REQUIRE(contest.asked<LeaseRevokeRequest>().size() == 1);
@@ -219,20 +218,14 @@ TEST_CASE("lock: without a lease the node grants one, and takes it back from a c
 TEST_CASE("lock: a watch that fell behind a compaction is made anew; what ends it ends the call") {
   Contest contest;
   contest.ok(lock_of(1));
-  const auto waiting = contest.open(lock_of(2));
-  CHECK(!waiting->next());
-  WatchMessage behind;
-  behind.canceled = true;
-  behind.compacted = {9};
-  contest.watches.say.push_back(behind);
+  const auto waiting = contest.waiting(lock_of(2));
+  contest.fall_behind();
   CHECK(!waiting->next());
   CHECK(contest.watches.created.size() == 4);
   CHECK(contest.watches.open == 1);
   CHECK(contest.has("l/2"));
   SUBCASE("the stream") {
-    WatchMessage over;
-    over.end = Refusal{Reason::kShuttingDown, "stopping"};
-    contest.watches.say.push_back(over);
+    contest.watches.say.emplace_back().end = Refusal{Reason::kShuttingDown, "stopping"};
     const CallEnd lost = contest.refusal(*waiting);
     CHECK(lost.code == GrpcCode::kUnavailable);
     CHECK(lost.text == "etcdserver: server stopped");
@@ -283,8 +276,7 @@ TEST_CASE("election: who campaigns is told its key, and a value it had put befor
   CHECK(contest.ok(LeaderRequest{"l"}).kv.value == "v2");
   CHECK(contest.ok(LeaderRequest{"l"}).kv.lease == 7);
 
-  const auto next = contest.open(campaign_of(8, "v3"));
-  CHECK(!next->next());
+  const auto next = contest.waiting(campaign_of(8, "v3"));
   CHECK(contest.ok(LeaderRequest{"l"}).kv.value == "v2");
   contest.ok(ResignRequest{won.claim});
   contest.tell("l/7", "", true);
@@ -341,15 +333,10 @@ TEST_CASE("election: an observer is told the leader of now, each word of it, and
   contest.erase("l/7");
   CHECK(contest.ok(*observer).kv.value == "w1");
   CHECK(!observer->next());
-  WatchMessage behind;
-  behind.canceled = true;
-  behind.compacted = {9};
-  contest.watches.say.push_back(behind);
+  contest.fall_behind();
   CHECK(contest.ok(*observer).kv.value == "w1");
-  WatchMessage over;
-  over.end = Refusal{Reason::kNoLeader, "nobody leads"};
   CHECK(!observer->next());
-  contest.watches.say.push_back(over);
+  contest.watches.say.emplace_back().end = Refusal{Reason::kNoLeader, "nobody leads"};
   CHECK(contest.refusal(*observer).code == GrpcCode::kUnavailable);
 }
 
@@ -357,8 +344,7 @@ TEST_CASE("services: a note is given for each answer, and one that comes late ha
   Contest contest;
   contest.handler.defer_answers = true;
   const auto call = contest.open(LeaderRequest{"l"});
-  auto gone = contest.open(ObserveRequest{"l"});
-  CHECK(!call->next());
+  auto gone = contest.waiting(ObserveRequest{"l"});
   CHECK(contest.notes == 0);
   gone.reset();
   contest.handler.answer_waiting();
