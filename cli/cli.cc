@@ -59,7 +59,7 @@ KeyRange prefix_range(const std::string& prefix) {
 }
 
 std::string kv_request_json(RequestBody body) {
-  return net::encode_api_request({.body = std::move(body)});
+  return net::encode_api_request({.body = std::move(body), .request_id = {}, .caller = {}});
 }
 
 std::string nodes_json(const std::string& answers) {
@@ -242,8 +242,10 @@ OrExit<ApiAnswer> Cli::send(ApiCall call, bool is_write) {
 }
 
 OrExit<ApiAnswer> Cli::ask(RequestBody body, Micros timeout) {
-  const Request request{
-      .body = std::move(body), .request_id = flags_.text("request-id"), .timeout = timeout};
+  Request request;
+  request.timeout = timeout;
+  request.body = std::move(body);
+  request.request_id = flags_.text("request-id");
   if (std::optional<std::string> json = encode_if_utf8(request)) {
     return send({{}, "POST", "/api/v1/kv", *std::move(json)}, is_write(request.body));
   }
@@ -282,7 +284,8 @@ std::optional<ApiAnswer> Cli::log_in(const Endpoint& at) {
                 : colon != std::string::npos ? user.substr(colon + 1)
                                              : read_secret("Password for " + user + ": ");
   }
-  const Request request{.body = AuthenticateRequest{user.substr(0, colon), *password_}};
+  Request request;
+  request.body = AuthenticateRequest{user.substr(0, colon), *password_};
   client_->set_token("");
   const std::optional<std::string> json = encode_if_utf8(request);
   if (!json) std::exit(usage(kNotUtf8));

@@ -31,12 +31,10 @@ struct GrpcReply {
   std::string message;   // grpc-message, or what happened to the connection
   std::string detail;    // Capstan's sentence, when it sent one
   std::string write_id;  // "n1:3:17"; empty: none said
-  std::uint64_t member_id = 0, cluster_id = 0;
+  std::uint64_t member_id = 0;
   std::int64_t revision = 0;  // of the header
-  std::uint64_t raft_term = 0;
   std::vector<KeyValue> kvs;  // range; prev_kv of a put
   std::int64_t count = 0;     // range: keys; delete: deleted
-  bool more = false;
   Mode mode = Mode::kCp;  // of the keyspace that answered
 };
 using GrpcCallback = std::move_only_function<void(GrpcReply)>;

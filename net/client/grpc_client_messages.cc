@@ -20,17 +20,9 @@ KeyValue to_kv(mvccpb::KeyValue& m) {
           .lease = m.lease()};
 }
 
-void take(const pb::ResponseHeader& header, GrpcReply& reply) {
-  reply.cluster_id = header.cluster_id();
-  reply.member_id = header.member_id();
-  reply.revision = header.revision();
-  reply.raft_term = header.raft_term();
-}
-
 void take(pb::RangeResponse& m, GrpcReply& reply) {
   reply.kvs.reserve(static_cast<std::size_t>(m.kvs_size()));
   for (mvccpb::KeyValue& kv : *m.mutable_kvs()) reply.kvs.push_back(to_kv(kv));
-  reply.more = m.more();
   reply.count = m.count();
 }
 
@@ -47,7 +39,8 @@ template <class M>
 bool decoded(ByteView protobuf, GrpcReply& reply) {
   Scratch<M> message;
   if (!parse_message(*message, protobuf)) return false;
-  take(message->header(), reply);
+  reply.member_id = message->header().member_id();
+  reply.revision = message->header().revision();
   take(*message, reply);
   return true;
 }

@@ -44,8 +44,6 @@ void fill(pb::DeleteRangeResponse& to, DeleteRangeResult& result) {
   for (KeyValue& kv : result.prevs) fill(*to.add_prev_kvs(), kv);
 }
 
-void fill(pb::CompactionResponse&, CompactResult&) {}  // its header says all
-
 void fill(pb::HashResponse& to, HashResult& result) { to.set_hash(result.hash); }
 
 void fill(pb::HashKVResponse& to, HashResult& result) {
@@ -54,14 +52,7 @@ void fill(pb::HashKVResponse& to, HashResult& result) {
   to.set_compact_revision(compacted > 0 ? compacted : -1);  // etcd's word for never
 }
 
-void fill(pb::LeaseGrantResponse& to, LeaseGrantResult& result) {
-  to.set_id(result.id);
-  to.set_ttl(result.ttl);
-}
-
-void fill(pb::LeaseRevokeResponse&, LeaseRevokeResult&) {}
-
-void fill(pb::LeaseKeepAliveResponse& to, LeaseKeepAliveResult& result) {
+void fill(auto& to, OneOf<LeaseGrantResult, LeaseKeepAliveResult> auto& result) {
   to.set_id(result.id);
   to.set_ttl(result.ttl);
 }
@@ -76,9 +67,6 @@ void fill(pb::LeaseTimeToLiveResponse& to, LeaseTimeToLiveResult& result) {
 void fill(pb::LeaseLeasesResponse& to, LeasesResult& result) {
   for (const std::int64_t id : result.ids) to.add_leases()->set_id(id);
 }
-
-void fill(pb::MoveLeaderResponse&, MoveLeaderResult&) {}
-void fill(pb::DefragmentResponse&, DefragmentResult&) {}
 
 void fill(pb::AlarmResponse& to, AlarmResult& result) {
   for (const MemberAlarm& alarm : result.alarms) {
@@ -203,7 +191,9 @@ auto with_message(const rpc::Rpc<Request, M, Body>&, Reply& reply, const auto& u
   if constexpr (requires { message->mutable_header(); }) {
     fill(*message->mutable_header(), reply.header);
   }
-  if (Body* body = std::get_if<Body>(&reply.body)) fill(*message, *body);
+  if constexpr (!std::is_empty_v<Body>) {  // otherwise the header says all
+    if (Body* body = std::get_if<Body>(&reply.body)) fill(*message, *body);
+  }
   return use(*message);
 }
 

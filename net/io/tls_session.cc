@@ -14,7 +14,6 @@ namespace capstan::net {
 
 struct TlsSession::State {
   std::shared_ptr<TlsContext> context;  // its options are named by `ssl`
-  bool dialled = false;
   std::string host;  // of who is dialled
   SslPtr ssl;
   Stage stage = Stage::kHandshake;
@@ -237,7 +236,6 @@ std::unique_ptr<TlsSession> TlsSession::connect(std::shared_ptr<TlsContext> cont
   const TlsOptions& options = context->options();
   auto state = begin(std::move(context));
   SSL* const ssl = state->ssl.get();
-  state->dialled = true;
   state->host = host;
   SSL_set_connect_state(ssl);
   // As Go reads certificates: names stand in the subject's alternative names only.

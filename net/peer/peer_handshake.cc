@@ -35,9 +35,6 @@ Hello PeerTransport::State::hello_to(MemberId to, bool knock) const {
               .members = {},
               .client_urls = options.client_urls,
               .formed = options.formed,
-              .address = {},
-              .known = {},
-              .witness = {},
               .versions = options.versions,
               .wall = Loop::clock().wall};
   for (const PeerAddress& member : options.members) {
@@ -266,7 +263,7 @@ void PeerTransport::State::adopt(Peer& peer, std::unique_ptr<Link> link) {
   peer.link = std::move(link);
   peer.seen.connected = true;
   peer.seen.node = peer.link->node;
-  peer.seen.connected_since = peer.seen.last_heard = peer.silent_since = now();
+  peer.seen.last_heard = peer.silent_since = now();
   peer.seen.mismatch.clear();
   rejections.connected(peer.address.id);
   ++peer.seen.connects;

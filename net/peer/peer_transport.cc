@@ -326,7 +326,6 @@ void PeerTransport::State::lose(Peer& peer, const std::string& why) {
   peer.held.clear();
   peer.held_bytes = 0;
   peer.seen.connected = false;
-  peer.seen.connected_since = -1;
   peer.seen.round_trip = -1;
   trace(Level::kInfo, "peer_disconnected", peer.address.name + " is disconnected: " + why,
         {{"peer", peer.address.name}});

@@ -118,7 +118,6 @@ struct PeerState {
   bool connected = false;
   NodeId node;                  // last seen; 0: never
   Micros last_heard = -1;       // Now::monotonic of the last frame of any kind; -1: never
-  Micros connected_since = -1;  // -1: not connected
   Micros round_trip = -1;       // smoothed over pings; -1: not measured
   std::string mismatch;         // why there can be no link; empty: none known
   bool other_cluster = false;   // the mismatch is that the two cluster IDs differ

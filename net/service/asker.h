@@ -14,7 +14,8 @@ struct Asker {
   Caller caller = {};
 
   void ask(RequestBody body, Answer answer) const {
-    handler.handle({.body = std::move(body), .caller = caller}, std::move(answer));
+    handler.handle({.body = std::move(body), .request_id = {}, .caller = caller},
+                   std::move(answer));
   }
   std::unique_ptr<WatchStream> watch(WatchOptions options) const {
     options.caller = caller;

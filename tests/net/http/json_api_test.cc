@@ -321,20 +321,15 @@ TEST_CASE("api: every reply survives the way out and in") {
 
 TEST_CASE("api: HTTP's status follows the outcome") {
   HttpScript script;
-  const std::string put = R"({"op":"put","key":"a","value":"1"})";
-  script.handler.forced = refused(Reason::kNoQuorum, "");
-  CHECK(status_in(script.post("/api/v1/kv", put)) == 503);
-  script.handler.forced = refused(Reason::kNotInAp, "");
-  CHECK(status_in(script.post("/api/v1/kv", put)) == 412);
-  Reply unknown;
-  unknown.outcome = Outcome::kUnknown;
-  unknown.reason = Reason::kTimeout;
-  script.handler.forced = unknown;
-  CHECK(status_in(script.post("/api/v1/kv", put)) == 504);
-  Reply local;
-  local.outcome = Outcome::kOkLocal;
-  script.handler.forced = local;
-  CHECK(status_in(script.post("/api/v1/kv", put)) == 200);
+  const auto status_of_put = [&](Outcome outcome, Reason reason) {
+    script.handler.forced = refused(reason, "");
+    script.handler.forced->outcome = outcome;
+    return status_in(script.post("/api/v1/kv", R"({"op":"put","key":"a","value":"1"})"));
+  };
+  CHECK(status_of_put(Outcome::kFailed, Reason::kNoQuorum) == 503);
+  CHECK(status_of_put(Outcome::kFailed, Reason::kNotInAp) == 412);
+  CHECK(status_of_put(Outcome::kUnknown, Reason::kTimeout) == 504);
+  CHECK(status_of_put(Outcome::kOkLocal, Reason::kNone) == 200);
 }
 
 TEST_CASE("api: the lab's commands, and their refusal on a node without --lab") {

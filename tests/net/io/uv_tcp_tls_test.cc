@@ -23,8 +23,7 @@ TEST_CASE("tls stream: what goes over the wire is not what was written") {
 }
 
 TEST_CASE("tls stream: small writes of one turn share a record and are read as one piece") {
-  const Files files;
-  Encrypted pair(files);
+  Encrypted pair;
   std::uint64_t before = 0;
   pair.loop.post([&] {
     before = pair.client->counts().bytes_out;
@@ -60,8 +59,7 @@ TEST_CASE("tls stream: finish() before the handshake is done still delivers, in 
 }
 
 TEST_CASE("tls stream: an end without a word is no end in order, since a tail may be missing") {
-  const Files files;
-  Encrypted pair(files);
+  Encrypted pair;
   pair.client->write("half a");
   REQUIRE(pair.until([&] { return pair.server_end.got == "half a"; }));
   pair.client.reset();

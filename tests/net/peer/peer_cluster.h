@@ -90,15 +90,6 @@ struct Cluster {
     REQUIRE(opened);
     (*this)[i].links = std::move(*opened);
   }
-  // Starts all nodes, each after `change` has edited its options, and waits for all links.
-  void start_all(const std::function<void(PeerOptions&)>& change = [](PeerOptions&) {}) {
-    for (std::size_t i = 1; i <= ends.size(); ++i) {
-      PeerOptions with = options(i);
-      change(with);
-      start(i, std::move(with));
-    }
-    REQUIRE(until([&] { return all_connected(); }));
-  }
   bool connected(std::size_t a, std::size_t b) {
     return links(a).state(MemberId{b}).connected && links(b).state(MemberId{a}).connected;
   }
@@ -123,6 +114,19 @@ struct Cluster {
   Loop loop;
   std::vector<PeerAddress> members;
   std::vector<std::unique_ptr<End>> ends;
+};
+
+// A cluster whose nodes run and have all their links. `change` edits the options of each node.
+struct Connected : Cluster {
+  explicit Connected(std::size_t size, const std::function<void(PeerOptions&)>& change = nullptr)
+      : Cluster(size) {
+    for (std::size_t i = 1; i <= size; ++i) {
+      PeerOptions with = options(i);
+      if (change) change(with);
+      start(i, std::move(with));
+    }
+    REQUIRE(until([&] { return all_connected(); }));
+  }
 };
 
 }  // namespace capstan::net::peer_test

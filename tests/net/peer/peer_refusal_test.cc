@@ -97,8 +97,7 @@ TEST_CASE("peers: a member found at another's address is said") {
 }
 
 TEST_CASE("peers: a second process with a living member's name is refused") {
-  Cluster c(2);
-  c.start_all();
+  Connected c(2);
   PeerOptions twin = c.options(2);
   twin.node = NodeId{999};
   twin.listen = {{"127.0.0.1", 0}};

@@ -25,8 +25,7 @@ namespace {
 
 TEST_CASE("peers, tls: three nodes meet, and frames of every size cross") {
   const tls_test::Files files;
-  Cluster c(3);
-  c.start_all([&](PeerOptions& with) { with.tls = tls_test::loaded(files.peer()); });
+  Connected c(3, [&](PeerOptions& with) { with.tls = tls_test::loaded(files.peer()); });
   const std::size_t sizes[] = {0, 1, 8, 1000, 100'000, 900'000};
   for (const std::size_t size : sizes) {
     c.links(1).send(MemberId{3}, FrameKind::kCp, std::string(size, 'x'));
@@ -40,8 +39,7 @@ TEST_CASE("peers, tls: three nodes meet, and frames of every size cross") {
 }
 
 TEST_CASE("peers: three nodes have one link a pair, and frames arrive in order and aligned") {
-  Cluster c(3);
-  c.start_all();
+  Connected c(3);
   for (int i = 0; i < 50; ++i) {
     CHECK(c.links(1).send(MemberId{2}, FrameKind::kCp, std::string(static_cast<size_t>(i), 'a')));
     CHECK(c.links(2).send(MemberId{1}, FrameKind::kAp, std::to_string(i)));
@@ -67,8 +65,7 @@ TEST_CASE("peers: three nodes have one link a pair, and frames arrive in order a
 }
 
 TEST_CASE("peers: pings measure the round trip and keep an idle link alive beyond E") {
-  Cluster c(2);
-  c.start_all();
+  Connected c(2);
   const Micros until = Loop::clock().monotonic + 3 * kSilence;
   REQUIRE(c.until([&] {
     return Loop::clock().monotonic > until && c.links(1).state(MemberId{2}).round_trip >= 0 &&
@@ -79,8 +76,7 @@ TEST_CASE("peers: pings measure the round trip and keep an idle link alive beyon
 }
 
 TEST_CASE("peers: where AP nodes only say that all is as it was, links are not pinged besides") {
-  Cluster c(2);
-  c.start_all([](PeerOptions& with) { with.mode = Mode::kAp; });
+  Connected c(2, [](PeerOptions& with) { with.mode = Mode::kAp; });
   const auto pings_while = [&](const std::function<void()>& speak) {
     const std::uint64_t before = c.frames(1, FrameKind::kPing).frames_out;
     for (int i = 0; i < 10; ++i) {
@@ -106,8 +102,7 @@ TEST_CASE("peers: where AP nodes only say that all is as it was, links are not p
 }
 
 TEST_CASE("peers: bytes are counted by kind and direction, the same on both ends") {
-  Cluster c(2);
-  c.start_all();
+  Connected c(2);
   c.links(1).send(MemberId{2}, FrameKind::kAp, std::string(100, 'p'));
   c.links(1).send(MemberId{2}, FrameKind::kAp, std::string(8, 'p'));
   REQUIRE(c.until([&] { return c[2].frames.size() == 2; }));
@@ -143,8 +138,7 @@ TEST_CASE("peers: without a link, or with a full queue, send() refuses and count
 }
 
 TEST_CASE("peers: the largest frame passes") {
-  Cluster c(2);
-  c.start_all([](PeerOptions& with) { with.queue_bytes_max = 2 * kFrameBytesMax; });
+  Connected c(2, [](PeerOptions& with) { with.queue_bytes_max = 2 * kFrameBytesMax; });
   CHECK(c.links(2).send(MemberId{1}, FrameKind::kAp,
                         std::string(kFrameBytesMax - kFrameHeaderBytes, 'L')));
   REQUIRE(c.until([&] { return c[1].frames.size() == 1; }));
@@ -157,8 +151,7 @@ TEST_CASE(
     "peers: a peer that goes is noticed at once; one that returns is redialled, disk and all") {
   for (const std::size_t goes : {1u, 2u}) {  // the one that dials, the one that is dialled
     CAPTURE(goes);
-    Cluster c(2);
-    c.start_all();
+    Connected c(2);
     const std::size_t stays = 3 - goes;
     c[goes].links.reset();
     REQUIRE(c.until([&] { return c[stays].story.size() == 4; }));
@@ -198,8 +191,7 @@ bool nothing_under_way(Cluster& c) {
 }
 
 TEST_CASE("peers: a node that slept does not take its own silence for that of its peers") {
-  Cluster c(2);
-  c.start_all();
+  Connected c(2);
   // Holds the loop up for 3 E at the end of a turn in which nothing is on its way, so that the next
   // turn begins with nothing to read and timers long due.
   bool stalled = false;
@@ -307,9 +299,8 @@ TEST_CASE("peers: a corrupt frame costs its connection, is counted, and the next
 
 TEST_CASE(
     "peers: strangers who talk nonsense or say nothing are closed, and cost a bounded crowd") {
-  Cluster c(2);
   // Nobody is closed for taking too long.
-  c.start_all([](PeerOptions& with) { with.election_timeout = 60 * kSecond; });
+  Connected c(2, [](PeerOptions& with) { with.election_timeout = 60 * kSecond; });
   std::vector<std::unique_ptr<stream_test::RawClient>> crowd;
   const auto come = [&](std::string words) {
     crowd.push_back(std::make_unique<stream_test::RawClient>(c.loop, c.members[0].port));
@@ -334,8 +325,7 @@ TEST_CASE(
 
 TEST_CASE(
     "peers: across a cut nothing passes, the link falls silent, and the heal brings it back") {
-  Cluster c(3);
-  c.start_all();
+  Connected c(3);
   c.cut(1, 2, true, true);
   c.cut(2, 1, true, true);
   CHECK(c.links(1).send(MemberId{2}, FrameKind::kCp, "into the void"));  // as a real network would
@@ -365,8 +355,7 @@ TEST_CASE(
 }
 
 TEST_CASE("peers: a one-way cut stops one direction while the link lasts, then the link") {
-  Cluster c(2);
-  c.start_all();
+  Connected c(2);
   c.cut(1, 2, false, true);  // n1 -> n2
   c.cut(2, 1, true, false);
   CHECK(c.links(1).send(MemberId{2}, FrameKind::kCp, "lost"));
@@ -380,8 +369,7 @@ TEST_CASE("peers: a one-way cut stops one direction while the link lasts, then t
 
 TEST_CASE("peers: one end's fault is enough, whether it drops what comes or what goes") {
   for (const bool in : {true, false}) {
-    Cluster c(2);
-    c.start_all();
+    Connected c(2);
     c.cut(1, 2, in, !in);
     (in ? c.links(2) : c.links(1)).send(MemberId{in ? 1u : 2u}, FrameKind::kCp, "lost");
     REQUIRE(c.until([&] { return !c.links(in ? 1 : 2).state(MemberId{in ? 2u : 1u}).connected; }));
@@ -391,8 +379,7 @@ TEST_CASE("peers: one end's fault is enough, whether it drops what comes or what
 
 TEST_CASE("peers: while one end does not hear the other, no redial makes a link") {
   for (const std::size_t deaf : {1u, 2u}) {  // the one that dials, the one that is dialled
-    Cluster c(2);
-    c.start_all();
+    Connected c(2);
     const std::size_t other = 3 - deaf;
     c.cut(deaf, other, true, false);
     REQUIRE(c.until([&] { return !c.links(deaf).state(MemberId{other}).connected; }));
@@ -404,16 +391,14 @@ TEST_CASE("peers: while one end does not hear the other, no redial makes a link"
 }
 
 TEST_CASE("peers: across a cut the end of a peer is not news, only its silence") {
-  Cluster c(2);
-  c.start_all();
+  Connected c(2);
   c.cut(1, 2, true, true);
   c[2].links.reset();
   REQUIRE(c.until([&] { return c[1].story == "+2-2"; }));
   CHECK(c[1].last_why.starts_with("no messages received for "));
 
   // Healed before it was silent for long enough, the end is news again.
-  Cluster d(2);
-  d.start_all();
+  Connected d(2);
   d.cut(1, 2, true, true);
   d[2].links.reset();
   d.loop.post([&] { d.loop.post([&] { d.links(1).faults().heal(); }); });
@@ -427,8 +412,7 @@ void hinder(Cluster& c, PeerFault fault) {
 }
 
 TEST_CASE("peers: delayed frames come late, in order, and all of them") {
-  Cluster c(2);
-  c.start_all();
+  Connected c(2);
   constexpr Micros kDelay = kSilence / 2;
   hinder(c, {.peer = MemberId{2}, .kind = FaultKind::kDelay, .delay = kDelay});
   const Micros begin = Loop::clock().monotonic;
@@ -450,8 +434,7 @@ TEST_CASE("peers: delayed frames come late, in order, and all of them") {
 }
 
 TEST_CASE("peers: what a delay holds back is bounded as the queue is") {
-  Cluster c(2);
-  c.start_all();
+  Connected c(2);
   hinder(c, {.peer = MemberId{2}, .kind = FaultKind::kDelay, .delay = kSecond});
   const std::string half(500 * 1024, 'x');
   CHECK(c.links(1).send(MemberId{2}, FrameKind::kCp, half));
@@ -463,8 +446,7 @@ TEST_CASE("peers: what a delay holds back is bounded as the queue is") {
 
 TEST_CASE(
     "peers: of the frames to a peer the part that is to be lost is, whole, and the link stays") {
-  Cluster c(2);
-  c.start_all();
+  Connected c(2);
   hinder(c, {.peer = MemberId{2}, .kind = FaultKind::kLoss, .loss_percent = 30});
   constexpr int kFrames = 1000;
   for (int i = 0; i < kFrames; ++i) {
@@ -479,8 +461,7 @@ TEST_CASE(
 }
 
 TEST_CASE("peers: a fault ends by itself at its time") {
-  Cluster c(2);
-  c.start_all();
+  Connected c(2);
   c.cut(1, 2, true, true, 3 * kSilence);
   REQUIRE(c.until([&] { return !c.links(1).state(MemberId{2}).connected; }));
   REQUIRE(c.until([&] { return c.connected(1, 2); }));

@@ -8,8 +8,8 @@
 namespace capstan::net {
 namespace {
 
-void start_with_versions(peer_test::Cluster& cluster, ClusterVersion first, ClusterVersion second) {
-  cluster.start_all([&](PeerOptions& options) {
+peer_test::Connected with_versions(ClusterVersion first, ClusterVersion second) {
+  return peer_test::Connected(2, [&](PeerOptions& options) {
     options.versions.supported = options.self == MemberId{1} ? first : second;
     options.election_timeout = 10 * kSecond;
   });
@@ -17,8 +17,7 @@ void start_with_versions(peer_test::Cluster& cluster, ClusterVersion first, Clus
 
 TEST_CASE("peer versions: an activation arrives before later frames, also after dropped ones") {
   using enum ClusterVersion;
-  peer_test::Cluster c(2);
-  start_with_versions(c, k2, k2);
+  auto c = with_versions(k2, k2);
   CHECK(c[2].peer_versions == NodeVersions{k2, k1});
   c.cut(2, 1, true, false);
   c.links(1).activate(k2);
@@ -33,8 +32,7 @@ TEST_CASE("peer versions: an activation arrives before later frames, also after 
 
 TEST_CASE("peer versions: an older peer gets no frame after an activation and is told why") {
   using enum ClusterVersion;
-  peer_test::Cluster c(2);
-  start_with_versions(c, k2, k1);
+  auto c = with_versions(k2, k1);
   c.links(1).activate(k2);
   c.links(1).send(MemberId{2}, FrameKind::kCp, "new format");
   REQUIRE(c.until([&] { return !c[2].mismatches.empty(); }));
@@ -44,8 +42,7 @@ TEST_CASE("peer versions: an older peer gets no frame after an activation and is
 }
 
 TEST_CASE("peer clocks: both ends measure in the handshake, and the error covers the delay") {
-  peer_test::Cluster c(2);
-  start_with_versions(c, ClusterVersion::k2, ClusterVersion::k2);
+  auto c = with_versions(ClusterVersion::k2, ClusterVersion::k2);
   CHECK_FALSE(c[1].clock_offsets.empty());
   CHECK_FALSE(c[2].clock_offsets.empty());
   REQUIRE(c.until([&] { return c[1].clock_offsets.size() > 2 && c[2].clock_offsets.size() > 2; }));
