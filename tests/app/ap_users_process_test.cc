@@ -26,10 +26,6 @@ struct GuardedCluster : TestCluster {
     }
     for (const char* node : {"n2", "n3"}) refused_at(node, {"get", "b"});
   }
-  RunResult at(const std::string& node, Words words) const {
-    words.push_back("--node=" + node);
-    return run(words);
-  }
   // Until that node has heard.
   void refused_at(const std::string& node, Words words) const {
     words.push_back("--node=" + node);
@@ -153,8 +149,7 @@ TEST_CASE("AP auth: after a cut, what was taken back stays so, and both sides' c
   CHECK(cluster.run({"explain", "b", "--user=carol:cpw"}).out.contains("of root"));
   CHECK(cluster.run({"heal-report", "--user=carol:cpw"}).exit == 0);
 
-  cluster.kill(1);
-  cluster.start(1);
+  cluster.crash_and_restart({1});
   CHECK(cluster.at("n2", {"get", "b"}).exit == 8);
   CHECK(cluster.at("n2", {"get", "b", "--user=carol:cpw"}).exit == 0);
 }

@@ -40,8 +40,7 @@ TEST_CASE("AP: etcdctl at one node sees what is written at the others, and merge
   CHECK(third.wait_for(there) == there);
 
   // The latest changes are gone with the process, and who asks for them is told so.
-  cluster.kill(0);
-  cluster.start(0);
+  cluster.crash_and_restart({0});
   CHECK(contains(test::said_by(etcdctl(0, "watch w/ --prefix --rev=2 2>&1")),
                  "required revision has been compacted"));
 }

@@ -22,17 +22,14 @@ struct SingleNode {
 TEST_CASE_FIXTURE(SingleNode, "arguments: keyspace options ignore letter case") {
   REQUIRE(cluster.run({"keyspace", "create", "Bank/", "--mode=CP", "--types=String,SET"}).exit ==
           0);
-  const RunResult created =
-      cluster.run({"keyspace", "create", "likes/", "--mode=Ap", "--merge=COUNTER",
-                   "--durability=None", "--siblings=Keep"});
-  REQUIRE(created.exit == 0);
+  REQUIRE(cluster.run({"keyspace", "create", "likes/", "--mode=Ap", "--merge=COUNTER",
+                       "--durability=None", "--siblings=Keep"}) == Exit{0});
   const std::string list = cluster.run({"keyspace", "list", "--plain"}).out;
   CHECK(contains(list, "Bank/\tcp\t-\tstring,set\t"));
   CHECK(contains(list, "likes/\tap\tcounter\tnumber\tnone\t"));
 
-  const RunResult invalid = cluster.run({"keyspace", "create", "x/", "--mode=CA"});
-  CHECK(invalid.exit == kExitUsage);
-  CHECK(contains(invalid.err, "--mode=CA is invalid; expected cp or ap."));
+  CHECK(cluster.run({"keyspace", "create", "x/", "--mode=CA"}) ==
+        Exit{kExitUsage, "--mode=CA is invalid; expected cp or ap."});
 }
 
 TEST_CASE_FIXTURE(SingleNode, "arguments: a permission ignores letter case, but its key does not") {
@@ -60,9 +57,8 @@ TEST_CASE_FIXTURE(SingleNode, "arguments: a lease TTL is a duration in whole sec
   }
   for (const std::string ttl : {"", "0", "0s", "1.5", "2500ms", "soon"}) {
     CAPTURE(ttl);
-    const RunResult invalid = cluster.run({"lease", "grant", ttl});
-    CHECK(invalid.exit == kExitUsage);
-    CHECK(contains(invalid.err, "a positive TTL in whole seconds"));
+    CHECK(cluster.run({"lease", "grant", ttl}) ==
+          Exit{kExitUsage, "a positive TTL in whole seconds"});
   }
   CHECK(contains(cluster.run({"lease", "grant", "99999999999999999"}).err, "9000000000"));
 }
@@ -70,9 +66,8 @@ TEST_CASE_FIXTURE(SingleNode, "arguments: a lease TTL is a duration in whole sec
 TEST_CASE_FIXTURE(SingleNode, "arguments: backup and restore-backup expand a leading tilde") {
   const test::TempDir home;
   const std::vector<std::string> environment{"HOME=" + home.path()};
-  const RunResult saved =
-      run_capstan({"backup", "~/saved.db", "--endpoints=" + cluster.endpoints()}, environment);
-  REQUIRE(saved.exit == 0);
+  REQUIRE(run_capstan({"backup", "~/saved.db", "--endpoints=" + cluster.endpoints()},
+                      environment) == Exit{0});
   CHECK(std::filesystem::exists(home.path() + "/saved.db"));
 
   const RunResult restored = run_capstan({"restore-backup", "~/saved.db", "--mode=cp", "--name=n1",

@@ -174,6 +174,10 @@ std::string told(const std::string& path, const std::string& body) {
   return "{ curl -s -d '" + body + "' http://@" + path +
          " | tr -d '\\n' | sed -e 's/}Grpc.*/}/' -e 's/\"header\":{[^}]*},*//g'; echo; }";
 }
+// A call of the gateway that returns `reply`.
+Line replies(const std::string& path, const std::string& body, const std::string& reply) {
+  return {told(path, body), reply + "\n"};
+}
 // Waits until there are so many claims of a name.
 std::string until_claims(const std::string& name, int count) {
   return "until [ $(" + kEtcdctl + "get " + name +
@@ -194,72 +198,63 @@ TEST_CASE("as etcd: the gateway") {
     return "curl -s -o /dev/null -w '%{http_code}\n' " + asks;
   };
   walk_all({
-      {told("/v3/kv/put", R"({"key":"YQ==","value":"MQ=="})"), "{}\n"},
-      {told("/v3/kv/put", R"({"key":"YQ==","value":"Mg==","prevKv":true})"),
-       R"({"prev_kv":{"key":"YQ==","create_revision":"2","mod_revision":"2","version":"1",)"
-       R"("value":"MQ=="}})"
-       "\n"},
-      {told("/v3/kv/put", R"({"key":"Yg==","value":"Mw=="})"), "{}\n"},
-      {told("/v3/kv/range", R"({"key":"YQ=="})"),
-       R"({"kvs":[{"key":"YQ==","create_revision":"2","mod_revision":"3","version":"2",)"
-       R"("value":"Mg=="}],"count":"1"})"
-       "\n"},
-      {told("/v3/kv/range", R"({"key":"AA==","range_end":"AA==","limit":1,"sort_order":"DESCEND",)"
-                            R"("sort_target":"CREATE","keys_only":true})"),
-       R"({"kvs":[{"key":"Yg==","create_revision":"4","mod_revision":"4","version":"1"}],)"
-       R"("more":true,"count":"2"})"
-       "\n"},
-      {told("/v3/kv/range", R"({"key":"AA==","range_end":"AA==","count_only":true})"),
-       R"({"count":"2"})"
-       "\n"},
-      {told("/v3/kv/range", R"({"key":"YQ==","revision":"2","serializable":true})"),
-       R"({"kvs":[{"key":"YQ==","create_revision":"2","mod_revision":"2","version":"1",)"
-       R"("value":"MQ=="}],"count":"1"})"
-       "\n"},
-      {told("/v3/kv/txn",
-            R"({"compare":[{"result":"GREATER","target":"VERSION","key":"YQ==","version":"1"}],)"
-            R"("success":[{"requestRange":{"key":"YQ=="}},{"request_put":{"key":"YQ==",)"
-            R"("value":"eA=="}}]})"),
-       R"({"succeeded":true,"responses":[{"response_range":{"kvs":[{"key":"YQ==",)"
-       R"("create_revision":"2","mod_revision":"3","version":"2","value":"Mg=="}],"count":"1"}},)"
-       R"({"response_put":{}}]})"
-       "\n"},
-      {told("/v3/kv/txn", R"({"compare":[{"target":"VALUE","key":"YQ==","value":"MQ=="}],)"
-                          R"("failure":[{"requestDeleteRange":{"key":"YQ==","prev_kv":true}}]})"),
-       R"({"responses":[{"response_delete_range":{"deleted":"1","prev_kvs":[{"key":"YQ==",)"
-       R"("create_revision":"2","mod_revision":"5","version":"3","value":"eA=="}]}}]})"
-       "\n"},
-      {told("/v3/kv/deleterange", R"({"key":"YQ==","range_end":"eg=="})"), R"({"deleted":"1"})"
-                                                                           "\n"},
-      {told("/v3beta/kv/range", R"({"key":"YQ=="})"), "{}\n"},
+      replies("/v3/kv/put", R"({"key":"YQ==","value":"MQ=="})", "{}"),
+      replies("/v3/kv/put", R"({"key":"YQ==","value":"Mg==","prevKv":true})",
+              R"({"prev_kv":{"key":"YQ==","create_revision":"2","mod_revision":"2","version":"1",)"
+              R"("value":"MQ=="}})"),
+      replies("/v3/kv/put", R"({"key":"Yg==","value":"Mw=="})", "{}"),
+      replies("/v3/kv/range", R"({"key":"YQ=="})",
+              R"({"kvs":[{"key":"YQ==","create_revision":"2","mod_revision":"3","version":"2",)"
+              R"("value":"Mg=="}],"count":"1"})"),
+      replies("/v3/kv/range",
+              R"({"key":"AA==","range_end":"AA==","limit":1,"sort_order":"DESCEND",)"
+              R"("sort_target":"CREATE","keys_only":true})",
+              R"({"kvs":[{"key":"Yg==","create_revision":"4","mod_revision":"4","version":"1"}],)"
+              R"("more":true,"count":"2"})"),
+      replies("/v3/kv/range", R"({"key":"AA==","range_end":"AA==","count_only":true})",
+              R"({"count":"2"})"),
+      replies("/v3/kv/range", R"({"key":"YQ==","revision":"2","serializable":true})",
+              R"({"kvs":[{"key":"YQ==","create_revision":"2","mod_revision":"2","version":"1",)"
+              R"("value":"MQ=="}],"count":"1"})"),
+      replies(
+          "/v3/kv/txn",
+          R"({"compare":[{"result":"GREATER","target":"VERSION","key":"YQ==","version":"1"}],)"
+          R"("success":[{"requestRange":{"key":"YQ=="}},{"request_put":{"key":"YQ==",)"
+          R"("value":"eA=="}}]})",
+          R"({"succeeded":true,"responses":[{"response_range":{"kvs":[{"key":"YQ==",)"
+          R"("create_revision":"2","mod_revision":"3","version":"2","value":"Mg=="}],"count":"1"}},)"
+          R"({"response_put":{}}]})"),
+      replies("/v3/kv/txn",
+              R"({"compare":[{"target":"VALUE","key":"YQ==","value":"MQ=="}],)"
+              R"("failure":[{"requestDeleteRange":{"key":"YQ==","prev_kv":true}}]})",
+              R"({"responses":[{"response_delete_range":{"deleted":"1","prev_kvs":[{"key":"YQ==",)"
+              R"("create_revision":"2","mod_revision":"5","version":"3","value":"eA=="}]}}]})"),
+      replies("/v3/kv/deleterange", R"({"key":"YQ==","range_end":"eg=="})", R"({"deleted":"1"})"),
+      replies("/v3beta/kv/range", R"({"key":"YQ=="})", "{}"),
       {told("/v3/kv/range", "{}"), gateway_error("etcdserver: key is not provided", 3)},
       {told("/v3/cluster/member/promote", R"({"ID":"7"})"),
        gateway_error("etcdserver: member not found", 5)},
       {told("/v3/cluster/member/update", R"({"ID":"7","peerURLs":["http://127.0.0.1:1"]})"),
        gateway_error("etcdserver: member not found", 5)},
-      {told("/v3/auth/user/add", R"({"name":"u","password":"p"})"), "{}\n"},
-      {told("/v3/auth/role/add", R"({"name":"r"})"), "{}\n"},
-      {told("/v3/auth/role/grant",
-            R"({"name":"r","perm":{"permType":"READWRITE","key":"YQ==","range_end":"Yg=="}})"),
-       "{}\n"},
-      {told("/v3/auth/user/grant", R"({"user":"u","role":"r"})"), "{}\n"},
-      {told("/v3/auth/user/get", R"({"name":"u"})"), R"({"roles":["r"]})"
-                                                     "\n"},
-      {told("/v3/auth/role/get", R"({"role":"r"})"),
-       R"({"perm":[{"permType":"READWRITE","key":"YQ==","range_end":"Yg=="}]})"
-       "\n"},
-      {told("/v3/auth/role/revoke", R"({"role":"r","key":"YQ==","range_end":"Yg=="})"), "{}\n"},
-      {told("/v3/auth/role/get", R"({"role":"r"})"), "{}\n"},
-      {told("/v3/auth/user/revoke", R"({"name":"u","role":"r"})"), "{}\n"},
-      {told("/v3/auth/user/changepw", R"({"name":"u","password":"q"})"), "{}\n"},
-      {told("/v3/auth/role/list", "{}"), R"({"roles":["r"]})"
-                                         "\n"},
-      {told("/v3/auth/user/list", "{}"), R"({"users":["u"]})"
-                                         "\n"},
-      {told("/v3/auth/user/delete", R"({"name":"u"})"), "{}\n"},
-      {told("/v3/auth/role/delete", R"({"role":"r"})"), "{}\n"},
+      replies("/v3/auth/user/add", R"({"name":"u","password":"p"})", "{}"),
+      replies("/v3/auth/role/add", R"({"name":"r"})", "{}"),
+      replies("/v3/auth/role/grant",
+              R"({"name":"r","perm":{"permType":"READWRITE","key":"YQ==","range_end":"Yg=="}})",
+              "{}"),
+      replies("/v3/auth/user/grant", R"({"user":"u","role":"r"})", "{}"),
+      replies("/v3/auth/user/get", R"({"name":"u"})", R"({"roles":["r"]})"),
+      replies("/v3/auth/role/get", R"({"role":"r"})",
+              R"({"perm":[{"permType":"READWRITE","key":"YQ==","range_end":"Yg=="}]})"),
+      replies("/v3/auth/role/revoke", R"({"role":"r","key":"YQ==","range_end":"Yg=="})", "{}"),
+      replies("/v3/auth/role/get", R"({"role":"r"})", "{}"),
+      replies("/v3/auth/user/revoke", R"({"name":"u","role":"r"})", "{}"),
+      replies("/v3/auth/user/changepw", R"({"name":"u","password":"q"})", "{}"),
+      replies("/v3/auth/role/list", "{}", R"({"roles":["r"]})"),
+      replies("/v3/auth/user/list", "{}", R"({"users":["u"]})"),
+      replies("/v3/auth/user/delete", R"({"name":"u"})", "{}"),
+      replies("/v3/auth/role/delete", R"({"role":"r"})", "{}"),
       {told("/v3/auth/enable", "{}"), gateway_error("etcdserver: root user does not exist", 9)},
-      {told("/v3/auth/disable", "{}"), "{}\n"},
+      replies("/v3/auth/disable", "{}", "{}"),
       {status("http://@/v3/kv/range"), "405\n"},
       {status("-d '{}' http://@/v3/kv/range"), "400\n"},
       {status("-d '{}' http://@/v3/no/such"), "404\n"},
@@ -278,8 +273,8 @@ TEST_CASE("as etcd: the gateway") {
 TEST_CASE("as etcd: the service of locks") {
   walk_all({
       {kGrantThem, "2\n"},
-      {told("/v3/lock/lock", R"({"name":"bA==","lease":"7"})"), "{\"key\":\"bC83\"}\n"},
-      {told("/v3/lock/lock", R"({"name":"bA==","lease":7})"), "{\"key\":\"bC83\"}\n"},
+      replies("/v3/lock/lock", R"({"name":"bA==","lease":"7"})", R"({"key":"bC83"})"),
+      replies("/v3/lock/lock", R"({"name":"bA==","lease":7})", R"({"key":"bC83"})"),
       {kEtcdctl + "get l --prefix", "l/7\n\n"},
       {told("/v3/lock/lock", R"({"name":"bA==","lease":"63"})"),
        gateway_error("etcdserver: requested lease not found", 2)},
@@ -292,13 +287,13 @@ TEST_CASE("as etcd: the service of locks") {
            "echo waits; " + unlock("bC83") + "wait",
        "waits\n{\"key\":\"bC8xYQ==\"}\n"},
       {kEtcdctl + "get l --prefix", "l/1a\n\n"},
-      {told("/v3/lock/unlock", R"({"key":"bC8xYQ=="})"), "{}\n"},
-      {told("/v3/lock/unlock", R"({"key":"bC8xYQ=="})"), "{}\n"},
+      replies("/v3/lock/unlock", R"({"key":"bC8xYQ=="})", "{}"),
+      replies("/v3/lock/unlock", R"({"key":"bC8xYQ=="})", "{}"),
       {told("/v3/lock/unlock", "{}"), gateway_error("etcdserver: key is not provided", 2)},
       // Or when the first one's lease ends.
       {"curl -s -d '{\"TTL\":\"1\",\"ID\":\"12\"}' http://@/v3/lease/grant | grep -o TTL", "TTL\n"},
-      {told("/v3/lock/lock", R"({"name":"bA==","lease":"12"})"), "{\"key\":\"bC9j\"}\n"},
-      {told("/v3/lock/lock", R"({"name":"bA==","lease":"26"})"), "{\"key\":\"bC8xYQ==\"}\n"},
+      replies("/v3/lock/lock", R"({"name":"bA==","lease":"12"})", R"({"key":"bC9j"})"),
+      replies("/v3/lock/lock", R"({"name":"bA==","lease":"26"})", R"({"key":"bC8xYQ=="})"),
       {kEtcdctl + "get l --prefix", "l/1a\n\n"},
       // Without a lease there is one for a minute.
       {told("/v3/lock/lock", R"({"name":"bQ=="})") + " | cut -c1-10", "{\"key\":\"bS\n"},
@@ -322,24 +317,20 @@ TEST_CASE("as etcd: the service of elections") {
   walk_all({
       {kGrantThem, "2\n"},
       {told("/v3/election/leader", R"({"name":"ZQ=="})"), gateway_error("election: no leader", 2)},
-      {told("/v3/election/campaign", R"({"name":"ZQ==","lease":"7","value":"djA="})"),
-       R"({"leader":{"name":"ZQ==","key":"ZS83","rev":"2","lease":"7"}})"
-       "\n"},
-      {told("/v3/election/campaign", R"({"name":"ZQ==","lease":"7","value":"djE="})"),
-       R"({"leader":{"name":"ZQ==","key":"ZS83","rev":"2","lease":"7"}})"
-       "\n"},
-      {told("/v3/election/leader", R"({"name":"ZQ=="})"),
-       R"({"kv":{"key":"ZS83","create_revision":"2","mod_revision":"3","version":"2",)"
-       R"("value":"djE=","lease":"7"}})"
-       "\n"},
+      replies("/v3/election/campaign", R"({"name":"ZQ==","lease":"7","value":"djA="})",
+              R"({"leader":{"name":"ZQ==","key":"ZS83","rev":"2","lease":"7"}})"),
+      replies("/v3/election/campaign", R"({"name":"ZQ==","lease":"7","value":"djE="})",
+              R"({"leader":{"name":"ZQ==","key":"ZS83","rev":"2","lease":"7"}})"),
+      replies("/v3/election/leader", R"({"name":"ZQ=="})",
+              R"({"kv":{"key":"ZS83","create_revision":"2","mod_revision":"3","version":"2",)"
+              R"("value":"djE=","lease":"7"}})"),
       {told("/v3/election/proclaim",
             R"({"leader":{"name":"ZQ==","key":"ZS83","rev":"1","lease":"7"},"value":"eA=="})"),
        gateway_error("election: not leader", 2)},
       {told("/v3/election/proclaim", "{}"), gateway_error(missing, 2)},
       {told("/v3/election/resign", "{}"), gateway_error(missing, 2)},
-      {told("/v3/election/resign",
-            R"({"leader":{"name":"ZQ==","key":"ZS83","rev":"1","lease":"7"}})"),
-       "{}\n"},
+      replies("/v3/election/resign",
+              R"({"leader":{"name":"ZQ==","key":"ZS83","rev":"1","lease":"7"}})", "{}"),
       // Change of hands: an observer is told each word, and at each word something is done. The
       // last may come before its campaign is answered, and who goes then gives the office back.
       {"curl -s -d '{\"name\":\"ZQ==\",\"lease\":\"26\",\"value\":\"djM=\"}' "

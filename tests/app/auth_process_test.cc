@@ -7,8 +7,6 @@
 
 #include "tests/app/as_etcd.h"
 #include "tests/app/processes.h"
-#include "tests/support/free_ports.h"
-#include "tests/support/temp_dir.h"
 
 namespace capstan::node {
 
@@ -276,9 +274,8 @@ TEST_CASE("auth: a client's certificate names its user, and a token goes before 
   CHECK(as_user("alice", {"put", "a", "1"}).exit == 0);
   CHECK(as_user("alice", {"put", "b", "1"}).exit == 8);
   CHECK(as_user("root", {"put", "b", "1"}).exit == 0);
-  const RunResult eve = as_user("eve", {"get", "a"});
-  CHECK(eve.exit == 8);
-  CHECK(eve.err.contains("the certificate's common name \"eve\" does not match any user"));
+  CHECK(as_user("eve", {"get", "a"}) ==
+        Exit{8, "the certificate's common name \"eve\" does not match any user"});
   CHECK(as_user("eve", {"get", "a", "--user=alice:apw"}).out == "1\n");
   CHECK(as_user("root", {"put", "b", "2", "--user=alice:apw"}).exit == 8);
   // Without a password nobody logs in, whatever is tried.
@@ -299,31 +296,21 @@ TEST_CASE("auth: it is there again after a restart, and in a backup") {
   CHECK(cluster.run({"user", "grant", "root", "root"}).exit == 0);
   CHECK(cluster.run({"auth", "enable"}).exit == 0);
   CHECK(cluster.run({"put", "k", "v", "--user=root:rpw"}).exit == 0);
-  cluster.kill(0);
-  cluster.start(0);
+  cluster.crash_and_restart({0});
   CHECK(cluster.run_until_ok({"get", "k", "--user=root:rpw"}).out == "v\n");
   CHECK(cluster.run({"get", "k"}).exit == 8);
   CHECK(cluster.run({"get", "k", "--user=root:other"}).exit == 8);
   if (!installed("/usr/bin/etcdctl")) return;
-  const test::TempDir directory;
-  const std::string file = directory.path() + "/backup";
+  ExtraNode restored;
+  const std::string file = restored.directory / "backup";
   CHECK(cluster.etcdctl(0, "snapshot save " + file).contains("user name is empty"));
   CHECK(cluster.etcdctl(0, "--user=root:rpw snapshot save " + file).contains("Snapshot saved"));
   // A new cluster of it has its users, and takes none of its tokens.
-  const std::string at = "127.0.0.1:" + std::to_string(test::free_ports(1, 2)[0]);
-  std::vector<std::string> flags{"--mode=cp", "--name=r1", "--listen=" + at,
-                                 "--data-dir=" + directory.path() + "/r1"};
+  const std::vector<std::string> flags = restored.with_location({"--mode=cp", "--name=r1"});
   CHECK(run_capstan(combined({"restore-backup", file}, flags)).exit == 0);
-  NodeProcess restored(flags);
-  REQUIRE(!restored.wait_ready().empty());
-  const auto ask = [&](std::vector<std::string> words) {
-    words.push_back("--endpoints=" + at);
-    RunResult done;
-    for (int i = 0; i < 300 && (i == 0 || done.exit == 4); ++i) done = run_capstan(words);
-    return done;
-  };
-  CHECK(ask({"get", "k", "--user=root:rpw"}).out == "v\n");
-  CHECK(ask({"get", "k"}).exit == 8);
+  restored.start(flags);
+  CHECK(restored.run_until(0, {"get", "k", "--user=root:rpw"}).out == "v\n");
+  CHECK(run_capstan({"get", "k", "--endpoints=" + restored.address()}).exit == 8);
   if (!installed("/usr/bin/curl")) return;
   const std::string token =
       said_by("curl -s -d '{\"name\":\"root\",\"password\":\"rpw\"}' http://" + cluster.address(0) +
@@ -333,21 +320,16 @@ TEST_CASE("auth: it is there again after a restart, and in a backup") {
                    node + "/v3/kv/range");
   };
   CHECK(with_token(cluster.address(0)).contains("\"kvs\""));
-  CHECK(with_token(at).contains("invalid auth token"));
+  CHECK(with_token(restored.address()).contains("invalid auth token"));
 }
 
 TEST_CASE("auth: flags and words that make no sense are told so") {
-  const auto wrong = [](std::vector<std::string> words) {
-    const RunResult done = run_capstan(std::move(words));
-    CHECK(done.exit == 2);
-    return done.err;
-  };
-  CHECK(
-      wrong({"serve", "--mode=cp", "--auth-token=jwt"}).contains("signs tokens with its own key"));
-  CHECK(wrong({"serve", "--mode=cp", "--auth-token-ttl=0"}).contains("from 1s to 366d"));
-  CHECK(wrong({"auth", "frob"}).contains("enable, disable or status"));
-  CHECK(wrong({"user", "frob"}).contains("add NAME[:PASSWORD]"));
-  CHECK(wrong({"role", "grant", "r", "flip", "k"}).contains("read|write|readwrite"));
+  CHECK(run_capstan({"serve", "--mode=cp", "--auth-token=jwt"}) ==
+        Exit{2, "signs tokens with its own key"});
+  CHECK(run_capstan({"serve", "--mode=cp", "--auth-token-ttl=0"}) == Exit{2, "from 1s to 366d"});
+  CHECK(run_capstan({"auth", "frob"}) == Exit{2, "enable, disable or status"});
+  CHECK(run_capstan({"user", "frob"}) == Exit{2, "add NAME[:PASSWORD]"});
+  CHECK(run_capstan({"role", "grant", "r", "flip", "k"}) == Exit{2, "read|write|readwrite"});
 }
 
 }  // namespace capstan::node

@@ -96,9 +96,7 @@ TEST_CASE("config show: rejects the settings that serve rejects") {
     CHECK(shown.exit == 2);
     CHECK(shown.out.empty());
   }
-  const RunResult defaults = run_capstan({"config", "show"});
-  CHECK(defaults.exit == 0);
-  CHECK(contains(defaults.err, "requires --mode"));
+  CHECK(run_capstan({"config", "show"}) == Exit{0, "requires --mode"});
 }
 
 TEST_CASE("config show: prints valid TOML and warns about a repeated flag") {
@@ -155,9 +153,7 @@ TEST_CASE("numbers and collections on the command line, in both modes") {
     CHECK(cluster.run({"redis", "SADD", "basket", "pear", "apple"}).out == "2\n");
     CHECK(cluster.run({"redis", "smembers", "basket"}).out == "apple\npear\n");
     CHECK(cluster.run({"redis", "hget", "none", "f"}).exit == 3);
-    const RunResult wrong = cluster.run({"incr", "basket"});
-    CHECK(wrong.exit == 4);
-    CHECK(contains(wrong.err, "WRONGTYPE"));
+    CHECK(cluster.run({"incr", "basket"}) == Exit{4, "WRONGTYPE"});
     CHECK(cluster.run({"redis", "nonsense"}).exit == 2);
     CHECK(cluster.run({"incr"}).exit == 2);
   }
@@ -213,9 +209,8 @@ TEST_CASE("a node with --lab-token is cut by who has it") {
   TestCluster cluster(Mode::kAp, 2, {"--lab-token=chalk"});
   cluster.start(0);
   cluster.start(1);
-  const RunResult without = cluster.run({"lab", "cut", "n1", "/", "n2"});
-  CHECK(without.exit == 8);
-  CHECK(contains(without.err, "the token is missing or incorrect"));
+  CHECK(cluster.run({"lab", "cut", "n1", "/", "n2"}) ==
+        Exit{8, "the token is missing or incorrect"});
   CHECK(cluster.run({"lab", "show"}).exit == 0);
   CHECK(cluster.run({"lab", "cut", "n1", "/", "n2", "--lab-token=chalk"}).exit == 0);
   CHECK(cluster.run({"lab", "heal", "--lab-token=cheese"}).exit == 8);

@@ -51,9 +51,8 @@ TEST_CASE("conflicts: a write that lost is listed by key and id, and restored as
 
 TEST_CASE("conflicts: there are none where writes have one order") {
   const TestCluster cluster(Mode::kCp, 1);
-  const RunResult asked = cluster.run({"conflicts"});
-  CHECK(asked.exit == 2);
-  CHECK(asked.err.contains("the conflict log and write ledger exist only in AP mode"));
+  CHECK(cluster.run({"conflicts"}) ==
+        Exit{2, "the conflict log and write ledger exist only in AP mode"});
   CHECK(cluster.run({"explain", "k"}).exit == 2);
 }
 

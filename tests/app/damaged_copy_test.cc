@@ -2,9 +2,9 @@
 #include <doctest/doctest.h>
 
 #include <fstream>
-#include <sstream>
 #include <string>
 
+#include "lab/run/child_process.h"
 #include "tests/app/processes.h"
 
 namespace capstan::node {
@@ -18,12 +18,6 @@ void overwrite(const std::string& path, std::size_t at, const std::string& bytes
   file.seekp(static_cast<std::streamoff>(at));
   file << bytes;
   REQUIRE(file.good());
-}
-
-std::size_t find_in(const std::string& path, const std::string& text) {
-  std::stringstream whole;
-  whole << std::ifstream(path, std::ios::binary).rdbuf();
-  return whole.view().find(text);
 }
 
 void put_some(const TestCluster& cluster) {
@@ -56,7 +50,7 @@ TEST_CASE("damaged copy: a record that changes on disk is found before anybody a
   std::size_t at = std::string::npos;
   for (int i = 0; i < 3000 && at == std::string::npos; ++i) {  // until the first checkpoint
     CHECK(cluster.run({"status"}).exit == 0);
-    at = find_in(base, kMarker + "b");
+    at = lab::file_text(base).find(kMarker + "b");
   }
   REQUIRE(at != std::string::npos);
   overwrite(base, at + 100, "M");

@@ -14,11 +14,12 @@
 namespace capstan::node {
 
 static void expect_orphans(const Shop& shop, const std::string& keyspace, const std::string& rows) {
-  RunResult last;
-  for (int i = 0; i < 1000 && last.out != rows; ++i) {
-    last = shop.cluster.run({"keyspace", "orphans", keyspace, "--plain"});
-  }
-  CHECK_MESSAGE(last.out == rows, last.err);
+  shop.cluster.expect_exactly({"keyspace", "orphans", keyspace, "--plain"}, rows, 1000);
+}
+
+static void switch_cart(const Shop& shop, const std::string& mode) {
+  const std::string out = shop.cluster.expect_ok({"switch-mode", "cart/", "--mode=" + mode});
+  CHECK(contains(out, "cart/ is in " + mode + " mode"));
 }
 
 TEST_CASE("keyspaces: behind a cut the bank refuses and the likes go on, in one cluster") {
@@ -28,10 +29,7 @@ TEST_CASE("keyspaces: behind a cut the bank refuses and the likes go on, in one 
   shop.wait_everywhere({"get", "likes/7"}, "1\n");
   shop.make({"lab", "cut", "n1", "/", "n2,n3"});
 
-  RunResult alone = shop.at("n1", {"put", "bank/alice", "0"});
-  for (int i = 0; i < 500 && alone.exit != 4; ++i)
-    alone = shop.at("n1", {"put", "bank/alice", "0"});
-  CHECK(alone.exit == 4);
+  CHECK(shop.cluster.run_until(4, {"put", "bank/alice", "0", "--node=n1"}).exit == 4);
   CHECK(shop.at("n1", {"incr", "likes/7"}).exit == 0);
   CHECK(shop.at("n1", {"put", "cart/7", "book"}).exit == 0);
   CHECK(shop.at("n1", {"get", "likes/7"}).out == "2\n");
@@ -65,12 +63,8 @@ TEST_CASE(
   shop.wait_everywhere({"get", "cart/7"}, "book\n");
   CHECK(shop.cluster.run({"get", "", "--prefix", "--keys-only"}).out ==
         "bank/alice\ncart/7\nother\n");
-  const RunResult deleted = shop.cluster.run({"del", "", "--prefix"});
-  CHECK(deleted.exit == 2);
-  CHECK(contains(deleted.err, "\"cart/\""));
-  const RunResult set = shop.cluster.run({"put", "likes/7", "many"});
-  CHECK(set.exit == 2);
-  CHECK(contains(set.err, "capstan incr"));
+  CHECK(shop.cluster.run({"del", "", "--prefix"}) == Exit{2, "\"cart/\""});
+  CHECK(shop.cluster.run({"put", "likes/7", "many"}) == Exit{2, "capstan incr"});
   shop.make({"keyspace", "create", "oth", "--mode=ap"});
   shop.wait_everywhere({"get", "other"}, "1\n");
 }
@@ -93,12 +87,7 @@ TEST_CASE("keyspaces: what is created within an AP one leaves it, with the keys 
 
 TEST_CASE("keyspaces: a cluster of --mode=ap has them, too, and what is in CP mode is refused") {
   TestCluster cluster(Mode::kAp, 3, {"--lab"});
-  const auto make = [&](const std::vector<std::string>& args) {
-    const RunResult made = cluster.run_until_ok(args);
-    INFO(made.err);
-    CHECK(made.exit == 0);
-    return made.out;
-  };
+  const auto make = [&](const std::vector<std::string>& args) { return cluster.expect_ok(args); };
   CHECK(contains(make({"keyspace", "list"}), "(default)  ap    lww    all    -           1\n"));
   make({"put", "bank/alice", "100"});
   make({"put", "note", "1", "--node=n2"});
@@ -114,8 +103,7 @@ TEST_CASE("keyspaces: a cluster of --mode=ap has them, too, and what is in CP mo
   for (const char* key : {"note", "likes/7"}) make({"incr", key, "--node=n1"});
   make({"put", "bank/alice", "70", "--node=n3"});
   // It knows what has left, also when it starts alone and is asked at once.
-  cluster.kill(0);
-  cluster.start(0);
+  cluster.crash_and_restart({0});
   const std::string only = "--endpoints=" + cluster.address(0);
   CHECK(cluster.run({"put", "bank/alice", "0", only}).exit != 0);
   CHECK(cluster.run_until_ok({"get", "note", only}).out == "2\n");
@@ -138,9 +126,7 @@ TEST_CASE("keyspaces: a node of an AP cluster that lost its disk asks first whic
     cluster.start(lost);
     const std::string value = "by " + std::to_string(lost);
     const std::string only = "--endpoints=" + cluster.address(lost);
-    const RunResult put = cluster.run_until_ok({"put", "bank/alice", value, only});
-    INFO(put.err);
-    CHECK(put.exit == 0);
+    cluster.expect_ok({"put", "bank/alice", value, only});
     for (const char* node : {"--node=n1", "--node=n2", "--node=n3"}) {
       CHECK(cluster.run_until_ok({"get", "bank/alice", node}).out == value + "\n");
     }
@@ -198,18 +184,15 @@ TEST_CASE("keyspaces: what may be written, and what stands behind it, is a keysp
   };
   CHECK(durability("seen/1"));
   CHECK(!durability("cart/1"));
-  const RunResult refused = shop.cluster.run({"incr", "seen/2"});
-  CHECK(refused.exit == 2);
-  CHECK(contains(refused.err, "accepts only string,set, but this request writes number"));
+  CHECK(shop.cluster.run({"incr", "seen/2"}) ==
+        Exit{2, "accepts only string,set, but this request writes number"});
   CHECK(shop.cluster.run({"put", "likes/1", "v"}).exit == 2);
   for (const std::vector<std::string>& wrong :
        {std::vector<std::string>{"--mode=cp", "--durability=none"},
         {"--mode=ap", "--durability=often"},
         {"--mode=ap", "--types=list"},
         {"--mode=ap", "--types=set", "--merge=counter"}}) {
-    std::vector<std::string> args{"keyspace", "create", "no/"};
-    args.insert(args.end(), wrong.begin(), wrong.end());
-    CHECK(shop.cluster.run(args).exit == 2);
+    CHECK(shop.cluster.run(combined({"keyspace", "create", "no/"}, wrong)).exit == 2);
   }
 }
 
@@ -339,9 +322,7 @@ TEST_CASE("keyspaces: what lost in a cut is listed, accounted for and restored, 
       said_by("curl -s http://" + shop.cluster.address(1) + "/api/v1/heal-report");
   CHECK(contains(page, R"("writes":5,"survived":2)"));
 
-  const RunResult which = shop.cluster.run({"restore", "n1:1:1"});
-  CHECK(which.exit == 2);
-  CHECK(contains(which.err, "--keyspace=PREFIX"));
+  CHECK(shop.cluster.run({"restore", "n1:1:1"}) == Exit{2, "--keyspace=PREFIX"});
   shop.make({"restore", "n1:1:1", "--keyspace=seen/", "--node=n2"});
   shop.wait_everywhere({"get", "seen/7"}, "earlier\n");
   shop.wait_everywhere({"get", "cart/7"}, "later\n");
@@ -351,30 +332,21 @@ TEST_CASE(
     "keyspaces: they change sides while clients add, and every acknowledged addition counts") {
   Shop shop;
   shop.make({"incr", "cart/n", "--by=0"});
-  std::atomic<bool> over = false;
   std::atomic<long> sure = 0, perhaps = 0;
   std::vector<std::jthread> clients;
   for (const char* node : {"n1", "n2", "n3"}) {
-    clients.emplace_back([&, node] {
-      while (!over) {
-        const int exit = shop.at(node, {"incr", "cart/n"}).exit;
-        (exit == 0 ? sure : perhaps) += exit == 0 || exit == 5 || exit == 7 ? 1 : 0;
-      }
-    });
+    clients.push_back(repeat_in_background([&, node] {
+      const int exit = shop.at(node, {"incr", "cart/n"}).exit;
+      (exit == 0 ? sure : perhaps) += exit == 0 || exit == 5 || exit == 7 ? 1 : 0;
+    }));
   }
   int switched = 0;
   for (int i = 0; i < 12; ++i) {
     const std::string mode = i % 2 == 0 ? "cp" : "ap";
-    if (i % 4 == 3) {
-      shop.cluster.kill(1);
-      shop.cluster.start(1);
-    }
-    const RunResult done = shop.cluster.run_until_ok({"switch-mode", "cart/", "--mode=" + mode});
-    INFO(done.err);
-    CHECK(contains(done.out, "cart/ is in " + mode + " mode"));
+    if (i % 4 == 3) shop.cluster.crash_and_restart({1});
+    switch_cart(shop, mode);
     ++switched;
   }
-  over = true;
   clients.clear();
   CHECK(switched == 12);
   const auto value = [&](const char* node) {
@@ -415,8 +387,7 @@ TEST_CASE(
   CHECK(both.ends_with("\nafter    2         0       0        0\n"));
   CHECK(contains(shop.cluster.run({"keyspace", "certificates", "bank/", "--json"}).out,
                  R"("after":{"ok":2,)"));
-  for (const std::size_t node : {0U, 1U, 2U}) shop.cluster.kill(node);
-  for (const std::size_t node : {0U, 1U, 2U}) shop.cluster.start(node);
+  shop.cluster.crash_and_restart({0, 1, 2});
   shop.make({"get", "bank/alice", "--node=n2"});
   CHECK(shop.at("n2", {"keyspace", "certificates", "bank/"}).out.starts_with(first));
 }
@@ -453,10 +424,7 @@ TEST_CASE("keyspaces: a key ends when it was to, whatever its mode is by then") 
     }
   };
   for (const char* mode : {"cp", "ap", "cp"}) {
-    const RunResult done =
-        shop.cluster.run_until_ok({"switch-mode", "cart/", "--mode=" + std::string(mode)});
-    INFO(done.err);
-    CHECK(contains(done.out, "cart/ is in " + std::string(mode) + " mode"));
+    switch_cart(shop, mode);
     check_left();
   }
   shop.wait_everywhere({"get", "cart/soon"}, "");
@@ -499,9 +467,7 @@ TEST_CASE("keyspaces: one returns without a node, and what that alone had is mer
   shop.make({"put", "cart/7", "lamp", "--node=n3"});
   shop.make({"incr", "likes/7", "--by=200", n1});
 
-  const RunResult waits = shop.cluster.run({"switch-mode", "likes/", "--mode=cp", n1});
-  CHECK(waits.exit == 4);
-  CHECK(contains(waits.err, "--without=NAME"));
+  CHECK(shop.cluster.run({"switch-mode", "likes/", "--mode=cp", n1}) == Exit{4, "--without=NAME"});
   for (const char* keyspace : {"likes/", "cart/"}) {
     const RunResult done =
         shop.cluster.run_until_ok({"switch-mode", keyspace, "--mode=cp", "--without=n3", n1});

@@ -12,10 +12,8 @@ TEST_CASE("lab delay and loss: told to the senders, shown everywhere, over with 
   TestCluster cluster(Mode::kCp, 3);
   for (std::size_t i = 0; i < 3; ++i) cluster.start(i);
   REQUIRE(cluster.run_until_ok({"put", "k", "v"}).exit == 0);
-  const RunResult late = cluster.run({"lab", "delay", "20ms", "n1", "/", "n2,n3"});
-  INFO(late.err);
-  REQUIRE(late.exit == 0);
-  CHECK(contains(late.err, "delaying frames by 20 ms for 60.0 s"));
+  REQUIRE(cluster.run({"lab", "delay", "20ms", "n1", "/", "n2,n3"}) ==
+          Exit{0, "delaying frames by 20 ms for 60.0 s"});
   REQUIRE(cluster.run({"lab", "loss", "10%", "n1", "/", "n2", "--one-way"}).exit == 0);
   const std::string shown = cluster.run({"lab", "show"}).out;
   CHECK(contains(shown, "n1  delays frames to n2 by 20 ms, "));
@@ -36,9 +34,8 @@ TEST_CASE("lab delay and loss: told to the senders, shown everywhere, over with 
         "n1  has no faults\nn2  has no faults\nn3  has no faults\n");
 
   REQUIRE(cluster.run({"lab", "loss", "100%", "n1", "/", "n2", "--above=1400"}).exit == 0);
-  const RunResult slow = cluster.run({"lab", "disk", "300ms", "n1"});
-  REQUIRE(slow.exit == 0);
-  CHECK(contains(slow.err, "delaying disk writes by 300 ms for 60.0 s"));
+  REQUIRE(cluster.run({"lab", "disk", "300ms", "n1"}) ==
+          Exit{0, "delaying disk writes by 300 ms for 60.0 s"});
   const std::string odd = cluster.run({"lab", "show"}).out;
   CHECK(contains(odd, "n1  delays disk writes by 300 ms, "));
   CHECK(contains(odd, "n2  drops 100% of frames above 1400 bytes to n1, "));
@@ -63,12 +60,7 @@ TEST_CASE("lab delay and loss: told to the senders, shown everywhere, over with 
       {{"disk", "3s", "n1"}, "the disk delay must be between 0 and 2"},
   };
   for (const Row& row : rows) {
-    std::vector<std::string> words = row.words;
-    words.insert(words.begin(), "lab");
-    const RunResult wrong = cluster.run(words);
-    CAPTURE(wrong.err);
-    CHECK(wrong.exit == kExitUsage);
-    CHECK(contains(wrong.err, row.says));
+    CHECK(cluster.run(combined({"lab"}, row.words)) == Exit{kExitUsage, row.says});
   }
 }
 
@@ -111,9 +103,7 @@ TEST_CASE("lab pause: the node answers nobody until it is over, and has lost not
   TestCluster cluster(Mode::kAp, 1);
   cluster.start(0);
   REQUIRE(cluster.run({"put", "k", "v"}).exit == 0);
-  const RunResult paused = cluster.run({"lab", "pause", "n1", "--for=1500ms"});
-  INFO(paused.err);
-  REQUIRE(paused.exit == 0);
+  REQUIRE(cluster.run({"lab", "pause", "n1", "--for=1500ms"}) == Exit{0});
   // The first may come before it stands still.
   auto longest = std::chrono::steady_clock::duration::zero();
   for (int i = 0; i < 20 && longest < std::chrono::seconds(1); ++i) {
@@ -128,9 +118,7 @@ TEST_CASE("lab kill: the node ends with a code of its own, and comes back with w
   TestCluster cluster(Mode::kAp, 1);
   cluster.start(0);
   REQUIRE(cluster.run({"put", "k", "v"}).exit == 0);
-  const RunResult killed = cluster.run({"lab", "kill", "n1"});
-  INFO(killed.err);
-  REQUIRE(killed.exit == 0);
+  REQUIRE(cluster.run({"lab", "kill", "n1"}) == Exit{0});
   CHECK(cluster.node(0).wait_end() == kExitKilled);
   cluster.start(0);
   CHECK(cluster.run({"get", "k"}).out == "v\n");

@@ -3,60 +3,42 @@
 
 #include <algorithm>
 #include <atomic>
-#include <csignal>
-#include <memory>
 #include <string>
 #include <thread>
 #include <vector>
 
 #include "tests/app/as_etcd.h"
 #include "tests/app/processes.h"
-#include "tests/support/free_ports.h"
 
 namespace capstan::node {
 namespace {
 
-// A node beside the first ones: a client port and the peer port above it.
-struct Newcomer {
-  explicit Newcomer(std::string called)
-      : name(std::move(called)), port(test::free_ports(1, 2)[0]) {}
-  std::string client() const { return "127.0.0.1:" + std::to_string(port); }
-  std::string peer() const { return "127.0.0.1:" + std::to_string(port + 1); }
-  std::string data() const { return directory / name; }
-
+struct Newcomer : ExtraNode {
+  explicit Newcomer(std::string called) : name(std::move(called)) {}
   std::string name;
-  int port;
-  test::TempDir directory;
-  std::unique_ptr<NodeProcess> process = nullptr;
 };
 
 // By --join with other nodes' client addresses.
 std::vector<std::string> short_form(const Newcomer& who, const TestCluster& cluster,
                                     const std::string& mode = "cp") {
-  return {"--mode=" + mode, "--name=" + who.name, "--listen=" + who.client(),
-          "--join=" + cluster.endpoints(), "--data-dir=" + who.data()};
+  return who.with_location(
+      {"--mode=" + mode, "--name=" + who.name, "--join=" + cluster.endpoints()});
 }
 
 // As etcd's: the members that are there, and this one.
 std::vector<std::string> long_form(const Newcomer& who, const TestCluster& cluster,
                                    const std::string& mode = "cp") {
-  std::string list = who.name + "=http://" + who.peer();
+  std::string list = who.name + "=http://" + who.peer_address();
   for (std::size_t i = 0; i < 3; ++i) {
     list += ",n" + std::to_string(i + 1) + "=http://" + cluster.peer_address(i);
   }
   return {"--mode=" + mode,
           "--name=" + who.name,
-          "--listen-client-urls=http://" + who.client(),
-          "--listen-peer-urls=http://" + who.peer(),
+          "--listen-client-urls=http://" + who.address(),
+          "--listen-peer-urls=http://" + who.peer_address(),
           "--initial-cluster=" + list,
           "--initial-cluster-state=existing",
-          "--data-dir=" + who.data()};
-}
-
-void start(Newcomer& who, const std::vector<std::string>& args) {
-  who.process = std::make_unique<NodeProcess>(args);
-  INFO(who.process->err());
-  REQUIRE(!who.process->wait_ready().empty());
+          "--data-dir=" + who.data_dir()};
 }
 
 std::string leader_of(const TestCluster& cluster, const std::string& at) {
@@ -81,47 +63,37 @@ TEST_CASE("nodes join by etcd's flags and by --join, are counted, and stay throu
 
   Newcomer n4("n4");
   // It has not been added: it says how that is done, and leaves nothing behind.
-  const RunResult early = run_serve(long_form(n4, cluster));
-  CHECK(early.exit == 1);
-  CHECK(contains(early.err, "does not know the peer address of n4"));
-  CHECK(contains(early.err, "members add"));
+  CHECK(run_serve(long_form(n4, cluster)) ==
+        Exit{1, "does not know the peer address of n4", "members add"});
 
-  const RunResult added = cluster.run({"members", "add", n4.peer()});
-  CHECK(added.exit == 0);
+  CHECK(cluster.run({"members", "add", n4.peer_address()}) == Exit{0});
   CHECK(contains(cluster.run({"members"}).out, "(learner)"));
-  start(n4, long_form(n4, cluster));
+  n4.start(long_form(n4, cluster));
   wait_voters(cluster, cluster.address(0), 4);
-  CHECK(cluster.run_until_ok({"get", "k", "--endpoints=" + n4.client()}).out == "v\n");
+  CHECK(cluster.run_until_ok({"get", "k", "--endpoints=" + n4.address()}).out == "v\n");
 
   Newcomer n5("n5");
-  start(n5, short_form(n5, cluster));
+  n5.start(short_form(n5, cluster));
   wait_voters(cluster, cluster.address(0), 5);
   const std::string members = cluster.run({"members", "--plain"}).out;
-  CHECK(contains(members, "n5\t" + n5.peer() + "\thttp://" + n5.client()));
+  CHECK(contains(members, "n5\t" + n5.peer_address() + "\thttp://" + n5.address()));
 
   // A name that is taken is said before anything is written.
   Newcomer twin("n5");
-  const RunResult taken = run_serve(short_form(twin, cluster));
-  CHECK(taken.exit == 1);
-  CHECK(contains(taken.err, "has a member named n5"));
+  CHECK(run_serve(short_form(twin, cluster)) == Exit{1, "has a member named n5"});
   // So is another mode: who cannot speak with the others does not become a member.
   Newcomer n6("n6");
-  const RunResult other = run_serve(short_form(n6, cluster, "ap"));
-  CHECK(other.exit == 1);
-  CHECK(contains(other.err, "All nodes must use the same --mode"));
-  CHECK(!contains(cluster.run({"members"}).out, n6.peer()));
+  CHECK(run_serve(short_form(n6, cluster, "ap")) == Exit{1, "All nodes must use the same --mode"});
+  CHECK(!contains(cluster.run({"members"}).out, n6.peer_address()));
 
   for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
-  for (Newcomer* each : {&n4, &n5}) {
-    each->process->signal(SIGKILL);
-    each->process->wait_end();
-  }
+  for (Newcomer* each : {&n4, &n5}) each->process->kill();
   for (std::size_t i = 0; i < 3; ++i) cluster.start(i);
-  start(n4, long_form(n4, cluster));
-  start(n5, short_form(n5, cluster));
+  n4.start(long_form(n4, cluster));
+  n5.start(short_form(n5, cluster));
   CHECK(cluster.run_until_ok({"put", "k", "w"}).exit == 0);
-  wait_voters(cluster, n5.client(), 5);
-  CHECK(cluster.run_until_ok({"get", "k", "--endpoints=" + n5.client()}).out == "w\n");
+  wait_voters(cluster, n5.address(), 5);
+  CHECK(cluster.run_until_ok({"get", "k", "--endpoints=" + n5.address()}).out == "w\n");
 }
 
 TEST_CASE("every first member is replaced while three clients write, and no write fails") {
@@ -131,25 +103,22 @@ TEST_CASE("every first member is replaced while three clients write, and no writ
   REQUIRE(cluster.run_until_ok({"incr", "likes/7"}).exit == 0);
   Newcomer added[] = {Newcomer("m1"), Newcomer("m2"), Newcomer("m3")};
   for (Newcomer& each : added) {
-    start(each, short_form(each, cluster));
-    REQUIRE(cluster.run_until_ok({"get", "k", "--endpoints=" + each.client()}).exit == 0);
+    each.start(short_form(each, cluster));
+    REQUIRE(cluster.run_until_ok({"get", "k", "--endpoints=" + each.address()}).exit == 0);
   }
   for (const Newcomer& each : added) {
-    CHECK(cluster.run_until_ok({"get", "likes/7", "--endpoints=" + each.client()}).out == "1\n");
+    CHECK(cluster.run_until_ok({"get", "likes/7", "--endpoints=" + each.address()}).out == "1\n");
   }
-  wait_voters(cluster, added[0].client(), 6);
+  wait_voters(cluster, added[0].address(), 6);
 
-  std::atomic<bool> stop = false;
   std::atomic<int> failed = 0, done = 0;
-  std::vector<std::thread> writers;
+  std::vector<std::jthread> writers;
   for (const Newcomer& each : added) {
-    writers.emplace_back([&] {
-      while (!stop) {
-        done.fetch_add(1);
-        done.notify_all();
-        failed += cluster.run({"put", "k", "w", "--endpoints=" + each.client()}).exit != 0;
-      }
-    });
+    writers.push_back(repeat_in_background([&] {
+      done.fetch_add(1);
+      done.notify_all();
+      failed += cluster.run({"put", "k", "w", "--endpoints=" + each.address()}).exit != 0;
+    }));
   }
   const auto wait_for_writes = [&done](int more) {
     const int wanted = done + more;
@@ -157,10 +126,10 @@ TEST_CASE("every first member is replaced while three clients write, and no writ
   };
   wait_for_writes(6);
   // The leader first, whoever leads.
-  const std::string at = "--endpoints=" + added[0].client();
+  const std::string at = "--endpoints=" + added[0].address();
   std::vector<std::string> left{"n1", "n2", "n3"};
   while (!left.empty()) {
-    std::string next = leader_of(cluster, added[0].client());
+    std::string next = leader_of(cluster, added[0].address());
     if (std::ranges::find(left, next) == left.end()) next = left.front();
     CAPTURE(next);
     const RunResult removed = cluster.run({"members", "remove", next, "--confirm=" + next, at});
@@ -169,12 +138,11 @@ TEST_CASE("every first member is replaced while three clients write, and no writ
     std::erase(left, next);
   }
   wait_for_writes(6);
-  stop = true;
-  for (std::thread& writer : writers) writer.join();
+  writers.clear();
   CHECK(failed == 0);
   CHECK(cluster.run({"get", "k", at}).out == "w\n");
   for (const Newcomer& each : added) {
-    CHECK(cluster.run({"get", "likes/7", "--endpoints=" + each.client()}).out == "1\n");
+    CHECK(cluster.run({"get", "likes/7", "--endpoints=" + each.address()}).out == "1\n");
   }
 
   // Those that left know it, and say it to whoever asks; also after a restart.
@@ -189,8 +157,7 @@ TEST_CASE("every first member is replaced while three clients write, and no writ
   };
   for (std::size_t i = 0; i < 3; ++i) CHECK(says_so(i));
   // Killed before that was on its disk it hears it from the others, who will not talk to it.
-  cluster.kill(0);
-  cluster.start(0);
+  cluster.crash_and_restart({0});
   const std::string status = "curl -s http://" + cluster.address(0) + "/api/v1/status";
   bool known = false;
   for (int tries = 0; tries < 300 && !known; ++tries) {
@@ -202,12 +169,9 @@ TEST_CASE("every first member is replaced while three clients write, and no writ
 TEST_CASE("members remove wants to be sure, and says who there is") {
   TestCluster cluster(Mode::kCp, 3);
   REQUIRE(cluster.run_until_ok({"put", "k", "v"}).exit == 0);
-  const RunResult unsure = cluster.run({"members", "remove", "n2"});
-  CHECK(unsure.exit == 2);
-  CHECK(contains(unsure.err, "--confirm=n2"));
-  const RunResult nobody = cluster.run({"members", "remove", "n9", "--confirm=n9"});
-  CHECK(nobody.exit == 3);
-  CHECK(contains(nobody.err, "the members are n1, n2, n3"));
+  CHECK(cluster.run({"members", "remove", "n2"}) == Exit{2, "--confirm=n2"});
+  CHECK(cluster.run({"members", "remove", "n9", "--confirm=n9"}) ==
+        Exit{3, "the members are n1, n2, n3"});
   CHECK(contains(cluster.run({"members", "promote", "n2"}).err, "is already a voter"));
 }
 
@@ -257,31 +221,21 @@ TEST_CASE("ap: nodes join while all serve, and one that is removed leaves nothin
   // They come into the log of its keyspaces, too, and leave it.
   REQUIRE(cluster.run_until_ok({"keyspace", "create", "bank/", "--mode=cp"}).exit == 0);
   REQUIRE(cluster.run_until_ok({"put", "bank/a", "1"}).exit == 0);
-  const auto at = [](const Newcomer& node) { return "--endpoints=" + node.client(); };
-  const auto reads = [&cluster](const std::string& where, const std::string& key,
-                                const std::string& value) {
-    RunResult got;
-    for (int tries = 0; tries < 300 && got.out != value; ++tries) {
-      got = cluster.run({"get", key, where});
-    }
-    return got.out;
-  };
+  const auto at = [](const Newcomer& node) { return "--endpoints=" + node.address(); };
 
   Newcomer n4("n4");
-  start(n4, short_form(n4, cluster, "ap"));
+  n4.start(short_form(n4, cluster, "ap"));
   CHECK(n4.process->says("n4 received its initial snapshot from "));
   CHECK(cluster.run_until_ok({"get", "k", at(n4)}).out == "v\n");
   CHECK(cluster.run_until_ok({"get", "bank/a", at(n4)}).out == "1\n");
   CHECK(cluster.run({"put", "from", "n4", at(n4)}).exit == 0);
-  CHECK(reads("--endpoints=" + cluster.address(2), "from", "n4\n") == "n4\n");
+  cluster.expect_exactly({"get", "from", "--endpoints=" + cluster.address(2)}, "n4\n", 300);
 
   Newcomer n5("n5");
-  const RunResult early = run_serve(long_form(n5, cluster, "ap"));
-  CHECK(early.exit == 1);
-  CHECK(contains(early.err, "members add"));
-  CHECK(cluster.run({"members", "add", n5.peer()}).exit == 0);
+  CHECK(run_serve(long_form(n5, cluster, "ap")) == Exit{1, "members add"});
+  CHECK(cluster.run({"members", "add", n5.peer_address()}).exit == 0);
   CHECK(contains(cluster.run({"members"}).out, "(joining)"));
-  start(n5, long_form(n5, cluster, "ap"));
+  n5.start(long_form(n5, cluster, "ap"));
   CHECK(cluster.run_until_ok({"get", "from", at(n5)}).out == "n4\n");
 
   // Its last write is everywhere, whoever was asked to remove it.
@@ -291,24 +245,19 @@ TEST_CASE("ap: nodes join while all serve, and one that is removed leaves nothin
   CHECK(removed.exit == 0);
   CHECK(contains(removed.out, "removed n1"));
   for (const std::string& where : {at(n4), at(n5), "--endpoints=" + cluster.address(1)}) {
-    CHECK(reads(where, "last", "words\n") == "words\n");
+    cluster.expect_exactly({"get", "last", where}, "words\n", 300);
   }
   CHECK(!contains(cluster.run({"members", "--plain", at(n4)}).out, "n1\t"));
 
   // All of it outlives a restart, with the flags of the first start.
   for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
-  for (Newcomer* each : {&n4, &n5}) {
-    each->process->signal(SIGKILL);
-    each->process->wait_end();
-  }
+  for (Newcomer* each : {&n4, &n5}) each->process->kill();
   for (std::size_t i = 0; i < 3; ++i) cluster.start(i);
-  start(n4, short_form(n4, cluster, "ap"));
-  start(n5, long_form(n5, cluster, "ap"));
-  const RunResult said = cluster.run({"put", "k", "x", n1});
-  CHECK(said.exit == 4);
-  CHECK(contains(said.err, "was removed from the cluster"));
+  n4.start(short_form(n4, cluster, "ap"));
+  n5.start(long_form(n5, cluster, "ap"));
+  CHECK(cluster.run({"put", "k", "x", n1}) == Exit{4, "was removed from the cluster"});
   CHECK(cluster.run_until_ok({"put", "k", "w", at(n5)}).exit == 0);
-  CHECK(reads(at(n4), "k", "w\n") == "w\n");
+  cluster.expect_exactly({"get", "k", at(n4)}, "w\n", 300);
   CHECK(contains(cluster.run({"put", "k", "w", at(n4)}).out, "ok"));
   CHECK(cluster.run_until_ok({"put", "bank/a", "2", at(n5)}).exit == 0);
   CHECK(cluster.run_until_ok({"get", "bank/a", at(n4)}).out == "2\n");

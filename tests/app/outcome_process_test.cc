@@ -51,25 +51,20 @@ TEST_CASE("outcome: by the id a client gave, and what makes no sense") {
   CHECK(cluster.run({"put", "k", "v", "--request-id=order-17"}).exit == 0);
   CHECK(cluster.run({"outcome", "--of-request=order-17"}).out == "applied, revision 2\n");
   CHECK(cluster.run({"outcome", "--of-request=order-18"}).exit == 4);
-  const RunResult late = cluster.run({"put", "k", "w", "--request-id=order-18"});
-  CHECK(late.exit == 4);
-  CHECK(late.err.contains("an outcome query canceled this write"));
+  CHECK(cluster.run({"put", "k", "w", "--request-id=order-18"}) ==
+        Exit{4, "an outcome query canceled this write"});
   CHECK(cluster.run({"get", "k"}).out == "v\n");
   const RunResult json = cluster.run({"outcome", "--of-request=order-17", "--json"});
   CHECK(json.out.contains(R"("type":"outcome","fate":"applied","at_revision":2)"));
   const auto wrong = [&](const std::vector<std::string>& words, const std::string& says) {
-    const RunResult done = cluster.run(words);
-    CHECK(done.exit == 2);
-    CHECK_MESSAGE(done.err.contains(says), done.err);
+    CHECK(cluster.run(words) == Exit{2, says});
   };
   wrong({"outcome"}, "expected either one write ID");
   wrong({"outcome", "n1:1:1", "--of-request=x"}, "expected either one write ID");
   wrong({"outcome", "order-17"}, "is not a write ID");
   wrong({"outcome", "n9:1:1"}, "does not know the node n9");
   const TestCluster replicas(Mode::kAp, 1);
-  const RunResult in_ap = replicas.run({"outcome", "n1:1:1"});
-  CHECK(in_ap.exit == 2);
-  CHECK(in_ap.err.contains("outcome queries require CP mode"));
+  CHECK(replicas.run({"outcome", "n1:1:1"}) == Exit{2, "outcome queries require CP mode"});
 }
 
 }  // namespace capstan::node

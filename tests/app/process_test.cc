@@ -17,10 +17,8 @@ namespace {
 
 void wait_serving(const TestCluster& cluster, std::size_t nodes) {
   for (std::size_t i = 0; i < nodes; ++i) {
-    const RunResult result =
-        cluster.run_until_ok({"put", "ready", "yes", "--endpoints=" + cluster.address(i)});
-    INFO(result.err);
-    REQUIRE(result.exit == 0);
+    REQUIRE(cluster.run_until_ok({"put", "ready", "yes", "--endpoints=" + cluster.address(i)}) ==
+            Exit{0});
   }
 }
 
@@ -64,13 +62,9 @@ TEST_CASE(
   TestCluster cluster(Mode::kCp, 3);
   wait_serving(cluster, 3);
   REQUIRE(cluster.run({"put", "key1", "before"}).exit == 0);
-  const RunResult cut = cluster.run({"lab", "cut", "n1", "/", "n2,n3"});
-  INFO(cut.err);
-  REQUIRE(cut.exit == 0);
+  REQUIRE(cluster.run({"lab", "cut", "n1", "/", "n2,n3"}) == Exit{0});
 
-  const RunResult other = cluster.run_until_ok({"put", "key1", "other", "--node=n2"});
-  INFO(other.out, other.err);
-  CHECK(other.exit == 0);
+  CHECK(cluster.run_until_ok({"put", "key1", "other", "--node=n2"}) == Exit{0});
   // a write in flight as the cut is noticed may be unknown; from then on all are refused
   RunResult refused = cluster.run({"put", "key1", "value1", "--node=n1"});
   for (int i = 0; i < 100 && refused.exit == 5; ++i) {
@@ -83,8 +77,7 @@ TEST_CASE(
   CHECK(contains(refused.err, "Not applied"));
   // Whichever of them answered first.
   CHECK((contains(refused.err, "--node n2") || contains(refused.err, "--node n3")));
-  const RunResult read = cluster.run({"get", "key1", "--node=n1"});
-  CHECK(read.exit == 4);
+  CHECK(cluster.run({"get", "key1", "--node=n1"}) == Exit{4});
   const RunResult stale = cluster.run({"get", "key1", "--node=n1", "--stale"});
   INFO(stale.err);
   CHECK(stale.exit == 0);
@@ -209,8 +202,7 @@ TEST_CASE("nodes whose lists differ wait, and say so on both sides") {
     status = run_capstan({"status", "--node=n2", "--endpoints=" + b});
   }
   CHECK(contains(status.out, sentence));
-  const RunResult refused = run_capstan({"put", "a", "b", "--endpoints=" + b});
-  CHECK(refused.exit == 4);
+  CHECK(run_capstan({"put", "a", "b", "--endpoints=" + b}) == Exit{4});
 }
 
 TEST_CASE("etcd's own flags and environment start the same cluster") {
@@ -315,9 +307,7 @@ TEST_CASE("capstan lease: granted, kept, shown, ended, and over by itself after 
   CHECK(cluster.run({"lease", "revoke", id}).exit == 0);
   CHECK(cluster.run({"get", "worker"}).exit == 3);
   for (const char* verb : {"revoke", "show", "keep-alive"}) {
-    const RunResult gone = cluster.run({"lease", verb, id});
-    INFO(verb, gone.err);
-    CHECK(gone.exit == 3);
+    CHECK_MESSAGE(cluster.run({"lease", verb, id}) == Exit{3}, verb);
   }
   CHECK(cluster.run({"put", "worker", "up", "--lease=" + id}).exit == 3);
   CHECK(contains(cluster.run({"put", "worker", "up", "--lease=x"}).err,
@@ -328,8 +318,7 @@ TEST_CASE("capstan lease: granted, kept, shown, ended, and over by itself after 
   const RunResult brief = cluster.run({"lease", "grant", "2"});
   const std::string short_id = brief.out.substr(0, 16);
   REQUIRE(cluster.run({"put", "brief", "up", "--lease=" + short_id}).exit == 0);
-  for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
-  for (std::size_t i = 0; i < 3; ++i) cluster.start(i);
+  cluster.crash_and_restart({0, 1, 2});
   wait_serving(cluster, 3);
   CHECK(cluster.run({"lease", "keep-alive", short_id, "--once"}).exit == 0);
   CHECK(cluster.run_until(3, {"get", "brief"}).exit == 3);
@@ -339,16 +328,13 @@ TEST_CASE("etcdctl move-leader: each member in turn, and no write fails meanwhil
   if (!installed("/usr/bin/etcdctl")) return;
   TestCluster cluster(Mode::kCp, 3);
   wait_serving(cluster, 3);
-  std::atomic<bool> stop = false;
   std::atomic<int> failed = 0, done = 0;
-  std::vector<std::thread> writers;
+  std::vector<std::jthread> writers;
   for (std::size_t i = 0; i < 3; ++i) {
-    writers.emplace_back([&, i] {
-      while (!stop) {
-        ++done;
-        failed += cluster.run({"put", "k", "v", "--endpoints=" + cluster.address(i)}).exit != 0;
-      }
-    });
+    writers.push_back(repeat_in_background([&, i] {
+      ++done;
+      failed += cluster.run({"put", "k", "v", "--endpoints=" + cluster.address(i)}).exit != 0;
+    }));
   }
   for (int round = 0; round < 6; ++round) {
     const std::string to = "n" + std::to_string(round % 3 + 1);
@@ -362,8 +348,7 @@ TEST_CASE("etcdctl move-leader: each member in turn, and no write fails meanwhil
     CHECK(move.wait_for("1\n") == "1\n");
     CHECK(contains(cluster.run({"status", "--plain"}).out, to));
   }
-  stop = true;
-  for (std::thread& writer : writers) writer.join();
+  writers.clear();
   CHECK(failed == 0);
   CHECK(done > 20);
 }
@@ -416,9 +401,7 @@ TEST_CASE("leases of etcdctl's in AP mode: granted, kept alive and revoked at an
 
 TEST_CASE("a node without --lab refuses to be cut, with exit 8") {
   TestCluster cluster(Mode::kCp, 1, {"--lab=false"});
-  const RunResult heal = cluster.run({"lab", "heal"});
-  CHECK(heal.exit == 8);
-  CHECK(contains(heal.err, "started without --lab"));
+  CHECK(cluster.run({"lab", "heal"}) == Exit{8, "started without --lab"});
 }
 
 TEST_CASE("a data directory of another mode or name is refused with exit 2") {
@@ -426,39 +409,27 @@ TEST_CASE("a data directory of another mode or name is refused with exit 2") {
   REQUIRE(cluster.run_until_ok({"put", "a", "b"}).exit == 0);
   cluster.node(0).signal(SIGTERM);
   REQUIRE(cluster.node(0).wait_end() == 0);
-  const auto again = [&](std::size_t index, const std::string& instead) {
-    std::vector<std::string> args = cluster.serve_args(0);
-    args[index] = instead;
-    return run_serve(args);
-  };
-  const RunResult mode = again(0, "--mode=ap");
-  CHECK(mode.exit == 2);
-  CHECK(contains(mode.err, "--mode=cp"));
-  const RunResult name =
-      run_capstan({"serve", "--mode=cp", "--name=other", "--listen=" + cluster.address(0),
-                   "--data-dir=" + cluster.data_dir(0)});
-  CHECK(name.exit == 2);
-  CHECK(contains(name.err, "belongs to the member named n1"));
+  std::vector<std::string> in_ap = cluster.serve_args(0);
+  in_ap[0] = "--mode=ap";
+  CHECK(run_serve(in_ap) == Exit{2, "--mode=cp"});
+  CHECK(run_capstan({"serve", "--mode=cp", "--name=other", "--listen=" + cluster.address(0),
+                     "--data-dir=" + cluster.data_dir(0)}) ==
+        Exit{2, "belongs to the member named n1"});
   cluster.start(0);
   CHECK(cluster.run_until_ok({"get", "a"}).out == "b\n");
   // the lock: a second process on the same data and ports
-  const RunResult second = run_serve(cluster.serve_args(0));
-  CHECK(second.exit == 2);
-  CHECK(contains(second.err, "in use"));
+  CHECK(run_serve(cluster.serve_args(0)) == Exit{2, "in use"});
 }
 
 TEST_CASE("a wrong configuration ends with exit 2 and leaves nothing on the disk") {
   const std::string dir = "/tmp/capstan-test-nothing-" + std::to_string(getpid());
-  const RunResult twice =
-      run_capstan({"serve", "--mode=cp", "--join=127.0.0.1:1,localhost:1", "--data-dir=" + dir});
-  CHECK(twice.exit == 2);
-  CHECK(contains(twice.err, "twice (localhost is 127.0.0.1)"));
+  CHECK(run_capstan({"serve", "--mode=cp", "--join=127.0.0.1:1,localhost:1",
+                     "--data-dir=" + dir}) == Exit{2, "twice (localhost is 127.0.0.1)"});
   CHECK(!std::filesystem::exists(dir));
 }
 
 TEST_CASE("commands: mistakes exit 2 with a suggestion, nobody there exits 7") {
-  CHECK(run_capstan({"srve"}).exit == 2);
-  CHECK(contains(run_capstan({"srve"}).err, "unknown command \"srve\"; did you mean serve?"));
+  CHECK(run_capstan({"srve"}) == Exit{2, "unknown command \"srve\"; did you mean serve?"});
   CHECK(run_capstan({"put", "onlykey"}).exit == 2);
   const RunResult nobody = run_capstan({"get", "a", "--endpoints=127.0.0.1:1"});
   CHECK(nobody.exit == 7);

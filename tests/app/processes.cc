@@ -11,9 +11,7 @@
 #include <chrono>
 #include <csignal>
 #include <cstdlib>
-
-#include "lab/run/child_process.h"
-#include "tests/support/free_ports.h"
+#include <ostream>
 
 namespace capstan::node {
 namespace {
@@ -84,27 +82,29 @@ void read_both(const Child& child, std::string& out, std::string& err) {
   }
 }
 
+// False if the deadline passes or the writer has ended.
+bool wait_readable(int pipe, Clock::time_point deadline) {
+  const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(deadline - Clock::now());
+  pollfd fd{pipe, POLLIN, 0};
+  return left.count() > 0 && poll(&fd, 1, static_cast<int>(left.count())) > 0 &&
+         (fd.revents & POLLIN) != 0;
+}
+
 }  // namespace
 
-Beside::Beside(const std::string& command) : file_(directory_.path() + "/said") {
-  const std::string line = "exec >" + file_ + " 2>&1; exec " + command;
-  const pid_t parent = getpid();
-  pid_ = fork();
-  REQUIRE(pid_ >= 0);
-  if (pid_ == 0) {
-    setpgid(0, 0);
-    prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (getppid() != parent) _exit(99);
-    execl("/bin/sh", "sh", "-c", line.c_str(), nullptr);
-    _exit(98);
-  }
-  setpgid(pid_, pid_);  // whoever of us is first
+bool operator==(const RunResult& result, const Exit& expected) {
+  return result.exit == expected.code && result.err.contains(expected.message) &&
+         result.err.contains(expected.hint);
 }
 
-Beside::~Beside() {
-  ::kill(-pid_, SIGKILL);  // with all that a pipeline started
-  waitpid(pid_, nullptr, 0);
+std::ostream& operator<<(std::ostream& out, const RunResult& result) {
+  return out << "exit code " << result.exit << '\n' << result.out << result.err;
 }
+
+Beside::Beside(const std::string& command)
+    : process_(lab::ChildProcess::start({"/bin/sh", "-c", "exec " + command}, file_).value()) {}
+
+Beside::~Beside() { ::kill(-process_->pid(), SIGKILL); }  // with all that a pipeline started
 
 std::string Beside::said() const { return lab::file_text(file_); }
 
@@ -155,10 +155,7 @@ NodeProcess::NodeProcess(std::vector<std::string> args,
 }
 
 NodeProcess::~NodeProcess() {
-  if (exit_ < 0) {
-    ::kill(pid_, SIGKILL);
-    wait_end();
-  }
+  kill();
   close(out_);
   close(err_);
 }
@@ -166,11 +163,7 @@ NodeProcess::~NodeProcess() {
 const std::string& NodeProcess::wait_ready() {
   const auto deadline = Clock::now() + kPatience;
   std::string text;
-  while (ready_.empty()) {
-    const auto left =
-        std::chrono::duration_cast<std::chrono::milliseconds>(deadline - Clock::now());
-    pollfd fd{out_, POLLIN, 0};
-    if (left.count() <= 0 || poll(&fd, 1, static_cast<int>(left.count())) <= 0) break;
+  while (ready_.empty() && wait_readable(out_, deadline)) {
     char c;
     if (read(out_, &c, 1) != 1) break;
     if (c != '\n') {
@@ -184,7 +177,16 @@ const std::string& NodeProcess::wait_ready() {
   return ready_;
 }
 
+void NodeProcess::require_ready() {
+  if (wait_ready().empty()) FAIL("a node did not start: ", err());
+}
+
 void NodeProcess::signal(int number) { ::kill(pid_, number); }
+
+void NodeProcess::kill() {
+  if (exit_ < 0) signal(SIGKILL);
+  wait_end();
+}
 
 int NodeProcess::wait_end() {
   if (exit_ < 0) exit_ = wait_for(pid_);
@@ -201,14 +203,18 @@ const std::string& NodeProcess::err() {
 
 bool NodeProcess::says(const std::string& part) {
   const auto deadline = Clock::now() + kPatience;
-  while (err().find(part) == std::string::npos) {
-    const auto left =
-        std::chrono::duration_cast<std::chrono::milliseconds>(deadline - Clock::now());
-    pollfd fd{err_, POLLIN, 0};
-    if (left.count() <= 0 || poll(&fd, 1, static_cast<int>(left.count())) <= 0) return false;
-    if ((fd.revents & POLLIN) == 0) return false;  // it has ended
+  while (!err().contains(part)) {
+    if (!wait_readable(err_, deadline)) return false;
   }
   return true;
+}
+
+std::vector<std::string> ExtraNode::with_location(std::vector<std::string> flags) const {
+  return combined(std::move(flags), {"--listen=" + address(), "--data-dir=" + data_dir()});
+}
+
+RunResult ExtraNode::run_until(int exit, const std::vector<std::string>& args, int tries) const {
+  return run_capstan_until(exit, combined(args, {"--endpoints=" + address()}), tries);
 }
 
 TestCluster::TestCluster(Mode mode, std::size_t nodes, std::vector<std::string> flags)
@@ -216,9 +222,7 @@ TestCluster::TestCluster(Mode mode, std::size_t nodes, std::vector<std::string> 
   for (std::size_t i = 0; i < nodes; ++i) {
     nodes_[i] = std::make_unique<NodeProcess>(serve_args(i));
   }
-  for (const auto& node : nodes_) {
-    if (node->wait_ready().empty()) FAIL("a node did not start: ", node->err());
-  }
+  for (const auto& node : nodes_) node->require_ready();
 }
 
 std::vector<std::string> TestCluster::serve_args(std::size_t i) const {
@@ -252,12 +256,12 @@ std::string TestCluster::endpoints() const {
 void TestCluster::start(std::size_t i) {
   nodes_[i].reset();  // a running process would still hold the ports
   nodes_[i] = std::make_unique<NodeProcess>(serve_args(i));
-  if (nodes_[i]->wait_ready().empty()) FAIL("a node did not start: ", nodes_[i]->err());
+  nodes_[i]->require_ready();
 }
 
-void TestCluster::kill(std::size_t i) {
-  nodes_[i]->signal(SIGKILL);
-  nodes_[i]->wait_end();
+void TestCluster::crash_and_restart(const std::vector<std::size_t>& nodes) {
+  for (const std::size_t i : nodes) kill(i);
+  for (const std::size_t i : nodes) start(i);
 }
 
 std::size_t TestCluster::leader() const {
@@ -272,6 +276,10 @@ RunResult TestCluster::run(std::vector<std::string> args) const {
   return run_capstan(std::move(args), {"NO_COLOR=1", "CAPSTAN_ENDPOINTS=" + endpoints()});
 }
 
+RunResult TestCluster::at(const std::string& node, std::vector<std::string> args) const {
+  return run(combined(std::move(args), {"--node=" + node}));
+}
+
 RunResult TestCluster::run_until(int exit, const std::vector<std::string>& args) const {
   const auto deadline = Clock::now() + kPatience;
   RunResult result = run(args);
@@ -283,12 +291,25 @@ RunResult TestCluster::run_until(int exit, const std::vector<std::string>& args)
   return result;
 }
 
+std::string TestCluster::expect_ok(const std::vector<std::string>& args) const {
+  const RunResult result = run_until_ok(args);
+  CHECK(result == Exit{0});
+  return result.out;
+}
+
 RunResult TestCluster::expect_output(const std::vector<std::string>& args, const std::string& part,
                                      int tries) const {
   RunResult last;
   for (int i = 0; i < tries && !last.out.contains(part); ++i) last = run(args);
   CHECK_MESSAGE(last.out.contains(part), "expected ", part, " in ", last.out, last.err);
   return last;
+}
+
+void TestCluster::expect_exactly(const std::vector<std::string>& args, const std::string& out,
+                                 int tries) const {
+  RunResult last = run(args);
+  for (int i = 0; i < tries && last.out != out; ++i) last = run(args);
+  CHECK_MESSAGE(last.out == out, args.back(), ": ", last.err);
 }
 
 std::string TestCluster::etcdctl(std::size_t i, const std::string& arguments) const {

@@ -4,11 +4,16 @@
 
 #include <sys/types.h>
 
+#include <iosfwd>
 #include <memory>
+#include <optional>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "core/util/types.h"
+#include "lab/run/child_process.h"
+#include "tests/support/free_ports.h"
 #include "tests/support/shell.h"
 #include "tests/support/temp_dir.h"
 
@@ -24,6 +29,13 @@ inline std::vector<std::string> combined(std::vector<std::string> some,
   return some;
 }
 
+// Calls `step` in a loop on a new thread, until the thread is destroyed.
+std::jthread repeat_in_background(auto step) {
+  return std::jthread([step](const std::stop_token& stop) {
+    while (!stop.stop_requested()) step();
+  });
+}
+
 using test::capstan_program;
 using test::installed;
 using test::said_by;
@@ -35,6 +47,14 @@ struct RunResult {
   int exit = -1;  // 128 + number when a signal ended it
   std::string out, err;
 };
+// Equals a RunResult that has this exit code, and both texts somewhere in its stderr.
+struct Exit {
+  int code;
+  std::string message = {}, hint = {};
+};
+bool operator==(const RunResult& result, const Exit& expected);
+std::ostream& operator<<(std::ostream& out, const RunResult& result);
+
 // Runs the program to its end.
 RunResult run_capstan(std::vector<std::string> args,
                       std::vector<std::string> environment = {"NO_COLOR=1"});
@@ -60,8 +80,8 @@ class Beside {
 
  private:
   test::TempDir directory_;
-  std::string file_;
-  pid_t pid_ = -1;
+  std::string file_ = directory_ / "said";
+  std::unique_ptr<lab::ChildProcess> process_;
 };
 
 // A running node; killed and reaped at the latest by the destructor, or when the test dies.
@@ -76,7 +96,10 @@ class NodeProcess {
   // Reads stdout up to the ready line, for at most a loose 30 s. Empty if the process ended first;
   // then err() may say why.
   const std::string& wait_ready();
+  // The test fails unless the node becomes ready.
+  void require_ready();
   void signal(int number);
+  void kill();  // -9, and waits for the end
   // Waits for the end; as RunResult::exit.
   int wait_end();
   const std::string& err();  // all it has said there so far
@@ -91,6 +114,23 @@ class NodeProcess {
   int exit_ = -1;
 };
 
+// A node outside a TestCluster, with a free client port, the peer port above it and a directory.
+struct ExtraNode {
+  std::string address() const { return "127.0.0.1:" + std::to_string(port); }
+  std::string peer_address() const { return "127.0.0.1:" + std::to_string(port + 1); }
+  std::string data_dir() const { return directory / "data"; }
+  // Appends --listen and --data-dir.
+  std::vector<std::string> with_location(std::vector<std::string> flags) const;
+  // Starts the process and waits until it is ready.
+  void start(const std::vector<std::string>& flags) { process.emplace(flags).require_ready(); }
+  // Repeats a command against this node, at most `tries` times, until it exits with `exit`.
+  RunResult run_until(int exit, const std::vector<std::string>& args, int tries = 300) const;
+
+  int port = test::free_ports(1, 2)[0];
+  test::TempDir directory;
+  std::optional<NodeProcess> process;
+};
+
 // Three nodes on free loopback ports with data in a directory of their own.
 class TestCluster {
  public:
@@ -99,7 +139,9 @@ class TestCluster {
   // Starts node `i` (0 ..) on its old data, or anew; waits until it is ready.
   void start(std::size_t i);
   NodeProcess& node(std::size_t i) { return *nodes_[i]; }
-  void kill(std::size_t i);  // -9
+  void kill(std::size_t i) { nodes_[i]->kill(); }
+  // Kills all of these nodes, and then starts them.
+  void crash_and_restart(const std::vector<std::size_t>& nodes);
   std::string address(std::size_t i) const;
   std::string port(std::size_t i) const { return std::to_string(ports_[i]); }
   std::string peer_address(std::size_t i) const;
@@ -112,13 +154,19 @@ class TestCluster {
 
   // Runs a command against these nodes.
   RunResult run(std::vector<std::string> args) const;
+  RunResult at(const std::string& node, std::vector<std::string> args) const;  // with --node
   // Repeats a command until it exits so, for at most a loose 30 s; what it said last.
   RunResult run_until(int exit, const std::vector<std::string>& args) const;
   RunResult run_until_ok(const std::vector<std::string>& args) const { return run_until(0, args); }
+  // Checks that run_until_ok() succeeds, and returns its stdout.
+  std::string expect_ok(const std::vector<std::string>& args) const;
   // Repeats a command, at most `tries` times, until its stdout contains `part`. Checks that it
   // does.
   RunResult expect_output(const std::vector<std::string>& args, const std::string& part,
                           int tries) const;
+  // Likewise until its stdout equals `out`.
+  void expect_exactly(const std::vector<std::string>& args, const std::string& out,
+                      int tries) const;
   // Runs etcdctl or redis-cli against node `i` and returns both outputs.
   std::string etcdctl(std::size_t i, const std::string& arguments) const;
   std::string redis_cli(std::size_t i, const std::string& arguments) const;

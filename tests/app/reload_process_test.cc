@@ -3,47 +3,32 @@
 
 #include <csignal>
 #include <fstream>
-#include <optional>
 
 #include "tests/app/processes.h"
 #include "tests/support/certificates.h"
-#include "tests/support/free_ports.h"
 
 namespace capstan::node {
 namespace {
 
 // A node whose configuration is a file.
-class Configured {
- public:
+struct Configured : ExtraNode {
   explicit Configured(const std::string& text) {
-    write(text);
-    node_.emplace(flags());
-    if (node_->wait_ready().empty()) FAIL("the node did not start: ", node_->err());
+    std::ofstream(file) << text;
+    start(with_location({"--config=" + file, "--wal-segment-bytes=1MiB"}));
   }
 
-  std::vector<std::string> flags() const {
-    return {"--config=" + file_, "--listen=" + address_, "--data-dir=" + (directory_ / "data"),
-            "--wal-segment-bytes=1MiB"};
-  }
-  void write(const std::string& text) const { std::ofstream(file_) << text; }
   // Another file from now on; true once the node has said so.
   bool reload(const std::string& text, const std::string& said) {
-    write(text);
-    node_->signal(SIGHUP);
-    return node_->says(said);
+    std::ofstream(file) << text;
+    process->signal(SIGHUP);
+    return process->says(said);
   }
   // Repeats it until it ends so.
-  bool comes_to(int exit, std::vector<std::string> command) const {
-    command.push_back("--endpoints=" + address_);
-    return run_capstan_until(exit, command, 3000).exit == exit;
+  bool comes_to(int exit, const std::vector<std::string>& command) const {
+    return run_until(exit, command, 3000).exit == exit;
   }
-  const std::string& address() const { return address_; }
 
- private:
-  test::TempDir directory_;
-  std::string file_ = directory_ / "capstan.toml";
-  std::string address_ = "127.0.0.1:" + std::to_string(test::free_ports(1, 2)[0]);
-  std::optional<NodeProcess> node_;
+  std::string file = directory / "capstan.toml";
 };
 
 }  // namespace
@@ -99,18 +84,17 @@ TEST_CASE("reload: a port with TLS takes other files") {
 
 TEST_CASE("a node that was started at a terminal ends when that is closed") {
   if (!installed("/usr/bin/script")) return;
-  const test::TempDir data;
-  const std::string address = "127.0.0.1:" + std::to_string(test::free_ports(1, 2)[0]);
+  const ExtraNode node;
   {
-    const Beside terminal("script -qfc 'exec " + capstan_program() +
-                          " serve --mode=ap --listen=" + address + " --data-dir=" + (data / "d") +
+    const Beside terminal("script -qfc 'exec " + capstan_program() + " serve --mode=ap --listen=" +
+                          node.address() + " --data-dir=" + node.data_dir() +
                           " --wal-segment-bytes=1MiB --free-bytes-min=1MiB' /dev/null");
     for (int i = 0; i < 3000 && !contains(terminal.said(), " ready: "); ++i) {
-      run_capstan({"get", "k", "--endpoints=" + address});
+      run_capstan({"get", "k", "--endpoints=" + node.address()});
     }
     REQUIRE(contains(terminal.said(), " ready: "));
   }
-  CHECK(run_capstan_until(7, {"get", "k", "--endpoints=" + address}, 3000).exit == 7);
+  CHECK(node.run_until(7, {"get", "k"}, 3000).exit == 7);
 }
 
 }  // namespace capstan::node

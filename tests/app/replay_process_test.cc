@@ -70,9 +70,7 @@ TEST_CASE("replay: what cannot be replayed is told in a sentence") {
   CHECK(contains(run_capstan({"replay"}).err, "serve --record"));
   CHECK(contains(run_capstan({"replay", file}).err, "is empty or cannot be read"));
   std::ofstream(file) << "no incident\nat all\n";
-  const RunResult read = run_capstan({"replay", file});
-  CHECK(read.exit == 2);
-  CHECK(contains(read.err, "some.txt:1: expected one JSON object per line"));
+  CHECK(run_capstan({"replay", file}) == Exit{2, "some.txt:1: expected one JSON object per line"});
   CHECK(contains(run_capstan({"replay", file, "--as=both"}).err, "invalid recording"));
 }
 

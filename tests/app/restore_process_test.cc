@@ -1,7 +1,6 @@
 // Backups of nodes that serve, and new clusters made of them, or of what a lost majority left.
 #include <doctest/doctest.h>
 
-#include <atomic>
 #include <filesystem>
 #include <fstream>
 #include <string>
@@ -10,7 +9,6 @@
 
 #include "lab/run/child_process.h"
 #include "tests/app/processes.h"
-#include "tests/support/free_ports.h"
 
 namespace capstan::node {
 namespace {
@@ -18,37 +16,20 @@ namespace {
 namespace fs = std::filesystem;
 
 // One node of a new cluster: its flags, which restore-backup and serve share.
-struct NewNode {
-  std::vector<std::string> flags(const std::string& first) const {
-    std::vector<std::string> out{"--mode=cp", "--name=r1", "--listen=" + at(),
-                                 "--data-dir=" + data()};
-    if (!first.empty()) out.insert(out.begin(), first);
-    return out;
-  }
-  std::string at() const { return "127.0.0.1:" + std::to_string(port); }
-  std::string data() const { return directory / "r1"; }
-  RunResult run(std::vector<std::string> args) const {
-    args.push_back("--endpoints=" + at());
-    return run_capstan_until(0, args, 300);
-  }
-  int port = test::free_ports(1, 2)[0];
-  test::TempDir directory;
+struct NewNode : ExtraNode {
+  std::vector<std::string> flags() const { return with_location({"--mode=cp", "--name=r1"}); }
+  RunResult run(const std::vector<std::string>& args) const { return run_until(0, args); }
 };
 
 RunResult restore(const NewNode& node, const std::string& from) {
-  return run_capstan(combined({"restore-backup"}, node.flags(from)));
+  return run_capstan(combined({"restore-backup", from}, node.flags()));
 }
 
 // With etcdctl, while somebody writes.
 void save(const TestCluster& cluster, const std::string& path) {
-  std::atomic<bool> stop = false;
-  std::thread writer([&] {
-    while (!stop) cluster.run({"put", "busy", "b"});
-  });
-  const std::string said = cluster.etcdctl(1, "snapshot save " + path + " 2>/dev/null");
-  stop = true;
-  writer.join();
-  CHECK(said == "Snapshot saved at " + path + "\n");
+  const std::jthread writer = repeat_in_background([&] { cluster.run({"put", "busy", "b"}); });
+  CHECK(cluster.etcdctl(1, "snapshot save " + path + " 2>/dev/null") ==
+        "Snapshot saved at " + path + "\n");
 }
 
 }  // namespace
@@ -62,7 +43,7 @@ TEST_CASE("a backup taken with etcdctl becomes a new cluster that others can joi
   REQUIRE(cluster.run({"put", "large", large.substr(0, 100'000)}).exit == 0);
   REQUIRE(cluster.run({"put", "gone", "g"}).exit == 0);
   REQUIRE(cluster.run({"del", "gone"}).exit == 0);
-  const NewNode fresh;
+  NewNode fresh;
   const std::string file = fresh.directory / "backup";
   save(cluster, file);
 
@@ -71,19 +52,15 @@ TEST_CASE("a backup taken with etcdctl becomes a new cluster that others can joi
   CHECK(contains(made.out, "as the new cluster"));
   CHECK(contains(made.err, "after the restored revision are not included"));
   CHECK(contains(made.err, "Do not restart any member of the old cluster"));
-  NodeProcess node(fresh.flags(""));
-  REQUIRE(!node.wait_ready().empty());
+  fresh.start(fresh.flags());
   CHECK(fresh.run({"get", "k"}).out == "v2\n");
   CHECK(fresh.run({"get", "k", "--rev=2"}).out == "v1\n");  // history is part of it
   CHECK(fresh.run({"get", "large"}).out == large.substr(0, 100'000) + "\n");
-  CHECK(run_capstan({"get", "gone", "--endpoints=" + fresh.at()}).exit == 3);
+  CHECK(run_capstan({"get", "gone", "--endpoints=" + fresh.address()}).exit == 3);
   CHECK(fresh.run({"put", "new", "n"}).exit == 0);
 
-  const NewNode second;
-  std::vector<std::string> joins = second.flags("--join=" + fresh.at());
-  joins[2] = "--name=r2";
-  NodeProcess other(joins);
-  REQUIRE(!other.wait_ready().empty());
+  NewNode second;
+  second.start(second.with_location({"--join=" + fresh.address(), "--mode=cp", "--name=r2"}));
   CHECK(second.run({"get", "k"}).out == "v2\n");
 
   // The old cluster's members have nothing to say here, and the directory is a node's now.
@@ -95,14 +72,11 @@ TEST_CASE("capstan backup writes the same file, or none") {
   const std::string large(1'000'000, 'x');
   REQUIRE(cluster.run_until_ok({"put", "k", "v"}).exit == 0);
   REQUIRE(cluster.run({"put", "large", large.substr(0, 100'000)}).exit == 0);
-  const NewNode fresh;
+  NewNode fresh;
   const std::string file = fresh.directory / "backup";
-  const RunResult taken = cluster.run({"backup", file});
-  CHECK(taken.exit == 0);
-  CHECK(contains(taken.err, "Restore it with capstan restore-backup."));
+  CHECK(cluster.run({"backup", file}) == Exit{0, "Restore it with capstan restore-backup."});
   REQUIRE(restore(fresh, file).exit == 0);
-  NodeProcess node(fresh.flags(""));
-  REQUIRE(!node.wait_ready().empty());
+  fresh.start(fresh.flags());
   CHECK(fresh.run({"get", "k"}).out == "v\n");
   CHECK(fresh.run({"get", "large"}).out == large.substr(0, 100'000) + "\n");
 
@@ -119,14 +93,12 @@ TEST_CASE("a backup includes AP keyspaces, and they serve where it is restored")
   REQUIRE(cluster.run_until_ok({"keyspace", "create", "likes/", "--mode=ap"}).exit == 0);
   REQUIRE(cluster.run_until_ok({"incr", "likes/7", "--by=5"}).exit == 0);
   REQUIRE(cluster.run_until_ok({"put", "k", "v"}).exit == 0);
-  const NewNode fresh;
+  NewNode fresh;
   const std::string file = fresh.directory / "backup";
   CHECK(contains(cluster.run({"backup", file, "--json"}).out, R"("left_out":[])"));
 
-  const RunResult made = restore(fresh, file);
-  CHECK(made.exit == 0);
-  NodeProcess node(fresh.flags(""));
-  REQUIRE(!node.wait_ready().empty());
+  CHECK(restore(fresh, file) == Exit{0});
+  fresh.start(fresh.flags());
   CHECK(fresh.run({"get", "k"}).out == "v\n");
   CHECK(fresh.run({"incr", "likes/7"}).out == "6\n");
 }
@@ -141,11 +113,8 @@ TEST_CASE("a backup that is damaged, cut or none is refused, and nothing is writ
   const std::string good = lab::file_text(file);
   const auto refused = [&](const std::string& bytes, const std::string& why) {
     std::ofstream(bad, std::ios::binary) << bytes;
-    const RunResult result = restore(fresh, bad);
-    CHECK(result.exit == 1);
-    CHECK(contains(result.err, bad));
-    CHECK(contains(result.err, why));
-    CHECK(!fs::exists(fresh.data()));
+    CHECK(restore(fresh, bad) == Exit{1, bad, why});
+    CHECK(!fs::exists(fresh.data_dir()));
   };
   std::string flipped = good;
   flipped[good.size() / 2] = static_cast<char>(flipped[good.size() / 2] ^ 4);
@@ -163,10 +132,8 @@ TEST_CASE("a restore that was interrupted is no node's directory") {
   cluster.kill(0);
   const NewNode fresh;
   REQUIRE(restore(fresh, "--from-data-dir=" + cluster.data_dir(0)).exit == 0);
-  std::ofstream(fresh.data() + "/restoring");
-  const RunResult serve = run_serve(fresh.flags(""));
-  CHECK(serve.exit == 2);
-  CHECK(contains(serve.err, "an incomplete restore"));
+  std::ofstream(fresh.data_dir() + "/restoring");
+  CHECK(run_serve(fresh.flags()) == Exit{2, "an incomplete restore"});
 }
 
 TEST_CASE("a majority is lost: the member that is left becomes a new cluster") {
@@ -178,13 +145,10 @@ TEST_CASE("a majority is lost: the member that is left becomes a new cluster") {
   // All of it has reached n3, before the others go.
   REQUIRE(cluster.run({"get", "k19", "--node=n3"}).out == "v19\n");
   for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
-  const NewNode fresh;
+  NewNode fresh;
   const std::string from = "--from-data-dir=" + cluster.data_dir(2);
-  const RunResult made = restore(fresh, from);
-  CHECK(made.exit == 0);
-  CHECK(contains(made.err, "writes that were not replicated to it are lost"));
-  NodeProcess node(fresh.flags(""));
-  REQUIRE(!node.wait_ready().empty());
+  CHECK(restore(fresh, from) == Exit{0, "writes that were not replicated to it are lost"});
+  fresh.start(fresh.flags());
   for (int i = 0; i < 20; ++i) {
     CHECK(fresh.run({"get", "k" + std::to_string(i)}).out == "v" + std::to_string(i) + "\n");
   }
@@ -193,15 +157,9 @@ TEST_CASE("a majority is lost: the member that is left becomes a new cluster") {
 
   // With several members listed it would be several clusters that take themselves for one.
   const NewNode list;
-  std::vector<std::string> args{"restore-backup",
-                                from,
-                                "--mode=cp",
-                                "--listen=" + list.at(),
-                                "--join=" + list.at() + ",127.0.0.1:9",
-                                "--data-dir=" + list.data()};
-  const RunResult many = run_capstan(args);
-  CHECK(many.exit == 2);
-  CHECK(contains(many.err, "list only this node"));
+  CHECK(run_capstan(list.with_location(
+            {"restore-backup", from, "--mode=cp", "--join=" + list.address() + ",127.0.0.1:9"})) ==
+        Exit{2, "list only this node"});
 }
 
 TEST_CASE("restore-backup says what it wants") {

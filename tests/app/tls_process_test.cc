@@ -44,15 +44,10 @@ struct Files : TlsGround {
 };
 
 // One node; `https` is its address.
-struct OneNode {
-  explicit OneNode(std::vector<std::string> flags) {
-    port = test::free_ports(1, 2)[0];
-    https = "https://127.0.0.1:" + std::to_string(port);
-    flags.insert(flags.end(), {"--mode=cp", "--listen=127.0.0.1:" + std::to_string(port),
-                               "--data-dir=" + (data / "d"), "--wal-segment-bytes=1MiB",
-                               "--free-bytes-min=1MiB"});
-    node = std::make_unique<NodeProcess>(flags);
-    if (node->wait_ready().empty()) FAIL("the node did not start: ", node->err());
+struct OneNode : ExtraNode {
+  explicit OneNode(const std::vector<std::string>& flags) {
+    start(with_location(
+        combined(flags, {"--mode=cp", "--wal-segment-bytes=1MiB", "--free-bytes-min=1MiB"})));
   }
   // A command with these flags; until it has become a leader a node refuses.
   RunResult run(std::vector<std::string> args, const std::vector<std::string>& flags) const {
@@ -61,10 +56,7 @@ struct OneNode {
     for (int i = 0; i < 300 && result.exit == 4; ++i) result = run_capstan(args);
     return result;
   }
-  test::TempDir data;
-  std::uint16_t port = 0;
-  std::string https;
-  std::unique_ptr<NodeProcess> node;
+  std::string https = "https://" + address();
 };
 
 // n1 and n2, each with flags of its own.
@@ -93,29 +85,26 @@ struct TwoNodes {
 
 TEST_CASE("tls: our own commands put and get over https, with the authority or without checking") {
   const Files files;
-  const OneNode at(files.client_port(false));
-  CHECK(contains(at.node->wait_ready(), "clients " + at.https + ","));
+  OneNode at(files.client_port(false));
+  CHECK(contains(at.process->wait_ready(), "clients " + at.https + ","));
   const std::string endpoints = "--endpoints=" + at.https;
   CHECK(at.run({"put", "k", "v"}, {endpoints, files.ca()}).exit == 0);
   CHECK(at.run({"get", "k"}, {endpoints, files.ca()}).out == "v\n");
   CHECK(at.run({"get", "k"}, {endpoints, "--insecure-skip-tls-verify"}).out == "v\n");
   // with --cacert an address alone means https://
-  const std::string bare = "--endpoints=127.0.0.1:" + std::to_string(at.port);
+  const std::string bare = "--endpoints=" + at.address();
   CHECK(at.run({"get", "k"}, {bare, files.ca()}).out == "v\n");
   const RunResult status = at.run({"status"}, {endpoints, files.ca()});
   CHECK(contains(status.out, "leader"));
 
-  const RunResult plain = at.run({"get", "k"}, {bare});
-  CHECK(plain.exit == 7);
-  CHECK(contains(plain.err, "plaintext request sent to a TLS port: use https://"));
-  const RunResult strange = at.run({"get", "k"}, {endpoints});
-  CHECK(strange.exit == 7);
-  CHECK(contains(strange.err,
-                 "its certificate is not signed by a system CA; specify its CA with --cacert=FILE. "
-                 "The request was not sent."));
-  const RunResult missing = at.run({"get", "k"}, {endpoints, "--cacert=/no/such.pem"});
-  CHECK(missing.exit == 2);
-  CHECK(contains(missing.err, "--cacert=/no/such.pem cannot be read: No such file or directory."));
+  CHECK(at.run({"get", "k"}, {bare}) ==
+        Exit{7, "plaintext request sent to a TLS port: use https://"});
+  CHECK(at.run({"get", "k"}, {endpoints}) ==
+        Exit{7,
+             "its certificate is not signed by a system CA; specify its CA with --cacert=FILE. "
+             "The request was not sent."});
+  CHECK(at.run({"get", "k"}, {endpoints, "--cacert=/no/such.pem"}) ==
+        Exit{2, "--cacert=/no/such.pem cannot be read: No such file or directory."});
   CHECK(at.run({"get", "k"}, {endpoints, "--cert=" + files.path("client.pem")}).exit == 2);
 }
 
@@ -126,9 +115,8 @@ TEST_CASE("tls: a node that demands certificates serves who shows one, and nobod
   const auto known = combined(files.known(), {endpoints});
   CHECK(at.run({"put", "k", "v"}, known).exit == 0);
   CHECK(at.run({"get", "k"}, known).out == "v\n");
-  const RunResult unknown = at.run({"put", "k", "w"}, {endpoints, files.ca()});
-  CHECK(unknown.exit == 7);
-  CHECK(contains(unknown.err, "it requires a client certificate; set --cert and --key"));
+  CHECK(at.run({"put", "k", "w"}, {endpoints, files.ca()}) ==
+        Exit{7, "it requires a client certificate; set --cert and --key"});
   CHECK(at.run({"get", "k"}, known).out == "v\n");
   if (!installed("/usr/bin/curl")) return;
   CHECK(said_by(files.curl() + at.https + "/health") == "{\"health\":\"true\"}");
@@ -148,7 +136,7 @@ TEST_CASE("tls: curl, etcdctl and python3-etcd3 are served as they are") {
     CHECK(said_by("curl -sS --cacert " + ca + " " + at.https + "/health") ==
           "{\"health\":\"true\"}");
     CHECK(contains(said_by("curl -sS " + at.https + "/health"), "SSL certificate problem"));
-    CHECK(said_by("curl -sS http://127.0.0.1:" + std::to_string(at.port)) ==
+    CHECK(said_by("curl -sS http://" + at.address()) ==
           "plaintext request sent to a TLS port: use https://.\n");
   }
   if (installed("/usr/bin/etcdctl")) {
@@ -186,8 +174,8 @@ TEST_CASE("tls: inside it a port speaks h2 or http/1.1, as the client can, and n
   const OneNode at(files.client_port(false));
   if (installed("/usr/bin/openssl")) {
     const auto agreed = [&](const std::string& offered) {
-      return said_by("openssl s_client -connect 127.0.0.1:" + std::to_string(at.port) +
-                     " -CAfile " + files.path("ca.pem") + " -alpn " + offered + " </dev/null");
+      return said_by("openssl s_client -connect " + at.address() + " -CAfile " +
+                     files.path("ca.pem") + " -alpn " + offered + " </dev/null");
     };
     CHECK(contains(agreed("h2"), "ALPN protocol: h2\n"));
     CHECK(contains(agreed("http/1.1"), "ALPN protocol: http/1.1\n"));
@@ -209,7 +197,7 @@ TEST_CASE("tls: a port shows the certificates of its file, and none that it only
   const Files files;
   const OneNode at(files.client_port(true));
   const auto shown = [&] {
-    return said_by("openssl s_client -connect 127.0.0.1:" + std::to_string(at.port) + " -cert " +
+    return said_by("openssl s_client -connect " + at.address() + " -cert " +
                    files.path("client.pem") + " -key " + files.path("client.key") +
                    " -showcerts </dev/null 2>/dev/null | grep -c BEGIN");
   };
@@ -220,7 +208,7 @@ TEST_CASE("tls: a port shows the certificates of its file, and none that it only
 
 TEST_CASE("tls: a renewed certificate is used without a restart, and an open watch goes on") {
   const Files files;
-  const OneNode at(files.client_port(false));
+  OneNode at(files.client_port(false));
   const std::string endpoints = "--endpoints=" + at.https;
   CHECK(at.run({"put", "k", "1"}, {endpoints, files.ca()}).exit == 0);
   std::unique_ptr<Beside> watch;
@@ -234,11 +222,11 @@ TEST_CASE("tls: a renewed certificate is used without a restart, and an open wat
   const std::string renewed = "--cacert=" + files.path("other.pem");
   CHECK(at.run({"put", "k", "2"}, {endpoints, renewed}).exit == 0);
   CHECK(at.run({"get", "k"}, {endpoints, files.ca()}).exit == 7);
-  CHECK(at.node->says("tls_reloaded"));
+  CHECK(at.process->says("tls_reloaded"));
   if (watch) CHECK(watch->wait_for("PUT\nk\n1\nPUT\nk\n2\n") == "PUT\nk\n1\nPUT\nk\n2\n");
   std::filesystem::resize_file(files.path("node.key"), 10);
   CHECK(at.run({"get", "k"}, {endpoints, renewed}).out == "2\n");
-  CHECK(at.node->says("tls_reload_failed"));
+  CHECK(at.process->says("tls_reload_failed"));
 }
 
 // ---- Between nodes ------------------------------------------------------------------------------
@@ -309,28 +297,22 @@ TEST_CASE("tls: nodes join a cluster that has it, by --join and by etcd's flags"
   std::vector<std::string> certificate = files.known();
   certificate.push_back("--endpoints=" + first.https);
   REQUIRE(first.run({"put", "k", "v"}, certificate).exit == 0);
-  const std::string host = "127.0.0.1:";
 
-  const int second = test::free_ports(1, 2)[0], third = test::free_ports(1, 2)[0];
-  NodeProcess by_join(
-      combined({"--mode=cp", "--name=m2", "--listen=" + host + std::to_string(second),
-                "--join=" + host + std::to_string(first.port), "--data-dir=" + (first.data / "m2")},
+  ExtraNode by_join, by_flags;
+  by_join.start(
+      combined(by_join.with_location({"--mode=cp", "--name=m2", "--join=" + first.address()}),
                files.both_ports()));
-  INFO(by_join.err());
-  REQUIRE(!by_join.wait_ready().empty());
 
-  const std::string peer = "https://" + host + std::to_string(third + 1);
+  const std::string peer = "https://" + by_flags.peer_address();
   REQUIRE(first.run({"members", "add", peer}, certificate).exit == 0);
-  NodeProcess by_flags(combined(
-      {"--mode=cp", "--name=m3", "--listen-client-urls=https://" + host + std::to_string(third),
-       "--listen-peer-urls=" + peer, "--initial-cluster-state=existing",
-       "--initial-cluster=m3=" + peer + ",n1=https://" + host + std::to_string(first.port + 1),
-       "--data-dir=" + (first.data / "m3")},
-      files.both_ports()));
-  INFO(by_flags.err());
-  REQUIRE(!by_flags.wait_ready().empty());
-  for (const int port : {second, third}) {
-    certificate.back() = "--endpoints=https://" + host + std::to_string(port);
+  by_flags.start(
+      combined({"--mode=cp", "--name=m3", "--listen-client-urls=https://" + by_flags.address(),
+                "--listen-peer-urls=" + peer, "--initial-cluster-state=existing",
+                "--initial-cluster=m3=" + peer + ",n1=https://" + first.peer_address(),
+                "--data-dir=" + by_flags.data_dir()},
+               files.both_ports()));
+  for (const ExtraNode* node : {&by_join, &by_flags}) {
+    certificate.back() = "--endpoints=https://" + node->address();
     CHECK(first.run({"get", "k"}, certificate).out == "v\n");
   }
 }
@@ -344,8 +326,7 @@ TEST_CASE("tls: nodes take a new authority's certificates from each other withou
   other.issue(files.path("node.pem"), files.path("node.key"));
   other.issue(files.path("client.pem"), files.path("client.key"));
   CHECK(cluster.run_until_ok(combined({"put", "a", "2"}, files.known())).exit == 0);
-  cluster.kill(2);
-  cluster.start(2);  // has never heard of the first authority
+  cluster.crash_and_restart({2});  // has never heard of the first authority
   const std::string here = "--endpoints=https://" + cluster.address(2);
   CHECK(cluster.run_until_ok(combined({"get", "a", here}, files.known())).out == "2\n");
 }
@@ -405,11 +386,10 @@ TEST_CASE("tls: what a node cannot use for TLS is said before it starts") {
       }
       if (const std::size_t at = says.find('&'); at != std::string::npos) says.replace(at, 1, port);
       CAPTURE(says);
-      const test::TempDir data;
-      NodeProcess node(
-          {"--mode=cp", "--listen=127.0.0.1:" + std::to_string(test::free_ports(1, 2)[0]),
-           "--data-dir=" + (data / "d"), "--" + port + "cert-file=" + files.path(row.certificate),
-           "--" + port + "key-file=" + files.path(row.key)});
+      const ExtraNode place;
+      NodeProcess node(place.with_location(
+          {"--mode=cp", "--" + port + "cert-file=" + files.path(row.certificate),
+           "--" + port + "key-file=" + files.path(row.key)}));
       REQUIRE(node.wait_ready().empty());
       CHECK(node.wait_end() == 2);
       CHECK(contains(node.err(), says));

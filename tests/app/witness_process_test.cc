@@ -1,13 +1,10 @@
 // Two real nodes with data and a witness: any one of the three may go.
 #include <doctest/doctest.h>
 
-#include <csignal>
 #include <filesystem>
-#include <memory>
 #include <string>
 
 #include "tests/app/processes.h"
-#include "tests/support/free_ports.h"
 
 namespace capstan::node {
 namespace {
@@ -34,10 +31,9 @@ TEST_CASE("two nodes and a witness go on without any one of the three") {
   CHECK(contains(cluster.run({"status", at(cluster, 2)}).out, "witness"));
 
   // Clients are told where to go, and ours goes there.
-  const RunResult refused = cluster.run({"put", "k", "v", at(cluster, 2)});
-  CHECK(refused.exit == 4);
-  CHECK(contains(refused.err, "n3 is a witness and stores no data. Use n1 (http://" +
-                                  cluster.address(0) + ") or n2"));
+  CHECK(cluster.run({"put", "k", "v", at(cluster, 2)}) ==
+        Exit{4, "n3 is a witness and stores no data. Use n1 (http://" + cluster.address(0) +
+                    ") or n2"});
   CHECK(cluster.run({"get", "k", "--stale", at(cluster, 2)}).exit == 4);
   CHECK(cluster.run({"get", "k", at(cluster, 2) + "," + cluster.address(0)}).out == "0\n");
 
@@ -67,29 +63,20 @@ TEST_CASE("a witness keeps no data: its disk stays small, and nothing can be mad
   CHECK(found == "nothing\n");
   CHECK(bytes_in(cluster.data_dir(0)) > 5'000'000);
 
-  const RunResult restored =
-      run_capstan({"restore-backup", "--mode=cp", "--name=r1", "--listen=127.0.0.1:1",
-                   "--data-dir=" + witness + "-new", "--from-data-dir=" + witness});
-  CHECK(restored.exit == 1);
-  CHECK(contains(restored.err, "belongs to a witness, which holds no data"));
+  CHECK(run_capstan({"restore-backup", "--mode=cp", "--name=r1", "--listen=127.0.0.1:1",
+                     "--data-dir=" + witness + "-new", "--from-data-dir=" + witness}) ==
+        Exit{1, "belongs to a witness, which holds no data"});
 }
 
 TEST_CASE(
     "a witness is added to two nodes that run, and what a member is was said when it was added") {
   TestCluster cluster(Mode::kCp, 2);
   REQUIRE(cluster.run_until_ok({"put", "k", "0"}).exit == 0);
-  const int port = test::free_ports(1, 2)[0];
-  const std::string client = "127.0.0.1:" + std::to_string(port);
-  test::TempDir directory;
-  const std::vector<std::string> args{"--mode=cp",
-                                      "--name=w",
-                                      "--witness=w",
-                                      "--listen=" + client,
-                                      "--join=" + cluster.endpoints(),
-                                      "--data-dir=" + (directory / "w")};
-  auto witness = std::make_unique<NodeProcess>(args);
-  INFO(witness->err());
-  REQUIRE(contains(witness->wait_ready(), "witness: votes, holds no data"));
+  ExtraNode witness;
+  const std::vector<std::string> args = witness.with_location(
+      {"--mode=cp", "--name=w", "--witness=w", "--join=" + cluster.endpoints()});
+  witness.start(args);
+  REQUIRE(contains(witness.process->wait_ready(), "witness: votes, holds no data"));
   cluster.expect_output({"status", "--node=n1", "--json"}, "\"voters\":3,", 2000);
   const RunResult second = cluster.run({"members", "add", "127.0.0.1:9", "--as-witness"});
   CHECK(contains(second.err, "already has a witness"));
@@ -97,23 +84,18 @@ TEST_CASE(
   CHECK(cluster.run_until_ok({"put", "k", "1", at(cluster, 1)}).exit == 0);
 
   // Later starts with the same flags.
-  witness->signal(SIGKILL);
-  witness->wait_end();
-  witness = std::make_unique<NodeProcess>(args);
-  CHECK(contains(witness->wait_ready(), "witness: votes, holds no data"));
+  witness.process->kill();
+  witness.start(args);
+  CHECK(contains(witness.process->wait_ready(), "witness: votes, holds no data"));
   CHECK(cluster.run_until_ok({"put", "k", "2", at(cluster, 1)}).exit == 0);
   cluster.start(0);
 
   // One that takes itself for what it was not added as.
-  const int other = test::free_ports(1, 2)[0];
-  const std::string its_peer = "127.0.0.1:" + std::to_string(other + 1);
-  REQUIRE(cluster.run_until_ok({"members", "add", its_peer, "--learner"}).exit == 0);
-  const RunResult mistaken =
-      run_capstan({"serve", "--mode=cp", "--name=x", "--witness=x",
-                   "--listen=127.0.0.1:" + std::to_string(other), "--join=" + cluster.endpoints(),
-                   "--data-dir=" + (directory / "x")});
-  CHECK(mistaken.exit == 1);
-  CHECK(contains(mistaken.err, "the cluster lists x as a data member. Start it without --witness"));
+  const ExtraNode other;
+  REQUIRE(cluster.run_until_ok({"members", "add", other.peer_address(), "--learner"}).exit == 0);
+  CHECK(run_serve(other.with_location(
+            {"--mode=cp", "--name=x", "--witness=x", "--join=" + cluster.endpoints()})) ==
+        Exit{1, "the cluster lists x as a data member. Start it without --witness"});
 }
 
 }  // namespace capstan::node

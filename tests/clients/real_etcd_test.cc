@@ -1,13 +1,11 @@
 // Our own gRPC client against a real etcd: what the load generator rests on when both stores are
 // measured alike. Skipped, with the reason, where etcd is not installed.
 #include <doctest/doctest.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
-#include <csignal>
 #include <memory>
 #include <optional>
 
+#include "lab/run/child_process.h"
 #include "net/client/grpc_client.h"
 #include "net/io/uv_loop.h"
 #include "net/io/uv_timer.h"
@@ -20,44 +18,20 @@ namespace capstan::net {
 
 using test::run_until;
 
-namespace {
-
-// One etcd of its own, killed with the test.
-class Etcd {
- public:
-  Etcd(const std::string& program, const std::string& directory, std::uint16_t client,
-       std::uint16_t peer) {
-    const std::string c = "http://127.0.0.1:" + std::to_string(client);
-    const std::string p = "http://127.0.0.1:" + std::to_string(peer);
-    const std::string cluster = "default=" + p;
-    child_ = fork();
-    if (child_ != 0) return;
-    std::freopen("/dev/null", "w", stderr);
-    std::freopen("/dev/null", "w", stdout);
-    execl(program.c_str(), "etcd", "--data-dir", directory.c_str(), "--listen-client-urls",
-          c.c_str(), "--advertise-client-urls", c.c_str(), "--listen-peer-urls", p.c_str(),
-          "--initial-advertise-peer-urls", p.c_str(), "--initial-cluster", cluster.c_str(),
-          nullptr);
-    _exit(127);
-  }
-  ~Etcd() {
-    kill(child_, SIGKILL);
-    waitpid(child_, nullptr, 0);
-  }
-
- private:
-  pid_t child_ = -1;
-};
-
-}  // namespace
-
 TEST_CASE("clients: our client puts, gets, deletes and understands errors of a real etcd") {
   const std::string program = test::etcd_program();
   if (!test::installed(program.c_str())) return;
   Loop loop;
   const test::TempDir directory;
   const std::uint16_t port = test::free_ports(1, 2)[0];
-  const Etcd etcd(program, directory.path(), port, static_cast<std::uint16_t>(port + 1));
+  const std::string url = "http://127.0.0.1:" + std::to_string(port);
+  const std::string peer = "http://127.0.0.1:" + std::to_string(port + 1);
+  const auto etcd = lab::ChildProcess::start(
+      {program, "--data-dir", directory.path(), "--listen-client-urls", url,
+       "--advertise-client-urls", url, "--listen-peer-urls=" + peer,
+       "--initial-advertise-peer-urls=" + peer, "--initial-cluster=default=" + peer},
+      "/dev/null");
+  REQUIRE(etcd);
 
   // Connects again until it listens and has elected itself.
   std::unique_ptr<GrpcClient> client;
@@ -82,43 +56,36 @@ TEST_CASE("clients: our client puts, gets, deletes and understands errors of a r
   CHECK(got->member_id != 0);
   CHECK(got->write_id.empty());
 
-  const auto answered = [&] { return got.has_value(); };
-  const auto note = [&](GrpcReply reply) { got = std::move(reply); };
-  got.reset();
+  const auto call = [&](auto method, const auto& request) {
+    got.reset();
+    ((*client).*method)(request, {}, [&](GrpcReply reply) { got = std::move(reply); });
+    REQUIRE(run_until(loop, [&] { return got.has_value(); }));
+  };
   RangeRequest range;
   range.range.key = "k";
-  client->range(range, {}, note);
-  REQUIRE(run_until(loop, answered));
+  call(&GrpcClient::range, range);
   REQUIRE(got->kvs.size() == 1);
   CHECK(got->kvs[0].value == "v");
 
-  got.reset();
   range.revision = 99;
-  client->range(range, {}, note);
-  REQUIRE(run_until(loop, answered));
+  call(&GrpcClient::range, range);
   CHECK(got->outcome == Outcome::kFailed);
   CHECK(got->reason == Reason::kFutureRevision);
 
-  got.reset();
   PutRequest nameless;
-  client->put(nameless, {}, note);
-  REQUIRE(run_until(loop, answered));
+  call(&GrpcClient::put, nameless);
   CHECK(got->outcome == Outcome::kFailed);
   CHECK(got->reason == Reason::kKeyMissing);
 
-  got.reset();
   PutRequest large = put;
   large.value.assign(1'600'000, 'x');
-  client->put(large, {}, note);
-  REQUIRE(run_until(loop, answered));
+  call(&GrpcClient::put, large);
   CHECK(got->outcome == Outcome::kFailed);
   CHECK(got->reason == Reason::kTooLarge);
 
-  got.reset();
   DeleteRangeRequest erase;
   erase.range.key = "k";
-  client->delete_range(erase, {}, note);
-  REQUIRE(run_until(loop, answered));
+  call(&GrpcClient::delete_range, erase);
   CHECK(got->count == 1);
 
   int many = 0;
