@@ -4,11 +4,13 @@ On real nodes of both modes, through a cut: each kind of answer that the schema 
 each line of it is held against it.
 """
 import json
-import socket
 import subprocess
 import sys
 import tempfile
-import time
+from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "operations"))
+from cluster import Cluster, wait_until
 
 try:
     import jsonschema
@@ -16,7 +18,7 @@ except ImportError:
     print("skipped: no python3-jsonschema here\n0 passed, 0 failed, 1 skipped")
     sys.exit(77)
 
-program, schema_path = sys.argv[1:]
+program, schema_path = (Path(argument).resolve() for argument in sys.argv[1:])
 with open(schema_path, encoding="utf-8") as file:
     schema = json.load(file)
 jsonschema.Draft7Validator.check_schema(schema)
@@ -25,44 +27,9 @@ kinds = {rule["if"]["properties"]["type"]["const"] for rule in schema["allOf"] i
 seen, wrong = set(), []
 
 
-def free_ports(count):
-    """Pairs of neighbours: one for clients, the next for members."""
-    held, ports = [], []
-    while len(ports) < count:
-        pair = [socket.socket() for _ in range(2)]
-        held += pair
-        try:
-            pair[0].bind(("127.0.0.1", 0))
-            pair[1].bind(("127.0.0.1", pair[0].getsockname()[1] + 1))
-            ports.append(pair[0].getsockname()[1])
-        except (OSError, OverflowError):
-            pass
-    for one in held:
-        one.close()
-    return ports
-
-
-class Cluster:
-    def __init__(self, mode, directory):
-        self.ports = free_ports(3)
-        join = ",".join(f"n{i + 1}=127.0.0.1:{port}" for i, port in enumerate(self.ports))
-        self.nodes = [
-            subprocess.Popen(
-                [program, "serve", f"--mode={mode}", "--lab", f"--name=n{i + 1}", f"--listen=127.0.0.1:{port}",
-                 f"--join={join}", f"--data-dir={directory}/{mode}{i}", "--log-level=error"], stdout=subprocess.DEVNULL)
-            for i, port in enumerate(self.ports)]
-
-    def run(self, *words):
-        ends = ",".join(f"127.0.0.1:{port}" for port in self.ports)
-        return subprocess.run([program, *words, "--json", f"--endpoints={ends}"], capture_output=True, text=True, check=False)
-
-    def until(self, fits, *words):
-        for _ in range(200):
-            said = self.run(*words)
-            if fits(said):
-                return said
-            time.sleep(0.05)
-        raise SystemExit(f"{' '.join(words)}: {said.stdout}{said.stderr}")
+def run(cluster, *words):
+    ends = ",".join(node.address for node in cluster.nodes)
+    return cluster.run(*words, "--json", f"--endpoints={ends}", check=False)
 
 
 def look(answer):
@@ -73,7 +40,7 @@ def look(answer):
 
 
 def check(cluster, *words):
-    said = cluster.run(*words)
+    said = run(cluster, *words)
     lines = said.stdout.splitlines()
     if not lines:
         wrong.append(f"{' '.join(words)} prints nothing; {said.stderr}")
@@ -89,9 +56,8 @@ def check(cluster, *words):
 
 
 def try_all(mode, directory):
-    cluster = Cluster(mode, directory)
-    try:
-        cluster.until(lambda said: said.returncode == 0, "put", "k", "v")
+    with Cluster(mode, program=program) as cluster:
+        wait_until(lambda: run(cluster, "put", "k", "v").returncode == 0, "a write")
         for words in (
                 ["put", "k", "w"], ["get", "k"], ["get", "none"], ["list"], ["incr", "n"], "txn put a 1 and get a".split(),
                 ["redis", "sadd", "s", "a"], ["status"], ["members"], ["lease", "grant", "60"], ["lease", "list"],
@@ -105,20 +71,16 @@ def try_all(mode, directory):
             check(cluster, "keyspace", "certificates", "likes/")
             check(cluster, "backup", f"{directory}/backup")
             check(cluster, "switch-mode", "likes/", "--mode=cp")
-        cluster.run("lab", "cut", "n1", "/", "n2,n3")
-        cluster.until(lambda said: '"outcome":"ok"' not in said.stdout, "put", "k", "mine", "--node=n1")
+        run(cluster, "lab", "cut", "n1", "/", "n2,n3")
+        wait_until(lambda: '"outcome":"ok"' not in run(cluster, "put", "k", "mine", "--node=n1").stdout, "the partition")
         check(cluster, "put", "k", "mine", "--node=n1")
         check(cluster, "put", "k", "theirs", "--node=n2")
         check(cluster, "status")
-        cluster.run("lab", "heal")
+        run(cluster, "lab", "heal")
         if mode == "ap":
-            cluster.until(lambda said: "loser_id" in said.stdout, "conflicts")
+            wait_until(lambda: "loser_id" in run(cluster, "conflicts").stdout, "a conflict")
         for words in (["conflicts"], ["explain", "k"], ["heal-report"], ["status"]):
             check(cluster, *words)
-    finally:
-        for node in cluster.nodes:
-            node.kill()
-            node.wait()
 
 
 with tempfile.TemporaryDirectory() as scratch:

@@ -3,8 +3,8 @@
 import time
 
 import old_release
-from cluster import (AP_IN_AP, AP_IN_CP, DEFAULT_AP, Cluster, assert_equal, case, eventually_equal,
-                     main, options, wait_until)
+from cluster import (AP_IN_AP, AP_IN_CP, DEFAULT_AP, Cluster, assert_equal, case, cluster_case,
+                     eventually_equal, main, options, wait_until)
 from wall_clock import WallClock
 
 AP_PLACEMENTS = [DEFAULT_AP, AP_IN_CP, AP_IN_AP]
@@ -44,47 +44,45 @@ def check_later_write_wins(cluster, first, second, key):
     eventually_equal(lambda: first.redis("GET", key), "later")
 
 
-@case(AP_PLACEMENTS, sample=lambda placement: placement is not AP_IN_AP)
-def wrong_clock_is_outvoted(placement):
-    with Cluster.of(placement) as cluster:
-        n1, _, n3 = cluster.nodes
-        ahead, behind = placement.prefix + "ahead/", placement.prefix + "behind/"
-        write_expiring_keys(cluster, ahead)
-        write_expiring_keys(cluster, behind)
-        clock = WallClock(n3)
-        clock.set_error(THREE_HOURS)
-        n3.stop()
-        cluster.start(n3)
-        update_expiring_keys(n3, ahead)
-        check_expiring_keys(cluster, ahead)
-        eventually_equal(lambda: n3.metrics()["capstan_clock_alarm"], 1)
-        clock.set_error(-THREE_HOURS)
-        update_expiring_keys(n3, behind)
-        check_expiring_keys(cluster, behind)
-        clock.set_error(0)
-        eventually_equal(lambda: n3.metrics()["capstan_clock_alarm"], 0)
-        check_later_write_wins(cluster, n3, n1, placement.prefix + "k")
+@cluster_case(AP_PLACEMENTS, sample=lambda placement: placement is not AP_IN_AP)
+def wrong_clock_is_outvoted(cluster, placement):
+    n1, _, n3 = cluster.nodes
+    ahead, behind = placement.prefix + "ahead/", placement.prefix + "behind/"
+    write_expiring_keys(cluster, ahead)
+    write_expiring_keys(cluster, behind)
+    clock = WallClock(n3)
+    clock.set_error(THREE_HOURS)
+    n3.stop()
+    cluster.start(n3)
+    update_expiring_keys(n3, ahead)
+    check_expiring_keys(cluster, ahead)
+    eventually_equal(lambda: n3.metrics()["capstan_clock_alarm"], 1)
+    clock.set_error(-THREE_HOURS)
+    update_expiring_keys(n3, behind)
+    check_expiring_keys(cluster, behind)
+    clock.set_error(0)
+    eventually_equal(lambda: n3.metrics()["capstan_clock_alarm"], 0)
+    check_later_write_wins(cluster, n3, n1, placement.prefix + "k")
 
 
-@case(AP_PLACEMENTS, sample=lambda placement: placement is not AP_IN_CP)
-def isolated_start_with_a_fast_clock(placement):
-    with Cluster.of(placement) as cluster:
-        n1, n2, n3 = cluster.nodes
-        key = placement.prefix + "k"
-        write_expiring_keys(cluster, placement.prefix)
-        cluster.stop()
-        WallClock(n3).set_error(THREE_HOURS)
-        start_alone(n3, placement)
-        update_expiring_keys(n3, placement.prefix)
-        n3.redis("SET", key, "earlier")
-        cluster.partition(n3)
-        for node in n1, n2:
-            start_alone(node, placement)
-        n1.redis("SET", key, "later")
-        cluster.heal()
-        check_expiring_keys(cluster, placement.prefix)
-        assert_equal(n3.redis("GET", key), "later")
-        check_later_write_wins(cluster, n1, n2, key)
+@cluster_case(AP_PLACEMENTS, sample=lambda placement: placement is not AP_IN_CP)
+def isolated_start_with_a_fast_clock(cluster, placement):
+    n1, n2, n3 = cluster.nodes
+    key = placement.prefix + "k"
+    write_expiring_keys(cluster, placement.prefix)
+    cluster.stop()
+    WallClock(n3).set_error(THREE_HOURS)
+    start_alone(n3, placement)
+    update_expiring_keys(n3, placement.prefix)
+    n3.redis("SET", key, "earlier")
+    cluster.partition(n3)
+    for node in n1, n2:
+        start_alone(node, placement)
+    n1.redis("SET", key, "later")
+    cluster.heal()
+    check_expiring_keys(cluster, placement.prefix)
+    assert_equal(n3.redis("GET", key), "later")
+    check_later_write_wins(cluster, n1, n2, key)
 
 
 @case([DEFAULT_AP, AP_IN_CP], sample=lambda placement: False)
@@ -106,39 +104,37 @@ def copy_rejoins_running_old_peers(placement):
                 eventually_equal(lambda: node.redis("GET", key), str(total))
 
 
-@case(AP_PLACEMENTS, sample=lambda placement: placement is not AP_IN_AP)
-def same_copy_is_restored_twice(placement):
-    with Cluster.of(placement) as cluster:
-        n3, p = cluster.nodes[2], placement.prefix
-        n3.redis("INCRBY", p + "n", 5)
+@cluster_case(AP_PLACEMENTS, sample=lambda placement: placement is not AP_IN_AP)
+def same_copy_is_restored_twice(cluster, placement):
+    n3, p = cluster.nodes[2], placement.prefix
+    n3.redis("INCRBY", p + "n", 5)
+    cluster.wait_converged()
+    n3.stop()
+    copy = n3.copy_data()
+    ids = set()
+    for number in range(3):
+        cluster.stop()
+        n3.restore_data(copy)
+        start_alone(n3, placement)
+        n3.redis("INCRBY", p + "n", 10 ** (number + 1))
+        ids.add(n3.api("put", key=f"{p}{number}", value="v")["write_id"])
+        cluster.start()
         cluster.wait_converged()
-        n3.stop()
-        copy = n3.copy_data()
-        ids = set()
-        for number in range(3):
-            cluster.stop()
-            n3.restore_data(copy)
-            start_alone(n3, placement)
-            n3.redis("INCRBY", p + "n", 10 ** (number + 1))
-            ids.add(n3.api("put", key=f"{p}{number}", value="v")["write_id"])
-            cluster.start()
-            cluster.wait_converged()
-        assert_equal(len(ids), 3)
-        for node in cluster.nodes:
-            assert_equal(node.redis("MGET", *(p + name for name in "n012")), ["1115", *"vvv"])
+    assert_equal(len(ids), 3)
+    for node in cluster.nodes:
+        assert_equal(node.redis("MGET", *(p + name for name in "n012")), ["1115", *"vvv"])
 
 
-@case
-def session_token_does_not_grow():
-    with Cluster("ap", size=2) as cluster:
-        n1, n2 = cluster.nodes
-        for _ in range(8):
-            n1.kill()
-            cluster.start(n1)
-            n1.redis("INCR", "n")
-        wait_until(lambda: len(n1.redis("CAPSTAN", "TOKEN")) < 80, "a short token")
-        n2.redis("CAPSTAN", "AFTER", n1.redis("CAPSTAN", "TOKEN"), 10_000)
-        assert_equal(n2.redis("GET", "n"), "8")
+@cluster_case(on="ap", size=2)
+def session_token_does_not_grow(cluster):
+    n1, n2 = cluster.nodes
+    for _ in range(8):
+        n1.kill()
+        cluster.start(n1)
+        n1.redis("INCR", "n")
+    wait_until(lambda: len(n1.redis("CAPSTAN", "TOKEN")) < 80, "a short token")
+    n2.redis("CAPSTAN", "AFTER", n1.redis("CAPSTAN", "TOKEN"), 10_000)
+    assert_equal(n2.redis("GET", "n"), "8")
 
 
 main()

@@ -7,8 +7,8 @@ import subprocess
 import threading
 from contextlib import contextmanager
 
-from cluster import (AP_IN_CP, MODES, Cluster, Skip, assert_equal, case, eventually_equal, main,
-                     placements_of, wait_until)
+from cluster import (AP_IN_CP, MODES, Cluster, Skip, assert_equal, case, cluster_case,
+                     eventually_equal, main, wait_until)
 
 EXPIRY = 4_000_000_000
 
@@ -67,39 +67,36 @@ def check_later_operations(cluster):
     check_contents(added, 17)
 
 
-@case(MODES)
-def backup_restores_everything(mode):
-    with Cluster(mode, placements_of(mode)) as old:
-        fill(old)
-        n1, file = old.nodes[0], old.directory / "backup"
-        n1.json("/v3/lease/grant", {"ID": 7, "TTL": 5000})
-        n1.json("/v3/kv/put", {"key": base64.b64encode(b"leased").decode(), "lease": 7})
-        saved = json.loads(n1.cli("backup", file, "--json").stdout)
-        assert_equal((saved["left_out"], saved["warnings"]), ([], []))
-        old.kill()
-        assert_equal(json.loads(old.run("backup", "--verify", file, "--json").stdout), saved)
-        with restored(old, file, size=2) as new:
-            for node in new.nodes:
-                check_contents(node)
-            assert_equal(node.redis("EXISTS", "leased"), 1)
-            node.json("/v3/lease/revoke", {"ID": 7})
-            assert_equal(node.redis("EXISTS", "leased"), 0)
-            new.kill()
-            new.start()
-            check_later_operations(new)
+@cluster_case(MODES, all_placements=True)
+def backup_restores_everything(old, mode):
+    fill(old)
+    n1, file = old.nodes[0], old.directory / "backup"
+    n1.json("/v3/lease/grant", {"ID": 7, "TTL": 5000})
+    n1.json("/v3/kv/put", {"key": base64.b64encode(b"leased").decode(), "lease": 7})
+    saved = json.loads(n1.cli("backup", file, "--json").stdout)
+    assert_equal((saved["left_out"], saved["warnings"]), ([], []))
+    old.kill()
+    assert_equal(json.loads(old.run("backup", "--verify", file, "--json").stdout), saved)
+    with restored(old, file, size=2) as new:
+        for node in new.nodes:
+            check_contents(node)
+        assert_equal(node.redis("EXISTS", "leased"), 1)
+        node.json("/v3/lease/revoke", {"ID": 7})
+        assert_equal(node.redis("EXISTS", "leased"), 0)
+        new.crash_and_restart()
+        check_later_operations(new)
 
 
-@case(MODES)
-def wiped_member_rejoins_a_restored_cluster(mode):
-    with Cluster(mode, placements_of(mode)) as old:
-        fill(old)
-        old.nodes[0].cli("backup", "backup")
-        old.kill()
-        with restored(old, old.directory / "backup", size=3) as new:
-            new.wait_converged()
-            new.nodes[0].wipe()
-            new.start()
-            check_contents(new.nodes[0])
+@cluster_case(MODES, all_placements=True)
+def wiped_member_rejoins_a_restored_cluster(old, mode):
+    fill(old)
+    old.nodes[0].cli("backup", "backup")
+    old.kill()
+    with restored(old, old.directory / "backup", size=3) as new:
+        new.wait_converged()
+        new.nodes[0].wipe()
+        new.start()
+        check_contents(new.nodes[0])
 
 
 @case(MODES)
@@ -123,97 +120,93 @@ def backup_needs_root_and_keeps_users(mode):
                          ["1", "NOAUTH", "NOPERM"])
 
 
-@case(MODES)
-def last_member_gives_a_backup_and_a_directory(mode):
-    with Cluster(mode, placements_of(mode)) as old:
-        fill(old)
-        n1, n2, n3 = old.nodes
-        n1.kill()
-        n2.kill()
-        n3.redis("SET", "a/unreplicated", "1")
-        for output in (n3.cli("backup", "backup"), old.run("backup", "--verify", "backup")):
-            for text in ("n1 was unreachable", "n2 was unreachable", "with a quorum"):
-                assert text in output.stderr, output.stderr
-        with Cluster(mode, size=1, start=False) as other:
-            busy = other.run("restore-backup", f"--from-data-dir={n3.data}",
-                             *other.nodes[0].serve_flags(), check=False)
-            assert busy.returncode == 1 and "in use" in busy.stderr, busy
-        n3.kill()
-        with restored(old, old.directory / "backup") as new:
-            assert "n1 was unreachable" in new.restore_log
-            assert_equal(new.nodes[0].redis("GET", "a/unreplicated"), "1")
-        with restored(old, f"--from-data-dir={n3.data}") as new:
-            assert "WARNING" not in new.restore_log, new.restore_log
-            assert_equal(new.nodes[0].redis("GET", "a/unreplicated"), "1")
-            check_contents(new.nodes[0])
-            check_later_operations(new)
-        shutil.rmtree(n3.data / "keyspaces" / str(old.epochs["a/"]))
-        with restored(old, f"--from-data-dir={n3.data}") as new:
-            assert "WARNING: The source has no AP data for a/" in new.restore_log
+@cluster_case(MODES, all_placements=True)
+def last_member_gives_a_backup_and_a_directory(old, mode):
+    fill(old)
+    n1, n2, n3 = old.nodes
+    n1.kill()
+    n2.kill()
+    n3.redis("SET", "a/unreplicated", "1")
+    for output in (n3.cli("backup", "backup"), old.run("backup", "--verify", "backup")):
+        for text in ("n1 was unreachable", "n2 was unreachable", "with a quorum"):
+            assert text in output.stderr, output.stderr
+    with Cluster(mode, size=1, start=False) as other:
+        busy = other.run("restore-backup", f"--from-data-dir={n3.data}",
+                         *other.nodes[0].serve_flags(), check=False)
+        assert busy.returncode == 1 and "in use" in busy.stderr, busy
+    n3.kill()
+    with restored(old, old.directory / "backup") as new:
+        assert "n1 was unreachable" in new.restore_log
+        assert_equal(new.nodes[0].redis("GET", "a/unreplicated"), "1")
+    with restored(old, f"--from-data-dir={n3.data}") as new:
+        assert "WARNING" not in new.restore_log, new.restore_log
+        assert_equal(new.nodes[0].redis("GET", "a/unreplicated"), "1")
+        check_contents(new.nodes[0])
+        check_later_operations(new)
+    shutil.rmtree(n3.data / "keyspaces" / str(old.epochs["a/"]))
+    with restored(old, f"--from-data-dir={n3.data}") as new:
+        assert "WARNING: The source has no AP data for a/" in new.restore_log
 
 
-@case(MODES)
-def directory_of_a_node_killed_during_a_switch_to(mode):
-    with Cluster.of(AP_IN_CP, size=1) as old:
-        n1 = old.nodes[0]
-        if mode == "ap":
-            switch(n1, "a/", "cp")
-        n1.pipeline(("SET", f"a/{i}", i) for i in range(2000))
-        n1.lab("disk", delay_micros=200_000, for_micros=60_000_000)
-        thread = threading.Thread(
-            target=lambda: n1.cli("switch-mode", "a/", f"--mode={mode}", "--timeout=5s",
-                                  check=False))
-        thread.start()
-        wait_until(lambda: any("leaving" in rule or "returning" in rule
-                               for rule in n1.api("keyspaces")["keyspaces"]), "the switch to begin")
-        n1.redis("SET", "a/2000", 2000)
-        n1.kill()
-        with restored(old, f"--from-data-dir={n1.data}") as new:
-            for _ in range(2):
-                assert_equal(new.nodes[0].redis("MGET", *(f"a/{i}" for i in range(1901, 2001))),
-                             [str(i) for i in range(1901, 2001)])
-                assert_equal(len(new.nodes[0].redis("KEYS", "a/*")), 2001)
-                switch(new.nodes[0], "a/", mode)
-        thread.join()
+@cluster_case(MODES, on=AP_IN_CP, size=1)
+def directory_of_a_node_killed_during_a_switch_to(old, mode):
+    n1 = old.nodes[0]
+    if mode == "ap":
+        switch(n1, "a/", "cp")
+    n1.pipeline(("SET", f"a/{i}", i) for i in range(2000))
+    n1.lab("disk", delay_micros=200_000, for_micros=60_000_000)
+    thread = threading.Thread(
+        target=lambda: n1.cli("switch-mode", "a/", f"--mode={mode}", "--timeout=5s",
+                              check=False))
+    thread.start()
+    wait_until(lambda: any("leaving" in rule or "returning" in rule
+                           for rule in n1.api("keyspaces")["keyspaces"]), "the switch to begin")
+    n1.redis("SET", "a/2000", 2000)
+    n1.kill()
+    with restored(old, f"--from-data-dir={n1.data}") as new:
+        for _ in range(2):
+            assert_equal(new.nodes[0].redis("MGET", *(f"a/{i}" for i in range(1901, 2001))),
+                         [str(i) for i in range(1901, 2001)])
+            assert_equal(len(new.nodes[0].redis("KEYS", "a/*")), 2001)
+            switch(new.nodes[0], "a/", mode)
+    thread.join()
 
 
-@case(MODES)
-def bump_revision(mode):
-    with Cluster(mode, size=1) as old:
-        n1, file = old.nodes[0], old.directory / "backup"
-        n1.pipeline([("SET", "a", 1), ("SET", "a", 2)])
-        revision = n1.status()["revision"]
-        n1.cli("backup", file)
-        unused = old.new_node()
-        for flags in (["--bump-revision=5"], ["--mark-compacted"], ["--bump-revision=-1"],
-                      [f"--bump-revision={2**62}", "--mark-compacted"],
-                      ["--mode=" + ("ap" if mode == "cp" else "cp")]):
-            unused.flags = flags
-            done = old.run("restore-backup", file, *unused.serve_flags(), check=False)
-            assert_equal((done.returncode, unused.data.exists()), (2, False))
-        with restored(old, file, "--bump-revision=1000000", "--mark-compacted") as new:
-            node, key = new.nodes[0], base64.b64encode(b"a").decode()
-            read = node.json("/v3/kv/range", {"key": key})
-            assert_equal((int(read["header"]["revision"]), int(read["kvs"][0]["mod_revision"])),
-                         (revision + 1_000_000, revision))
-            watch = node.cli("watch", "a", f"--rev={revision + 200}", check=False)
-            assert watch.returncode != 0 and "compacted" in watch.stderr, watch
-            written = node.json("/v3/kv/put", {"key": key})
-            assert_equal(int(written["header"]["revision"]), revision + 1_000_001)
+@cluster_case(MODES, size=1)
+def bump_revision(old, mode):
+    n1, file = old.nodes[0], old.directory / "backup"
+    n1.pipeline([("SET", "a", 1), ("SET", "a", 2)])
+    revision = n1.status()["revision"]
+    n1.cli("backup", file)
+    unused = old.new_node()
+    for flags in (["--bump-revision=5"], ["--mark-compacted"], ["--bump-revision=-1"],
+                  [f"--bump-revision={2**62}", "--mark-compacted"],
+                  ["--mode=" + ("ap" if mode == "cp" else "cp")]):
+        unused.flags = flags
+        done = old.run("restore-backup", file, *unused.serve_flags(), check=False)
+        assert_equal((done.returncode, unused.data.exists()), (2, False))
+    with restored(old, file, "--bump-revision=1000000", "--mark-compacted") as new:
+        node, key = new.nodes[0], base64.b64encode(b"a").decode()
+        read = node.json("/v3/kv/range", {"key": key})
+        assert_equal((int(read["header"]["revision"]), int(read["kvs"][0]["mod_revision"])),
+                     (revision + 1_000_000, revision))
+        watch = node.cli("watch", "a", f"--rev={revision + 200}", check=False)
+        assert watch.returncode != 0 and "compacted" in watch.stderr, watch
+        written = node.json("/v3/kv/put", {"key": key})
+        assert_equal(int(written["header"]["revision"]), revision + 1_000_001)
 
 
-@case()
-def damaged_backup_fails_verification():
-    with Cluster("ap", size=1) as old:
-        file, unused = old.directory / "backup", old.new_node()
-        old.nodes[0].cli("backup", file)
-        good = file.read_bytes()
-        for bad in (good[:-512], good[:300] + bytes([good[300] ^ 1]) + good[301:], good * 2, b""):
-            file.write_bytes(bad)
-            for command in (["backup", "--verify"], ["restore-backup", *unused.serve_flags()]):
-                done = old.run(*command, file, check=False)
-                assert done.returncode == 1 and "cannot be used" in done.stderr, done
-        assert not unused.data.exists()
+@cluster_case(on="ap", size=1)
+def damaged_backup_fails_verification(old):
+    file, unused = old.directory / "backup", old.new_node()
+    old.nodes[0].cli("backup", file)
+    good = file.read_bytes()
+    for bad in (good[:-512], good[:300] + bytes([good[300] ^ 1]) + good[301:], good * 2, b""):
+        file.write_bytes(bad)
+        for command in (["backup", "--verify"], ["restore-backup", *unused.serve_flags()]):
+            done = old.run(*command, file, check=False)
+            assert done.returncode == 1 and "cannot be used" in done.stderr, done
+    assert not unused.data.exists()
 
 
 main()

@@ -14,8 +14,8 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 from cases import Skip, options
-from cluster import (AP_IN_CP, CP_IN_AP, DEADLINE, HOST, MODES, Cluster, assert_equal, case, main,
-                     wait_until)
+from cluster import (AP_IN_CP, CP_IN_AP, DEADLINE, HOST, MODES, assert_equal, case, cluster_case,
+                     main, wait_until)
 
 ROOT = Path(__file__).resolve().parents[2]
 SHORT = ["--duration=200ms", "--warmup=0s", "--clients=3", "--json"]
@@ -71,47 +71,45 @@ class Sandbox(contextlib.ExitStack):
         return found
 
 
-@case([AP_IN_CP, CP_IN_AP])
-def counts_and_labels_match_the_server(placement):
-    with Cluster.of(placement, size=1) as cluster:
-        node, name = cluster.nodes[0], placement.prefix.rstrip("/")
-        labels = {"cp": "(linearizable)", "ap": "(AP, local)"}
-        assert_equal(measure(node, "--op=get")["op"], "get " + labels[cluster.mode])
+@cluster_case([AP_IN_CP, CP_IN_AP], size=1)
+def counts_and_labels_match_the_server(cluster, placement):
+    node, name = cluster.nodes[0], placement.prefix.rstrip("/")
+    labels = {"cp": "(linearizable)", "ap": "(AP, local)"}
+    assert_equal(measure(node, "--op=get")["op"], "get " + labels[cluster.mode])
 
-        def run(kind, mix, more="", *flags):
-            for key in node.redis("KEYS", name + "/*"):
-                node.redis("DEL", key)
-            file = workload(cluster.directory, dataset(name, kind, mix, more))
-            result = measure(node, file, *flags)
-            assert_equal(result["latency"]["count"], 100)  # 500/s for 200 ms
-            return result, node.redis("KEYS", name + "/*")
+    def run(kind, mix, more="", *flags):
+        for key in node.redis("KEYS", name + "/*"):
+            node.redis("DEL", key)
+        file = workload(cluster.directory, dataset(name, kind, mix, more))
+        result = measure(node, file, *flags)
+        assert_equal(result["latency"]["count"], 100)  # 500/s for 200 ms
+        return result, node.redis("KEYS", name + "/*")
 
-        assert_equal(run("register", "scan = 1")[0]["op"], "w " + labels[placement.mode])
-        for protocol in PROTOCOLS:
-            assert_equal(len(run("register", "insert = 1", "", protocol)[1]), 101)
-            assert_equal(run("register", "delete = 1", "", protocol)[1], [])
-        assert_equal(len(run("register", "read-modify-write = 1", "", "--preload=false")[1]), 1)
-        _, [key] = run("counter", "decrement = 1", "initial = 1000\namount = 3")
-        assert_equal(int(node.redis("GET", key)), 700)
-        result, [key] = run("set", "add = 1, read = 1")
-        assert_equal(node.redis("SCARD", key), result["latency_put"]["count"])
-        _, [key] = run("bounded", "decrement = 1", "initial = 5")
-        assert_equal(node.redis("BOUNDED.GET", key), [0, 0])
-        _, [key] = run("siblings", "update = 1", "", "--clients=1", "--inflight=1")
-        assert_equal(len(node.redis("MV.GET", key)[1:]), 1)
-        run("set", "add = 1", dataset("posts", "register", "scan = 1"))  # both protocols
+    assert_equal(run("register", "scan = 1")[0]["op"], "w " + labels[placement.mode])
+    for protocol in PROTOCOLS:
+        assert_equal(len(run("register", "insert = 1", "", protocol)[1]), 101)
+        assert_equal(run("register", "delete = 1", "", protocol)[1], [])
+    assert_equal(len(run("register", "read-modify-write = 1", "", "--preload=false")[1]), 1)
+    _, [key] = run("counter", "decrement = 1", "initial = 1000\namount = 3")
+    assert_equal(int(node.redis("GET", key)), 700)
+    result, [key] = run("set", "add = 1, read = 1")
+    assert_equal(node.redis("SCARD", key), result["latency_put"]["count"])
+    _, [key] = run("bounded", "decrement = 1", "initial = 5")
+    assert_equal(node.redis("BOUNDED.GET", key), [0, 0])
+    _, [key] = run("siblings", "update = 1", "", "--clients=1", "--inflight=1")
+    assert_equal(len(node.redis("MV.GET", key)[1:]), 1)
+    run("set", "add = 1", dataset("posts", "register", "scan = 1"))  # both protocols
 
 
-@case(MODES)
-def login(mode):
-    with Cluster(mode, size=1, auth=True) as cluster:
-        node = cluster.nodes[0]
-        for protocol in PROTOCOLS:
-            assert_equal(measure(node, protocol, "--leader")["latency_put"]["count"], 100)
-            for flags, codes in (["--user=root:wrong"], [8]), ([], [1, 8]):
-                done = cluster.run("bench", *SHORT, protocol, f"--endpoints={node.address}", *flags,
-                                   check=False)
-                assert done.returncode in codes, done
+@cluster_case(MODES, size=1, auth=True)
+def login(cluster, mode):
+    node = cluster.nodes[0]
+    for protocol in PROTOCOLS:
+        assert_equal(measure(node, protocol, "--leader")["latency_put"]["count"], 100)
+        for flags, codes in (["--user=root:wrong"], [8]), ([], [1, 8]):
+            done = cluster.run("bench", *SHORT, protocol, f"--endpoints={node.address}", *flags,
+                               check=False)
+            assert done.returncode in codes, done
 
 
 @contextlib.contextmanager

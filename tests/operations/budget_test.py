@@ -103,8 +103,7 @@ def oversized_writes_change_nothing(placement):
                   ("SCARD", p + "set"), ("GET", p + "after")]
         for restart in (False, True):
             if restart:
-                cluster.kill()
-                cluster.start()
+                cluster.crash_and_restart()
             for each in cluster.nodes:
                 eventually_equal(lambda: each.pipeline(probes), [0, len(MEGABYTE), 5000, "1"])
 
@@ -172,8 +171,7 @@ def many_writes_just_under_the_limit(placement):
         for i in range(60):
             store(node, [("HSET", "h", i, MEGABYTE)])
         node.pipeline([("COPY", "h", f"c{i}", "REPLACE") for i in range(25)], check=False)
-        cluster.kill()
-        cluster.start()
+        cluster.crash_and_restart()
         store(node, [("SET", "after", "1")])
         assert_equal(node.redis("HLEN", "c0"), 60)
 

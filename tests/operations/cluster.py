@@ -1,21 +1,20 @@
 """Clusters of real nodes for process tests.
 
-    from cluster import PLACEMENTS, Cluster, case, eventually_equal, main
+    from cluster import PLACEMENTS, cluster_case, eventually_equal, main
 
-    @case(PLACEMENTS)
-    def restart_keeps_a_key(placement):
-        with Cluster.of(placement) as cluster:
-            n1, n2, n3 = cluster.nodes
-            n1.redis("SET", placement.prefix + "a", "1")
-            cluster.stop()
-            cluster.start()
-            eventually_equal(lambda: n3.redis("GET", placement.prefix + "a"), "1")
+    @cluster_case(PLACEMENTS)
+    def restart_keeps_a_key(cluster, placement):
+        n1, n2, n3 = cluster.nodes
+        n1.redis("SET", placement.prefix + "a", "1")
+        cluster.restart()
+        eventually_equal(lambda: n3.redis("GET", placement.prefix + "a"), "1")
 
     main()
 
 Usage: /usr/bin/python3 -B TOPIC_test.py PROGRAM [PART_OF_A_CASE_NAME...] [--all] [--list] [--keep]
 """
 
+import functools
 import http.client
 import itertools
 import json
@@ -442,6 +441,14 @@ class Cluster:
         for node in nodes:
             node.wait_exit()
 
+    def restart(self):
+        self.stop()
+        self.start()
+
+    def crash_and_restart(self):
+        self.kill()
+        self.start()
+
     def wait_ready(self, *nodes):
         """Waits until the given or all running nodes serve every placement. Updates `epochs`."""
         def serves(node):
@@ -565,3 +572,28 @@ class Cluster:
         self.running()[0].cli("members", "update", node.name, node.peer_address)
         self.use_current_member_list(node)
         self.start(node, wait=wait)
+
+
+def cluster_case(*axes, on=None, sample=lambda *_: True, all_placements=False, **keywords):
+    """Like case(), but the function receives a Cluster before the values of its axes.
+
+    `on` is the cluster's mode or placement, and defaults to the value of the first axis.
+    `all_placements` selects every placement of that cluster mode. `keywords` go to Cluster.
+    """
+    def register(function):
+        @functools.wraps(function)
+        def run(*values):
+            where = on or values[0]
+            mode, placements = (where, []) if where in MODES else (where.cluster_mode, [where])
+            if all_placements:
+                placements = placements_of(mode)
+            with Cluster(mode, placements, **keywords) as cluster:
+                function(cluster, *values)
+        return case(*axes, sample=sample)(run)
+    return register
+
+
+def node_case(*axes, **keywords):
+    """Like cluster_case(), but the function receives the only node of its cluster."""
+    return lambda function: cluster_case(*axes, size=1, **keywords)(
+        functools.wraps(function)(lambda cluster, *values: function(*cluster.nodes, *values)))

@@ -8,8 +8,8 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import grpc_calls
-from cluster import (DEADLINE, HOST, MODES, Cluster, assert_equal, case, eventually_equal, main,
-                     wait_until)
+from cluster import (DEADLINE, HOST, MODES, Cluster, assert_equal, case, cluster_case,
+                     eventually_equal, main, wait_until)
 
 VALUE = "v" * 1_000_000
 GET = {"op": "get", "key": "k"}
@@ -157,15 +157,14 @@ def a_client_that_leaves_stops_waiting_for_a_lock():
         eventually_equal(claims, 1, seconds=30)  # the claim's own lease lasts 60 s
 
 
-@case
-def members_without_a_name_have_distinct_series():
-    with Cluster("ap", size=1) as cluster:
-        node, = cluster.nodes
-        for _ in range(2):
-            node.cli("members", "add", cluster.new_node().peer_address)
-        lines = node.http("/metrics")[1].splitlines()
-        series = [x.rsplit(" ", 1)[0] for x in lines if "peer=" in x]
-        assert series and len(series) == len(set(series)), series
+@cluster_case(on="ap", size=1)
+def members_without_a_name_have_distinct_series(cluster):
+    node, = cluster.nodes
+    for _ in range(2):
+        node.cli("members", "add", cluster.new_node().peer_address)
+    lines = node.http("/metrics")[1].splitlines()
+    series = [x.rsplit(" ", 1)[0] for x in lines if "peer=" in x]
+    assert series and len(series) == len(set(series)), series
 
 
 @case(["--wal-segment-bytes=1610612736", "--max-clients=0", "--cors=example.com",

@@ -1,6 +1,6 @@
 """A CP member starts from an old copy of its data directory."""
 
-from cluster import (CP_IN_AP, DEFAULT_CP, Cluster, assert_equal, case, eventually_equal, main,
+from cluster import (CP_IN_AP, DEFAULT_CP, assert_equal, cluster_case, eventually_equal, main,
                      wait_until)
 
 
@@ -11,39 +11,37 @@ def take_copy(cluster, node):
     return copy
 
 
-@case([DEFAULT_CP, CP_IN_AP])
-def a_copy_used_twice_reuses_no_write_id(placement):
-    with Cluster.of(placement) as cluster:
-        node = cluster.others(cluster.leader(placement))[0]
-        copy, ids = take_copy(cluster, node), set()
-        for run in range(3):
-            if run > 0:
-                node.restore_data(copy)
-                cluster.start(node)
-            key = f"{placement.prefix}{run}"
-            ids.add(wait_until(lambda: node.api("put", key=key, value="v"))["write_id"])
-            eventually_equal(lambda: cluster.others(node)[0].redis("GET", key), "v")
-        assert_equal(len(ids), 3)
+@cluster_case([DEFAULT_CP, CP_IN_AP])
+def a_copy_used_twice_reuses_no_write_id(cluster, placement):
+    node = cluster.others(cluster.leader(placement))[0]
+    copy, ids = take_copy(cluster, node), set()
+    for run in range(3):
+        if run > 0:
+            node.restore_data(copy)
+            cluster.start(node)
+        key = f"{placement.prefix}{run}"
+        ids.add(wait_until(lambda: node.api("put", key=key, value="v"))["write_id"])
+        eventually_equal(lambda: cluster.others(node)[0].redis("GET", key), "v")
+    assert_equal(len(ids), 3)
 
 
-@case([DEFAULT_CP, CP_IN_AP])
-def a_copy_elects_no_leader_that_lacks_committed_writes(placement):
-    with Cluster.of(placement) as cluster:
-        n1, n2, n3 = cluster.nodes
-        key = placement.prefix + "k"
-        copy = take_copy(cluster, n3)
-        cluster.wait_connected()
-        wait_until(lambda: n3.redis("SET", key, "old"))
-        cluster.wait_converged()
-        n2.stop()
-        wait_until(lambda: n1.redis("SET", key, "new"))
-        cluster.kill()
-        n3.restore_data(copy)
-        cluster.start(n2, n3, wait=False)
-        wait_until(lambda: "rolled_back" in n3.log() or n2.redis("GET", key))
-        cluster.start()
-        for node in cluster.nodes:
-            assert_equal(wait_until(lambda: node.redis("GET", key)), "new")
+@cluster_case([DEFAULT_CP, CP_IN_AP])
+def a_copy_elects_no_leader_that_lacks_committed_writes(cluster, placement):
+    n1, n2, n3 = cluster.nodes
+    key = placement.prefix + "k"
+    copy = take_copy(cluster, n3)
+    cluster.wait_connected()
+    wait_until(lambda: n3.redis("SET", key, "old"))
+    cluster.wait_converged()
+    n2.stop()
+    wait_until(lambda: n1.redis("SET", key, "new"))
+    cluster.kill()
+    n3.restore_data(copy)
+    cluster.start(n2, n3, wait=False)
+    wait_until(lambda: "rolled_back" in n3.log() or n2.redis("GET", key))
+    cluster.start()
+    for node in cluster.nodes:
+        assert_equal(wait_until(lambda: node.redis("GET", key)), "new")
 
 
 main()

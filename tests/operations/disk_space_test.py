@@ -8,7 +8,8 @@ import subprocess
 from pathlib import Path
 
 from cluster import (AP_IN_AP, AP_IN_CP, CP_IN_AP, DEFAULT_AP, DEFAULT_CP, PLACEMENTS, Cluster,
-                     Skip, assert_equal, case, eventually_equal, main, wait_until)
+                     Skip, assert_equal, case, cluster_case, eventually_equal, main, node_case,
+                     wait_until)
 
 MIB = 1 << 20
 VALUE = "v" * 100_000
@@ -151,13 +152,11 @@ def deleting_data_resumes_writes(placement):
         wait_readable(node, keys[:1] + put(node, placement, ["new"]))
 
 
-@case
-def impossible_reserve_is_explained():
-    with Cluster("cp", size=1, flags=["--free-bytes-min=512MiB"], start=False) as cluster:
-        node, = cluster.nodes
-        with small_volume(node):
-            node.start()
-            wait_until(lambda: "can never" in node.log() and "--free-bytes-min" in node.log())
+@node_case(on="cp", flags=["--free-bytes-min=512MiB"], start=False)
+def impossible_reserve_is_explained(node):
+    with small_volume(node):
+        node.start()
+        wait_until(lambda: "can never" in node.log() and "--free-bytes-min" in node.log())
 
 
 @contextlib.contextmanager
@@ -192,37 +191,35 @@ def heap_bytes(node):
     return int(status.split("RssAnon:")[1].split()[0]) * 1024
 
 
-@case([DEFAULT_AP, AP_IN_CP, AP_IN_AP], sample=lambda placement: placement is DEFAULT_AP)
-def hung_disk_applies_backpressure(placement):
-    with Cluster.of(placement) as cluster:
-        n1, _, n3 = cluster.nodes
-        with hung_wal_thread(n3, lambda: put(n1, placement, [0])):
-            wait_until(lambda: not n3.ready(), "n3 to be unready")
-            before = heap_bytes(n3)
-            for _ in range(30):  # 300 MB
-                keys = put(n1, placement, range(100))
-            assert (growth := heap_bytes(n3) - before) < 150 * MIB, growth
-        cluster.wait_ready()
-        cluster.wait_converged()
-        wait_readable(n3, keys)
+@cluster_case([DEFAULT_AP, AP_IN_CP, AP_IN_AP], sample=lambda placement: placement is DEFAULT_AP)
+def hung_disk_applies_backpressure(cluster, placement):
+    n1, _, n3 = cluster.nodes
+    with hung_wal_thread(n3, lambda: put(n1, placement, [0])):
+        wait_until(lambda: not n3.ready(), "n3 to be unready")
+        before = heap_bytes(n3)
+        for _ in range(30):  # 300 MB
+            keys = put(n1, placement, range(100))
+        assert (growth := heap_bytes(n3) - before) < 150 * MIB, growth
+    cluster.wait_ready()
+    cluster.wait_converged()
+    wait_readable(n3, keys)
 
 
-@case([4, 512], sample=lambda gibibytes: gibibytes == 4)
-def all_keyspaces_fit_address_space(gibibytes):
-    with Cluster("cp", size=1, flags=FLAGS, start=False) as cluster:
-        node, = cluster.nodes
-        node.prefix = ["prlimit", f"--as={gibibytes << 30}", f"--stack={8 * MIB}"]
-        cluster.bootstrap()
-        for prefix in [AP_IN_CP.prefix, *(f"k{number}/" for number in range(63))]:
-            node.cli("keyspace", "create", prefix, "--mode=ap")
-            wait_until(lambda: node.redis("SET", prefix, "1"), f"keyspace {prefix}")
-        keys = put(node, AP_IN_CP, range(200))  # more than the initial map holds
-        cluster.placements = [AP_IN_CP]
-        cluster.wait_ready()
-        cluster.checkpoint()
-        cluster.stop()
-        cluster.start()
-        wait_readable(node, keys)
+@cluster_case([4, 512], on="cp", size=1, flags=FLAGS, start=False,
+              sample=lambda gibibytes: gibibytes == 4)
+def all_keyspaces_fit_address_space(cluster, gibibytes):
+    node, = cluster.nodes
+    node.prefix = ["prlimit", f"--as={gibibytes << 30}", f"--stack={8 * MIB}"]
+    cluster.bootstrap()
+    for prefix in [AP_IN_CP.prefix, *(f"k{number}/" for number in range(63))]:
+        node.cli("keyspace", "create", prefix, "--mode=ap")
+        wait_until(lambda: node.redis("SET", prefix, "1"), f"keyspace {prefix}")
+    keys = put(node, AP_IN_CP, range(200))  # more than the initial map holds
+    cluster.placements = [AP_IN_CP]
+    cluster.wait_ready()
+    cluster.checkpoint()
+    cluster.restart()
+    wait_readable(node, keys)
 
 
 main(jobs=2)

@@ -41,15 +41,13 @@ def refuses_writes(node, placement):
 
 def clean_restart(cluster, model, load):
     with load.on(*cluster.nodes):
-        cluster.stop()
-        cluster.start()
+        cluster.restart()
 
 
 def kill_before_checkpoint(cluster, model, load):
     with load.on(*cluster.nodes):
         model.write(cluster.nodes[1])
-        cluster.kill()
-        cluster.start()
+        cluster.crash_and_restart()
 
 
 def kill_after_checkpoint(cluster, model, load):
@@ -252,8 +250,7 @@ def mode_switch(cluster, model, load):
         cluster.wait_ready()
         model.verify(cluster)
         model.write(cluster.nodes[1])
-        cluster.stop()
-        cluster.start()
+        cluster.restart()
         model.verify(cluster)
 
 

@@ -257,8 +257,7 @@ def survives(length, mode):
             ok, errors = generator.results[protocol, "ok"], generator.results[protocol, "error"]
             assert 3 * ok > errors > 0, protocol
 
-        cluster.kill()
-        cluster.start()
+        cluster.crash_and_restart()
         cluster.wait_converged()
         for node in cluster.nodes:
             assert node.log().count(" ready: clients ") == 2, f"{node} restarted itself"

@@ -4,7 +4,7 @@ import json
 import re
 import tarfile
 
-from cluster import MODES, ROOT_LOGIN, Cluster, case, eventually_equal, main, placements_of
+from cluster import MODES, ROOT_LOGIN, cluster_case, eventually_equal, main
 from make_fixtures import FIXTURES
 from model import Model
 
@@ -33,46 +33,41 @@ def check_whole_and_writable(cluster, model):
     model.cluster_version = 2
     model.write(cluster.nodes[0])
     cluster.checkpoint()
-    cluster.kill()
-    cluster.start()
+    cluster.crash_and_restart()
     model.verify(cluster)
 
 
-@case(MODES)
-def cluster_opens(mode):
-    with Cluster(mode, placements_of(mode), start=False) as cluster:
-        check_whole_and_writable(cluster, unpack(mode, cluster))
+@cluster_case(MODES, all_placements=True, start=False)
+def cluster_opens(cluster, mode):
+    check_whole_and_writable(cluster, unpack(mode, cluster))
 
 
-@case(MODES)
-def each_node_has_its_ap_data_without_peers(mode):
-    with Cluster(mode, placements_of(mode), start=False) as cluster:
-        model = unpack(mode, cluster)
-        for node in cluster.nodes:
-            node.start()
-            for placement in cluster.placements:
-                if placement.mode == "ap":
-                    model.verify_placement(node, placement)
-            node.kill()
+@cluster_case(MODES, all_placements=True, start=False)
+def each_node_has_its_ap_data_without_peers(cluster, mode):
+    model = unpack(mode, cluster)
+    for node in cluster.nodes:
+        node.start()
+        for placement in cluster.placements:
+            if placement.mode == "ap":
+                model.verify_placement(node, placement)
+        node.kill()
 
 
-@case(MODES, ["n1", "n3"])
-def one_directory_restores(mode, name):
-    with Cluster(mode, placements_of(mode), size=1, start=False) as cluster:
-        model = unpack(mode, cluster)
-        node = cluster.nodes[0]
-        node.data = cluster.directory / "restored"
-        cluster.run("restore-backup", f"--from-data-dir={name}", *node.serve_flags())
-        check_whole_and_writable(cluster, model)
+@cluster_case(MODES, ["n1", "n3"], all_placements=True, size=1, start=False)
+def one_directory_restores(cluster, mode, name):
+    model = unpack(mode, cluster)
+    node = cluster.nodes[0]
+    node.data = cluster.directory / "restored"
+    cluster.run("restore-backup", f"--from-data-dir={name}", *node.serve_flags())
+    check_whole_and_writable(cluster, model)
 
 
-@case
-def backup_restores():
-    with Cluster("cp", placements_of("cp"), start=False) as cluster:
-        model = unpack("backup", cluster)
-        for node in cluster.nodes:
-            cluster.run("restore-backup", "backup", *node.serve_flags())
-        check_whole_and_writable(cluster, model)
+@cluster_case(on="cp", all_placements=True, start=False)
+def backup_restores(cluster):
+    model = unpack("backup", cluster)
+    for node in cluster.nodes:
+        cluster.run("restore-backup", "backup", *node.serve_flags())
+    check_whole_and_writable(cluster, model)
 
 
 if __name__ == "__main__":

@@ -2,7 +2,6 @@
 
 import base64
 import copy
-import functools
 import re
 import shutil
 import socket
@@ -10,18 +9,11 @@ import subprocess
 from pathlib import Path
 
 import grpc_calls
-from cluster import DEADLINE, HOST, Cluster, Skip, assert_equal, case, free_port, main, wait_until
+from cluster import (DEADLINE, HOST, Cluster, Skip, assert_equal, case, free_port, main, node_case,
+                     wait_until)
 
 PUT = {"key": "aw==", "value": "dg=="}
 BROWSER = {"User-Agent": "Mozilla/5.0 AppleWebKit/537.36 (KHTML, like Gecko) Chrome/120.0"}
-
-
-def node_case(function):
-    @case
-    @functools.wraps(function)
-    def run():
-        with Cluster("cp", size=1) as cluster:
-            function(cluster.nodes[0])
 
 
 def exchange(node, head, body="", until=None):
@@ -33,7 +25,7 @@ def exchange(node, head, body="", until=None):
         return reply
 
 
-@node_case
+@node_case(on="cp")
 def deep_json_is_refused(node):
     body = '{"op":"keyspace_switch","prefix":"a","mode":"cp","without":'
     for path in ("/api/v1/kv", "/api/v1/lab", "/v3/kv/txn"):
@@ -41,7 +33,7 @@ def deep_json_is_refused(node):
         assert " 400 " in reply and "64 nesting levels" in reply, reply
 
 
-@node_case
+@node_case(on="cp")
 def every_route_checks_origin_and_host(node):
     assert_equal(node.http("/v3/kv/put", PUT, {"Origin": "http://other.test"})[0], 403)
     for route in node.json("/api/v1/routes")["http"]:
@@ -59,13 +51,13 @@ def every_route_checks_origin_and_host(node):
         assert_equal(node.http("/v3/kv/put", PUT, headers)[0], 200)
 
 
-@node_case
+@node_case(on="cp")
 def base64_may_be_wrapped(node):
     node.json("/v3/kv/put", PUT | {"value": base64.encodebytes(b"v" * 100).decode()})
     assert_equal(node.redis("GET", "k"), "v" * 100)
 
 
-@node_case
+@node_case(on="cp")
 def http_1_0_has_keep_alive_and_no_chunks(node):
     reply = exchange(node, "POST /v3/watch HTTP/1.0", '{"create_request":{"key":"aw=="}}', "true")
     assert '\r\n\r\n{"result"' in reply and "chunked" not in reply, reply
@@ -73,13 +65,13 @@ def http_1_0_has_keep_alive_and_no_chunks(node):
     assert "Connection: keep-alive" in reply, reply
 
 
-@node_case
+@node_case(on="cp")
 def the_target_may_be_a_url(node):
     reply = exchange(node, f"GET http://{node.address}/health HTTP/1.1", until="\r\n")
     assert reply.startswith("HTTP/1.1 200"), reply
 
 
-@node_case
+@node_case(on="cp")
 def a_body_may_renew_several_leases(node):
     for lease in (1, 2):
         node.json("/v3/lease/grant", {"ID": lease, "TTL": 600})
@@ -87,7 +79,7 @@ def a_body_may_renew_several_leases(node):
     assert_equal(re.findall(r'"ID":"(\d)","TTL":"600"', reply), ["1", "2"])
 
 
-@node_case
+@node_case(on="cp")
 def a_long_error_keeps_its_grpc_status(node):
     path, put = "/etcdserverpb.KV/Txn", {"request_put": {"key": "é".encode() * 3000}}
     with grpc_calls.channel(node) as channel:

@@ -3,8 +3,9 @@
 import os
 import shutil
 
-from cluster import (AP_IN_AP, AP_IN_CP, CP_IN_AP, DEFAULT_AP, DEFAULT_CP, PLACEMENTS, Cluster,
-                     Refused, assert_equal, case, eventually_equal, main, wait_until)
+from cluster import (AP_IN_AP, AP_IN_CP, CP_IN_AP, DEFAULT_AP, DEFAULT_CP, PLACEMENTS, Refused,
+                     assert_equal, case, cluster_case, eventually_equal, main, node_case,
+                     wait_until)
 
 FLAGS = ["--wal-segment-bytes=1MiB"]
 
@@ -70,48 +71,46 @@ def wrong_keys(node, values):
     return [key for key, reply in zip(values, replies) if reply != values[key]]
 
 
-@case(PLACEMENTS, LOSSES, sample=lambda *pair: pair in [
+@cluster_case(PLACEMENTS, LOSSES, flags=FLAGS, sample=lambda *pair: pair in [
     (DEFAULT_CP, truncated_segment), (CP_IN_AP, no_newest_segment), (DEFAULT_CP, no_backend),
     (DEFAULT_AP, no_wal), (AP_IN_CP, truncated_backend)])
-def peers_repair(placement, loss):
+def peers_repair(cluster, placement, loss):
     """Only n1 keeps the writes, so n2 and n3 must not elect a leader without it."""
-    with Cluster.of(placement, flags=FLAGS) as cluster:
-        n1, n2, n3 = cluster.nodes
-        n2.kill()
-        values = write_three_segments(cluster, placement, loss)
-        cluster.kill()
-        loss(n3.store(placement))
-        n2.start()
+    n1, n2, n3 = cluster.nodes
+    n2.kill()
+    values = write_three_segments(cluster, placement, loss)
+    cluster.kill()
+    loss(n3.store(placement))
+    n2.start()
+    n3.start()
+    wait_until(lambda: any(event in n3.log(since_start=True)
+                           for event in ("log_impaired", "base_damaged")), "a damage report")
+    if placement.mode == "cp":
+        n3.kill()
         n3.start()
-        wait_until(lambda: any(event in n3.log(since_start=True)
-                               for event in ("log_impaired", "base_damaged")), "a damage report")
-        if placement.mode == "cp":
-            n3.kill()
-            n3.start()
-            cluster.wait_connected()
-            assert isinstance(n2.redis("SET", placement.prefix + "x", "1", check=False), Refused)
-        cluster.start()
-        for node in cluster.nodes:
-            eventually_equal(lambda: wrong_keys(node, values), [])
+        cluster.wait_connected()
+        assert isinstance(n2.redis("SET", placement.prefix + "x", "1", check=False), Refused)
+    cluster.start()
+    for node in cluster.nodes:
+        eventually_equal(lambda: wrong_keys(node, values), [])
 
 
-@case(PLACEMENTS, LOSSES, sample=lambda placement, loss:
-      PLACEMENTS.index(placement) == LOSSES.index(loss) % len(PLACEMENTS))
-def single_node_refuses(placement, loss):
-    with Cluster.of(placement, size=1, flags=FLAGS) as cluster:
-        node, = cluster.nodes
-        write_three_segments(cluster, placement, loss)
-        node.kill()
-        loss(node.store(placement))
-        for _ in range(2):
-            node.start(wait=False)
-            reason = "but no WAL" if loss is no_wal else f"{node.store(placement)} is damaged"
-            wait_until(lambda: reason in node.log(since_start=True), "the reason")
-            if placement.is_keyspace:
-                wait_until(lambda: not node.ready(), "the node to be unready")
-                node.kill()
-            else:
-                assert node.wait_exit() > 0
+@cluster_case(PLACEMENTS, LOSSES, size=1, flags=FLAGS, sample=lambda placement, loss:
+              PLACEMENTS.index(placement) == LOSSES.index(loss) % len(PLACEMENTS))
+def single_node_refuses(cluster, placement, loss):
+    node, = cluster.nodes
+    write_three_segments(cluster, placement, loss)
+    node.kill()
+    loss(node.store(placement))
+    for _ in range(2):
+        node.start(wait=False)
+        reason = "but no WAL" if loss is no_wal else f"{node.store(placement)} is damaged"
+        wait_until(lambda: reason in node.log(since_start=True), "the reason")
+        if placement.is_keyspace:
+            wait_until(lambda: not node.ready(), "the node to be unready")
+            node.kill()
+        else:
+            assert node.wait_exit() > 0
 
 
 @case([AP_IN_CP, AP_IN_AP, CP_IN_AP])
@@ -119,17 +118,15 @@ def single_node_misses_keyspace(placement):
     single_node_refuses(placement, no_store)
 
 
-@case(["wal/00000001", "member/snap/db"])
-def foreign_directory_is_refused(name):
-    with Cluster("cp", size=1, start=False) as cluster:
-        node, = cluster.nodes
-        (node.data / name).parent.mkdir(parents=True)
-        (node.data / name).write_text("x")
-        before = sorted(node.data.rglob("*"))
-        node.start(wait=False)
-        assert node.wait_exit() > 0
-        assert name.split("/")[0] in node.log()
-        assert_equal(sorted(node.data.rglob("*")), before)
+@node_case(["wal/00000001", "member/snap/db"], on="cp", start=False)
+def foreign_directory_is_refused(node, name):
+    (node.data / name).parent.mkdir(parents=True)
+    (node.data / name).write_text("x")
+    before = sorted(node.data.rglob("*"))
+    node.start(wait=False)
+    assert node.wait_exit() > 0
+    assert name.split("/")[0] in node.log()
+    assert_equal(sorted(node.data.rglob("*")), before)
 
 
 main(jobs=2)

@@ -6,13 +6,9 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import (AP_IN_AP, AP_IN_CP, CP_IN_AP, MODES, Cluster, Refused, assert_equal, case,
-                     eventually_equal, free_port, main, placements_of, wait_until)
+                     cluster_case, eventually_equal, free_port, main, wait_until)
 
 AP_KEYSPACES = [AP_IN_CP, AP_IN_AP]
-
-
-def full_cluster(mode, **keywords):
-    return Cluster(mode, placements_of(mode), **keywords)
 
 
 def remove(member, at, *flags, check=True):
@@ -50,36 +46,34 @@ def assert_rejected(node, why):
         assert isinstance(reply, Refused) and why in str(reply), f"{prefix}: {reply}"
 
 
-@case(AP_KEYSPACES, ["at_peer", "at_itself"])
-def removal_after_a_partition_keeps_all_writes(placement, where):
-    with Cluster.of(placement) as cluster:
-        n1, n2, n3 = cluster.nodes
-        cluster.partition(n3)
-        keys = [f"{placement.prefix}{i}" for i in range(2000)]
-        n3.pipeline(("SET", key, "v" * 10_000) for key in keys)
-        wait_until(lambda: n1.status()["reachable"] == 2, "n1 to notice the partition")
-        cluster.heal()
-        done = wait_until(lambda: remove(n3, n1 if where == "at_peer" else n3), "the removal")
-        n3.wipe()
-        assert_stored([n1, n2], keys)
-        assert "lost" not in done.stdout, done.stdout
+@cluster_case(AP_KEYSPACES, ["at_peer", "at_itself"])
+def removal_after_a_partition_keeps_all_writes(cluster, placement, where):
+    n1, n2, n3 = cluster.nodes
+    cluster.partition(n3)
+    keys = [f"{placement.prefix}{i}" for i in range(2000)]
+    n3.pipeline(("SET", key, "v" * 10_000) for key in keys)
+    wait_until(lambda: n1.status()["reachable"] == 2, "n1 to notice the partition")
+    cluster.heal()
+    done = wait_until(lambda: remove(n3, n1 if where == "at_peer" else n3), "the removal")
+    n3.wipe()
+    assert_stored([n1, n2], keys)
+    assert "lost" not in done.stdout, done.stdout
 
 
-@case(AP_KEYSPACES)
-def unfinished_handover_is_no_success_and_resumes_after_a_crash(placement):
-    with Cluster.of(placement) as cluster:
-        n1, n2, n3 = cluster.nodes
-        n3.lab("loss", to=["n1", "n2"], loss_percent=100, above_bytes=50_000)
-        key = placement.prefix + "large"
-        n3.redis("SET", key, "v" * 100_000)
-        done = remove(n3, n3, "--timeout=2s", check=False)
-        assert done.returncode != 0, done.stdout
-        wait_until(lambda: "is leaving" in str(n3.redis("SET", key + "2", "v", check=False)))
-        n3.kill()
-        n3.start()
-        wait_until(lambda: "n3" not in listed(n1), "the handover")
-        n3.wipe()
-        assert_stored([n1, n2], [key])
+@cluster_case(AP_KEYSPACES)
+def unfinished_handover_is_no_success_and_resumes_after_a_crash(cluster, placement):
+    n1, n2, n3 = cluster.nodes
+    n3.lab("loss", to=["n1", "n2"], loss_percent=100, above_bytes=50_000)
+    key = placement.prefix + "large"
+    n3.redis("SET", key, "v" * 100_000)
+    done = remove(n3, n3, "--timeout=2s", check=False)
+    assert done.returncode != 0, done.stdout
+    wait_until(lambda: "is leaving" in str(n3.redis("SET", key + "2", "v", check=False)))
+    n3.kill()
+    n3.start()
+    wait_until(lambda: "n3" not in listed(n1), "the handover")
+    n3.wipe()
+    assert_stored([n1, n2], [key])
 
 
 @case(AP_KEYSPACES)
@@ -112,167 +106,157 @@ def removal_during_writes_and_mode_switches_keeps_all_writes(placement):
         assert_stored([n1], keys)
 
 
-@case(MODES)
-def node_removed_while_down_refuses_writes(mode):
-    with full_cluster(mode) as cluster:
-        n1, _, n3 = cluster.nodes
-        n3.stop()
-        cluster.wait_ready()
-        done = remove(n3, n1)
-        cluster.nodes.remove(n3)
-        n3.start()
-        assert_rejected(n3, "was removed from the cluster")
-        assert "unreplicated writes" in done.stdout, done.stdout
-        assert_replicates(cluster, "after")
-        cluster.stop()
-        n3.restart()
-        assert_rejected(n3, "was removed from the cluster")
+@cluster_case(MODES, all_placements=True)
+def node_removed_while_down_refuses_writes(cluster, mode):
+    n1, _, n3 = cluster.nodes
+    n3.stop()
+    cluster.wait_ready()
+    done = remove(n3, n1)
+    cluster.nodes.remove(n3)
+    n3.start()
+    assert_rejected(n3, "was removed from the cluster")
+    assert "unreplicated writes" in done.stdout, done.stdout
+    assert_replicates(cluster, "after")
+    cluster.stop()
+    n3.restart()
+    assert_rejected(n3, "was removed from the cluster")
 
 
-@case(MODES)
-def current_list_works_after_a_replacement(mode):
-    with full_cluster(mode) as cluster:
-        n1, n2, n3 = cluster.nodes
-        keys = assert_replicates(cluster, "before")
-        n4 = cluster.add()
-        wait_until(lambda: "(learner)" not in n1.cli("members").stdout, "the promotion")
-        cluster.remove(n3)
-        n3.kill()
-        cluster.use_current_member_list()
-        n1.kill()
+@cluster_case(MODES, all_placements=True)
+def current_list_works_after_a_replacement(cluster, mode):
+    n1, n2, n3 = cluster.nodes
+    keys = assert_replicates(cluster, "before")
+    n4 = cluster.add()
+    wait_until(lambda: "(learner)" not in n1.cli("members").stdout, "the promotion")
+    cluster.remove(n3)
+    n3.kill()
+    cluster.use_current_member_list()
+    n1.kill()
+    cluster.start()
+    for node in (n2, n4):
+        node.wipe()
         cluster.start()
-        for node in (n2, n4):
-            node.wipe()
-            cluster.start()
-            assert_stored([node], keys)
-            assert_replicates(cluster, f"wiped-{node}")
+        assert_stored([node], keys)
+        assert_replicates(cluster, f"wiped-{node}")
 
 
-@case(["old_copy", "deleted_store"])
-def founder_of_the_keyspace_log_does_not_bootstrap_it_again(loss):
-    with Cluster("ap") as cluster:
-        n1, n2, _ = cluster.nodes
-        n1.stop()
-        copy = n1.copy_data()
+@cluster_case(["old_copy", "deleted_store"], on="ap")
+def founder_of_the_keyspace_log_does_not_bootstrap_it_again(cluster, loss):
+    n1, n2, _ = cluster.nodes
+    n1.stop()
+    copy = n1.copy_data()
+    cluster.start()
+    cluster.wait_connected()
+    n1.cli("keyspace", "create", CP_IN_AP.prefix, "--mode=cp")
+    cluster.placements.append(CP_IN_AP)
+    cluster.wait_ready()
+    keys = assert_replicates(cluster, "before")
+    n1.stop()
+    if loss == "old_copy":
+        n1.restore_data(copy)
+    else:
+        shutil.rmtree(n1.store(CP_IN_AP))
+    cluster.start()
+    assert "cluster bootstrapped" not in n1.log(since_start=True)
+    assert_stored([n1, n2], keys + assert_replicates(cluster, "after"))
+
+
+@cluster_case(MODES, size=1)
+def wiped_first_member_of_a_grown_cluster_rejoins(cluster, mode):
+    n1, n2, _ = cluster.nodes[0], cluster.add(), cluster.add()
+    wait_until(lambda: "(learner)" not in n1.cli("members").stdout, "the promotions")
+    n1.redis("INCRBY", "n", 5)
+    cluster.wait_converged()
+    n1.wipe()
+    n1.start()
+    assert "rejoining" in n1.log(since_start=True)
+    assert_equal(wait_until(lambda: n1.redis("INCRBY", "n", 1000)), 1005)
+    eventually_equal(lambda: n2.redis("GET", "n"), "1005")
+
+
+@cluster_case(on="ap")
+def empty_nodes_beside_a_restored_member_refuse_writes(cluster):
+    n1, n2, n3 = cluster.nodes
+    backup = cluster.directory / "backup"
+    n1.cli("backup", backup)
+    for node in cluster.nodes:
+        node.wipe()
+    cluster.run("restore-backup", backup, *n1.serve_flags())
+    cluster.start(n2, n3)
+    cluster.wait_connected()
+    n1.start()
+    for node in (n2, n3):
+        assert_rejected(node, "n1 belongs to a restored cluster")
+    wait_until(lambda: n1.redis("SET", "k", "v"), "a write at n1")
+
+
+@cluster_case(["token", "list"], on="ap", size=2)
+def misconfigured_node_stops_only_itself(cluster, mistake):
+    n1, n2 = cluster.nodes
+    assert_replicates(cluster, "before")
+    n1.stop()
+    n2.wipe()
+    n2.flags.append("--initial-cluster-token=other" if mistake == "token" else
+                    f"{n2.member_flags[0]},n9={cluster.new_node().address}")
+    n2.start()
+    assert_equal(n2.redis("SET", "alone", "v"), "OK")
+    n1.start()
+    assert_rejected(n2, "rejected by its peers")
+    wait_until(lambda: "peer_mismatch" in n1.log(since_start=True), "n1 to notice")
+    assert_equal((n1.redis("SET", "k", "v"), n1.ready()), ("OK", True))
+    assert_equal(n2.redis("GET", "alone"), "v")
+
+
+@cluster_case(MODES, all_placements=True)
+def one_address_changes(cluster, mode):
+    n1, n2, n3 = cluster.nodes
+    cluster.move(n1)
+    assert_replicates(cluster, "updated")
+    for node in (n2, n3):
+        node.stop()
+        node.port = free_port()
+        cluster.use_current_member_list(n2)  # n3 keeps its first list
         cluster.start()
-        cluster.wait_connected()
-        n1.cli("keyspace", "create", CP_IN_AP.prefix, "--mode=cp")
-        cluster.placements.append(CP_IN_AP)
-        cluster.wait_ready()
-        keys = assert_replicates(cluster, "before")
-        n1.stop()
-        if loss == "old_copy":
-            n1.restore_data(copy)
-        else:
-            shutil.rmtree(n1.store(CP_IN_AP))
-        cluster.start()
-        assert "cluster bootstrapped" not in n1.log(since_start=True)
-        assert_stored([n1, n2], keys + assert_replicates(cluster, "after"))
+        assert_replicates(cluster, f"moved-{node}")
+    cluster.crash_and_restart()
+    assert_replicates(cluster, "restarted")
 
 
-@case(MODES)
-def wiped_first_member_of_a_grown_cluster_rejoins(mode):
-    with Cluster(mode, size=1) as cluster:
-        n1, n2, _ = cluster.nodes[0], cluster.add(), cluster.add()
-        wait_until(lambda: "(learner)" not in n1.cli("members").stdout, "the promotions")
-        n1.redis("INCRBY", "n", 5)
-        cluster.wait_converged()
-        n1.wipe()
-        n1.start()
-        assert "rejoining" in n1.log(since_start=True)
-        assert_equal(wait_until(lambda: n1.redis("INCRBY", "n", 1000)), 1005)
-        eventually_equal(lambda: n2.redis("GET", "n"), "1005")
-
-
-@case
-def empty_nodes_beside_a_restored_member_refuse_writes():
-    with Cluster("ap") as cluster:
-        n1, n2, n3 = cluster.nodes
-        backup = cluster.directory / "backup"
-        n1.cli("backup", backup)
-        for node in cluster.nodes:
-            node.wipe()
-        cluster.run("restore-backup", backup, *n1.serve_flags())
-        cluster.start(n2, n3)
-        cluster.wait_connected()
-        n1.start()
-        for node in (n2, n3):
-            assert_rejected(node, "n1 belongs to a restored cluster")
-        wait_until(lambda: n1.redis("SET", "k", "v"), "a write at n1")
-
-
-@case(["token", "list"])
-def misconfigured_node_stops_only_itself(mistake):
-    with Cluster("ap", size=2) as cluster:
-        n1, n2 = cluster.nodes
-        assert_replicates(cluster, "before")
-        n1.stop()
-        n2.wipe()
-        n2.flags.append("--initial-cluster-token=other" if mistake == "token" else
-                        f"{n2.member_flags[0]},n9={cluster.new_node().address}")
-        n2.start()
-        assert_equal(n2.redis("SET", "alone", "v"), "OK")
-        n1.start()
-        assert_rejected(n2, "rejected by its peers")
-        wait_until(lambda: "peer_mismatch" in n1.log(since_start=True), "n1 to notice")
-        assert_equal((n1.redis("SET", "k", "v"), n1.ready()), ("OK", True))
-        assert_equal(n2.redis("GET", "alone"), "v")
-
-
-@case(MODES)
-def one_address_changes(mode):
-    with full_cluster(mode) as cluster:
-        n1, n2, n3 = cluster.nodes
-        cluster.move(n1)
-        assert_replicates(cluster, "updated")
-        for node in (n2, n3):
-            node.stop()
-            node.port = free_port()
-            cluster.use_current_member_list(n2)  # n3 keeps its first list
-            cluster.start()
-            assert_replicates(cluster, f"moved-{node}")
+@cluster_case(MODES, all_placements=True)
+def all_addresses_change(cluster, mode):
+    keys = assert_replicates(cluster, "first")
+    for step in ("before_checkpoint", "after_checkpoint", "rotated"):
+        if step == "after_checkpoint":
+            cluster.checkpoint()
         cluster.kill()
+        ports = [node.port if step == "rotated" else free_port() for node in cluster.nodes]
+        for node, port in zip(cluster.nodes, ports[1:] + ports[:1]):
+            node.port = port
+        cluster.use_current_member_list()
         cluster.start()
-        assert_replicates(cluster, "restarted")
+        keys += assert_replicates(cluster, step)
+    assert_stored(cluster.nodes, keys)
 
 
-@case(MODES)
-def all_addresses_change(mode):
-    with full_cluster(mode) as cluster:
-        keys = assert_replicates(cluster, "first")
-        for step in ("before_checkpoint", "after_checkpoint", "rotated"):
-            if step == "after_checkpoint":
-                cluster.checkpoint()
-            cluster.kill()
-            ports = [node.port if step == "rotated" else free_port() for node in cluster.nodes]
-            for node, port in zip(cluster.nodes, ports[1:] + ports[:1]):
-                node.port = port
-            cluster.use_current_member_list()
-            cluster.start()
-            keys += assert_replicates(cluster, step)
-        assert_stored(cluster.nodes, keys)
-
-
-@case(MODES)
-def bootstrap_flags_are_ignored_once_there_is_data(mode):
+@cluster_case(MODES, all_placements=True, flags=["--initial-cluster-token=first"])
+def bootstrap_flags_are_ignored_once_there_is_data(cluster, mode):
     def use_etcd_flags(node, *flags):
         common = [flag for flag in type(node).serve_flags(node)
                   if not flag.startswith(("--listen", "--join", "--initial"))]
         node.serve_flags = lambda: [*common, f"--listen-client-urls=http://{node.address}",
                                     f"--listen-peer-urls=http://{node.peer_address}", *flags]
 
-    with full_cluster(mode, flags=["--initial-cluster-token=first"]) as cluster:
-        n1, n2, n3 = cluster.nodes
-        keys = assert_replicates(cluster, "before")
-        cluster.kill()
-        use_etcd_flags(n1, f"--initial-cluster=n1=http://{n1.peer_address}")
-        use_etcd_flags(n2, "--initial-cluster-state=existing")
-        use_etcd_flags(n3, "--initial-cluster-token=second",
-                       f"--initial-cluster=other=http://{n1.peer_address}")
-        cluster.start()
-        assert_stored(cluster.nodes, keys + assert_replicates(cluster, "after"))
-        for node in cluster.nodes:
-            assert "bootstrap_ignored" in node.log(since_start=True)
+    n1, n2, n3 = cluster.nodes
+    keys = assert_replicates(cluster, "before")
+    cluster.kill()
+    use_etcd_flags(n1, f"--initial-cluster=n1=http://{n1.peer_address}")
+    use_etcd_flags(n2, "--initial-cluster-state=existing")
+    use_etcd_flags(n3, "--initial-cluster-token=second",
+                   f"--initial-cluster=other=http://{n1.peer_address}")
+    cluster.start()
+    assert_stored(cluster.nodes, keys + assert_replicates(cluster, "after"))
+    for node in cluster.nodes:
+        assert "bootstrap_ignored" in node.log(since_start=True)
 
 
 @case

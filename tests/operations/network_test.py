@@ -7,8 +7,8 @@ import ssl
 import subprocess
 import time
 
-from cluster import (DEADLINE, HOST, MODES, Cluster, Skip, assert_equal, case, eventually_equal,
-                     main, wait_until)
+from cluster import (DEADLINE, HOST, MODES, Cluster, Skip, assert_equal, case, cluster_case,
+                     eventually_equal, main, wait_until)
 
 
 class Authority:
@@ -64,25 +64,23 @@ def check_replication(cluster):
     eventually_equal(lambda: cluster.nodes[1].redis("GET", "k"), "v")
 
 
-@case(MODES)
-def peers_on_ipv6_loopback(mode):
-    with Cluster(mode, start=False) as cluster:
-        name_peers(cluster, "[::1]", listen="[::1]")
-        cluster.bootstrap()
-        check_replication(cluster)
+@cluster_case(MODES, start=False)
+def peers_on_ipv6_loopback(cluster, mode):
+    name_peers(cluster, "[::1]", listen="[::1]")
+    cluster.bootstrap()
+    check_replication(cluster)
 
 
-@case(MODES, ["DNS:localhost", f"IP:{HOST}"])  # release 0.1.0 required the second
-def peer_certificates_for_localhost(mode, hosts):
-    with Cluster(mode, start=False) as cluster:
-        authority = Authority(cluster.directory)
-        pair = authority.issue("peer", "/CN=peer", hosts)
-        name_peers(cluster, "localhost", scheme="https")
-        for node in cluster.nodes:
-            node.flags = [f"--peer-cert-file={pair}", f"--peer-key-file={pair}",
-                          f"--peer-trusted-ca-file={authority.file}"]
-        cluster.bootstrap()
-        check_replication(cluster)
+@cluster_case(MODES, ["DNS:localhost", f"IP:{HOST}"], start=False)
+def peer_certificates_for_localhost(cluster, mode, hosts):
+    authority = Authority(cluster.directory)
+    pair = authority.issue("peer", "/CN=peer", hosts)
+    name_peers(cluster, "localhost", scheme="https")
+    for node in cluster.nodes:
+        node.flags = [f"--peer-cert-file={pair}", f"--peer-key-file={pair}",
+                      f"--peer-trusted-ca-file={authority.file}"]
+    cluster.bootstrap()
+    check_replication(cluster)
 
 
 @case(["cp"], sample=lambda _: False)
@@ -114,15 +112,14 @@ def one_name_that_times_out_delays_nothing_else(mode):
         assert_equal(n1.stop(), 0)
 
 
-@case
-def an_early_certificate_is_used_once_valid():
-    with Cluster("ap", size=1, start=False) as cluster:
-        node, authority = cluster.nodes[0], Authority(cluster.directory)
-        name_peers(cluster, HOST)
-        authority.serve_clients(cluster, authority.issue("server", "/CN=old"))
-        wait_until(lambda: ssl.get_server_certificate((HOST, node.port)))
-        renewed = authority.issue("server", "/CN=new", valid_in=2).read_text()
-        wait_until(lambda: ssl.get_server_certificate((HOST, node.port)) in renewed)
+@cluster_case(on="ap", size=1, start=False)
+def an_early_certificate_is_used_once_valid(cluster):
+    node, authority = cluster.nodes[0], Authority(cluster.directory)
+    name_peers(cluster, HOST)
+    authority.serve_clients(cluster, authority.issue("server", "/CN=old"))
+    wait_until(lambda: ssl.get_server_certificate((HOST, node.port)))
+    renewed = authority.issue("server", "/CN=new", valid_in=2).read_text()
+    wait_until(lambda: ssl.get_server_certificate((HOST, node.port)) in renewed)
 
 
 @case
@@ -146,30 +143,30 @@ def health_answers_a_client_that_offers_only_http_2():
             wait_until(lambda: b'{"health":"true"}' in connection.recv(65536))
 
 
-@case(MODES, ["relay", "two_names"], sample=lambda mode, way: mode == "cp" or way == "relay")
-def a_certificate_gives_only_its_own_rights(mode, way):
-    with Cluster(mode, size=2, start=False) as cluster:
-        name_peers(cluster, HOST)
-        cluster.bootstrap()
-        n1, authority = cluster.nodes[0], Authority(cluster.directory)
-        n1.redis("SET", "k", "secret")
-        n1.api("user_add", user="alice", password="p")
-        cluster.enable_auth()
-        cluster.stop()
-        root = authority.issue("root", "/CN=root")
-        alice = authority.issue("alice", "/CN=alice" if way == "relay" else "/CN=root/CN=alice")
-        authority.serve_clients(cluster, root, "--client-cert-auth",
-                                f"--trusted-ca-file={authority.file}")
-        path = f"/api/v1/at/{mode}/n2/kv" if way == "relay" else "/api/v1/kv"
-        get = ["--http1.1", "-d", json.dumps({"op": "get", "key": "k"})]
+@cluster_case(MODES, ["relay", "two_names"], size=2, start=False,
+              sample=lambda mode, way: mode == "cp" or way == "relay")
+def a_certificate_gives_only_its_own_rights(cluster, mode, way):
+    name_peers(cluster, HOST)
+    cluster.bootstrap()
+    n1, authority = cluster.nodes[0], Authority(cluster.directory)
+    n1.redis("SET", "k", "secret")
+    n1.api("user_add", user="alice", password="p")
+    cluster.enable_auth()
+    cluster.stop()
+    root = authority.issue("root", "/CN=root")
+    alice = authority.issue("alice", "/CN=alice" if way == "relay" else "/CN=root/CN=alice")
+    authority.serve_clients(cluster, root, "--client-cert-auth",
+                            f"--trusted-ca-file={authority.file}")
+    path = f"/api/v1/at/{mode}/n2/kv" if way == "relay" else "/api/v1/kv"
+    get = ["--http1.1", "-d", json.dumps({"op": "get", "key": "k"})]
 
-        def root_can_read():  # the relay learns the addresses while a client follows the events
-            authority.curl(n1, "/api/v1/events", "--http1.1", "--cert", root, "-m", "0.5")
-            return "secret" in authority.curl(n1, path, "--cert", root, *get)
+    def root_can_read():  # the relay learns the addresses while a client follows the events
+        authority.curl(n1, "/api/v1/events", "--http1.1", "--cert", root, "-m", "0.5")
+        return "secret" in authority.curl(n1, path, "--cert", root, *get)
 
-        wait_until(root_can_read)
-        reply = authority.curl(n1, path, "--cert", alice, *get)
-        assert reply.endswith(" 403") and "secret" not in reply, reply
+    wait_until(root_can_read)
+    reply = authority.curl(n1, path, "--cert", alice, *get)
+    assert reply.endswith(" 403") and "secret" not in reply, reply
 
 
 main(jobs=2)

@@ -19,7 +19,7 @@ import redis
 import grpc_calls
 from api_samples import GRPC, KEY_SLOTS, OPS, REDIS, Values, api_body, gateway_body
 from cluster import (DEADLINE, HOST, PLACEMENTS, ROOT_LOGIN, Cluster, Placement, Refused,
-                     assert_equal, case, main, wait_until)
+                     assert_equal, case, main, node_case, wait_until)
 
 SECRET, NUMBER = "planted-secret", 735190246000
 LEAKS = (SECRET, base64.b64encode(SECRET.encode()).decode(), str(NUMBER)[:9], "$argon2")
@@ -272,24 +272,22 @@ def public_routes_hide_keyspace_prefixes(mode):
             assert SECRET not in target.http(path, None, None), path
 
 
-@case
-def copying_needs_read_on_the_source_and_write_on_the_target():
-    with Cluster("cp", size=1, auth=True) as cluster:
-        node = cluster.nodes[0]
-        node.api("user_add", user="user", password="user")
-        node.api("role_add", role="role")
-        node.api("user_grant", user="user", role="role")
-        for access in "read", "write", "readwrite":
-            node.api("role_grant", role="role", key=access, access=access)
-        for command, allowed in {
-                "COPY read write": True, "COPY write readwrite": False, "COPY read read": False,
-                "RENAME readwrite write": True, "RENAME read write": False,
-                "SMOVE write readwrite m": False, "PFMERGE readwrite read": True,
-                "PFMERGE readwrite write": False, "SUNIONSTORE readwrite read write": False,
-                "ZUNIONSTORE write 1 read": True, "ZUNIONSTORE readwrite 1 write": False,
-                "SET write get EX 9": True, "ZADD write 1 incr": True, "KEYS read*": False}.items():
-            reply = node.redis(*command.split(), login=("user", "user"), check=False)
-            assert (isinstance(reply, Refused) and "NOPERM" in str(reply)) != allowed, command
+@node_case(on="cp", auth=True)
+def copying_needs_read_on_the_source_and_write_on_the_target(node):
+    node.api("user_add", user="user", password="user")
+    node.api("role_add", role="role")
+    node.api("user_grant", user="user", role="role")
+    for access in "read", "write", "readwrite":
+        node.api("role_grant", role="role", key=access, access=access)
+    for command, allowed in {
+            "COPY read write": True, "COPY write readwrite": False, "COPY read read": False,
+            "RENAME readwrite write": True, "RENAME read write": False,
+            "SMOVE write readwrite m": False, "PFMERGE readwrite read": True,
+            "PFMERGE readwrite write": False, "SUNIONSTORE readwrite read write": False,
+            "ZUNIONSTORE write 1 read": True, "ZUNIONSTORE readwrite 1 write": False,
+            "SET write get EX 9": True, "ZADD write 1 incr": True, "KEYS read*": False}.items():
+        reply = node.redis(*command.split(), login=("user", "user"), check=False)
+        assert (isinstance(reply, Refused) and "NOPERM" in str(reply)) != allowed, command
 
 
 main(jobs=2)

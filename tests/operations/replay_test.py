@@ -6,8 +6,8 @@ import tempfile
 import time
 from pathlib import Path
 
-from cluster import (AP_IN_AP, AP_IN_CP, CP_IN_AP, DEFAULT_AP, DEFAULT_CP, Cluster, Refused,
-                     assert_equal, case, main, options, wait_until)
+from cluster import (AP_IN_AP, AP_IN_CP, CP_IN_AP, DEFAULT_AP, DEFAULT_CP, Refused, assert_equal,
+                     case, cluster_case, main, options, wait_until)
 
 OLD_RECORDING = Path(__file__).parents[1] / "fixtures" / "incident-v1.jsonl"
 STATUSES = ["writes", "survived", "superseded", "merged", "lost", "expired", "unaccounted"]
@@ -60,84 +60,83 @@ def run_script(node, key, script):
         node.redis(*words, check=words[0] != "SETNX")
 
 
-@case([DEFAULT_AP, AP_IN_CP, AP_IN_AP], sample=lambda placement: placement != AP_IN_AP)
-def agrees_with_heal_report(placement):
-    with Cluster.of(placement, flags=["--record"]) as cluster:
-        n1, n2, _ = cluster.nodes
-        for node in (n1, n2):  # a node may decrement only after it has synced with every member
-            node.redis("BOUNDED.ADD", placement.prefix + "ready", 1)
-            wait_until(lambda: node.redis("BOUNDED.GET", placement.prefix + "ready")[1] > 0)
-        for node in cluster.nodes:  # heal-report includes earlier writes that are still unconfirmed
-            wait_until(lambda: not any(peer["lacks"] for peer in node.status(placement)["peers"]))
-        isolate(cluster, n1)
-        for name, scripts in CONCURRENT.items():
-            for node, script in zip((n1, n2), scripts):
-                run_script(node, f"{placement.prefix}t/{name}/k", script)
-        n1.redis("SMEMBERS", placement.prefix + "t/set/k")
-        cluster.heal()
-        cluster.wait_converged()
-        time.sleep(0.1)  # keeps the next read clear of the replayed reconciliation
-        n1.redis("SMEMBERS", placement.prefix + "t/set/k")
+@cluster_case([DEFAULT_AP, AP_IN_CP, AP_IN_AP], flags=["--record"],
+              sample=lambda placement: placement != AP_IN_AP)
+def agrees_with_heal_report(cluster, placement):
+    n1, n2, _ = cluster.nodes
+    for node in (n1, n2):  # a node may decrement only after it has synced with every member
+        node.redis("BOUNDED.ADD", placement.prefix + "ready", 1)
+        wait_until(lambda: node.redis("BOUNDED.GET", placement.prefix + "ready")[1] > 0)
+    for node in cluster.nodes:  # heal-report includes earlier writes that are still unconfirmed
+        wait_until(lambda: not any(peer["lacks"] for peer in node.status(placement)["peers"]))
+    isolate(cluster, n1)
+    for name, scripts in CONCURRENT.items():
+        for node, script in zip((n1, n2), scripts):
+            run_script(node, f"{placement.prefix}t/{name}/k", script)
+    n1.redis("SMEMBERS", placement.prefix + "t/set/k")
+    cluster.heal()
+    cluster.wait_converged()
+    time.sleep(0.1)  # keeps the next read clear of the replayed reconciliation
+    n1.redis("SMEMBERS", placement.prefix + "t/set/k")
 
-        def settled_report():
-            keyspace = placement.prefix if placement.is_keyspace else ""
-            report = json.loads(n1.cli("heal-report", "--json", f"--keyspace={keyspace}").stdout)
-            return report["settled"] and {status: report[status] for status in STATUSES}
+    def settled_report():
+        keyspace = placement.prefix if placement.is_keyspace else ""
+        report = json.loads(n1.cli("heal-report", "--json", f"--keyspace={keyspace}").stdout)
+        return report["settled"] and {status: report[status] for status in STATUSES}
 
-        def agreed_report():  # the cleanup after a heal changes the report for about two seconds
-            report = settled_report()
-            assert_equal(replay(*arguments)["runs"][0]["heal_reports"], [report])
-            return report
+    def agreed_report():  # the cleanup after a heal changes the report for about two seconds
+        report = settled_report()
+        assert_equal(replay(*arguments)["runs"][0]["heal_reports"], [report])
+        return report
 
-        directories = [node.data for node in cluster.nodes]
-        arguments = [*directories, "--as=ap", "--json", f"--prefix={placement.prefix}t/"]
-        expected = wait_until(agreed_report)
-        assert expected["lost"] > 0 and expected["merged"] > 0, expected
-        cluster.stop()
-        result = replay(*arguments)
-        [run] = result["runs"]
-        assert_equal(run["heal_reports"], [expected])
-        assert_equal([run[name] for name in STATUSES[1:]],
-                     [expected[name] for name in STATUSES[1:]])
-        assert_equal([run[name] for name in ("accepted", "refused")],
-                     [result["recorded"][name] for name in ("accepted", "refused")])
-        [sets] = replay(*directories, "--as=ap", "--json",
-                        f"--prefix={placement.prefix}t/set/")["runs"]
-        assert_equal((sets["lost"], sets["reads"], sets["stale_reads"]), (0, 2, 1))
-        assert not any("secret" in (path / "incident.jsonl").read_text() for path in directories)
-
-
-@case([DEFAULT_CP, CP_IN_AP], sample=lambda placement: placement == DEFAULT_CP)
-def repeats_cp_commands(placement):
-    with Cluster.of(placement, flags=["--record"]) as cluster:
-        node = cluster.nodes[0]
-        for name, scripts in CONCURRENT.items():
-            run_script(node, placement.prefix + name, "; ".join(scripts))
-        assert isinstance(node.redis("BOUNDED.TAKE", placement.prefix + "bounded", 9, check=False),
-                          Refused)
-        cluster.stop()
-        result = replay(node.data, "--as=cp", "--json")
-        [run] = result["runs"]
-        assert_equal((run["refused"], run["lost"], run["unaccounted"]), (1, 0, 0))
-        assert_equal(run["accepted"], result["recorded"]["accepted"])
+    directories = [node.data for node in cluster.nodes]
+    arguments = [*directories, "--as=ap", "--json", f"--prefix={placement.prefix}t/"]
+    expected = wait_until(agreed_report)
+    assert expected["lost"] > 0 and expected["merged"] > 0, expected
+    cluster.stop()
+    result = replay(*arguments)
+    [run] = result["runs"]
+    assert_equal(run["heal_reports"], [expected])
+    assert_equal([run[name] for name in STATUSES[1:]],
+                 [expected[name] for name in STATUSES[1:]])
+    assert_equal([run[name] for name in ("accepted", "refused")],
+                 [result["recorded"][name] for name in ("accepted", "refused")])
+    [sets] = replay(*directories, "--as=ap", "--json",
+                    f"--prefix={placement.prefix}t/set/")["runs"]
+    assert_equal((sets["lost"], sets["reads"], sets["stale_reads"]), (0, 2, 1))
+    assert not any("secret" in (path / "incident.jsonl").read_text() for path in directories)
 
 
-@case([DEFAULT_CP, DEFAULT_AP])
-def removal_ends_an_outage(placement):
-    with Cluster.of(placement, flags=["--record"]) as cluster:
-        n1, n2, n3 = cluster.nodes
-        isolate(cluster, n3)
-        wait_until(lambda: n1.redis("SET", "a", "1"))
-        n3.kill()
-        cluster.remove(n3, *["--force"] * (placement == DEFAULT_AP))
-        wait_until(lambda: n1.redis("SET", "a", "2"))
-        cluster.wait_converged()
-        time.sleep(0.5)  # a shutdown is dated back to the last heartbeat
-        cluster.stop()
-        text = replay(n1.data, n2.data)
-        assert "n3 was removed" in text and "to the end" not in text, text
-        for run in replay(n1.data, n2.data, "--as=cp,ap", "--json")["runs"]:
-            assert run["equal_after_us"] >= 0 and run["unaccounted"] == 0, run
+@cluster_case([DEFAULT_CP, CP_IN_AP], flags=["--record"],
+              sample=lambda placement: placement == DEFAULT_CP)
+def repeats_cp_commands(cluster, placement):
+    node = cluster.nodes[0]
+    for name, scripts in CONCURRENT.items():
+        run_script(node, placement.prefix + name, "; ".join(scripts))
+    assert isinstance(node.redis("BOUNDED.TAKE", placement.prefix + "bounded", 9, check=False),
+                      Refused)
+    cluster.stop()
+    result = replay(node.data, "--as=cp", "--json")
+    [run] = result["runs"]
+    assert_equal((run["refused"], run["lost"], run["unaccounted"]), (1, 0, 0))
+    assert_equal(run["accepted"], result["recorded"]["accepted"])
+
+
+@cluster_case([DEFAULT_CP, DEFAULT_AP], flags=["--record"])
+def removal_ends_an_outage(cluster, placement):
+    n1, n2, n3 = cluster.nodes
+    isolate(cluster, n3)
+    wait_until(lambda: n1.redis("SET", "a", "1"))
+    n3.kill()
+    cluster.remove(n3, *["--force"] * (placement == DEFAULT_AP))
+    wait_until(lambda: n1.redis("SET", "a", "2"))
+    cluster.wait_converged()
+    time.sleep(0.5)  # a shutdown is dated back to the last heartbeat
+    cluster.stop()
+    text = replay(n1.data, n2.data)
+    assert "n3 was removed" in text and "to the end" not in text, text
+    for run in replay(n1.data, n2.data, "--as=cp,ap", "--json")["runs"]:
+        assert run["equal_after_us"] >= 0 and run["unaccounted"] == 0, run
 
 
 @case

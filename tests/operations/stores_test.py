@@ -5,8 +5,8 @@ import signal
 import time
 
 from cluster import (AP_IN_AP, AP_IN_CP, CP_IN_AP, DEFAULT_AP, DEFAULT_CP, MODES, PLACEMENTS,
-                     Cluster, Refused, assert_equal, case, eventually_equal, main, placements_of,
-                     wait_until)
+                     Cluster, Refused, assert_equal, case, cluster_case, eventually_equal, main,
+                     node_case, wait_until)
 
 VALUE = "m" * 3000
 SCRUB = "--scrub-interval=500ms"
@@ -45,54 +45,50 @@ def refusal(node, *command):
     return str(reply) if isinstance(reply, Refused) else ""
 
 
-@case(PLACEMENTS)
-def a_scrub_repairs_only_the_corrupted_store(placement):
-    with Cluster.of(*placements_of(placement.cluster_mode), flags=[SCRUB]) as cluster:
-        write_and_checkpoint(cluster)
-        flip_a_bit(cluster.nodes[0], placement)
-        expect_repair(cluster.nodes[0], placement)
+@cluster_case(PLACEMENTS, all_placements=True, flags=[SCRUB])
+def a_scrub_repairs_only_the_corrupted_store(cluster, placement):
+    write_and_checkpoint(cluster)
+    flip_a_bit(cluster.nodes[0], placement)
+    expect_repair(cluster.nodes[0], placement)
 
 
-@case(PLACEMENTS)
-def a_read_repairs_only_the_corrupted_store(placement):
-    with Cluster.of(*placements_of(placement.cluster_mode)) as cluster:
-        node = cluster.nodes[2]
-        write_and_checkpoint(cluster)
-        node.stop()
-        flip_a_bit(node, placement)
-        node.start()
-        assert_equal(wait_until(lambda: node.check_running()
-                                and node.redis("GET", placement.prefix + "k")), VALUE)
-        expect_repair(node, placement)
+@cluster_case(PLACEMENTS, all_placements=True)
+def a_read_repairs_only_the_corrupted_store(cluster, placement):
+    node = cluster.nodes[2]
+    write_and_checkpoint(cluster)
+    node.stop()
+    flip_a_bit(node, placement)
+    node.start()
+    assert_equal(wait_until(lambda: node.check_running()
+                            and node.redis("GET", placement.prefix + "k")), VALUE)
+    expect_repair(node, placement)
 
 
-@case([DEFAULT_CP, DEFAULT_AP])
-def a_founder_that_started_alone_is_repaired(placement):
-    with Cluster.of(placement, size=1, flags=[SCRUB]) as cluster:
-        founder = cluster.nodes[0]
-        cluster.add()
-        cluster.add()
-        write_and_checkpoint(cluster)
-        wait_until((founder.data / "replicated").exists, "the marker")
-        flip_a_bit(founder, placement)
-        expect_repair(founder, placement)
+@cluster_case([DEFAULT_CP, DEFAULT_AP], size=1, flags=[SCRUB])
+def a_founder_that_started_alone_is_repaired(cluster, placement):
+    founder = cluster.nodes[0]
+    cluster.add()
+    cluster.add()
+    write_and_checkpoint(cluster)
+    wait_until((founder.data / "replicated").exists, "the marker")
+    flip_a_bit(founder, placement)
+    expect_repair(founder, placement)
 
 
-@case([DEFAULT_CP, CP_IN_AP])
-def a_repair_waits_until_the_quorum_can_spare_the_node(placement):
-    with Cluster.of(placement, flags=[SCRUB]) as cluster:
-        n1, n2, n3 = cluster.nodes
-        write_and_checkpoint(cluster)
-        n3.stop()
-        cluster.wait_ready()
-        flip_a_bit(n1, placement)
-        wait_until(lambda: n1.log().count("scrub_failed") >= 2, "two scrubs")
-        assert_equal(store_metric(n1, "corrupted", placement), 1)
-        assert not n1.ready()
-        assert any(f"{n1.store(placement)} is corrupted" in x for x in n1.status()["errors"])
-        eventually_equal(lambda: n2.redis("SET", placement.prefix + "other", "1"), "OK")
-        n3.start()
-        expect_repair(n1, placement)
+@cluster_case([DEFAULT_CP, CP_IN_AP], flags=[SCRUB])
+def a_repair_waits_until_the_quorum_can_spare_the_node(cluster, placement):
+    n1, n2, n3 = cluster.nodes
+    write_and_checkpoint(cluster)
+    n3.stop()
+    cluster.wait_ready()
+    flip_a_bit(n1, placement)
+    wait_until(lambda: n1.log().count("scrub_failed") >= 2, "two scrubs")
+    assert_equal(store_metric(n1, "corrupted", placement), 1)
+    assert not n1.ready()
+    assert any(f"{n1.store(placement)} is corrupted" in x for x in n1.status()["errors"])
+    eventually_equal(lambda: n2.redis("SET", placement.prefix + "other", "1"), "OK")
+    n3.start()
+    expect_repair(n1, placement)
 
 
 @case(["wiped", "witness"])
@@ -120,131 +116,119 @@ def a_repair_waits_for_a_peer_that_is_catching_up(setup):
             eventually_equal(lambda: node.redis("MGET", "k", "late"), [VALUE, "1"])
 
 
-@case()
-def a_node_that_lost_its_member_list_activates_no_cluster_version():
-    with Cluster("cp", size=1, flags=["--max-cluster-version=1"]) as cluster:
-        founder = cluster.nodes[0]
-        cluster.add()
-        cluster.add()
-        wait_until((founder.data / "replicated").exists, "three voters")
-        founder.stop()
-        for file in founder.data / "base.lmdb", *founder.wal_segments(DEFAULT_CP):
-            file.unlink()
-        founder.flags = []
-        cluster.start(founder)
-        assert_equal([node.status()["cluster_version"] for node in cluster.nodes], [1, 1, 1])
+@cluster_case(on="cp", size=1, flags=["--max-cluster-version=1"])
+def a_node_that_lost_its_member_list_activates_no_cluster_version(cluster):
+    founder = cluster.nodes[0]
+    cluster.add()
+    cluster.add()
+    wait_until((founder.data / "replicated").exists, "three voters")
+    founder.stop()
+    for file in founder.data / "base.lmdb", *founder.wal_segments(DEFAULT_CP):
+        file.unlink()
+    founder.flags = []
+    cluster.start(founder)
+    assert_equal([node.status()["cluster_version"] for node in cluster.nodes], [1, 1, 1])
 
 
-@case([DEFAULT_CP, AP_IN_CP])
-def the_only_replica_is_never_discarded(placement):
-    with Cluster.of(placement, size=1) as cluster:
-        (node,) = cluster.nodes
-        write_and_checkpoint(cluster)
-        flip_a_bit(node, placement)
-        assert node.cli("get", placement.prefix + "k", check=False).returncode != 0
-        assert_equal(node.wait_exit(), 74)
-        assert f"cannot read stored data in {node.store(placement)}:" in node.log()
-        assert VALUE[200:].encode() in (node.store(placement) / "base.lmdb").read_bytes()
+@cluster_case([DEFAULT_CP, AP_IN_CP], size=1)
+def the_only_replica_is_never_discarded(cluster, placement):
+    (node,) = cluster.nodes
+    write_and_checkpoint(cluster)
+    flip_a_bit(node, placement)
+    assert node.cli("get", placement.prefix + "k", check=False).returncode != 0
+    assert_equal(node.wait_exit(), 74)
+    assert f"cannot read stored data in {node.store(placement)}:" in node.log()
+    assert VALUE[200:].encode() in (node.store(placement) / "base.lmdb").read_bytes()
 
 
-@case()
-def a_store_that_cannot_open_is_reported_and_retried_once_a_second():
-    with Cluster("cp", size=1) as cluster:
-        (node,) = cluster.nodes
-        (node.data / "keyspaces").write_text("")
-        started = time.monotonic()
-        node.cli("keyspace", "create", "a/", "--mode=ap", "--timeout=1s", check=False)
-        wait_until(lambda: node.log().count("keyspace_closed") >= 3, "three attempts")
-        assert node.log().count("keyspace_closed") <= time.monotonic() - started + 1
-        code, checks = node.http("/readyz")
-        assert code == 503 and f"cannot open the store {node.data}/keyspaces/" in checks, checks
-        (node.data / "keyspaces").unlink()
-        node.wait_ready()
-        eventually_equal(lambda: node.redis("SET", "a/k", "v"), "OK")
+@node_case(on="cp")
+def a_store_that_cannot_open_is_reported_and_retried_once_a_second(node):
+    (node.data / "keyspaces").write_text("")
+    started = time.monotonic()
+    node.cli("keyspace", "create", "a/", "--mode=ap", "--timeout=1s", check=False)
+    wait_until(lambda: node.log().count("keyspace_closed") >= 3, "three attempts")
+    assert node.log().count("keyspace_closed") <= time.monotonic() - started + 1
+    code, checks = node.http("/readyz")
+    assert code == 503 and f"cannot open the store {node.data}/keyspaces/" in checks, checks
+    (node.data / "keyspaces").unlink()
+    node.wait_ready()
+    eventually_equal(lambda: node.redis("SET", "a/k", "v"), "OK")
 
 
-@case([AP_IN_CP, CP_IN_AP])
-def the_only_replica_of_a_deleted_keyspace_store_does_not_start_empty(placement):
-    with Cluster.of(placement, size=1) as cluster:
-        (node,) = cluster.nodes
-        node.redis("SET", placement.prefix + "k", "v")
-        node.stop()
-        shutil.rmtree(node.store(placement))
+@node_case([AP_IN_CP, CP_IN_AP])
+def the_only_replica_of_a_deleted_keyspace_store_does_not_start_empty(node, placement):
+    node.redis("SET", placement.prefix + "k", "v")
+    node.stop()
+    shutil.rmtree(node.store(placement))
+    node.start()
+    wait_until(lambda: "its files are missing" in node.http("/readyz")[1], "the report")
+    assert refusal(node, "GET", placement.prefix + "k")
+
+
+@cluster_case(on=AP_IN_AP)
+def a_node_without_the_keyspace_list_is_not_ready(cluster):
+    n1, n2, n3 = cluster.nodes
+    cluster.stop()
+    n2.wipe()
+    n3.wipe()
+    for node in n1, n2, n3:
         node.start()
-        wait_until(lambda: "its files are missing" in node.http("/readyz")[1], "the report")
-        assert refusal(node, "GET", placement.prefix + "k")
+    wait_until(lambda: "keyspace list" in refusal(n2, "GET", "k"), "a refusal")
+    assert not n2.ready()
+    assert any("keyspace list" in error for error in n2.status()["errors"])
 
 
-@case()
-def a_node_without_the_keyspace_list_is_not_ready():
-    with Cluster.of(AP_IN_AP) as cluster:
-        n1, n2, n3 = cluster.nodes
-        cluster.stop()
-        n2.wipe()
-        n3.wipe()
-        for node in n1, n2, n3:
-            node.start()
-        wait_until(lambda: "keyspace list" in refusal(n2, "GET", "k"), "a refusal")
-        assert not n2.ready()
-        assert any("keyspace list" in error for error in n2.status()["errors"])
+@cluster_case(on=CP_IN_AP)
+def an_ap_node_stays_ready_without_a_quorum_for_its_cp_keyspaces(cluster):
+    node = cluster.nodes[0]
+    cluster.partition(node)
+    eventually_equal(lambda: store_metric(node, "ready", CP_IN_AP), 0)
+    wait_until(lambda: any(x.startswith("CP keyspaces: ") for x in node.status()["errors"]))
+    assert node.ready()
+    node.json("/v3/maintenance/alarm", {})  # `etcdctl endpoint health` lists the alarms
 
 
-@case()
-def an_ap_node_stays_ready_without_a_quorum_for_its_cp_keyspaces():
-    with Cluster.of(CP_IN_AP) as cluster:
-        node = cluster.nodes[0]
-        cluster.partition(node)
-        eventually_equal(lambda: store_metric(node, "ready", CP_IN_AP), 0)
-        wait_until(lambda: any(x.startswith("CP keyspaces: ") for x in node.status()["errors"]))
-        assert node.ready()
-        node.json("/v3/maintenance/alarm", {})  # `etcdctl endpoint health` lists the alarms
+@cluster_case(MODES, all_placements=True, size=1)
+def metrics_and_the_slow_disk_fault_cover_every_store(cluster, mode):
+    (node,) = cluster.nodes
+    for placement in cluster.placements:
+        before = node.metrics()["capstan_wal_written_bytes_total"]
+        node.lab("disk", delay_micros=150_000, for_micros=60_000_000)
+        started = time.monotonic()
+        node.redis("SET", placement.prefix + "k", "v" * 100_000)
+        assert time.monotonic() - started >= 0.15
+        node.lab("heal")
+        assert node.metrics()["capstan_wal_written_bytes_total"] >= before + 100_000
+        assert_equal(store_metric(node, "keys", placement), 1)
 
 
-@case(MODES)
-def metrics_and_the_slow_disk_fault_cover_every_store(mode):
-    with Cluster.of(*placements_of(mode), size=1) as cluster:
-        (node,) = cluster.nodes
-        for placement in cluster.placements:
-            before = node.metrics()["capstan_wal_written_bytes_total"]
-            node.lab("disk", delay_micros=150_000, for_micros=60_000_000)
-            started = time.monotonic()
-            node.redis("SET", placement.prefix + "k", "v" * 100_000)
-            assert time.monotonic() - started >= 0.15
-            node.lab("heal")
-            assert node.metrics()["capstan_wal_written_bytes_total"] >= before + 100_000
-            assert_equal(store_metric(node, "keys", placement), 1)
-
-
-@case(PLACEMENTS)
-def reloaded_limits_reach_the_store(placement):
-    with Cluster.of(placement, size=1, start=False) as cluster:
-        (node,) = cluster.nodes
-        file = cluster.directory / "node.toml"
-        flags = [x for x in node.serve_flags() if not x.startswith("--free-bytes-min")]
-        node.serve_flags = lambda: [*flags, f"--config={file}"]
-        unlimited = "free-bytes-min = 1\n"
-        quota = "quota-backend-bytes" if placement.mode == "cp" else "quota-ap-bytes"
+@cluster_case(PLACEMENTS, size=1, start=False)
+def reloaded_limits_reach_the_store(cluster, placement):
+    (node,) = cluster.nodes
+    file = cluster.directory / "node.toml"
+    flags = [x for x in node.serve_flags() if not x.startswith("--free-bytes-min")]
+    node.serve_flags = lambda: [*flags, f"--config={file}"]
+    unlimited = "free-bytes-min = 1\n"
+    quota = "quota-backend-bytes" if placement.mode == "cp" else "quota-ap-bytes"
+    file.write_text(unlimited)
+    cluster.bootstrap()
+    key = placement.prefix + "k"
+    node.redis("SET", placement.prefix + "large", "v" * 1_000_000)
+    for limit in f"free-bytes-min = {2**60}", f"{unlimited}{quota} = 500000":
+        file.write_text(limit)
+        node.signal(signal.SIGHUP)
+        wait_until(lambda: refusal(node, "SET", key, "v"), f"a refusal under {limit}")
+        node.redis("DEL", key)
         file.write_text(unlimited)
-        cluster.bootstrap()
-        key = placement.prefix + "k"
-        node.redis("SET", placement.prefix + "large", "v" * 1_000_000)
-        for limit in f"free-bytes-min = {2**60}", f"{unlimited}{quota} = 500000":
-            file.write_text(limit)
-            node.signal(signal.SIGHUP)
-            wait_until(lambda: refusal(node, "SET", key, "v"), f"a refusal under {limit}")
-            node.redis("DEL", key)
-            file.write_text(unlimited)
-            node.signal(signal.SIGHUP)
-            eventually_equal(lambda: node.redis("SET", key, "v"), "OK")
+        node.signal(signal.SIGHUP)
+        eventually_equal(lambda: node.redis("SET", key, "v"), "OK")
 
 
-@case()
-def a_cp_keyspace_is_compacted_automatically():
-    with Cluster.of(CP_IN_AP, size=1, flags=["--auto-compaction-retention=1s"]) as cluster:
-        (node,) = cluster.nodes
-        node.pipeline(["SET", "c/k", n] for n in range(20))
-        wait_until(lambda: node.status(CP_IN_AP)["compacted"] >= 20, "a compaction")
-        assert_equal(node.redis("GET", "c/k"), "19")
+@node_case(on=CP_IN_AP, flags=["--auto-compaction-retention=1s"])
+def a_cp_keyspace_is_compacted_automatically(node):
+    node.pipeline(["SET", "c/k", n] for n in range(20))
+    wait_until(lambda: node.status(CP_IN_AP)["compacted"] >= 20, "a compaction")
+    assert_equal(node.redis("GET", "c/k"), "19")
 
 
 main()

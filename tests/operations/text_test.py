@@ -7,7 +7,7 @@ import pty
 import re
 import subprocess
 
-from cluster import DEADLINE, Cluster, assert_equal, case, main, wait_until
+from cluster import DEADLINE, Cluster, assert_equal, case, cluster_case, main, node_case, wait_until
 
 CONTROLS = "\x1b[7m\x9b7m\nforged"
 LATIN_1 = os.fsdecode(b"caf\xe9")
@@ -31,23 +31,21 @@ def on_terminal(node, *arguments):
     return output.decode()
 
 
-@case
-def terminal_receives_no_stored_controls():
-    with Cluster("cp", size=1) as cluster:
-        node, = cluster.nodes
-        node.redis("HSET", "h", CONTROLS, CONTROLS)
-        node.redis("SET", "k", CONTROLS + LATIN_1)
-        node.api("role_add", role=CONTROLS)
-        node.api("user_add", user=CONTROLS, password="p")
-        node.cli("keyspace", "create", CONTROLS, "--mode=ap")
-        for command in ("redis hgetall h", "role list", "user list", "get k", "keyspace list",
-                        "role list --json"):
-            output = on_terminal(node, *command.split())
-            assert "forged" in output, (command, output)
-            assert not re.search("\x1b|\x9b|\nforged", output), (command, output)
-        assert_equal(json.loads(output)["names"], [CONTROLS])
-        assert on_terminal(node, "put", "a", "b").startswith("\x1b[34m")
-        assert_equal(node.cli("redis", "hvals", "h").stdout, CONTROLS + "\n")  # a pipe is exact
+@node_case(on="cp")
+def terminal_receives_no_stored_controls(node):
+    node.redis("HSET", "h", CONTROLS, CONTROLS)
+    node.redis("SET", "k", CONTROLS + LATIN_1)
+    node.api("role_add", role=CONTROLS)
+    node.api("user_add", user=CONTROLS, password="p")
+    node.cli("keyspace", "create", CONTROLS, "--mode=ap")
+    for command in ("redis hgetall h", "role list", "user list", "get k", "keyspace list",
+                    "role list --json"):
+        output = on_terminal(node, *command.split())
+        assert "forged" in output, (command, output)
+        assert not re.search("\x1b|\x9b|\nforged", output), (command, output)
+    assert_equal(json.loads(output)["names"], [CONTROLS])
+    assert on_terminal(node, "put", "a", "b").startswith("\x1b[34m")
+    assert_equal(node.cli("redis", "hvals", "h").stdout, CONTROLS + "\n")  # a pipe is exact
 
 
 @case(["text", "json"])
@@ -77,14 +75,12 @@ def failed_output_fails_the_command():
             assert b"cannot write to standard output" in errors, errors
 
 
-@case
-def watch_ends_with_its_reader():
-    with Cluster("ap", size=1) as cluster:
-        node, = cluster.nodes
-        watch = spawn(node, "watch", "k", stdout=subprocess.PIPE)
-        watch.stdout.close()
-        wait_until(lambda: node.redis("SET", "k", "v") and watch.poll() is not None)
-        assert_equal((watch.returncode, watch.stderr.read()), (1, b""))
+@node_case(on="ap")
+def watch_ends_with_its_reader(node):
+    watch = spawn(node, "watch", "k", stdout=subprocess.PIPE)
+    watch.stdout.close()
+    wait_until(lambda: node.redis("SET", "k", "v") and watch.poll() is not None)
+    assert_equal((watch.returncode, watch.stderr.read()), (1, b""))
 
 
 @case
@@ -97,37 +93,33 @@ def unreadable_input_stores_nothing():
         assert_equal((put.returncode, node.redis("GET", "k")), (1, "v"))
 
 
-@case
-def arguments_that_are_not_utf8_do_not_abort():
-    with Cluster("cp", size=1) as cluster:
-        node, = cluster.nodes
-        for command in ("role add X", "user add u:X", "get k --user=X:p", "outcome X",
-                        "members add X:1", "put k v --request-id=X"):
-            done = node.cli(*command.replace("X", LATIN_1).split(), check=False)
-            assert done.returncode == 2 and "UTF-8" in done.stderr, done
-        node.cli("keyspace", "create", LATIN_1, "--mode=ap")
-        for command in ("backup copy", "keyspace show X", "put X X", "get X"):
-            assert json.loads(node.cli(*command.replace("X", LATIN_1).split(), "--json").stdout)
+@node_case(on="cp")
+def arguments_that_are_not_utf8_do_not_abort(node):
+    for command in ("role add X", "user add u:X", "get k --user=X:p", "outcome X",
+                    "members add X:1", "put k v --request-id=X"):
+        done = node.cli(*command.replace("X", LATIN_1).split(), check=False)
+        assert done.returncode == 2 and "UTF-8" in done.stderr, done
+    node.cli("keyspace", "create", LATIN_1, "--mode=ap")
+    for command in ("backup copy", "keyspace show X", "put X X", "get X"):
+        assert json.loads(node.cli(*command.replace("X", LATIN_1).split(), "--json").stdout)
 
 
-@case
-def paths_that_cannot_be_resolved_do_not_abort():
-    with Cluster("cp", size=1, start=False) as cluster:
-        (cluster.directory / "loop").symlink_to("loop")  # unlike a file mode, this stops root too
-        serve = ["serve", *cluster.nodes[0].serve_flags()[:3], "--data-dir=loop/x"]
-        for command in (serve, ["replay", "loop/x"], ["check", "loop/x"]):
-            done = cluster.run(*command, check=False)
-            assert done.returncode > 0 and "loop" in done.stderr, done
+@cluster_case(on="cp", size=1, start=False)
+def paths_that_cannot_be_resolved_do_not_abort(cluster):
+    (cluster.directory / "loop").symlink_to("loop")  # unlike a file mode, this stops root too
+    serve = ["serve", *cluster.nodes[0].serve_flags()[:3], "--data-dir=loop/x"]
+    for command in (serve, ["replay", "loop/x"], ["check", "loop/x"]):
+        done = cluster.run(*command, check=False)
+        assert done.returncode > 0 and "loop" in done.stderr, done
 
 
-@case
-def local_user_change_is_not_called_refused():
-    with Cluster("ap", auth=True) as cluster:
-        node = cluster.nodes[0]
-        cluster.partition(node)
-        wait_until(lambda: node.status()["reachable"] == 1)
-        done = node.cli("user", "add", "u:p")
-        assert_equal((done.stdout, done.stderr), ("ok (local): added u\n", ""))
+@cluster_case(on="ap", auth=True)
+def local_user_change_is_not_called_refused(cluster):
+    node = cluster.nodes[0]
+    cluster.partition(node)
+    wait_until(lambda: node.status()["reachable"] == 1)
+    done = node.cli("user", "add", "u:p")
+    assert_equal((done.stdout, done.stderr), ("ok (local): added u\n", ""))
 
 
 main(jobs=2)

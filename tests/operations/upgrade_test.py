@@ -9,7 +9,7 @@ import subprocess
 
 import old_release
 from cluster import (CP_IN_AP, DEADLINE, MODES, PLACEMENTS, Cluster, Node, assert_equal, case,
-                     eventually_equal, main, options, placements_of)
+                     cluster_case, eventually_equal, main, options, placements_of)
 from load import Load
 from model import Model
 
@@ -101,47 +101,43 @@ def from_release(mode, auth):
     upgrade_under_load(mode, auth == "auth", old_release.program(), [])
 
 
-@case
-def script_handles_a_witness():
-    with Cluster("cp", flags=["--witness=n3"], start=False) as cluster:
-        cluster.start(wait=False)
-        cluster.wait_ready(*cluster.nodes[:2])
-        cluster.nodes[0].cli("keyspace", "create", "a/", "--mode=ap")
-        assert_equal(set(rolling_upgrade(cluster, Node.restart)), set(cluster.nodes))
+@cluster_case(on="cp", flags=["--witness=n3"], start=False)
+def script_handles_a_witness(cluster):
+    cluster.start(wait=False)
+    cluster.wait_ready(*cluster.nodes[:2])
+    cluster.nodes[0].cli("keyspace", "create", "a/", "--mode=ap")
+    assert_equal(set(rolling_upgrade(cluster, Node.restart)), set(cluster.nodes))
 
 
-@case
-def script_refuses_wrong_arguments():
-    with Cluster("cp", auth=True) as cluster:
-        for flag, error in [(f"--endpoints={cluster.nodes[0].address}", "list every member"),
-                            ("--only=n9", "no member: n9"), ("--restart=exit 3", "code 3")]:
-            assert_equal(rolling_upgrade(cluster, None, flag, error=error), [])
-        for cluster.login in (None, ("root", "wrong")):
-            assert_equal(rolling_upgrade(cluster, None, error="CAPSTAN_USER"), [])
+@cluster_case(on="cp", auth=True)
+def script_refuses_wrong_arguments(cluster):
+    for flag, error in [(f"--endpoints={cluster.nodes[0].address}", "list every member"),
+                        ("--only=n9", "no member: n9"), ("--restart=exit 3", "code 3")]:
+        assert_equal(rolling_upgrade(cluster, None, flag, error=error), [])
+    for cluster.login in (None, ("root", "wrong")):
+        assert_equal(rolling_upgrade(cluster, None, error="CAPSTAN_USER"), [])
 
 
-@case
-def script_stops_at_the_first_problem():
-    with Cluster("ap") as cluster:
-        for restart, error, count in [(lambda _: None, "n1 still runs the same process", 1),
-                                      (Node.stop, "n1 does not answer", 1),
-                                      (None, "does not answer", 0)]:
-            assert_equal(len(rolling_upgrade(cluster, restart, "--timeout=2", error=error)), count)
+@cluster_case(on="ap")
+def script_stops_at_the_first_problem(cluster):
+    for restart, error, count in [(lambda _: None, "n1 still runs the same process", 1),
+                                  (Node.stop, "n1 does not answer", 1),
+                                  (None, "does not answer", 0)]:
+        assert_equal(len(rolling_upgrade(cluster, restart, "--timeout=2", error=error)), count)
 
 
-@case([placement for placement in PLACEMENTS if placement.is_keyspace])
-def script_waits_for_a_lagging_member(placement):
-    with Cluster.of(placement) as cluster:
-        writer = cluster.leader(placement) if placement.mode == "cp" else cluster.nodes[0]
-        leader = cluster.leader() if cluster.mode == "cp" else writer
-        lagging = cluster.others(writer, leader)[0]
-        for node in cluster.others(lagging):  # heartbeats still arrive
-            node.lab("loss", to=[lagging.name], loss_percent=100, above_bytes=10_000)
-        key = placement.prefix + "large"
-        writer.redis("SET", key, "x" * 100_000)
-        assert_equal(rolling_upgrade(cluster, None, "--timeout=1", error=lagging.name), [])
-        cluster.heal()
-        eventually_equal(lambda: lagging.redis("STRLEN", key), 100_000)
+@cluster_case([placement for placement in PLACEMENTS if placement.is_keyspace])
+def script_waits_for_a_lagging_member(cluster, placement):
+    writer = cluster.leader(placement) if placement.mode == "cp" else cluster.nodes[0]
+    leader = cluster.leader() if cluster.mode == "cp" else writer
+    lagging = cluster.others(writer, leader)[0]
+    for node in cluster.others(lagging):  # heartbeats still arrive
+        node.lab("loss", to=[lagging.name], loss_percent=100, above_bytes=10_000)
+    key = placement.prefix + "large"
+    writer.redis("SET", key, "x" * 100_000)
+    assert_equal(rolling_upgrade(cluster, None, "--timeout=1", error=lagging.name), [])
+    cluster.heal()
+    eventually_equal(lambda: lagging.redis("STRLEN", key), 100_000)
 
 
 if __name__ == "__main__":
