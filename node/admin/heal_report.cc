@@ -13,9 +13,13 @@ namespace capstan::node {
 namespace {
 
 constexpr std::size_t kRangesAtOnce = 100;
-// In the order in which people are told.
-constexpr std::array kToldOf{WriteFate::kSurvived, WriteFate::kSuperseded, WriteFate::kMerged,
-                             WriteFate::kLost, WriteFate::kExpired};
+// In the order in which people are told, each with its explanation.
+constexpr std::pair<WriteFate, const char*> kToldOf[] = {
+    {WriteFate::kSurvived, ""},
+    {WriteFate::kSuperseded, "overwritten by causally later writes"},
+    {WriteFate::kMerged, "CRDT updates, all included in the merged values"},
+    {WriteFate::kLost, "a concurrent write won: capstan conflicts, capstan restore ID"},
+    {WriteFate::kExpired, "their keys reached their TTL"}};
 
 std::string local_time(Micros wall, const char* format) {
   const auto seconds = static_cast<std::time_t>(wall / kSecond);
@@ -23,12 +27,6 @@ std::string local_time(Micros wall, const char* format) {
   localtime_r(&seconds, &parts);
   std::array<char, 32> text{};
   return {text.data(), std::strftime(text.data(), text.size(), format, &parts)};
-}
-
-std::string joined_names(const std::vector<std::string>& names) {
-  std::string out;
-  for (const std::string& name : names) out += (out.empty() ? "" : " ") + name;
-  return out;
 }
 
 // "n1 without n2 n3". Of two sides that miss each other one says it all: the smaller.
@@ -43,12 +41,9 @@ std::string sides_text(const Cut& cut) {
     if (!mirrored || smaller) shown.emplace_back(who, away);
   }
   std::ranges::sort(shown);
-  std::string text;
-  for (const auto& [who, away] : shown) {
-    text +=
-        (text.empty() ? "" : ", ") + joined_names(who) + " could not reach " + joined_names(away);
-  }
-  return text;
+  return separated_by(", ", shown, [](const auto& side) {
+    return separated_by(" ", side.first) + " could not reach " + separated_by(" ", side.second);
+  });
 }
 
 std::string when_text(const Cut& cut) {
@@ -66,22 +61,6 @@ std::string row(const std::string& label, std::uint64_t count, const std::string
   const std::size_t used = label.size() + number.size();
   return label + std::string(used < kWidth ? kWidth - used : 1, ' ') + number +
          (rest.empty() ? "" : "  " + rest) + "\n";
-}
-
-std::string words_of(WriteFate fate, std::uint64_t count) {
-  if (count == 0) return {};
-  switch (fate) {
-    case WriteFate::kSuperseded:
-      return "overwritten by causally later writes";
-    case WriteFate::kMerged:
-      return "CRDT updates, all included in the merged values";
-    case WriteFate::kLost:
-      return "a concurrent write won: capstan conflicts, capstan restore ID";
-    case WriteFate::kExpired:
-      return "their keys reached their TTL";
-    default:
-      return {};
-  }
 }
 
 // Why no node that answered can say what became of them.
@@ -189,14 +168,13 @@ bool add_answers(const FatesRequest& question, const std::vector<FatesResult>& a
 std::string text_of(const HealReport& report) {
   const Cut& cut = report.cut;
   std::string text = "partition  " + when_text(cut) + ", " + sides_text(cut) + "\n";
-  std::string by_node;
-  for (const auto& [name, side] : cut.sides) {
-    by_node += (by_node.empty() ? "" : ", ") + name + " " + std::to_string(side.count());
-  }
+  const std::string by_node = separated_by(", ", cut.sides, [](const auto& side) {
+    return side.first + " " + std::to_string(side.second.count());
+  });
   text += row("writes", cut.count(), "accepted during the partition: " + by_node);
-  for (const WriteFate fate : kToldOf) {
+  for (const auto& [fate, explanation] : kToldOf) {
     const std::uint64_t count = report.count(fate);
-    text += row("  " + std::string(to_text(fate)), count, words_of(fate, count));
+    text += row("  " + std::string(to_text(fate)), count, count > 0 ? explanation : "");
   }
   const std::uint64_t nowhere = report.count(WriteFate::kNowhere);
   if (nowhere > 0) text += row("  unaccounted for", nowhere, nowhere_text(report));
@@ -213,7 +191,7 @@ std::string text_of(const HealReport& report) {
 
 std::string plain_of(const HealReport& report) {
   std::string text = "writes\t" + std::to_string(report.cut.count()) + "\n";
-  for (const WriteFate fate : kToldOf) {
+  for (const auto& [fate, _] : kToldOf) {
     text += std::string(to_text(fate)) + "\t" + std::to_string(report.count(fate)) + "\n";
   }
   text += "unaccounted\t" + std::to_string(report.count(WriteFate::kNowhere)) + "\n";
@@ -230,9 +208,7 @@ std::string json_of(const HealReport& report) {
                               {"ended_micros", cut.ended},
                               {"settled", cut.settled},
                               {"writes", cut.count()}};
-  for (const WriteFate fate : kToldOf) {
-    json[std::string(to_text(fate))] = report.count(fate);
-  }
+  for (const auto& [fate, _] : kToldOf) json[std::string(to_text(fate))] = report.count(fate);
   json["unaccounted"] = report.count(WriteFate::kNowhere);
   json["all_kept"] = report.all_kept;
   json["missing"] = report.silent;

@@ -4,6 +4,7 @@
 #include <cerrno>
 #include <chrono>
 #include <cstring>
+#include <functional>
 #include <nlohmann/json.hpp>
 #include <utility>
 
@@ -107,19 +108,12 @@ bool returned_data_error(const Reply& reply, const std::vector<std::size_t>& pos
 Result<std::unique_ptr<IncidentLog>> IncidentLog::open(Options options) {
   std::unique_ptr<IncidentLog> log(new IncidentLog(std::move(options)));
   if (Status begun = log->begin_file(false); !begun) return std::unexpected(begun.error());
-  log->writer_ = std::thread([self = log.get()] { self->write_loop(); });
+  log->writer_ = std::jthread(std::bind_front(&IncidentLog::write_loop, log.get()));
   return log;
 }
 
 IncidentLog::~IncidentLog() {
-  if (writer_.joinable()) {
-    {
-      const std::scoped_lock lock(mutex_);
-      stopping_ = true;
-    }
-    wakes_.notify_one();
-    writer_.join();
-  }
+  writer_ = {};  // stops the thread after its last write
   if (file_ != nullptr) std::fclose(file_);
 }
 
@@ -145,13 +139,6 @@ Status IncidentLog::begin_file(bool goes_on) {
 
 std::vector<IncidentLog::Asked> IncidentLog::asked_in(const RequestBody& body) {
   return asked_in_op(body);
-}
-
-void IncidentLog::answered(const std::vector<Asked>& asked, Outcome outcome, Micros at,
-                           Micros took) {
-  Reply reply;
-  reply.outcome = outcome;
-  answered(asked, reply, at, took);
 }
 
 void IncidentLog::answered(const std::vector<Asked>& asked, const Reply& reply, Micros at,
@@ -196,12 +183,12 @@ void IncidentLog::add(const std::string& line) {
   }
 }
 
-void IncidentLog::write_loop() {
-  for (bool stop = false; !stop;) {
+void IncidentLog::write_loop(const std::stop_token& stop) {
+  for (bool last = false; !last;) {
     std::string lines;
     {
       std::unique_lock lock(mutex_);
-      stop = wakes_.wait_for(lock, kWriteInterval, [this] { return stopping_; });
+      last = wakes_.wait_for(lock, stop, kWriteInterval, [&] { return stop.stop_requested(); });
       lines.swap(waiting_);
       if (const std::uint64_t missing = std::exchange(left_out_, 0); missing > 0) {
         lines += line_of({{"left_out", missing}});

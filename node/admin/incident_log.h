@@ -50,8 +50,7 @@ class IncidentLog {
   };
   static std::vector<Asked> asked_in(const RequestBody& body);
   // Times in microseconds: `at` of the wall clock, when it came.
-  void answered(const std::vector<Asked>& asked, Outcome outcome, Micros at, Micros took);
-  // Also marks the data commands that returned an error.
+  // Marks the data commands that returned an error.
   void answered(const std::vector<Asked>& asked, const Reply& reply, Micros at, Micros took);
   void hears(const std::string& member, bool heard, Micros at);
   // Records the differences from the previous member list.
@@ -62,7 +61,7 @@ class IncidentLog {
       : options_(std::move(options)), members_(options_.members) {}
   Status begin_file(bool goes_on);  // the same start of the node as the file before
   void add(const std::string& line);
-  void write_loop();
+  void write_loop(const std::stop_token& stop);
 
   const Options options_;
   std::vector<std::string> members_;  // used only by the caller's thread
@@ -71,11 +70,10 @@ class IncidentLog {
   bool failed_ = false;
 
   std::mutex mutex_;  // of what follows
-  std::condition_variable wakes_;
+  std::condition_variable_any wakes_;
   std::string waiting_;
   std::uint64_t left_out_ = 0;  // lines
-  bool stopping_ = false;
-  std::thread writer_;
+  std::jthread writer_;
 };
 
 }  // namespace capstan::node

@@ -2,7 +2,6 @@
 // said with its flag.
 #pragma once
 
-#include <expected>
 #include <optional>
 #include <string>
 #include <string_view>

@@ -4,7 +4,6 @@
 #include <array>
 #include <cstdlib>
 #include <iterator>
-#include <limits>
 #include <utility>
 
 #include "core/util/ascii.h"
@@ -19,211 +18,188 @@ constexpr std::string_view kClientCommands =
     "put get del list watch backup incr redis txn compact lease outcome conflicts restore explain "
     "heal-report status top members keyspace switch-mode auth user role lab plan";
 constexpr std::string_view kLogIn = "clients -status -top -lab -plan serve";
+constexpr std::string_view kIgnoredHelp = "ignored; accepted for etcd compatibility";
 
+using enum OptionKind;
 constexpr Option kOptions[] = {
     // serve
-    {"mode", OptionKind::kText, "cp|ap", "", "",
+    {"mode", kText, "cp|ap", "", "",
      "cp: linearizable, requires a quorum; ap: always writable, eventually consistent",
      "serve keyspace switch-mode"},
-    {"merge", OptionKind::kText, "lww|counter", "", "",
+    {"merge", kText, "lww|counter", "", "",
      "conflict resolution (AP); counter allows only counters", "keyspace switch-mode"},
-    {"listen", OptionKind::kText, "HOST[:PORT]", "", "",
+    {"listen", kText, "HOST[:PORT]", "", "",
      "client address (default port: 2379); peers use the next port", "serve"},
-    {"join", OptionKind::kText, "[NAME=]HOST[:PORT],...", "", "",
+    {"join", kText, "[NAME=]HOST[:PORT],...", "", "",
      "client addresses of all initial members, identical on every node, or of an existing cluster "
      "to join",
      "serve"},
-    {"name", OptionKind::kText, "NAME", "", "", "member name of this node", "serve", true},
-    {"data-dir", OptionKind::kText, "DIR", "", "", "data directory (default: ./NAME.capstan)",
-     "serve", true},
-    {"durability", OptionKind::kText, "sync|interval|none", "sync", "",
+    {"name", kText, "NAME", "", "", "member name of this node", "serve", true},
+    {"data-dir", kText, "DIR", "", "", "data directory (default: ./NAME.capstan)", "serve", true},
+    {"durability", kText, "sync|interval|none", "sync", "",
      "fsync the WAL before each acknowledgement, periodically or never", "serve"},
-    {"durability", OptionKind::kText, "sync|interval|none", "", "",
+    {"durability", kText, "sync|interval|none", "", "",
      "fsync policy of an AP keyspace (default: the node's)", "keyspace switch-mode"},
-    {"siblings", OptionKind::kText, "RULE", "", "",
+    {"siblings", kText, "RULE", "", "",
      "handling of concurrent MV.SET values in a switch to CP: refuse (default), latest or keep",
      "keyspace switch-mode", false, kAnyCase},
-    {"types", OptionKind::kText, "TYPE,...", "", "",
+    {"types", kText, "TYPE,...", "", "",
      "create: allowed types among string, number, hash, set, zset, json, hyperloglog, register "
      "(default: all)",
      "keyspace", false, kAnyCase},
-    {"lab", OptionKind::kSwitch, "", "", "", "allow fault injection with capstan lab", "serve"},
-    {"one-way", OptionKind::kSwitch, "", "", "",
-     "delay, loss: affect only frames sent by the first side", "lab"},
-    {"above", OptionKind::kBytes, "BYTES", "0", "", "loss: drop only frames larger than this",
+    {"lab", kSwitch, "", "", "", "allow fault injection with capstan lab", "serve"},
+    {"one-way", kSwitch, "", "", "", "delay, loss: affect only frames sent by the first side",
      "lab"},
-    {"lab-token", OptionKind::kText, "TEXT", "", "",
+    {"above", kBytes, "BYTES", "0", "", "loss: drop only frames larger than this", "lab"},
+    {"lab-token", kText, "TEXT", "", "",
      "shared secret for fault injection; prefer CAPSTAN_LAB_TOKEN", "serve lab top"},
-    {"beside", OptionKind::kText, "HOST[:PORT],...", "", "",
+    {"beside", kText, "HOST[:PORT],...", "", "",
      "nodes of a second cluster to show in the dashboard", "serve"},
-    {"listen-client-urls", OptionKind::kText, "URL,...", "http://127.0.0.1:2379", "",
-     "client listen URLs", "serve", true},
-    {"advertise-client-urls", OptionKind::kText, "URL,...", "", "",
+    {"listen-client-urls", kText, "URL,...", "http://127.0.0.1:2379", "", "client listen URLs",
+     "serve", true},
+    {"advertise-client-urls", kText, "URL,...", "", "",
      "client URLs to publish (default: the listen URLs)", "serve", true},
-    {"listen-peer-urls", OptionKind::kText, "URL,...", "http://127.0.0.1:2380", "",
-     "peer listen URLs", "serve", true},
-    {"initial-advertise-peer-urls", OptionKind::kText, "URL,...", "", "",
+    {"listen-peer-urls", kText, "URL,...", "http://127.0.0.1:2380", "", "peer listen URLs", "serve",
+     true},
+    {"initial-advertise-peer-urls", kText, "URL,...", "", "",
      "peer URLs to publish (default: the listen URLs)", "serve", true},
-    {"initial-cluster", OptionKind::kText, "NAME=URL,...", "", "",
-     "peer URLs of the initial members", "serve", true},
-    {"initial-cluster-token", OptionKind::kText, "TEXT", "capstan", "",
+    {"initial-cluster", kText, "NAME=URL,...", "", "", "peer URLs of the initial members", "serve",
+     true},
+    {"initial-cluster-token", kText, "TEXT", "capstan", "",
      "distinguishes clusters with the same member names", "serve", true},
-    {"initial-cluster-state", OptionKind::kText, "new|existing", "new", "",
-     "use existing after members add", "serve", true},
-    {"witness", OptionKind::kText, "NAME", "", "",
+    {"initial-cluster-state", kText, "new|existing", "new", "", "use existing after members add",
+     "serve", true},
+    {"witness", kText, "NAME", "", "",
      "member that votes but stores no data; identical on every node (CP)", "serve"},
-    {"cert-file", OptionKind::kText, "FILE", "", "",
-     "PEM certificate chain; enables TLS on the client port", "serve", true},
-    {"key-file", OptionKind::kText, "FILE", "", "", "private key for --cert-file", "serve", true},
-    {"trusted-ca-file", OptionKind::kText, "FILE", "", "",
-     "require client certificates signed by this CA", "serve", true},
-    {"client-cert-auth", OptionKind::kSwitch, "", "", "",
+    {"cert-file", kText, "FILE", "", "", "PEM certificate chain; enables TLS on the client port",
+     "serve", true},
+    {"key-file", kText, "FILE", "", "", "private key for --cert-file", "serve", true},
+    {"trusted-ca-file", kText, "FILE", "", "", "require client certificates signed by this CA",
+     "serve", true},
+    {"client-cert-auth", kSwitch, "", "", "",
      "identify users by certificate; requires --trusted-ca-file", "serve", true},
-    {"auth-token", OptionKind::kText, "simple", "simple", "", "token type", "serve", true},
-    {"auth-token-ttl", OptionKind::kNumber, "TIME", "300", "s", "idle timeout of a login token",
+    {"auth-token", kText, "simple", "simple", "", "token type", "serve", true},
+    {"auth-token-ttl", kNumber, "TIME", "300", "s", "idle timeout of a login token", "serve", true},
+    {"bcrypt-cost", kText, "N", "", "", kIgnoredHelp, "serve", true},
+    {"peer-cert-file", kText, "FILE", "", "", "PEM certificate chain; enables TLS between peers",
      "serve", true},
-    {"bcrypt-cost", OptionKind::kText, "N", "", "", "ignored; accepted for etcd compatibility",
+    {"peer-key-file", kText, "FILE", "", "", "private key for --peer-cert-file", "serve", true},
+    {"peer-trusted-ca-file", kText, "FILE", "", "", "require peer certificates signed by this CA",
      "serve", true},
-    {"peer-cert-file", OptionKind::kText, "FILE", "", "",
-     "PEM certificate chain; enables TLS between peers", "serve", true},
-    {"peer-key-file", OptionKind::kText, "FILE", "", "", "private key for --peer-cert-file",
-     "serve", true},
-    {"peer-trusted-ca-file", OptionKind::kText, "FILE", "", "",
-     "require peer certificates signed by this CA", "serve", true},
-    {"peer-client-cert-auth", OptionKind::kSwitch, "", "", "", "implied by --peer-trusted-ca-file",
-     "serve", true},
-    {"heartbeat-interval", OptionKind::kDuration, "MS", "50", "ms", "time between heartbeats",
-     "serve", true},
-    {"election-timeout", OptionKind::kDuration, "MS", "250", "ms",
+    {"peer-client-cert-auth", kSwitch, "", "", "", "implied by --peer-trusted-ca-file", "serve",
+     true},
+    {"heartbeat-interval", kDuration, "MS", "50", "ms", "time between heartbeats", "serve", true},
+    {"election-timeout", kDuration, "MS", "250", "ms",
      "time without a heartbeat before an election; at least 5 heartbeat intervals", "serve", true},
-    {"auto-compaction-mode", OptionKind::kText, "periodic|revision", "periodic", "",
+    {"auto-compaction-mode", kText, "periodic|revision", "periodic", "",
      "retain CP history by age or by count", "serve", true},
-    {"auto-compaction-retention", OptionKind::kText, "TIME|N", "0", "",
+    {"auto-compaction-retention", kText, "TIME|N", "0", "",
      "CP history to keep: a duration (a bare number is hours) or a revision count; 0 keeps all",
      "serve", true},
-    {"quota-backend-bytes", OptionKind::kBytes, "BYTES", "0", "",
+    {"quota-backend-bytes", kBytes, "BYTES", "0", "",
      "reject CP puts above this data size; 0 disables", "serve", true},
-    {"quota-ap-bytes", OptionKind::kBytes, "BYTES", "0", "",
+    {"quota-ap-bytes", kBytes, "BYTES", "0", "",
      "reject puts to an AP keyspace above this data size; 0 disables", "serve"},
-    {"cors", OptionKind::kText, "ORIGIN,...", "", "",
-     "other web origins whose pages may send requests, or *", "serve"},
-    {"host-whitelist", OptionKind::kText, "HOST,...", "", "",
+    {"cors", kText, "ORIGIN,...", "", "", "other web origins whose pages may send requests, or *",
+     "serve"},
+    {"host-whitelist", kText, "HOST,...", "", "",
      "further host names that browsers may use without TLS, or *", "serve"},
-    {"max-clients", OptionKind::kNumber, "N", "10000", "",
+    {"max-clients", kNumber, "N", "10000", "",
      "most client connections; fewer if the open file limit is low", "serve"},
-    {"max-client-memory", OptionKind::kBytes, "BYTES", "256MiB", "",
+    {"max-client-memory", kBytes, "BYTES", "256MiB", "",
      "memory for all client connections; the default grows with --max-reply-bytes", "serve"},
-    {"max-read-bytes", OptionKind::kBytes, "BYTES", "512MiB", "",
-     "most data that one request may read", "serve"},
-    {"max-reply-bytes", OptionKind::kBytes, "BYTES", "64MiB", "",
-     "largest reply that is not streamed", "serve"},
-    {"max-write-bytes", OptionKind::kBytes, "BYTES", "64MiB", "",
-     "most data that one request may write", "serve"},
-    {"max-cluster-version", OptionKind::kNumber, "N", "", "",
+    {"max-read-bytes", kBytes, "BYTES", "512MiB", "", "most data that one request may read",
+     "serve"},
+    {"max-reply-bytes", kBytes, "BYTES", "64MiB", "", "largest reply that is not streamed",
+     "serve"},
+    {"max-write-bytes", kBytes, "BYTES", "64MiB", "", "most data that one request may write",
+     "serve"},
+    {"max-cluster-version", kNumber, "N", "", "",
      "do not activate a newer cluster version, so that a downgrade stays possible", "serve"},
-    {"max-clock-offset", OptionKind::kDuration, "TIME", "1s", "ms",
+    {"max-clock-offset", kDuration, "TIME", "1s", "ms",
      "largest accepted difference between the members' clocks", "serve"},
-    {"scrub-interval", OptionKind::kDuration, "TIME", "1h", "s",
+    {"scrub-interval", kDuration, "TIME", "1h", "s",
      "time between disk corruption scans; 0 disables", "serve"},
-    {"wal-segment-bytes", OptionKind::kBytes, "BYTES", "64MiB", "", "WAL segment size", "serve"},
-    {"free-bytes-min", OptionKind::kBytes, "BYTES", "", "",
+    {"wal-segment-bytes", kBytes, "BYTES", "64MiB", "", "WAL segment size", "serve"},
+    {"free-bytes-min", kBytes, "BYTES", "", "",
      "reject writes below this much free disk space (default: the larger of 512 MiB and 5%)",
      "serve"},
-    {"record", OptionKind::kSwitch, "", "", "",
+    {"record", kSwitch, "", "", "",
      "record requests (without values) and peer reachability for capstan replay, in incident.jsonl "
      "in the data directory",
      "serve"},
-    {"record-bytes", OptionKind::kBytes, "BYTES", "64MiB", "",
-     "approximate size limit of the recording", "serve"},
-    {"log-level", OptionKind::kText, "debug|info|warn|error|off", "info", "",
-     "minimum level of the server log", "serve", true},
-    {"log-format", OptionKind::kText, "text|json", "text", "", "format of the server log on stderr",
+    {"record-bytes", kBytes, "BYTES", "64MiB", "", "approximate size limit of the recording",
      "serve"},
-    {"logger", OptionKind::kText, "NAME", "", "", "ignored; accepted for etcd compatibility",
+    {"log-level", kText, "debug|info|warn|error|off", "info", "", "minimum level of the server log",
      "serve", true},
-    {"log-outputs", OptionKind::kText, "NAME", "", "", "ignored; accepted for etcd compatibility",
+    {"log-format", kText, "text|json", "text", "", "format of the server log on stderr", "serve"},
+    {"logger", kText, "NAME", "", "", kIgnoredHelp, "serve", true},
+    {"log-outputs", kText, "NAME", "", "", kIgnoredHelp, "serve", true},
+    {"snapshot-count", kText, "N", "", "", kIgnoredHelp, "serve", true},
+    {"enable-v2", kSwitch, "", "", "", kIgnoredHelp, "serve", true},
+    {"pre-vote", kSwitch, "", "", "", "always on; accepted for etcd compatibility", "serve", true},
+    {"strict-reconfig-check", kSwitch, "", "", "", "always on; accepted for etcd compatibility",
      "serve", true},
-    {"snapshot-count", OptionKind::kText, "N", "", "", "ignored; accepted for etcd compatibility",
-     "serve", true},
-    {"enable-v2", OptionKind::kSwitch, "", "", "", "ignored; accepted for etcd compatibility",
-     "serve", true},
-    {"pre-vote", OptionKind::kSwitch, "", "", "", "always on; accepted for etcd compatibility",
-     "serve", true},
-    {"strict-reconfig-check", OptionKind::kSwitch, "", "", "",
-     "always on; accepted for etcd compatibility", "serve", true},
 
     // put, get, del and those that ask
-    {"prefix", OptionKind::kSwitch, "", "", "", "select all keys that start with KEY",
-     "get del watch role"},
-    {"stale", OptionKind::kSwitch, "", "", "",
-     "read the local replica, which may be stale, and report its age", "get list"},
-    {"keys-only", OptionKind::kSwitch, "", "", "", "omit the values", "get"},
-    {"limit", OptionKind::kNumber, "N", "0", "", "return at most N keys; 0 returns all",
+    {"prefix", kSwitch, "", "", "", "select all keys that start with KEY", "get del watch role"},
+    {"stale", kSwitch, "", "", "", "read the local replica, which may be stale, and report its age",
      "get list"},
-    {"physical", OptionKind::kSwitch, "", "", "",
+    {"keys-only", kSwitch, "", "", "", "omit the values", "get"},
+    {"limit", kNumber, "N", "0", "", "return at most N keys; 0 returns all", "get list"},
+    {"physical", kSwitch, "", "", "",
      "wait until the compacted data is removed from this node's disk", "compact"},
-    {"rev", OptionKind::kNumber, "REVISION", "0", "",
-     "revision to read at or watch from in CP mode", "get list watch"},
-    {"request-id", OptionKind::kText, "ID", "", "",
-     "idempotency key; retries with the same ID apply once",
+    {"rev", kNumber, "REVISION", "0", "", "revision to read at or watch from in CP mode",
+     "get list watch"},
+    {"request-id", kText, "ID", "", "", "idempotency key; retries with the same ID apply once",
      "put del incr redis txn compact lease"},
-    {"by", OptionKind::kNumber, "N", "1", "", "amount to add; may be negative", "incr"},
-    {"of-request", OptionKind::kText, "ID", "", "", "look up the write by its --request-id",
-     "outcome"},
-    {"lease", OptionKind::kText, "ID", "", "", "attach the key to this lease", "put"},
-    {"keys", OptionKind::kSwitch, "", "", "", "show: also list the attached keys", "lease"},
-    {"once", OptionKind::kSwitch, "", "", "", "keep-alive: renew once and exit", "lease"},
-    {"from-data-dir", OptionKind::kText, "DIR", "", "",
+    {"by", kNumber, "N", "1", "", "amount to add; may be negative", "incr"},
+    {"of-request", kText, "ID", "", "", "look up the write by its --request-id", "outcome"},
+    {"lease", kText, "ID", "", "", "attach the key to this lease", "put"},
+    {"keys", kSwitch, "", "", "", "show: also list the attached keys", "lease"},
+    {"once", kSwitch, "", "", "", "keep-alive: renew once and exit", "lease"},
+    {"from-data-dir", kText, "DIR", "", "",
      "restore from a stopped member's data directory instead of a file", "restore-backup"},
-    {"bump-revision", OptionKind::kNumber, "N", "0", "",
+    {"bump-revision", kNumber, "N", "0", "",
      "add N to the restored revision; requires --mark-compacted", "restore-backup"},
-    {"mark-compacted", OptionKind::kSwitch, "", "", "",
-     "compact the history up to the bumped revision", "restore-backup"},
-    {"verify", OptionKind::kSwitch, "", "", "", "check an existing FILE instead of saving one",
-     "backup"},
-    {"learner", OptionKind::kSwitch, "", "", "", "add: the member does not vote until promoted",
-     "members"},
-    {"as-witness", OptionKind::kSwitch, "", "", "", "add: the member votes but stores no data",
-     "members"},
-    {"no-password", OptionKind::kSwitch, "", "", "",
-     "add, password: authenticate by certificate only", "user"},
-    {"keyspace", OptionKind::kText, "PREFIX", "", "",
+    {"mark-compacted", kSwitch, "", "", "", "compact the history up to the bumped revision",
+     "restore-backup"},
+    {"verify", kSwitch, "", "", "", "check an existing FILE instead of saving one", "backup"},
+    {"learner", kSwitch, "", "", "", "add: the member does not vote until promoted", "members"},
+    {"as-witness", kSwitch, "", "", "", "add: the member votes but stores no data", "members"},
+    {"no-password", kSwitch, "", "", "", "add, password: authenticate by certificate only", "user"},
+    {"keyspace", kText, "PREFIX", "", "",
      "select one AP keyspace; \"\" selects keys outside any keyspace (default: all)",
      "conflicts restore heal-report"},
-    {"dry-run", OptionKind::kSwitch, "", "", "", "report the effect without changing anything",
+    {"dry-run", kSwitch, "", "", "", "report the effect without changing anything", "switch-mode"},
+    {"without", kText, "NAME,...", "", "", "switch to CP without these unreachable members",
      "switch-mode"},
-    {"without", OptionKind::kText, "NAME,...", "", "",
-     "switch to CP without these unreachable members", "switch-mode"},
-    {"confirm", OptionKind::kText, "NAME", "", "", "remove, drop: confirm by repeating the name",
+    {"confirm", kText, "NAME", "", "", "remove, drop: confirm by repeating the name",
      "members keyspace"},
-    {"force", OptionKind::kSwitch, "", "", "",
+    {"force", kSwitch, "", "", "",
      "remove: proceed without a majority; safe only if the other side will not remove this one "
      "(AP)",
      "members"},
-    {"for", OptionKind::kDuration, "TIME", "60s", "s", "duration of the fault", "lab"},
-    {"endpoints", OptionKind::kText, "HOST:PORT,...", "127.0.0.1:2379", "",
+    {"for", kDuration, "TIME", "60s", "s", "duration of the fault", "lab"},
+    {"endpoints", kText, "HOST:PORT,...", "127.0.0.1:2379", "",
      "node addresses, tried in order; use https:// for TLS", "clients"},
-    {"cacert", OptionKind::kText, "FILE", "", "", "CA certificates in PEM (default: system CAs)",
-     "clients"},
-    {"cert", OptionKind::kText, "FILE", "", "", "TLS client certificate", "clients"},
-    {"key", OptionKind::kText, "FILE", "", "", "private key for --cert", "clients"},
-    {"insecure-skip-tls-verify", OptionKind::kSwitch, "", "", "",
+    {"cacert", kText, "FILE", "", "", "CA certificates in PEM (default: system CAs)", "clients"},
+    {"cert", kText, "FILE", "", "", "TLS client certificate", "clients"},
+    {"key", kText, "FILE", "", "", "private key for --cert", "clients"},
+    {"insecure-skip-tls-verify", kSwitch, "", "", "",
      "do not verify server certificates (insecure)", "clients"},
-    {"user", OptionKind::kText, "NAME[:PASSWORD]", "", "",
-     "log in; prompts if no password is given", kLogIn},
-    {"password", OptionKind::kText, "PASSWORD", "", "", "password for --user", kLogIn},
-    {"node", OptionKind::kText, "NAME", "", "", "send the request to this member",
+    {"user", kText, "NAME[:PASSWORD]", "", "", "log in; prompts if no password is given", kLogIn},
+    {"password", kText, "PASSWORD", "", "", "password for --user", kLogIn},
+    {"node", kText, "NAME", "", "", "send the request to this member",
      "clients -conflicts -explain -heal-report -top -members -lab -plan"},
-    {"timeout", OptionKind::kDuration, "TIME", "5s", "s",
-     "response timeout; keep it above the server's own", "clients"},
-    {"json", OptionKind::kSwitch, "", "", "", "print JSON with stable field names", "clients"},
-    {"plain", OptionKind::kSwitch, "", "", "", "print tab-separated fields without a header",
+    {"timeout", kDuration, "TIME", "5s", "s", "response timeout; keep it above the server's own",
      "clients"},
-    {"quiet", OptionKind::kSwitch, "", "", "", "print only errors (-q)", "clients"},
-    {"verbose", OptionKind::kSwitch, "", "", "", "also print IDs, revisions and timings (-v)",
-     "clients"},
-    {"no-color", OptionKind::kSwitch, "", "", "", "disable color, as NO_COLOR does", "clients"},
-    {"config", OptionKind::kText, "FILE", "", "", "configuration file; see capstan help config",
+    {"json", kSwitch, "", "", "", "print JSON with stable field names", "clients"},
+    {"plain", kSwitch, "", "", "", "print tab-separated fields without a header", "clients"},
+    {"quiet", kSwitch, "", "", "", "print only errors (-q)", "clients"},
+    {"verbose", kSwitch, "", "", "", "also print IDs, revisions and timings (-v)", "clients"},
+    {"no-color", kSwitch, "", "", "", "disable color, as NO_COLOR does", "clients"},
+    {"config", kText, "FILE", "", "", "configuration file; see capstan help config",
      "serve clients"},
 };
 
@@ -272,13 +248,10 @@ UsageError unknown_flag(std::span<const Option> table, std::string_view command,
   for (const Option& option : table) {
     if (takes(option, command)) known.push_back(option.name);
   }
-  std::string sentence = "unknown flag " + std::string(written) + "; ";
-  if (const auto near = nearest(name, known)) {
-    sentence += "did you mean --" + *near + "?";
-  } else {
-    sentence += "see capstan help " + std::string(command) + ".";
-  }
-  return {sentence};
+  const auto near = nearest(name, known);
+  return {
+      "unknown flag " + std::string(written) + "; " +
+      (near ? "did you mean --" + *near + "?" : "see capstan help " + std::string(command) + ".")};
 }
 
 std::int64_t unit_micros(std::string_view unit) { return unit == "ms" ? 1'000 : 1'000'000; }
@@ -298,17 +271,17 @@ Checked<std::int64_t> numeric_setting(const Option& option, const Setting& setti
     return std::unexpected(invalid_setting(setting, malformed ? syntax : range, value.error()));
   };
   const std::string& text = setting.written;
-  if (option.kind == OptionKind::kSwitch) return checked(switch_value(text), "true or false", "");
-  if (option.kind == OptionKind::kBytes) {
+  if (option.kind == kSwitch) return checked(switch_value(text), "true or false", "");
+  if (option.kind == kBytes) {
     return checked(size_value(text), "a size such as 65536, 64KiB or 8Gi",
                    "a size from 0 to 8000000TiB");
   }
-  if (option.kind == OptionKind::kNumber && option.unit.empty()) {
+  if (option.kind == kNumber && option.unit.empty()) {
     return checked(integer_value(text), "an integer", "a signed 64-bit integer");
   }
   const std::int64_t unit = unit_micros(option.unit);
   NumericValue duration = duration_value(text, unit);
-  if (duration && option.kind == OptionKind::kNumber) *duration /= unit;  // counts whole units
+  if (duration && option.kind == kNumber) *duration /= unit;  // counts whole units
   return checked(duration, "a duration such as 250ms, 1m30s or 1d",
                  "a duration from 0 to 100000000d");
 }
@@ -327,7 +300,7 @@ std::string normalized_item(const Option& option, std::string_view text) {
     }
     return item;
   }
-  return option.kind != OptionKind::kText || is_list(option) ? item : std::string(text);
+  return option.kind != kText || is_list(option) ? item : std::string(text);
 }
 
 // Appends the items of `text` that `list` does not have yet. An empty `text` resets the list.
@@ -349,7 +322,7 @@ std::optional<UsageError> accept(const Option& option, const std::string& value,
   const std::string name(option.name);
   const bool repeated = into.source(name) == Source::kFlag;
   Setting setting{normalized_item(option, value), source, std::string(where), value};
-  if (option.kind != OptionKind::kText) {
+  if (option.kind != kText) {
     const Checked<std::int64_t> number = numeric_setting(option, setting);
     if (!number) return number.error();
     into.numbers[name] = *number;
@@ -484,9 +457,9 @@ Environment process_environment() {
   };
 }
 
-std::expected<Parsed, UsageError> parse(std::span<const Option> table, std::string_view command,
-                                        std::span<const std::string> args,
-                                        const Environment& environment, const FileSettings& file) {
+Checked<Parsed> parse(std::span<const Option> table, std::string_view command,
+                      std::span<const std::string> args, const Environment& environment,
+                      const FileSettings& file) {
   Parsed parsed;
   if (auto error = accept_background(table, command, environment, file, parsed)) {
     return std::unexpected(*error);
@@ -516,7 +489,7 @@ std::expected<Parsed, UsageError> parse(std::span<const Option> table, std::stri
     const auto option = std::ranges::find_if(
         table, [&](const Option& o) { return o.name == name && takes(o, command); });
     if (option == table.end()) return std::unexpected(unknown_flag(table, command, written, name));
-    if (!value && option->kind == OptionKind::kSwitch) value = "true";
+    if (!value && option->kind == kSwitch) value = "true";
     if (!value) {
       if (i + 1 == args.size()) {
         return std::unexpected(UsageError{"--" + std::string(name) + " requires a value: --" +
@@ -560,17 +533,12 @@ std::string options_help(std::span<const Option> table, std::string_view command
 }
 
 std::optional<std::string> nearest(std::string_view word, std::span<const std::string_view> known) {
-  std::size_t best = std::numeric_limits<std::size_t>::max();
-  std::string_view found;
-  for (const std::string_view candidate : known) {
-    const std::size_t distance = edit_distance(word, candidate);
-    if (distance < best) {
-      best = distance;
-      found = candidate;
-    }
-  }
+  const auto distance = [word](std::string_view candidate) {
+    return edit_distance(word, candidate);
+  };
+  const std::string_view found = known.empty() ? "" : std::ranges::min(known, {}, distance);
   // a third of the word may be wrong, and at least one letter
-  if (found.empty() || best > std::max<std::size_t>(1, found.size() / 3)) return std::nullopt;
+  if (found.empty() || distance(found) > std::max<std::size_t>(1, found.size() / 3)) return {};
   return std::string(found);
 }
 

@@ -102,29 +102,23 @@ struct FileSettings {
 };
 // Reads TOML: top-level keys only; an array is a list joined by commas. Keys that are no flag of
 // any command are errors with a suggestion.
-std::expected<FileSettings, UsageError> parse_config(std::span<const Option> table,
-                                                     const std::string& path,
-                                                     std::string_view text);
+Checked<FileSettings> parse_config(std::span<const Option> table, const std::string& path,
+                                   std::string_view text);
 // The file of this run: --config among `args`, else the first of ./capstan.toml,
 // $XDG_CONFIG_HOME/capstan/capstan.toml and /etc/capstan/capstan.toml that exists, else nothing.
-std::expected<FileSettings, UsageError> find_config(std::span<const Option> table,
-                                                    std::span<const std::string> args,
-                                                    const Environment& environment);
+Checked<FileSettings> find_config(std::span<const Option> table, std::span<const std::string> args,
+                                  const Environment& environment);
 
 // `args` without program and command. `table`: the whole one, or the lab's own.
-std::expected<Parsed, UsageError> parse(std::span<const Option> table, std::string_view command,
-                                        std::span<const std::string> args,
-                                        const Environment& environment,
-                                        const FileSettings& file = {});
+Checked<Parsed> parse(std::span<const Option> table, std::string_view command,
+                      std::span<const std::string> args, const Environment& environment,
+                      const FileSettings& file = {});
 // The same with the whole table, this process's environment and its configuration file.
-std::expected<Parsed, UsageError> parse_command(std::string_view command,
-                                                std::span<const std::string> args);
+Checked<Parsed> parse_command(std::string_view command, std::span<const std::string> args);
 
 // The same for a command that has its own table.
-std::expected<Parsed, UsageError> parse_command(std::span<const Option> table,
-                                                std::string_view command,
-                                                std::span<const std::string> args,
-                                                const FileSettings& file = {});
+Checked<Parsed> parse_command(std::span<const Option> table, std::string_view command,
+                              std::span<const std::string> args, const FileSettings& file = {});
 
 // Breaks `text` at spaces into lines of at most `width` columns.
 std::vector<std::string> wrap_words(std::string_view text, std::size_t width);

@@ -10,7 +10,7 @@
 namespace capstan::node {
 namespace {
 
-std::expected<void, UsageError> read_web_origins(const Parsed& parsed, ServeConfig& config) {
+Checked<void> read_web_origins(const Parsed& parsed, ServeConfig& config) {
   for (std::string origin : split(parsed.text("cors"), ',')) {
     if (origin.empty()) continue;
     if (origin.ends_with('/')) origin.pop_back();
@@ -32,7 +32,7 @@ std::expected<void, UsageError> read_web_origins(const Parsed& parsed, ServeConf
 
 }  // namespace
 
-std::expected<void, UsageError> read_client_options(const Parsed& parsed, ServeConfig& config) {
+Checked<void> read_client_options(const Parsed& parsed, ServeConfig& config) {
   static_assert(kRequestLimitMin == net::kClientMemoryMin);
   for (const auto& [flag, value] : {std::pair{"max-read-bytes", &config.request_limits.read_bytes},
                                     {"max-reply-bytes", &config.request_limits.reply_bytes},

@@ -66,9 +66,8 @@ std::optional<std::string> text_of(const std::string& path) {
 
 }  // namespace
 
-std::expected<FileSettings, UsageError> parse_config(std::span<const Option> table,
-                                                     const std::string& path,
-                                                     std::string_view text) {
+Checked<FileSettings> parse_config(std::span<const Option> table, const std::string& path,
+                                   std::string_view text) {
   toml::table root;
   try {
     root = toml::parse(text, path);
@@ -99,9 +98,8 @@ std::expected<FileSettings, UsageError> parse_config(std::span<const Option> tab
   return out;
 }
 
-std::expected<FileSettings, UsageError> find_config(std::span<const Option> table,
-                                                    std::span<const std::string> args,
-                                                    const Environment& environment) {
+Checked<FileSettings> find_config(std::span<const Option> table, std::span<const std::string> args,
+                                  const Environment& environment) {
   std::optional<std::string> named = named_file(args);
   if (!named) named = environment("CAPSTAN_CONFIG");
   if (named && !named->empty()) {
@@ -134,18 +132,15 @@ std::expected<FileSettings, UsageError> find_config(std::span<const Option> tabl
   return FileSettings{.path = {}, .values = {}, .warnings = std::move(warnings)};
 }
 
-std::expected<Parsed, UsageError> parse_command(std::string_view command,
-                                                std::span<const std::string> args) {
+Checked<Parsed> parse_command(std::string_view command, std::span<const std::string> args) {
   const Environment environment = process_environment();
   const auto file = find_config(option_table(), args, environment);
   if (!file) return std::unexpected(file.error());
   return parse_command(option_table(), command, args, *file);
 }
 
-std::expected<Parsed, UsageError> parse_command(std::span<const Option> table,
-                                                std::string_view command,
-                                                std::span<const std::string> args,
-                                                const FileSettings& file) {
+Checked<Parsed> parse_command(std::span<const Option> table, std::string_view command,
+                              std::span<const std::string> args, const FileSettings& file) {
   auto parsed = parse(table, command, args, process_environment(), file);
   if (!parsed || parsed->on("quiet")) return parsed;
   parsed->warnings.insert(parsed->warnings.end(), file.warnings.begin(), file.warnings.end());

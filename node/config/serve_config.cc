@@ -6,6 +6,7 @@
 #include "core/util/hash.h"
 #include "core/util/limits.h"
 #include "node/config/options_clients.h"
+#include "node/config/terminal.h"
 #include "node/config/tls_flags.h"
 
 namespace capstan::node {
@@ -27,9 +28,7 @@ std::unexpected<UsageError> invalid_name(std::string_view flag, const std::strin
 }
 
 std::string names_of(const std::vector<ConfiguredMember>& members) {
-  std::string out;
-  for (const ConfiguredMember& member : members) out += (out.empty() ? "" : ", ") + member.name;
-  return out;
+  return separated_by(", ", members, &ConfiguredMember::name);
 }
 
 // ---- The list of members ------------------------------------------------------------------------
@@ -70,8 +69,8 @@ Checked<std::vector<ConfiguredMember>> parse_initial_cluster(const std::string& 
 }
 
 // Nobody twice, no address twice, no name that cannot be said on a command line.
-std::expected<void, UsageError> check_members(std::string_view flag, const std::string& written,
-                                              const ServeConfig& config, int client_offset) {
+Checked<void> check_members(std::string_view flag, const std::string& written,
+                            const ServeConfig& config, int client_offset) {
   const std::vector<ConfiguredMember>& members = config.members;
   const std::size_t members_max = config.mode == Mode::kAp ? kApMembersMax : kMembersMax;
   if (members.empty())
@@ -83,9 +82,7 @@ std::expected<void, UsageError> check_members(std::string_view flag, const std::
   std::set<std::string> names;
   std::set<HostPort> addresses;
   for (const ConfiguredMember& member : members) {
-    if (!valid_name(member.name)) {
-      return invalid_name(flag, member.name);
-    }
+    if (!valid_name(member.name)) return invalid_name(flag, member.name);
     if (!names.insert(member.name).second) {
       return wrong("--" + std::string(flag) + " names " + member.name +
                    " twice; member names must be unique.");
@@ -174,7 +171,7 @@ Scheme client_scheme(const ServeConfig& config) {
 }
 Scheme peer_scheme(const ServeConfig& config) { return {config.peer_tls != nullptr, kPeerPort}; }
 
-std::expected<void, UsageError> short_form(const Parsed& parsed, ServeConfig& config) {
+Checked<void> short_form(const Parsed& parsed, ServeConfig& config) {
   const Scheme clients = client_scheme(config);
   for (const char* flag : {"listen-client-urls", "advertise-client-urls", "listen-peer-urls",
                            "initial-advertise-peer-urls", "initial-cluster"}) {
@@ -224,7 +221,7 @@ std::expected<void, UsageError> short_form(const Parsed& parsed, ServeConfig& co
 
 // ---- etcd's form --------------------------------------------------------------------------------
 
-std::expected<void, UsageError> long_form(const Parsed& parsed, ServeConfig& config) {
+Checked<void> long_form(const Parsed& parsed, ServeConfig& config) {
   const Scheme client_urls = client_scheme(config), peer_urls = peer_scheme(config);
   auto clients = parse_urls("listen-client-urls", parsed, client_urls);
   if (!clients) return std::unexpected(clients.error());
@@ -241,23 +238,18 @@ std::expected<void, UsageError> long_form(const Parsed& parsed, ServeConfig& con
     }
   }
 
-  std::vector<HostPort> advertised = config.listen_client;
-  if (parsed.has("advertise-client-urls")) {
-    auto urls = parse_urls("advertise-client-urls", parsed, client_urls);
-    if (!urls) return std::unexpected(urls.error());
-    advertised = std::move(*urls);
-  }
-  for (const HostPort& url : advertised) {
+  // A node advertises its listen URLs by default.
+  const auto advertised = [&](const char* flag, const Scheme& scheme, const auto& listen) {
+    return parsed.has(flag) ? parse_urls(flag, parsed, scheme) : listen;
+  };
+  const auto to_clients = advertised("advertise-client-urls", client_urls, config.listen_client);
+  if (!to_clients) return std::unexpected(to_clients.error());
+  for (const HostPort& url : *to_clients) {
     config.advertise_client.push_back(client_urls.text() + to_text(url));
   }
-
-  std::vector<HostPort> advertise_peer = config.listen_peer;
+  const auto to_peers = advertised("initial-advertise-peer-urls", peer_urls, config.listen_peer);
+  if (!to_peers) return std::unexpected(to_peers.error());
   const bool advertises_peer = parsed.has("initial-advertise-peer-urls");
-  if (advertises_peer) {
-    auto urls = parse_urls("initial-advertise-peer-urls", parsed, peer_urls);
-    if (!urls) return std::unexpected(urls.error());
-    advertise_peer = std::move(*urls);
-  }
 
   const std::string list = parsed.text("initial-cluster");
   config.name = parsed.has("name") ? parsed.text("name") : list.empty() ? "n1" : "default";
@@ -269,7 +261,7 @@ std::expected<void, UsageError> long_form(const Parsed& parsed, ServeConfig& con
           "members and this node.");
     }
     config.members = {
-        {.id = {}, .name = config.name, .peer = advertise_peer.front(), .client_urls = {}}};
+        {.id = {}, .name = config.name, .peer = to_peers->front(), .client_urls = {}}};
     return {};
   }
   Checked<std::vector<ConfiguredMember>> members = parse_initial_cluster(list, peer_urls);
@@ -282,29 +274,28 @@ std::expected<void, UsageError> long_form(const Parsed& parsed, ServeConfig& con
                  names_of(config.members) + ".");
   }
   const auto same = [&](const HostPort& url) { return normal(url) == normal(self->peer); };
-  if (std::ranges::none_of(advertise_peer, same)) {
-    return wrong(
-        "--initial-cluster has " + config.name + " at " + peer_urls.text() + to_text(self->peer) +
-        ", but " + (advertises_peer ? "--initial-advertise-peer-urls" : "--listen-peer-urls") +
-        " is " + peer_urls.text() + to_text(advertise_peer.front()) + "; the two must match.");
+  if (std::ranges::none_of(*to_peers, same)) {
+    return wrong("--initial-cluster has " + config.name + " at " + peer_urls.text() +
+                 to_text(self->peer) + ", but " +
+                 (advertises_peer ? "--initial-advertise-peer-urls" : "--listen-peer-urls") +
+                 " is " + peer_urls.text() + to_text(to_peers->front()) + "; the two must match.");
   }
   return {};
 }
 
 // ---- The rest -----------------------------------------------------------------------------------
 
-std::expected<void, UsageError> read_choices(const Parsed& parsed, ServeConfig& config) {
-  const auto choice = [&](const char* flag, std::initializer_list<std::string_view> allowed)
-      -> std::expected<std::size_t, UsageError> {
-    const std::string value = parsed.text(flag);
-    std::size_t at = 0;
-    std::string list;
-    for (const std::string_view word : allowed) {
-      if (value == word) return at;
-      ++at;
-      list += (list.empty() ? "" : at == allowed.size() ? " or " : ", ") + std::string(word);
-    }
-    return std::unexpected(parsed.invalid(flag, list));
+Checked<void> read_choices(const Parsed& parsed, ServeConfig& config) {
+  Checked<void> valid;  // holds the first error
+  const auto choice = [&](const char* flag,
+                          std::vector<std::string_view> allowed) -> std::ptrdiff_t {
+    const auto found = std::ranges::find(allowed, parsed.text(flag));
+    if (found != allowed.end()) return found - allowed.begin();
+    const std::string last(allowed.back());
+    allowed.pop_back();
+    if (valid)
+      valid = std::unexpected(parsed.invalid(flag, separated_by(", ", allowed) + " or " + last));
+    return 0;
   };
 
   if (!parsed.has("mode")) {
@@ -312,25 +303,17 @@ std::expected<void, UsageError> read_choices(const Parsed& parsed, ServeConfig& 
         "--mode is required. Use --mode=cp for linearizability, as in etcd, or --mode=ap to stay "
         "writable during a partition.");
   }
-  const auto mode = choice("mode", {"cp", "ap"});
-  if (!mode) return std::unexpected(mode.error());
-  config.mode = *mode == 0 ? Mode::kCp : Mode::kAp;
-  const auto durability = choice("durability", {"sync", "interval", "none"});
-  if (!durability) return std::unexpected(durability.error());
-  config.durability = static_cast<Durability>(*durability);
-  const auto level = choice("log-level", {"debug", "info", "warn", "error", "off"});
-  if (!level) return std::unexpected(level.error());
-  config.log_level = static_cast<Level>(*level);
-  const auto format = choice("log-format", {"text", "json"});
-  if (!format) return std::unexpected(format.error());
-  config.log_format = *format == 0 ? TraceFormat::kText : TraceFormat::kJson;
-  const auto state = choice("initial-cluster-state", {"new", "existing"});
-  if (!state) return std::unexpected(state.error());
-  config.joins = *state == 1;
-  return {};
+  config.mode = choice("mode", {"cp", "ap"}) == 0 ? Mode::kCp : Mode::kAp;
+  config.durability = static_cast<Durability>(choice("durability", {"sync", "interval", "none"}));
+  config.log_level =
+      static_cast<Level>(choice("log-level", {"debug", "info", "warn", "error", "off"}));
+  config.log_format =
+      choice("log-format", {"text", "json"}) == 0 ? TraceFormat::kText : TraceFormat::kJson;
+  config.joins = choice("initial-cluster-state", {"new", "existing"}) == 1;
+  return valid;
 }
 
-std::expected<void, UsageError> read_auto_compaction(const Parsed& parsed, ServeConfig& config) {
+Checked<void> read_auto_compaction(const Parsed& parsed, ServeConfig& config) {
   constexpr Micros kHour = 3600 * kSecond;
   const std::string mode = parsed.text("auto-compaction-mode");
   const std::string retention(trim_whitespace(parsed.text("auto-compaction-retention")));
@@ -360,7 +343,7 @@ std::expected<void, UsageError> read_auto_compaction(const Parsed& parsed, Serve
   return {};
 }
 
-std::expected<void, UsageError> read_numbers(const Parsed& parsed, ServeConfig& config) {
+Checked<void> read_numbers(const Parsed& parsed, ServeConfig& config) {
   config.heartbeat_interval = parsed.micros("heartbeat-interval");
   config.election_timeout = parsed.micros("election-timeout");
   const auto ms = [](Micros t) { return std::to_string(t / kMillisecond) + " ms"; };
@@ -386,17 +369,13 @@ std::expected<void, UsageError> read_numbers(const Parsed& parsed, ServeConfig& 
   config.record = parsed.on("record");
   config.record_bytes = static_cast<std::uint64_t>(parsed.number("record-bytes"));
   config.wal_segment_bytes = static_cast<std::size_t>(parsed.number("wal-segment-bytes"));
+  const std::string segment = "--wal-segment-bytes=" + parsed.text("wal-segment-bytes");
   if (config.wal_segment_bytes < kWalSegmentBytesMin) {
-    return wrong("--wal-segment-bytes=" + parsed.text("wal-segment-bytes") +
-                 " is too small; the minimum is 1 MiB.");
+    return wrong(segment + " is too small; the minimum is 1 MiB.");
   }
-  if (config.wal_segment_bytes % 4096 != 0) {
-    return wrong("--wal-segment-bytes=" + parsed.text("wal-segment-bytes") +
-                 " is not a multiple of 4096.");
-  }
+  if (config.wal_segment_bytes % 4096 != 0) return wrong(segment + " is not a multiple of 4096.");
   if (config.wal_segment_bytes > (std::size_t{1} << 30)) {
-    return wrong("--wal-segment-bytes=" + parsed.text("wal-segment-bytes") +
-                 " is too large; the maximum is 1 GiB.");
+    return wrong(segment + " is too large; the maximum is 1 GiB.");
   }
   if (parsed.has("free-bytes-min")) {
     config.free_bytes_min = static_cast<std::uint64_t>(parsed.number("free-bytes-min"));
@@ -444,7 +423,7 @@ std::expected<void, UsageError> read_numbers(const Parsed& parsed, ServeConfig& 
   return read_auto_compaction(parsed, config);
 }
 
-std::expected<void, UsageError> read_witness(const Parsed& parsed, ServeConfig& config) {
+Checked<void> read_witness(const Parsed& parsed, ServeConfig& config) {
   if (!parsed.has("witness")) return {};
   const std::string name = parsed.text("witness");
   const std::string flag = "--witness=" + name;
@@ -492,9 +471,7 @@ void complete(const Parsed& parsed, ServeConfig& config) {
   }
   config.cluster = cluster_id(config.token, names);
   std::ranges::sort(places);
-  for (const std::string& place : places) {
-    config.list_text += (config.list_text.empty() ? "" : ",") + place;
-  }
+  config.list_text = separated_by(",", places);
   config.data_dir =
       parsed.has("data-dir") ? parsed.text("data-dir") : "./" + config.name + ".capstan";
   if (config.joins) {
@@ -563,7 +540,7 @@ static Checked<ServeConfig> read_serve_config(const Parsed& parsed) {
   return config;
 }
 
-std::expected<ServeConfig, UsageError> serve_config(const Parsed& parsed) {
+Checked<ServeConfig> serve_config(const Parsed& parsed) {
   Checked<ServeConfig> config = read_serve_config(parsed);
   if (!config) return wrong(parsed.with_sources(config.error().sentence));
   return config;

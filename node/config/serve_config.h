@@ -7,7 +7,6 @@
 // A port is TLS if its certificate is given; URLs must say the same.
 #pragma once
 
-#include <expected>
 #include <memory>
 #include <optional>
 #include <string>
@@ -83,7 +82,7 @@ struct ServeConfig {
   std::vector<std::string> notes;  // sentences worth saying once: two voters, ...
 };
 
-std::expected<ServeConfig, UsageError> serve_config(const Parsed& parsed);
+Checked<ServeConfig> serve_config(const Parsed& parsed);
 
 // The stable place of a member in its cluster.
 MemberId member_id(std::string_view token, std::string_view name);

@@ -8,6 +8,8 @@
 #include <iostream>
 #include <system_error>
 
+#include "core/util/hex.h"
+
 namespace capstan::node {
 namespace {
 
@@ -29,16 +31,9 @@ struct Sign {
   const char *shape, *ascii, *colour;
 };
 Sign sign_of(Outcome outcome) {
-  switch (outcome) {
-    case Outcome::kOk:
-      return {"●", "o", "34"};
-    case Outcome::kOkLocal:
-      return {"◐", "~", "36"};
-    case Outcome::kFailed:
-      return {"×", "x", "35"};
-    case Outcome::kUnknown:
-      return {"?", "?", "33"};
-  }
+  if (outcome == Outcome::kOk) return {"●", "o", "34"};
+  if (outcome == Outcome::kOkLocal) return {"◐", "~", "36"};
+  if (outcome == Outcome::kFailed) return {"×", "x", "35"};
   return {"?", "?", "33"};
 }
 
@@ -93,12 +88,6 @@ std::string fault_text(const net::LabFault& fault) {
          fault.peer;
 }
 
-std::string comma_separated(const std::vector<std::string>& names) {
-  std::string text;
-  for (const std::string& name : names) text += (text.empty() ? "" : ", ") + name;
-  return text;
-}
-
 std::string listed(const std::vector<std::string>& names) {
   std::string out;
   for (std::size_t i = 0; i < names.size(); ++i) {
@@ -139,17 +128,10 @@ std::string read_secret(const std::string& prompt) {
 }
 
 std::string printable(std::string_view bytes) {
-  static constexpr char kHex[] = "0123456789abcdef";
   std::string out;
   for (const char c : bytes) {
     const auto byte = static_cast<unsigned char>(c);
-    if (byte < 0x20 || byte == 0x7f) {
-      out += "\\x";
-      out += kHex[byte >> 4];
-      out += kHex[byte & 15];
-    } else {
-      out += c;
-    }
+    out += byte < 0x20 || byte == 0x7f ? "\\x" + hex({&c, 1}) : std::string(1, c);
   }
   return out;
 }

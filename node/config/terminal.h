@@ -1,6 +1,7 @@
 // How results look: signs and colours on a terminal that has them, plain words everywhere else.
 #pragma once
 
+#include <functional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -31,8 +32,18 @@ std::string duration_text(Micros t);
 std::string fault_text(const net::LabFault& fault);
 // "n2 and n3", "n2, n3 and n4".
 std::string listed(const std::vector<std::string>& names);
+// The `text` of each item, with `separator` between them.
+template <class Text = std::identity>
+std::string separated_by(std::string_view separator, const auto& items, Text text = {}) {
+  std::string out;
+  for (const auto& item : items)
+    out.append(out.empty() ? "" : separator) += std::invoke(text, item);
+  return out;
+}
 // "n2, n3, n4".
-std::string comma_separated(const std::vector<std::string>& names);
+inline std::string comma_separated(const std::vector<std::string>& names) {
+  return separated_by(", ", names);
+}
 
 // All of stdin.
 std::string read_stdin();

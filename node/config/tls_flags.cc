@@ -9,7 +9,7 @@
 namespace capstan::node {
 namespace {
 
-std::expected<std::shared_ptr<net::TlsContext>, UsageError> loaded(net::TlsOptions options) {
+Checked<std::shared_ptr<net::TlsContext>> loaded(net::TlsOptions options) {
   auto context = net::TlsContext::load(std::move(options));
   if (!context) return wrong(context.error().context);
   return std::move(*context);
@@ -20,7 +20,7 @@ net::TlsFile file(const Parsed& parsed, const std::string& flag) {
 }
 
 // Certificate and key go together.
-std::expected<void, UsageError> both(const net::TlsOptions& options) {
+Checked<void> both(const net::TlsOptions& options) {
   if (options.certificate.path.empty() == options.key.path.empty()) return {};
   const bool key_missing = options.key.path.empty();
   return wrong((key_missing ? options.certificate : options.key).flag + " is given without " +
@@ -29,8 +29,7 @@ std::expected<void, UsageError> both(const net::TlsOptions& options) {
 
 }  // namespace
 
-std::expected<std::shared_ptr<net::TlsContext>, UsageError> port_tls(const Parsed& parsed,
-                                                                     std::string_view port) {
+Checked<std::shared_ptr<net::TlsContext>> port_tls(const Parsed& parsed, std::string_view port) {
   const std::string prefix(port);
   net::TlsOptions options;
   options.certificate = file(parsed, prefix + "cert-file");
@@ -56,8 +55,8 @@ std::expected<std::shared_ptr<net::TlsContext>, UsageError> port_tls(const Parse
   return loaded(std::move(options));
 }
 
-std::expected<std::shared_ptr<net::TlsContext>, UsageError> client_tls(
-    const Parsed& parsed, const std::string& protocol) {
+Checked<std::shared_ptr<net::TlsContext>> client_tls(const Parsed& parsed,
+                                                     const std::string& protocol) {
   net::TlsOptions options;
   options.certificate = file(parsed, "cert");
   options.key = file(parsed, "key");

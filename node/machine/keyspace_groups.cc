@@ -147,17 +147,13 @@ void KeyspaceGroups::give_up_waiting() {
     while (!group.waiting.empty() && now_.monotonic - group.waiting.front().since >= kWaitsAtMost) {
       Answer answer = std::move(group.waiting.front().answer);
       group.waiting.erase(group.waiting.begin());
-      if (!group.change) {
-        answer(refused(Reason::kRecovering,
-                       "refused: " + config_.name +
-                           " has not opened the store of this keyspace; see capstan status. Not "
-                           "applied; retry or use another node."));
-        continue;
-      }
-      answer(refused(
-          Reason::kRecovering,
-          "refused: the keyspace is switching mode, and " + config_.name +
-              " has not seen the switch complete. Not applied; retry or use another node."));
+      const std::string why =
+          group.change
+              ? "the keyspace is switching mode, and " + config_.name +
+                    " has not seen the switch complete"
+              : config_.name + " has not opened the store of this keyspace; see capstan status";
+      answer(refused(Reason::kRecovering,
+                     "refused: " + why + ". Not applied; retry or use another node."));
     }
   }
 }

@@ -12,6 +12,7 @@
 #include "net/peer/peer_ask.h"
 #include "net/peer/peer_wait.h"
 #include "node/admin/api_client.h"
+#include "node/config/terminal.h"
 
 namespace capstan::node {
 namespace {
@@ -175,10 +176,9 @@ std::expected<void, std::string> ask_peers(net::Loop& loop, ServeConfig& config)
                            answer.error() + ". Check that at least one is running.");
   }
   std::vector<ConfiguredMember> members = members_of(*answer);
-  std::string known;
-  for (const ConfiguredMember& member : members) {
-    known += (known.empty() ? "" : ", ") + member.name + " at " + to_text(member.peer);
-  }
+  const std::string known = separated_by(", ", members, [](const ConfiguredMember& member) {
+    return member.name + " at " + to_text(member.peer);
+  });
   if (auto taken = name_taken(config, members)) return std::unexpected(*taken);
   if (auto other = other_kind(config, members)) return std::unexpected(*other);
   if (adopt(config, answer->cluster, std::move(members))) return {};
@@ -228,9 +228,7 @@ std::optional<std::vector<ConfiguredMember>> members_of(const ApiAnswer& answer)
   std::vector<ConfiguredMember> out;
   for (const PeerStatus& member : *list) {
     const std::optional<HostPort> peer = address_of(member.peer_address);
-    if (peer) {
-      out.push_back({member.id, member.name, *peer, member.client_urls, member.witness});
-    }
+    if (peer) out.push_back({member.id, member.name, *peer, member.client_urls, member.witness});
   }
   return out;
 }
@@ -281,16 +279,14 @@ std::expected<void, std::string> ask_clients(ServeConfig& config,
         }
         if (auto denied = join_denied(answer.reply, login)) return std::unexpected(*denied);
         auto members = members_of(answer);
-        if (members) {
-          if (auto other = other_mode(config, answer.reply.mode)) return std::unexpected(*other);
-          if (auto taken = name_taken(config, *members)) return std::unexpected(*taken);
-          if (auto other = other_kind(config, *members)) return std::unexpected(*other);
-        }
         if (!members) {
           why = to_text(at) + ": " + answer.reply.detail;
-        } else if (adopt(config, answer.reply.header.cluster, *std::move(members))) {
-          return {};
+          continue;
         }
+        if (auto other = other_mode(config, answer.reply.mode)) return std::unexpected(*other);
+        if (auto taken = name_taken(config, *members)) return std::unexpected(*taken);
+        if (auto other = other_kind(config, *members)) return std::unexpected(*other);
+        if (adopt(config, answer.reply.header.cluster, *std::move(members))) return {};
       }
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(200));  // then anew

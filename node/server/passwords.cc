@@ -40,11 +40,9 @@ struct Passwords::State {
 
   using Work = std::move_only_function<std::move_only_function<void()>()>;  // gives what follows
 
-  void run() {
+  void run(const std::stop_token& stop) {
     std::unique_lock lock(mutex);
-    while (true) {
-      wakes.wait(lock, [this] { return stopping || !waiting.empty(); });
-      if (stopping) return;
+    while (wakes.wait(lock, stop, [this] { return !waiting.empty(); }) && !stop.stop_requested()) {
       Work work = std::move(waiting.front());
       waiting.pop_front();
       lock.unlock();
@@ -61,7 +59,7 @@ struct Passwords::State {
       if (waiting.size() >= kWaitingMax) return false;
       waiting.push_back(std::move(work));
     }
-    if (!thread.joinable()) thread = std::thread([this] { run(); });
+    if (!thread.joinable()) thread = std::jthread(std::bind_front(&State::run, this));
     wakes.notify_one();
     return true;
   }
@@ -83,24 +81,15 @@ struct Passwords::State {
   // The callers of each check in progress, by note_of(). Loop thread only.
   std::unordered_map<std::string, std::vector<std::move_only_function<void(bool)>>> checking;
 
-  std::thread thread;
   std::mutex mutex;
-  std::condition_variable wakes;
+  std::condition_variable_any wakes;
   std::deque<Work> waiting;
-  bool stopping = false;
+  std::jthread thread;  // last, so that it is joined before the other members are destroyed
 };
 
 Passwords::Passwords(net::Loop& loop) : state_(std::make_shared<State>(loop)) {}
 
-Passwords::~Passwords() {
-  state_->life.reset();
-  {
-    const std::scoped_lock lock(state_->mutex);
-    state_->stopping = true;
-  }
-  state_->wakes.notify_one();
-  if (state_->thread.joinable()) state_->thread.join();
-}
+Passwords::~Passwords() = default;
 
 std::string Passwords::random_key(std::size_t bytes) {
   std::string key(bytes, '\0');

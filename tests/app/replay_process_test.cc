@@ -84,7 +84,7 @@ TEST_CASE("incidents: a file has a bound, and the later half is there") {
     PutRequest put;
     for (int i = 0; i < 600; ++i) {
       put.key = "key " + std::to_string(i);
-      (*log)->answered(IncidentLog::asked_in(put), Outcome::kOk, i, 5);
+      (*log)->answered(IncidentLog::asked_in(put), Reply{}, i, 5);
       // So that it is written in more than one go.
       if (i % 100 == 99) {
         while (!contains(lab::file_text(path), put.key + '"')) {
