@@ -9,10 +9,10 @@
 #include <filesystem>
 #include <fstream>
 #include <map>
-#include <sstream>
 #include <vector>
 
 #include "core/util/check.h"
+#include "lab/run/child_process.h"
 #include "tests/soak/lossy_disk.h"
 
 namespace capstan::soak {
@@ -21,38 +21,30 @@ namespace {
 struct Write {
   JournalRecord record;
   std::string before;
+  std::uint64_t at;  // in the journal
 };
 
 // What is not durable, in order. A record that the process died in is none: its write was not made.
 std::vector<Write> unsynced_of(const std::string& journal) {
-  std::ifstream file(journal, std::ios::binary);
-  std::ostringstream all;
-  all << file.rdbuf();
-  const std::string text = std::move(all).str();
-  struct Placed {
-    Write write;
-    std::uint64_t at;
-  };
-  std::vector<Placed> open;
+  const std::string text = lab::file_text(journal);
+  std::vector<Write> open;
   for (std::size_t at = 0; at + sizeof(JournalRecord) <= text.size();) {
     JournalRecord record;
     std::memcpy(&record, text.data() + at, sizeof record);
     const std::size_t begin = at;
     at += sizeof record;
     if (record.kind == RecordKind::kSynced) {
-      std::erase_if(open, [&](const Placed& placed) {
-        return placed.write.record.inode == record.inode && placed.at < record.offset;
+      std::erase_if(open, [&](const Write& write) {
+        return write.record.inode == record.inode && write.at < record.offset;
       });
       continue;
     }
     CAPSTAN_ASSERT(record.kind == RecordKind::kWrite);
     if (text.size() - at < record.size) break;
-    open.push_back({{record, text.substr(at, record.size)}, begin});
+    open.push_back({record, text.substr(at, record.size), begin});
     at += record.size;
   }
-  std::vector<Write> out;
-  for (Placed& placed : open) out.push_back(std::move(placed.write));
-  return out;
+  return open;
 }
 
 }  // namespace

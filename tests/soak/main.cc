@@ -4,7 +4,6 @@
 #include <csignal>
 #include <cstdio>
 #include <filesystem>
-#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -43,13 +42,8 @@ int run(int argc, char** argv) {
   const std::filesystem::path here = std::filesystem::read_symlink("/proc/self/exe").parent_path();
   options.program = (here.parent_path() / "capstan").string();
   options.shim = (here / "liblossy_disk.so").string();
-  std::unique_ptr<Soak> soak;
-  if (options.mode == Mode::kAp) {
-    soak = std::make_unique<ApSoak>(std::move(options));
-  } else {
-    soak = std::make_unique<CpSoak>(std::move(options));
-  }
-  const std::string wrong = soak->run();
+  const std::string wrong =
+      options.mode == Mode::kAp ? ApSoak(options).run() : CpSoak(options).run();
   if (wrong.empty()) return 0;
   std::printf("RED  %s\n", wrong.c_str());
   return 1;

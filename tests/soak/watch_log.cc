@@ -17,13 +17,8 @@ std::string text_of(const WatchedEvent& event) {
          std::to_string(event.revision);
 }
 
-// etcdctl leaves out what is zero.
-std::uint64_t number_in(const Json& kv, const char* name) {
-  return kv.contains(name) ? kv[name].get<std::uint64_t>() : 0;
-}
 std::string bytes_in(const Json& kv, const char* name) {
-  if (!kv.contains(name)) return {};
-  return net::base64_decoded(kv[name].get<std::string>()).value_or("?");
+  return net::base64_decoded(kv.value(name, "")).value_or("?");
 }
 
 }  // namespace
@@ -38,13 +33,13 @@ Result<std::vector<WatchedEvent>> read_watch_log(const std::string& path) {
     if (!message.is_object()) return fail(ErrorCode::kMalformed, line.substr(0, 300));
     if (!message.contains("Events") || message["Events"].is_null()) continue;
     for (const Json& each : message["Events"]) {
-      const Json& kv = each["kv"];
-      out.push_back({.revision = number_in(kv, "mod_revision"),
+      const Json& kv = each["kv"];  // etcdctl leaves out what is zero
+      out.push_back({.revision = kv.value("mod_revision", std::uint64_t{0}),
                      .deleted = each.contains("type") && each["type"] == 1,
                      .key = bytes_in(kv, "key"),
                      .value = bytes_in(kv, "value"),
-                     .create_revision = number_in(kv, "create_revision"),
-                     .version = number_in(kv, "version")});
+                     .create_revision = kv.value("create_revision", std::uint64_t{0}),
+                     .version = kv.value("version", std::uint64_t{0})});
     }
   }
   return out;

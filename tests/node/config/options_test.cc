@@ -19,8 +19,8 @@ Environment environment(Variables variables) {
   };
 }
 
-std::expected<Parsed, UsageError> parsed(std::string_view command, std::vector<std::string> args,
-                                         Variables variables = {}) {
+Checked<Parsed> parsed(std::string_view command, std::vector<std::string> args,
+                       Variables variables = {}) {
   return parse(option_table(), command, args, environment(std::move(variables)));
 }
 

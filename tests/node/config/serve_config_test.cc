@@ -8,8 +8,7 @@
 namespace capstan::node {
 namespace {
 
-std::expected<ServeConfig, UsageError> configured(std::vector<std::string> args,
-                                                  std::string_view mode = "cp") {
+Checked<ServeConfig> try_config(std::vector<std::string> args, std::string_view mode = "cp") {
   if (!mode.empty()) args.push_back("--mode=" + std::string(mode));
   const auto parsed = parse(option_table(), "serve", args,
                             [](const std::string&) { return std::optional<std::string>{}; });
@@ -17,53 +16,59 @@ std::expected<ServeConfig, UsageError> configured(std::vector<std::string> args,
   return serve_config(*parsed);
 }
 
+ServeConfig configured(std::vector<std::string> args, std::string_view mode = "cp") {
+  const Checked<ServeConfig> config = try_config(std::move(args), mode);
+  REQUIRE(config);
+  return *config;
+}
+
+std::string config_error(std::vector<std::string> args, std::string_view mode = "cp") {
+  const Checked<ServeConfig> config = try_config(std::move(args), mode);
+  REQUIRE(!config);
+  return config.error().sentence;
+}
+
 }  // namespace
 
 TEST_CASE("serve: without flags but the mode, one node n1 on the default ports") {
   const auto config = configured({});
-  REQUIRE(config);
-  CHECK(config->name == "n1");
-  CHECK(config->data_dir == "./n1.capstan");
-  CHECK(to_text(config->listen_client.at(0)) == "127.0.0.1:2379");
-  CHECK(to_text(config->listen_peer.at(0)) == "127.0.0.1:2380");
-  CHECK(config->members.size() == 1);
-  CHECK(config->notes.empty());
+  CHECK(config.name == "n1");
+  CHECK(config.data_dir == "./n1.capstan");
+  CHECK(to_text(config.listen_client.at(0)) == "127.0.0.1:2379");
+  CHECK(to_text(config.listen_peer.at(0)) == "127.0.0.1:2380");
+  CHECK(config.members.size() == 1);
+  CHECK(config.notes.empty());
 }
 
 TEST_CASE("serve: in the short form members are n1, n2, ... and the peer port is one above") {
   const auto config = configured({"--listen=10.77.0.2", "--join=10.77.0.1,10.77.0.2,10.77.0.3:99"});
-  REQUIRE(config);
-  CHECK(config->name == "n2");
-  CHECK(to_text(config->listen_client.at(0)) == "10.77.0.2:2379");
-  CHECK(to_text(config->listen_peer.at(0)) == "10.77.0.2:2380");
-  REQUIRE(config->members.size() == 3);
-  CHECK(config->members[2].name == "n3");
-  CHECK(to_text(config->members[2].peer) == "10.77.0.3:100");
-  CHECK(config->members[2].client_urls.at(0) == "http://10.77.0.3:99");
-  CHECK(config->self == config->members[1].id);
+  CHECK(config.name == "n2");
+  CHECK(to_text(config.listen_client.at(0)) == "10.77.0.2:2379");
+  CHECK(to_text(config.listen_peer.at(0)) == "10.77.0.2:2380");
+  REQUIRE(config.members.size() == 3);
+  CHECK(config.members[2].name == "n3");
+  CHECK(to_text(config.members[2].peer) == "10.77.0.3:100");
+  CHECK(config.members[2].client_urls.at(0) == "http://10.77.0.3:99");
+  CHECK(config.self == config.members[1].id);
 }
 
 TEST_CASE("serve: --name finds its address in --join, and a name in the list is a name") {
   const auto config =
       configured({"--name=b", "--join=a=127.0.0.1:1000,b=127.0.0.1:1002,c=127.0.0.1:1004"});
-  REQUIRE(config);
-  CHECK(config->name == "b");
-  CHECK(config->listen_client.at(0).port == 1002);
-  CHECK(config->listen_peer.at(0).port == 1003);
+  CHECK(config.name == "b");
+  CHECK(config.listen_client.at(0).port == 1002);
+  CHECK(config.listen_peer.at(0).port == 1003);
 }
 
 TEST_CASE("serve: nodes given the same list agree on cluster and members, whoever they are") {
   const std::string join = "--join=127.0.0.1:1000,127.0.0.1:1002";
   const auto one = configured({"--name=n1", join}), two = configured({"--name=n2", join});
-  REQUIRE(one);
-  REQUIRE(two);
-  CHECK(one->cluster == two->cluster);
-  CHECK(one->list_text == two->list_text);
-  CHECK(one->self != two->self);
-  CHECK(one->members[1].id == two->self);
+  CHECK(one.cluster == two.cluster);
+  CHECK(one.list_text == two.list_text);
+  CHECK(one.self != two.self);
+  CHECK(one.members[1].id == two.self);
   const auto other = configured({"--name=n1", join, "--initial-cluster-token=other"});
-  REQUIRE(other);
-  CHECK(other->cluster != one->cluster);
+  CHECK(other.cluster != one.cluster);
 }
 
 TEST_CASE("serve: both forms of one cluster are the same cluster") {
@@ -71,17 +76,15 @@ TEST_CASE("serve: both forms of one cluster are the same cluster") {
   const auto etcd = configured(
       {"--name=n1", "--initial-cluster", "n1=http://127.0.0.1:1001,n2=http://localhost:1003",
        "--listen-client-urls=http://127.0.0.1:1000", "--listen-peer-urls=http://127.0.0.1:1001"});
-  REQUIRE(brief);
-  REQUIRE(etcd);
-  CHECK(brief->cluster == etcd->cluster);
-  CHECK(brief->list_text == etcd->list_text);
+  CHECK(brief.cluster == etcd.cluster);
+  CHECK(brief.list_text == etcd.list_text);
 }
 
 TEST_CASE("serve: two CP voters get a note, two AP replicas do not") {
   const std::vector<std::string> args{"--name=n1", "--join=127.0.0.1:1000,127.0.0.1:1002"};
-  CHECK(configured(args)->notes.size() == 1);
-  CHECK(configured(args)->notes.at(0).starts_with("note: 2 voters tolerate no failure"));
-  CHECK(configured(args, "ap")->notes.empty());
+  CHECK(configured(args).notes.size() == 1);
+  CHECK(configured(args).notes.at(0).starts_with("note: 2 voters tolerate no failure"));
+  CHECK(configured(args, "ap").notes.empty());
 }
 
 TEST_CASE("serve: which member is the witness is part of what the nodes agree on") {
@@ -89,27 +92,25 @@ TEST_CASE("serve: which member is the witness is part of what the nodes agree on
   const auto plain = configured({"--name=n1", list});
   const auto with = configured({"--name=n1", list, "--witness=n3"});
   const auto same = configured({"--name=n3", list, "--witness=n3"});
-  REQUIRE(with);
-  REQUIRE(same);
-  CHECK(with->members.at(2).witness);
-  CHECK(!with->members.at(0).witness);
-  CHECK(with->cluster == same->cluster);
-  CHECK(with->cluster != plain->cluster);
-  CHECK(with->cluster != configured({"--name=n1", list, "--witness=n2"})->cluster);
-  CHECK(with->self == plain->self);
-  CHECK(with->list_text.ends_with("n3=127.0.0.1:1005 (witness)"));
+  CHECK(with.members.at(2).witness);
+  CHECK(!with.members.at(0).witness);
+  CHECK(with.cluster == same.cluster);
+  CHECK(with.cluster != plain.cluster);
+  CHECK(with.cluster != configured({"--name=n1", list, "--witness=n2"}).cluster);
+  CHECK(with.self == plain.self);
+  CHECK(with.list_text.ends_with("n3=127.0.0.1:1005 (witness)"));
 }
 
 TEST_CASE("serve: a list that can hardly be meant gets a note") {
   const auto alone = configured({"--name=n1", "--initial-cluster=n1=http://127.0.0.1:2380"});
-  REQUIRE(alone->notes.size() == 1);
-  CHECK(alone->notes[0].starts_with("note: --initial-cluster lists only this node"));
+  REQUIRE(alone.notes.size() == 1);
+  CHECK(alone.notes[0].starts_with("note: --initial-cluster lists only this node"));
   const auto mixed =
       configured({"--name=n2", "--initial-cluster=n1=http://localhost:2380,n2=http://10.0.0.2:2380",
                   "--listen-peer-urls=http://10.0.0.2:2380"},
                  "ap");
-  REQUIRE(mixed->notes.size() == 1);
-  CHECK(mixed->notes[0].starts_with("note: n1 is listed at localhost:2380, a loopback address"));
+  REQUIRE(mixed.notes.size() == 1);
+  CHECK(mixed.notes[0].starts_with("note: n1 is listed at localhost:2380, a loopback address"));
 }
 
 TEST_CASE("serve: every contradiction a node can see by itself gets its sentence") {
@@ -220,10 +221,8 @@ TEST_CASE("serve: every contradiction a node can see by itself gets its sentence
        "--log-level=loud is invalid; expected debug, info, warn, error or off."},
   };
   for (const Row& row : rows) {
-    const auto config = configured(row.args, row.mode);
     INFO("wanted: ", row.sentence);
-    REQUIRE(!config);
-    CHECK(config.error().sentence == row.sentence);
+    CHECK(config_error(row.args, row.mode) == row.sentence);
   }
 }
 
@@ -234,25 +233,18 @@ TEST_CASE(
   const std::string cert = "--cert-file=" + (directory / "c.pem");
   const std::string key = "--key-file=" + (directory / "c.key");
   const auto brief = configured({cert, key, "--name=n1", "--join=127.0.0.1:1000,127.0.0.1:1002"});
-  REQUIRE(brief);
-  CHECK(brief->client_tls != nullptr);
-  CHECK(brief->advertise_client.at(0) == "https://127.0.0.1:1000");
-  CHECK(brief->members[1].client_urls.at(0) == "https://127.0.0.1:1002");
+  CHECK(brief.client_tls != nullptr);
+  CHECK(brief.advertise_client.at(0) == "https://127.0.0.1:1000");
+  CHECK(brief.members[1].client_urls.at(0) == "https://127.0.0.1:1002");
   const auto bare = configured({cert, key});
-  REQUIRE(bare);
-  CHECK(bare->advertise_client.at(0) == "https://127.0.0.1:2379");
+  CHECK(bare.advertise_client.at(0) == "https://127.0.0.1:2379");
   const auto etcd = configured({cert, key, "--listen-client-urls=https://127.0.0.1:1"});
-  REQUIRE(etcd);
-  CHECK(etcd->advertise_client.at(0) == "https://127.0.0.1:1");
-  const auto mixed =
-      configured({cert, key, "--listen-client-urls=https://127.0.0.1:1,http://127.0.0.1:2"});
-  REQUIRE(!mixed);
-  CHECK(mixed.error().sentence ==
+  CHECK(etcd.advertise_client.at(0) == "https://127.0.0.1:1");
+  CHECK(config_error({cert, key, "--listen-client-urls=https://127.0.0.1:1,http://127.0.0.1:2"}) ==
         "--listen-client-urls: http://127.0.0.1:2 is plaintext, but --cert-file enables TLS; use "
         "https://, or remove the certificate.");
-  const auto advertised = configured({cert, key, "--advertise-client-urls=http://10.0.0.1:2379"});
-  REQUIRE(!advertised);
-  CHECK(advertised.error().sentence.find("is plaintext, but --cert-file") != std::string::npos);
+  CHECK(config_error({cert, key, "--advertise-client-urls=http://10.0.0.1:2379"})
+            .contains("is plaintext, but --cert-file"));
 }
 
 TEST_CASE("serve: the peer port is TLS by flags of its own, and nodes dial each other so") {
@@ -263,12 +255,11 @@ TEST_CASE("serve: the peer port is TLS by flags of its own, and nodes dial each 
   std::vector<std::string> args{"--peer-cert-file=" + (directory / "c.pem"),
                                 "--peer-key-file=" + (directory / "c.key")};
   const auto trusting = configured(args);
-  REQUIRE(trusting);
-  CHECK(trusting->client_tls == nullptr);
-  CHECK(trusting->advertise_client.at(0) == "http://127.0.0.1:2379");
-  REQUIRE(trusting->peer_tls != nullptr);
-  CHECK(!trusting->peer_tls->options().demand_certificate);
-  CHECK(trusting->peer_tls->options().verify);
+  CHECK(trusting.client_tls == nullptr);
+  CHECK(trusting.advertise_client.at(0) == "http://127.0.0.1:2379");
+  REQUIRE(trusting.peer_tls != nullptr);
+  CHECK(!trusting.peer_tls->options().demand_certificate);
+  CHECK(trusting.peer_tls->options().verify);
 
   args.push_back("--peer-trusted-ca-file=" + (directory / "ca.pem"));
   args.push_back("--name=n1");
@@ -276,15 +267,12 @@ TEST_CASE("serve: the peer port is TLS by flags of its own, and nodes dial each 
   const auto with_list = [&](const std::string& scheme) {
     std::vector<std::string> all = args;
     all.push_back("--initial-cluster=n1=https://127.0.0.1:2380,n2=" + scheme + "://127.0.0.1:2480");
-    return configured(all);
+    return all;
   };
-  const auto etcd = with_list("https");
-  REQUIRE(etcd);
-  CHECK(etcd->peer_tls->options().demand_certificate);
-  CHECK(to_text(etcd->members[1].peer) == "127.0.0.1:2480");
-  const auto mixed = with_list("http");
-  REQUIRE(!mixed);
-  CHECK(mixed.error().sentence ==
+  const auto etcd = configured(with_list("https"));
+  CHECK(etcd.peer_tls->options().demand_certificate);
+  CHECK(to_text(etcd.members[1].peer) == "127.0.0.1:2480");
+  CHECK(config_error(with_list("http")) ==
         "--initial-cluster: http://127.0.0.1:2480 is plaintext, but --peer-cert-file enables TLS; "
         "use https://, or remove the certificate.");
 }
@@ -293,8 +281,7 @@ TEST_CASE(
     "serve: history is compacted by age or by number, and by neither unless it is asked for") {
   const auto rule = [](std::vector<std::string> args) {
     const auto config = configured(std::move(args));
-    REQUIRE(config);
-    return std::pair(config->auto_compaction.keep_for, config->auto_compaction.keep_revisions);
+    return std::pair(config.auto_compaction.keep_for, config.auto_compaction.keep_revisions);
   };
   using Rule = std::pair<Micros, std::uint64_t>;
   CHECK(rule({}) == Rule{0, 0});
@@ -303,39 +290,28 @@ TEST_CASE(
   CHECK(rule({"--auto-compaction-retention=30m"}) == Rule{1800 * kSecond, 0});
   CHECK(rule({"--auto-compaction-mode=revision", "--auto-compaction-retention=1000"}) ==
         Rule{0, 1000});
-  const auto refused = [](std::vector<std::string> args, std::string_view mode = "cp") {
-    const auto config = configured(std::move(args), mode);
-    REQUIRE(!config);
-    return config.error().sentence;
-  };
-  CHECK(refused({"--auto-compaction-mode=size"}).find("expected periodic or revision") !=
-        std::string::npos);
-  CHECK(refused({"--auto-compaction-retention=soon"}).find("expected a duration") !=
-        std::string::npos);
-  CHECK(refused({"--auto-compaction-retention=5ms"}).find("the minimum is 1s") !=
-        std::string::npos);
-  CHECK(refused({"--auto-compaction-mode=revision", "--auto-compaction-retention=5m"})
-            .find("expected a number of revisions") != std::string::npos);
+  CHECK(config_error({"--auto-compaction-mode=size"}).contains("expected periodic or revision"));
+  CHECK(config_error({"--auto-compaction-retention=soon"}).contains("expected a duration"));
+  CHECK(config_error({"--auto-compaction-retention=5ms"}).contains("the minimum is 1s"));
+  CHECK(config_error({"--auto-compaction-mode=revision", "--auto-compaction-retention=5m"})
+            .contains("expected a number of revisions"));
 }
 
 TEST_CASE("serve: an AP cluster accepts limits for its CP keyspaces and states their scope") {
   const auto config = configured(
       {"--auto-compaction-retention=8h", "--quota-backend-bytes=5", "--quota-ap-bytes=7"}, "ap");
-  REQUIRE(config);
-  CHECK(config->auto_compaction.keep_for == 8 * 3600 * kSecond);
-  CHECK(config->quota_bytes == 5);
-  CHECK(config->ap_quota_bytes == 7);
-  REQUIRE(config->notes.size() == 2);
-  for (const std::string& note : config->notes) CHECK(note.contains("applies to CP keyspaces"));
+  CHECK(config.auto_compaction.keep_for == 8 * 3600 * kSecond);
+  CHECK(config.quota_bytes == 5);
+  CHECK(config.ap_quota_bytes == 7);
+  REQUIRE(config.notes.size() == 2);
+  for (const std::string& note : config.notes) CHECK(note.contains("applies to CP keyspaces"));
 }
 
 TEST_CASE("serve: --max-cluster-version must be a known version") {
-  CHECK(configured({})->max_cluster_version == ClusterVersion::kNewest);
-  CHECK(configured({"--max-cluster-version=1"})->max_cluster_version == ClusterVersion::k1);
+  CHECK(configured({}).max_cluster_version == ClusterVersion::kNewest);
+  CHECK(configured({"--max-cluster-version=1"}).max_cluster_version == ClusterVersion::k1);
   for (const char* flag : {"--max-cluster-version=0", "--max-cluster-version=257"}) {
-    const auto config = configured({flag});
-    REQUIRE(!config);
-    CHECK(config.error().sentence.contains("expected a version from 1 to"));
+    CHECK(config_error({flag}).contains("expected a version from 1 to"));
   }
 }
 
@@ -361,13 +337,12 @@ TEST_CASE("serve: etcd's usual line is understood") {
        "100",
        "-election-timeout",
        "1000"});
-  REQUIRE(config);
-  CHECK(config->name == "infra0");
-  CHECK(config->listen_client.size() == 2);
-  CHECK(config->advertise_client == std::vector<std::string>{"http://10.0.1.10:2379"});
-  CHECK(config->members.size() == 3);
-  CHECK(config->heartbeat_interval == 100 * kMillisecond);
-  CHECK(config->election_timeout == kSecond);
+  CHECK(config.name == "infra0");
+  CHECK(config.listen_client.size() == 2);
+  CHECK(config.advertise_client == std::vector<std::string>{"http://10.0.1.10:2379"});
+  CHECK(config.members.size() == 3);
+  CHECK(config.heartbeat_interval == 100 * kMillisecond);
+  CHECK(config.election_timeout == kSecond);
 }
 
 }  // namespace capstan::node

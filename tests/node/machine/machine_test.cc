@@ -3,6 +3,7 @@
 
 #include <doctest/doctest.h>
 
+#include <functional>
 #include <optional>
 
 #include "core/storage/memory_base.h"
@@ -40,24 +41,26 @@ struct Alone {
     config.engine.members[0].client_urls = {"http://127.0.0.1:2379"};
     machine.emplace(std::move(config), base, disk, peers, Recovered{});
   }
-  void turn(std::vector<std::pair<Request, std::optional<Reply>*>> requests = {}) {
+  // `submit` runs after the disk completions.
+  void turn(const std::function<void()>& submit = [] {}) {
     now.monotonic += kTick;
     now.wall += kTick;
     machine->begin_turn(now);
     disk.work();
-    for (auto& [request, reply] : requests) {
-      machine->submit(std::move(request), [into = reply](Reply r) { *into = std::move(r); });
-    }
+    submit();
     machine->tick();
     machine->end_turn();
+  }
+  void submit(RequestBody body, std::optional<Reply>& reply, Epoch epoch = {}) {
+    Request request;
+    request.body = std::move(body);
+    request.epoch = epoch;
+    machine->submit(std::move(request), [&reply](Reply r) { reply = std::move(r); });
   }
   // Submits and turns until the answer is there, for at most ten simulated seconds.
   Reply ask(RequestBody body, Epoch epoch = {}) {
     std::optional<Reply> reply;
-    Request request;
-    request.body = std::move(body);
-    request.epoch = epoch;
-    turn({{std::move(request), &reply}});
+    turn([&] { submit(std::move(body), reply, epoch); });
     for (int i = 0; i < 1000 && !reply; ++i) turn();
     REQUIRE(reply);
     return *reply;
@@ -74,17 +77,10 @@ struct Alone {
   std::optional<Machine> machine;
 };
 
-PutRequest put(std::string key, std::string value) {
-  PutRequest request;
-  request.key = std::move(key);
-  request.value = std::move(value);
-  return request;
+PutRequest put(const std::string& key, const std::string& value) {
+  return {.key = key, .value = value};
 }
-RangeRequest get(std::string key) {
-  RangeRequest request;
-  request.range.key = std::move(key);
-  return request;
-}
+RangeRequest get(const std::string& key) { return {.range = {key, ""}}; }
 
 }  // namespace
 
@@ -109,20 +105,12 @@ TEST_CASE("machine: in both modes a put is acknowledged after the disk, and then
 }
 
 TEST_CASE("machine: a base that cannot be read ends the node in both modes, already at its start") {
-  struct Row {
-    Mode mode;
-    Space space;
-    const char* key;  // read while a node starts
-  };
-  for (const Row& row :
-       {Row{Mode::kCp, Space::kMeta, "cp/state"}, Row{Mode::kAp, Space::kMeta, "ap.n"}}) {
-    CAPTURE(to_text(row.mode));
-    MemoryBase base;
-    base.rot(row.space, row.key);
-    CHECK_THROWS_AS(Alone(row.mode, 1, std::move(base)), BaseFailed);
-  }
   for (const Mode mode : {Mode::kCp, Mode::kAp}) {
     CAPTURE(to_text(mode));
+    MemoryBase base;
+    base.rot(Space::kMeta, mode == Mode::kCp ? "cp/state" : "ap.n");  // read while a node starts
+    CHECK_THROWS_AS(Alone(mode, 1, std::move(base)), BaseFailed);
+
     Alone node(mode);
     node.settle();
     node.base.rot(mode == Mode::kCp ? Space::kNow : Space::kCell, "k");
@@ -136,10 +124,8 @@ TEST_CASE("machine: nothing is acknowledged while the disk is silent, and it cou
     Alone node(mode);
     node.settle();
     std::optional<Reply> reply;
-    Request request;
-    request.body = put("k", "v");
     node.machine->begin_turn(node.now);
-    node.machine->submit(std::move(request), [&](Reply r) { reply = std::move(r); });
+    node.submit(put("k", "v"), reply);
     node.machine->end_turn();
     CHECK(!reply);
     CHECK(node.machine->pending() == 1);
@@ -168,13 +154,9 @@ TEST_CASE("machine: more bytes than may wait are refused, and taken once there i
     Alone node(mode);  // 10,000 bytes
     node.settle();
     std::vector<std::optional<Reply>> replies(4);
-    std::vector<std::pair<Request, std::optional<Reply>*>> requests;
-    for (std::optional<Reply>& reply : replies) {
-      Request request;
-      request.body = put("k", std::string(3'000, 'v'));
-      requests.emplace_back(std::move(request), &reply);
-    }
-    node.turn(std::move(requests));
+    node.turn([&] {
+      for (auto& reply : replies) node.submit(put("k", std::string(3'000, 'v')), reply);
+    });
     REQUIRE(replies[3]);
     CHECK(replies[3]->reason == Reason::kOverloaded);
     CHECK(!replies[2]);
