@@ -13,7 +13,7 @@ std::string row_text(const std::string& name) {
   const Collection within = collection_of(name);
   if (!data::siblings_prefix(name).empty()) return printable(within.key);  // has no name for people
   return printable(within.key) + " field " +
-         printable(name.substr(collection_name(within.key, within.type).size()));
+         printable(name.substr(collection_prefix(name).size()));
 }
 
 std::string time_ago(Micros wall) {

@@ -36,7 +36,7 @@ Parts parts_of(DataStore& store, const std::string& key) {
 bool is_part(ByteView name, ByteView member) {
   if (!is_element(name)) return false;
   const Collection all = collection_of(name);
-  std::string part = collection_name(all.key, all.type);
+  std::string part(collection_prefix(name));
   part.push_back(kPart);
   return all.type == DataType::kRegister && name == part.append(member);
 }

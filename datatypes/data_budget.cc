@@ -91,6 +91,13 @@ class MeteredStore final : public DataStore {
     store_.end(name);
   }
 
+  void reclaim(const std::string& name) override {
+    require(budget_.write(name.size()));
+    store_.reclaim(name);
+  }
+  void retired(const std::string& key, bool expired) override { store_.retired(key, expired); }
+  bool legacy_rules() const override { return store_.legacy_rules(); }
+
   void charge_work(std::size_t bytes) const override { require(budget_.read(bytes)); }
   void charge_memory(std::size_t bytes) const override { require(budget_.hold(bytes)); }
   void transiently(const std::function<void()>& read) const override {

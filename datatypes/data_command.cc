@@ -2,12 +2,12 @@
 
 #include <algorithm>
 #include <array>
+#include <iterator>
 #include <map>
 #include <utility>
 
 #include "core/util/check.h"
 #include "core/util/limits.h"
-#include "datatypes/command_access.h"
 #include "datatypes/data_bounded.h"
 #include "datatypes/data_elements.h"
 #include "datatypes/data_expiry.h"
@@ -22,6 +22,8 @@
 #include "datatypes/data_scores.h"
 #include "datatypes/data_sets.h"
 #include "datatypes/data_sketch.h"
+#include "datatypes/key_removal.h"
+#include "datatypes/list_commands.h"
 
 namespace capstan {
 
@@ -126,10 +128,9 @@ DataResult setrange(DataStore& store, const Args& args) {
 // ---- Any type -----------------------------------------------------------------------------------
 
 DataResult del(DataStore& store, const Args& args) {
-  std::size_t gone = 0;
+  std::size_t gone = 0, allowance = kInlineRemovalRows;
   for (const std::string& key : std::span(args).subspan(1)) {
-    const auto drop = [&](const std::string& name) { store.drop(name); };
-    gone += each_row(store, key, drop) ? 1 : 0;
+    gone += remove_key(store, key, RemovalCause::kCommand, allowance) ? 1 : 0;
   }
   return number(gone);
 }
@@ -137,6 +138,7 @@ DataResult del(DataStore& store, const Args& args) {
 // DEL.SOME key...: takes away kRowsAtOnce rows at most. Answers how many keys are gone, or, if it
 // has to be asked again, with a list that holds that number.
 DataResult del_some(DataStore& store, const Args& args) {
+  if (store.decides() && !store.legacy_rules()) return del(store, args);
   std::size_t gone = 0, left = kRowsAtOnce;
   for (const std::string& key : std::span(args).subspan(1)) {
     const bool there = store.has(key) || has_collection(store, key);
@@ -176,8 +178,8 @@ DataResult list(DataStore& store, const Args& args) {
   std::size_t seen = 0;
   const auto take_collection = [&](ByteView name, ByteView) {
     Collection found = collection_of(name);
-    const bool own = found.key.empty() || is_element(found.key);
-    if (own || has_ended(store, found.key)) return true;
+    if (!is_client_collection(name) || has_ended(store, found.key)) return true;
+    if (found.generation != generation_of(store, found.key)) return true;
     if (found.key != last) ++seen;
     if (seen > limit) return false;
     store.charge_memory(kRowCost + found.key.size());
@@ -198,7 +200,9 @@ DataResult list(DataStore& store, const Args& args) {
 // PART key type from limit: elements of a collection and their values, in turns.
 DataResult part(DataStore& store, const Args& args) {
   if (args[2].empty()) return error("ERR syntax error");
-  const Elements elements(store, args[1], static_cast<DataType>(args[2].at(0)));
+  const auto type = static_cast<DataType>(args[2].at(0));
+  if (std::ranges::count(kDataTypes, type) == 0) return error("ERR syntax error");
+  const Elements elements(store, args[1], type);
   if (!elements.usable()) return wrong_type();
   auto left = static_cast<std::size_t>(integer(args[4]).value_or(0));
   std::vector<DataResult> all;
@@ -296,130 +300,132 @@ constexpr auto kAdds = DataCommand::Kind::kAdds;
 constexpr auto kRemoves = DataCommand::Kind::kRemoves;
 constexpr auto kGathers = DataCommand::Kind::kGathers;
 constexpr auto kMoves = DataCommand::Kind::kMoves;
+constexpr auto kRead = Permission::Kind::kRead;
+constexpr auto kWrite = Permission::Kind::kWrite;
+constexpr auto kBoth = Permission::Kind::kReadWrite;
 constexpr auto kMap = DataCommand::Shape::kMap;
 constexpr auto kSet = DataCommand::Shape::kSet;
 constexpr auto kScored = DataCommand::Shape::kScored;
 constexpr auto kPairs = DataCommand::Shape::kPairs;
 
 constexpr std::array kCommands = std::to_array<DataCommand>({
-    {"append", 3, kAdds, 1, 1, 1, 0, append},
-    {"bounded.add", 3, kAdds, 1, 1, 1, 0, bounded_add},
-    {"bounded.get", 2, kReads, 1, 1, 1, 0, bounded_get},
-    {"bounded.take", 3, kAdds, 1, 1, 1, 0, bounded_take},
-    {"copy", -3, kMoves, 1, 2, 1, 0, copy},
-    {"decr", 2, kAdds, 1, 1, 1, 0, decr},
-    {"decrby", 3, kAdds, 1, 1, 1, 0, decrby},
-    {"del", -2, kRemoves, 1, -1, 1, 0, del},
-    {"del.some", -2, kRemoves, 1, -1, 1, 0, del_some},
-    {"end", -2, kRemoves, 1, -1, 1, 0, end},
-    {"exists", -2, kReads, 1, -1, 1, 0, exists},
-    {"flag.disable", 2, kAdds, 1, 1, 1, 0, flag_disable},
-    {"flag.enable", 2, kAdds, 1, 1, 1, 0, flag_enable},
-    {"flag.get", -2, kReads, 1, 1, 1, 0, flag_get},
-    {"getex", -2, kAdds, 1, 1, 1, 0, getex},
-    {"hdel", -3, kRemoves, 1, 1, 1, 1, hdel},
-    {"hexists", 3, kReads, 1, 1, 1, 1, hexists},
-    {"hget", 3, kReads, 1, 1, 1, 1, hget},
-    {"hgetall", 2, kReads, 1, 1, 1, 0, hgetall, kMap},
-    {"hincrby", 4, kAdds, 1, 1, 1, 2, hincrby},
-    {"hincrbyfloat", 4, kAdds, 1, 1, 1, 2, hincrbyfloat},
-    {"hkeys", 2, kReads, 1, 1, 1, 0, hkeys},
-    {"hlen", 2, kReads, 1, 1, 1, 0, hlen},
-    {"hmget", -3, kReads, 1, 1, 1, 1, hmget},
-    {"hmset", -4, kAdds, 1, 1, 1, 2, hmset},
-    {"hrandfield", -3, kReads, 1, 1, 1, 0, hrandfield, kPairs},
-    {"hset", -4, kAdds, 1, 1, 1, 2, hset},
-    {"hsetnx", 4, kAdds, 1, 1, 1, 2, hsetnx},
-    {"hstrlen", 3, kReads, 1, 1, 1, 1, hstrlen},
-    {"hvals", 2, kReads, 1, 1, 1, 0, hvals},
-    {"incr", 2, kAdds, 1, 1, 1, 0, incr},
-    {"incrby", 3, kAdds, 1, 1, 1, 0, incrby},
-    {"incrbyfloat", 3, kAdds, 1, 1, 1, 0, incrbyfloat},
-    {"json.clear", -2, kRemoves, 1, 1, 1, 0, json_clear},
-    {"json.del", -2, kRemoves, 1, 1, 1, 0, json_del},
-    {"json.forget", -2, kRemoves, 1, 1, 1, 0, json_del},
-    {"json.get", -2, kReads, 1, 1, 1, 0, json_get},
-    {"json.merge", 4, kAdds, 1, 1, 1, 0, json_merge},
-    {"json.mget", -3, kReads, 2, -1, 1, 0, json_mget},
-    {"json.numincrby", 4, kAdds, 1, 1, 1, 0, json_numincrby},
-    {"json.objkeys", -2, kReads, 1, 1, 1, 0, json_objkeys},
-    {"json.objlen", -2, kReads, 1, 1, 1, 0, json_objlen},
-    {"json.set", -4, kAdds, 1, 1, 1, 0, json_set},
-    {"json.type", -2, kReads, 1, 1, 1, 0, json_type},
-    {"list", 4, kReads, 0, 0, 0, 0, list},
-    {"max.get", 2, kReads, 1, 1, 1, 0, max_get},
-    {"max.set", 3, kAdds, 1, 1, 1, 0, max_set},
-    {"min.get", 2, kReads, 1, 1, 1, 0, min_get},
-    {"min.set", 3, kAdds, 1, 1, 1, 0, min_set},
-    {"mv.get", 2, kReads, 1, 1, 1, 0, mv_get},
-    {"mv.set", -3, kAdds, 1, 1, 1, 0, mv_set},
-    {"part", 5, kReads, 1, 1, 1, 0, part},
-    {"persist", 2, kAdds, 1, 1, 1, 0, persist},
-    {"pexpire", -3, kAdds, 1, 1, 1, 0, pexpire},
-    {"pexpireat", -3, kAdds, 1, 1, 1, 0, pexpire},
-    {"pexpiretime", 2, kReads, 1, 1, 1, 0, pexpiretime},
-    {"pfadd", -2, kAdds, 1, 1, 1, 1, pfadd},
-    {"pfcount", -2, kReads, 1, -1, 1, 0, pfcount},
-    {"pfmerge", -2, kAdds, 1, -1, 1, 1, pfmerge},
-    {"pttl", 2, kReads, 1, 1, 1, 0, pttl},
-    {"rename", 3, kMoves, 1, 2, 1, 0, data::rename},
-    {"renamenx", 3, kMoves, 1, 2, 1, 0, renamenx},
-    {"rw.add", -3, kAdds, 1, 1, 1, 1, rw_add},
-    {"rw.card", 2, kReads, 1, 1, 1, 0, rw_card},
-    {"rw.clear", 2, kRemoves, 1, 1, 1, 0, rw_clear},
-    {"rw.has", 3, kReads, 1, 1, 1, 1, rw_has},
-    {"rw.members", 2, kReads, 1, 1, 1, 0, rw_members, kSet},
-    {"rw.rem", -3, kRemoves, 1, 1, 1, 1, rw_rem},
-    {"sadd", -3, kAdds, 1, 1, 1, 1, sadd},
-    {"scard", 2, kReads, 1, 1, 1, 0, scard},
-    {"sdiff", -2, kReads, 1, -1, 1, 0, sdiff, kSet},
-    {"sdiffstore", -3, kGathers, 1, -1, 1, 0, sdiffstore},
-    {"set", -3, kAdds, 1, 1, 1, 0, set},
-    {"setrange", 4, kAdds, 1, 1, 1, 0, setrange},
-    {"sinter", -2, kReads, 1, -1, 1, 0, sinter, kSet},
-    {"sintercard", -3, kReads, 2, -1, 1, 0, sintercard},
-    {"sinterstore", -3, kGathers, 1, -1, 1, 0, sinterstore},
-    {"sismember", 3, kReads, 1, 1, 1, 1, sismember},
-    {"smembers", 2, kReads, 1, 1, 1, 0, smembers, kSet},
-    {"smismember", -3, kReads, 1, 1, 1, 1, smismember},
-    {"smove", 4, kMoves, 1, 2, 1, 0, smove},
-    {"spop", -3, kRemoves, 1, 1, 1, 0, spop, kSet},
-    {"srandmember", -3, kReads, 1, 1, 1, 0, srandmember},
-    {"srem", -3, kRemoves, 1, 1, 1, 1, srem},
-    {"sunion", -2, kReads, 1, -1, 1, 0, sunion, kSet},
-    {"sunionstore", -3, kGathers, 1, -1, 1, 0, sunionstore},
-    {"type", 2, kReads, 1, 1, 1, 0, type},
-    {"zadd", -4, kAdds, 1, 1, 1, 1, zadd},
-    {"zcard", 2, kReads, 1, 1, 1, 0, zcard},
-    {"zcount", 4, kReads, 1, 1, 1, 0, zcount},
-    {"zdiff", -3, kReads, 2, -1, 1, 0, zdiff, kScored},
-    {"zdiffstore", -4, kGathers, 2, -1, 1, 0, zdiffstore},
-    {"zincrby", 4, kAdds, 1, 1, 1, 1, zincrby},
-    {"zinter", -3, kReads, 2, -1, 1, 0, zinter, kScored},
-    {"zinterstore", -4, kGathers, 2, -1, 1, 0, zinterstore},
-    {"zlexcount", 4, kReads, 1, 1, 1, 0, zlexcount},
-    {"zmscore", -3, kReads, 1, 1, 1, 1, zmscore},
-    {"zpopmax", -2, kRemoves, 1, 1, 1, 0, zpopmax},
-    {"zpopmin", -2, kRemoves, 1, 1, 1, 0, zpopmin},
-    {"zrandmember", -3, kReads, 1, 1, 1, 0, zrandmember, kPairs},
-    {"zrange", -4, kReads, 1, 1, 1, 0, zrange, kScored},
-    {"zrangebylex", -4, kReads, 1, 1, 1, 0, zrangebylex},
-    {"zrangebyscore", -4, kReads, 1, 1, 1, 0, zrangebyscore, kScored},
-    {"zrank", 3, kReads, 1, 1, 1, 1, zrank},
-    {"zrem", -3, kRemoves, 1, 1, 1, 1, zrem},
-    {"zremrangebylex", 4, kRemoves, 1, 1, 1, 0, zremrangebylex},
-    {"zremrangebyrank", 4, kRemoves, 1, 1, 1, 0, zremrangebyrank},
-    {"zremrangebyscore", 4, kRemoves, 1, 1, 1, 0, zremrangebyscore},
-    {"zrevrange", -4, kReads, 1, 1, 1, 0, zrevrange, kScored},
-    {"zrevrangebylex", -4, kReads, 1, 1, 1, 0, zrevrangebylex},
-    {"zrevrangebyscore", -4, kReads, 1, 1, 1, 0, zrevrangebyscore, kScored},
-    {"zrevrank", 3, kReads, 1, 1, 1, 1, zrevrank},
-    {"zscore", 3, kReads, 1, 1, 1, 1, zscore},
-    {"zunion", -3, kReads, 2, -1, 1, 0, zunion, kScored},
-    {"zunionstore", -4, kGathers, 2, -1, 1, 0, zunionstore},
+    {"append", 3, kAdds, 1, 1, 1, 0, append, {kWrite}, KeyType::kString},
+    {"bounded.add", 3, kAdds, 1, 1, 1, 0, bounded_add, {kBoth}, KeyType::kRegister},
+    {"bounded.get", 2, kReads, 1, 1, 1, 0, bounded_get, {kRead}},
+    {"bounded.take", 3, kAdds, 1, 1, 1, 0, bounded_take, {kBoth}, KeyType::kRegister},
+    {"copy", -3, kMoves, 1, 2, 1, 0, copy, {kRead, kWrite}},
+    {"decr", 2, kAdds, 1, 1, 1, 0, decr, {kBoth}, KeyType::kNumber},
+    {"decrby", 3, kAdds, 1, 1, 1, 0, decrby, {kBoth}, KeyType::kNumber},
+    {"del", -2, kRemoves, 1, -1, 1, 0, del, {kWrite}},
+    {"del.some", -2, kRemoves, 1, -1, 1, 0, del_some, {kWrite}},
+    {"end", -2, kRemoves, 1, -1, 1, 0, end, {kWrite}},
+    {"exists", -2, kReads, 1, -1, 1, 0, exists, {kRead}},
+    {"flag.disable", 2, kAdds, 1, 1, 1, 0, flag_disable, {kWrite}, KeyType::kRegister},
+    {"flag.enable", 2, kAdds, 1, 1, 1, 0, flag_enable, {kWrite}, KeyType::kRegister},
+    {"flag.get", -2, kReads, 1, 1, 1, 0, flag_get, {kRead}},
+    {"getex", -2, kAdds, 1, 1, 1, 0, getex, {kBoth}},
+    {"hdel", -3, kRemoves, 1, 1, 1, 1, hdel, {kWrite}},
+    {"hexists", 3, kReads, 1, 1, 1, 1, hexists, {kRead}},
+    {"hget", 3, kReads, 1, 1, 1, 1, hget, {kRead}},
+    {"hgetall", 2, kReads, 1, 1, 1, 0, hgetall, {kRead}, {}, kMap},
+    {"hincrby", 4, kAdds, 1, 1, 1, 2, hincrby, {kBoth}, KeyType::kHash},
+    {"hincrbyfloat", 4, kAdds, 1, 1, 1, 2, hincrbyfloat, {kBoth}, KeyType::kHash},
+    {"hkeys", 2, kReads, 1, 1, 1, 0, hkeys, {kRead}},
+    {"hlen", 2, kReads, 1, 1, 1, 0, hlen, {kRead}},
+    {"hmget", -3, kReads, 1, 1, 1, 1, hmget, {kRead}},
+    {"hmset", -4, kAdds, 1, 1, 1, 2, hmset, {kWrite}, KeyType::kHash},
+    {"hrandfield", -3, kReads, 1, 1, 1, 0, hrandfield, {kRead}, {}, kPairs},
+    {"hset", -4, kAdds, 1, 1, 1, 2, hset, {kWrite}, KeyType::kHash},
+    {"hsetnx", 4, kAdds, 1, 1, 1, 2, hsetnx, {kWrite}, KeyType::kHash},
+    {"hstrlen", 3, kReads, 1, 1, 1, 1, hstrlen, {kRead}},
+    {"hvals", 2, kReads, 1, 1, 1, 0, hvals, {kRead}},
+    {"incr", 2, kAdds, 1, 1, 1, 0, incr, {kBoth}, KeyType::kNumber},
+    {"incrby", 3, kAdds, 1, 1, 1, 0, incrby, {kBoth}, KeyType::kNumber},
+    {"incrbyfloat", 3, kAdds, 1, 1, 1, 0, incrbyfloat, {kBoth}, KeyType::kNumber},
+    {"json.clear", -2, kRemoves, 1, 1, 1, 0, json_clear, {kWrite}},
+    {"json.del", -2, kRemoves, 1, 1, 1, 0, json_del, {kWrite}},
+    {"json.forget", -2, kRemoves, 1, 1, 1, 0, json_del, {kWrite}},
+    {"json.get", -2, kReads, 1, 1, 1, 0, json_get, {kRead}},
+    {"json.merge", 4, kAdds, 1, 1, 1, 0, json_merge, {kWrite}, KeyType::kJson},
+    {"json.mget", -3, kReads, 2, -1, 1, 0, json_mget, {kRead}},
+    {"json.numincrby", 4, kAdds, 1, 1, 1, 0, json_numincrby, {kBoth}, KeyType::kJson},
+    {"json.objkeys", -2, kReads, 1, 1, 1, 0, json_objkeys, {kRead}},
+    {"json.objlen", -2, kReads, 1, 1, 1, 0, json_objlen, {kRead}},
+    {"json.set", -4, kAdds, 1, 1, 1, 0, json_set, {kWrite}, KeyType::kJson},
+    {"json.type", -2, kReads, 1, 1, 1, 0, json_type, {kRead}},
+    {"list", 4, kReads, 0, 0, 0, 0, list, {kRead}},
+    {"max.get", 2, kReads, 1, 1, 1, 0, max_get, {kRead}},
+    {"max.set", 3, kAdds, 1, 1, 1, 0, max_set, {kBoth}, KeyType::kRegister},
+    {"min.get", 2, kReads, 1, 1, 1, 0, min_get, {kRead}},
+    {"min.set", 3, kAdds, 1, 1, 1, 0, min_set, {kBoth}, KeyType::kRegister},
+    {"mv.get", 2, kReads, 1, 1, 1, 0, mv_get, {kRead}},
+    {"mv.set", -3, kAdds, 1, 1, 1, 0, mv_set, {kWrite}, KeyType::kRegister},
+    {"part", 5, kReads, 1, 1, 1, 0, part, {kRead}},
+    {"persist", 2, kAdds, 1, 1, 1, 0, persist, {kWrite}},
+    {"pexpire", -3, kAdds, 1, 1, 1, 0, pexpire, {kWrite}},
+    {"pexpireat", -3, kAdds, 1, 1, 1, 0, pexpire, {kWrite}},
+    {"pexpiretime", 2, kReads, 1, 1, 1, 0, pexpiretime, {kRead}},
+    {"pfadd", -2, kAdds, 1, 1, 1, 1, pfadd, {kWrite}, KeyType::kSketch},
+    {"pfcount", -2, kReads, 1, -1, 1, 0, pfcount, {kRead}},
+    {"pfmerge", -2, kAdds, 1, -1, 1, 1, pfmerge, {kBoth, kRead}, KeyType::kSketch},
+    {"pttl", 2, kReads, 1, 1, 1, 0, pttl, {kRead}},
+    {"rename", 3, kMoves, 1, 2, 1, 0, data::rename, {kBoth, kWrite}},
+    {"renamenx", 3, kMoves, 1, 2, 1, 0, renamenx, {kBoth, kWrite}},
+    {"rw.add", -3, kAdds, 1, 1, 1, 1, rw_add, {kWrite}, KeyType::kSet},
+    {"rw.card", 2, kReads, 1, 1, 1, 0, rw_card, {kRead}},
+    {"rw.clear", 2, kRemoves, 1, 1, 1, 0, rw_clear, {kWrite}},
+    {"rw.has", 3, kReads, 1, 1, 1, 1, rw_has, {kRead}},
+    {"rw.members", 2, kReads, 1, 1, 1, 0, rw_members, {kRead}, {}, kSet},
+    {"rw.rem", -3, kRemoves, 1, 1, 1, 1, rw_rem, {kWrite}},
+    {"sadd", -3, kAdds, 1, 1, 1, 1, sadd, {kWrite}, KeyType::kSet},
+    {"scard", 2, kReads, 1, 1, 1, 0, scard, {kRead}},
+    {"sdiff", -2, kReads, 1, -1, 1, 0, sdiff, {kRead}, {}, kSet},
+    {"sdiffstore", -3, kGathers, 1, -1, 1, 0, sdiffstore, {kWrite, kRead}, KeyType::kSet},
+    {"set", -3, kAdds, 1, 1, 1, 0, set, {kWrite, kWrite, "get", 3}, KeyType::kString},
+    {"setrange", 4, kAdds, 1, 1, 1, 0, setrange, {kWrite}, KeyType::kString},
+    {"sinter", -2, kReads, 1, -1, 1, 0, sinter, {kRead}, {}, kSet},
+    {"sintercard", -3, kReads, 2, -1, 1, 0, sintercard, {kRead}},
+    {"sinterstore", -3, kGathers, 1, -1, 1, 0, sinterstore, {kWrite, kRead}, KeyType::kSet},
+    {"sismember", 3, kReads, 1, 1, 1, 1, sismember, {kRead}},
+    {"smembers", 2, kReads, 1, 1, 1, 0, smembers, {kRead}, {}, kSet},
+    {"smismember", -3, kReads, 1, 1, 1, 1, smismember, {kRead}},
+    {"smove", 4, kMoves, 1, 2, 1, 0, smove, {kBoth, kWrite}, KeyType::kSet},
+    {"spop", -3, kRemoves, 1, 1, 1, 0, spop, {kBoth}, {}, kSet},
+    {"srandmember", -3, kReads, 1, 1, 1, 0, srandmember, {kRead}},
+    {"srem", -3, kRemoves, 1, 1, 1, 1, srem, {kWrite}},
+    {"sunion", -2, kReads, 1, -1, 1, 0, sunion, {kRead}, {}, kSet},
+    {"sunionstore", -3, kGathers, 1, -1, 1, 0, sunionstore, {kWrite, kRead}, KeyType::kSet},
+    {"type", 2, kReads, 1, 1, 1, 0, type, {kRead}},
+    {"zadd", -4, kAdds, 1, 1, 1, 1, zadd, {kWrite, kWrite, "incr", 2}, KeyType::kSortedSet},
+    {"zcard", 2, kReads, 1, 1, 1, 0, zcard, {kRead}},
+    {"zcount", 4, kReads, 1, 1, 1, 0, zcount, {kRead}},
+    {"zdiff", -3, kReads, 2, -1, 1, 0, zdiff, {kRead}, {}, kScored},
+    {"zdiffstore", -4, kGathers, 2, -1, 1, 0, zdiffstore, {kWrite, kRead}, KeyType::kSortedSet},
+    {"zincrby", 4, kAdds, 1, 1, 1, 1, zincrby, {kBoth}, KeyType::kSortedSet},
+    {"zinter", -3, kReads, 2, -1, 1, 0, zinter, {kRead}, {}, kScored},
+    {"zinterstore", -4, kGathers, 2, -1, 1, 0, zinterstore, {kWrite, kRead}, KeyType::kSortedSet},
+    {"zlexcount", 4, kReads, 1, 1, 1, 0, zlexcount, {kRead}},
+    {"zmscore", -3, kReads, 1, 1, 1, 1, zmscore, {kRead}},
+    {"zpopmax", -2, kRemoves, 1, 1, 1, 0, zpopmax, {kBoth}},
+    {"zpopmin", -2, kRemoves, 1, 1, 1, 0, zpopmin, {kBoth}},
+    {"zrandmember", -3, kReads, 1, 1, 1, 0, zrandmember, {kRead}, {}, kPairs},
+    {"zrange", -4, kReads, 1, 1, 1, 0, zrange, {kRead}, {}, kScored},
+    {"zrangebylex", -4, kReads, 1, 1, 1, 0, zrangebylex, {kRead}},
+    {"zrangebyscore", -4, kReads, 1, 1, 1, 0, zrangebyscore, {kRead}, {}, kScored},
+    {"zrank", 3, kReads, 1, 1, 1, 1, zrank, {kRead}},
+    {"zrem", -3, kRemoves, 1, 1, 1, 1, zrem, {kWrite}},
+    {"zremrangebylex", 4, kRemoves, 1, 1, 1, 0, zremrangebylex, {kWrite}},
+    {"zremrangebyrank", 4, kRemoves, 1, 1, 1, 0, zremrangebyrank, {kWrite}},
+    {"zremrangebyscore", 4, kRemoves, 1, 1, 1, 0, zremrangebyscore, {kWrite}},
+    {"zrevrange", -4, kReads, 1, 1, 1, 0, zrevrange, {kRead}, {}, kScored},
+    {"zrevrangebylex", -4, kReads, 1, 1, 1, 0, zrevrangebylex, {kRead}},
+    {"zrevrangebyscore", -4, kReads, 1, 1, 1, 0, zrevrangebyscore, {kRead}, {}, kScored},
+    {"zrevrank", 3, kReads, 1, 1, 1, 1, zrevrank, {kRead}},
+    {"zscore", 3, kReads, 1, 1, 1, 1, zscore, {kRead}},
+    {"zunion", -3, kReads, 2, -1, 1, 0, zunion, {kRead}, {}, kScored},
+    {"zunionstore", -4, kGathers, 2, -1, 1, 0, zunionstore, {kWrite, kRead}, KeyType::kSortedSet},
 });
 static_assert(std::ranges::is_sorted(kCommands, {}, &DataCommand::name));
-static_assert(command_access::declares_all(kCommands), "add a row to datatypes/command_access.h");
 
 }  // namespace
 
@@ -440,32 +446,21 @@ std::string_view name_of(DataType type) {
       return "ReJSON-RL";  // as Redis says
     case DataType::kSketch:
       return "string";  // as Redis says
+    case DataType::kList:
+      return "list";
     case DataType::kRegister:
       return "register";
     case DataType::kSet:
       return "set";
     case DataType::kSortedSet:
       return "zset";
+    case DataType::kGeneration:
     case DataType::kExpiry:
     case DataType::kLease:
     case DataType::kUser:
       break;
   }
   return "none";
-}
-
-std::optional<KeyType> written_by(const DataCommand& command) {
-  using enum KeyType;
-  // The first that begins its name.
-  static constexpr std::pair<std::string_view, KeyType> kFamilies[] = {
-      {"set", kString},        {"append", kString},  {"incr", kNumber},   {"decr", kNumber},
-      {"json.", kJson},        {"h", kHash},         {"pf", kSketch},     {"rw.", kSet},
-      {"bounded.", kRegister}, {"flag.", kRegister}, {"max.", kRegister}, {"min.", kRegister},
-      {"mv.", kRegister},      {"s", kSet},          {"z", kSortedSet}};
-  if (!command.adds()) return std::nullopt;
-  const auto family = std::ranges::find_if(
-      kFamilies, [&](const auto& one) { return command.name.starts_with(one.first); });
-  return family == std::end(kFamilies) ? std::nullopt : std::optional(family->second);
 }
 
 std::string sum_text(const std::string& text, std::int64_t by) {
@@ -477,11 +472,20 @@ std::string sum_text(const std::string& text, std::int64_t by) {
   return score ? score_text(*score + static_cast<double>(by)) : text;
 }
 
-std::span<const DataCommand> data_commands() { return kCommands; }
+std::span<const DataCommand> data_commands() {
+  static const std::vector<DataCommand> all = [] {
+    std::vector<DataCommand> merged;
+    std::ranges::merge(kCommands, list_commands(), std::back_inserter(merged), {},
+                       &DataCommand::name, &DataCommand::name);
+    return merged;
+  }();
+  return all;
+}
 
 const DataCommand* find_data_command(std::string_view name) {
-  const auto at = std::ranges::lower_bound(kCommands, name, {}, &DataCommand::name);
-  return at != kCommands.end() && at->name == name ? &*at : nullptr;
+  const auto all = data_commands();
+  const auto at = std::ranges::lower_bound(all, name, {}, &DataCommand::name);
+  return at != all.end() && at->name == name ? &*at : nullptr;
 }
 
 const DataCommand* command_of(const DataRequest& request) {
@@ -493,14 +497,28 @@ const DataCommand* command_of(const DataRequest& request) {
 DataResult run_data(DataStore& store, const DataRequest& request) {
   const DataCommand* command = command_of(request);
   CAPSTAN_ASSERT(command != nullptr);
-  if (!store.expires() || command->run == end) return command->run(store, request.args);
-  Args args = request.args;
-  command->each_key(args, [&](std::string& key) {
-    if (!has_ended(store, key)) return;
-    if (command->kind != DataCommand::Kind::kReads) return end_key(store, key);
-    key = kElementArea;  // which no client's key can be: there is nothing
-  });
-  return command->run(store, args);
+  if (command->run == end) return end(store, request.args);
+  const bool writes = command->kind != DataCommand::Kind::kReads;
+  const bool clears = writes && !store.legacy_rules();
+  std::optional<Args> visible;
+  if (store.expires()) {
+    command->each_key(visible.emplace(request.args), [&](std::string& key) {
+      if (!has_ended(store, key)) {
+        // Release 0.1.0 and concurrent AP removals can leave the TTL of an empty collection.
+        if (clears && command->adds()) clear_metadata_if_empty(store, key);
+      } else if (writes) {
+        end_key(store, key);
+      } else {
+        key = kElementArea;  // which no client's key can be: there is nothing
+      }
+    });
+  }
+  DataResult result = command->run(store, visible ? *visible : request.args);
+  if (clears && command->kind != DataCommand::Kind::kAdds) {
+    command->each_key(request.args,
+                      [&](const std::string& key) { clear_metadata_if_empty(store, key); });
+  }
+  return result;
 }
 
 }  // namespace capstan

@@ -18,6 +18,7 @@
 #include "core/api/reply.h"
 #include "core/api/request.h"
 #include "core/storage/table.h"
+#include "core/util/cluster_version.h"
 #include "datatypes/element.h"
 
 namespace capstan {
@@ -38,6 +39,13 @@ class DataStore {
   virtual void erase(const std::string& name) = 0;
   // The same of a row that goes with all the others of its key.
   virtual void drop(const std::string& name) { erase(name); }
+  // Erases a row of a retired collection (datatypes/key_removal.h).
+  virtual void reclaim(const std::string& name) { end(name); }
+  // The collections of a key were retired, which clients see as a deletion or an expiry.
+  virtual void retired(const std::string& /*key*/, bool /*expired*/) {}
+  // True for a Raft command that a member with release 0.1.0 may apply. Its effects must be those
+  // of that release.
+  virtual bool legacy_rules() const { return false; }
   // Those of [from, to), ascending. The visitor must change nothing.
   virtual void scan(const std::string& from, const std::string& to, const Visitor& visit) const = 0;
   // Does what is decided here hold everywhere? Else no condition is accepted.
@@ -97,13 +105,30 @@ struct DataCommand {
   // two, perhaps.
   enum class Shape : std::uint8_t { kPlain, kMap, kSet, kScored, kPairs };
 
+  // The permissions that a command needs on its keys. A command that returns or copies stored data
+  // needs read permission. As in Redis 7 ACLs, a write may report a length, a count or whether a
+  // key existed. Unlike Redis, commands that only report those, such as EXISTS and HLEN, need read
+  // permission too.
+  struct Access {
+    Permission::Kind first_key;
+    Permission::Kind other_keys = first_key;
+    // An option that makes the command return stored data, and the position of the first option.
+    std::string_view reading_option = {};
+    std::size_t options_from = 0;
+  };
+
   std::string_view name;  // in lower case
   int arity;              // with the name; negative: at least so many
   Kind kind;
   int first_key, last_key, key_step;  // where among the arguments its keys are; -1: to the end
   int element_step;  // behind a single key, each so many is the name of an element; 0: none is
   DataResult (*run)(DataStore& store, const Args& args);
+  Access access;
+  // The type of the key that the command creates. nullopt: it creates none, or keeps the type.
+  std::optional<KeyType> writes = {};
   Shape shape = Shape::kPlain;
+  // The node refuses the command until this version is active, because older members lack it.
+  ClusterVersion since = ClusterVersion::k1;
 
   bool adds() const { return kind != Kind::kReads && kind != Kind::kRemoves; }
   // Of one that adds: where its arguments have the key that it adds to.
@@ -131,9 +156,6 @@ const DataCommand* find_data_command(std::string_view name);
 
 // `by` added to what is there as text; a text that is no number stays.
 std::string sum_text(const std::string& text, std::int64_t by);
-
-// What one that adds makes of its key, or of a new one; nullopt: what is there stays what it is.
-std::optional<KeyType> written_by(const DataCommand& command);
 
 // Null: what was asked is none, or does not have its shape.
 const DataCommand* command_of(const DataRequest& request);

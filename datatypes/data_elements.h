@@ -55,10 +55,22 @@ inline bool is(const std::string& text, std::string_view word) {
 
 // ---- One collection -----------------------------------------------------------------------------
 
+inline std::uint64_t generation_of(const DataStore& store, const std::string& key) {
+  const std::optional<std::string> text = store.get(generation_name(key));
+  return text ? static_cast<std::uint64_t>(integer(*text).value_or(0)) : 0;
+}
+
+// The object is valid until its key is removed, which may change the generation.
 class Elements {
  public:
   Elements(DataStore& store, const std::string& key, DataType type)
-      : store_(store), key_(key), type_(type), name_(collection_name(key, type)) {}
+      : Elements(store, key, type, generation_of(store, key)) {}
+  Elements(DataStore& store, const std::string& key, DataType type, std::uint64_t generation)
+      : store_(store),
+        key_(key),
+        type_(type),
+        generation_(generation),
+        name_(collection_name(key, type, generation)) {}
 
   std::size_t size() const { return tally_of(store_.table(), name_); }
   // The key holds this type, or nothing. A cut may leave it with two types, one of each side: then
@@ -66,7 +78,7 @@ class Elements {
   bool usable() const {
     if (size() > 0) return true;
     return !store_.get(key_) && std::ranges::none_of(kDataTypes, [&](DataType other) {
-      return other != type_ && tally_of(store_.table(), collection_name(key_, other)) > 0;
+      return other != type_ && tally_of(store_.table(), collection_name(key_, other, generation_)) > 0;
     });
   }
   std::string at(const std::string& element) const { return name_ + element; }
@@ -93,6 +105,7 @@ class Elements {
   DataStore& store_;
   const std::string& key_;
   const DataType type_;
+  const std::uint64_t generation_;
   const std::string name_;
 };
 
@@ -143,8 +156,9 @@ bool each_row(DataStore& store, const std::string& key, const Visit& visit) {
   if (store.expires() && store.has(expiry_name(key))) visit(expiry_name(key));
   bool any = store.has(key);
   if (any) visit(key);
+  const std::uint64_t generation = generation_of(store, key);
   for (const DataType type : kDataTypes) {
-    const Elements elements(store, key, type);
+    const Elements elements(store, key, type, generation);
     if (elements.size() == 0) continue;
     std::vector<std::string> all;
     elements.each_name([&](ByteView element) { all.emplace_back(element); });
@@ -159,8 +173,9 @@ bool each_row(DataStore& store, const std::string& key, const Visit& visit) {
 template <class Visit>
 bool each_row_of_some(DataStore& store, const std::string& key, std::size_t& left,
                       const Visit& visit) {
+  const std::uint64_t generation = generation_of(store, key);
   for (const DataType type : kDataTypes) {
-    const Elements elements(store, key, type);
+    const Elements elements(store, key, type, generation);
     if (elements.size() == 0) continue;
     std::vector<std::string> some;
     if (left > 0) {
@@ -178,9 +193,11 @@ bool each_row_of_some(DataStore& store, const std::string& key, std::size_t& lef
 }
 
 inline bool has_collection(const DataStore& store, const std::string& key) {
-  return collections(store.table()) > 0 && std::ranges::any_of(kDataTypes, [&](DataType type) {
-           return tally_of(store.table(), collection_name(key, type)) > 0;
-         });
+  if (collections(store.table()) == 0) return false;
+  const std::uint64_t generation = generation_of(store, key);
+  return std::ranges::any_of(kDataTypes, [&](DataType type) {
+    return tally_of(store.table(), collection_name(key, type, generation)) > 0;
+  });
 }
 
 }  // namespace capstan::data

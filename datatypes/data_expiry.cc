@@ -1,9 +1,12 @@
 #include "datatypes/data_expiry.h"
 
 #include "datatypes/expiry.h"
+#include "datatypes/key_removal.h"
 
 namespace capstan::data {
 namespace {
+
+constexpr std::size_t kReclaimedAtOnce = 1024;  // rows; a few milliseconds of the event loop
 
 // Converts a TTL or a Unix time to the store's time. nullopt: it is out of range.
 std::optional<std::int64_t> deadline_of(const DataStore& store, const std::string& ms,
@@ -36,10 +39,14 @@ bool has_ended(const DataStore& store, const std::string& key) {
 }
 
 void end_key(DataStore& store, const std::string& key) {
-  each_row(store, key, [&](const std::string& name) { store.end(name); });
+  remove_key(store, key, RemovalCause::kExpiry);
 }
 
 bool end_some(DataStore& store, const std::string& key, std::size_t& left) {
+  if (is_client_collection(key)) {
+    reclaim(store, key, left);
+    return left > 0;
+  }
   return each_row_of_some(store, key, left, [&](const std::string& name) { store.end(name); });
 }
 
@@ -81,6 +88,17 @@ bool counts_time(const DataRequest& request) {
 
 // Others have been told since that a key is gone, so what is left of one may go later.
 DataResult end(DataStore& store, const Args& args) {
+  if (store.decides() && !store.legacy_rules()) {
+    std::size_t inline_rows = kInlineRemovalRows, reclaimed_rows = kReclaimedAtOnce;
+    for (const std::string& key : std::span(args).subspan(1)) {
+      if (is_client_collection(key)) {
+        reclaim(store, key, reclaimed_rows);
+      } else if (has_ended(store, key)) {
+        remove_key(store, key, RemovalCause::kExpiry, inline_rows);
+      }
+    }
+    return {DataWord{"OK"}};
+  }
   std::size_t left = kRowsAtOnce;
   for (std::size_t i = 1; i < args.size() && left > 0; ++i) {
     if (has_ended(store, args[i])) end_some(store, args[i], left);
@@ -113,7 +131,7 @@ DataResult set(DataStore& store, const Args& args) {
   if (get && !old && has_collection(store, key)) return wrong_type();
   const bool there = old || has_collection(store, key);
   if (there ? if_absent : if_there) return get ? optional(std::move(old)) : DataResult();
-  if (!old && there) each_row(store, key, [&](const std::string& name) { store.drop(name); });
+  if (!old && there) remove_key(store, key);
   if (keeps_moment) {
     put_keeping_moment(store, key, args[2]);
   } else {
@@ -140,7 +158,7 @@ DataResult pexpire(DataStore& store, const Args& args) {
     if (!holds) return number(0);
   }
   if (*moment <= store.earliest_now()) {
-    each_row(store, key, [&](const std::string& name) { store.drop(name); });
+    remove_key(store, key);
   } else {
     store.set_moment(key, *moment);
   }

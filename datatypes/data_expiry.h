@@ -15,6 +15,10 @@ namespace capstan::data {
 // When it ends; nullopt: it stays.
 std::optional<std::int64_t> moment_of(const DataStore& store, const std::string& key);
 bool has_ended(const DataStore& store, const std::string& key);
+// Whether the key has a collection that has not expired.
+inline bool holds_collection(const DataStore& store, const std::string& key) {
+  return has_collection(store, key) && !has_ended(store, key);
+}
 void end_key(DataStore& store, const std::string& key);
 // The same in pieces: of so many rows as are `left`, which it counts down. False: there are more.
 bool end_some(DataStore& store, const std::string& key, std::size_t& left);

@@ -6,6 +6,8 @@
 #include <sstream>
 #include <utility>
 
+#include "datatypes/key_removal.h"
+
 namespace capstan::data {
 namespace {
 
@@ -100,8 +102,9 @@ DataResult stored_scores(DataStore& store, const Args& args, Joint joint) {
   for (const auto& [element, score] : *all) {
     if (is_too_long(into, element)) return too_long();
   }
-  each_row(store, args[2], [&](const std::string& row) { store.drop(row); });
-  for (const auto& [element, score] : *all) store.put(into.at(element), score_text(score));
+  remove_key(store, args[2]);
+  const Elements stored(store, args[2], DataType::kSortedSet);
+  for (const auto& [element, score] : *all) store.put(stored.at(element), score_text(score));
   return number(all->size());
 }
 

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "datatypes/data_expiry.h"
+#include "datatypes/key_removal.h"
 
 namespace capstan::data {
 namespace {
@@ -36,10 +37,11 @@ std::optional<DataResult> put_under(DataStore& store, const std::string& from,
   }
   std::optional<std::string> text = store.get(from);
   const std::optional<std::int64_t> moment = moment_of(store, from);
-  each_row(store, to, [&](const std::string& row) { store.drop(row); });
+  remove_key(store, to);
   if (text) store.put(to, *std::move(text));
+  const std::uint64_t generation = generation_of(store, to);
   for (Row& row : rows) {
-    const std::string name = Elements(store, to, row.type).at(row.element);
+    const std::string name = collection_name(to, row.type, generation) + row.element;
     // In AP mode a set's elements are there without a value.
     const bool keeps = row.type == DataType::kSet || row.type == DataType::kSketch;
     if (keeps) {
@@ -70,7 +72,7 @@ DataResult rename(DataStore& store, const Args& args) {
   if (!has_any(store, args[1])) return no_such_key();
   if (args[1] != args[2]) {
     if (auto no = put_under(store, args[1], args[2])) return *std::move(no);
-    each_row(store, args[1], [&](const std::string& row) { store.drop(row); });
+    remove_key(store, args[1]);
   }
   return {DataWord{"OK"}};
 }
@@ -80,7 +82,7 @@ DataResult renamenx(DataStore& store, const Args& args) {
   if (!has_any(store, args[1])) return no_such_key();
   if (has_any(store, args[2])) return number(0);
   if (auto no = put_under(store, args[1], args[2])) return *std::move(no);
-  each_row(store, args[1], [&](const std::string& row) { store.drop(row); });
+  remove_key(store, args[1]);
   return number(1);
 }
 

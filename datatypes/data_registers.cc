@@ -74,7 +74,8 @@ DataResult turn(DataStore& store, const Args& args, char kind, char other) {
 
 std::string siblings_prefix(ByteView row) {
   if (!is_element(row)) return {};
-  std::string prefix = collection_name(collection_of(row).key, DataType::kRegister) + kValue;
+  const Collection of = collection_of(row);
+  std::string prefix = collection_name(of.key, DataType::kRegister, of.generation) + kValue;
   return row.starts_with(prefix) ? prefix : std::string();
 }
 

@@ -177,10 +177,10 @@ bool Removal::wins_over(ByteView addition) const {
 
 std::optional<Removal> removal_of(ByteView expiry_row) {
   const ByteView of = expiry_row.substr(expiry_set().size());
-  if (!is_element(of)) return std::nullopt;
+  if (!is_element(of) || is_client_collection(of)) return std::nullopt;
   const Collection collection = collection_of(of);
   if (collection.type != DataType::kRegister) return std::nullopt;
-  const std::string set = collection_name(collection.key, collection.type);
+  const std::string set(collection_prefix(of));
   const ByteView row = of.substr(set.size());
   if (row.front() == kAdded) return Removal{std::string(of), {}};
   return Removal{set + kAdded, std::string(row.substr(1))};

@@ -4,6 +4,8 @@
 #include <span>
 #include <utility>
 
+#include "datatypes/key_removal.h"
+
 namespace capstan::data {
 namespace {
 
@@ -44,8 +46,9 @@ DataResult stored_set(DataStore& store, const Args& args, Joined how) {
   for (const std::string& element : *elements) {
     if (is_too_long(into, element)) return too_long();
   }
-  each_row(store, args[1], [&](const std::string& row) { store.drop(row); });
-  for (const std::string& element : *elements) store.keep(into.at(element));
+  remove_key(store, args[1]);
+  const Elements stored(store, args[1], DataType::kSet);
+  for (const std::string& element : *elements) store.keep(stored.at(element));
   return number(elements->size());
 }
 

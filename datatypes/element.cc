@@ -15,6 +15,8 @@ namespace capstan {
 namespace {
 
 constexpr ByteView kCollections = "n";
+constexpr char kGenerationMark = '#';
+constexpr std::size_t kGenerationBytes = 1 + sizeof(std::uint64_t);
 constexpr ByteView kEnd("\0\1", 2);
 
 // Where the element begins in its name.
@@ -23,14 +25,18 @@ std::size_t prefix_size(ByteView name) {
   for (;; at += 2) {
     at = name.find('\0', at);
     CAPSTAN_ASSERT(at != ByteView::npos && at + 2 < name.size());
-    if (name[at + 1] == kEnd[1]) return at + 3;
+    if (name[at + 1] != kEnd[1]) continue;
+    const std::size_t size = at + 3 + (name[at + 2] == kGenerationMark ? kGenerationBytes : 0);
+    CAPSTAN_ASSERT(size <= name.size());
+    return size;
   }
 }
 
 // Not one of the store's own, which have no key, or one that no client can have.
 bool is_clients(ByteView collection) {
   const ByteView key = collection.substr(kElementArea.size());
-  return !key.starts_with(kEnd) && !key.starts_with(kElementArea);
+  return !key.starts_with(kEnd) && !key.starts_with(kElementArea) &&
+         collection.back() != static_cast<char>(DataType::kGeneration);
 }
 
 std::uint64_t read(const Table& table, ByteView key) {
@@ -39,13 +45,14 @@ std::uint64_t read(const Table& table, ByteView key) {
 }
 
 // The count after it.
-std::uint64_t change(Table& table, ByteView key, int by) {
+std::uint64_t change(Table& table, ByteView key, int by, Revision revision = {}) {
   const std::uint64_t count = read(table, key) + static_cast<std::uint64_t>(by);
   if (count == 0) {
     table.erase(Space::kTally, key);
   } else {
     std::string row;
     put_varint(row, count);
+    if (revision.value != 0) put_varint(row, revision.value);
     table.put(Space::kTally, key, row);
   }
   return count;
@@ -60,9 +67,13 @@ std::string collections_from(ByteView key) {
   return name;
 }
 
-std::string collection_name(ByteView key, DataType type) {
+std::string collection_name(ByteView key, DataType type, std::uint64_t generation) {
   std::string name(kElementArea);
   put_name(name, key);
+  if (generation != 0) {
+    name += kGenerationMark;
+    put_u64_be(name, generation);
+  }
   name += static_cast<char>(type);
   return name;
 }
@@ -70,7 +81,19 @@ std::string collection_name(ByteView key, DataType type) {
 Collection collection_of(ByteView name) {
   Reader in(name.substr(kElementArea.size()));
   std::string key = in.name();
-  return {std::move(key), static_cast<DataType>(in.u8())};
+  const std::uint8_t mark = in.u8();
+  if (mark != kGenerationMark) return {std::move(key), static_cast<DataType>(mark)};
+  const std::uint64_t generation = in.u64_be();
+  return {std::move(key), static_cast<DataType>(in.u8()), generation};
+}
+
+ByteView collection_prefix(ByteView name) { return name.substr(0, prefix_size(name)); }
+
+bool is_client_collection(ByteView name) {
+  if (!is_element(name)) return false;
+  // The name may come from a client, so it is parsed without assertions.
+  const Collection parts = collection_of(name);
+  return name == collection_name(parts.key, parts.type, parts.generation) && is_clients(name);
 }
 
 bool has_order(ByteView element) {
@@ -79,14 +102,19 @@ bool has_order(ByteView element) {
 }
 
 void element_changed(Table& table, ByteView element, const std::optional<std::string>& was,
-                     const std::optional<std::string>& is) {
+                     const std::optional<std::string>& is, Revision revision) {
   const std::size_t size = prefix_size(element);
   const ByteView collection = element.substr(0, size);
   if (was.has_value() != is.has_value()) {
     const int by = is ? 1 : -1;
-    const std::uint64_t count = change(table, collection, by);
+    const std::uint64_t count = change(table, collection, by, revision);
     const bool came_or_went = is ? count == 1 : count == 0;
     if (came_or_went && is_clients(collection)) change(table, kCollections, by);
+    // The expiry row of a retired collection takes it out of the count.
+    const bool is_expiry_row = collection.back() == static_cast<char>(DataType::kExpiry);
+    if (is_expiry_row && is_client_collection(element.substr(size))) change(table, kCollections, -by);
+  } else if (is && revision.value != 0) {
+    change(table, collection, 0, revision);
   }
   if (was == is || !has_order(element)) return;
   const auto name = [&](const std::string& value) {
@@ -127,6 +155,14 @@ Ordered read_order(ByteView name, ByteView collection) {
 }
 
 std::uint64_t tally_of(const Table& table, ByteView collection) { return read(table, collection); }
+
+Revision revision_of(const Table& table, ByteView collection) {
+  const auto row = table.get(Space::kTally, collection);
+  if (!row) return {};
+  Reader in(*row);
+  in.varint();
+  return {in.done() ? 0 : in.varint()};
+}
 
 std::uint64_t collections(const Table& table) { return read(table, kCollections); }
 

@@ -2,7 +2,10 @@
 // of its own, so that changing one costs the same however many there are. Their names stand among
 // those of plain keys, behind all of them:
 //
-//   ff ff   key, with 00 as 00 ff   00 01   type   element
+//   ff ff   key, with 00 as 00 ff   00 01   [ '#' generation ]   type   element
+//
+// Generation 0 is omitted; any other takes 8 bytes. Only the key's current generation is visible
+// (datatypes/key_removal.h).
 //
 // No client's key begins with ff ff, and clients' ranges end there (core/api/key_range.h).
 //
@@ -24,10 +27,12 @@ namespace capstan {
 enum class DataType : char {
   kHash = 'h',
   kDocument = 'j',  // datatypes/data_json.h
+  kList = 'q',
   kRegister = 'r',  // those of datatypes/data_registers.h
   kSketch = 'p',
   kSet = 's',
   kSortedSet = 'z',
+  kGeneration = 'g',  // one row, which holds the current generation of its key
   // No client's; one of each for all keys.
   kExpiry = 'e',  // when keys end (datatypes/expiry.h), sorted too
   kLease = 'l',   // ap/engine/leases.h
@@ -35,12 +40,15 @@ enum class DataType : char {
 };
 inline constexpr DataType kDataTypes[] = {DataType::kHash,   DataType::kDocument,
                                           DataType::kSketch, DataType::kRegister,
-                                          DataType::kSet,    DataType::kSortedSet};
+                                          DataType::kSet,    DataType::kSortedSet, DataType::kList};
 
 inline bool is_element(ByteView name) { return name.starts_with(kElementArea); }
 
 // An element's name is this and the element.
-std::string collection_name(ByteView key, DataType type);
+std::string collection_name(ByteView key, DataType type, std::uint64_t generation = 0);
+inline std::string generation_name(ByteView key) {
+  return collection_name(key, DataType::kGeneration);
+}
 // Behind all names of such a collection.
 inline std::string end_of_collection(ByteView name) {
   std::string end(name);
@@ -53,15 +61,22 @@ std::string collections_from(ByteView key);
 struct Collection {
   std::string key;
   DataType type;
+  std::uint64_t generation = 0;
 };
 Collection collection_of(ByteView name);
+// The name of an element's collection, as a view into `name`.
+ByteView collection_prefix(ByteView name);
+// Whether the name is that of a client's collection, without an element.
+bool is_client_collection(ByteView name);
 
 // Does its value matter to them?
 bool has_order(ByteView element);
 // An element had a value, or was not there, and now has another, or is gone.
 void element_changed(Table& table, ByteView element, const std::optional<std::string>& was,
-                     const std::optional<std::string>& is);
+                     const std::optional<std::string>& is, Revision revision = {});
 std::uint64_t tally_of(const Table& table, ByteView collection);
+// The last revision that element_changed() received for a collection that is not empty, or 0.
+Revision revision_of(const Table& table, ByteView collection);
 std::uint64_t collections(const Table& table);
 
 // Of a sorted set's element: its value is its score, as text.

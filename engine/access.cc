@@ -5,19 +5,19 @@
 #include <variant>
 
 #include "core/util/ascii.h"
-#include "datatypes/command_access.h"
 #include "datatypes/data_command.h"
 #include "engine/router.h"
 
 namespace capstan {
 namespace {
 
-bool has_reading_option(const command_access::Row& row, const DataCommand::Args& args) {
+bool has_reading_option(const DataCommand& command, const DataCommand::Args& args) {
+  const DataCommand::Access& row = command.access;
   if (row.reading_option.empty()) return false;
   for (const std::string& arg : std::span(args).subspan(row.options_from)) {
     if (std::ranges::equal(arg, row.reading_option, {}, lower_letter)) return true;
     // The members after ZADD's first score can have any name.
-    if (row.name == "zadd" && arg.find_first_of("0123456789") != std::string::npos) break;
+    if (command.name == "zadd" && arg.find_first_of("0123456789") != std::string::npos) break;
   }
   return false;
 }
@@ -62,14 +62,12 @@ Denied AccessCheck::operator()(const DataRequest& r) const {
     return auth_.must_read(who_, range);
   }
   if (command->first_key == 0) return auth_.must_be_root(who_);
-  const command_access::Row& row =
-      command_access::kRows[static_cast<std::size_t>(command - data_commands().data())];
-  Permission::Kind needed = has_reading_option(row, r.args) ? command_access::kBoth : row.first_key;
+  Permission::Kind needed = has_reading_option(*command, r.args) ? Permission::Kind::kReadWrite : command->access.first_key;
   Denied no;
   command->each_key(r.args, [&](const std::string& key) {
     if (!no && lets_read(needed)) no = auth_.must_read(who_, {key, ""});
     if (!no && lets_write(needed)) no = auth_.must_write(who_, {key, ""});
-    needed = row.other_keys;
+    needed = command->access.other_keys;
   });
   return no;
 }

@@ -4,7 +4,7 @@
 //   a put with a lease    all keys of the lease must be writable: it may outlive them
 //   revoking a lease      likewise
 //   previous values       must be readable
-//   a data command        see datatypes/command_access.h
+//   a data command        see DataCommand::Access
 //   a transaction         all it compares, and both branches
 //   lost writes (AP)      all keys must be readable
 //   only root             users and roles (own ones may be looked at), members, keyspaces, alarms,

@@ -43,6 +43,9 @@ Words words_of(DataType type) {
       return {"sadd", "sadd", "srem"};
     case DataType::kSortedSet:
       return {"zadd", "zincr", "zrem"};
+    case DataType::kList:
+      return {"lset", "lset", "lrem"};
+    case DataType::kGeneration:
     case DataType::kRegister:
     case DataType::kExpiry:
     case DataType::kLease:
@@ -66,7 +69,7 @@ void KeyEvents::say_once(ByteView key, std::string_view what) {
 }
 
 void KeyEvents::changed(const Table& table, ByteView row, bool was, How how) {
-  if (!wanted_) return;
+  if (!wanted_ || how == How::kReclaimed) return;
   const bool is = how == How::kPut || how == How::kAdded;
   const std::string_view gone = how == How::kEnded ? "expired" : "del";
   if (!was && !is) return;
@@ -74,7 +77,7 @@ void KeyEvents::changed(const Table& table, ByteView row, bool was, How how) {
     return say(row, !is ? gone : how == How::kAdded ? "incrby" : "set");
   }
   const Collection of = collection_of(row);
-  if (of.key.empty() || is_element(of.key)) return;  // the store's own
+  if (!is_client_collection(collection_prefix(row))) return;  // the store's own
   const Words words = words_of(of.type);
   if (is) {
     // Registers put what is new in the place of what was there, and may erase that first.
@@ -86,7 +89,7 @@ void KeyEvents::changed(const Table& table, ByteView row, bool was, How how) {
     return;
   }
   if (how == How::kErased) say_once(of.key, words.erased);
-  if (tally_of(table, collection_name(of.key, of.type)) == 0) say_once(of.key, gone);
+  if (tally_of(table, collection_prefix(row)) == 0) say_once(of.key, gone);
 }
 
 void KeyEvents::given_moment(ByteView key, bool stays) {

@@ -41,6 +41,7 @@ class KeyEvents {
     kErased,   // alone
     kDropped,  // with everything under its key
     kEnded,    // likewise, since the key's time is over
+    kReclaimed,  // from a retired collection, whose removal was announced earlier
   };
 
   // Is there anybody to tell? Else nothing is kept.

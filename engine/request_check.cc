@@ -226,6 +226,9 @@ Problem check_txn(const TxnRequest& txn, std::size_t ops_max, std::size_t depth,
   }
   for (const Compare& compare : txn.compare) {
     if (Problem bad = check_key(compare.range.key)) return bad;
+    if (compare.target == CompareTarget::kLastChange && !compare.range.end.empty()) {
+      return Refusal{Reason::kInvalid, "a last_change comparison requires a single key"};
+    }
   }
   const auto check_op = [&](const RequestOp& op) {
     return std::visit(Overloaded{[](std::monostate) -> Problem {
@@ -320,7 +323,36 @@ Problem check(const TxnRequest& txn) {
   return collect_writes(txn, txn.failure, failure);
 }
 
+// The version that `txn` needs, and the feature that needs it.
+std::pair<ClusterVersion, std::string_view> required_version(const TxnRequest& txn) {
+  std::pair required{ClusterVersion::k1, std::string_view()};
+  if (std::ranges::count(txn.compare, CompareTarget::kLastChange, &Compare::target) > 0) {
+    required = {ClusterVersion::k2, "watch"};
+  }
+  for (const auto* branch : {&txn.success, &txn.failure}) {
+    for (const RequestOp& op : *branch) {
+      if (const auto* nested = std::get_if<TxnRequest>(&op.op)) {
+        required = std::max(required, required_version(*nested));
+      } else if (const auto* data = std::get_if<DataRequest>(&op.op)) {
+        required = std::max(required, {command_of(*data)->since, command_of(*data)->name});
+      }
+    }
+  }
+  return required;
+}
+
 }  // namespace
+
+std::optional<Refusal> check_cluster_version(const RequestBody& body, ClusterVersion active) {
+  const auto* txn = std::get_if<TxnRequest>(&body);
+  if (txn == nullptr || active == ClusterVersion::kNewest) return std::nullopt;
+  const auto [version, feature] = required_version(*txn);
+  if (version <= active) return std::nullopt;
+  return Refusal{Reason::kNotSupported,
+                 "'" + std::string(feature) + "' requires cluster version " +
+                     std::to_string(number_of(version)) + ", but version " +
+                     std::to_string(number_of(active)) + " is active until all members are upgraded"};
+}
 
 std::size_t request_bytes(const RequestBody& body) {
   return std::visit(

@@ -11,6 +11,7 @@
 
 #include "core/api/reply.h"
 #include "core/api/request.h"
+#include "core/util/cluster_version.h"
 
 namespace capstan {
 
@@ -20,5 +21,8 @@ std::size_t request_bytes(const RequestBody& body);
 //   errors  kTooLarge, kKeyMissing, kKeyNotFound (an operation that is none), kValueProvided,
 //           kLeaseProvided, kLeaseTtlTooLarge, kTooManyOps, kDuplicateKey
 std::optional<Refusal> check_request(const RequestBody& body);
+
+// Refuses a request that older members cannot apply, until its cluster version is active.
+std::optional<Refusal> check_cluster_version(const RequestBody& body, ClusterVersion active);
 
 }  // namespace capstan

@@ -31,7 +31,7 @@ class TypeCheck {
     const DataCommand* command = command_of(data);
     if (command == nullptr || !command->adds()) return;
     const std::string& key = data.args[command->added_key()];
-    if (const auto type = written_by(*command)) return look(key, *type);
+    if (command->writes) return look(key, *command->writes);
     // What moves is what it was: good where it was already taken.
     if (command->kind != DataCommand::Kind::kMoves) return;
     const KeyspaceRule& to = rules_.of(key);

@@ -53,7 +53,10 @@ class Touched {
     const DataCommand* command = command_of(data);
     if (command == nullptr) return;
     if (command->first_key == 0) return (*this)(RangeRequest{.range = listed_range(data)});
-    command->each_key(data.args, [&](const std::string& key) { meet(rules_.of(key)); });
+    command->each_key(data.args, [&](const std::string& key) {
+      // Background expiry also names retired collections.
+      meet(is_client_collection(key) ? rules_.of(collection_of(key).key) : rules_.of(key));
+    });
   }
 
   // The first rule met; null: it names no key.

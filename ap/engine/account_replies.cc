@@ -95,8 +95,10 @@ ExplainResult explain(const Replica& replica, const Table& table, const Names& n
           {"counted", std::to_string(slot.total - slot.taken), names.id(slot.dot()), 0});
     }
   }
+  const std::optional<Cell> current = replica.load(generation_name(key));
+  const std::uint64_t generation = current && current->live() ? std::stoull(current->value) : 0;
   for (const DataType type : kDataTypes) {
-    const std::uint64_t size = tally_of(table, collection_name(key, type));
+    const std::uint64_t size = tally_of(table, collection_name(key, type, generation));
     if (size > 0) out.parts.push_back({std::string(name_of(type)), std::to_string(size), "", 0});
   }
   if (const std::optional<Cell> row = replica.load(expiry_name(key))) {

@@ -36,7 +36,7 @@ KeyUse use_of_key(const DataCommand& command, const DataCommand::Args& args, std
   }
   if (command.name == "del" || command.name == "del.some") return KeyUse::kReplaces;
   if (command.kind == DataCommand::Kind::kRemoves) return KeyUse::kUpdates;
-  const bool only_sets_ttl = command.kind == DataCommand::Kind::kAdds && !written_by(command);
+  const bool only_sets_ttl = command.kind == DataCommand::Kind::kAdds && !command.writes;
   return index == command.added_key() && !only_sets_ttl ? KeyUse::kUpdates : KeyUse::kNeedsExisting;
 }
 

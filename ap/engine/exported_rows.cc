@@ -19,6 +19,7 @@ std::optional<Engine::Row> export_expiry(const Replica& replica, ByteView name, 
     return Engine::Row{name, {}, "a deletion has not reached every replica yet"};
   }
   const std::string of(name.substr(expiry_set().size()));
+  if (is_client_collection(of)) return Engine::Row{name, "0"};  // it is retired
   const auto moment = latest_moment(cell, content_of(replica.load(of)));
   if (!moment || moment->ms >= kNever) return std::nullopt;
   if (is_element(of) || moment->lease != 0) {

@@ -110,7 +110,7 @@ void Requests::end_keys(Micros upto) {
   ReplicaData store(replica_, table_, done);
   std::size_t left = data::kRowsAtOnce;
   for (const std::string& key : replica_.moments().due(upto / kMillisecond)) {
-    if (data::has_ended(store, key)) {
+    if (is_client_collection(key) || data::has_ended(store, key)) {
       if (!data::end_some(store, key, left)) return;  // it is due again, and gone for readers
     } else {
       data::stay(store, key);  // it was written anew
@@ -249,6 +249,10 @@ RangeResult Requests::range(const RangeRequest& request) {
     return budget_.hold(result_bytes(out.kvs.back()));
   });
   if (budget_.exceeded()) return {};
+  if (out.count == 0 && request.range.end.empty()) {
+    Executed nothing;
+    out.holds_collection = data::holds_collection(ReplicaData(replica_, table_, nothing), request.range.key);
+  }
   out.more = sort_and_limit(request, out.kvs, std::identity());
   if (out.more) out.kvs.shrink_to_fit();
   if (replica_.moments().any()) {

@@ -119,6 +119,8 @@ struct RangeResult {
   std::vector<KeyValue> kvs;
   bool more = false;
   std::int64_t count = 0;
+  // The single key that was requested has no value, because it holds a Redis collection.
+  bool holds_collection = false;
 };
 struct PutResult {
   std::optional<KeyValue> prev;

@@ -58,7 +58,15 @@ struct DeleteRangeRequest {
 };
 
 enum class CompareResult : std::uint8_t { kEqual, kGreater, kLess, kNotEqual };
-enum class CompareTarget : std::uint8_t { kVersion, kCreate, kMod, kValue, kLease };
+enum class CompareTarget : std::uint8_t {
+  kVersion,
+  kCreate,
+  kMod,
+  kValue,
+  kLease,
+  // For WATCH: the last revision that changed one key of any type, its TTL or its existence.
+  kLastChange,
+};
 struct Compare {
   CompareResult result = CompareResult::kEqual;
   CompareTarget target = CompareTarget::kVersion;

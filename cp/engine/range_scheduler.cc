@@ -81,7 +81,7 @@ class RangeScheduler::Stream final : public RangeStream {
 std::optional<Refusal> RangeScheduler::read(const RequestBody& body,
                                             const std::function<void()>& more_ready, Reply& out) {
   const auto& request = std::get<RangeRequest>(body);
-  const StateMachine& machine = ctx_.machine;
+  StateMachine& machine = ctx_.machine;
   if (!more_ready || request.range.end.empty() || wants_sort(request)) {
     return machine.read(request, out.body.emplace<RangeResult>(),
                         limits_for_read(body, ctx_.config.request_limits));

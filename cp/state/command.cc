@@ -171,7 +171,7 @@ void fields(auto io, Like<KeyspaceStep> auto& step) { step_fields(io, step); }
 
 constexpr auto kAsCompare = [](auto io, auto& compare) {
   io.enumeration(compare.result, CompareResult::kNotEqual);
-  io.enumeration(compare.target, CompareTarget::kLease);
+  io.enumeration(compare.target, CompareTarget::kLastChange);
   fields(io, compare.range);
   io.signed_varint(compare.number);
   io.bytes(compare.value);

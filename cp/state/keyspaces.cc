@@ -178,7 +178,7 @@ std::vector<std::string> Keyspaces::leased(const KeyspaceRule& rule, std::size_t
 }
 
 std::optional<TxnRequest> Keyspaces::end_of_keys(Micros time) const {
-  const auto ours = [this](ByteView key) { return rules_.of(key).mode == Mode::kCp; };
+  const auto ours = [this](ByteView key) { return rules_.of(key_of_row(key)).mode == Mode::kCp; };
   std::vector<std::string> keys = mvcc_.moments().due(time / kMillisecond, ours);
   if (keys.empty()) return std::nullopt;
   DataRequest end{{"end"}};

@@ -223,6 +223,25 @@ void Mvcc::erase_row(ByteView key, const NowRow& was) {
   count(key, -1);
 }
 
+void Mvcc::mark_deleted(ByteView name) {
+  CAPSTAN_ASSERT(is_element(name));
+  if (before_) {
+    if (before_->contains(name)) return;
+    remember(name);
+  }
+  table_.put(Space::kGone, name, append(name, {}, std::nullopt, {}));
+}
+
+Revision Mvcc::last_change(ByteView name) const {
+  std::uint64_t revision = 0;
+  if (const auto now = table_.get(Space::kNow, name)) {
+    revision = parse_now(*now).tip.at.revision;
+  } else if (const auto gone = table_.get(Space::kGone, name)) {
+    revision = parse_gone(*gone).at.revision;
+  }
+  return std::max(Revision{revision}, facts_.compacted);
+}
+
 DeleteRangeResult Mvcc::erase(const DeleteRangeRequest& request) {
   const KeyBounds bounds(request.range);
   std::vector<std::pair<std::string, std::string>> rows;

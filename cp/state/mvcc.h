@@ -119,6 +119,8 @@ class Mvcc {
   void begin(bool rewrites = false);
   PutResult put(const PutView& put);
   DeleteRangeResult erase(const DeleteRangeRequest& request);
+  // Records a delete of a name that never has a value, for last_change().
+  void mark_deleted(ByteView name);
   // The keys that hang on a lease, in their order.
   void erase_keys_of(std::int64_t lease);
   // The revision after it: one more if anything changed.
@@ -179,6 +181,9 @@ class Mvcc {
   std::optional<KeyValue> get(ByteView key) const;
   // The same without the value.
   std::optional<KeyValue> get_metadata(ByteView key) const;
+  // The revision of the last put or delete of a row. It is never below the compacted revision,
+  // because members remove older deletes at different times.
+  Revision last_change(ByteView name) const;
   // Stops when `budget` is exceeded.
   std::vector<std::string> keys_of(std::int64_t lease, RequestBudget* budget = nullptr) const;
   enum class Values : bool { kLeftOut, kRead };

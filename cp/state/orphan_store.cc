@@ -8,8 +8,10 @@
 #include "core/util/limits.h"
 #include "cp/raft/mutants.h"
 #include "cp/state/keyspace_parts.h"
+#include "cp/state/mvcc_data.h"
 #include "cp/state/txn.h"
 #include "datatypes/data_command.h"
+#include "datatypes/data_elements.h"
 #include "datatypes/expiry.h"
 
 namespace capstan::cp {
@@ -186,6 +188,11 @@ bool OrphanStore::merge(const KeyspaceRules& rules, const Orphan& orphan, bool w
   const std::string& name = orphan.name;
   // The key may belong to another keyspace by now.
   if (name.empty() || rules.of(key_of_row(name)).mode != Mode::kCp) return false;
+  if (is_element(name)) {
+    // A collection that was deleted since the switch has another generation.
+    const Collection of = collection_of(name);
+    if (of.generation != data::generation_of(MvccData(mvcc_, leases_), of.key)) return false;
+  }
   const auto now = mvcc_.get(name);
   const std::optional<std::string> there = now ? std::optional(now->value) : std::nullopt;
   if (orphan.added) {

@@ -319,10 +319,10 @@ void StateMachine::end_lease(std::int64_t id) {
 }
 
 std::optional<Refusal> StateMachine::read(const RangeRequest& request, RangeResult& out,
-                                          const RequestLimits& limits) const {
+                                          const RequestLimits& limits) {
   if (auto refusal = mvcc_.check_revision(request.revision)) return refusal;
   RequestBudget budget(limits);
-  out = mvcc_.range(request, budget, true);
+  out = read_range(mvcc_, leases_, request, budget, true);
   if (budget.exceeded()) return budget.refusal();
   return std::nullopt;
 }

@@ -94,7 +94,7 @@ class StateMachine {
 
   // Reads of the present state. A txn must be read-only.
   std::optional<Refusal> read(const RangeRequest& request, RangeResult& out,
-                              const RequestLimits& limits = {}) const;
+                              const RequestLimits& limits = {});
   std::optional<Refusal> read(const TxnRequest& request, TxnResult& out,
                               const RequestLimits& limits = {});
 

@@ -5,11 +5,12 @@
 #include <string>
 #include <utility>
 
-#include "core/util/coding.h"
+#include "cp/state/mvcc_data.h"
 #include "datatypes/data_budget.h"
 #include "datatypes/data_command.h"
 #include "datatypes/data_expiry.h"
 #include "datatypes/element.h"
+#include "datatypes/key_removal.h"
 #include "engine/request_cost.h"
 
 namespace capstan::cp {
@@ -49,12 +50,22 @@ bool holds(const Compare& compare, const KeyValue* kv) {
       return holds(compare.result, kv ? kv->lease : 0, compare.number);
     case CompareTarget::kValue:
       return kv != nullptr && holds(compare.result, kv->value, compare.value);
+    case CompareTarget::kLastChange:
+      break;
   }
   return false;
 }
 
-bool holds(const Mvcc& mvcc, const Compare& compare, RequestBudget& budget) {
+bool holds(Mvcc& mvcc, const Leases& leases, const Compare& compare, RequestBudget& budget) {
   if (!budget.read(kLookupCost)) return false;
+  if (compare.target == CompareTarget::kLastChange) {
+    const MvccData store(mvcc, leases);
+    const std::string& key = compare.range.key;
+    // An expired key changes with the next revision.
+    const Revision last = data::has_ended(store, key) ? next(mvcc.revision()) : store.last_change(key);
+    return budget.read(16 * (kLookupCost + key.size())) &&
+           holds(compare.result, static_cast<std::int64_t>(last.value), compare.number);
+  }
   const KeyBounds bounds(compare.range);
   const bool by_value = compare.target == CompareTarget::kValue;
   const auto holds_for = [&](const KeyValue& kv) {
@@ -90,102 +101,6 @@ bool any_op(const TxnRequest& txn, const Predicate& predicate) {
   }
   return false;
 }
-
-// Rows as keys of the store, each change in its history like any other.
-class MvccData final : public DataStore {
- public:
-  using How = KeyEvents::How;
-
-  MvccData(Mvcc& mvcc, const Leases& leases) : mvcc_(mvcc), time_(leases.facts().time) {}
-
-  std::optional<std::string> get(const std::string& name) const override {
-    std::optional<KeyValue> kv = mvcc_.get(name);
-    return kv ? std::optional(std::move(kv->value)) : std::nullopt;
-  }
-  bool has(const std::string& name) const override {
-    return mvcc_.table().get(Space::kNow, name).has_value();
-  }
-  bool chunks_by_size() const override { return false; }
-  void put(const std::string& name, std::string value) override {
-    put(name, std::move(value), How::kPut);
-  }
-  void put(const std::string& name, std::string value, How how) {
-    changes(name, value, how);
-    PutView put;
-    put.key = name;
-    put.value = value;
-    mvcc_.put(put);
-  }
-  void add(const std::string& name, std::int64_t by) override {
-    put(name, sum_text(get(name).value_or("0"), by), How::kAdded);
-  }
-  void keep(const std::string& name) override {
-    if (!has(name)) put(name, "");
-  }
-  void erase(const std::string& name) override { erase(name, How::kErased); }
-  void drop(const std::string& name) override { erase(name, How::kDropped); }
-  void erase(const std::string& name, How how) {
-    changes(name, std::nullopt, how);
-    DeleteRangeRequest erase;
-    erase.range.key = name;
-    mvcc_.erase(erase);
-  }
-  void scan(const std::string& from, const std::string& to, const Visitor& visit) const override {
-    mvcc_.each(KeyBounds::between(from, to), Mvcc::Values::kRead,
-               [&](const KeyValue& kv) { return visit(kv.key, kv.value); });
-  }
-  void names(const std::string& from, const std::string& to,
-             const NameVisitor& visit) const override {
-    mvcc_.each(KeyBounds::between(from, to), Mvcc::Values::kLeftOut,
-               [&](const KeyValue& kv) { return visit(kv.key); });
-  }
-  bool decides() const override { return true; }
-  std::string unique_name() const override {
-    std::string name;
-    put_u64_be(name, mvcc_.revision().value);
-    return name;
-  }
-  bool expires() const override { return mvcc_.moments().any(); }
-  std::int64_t now() const override { return mvcc_.clock().now(time_) / kMillisecond; }
-  std::int64_t latest_now() const override {
-    return mvcc_.clock().ttl_start(time_) / kMillisecond;
-  }
-  std::optional<std::int64_t> unix_offset() const override { return mvcc_.clock().offset_ms(); }
-  std::optional<std::int64_t> moment(const std::string& key) const override {
-    const std::optional<std::string> text = get(expiry_name(key));
-    return text ? std::optional(std::stoll(*text)) : std::nullopt;
-  }
-  void set_moment(const std::string& key, std::int64_t moment) override {
-    if (moment >= kNever) {
-      erase(expiry_name(key));
-    } else {
-      put(expiry_name(key), std::to_string(moment));
-    }
-    mvcc_.events().given_moment(key, moment >= kNever);
-  }
-  void end(const std::string& name) override { erase(name, How::kEnded); }
-  const Table& table() const override { return mvcc_.table(); }
-
- private:
-  void changes(const std::string& name, const std::optional<std::string>& value, How how) {
-    KeyEvents& events = mvcc_.events();
-    if (!is_element(name)) {
-      return events.changed(mvcc_.table(), name, events.wanted() && has(name), how);
-    }
-    std::optional<std::string> was;
-    if (has_order(name)) {
-      was = get(name);
-    } else if (has(name)) {
-      was.emplace();
-    }
-    element_changed(mvcc_.table(), name, was, value);
-    if (is_expiry(name)) mvcc_.moments().changed(value);
-    events.changed(mvcc_.table(), name, was.has_value(), how);
-  }
-
-  Mvcc& mvcc_;
-  const Micros time_;  // of the leases
-};
 
 // Of strings that go otherwise than by a command on data.
 void tell_gone(Mvcc& mvcc, const std::vector<std::string>& keys, KeyEvents::How how) {
@@ -239,10 +154,25 @@ std::optional<Refusal> check_put(const Mvcc& mvcc, const Leases& leases, const P
   return std::nullopt;
 }
 
+RangeResult read_range(Mvcc& mvcc, const Leases& leases, const RangeRequest& request,
+                       RequestBudget& budget, bool keeps) {
+  RangeResult result = mvcc.range(request, budget, keeps);
+  if (result.count == 0 && request.range.end.empty() && request.revision <= 0) {
+    result.holds_collection = data::holds_collection(MvccData(mvcc, leases), request.range.key);
+  }
+  return result;
+}
+
 PutResult put_key(Mvcc& mvcc, const Leases& leases, const PutView& put) {
-  if (mvcc.moments().any()) {
+  if (mvcc.moments().any() || collections(mvcc.table()) > 0) {
     MvccData store(mvcc, leases);
-    data::stay(store, std::string(put.key));
+    const std::string key(put.key);
+    data::stay(store, key);
+    // A name that already holds a string and a collection keeps both.
+    if (!store.legacy_rules() && !store.has(key)) {
+      std::size_t no_inline_rows = 0;  // a put has no budget for them
+      data::remove_key(store, key, data::RemovalCause::kCommand, no_inline_rows);
+    }
   }
   mvcc.events().changed(mvcc.table(), put.key, true, KeyEvents::How::kPut);
   return mvcc.put(put);
@@ -301,7 +231,7 @@ TxnRun::TxnRun(Mvcc& mvcc, const Leases& leases, const TxnRequest& txn, CommandB
 
 void TxnRun::decide(const TxnRequest& txn) {
   const bool success = std::ranges::all_of(
-      txn.compare, [this](const Compare& c) { return holds(mvcc_, c, budget_.effects()); });
+      txn.compare, [this](const Compare& c) { return holds(mvcc_, leases_, c, budget_.effects()); });
   path_.push_back(success);
   if (txn.in_order) return;
   for (const RequestOp& op : branch_of(txn, success)) {
@@ -349,7 +279,7 @@ TxnResult TxnRun::run(const TxnRequest& txn, std::size_t& step) {
           txn.in_order ? TxnRun(mvcc_, leases_, *nested, budget_).run() : run(*nested, step);
     } else if (const auto* range = std::get_if<RangeRequest>(&op.op)) {
       if (budget_.runs_reads()) {
-        response.result = mvcc_.range(*range, budget_.reply(), budget_.keeps_results());
+        response.result = read_range(mvcc_, leases_, *range, budget_.reply(), budget_.keeps_results());
       }
     } else if (const auto* put = std::get_if<PutRequest>(&op.op)) {
       response.result = run(*put);
@@ -377,7 +307,7 @@ PutResult TxnRun::run(const PutRequest& request) {
 }
 
 DataResult TxnRun::run(const DataRequest& request) {
-  MvccData store(mvcc_, leases_);
+  MvccData store(mvcc_, leases_, budget_.effects().limited());
   DataResult result;
   if (budget_.effects().limited() || command_of(request)->kind != DataCommand::Kind::kReads) {
     result = run_data(budget_.effects(), store, request);

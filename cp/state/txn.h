@@ -51,6 +51,10 @@ class TxnRun {
   std::vector<bool> path_;  // success or failure, of each transaction met, outer first
 };
 
+// Mvcc::range(), with RangeResult::holds_collection.
+RangeResult read_range(Mvcc& mvcc, const Leases& leases, const RangeRequest& request,
+                       RequestBudget& budget, bool keeps);
+
 // What applying a put would refuse: a lease must be there, ignore_* needs the key.
 std::optional<Refusal> check_put(const Mvcc& mvcc, const Leases& leases, const PutView& put);
 

@@ -79,6 +79,8 @@ Result<Compare> to_compare(pb::Compare& m) {
     case CompareTarget::kMod:
       c.number = m.mod_revision();
       break;
+    case CompareTarget::kLastChange:
+      break;
     case CompareTarget::kLease:
       c.number = m.lease();
       break;

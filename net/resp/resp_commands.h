@@ -52,6 +52,8 @@ struct RespCommand {
   int first_key = 0, last_key = 0, key_step = 0;  // where among the arguments its keys are
   // Null for those of the session itself. An error is what the client is told; nothing is asked.
   std::expected<RespPlan, std::string> (*plan)(const RespArgs& args) = nullptr;
+  // Replaces `plan` while members with release 0.1.0 may have to apply the command.
+  decltype(plan) version_1_plan = nullptr;
 
   bool fits(std::size_t args) const {
     const int count = static_cast<int>(args);

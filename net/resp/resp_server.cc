@@ -173,7 +173,8 @@ void RespSession::ask(Kind kind, RequestBody body, Say say, Next next) {
   if (asked_++ == 0) overtaken_ = Overtaken::kByNone;
   overtaken_ = std::max(overtaken_, context().handler.overtaken(body));
   // A command in pieces gathers its reply outside the budget, so only one runs at a time.
-  if (next && kind == Kind::kRead) overtaken_ = Overtaken::kByAny;
+  // Before cluster version 2, a DEL in pieces would also erase the writes that follow it.
+  if (next && (kind == Kind::kRead || uses_version_1())) overtaken_ = Overtaken::kByAny;
   asked_kind_ = kind;
   send(number, std::move(body), std::move(say), std::move(next));
 }

@@ -19,6 +19,30 @@ bool may_follow_subscribe(std::string_view name) {
   return name.ends_with("subscribe") || name == "ping" || name == "quit" || name == "reset";
 }
 
+// A plan that asks the node nothing.
+RespPlan local_plan(std::move_only_function<void(RespWriter&)> reply) {
+  return {{}, [reply = std::move(reply)](RespWriter& out, TxnResult&) mutable { reply(out); }};
+}
+
+// `subscribed`: the reply has the form of a message.
+void reply_to_ping(RespWriter& out, const std::vector<std::string>& args, bool subscribed) {
+  if (args.size() > 2) return out.error("ERR wrong number of arguments for 'ping' command");
+  if (subscribed) {
+    out.array(2);
+    out.bulk("pong");
+    return out.bulk(args.size() == 2 ? args[1] : "");
+  }
+  args.size() == 2 ? out.bulk(args[1]) : out.simple("PONG");
+}
+
+void reply_with_time(RespWriter& out) {
+  using std::chrono::microseconds, std::chrono::system_clock;
+  const auto now = std::chrono::duration_cast<microseconds>(system_clock::now().time_since_epoch());
+  out.array(2);
+  out.bulk(std::to_string(now.count() / kSecond));
+  out.bulk(std::to_string(now.count() % kSecond));
+}
+
 }  // namespace
 
 // ---- Commands -----------------------------------------------------------------------------------
@@ -48,12 +72,17 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
                      "in this context");
   }
   if (found->plan != nullptr) {
-    if (multi_) return queue(*found, args);
-    auto plan = found->plan(args);
+    auto plan = plan_of(*found, args);
+    if (multi_) {
+      // As in Redis, a bad argument fails only its own command, when the transaction runs.
+      if (plan) return queue(*std::move(plan), found->kind, args);
+      return queue(local_plan([text = plan.error()](RespWriter& out) { out.error(text); }), Kind::kRead, args);
+    }
     if (!plan) return say_error(std::move(plan.error()));
     return run_plan(std::move(*plan), found->kind);
   }
   const std::string_view name = found->name;
+  if (run_local(name, args)) return;
   if (name == "exec") return exec();
   if (name == "discard") {
     if (!multi_) return say_error("ERR DISCARD without MULTI");
@@ -73,6 +102,8 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
     version_ = 2;
     return say([](RespWriter& out) { out.simple("RESET"); });
   }
+  if (multi_ && name == "multi") return say_error("ERR MULTI calls can not be nested");
+  if (multi_ && name == "watch") return say_error("ERR WATCH inside MULTI is not allowed");
   if (multi_) {
     spoilt_ = true;
     return say_error("ERR " + std::string(args[0]) + " is not allowed in a transaction");
@@ -82,20 +113,10 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
     queued_writes_ = false;
     return say_ok();
   }
-  if (name == "ping") return ping(args);
-  if (name == "echo") return say([&](RespWriter& out) { out.bulk(args[1]); });
-  if (name == "select") {
-    if (args[1] == "0") return say_ok();
-    return say_error("ERR DB index is out of range: only database 0 exists");
-  }
   if (name == "auth") {
     if (args.size() > 3) return say_error("ERR syntax error");
     return auth(args.size() == 3 ? std::string(args[1]) : "default", std::string(args.back()),
                 [](RespWriter& out, Reply&) { out.simple("OK"); });
-  }
-  if (name == "unwatch") {
-    end_multi();
-    return say_ok();
   }
   if (name == "hello") return hello(args);
   if (name == "client") return client(args);
@@ -112,16 +133,6 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
         "ERR refused: PUBLISH is not supported, because subscribers on unreachable nodes would "
         "miss the message. Not sent. SET a key to notify subscribers of __keyspace@0__:KEY");
   }
-  if (name == "time") {
-    return say([](RespWriter& out) {
-      using std::chrono::microseconds, std::chrono::system_clock;
-      const auto now =
-          std::chrono::duration_cast<microseconds>(system_clock::now().time_since_epoch());
-      out.array(2);
-      out.bulk(std::to_string(now.count() / kSecond));
-      out.bulk(std::to_string(now.count() % kSecond));
-    });
-  }
   if (name == "watch") return watch(args);
   if (name == "wait") return question(ask_to_wait(args, in_log_at_));
   if (name == "dbsize") {
@@ -132,6 +143,38 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
   CAPSTAN_ASSERT(name == "info");
   ask(Kind::kRead, StatusRequest{.needs_login = true},
       [this](RespWriter& out, Reply& reply) { say_info(out, *status_in(reply.body), context()); });
+}
+
+bool RespSession::run_local(std::string_view name, const RespArgs& args) {
+  std::move_only_function<void(RespWriter&)> reply;
+  if (name == "ping") {
+    reply = [own = std::vector<std::string>(args.begin(), args.end()),
+             subscribed = listener_ && version_ == 2](RespWriter& out) {
+      reply_to_ping(out, own, subscribed);
+    };
+  } else if (name == "echo") {
+    reply = [text = std::string(args[1])](RespWriter& out) { out.bulk(text); };
+  } else if (name == "time") {
+    reply = reply_with_time;
+  } else if (name == "select" && args[1] != "0") {
+    // The commands that follow in a transaction must not run in the wrong database.
+    spoilt_ = multi_;
+    say_error("ERR DB index is out of range: only database 0 exists");
+    return true;
+  } else if (name == "select" || name == "unwatch") {
+    if (name == "unwatch" && !multi_) end_multi();
+    reply = [](RespWriter& out) { out.simple("OK"); };
+  } else {
+    return false;
+  }
+  multi_ ? queue(local_plan(std::move(reply)), Kind::kRead, args) : say(std::move(reply));
+  return true;
+}
+
+std::expected<RespPlan, std::string> RespSession::plan_of(const RespCommand& command,
+                                                          const RespArgs& args) const {
+  return command.version_1_plan != nullptr && uses_version_1() ? command.version_1_plan(args)
+                                                               : command.plan(args);
 }
 
 void RespSession::run_plan(RespPlan plan, Kind kind) {
@@ -158,12 +201,7 @@ void RespSession::run_plan(RespPlan plan, Kind kind) {
 
 // ---- Transactions -------------------------------------------------------------------------------
 
-void RespSession::queue(const RespCommand& command, const RespArgs& args) {
-  auto plan = command.plan(args);
-  if (!plan) {
-    spoilt_ = true;
-    return say_error(std::move(plan.error()));
-  }
+void RespSession::queue(RespPlan plan, Kind kind, const RespArgs& args) {
   for (const ByteView arg : args) queued_bytes_ += arg.size();
   if (queued_.size() == kTxnOpsMaxInOrder || queued_bytes_ > kRequestBytesMax) {
     spoilt_ = true;
@@ -172,9 +210,9 @@ void RespSession::queue(const RespCommand& command, const RespArgs& args) {
                      std::to_string(kTxnOpsMaxInOrder) + " commands and " +
                      std::to_string(kRequestBytesMax) + " bytes");
   }
-  queued_writes_ |= command.kind == Kind::kWrite;
-  transaction_memory_ += sizeof(RespPlan) + structure_bytes(plan->ask);
-  queued_.push_back(std::move(*plan));
+  queued_writes_ |= kind == Kind::kWrite;
+  transaction_memory_ += sizeof(RespPlan) + structure_bytes(plan.ask);
+  queued_.push_back(std::move(plan));
   say([](RespWriter& out) { out.simple("QUEUED"); });
 }
 
@@ -185,16 +223,11 @@ void RespSession::exec() {
   std::vector<RespPlan> plans = std::move(queued_);
   TxnRequest all;
   all.in_order = true;
-  for (const auto& [key, revision] : watched_) {
-    Compare& unchanged = all.compare.emplace_back();
-    unchanged.target = CompareTarget::kMod;
-    unchanged.range.key = key;
-    unchanged.number = static_cast<std::int64_t>(revision.value);
-  }
+  all.compare = std::move(watched_);
   const bool spoilt = spoilt_;
   end_multi();
   if (spoilt) return say_error("EXECABORT Transaction discarded because of previous errors.");
-  if (plans.empty()) return say([](RespWriter& out) { out.array(0); });
+  if (plans.empty() && all.compare.empty()) return say([](RespWriter& out) { out.array(0); });
   std::vector<bool> nested;
   for (RespPlan& plan : plans) {
     plan.ask.in_order = true;
@@ -224,6 +257,7 @@ void RespSession::watch(const RespArgs& args) {
     return say_error("ERR too many watched keys for one transaction");
   }
   TxnRequest all;
+  all.in_order = true;
   std::vector<std::string> keys;
   for (const ByteView key : std::span(args).subspan(1)) {
     keys.emplace_back(key);
@@ -241,29 +275,24 @@ void RespSession::watch(const RespArgs& args) {
         }
         const auto& txn = std::get<TxnResult>(reply.body);
         for (std::size_t i = 0; i < keys.size(); ++i) {
-          const auto& range = std::get<RangeResult>(txn.responses.at(i).result);
-          transaction_memory_ += sizeof(watched_[0]) + keys[i].size();
-          watched_.emplace_back(keys[i],
-                                range.kvs.empty() ? Revision{} : range.kvs[0].mod_revision);
+          transaction_memory_ += sizeof(Compare) + keys[i].size();
+          Compare& unchanged = watched_.emplace_back();
+          unchanged.range.key = keys[i];
+          if (uses_version_1()) {
+            const auto& kvs = std::get<RangeResult>(txn.responses.at(i).result).kvs;
+            unchanged.target = CompareTarget::kMod;
+            unchanged.number = kvs.empty() ? 0 : static_cast<std::int64_t>(kvs[0].mod_revision.value);
+          } else {
+            unchanged.target = CompareTarget::kLastChange;
+            unchanged.result = CompareResult::kLess;
+            unchanged.number = static_cast<std::int64_t>(reply.header.revision.value) + 1;
+          }
         }
         out.simple("OK");
       });
 }
 
 // ---- Of the connection --------------------------------------------------------------------------
-
-void RespSession::ping(const RespArgs& args) {
-  if (args.size() > 2) return say_error("ERR wrong number of arguments for 'ping' command");
-  say([&](RespWriter& out) {
-    if (listener_ && version_ == 2) {  // as a message is
-      out.array(2);
-      out.bulk("pong");
-      return out.bulk(args.size() == 2 ? args[1] : ByteView());
-    }
-    if (args.size() == 2) return out.bulk(args[1]);
-    out.simple("PONG");
-  });
-}
 
 void RespSession::client(const RespArgs& args) {
   if (is_word(args[1], "setname") && args.size() == 3) {

@@ -62,7 +62,11 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   void update_account();
   void run(const RespCommand* command, const RespArgs& args);
   void run_plan(RespPlan plan, Kind kind);
-  void queue(const RespCommand& command, const RespArgs& args);
+  bool uses_version_1() const { return context().handler.cluster_version() < ClusterVersion::k2; }
+  std::expected<RespPlan, std::string> plan_of(const RespCommand& command, const RespArgs& args) const;
+  void queue(RespPlan plan, Kind kind, const RespArgs& args);
+  // Runs a command that needs no data, or queues it in a transaction. False: it is another command.
+  bool run_local(std::string_view name, const RespArgs& args);
 
   // What a request is answered with: at once, or when the node has answered `body`.
   template <class Write>
@@ -87,7 +91,6 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   void give(std::string& out, std::size_t end);
 
   // Commands of the connection itself.
-  void ping(const RespArgs& args);
   void client(const RespArgs& args);
   void capstan(const RespArgs& args);
   void question(std::expected<RespQuestion, std::string> asked, Kind kind = Kind::kSession);
@@ -128,7 +131,7 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   std::size_t queued_bytes_ = 0;
   std::size_t transaction_memory_ = 0;  // of queued_ and watched_
   bool input_ended_ = false;
-  std::vector<std::pair<std::string, Revision>> watched_;
+  std::vector<Compare> watched_;
   std::optional<RespListener> listener_;  // while it has subscribed to anything
   bool deaf_ = false;                     // nothing more is read: the last answer is on its way
 };

@@ -20,6 +20,7 @@
 #include "core/api/reply.h"
 #include "core/api/request.h"
 #include "core/api/watch.h"
+#include "core/util/cluster_version.h"
 #include "core/util/time.h"
 #include "core/util/types.h"
 
@@ -107,6 +108,9 @@ class Handler {
 
   // Of a request that is handled next, for doors whose protocol promises an order.
   virtual Overtaken overtaken(const RequestBody& body) const = 0;
+
+  // The active version. A protocol may translate a command differently below the newest one.
+  virtual ClusterVersion cluster_version() const { return ClusterVersion::kNewest; }
 
   // These keys will be asked for next, up to Memtable::kExpectedMax: what stands under them may
   // come from memory meanwhile.

@@ -380,9 +380,9 @@ void Machine::submit(Request&& request, Answer answer, bool waited) {
   if (keyspace_log_ && keyspace_log_->holds(request.body)) {
     return keyspace_log_->hold(std::move(request), std::move(answer));
   }
-  if (std::optional<Refusal> bad = check_request(request.body)) {
-    return refuse(bad->reason, "refused: " + bad->detail + ". Not applied.");
-  }
+  std::optional<Refusal> bad = check_request(request.body);
+  if (!bad) bad = check_cluster_version(request.body, config_.versions.active);
+  if (bad) return refuse(bad->reason, "refused: " + bad->detail + ". Not applied.");
   if (no && no->reason == Reason::kNotSupported && can_cross(request.body)) {
     return read_across(
         rules(), std::move(request), std::move(answer),

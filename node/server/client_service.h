@@ -39,6 +39,7 @@ class ClientService final : public net::Handler {
 
   void handle(Request&& request, Answer answer) override;
   std::string_view name_of(NodeId node) const override;
+  ClusterVersion cluster_version() const override { return machine_.versions().active; }
   Overtaken overtaken(const RequestBody& body) const override { return machine_.overtaken(body); }
   void expect(std::span<const ByteView> keys) override { machine_.expect(keys); }
   std::unique_ptr<WatchStream> watch(WatchOptions options) override {

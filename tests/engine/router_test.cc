@@ -162,7 +162,7 @@ TEST_CASE("router: a keyspace takes the types that it was made for") {
 TEST_CASE("router: of every command that adds it is known what it writes") {
   std::set<std::string_view> keeps_type;
   for (const DataCommand& command : data_commands()) {
-    if (command.adds() && !written_by(command)) keeps_type.insert(command.name);
+    if (command.adds() && !command.writes) keeps_type.insert(command.name);
   }
   CHECK(keeps_type ==
         std::set<std::string_view>{"copy", "getex", "persist", "pexpire", "pexpireat", "rename",

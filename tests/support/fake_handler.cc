@@ -162,6 +162,7 @@ bool FakeHandler::holds(const Compare& compare) const {
   if (compare.target == CompareTarget::kValue) {
     return compare.result == CompareResult::kEqual && kv.value == compare.value;
   }
+  // This model tracks strings only, and counts a missing one as unchanged.
   const std::int64_t have = static_cast<std::int64_t>(
       compare.target == CompareTarget::kVersion  ? kv.version
       : compare.target == CompareTarget::kCreate ? kv.create_revision.value

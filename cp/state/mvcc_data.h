@@ -1,0 +1,70 @@
+// The rows of the CP state machine, for the commands of datatypes/data_command.h.
+//
+// Every row is an MVCC key. Writes must happen between Mvcc::begin() and Mvcc::end().
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "cp/state/lease.h"
+#include "cp/state/mvcc.h"
+#include "datatypes/data_command.h"
+
+namespace capstan::cp {
+
+class MvccData final : public DataStore {
+ public:
+  // `has_limits`: the command has a budget, which a node adds only at cluster version 2.
+  MvccData(Mvcc& mvcc, const Leases& leases, bool has_limits = false)
+      : mvcc_(mvcc),
+        lease_time_(leases.facts().time),
+        legacy_(!has_limits && !mvcc.clock().absolute()) {}
+
+  // The last revision that changed the key's string, collections, expiry time or existence.
+  Revision last_change(const std::string& key) const;
+
+  std::optional<std::string> get(const std::string& name) const override;
+  bool has(const std::string& name) const override;
+  void scan(const std::string& from, const std::string& to, const Visitor& visit) const override;
+  void names(const std::string& from, const std::string& to,
+             const NameVisitor& visit) const override;
+  const Table& table() const override { return mvcc_.table(); }
+
+  void put(const std::string& name, std::string value) override { write(name, value, How::kPut); }
+  void add(const std::string& name, std::int64_t by) override;
+  void keep(const std::string& name) override;
+  void erase(const std::string& name) override { remove(name, How::kErased); }
+  void drop(const std::string& name) override { remove(name, How::kDropped); }
+  void end(const std::string& name) override { remove(name, How::kEnded); }
+  void reclaim(const std::string& name) override { remove(name, How::kReclaimed); }
+  void retired(const std::string& key, bool expired) override;
+
+  bool decides() const override { return true; }
+  bool legacy_rules() const override { return legacy_; }
+  bool chunks_by_size() const override { return false; }
+  std::string unique_name() const override;
+
+  bool expires() const override { return mvcc_.moments().any(); }
+  std::int64_t now() const override { return mvcc_.clock().now(lease_time_) / kMillisecond; }
+  std::int64_t latest_now() const override {
+    return mvcc_.clock().ttl_start(lease_time_) / kMillisecond;
+  }
+  std::optional<std::int64_t> unix_offset() const override { return mvcc_.clock().offset_ms(); }
+  std::optional<std::int64_t> moment(const std::string& key) const override;
+  void set_moment(const std::string& key, std::int64_t moment) override;
+
+ private:
+  using How = KeyEvents::How;
+
+  void write(const std::string& name, const std::string& value, How how);
+  void remove(const std::string& name, How how);
+  // Updates the indexes and the events before a row changes.
+  void derive(const std::string& name, const std::optional<std::string>& value, How how);
+
+  Mvcc& mvcc_;
+  const Micros lease_time_;
+  const bool legacy_;
+};
+
+}  // namespace capstan::cp

@@ -1,0 +1,92 @@
+#include "datatypes/key_removal.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "datatypes/data_elements.h"
+#include "datatypes/data_expiry.h"
+
+namespace capstan::data {
+namespace {
+
+bool changes_generations(const DataStore& store) {
+  return store.decides() && !store.legacy_rules();
+}
+
+// Generation 0 can be used again only when no row of any generation is left.
+void release_generation(DataStore& store, const std::string& key) {
+  const std::string row = generation_name(key);
+  if (!changes_generations(store) || !store.has(row) || has_collection(store, key)) return;
+  const std::string prefix = row.substr(0, row.size() - 1);
+  bool has_retired = false;
+  store.scan_index(Space::kTally, prefix, end_of_collection(prefix), false,
+                   [&](ByteView collection, ByteView) {
+                     has_retired = collection != row;
+                     return !has_retired;
+                   });
+  if (!has_retired) store.erase(row);
+}
+
+}  // namespace
+
+bool remove_key(DataStore& store, const std::string& key, RemovalCause cause,
+                std::size_t& allowance) {
+  const bool expired = cause == RemovalCause::kExpiry;
+  const auto erase = [&](const std::string& row) { expired ? store.end(row) : store.drop(row); };
+  if (!changes_generations(store)) return each_row(store, key, erase);
+
+  const bool has_string = store.has(key);
+  if (store.expires() && store.has(expiry_name(key))) erase(expiry_name(key));
+  if (has_string) erase(key);
+  if (collections(store.table()) == 0) return has_string;
+
+  const std::uint64_t generation = generation_of(store, key);
+  std::vector<std::string> live;
+  std::size_t rows = 0;
+  for (const DataType type : kDataTypes) {
+    std::string collection = collection_name(key, type, generation);
+    const std::size_t size = tally_of(store.table(), collection);
+    rows += size;
+    if (size > 0) live.push_back(std::move(collection));
+  }
+  if (live.empty()) return has_string;
+  if (rows <= allowance) {
+    allowance -= rows;
+    each_row(store, key, erase);
+    if (generation > 0) release_generation(store, key);
+    return true;
+  }
+  for (const std::string& collection : live) store.put(expiry_name(collection), "0");
+  store.put(generation_name(key), std::to_string(generation + 1));
+  store.retired(key, expired);
+  return true;
+}
+
+bool remove_key(DataStore& store, const std::string& key, RemovalCause cause) {
+  std::size_t allowance = kInlineRemovalRows;
+  return remove_key(store, key, cause, allowance);
+}
+
+void clear_metadata_if_empty(DataStore& store, const std::string& key) {
+  const bool has_expiry = store.expires() && store.has(expiry_name(key));
+  if (!has_expiry && !(changes_generations(store) && store.has(generation_name(key)))) return;
+  if (store.has(key) || has_collection(store, key)) return;
+  if (has_expiry) store.erase(expiry_name(key));
+  release_generation(store, key);
+}
+
+void reclaim(DataStore& store, const std::string& collection, std::size_t& allowance) {
+  if (allowance == 0 || !store.has(expiry_name(collection))) return;
+  std::vector<std::string> rows;
+  store.names(collection, end_of_collection(collection), [&](ByteView row) {
+    rows.emplace_back(row);
+    allowance -= std::min(allowance, 1 + row.size() / kChunkRowBytes);
+    return allowance > 0;
+  });
+  for (const std::string& row : rows) store.reclaim(row);
+  if (tally_of(store.table(), collection) > 0) return;
+  store.erase(expiry_name(collection));
+  release_generation(store, collection_of(collection).key);
+}
+
+}  // namespace capstan::data
