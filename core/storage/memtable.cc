@@ -57,7 +57,8 @@ void Memtable::clear() {
   rows_.clear();
   run_.clear();
   for (Index& index : index_) index.clear();
-  indexed_ = 0;
+  indexed_ = {};
+  savepoint_number_ = 0;
 }
 
 void Memtable::store(Row& row, std::optional<ByteView> value) {
@@ -100,6 +101,7 @@ Memtable::Row* Memtable::new_row(Space space, ByteView key) {
   std::memcpy(memory + sizeof(Row), key.data(), key.size());
   return new (memory) Row{.space = space,
                           .erased = false,
+                          .saved_in = savepoint_number_,
                           .key = {memory + sizeof(Row), key.size()},
                           .data = nullptr,
                           .size = 0,
@@ -161,12 +163,20 @@ void Memtable::expect(Space space, std::span<const ByteView> keys) const {
 }
 
 const Memtable::Index& Memtable::index(Space space) const {
-  for (; indexed_ < rows_.size(); ++indexed_) {
-    const Row* row = rows_[indexed_];
-    Index& index = index_[static_cast<std::size_t>(row->space)];
-    index.emplace_hint(index.end(), row->key, row);  // logs and loads come in order
-  }
+  sort_some(space, rows_.size());
   return index_[static_cast<std::size_t>(space)];
+}
+
+bool Memtable::sort_some(Space space, std::size_t rows_max) const {
+  Index& index = index_[static_cast<std::size_t>(space)];
+  std::size_t& indexed = indexed_[static_cast<std::size_t>(space)];
+  for (; indexed < rows_.size() && rows_max > 0; ++indexed) {
+    const Row* row = rows_[indexed];
+    if (row->space != space) continue;
+    index.emplace_hint(index.end(), row->key, row);  // logs and loads come in order
+    --rows_max;
+  }
+  return indexed == rows_.size();
 }
 
 void Memtable::each(const std::function<bool(const ChangeRef&)>& visit) const {
@@ -216,6 +226,11 @@ void Memtable::pin_values() {
 
 void Memtable::set_savepoint() {
   CAPSTAN_ASSERT(!savepoint_);
+  if (++savepoint_number_ == 0) {
+    for (Row* row : rows_) row->saved_in = 0;
+    for (const auto& [key, row] : run_) row->saved_in = 0;
+    savepoint_number_ = 1;
+  }
   savepoint_ = {rows_.size(), run_.size(), large_.size(), blocks_used_, room_, bytes_, next_};
 }
 
@@ -229,9 +244,13 @@ void Memtable::release_savepoint() {
   std::string().swap(overwritten_);
 }
 
+// Saves a value once per savepoint, so the undo log does not grow with rewrites of one row.
 void Memtable::save_for_undo(Row& row, std::optional<ByteView> value) {
+  if (row.saved_in == savepoint_number_) return;
   const bool in_place = value && value->size() <= row.capacity;
-  const auto overwritten = static_cast<std::uint32_t>(in_place ? value->size() : 0);
+  const std::uint32_t overwritten = in_place && row.capacity > 0 ? row.size : 0;
+  // After an erase, a later write may still overwrite the old bytes.
+  if (value) row.saved_in = savepoint_number_;
   if (overwritten > 0) overwritten_.append(row.data, overwritten);
   undo_.push_back({&row, row.data, row.size, row.capacity, overwritten, row.erased});
 }
@@ -239,10 +258,9 @@ void Memtable::save_for_undo(Row& row, std::optional<ByteView> value) {
 void Memtable::remove_newest_row() {
   const Row& row = *rows_.back();
   rows_.pop_back();
-  if (indexed_ > rows_.size()) {
-    index_[static_cast<std::size_t>(row.space)].erase(row.key);
-    indexed_ = rows_.size();
-  }
+  const auto space = static_cast<std::size_t>(row.space);
+  if (indexed_[space] > rows_.size()) index_[space].erase(row.key);
+  for (std::size_t& indexed : indexed_) indexed = std::min(indexed, rows_.size());
   // Linear probing allows no gap between a row and its home slot, so later rows move back.
   const std::size_t mask = slots_.size() - 1;
   std::size_t gap = slot_of(hash_of(row.space, row.key), row.space, row.key);
@@ -254,6 +272,16 @@ void Memtable::remove_newest_row() {
   slots_[gap] = {};
 }
 
+void Memtable::each_erased_since_savepoint(const std::function<void(const Row&)>& visit) const {
+  CAPSTAN_ASSERT(savepoint_);
+  for (const Undo& undo : undo_) {
+    if (undo.row->erased) visit(*undo.row);
+  }
+  for (const Row* row : std::span(rows_).subspan(savepoint_->rows)) {
+    if (row->erased) visit(*row);
+  }
+}
+
 void Memtable::roll_back() {
   CAPSTAN_ASSERT(savepoint_);
   const Savepoint saved = *savepoint_;
@@ -262,7 +290,8 @@ void Memtable::roll_back() {
     const Undo& undo = undo_.back();
     offset -= undo.overwritten;
     if (undo.overwritten > 0) overwritten_.copy(undo.data, undo.overwritten, offset);
-    *undo.row = {undo.row->space, undo.erased, undo.row->key, undo.data, undo.size, undo.capacity};
+    Row& row = *undo.row;
+    row = {row.space, undo.erased, 0, row.key, undo.data, undo.size, undo.capacity};
   }
   while (rows_.size() > saved.rows) remove_newest_row();
   run_.resize(saved.run);

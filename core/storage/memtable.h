@@ -16,6 +16,7 @@
 
 #include <array>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -34,6 +35,7 @@ class Memtable final : public ChangeSource {
   struct Row {
     Space space;
     bool erased;
+    std::uint32_t saved_in;  // the number of the savepoint that can restore any write to the row
     ByteView key;
     char* data;  // of the value, in the arena
     std::uint32_t size, capacity;
@@ -56,6 +58,8 @@ class Memtable final : public ChangeSource {
   const Run& run() const { return run_; }
   // All rows of any other by key. On the thread that writes, or wrote, this part.
   const Index& index(Space space) const;
+  // Does the work of index() for at most `rows_max` rows. Returns whether none is left.
+  bool sort_some(Space space, std::size_t rows_max) const;
   // On any thread, once nobody writes any more.
   void each(const std::function<bool(const ChangeRef&)>& visit) const override;
 
@@ -70,6 +74,8 @@ class Memtable final : public ChangeSource {
   void release_savepoint();
   // Undoes the writes since the savepoint, frees their memory and releases the savepoint.
   void roll_back();
+  // Visits at least the rows that were erased since the savepoint.
+  void each_erased_since_savepoint(const std::function<void(const Row&)>& visit) const;
 
   std::size_t bytes() const { return bytes_; }  // taken from the arena
   // Empty again. Keeps what memory its rows took, and no more.
@@ -113,12 +119,13 @@ class Memtable final : public ChangeSource {
   Run run_;
 
   std::optional<Savepoint> savepoint_;
+  std::uint32_t savepoint_number_ = 0;  // of the latest savepoint; the first is 1
   std::vector<Undo> undo_;
   std::string overwritten_;
 
   // The loop's own; the keeper never looks.
   mutable std::array<Index, kSpaces> index_;
-  mutable std::size_t indexed_ = 0;  // rows_ below it are in index_
+  mutable std::array<std::size_t, kSpaces> indexed_{};  // a space's rows_ below it are in index_
 };
 
 // Hands out parts, and takes each back, on whatever thread, when nobody holds it any more; one is

@@ -9,6 +9,7 @@ namespace capstan {
 namespace {
 
 constexpr std::size_t kTableRowWork = 256;
+constexpr std::size_t kPreparedRowsMax = 4096;
 
 // Walks one range of active and frozen as one ordered list; where both have a key, active wins.
 // `Iterator` runs up or down, and `before` says which of two keys it meets first.
@@ -50,8 +51,8 @@ class Overlay {
 template <class Walk, class Before>
 class Merge {
  public:
-  Merge(Walk& memory, Before before, const Visitor& visit, std::uint64_t& work)
-      : memory_(memory), before_(before), visit_(visit), work_(work) {}
+  Merge(Walk& memory, Before before, const Visitor& visit, ErasedRun& erased, std::uint64_t& work)
+      : memory_(memory), before_(before), visit_(visit), erased_(erased), work_(work) {}
 
   // The next row of the base. False: the visitor has had enough.
   bool row(ByteView key, ByteView value) {
@@ -60,6 +61,7 @@ class Merge {
       if (!show_memory()) return false;
     }
     if (!memory_.done() && memory_.key() == key) return show_memory();
+    erased_.end();
     return more_ = visit_(key, value);
   }
   // The base has no more.
@@ -71,20 +73,25 @@ class Merge {
   bool show_memory() {
     const Memtable::Row& row = memory_.row();
     work_ += kTableRowWork + row.key.size() + (row.erased ? 0 : row.size);
-    if (!row.erased) more_ = visit_(row.key, row.value());
+    if (!row.erased) erased_.end();
+    more_ = row.erased ? erased_.extend(row.key) : visit_(row.key, row.value());
     memory_.next();
     return more_;
   }
   Walk& memory_;
   Before before_;
   const Visitor& visit_;
+  ErasedRun& erased_;
   std::uint64_t& work_;
   bool more_ = true;
 };
 
 }  // namespace
 
-void Table::put(Space space, ByteView key, ByteView value) { active_->set(space, key, value); }
+void Table::put(Space space, ByteView key, ByteView value) {
+  if (ErasedRanges& erased = erased_in(space); !erased.empty()) erased.exclude(key);
+  active_->set(space, key, value);
+}
 void Table::erase(Space space, ByteView key) { active_->set(space, key, std::nullopt); }
 
 const Memtable::Row* Table::find(Space space, ByteView key) const {
@@ -120,14 +127,14 @@ Memtable::Run::const_iterator first_from(const Memtable::Run& rows, ByteView key
 
 template <class Rows>
 void Table::scan_over(const Rows& active, const Rows& frozen, Space space, ByteView from,
-                      ByteView to, const Visitor& visit) const {
+                      ByteView to, const Visitor& visit, ErasedRun& erased) const {
   using Up = Overlay<typename Rows::const_iterator, std::less<ByteView>>;
   const auto side = [&](const Rows& rows) {
     return
         typename Up::Side{first_from(rows, from), to.empty() ? rows.end() : first_from(rows, to)};
   };
   Up memory(side(active), side(frozen), std::less<ByteView>());
-  Merge merge(memory, std::less<ByteView>(), visit, work_);
+  Merge merge(memory, std::less<ByteView>(), visit, erased, work_);
   const Status scanned = base_.scan(
       space, from, to, [&](ByteView key, ByteView value) { return merge.row(key, value); });
   if (!scanned) return failed(scanned.error());
@@ -136,7 +143,7 @@ void Table::scan_over(const Rows& active, const Rows& frozen, Space space, ByteV
 
 template <class Rows>
 void Table::scan_back_over(const Rows& active, const Rows& frozen, Space space, ByteView from,
-                           ByteView to, const Visitor& visit) const {
+                           ByteView to, const Visitor& visit, ErasedRun& erased) const {
   using Down = Overlay<typename Rows::const_reverse_iterator, std::greater<ByteView>>;
   const auto side = [&](const Rows& rows) {
     const auto end = to.empty() ? rows.end() : first_from(rows, to);
@@ -144,7 +151,7 @@ void Table::scan_back_over(const Rows& active, const Rows& frozen, Space space, 
                                std::make_reverse_iterator(first_from(rows, from))};
   };
   Down memory(side(active), side(frozen), std::greater<ByteView>());
-  Merge merge(memory, std::greater<ByteView>(), visit, work_);
+  Merge merge(memory, std::greater<ByteView>(), visit, erased, work_);
   const Status scanned = base_.scan_back(
       space, from, to, [&](ByteView key, ByteView value) { return merge.row(key, value); });
   if (!scanned) return failed(scanned.error());
@@ -158,21 +165,51 @@ const Memtable kNoRows;
 }  // namespace
 
 void Table::scan(Space space, ByteView from, ByteView to, const Visitor& visit) const {
-  if (!to.empty() && from >= to) return;
-  const Memtable& frozen = frozen_ == nullptr ? kNoRows : *frozen_;
-  if (Memtable::comes_in_order(space)) {
-    return scan_over(active_->run(), frozen.run(), space, from, to, visit);
-  }
-  scan_over(active_->index(space), frozen.index(space), space, from, to, visit);
+  scan_range(space, from, to, false, visit);
 }
 
 void Table::scan_back(Space space, ByteView from, ByteView to, const Visitor& visit) const {
-  if (!to.empty() && from >= to) return;
+  scan_range(space, from, to, true, visit);
+}
+
+// Each pass ends at a range that is known to be erased, and the next pass begins beyond it.
+void Table::scan_range(Space space, ByteView from, ByteView to, bool backwards,
+                       const Visitor& visit) const {
   const Memtable& frozen = frozen_ == nullptr ? kNoRows : *frozen_;
-  if (Memtable::comes_in_order(space)) {
-    return scan_back_over(active_->run(), frozen.run(), space, from, to, visit);
+  // An amendment adds rows to Space::kMeta without put(), so that space keeps no ranges.
+  ErasedRanges unkept;
+  ErasedRun erased(space == Space::kMeta ? unkept : erased_in(space));
+  const auto pass = [&](const auto& newer, const auto& older) {
+    if (backwards) return scan_back_over(newer, older, space, from, to, visit, erased);
+    scan_over(newer, older, space, from, to, visit, erased);
+  };
+  std::optional<ErasedRanges::Range> skipped;
+  while (to.empty() || from < to) {
+    if (Memtable::comes_in_order(space)) {
+      pass(active_->run(), frozen.run());
+    } else {
+      pass(active_->index(space), frozen.index(space));
+    }
+    skipped = erased.take_known_range();
+    if (!skipped) break;
+    if (backwards) {
+      to = skipped->from;
+    } else {
+      from = skipped->to;
+    }
   }
-  scan_back_over(active_->index(space), frozen.index(space), space, from, to, visit);
+  erased.end();
+}
+
+bool Table::prepare_scan(Space space) const {
+  return (frozen_ == nullptr || frozen_->sort_some(space, kPreparedRowsMax)) &&
+         active_->sort_some(space, kPreparedRowsMax);
+}
+
+void Table::roll_back() {
+  active_->each_erased_since_savepoint(
+      [this](const Memtable::Row& row) { erased_in(row.space).exclude(row.key); });
+  active_->roll_back();
 }
 
 Table::Frozen Table::freeze() {
@@ -184,6 +221,7 @@ Table::Frozen Table::freeze() {
 void Table::thaw_done() {
   CAPSTAN_ASSERT(frozen_ != nullptr);
   frozen_ = nullptr;
+  erased_ = {};
   if (active_->bytes() > 0) return;
   // A quiet time: no memory is kept for the next part.
   parts_ = {};
@@ -193,6 +231,7 @@ void Table::thaw_done() {
 void Table::reset() {
   active_ = parts_.take();
   frozen_ = nullptr;
+  erased_ = {};
 }
 
 void Table::failed(const Error& error) const {

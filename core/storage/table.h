@@ -7,6 +7,7 @@
 // One thread uses it. The frozen part is immutable and shared with the keeper until thaw_done().
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -16,6 +17,7 @@
 #include <utility>
 
 #include "core/storage/base.h"
+#include "core/storage/erased_ranges.h"
 #include "core/storage/memtable.h"
 
 namespace capstan {
@@ -55,11 +57,14 @@ class Table {
   // visitor.
   void scan(Space space, ByteView from, ByteView to, const Visitor& visit) const;
   void scan_back(Space space, ByteView from, ByteView to, const Visitor& visit) const;
+  // A scan first sorts the rows that were written to its space since the last one. This does a
+  // bounded part of that work, and returns whether none is left.
+  bool prepare_scan(Space space) const;
 
   // See Memtable. The savepoint must end before freeze(), snapshot() or reset().
   void set_savepoint() { active_->set_savepoint(); }
   void release_savepoint() { active_->release_savepoint(); }
-  void roll_back() { active_->roll_back(); }
+  void roll_back();
 
   // The bytes of all reads so far, plus a fixed cost for each row, deleted rows included.
   std::uint64_t work() const { return work_; }
@@ -81,13 +86,16 @@ class Table {
   const Memtable::Row* find(Space space, ByteView key) const;
   std::optional<std::string> get_from_base(Space space, ByteView key) const;
   void failed(const Error& error) const;
+  void scan_range(Space space, ByteView from, ByteView to, bool backwards,
+                  const Visitor& visit) const;
+  ErasedRanges& erased_in(Space space) const { return erased_[static_cast<std::size_t>(space)]; }
   // `Rows` is Memtable::Index or Memtable::Run.
   template <class Rows>
   void scan_over(const Rows& active, const Rows& frozen, Space space, ByteView from, ByteView to,
-                 const Visitor& visit) const;
+                 const Visitor& visit, ErasedRun& erased) const;
   template <class Rows>
   void scan_back_over(const Rows& active, const Rows& frozen, Space space, ByteView from,
-                      ByteView to, const Visitor& visit) const;
+                      ByteView to, const Visitor& visit, ErasedRun& erased) const;
 
   const Base& base_;
   MemtableReuse parts_;
@@ -95,6 +103,7 @@ class Table {
   std::shared_ptr<const Memtable> frozen_;
   std::function<void(const Error&)> base_failed_;
   mutable std::uint64_t work_ = 0;
+  mutable std::array<ErasedRanges, static_cast<std::size_t>(Space::kCount)> erased_;
 };
 
 }  // namespace capstan
