@@ -100,6 +100,7 @@ class MeteredStore final : public DataStore {
 
   void charge_work(std::size_t bytes) const override { require(budget_.read(bytes)); }
   void charge_memory(std::size_t bytes) const override { require(budget_.hold(bytes)); }
+  const DataStore& unmetered() const override { return store_.unmetered(); }
   void transiently(const std::function<void()>& read) const override {
     const std::uint64_t held = budget_.held();
     read();

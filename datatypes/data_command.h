@@ -85,6 +85,8 @@ class DataStore {
   // only the time and memory that it needs beyond the rows that it reads.
   virtual void charge_work(std::size_t /*bytes*/) const {}
   virtual void charge_memory(std::size_t /*bytes*/) const {}
+  // The same rows without a budget, for reads whose extent differs between members.
+  virtual const DataStore& unmetered() const { return *this; }
   // Runs `read`, which keeps none of the rows that it reads, and refunds their memory.
   virtual void transiently(const std::function<void()>& read) const { read(); }
   // Whether a chunked delete takes fewer rows if their names are long. False only for a Raft

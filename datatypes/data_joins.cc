@@ -2,6 +2,7 @@
 
 #include <cmath>
 #include <map>
+#include <numeric>
 #include <span>
 #include <sstream>
 #include <utility>
@@ -23,9 +24,10 @@ struct Weighing {
     in >> together;
     for (std::string factor; in >> factor;) factors.push_back(score_of(factor).value_or(1));
   }
-  double of_set(double score, std::size_t i) const {
-    return i < factors.size() ? or_zero(score * factors[i]) : score;
+  double product(double score, std::size_t i) const {
+    return i < factors.size() ? score * factors[i] : score;
   }
+  double of_set(double score, std::size_t i) const { return or_zero(product(score, i)); }
   double both(double a, double b) const {
     if (together == "min") return std::min(a, b);
     if (together == "max") return std::max(a, b);
@@ -35,48 +37,82 @@ struct Weighing {
   static double or_zero(double score) { return std::isnan(score) ? 0 : score; }
 };
 
-// nullopt: it is no set.
-std::optional<Scored> scores_in(DataStore& store, const std::string& key) {
-  const Elements sorted(store, key, DataType::kSortedSet), set(store, key, DataType::kSet);
-  Scored scored;
-  store.charge_memory(kRowCost * sorted.size());  // the nodes of two maps
-  store.charge_memory(kRowCost * set.size());
-  if (sorted.usable()) {
-    sorted.each([&](ByteView element, ByteView score) {
-      scored.emplace(element, score_of(std::string(score)).value_or(0));
-    });
-  } else if (set.usable()) {
-    set.each_name([&](ByteView element) { scored.emplace(element, 1); });
-  } else {
+// A sorted set, or a set whose elements have the score 1.
+class JoinOperand {
+ public:
+  // nullopt: the key holds another type.
+  static std::optional<JoinOperand> open(DataStore& store, const std::string& key) {
+    for (const DataType type : {DataType::kSortedSet, DataType::kSet}) {
+      const Elements elements(store, key, type);
+      if (elements.usable()) return JoinOperand(store, elements, type == DataType::kSortedSet);
+    }
     return std::nullopt;
   }
-  return scored;
-}
+
+  std::size_t size() const { return size_; }
+  std::optional<double> find(const std::string& element) const {
+    std::optional<double> score;
+    store_.transiently([&] {
+      const std::optional<std::string> text = store_.get(elements_.at(element));
+      if (text) score = sorted_ ? score_of(*text).value_or(0) : 1;
+    });
+    return score;
+  }
+  template <class Visit>  // (element, score)
+  void each(const Visit& visit) const {
+    store_.charge_memory(kRowCost * size_);  // the nodes of a map
+    if (!sorted_) return elements_.each_name([&](ByteView element) { visit(element, 1); });
+    elements_.each([&](ByteView element, ByteView score) {
+      visit(element, score_of(std::string(score)).value_or(0));
+    });
+  }
+
+ private:
+  JoinOperand(const DataStore& store, const Elements& elements, bool sorted)
+      : store_(store), elements_(elements), sorted_(sorted), size_(elements.size()) {}
+
+  const DataStore& store_;
+  Elements elements_;
+  bool sorted_;
+  std::size_t size_;
+};
 
 std::optional<Scored> join_scores(DataStore& store, const Weighing& how,
                                   std::span<const std::string> keys, Joint joint) {
+  std::vector<JoinOperand> operands;
+  for (const std::string& key : keys) {
+    std::optional<JoinOperand> operand = JoinOperand::open(store, key);
+    if (!operand) return std::nullopt;
+    operands.push_back(*std::move(operand));
+  }
+  // As in Redis, the smallest operand comes first. The order affects the rounding of a sum, so
+  // release 0.1.0's order of the arguments must be kept for its commands.
+  std::vector<std::size_t> order(operands.size());
+  std::iota(order.begin(), order.end(), std::size_t{0});
+  const bool legacy = store.legacy_rules();
+  if (joint != Joint::kDiff && !legacy) {
+    std::ranges::stable_sort(order, {}, [&](std::size_t i) { return operands[i].size(); });
+  }
   Scored all;
-  for (std::size_t i = 0; i < keys.size(); ++i) {
-    std::optional<Scored> one = scores_in(store, keys[i]);
-    if (!one) return std::nullopt;
-    for (auto& [element, score] : *one) score = how.of_set(score, i);
-    if (i == 0) {
-      all = *std::move(one);
-    } else if (joint == Joint::kUnion) {
-      for (const auto& [element, score] : *one) {
-        const auto [at, fresh] = all.emplace(element, score);
-        if (!fresh) at->second = how.both(at->second, score);
+  for (const std::size_t i : order) {
+    if (i == order.front() || joint == Joint::kUnion) {
+      operands[i].each([&](ByteView element, double score) {
+        const auto [at, fresh] = all.emplace(element, how.of_set(score, i));
+        if (!fresh) at->second = how.both(at->second, how.of_set(score, i));
+      });
+      continue;
+    }
+    for (auto at = all.begin(); at != all.end();) {
+      const std::optional<double> score = operands[i].find(at->first);
+      // Redis keeps a NaN product here. It makes a sum 0, and MIN and MAX ignore it.
+      if (score) {
+        at->second = how.both(at->second, legacy ? how.of_set(*score, i) : how.product(*score, i));
       }
-    } else {
-      store.charge_work(kElementCost * all.size());
-      for (auto at = all.begin(); at != all.end();) {
-        const auto other = one->find(at->first);
-        const bool in_both = other != one->end();
-        if (in_both) at->second = how.both(at->second, other->second);
-        at = in_both == (joint == Joint::kInter) ? std::next(at) : all.erase(at);
-      }
+      at = score.has_value() == (joint == Joint::kInter) ? std::next(at) : all.erase(at);
     }
   }
+  if (legacy) return all;
+  for (auto& [element, score] : all) score += 0.0;  // turns -0 into 0
   return all;
 }
 

@@ -1,9 +1,11 @@
 #include "datatypes/data_random.h"
 
 #include <set>
+#include <unordered_map>
 #include <utility>
 
 #include "core/util/random.h"
+#include "datatypes/element_rank.h"
 
 namespace capstan::data {
 namespace {
@@ -13,6 +15,8 @@ constexpr std::size_t kFew = 32, kDepthMax = 256;
 constexpr std::size_t kTriesMax = 4;  // for each that is wanted
 constexpr std::int64_t kAgainMax = 10'000;
 
+// The biased draw of release 0.1.0, which SPOP must repeat under DataStore::legacy_rules().
+//
 // One of many, without a look at all. Names go on from what they have in common in up to 256 ways:
 // takes any of these, and goes on until few names are left. So among names that fill their ways
 // alike, such as numbers, each is about as likely.
@@ -84,45 +88,60 @@ class Descent {
   Rng& rng_;
 };
 
-std::vector<std::string> all_of(const Elements& elements) {
-  std::vector<std::string> all;
-  elements.each_name([&](ByteView element) { all.emplace_back(element); });
-  return all;
+std::vector<std::string> elements_at(const DataStore& store, const Elements& elements,
+                                     DataType type, const std::vector<std::size_t>& ranks) {
+  std::vector<std::string> found = ElementOrder(store, elements).at(ranks);
+  if (type == DataType::kSortedSet) {
+    for (std::string& key : found) key.erase(0, kScoreBytes);
+  }
+  return found;
 }
 
-// So many different ones, or all there are; in any order.
-std::vector<std::string> draw(const DataStore& store, const Elements& elements, std::size_t count,
-                              Rng& rng) {
+// Draws `count` different elements, or all, uniformly. It runs the first steps of a Fisher-Yates
+// shuffle of the ranks, and stores only the ranks that have moved.
+std::vector<std::string> draw(const DataStore& store, const Elements& elements, DataType type,
+                              std::size_t count, Rng& rng) {
   const std::size_t size = elements.size();
+  count = std::min(count, size);
+  std::vector<std::size_t> ranks;
+  store.transiently([&] {
+    store.charge_memory(kElementCost * count);
+    std::unordered_map<std::size_t, std::size_t> moved;
+    const auto rank_at = [&](std::size_t position) {
+      const auto found = moved.find(position);
+      return found == moved.end() ? position : found->second;
+    };
+    for (std::size_t i = 0; i < count; ++i) {
+      const std::size_t other = i + rng.below(size - i);
+      ranks.push_back(rank_at(other));
+      moved.insert_or_assign(other, rank_at(i));
+    }
+  });
+  return elements_at(store, elements, type, ranks);
+}
+
+std::vector<std::string> legacy_draw(const DataStore& store, const Elements& set, std::size_t count,
+                                     Rng& rng) {
+  const std::size_t size = set.size();
   if (size > kCountedMax && count < size / 16) {
     std::set<std::string> drawn;
-    Descent descent(store, elements, rng);
+    Descent descent(store, set, rng);
     for (std::size_t i = 0; i < kTriesMax * count && drawn.size() < count; ++i) {
       drawn.insert(descent.draw());
     }
     if (drawn.size() == count) return {drawn.begin(), drawn.end()};
     // Where each name begins the next, most of them hardly ever come.
   }
-  std::vector<std::string> all = all_of(elements);
-  count = std::min(count, all.size());
-  for (std::size_t i = 0; i < count; ++i) std::swap(all[i], all[i + rng.below(all.size() - i)]);
-  all.resize(count);
-  return all;
+  return draw(store, set, DataType::kSet, count, rng);
 }
 
 // The same one may come again.
-std::vector<std::string> draw_again(const DataStore& store, const Elements& elements,
+std::vector<std::string> draw_again(const DataStore& store, const Elements& elements, DataType type,
                                     std::size_t count, Rng& rng) {
-  std::vector<std::string> drawn;
-  if (elements.size() == 0) return drawn;
-  const bool many = elements.size() > kCountedMax && count < elements.size() / 16;
-  const std::vector<std::string> all = many ? std::vector<std::string>() : all_of(elements);
-  Descent descent(store, elements, rng);
-  while (drawn.size() < count) {
-    drawn.push_back(many ? descent.draw() : all[rng.below(all.size())]);
-    if (!many) store.charge_memory(kElementCost + drawn.back().size());
-  }
-  return drawn;
+  const std::size_t size = elements.size();
+  std::vector<std::size_t> ranks(size == 0 ? 0 : count);
+  for (std::size_t& rank : ranks) rank = rng.below(size);
+  return elements_at(store, elements, type, ranks);
 }
 
 Rng rng_of(const std::string& seed) {
@@ -144,8 +163,9 @@ DataResult drawn(DataStore& store, const Args& args, DataType type, const char* 
   const Elements elements(store, args[1], type);
   if (!elements.usable()) return wrong_type();
   Rng rng = rng_of(args[2]);
-  const auto some = *count < 0 ? draw_again(store, elements, static_cast<std::size_t>(-*count), rng)
-                               : draw(store, elements, static_cast<std::size_t>(*count), rng);
+  const auto some = *count < 0
+                        ? draw_again(store, elements, type, static_cast<std::size_t>(-*count), rng)
+                        : draw(store, elements, type, static_cast<std::size_t>(*count), rng);
   if (args.size() == 3) return some.empty() ? DataResult() : DataResult{some.front()};
   std::vector<DataResult> out;
   for (const std::string& element : some) {
@@ -171,7 +191,10 @@ DataResult spop(DataStore& store, const Args& args) {
   if (!set.usable()) return wrong_type();
   Rng rng = rng_of(args[2]);
   std::vector<DataResult> out;
-  for (std::string& element : draw(store, set, static_cast<std::size_t>(*count), rng)) {
+  const auto wanted = static_cast<std::size_t>(*count);
+  for (std::string& element : store.legacy_rules()
+                                  ? legacy_draw(store, set, wanted, rng)
+                                  : draw(store, set, DataType::kSet, wanted, rng)) {
     store.erase(set.at(element));
     out.push_back({std::move(element)});
   }

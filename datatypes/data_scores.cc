@@ -1,14 +1,13 @@
 #include "datatypes/data_scores.h"
 
+#include <algorithm>
 #include <cmath>
-#include <limits>
 
 #include "datatypes/data_lex.h"
+#include "datatypes/element_rank.h"
 
 namespace capstan::data {
 namespace {
-
-constexpr double kInfinity = std::numeric_limits<double>::infinity();
 
 DataResult not_a_float() { return error("ERR value is not a valid float"); }
 DataResult syntax_error() { return error("ERR syntax error"); }
@@ -40,58 +39,27 @@ struct Found {
   double score;
 };
 
-// Scores from one end to the other; either may be left out.
-struct Scores {
-  double from = -kInfinity, to = kInfinity;
-  bool without_from = false, without_to = false;
-
-  static std::optional<Scores> read(const std::string& from, const std::string& to) {
-    Scores scores;
-    const auto end = [](const std::string& text, double& score, bool& without) {
-      without = text.starts_with('(');
-      const auto read = score_of(without ? text.substr(1) : text);
-      if (read) score = *read;
-      return read.has_value();
-    };
-    if (!end(from, scores.from, scores.without_from) || !end(to, scores.to, scores.without_to)) {
-      return std::nullopt;
-    }
-    return scores;
-  }
-  bool has(double score) const {
-    return (without_from ? score > from : score >= from) && (without_to ? score < to : score <= to);
-  }
-};
-
-// Elements by score and, of the same score, by their bytes; or the other way round. Skips the first
-// `skip` of those in the bounds and takes at most `most`. `visit` is called for each taken.
-template <class Visit>
-void walk(const DataStore& store, const Elements& set, const Scores& scores, bool backwards,
-          std::size_t skip, std::size_t most, const Visit& visit) {
-  if (most == 0 || scores.from > scores.to) return;
-  const std::string from = order_name(set.name(), scores.from);
-  // Behind every element with the last score.
-  std::string to = order_name(set.name(), scores.to);
-  for (auto at = to.rbegin(); at != to.rend(); ++at) {
-    if (++*at != '\0') break;
-  }
-  const Visitor one = [&](ByteView name, ByteView) {
-    const Ordered found = read_order(name, set.name());
-    if (!scores.has(found.score)) return true;
-    if (skip > 0) return --skip, true;
-    visit(found);
-    return --most > 0;
-  };
-  store.scan_index(Space::kOrder, from, to, backwards, one);
+// The sort key at which a range of scores begins or ends. "(" excludes the score.
+std::optional<std::string> score_bound(const std::string& text, bool is_upper) {
+  const bool exclusive = text.starts_with('(');
+  const auto score = score_of(exclusive ? text.substr(1) : text);
+  if (!score) return std::nullopt;
+  return exclusive == is_upper ? order_name({}, *score) : end_of_score(*score);
 }
 
-std::vector<Found> select(const DataStore& store, const Elements& set, const Scores& scores,
+std::optional<SortKeyRange> score_range(const std::string& from, const std::string& to) {
+  auto begin = score_bound(from, false), end = score_bound(to, true);
+  if (!begin || !end) return std::nullopt;
+  return SortKeyRange{*std::move(begin), std::move(end)};
+}
+
+std::vector<Found> select(const DataStore& store, const Elements& set, const SortKeyRange& range,
                           bool backwards, std::size_t skip, std::size_t most) {
   std::vector<Found> all;
-  walk(store, set, scores, backwards, skip, most, [&](const Ordered& found) {
-    store.charge_memory(kElementCost + found.element.size());
-    all.push_back({std::string(found.element), found.score});
-  });
+  for (std::string& key : ElementOrder(store, set).select(range, backwards, skip, most)) {
+    const double score = read_order(key, {}).score;
+    all.push_back({std::move(key.erase(0, kScoreBytes)), score});
+  }
   return all;
 }
 
@@ -103,8 +71,13 @@ std::vector<Found> by_place(const DataStore& store, const Elements& set, std::in
   if (to < 0) to += size;
   to = std::min(to, size - 1);
   if (from > to) return {};
-  return select(store, set, {}, backwards, static_cast<std::size_t>(from),
-                static_cast<std::size_t>(to - from + 1));
+  // Without an index, the nearer end is the cheaper one to start from.
+  const bool from_far_end = size - 1 - to < from;
+  const auto skip = static_cast<std::size_t>(from_far_end ? size - 1 - to : from);
+  std::vector<Found> all = select(store, set, {}, backwards != from_far_end, skip,
+                                  static_cast<std::size_t>(to - from + 1));
+  if (from_far_end) std::ranges::reverse(all);
+  return all;
 }
 
 DataResult told(const std::vector<Found>& all, bool with_scores) {
@@ -139,7 +112,7 @@ DataResult range(DataStore& store, const Args& args, const RangeForm& form) {
   if (form.by_score) {
     // Backwards the greater end is named first.
     const auto scores =
-        form.backwards ? Scores::read(args[3], args[2]) : Scores::read(args[2], args[3]);
+        form.backwards ? score_range(args[3], args[2]) : score_range(args[2], args[3]);
     if (!scores) return error("ERR min or max is not a float");
     if (!set.usable()) return wrong_type();
     if (form.skip < 0) return {std::vector<DataResult>()};
@@ -195,15 +168,9 @@ DataResult rank(DataStore& store, const Args& args, bool backwards) {
   if (!set.usable()) return wrong_type();
   const auto score = score_at(store, set.at(args[2]));
   if (!score) return {};
-  // Those that come before it; of the same score some do.
-  std::size_t before = 0;
-  Scores scores;
-  (backwards ? scores.from : scores.to) = *score;
-  walk(store, set, scores, backwards, 0, SIZE_MAX, [&](const Ordered& found) {
-    const bool same = found.score == *score;
-    if (!same || (backwards ? found.element > args[2] : found.element < args[2])) ++before;
-  });
-  return number(before);
+  const std::string key = order_name({}, *score, args[2]);
+  const SortKeyRange before = backwards ? SortKeyRange{key + '\0', {}} : SortKeyRange{{}, key};
+  return number(ElementOrder(store, set).count(before));
 }
 
 DataResult pop(DataStore& store, const Args& args, bool backwards) {
@@ -333,13 +300,11 @@ DataResult zcard(DataStore& store, const Args& args) {
 }
 
 DataResult zcount(DataStore& store, const Args& args) {
-  const auto scores = Scores::read(args[2], args[3]);
+  const auto scores = score_range(args[2], args[3]);
   if (!scores) return error("ERR min or max is not a float");
   const Elements set = sorted(store, args);
   if (!set.usable()) return wrong_type();
-  std::size_t count = 0;
-  walk(store, set, *scores, false, 0, SIZE_MAX, [&](const Ordered&) { ++count; });
-  return number(count);
+  return number(ElementOrder(store, set).count(*scores));
 }
 
 DataResult zrange(DataStore& store, const Args& args) {
@@ -368,7 +333,7 @@ DataResult zremrangebyrank(DataStore& store, const Args& args) {
   return removed(store, set, by_place(store, set, *from, *to, false));
 }
 DataResult zremrangebyscore(DataStore& store, const Args& args) {
-  const auto scores = Scores::read(args[2], args[3]);
+  const auto scores = score_range(args[2], args[3]);
   if (!scores) return error("ERR min or max is not a float");
   const Elements set = sorted(store, args);
   if (!set.usable()) return wrong_type();

@@ -11,21 +11,34 @@ namespace {
 
 enum class Joined : std::uint8_t { kInAny, kInAll, kInFirstAlone };
 
-// nullopt: one of them is no set.
+// Stops an intersection at `limit` elements. nullopt: one of the keys is not a set.
 std::optional<std::set<std::string>> join_sets(DataStore& store, std::span<const std::string> keys,
-                                               Joined how) {
-  std::set<std::string> elements;
+                                               Joined how, std::size_t limit = SIZE_MAX) {
+  std::vector<Elements> sets;
+  std::vector<std::size_t> sizes;
   for (const std::string& key : keys) {
-    const Elements set(store, key, DataType::kSet);
-    if (!set.usable()) return std::nullopt;
-    if (&key == &keys.front() || how == Joined::kInAny) {
-      set.each_name([&](ByteView element) { elements.emplace(element); });
-    } else {
-      std::erase_if(elements, [&](const std::string& element) {
-        return store.has(set.at(element)) != (how == Joined::kInAll);
-      });
-    }
+    if (!sets.emplace_back(store, key, DataType::kSet).usable()) return std::nullopt;
+    sizes.push_back(sets.back().size());
   }
+  std::set<std::string> elements;
+  if (how == Joined::kInAny) {
+    for (const Elements& set : sets) {
+      set.each_name([&](ByteView element) { elements.emplace(element); });
+    }
+    return elements;
+  }
+  // One set supplies the candidates, which are looked up in the others.
+  const bool in_all = how == Joined::kInAll;
+  const auto smallest = static_cast<std::size_t>(std::ranges::min_element(sizes) - sizes.begin());
+  const Elements& candidates = sets[in_all ? smallest : 0];
+  store.names(candidates.name(), candidates.end(), [&](ByteView name) {
+    std::string element(name.substr(candidates.name().size()));
+    const bool belongs = std::ranges::all_of(sets, [&](const Elements& set) {
+      return &set == &candidates || store.has(set.at(element)) == in_all;
+    });
+    if (belongs) elements.insert(elements.end(), std::move(element));
+    return elements.size() < limit;
+  });
   return elements;
 }
 
@@ -89,7 +102,9 @@ DataResult smismember(DataStore& store, const Args& args) {
 
 DataResult smove(DataStore& store, const Args& args) {
   const Elements from(store, args[1], DataType::kSet), into(store, args[2], DataType::kSet);
-  if (!from.usable() || !into.usable()) return wrong_type();
+  if (!from.usable()) return wrong_type();
+  if (from.size() == 0 && !store.legacy_rules()) return number(0);
+  if (!into.usable()) return wrong_type();
   const std::string& element = args[3];
   if (!store.has(from.at(element))) return number(0);
   if (args[1] == args[2]) return number(1);
@@ -120,10 +135,10 @@ DataResult sdiffstore(DataStore& store, const Args& args) {
 
 // SINTERCARD limit key...; the door puts them in this order. 0: no limit
 DataResult sintercard(DataStore& store, const Args& args) {
-  const auto elements = join_sets(store, std::span(args).subspan(2), Joined::kInAll);
-  if (!elements) return wrong_type();
   const auto limit = static_cast<std::size_t>(integer(args[1]).value_or(0));
-  return number(limit == 0 ? elements->size() : std::min(limit, elements->size()));
+  const auto elements =
+      join_sets(store, std::span(args).subspan(2), Joined::kInAll, limit == 0 ? SIZE_MAX : limit);
+  return elements ? number(elements->size()) : wrong_type();
 }
 
 }  // namespace capstan::data

@@ -10,6 +10,7 @@
 
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "datatypes/rank_index.h"
 
 namespace capstan {
 namespace {
@@ -116,6 +117,7 @@ void element_changed(Table& table, ByteView element, const std::optional<std::st
   } else if (is && revision.value != 0) {
     change(table, collection, 0, revision);
   }
+  update_rank_index(table, collection, element.substr(size), was, is);
   if (was == is || !has_order(element)) return;
   const auto name = [&](const std::string& value) {
     return order_name(collection, score_of(value).value_or(0), element.substr(size));

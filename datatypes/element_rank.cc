@@ -1,16 +1,146 @@
 #include "datatypes/element_rank.h"
 
+#include <algorithm>
+#include <exception>
+#include <numeric>
+#include <utility>
+
+#include "core/util/check.h"
+#include "core/util/coding.h"
+#include "datatypes/rank_index.h"
+
 namespace capstan::data {
+namespace {
+
+// Stepping over this many keys costs about as much as another descent of the index.
+constexpr std::size_t kKeysPerDescent = 64;
+
+// Reads sort keys from the rows of the elements.
+void scan_sort_keys(const DataStore& store, ByteView collection, const SortKeyRange& range,
+                    bool backwards, const CountedTree::KeyVisitor& visit) {
+  const std::string from = std::string(collection) + range.from;
+  const std::string to =
+      range.to ? std::string(collection) + *range.to : end_of_collection(collection);
+  if (from >= to) return;
+  const auto visit_row = [&](ByteView name) { return visit(name.substr(collection.size())); };
+  if (static_cast<DataType>(collection.back()) == DataType::kSortedSet) {
+    store.scan_index(Space::kOrder, from, to, backwards,
+                     [&](ByteView name, ByteView) { return visit_row(name); });
+  } else {
+    CAPSTAN_ASSERT(!backwards);
+    store.names(from, to, visit_row);
+  }
+}
+
+}  // namespace
+
+std::string end_of_score(double score) {
+  const std::string begin = order_name({}, score);
+  std::string end;
+  put_u64_be(end, Reader(begin).u64_be() + 1);
+  return end;
+}
+
+ElementOrder::ElementOrder(const DataStore& store, const Elements& elements)
+    : store_(store),
+      table_(store.table()),
+      collection_(elements.name()),
+      size_(tally_of(table_, collection_)) {
+  if (size_ > 0) index_ = rank_index_of(table_, collection_);
+}
+
+std::size_t ElementOrder::count(const SortKeyRange& range) const {
+  charge_seek();
+  if (index_) {
+    const Ranks ranks = ranks_of(*index_, range);
+    return ranks.end - ranks.begin;
+  }
+  std::size_t count = 0;
+  scan(range, false, 0, [&](ByteView) {
+    ++count;
+    return true;
+  });
+  return count;
+}
+
+std::vector<std::string> ElementOrder::select(const SortKeyRange& range, bool backwards,
+                                              std::size_t skip, std::size_t limit) const {
+  charge_seek();
+  std::vector<std::string> keys;
+  if (limit == 0) return keys;
+  scan(range, backwards, skip, [&](ByteView key) {
+    charge_key(key);
+    keys.emplace_back(key);
+    return keys.size() < limit;
+  });
+  return keys;
+}
+
+std::vector<std::string> ElementOrder::at(std::span<const std::size_t> ranks) const {
+  std::vector<std::size_t> ascending(ranks.size());
+  std::iota(ascending.begin(), ascending.end(), std::size_t{0});
+  std::ranges::sort(ascending, {}, [&](std::size_t i) { return ranks[i]; });
+  std::vector<std::string> keys(ranks.size());
+  for (auto next = ascending.begin(); next != ascending.end();) {
+    const auto first = next;
+    std::size_t rank = ranks[*next];
+    scan({}, false, rank, [&](ByteView key) {
+      for (; next != ascending.end() && ranks[*next] == rank; ++next) {
+        charge_seek();
+        charge_key(key);
+        keys[*next] = key;
+      }
+      ++rank;
+      return next != ascending.end() && (!index_ || ranks[*next] - rank < kKeysPerDescent);
+    });
+    CAPSTAN_ASSERT(next != first);
+  }
+  return keys;
+}
+
+ElementOrder::Ranks ElementOrder::ranks_of(const CountedTree& index,
+                                           const SortKeyRange& range) const {
+  const std::size_t begin = range.from.empty() ? 0 : index.rank(table_, range.from);
+  return {begin, range.to ? std::max(begin, index.rank(table_, *range.to)) : size_};
+}
+
+// Charges nothing itself. The visitor may charge.
+void ElementOrder::scan(const SortKeyRange& range, bool backwards, std::size_t skip,
+                        const CountedTree::KeyVisitor& visit) const {
+  if (skip >= size_) return;
+  if (index_) {
+    const auto [begin, end] = ranks_of(*index_, range);
+    if (skip >= end - begin) return;
+    std::size_t left = end - begin - skip;
+    index_->walk(table_, skip + (backwards ? size_ - end : begin), backwards,
+                 [&](ByteView key) { return visit(key) && --left > 0; });
+    return;
+  }
+  // An exceeded budget throws, and an exception must not pass through an engine's scan.
+  std::exception_ptr thrown;
+  std::size_t seen = 0;
+  scan_sort_keys(store_.unmetered(), collection_, range, backwards, [&](ByteView key) {
+    try {
+      return (seen++ < skip || visit(key)) && seen < size_;
+    } catch (...) {
+      thrown = std::current_exception();
+      return false;
+    }
+  });
+  if (thrown) std::rethrow_exception(thrown);
+}
+
+void ElementOrder::charge_seek() const { store_.charge_work(2 * kLookupCost + collection_.size()); }
+
+void ElementOrder::charge_key(ByteView key) const {
+  store_.charge_work(kElementCost + collection_.size() + key.size());
+  store_.charge_memory(kElementCost + key.size());
+}
 
 std::string element_at(const DataStore& store, const Elements& elements, std::size_t index) {
   std::string element;
-  store.transiently([&] {
-    store.names(elements.name(), elements.end(), [&](ByteView name) {
-      if (index-- > 0) return true;
-      element = name.substr(elements.name().size());
-      return false;
-    });
-  });
+  store.transiently(
+      [&] { element = std::move(ElementOrder(store, elements).at({&index, 1}).front()); });
   return element;
 }
 

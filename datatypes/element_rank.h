@@ -1,12 +1,62 @@
 // Finds the elements of a collection by position.
+//
+// A query takes logarithmic time with a rank index (datatypes/rank_index.h), and scans the elements
+// without one. Its result and its budget charges are the same in both cases, because the members of
+// a CP cluster build their indexes at different times.
 #pragma once
 
 #include <cstddef>
+#include <optional>
+#include <span>
 #include <string>
+#include <vector>
 
+#include "datatypes/counted_tree.h"
 #include "datatypes/data_elements.h"
 
 namespace capstan::data {
+
+// Sort keys in [from, to).
+struct SortKeyRange {
+  std::string from;
+  std::optional<std::string> to;  // nullopt: no upper bound
+};
+
+// The sort key of a sorted set's element is order_name({}, score, element).
+inline constexpr std::size_t kScoreBytes = 8;
+// The least sort key that is greater than all those with this score.
+std::string end_of_score(double score);
+
+// The sort keys of one collection. The object is valid until the collection changes.
+class ElementOrder {
+ public:
+  ElementOrder(const DataStore& store, const Elements& elements);
+
+  std::size_t count(const SortKeyRange& range) const;
+  // Returns at most `limit` keys of the range, after the first `skip` in the given direction. Only
+  // a sorted set or a list can be read backwards.
+  std::vector<std::string> select(const SortKeyRange& range, bool backwards, std::size_t skip,
+                                  std::size_t limit) const;
+  // Returns the key at each rank. The ranks may repeat, and must be less than the size.
+  std::vector<std::string> at(std::span<const std::size_t> ranks) const;
+
+ private:
+  struct Ranks {
+    std::size_t begin, end;
+  };
+
+  Ranks ranks_of(const CountedTree& index, const SortKeyRange& range) const;
+  void scan(const SortKeyRange& range, bool backwards, std::size_t skip,
+            const CountedTree::KeyVisitor& visit) const;
+  void charge_seek() const;
+  void charge_key(ByteView key) const;
+
+  const DataStore& store_;
+  const Table& table_;
+  std::string collection_;
+  std::size_t size_;
+  std::optional<CountedTree> index_;
+};
 
 // The element at `index` in the order of names. Requires index < elements.size(), and a collection
 // that is not a sorted set.

@@ -66,4 +66,10 @@ class CheckpointSchedule {
   std::size_t bytes_a_second_ = 0;  // of the last one
 };
 
+// Whether a RankIndexBuilder may take a step. It waits for a checkpoint if the memtable is large.
+inline bool may_build_indexes(const EngineConfig& config, const Table& table) {
+  return config.cluster_version() >= ClusterVersion::k2 &&
+         table.bytes() < 2 * config.checkpoint_table_bytes;
+}
+
 }  // namespace capstan

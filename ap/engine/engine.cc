@@ -98,6 +98,7 @@ void Engine::tick() {
   s.replica.tick();
   s.access.tick(s.ticks);
   s.end_keys();
+  if (may_build_indexes(s.config, s.table)) s.rank_indexes.step();
   s.ask_if_due();
   s.searches.advance();
   s.watches.tick(s.clock.now().monotonic);

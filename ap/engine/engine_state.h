@@ -27,6 +27,7 @@
 #include "ap/gossip/membership.h"
 #include "ap/replica/recent_changes.h"
 #include "ap/replica/replica.h"
+#include "datatypes/rank_index.h"
 #include "engine/watches.h"
 
 namespace capstan::ap {
@@ -96,6 +97,7 @@ struct Engine::State {
   ClockGuard clock{config, replica, table};
   WalWriter wal{disk};
   Checkpointer checkpointer{config, clock.now(), table, base, disk};
+  RankIndexBuilder rank_indexes{table, Space::kCell, is_tombstone};
   PrefixSet fenced;  // keys that are switching to CP mode; clients cannot write them
   PrefixSet parted;  // keys that belong to other keyspaces; clients cannot watch them here
 

@@ -170,6 +170,7 @@ void Engine::State::tick() {
   }
   space.tick();
   compactor.sweep();
+  if (!ctx.installing && may_build_indexes(config, table)) rank_indexes.step();
   reconfiguration.tick();
   maybe_checkpoint();
   stalls.tick(proposals.size() > 0);

@@ -32,6 +32,7 @@
 #include "cp/engine/state_verifier.h"
 #include "cp/engine/watch_service.h"
 #include "cp/engine/work_budget.h"
+#include "datatypes/rank_index.h"
 
 namespace capstan::cp {
 
@@ -100,6 +101,7 @@ struct Engine::State {
   ReadExecutor executor{ctx, members, quorum, access, leases, ranges, budget};
   WatchService watches{ctx, access};
   Compactor compactor{ctx, log, ranges, watches.watches()};
+  RankIndexBuilder rank_indexes{table, Space::kNow};
 
   // The values at the end of the last turn, to detect a change.
   MemberId last_leader;

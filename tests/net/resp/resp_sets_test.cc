@@ -2,8 +2,10 @@
 
 #include <doctest/doctest.h>
 
+#include <cstdlib>
 #include <deque>
 #include <map>
+#include <sstream>
 #include <string>
 #include <utility>
 
@@ -69,20 +71,45 @@ TEST_CASE("resp: many keys are named in turns, each once") {
   CHECK(script.finish("keys none*").first == "*0\r\n");
 }
 
+// The session picks the seeds. Each bound fails a uniform draw with a probability below 1e-10.
 TEST_CASE("resp: of many elements each is about as likely to be drawn") {
   TurningScript script;
-  for (int from = 0; from < 100'000; from += 10'000) script.add("s", from, from + 10'000);
-  std::map<std::string, int> by_end;
-  constexpr int kDraws = 3000;
-  for (int i = 0; i < kDraws; ++i) {
-    const std::string said = script.say("srandmember s");
-    ++by_end[said.substr(said.size() - 3, 1)];
+  const auto draw = [&](const std::string& command, int times) {
+    std::map<std::string, int> drawn;
+    while (times-- > 0) {
+      std::istringstream reply(script.say(command));
+      for (std::string word; reply >> word;) {
+        if (word[0] != '*' && word[0] != '$') ++drawn[word];
+      }
+    }
+    return drawn;
+  };
+
+  script.add("s", 1, 2001);
+  std::map<int, int> by_last_digit;
+  int upper_half = 0;
+  for (const auto& [member, count] : draw("srandmember s 100", 100)) {
+    by_last_digit[std::stoi(member) % 10] += count;
+    upper_half += std::stoi(member) / 1000 == 1 ? count : 0;
   }
-  REQUIRE(by_end.size() == 10);
-  for (const auto& [digit, count] : by_end) {
-    CAPTURE(digit);
-    CHECK(count > kDraws / 20);
-    CHECK(count < kDraws / 5);
+  CHECK(std::abs(upper_half - 5000) < 340);
+  REQUIRE(by_last_digit.size() == 10);
+  for (const auto& [digit, count] : by_last_digit) CHECK(std::abs(count - 1000) < 220);
+
+  std::string members = " admin", pairs = " admin 1", scored = " 1 admin";
+  for (int i = 0; i < 2000; ++i) {
+    const std::string user = " user:" + std::to_string(i);
+    members += user;
+    pairs += user + " 1";
+    scored += " 1" + user;
+  }
+  script.say("sadd set" + members);
+  script.say("hset hash" + pairs);
+  script.say("zadd zset" + scored);
+  for (const std::string command : {"srandmember set", "hrandfield hash", "zrandmember zset"}) {
+    CAPTURE(command);
+    CHECK(draw(command, 100)["admin"] < 7);
+    CHECK(draw(command + " -100", 20)["admin"] < 14);
   }
 }
 

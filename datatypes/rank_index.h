@@ -1,0 +1,62 @@
+// The rank index of a collection: a counted tree of its sort keys (datatypes/counted_tree.h).
+//
+// The sort key of an element is its name. In a sorted set it is the score in 8 bytes and the name.
+// The index is derived data in Space::kTally, which each member builds in its own time:
+//
+//   't', collection   the prefix of the tree's rows
+//   'b', collection   a build is pending; the tree has the sort keys that are less than the value
+//   'b'               some build may be pending
+//
+// A write to a large collection without an index only schedules a build. RankIndexBuilder does the
+// work in bounded steps, and only at cluster version 2, because release 0.1.0 would change the
+// elements without the tree. A list has an index from its first element, so that its ends are found
+// without a scan over AP tombstones. Lists exist only at version 2.
+#pragma once
+
+#include <cstddef>
+#include <optional>
+#include <string>
+
+#include "core/api/key_range.h"
+#include "core/storage/table.h"
+#include "datatypes/counted_tree.h"
+
+namespace capstan {
+
+// A collection gets an index at the first size, and loses it below the second.
+inline constexpr std::size_t kRankIndexBuildSize = 128;
+inline constexpr std::size_t kRankIndexKeepSize = 64;
+
+// nullopt: the collection has no complete index.
+std::optional<CountedTree> rank_index_of(const Table& table, ByteView collection);
+
+// An element's value has changed. nullopt: the element is absent. The collection's tally must
+// include the change already.
+void update_rank_index(Table& table, ByteView collection, ByteView element,
+                       const std::optional<std::string>& was, const std::optional<std::string>& is);
+
+class RankIndexBuilder {
+ public:
+  using IsTombstone = bool (*)(ByteView value);
+
+  // `element_space` holds the element rows. `is_tombstone` is null if all of them are live.
+  RankIndexBuilder(Table& table, Space element_space, IsTombstone is_tombstone = nullptr)
+      : table_(table), element_space_(element_space), is_tombstone_(is_tombstone) {}
+
+  // Does a few milliseconds of work. Returns false if there was none. Requires cluster version 2.
+  bool step();
+
+ private:
+  Space space_of(ByteView collection) const;
+  void schedule_stored_collections();
+  void build_pending();
+  void extend(const std::string& collection, const std::string& from, std::size_t& allowance);
+
+  Table& table_;
+  Space element_space_;
+  IsTombstone is_tombstone_;
+  // The builder looks once at every stored collection. This is the next one; empty at the end.
+  std::string next_collection_{kElementArea};
+};
+
+}  // namespace capstan

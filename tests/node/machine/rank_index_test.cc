@@ -1,0 +1,60 @@
+#include "datatypes/rank_index.h"
+
+#include <doctest/doctest.h>
+
+#include <cstdint>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "datatypes/element.h"
+#include "tests/support/memory_node.h"
+
+namespace capstan::test {
+
+TEST_CASE("rank index: both engines build it in the background, at cluster version 2 only") {
+  for (const Mode mode : {Mode::kCp, Mode::kAp}) {
+    for (const ClusterVersion version : {ClusterVersion::k1, ClusterVersion::k2}) {
+      INFO("CP: ", mode == Mode::kCp, ", version ", number_of(version));
+      MemoryNode node(mode);
+      node.config.versions = {version, version};
+      node.config.engine.checkpoint_interval = kSecond / 10;
+      node.start();
+      REQUIRE(node.settle());
+      const auto run = [&](std::vector<std::string> args) {
+        TxnRequest txn;
+        txn.success.push_back({DataRequest{std::move(args)}});
+        const Reply reply = node.ask(std::move(txn));
+        return std::get<DataResult>(std::get<TxnResult>(reply.body).responses.at(0).result);
+      };
+      std::vector<std::string> scored{"zadd", "z"}, set{"sadd", "s"};
+      for (int i = 0; i < 300; ++i) {
+        scored.insert(scored.end(), {std::to_string(i), "m" + std::to_string(i)});
+        set.push_back("m" + std::to_string(i));
+      }
+      run(scored);
+      // The last operation leaves an AP tombstone for the build to skip.
+      TxnRequest txn;
+      txn.in_order = true;
+      txn.success = {{DataRequest{set}}, {DataRequest{{"srem", "s", "m7"}}}};
+      node.ask(std::move(txn));
+      for (int round = 0; round < 4; ++round) {
+        node.run_until([] { return false; }, kSecond / 4);
+        run({"zpopmin", "z"});
+      }
+      CHECK(std::get<std::int64_t>(run({"zrank", "z", "m200"}).value) == 196);
+
+      const Table stored(
+          node.bases[mode == Mode::kCp ? node::kLogStore : node.config.engine.epoch]);
+      const auto index = rank_index_of(stored, collection_name("s", DataType::kSet));
+      CHECK(tally_of(stored, collection_name("s", DataType::kSet)) == 299);
+      CHECK(index.has_value() == (version == ClusterVersion::k2));
+      if (index) CHECK(index->rank(stored, "n") == 299);
+      CHECK(rank_index_of(stored, collection_name("z", DataType::kSortedSet)).has_value() ==
+            index.has_value());
+    }
+  }
+}
+
+}  // namespace capstan::test
