@@ -246,7 +246,8 @@ DataResult zadd(DataStore& store, const Args& args) {
       add_score(store, name, scores[i], score);
       return {score};
     }
-    if (!old || *old != score) store.put(name, score_text(score));
+    // In AP mode an unchanged score is written too, so that it wins over a concurrent removal.
+    if (!old || *old != score || !store.decides()) store.put(name, score_text(score));
   }
   return number(changes ? added + changed : added);
 }
