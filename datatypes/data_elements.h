@@ -78,7 +78,8 @@ class Elements {
   bool usable() const {
     if (size() > 0) return true;
     return !store_.get(key_) && std::ranges::none_of(kDataTypes, [&](DataType other) {
-      return other != type_ && tally_of(store_.table(), collection_name(key_, other, generation_)) > 0;
+      return other != type_ &&
+             tally_of(store_.table(), collection_name(key_, other, generation_)) > 0;
     });
   }
   std::string at(const std::string& element) const { return name_ + element; }

@@ -113,7 +113,8 @@ void element_changed(Table& table, ByteView element, const std::optional<std::st
     if (came_or_went && is_clients(collection)) change(table, kCollections, by);
     // The expiry row of a retired collection takes it out of the count.
     const bool is_expiry_row = collection.back() == static_cast<char>(DataType::kExpiry);
-    if (is_expiry_row && is_client_collection(element.substr(size))) change(table, kCollections, -by);
+    if (is_expiry_row && is_client_collection(element.substr(size)))
+      change(table, kCollections, -by);
   } else if (is && revision.value != 0) {
     change(table, collection, 0, revision);
   }

@@ -38,9 +38,9 @@ enum class DataType : char {
   kLease = 'l',   // ap/engine/leases.h
   kUser = 'u',    // ap/engine/auth.h
 };
-inline constexpr DataType kDataTypes[] = {DataType::kHash,   DataType::kDocument,
-                                          DataType::kSketch, DataType::kRegister,
-                                          DataType::kSet,    DataType::kSortedSet, DataType::kList};
+inline constexpr DataType kDataTypes[] = {
+    DataType::kHash,     DataType::kDocument, DataType::kSketch,   DataType::kList,
+    DataType::kRegister, DataType::kSet,      DataType::kSortedSet};
 
 inline bool is_element(ByteView name) { return name.starts_with(kElementArea); }
 

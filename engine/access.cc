@@ -62,7 +62,8 @@ Denied AccessCheck::operator()(const DataRequest& r) const {
     return auth_.must_read(who_, range);
   }
   if (command->first_key == 0) return auth_.must_be_root(who_);
-  Permission::Kind needed = has_reading_option(*command, r.args) ? Permission::Kind::kReadWrite : command->access.first_key;
+  Permission::Kind needed = has_reading_option(*command, r.args) ? Permission::Kind::kReadWrite
+                                                                 : command->access.first_key;
   Denied no;
   command->each_key(r.args, [&](const std::string& key) {
     if (!no && lets_read(needed)) no = auth_.must_read(who_, {key, ""});

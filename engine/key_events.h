@@ -37,10 +37,10 @@ class KeyEvents {
  public:
   enum class How {
     kPut,
-    kAdded,    // to the number that is there
-    kErased,   // alone
-    kDropped,  // with everything under its key
-    kEnded,    // likewise, since the key's time is over
+    kAdded,      // to the number that is there
+    kErased,     // alone
+    kDropped,    // with everything under its key
+    kEnded,      // likewise, since the key's time is over
     kReclaimed,  // from a retired collection, whose removal was announced earlier
   };
 

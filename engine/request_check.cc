@@ -348,10 +348,10 @@ std::optional<Refusal> check_cluster_version(const RequestBody& body, ClusterVer
   if (txn == nullptr || active == ClusterVersion::kNewest) return std::nullopt;
   const auto [version, feature] = required_version(*txn);
   if (version <= active) return std::nullopt;
-  return Refusal{Reason::kNotSupported,
-                 "'" + std::string(feature) + "' requires cluster version " +
-                     std::to_string(number_of(version)) + ", but version " +
-                     std::to_string(number_of(active)) + " is active until all members are upgraded"};
+  return Refusal{Reason::kNotSupported, "'" + std::string(feature) + "' requires cluster version " +
+                                            std::to_string(number_of(version)) + ", but version " +
+                                            std::to_string(number_of(active)) +
+                                            " is active until all members are upgraded"};
 }
 
 std::size_t request_bytes(const RequestBody& body) {

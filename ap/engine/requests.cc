@@ -251,7 +251,8 @@ RangeResult Requests::range(const RangeRequest& request) {
   if (budget_.exceeded()) return {};
   if (out.count == 0 && request.range.end.empty()) {
     Executed nothing;
-    out.holds_collection = data::holds_collection(ReplicaData(replica_, table_, nothing), request.range.key);
+    out.holds_collection =
+        data::holds_collection(ReplicaData(replica_, table_, nothing), request.range.key);
   }
   out.more = sort_and_limit(request, out.kvs, std::identity());
   if (out.more) out.kvs.shrink_to_fit();

@@ -62,7 +62,8 @@ bool holds(Mvcc& mvcc, const Leases& leases, const Compare& compare, RequestBudg
     const MvccData store(mvcc, leases);
     const std::string& key = compare.range.key;
     // An expired key changes with the next revision.
-    const Revision last = data::has_ended(store, key) ? next(mvcc.revision()) : store.last_change(key);
+    const Revision last =
+        data::has_ended(store, key) ? next(mvcc.revision()) : store.last_change(key);
     return budget.read(16 * (kLookupCost + key.size())) &&
            holds(compare.result, static_cast<std::int64_t>(last.value), compare.number);
   }
@@ -230,8 +231,9 @@ TxnRun::TxnRun(Mvcc& mvcc, const Leases& leases, const TxnRequest& txn, CommandB
 }
 
 void TxnRun::decide(const TxnRequest& txn) {
-  const bool success = std::ranges::all_of(
-      txn.compare, [this](const Compare& c) { return holds(mvcc_, leases_, c, budget_.effects()); });
+  const bool success = std::ranges::all_of(txn.compare, [this](const Compare& c) {
+    return holds(mvcc_, leases_, c, budget_.effects());
+  });
   path_.push_back(success);
   if (txn.in_order) return;
   for (const RequestOp& op : branch_of(txn, success)) {
@@ -279,7 +281,8 @@ TxnResult TxnRun::run(const TxnRequest& txn, std::size_t& step) {
           txn.in_order ? TxnRun(mvcc_, leases_, *nested, budget_).run() : run(*nested, step);
     } else if (const auto* range = std::get_if<RangeRequest>(&op.op)) {
       if (budget_.runs_reads()) {
-        response.result = read_range(mvcc_, leases_, *range, budget_.reply(), budget_.keeps_results());
+        response.result =
+            read_range(mvcc_, leases_, *range, budget_.reply(), budget_.keeps_results());
       }
     } else if (const auto* put = std::get_if<PutRequest>(&op.op)) {
       response.result = run(*put);

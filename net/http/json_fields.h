@@ -63,7 +63,8 @@ inline constexpr Names<3> kModes{"", "cp", "ap"};
 inline constexpr Names<3> kSortOrders{"none", "ascend", "descend"};
 inline constexpr Names<5> kSortTargets{"key", "version", "create", "mod", "value"};
 inline constexpr Names<4> kCompareResults{"=", ">", "<", "!="};
-inline constexpr Names<6> kCompareTargets{"version", "create", "mod", "value", "lease", "last_change"};
+inline constexpr Names<6> kCompareTargets{"version", "create", "mod",
+                                          "value",   "lease",  "last_change"};
 inline constexpr Names<3> kAlarmActions{"list", "raise", "clear"};
 inline constexpr Names<3> kAlarmTypes{"none", "NOSPACE", "CORRUPT"};
 inline const Names<4> kOutcomes{to_text(Outcome::kOk), to_text(Outcome::kOkLocal),

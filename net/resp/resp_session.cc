@@ -76,7 +76,8 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
     if (multi_) {
       // As in Redis, a bad argument fails only its own command, when the transaction runs.
       if (plan) return queue(*std::move(plan), found->kind, args);
-      return queue(local_plan([text = plan.error()](RespWriter& out) { out.error(text); }), Kind::kRead, args);
+      return queue(local_plan([text = plan.error()](RespWriter& out) { out.error(text); }),
+                   Kind::kRead, args);
     }
     if (!plan) return say_error(std::move(plan.error()));
     return run_plan(std::move(*plan), found->kind);
@@ -281,7 +282,8 @@ void RespSession::watch(const RespArgs& args) {
           if (uses_version_1()) {
             const auto& kvs = std::get<RangeResult>(txn.responses.at(i).result).kvs;
             unchanged.target = CompareTarget::kMod;
-            unchanged.number = kvs.empty() ? 0 : static_cast<std::int64_t>(kvs[0].mod_revision.value);
+            unchanged.number =
+                kvs.empty() ? 0 : static_cast<std::int64_t>(kvs[0].mod_revision.value);
           } else {
             unchanged.target = CompareTarget::kLastChange;
             unchanged.result = CompareResult::kLess;

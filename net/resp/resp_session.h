@@ -63,7 +63,8 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   void run(const RespCommand* command, const RespArgs& args);
   void run_plan(RespPlan plan, Kind kind);
   bool uses_version_1() const { return context().handler.cluster_version() < ClusterVersion::k2; }
-  std::expected<RespPlan, std::string> plan_of(const RespCommand& command, const RespArgs& args) const;
+  std::expected<RespPlan, std::string> plan_of(const RespCommand& command,
+                                               const RespArgs& args) const;
   void queue(RespPlan plan, Kind kind, const RespArgs& args);
   // Runs a command that needs no data, or queues it in a transaction. False: it is another command.
   bool run_local(std::string_view name, const RespArgs& args);
