@@ -141,8 +141,11 @@ int restore_command(Cli& cli) {
                      ". Select one with --keyspace=PREFIX. Nothing changed.");
   }
   if (is_element(lost.key)) {
-    cli.complain("cannot restore a hash field; use HSET in redis-cli for " + row_text(lost.key) +
-                 " " + value_of(lost.loser_value, lost.loser_deletes));
+    const std::string advice = collection_of(lost.key).type == DataType::kList
+                                   ? "a list element; use LSET, LINSERT or LREM"
+                                   : "a hash field; use HSET";
+    cli.complain("cannot restore " + advice + " in redis-cli for " + row_text(lost.key) + " " +
+                 value_of(lost.loser_value, lost.loser_deletes));
     return kExitUsage;
   }
   RequestBody again = PutRequest{.key = lost.key, .value = lost.loser_value};

@@ -12,6 +12,7 @@ std::string row_text(const std::string& name) {
   if (!is_element(name)) return printable(name);
   const Collection within = collection_of(name);
   if (!data::siblings_prefix(name).empty()) return printable(within.key);  // has no name for people
+  if (within.type == DataType::kList) return printable(within.key) + " list element";
   return printable(within.key) + " field " + printable(name.substr(collection_prefix(name).size()));
 }
 

@@ -110,6 +110,8 @@ class MeteredStore final : public DataStore {
 
   bool decides() const override { return store_.decides(); }
   std::string unique_name() const override { return store_.unique_name(); }
+  sequence::Author next_author() const override { return store_.next_author(); }
+  void name_list_event(std::string_view event) override { store_.name_list_event(event); }
   std::string member() const override { return store_.member(); }
   bool knows_itself() const override { return store_.knows_itself(); }
   void lacks(const std::string& key, std::int64_t amount) override { store_.lacks(key, amount); }

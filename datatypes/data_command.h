@@ -19,6 +19,7 @@
 #include "core/api/request.h"
 #include "core/storage/table.h"
 #include "core/util/cluster_version.h"
+#include "crdt/sequence.h"
 #include "datatypes/element.h"
 
 namespace capstan {
@@ -52,6 +53,10 @@ class DataStore {
   virtual bool decides() const = 0;
   // That no other write has: of the one that comes next.
   virtual std::string unique_name() const = 0;
+  // The author of the next write, for a list position.
+  virtual sequence::Author next_author() const { return {unique_name()}; }
+  // Names the keyspace event of the list rows that change next. Empty: it follows from each row.
+  virtual void name_list_event(std::string_view /*event*/) {}
   // Who takes from bounded numbers here (datatypes/data_bounded.h); empty: one for all.
   virtual std::string member() const { return {}; }
   // It remembers all that it ever took.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <optional>
 
+#include "crdt/sequence.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
 
@@ -55,6 +56,11 @@ Words words_of(DataType type) {
   return {"register", "register", "register"};
 }
 
+std::string_view list_insert_event(ByteView row) {
+  const auto end = sequence::end_of(row.substr(collection_prefix(row).size()));
+  return !end ? "linsert" : *end == sequence::End::kHead ? "lpush" : "rpush";
+}
+
 }  // namespace
 
 // ---- What is said -------------------------------------------------------------------------------
@@ -78,10 +84,18 @@ void KeyEvents::changed(const Table& table, ByteView row, bool was, How how) {
   }
   const Collection of = collection_of(row);
   if (!is_client_collection(collection_prefix(row))) return;  // the store's own
-  const Words words = words_of(of.type);
+  Words words = words_of(of.type);
+  if (of.type == DataType::kList) {
+    if (!list_event_.empty()) {
+      words = {list_event_, list_event_, list_event_};
+    } else if (!was) {
+      words.put = list_insert_event(row);
+    }
+  }
   if (is) {
     // Registers put what is new in the place of what was there, and may erase that first.
-    if (words.put == words.erased && said_last(of.key, "del")) all_.pop_back();
+    const bool replaces = words.put == words.erased && of.type != DataType::kList;
+    if (replaces && said_last(of.key, "del")) all_.pop_back();
     // An element of a set has nothing that could change.
     if (!was || of.type != DataType::kSet) {
       say_once(of.key, how == How::kAdded ? words.added : words.put);

@@ -53,6 +53,12 @@ class KeyEvents {
   void changed(const Table& table, ByteView row, bool was, How how);
   // A key has been given a time to live, or, `stays`, is rid of it.
   void given_moment(ByteView key, bool stays);
+  // Names the event of the list rows that change next, because a row does not show whether it was
+  // popped, trimmed or removed. Empty, as for a merge: the event follows from the row.
+  void name_list_event(std::string_view constant) {
+    list_event_ = constant;
+    if (!constant.empty()) next_command();
+  }
   // What follows is another command's.
   void next_command() { command_from_ = all_.size(); }
 
@@ -76,6 +82,7 @@ class KeyEvents {
   bool wanted_ = false;
   std::vector<KeyEvent> all_;
   std::size_t command_from_ = 0;
+  std::string_view list_event_;
 };
 
 // Their streams are those of core/api/watch.h: an event is a put whose value is the word, and revisions

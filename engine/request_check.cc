@@ -341,12 +341,20 @@ std::pair<ClusterVersion, std::string_view> required_version(const TxnRequest& t
   return required;
 }
 
+std::pair<ClusterVersion, std::string_view> required_version(const RequestBody& body) {
+  if (const auto* txn = std::get_if<TxnRequest>(&body)) return required_version(*txn);
+  const auto* keyspace = std::get_if<KeyspaceRequest>(&body);
+  if (keyspace != nullptr && keyspace->rule.types.test(static_cast<std::size_t>(KeyType::kList))) {
+    return {ClusterVersion::k2, "list"};
+  }
+  return {ClusterVersion::k1, {}};
+}
+
 }  // namespace
 
 std::optional<Refusal> check_cluster_version(const RequestBody& body, ClusterVersion active) {
-  const auto* txn = std::get_if<TxnRequest>(&body);
-  if (txn == nullptr || active == ClusterVersion::kNewest) return std::nullopt;
-  const auto [version, feature] = required_version(*txn);
+  if (active == ClusterVersion::kNewest) return std::nullopt;
+  const auto [version, feature] = required_version(body);
   if (version <= active) return std::nullopt;
   return Refusal{Reason::kNotSupported, "'" + std::string(feature) + "' requires cluster version " +
                                             std::to_string(number_of(version)) + ", but version " +

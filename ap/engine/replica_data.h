@@ -53,6 +53,15 @@ class ReplicaData final : public DataStore {
     put_dot(name, {actor, next(replica_.vector().of(actor))});
     return name;
   }
+  sequence::Author next_author() const override {
+    const Actor actor = replica_.actor();
+    sequence::Author author{{}, static_cast<std::int64_t>(next(replica_.vector().of(actor)).value)};
+    put_actor(author.writer, actor);
+    return author;
+  }
+  void name_list_event(std::string_view event) override {
+    replica_.key_events().name_list_event(event);
+  }
   std::string member() const override { return member_name(replica_.member()); }
   bool knows_itself() const override { return replica_.knows_itself(); }
   void lacks(const std::string& key, std::int64_t amount) override {

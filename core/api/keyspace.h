@@ -55,9 +55,10 @@ enum class KeyType : std::uint8_t {
   kJson,
   kSketch,
   kRegister,  // those of datatypes/data_registers.h
+  kList,      // requires cluster version 2
 };
-inline constexpr std::array<std::string_view, 8> kKeyTypeWords{
-    "string", "number", "hash", "set", "zset", "json", "hyperloglog", "register"};
+inline constexpr std::array<std::string_view, 9> kKeyTypeWords{
+    "string", "number", "hash", "set", "zset", "json", "hyperloglog", "register", "list"};
 inline std::string_view to_text(KeyType type) {
   return kKeyTypeWords[static_cast<std::size_t>(type)];
 }

@@ -25,19 +25,27 @@ bool has_limits(const KeyspaceRule& rule) {
 }
 
 // 0 without a value, otherwise the enumerator plus 1.
+int optional_number(const auto& field) { return field ? 1 + std::to_underlying(*field) : 0; }
+
 template <class Enum>
-void optional_enumeration(auto io, auto& field, Enum last) {
-  int stored = field ? 1 + std::to_underlying(*field) : 0;
-  io.u8(stored, static_cast<std::uint8_t>(1 + std::to_underlying(last)));
+void assign_optional(auto io, auto& field, int stored, Enum last) {
+  io.require(stored <= 1 + std::to_underlying(last));
   if (stored > 0) io.assign(field, static_cast<Enum>(stored - 1));
 }
 
+// The byte of the types is full, so the list type is the high bit of the durability byte.
 void limit_fields(auto io, Like<KeyspaceRule> auto& rule) {
+  constexpr int kAllowsLists = 0x80;
+  constexpr auto kList = static_cast<std::size_t>(KeyType::kList);
   std::uint64_t types = rule.types.to_ulong();
+  int durability = optional_number(rule.durability) | (rule.types.test(kList) ? kAllowsLists : 0);
+  int siblings = optional_number(rule.siblings);
   io.u8(types);
-  io.assign(rule.types, KeyTypes(types));
-  optional_enumeration(io, rule.durability, Durability::kNone);
-  optional_enumeration(io, rule.siblings, SiblingRule::kKeep);
+  io.u8(durability);
+  io.u8(siblings);
+  io.assign(rule.types, KeyTypes(types).set(kList, (durability & kAllowsLists) != 0));
+  assign_optional(io, rule.durability, durability & ~kAllowsLists, Durability::kNone);
+  assign_optional(io, rule.siblings, siblings, SiblingRule::kKeep);
 }
 
 }  // namespace

@@ -44,6 +44,11 @@ class MvccData final : public DataStore {
   bool legacy_rules() const override { return legacy_; }
   bool chunks_by_size() const override { return false; }
   std::string unique_name() const override;
+  // The log is the only writer, and the counter is the revision that the command creates.
+  sequence::Author next_author() const override {
+    return {"", static_cast<std::int64_t>(next(mvcc_.facts().revision).value)};
+  }
+  void name_list_event(std::string_view event) override { mvcc_.events().name_list_event(event); }
 
   bool expires() const override { return mvcc_.moments().any(); }
   std::int64_t now() const override { return mvcc_.clock().now(lease_time_) / kMillisecond; }

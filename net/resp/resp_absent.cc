@@ -8,13 +8,6 @@
 namespace capstan::net {
 namespace {
 
-constexpr std::string_view kLists =
-    "ERR refused: lists are not supported, because positional updates from both sides of a "
-    "partition cannot be merged. For a queue, use ZADD key time element and ZPOPMIN. For access by "
-    "index, use HSET";
-constexpr std::string_view kWaiting =
-    "ERR refused: blocking commands are not supported. Subscribe to __keyspace@0__:KEY and read "
-    "the key when it changes";
 constexpr std::string_view kStreams =
     "ERR refused: streams are not supported. Use ZADD key time element to store events in order, "
     "or an etcd watch to receive past and future key changes";
@@ -35,27 +28,19 @@ struct Absent {
   std::string_view name, why;
 };
 constexpr auto kAbsent = std::to_array<Absent>({
-    {"acl", kUsers},           {"blmove", kLists},        {"blmpop", kLists},
-    {"blpop", kLists},         {"brpop", kLists},         {"brpoplpush", kLists},
-    {"bzmpop", kWaiting},      {"bzpopmax", kWaiting},    {"bzpopmin", kWaiting},
-    {"eval", kScripts},        {"eval_ro", kScripts},     {"evalsha", kScripts},
-    {"evalsha_ro", kScripts},  {"fcall", kScripts},       {"fcall_ro", kScripts},
-    {"flushall", kFlush},      {"flushdb", kFlush},       {"function", kScripts},
-    {"json.arrappend", kJson}, {"json.arrindex", kJson},  {"json.arrinsert", kJson},
-    {"json.arrlen", kJson},    {"json.arrpop", kJson},    {"json.arrtrim", kJson},
-    {"json.mset", kJson},      {"json.nummultby", kJson}, {"json.resp", kJson},
-    {"json.strappend", kJson}, {"json.strlen", kJson},    {"json.toggle", kJson},
-    {"lindex", kLists},        {"linsert", kLists},       {"llen", kLists},
-    {"lmove", kLists},         {"lmpop", kLists},         {"lpop", kLists},
-    {"lpos", kLists},          {"lpush", kLists},         {"lpushx", kLists},
-    {"lrange", kLists},        {"lrem", kLists},          {"lset", kLists},
-    {"ltrim", kLists},         {"rpop", kLists},          {"rpoplpush", kLists},
-    {"rpush", kLists},         {"rpushx", kLists},        {"script", kScripts},
-    {"xack", kStreams},        {"xadd", kStreams},        {"xautoclaim", kStreams},
-    {"xclaim", kStreams},      {"xdel", kStreams},        {"xgroup", kStreams},
-    {"xinfo", kStreams},       {"xlen", kStreams},        {"xpending", kStreams},
-    {"xrange", kStreams},      {"xread", kStreams},       {"xreadgroup", kStreams},
-    {"xrevrange", kStreams},   {"xtrim", kStreams},
+    {"acl", kUsers},           {"eval", kScripts},        {"eval_ro", kScripts},
+    {"evalsha", kScripts},     {"evalsha_ro", kScripts},  {"fcall", kScripts},
+    {"fcall_ro", kScripts},    {"flushall", kFlush},      {"flushdb", kFlush},
+    {"function", kScripts},    {"json.arrappend", kJson}, {"json.arrindex", kJson},
+    {"json.arrinsert", kJson}, {"json.arrlen", kJson},    {"json.arrpop", kJson},
+    {"json.arrtrim", kJson},   {"json.mset", kJson},      {"json.nummultby", kJson},
+    {"json.resp", kJson},      {"json.strappend", kJson}, {"json.strlen", kJson},
+    {"json.toggle", kJson},    {"script", kScripts},      {"xack", kStreams},
+    {"xadd", kStreams},        {"xautoclaim", kStreams},  {"xclaim", kStreams},
+    {"xdel", kStreams},        {"xgroup", kStreams},      {"xinfo", kStreams},
+    {"xlen", kStreams},        {"xpending", kStreams},    {"xrange", kStreams},
+    {"xread", kStreams},       {"xreadgroup", kStreams},  {"xrevrange", kStreams},
+    {"xtrim", kStreams},
 });
 
 }  // namespace

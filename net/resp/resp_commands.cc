@@ -12,6 +12,7 @@
 #include "datatypes/data_command.h"
 #include "datatypes/request_budget.h"
 #include "net/resp/resp_data.h"
+#include "net/resp/resp_pops.h"
 #include "net/resp/resp_sets.h"
 #include "net/service/json_text.h"
 
@@ -318,11 +319,12 @@ constexpr std::array kOwnCommands = std::to_array<RespCommand>({
 });
 std::vector<RespCommand> all_commands() {
   std::vector<RespCommand> all(kOwnCommands.begin(), kOwnCommands.end());
+  all.insert(all.end(), pop_commands().begin(), pop_commands().end());
   for (const DataCommand& data : data_commands()) {
     // The store's own, and those that clients put otherwise.
     constexpr std::string_view kWithin[] = {"del.some", "end", "list", "part"};
     if (std::ranges::find(kWithin, data.name) != std::end(kWithin) ||
-        std::ranges::find(kOwnCommands, data.name, &RespCommand::name) != kOwnCommands.end()) {
+        std::ranges::find(all, data.name, &RespCommand::name) != all.end()) {
       continue;
     }
     all.push_back({data.name, data.arity,

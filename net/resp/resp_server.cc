@@ -145,7 +145,9 @@ RespRequest::Found RespSession::read_ahead(ByteView bytes, std::size_t& count) {
 
 bool RespSession::must_wait(const RespCommand* command) const {
   if (pipe_.size() >= kRespPipelineMax) return true;
+  if (blocked_) return true;
   if (asked_ == 0 || command == nullptr) return false;
+  if (is_blocking(*command)) return true;
   // One that belongs to the connection may change what the next means, or ask anything.
   if (command->kind == Kind::kSession || asked_kind_ == Kind::kSession) return true;
   return overtaken_ >= (command->kind == asked_kind_ ? Overtaken::kByAny : Overtaken::kByOtherKind);
@@ -224,6 +226,7 @@ void RespSession::answer(std::uint64_t number, Reply& reply, Say say, Next next)
 }
 
 void RespSession::produce(std::string& out, std::size_t room) {
+  advance_blocked();
   const std::size_t end = out.size() + room;
   do {
     give(out, end);
@@ -255,6 +258,65 @@ void RespSession::shut() {
   unread_.clear();
   hold(0);
   wake();
+}
+
+// ---- Blocking pops ------------------------------------------------------------------------------
+
+void RespSession::block(PopCommand command) {
+  if (command.keys.size() > kBlockedKeysMax) {
+    return say_error("ERR refused: a blocking command can wait for at most " +
+                     std::to_string(kBlockedKeysMax) + " keys");
+  }
+  blocked_slot_ = first_ + pipe_.size();
+  // The charge also tells the memory budget that the client waits for the node and is not stalled.
+  pipe_.emplace_back().charge = begin_request(command.request(), true);
+  update_account();
+  blocked_ = std::make_unique<BlockedPop>(context(), std::move(command), caller(token_),
+                                          [this] { wake(); });
+  advance_blocked();
+}
+
+void RespSession::advance_blocked() {
+  if (!blocked_ || account().closed()) return;
+  if ((deaf_ || input_ended_) && blocked_->is_waiting()) {
+    // The commands behind it are dropped, because they may rely on its result.
+    const bool stops = std::exchange(deaf_, true);
+    held_up_ = false;
+    return unblock([&](RespWriter& out) {
+      out.error(stops ? "UNBLOCKED the node is closing this connection. Nothing was popped"
+                      : "UNBLOCKED the client closed its connection. Nothing was popped");
+    });
+  }
+  if (blocked_->has_timed_out(context().now)) return unblock(&RespWriter::null_array);
+  std::optional<TxnRequest> next = blocked_->next_request();
+  if (!next) return;
+  Request request;
+  request.body = *std::move(next);
+  request.epoch = epoch_;
+  request.caller = caller(token_);
+  const bool writes = is_write(request.body);
+  context().handler.handle(std::move(request), [weak = weak_from_this(), writes](Reply&& reply) {
+    const auto self = std::static_pointer_cast<RespSession>(weak.lock());
+    if (self == nullptr) return;
+    BlockedPop& pop = *self->blocked_;
+    if (!is_good(reply)) {
+      self->unblock([&](RespWriter& out) { out.error(error_of(reply)); });
+    } else if (const auto result = pop.on_result(std::get<TxnResult>(std::move(reply.body)))) {
+      self->unblock([&](RespWriter& out) { pop.command().write_reply(out, *result); });
+    } else {
+      return self->wake();
+    }
+    if (writes) self->wrote(std::move(reply));
+  });
+}
+
+void RespSession::unblock(const std::function<void(RespWriter&)>& write) {
+  Slot& slot = pipe_[blocked_slot_ - first_];
+  RespWriter out(slot.said, version_);
+  write(out);
+  blocked_.reset();
+  account().end_request(slot.charge, slot.said.size());
+  finish(slot);
 }
 
 std::shared_ptr<Session> make_resp_session(DoorContext& context, std::function<void()> wake) {

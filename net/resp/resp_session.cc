@@ -71,6 +71,10 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
                      "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
                      "in this context");
   }
+  if (!multi_ && is_blocking(*found)) {
+    auto pop = parse_pop(args);
+    return pop ? block(*std::move(pop)) : say_error(std::move(pop.error()));
+  }
   if (found->plan != nullptr) {
     auto plan = plan_of(*found, args);
     if (multi_) {

@@ -17,6 +17,7 @@
 
 #include "core/api/reply.h"
 #include "core/api/request.h"
+#include "net/resp/resp_blocked_pop.h"
 #include "net/resp/resp_commands.h"
 #include "net/resp/resp_listener.h"
 #include "net/resp/resp_text.h"
@@ -35,7 +36,7 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   bool end_input() override { return input_ended_ = true; }
   bool full() const override { return held_up_ && unread_.size() > 64 * 1024; }
   void shut() override;
-  void tick() override {}
+  void tick() override { advance_blocked(); }
   std::size_t requests_in_flight() const override { return pipe_.size(); }
 
  private:
@@ -91,6 +92,11 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   void finish(Slot& slot);
   void give(std::string& out, std::size_t end);
 
+  // A blocking pop. It holds one slot, and later commands wait until it has its reply.
+  void block(PopCommand command);
+  void advance_blocked();
+  void unblock(const std::function<void(RespWriter&)>& write);
+
   // Commands of the connection itself.
   void client(const RespArgs& args);
   void capstan(const RespArgs& args);
@@ -133,6 +139,8 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   std::size_t transaction_memory_ = 0;  // of queued_ and watched_
   bool input_ended_ = false;
   std::vector<Compare> watched_;
+  std::unique_ptr<BlockedPop> blocked_;
+  std::uint64_t blocked_slot_ = 0;
   std::optional<RespListener> listener_;  // while it has subscribed to anything
   bool deaf_ = false;                     // nothing more is read: the last answer is on its way
 };

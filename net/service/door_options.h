@@ -45,6 +45,7 @@ struct DoorOptions {
 struct DoorCounts {
   std::uint64_t accepted = 0, turned_away = 0;  // turned_away: over connections_max
   std::uint64_t open_grpc = 0, open_http = 0, open_resp = 0, open_unknown = 0;
+  std::uint64_t blocked_resp = 0;  // Redis connections that wait in a blocking pop
   std::uint64_t grpc_requests = 0, http_requests = 0, resp_requests = 0;
   std::uint64_t bytes_in = 0, bytes_out = 0;
   std::uint64_t grpc_bytes_in = 0, grpc_bytes_out = 0;  // included in bytes_in and bytes_out

@@ -22,6 +22,8 @@
 
 namespace capstan::net {
 
+class WaitQueues;
+
 // What all sessions of a door share.
 struct DoorContext {
   Handler& handler;
@@ -33,6 +35,7 @@ struct DoorContext {
   // Runs what it is given in a turn to come: others have theirs before.
   std::function<void(std::move_only_function<void()>)> later = [](auto task) { task(); };
   ClientBudget budget{options.memory_bytes_max};
+  std::weak_ptr<WaitQueues> wait_queues = {};  // owned by the clients that are blocked
 
   // Bytes of incomplete requests are drawn from one budget. False: it is used up.
   bool take_buffer(std::size_t bytes) {

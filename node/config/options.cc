@@ -44,8 +44,8 @@ constexpr Option kOptions[] = {
      "handling of concurrent MV.SET values in a switch to CP: refuse (default), latest or keep",
      "keyspace switch-mode", false, kAnyCase},
     {"types", kText, "TYPE,...", "", "",
-     "create: allowed types among string, number, hash, set, zset, json, hyperloglog, register "
-     "(default: all)",
+     "create: allowed types among string, number, hash, set, zset, json, hyperloglog, register, "
+     "list (default: all)",
      "keyspace", false, kAnyCase},
     {"lab", kSwitch, "", "", "", "allow fault injection with capstan lab", "serve"},
     {"one-way", kSwitch, "", "", "", "delay, loss: affect only frames sent by the first side",

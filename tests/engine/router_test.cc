@@ -164,9 +164,9 @@ TEST_CASE("router: of every command that adds it is known what it writes") {
   for (const DataCommand& command : data_commands()) {
     if (command.adds() && !command.writes) keeps_type.insert(command.name);
   }
-  CHECK(keeps_type ==
-        std::set<std::string_view>{"copy", "getex", "persist", "pexpire", "pexpireat", "rename",
-                                   "renamenx"});
+  CHECK(keeps_type == std::set<std::string_view>{"copy", "getex", "linsert", "lpushx", "lset",
+                                                 "persist", "pexpire", "pexpireat", "rename",
+                                                 "renamenx", "rpushx"});
   for (const std::string_view words : {"number", "string,hash,zset", "set,json,hyperloglog"}) {
     CHECK(to_text(*key_types_of(words)) == words);
   }

@@ -10,8 +10,10 @@ import re
 from collections import defaultdict
 from dataclasses import dataclass
 
+from list_samples import LIST_FORMS
+
 KEY_SLOTS = ("string", "counter", "hash", "set", "zset", "hll", "json", "mv", "flag", "max", "min",
-             "rw", "bounded", "target")
+             "rw", "bounded", "list", "target")
 
 # Braces enclose arguments that may repeat. "#" is the number of repeats of the next such group.
 _REDIS_FORMS = """
@@ -120,7 +122,7 @@ capstan EXPLAIN <key>
 """
 
 REDIS = defaultdict(list)  # from the command's name to its forms
-for _line in _REDIS_FORMS.strip().splitlines():
+for _line in _REDIS_FORMS.strip().splitlines() + LIST_FORMS.strip().splitlines():
     _names, _, _arguments = _line.partition(" ")
     for _name in _names.split("|"):
         REDIS[_name].append(f"{_name} {_arguments}".strip())

@@ -16,6 +16,7 @@ class DataType:
     decode: Callable  # normalises the reply to `read`
     expected: Callable  # takes the ascending rounds that updated the key
     undo: str = ""  # takes back the update of one round
+    since: int = 1  # the cluster version that the type requires
 
 
 def command(template, key, number=0):
@@ -51,4 +52,10 @@ DATA_TYPES = {
     "remove_wins_set": DataType("RW.ADD KEY e#", "RW.MEMBERS KEY", sorted, _elements,
                                 "RW.REM KEY e#"),
     "bounded": DataType("BOUNDED.ADD KEY #", "BOUNDED.GET KEY", lambda x: int(x[0]), sum),
+    # Concurrent pushes have no fixed order. lists_test.py checks the order of the others.
+    "list": DataType("RPUSH KEY e#", "LRANGE KEY 0 -1", sorted, _elements, "LREM KEY 0 e#", since=2),
 }
+
+
+def types_of(cluster_version):
+    return [name for name, kind in DATA_TYPES.items() if kind.since <= cluster_version]

@@ -24,6 +24,7 @@ def large_data(prefix):
             | fill("HSET", "hash", ["field", "v" * MIB], [x for m in members for x in (m, m)])
             | fill("SADD", "set", members)
             | fill("ZADD", "zset", [x for pair in enumerate(members) for x in pair])
+            | fill("RPUSH", "list", ["v" * MIB], members)
             | fill("PFADD", "hll", members)
             | fill("RW.ADD", "rw", members)
             | fill("MV.SET", "mv", ["v" * 500_000], ["w" * 500_000])

@@ -4,7 +4,7 @@ import itertools
 import time
 
 from cluster import Refused, assert_equal, eventually_equal, wait_until
-from data_types import DATA_TYPES, command
+from data_types import DATA_TYPES, command, types_of
 
 TTL_KINDS = ["no_ttl", "absolute", "relative", "persisted"]
 FAR_DEADLINE_MS = 4_000_000_000_000  # in 2096
@@ -80,7 +80,7 @@ class Model:
         names = ["shared", f"{self.round}/kept", f"{self.round}/temporary"]
         for placement, ttl in itertools.product(placements, TTL_KINDS):
             keys = {f"{placement.prefix}{kind}/{ttl}/{name}": kind
-                    for kind in DATA_TYPES for name in names}
+                    for kind in types_of(self.cluster_version) for name in names}
             node.pipeline(command(DATA_TYPES[kind].update, key, self.round)
                           for key, kind in keys.items())
             drifts = self.cluster_version == 1 and placement.mode == "cp"
@@ -105,7 +105,8 @@ class Model:
     def write_expiring(self, node):
         """Writes keys of every type with a TTL of 1 s. verify() waits until they are gone."""
         commands = []
-        for placement, kind in itertools.product(node.cluster.placements, DATA_TYPES):
+        kinds = types_of(self.cluster_version)
+        for placement, kind in itertools.product(node.cluster.placements, kinds):
             key = f"{placement.prefix}{kind}/expired/{self.round}"
             commands += [command(DATA_TYPES[kind].update, key, 1), ["EXPIRE", key, 1]]
             self.deleted.append(key)

@@ -134,7 +134,8 @@ class Target:
             HSET hash field {SECRET} n {NUMBER}; SADD set {SECRET}; PFADD hll {SECRET}
             ZADD zset 1 {SECRET} {NUMBER} member; JSON.SET json $ {{"n":{NUMBER},"{SECRET}":1}}
             MV.SET mv {SECRET}; FLAG.ENABLE flag; MAX.SET max {NUMBER}; MIN.SET min -{NUMBER}
-            RW.ADD rw {SECRET}; BOUNDED.ADD bounded {NUMBER}; SET {SECRET} 1"""
+            RW.ADD rw {SECRET}; BOUNDED.ADD bounded {NUMBER}; SET {SECRET} 1
+            RPUSH list {SECRET} member {SECRET}"""
         commands = [(name, self.prefix + key, *rest)
                     for name, key, *rest in map(str.split, re.split("[;\n]", lines))]
         self.node.pipeline([("DEL", *(self.prefix + slot for slot in KEY_SLOTS)), *commands])

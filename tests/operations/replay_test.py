@@ -29,6 +29,8 @@ CONCURRENT = {
              'JSON.SET K $ {"secret3":["secret"]}; JSON.SET K $.secret1 true; JSON.DEL K secret3'),
     "hyperloglog": ("PFADD K secret1 secret2", "PFADD K secret3"),
     "siblings": ("MV.SET K secret1", "MV.SET K secret2; MV.SET K secret3 CONTEXT"),
+    "list": ("RPUSH K secret1 secret2 secret3; LREM K 1 secret2; LSET K 0 secret4",
+             "LPUSH K2 secret5 secret6; LINSERT K2 AFTER secret6 secret7; BRPOP K2 1"),
     "flag": ("FLAG.ENABLE K", "FLAG.DISABLE K"),
     "extremes": ("MAX.SET K 5; MAX.SET K 3; MIN.SET K2 1", "MAX.SET K 4; MIN.SET K2 2"),
     "remove_wins": ("RW.ADD K secret1 secret2", "RW.REM K secret1"),

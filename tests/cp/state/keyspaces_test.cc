@@ -8,6 +8,7 @@
 
 #include "core/util/limits.h"
 #include "datatypes/expiry.h"
+#include "engine/request_check.h"
 #include "tests/cp/engine/cp_cluster.h"
 #include "tests/cp/state/machine_store.h"
 #include "tests/support/request_ops.h"
@@ -511,6 +512,18 @@ TEST_CASE_FIXTURE(Elected, "keyspaces: a node that starts cut off knows which ha
   REQUIRE(rule != nullptr);
   CHECK(rule->founders.size() == 3);
   CHECK(!cluster.engine(other).ready());
+}
+
+TEST_CASE("keyspaces: the list type shares a byte with the durability, and needs version 2") {
+  KeyspaceRequest make = make_keyspace("queues/");
+  make.rule.types = *key_types_of("register,list");
+  make.rule.durability = Durability::kNone;
+  const std::string command = encode_command({}, "", make);
+  const KeyspaceRule read = std::get<KeyspaceRequest>(decode_command(command)->body).rule;
+  CHECK(read.types == make.rule.types);
+  CHECK(read.durability == make.rule.durability);
+  CHECK(check_cluster_version(make, ClusterVersion::k1));
+  CHECK_FALSE(check_cluster_version(make, ClusterVersion::k2));
 }
 
 TEST_CASE(

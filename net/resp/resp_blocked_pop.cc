@@ -1,0 +1,207 @@
+#include "net/resp/resp_blocked_pop.h"
+
+#include <algorithm>
+#include <array>
+#include <map>
+#include <string_view>
+#include <utility>
+#include <variant>
+
+#include "core/api/watch.h"
+
+namespace capstan::net {
+
+// The clients of one node that wait for one key to hold a list, or to hold a sorted set.
+struct WaitQueue {
+  std::string key;
+  std::list<BlockedPop*> waiters;       // in order of arrival; never empty
+  std::unique_ptr<WatchStream> stream;  // null: it has ended
+  Micros reopen_at = 0;
+  bool has_messages = false;  // the stream may have some
+  bool changed = false;       // the key may have gained elements since the last turn was given
+  std::size_t remaining = 0;  // elements that the last pop left, at most
+  std::size_t turns = 0;      // waiters that pop from the key now
+};
+
+class WaitQueues : public std::map<std::pair<std::string, bool>, WaitQueue> {};
+
+namespace {
+
+constexpr Micros kWatchReopenInterval = 100 * kMillisecond;
+
+// An unknown event counts as an addition, which costs one pop at worst.
+bool may_add_elements(const WatchEvent& event) {
+  constexpr auto kRemovals = std::to_array<std::string_view>(
+      {"del", "expired", "lpop", "lrem", "ltrim", "rpop", "zpopmax", "zpopmin", "zrem"});
+  return std::ranges::find(kRemovals, event.kv.value) == kRemovals.end();
+}
+
+void read_key_events(WaitQueue& queue) {
+  if (!std::exchange(queue.has_messages, false)) return;
+  while (queue.stream) {
+    const std::optional<WatchMessage> message = queue.stream->next();
+    if (!message) return;
+    if (message->end || message->canceled) queue.stream.reset();
+    if (std::ranges::any_of(message->events, may_add_elements)) queue.changed = true;
+  }
+}
+
+DataResult& data_result_at(TxnResult& result, std::size_t index) {
+  return std::get<DataResult>(result.responses.at(index).result);
+}
+
+// 0 for a key of another type.
+std::size_t size_in(const DataResult& result) {
+  const auto* size = std::get_if<std::int64_t>(&result.value);
+  return size != nullptr ? static_cast<std::size_t>(*size) : 0;
+}
+
+}  // namespace
+
+BlockedPop::BlockedPop(DoorContext& context, PopCommand command, Caller caller,
+                       std::function<void()> wake)
+    : context_(context),
+      command_(std::move(command)),
+      caller_(std::move(caller)),
+      wake_(std::move(wake)),
+      queues_(context.wait_queues.lock()) {
+  if (command_.timeout > 0) deadline_ = context.now + command_.timeout;
+  if (!queues_) context.wait_queues = queues_ = std::make_shared<WaitQueues>();
+  bool behind_waiters = false;
+  for (const std::string& key : command_.keys) {
+    WaitQueue& queue = (*queues_)[{key, command_.sorted_set}];
+    if (!queue.waiters.empty() && queue.waiters.back() == this) continue;
+    behind_waiters |= std::ranges::any_of(
+        queue.waiters, [](const BlockedPop* other) { return other->phase_ == Phase::kWaiting; });
+    memberships_.push_back({&queue, queue.waiters.insert(queue.waiters.end(), this)});
+    if (queue.waiters.size() > 1) continue;
+    queue.key = key;
+    watch(queue);
+  }
+  // A client without permission must get its error now, which only the pop itself produces.
+  if (behind_waiters && !context.handler.denied(caller_, command_.request())) {
+    phase_ = Phase::kCounting;
+  }
+}
+
+BlockedPop::~BlockedPop() {
+  if (counted_) --context_.counts.blocked_resp;
+  if (turn_ != nullptr) {
+    --turn_->turns;
+    turn_->changed = true;
+  }
+  for (const auto& [queue, place] : memberships_) {
+    queue->waiters.erase(place);
+    std::pair id{queue->key, command_.sorted_set};
+    if (queue->waiters.empty()) {
+      queue->stream.reset();
+      queues_->erase(id);
+    } else if (queue->has_messages || queue->changed || queue->remaining > 0) {
+      // The wake-up is deferred because the next waiter may be about to be destroyed too.
+      context_.later([weak = std::weak_ptr(queues_), id = std::move(id)] {
+        const std::shared_ptr<WaitQueues> all = weak.lock();
+        if (all && all->contains(id)) all->at(id).waiters.front()->wake_();
+      });
+    }
+  }
+}
+
+void BlockedPop::watch(WaitQueue& queue) {
+  WatchOptions options;
+  options.key_events = true;
+  options.caller = caller_;
+  options.caller.gate = nullptr;  // the stream may outlive this client
+  options.ready = [&queue] {
+    queue.has_messages = true;
+    queue.waiters.front()->wake_();
+  };
+  queue.reopen_at = context_.now + kWatchReopenInterval;
+  queue.stream = context_.handler.watch(std::move(options));
+  WatchRequest request;
+  request.range.key = queue.key;
+  queue.stream->create(std::move(request));
+}
+
+void BlockedPop::serve(WaitQueue& queue) {
+  read_key_events(queue);
+  BlockedPop& first = *queue.waiters.front();
+  if (!queue.stream && first.context_.now >= queue.reopen_at) {
+    first.watch(queue);
+    queue.changed = true;
+  }
+  if (queue.turns > 0) return;
+  const std::size_t wanted = std::max<std::size_t>(queue.remaining, queue.changed ? 1 : 0);
+  for (BlockedPop* waiter : queue.waiters) {
+    // A busy waiter keeps its place, and serves the queue again when it has its result.
+    if (queue.turns == wanted || !waiter->is_waiting() || waiter->turn_ != nullptr) break;
+    waiter->take_turn(queue);
+    queue.changed = false;
+  }
+}
+
+void BlockedPop::take_turn(WaitQueue& queue) {
+  turn_ = &queue;
+  ++queue.turns;
+  wake_();
+}
+
+std::optional<TxnRequest> BlockedPop::next_request() {
+  if (in_flight_) return std::nullopt;
+  if (is_waiting() && !std::exchange(counted_, true)) ++context_.counts.blocked_resp;
+  for (const Membership& membership : memberships_) serve(*membership.queue);
+  if (phase_ == Phase::kWaiting && turn_ == nullptr) return std::nullopt;
+  in_flight_ = true;
+  if (phase_ == Phase::kFirstPop) return command_.request();
+  TxnRequest txn;
+  txn.in_order = true;
+  if (turn_ != nullptr) {
+    txn.success.push_back(command_.size_of(turn_->key));
+    txn.success.push_back(command_.pop_from({&turn_->key, 1}));
+  } else {
+    for (const Membership& membership : memberships_) {
+      txn.success.push_back(command_.size_of(membership.queue->key));
+    }
+  }
+  return txn;
+}
+
+std::optional<DataResult> BlockedPop::on_result(TxnResult result) {
+  in_flight_ = false;
+  const Phase phase = std::exchange(phase_, Phase::kWaiting);
+  if (phase == Phase::kCounting) return on_sizes(result);
+  if (phase == Phase::kWaiting) return on_turn_result(result);
+  DataResult& popped = data_result_at(result, 0);
+  if (std::holds_alternative<std::monostate>(popped.value)) return std::nullopt;
+  return std::move(popped);
+}
+
+std::optional<DataResult> BlockedPop::on_sizes(TxnResult& result) {
+  for (std::size_t i = 0; i < memberships_.size(); ++i) {
+    DataResult& size = data_result_at(result, i);
+    if (std::holds_alternative<DataError>(size.value)) return std::move(size);
+    const auto& [queue, place] = memberships_[i];
+    std::size_t unclaimed = size_in(size);
+    for (auto ahead = queue->waiters.begin(); ahead != place && unclaimed > 0; ++ahead) --unclaimed;
+    if (unclaimed == 0) continue;
+    // The waiters ahead get their turns first, and with them the first elements.
+    queue->remaining = size_in(size);
+    serve(*queue);
+    if (turn_ == nullptr) take_turn(*queue);
+    break;
+  }
+  return std::nullopt;
+}
+
+// As in Redis, a waiter stays blocked if its key now has another type.
+std::optional<DataResult> BlockedPop::on_turn_result(TxnResult& result) {
+  WaitQueue& queue = *std::exchange(turn_, nullptr);
+  --queue.turns;
+  const std::size_t size = size_in(data_result_at(result, 0));
+  DataResult& popped = data_result_at(result, 1);
+  const bool took = size > 0 && !std::holds_alternative<DataError>(popped.value);
+  queue.remaining = size - (took ? 1 : 0);
+  if (size == 0) return std::nullopt;
+  return std::move(popped);
+}
+
+}  // namespace capstan::net

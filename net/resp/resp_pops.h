@@ -1,0 +1,45 @@
+// Translates the pops of lists and sorted sets into data commands, and their results into replies.
+// The plan of a blocking pop does not block, which is its behaviour inside MULTI.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "core/api/reply.h"
+#include "core/api/request.h"
+#include "core/util/time.h"
+#include "net/resp/resp_commands.h"
+
+namespace capstan::net {
+
+// A command that takes elements from the first of its keys that has any.
+struct PopCommand {
+  enum class Format : std::uint8_t {
+    kElement,  // BLMOVE: element
+    kFlat,     // BLPOP: [key, element]; BZPOPMIN: [key, member, score]
+    kNested,   // LMPOP: [key, [element...]]; ZMPOP: [key, [[member, score]...]]
+  };
+
+  // The data command is `before_keys`, any of `keys`, and `after_keys`.
+  std::vector<std::string> before_keys, keys, after_keys;
+  bool sorted_set = false;
+  Format format = Format::kFlat;
+  Micros timeout = 0;  // 0: none
+
+  RequestOp pop_from(std::span<const std::string> sources) const;
+  // LLEN or ZCARD.
+  RequestOp size_of(const std::string& key) const;
+  // Pops from all keys. Its result is nil if all are empty.
+  TxnRequest request() const;
+  void write_reply(RespWriter& out, const DataResult& result) const;
+};
+
+std::span<const RespCommand> pop_commands();
+bool is_blocking(const RespCommand& command);
+// Requires a blocking command, LMPOP or ZMPOP, with a valid number of arguments.
+std::expected<PopCommand, std::string> parse_pop(const RespArgs& args);
+
+}  // namespace capstan::net
