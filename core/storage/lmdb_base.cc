@@ -203,13 +203,15 @@ class LmdbView final : public BaseView {
   }
   Status scan(Space space, ByteView from, const Visitor& visit) const override {
     const Inside inside(base_.directory_.c_str());
-    return run({space, from, {}, Way::kUp, visit}, txn_, base_.file_->database(live_, space));
+    return run({space, from, {}, Way::kUp, visit, &group_}, txn_,
+               base_.file_->database(live_, space));
   }
 
  private:
   const LmdbBase& base_;
   MDB_txn* txn_;
   std::size_t live_;
+  mutable SortedGroup group_;
 };
 
 // ---- opening ------------------------------------------------------------------------------------

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace capstan::lmdb {
@@ -12,7 +13,12 @@ namespace {
 class Walk {
  public:
   explicit Walk(const Scan& scan)
-      : space_(scan.space), from_(scan.from), to_(scan.to), way_(scan.way), visit_(scan.visit) {}
+      : space_(scan.space),
+        from_(scan.from),
+        to_(scan.to),
+        way_(scan.way),
+        visit_(scan.visit),
+        kept_(scan.kept) {}
 
   Status run(MDB_txn* txn, MDB_dbi database) {
     if (!to_.empty() && from_ >= to_) return {};
@@ -57,17 +63,26 @@ class Walk {
       return {};
     }
     const ByteView prefix = cursor.key().substr(0, kPrefix);
-    std::vector<Row> group;
-    do {
-      Result<Row> row = row_of(space_, cursor.key(), cursor.value());
-      if (!row) return std::unexpected(row.error());
-      group.push_back(*row);
-      code = cursor.step(onward());
-    } while (code == 0 && cursor.key().size() > kPrefix && cursor.key().starts_with(prefix));
-    std::ranges::sort(group, [&](const Row& a, const Row& b) {
-      return way_ == Way::kUp ? a.key < b.key : b.key < a.key;
-    });
-    for (const Row& row : group) show(row);
+    SortedGroup group = kept_ == nullptr ? SortedGroup() : std::exchange(*kept_, {});
+    if (way_ == Way::kUp && group.space == space_ && group.prefix == prefix) {
+      code = cursor.seek(std::string(prefix).append(sizeof(Hash128) + 1, '\xff'));
+    } else {
+      group = {space_, prefix, {}};
+      do {
+        Result<Row> row = row_of(space_, cursor.key(), cursor.value());
+        if (!row) return std::unexpected(row.error());
+        group.rows.push_back(*row);
+        code = cursor.step(onward());
+      } while (code == 0 && cursor.key().size() > kPrefix && cursor.key().starts_with(prefix));
+      std::ranges::sort(group.rows, {}, &Row::key);
+    }
+    if (way_ == Way::kUp) {
+      auto row = std::ranges::lower_bound(group.rows, from_, {}, &Row::key);
+      for (; more_ && row != group.rows.end(); ++row) show(*row);
+    } else {
+      for (auto row = group.rows.rbegin(); more_ && row != group.rows.rend(); ++row) show(*row);
+    }
+    if (kept_ != nullptr && !more_) *kept_ = std::move(group);
     return {};
   }
 
@@ -86,6 +101,7 @@ class Walk {
   ByteView from_, to_;
   Way way_;
   const Visitor& visit_;
+  SortedGroup* kept_;
   bool more_ = true;
 };
 

@@ -15,6 +15,7 @@
 #include <array>
 #include <cstdint>
 #include <cstring>
+#include <vector>
 
 #include "core/storage/base.h"
 #include "core/util/check.h"
@@ -98,12 +99,22 @@ class Cursor {
 
 enum class Way { kUp, kDown };
 
+// The long keys with one prefix, in ascending order.
+struct SortedGroup {
+  Space space = Space::kCount;
+  ByteView prefix;
+  std::vector<Row> rows;
+};
+
 // One range scan. The rows are views into the map and live as long as the read transaction.
 struct Scan {
   Space space;
   ByteView from, to;
   Way way;
   const Visitor& visit;
+  // Keeps the group in which the visitor stops, so that the next scan need not sort it again. All
+  // scans that share it must use one read transaction.
+  SortedGroup* kept = nullptr;
 };
 Status run(const Scan& scan, MDB_txn* txn, MDB_dbi database);
 

@@ -168,6 +168,39 @@ TEST_CASE_TEMPLATE("base: the longest key goes in and comes out", T, EVERY_BASE)
   CHECK(*one.base->get(Space::kGone, longest.substr(1)) == std::nullopt);
 }
 
+TEST_CASE_TEMPLATE("base: a view resumes within long keys that share a prefix", T, EVERY_BASE) {
+  T one;
+  Rows want;
+  for (const char letter : {'a', 'b'}) {
+    want.emplace_back(std::string(1, letter), "short");
+    for (int i = 100; i < 150; ++i) {
+      want.emplace_back(std::string(500, letter) + std::to_string(i), std::to_string(i));
+    }
+  }
+  std::vector<Change> changes;
+  for (const auto& [key, value] : want) changes.push_back(put(Space::kNow, key, value));
+  changes.push_back(put(Space::kGone, want[1].first, "other space"));
+  REQUIRE(one.base->commit(changes).has_value());
+  const auto view = one.base->view();
+  REQUIRE(view.has_value());
+  const auto read = [&](Space space, const std::string& from, Rows& rows) {
+    const std::size_t end = rows.size() + 7;
+    REQUIRE((*view)->scan(space, from, [&](ByteView key, ByteView value) {
+      rows.emplace_back(key, value);
+      return rows.size() < end;
+    }));
+  };
+  Rows got;
+  for (int slice = 0; slice < 15; ++slice) {
+    read(Space::kNow, got.empty() ? "" : got.back().first + '\0', got);
+  }
+  CHECK((got == want));
+  Rows other;
+  read(Space::kNow, "", got);
+  read(Space::kGone, "", other);
+  CHECK((other == Rows{{want[1].first, "other space"}}));
+}
+
 TEST_CASE_TEMPLATE("base: a scan stops when told, and may read while it goes", T, EVERY_BASE) {
   T one;
   std::vector<Change> changes;
