@@ -1,0 +1,285 @@
+#!/usr/bin/python3
+"""Measures how the cost of Redis commands depends on the size of a collection.
+
+One redis-server, one CP node and one AP node run in turn, all without fsync. The script prints:
+
+- the median latency of each command at two sizes, and their ratio;
+- the time per job of a queue that holds one job, at the start and the end of a run;
+- the longest wait of a concurrent PING while a large key is deleted, expires or is renamed.
+
+The exit code is 1 if a deterministic reply differs from that of Redis.
+"""
+
+import argparse
+import contextlib
+import socket
+import statistics
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+
+HOST = "127.0.0.1"
+SERVERS = ["redis", "cp", "ap"]
+BATCH = 1000  # elements per command while loading
+
+# In these commands {n} is the size, {half} half of it, and {middle} the member at that rank.
+DETERMINISTIC = [
+    "ZRANK z:{n} {middle}",
+    "ZREVRANK z:{n} {middle}",
+    "ZCOUNT z:{n} -inf +inf",
+    "ZLEXCOUNT lex:{n} - [{middle}",
+    "ZRANGE z:{n} 0 9",
+    "ZRANGE z:{n} -10 -1",
+    "ZRANGE z:{n} {half} {half}",
+    "ZRANGEBYSCORE z:{n} -inf +inf LIMIT {half} 10",
+    "ZREVRANGEBYLEX lex:{n} + - LIMIT {half} 10",
+    "SINTER set:{n} few",
+    "SINTERCARD 2 set:{n} set:{n} LIMIT 10",
+    "SDIFF few set:{n}",
+    "ZINTER 2 z:{n} few",
+    "LINDEX list:{n} {half}",
+    "LRANGE list:{n} -10 -1",
+]
+OTHERS = [
+    "SRANDMEMBER set:{n}",
+    "ZRANDMEMBER z:{n}",
+    "PFCOUNT sketch:{n}",
+    "SPOP set:{n}",
+    "ZPOPMIN z:{n}",
+    "ZREMRANGEBYRANK z:{n} {half} {half}",
+    "LPOP list:{n}",
+]
+QUEUES = {
+    "ZADD, ZPOPMIN": ("ZADD queue:z {job} job{job}", "ZPOPMIN queue:z"),
+    "RPUSH, LPOP": ("RPUSH queue:list job{job}", "LPOP queue:list"),
+}
+REMOVALS = ["DEL lex:{n}", "PEXPIRE z:{n} 100", "RENAME set:{n} renamed"]
+
+
+class Refused(Exception):
+    """An error reply."""
+
+
+class Client:
+    def __init__(self, port: int) -> None:
+        self.socket = socket.create_connection((HOST, port), timeout=120)
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.replies = self.socket.makefile("rb")
+
+    def call(self, command: str) -> object:
+        words = command.split()
+        request = f"*{len(words)}\r\n" + "".join(f"${len(word)}\r\n{word}\r\n" for word in words)
+        self.socket.sendall(request.encode())
+        return self.read()
+
+    def read(self) -> object:
+        line = self.replies.readline().decode().rstrip()
+        if not line:
+            raise ConnectionError("the server closed the connection")
+        kind, text = line[0], line[1:]
+        if kind == "-":
+            raise Refused(text)
+        if kind == "$" and text != "-1":
+            return self.replies.read(int(text) + 2)[:-2]
+        if kind == "*":
+            return [self.read() for _ in range(int(text))]
+        return text
+
+    def seconds(self, *commands: str) -> float:
+        began = time.perf_counter()
+        for command in commands:
+            self.call(command)
+        return time.perf_counter() - began
+
+
+@dataclass
+class Results:
+    """Times in seconds. A refused command has no entry."""
+    latencies: dict[str, tuple[float, float]] = field(default_factory=dict)
+    queues: dict[str, tuple[float, float]] = field(default_factory=dict)
+    pauses: dict[str, tuple[float, float]] = field(default_factory=dict)
+    replies: dict[str, object] = field(default_factory=dict)
+
+
+def free_port() -> int:
+    """Returns a free port whose successor, the peer port, is free too."""
+    while True:
+        with socket.create_server((HOST, 0)) as first, contextlib.suppress(OSError):
+            port: int = first.getsockname()[1]
+            with socket.create_server((HOST, port + 1)):
+                return port
+
+
+@contextlib.contextmanager
+def running(server: str, program: str) -> Iterator[int]:
+    """Yields the port of a new server that accepts writes."""
+    port = free_port()
+    with tempfile.TemporaryDirectory() as directory:
+        command = [program, "serve", f"--mode={server}", f"--listen={HOST}:{port}",
+                   f"--data-dir={directory}/data", "--durability=none"]
+        if server == "redis":
+            command = ["redis-server", "--bind", HOST, "--port", str(port), "--save", "",
+                       "--dir", directory]
+        with subprocess.Popen(command, stdout=subprocess.DEVNULL,
+                              stderr=subprocess.DEVNULL) as process:
+            try:
+                deadline = time.monotonic() + 30
+                while not accepts_writes(port):
+                    if process.poll() is not None or time.monotonic() > deadline:
+                        sys.exit(f"{server} did not start: {' '.join(command)}")
+                    time.sleep(0.05)
+                yield port
+            finally:
+                process.kill()
+
+
+def accepts_writes(port: int) -> bool:
+    try:
+        return Client(port).call("SET ready 1") == "OK"
+    except (OSError, Refused):
+        return False
+
+
+@contextlib.contextmanager
+def reporting_refusal(what: str) -> Iterator[None]:
+    try:
+        yield
+    except Refused as refusal:
+        print(f"  {what}: {refusal}", file=sys.stderr)
+
+
+def member(rank: int) -> str:
+    return f"m{rank:08}"
+
+
+def for_size(template: str, size: int) -> str:
+    return template.format(n=size, half=size // 2, middle=member(size // 2))
+
+
+def load(client: Client, size: int) -> None:
+    def fill(command: str, element: Callable[[int], str]) -> None:
+        with reporting_refusal(command):
+            for first in range(0, size, BATCH):
+                ranks = range(first, min(first + BATCH, size))
+                client.call(f"{command}:{size} " + " ".join(map(element, ranks)))
+
+    fill("ZADD z", lambda rank: f"{rank} {member(rank)}")
+    fill("ZADD lex", lambda rank: f"0 {member(rank)}")
+    for command in ("SADD set", "RPUSH list", "PFADD sketch"):
+        fill(command, member)
+
+
+def median_latencies(client: Client, small: str, large: str) -> tuple[float, float]:
+    """Alternates the commands, so that both meet the same load on the machine."""
+    pairs: list[tuple[float, float]] = []
+    deadline = time.monotonic() + 0.5
+    while len(pairs) < 3 or (len(pairs) < 101 and time.monotonic() < deadline):
+        pairs.append((client.seconds(small), client.seconds(large)))
+    return statistics.median(p[0] for p in pairs), statistics.median(p[1] for p in pairs)
+
+
+def queue_times(client: Client, push: str, pop: str, jobs: int) -> tuple[float, float]:
+    """Returns the median time per job in the first and the last tenth of the run."""
+    times = [client.seconds(push.format(job=job), pop) for job in range(jobs)]
+    tenth = max(jobs // 10, 1)
+    return statistics.median(times[:tenth]), statistics.median(times[-tenth:])
+
+
+def longest_ping(port: int, command: str, watch_seconds: float) -> tuple[float, float]:
+    """Returns the command's latency and the longest PING, which includes background work."""
+    client, pinger = Client(port), Client(port)
+    waits = [pinger.seconds("PING")]
+    over = threading.Event()
+
+    def ping() -> None:
+        while not over.wait(0.001):
+            waits.append(pinger.seconds("PING"))
+
+    thread = threading.Thread(target=ping)
+    thread.start()
+    try:
+        latency = client.seconds(command)
+        time.sleep(watch_seconds)
+    finally:
+        over.set()
+        thread.join()
+    return latency, max(waits)
+
+
+def measure(port: int, options: argparse.Namespace) -> Results:
+    results = Results()
+    client = Client(port)
+    sizes = (options.small, options.large)
+    for name, (push, pop) in QUEUES.items():
+        with reporting_refusal(name):
+            results.queues[name] = queue_times(client, push, pop, options.jobs)
+    client.call(f"SADD few {member(1)} other")
+    for size in sizes:
+        load(client, size)
+    for template in DETERMINISTIC + OTHERS:
+        small, large = (for_size(template, size) for size in sizes)
+        with reporting_refusal(large):
+            if template in DETERMINISTIC:
+                results.replies[template] = [client.call(small), client.call(large)]
+            results.latencies[template] = median_latencies(client, small, large)
+    for template in REMOVALS:
+        command = for_size(template, options.large)
+        with reporting_refusal(command):
+            results.pauses[template] = longest_ping(port, command, options.watch)
+    return results
+
+
+def print_table(title: str, rows: Sequence[str], columns: Sequence[dict[str, tuple[float, float]]],
+                cell: Callable[[float, float], str]) -> None:
+    print(f"\n| {title} | {' | '.join(SERVERS)} |\n|-|{'-|' * len(SERVERS)}")
+    for row in rows:
+        cells = [cell(*column[row]) if row in column else "refused" for column in columns]
+        name = row.replace(":{n}", "").format(half="N/2", middle="MIDDLE")
+        print(f"| `{name}` | {' | '.join(cells)} |")
+
+
+def with_ratio(before: float, after: float) -> str:
+    return f"{before * 1e6:,.0f} / {after * 1e6:,.0f} ({after / before:.1f}x)"
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("program", nargs="?", default="build/capstan")
+    parser.add_argument("--small", type=int, default=1000, help="elements")
+    parser.add_argument("--large", type=int, default=1_000_000, help="elements")
+    parser.add_argument("--jobs", type=int, default=20_000, help="jobs per queue")
+    parser.add_argument("--watch", type=float, default=4, help="seconds of PINGs after a removal")
+    options = parser.parse_args()
+    if not 2 <= options.small < options.large or options.jobs < 1:
+        parser.error("--small must be at least 2 and below --large, and --jobs must be positive")
+
+    results = []
+    for server in SERVERS:
+        print(f"measuring {server}", file=sys.stderr)
+        with running(server, options.program) as port:
+            results.append(measure(port, options))
+
+    print_table(f"Microseconds at {options.small:,} / {options.large:,} elements",
+                DETERMINISTIC + OTHERS, [each.latencies for each in results], with_ratio)
+    print_table(f"Microseconds per job, first / last tenth of {options.jobs:,}", list(QUEUES),
+                [each.queues for each in results], with_ratio)
+    print_table(f"Milliseconds at {options.large:,} elements, command / longest PING", REMOVALS,
+                [each.pauses for each in results],
+                lambda command, ping: f"{command * 1e3:,.1f} / {ping * 1e3:,.1f}")
+
+    differences = [f"{server}: {template}: {reply!r}, but Redis: {results[0].replies[template]!r}"
+                   for server, each in zip(SERVERS, results)
+                   for template, reply in each.replies.items()
+                   if reply != results[0].replies[template]]
+    for difference in differences:
+        print(difference, file=sys.stderr)
+    return 1 if differences else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
