@@ -24,6 +24,7 @@ TEST_CASE("rank index: both engines build it in the background, at cluster versi
       REQUIRE(node.settle());
       const auto run = [&](std::vector<std::string> args) {
         TxnRequest txn;
+        txn.in_order = true;
         txn.success.push_back({DataRequest{std::move(args)}});
         const Reply reply = node.ask(std::move(txn));
         return std::get<DataResult>(std::get<TxnResult>(reply.body).responses.at(0).result);
