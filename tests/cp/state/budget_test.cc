@@ -67,7 +67,7 @@ TEST_CASE("budget: a rollback restores the table and its size") {
   }
 }
 
-// The reference store sees only the accepted commands, without limits.
+// The reference store sees only the accepted commands, with the default limits.
 TEST_CASE("budget: every member refuses the same commands, and they change nothing") {
   MachineStore origin, follower, reference;
   const cp::Answerer other{{NodeId{2}, 1}};
@@ -89,7 +89,8 @@ TEST_CASE("budget: every member refuses the same commands, and they change nothi
       CHECK(applied.refusal->reason == Reason::kLimitExceeded);
       ++refusals;
     } else {
-      reference.machine.apply(cp::encode_command(id, "", txn), {1}, &other);
+      reference.machine.apply(cp::encode_command(id, "", txn, {}, {1}, RequestLimits()), {1},
+                              &other);
     }
     REQUIRE(origin.machine.fingerprint() == reference.machine.fingerprint());
     REQUIRE(follower.machine.fingerprint() == reference.machine.fingerprint());
