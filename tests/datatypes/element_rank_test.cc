@@ -314,6 +314,25 @@ TEST_CASE("ranks: a queue of one job does not slow down") {
   }
 }
 
+TEST_CASE("ranks: a list has an index from its first element to its last") {
+  TableStore store;
+  const std::string key = "l";
+  const data::Elements list(store, key, DataType::kList);
+  for (std::uint64_t i = 300; i-- > 0;) {
+    store.put(list.at(member_name(i)), "first");
+    store.put(list.at(member_name(i)), "second");
+    REQUIRE(data::element_at(store, list, 0) == member_name(i));
+  }
+  CHECK(data::element_at(store, list, 299) == member_name(299));
+  for (std::uint64_t i = 0; i < 300; ++i) {
+    REQUIRE(data::element_at(store, list, 0) == member_name(i));
+    store.erase(list.at(member_name(i)));
+  }
+  std::size_t rows = 0;
+  store.rows.scan(Space::kTally, {}, {}, [&](ByteView, ByteView) { return ++rows > 0; });
+  CHECK(rows == 0);
+}
+
 TEST_CASE("ranks: every subset and order of a small set is drawn equally often") {
   TableStore store;
   store.run({"sadd", "s", "a", "b", "c", "d"});
