@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cmath>
 #include <iterator>
 #include <map>
 #include <utility>
@@ -48,7 +49,7 @@ DataResult add_to(DataStore& store, const std::string& name, std::int64_t by,
 }
 
 DataResult count(DataStore& store, const std::string& key, std::int64_t by) {
-  if (!store.has(key) && has_collection(store, key)) return wrong_type();
+  if (!store.has(key) && has_collection(store, key)) return not_a_string(store, key);
   return add_to(store, key, by, "ERR value is not an integer or out of range");
 }
 DataResult incr(DataStore& store, const Args& args) { return count(store, args[1], 1); }
@@ -73,7 +74,7 @@ DataResult add_fraction(DataStore& store, const std::string& name, const std::st
   if (old && !score_of(*old)) return error(not_a_number);
   const std::optional<std::string> sum = float_sum(old.value_or("0"), by);
   if (!sum) return error("ERR increment would produce NaN or Infinity");
-  const std::string& text = *sum;
+  const std::string text = *sum == "-0" && !store.legacy_rules() ? "0" : *sum;
   const auto whole = integer(by);
   if (whole && old && integer(*old) && integer(text)) {
     store.add(name, *whole);
@@ -84,10 +85,15 @@ DataResult add_fraction(DataStore& store, const std::string& name, const std::st
 }
 
 DataResult incrbyfloat(DataStore& store, const Args& args) {
-  if (!store.has(args[1]) && has_collection(store, args[1])) return wrong_type();
+  if (!store.has(args[1]) && has_collection(store, args[1])) return not_a_string(store, args[1]);
   return add_fraction(store, args[1], args[2], "ERR value is not a valid float");
 }
 DataResult hincrbyfloat(DataStore& store, const Args& args) {
+  if (!store.legacy_rules()) {  // Redis checks the increment before the key
+    const auto by = score_of(args[3]);
+    if (!by) return error("ERR value is not a valid float");
+    if (std::isinf(*by) && !float_sum("0", args[3])) return error("ERR value is NaN or Infinity");
+  }
   const Elements hash(store, args[1], DataType::kHash);
   if (!hash.usable()) return wrong_type();
   return add_fraction(store, hash.at(args[2]), args[3], "ERR hash value is not a float");
@@ -100,7 +106,7 @@ DataResult too_long_string() {
 
 DataResult append(DataStore& store, const Args& args) {
   std::optional<std::string> old = store.get(args[1]);
-  if (!old && has_collection(store, args[1])) return wrong_type();
+  if (!old && has_collection(store, args[1])) return not_a_string(store, args[1]);
   std::string value = std::move(old).value_or("") + args[2];
   if (value.size() > kRequestBytesMax) return too_long_string();
   const std::size_t size = value.size();
@@ -113,7 +119,7 @@ DataResult setrange(DataStore& store, const Args& args) {
   if (!offset) return error("ERR value is not an integer or out of range");
   if (*offset < 0) return error("ERR offset is out of range");
   std::optional<std::string> old = store.get(args[1]);
-  if (!old && has_collection(store, args[1])) return wrong_type();
+  if (!old && has_collection(store, args[1])) return not_a_string(store, args[1]);
   std::string value = std::move(old).value_or("");
   if (args[3].empty()) return number(value.size());
   const auto at = static_cast<std::size_t>(*offset);
@@ -123,6 +129,24 @@ DataResult setrange(DataStore& store, const Args& args) {
   const std::size_t size = value.size();
   put_keeping_moment(store, args[1], std::move(value));
   return number(size);
+}
+
+DataResult getdel(DataStore& store, const Args& args) {
+  std::optional<std::string> value = store.get(args[1]);
+  if (!value) return has_collection(store, args[1]) ? not_a_string(store, args[1]) : DataResult();
+  stay(store, args[1]);
+  store.drop(args[1]);
+  return {*std::move(value)};
+}
+
+DataResult msetnx(DataStore& store, const Args& args) {
+  if (args.size() % 2 == 0) return error("ERR wrong number of arguments for 'msetnx' command");
+  if (!store.decides()) return cannot_decide();
+  for (std::size_t i = 1; i < args.size(); i += 2) {
+    if (store.has(args[i]) || has_collection(store, args[i])) return number(0);
+  }
+  for (std::size_t i = 1; i < args.size(); i += 2) store.put(args[i], args[i + 1]);
+  return number(1);
 }
 
 // ---- Any type -----------------------------------------------------------------------------------
@@ -195,6 +219,48 @@ DataResult list(DataStore& store, const Args& args) {
     all.push_back({std::string(type)});
   }
   return {std::move(all)};
+}
+
+// FLUSH from to: deletes the first keys of a range, with a bounded amount of work. Returns the
+// `from` of the next call, or null if the range is empty now.
+DataResult flush(DataStore& store, const Args& args) {
+  constexpr std::size_t kKeysMax = 256, kKeyBytesTotalMax = 128 << 10;
+  DataResult listing = list(store, {"list", args[1], args[2], std::to_string(kKeysMax + 1)});
+  auto& keys_and_types = std::get<std::vector<DataResult>>(listing.value);
+  Args deletion{"del.some"};
+  DataResult next;
+  std::size_t bytes = 0;
+  for (std::size_t i = 0; i < keys_and_types.size(); i += 2) {
+    if (i == 2 * kKeysMax || bytes > kKeyBytesTotalMax) {
+      next = std::move(keys_and_types[i]);
+      break;
+    }
+    bytes +=
+        deletion.emplace_back(std::get<std::string>(std::move(keys_and_types[i].value))).size();
+  }
+  const bool finished = std::holds_alternative<std::int64_t>(del_some(store, deletion).value);
+  return finished ? std::move(next) : DataResult{deletion[1]};
+}
+
+// MEMORY.USAGE key samples: the bytes of the key and of its current contents. As in Redis, the size
+// of a collection is extrapolated from its first elements. 0 samples means all elements.
+DataResult memory_usage(DataStore& store, const Args& args) {
+  const auto samples = integer(args[2]);
+  if (!samples || *samples < 0) return error("ERR syntax error");
+  const std::optional<std::string> value = store.get(args[1]);
+  if (!value && !has_collection(store, args[1])) return {};
+  std::size_t total = args[1].size() + (value ? value->size() : 0);
+  for (const DataType type : kDataTypes) {
+    const Elements elements(store, args[1], type);
+    if (elements.size() == 0) continue;
+    std::size_t rows = 0, bytes = 0;
+    store.scan(elements.name(), elements.end(), [&](ByteView name, ByteView contents) {
+      bytes += name.size() - elements.name().size() + contents.size();
+      return std::cmp_not_equal(++rows, *samples);
+    });
+    if (rows > 0) total += bytes * elements.size() / rows;
+  }
+  return number(total);
 }
 
 // PART key type from limit: elements of a collection and their values, in turns.
@@ -303,10 +369,12 @@ constexpr auto kMoves = DataCommand::Kind::kMoves;
 constexpr auto kRead = Permission::Kind::kRead;
 constexpr auto kWrite = Permission::Kind::kWrite;
 constexpr auto kBoth = Permission::Kind::kReadWrite;
+constexpr auto kPlainShape = DataCommand::Shape::kPlain;
 constexpr auto kMap = DataCommand::Shape::kMap;
 constexpr auto kSet = DataCommand::Shape::kSet;
 constexpr auto kScored = DataCommand::Shape::kScored;
 constexpr auto kPairs = DataCommand::Shape::kPairs;
+constexpr auto kSince2 = ClusterVersion::k2;
 
 constexpr std::array kCommands = std::to_array<DataCommand>({
     {"append", 3, kAdds, 1, 1, 1, 0, append, {kWrite}, KeyType::kString},
@@ -323,6 +391,8 @@ constexpr std::array kCommands = std::to_array<DataCommand>({
     {"flag.disable", 2, kAdds, 1, 1, 1, 0, flag_disable, {kWrite}, KeyType::kRegister},
     {"flag.enable", 2, kAdds, 1, 1, 1, 0, flag_enable, {kWrite}, KeyType::kRegister},
     {"flag.get", -2, kReads, 1, 1, 1, 0, flag_get, {kRead}},
+    {"flush", 3, kRemoves, 0, 0, 0, 0, flush, {kWrite}, {}, kPlainShape, kSince2},
+    {"getdel", 2, kRemoves, 1, 1, 1, 0, getdel, {kBoth}, {}, kPlainShape, kSince2},
     {"getex", -2, kAdds, 1, 1, 1, 0, getex, {kBoth}},
     {"hdel", -3, kRemoves, 1, 1, 1, 1, hdel, {kWrite}},
     {"hexists", 3, kReads, 1, 1, 1, 1, hexists, {kRead}},
@@ -356,8 +426,10 @@ constexpr std::array kCommands = std::to_array<DataCommand>({
     {"list", 4, kReads, 0, 0, 0, 0, list, {kRead}},
     {"max.get", 2, kReads, 1, 1, 1, 0, max_get, {kRead}},
     {"max.set", 3, kAdds, 1, 1, 1, 0, max_set, {kBoth}, KeyType::kRegister},
+    {"memory.usage", 3, kReads, 1, 1, 1, 0, memory_usage, {kRead}, {}, kPlainShape, kSince2},
     {"min.get", 2, kReads, 1, 1, 1, 0, min_get, {kRead}},
     {"min.set", 3, kAdds, 1, 1, 1, 0, min_set, {kBoth}, KeyType::kRegister},
+    {"msetnx", -3, kAdds, 1, -1, 2, 0, msetnx, {kBoth}, KeyType::kString, kPlainShape, kSince2},
     {"mv.get", 2, kReads, 1, 1, 1, 0, mv_get, {kRead}},
     {"mv.set", -3, kAdds, 1, 1, 1, 0, mv_set, {kWrite}, KeyType::kRegister},
     {"part", 5, kReads, 1, 1, 1, 0, part, {kRead}},

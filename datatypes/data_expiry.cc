@@ -26,6 +26,12 @@ bool is_deadline_option(const DataStore& store, const std::string& word) {
 
 DataResult no_such_time() { return error("ERR invalid expire time"); }
 
+CollectionKind collection_kind(const DataStore& store, const std::string& key) {
+  const std::string sketch = collection_name(key, DataType::kSketch, generation_of(store, key));
+  return tally_of(store.table(), sketch) > 0 ? CollectionKind::kHyperLogLog
+                                             : CollectionKind::kOther;
+}
+
 }  // namespace
 
 std::optional<std::int64_t> moment_of(const DataStore& store, const std::string& key) {
@@ -36,6 +42,36 @@ std::optional<std::int64_t> moment_of(const DataStore& store, const std::string&
 bool has_ended(const DataStore& store, const std::string& key) {
   const auto moment = moment_of(store, key);
   return moment && *moment <= store.now();
+}
+
+std::optional<CollectionKind> holds_collection(const DataStore& store, const std::string& key) {
+  if (!has_collection(store, key) || has_ended(store, key)) return std::nullopt;
+  return collection_kind(store, key);
+}
+
+DataError not_a_string(CollectionKind kind) {
+  if (kind == CollectionKind::kOther) return std::get<DataError>(wrong_type().value);
+  return {
+      "ERR refused: a HyperLogLog cannot be used as a string. Nothing changed. Use PFCOUNT, "
+      "PFMERGE or COPY"};
+}
+
+DataResult not_a_string(const DataStore& store, const std::string& key) {
+  return store.legacy_rules() ? wrong_type()
+                              : DataResult{not_a_string(collection_kind(store, key))};
+}
+
+std::uint64_t expiring_keys(const Table& table) {
+  std::uint64_t internal = tally_of(table, collection_name({}, DataType::kLease));
+  std::size_t left = kRowsAtOnce;
+  // Retired collections are due at time 0. AP mode keeps markers from kNever on.
+  const MomentVisitor count = [&](ByteView key, std::int64_t moment) {
+    if (moment >= kNever || is_client_collection(key)) ++internal;
+    return --left > 0;
+  };
+  each_ending(table, 0, 0, count);
+  if (left > 0) each_ending(table, kNever, 2 * kNever, count);
+  return expiring(table) - std::min(internal, expiring(table));
 }
 
 void end_key(DataStore& store, const std::string& key) {
@@ -128,7 +164,7 @@ DataResult set(DataStore& store, const Args& args) {
   }
   if ((if_absent || if_there) && !store.decides()) return cannot_decide();
   std::optional<std::string> old = store.get(key);
-  if (get && !old && has_collection(store, key)) return wrong_type();
+  if (get && !old && has_collection(store, key)) return not_a_string(store, key);
   const bool there = old || has_collection(store, key);
   if (there ? if_absent : if_there) return get ? optional(std::move(old)) : DataResult();
   if (!old && there) remove_key(store, key);
@@ -185,7 +221,7 @@ DataResult persist(DataStore& store, const Args& args) {
 
 DataResult getex(DataStore& store, const Args& args) {
   std::optional<std::string> value = store.get(args[1]);
-  if (!value) return has_collection(store, args[1]) ? wrong_type() : DataResult();
+  if (!value) return has_collection(store, args[1]) ? not_a_string(store, args[1]) : DataResult();
   if (args.size() == 4 && is_deadline_option(store, args[2])) {
     const auto moment = deadline_of(store, args[3], args[2] == "pxat");
     if (!moment) return no_such_time();

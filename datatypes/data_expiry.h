@@ -15,10 +15,14 @@ namespace capstan::data {
 // When it ends; nullopt: it stays.
 std::optional<std::int64_t> moment_of(const DataStore& store, const std::string& key);
 bool has_ended(const DataStore& store, const std::string& key);
-// Whether the key has a collection that has not expired.
-inline bool holds_collection(const DataStore& store, const std::string& key) {
-  return has_collection(store, key) && !has_ended(store, key);
-}
+// The kind of the key's collection, unless it has none or has expired.
+std::optional<CollectionKind> holds_collection(const DataStore& store, const std::string& key);
+// The error of a string command on a collection.
+DataError not_a_string(CollectionKind kind);
+DataResult not_a_string(const DataStore& store, const std::string& key);
+// The number of clients' keys with a TTL. It is too high while more than 4,096 internal expiry
+// rows wait for removal, because only that many are examined.
+std::uint64_t expiring_keys(const Table& table);
 void end_key(DataStore& store, const std::string& key);
 // The same in pieces: of so many rows as are `left`, which it counts down. False: there are more.
 bool end_some(DataStore& store, const std::string& key, std::size_t& left);

@@ -34,6 +34,7 @@ constexpr auto kPointCommands = std::to_array<PointCommand>({
     {"exists"},
     {"flag.disable"},
     {"flag.enable"},
+    {"getdel", kReturnsValue},
     {"getex", kReturnsValue},
     {"hdel"},
     {"hget", kReturnsValue},
@@ -46,6 +47,9 @@ constexpr auto kPointCommands = std::to_array<PointCommand>({
     {"incr"},
     {"incrby"},
     {"incrbyfloat"},
+    {"llen"},
+    {"lpush"},
+    {"lpushx"},
     {"max.set"},
     {"min.set"},
     {"persist"},
@@ -53,6 +57,8 @@ constexpr auto kPointCommands = std::to_array<PointCommand>({
     {"pexpireat"},
     {"pfadd"},
     {"pttl"},
+    {"rpush"},
+    {"rpushx"},
     {"sadd"},
     {"scard"},
     {"set", kReturnsValue},
@@ -87,6 +93,13 @@ struct OperationCost {
   std::uint64_t operator()(const DataRequest& r) const {
     if (r.args.size() < 2) return kUnboundedCost;
     const std::string_view name = r.args[0];
+    if (name == "msetnx") {
+      std::uint64_t cost = 0;
+      for (const std::string& arg : r.args) cost += 2 * arg.size();
+      for (std::size_t i = 1; i < r.args.size(); i += 2)
+        cost += kReadsValue + 3 * key_cost(r.args[i]);
+      return std::min(cost, kUnboundedCost);
+    }
     const auto known = std::ranges::lower_bound(kPointCommands, name, {}, &PointCommand::name);
     if (known == kPointCommands.end() || known->name != name) return kUnboundedCost;
     std::uint64_t cost = known->base_cost + r.args.size() * key_cost(r.args[1]);

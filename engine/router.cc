@@ -30,6 +30,10 @@ class TypeCheck {
   void operator()(const DataRequest& data) {
     const DataCommand* command = command_of(data);
     if (command == nullptr || !command->adds()) return;
+    if (command->writes && command->key_step > 1) {  // pairs of a key and its value
+      return command->each_key(data.args,
+                               [&](const std::string& key) { look(key, *command->writes); });
+    }
     const std::string& key = data.args[command->added_key()];
     if (command->writes) return look(key, *command->writes);
     // What moves is what it was: good where it was already taken.

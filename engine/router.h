@@ -25,7 +25,7 @@ std::vector<RangePart> parts_of(const KeyspaceRules& rules, const KeyRange& rang
 // The keys that fall under a rule, and not under a longer one within it; in order.
 std::vector<KeyRange> ranges_of(const KeyspaceRules& rules, const KeyspaceRule& rule);
 
-// What LIST goes through, the one command of datatypes/data_command.h that names no key.
+// The range of LIST or FLUSH, the commands of datatypes/data_command.h that name no key.
 KeyRange listed_range(const DataRequest& list);
 
 // Collects whom the keys of a request belong to. A visitor of RequestBody, and of whatever else has

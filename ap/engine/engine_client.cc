@@ -14,6 +14,7 @@
 #include "core/storage/table_snapshot.h"
 #include "core/util/coding.h"
 #include "core/util/limits.h"
+#include "datatypes/data_expiry.h"
 #include "datatypes/element.h"
 #include "datatypes/request_budget.h"
 #include "engine/access.h"
@@ -333,6 +334,7 @@ void Engine::describe(StatusResult& status) const {
   status.alone_for = alone == 0 ? -1 : static_cast<Micros>(alone) * kTick;
   status.durability = s.disk.durability();
   status.keys = keys();
+  status.expiring_keys = data::expiring_keys(s.table);
   status.base_bytes = s.base.bytes_used();
   status.base_live_bytes = s.base.bytes_live();
   status.wal_bytes = s.disk.wal_bytes();

@@ -115,12 +115,15 @@ struct KeyValue {
   friend bool operator==(const KeyValue&, const KeyValue&) = default;
 };
 
+// Redis stores a HyperLogLog as a string, so string commands must not call it the wrong type.
+enum class CollectionKind : std::uint8_t { kHyperLogLog, kOther };
+
 struct RangeResult {
   std::vector<KeyValue> kvs;
   bool more = false;
   std::int64_t count = 0;
   // The single key that was requested has no value, because it holds a Redis collection.
-  bool holds_collection = false;
+  std::optional<CollectionKind> holds_collection = {};
 };
 struct PutResult {
   std::optional<KeyValue> prev;
@@ -249,6 +252,7 @@ struct StatusResult {
   Micros alone_for = -1;  // CP: since when without quorum; AP: since some peer is gone; -1: not
   Durability durability = Durability::kSync;
   std::uint64_t keys = 0, base_bytes = 0, wal_bytes = 0, table_bytes = 0;
+  std::uint64_t expiring_keys = 0;    // keys with a TTL
   std::uint64_t base_live_bytes = 0;  // of base_bytes; the rest is free and will be given back
   std::uint64_t conflicts = 0;        // AP: entries ever recorded
   std::uint64_t tombstones = 0;       // AP: of deletes that not every member is known to have yet
@@ -271,6 +275,7 @@ struct StatusResult {
   Micros uptime = 0;
   std::uint64_t resident_bytes = 0;  // memory of the process; 0: unknown
   std::vector<std::string> errors;  // alarms and notes, as sentences
+  std::vector<std::string> warnings;                 // advice that does not make the node unhealthy
   int cluster_version = 1, max_cluster_version = 1;  // active, and supported by this node
 };
 struct MembersResult {

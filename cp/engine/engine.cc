@@ -20,6 +20,7 @@
 #include "cp/engine/engine_state.h"
 #include "cp/engine/records.h"
 #include "cp/raft/mutants.h"
+#include "datatypes/data_expiry.h"
 #include "datatypes/element.h"
 
 namespace capstan::cp {
@@ -343,6 +344,7 @@ void Engine::State::describe(StatusResult& status) const {
   status.compacted = machine.facts().compacted;
   status.durability = ctx.disk.durability();
   status.keys = machine.facts().keys + collections(machine.mvcc().table());
+  status.expiring_keys = data::expiring_keys(machine.mvcc().table());
   status.table_bytes = table.bytes();
   status.base_bytes = ctx.base.bytes_used();
   status.base_live_bytes = ctx.base.bytes_live();

@@ -449,9 +449,9 @@ DoorCounts DoorImpl::counts() const {
   counts.memory = context_.budget.usage();
   for (const auto& [key, connection] : connections_) {
     const Protocol protocol = connection->protocol();
+    if (protocol == Protocol::kResp) continue;  // these sessions count themselves, for INFO
     ++(protocol == Protocol::kGrpc   ? counts.open_grpc
        : protocol == Protocol::kHttp ? counts.open_http
-       : protocol == Protocol::kResp ? counts.open_resp
                                      : counts.open_unknown);
   }
   return counts;

@@ -1,11 +1,17 @@
 #include "net/resp/resp_about.h"
 
+#include <sys/resource.h>
+#include <unistd.h>
+
 #include <algorithm>
 #include <array>
+#include <cstdint>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
+
+#include "core/util/ascii.h"
 
 namespace capstan::net {
 namespace {
@@ -15,6 +21,35 @@ constexpr std::string_view kRedisVersion = "7.0.15";  // whose texts and shapes 
 void say_pair(RespWriter& out, std::string_view name, std::string_view value) {
   out.bulk(name);
   out.bulk(value);
+}
+
+// The text of INFO, with only the requested sections.
+class InfoText {
+ public:
+  explicit InfoText(const std::vector<std::string>& requested) : requested_(requested) {}
+
+  void section(std::string_view title) {
+    const auto selects = [&](const std::string& word) {
+      return std::ranges::equal(word, title, {}, lower_letter, lower_letter) ||
+             is_word(word, "all") || is_word(word, "default") || is_word(word, "everything");
+    };
+    selected_ = requested_.empty() || std::ranges::any_of(requested_, selects);
+    if (selected_) text_.append(text_.empty() ? "# " : "\r\n# ").append(title).append("\r\n");
+  }
+  void field(std::string_view name, std::string_view value) {
+    if (selected_) text_.append(name).append(":").append(value).append("\r\n");
+  }
+  void field(std::string_view name, std::uint64_t value) { field(name, std::to_string(value)); }
+  const std::string& text() const { return text_; }
+
+ private:
+  const std::vector<std::string>& requested_;
+  bool selected_ = false;
+  std::string text_;
+};
+
+std::string decimal_seconds(const timeval& time) {
+  return std::to_string(static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_usec) / 1e6);
 }
 
 }  // namespace
@@ -33,32 +68,75 @@ void say_hello(RespWriter& out) {
   out.array(0);
 }
 
-void say_info(RespWriter& out, const StatusResult& status, const DoorContext& context) {
-  std::string text;
-  const auto line = [&](std::string_view name, std::string_view value) {
-    text += std::string(name) + ':' + std::string(value) + "\r\n";
-  };
-  text += "# Server\r\n";
-  line("redis_version", kRedisVersion);
-  line("redis_mode", "standalone");
-  line("capstan_version", context.options.version);
-  line("capstan_mode", to_text(status.mode));
-  line("capstan_node", status.name);
-  line("capstan_role", status.role);
-  text += "\r\n# Persistence\r\n";
-  line("loading", "0");
-  line("aof_enabled", "1");
-  text += "\r\n# Stats\r\n";
-  line("total_connections_received", std::to_string(context.counts.accepted));
-  line("total_commands_processed", std::to_string(context.counts.resp_requests));
-  text += "\r\n# Replication\r\n";
-  line("role", "master");
-  line("connected_slaves", "0");
-  text += "\r\n# Keyspace\r\n";
+void say_info(RespWriter& out, const std::vector<std::string>& sections, const StatusResult& status,
+              const DoorContext& context) {
+  const DoorCounts& counts = context.counts;
+  InfoText info(sections);
+  info.section("Server");
+  info.field("redis_version", kRedisVersion);
+  info.field("redis_mode", "standalone");
+  info.field("process_id", static_cast<std::uint64_t>(getpid()));
+  info.field("uptime_in_seconds", static_cast<std::uint64_t>(status.uptime / kSecond));
+  info.field("uptime_in_days", static_cast<std::uint64_t>(status.uptime / kSecond / 86'400));
+  info.field("capstan_version", context.options.version);
+  info.field("capstan_mode", to_text(status.mode));
+  info.field("capstan_node", status.name);
+  info.field("capstan_role", status.role);
+  info.section("Clients");
+  info.field("connected_clients", counts.open_resp);
+  info.field("maxclients", context.options.connections_max);
+  info.field("blocked_clients", counts.blocked_resp);
+  info.section("Memory");
+  info.field("used_memory", status.resident_bytes);
+  info.field("used_memory_rss", status.resident_bytes);
+  info.field("maxmemory", 0);
+  info.field("maxmemory_policy", "noeviction");
+  info.section("Persistence");
+  info.field("loading", 0);
+  info.field("aof_enabled", 1);
+  info.field("aof_current_size", status.wal_bytes);
+  info.section("Stats");
+  info.field("total_connections_received", counts.accepted);
+  info.field("total_commands_processed", counts.resp_requests);
+  info.field("total_net_input_bytes", counts.bytes_in);
+  info.field("total_net_output_bytes", counts.bytes_out);
+  info.field("rejected_connections", counts.turned_away);
+  info.field("evicted_keys", 0);
+  info.field("evicted_clients", counts.evicted);
+  info.section("Replication");
+  info.field("role", "master");
+  info.field("connected_slaves", 0);
+  info.section("CPU");
+  rusage usage{};
+  getrusage(RUSAGE_SELF, &usage);
+  info.field("used_cpu_sys", decimal_seconds(usage.ru_stime));
+  info.field("used_cpu_user", decimal_seconds(usage.ru_utime));
+  info.section("Cluster");
+  info.field("cluster_enabled", 0);
+  info.section("Keyspace");
   if (status.keys > 0) {
-    line("db0", "keys=" + std::to_string(status.keys) + ",expires=0,avg_ttl=0");
+    // Redis also reports an average TTL of 0 when it has no estimate.
+    info.field("db0", "keys=" + std::to_string(status.keys) +
+                          ",expires=" + std::to_string(status.expiring_keys) + ",avg_ttl=0");
   }
-  out.bulk(text);
+  out.verbatim(info.text());
+}
+
+void say_slowlog(RespWriter& out, const RespArgs& args) {
+  if (is_word(args[1], "get") && (args.size() == 2 || (args.size() == 3 && resp_number(args[2])))) {
+    return out.array(0);
+  }
+  if (is_word(args[1], "len") && args.size() == 2) return out.number(0);
+  if (is_word(args[1], "reset") && args.size() == 2) return out.simple("OK");
+  out.error("ERR SLOWLOG supports only GET [count], LEN and RESET");
+}
+
+void say_latency(RespWriter& out, const RespArgs& args) {
+  if (is_word(args[1], "latest") && args.size() == 2) return out.array(0);
+  if (is_word(args[1], "history") && args.size() == 3) return out.array(0);
+  if (is_word(args[1], "histogram")) return out.map(0);
+  if (is_word(args[1], "reset")) return out.number(0);
+  out.error("ERR LATENCY supports only LATEST, HISTORY event, HISTOGRAM and RESET");
 }
 
 void say_commands(RespWriter& out, const RespArgs& args) {
@@ -74,8 +152,9 @@ void say_commands(RespWriter& out, const RespArgs& args) {
     out.array(6);
     out.bulk(one.name);
     out.number(one.arity);
-    out.array(one.kind == Kind::kSession ? 0 : 1);
-    if (one.kind != Kind::kSession) out.simple(one.kind == Kind::kRead ? "readonly" : "write");
+    const bool uses_keys = one.kind != Kind::kSession || one.name.starts_with("flush");
+    out.array(uses_keys ? 1 : 0);
+    if (uses_keys) out.simple(one.kind == Kind::kRead ? "readonly" : "write");
     for (const int at : {one.first_key, one.last_key, one.key_step}) out.number(at);
   }
 }
@@ -84,9 +163,13 @@ void say_config(RespWriter& out, const RespArgs& args) {
   constexpr auto kSettings = std::to_array<std::pair<std::string_view, std::string_view>>(
       {{"appendonly", "yes"},
        {"databases", "1"},
+       {"latency-monitor-threshold", "0"},
+       {"latency-tracking", "no"},
        {"maxmemory", "0"},
+       {"maxmemory-policy", "noeviction"},
        {"notify-keyspace-events", "AKE"},
-       {"save", ""}});
+       {"save", ""},
+       {"slowlog-log-slower-than", "-1"}});
   if (is_word(args[1], "set") && args.size() == 4 && is_word(args[2], "notify-keyspace-events")) {
     // Who subscribes is told, so there is nothing to switch on.
     if (args[3].find_first_not_of("AKEg$lshzxetdnm") == ByteView::npos) return out.simple("OK");

@@ -1,6 +1,9 @@
 // What Redis's clients ask about the server itself before, and while, they use it.
 #pragma once
 
+#include <string>
+#include <vector>
+
 #include "core/api/reply.h"
 #include "net/resp/resp_commands.h"
 #include "net/resp/resp_text.h"
@@ -9,7 +12,12 @@
 namespace capstan::net {
 
 void say_hello(RespWriter& out);
-void say_info(RespWriter& out, const StatusResult& status, const DoorContext& context);
+// INFO [section ...]. A field that Capstan does not measure is left out.
+void say_info(RespWriter& out, const std::vector<std::string>& sections, const StatusResult& status,
+              const DoorContext& context);
+// SLOWLOG and LATENCY answer as Redis does when both logs are disabled, which CONFIG GET reports.
+void say_slowlog(RespWriter& out, const RespArgs& args);
+void say_latency(RespWriter& out, const RespArgs& args);
 // COMMAND [COUNT | DOCS]
 void say_commands(RespWriter& out, const RespArgs& args);
 // CONFIG GET pattern ...: what redis-benchmark and monitoring look for. Nothing can be set: the

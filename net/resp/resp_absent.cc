@@ -14,9 +14,6 @@ constexpr std::string_view kStreams =
 constexpr std::string_view kScripts =
     "ERR refused: scripts are not supported. Use MULTI and EXEC to run commands atomically. In CP "
     "mode, add WATCH to make them conditional";
-constexpr std::string_view kFlush =
-    "ERR refused: flushing is not supported, because it would also delete keys written through "
-    "other protocols. Use SCAN and DEL";
 constexpr std::string_view kUsers =
     "ERR refused: ACL is not supported. All protocols share the etcd users and roles. Manage them "
     "with capstan user, capstan role or etcdctl";
@@ -30,17 +27,16 @@ struct Absent {
 constexpr auto kAbsent = std::to_array<Absent>({
     {"acl", kUsers},           {"eval", kScripts},        {"eval_ro", kScripts},
     {"evalsha", kScripts},     {"evalsha_ro", kScripts},  {"fcall", kScripts},
-    {"fcall_ro", kScripts},    {"flushall", kFlush},      {"flushdb", kFlush},
-    {"function", kScripts},    {"json.arrappend", kJson}, {"json.arrindex", kJson},
-    {"json.arrinsert", kJson}, {"json.arrlen", kJson},    {"json.arrpop", kJson},
-    {"json.arrtrim", kJson},   {"json.mset", kJson},      {"json.nummultby", kJson},
-    {"json.resp", kJson},      {"json.strappend", kJson}, {"json.strlen", kJson},
-    {"json.toggle", kJson},    {"script", kScripts},      {"xack", kStreams},
-    {"xadd", kStreams},        {"xautoclaim", kStreams},  {"xclaim", kStreams},
-    {"xdel", kStreams},        {"xgroup", kStreams},      {"xinfo", kStreams},
-    {"xlen", kStreams},        {"xpending", kStreams},    {"xrange", kStreams},
-    {"xread", kStreams},       {"xreadgroup", kStreams},  {"xrevrange", kStreams},
-    {"xtrim", kStreams},
+    {"fcall_ro", kScripts},    {"function", kScripts},    {"json.arrappend", kJson},
+    {"json.arrindex", kJson},  {"json.arrinsert", kJson}, {"json.arrlen", kJson},
+    {"json.arrpop", kJson},    {"json.arrtrim", kJson},   {"json.mset", kJson},
+    {"json.nummultby", kJson}, {"json.resp", kJson},      {"json.strappend", kJson},
+    {"json.strlen", kJson},    {"json.toggle", kJson},    {"script", kScripts},
+    {"xack", kStreams},        {"xadd", kStreams},        {"xautoclaim", kStreams},
+    {"xclaim", kStreams},      {"xdel", kStreams},        {"xgroup", kStreams},
+    {"xinfo", kStreams},       {"xlen", kStreams},        {"xpending", kStreams},
+    {"xrange", kStreams},      {"xread", kStreams},       {"xreadgroup", kStreams},
+    {"xrevrange", kStreams},   {"xtrim", kStreams},
 });
 
 }  // namespace

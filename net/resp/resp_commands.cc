@@ -10,6 +10,7 @@
 #include "core/util/ascii.h"
 #include "core/util/overloaded.h"
 #include "datatypes/data_command.h"
+#include "datatypes/data_expiry.h"
 #include "datatypes/request_budget.h"
 #include "net/resp/resp_data.h"
 #include "net/resp/resp_pops.h"
@@ -74,7 +75,22 @@ void say_value(RespWriter& out, const KeyValue* kv) {
   }
 }
 void say_ok(RespWriter& out, TxnResult&) { out.simple("OK"); }
-void say_found(RespWriter& out, TxnResult& txn) { say_value(out, found(txn.responses.at(0))); }
+std::optional<CollectionKind> collection_in(const ResponseOp& response) {
+  const auto* range = std::get_if<RangeResult>(&response.result);
+  return range != nullptr ? range->holds_collection : std::nullopt;
+}
+
+// Reads one string. `reply` takes the writer and the key's value, which is null if it has none.
+template <class WriteReply>
+RespPlan string_read_plan(ByteView key, WriteReply reply) {
+  return {{{}, {get_op(key)}, {}}, [reply](RespWriter& out, TxnResult& txn) {
+            const ResponseOp& response = txn.responses.at(0);
+            if (const auto kind = collection_in(response)) {
+              return out.error(data::not_a_string(*kind).text);
+            }
+            reply(out, found(response));
+          }};
+}
 void say_previous(RespWriter& out, TxnResult& txn) {
   say_value(out, previous(txn.responses.at(0)));
 }
@@ -82,19 +98,23 @@ void say_done(RespWriter& out, TxnResult& txn) { out.number(txn.succeeded ? 1 : 
 
 // ---- The commands -------------------------------------------------------------------------------
 
-Planned plan_get(const RespArgs& args) { return RespPlan{{{}, {get_op(args[1])}, {}}, say_found}; }
+Planned plan_get(const RespArgs& args) { return string_read_plan(args[1], say_value); }
 
 Planned plan_mget(const RespArgs& args) {
   RespPlan plan;
   for (const ByteView key : std::span(args).subspan(1)) plan.ask.success.push_back(get_op(key));
   plan.say = [](RespWriter& out, TxnResult& txn) {
+    if (std::ranges::count(txn.responses, CollectionKind::kHyperLogLog, collection_in) > 0) {
+      return out.error(data::not_a_string(CollectionKind::kHyperLogLog).text);
+    }
     out.array(txn.responses.size());
     for (const ResponseOp& response : txn.responses) say_value(out, found(response));
   };
   return plan;
 }
 
-Planned plan_setnx(const RespArgs& args) {
+Planned plan_setnx(const RespArgs& args) { return data_plan("msetnx", args); }
+Planned plan_setnx_version_1(const RespArgs& args) {
   return RespPlan{{{exists(args[1], false)}, {put_op(args[1], args[2])}, {}}, say_done};
 }
 
@@ -105,10 +125,13 @@ Planned plan_set(const RespArgs& args) {
 }
 
 Planned plan_getset(const RespArgs& args) {
+  return data_plan("set", {args[0], args[1], args[2], "get"});
+}
+Planned plan_getset_version_1(const RespArgs& args) {
   return RespPlan{{{}, {put_op(args[1], args[2], true)}, {}}, say_previous};
 }
 
-Planned plan_getdel(const RespArgs& args) {
+Planned plan_getdel_version_1(const RespArgs& args) {
   return RespPlan{{{}, {delete_op(args[1], true)}, {}}, say_previous};
 }
 
@@ -130,7 +153,7 @@ Planned plan_mset(const RespArgs& args) {
   return RespPlan{std::move(*ask), say_ok};
 }
 
-Planned plan_msetnx(const RespArgs& args) {
+Planned plan_msetnx_version_1(const RespArgs& args) {
   auto ask = pairs_of(args);
   if (!ask) return std::unexpected(ask.error());
   for (const RequestOp& op : ask->success) {
@@ -140,27 +163,24 @@ Planned plan_msetnx(const RespArgs& args) {
 }
 
 Planned plan_strlen(const RespArgs& args) {
-  return RespPlan{{{}, {get_op(args[1])}, {}}, [](RespWriter& out, TxnResult& txn) {
-                    const KeyValue* kv = found(txn.responses.at(0));
-                    out.number(kv == nullptr ? 0 : static_cast<std::int64_t>(kv->value.size()));
-                  }};
+  return string_read_plan(args[1], [](RespWriter& out, const KeyValue* kv) {
+    out.number(kv == nullptr ? 0 : static_cast<std::int64_t>(kv->value.size()));
+  });
 }
 
 // Both ends belong to it; negative ones count from the end.
 Planned plan_getrange(const RespArgs& args) {
   const auto from = resp_number(args[2]), to = resp_number(args[3]);
   if (!from || !to) return not_a_number();
-  return RespPlan{{{}, {get_op(args[1])}, {}}, [from, to](RespWriter& out, TxnResult& txn) {
-                    const KeyValue* kv = found(txn.responses.at(0));
-                    const ByteView value = kv == nullptr ? ByteView() : ByteView(kv->value);
-                    const auto size = static_cast<std::int64_t>(value.size());
-                    const auto at = [&](std::int64_t i) { return i < 0 ? size + i : i; };
-                    const std::int64_t begin = std::max<std::int64_t>(at(*from), 0);
-                    const std::int64_t end = std::min(at(*to), size - 1) + 1;
-                    if (begin >= end) return out.bulk("");
-                    out.bulk(value.substr(static_cast<std::size_t>(begin),
-                                          static_cast<std::size_t>(end - begin)));
-                  }};
+  return string_read_plan(args[1], [from = *from, to = *to](RespWriter& out, const KeyValue* kv) {
+    const ByteView value = kv == nullptr ? ByteView() : ByteView(kv->value);
+    const auto size = static_cast<std::int64_t>(value.size());
+    // As in Redis, an end that lies before the string selects its first byte.
+    const auto at = [&](std::int64_t i) { return i < 0 ? std::max<std::int64_t>(size + i, 0) : i; };
+    const std::int64_t begin = at(from), end = std::min(at(to), size - 1) + 1;
+    if (begin >= end || (from < 0 && from > to)) return out.bulk("");
+    out.bulk(value.substr(static_cast<std::size_t>(begin), static_cast<std::size_t>(end - begin)));
+  });
 }
 
 // ---- Numbers and collections (datatypes/data_command.h) ----------------------------------------------
@@ -172,6 +192,17 @@ Planned plan_data(const RespArgs& args) {
 }
 
 Planned plan_touch(const RespArgs& args) { return data_plan("exists", args); }
+
+// MEMORY USAGE key [SAMPLES count]
+Planned plan_memory(const RespArgs& args) {
+  if (!is_word(args[1], "usage")) return resp_error("ERR MEMORY supports only USAGE");
+  if (args.size() == 2)
+    return resp_error("ERR wrong number of arguments for 'memory|usage' command");
+  if (args.size() == 3) return data_plan("memory.usage", {args[0], args[2], "5"});
+  if (args.size() != 5 || !is_word(args[3], "samples")) return resp_error("ERR syntax error");
+  if (!resp_number(args[4])) return not_a_number();
+  return data_plan("memory.usage", {args[0], args[2], args[4]});
+}
 
 // Many rows go in pieces.
 Planned plan_del(const RespArgs& args) {
@@ -261,20 +292,24 @@ constexpr std::array kOwnCommands = std::to_array<RespCommand>({
     {"expireat", -3, Kind::kWrite, 1, 1, 1, plan_moment},
     {"expiretime", 2, Kind::kRead, 1, 1, 1, plan_moment},
     {"flag.get", -2, Kind::kRead, 1, 1, 1, plan_flag},
+    {"flushall", -1, Kind::kSession},
+    {"flushdb", -1, Kind::kSession},
     {"get", 2, Kind::kRead, 1, 1, 1, plan_get},
-    {"getdel", 2, Kind::kWrite, 1, 1, 1, plan_getdel},
+    {"getdel", 2, Kind::kWrite, 1, 1, 1, plan_data, plan_getdel_version_1},
     {"getex", -2, Kind::kWrite, 1, 1, 1, plan_moment},
     {"getrange", 4, Kind::kRead, 1, 1, 1, plan_getrange},
-    {"getset", 3, Kind::kWrite, 1, 1, 1, plan_getset},
+    {"getset", 3, Kind::kWrite, 1, 1, 1, plan_getset, plan_getset_version_1},
     {"hello", -1, Kind::kSession},
     {"hrandfield", -2, Kind::kRead, 1, 1, 1, plan_random},
     {"hscan", -3, Kind::kSession, 1, 1, 1},
     {"info", -1, Kind::kSession},
     {"json.mget", -3, Kind::kRead, 1, -2, 1, plan_documents},
     {"keys", 2, Kind::kRead, 0, 0, 0, plan_keys},
+    {"latency", -2, Kind::kSession},
+    {"memory", -2, Kind::kRead, 2, 2, 1, plan_memory},
     {"mget", -2, Kind::kRead, 1, -1, 1, plan_mget},
     {"mset", -3, Kind::kWrite, 1, -1, 2, plan_mset},
-    {"msetnx", -3, Kind::kWrite, 1, -1, 2, plan_msetnx},
+    {"msetnx", -3, Kind::kWrite, 1, -1, 2, plan_data, plan_msetnx_version_1},
     {"multi", 1, Kind::kSession},
     {"pexpire", -3, Kind::kWrite, 1, 1, 1, plan_moment},
     {"pexpireat", -3, Kind::kWrite, 1, 1, 1, plan_moment},
@@ -291,8 +326,9 @@ constexpr std::array kOwnCommands = std::to_array<RespCommand>({
     {"select", 2, Kind::kSession},
     {"set", -3, Kind::kWrite, 1, 1, 1, plan_set},
     {"setex", 4, Kind::kWrite, 1, 1, 1, plan_moment},
-    {"setnx", 3, Kind::kWrite, 1, 1, 1, plan_setnx},
+    {"setnx", 3, Kind::kWrite, 1, 1, 1, plan_setnx, plan_setnx_version_1},
     {"sintercard", -3, Kind::kRead, 0, 0, 0, plan_card},
+    {"slowlog", -2, Kind::kSession},
     {"spop", -2, Kind::kWrite, 1, 1, 1, plan_random},
     {"srandmember", -2, Kind::kRead, 1, 1, 1, plan_random},
     {"sscan", -3, Kind::kSession, 1, 1, 1},
@@ -312,6 +348,8 @@ constexpr std::array kOwnCommands = std::to_array<RespCommand>({
     {"zinter", -3, Kind::kRead, 0, 0, 0, plan_join},
     {"zintercard", -3, Kind::kRead, 0, 0, 0, plan_card},
     {"zinterstore", -4, Kind::kWrite, 1, 1, 1, plan_join},
+    {"zpopmax", -2, Kind::kWrite, 1, 1, 1, plan_zpop},
+    {"zpopmin", -2, Kind::kWrite, 1, 1, 1, plan_zpop},
     {"zrandmember", -2, Kind::kRead, 1, 1, 1, plan_random},
     {"zscan", -3, Kind::kSession, 1, 1, 1},
     {"zunion", -3, Kind::kRead, 0, 0, 0, plan_join},
@@ -322,7 +360,8 @@ std::vector<RespCommand> all_commands() {
   all.insert(all.end(), pop_commands().begin(), pop_commands().end());
   for (const DataCommand& data : data_commands()) {
     // The store's own, and those that clients put otherwise.
-    constexpr std::string_view kWithin[] = {"del.some", "end", "list", "part"};
+    constexpr std::string_view kWithin[] = {"del.some", "end",          "flush",
+                                            "list",     "memory.usage", "part"};
     if (std::ranges::find(kWithin, data.name) != std::end(kWithin) ||
         std::ranges::find(all, data.name, &RespCommand::name) != all.end()) {
       continue;
@@ -357,6 +396,8 @@ bool is_word(ByteView text, std::string_view word) {
 }
 
 std::optional<std::int64_t> resp_number(ByteView text) {
+  // Redis accepts no leading zero and no negative zero.
+  if ((text.size() > 1 && text[0] == '0') || text.starts_with("-0")) return std::nullopt;
   std::int64_t number = 0;
   const auto [end, problem] = std::from_chars(text.data(), text.data() + text.size(), number);
   if (problem != std::errc() || end != text.data() + text.size()) return std::nullopt;

@@ -93,21 +93,17 @@ std::expected<std::string, std::string> to_ms(const Unit& unit, ByteView text, B
 Planned plan_with_options(std::string name, const RespArgs& args) {
   const std::size_t first = name == "set" ? 3 : 2;
   std::vector<std::string> own(args.begin(), args.begin() + static_cast<std::ptrdiff_t>(first));
-  bool has_moment = false, if_absent = false, if_there = false;
+  const std::string_view stay_option = name == "set" ? "keepttl" : "persist";
+  bool stays = false, if_absent = false, if_there = false;
+  const Unit* unit = nullptr;
+  ByteView amount;  // as in Redis, an option may be repeated, and its last amount counts
   for (std::size_t i = first; i < args.size(); ++i) {
-    const Unit* unit = unit_of(args[i]);
-    const bool stays = is_word(args[i], name == "set" ? "keepttl" : "persist");
-    if (unit != nullptr || stays) {
-      if (std::exchange(has_moment, true)) return syntax_error();
-    }
-    if (unit != nullptr) {
-      if (++i == args.size()) return syntax_error();
-      auto ms = to_ms(*unit, args[i], name, false);
-      if (!ms) return std::unexpected(std::move(ms.error()));
-      own.emplace_back(unit->from_now ? "px" : "pxat");
-      own.push_back(*std::move(ms));
-    } else if (stays) {
-      own.emplace_back(name == "set" ? "keepttl" : "persist");
+    if (const Unit* given = unit_of(args[i])) {
+      if ((unit != nullptr && unit != given) || ++i == args.size()) return syntax_error();
+      unit = given;
+      amount = args[i];
+    } else if (is_word(args[i], stay_option)) {
+      stays = true;
     } else if (name == "set" && is_word(args[i], "nx")) {
       if_absent = true;
       own.emplace_back("nx");
@@ -120,7 +116,14 @@ Planned plan_with_options(std::string name, const RespArgs& args) {
       return syntax_error();
     }
   }
-  if (if_absent && if_there) return syntax_error();
+  if ((if_absent && if_there) || (stays && unit != nullptr)) return syntax_error();
+  if (stays) own.emplace_back(stay_option);
+  if (unit != nullptr) {
+    auto ms = to_ms(*unit, amount, name, false);
+    if (!ms) return std::unexpected(std::move(ms.error()));
+    own.emplace_back(unit->from_now ? "px" : "pxat");
+    own.push_back(*std::move(ms));
+  }
   return data_plan(std::move(name), {own.begin(), own.end()});
 }
 
@@ -129,17 +132,18 @@ Planned plan_expire(const Unit& unit, const std::string& name, const RespArgs& a
   const auto ms = to_ms(unit, args[2], name, true);
   if (!ms) return std::unexpected(ms.error());
   std::vector<std::string> own{unit.from_now ? "pexpire" : "pexpireat", std::string(args[1]), *ms};
-  bool nx = false, gt = false, lt = false;
+  bool nx = false, xx = false, gt = false, lt = false;
   for (const ByteView option : std::span(args).subspan(3)) {
     const std::string_view words[] = {"nx", "xx", "gt", "lt"};
     const auto word = std::ranges::find_if(words, [&](auto one) { return is_word(option, one); });
     if (word == std::end(words)) return resp_error("ERR Unsupported option " + std::string(option));
     nx = nx || *word == "nx";
+    xx = xx || *word == "xx";
     gt = gt || *word == "gt";
     lt = lt || *word == "lt";
     own.emplace_back(*word);
   }
-  if (nx && own.size() > 4) {
+  if (nx && (xx || gt || lt)) {
     return resp_error("ERR NX and XX, GT or LT options at the same time are not compatible");
   }
   if (gt && lt) return resp_error("ERR GT and LT options at the same time are not compatible");
@@ -164,6 +168,16 @@ Planned plan_flag(const RespArgs& args) {
   const bool wins = args.size() == 3 && is_word(args[2], "disablewins");
   if (args.size() > 2 && !wins) return syntax_error();
   return data_plan("flag.get", wins ? RespArgs{args[0], args[1], "disablewins"} : args);
+}
+
+Planned plan_zpop(const RespArgs& args) {
+  RespPlan plan = data_plan(std::string(find_resp_command(args[0])->name), args);
+  if (args.size() == 2) return plan;
+  // With a count, RESP3 has one pair for each member.
+  plan.say = [](RespWriter& out, TxnResult& txn) {
+    say_data(out, std::get<DataResult>(txn.responses.at(0).result), DataCommand::Shape::kScored);
+  };
+  return plan;
 }
 
 RespPlan data_plan(std::string name, const RespArgs& args) {

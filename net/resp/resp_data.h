@@ -14,6 +14,7 @@ using Planned = std::expected<RespPlan, std::string>;  // or what the client is 
 RespPlan data_plan(std::string name, const RespArgs& args);
 
 Planned plan_flag(const RespArgs& args);  // FLAG.GET
+Planned plan_zpop(const RespArgs& args);  // ZPOPMIN and ZPOPMAX
 
 // Those on keys that end by themselves, and SET with options. Clients speak of seconds,
 // milliseconds and of moments on the wall clock, the store of milliseconds from now.

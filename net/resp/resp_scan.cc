@@ -4,6 +4,8 @@
 #include <optional>
 #include <utility>
 
+#include "core/util/ascii.h"
+
 namespace capstan::net {
 namespace {
 
@@ -16,7 +18,8 @@ std::expected<RespQuestion, std::string> ask_to_scan(const RespArgs& args, char 
                                                      RespCursors& cursors) {
   const std::size_t first = within == '\0' ? 1 : 2;
   const std::optional<std::int64_t> cursor = resp_number(args[first]);
-  std::string pattern = "*", wanted;  // type; empty: any
+  std::string pattern = "*";
+  std::optional<std::string> wanted;  // the type
   std::int64_t count = kScanKeys;
   if ((args.size() - first) % 2 == 0) return resp_error("ERR syntax error");
   for (std::size_t i = first + 1; i < args.size(); i += 2) {
@@ -34,7 +37,7 @@ std::expected<RespQuestion, std::string> ask_to_scan(const RespArgs& args, char 
   std::string from;
   if (cursor != 0) {
     const std::string* next =
-        cursor && *cursor > 0 ? cursors.find(static_cast<std::uint64_t>(*cursor)) : nullptr;
+        cursor && *cursor > 0 ? cursors.use(static_cast<std::uint64_t>(*cursor)) : nullptr;
     if (next == nullptr) {
       return resp_error(
           "ERR invalid cursor: it has expired or was not issued by this node. Restart from 0");
@@ -68,7 +71,9 @@ std::expected<RespQuestion, std::string> ask_to_scan(const RespArgs& args, char 
         }
         GlobMatcher glob(pattern);
         std::erase_if(found, [&](const auto& one) {
-          return (!wanted.empty() && wanted != one.second) || !glob.matches(one.first);
+          return (wanted &&
+                  !std::ranges::equal(*wanted, one.second, {}, lower_letter, lower_letter)) ||
+                 !glob.matches(one.first);
         });
         if (glob.exceeded()) return out.error(GlobMatcher::limit_error());
         const bool values = within == 'h' || within == 'z';

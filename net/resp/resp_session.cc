@@ -1,5 +1,6 @@
 #include "net/resp/resp_session.h"
 
+#include <algorithm>
 #include <chrono>
 #include <string_view>
 
@@ -7,6 +8,7 @@
 #include "core/util/limits.h"
 #include "net/resp/resp_about.h"
 #include "net/resp/resp_absent.h"
+#include "net/resp/resp_flush.h"
 #include "net/resp/resp_scan.h"
 #include "net/resp/resp_server.h"
 #include "net/service/reply_text.h"
@@ -127,6 +129,14 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
   if (name == "client") return client(args);
   if (name == "command") return say([&](RespWriter& out) { say_commands(out, args); });
   if (name == "config") return say([&](RespWriter& out) { say_config(out, args); });
+  if (name == "slowlog") return say([&](RespWriter& out) { say_slowlog(out, args); });
+  if (name == "latency") return say([&](RespWriter& out) { say_latency(out, args); });
+  if (name.starts_with("flush")) {
+    if (!is_valid_flush(args)) return say_error("ERR syntax error");
+    return ask(
+        Kind::kSession, FlushSteps::first(), [](RespWriter& out, Reply&) { out.simple("OK"); },
+        FlushSteps());
+  }
   if (name == "capstan") return capstan(args);
   if (name.ends_with("scan")) {
     return question(ask_to_scan(args, name == "scan" ? '\0' : name[0], context().resp_cursors),
@@ -147,7 +157,10 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
   }
   CAPSTAN_ASSERT(name == "info");
   ask(Kind::kRead, StatusRequest{.needs_login = true},
-      [this](RespWriter& out, Reply& reply) { say_info(out, *status_in(reply.body), context()); });
+      [this, sections = std::vector<std::string>(args.begin() + 1, args.end())](RespWriter& out,
+                                                                                Reply& reply) {
+        say_info(out, sections, *status_in(reply.body), context());
+      });
 }
 
 bool RespSession::run_local(std::string_view name, const RespArgs& args) {
@@ -302,6 +315,9 @@ void RespSession::watch(const RespArgs& args) {
 
 void RespSession::client(const RespArgs& args) {
   if (is_word(args[1], "setname") && args.size() == 3) {
+    if (std::ranges::any_of(args[2], [](char c) { return c < '!' || c > '~'; })) {
+      return say_error("ERR Client names cannot contain spaces, newlines or special characters.");
+    }
     name_ = args[2].substr(0, 256);
     return say_ok();
   }

@@ -28,7 +28,10 @@ namespace capstan::net {
 
 class RespSession final : public Session, public std::enable_shared_from_this<RespSession> {
  public:
-  using Session::Session;
+  RespSession(DoorContext& door, std::function<void()> wake) : Session(door, std::move(wake)) {
+    ++door.counts.open_resp;
+  }
+  ~RespSession() override { --context().counts.open_resp; }
 
   void receive(ByteView bytes) override;
   void produce(std::string& out, std::size_t room) override;

@@ -175,6 +175,13 @@ void RespWriter::bulk(ByteView bytes) {
   out_ += "\r\n";
 }
 
+void RespWriter::verbatim(ByteView text) {
+  if (version_ == 2) return bulk(text);
+  constexpr ByteView kFormat = "txt:";
+  head('=', static_cast<std::int64_t>(kFormat.size() + text.size()));
+  out_.append(kFormat).append(text).append("\r\n");
+}
+
 void RespWriter::null() { out_ += version_ == 3 ? "_\r\n" : "$-1\r\n"; }
 void RespWriter::null_array() { out_ += version_ == 3 ? "_\r\n" : "*-1\r\n"; }
 void RespWriter::array(std::size_t count) { head('*', static_cast<std::int64_t>(count)); }

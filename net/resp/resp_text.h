@@ -58,6 +58,7 @@ class RespWriter {
   void number(std::int64_t value);
   void real(double value);
   void bulk(ByteView bytes);
+  void verbatim(ByteView text);  // text for people; a bulk string in version 2
   void null();
   void null_array();
   void array(std::size_t count);  // as many replies follow

@@ -535,7 +535,11 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
     group.engine->describe(part);
     // A group that is still being filled from CP keys would count them twice.
     const auto serves_it = [&](const KeyspaceRule& other) { return other.epoch == group.id; };
-    if (group.cp() || std::ranges::any_of(rules().all(), serves_it)) status.keys += part.keys;
+    if (group.cp() || std::ranges::any_of(rules().all(), serves_it)) {
+      status.keys += part.keys;
+      status.expiring_keys += part.expiring_keys;
+    }
+    std::ranges::move(part.warnings, std::back_inserter(status.warnings));
     status.divergence_alarm = status.divergence_alarm || part.divergence_alarm;
   }
   return status;

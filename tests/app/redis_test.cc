@@ -52,7 +52,7 @@ TEST_CASE("redis: strings by redis-cli") {
               "(error) ERR unknown command 'nonsense', with args beginning with: 'a' \n"),
           cli("-3 get none", "(nil)\n"),
       },
-      {cli("set n 1 nx", kConditionRefusedInAp), cli("setnx n 2", kRefusedInAp)});
+      {cli("set n 1 nx", kConditionRefusedInAp), cli("setnx n 2", kConditionRefusedInAp)});
 }
 
 TEST_CASE("redis: keys that end by themselves, by redis-cli") {

@@ -19,11 +19,6 @@ struct Line {
   std::string what, says;
 };
 
-inline const std::string kRefusedInAp =
-    "(error) ERR refused: compare-and-set requires CP mode. In AP mode another replica could "
-    "accept a conflicting write concurrently. Not applied. Transactions without comparisons are "
-    "supported.\n";
-
 inline const std::string kConditionRefusedInAp =
     "(error) ERR refused: conditional writes require CP mode. In AP mode another replica could "
     "accept a conflicting write concurrently. Not applied. Omit the condition, or use CP mode\n";

@@ -116,6 +116,10 @@ client GETNAME
 command DOCS {get}
 config GET {<pattern>}
 info {all}
+flushdb|flushall ASYNC
+memory USAGE <key> SAMPLES <count>
+slowlog GET <count>
+latency LATEST
 wait <count> 1
 capstan OUTCOME
 capstan EXPLAIN <key>

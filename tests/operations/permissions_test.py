@@ -42,7 +42,8 @@ def table(*rows):
 # Connection commands, Capstan's own writes, and writes that are stricter than in Redis.
 REDIS_NEEDS = table(
     (PUBLIC, "auth hello ping echo quit reset select client command config time multi exec discard "
-             "unwatch publish unsubscribe punsubscribe"),
+             "unwatch publish unsubscribe punsubscribe slowlog latency"),
+    (ROOT, "flushdb flushall"),
     (LOGIN, "dbsize info wait"),
     (READ, "watch scan hscan sscan zscan subscribe psubscribe"),
     (WRITE, "json.set json.merge json.del json.forget json.clear mv.set flag.enable flag.disable "
@@ -220,6 +221,7 @@ def check(placement, probe, user):
     problems = []
     refused_for_all = any(re.search(NOT_IN_MODE[mode], reply)
                           for mode in (placement.mode, placement.cluster_mode))
+    refused_for_all |= "requires cluster version" in reply
     if not refused_for_all and bool(DENIAL.search(reply)) == (probe.needs <= rights):
         problems.append("denied" if probe.needs <= rights else "not denied")
     if not READ <= probe.needs <= rights and any(leak in reply for leak in LEAKS):
