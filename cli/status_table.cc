@@ -244,6 +244,9 @@ std::string status_table(const std::vector<NodeView>& nodes) {
       const std::string line = names_itself ? error : node.name + ": " + error;
       if (told.insert(line).second) out += line + "\n";
     }
+    for (const std::string& warning : node.status->warnings) {
+      out += node.name + ": warning: " + warning + "\n";
+    }
   }
   return out;
 }

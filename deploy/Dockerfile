@@ -18,6 +18,8 @@ USER 10001:10001
 WORKDIR /var/lib/capstan
 VOLUME /var/lib/capstan
 ENV CAPSTAN_DATA_DIR=/var/lib/capstan/data
+# CP mode keeps this much history. 0 turns automatic compaction off.
+ENV CAPSTAN_AUTO_COMPACTION_RETENTION=1h
 EXPOSE 2379 2380
 HEALTHCHECK --interval=10s --timeout=5s --start-period=5m \
     CMD ["curl", "-fsS", "--noproxy", "*", "http://127.0.0.1:2379/livez"]

@@ -172,6 +172,7 @@ void Engine::State::tick() {
   space.tick();
   compactor.sweep();
   if (!ctx.installing && may_build_indexes(config, table)) rank_indexes.step();
+  history.tick();
   reconfiguration.tick();
   maybe_checkpoint();
   stalls.tick(proposals.size() > 0);
@@ -361,6 +362,7 @@ void Engine::State::describe(StatusResult& status) const {
   }
   if (const auto text = trouble()) status.errors.push_back(*text);
   stalls.describe(status);
+  history.describe(status);
   if (raft.standing() == Standing::kImpaired) {
     status.errors.push_back(config.name +
                             " lost part of its Raft log and cannot vote until it has recovered. "

@@ -15,6 +15,7 @@
 #include "cp/engine/context.h"
 #include "cp/engine/engine.h"
 #include "cp/engine/forward_inbox.h"
+#include "cp/engine/history_monitor.h"
 #include "cp/engine/leader_transfer.h"
 #include "cp/engine/lease_clock.h"
 #include "cp/engine/log_catch_up.h"
@@ -102,6 +103,7 @@ struct Engine::State {
   WatchService watches{ctx, access};
   Compactor compactor{ctx, log, ranges, watches.watches()};
   RankIndexBuilder rank_indexes{table, Space::kNow};
+  HistoryMonitor history{ctx};
 
   // The values at the end of the last turn, to detect a change.
   MemberId last_leader;

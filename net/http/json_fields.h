@@ -344,6 +344,7 @@ void fields(auto& io, Is<StatusResult> auto& s) {
   io.field("write_p99_micros", s.write_p99);
   io.field("uptime_micros", s.uptime);
   io.field("resident_bytes", s.resident_bytes);
+  io.optional("warnings", s.warnings);
   io.field("errors", s.errors);
 }
 
