@@ -216,6 +216,10 @@ foreach(name matrix lost_files disk_space ap_replica auth budget connections htt
     REALTIME ${realtime_slots}
     COMMAND ${python} ${root}/tests/operations/${name}_test.py ${program} --all)
 endforeach()
+foreach(mode cp ap)
+  capstan_suite(operations/redis_differential_${mode} LABELS integration long SECONDS 300 REALTIME 2
+    COMMAND ${python} ${root}/tests/operations/redis_differential_test.py ${program} long/${mode})
+endforeach()
 capstan_suite(operations/upgrade_from_release LABELS integration long SECONDS 300 REALTIME 2
   COMMAND ${python} ${root}/tests/operations/upgrade_test.py ${program} from_release)
 

@@ -90,6 +90,8 @@ for list; do
       # Debian 13 ships promtool in a package of its own.
       unpack build/prometheus prometheus promtool || unpack build/prometheus promtool promtool ||
         unavailable promtool
+      unpack build/redis-exporter prometheus-redis-exporter prometheus-redis-exporter ||
+        unavailable prometheus-redis-exporter
       ;;
     lint)
       install_npm_modules tools/lint build/lint || { echo "npm ci failed; see $log" && exit 2; }
