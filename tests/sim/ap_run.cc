@@ -13,6 +13,7 @@
 #include "tests/sim/cluster.h"
 #include "tests/sim/history_check.h"
 #include "tests/sim/keyspace_users.h"
+#include "tests/sim/list_queue.h"
 #include "tests/sim/listeners.h"
 #include "tests/sim/oversized_writer.h"
 #include "tests/sim/restart_check.h"
@@ -46,7 +47,8 @@ class ApRun {
         users_(cluster_),
         keyspace_users_(cluster_),
         listener_(cluster_),
-        oversized_(cluster_, seed) {}
+        oversized_(cluster_, seed),
+        list_queue_(cluster_, seed) {}
 
   Cluster& cluster() { return cluster_; }
 
@@ -62,6 +64,7 @@ class ApRun {
     users_.start();
     keyspace_users_.start();
     oversized_.start();
+    list_queue_.start();
     backups_.start();
     cluster_.faults->start();
     world().run_until(cluster_.options.chaos);
@@ -78,6 +81,7 @@ class ApRun {
     if (cluster_.options.keyspaces) keyspace_users_.verify(members_, kConvergeWithin);
     finish_watchers();
     check_accounts();
+    list_queue_.verify(members_, !cluster_.faults->disks_were_lost());
     check_users();
     check_returned();
     check_ended();
@@ -322,6 +326,7 @@ class ApRun {
   Backups backups_{cluster_};
   Listener listener_;
   OversizedWriter oversized_;
+  ListQueue list_queue_;
   std::vector<int> members_;
   std::vector<std::string> left_in_;  // of the set under kShut, by member
 };

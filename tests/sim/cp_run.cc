@@ -12,6 +12,7 @@
 #include "tests/sim/inquirer.h"
 #include "tests/sim/keyspace_users.h"
 #include "tests/sim/lease_holders.h"
+#include "tests/sim/list_queue.h"
 #include "tests/sim/listeners.h"
 #include "tests/sim/oversized_writer.h"
 #include "tests/sim/quota_check.h"
@@ -47,7 +48,8 @@ class CpRun {
         inquirer_(cluster_),
         keyspace_users_(cluster_),
         listener_(cluster_),
-        oversized_(cluster_, seed) {}
+        oversized_(cluster_, seed),
+        list_queue_(cluster_, seed) {}
 
   Cluster& cluster() { return cluster_; }
 
@@ -62,6 +64,7 @@ class CpRun {
     inquirer_.start();
     keyspace_users_.start();
     oversized_.start();
+    list_queue_.start();
     world().after(world().rng.faults.between(0, kSecond), [this] { cluster_.faults->start(); });
     world().run_until(cluster_.options.chaos);
     if (world().failed()) return;
@@ -75,6 +78,7 @@ class CpRun {
     check_ended();
     keyspace_users_.verify(members_, kAlikeWithin);
     check_histories();
+    list_queue_.verify(members_, true);
     check_swept();
     check_compared();
     QuotaCheck(cluster_, members_).run();
@@ -459,6 +463,7 @@ class CpRun {
   KeyspaceUsers keyspace_users_;
   Listener listener_;
   OversizedWriter oversized_;
+  ListQueue list_queue_;
   std::vector<int> members_;    // who must go on after the heal
   std::optional<int> witness_;  // and beside them
   std::size_t reached_ = 0;
