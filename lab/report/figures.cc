@@ -217,6 +217,7 @@ CheckedHistory judge(const ModeRun& run, const PlanOptions& plan) {
       return {find_stale_reads(history), settle_accounts(run.mode, history, run.finals),
               check_linearizable(history)};
     case ValueType::kSet:
+    case ValueType::kList:
     case ValueType::kSiblings:
       return {find_lacking_reads(history), settle_elements(run.mode, history, run.finals),
               check_reads_of_elements(history)};

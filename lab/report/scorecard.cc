@@ -325,6 +325,8 @@ static std::string in_the_end(ValueType type, const Accounts& ap) {
       return "the final counters include all " + counted(ap.merged, "acknowledged increment") + '.';
     case ValueType::kSet:
       return "the final sets contain all " + counted(ap.merged, "acknowledged element") + '.';
+    case ValueType::kList:
+      return "the final lists contain all " + counted(ap.merged, "acknowledged element") + '.';
     case ValueType::kSiblings:
       return "no write was lost (" + counted(ap.superseded, "value") + " superseded, " +
              std::to_string(ap.merged) + " kept).";

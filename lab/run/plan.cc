@@ -98,8 +98,9 @@ PlanOptions quick(PlanOptions options) {
 }
 
 std::vector<PlannedOperation> plan_load(const PlanOptions& options) {
-  constexpr OpKind kWrites[] = {OpKind::kPut, OpKind::kAdd, OpKind::kInsert, OpKind::kInsert,
-                                OpKind::kTake};
+  constexpr OpKind kWrites[] = {OpKind::kPut,    OpKind::kAdd,  OpKind::kInsert,
+                                OpKind::kInsert, OpKind::kTake, OpKind::kInsert};
+  static_assert(std::size(kWrites) == std::size(kValueTypes));
   const KeyDraw keys(options.keys, options.zipf, options.skew);
   Rng rng{options.seed};
   std::vector<PlannedOperation> plan;

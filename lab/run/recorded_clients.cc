@@ -122,6 +122,7 @@ TxnRequest single_command(std::vector<std::string> args) {
 
 std::vector<std::string> read_command(ValueType type, const std::string& key) {
   if (type == ValueType::kSet) return {"smembers", key};
+  if (type == ValueType::kList) return {"lrange", key, "0", "-1"};
   return {type == ValueType::kSiblings ? "mv.get" : "bounded.get", key};
 }
 
@@ -189,7 +190,7 @@ void RecordedClients::begin(const PlannedOperation& planned) {
   } else if (op.kind == OpKind::kTake) {
     body = single_command({"bounded.take", op.key, "1"});
   } else if (op.kind == OpKind::kInsert) {
-    body = single_command({"sadd", op.key, op.value});
+    body = single_command({type_ == ValueType::kList ? "rpush" : "sadd", op.key, op.value});
   } else if (op.kind == OpKind::kDelete) {
     body = DeleteRangeRequest{.range = {op.key, ""}, .prev_kv = true};
   } else if (is_plain(type_)) {

@@ -33,7 +33,7 @@ struct ClientReply : net::GrpcReply {
 std::vector<DataResult> data_in(ReplyBody body);
 // The request that runs one data command.
 TxnRequest single_command(std::vector<std::string> args);
-// The data command that reads a set, siblings or a bounded counter.
+// The data command that reads a set, a list, siblings or a bounded counter.
 std::vector<std::string> read_command(ValueType type, const std::string& key);
 // What such a command read of a key; nullopt: nothing is there.
 std::optional<std::string> content_of(ValueType type, const DataResult& read);

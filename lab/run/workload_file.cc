@@ -213,7 +213,8 @@ Dataset read_dataset(const WorkloadField& table) {
   Dataset data;
   if (const auto field = table["name"]) data.name = field.identifier();
   if (const auto field = table["type"])
-    data.type = static_cast<ValueType>(field.keyword(kValueTypes));
+    data.type = static_cast<ValueType>(
+        field.keyword(std::span(kValueTypes).first(std::to_underlying(ValueType::kList))));
   if (const auto field = table["keys"])
     data.keys = static_cast<std::uint64_t>(field.integer(1, 1'000'000'000));
   if (const auto field = table["distribution"])
