@@ -53,7 +53,8 @@ DATA_TYPES = {
                                 "RW.REM KEY e#"),
     "bounded": DataType("BOUNDED.ADD KEY #", "BOUNDED.GET KEY", lambda x: int(x[0]), sum),
     # Concurrent pushes have no fixed order. lists_test.py checks the order of the others.
-    "list": DataType("RPUSH KEY e#", "LRANGE KEY 0 -1", sorted, _elements, "LREM KEY 0 e#", since=2),
+    "list": DataType("RPUSH KEY e#", "LRANGE KEY 0 -1", sorted, _elements, "LREM KEY 0 e#",
+                     since=2),
 }
 
 

@@ -57,6 +57,32 @@ def cp_workers_on_all_nodes_receive_each_job_once():
         assert_equal(sorted(job for jobs in received for job in jobs), list(range(300)))
 
 
+@case
+def the_write_ledger_accounts_for_list_writes_during_a_partition():
+    with Cluster.of(DEFAULT_AP) as cluster:
+        def write(node, line):
+            outcome = node.pipeline([line.split(), ("CAPSTAN", "OUTCOME")])[1]
+            return outcome[outcome.index("write_id") + 1]
+
+        def ledger(fate):
+            return {x for node in cluster.nodes for x in node.json("/api/v1/books").get(fate, [])}
+
+        first, second = cluster.nodes[:2]
+        first.redis("RPUSH", "k", "a", "b")
+        cluster.wait_converged()
+        cluster.partition(first)
+        assert_equal([first.redis("LPOP", "k"), second.redis("LPOP", "k")], ["a", "a"])
+        loser = write(first, "LSET k 0 early")
+        kept = {write(first, "RPUSH k x"), write(second, "LSET k 0 late"),
+                write(second, "LPUSH k y")}
+        cluster.heal()
+        for node in cluster.nodes:
+            eventually_equal(lambda: node.redis("LRANGE", "k", 0, -1), ["y", "late", "x"])
+        wait_until(lambda: loser in ledger("lost") and kept <= ledger("survived"), "the ledger")
+        report = first.cli("conflicts", "k").stdout
+        assert "k list element" in report and "early" in report, report
+
+
 @case([CP_IN_AP])
 def order_and_waiters_survive_mode_switches(placement):
     with Cluster.of(placement) as cluster:
