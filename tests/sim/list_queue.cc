@@ -32,7 +32,7 @@ void ListQueue::step() {
   } else if (node.running()) {
     submit(node, {"lpop", kQueueKey}, pops_.emplace_back(now));
   }
-  cluster_.world.after(rng_.between(0, 200 * kMillisecond), [this] { step(); });
+  cluster_.world.after(rng_.between(0, 50 * kMillisecond), [this] { step(); });
 }
 
 void ListQueue::submit(SimNode& node, std::vector<std::string> args, Call& call) {
