@@ -26,6 +26,13 @@ bool is_deadline_option(const DataStore& store, const std::string& word) {
 
 DataResult no_such_time() { return error("ERR invalid expire time"); }
 
+// A CP range read returns a string until it is removed, so a deadline in the past removes it at
+// once.
+void set_deadline(DataStore& store, const std::string& key, std::int64_t deadline) {
+  store.set_moment(key, deadline);
+  if (store.decides() && !store.legacy_rules() && deadline <= store.now()) end_key(store, key);
+}
+
 CollectionKind collection_kind(const DataStore& store, const std::string& key) {
   const std::string sketch = collection_name(key, DataType::kSketch, generation_of(store, key));
   return tally_of(store.table(), sketch) > 0 ? CollectionKind::kHyperLogLog
@@ -173,7 +180,7 @@ DataResult set(DataStore& store, const Args& args) {
   } else {
     if (!moment) stay(store, key);
     store.put(key, args[2]);
-    if (moment) store.set_moment(key, *moment);
+    if (moment) set_deadline(store, key, *moment);
   }
   return get ? optional(std::move(old)) : DataResult{DataWord{"OK"}};
 }
@@ -225,7 +232,7 @@ DataResult getex(DataStore& store, const Args& args) {
   if (args.size() == 4 && is_deadline_option(store, args[2])) {
     const auto moment = deadline_of(store, args[3], args[2] == "pxat");
     if (!moment) return no_such_time();
-    store.set_moment(args[1], *moment);
+    set_deadline(store, args[1], *moment);
   } else if (args.size() == 3 && args[2] == "persist") {
     if (moment_of(store, args[1])) store.set_moment(args[1], kNever);
   } else if (args.size() > 2) {

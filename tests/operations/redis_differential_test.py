@@ -187,7 +187,7 @@ class Run:
         before = [f"      {text_of(words)} -> {reply!r:.80}" for words, reply in self.history
                   if not keys or keys.intersection(words)]
         self.differences.setdefault(difference.words[0], "\n".join(
-            [f"command {self.counts['commands']}: {difference}", "    after:", *before[-5:]]))
+            [f"command {self.counts['commands']}: {difference}", "    after:", *before[-20:]]))
         for client in self.clients:
             for connection in client.ours, client.theirs:
                 keys = [key for _, key in connection.call(b"keys", b"*")[1]]

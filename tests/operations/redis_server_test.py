@@ -77,6 +77,14 @@ def new_commands_wait_for_the_cluster_version():
         assert_equal(node.redis("KEYS", "*"), ["b"])
 
 
+@case(MODES)
+def a_deadline_in_the_past_hides_a_string_at_once(mode):
+    with Cluster(mode, size=1) as cluster:
+        lines = "MULTI", "SET a 1 EXAT 1", "SET b 2", "GETEX b PXAT 1", "MGET a b", "EXEC"
+        assert_equal(cluster.nodes[0].pipeline(map(str.split, lines))[-1],
+                     ["OK", "OK", "2", [None, None]])
+
+
 @case
 def msetnx_respects_the_types_of_every_keyspace():
     with Cluster("cp", size=1) as cluster:

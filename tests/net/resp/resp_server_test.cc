@@ -128,7 +128,7 @@ TEST_CASE("resp: a transaction is one request, its replies in order") {
   CHECK(script.say("get k") == "$1\r\n1\r\n");
 
   // One mistake, and nothing is done.
-  for (const char* mistake : {"nonsense", "get", "set k 1 nonsense", "dbsize"}) {
+  for (const char* mistake : {"nonsense", "get", "select 1", "dbsize"}) {
     CAPTURE(mistake);
     script.say("multi");
     script.say("set k 6");
@@ -136,6 +136,12 @@ TEST_CASE("resp: a transaction is one request, its replies in order") {
     CHECK(script.say("exec") == "-EXECABORT Transaction discarded because of previous errors.\r\n");
     CHECK(script.say("get k") == "$1\r\n1\r\n");
   }
+
+  // As in Redis, a bad option fails only its own command.
+  script.say("multi");
+  script.say("set k 6");
+  CHECK(script.say("set k 1 nonsense") == "+QUEUED\r\n");
+  CHECK(script.say("exec") == "*2\r\n+OK\r\n-ERR syntax error\r\n");
 }
 
 TEST_CASE("resp: what is kept for a transaction has bounds, and so has a string that grows") {

@@ -44,15 +44,14 @@ struct TurningScript : RespScript {
 
 }  // namespace
 
-TEST_CASE("resp: many rows go in turns, few in one") {
+TEST_CASE("resp: DEL takes one turn for a collection of any size") {
   TurningScript script;
   script.add("few", 0, 100);
   script.add("many", 0, 10'000);
   CHECK(script.finish("del few none") == std::pair<std::string, int>(":1\r\n", 0));
   script.say("set text v");
-  CHECK(script.finish("unlink text many other") == std::pair<std::string, int>(":2\r\n", 2));
+  CHECK(script.finish("unlink text many other") == std::pair<std::string, int>(":2\r\n", 0));
   CHECK(script.say("exists text many") == ":0\r\n");
-  // Within a transaction they go together.
   script.add("many", 0, 10'000);
   script.say("multi");
   script.say("del many");
