@@ -1,5 +1,7 @@
 #include "datatypes/data_expiry.h"
 
+#include <utility>
+
 #include "datatypes/expiry.h"
 #include "datatypes/key_removal.h"
 
@@ -174,7 +176,11 @@ DataResult set(DataStore& store, const Args& args) {
   if (get && !old && has_collection(store, key)) return not_a_string(store, key);
   const bool there = old || has_collection(store, key);
   if (there ? if_absent : if_there) return get ? optional(std::move(old)) : DataResult();
-  if (!old && there) remove_key(store, key);
+  if (!old && there) {
+    // KEEPTTL also keeps the TTL of a collection that the string replaces.
+    if (!store.legacy_rules() && std::exchange(keeps_moment, false)) moment = moment_of(store, key);
+    remove_key(store, key);
+  }
   if (keeps_moment) {
     put_keeping_moment(store, key, args[2]);
   } else {

@@ -206,7 +206,13 @@ class Run:
     # ---- Scenarios
 
     def pipeline(self, client, _other):
-        client.send(*(self.step() for _ in range(self.rng.randint(1, 100))))
+        steps = []
+        for _ in range(self.rng.randint(1, 100)):
+            steps.append(step := self.step())
+            # A wrong TTL is often overwritten before the next comparison of all keys.
+            if isinstance(step, list) and self.rng.random() < 0.1:
+                steps += [[b"pexpiretime", word] for word in step[1:3] if word in KEYS]
+        client.send(*steps)
 
     def watch(self, client, other):
         """One client changes a watched key, or another key, before the other runs EXEC."""

@@ -15,6 +15,7 @@ _FORMS = """
 3 getdel <string>
 8 set <string> <value>
 8 set <string> <value> [NX|XX] [GET] [<expiry>|KEEPTTL]
+2 set <key> <value> [NX|XX] [GET] [<expiry>|KEEPTTL]
 1 set <string> <value> {NX|XX|GET|KEEPTTL|<expiry>}
 4 setnx|getset|append <string> <value>
 2 setex <string> <seconds> <value>

@@ -85,6 +85,14 @@ def a_deadline_in_the_past_hides_a_string_at_once(mode):
                      ["OK", "OK", "2", [None, None]])
 
 
+@case(MODES, [1, 4500])
+def keepttl_keeps_the_ttl_of_a_replaced_collection(mode, size):
+    with Cluster(mode, size=1) as cluster:
+        lines = "EXPIREAT a 4000000000", "SET a 1 KEEPTTL", "GET a", "EXPIRETIME a"
+        replies = cluster.nodes[0].pipeline([("SADD", "a", *range(size)), *map(str.split, lines)])
+        assert_equal(replies, [size, 1, "OK", "1", 4_000_000_000])
+
+
 @case
 def msetnx_respects_the_types_of_every_keyspace():
     with Cluster("cp", size=1) as cluster:
