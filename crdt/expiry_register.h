@@ -3,36 +3,170 @@
 // An expiry time belongs to the write that its writer saw. It does not apply to a concurrent write
 // that replaces the value.
 //
+// For a counter or a collection, expiry is an observed-remove delete at the deadline. An open
+// expiry time removes everything that its replica holds. A replica seals it with a causal context
+// before it accepts writes that were made without knowledge of it. A sealed time removes only the
+// writes in that context, except those that a later open time has seen.
+//
+//     a adds x, sets a deadline ──► the deadline passes, a seals with {x} ──┐
+//     b adds y, unaware of the deadline ────────────────────────────────────┴──► all hold y
+//
 // Source  Zawirski et al., "Eventually Consistent Register Revisited", arXiv:1511.05010: a
 //         multi-value register whose concurrent values are resolved by an order on the values.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
+#include <tuple>
+#include <vector>
 
+#include "crdt/cell.h"
 #include "crdt/siblings.h"
+#include "crdt/version_vector.h"
 
 namespace capstan {
 
+// A causal context with one entry per node. An entry covers all earlier incarnations of its node.
+class ExpiryContext {
+ public:
+  ExpiryContext() = default;
+  explicit ExpiryContext(const VersionVector& vector) {
+    const auto& all = vector.entries();
+    for (std::size_t i = 0; i < all.size(); ++i) {
+      if (i + 1 < all.size() && all[i + 1].first.node == all[i].first.node) continue;
+      latest_.raise(all[i].first, all[i].second);
+    }
+  }
+
+  bool covers(const Dot& dot) const {
+    return std::ranges::any_of(latest_.entries(), [&](const VersionVector::Entry& entry) {
+      return entry.first.node == dot.actor.node && dot <= Dot{entry.first, entry.second};
+    });
+  }
+  // Commutative, associative and idempotent.
+  void join(const ExpiryContext& other) { *this = ExpiryContext(joined(latest_, other.latest_)); }
+  const VersionVector& vector() const { return latest_; }
+  friend bool operator==(const ExpiryContext&, const ExpiryContext&) = default;
+
+ private:
+  VersionVector latest_;
+};
+
 struct Moment {
+  enum class State : std::uint8_t {
+    kOpen,
+    kSealed,   // the deadline has passed
+    kDeleted,  // a client deleted the key; a later expiry time saves nothing
+  };
+
   std::int64_t ms = 0;
   std::int64_t lease = 0;  // the lease that the key is attached to; 0 for none
   Dot content;             // the dot of the key's register; empty for a counter or a collection
+  State state = State::kOpen;
+  // The register that first had this expiry time, if writes have kept the time since then.
+  Dot origin = {};
+  // What the writer had seen. An open time without a context counts as having seen everything.
+  std::optional<ExpiryContext> seen = {};
+  Counter totals = {};  // the key's own counter, as the writer saw it
+
+  bool open() const { return state == State::kOpen; }
+  Dot lineage() const { return origin ? origin : content; }
+  friend bool operator==(const Moment&, const Moment&) = default;
 };
 
-// Returns the latest expiry time among `siblings`. `content` selects the times of one write.
-// `decode` turns a sibling's value into a Moment.
-template <class Decode>
-std::optional<Moment> latest_expiry(const Siblings& siblings, const std::optional<Dot>& content,
-                                    const Decode& decode) {
-  std::optional<Moment> latest;
-  for (const Sibling& one : siblings.all()) {
-    if (!one.value) continue;
-    const Moment moment = decode(*one.value);
-    if (content && moment.content != *content) continue;
-    if (!latest || moment.ms > latest->ms) latest = moment;
+// Returns the times that apply while the key's register is `content`.
+inline std::vector<Moment> applicable_expiries(const std::vector<Moment>& all, const Dot& content) {
+  std::vector<Moment> out;
+  for (const Moment& one : all) {
+    const bool inherited = content && std::ranges::any_of(all, [&](const Moment& own) {
+                             return own.content == content && own.lineage() == one.lineage();
+                           });
+    const bool outlives_register = one.state == Moment::State::kSealed && !content;
+    if (one.content == content || (inherited && one.lease == 0) || outlives_register ||
+        one.state == Moment::State::kDeleted) {
+      out.push_back(one);
+    }
   }
-  return latest;
+  return out;
+}
+
+// Returns the time that decides whether the key is visible: a deletion, or else the latest one.
+inline std::optional<Moment> latest_expiry(const std::vector<Moment>& times) {
+  if (times.empty()) return std::nullopt;
+  return *std::ranges::max_element(times, {}, [](const Moment& one) {
+    return std::tuple(one.state == Moment::State::kDeleted, one.ms, one.open());
+  });
+}
+
+inline bool has_seal(const std::vector<Moment>& times) {
+  return !std::ranges::all_of(times, &Moment::open);
+}
+
+// Some of the live writes of a cell.
+struct CellPart {
+  bool has_register = false;
+  Counter counter;  // a slot may end before the cell's slot does
+
+  bool empty() const { return !has_register && counter.empty(); }
+  friend bool operator==(const CellPart&, const CellPart&) = default;
+};
+
+// Returns the writes of `cell` that the seals among `times` remove. `is_key` is false for an
+// element. The result does not depend on the order of `times`.
+//
+// A counter slot stores only a running total. A later open time that saw a part of a slot saves all
+// of it. A seal that saw a part of a slot removes that part only from the key's own counter.
+inline CellPart sealed_part(const std::vector<Moment>& times, const ReplicatedCell& cell,
+                            bool is_key) {
+  CellPart part;
+  for (const Moment& seal : times) {
+    if (seal.open() || !seal.seen) continue;
+    const auto is_saved = [&](const auto& saw) {
+      return seal.state == Moment::State::kSealed &&
+             std::ranges::any_of(times, [&](const Moment& later) {
+               return later.open() && later.ms >= seal.ms && (!later.seen || saw(later));
+             });
+    };
+    if (cell.has_register() && !cell.deletes) {
+      const Dot& dot = cell.tag.dot;
+      const auto saw = [&](const Moment& time) {
+        return is_key ? time.content == dot : time.seen->covers(dot);
+      };
+      part.has_register |= saw(seal) && !is_saved(saw);
+    }
+    for (const CounterSlot& slot : cell.counter.slots()) {
+      const auto observed = [&](const Moment& time) -> const CounterSlot* {
+        if (time.seen->covers(slot.dot())) return &slot;
+        const CounterSlot* then = is_key ? time.totals.find(slot.actor) : nullptr;
+        const bool is_prefix = then != nullptr && then->begun == slot.begun &&
+                               then->last > slot.seen && then->last <= slot.last;
+        return is_prefix ? then : nullptr;
+      };
+      const auto saw = [&](const Moment& time) {
+        return observed(time) != nullptr ||
+               (!slot.seen && time.seen->covers({slot.actor, slot.begun}));
+      };
+      const CounterSlot* removed = slot.live() ? observed(seal) : nullptr;
+      if (removed == nullptr || is_saved(saw)) continue;
+      const CounterSlot* longest = part.counter.find(slot.actor);
+      if (longest != nullptr && longest->last >= removed->last) continue;
+      CounterSlot prefix = slot;
+      prefix.last = removed->last;
+      prefix.total = removed->total;
+      part.counter.take(prefix);
+    }
+  }
+  return part;
+}
+
+// Whether `part` is all that is live in the register and the counter of `cell`.
+inline bool is_whole(const CellPart& part, const ReplicatedCell& cell) {
+  return part.has_register == (cell.has_register() && !cell.deletes) &&
+         std::ranges::all_of(cell.counter.slots(), [&](const CounterSlot& slot) {
+           const CounterSlot* removed = part.counter.find(slot.actor);
+           return !slot.live() || (removed != nullptr && removed->last == slot.last);
+         });
 }
 
 }  // namespace capstan

@@ -96,6 +96,11 @@ class MeteredStore final : public DataStore {
     store_.reclaim(name);
   }
   void retired(const std::string& key, bool expired) override { store_.retired(key, expired); }
+  bool defers_removal() const override { return store_.defers_removal(); }
+  void remove_later(const std::string& key) override {
+    charge_put(expiry_set().size() + key.size(), 0);
+    store_.remove_later(key);
+  }
   bool legacy_rules() const override { return store_.legacy_rules(); }
 
   void charge_work(std::size_t bytes) const override { require(budget_.read(bytes)); }

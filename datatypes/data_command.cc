@@ -162,7 +162,7 @@ DataResult del(DataStore& store, const Args& args) {
 // DEL.SOME key...: takes away kRowsAtOnce rows at most. Answers how many keys are gone, or, if it
 // has to be asked again, with a list that holds that number.
 DataResult del_some(DataStore& store, const Args& args) {
-  if (store.decides() && !store.legacy_rules()) return del(store, args);
+  if ((store.decides() && !store.legacy_rules()) || store.defers_removal()) return del(store, args);
   std::size_t gone = 0, left = kRowsAtOnce;
   for (const std::string& key : std::span(args).subspan(1)) {
     const bool there = store.has(key) || has_collection(store, key);

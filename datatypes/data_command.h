@@ -44,6 +44,9 @@ class DataStore {
   virtual void reclaim(const std::string& name) { end(name); }
   // The collections of a key were retired, which clients see as a deletion or an expiry.
   virtual void retired(const std::string& /*key*/, bool /*expired*/) {}
+  // Whether remove_later() can be used. It hides a key at once and erases its rows afterwards.
+  virtual bool defers_removal() const { return false; }
+  virtual void remove_later(const std::string& /*key*/) {}
   // True for a Raft command that a member with release 0.1.0 may apply. Its effects must be those
   // of that release.
   virtual bool legacy_rules() const { return false; }

@@ -33,6 +33,18 @@ bool remove_key(DataStore& store, const std::string& key, RemovalCause cause,
                 std::size_t& allowance) {
   const bool expired = cause == RemovalCause::kExpiry;
   const auto erase = [&](const std::string& row) { expired ? store.end(row) : store.drop(row); };
+  if (!expired && store.defers_removal()) {
+    if (has_ended(store, key)) return false;
+    std::size_t elements = 0;
+    if (has_collection(store, key)) {
+      for (const DataType type : kDataTypes) elements += Elements(store, key, type).size();
+    }
+    if (elements > allowance) {
+      store.remove_later(key);
+      return true;
+    }
+    allowance -= elements;
+  }
   if (!changes_generations(store)) return each_row(store, key, erase);
 
   const bool has_string = store.has(key);

@@ -68,7 +68,7 @@ capstan_test_program(sim_tests LINK ${all} capstan_simulator ${doctest} FILES si
 capstan_test_program(clients_tests LINK ${all} capstan_test_fakes ${doctest} FILES clients/*.cc)
 capstan_test_program(model_tests LINK ${core} capstan_model ${doctest} FILES model/*_test.cc)
 capstan_test_program(tidy_tests LINK ${core} ${doctest} FILES tidy/*.cc)
-foreach(name cp_tests cli_tests app_tests tidy_tests)
+foreach(name ap_tests cp_tests cli_tests app_tests tidy_tests)
   target_compile_definitions(${name}_code PRIVATE ${source_dir})
 endforeach()
 

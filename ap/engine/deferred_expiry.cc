@@ -25,6 +25,10 @@ bool expiry_is_doubtful(const Replica& replica, const std::string& key, std::int
          deadline > (time.steady + kSecond) / kMillisecond;
 }
 
+bool only_sets_ttl(const DataCommand& command) {
+  return command.kind == DataCommand::Kind::kAdds && !command.writes;
+}
+
 enum class KeyUse : std::uint8_t { kReplaces, kUpdates, kNeedsExisting };
 
 KeyUse use_of_key(const DataCommand& command, const DataCommand::Args& args, std::size_t index) {
@@ -36,8 +40,8 @@ KeyUse use_of_key(const DataCommand& command, const DataCommand::Args& args, std
   }
   if (command.name == "del" || command.name == "del.some") return KeyUse::kReplaces;
   if (command.kind == DataCommand::Kind::kRemoves) return KeyUse::kUpdates;
-  const bool only_sets_ttl = command.kind == DataCommand::Kind::kAdds && !command.writes;
-  return index == command.added_key() && !only_sets_ttl ? KeyUse::kUpdates : KeyUse::kNeedsExisting;
+  return index == command.added_key() && !only_sets_ttl(command) ? KeyUse::kUpdates
+                                                                 : KeyUse::kNeedsExisting;
 }
 
 }  // namespace
@@ -45,10 +49,13 @@ KeyUse use_of_key(const DataCommand& command, const DataCommand::Args& args, std
 DataResult run_deferring_expiry(Replica& replica, const Table& table, const DataRequest& request,
                                 RequestBudget& budget, Executed& done) {
   ReplicaData store(replica, table, done);
+  const DataCommand& command = *command_of(request);
+  if (command.kind == DataCommand::Kind::kRemoves || only_sets_ttl(command)) {
+    store.allow_deferred_removal();
+  }
   if (replica.time().earliest == replica.time().now || !store.expires()) {
     return run_data(budget, store, request);
   }
-  const DataCommand& command = *command_of(request);
   if (command.kind == DataCommand::Kind::kReads) return run_data(budget, store, request);
   DataRequest guarded = request;
   command.each_key(guarded.args, [&](std::string& key) {

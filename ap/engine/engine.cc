@@ -27,6 +27,7 @@ ReplicaOptions replica_options(const EngineConfig& config) {
   out.table_bytes_max = config.checkpoint_table_bytes + config.checkpoint_table_bytes / 4;
   out.push_all_max = config.push_all_max;
   out.seed = config.seed;
+  out.cluster_version = config.cluster_version;
   return out;
 }
 
@@ -80,6 +81,7 @@ Engine::~Engine() = default;
 
 void Engine::begin_turn(Now now) {
   state_->requests.begin_turn(state_->wal.pressure().bytes());
+  state_->reclaimer.begin_turn(state_->wal.pressure().congested());
   state_->clock.begin_turn(now, state_->clock_context());
 }
 
@@ -178,6 +180,8 @@ void Engine::receive(MemberId from, Message message) {
     }
   };
   std::visit(Dispatch{s, from}, message.body);
+  // Writes that survive a seal must be visible to the next read.
+  if (s.replica.has_seal_notices() && s.may_reclaim()) s.reclaimer.advance();
 }
 
 bool Engine::State::auth_admits(MemberId from, const Body& body) {
@@ -257,14 +261,21 @@ void Engine::State::follow_episodes() {
   if (stop < Stop::kMark) episodes.follow(replica, membership);
 }
 
+bool Engine::State::may_reclaim() const {
+  return stop == Stop::kNo && fenced.empty() && !access.refusal(true) && disk.deletes_allowed() &&
+         !wal.pressure().congested();
+}
+
 // One member does it, the others only what it leaves.
 void Engine::State::end_keys() {
   constexpr Micros kLeft = 5 * kSecond;
-  if (stop != Stop::kNo || !fenced.empty() || access.refusal(true)) return;
-  if (!disk.deletes_allowed() || wal.pressure().congested()) return;
+  if (!may_reclaim()) return;
   const bool first = present.front().id == config.self;
-  requests.end_keys(replica.complete_until() - (first ? 0 : kLeft));
-  if (first && ticks % (kSecond / kTick) == 0) requests.forget_lasting();
+  reclaimer.advance();
+  reclaimer.expire(replica.complete_until() - (first ? 0 : kLeft));
+  if (ticks % (kSecond / kTick) != 0) return;
+  reclaimer.resume();
+  if (first) requests.forget_lasting();
 }
 
 // ---- End of a turn ------------------------------------------------------------------------------
@@ -278,6 +289,7 @@ void Engine::end_turn() {
     s.finish_reply(reply);
     s.wal.park({std::move(reply), {}, std::move(answer)});
   }
+  s.retry_held();
   s.sessions.advance(s.clock.now().monotonic);
   s.take_durable();
   Ready ready = s.replica.take_ready(s.pushes_now());

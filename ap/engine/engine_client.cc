@@ -23,6 +23,8 @@ namespace capstan::ap {
 namespace {
 
 constexpr std::size_t kErasedAtOnce = 1000;
+constexpr std::size_t kHeldServedPerIteration = 256;
+constexpr Micros kHeldWaitMax = 60 * kSecond;  // for a request without a timeout
 
 // Of keys, users and roles: a repeated one of these is not done again.
 bool is_done_once(const RequestBody& body) {
@@ -169,10 +171,52 @@ class Engine::State::Submission {
 };
 
 void Engine::submit(Request&& request, Answer answer) {
+  State& s = *state_;
   if (std::optional<Refusal> why = denied(request.caller, request.body)) {
-    return state_->answer_now(answer, refused(why->reason, std::move(why->detail)));
+    return s.answer_now(answer, refused(why->reason, std::move(why->detail)));
   }
-  std::visit(State::Submission(*state_, request, answer), std::as_const(request.body));
+  if (!s.held.holds_connection_of(request) && !s.must_wait(request)) {
+    return std::visit(State::Submission(s, request, answer), std::as_const(request.body));
+  }
+  if (s.held.size() >= kPendingRequestsMax) {
+    return s.answer_now(answer, refused(Reason::kOverloaded,
+                                        "refused: too many requests are waiting for the removal "
+                                        "of large keys. Not applied; safe to retry later."));
+  }
+  const Micros wait = request.timeout > 0 ? request.timeout : kHeldWaitMax;
+  s.held.add({std::move(request), std::move(answer), s.clock.now().monotonic + wait});
+}
+
+// A write that will be refused does not wait.
+bool Engine::State::must_wait(const Request& request) {
+  return reclaimer.may_have_work() && is_write(request.body) && !access.refusal(true) &&
+         !write_refusal(request.body) && !disk_refusal(request.body) &&
+         !requests.prepare(request.body);
+}
+
+void Engine::State::retry_held() {
+  if (held.size() == 0) return;
+  const auto serve = [this](HeldRequests::Held& one) {
+    const Request& request = one.request;
+    std::optional<Refusal> why = access.denied(request.caller, request.body, clock.now());
+    if (!why && clock.now().monotonic >= one.deadline) {
+      why = {Reason::kOverloaded,
+             "refused: the request waited too long for the removal of a large key. Not applied; "
+             "safe to retry later."};
+    }
+    if (why) {
+      answer_now(one.answer, refused(why->reason, std::move(why->detail)));
+      return true;
+    }
+    const auto& gate = request.caller.gate;
+    const bool full =
+        gate && !is_write(request.body) && gate->admit_reply() == ReplyGate::State::kWait;
+    if (full || must_wait(request)) return false;
+    std::visit(Submission(*this, request, one.answer), request.body);
+    return true;
+  };
+  held.retry(serve, kHeldServedPerIteration);
+  if (held.size() > 0 && config.wants_turn) config.wants_turn(kMillisecond);
 }
 
 std::optional<Refusal> Engine::State::write_refusal(const RequestBody& body) const {
@@ -294,11 +338,18 @@ void Engine::State::recheck_watches() {
 void Engine::end_waiting(const Refusal& why) {
   state_->end_watches(why);
   state_->sessions.advance(INT64_MAX);
+  const auto refuse = [&](HeldRequests::Held& one) {
+    state_->answer_now(one.answer, refused(why.reason, why.detail));
+    return true;
+  };
+  state_->held.retry(refuse, SIZE_MAX);
 }
 
 // ---- Status and backups -------------------------------------------------------------------------
 
-std::uint64_t Engine::keys() const { return state_->replica.keys() + collections(state_->table); }
+std::uint64_t Engine::keys() const {
+  return state_->replica.keys() + collections(state_->table) - state_->reclaimer.deleted_keys();
+}
 
 void Engine::describe(StatusResult& status) const {
   const State& s = *state_;

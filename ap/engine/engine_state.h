@@ -17,6 +17,7 @@
 #include "ap/engine/episodes.h"
 #include "ap/engine/fates.h"
 #include "ap/engine/heartbeat_trigger.h"
+#include "ap/engine/held_requests.h"
 #include "ap/engine/names.h"
 #include "ap/engine/prefix_set.h"
 #include "ap/engine/requests.h"
@@ -49,6 +50,7 @@ struct Engine::State {
   void follow_members();
   void follow_membership();
   void follow_episodes();
+  bool may_reclaim() const;
   void end_keys();
   bool pushes_now();
   void release(WalWriter::Outputs outputs);
@@ -63,6 +65,8 @@ struct Engine::State {
 
   // ---- engine_client.cc
   class Submission;
+  bool must_wait(const Request& request);
+  void retry_held();
   std::optional<Refusal> write_refusal(const RequestBody& body) const;
   std::optional<Refusal> disk_refusal(const RequestBody& body) const;
   std::string who_has(const VersionVector& after) const;
@@ -81,7 +85,9 @@ struct Engine::State {
   Replica replica;
   Members members{config, replica, table};  // who belongs to the cluster
   Membership membership;                    // which members are reachable
-  Requests requests{replica, table, config.request_limits};
+  Reclaimer reclaimer{replica, table};
+  Requests requests{replica, table, reclaimer, config.request_limits};
+  HeldRequests held;
   Shares shares{replica, table, members, membership};
   Sessions sessions{replica, config.epoch};
   AccessControl access{config, replica, table, members};

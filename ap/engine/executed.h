@@ -1,6 +1,7 @@
 // What a request did on one replica.
 #pragma once
 
+#include <string>
 #include <vector>
 
 #include "ap/wire/message.h"
@@ -15,6 +16,7 @@ struct Executed {
   bool in_txn = false;
   Dot last;                 // of the last write, where there was one
   std::vector<Want> wants;  // that its client could not have
+  std::vector<std::string> deleted;  // keys whose rows ap/engine/reclaimer.h must remove
 };
 
 }  // namespace capstan::ap

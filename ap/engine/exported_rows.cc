@@ -14,7 +14,8 @@
 namespace capstan::ap {
 namespace {
 
-std::optional<Engine::Row> export_expiry(const Replica& replica, ByteView name, const Cell& cell) {
+std::optional<Engine::Row> export_expiry(const Table& table, const Replica& replica, ByteView name,
+                                         const Cell& cell) {
   if (data::removal_of(name)) {
     return Engine::Row{name, {}, "a deletion has not reached every replica yet"};
   }
@@ -22,6 +23,9 @@ std::optional<Engine::Row> export_expiry(const Replica& replica, ByteView name, 
   if (is_client_collection(of)) return Engine::Row{name, "0"};  // it is retired
   const auto moment = latest_moment(cell, content_of(replica.load(of)));
   if (!moment || moment->ms >= kNever) return std::nullopt;
+  if (!moment->open() && has_survivors(table, of, applicable_moments(table, of))) {
+    return Engine::Row{name, {}, "a deleted or expired key is still being removed"};
+  }
   if (is_element(of) || moment->lease != 0) {
     return Engine::Row{name, {}, "leases exist and cannot switch mode"};
   }
@@ -46,7 +50,7 @@ std::optional<Engine::Row> export_row(const Table& table, const Replica& replica
                                       ByteView bytes) {
   if (is_tombstone(bytes)) return std::nullopt;
   const Cell cell = decode_cell(bytes);
-  if (is_expiry(name)) return export_expiry(replica, name, cell);
+  if (is_expiry(name)) return export_expiry(table, replica, name, cell);
   Engine::Row row{name, text_of(cell)};
   if (const auto values = values_under(table, data::siblings_prefix(name)); values.size() > 1) {
     using enum Engine::Row::Sibling;

@@ -78,23 +78,26 @@ class ReplicaData final : public DataStore {
   std::int64_t latest_now() const override { return replica_.time().latest / kMillisecond; }
   std::optional<std::int64_t> moment(const std::string& key) const override {
     const std::optional<Moment> given = given_moment(key);
-    return given ? std::optional(given->ms) : std::nullopt;
+    if (!given) return std::nullopt;
+    return given->open() ? given->ms : 0;  // a seal does not depend on the local clock
   }
   // One that never comes stays for a while, see Requests::forget_lasting().
   void set_moment(const std::string& key, std::int64_t moment) override { give(key, moment, 0); }
   void end(const std::string& name) override { wrote(replica_.end(name)); }
   const Table& table() const override { return table_; }
+  bool defers_removal() const override { return defers_removal_; }
+  void remove_later(const std::string& key) override;
+  // Call this for a command that writes nothing to a key after it has removed it.
+  void allow_deferred_removal() {
+    defers_removal_ = replica_.cluster_version() >= ClusterVersion::k2;
+  }
 
   // With the lease that the key hangs on, if it does.
   std::optional<Moment> given_moment(const std::string& key) const {
     const std::optional<Cell> row = replica_.load(expiry_name(key));
     return row ? latest_moment(*row, content_of(replica_.load(key))) : std::nullopt;
   }
-  void give(const std::string& key, std::int64_t ms, std::int64_t lease) {
-    const Moment moment{ms, lease, content_of(replica_.load(key))};
-    const Dot dot = replica_.assign(expiry_name(key), encode_moment(moment));
-    if (!done_.wrote) wrote(dot);  // else the client is told of what it wrote
-  }
+  void give(const std::string& key, std::int64_t ms, std::int64_t lease);
 
  private:
   void wrote(const Dot& dot) {
@@ -105,6 +108,7 @@ class ReplicaData final : public DataStore {
   Replica& replica_;
   const Table& table_;
   Executed& done_;
+  bool defers_removal_ = false;
 };
 
 }  // namespace capstan::ap

@@ -12,6 +12,7 @@
 #include "datatypes/data_command.h"
 #include "datatypes/data_expiry.h"
 #include "datatypes/element.h"
+#include "datatypes/key_removal.h"
 
 namespace capstan::ap {
 namespace {
@@ -26,6 +27,19 @@ KeyValue to_kv(ByteView key, Cell cell) {
   kv.mod_revision = cell.mod;
   kv.version = cell.version;
   return kv;
+}
+
+// Includes the keys that a writing command only reads.
+void each_written_key(const TxnRequest& txn, const std::function<void(const std::string&)>& visit) {
+  for (const RequestOp& op : txn.success) {
+    if (const auto* nested = std::get_if<TxnRequest>(&op.op)) each_written_key(*nested, visit);
+    if (const auto* put = std::get_if<PutRequest>(&op.op)) visit(put->key);
+    const auto* data = std::get_if<DataRequest>(&op.op);
+    const DataCommand* command = data != nullptr ? command_of(*data) : nullptr;
+    if (command != nullptr && command->kind != DataCommand::Kind::kReads) {
+      command->each_key(data->args, visit);
+    }
+  }
 }
 
 }  // namespace
@@ -100,23 +114,12 @@ Executed Requests::run(const RequestBody& body) {
   return done;
 }
 
-// A key is there until its moment, by the clock of the node that is asked. Another node may have
-// let it live longer meanwhile. So it is taken away only when everything is here that any member
-// accepted before its moment: then it has ended for each of them, and none lets it live longer any
-// more.
-void Requests::end_keys(Micros upto) {
-  if (!replica_.moments().any()) return;
-  Executed done;
-  ReplicaData store(replica_, table_, done);
-  std::size_t left = data::kRowsAtOnce;
-  for (const std::string& key : replica_.moments().due(upto / kMillisecond)) {
-    if (is_client_collection(key) || data::has_ended(store, key)) {
-      if (!data::end_some(store, key, left)) return;  // it is due again, and gone for readers
-    } else {
-      data::stay(store, key);  // it was written anew
-    }
-    replica_.cut_if_large();
-  }
+bool Requests::prepare(const RequestBody& body) {
+  bool ready = true;
+  const auto prepare_key = [&](const std::string& key) { ready &= reclaimer_.prepare_write(key); };
+  if (const auto* put = std::get_if<PutRequest>(&body)) prepare_key(put->key);
+  if (const auto* txn = std::get_if<TxnRequest>(&body)) each_written_key(*txn, prepare_key);
+  return ready;
 }
 
 // Deletes what a removal has won over. True: it is not even kept for others any more, of whom one
@@ -163,6 +166,7 @@ void Requests::forget_lasting() {
               });
   std::size_t left = data::kRowsAtOnce;
   for (const std::string& row : rows) {
+    if (reclaimer_.is_scheduled(row.substr(expiry_set().size()))) continue;
     const std::optional<data::Removal> removal = data::removal_of(row);
     if (!removal || forget_beaten(*removal, left)) replica_.write(row, std::nullopt);
   }
@@ -278,12 +282,17 @@ PutResult Requests::put(const PutRequest& request, Executed& done) {
   ReplicaData store(replica_, table_, done);
   std::optional<Moment> moment;
   if (replica_.moments().any()) {
+    if (reclaimer_.may_have_work()) reclaimer_.finish(request.key, budget_);
     if (has_ended(request.key)) {
       run_within(budget_, store, [&](DataStore& rows) { data::end_key(rows, request.key); });
     } else if (request.ignore_lease) {
       moment = store.given_moment(request.key);
     }
     data::stay(store, request.key);
+  }
+  // A name that already holds a string and a collection keeps both.
+  if (data::has_collection(store, request.key) && !store.has(request.key)) {
+    run_within(budget_, store, [&](DataStore& rows) { data::remove_key(rows, request.key); });
   }
   if (request.prev_kv || request.ignore_value) {
     if (std::optional<Cell> old = replica_.load(request.key); old && old->live()) {
@@ -340,6 +349,11 @@ TxnResult Requests::txn(const TxnRequest& request, Executed& done) {
     } else if (const auto* nested = std::get_if<TxnRequest>(&op.op)) {
       response.result = txn(*nested, done);
     } else if (const auto* data = std::get_if<DataRequest>(&op.op)) {
+      const DataCommand& command = *command_of(*data);
+      if (command.kind != DataCommand::Kind::kReads && reclaimer_.may_have_work()) {
+        command.each_key(data->args,
+                         [&](const std::string& key) { reclaimer_.finish(key, budget_); });
+      }
       DataResult result = run_deferring_expiry(replica_, table_, *data, budget_, done);
       budget_.hold(result_bytes(result));
       response.result = std::move(result);

@@ -10,6 +10,7 @@
 #include <string>
 
 #include "ap/engine/executed.h"
+#include "ap/engine/reclaimer.h"
 #include "ap/replica/replica.h"
 #include "core/api/key_range.h"
 #include "core/api/reply.h"
@@ -21,16 +22,18 @@ namespace capstan::ap {
 
 class Requests {
  public:
-  Requests(Replica& replica, const Table& table, const RequestLimits& limits = {})
-      : replica_(replica), table_(table), limits_(limits) {}
+  Requests(Replica& replica, const Table& table, Reclaimer& reclaimer, const RequestLimits& limits)
+      : replica_(replica), table_(table), reclaimer_(reclaimer), limits_(limits) {}
 
   // `backlog_bytes` of earlier writes are waiting for the disk.
   void begin_turn(std::size_t backlog_bytes);
 
+  // Continues to remove the expired or deleted keys that a write names. Returns false while the
+  // write must wait for that.
+  bool prepare(const RequestBody& body);
+
   // Range, Put, DeleteRange or Txn. A request that exceeds the limits changes nothing.
   Executed execute(const RequestBody& body);
-  // Takes away keys that ended by themselves (datatypes/expiry.h) before then.
-  void end_keys(Micros upto);
   void forget_lasting();
 
  private:
@@ -55,6 +58,7 @@ class Requests {
 
   Replica& replica_;
   const Table& table_;
+  Reclaimer& reclaimer_;
   const RequestLimits limits_;
   RequestBudget budget_;  // of the running request
   std::size_t backlog_bytes_ = 0;

@@ -1,5 +1,8 @@
-// Keeps AP requests within their budget. A write that might exceed it runs as a trial first.
+// Keeps AP requests within their budget. A write that might exceed it runs as a trial first. So
+// does a transaction of several commands, because AP mode may refuse one of them.
 #include <algorithm>
+#include <optional>
+#include <string_view>
 #include <utility>
 
 #include "ap/engine/replica_data.h"
@@ -31,6 +34,33 @@ Executed refused_as_busy() {
                        "retry later."});
 }
 
+bool has_several_commands(const TxnRequest& txn) {
+  return std::ranges::any_of(txn.success, [&](const RequestOp& op) {
+    return std::holds_alternative<TxnRequest>(op.op) ||
+           (txn.success.size() > 1 && std::holds_alternative<DataRequest>(op.op));
+  });
+}
+
+// Returns the first refusal that the command would not get in CP mode.
+std::optional<Refusal> mode_refusal(const TxnResult& txn) {
+  constexpr std::string_view kPermanent = "ERR refused", kTemporary = "TRYAGAIN refused";
+  for (const ResponseOp& op : txn.responses) {
+    if (const auto* nested = std::get_if<TxnResult>(&op.result)) {
+      if (std::optional<Refusal> why = mode_refusal(*nested)) return why;
+    }
+    const auto* data = std::get_if<DataResult>(&op.result);
+    const auto* error = data != nullptr ? std::get_if<DataError>(&data->value) : nullptr;
+    if (error == nullptr) continue;
+    const bool temporary = error->text.starts_with(kTemporary);
+    if (temporary || (error->text.starts_with(kPermanent) && error->text.contains("AP mode"))) {
+      return Refusal{temporary ? Reason::kOverloaded : Reason::kNotInAp,
+                     error->text.substr(error->text.find(' ') + 1) +
+                         ". No command of the transaction was applied."};
+    }
+  }
+  return std::nullopt;
+}
+
 }  // namespace
 
 void Requests::begin_turn(std::size_t backlog_bytes) {
@@ -56,12 +86,21 @@ Executed Requests::execute(const RequestBody& body) {
       put != nullptr ? put->prev_kv || put->ignore_value : request_bytes(body) > 0;
   const bool busy =
       amplifies && (backlog_bytes_ > kBusyBacklogBytes || table_.bytes() > kBusyMemtableBytes);
-  if (!cheap || busy || (put != nullptr && drops_collection(put->key, false)) ||
-      (txn != nullptr && drops_collection(*txn))) {
+  if (!cheap || busy || (put != nullptr && drops_collection(put->key, true)) ||
+      (txn != nullptr && (has_several_commands(*txn) || drops_collection(*txn)))) {
     budget_ = RequestBudget(limits_);
     budget_.observe(table_);
-    replica_.run_trial(budget_, [&] { run(body); });
+    Executed trial;
+    replica_.run_trial(budget_, [&] { trial = run(body); });
     if (budget_.exceeded()) return not_executed(budget_.refusal());
+    const auto* results = std::get_if<TxnResult>(&trial.reply.body);
+    if (txn != nullptr && results != nullptr && has_several_commands(*txn)) {
+      if (std::optional<Refusal> why = mode_refusal(*results)) {
+        Executed refusal = not_executed(*std::move(why));
+        refusal.wants = std::move(trial.wants);
+        return refusal;
+      }
+    }
     const std::size_t proportionate = kAmplificationMax * request_bytes(body) + kSmallWriteBytes;
     if (busy && budget_.written() + budget_.held() > proportionate) return refused_as_busy();
   }
@@ -69,6 +108,7 @@ Executed Requests::execute(const RequestBody& body) {
   Executed done = run(body);
   backlog_bytes_ += budget_.written() + budget_.held();
   replica_.cut_if_large();
+  for (const std::string& key : done.deleted) reclaimer_.deleted(key);
   return done;
 }
 
@@ -82,7 +122,7 @@ bool Requests::drops_collection(const std::string& key, bool replaces) const {
 bool Requests::drops_collection(const TxnRequest& txn) const {
   return std::ranges::any_of(txn.success, [this](const RequestOp& op) {
     if (const auto* nested = std::get_if<TxnRequest>(&op.op)) return drops_collection(*nested);
-    if (const auto* put = std::get_if<PutRequest>(&op.op)) return drops_collection(put->key, false);
+    if (const auto* put = std::get_if<PutRequest>(&op.op)) return drops_collection(put->key, true);
     const auto* data = std::get_if<DataRequest>(&op.op);
     if (data == nullptr) return false;
     const std::string_view name = data->args[0];

@@ -214,6 +214,8 @@ WriteFate Books::of_content(ByteView key) {
 void Books::lost(const std::string& key, const Cell& loser, const Cell& winner) {
   // Both have removed a value that they had seen, and it is gone.
   if (of_content(key) == WriteFate::kMerged) return merged(loser.tag.dot);
+  // A backdated delete removes only the write that it saw. It has done that, so it is not lost.
+  if (loser.deletes && loser.tag.stamp.value % 2 == 1) return merged(loser.tag.dot);
   if (!losers_.insert(loser.tag.dot).second) return;
   const Loss loss{key, loser, winner};
   body_bytes_ += body_bytes(loss);

@@ -128,7 +128,10 @@ void CellStore::update_element(const std::string& key, const Cell* was, const Ce
   const bool expiry = is_expiry(key);
   const auto value = [&](const Cell* cell) -> std::optional<std::string> {
     if (!is_live_cell(cell)) return std::nullopt;
-    if (expiry) return std::to_string(latest_moment(*cell)->ms);
+    if (expiry) {
+      const Moment latest = *latest_moment(*cell);
+      return std::to_string(latest.state == Moment::State::kDeleted ? 0 : latest.ms);
+    }
     return ordered ? text_of(*cell) : std::string();
   };
   const std::optional<std::string> now = value(is);
@@ -142,8 +145,9 @@ void CellStore::notify(const std::string& key, const Cell* was, const Cell* is, 
   if (is_expiry(key)) {
     // A removed expiry row went with its key, or all replicas know that the key persists.
     if (is == nullptr) return;
-    const std::int64_t ms = latest_moment(*is)->ms;
-    if (was != nullptr && latest_moment(*was)->ms == ms) return;
+    const Moment latest = *latest_moment(*is);
+    const std::int64_t ms = latest.ms;
+    if (!latest.open() || (was != nullptr && latest_moment(*was)->ms == ms)) return;
     return key_events_.given_moment(ByteView(key).substr(expiry_set().size()), ms >= kNever);
   }
   How how = cause == Cause::kExpiry ? How::kEnded : How::kErased;

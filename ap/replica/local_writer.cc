@@ -108,13 +108,28 @@ Dot LocalWriter::delete_counter(Bucket bucket, const std::string& key, const Cel
   return dot;
 }
 
-void LocalWriter::reset(const std::string& key, const Counter& part) {
+void LocalWriter::reset(const std::string& key, const Counter& part, bool expiry) {
   const Bucket bucket = bucket_of(key);
   const Dot dot = begin_write(bucket);
   const std::optional<Cell> old = cells_.load(key);
   Cell cell = old.value_or(Cell{});
-  cell.counter.reset(dot, part);
+  // The reset extends the local slot. If it takes that slot whole, it must take the extension too.
+  Counter taken = part;
+  const CounterSlot* own = cell.counter.find(dot.actor);
+  if (const CounterSlot* named = part.find(dot.actor);
+      own != nullptr && own->live() && named != nullptr && named->last == own->last) {
+    CounterSlot extended = *own;
+    extended.last = dot.sequence;
+    taken.take(extended);
+  }
+  if (own != nullptr && own->live()) {
+    cells_.books().counted(own->dot(), dot);
+  } else if (own != nullptr) {
+    cells_.books().superseded(own->dot());
+  }
+  cell.counter.reset(dot, std::move(taken));
   Update update;
+  update.ends = expiry;
   update.counts = true;
   update.stamp = causal_.draw_stamp();
   update.counter.take(*cell.counter.find(dot.actor));
@@ -180,7 +195,8 @@ Dot LocalWriter::rewrite(const std::string& key, const Cell& cell, std::optional
 void LocalWriter::move_expiry(const std::string& key, const Dot& from, const Dot& to) {
   if (!cells_.expiries().any()) return;
   const std::optional<Cell> row = cells_.load(expiry_name(key));
-  if (std::optional<Moment> expiry = row ? latest_moment(*row, from) : std::nullopt) {
+  std::optional<Moment> expiry = row ? latest_moment(*row, from) : std::nullopt;
+  if (expiry && expiry->state != Moment::State::kDeleted) {
     expiry->content = to;
     assign(expiry_name(key), encode_moment(*expiry));
   }
@@ -202,15 +218,41 @@ void LocalWriter::expire_before(const std::string& key, const Dot& since) {
     return dot.actor.node != since.actor.node || dot < since;
   };
   const Cell cell = cells_.load(key).value_or(Cell());
-  if (cell.has_register() && !cell.deletes && is_old(cell.tag.dot)) {
-    cells_.books().expired(cell.tag.dot);
-    write(key, std::nullopt,
-          {.resets_counter = false, .stamp = cell.tag.stamp.just_after(), .expiry = true});
+  CellPart old{cell.has_register() && !cell.deletes && is_old(cell.tag.dot), cell.counter};
+  old.counter.drop([&](const CounterSlot& slot) { return !slot.live() || !is_old(slot.dot()); });
+  remove_part(key, cell, old, true);
+}
+
+void LocalWriter::remove_part(const std::string& key, const Cell& cell, const CellPart& part,
+                              bool expiry) {
+  if (part.empty()) return;
+  if (trial_ != nullptr) {
+    Cell rest = cell;
+    rest.deletes |= part.has_register;
+    if (!part.counter.empty()) {
+      // The reset marker of a real write does not change what a reader sees.
+      Counter taken;
+      for (CounterSlot slot : part.counter.slots()) {
+        slot.seen = slot.last;
+        slot.taken = slot.total;
+        taken.take(slot);
+      }
+      rest.counter.merge(taken);
+    }
+    trial_store(key, rest);
+    return;
   }
-  Counter old = cell.counter;
-  old.drop([&](const CounterSlot& slot) { return !slot.live() || !is_old(slot.dot()); });
-  for (const CounterSlot& slot : old.slots()) cells_.books().expired(slot.dot());
-  if (!old.empty()) reset(key, old);
+  Books& books = cells_.books();
+  if (part.has_register && expiry) books.expired(cell.tag.dot);
+  for (const CounterSlot& slot : part.counter.slots()) {
+    expiry ? books.expired(slot.dot()) : books.reset(slot.dot());
+  }
+  // The delete of a register is backdated, so that every concurrent write wins over it.
+  if (part.has_register) {
+    write(key, std::nullopt,
+          {.resets_counter = false, .stamp = cell.tag.stamp.just_after(), .expiry = expiry});
+  }
+  if (!part.counter.empty()) reset(key, part.counter, expiry);
 }
 
 void LocalWriter::close_batch() {

@@ -16,6 +16,7 @@
 #include "ap/replica/exposed_writes.h"
 #include "ap/replica/peer_table.h"
 #include "ap/replica/pusher.h"
+#include "crdt/expiry_register.h"
 #include "datatypes/request_budget.h"
 
 namespace capstan::ap {
@@ -43,13 +44,14 @@ class LocalWriter {
   Dot add(const std::string& key, std::int64_t by);
   Dot assign(const std::string& key, std::optional<std::string>&& value, bool expiry = false);
   // Deletes `part` of a counter, whether or not this replica has that part.
-  void reset(const std::string& key, const Counter& part);
+  void reset(const std::string& key, const Counter& part, bool expiry = false);
   // Writes the register of `cell` again. The key keeps its counter.
   Dot rewrite(const std::string& key, const Cell& cell, std::optional<Stamp> stamp);
   // Transfers a TTL, which applies to one version of a register (ap/replica/moment.h).
   void move_expiry(const std::string& key, const Dot& from, const Dot& to);
   Dot expire(const std::string& key);
   void expire_before(const std::string& key, const Dot& since);
+  void remove_part(const std::string& key, const Cell& cell, const CellPart& part, bool expiry);
   // A real write cannot be undone, because it enters the ledger, the change index and the batch.
   void run_trial(RequestBudget& budget, const std::function<void()>& request);
 

@@ -7,40 +7,40 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "ap/replica/cell.h"
-#include "ap/wire/packed.h"
-#include "core/util/check.h"
-#include "core/util/coding.h"
+#include "core/storage/table.h"
 #include "crdt/expiry_register.h"
 
 namespace capstan::ap {
 
-inline std::string encode_moment(const Moment& moment) {
-  std::string out;
-  put_u64(out, static_cast<std::uint64_t>(moment.ms));
-  put_u64(out, static_cast<std::uint64_t>(moment.lease));
-  if (moment.content) put_dot(out, moment.content);
-  return out;
-}
-inline Moment decode_moment(ByteView bytes) {
-  Reader in(bytes);
-  Moment moment;
-  moment.ms = static_cast<std::int64_t>(in.u64());
-  moment.lease = static_cast<std::int64_t>(in.u64());
-  if (!in.done()) moment.content = read_dot(in);
-  return moment;
-}
+// docs/formats-ap.md has the format. The fields after Moment::content need cluster version 2.
+std::string encode_moment(const Moment& moment);
+Moment decode_moment(ByteView bytes);
 
 // What a moment that is given now is for. `cell`: the key's.
 inline Dot content_of(const std::optional<Cell>& cell) {
   return cell && cell->has_register() && !cell->deletes ? cell->tag.dot : Dot{};
 }
 
+std::vector<Moment> moments_of(const Siblings& siblings);
+// The expiry times that apply to the current content of `key`.
+std::vector<Moment> applicable_moments(const Table& table, const std::string& key);
+
 // The latest of a row, of those for `content` if it is given. nullopt: there is none.
 inline std::optional<Moment> latest_moment(const Cell& row,
                                            const std::optional<Dot>& content = {}) {
-  return latest_expiry(row.siblings, content, decode_moment);
+  const std::vector<Moment> all = moments_of(row.siblings);
+  return content ? latest_expiry(applicable_expiries(all, *content)) : latest_expiry(all);
 }
+
+// Whether `key` has an increment or an element that `seen` does not cover. A large collection is
+// not searched, and the answer for it is true.
+bool has_writes_outside(const Table& table, const std::string& key, const ExpiryContext& seen);
+// Whether the seals among `times` leave anything of `key`, with the same limit.
+bool has_survivors(const Table& table, const std::string& key, const std::vector<Moment>& times);
+// The names of the key's collections that have elements.
+std::vector<std::string> live_collections(const Table& table, const std::string& key);
 
 }  // namespace capstan::ap

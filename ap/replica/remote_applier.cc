@@ -23,9 +23,11 @@ void RemoteApplier::receive(MemberId from, Delta&& delta) {
 }
 
 void RemoteApplier::deliver(const Delta& delta) {
+  sealer_.before_merge(delta);
   writer_.close_batch();
   apply(delta);
   journal_.log_pushed(delta.packed ? delta.packed : shared_bytes(pack_delta(delta)));
+  sealer_.after_merge();
 }
 
 void RemoteApplier::drain_buffer() {
@@ -64,6 +66,7 @@ void RemoteApplier::apply(const Delta& delta) {
 
 // Each part is one WAL record. Replay drops the parts unless the last one reached the disk.
 void RemoteApplier::receive(const std::vector<SyncSlice>& parts, const SyncProgress& progress) {
+  sealer_.before_merge(parts);
   writer_.close_batch();
   for (const SyncSlice& part : parts) {
     SliceContext context{
@@ -83,6 +86,7 @@ void RemoteApplier::receive(const std::vector<SyncSlice>& parts, const SyncProgr
     apply(part, context);
   }
   stale_.write_deletes();
+  sealer_.after_merge();
   drain_buffer();
 }
 

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "ap/replica/delta_buffer.h"
+#include "ap/replica/expiry_sealer.h"
 #include "ap/replica/local_writer.h"
 #include "ap/replica/log_record.h"
 #include "ap/replica/stability.h"
@@ -30,14 +31,15 @@ struct SyncProgress {
 class RemoteApplier {
  public:
   RemoteApplier(Journal& journal, CausalState& causal, CellStore& cells, DeltaBuffer& buffer,
-                Stability& stability, LocalWriter& writer, StaleWrites& stale)
+                Stability& stability, LocalWriter& writer, StaleWrites& stale, ExpirySealer& sealer)
       : journal_(journal),
         causal_(causal),
         cells_(cells),
         buffer_(buffer),
         stability_(stability),
         writer_(writer),
-        stale_(stale) {}
+        stale_(stale),
+        sealer_(sealer) {}
 
   // Applies and logs a new delta, or buffers it until its dependencies have arrived.
   void receive(MemberId from, Delta&& delta);
@@ -83,6 +85,7 @@ class RemoteApplier {
   Stability& stability_;
   LocalWriter& writer_;
   StaleWrites& stale_;
+  ExpirySealer& sealer_;
   std::uint64_t resurrections_ = 0;
 };
 

@@ -32,6 +32,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -76,6 +77,10 @@ class Replica {
   Dot end(const std::string& key) { return writer_.expire(key); }
   // As end(), but keeps this node's writes from `since` on.
   void end_before(const std::string& key, const Dot& since) { writer_.expire_before(key, since); }
+  // Removes some writes of `cell`, which is stored under `key`. Every other write stays.
+  void remove_part(const std::string& key, const Cell& cell, const CellPart& part, bool expiry) {
+    writer_.remove_part(key, cell, part, expiry);
+  }
   // Closes a large batch. Call it between requests, or where a long request may be split.
   void cut_if_large() { writer_.close_batch_if_large(); }
   // Runs `request` and then discards its writes. A row that is too large exceeds `budget`.
@@ -196,6 +201,10 @@ class Replica {
   // The schedule of expiring keys (datatypes/expiry.h).
   Moments& moments() { return cells_.expiries(); }
   const Moments& moments() const { return cells_.expiries(); }
+  // The keys whose seals remote writes have affected since the previous call.
+  bool has_seal_notices() const { return sealer_.has_notices(); }
+  std::map<std::string, SealNotice> take_seal_notices() { return sealer_.take_notices(); }
+  ClusterVersion cluster_version() const { return options_.cluster_version(); }
   // Counts the changes to the rows of ap/engine/auth.h.
   std::uint64_t changes_of_users() const { return cells_.user_changes(); }
   KeyEvents& key_events() { return cells_.key_events(); }
@@ -226,7 +235,8 @@ class Replica {
   TimestampRepair timestamps_{journal_, peers_, causal_, cells_, provisional_, exposed_, writer_};
   StaleWrites stale_{journal_, causal_, cells_, exposed_, stability_, writer_};
   Rebuild rebuild_{table_, journal_, peers_, causal_, cells_, stability_, writer_};
-  RemoteApplier applier_{journal_, causal_, cells_, buffer_, stability_, writer_, stale_};
+  ExpirySealer sealer_{options_, causal_, cells_, writer_};
+  RemoteApplier applier_{journal_, causal_, cells_, buffer_, stability_, writer_, stale_, sealer_};
   SyncClient client_{options_, rng_, journal_, peers_, causal_, cells_, writer_, applier_};
   SyncServer server_{options_, rng_, journal_, causal_, cells_, exposed_, stability_, writer_};
 };

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -9,6 +10,7 @@
 #include "ap/replica/changes.h"
 #include "ap/wire/message.h"
 #include "core/storage/disk.h"
+#include "core/util/cluster_version.h"
 #include "core/util/limits.h"
 #include "engine/key_events.h"
 
@@ -49,6 +51,8 @@ struct ReplicaOptions {
   std::size_t list_keys_max = kSyncListKeys;         // of a full join's list read in one turn
   std::size_t push_all_max = kDirectPushMembersMax;  // members; of more, some pass deltas on
   std::uint64_t seed = 0;
+  // Decides which formats the replica may write.
+  std::function<ClusterVersion()> cluster_version = [] { return ClusterVersion::kNewest; };
 };
 
 // Counted where messages are packed, without frame headers.

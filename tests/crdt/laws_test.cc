@@ -132,13 +132,72 @@ TEST_CASE("deny-wins register: a denial wins in any position, otherwise the grea
 }
 
 TEST_CASE("expiry register: the latest time that belongs to the current write wins") {
-  const auto decode = [](const std::string& text) {
-    return Moment{text[0] - '0', 0, dot_of(static_cast<std::uint64_t>(text[1] - '0'), 1)};
+  const std::vector<Moment> times{{3, 0, dot_of(1, 1)}, {9, 0, dot_of(2, 1)}, {5, 0, dot_of(1, 1)}};
+  CHECK(latest_expiry(times)->ms == 9);
+  CHECK(latest_expiry(applicable_expiries(times, dot_of(1, 1)))->ms == 5);
+  CHECK(applicable_expiries(times, dot_of(3, 1)).empty());
+}
+
+TEST_CASE("expiry context: the join is commutative, associative and idempotent, and only grows") {
+  Rng rng{1};
+  const auto random_dot = [&] {
+    return Dot{{{rng.below(3) + 1}, static_cast<Incarnation>(rng.below(3))}, {rng.below(4) + 1}};
   };
-  const Siblings times = siblings_of({"31", std::nullopt, "92", "51"});
-  CHECK(latest_expiry(times, std::nullopt, decode)->ms == 9);
-  CHECK(latest_expiry(times, dot_of(1, 1), decode)->ms == 5);
-  CHECK(!latest_expiry(times, dot_of(3, 1), decode));
+  const auto join = [](ExpiryContext a, const ExpiryContext& b) {
+    a.join(b);
+    return a;
+  };
+  for (int round = 0; round < 500; ++round) {
+    std::array<ExpiryContext, 3> contexts;
+    for (int i = 0; i < 6; ++i) {
+      const Dot dot = random_dot();
+      contexts[rng.below(3)].join(ExpiryContext({{dot.actor, dot.sequence}}));
+    }
+    const auto& [a, b, c] = contexts;
+    CHECK((join(a, b) == join(b, a)));
+    CHECK((join(join(a, b), c) == join(a, join(b, c))));
+    CHECK((join(a, a) == a));
+    const Dot dot = random_dot();
+    CHECK(join(a, b).covers(dot) == (a.covers(dot) || b.covers(dot)));
+  }
+}
+
+TEST_CASE("expiry register: seals remove exactly the increments that they saw, in any order") {
+  for (std::uint64_t seed = 1; seed <= 300; ++seed) {
+    CAPTURE(seed);
+    Rng rng{seed};
+    std::array<Side, 3> sides;
+    std::vector<Moment> seals;
+    std::int64_t expired = 0;  // each increment is one bit
+    for (int step = 0; step < 20; ++step) {
+      const std::uint64_t i = rng.below(3), kind = rng.below(5);
+      Side& side = sides[i];
+      if (kind < 3) {
+        const Dot dot = dot_of(i + 1, side.seen.of({{i + 1}, 1}).value + 1);
+        side.cell.counter.add(dot, std::int64_t{1} << step);
+        side.seen.raise(dot.actor, dot.sequence);
+      } else if (kind == 3) {
+        side.merge(sides[rng.below(3)] + Side());
+      } else {
+        seals.push_back(
+            {step, 0, {}, Moment::State::kSealed, {}, ExpiryContext(side.seen), side.cell.counter});
+        expired |= side.cell.counter.value();
+      }
+    }
+    ReplicatedCell cell = (sides[0] + sides[1] + sides[2]).cell;
+    const CellPart part = sealed_part(seals, cell, true);
+    REQUIRE(part.counter.value() == expired);
+    REQUIRE((sealed_part({seals.rbegin(), seals.rend()}, cell, true) == part));
+
+    std::vector<Moment> outlasted = seals;
+    outlasted.push_back({.ms = 99, .content = {}, .seen = ExpiryContext()});
+    REQUIRE((sealed_part(outlasted, cell, true) == part));
+    outlasted.back().seen = ExpiryContext((sides[0] + sides[1] + sides[2]).seen);
+    REQUIRE(sealed_part(outlasted, cell, true).empty());
+
+    cell.counter.reset(dot_of(9, 1), part.counter);
+    REQUIRE(sealed_part(seals, cell, true).empty());
+  }
 }
 
 TEST_CASE("remove-wins set: an addition survives only if it saw every clear") {

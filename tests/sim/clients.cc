@@ -118,8 +118,17 @@ Request Clients::draw() {
       txn.in_order = true;
       if (values_ % 10 == 0) {
         const Micros life = rng.between(20 * kMillisecond, kLifeMax) / kMillisecond;
-        txn.success.push_back({DataRequest{
-            {"set", kEnding + std::to_string(values_ % 3), value, "px", std::to_string(life)}}});
+        const std::string name = kEnding + std::to_string(values_ % 3), ms = std::to_string(life);
+        if (options_.mode == Mode::kAp && values_ % 20 == 0) {
+          // A counter or a set that has no TTL yet can outlive one from across a partition.
+          const std::string command = values_ % 40 == 0 ? "incrby" : "sadd";
+          txn.success.push_back({DataRequest{{command, name + command, std::to_string(values_)}}});
+          if (values_ % 60 != 0 || rng.chance(0.5)) {
+            txn.success.push_back({DataRequest{{"pexpire", name + command, ms}}});
+          }
+        } else {
+          txn.success.push_back({DataRequest{{"set", name, value, "px", ms}}});
+        }
       } else if (options_.mode == Mode::kAp && values_ % 15 == 0) {
         txn.success.push_back({DataRequest{{"bounded.add", kStock, "3"}}});
       } else if (options_.mode == Mode::kAp && values_ % 3 == 1) {
@@ -194,7 +203,7 @@ std::size_t Clients::ask(std::uint32_t client, int node, Request request, Micros
     const auto* data = std::get_if<DataRequest>(&txn->success.front().op);
     const std::string name = data == nullptr ? "" : data->args.front();
     asked->adds = name == "incr";
-    asked->ends = name == "set";
+    asked->ends = name == "set" || name == "incrby" || name == "sadd";
     asked->stock = name == "bounded.add" ? 3 : name == "bounded.take" ? -2 : 0;
     if (name.starts_with("rw.")) asked->elements = name == "rw.clear" ? kShutIn : data->args.back();
   }

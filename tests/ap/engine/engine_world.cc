@@ -76,6 +76,7 @@ void EngineWorld::start(std::size_t i) {
   }
   config.checkpoint_interval = kSecond;
   config.seed = i;
+  config.cluster_version = [this] { return cluster_version; };
   node.clocks = ClockOffsets();
   config.clocks = &node.clocks;
   Recovered recovered = node.store.start(config);
@@ -225,12 +226,16 @@ std::optional<Reply> EngineWorld::ask(std::size_t i, RequestBody body, std::stri
 
 std::shared_ptr<std::optional<Reply>> EngineWorld::submit(std::size_t i, RequestBody body,
                                                           std::string request_id) {
-  Node& node = *nodes_[i];
-  auto reply = std::make_shared<std::optional<Reply>>();
-  node.engine->begin_turn(now(node));
   Request request;
   request.body = std::move(body);
   request.request_id = std::move(request_id);
+  return submit_request(i, std::move(request));
+}
+
+std::shared_ptr<std::optional<Reply>> EngineWorld::submit_request(std::size_t i, Request request) {
+  Node& node = *nodes_[i];
+  auto reply = std::make_shared<std::optional<Reply>>();
+  node.engine->begin_turn(now(node));
   node.engine->submit(std::move(request), [reply](Reply r) { *reply = std::move(r); });
   node.engine->end_turn();
   if (!disk(i).held) {

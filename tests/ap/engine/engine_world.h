@@ -31,6 +31,7 @@ class EngineWorld {
   // As ask(). The result is filled in when the answer comes.
   std::shared_ptr<std::optional<Reply>> submit(std::size_t node, RequestBody body,
                                                std::string request_id = {});
+  std::shared_ptr<std::optional<Reply>> submit_request(std::size_t node, Request request);
   // As ask(), then runs until the answer is there.
   Reply get(std::size_t node, RequestBody body, std::string request_id = {});
   Reply put(std::size_t node, const std::string& key, const std::string& value);
@@ -75,6 +76,7 @@ class EngineWorld {
   void stop(std::size_t node);  // orderly; then start() again
   StatusResult status(std::size_t node);
   std::uint64_t frames() const { return frames_sent_; }
+  ClusterVersion cluster_version = ClusterVersion::kNewest;
   // Called with each message that is sent.
   std::function<void(std::size_t from, const Message& message)> on_send;
 

@@ -60,7 +60,8 @@ struct Parts {
   Pusher pusher{options, journal, exposed};
   LocalWriter writer{journal, peers, causal, cells, provisional, exposed, pusher};
   StaleWrites stale{journal, causal, cells, exposed, stability, writer};
-  RemoteApplier applier{journal, causal, cells, buffer, stability, writer, stale};
+  ExpirySealer sealer{options, causal, cells, writer};
+  RemoteApplier applier{journal, causal, cells, buffer, stability, writer, stale, sealer};
 };
 
 TEST_CASE("ap Journal: a summary is durable only when its records are") {

@@ -121,6 +121,9 @@ std::string Schedule::check_accounts() {
       if (is_replaced) return "a replaced write survived: " + dot_text(dot);
     } else if (provable.contains(dot)) {
       if (!superseded.contains(dot)) return "superseded without evidence: " + dot_text(dot);
+    } else if (!write.value && write.tag.stamp.value % 2 == 1 &&
+               fate(write.key, dot) == WriteFate::kMerged) {
+      continue;  // a backdated delete that met a concurrent write
     } else if (!lost.contains(dot) && !superseded.contains(dot)) {
       return "unaccounted for: " + dot_text(dot) + " of " + write.key;
     }

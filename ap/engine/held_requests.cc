@@ -1,0 +1,38 @@
+#include "ap/engine/held_requests.h"
+
+#include <cstddef>
+#include <cstdint>
+#include <iterator>
+#include <utility>
+
+namespace capstan::ap {
+
+bool HeldRequests::holds_connection_of(const Request& request) const {
+  return size_ > 0 && queue_of_.contains(request.caller.gate.get());
+}
+
+void HeldRequests::add(Held held) {
+  std::uint64_t queue = next_queue_++;
+  if (const ReplyGate* gate = held.request.caller.gate.get()) {
+    queue = queue_of_.try_emplace(gate, queue).first->second;
+  }
+  queues_[queue].push_back(std::move(held));
+  ++size_;
+}
+
+// An answer can submit another request, which add() then appends.
+void HeldRequests::retry(const Serve& serve, std::size_t served_max) {
+  for (auto at = queues_.begin(); at != queues_.end();) {
+    Queue& queue = at->second;
+    const ReplyGate* gate = queue.front().request.caller.gate.get();
+    while (!queue.empty() && served_max > 0 && serve(queue.front())) {
+      queue.pop_front();
+      --size_;
+      --served_max;
+    }
+    if (queue.empty()) queue_of_.erase(gate);
+    at = queue.empty() ? queues_.erase(at) : std::next(at);
+  }
+}
+
+}  // namespace capstan::ap

@@ -1,0 +1,273 @@
+#include "ap/engine/reclaimer.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "ap/engine/replica_data.h"
+#include "datatypes/data_elements.h"
+#include "datatypes/data_expiry.h"
+#include "datatypes/key_removal.h"
+
+namespace capstan::ap {
+namespace {
+
+// A replica waits this long for the seals of other replicas, or for their sweep.
+constexpr Micros kSweepGrace = kSecond;
+constexpr Micros kSyncPollInterval = 100 * kMillisecond;
+
+bool is_deletion(const Moment& time) { return time.state == Moment::State::kDeleted; }
+
+bool has_open_expired(const std::optional<Moment>& latest, Micros now) {
+  return latest && latest->open() && latest->ms <= now / kMillisecond;
+}
+
+}  // namespace
+
+// ---- Scheduling ---------------------------------------------------------------------------------
+
+Reclaimer::Sweep& Reclaimer::schedule(const std::string& key, Micros delay) {
+  const auto [at, added] = sweeps_.try_emplace(key);
+  Sweep& sweep = at->second;
+  if (added) sweep.noticed = replica_.wall();
+  queue_.erase({sweep.due, key});
+  sweep.due = replica_.time().monotonic + delay;
+  queue_.emplace(sweep.due, key);
+  return sweep;
+}
+
+void Reclaimer::forget(const std::string& key) {
+  if (const auto found = sweeps_.extract(key)) queue_.erase({found.mapped().due, key});
+}
+
+void Reclaimer::take_notices() {
+  for (const auto& [key, notice] : replica_.take_seal_notices()) {
+    const auto known = sweeps_.find(key);
+    if (notice == SealNotice::kUrgent) {
+      Sweep& sweep = schedule(key, 0);
+      sweep.urgent = true;
+      sweep.waits_for_sync = false;
+    } else if (known == sweeps_.end() ||
+               (notice == SealNotice::kReclaimedElsewhere && !known->second.urgent)) {
+      schedule(key, kSweepGrace);
+    }
+  }
+}
+
+bool Reclaimer::is_synced(const Sweep& sweep) const {
+  return replica_.whole() || replica_.complete_until() >= sweep.noticed;
+}
+
+void Reclaimer::deleted(const std::string& key) {
+  std::vector<Moment> times = applicable_moments(table_, key);
+  if (std::ranges::none_of(times, is_deletion)) return;  // its transaction has swept it
+  Sweep& sweep = schedule(key, 0);
+  sweep.kept = std::move(times);
+  sweep.urgent = true;
+  sweep.waits_for_sync = false;
+}
+
+void Reclaimer::resume() {
+  if (!replica_.moments().any()) return;
+  each_ending(table_, 0, 0, [&](ByteView name, std::int64_t) {
+    const std::string key(name);
+    if (!is_element(key) && !is_scheduled(key)) schedule(key, kSweepGrace);
+    return true;
+  });
+}
+
+std::uint64_t Reclaimer::deleted_keys() const {
+  if (!replica_.moments().any()) return 0;
+  std::vector<std::string> keys;
+  each_ending(table_, 0, 0, [&](ByteView key, std::int64_t) {
+    if (!is_element(key)) keys.emplace_back(key);
+    return true;
+  });
+  std::uint64_t count = 0;
+  for (const std::string& key : keys) count += live_collections(table_, key).size();
+  return count;
+}
+
+// ---- Causes of a sweep --------------------------------------------------------------------------
+
+void Reclaimer::expire(Micros upto) {
+  if (!replica_.moments().any()) return;
+  take_notices();
+  Executed done;
+  ReplicaData store(replica_, table_, done);
+  for (const std::string& key : replica_.moments().due(upto / kMillisecond)) {
+    if (left_ == 0) return;  // the remaining keys are due again
+    if (is_client_collection(key)) {
+      data::reclaim(store, key, left_);
+    } else if (!data::has_ended(store, key)) {
+      data::stay(store, key);  // a later write has replaced the value
+    } else {
+      const std::vector<Moment> times = applicable_moments(table_, key);
+      const bool all = has_open_expired(latest_expiry(times), replica_.wall());
+      if (all || (!is_scheduled(key) && std::ranges::none_of(times, is_deletion))) {
+        step(key, times, all);
+      }
+    }
+    replica_.cut_if_large();
+  }
+}
+
+void Reclaimer::advance() {
+  take_notices();
+  while (left_ > 0 && !queue_.empty() && queue_.begin()->first <= replica_.time().monotonic) {
+    run(std::string(queue_.begin()->second));
+    left_ -= std::min<std::size_t>(left_, 1);
+  }
+}
+
+void Reclaimer::run(const std::string& key) {
+  Sweep& sweep = sweeps_.at(key);
+  const std::vector<Moment> times = applicable_moments(table_, key);
+  const std::optional<Moment> latest = latest_expiry(times);
+  if (has_open_expired(latest, replica_.wall()) && !sweep.resume_at.empty()) {
+    schedule(key, kSweepGrace);  // expire() or a waiting write continues this pass
+    return;
+  }
+  if (!has_seal(times) && sweep.kept.empty()) return forget(key);
+  if (!is_synced(sweep) && (sweep.waits_for_sync || !sweep.urgent)) {
+    schedule(key, kSyncPollInterval);
+    return;
+  }
+  // Without survivors, nothing is lost by waiting for a later TTL.
+  if (!sweep.urgent && latest && latest->state == Moment::State::kSealed &&
+      !has_survivors(table_, key, times)) {
+    return forget(key);
+  }
+  sweep.urgent = true;
+  step(key, times, false);
+}
+
+bool Reclaimer::may_have_work() const {
+  return !sweeps_.empty() || replica_.has_seal_notices() ||
+         replica_.moments().maybe_due(replica_.wall() / kMillisecond);
+}
+
+bool Reclaimer::prepare_write(const std::string& key) {
+  take_notices();
+  const std::vector<Moment> times = applicable_moments(table_, key);
+  const std::optional<Moment> latest = latest_expiry(times);
+  if (!latest) return true;
+  // ap/engine/deferred_expiry.h handles a deadline that only an unverified clock has reached.
+  const bool all = has_open_expired(latest, replica_.time().earliest);
+  const auto sweep = sweeps_.find(key);
+  const bool unapplied = has_seal(times) && sweep != sweeps_.end() && !sweep->second.waits_for_sync;
+  return (latest->open() && !all && !unapplied) || step(key, times, all);
+}
+
+void Reclaimer::finish(const std::string& key, RequestBudget& budget) {
+  Sweep sweep;
+  sweep.times = applicable_moments(table_, key);
+  const std::optional<Moment> latest = latest_expiry(sweep.times);
+  if (!latest || latest->open()) return;
+  std::size_t unlimited = SIZE_MAX;
+  if (remove_rows(key, sweep, false, unlimited, budget)) clear_expiry_row(key, false);
+}
+
+// ---- Sweeping -----------------------------------------------------------------------------------
+
+bool Reclaimer::step(const std::string& key, const std::vector<Moment>& times, bool all) {
+  Sweep fresh;
+  const auto known = sweeps_.find(key);
+  Sweep& sweep = known != sweeps_.end() ? known->second : fresh;
+  if (known == sweeps_.end()) sweep.noticed = replica_.wall();
+  if (sweep.times != times || sweep.resume_at.empty()) {
+    sweep.times = times;
+    sweep.resume_at.clear();
+    sweep.began_in_sync = !is_synced(sweep);
+    sweep.waits_for_sync = false;
+  }
+
+  // A small key is never left half removed.
+  std::uint64_t rows = 0;
+  for (const std::string& name : live_collections(table_, key)) rows += tally_of(table_, name);
+  const bool small = rows * (1 + key.size() / data::kChunkRowBytes) <= data::kInlineRemovalRows;
+  const std::size_t allowed = small && sweep.resume_at.empty() ? SIZE_MAX : left_;
+  std::size_t left = allowed;
+  RequestBudget unlimited;
+  bool complete = remove_rows(key, sweep, all, left, unlimited);
+  left_ -= std::min(left_, allowed - left);
+  // Elements can arrive behind the position of the pass.
+  if (complete && all) complete = live_collections(table_, key).empty();
+  if (complete) clear_expiry_row(key, all);
+  replica_.cut_if_large();
+
+  const bool repeats = complete && !all && sweep.began_in_sync;
+  if (complete && !repeats) {
+    forget(key);
+    return true;
+  }
+  if (repeats && has_seal(times)) sweep.kept = times;
+  sweep.waits_for_sync = repeats;
+  sweep.urgent = !all;
+  if (known == sweeps_.end()) sweeps_.emplace(key, std::move(fresh));
+  schedule(key, all ? kSweepGrace : repeats ? kSyncPollInterval : 0);
+  return complete;
+}
+
+bool Reclaimer::remove_rows(const std::string& key, Sweep& sweep, bool all, std::size_t& left,
+                            RequestBudget& budget) {
+  std::vector<Moment> times = sweep.times;
+  times.insert(times.end(), sweep.kept.begin(), sweep.kept.end());
+  const bool expiry = std::ranges::none_of(times, is_deletion);
+  const auto remove = [&](const std::string& name, bool is_key) {
+    const std::optional<Cell> cell = replica_.load(name);
+    if (!cell || !cell->live() || !budget.write(name.size())) return;
+    if (all) {
+      replica_.end(name);
+    } else {
+      replica_.remove_part(name, *cell, sealed_part(times, *cell, is_key), expiry);
+    }
+  };
+  for (const std::string& collection : live_collections(table_, key)) {
+    const std::string end = end_of_collection(collection);
+    if (end <= sweep.resume_at) continue;
+    std::vector<std::string> names;
+    bool more = false;
+    table_.scan(Space::kCell, std::max(collection, sweep.resume_at), end,
+                [&](ByteView name, ByteView bytes) {
+                  more = left == 0 || !budget.hold(kElementCost + name.size());
+                  if (more) {
+                    sweep.resume_at = name;
+                    return false;
+                  }
+                  left -= std::min(left, 1 + (name.size() + bytes.size()) / data::kChunkRowBytes);
+                  if (!is_tombstone(bytes)) names.emplace_back(name);
+                  return true;
+                });
+    for (const std::string& name : names) remove(name, false);
+    if (more || budget.exceeded()) return false;
+  }
+  sweep.resume_at.clear();
+  left -= std::min<std::size_t>(left, 1);
+  remove(key, true);
+  return !budget.exceeded();
+}
+
+// A later open time stays. It is written again only if a deletion beside it must go.
+void Reclaimer::clear_expiry_row(const std::string& key, bool all) {
+  const std::string row = expiry_name(key);
+  const std::optional<Cell> cell = replica_.load(row);
+  if (!cell || !cell->live()) return;
+  std::vector<Moment> times = applicable_moments(table_, key);
+  if (!all && !has_seal(times)) return;
+  const bool deleted = std::erase_if(times, is_deletion) > 0;
+  const std::optional<Moment> latest = latest_expiry(times);
+  if (!all && latest && latest->open()) {
+    if (deleted) replica_.assign(row, encode_moment(*latest));
+  } else if (deleted) {
+    replica_.assign(row, std::nullopt);
+  } else {
+    replica_.end(row);
+  }
+}
+
+}  // namespace capstan::ap

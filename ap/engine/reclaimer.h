@@ -1,0 +1,90 @@
+// Removes the rows of keys that have expired, or that a client has deleted in one step.
+//
+// Readers do not see such a key, because its expiry row hides it (crdt/expiry_register.h). A sweep
+// removes the rows over as many event-loop iterations as it needs, and the expiry row last. Sweeps
+// start at these times:
+//
+//   an expired key    when every member's earlier writes are here, so that a later TTL can save it
+//   a sealed key      earlier, if writes survive the seal and must become visible
+//   a deleted key     at once on the node that deleted it; elsewhere if that node makes no progress
+//   any of them       when a client writes to the key
+//
+// All state here is in memory. The expiry rows are enough to resume after a restart.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "ap/replica/replica.h"
+#include "datatypes/request_budget.h"
+
+namespace capstan::ap {
+
+class Reclaimer {
+ public:
+  // An iteration visits about this many rows in the background.
+  static constexpr std::size_t kRowsPerIteration = 2048;
+
+  Reclaimer(Replica& replica, const Table& table) : replica_(replica), table_(table) {}
+
+  // `paused`: the disk is behind, so only small keys are swept, and only for a client's write.
+  void begin_turn(bool paused) { left_ = paused ? 0 : kRowsPerIteration; }
+  // Sweeps the keys whose deadline is not later than `upto`.
+  void expire(Micros upto);
+  // Continues the sweeps of sealed and deleted keys.
+  void advance();
+  // Finds the deleted keys whose sweep a restart has interrupted.
+  void resume();
+  // A local client has deleted `key`.
+  void deleted(const std::string& key);
+
+  // False means that no key needs a sweep before a write.
+  bool may_have_work() const;
+  // Continues the sweep that must precede a write to `key`. Returns true if none is left.
+  bool prepare_write(const std::string& key);
+  // Applies the seals that hide `key` in one step, unless that exceeds `budget`. It may be part of
+  // a trial run.
+  void finish(const std::string& key, RequestBudget& budget);
+
+  // The deleted keys that still have rows.
+  std::uint64_t deleted_keys() const;
+  // Whether a seal of `key` may not have been applied yet.
+  bool is_scheduled(const std::string& key) const { return sweeps_.contains(key); }
+
+ private:
+  struct Sweep {
+    std::vector<Moment> times;  // of the expiry row, when the current pass began
+    // Seals that must be applied even if the expiry row no longer has them.
+    std::vector<Moment> kept;
+    std::string resume_at;        // empty between passes
+    bool began_in_sync = false;   // rows that the seals cover could still arrive
+    bool waits_for_sync = false;  // for the last pass
+    bool urgent = false;
+    Micros noticed = 0;  // wall time
+    Micros due = 0;      // monotonic time
+  };
+
+  Sweep& schedule(const std::string& key, Micros delay);
+  void forget(const std::string& key);
+  void take_notices();
+  bool is_synced(const Sweep& sweep) const;
+  void run(const std::string& key);
+  // These return true when the pass is complete. `all`: the key has expired without a seal.
+  bool step(const std::string& key, const std::vector<Moment>& times, bool all);
+  bool remove_rows(const std::string& key, Sweep& sweep, bool all, std::size_t& left,
+                   RequestBudget& budget);
+  void clear_expiry_row(const std::string& key, bool all);
+
+  Replica& replica_;
+  const Table& table_;
+  std::size_t left_ = kRowsPerIteration;
+  std::map<std::string, Sweep> sweeps_;
+  std::set<std::pair<Micros, std::string>> queue_;  // each sweep, by its due time
+};
+
+}  // namespace capstan::ap

@@ -1,0 +1,78 @@
+// Seals expiry times (crdt/expiry_register.h) when remote writes arrive after their deadline.
+//
+// Invariant: an open expiry time that has passed may remove everything that this replica holds of
+// its key. Two events would break this, and each one writes a seal:
+//
+//   a write arrives whose writer may not have known the time   sealed first, with the local context
+//   the time itself arrives after its deadline                 sealed then, with the sender's
+//   context
+//
+// A connected cluster seldom sees either. Seals need cluster version 2. They are ordinary local
+// writes, so WAL replay does not use this class.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "ap/replica/local_writer.h"
+#include "ap/replica/moment.h"
+
+namespace capstan::ap {
+
+// What has happened to a key with a seal, in ascending priority.
+enum class SealNotice : std::uint8_t {
+  kChanged,
+  kReclaimedElsewhere,  // another replica is removing its rows
+  kUrgent,              // clients of this replica see wrong contents until the seal is applied
+};
+
+class ExpirySealer {
+ public:
+  ExpirySealer(const ReplicaOptions& options, const CausalState& causal, const CellStore& cells,
+               LocalWriter& writer)
+      : options_(options), causal_(causal), cells_(cells), writer_(writer) {}
+
+  // Call one of these before remote writes are applied, and after_merge() once they are logged.
+  void before_merge(const Delta& delta);
+  void before_merge(const std::vector<SyncSlice>& parts);
+  void after_merge();
+
+  bool has_notices() const { return !notices_.empty(); }
+  std::map<std::string, SealNotice> take_notices() { return std::exchange(notices_, {}); }
+
+ private:
+  // The incoming writes of one key.
+  struct Arrival {
+    std::optional<std::int64_t> added_ms;  // the time of the last increment or element
+    bool changes_expiry = false;
+    bool ends_expiry = false;
+    std::vector<Moment> times;  // of the sender's expiry row
+    bool has_new_time = false;
+  };
+  using Arrivals = std::map<std::string, Arrival>;
+
+  std::int64_t now_ms() const;
+  bool may_have_expired() const;
+  void prepare(const std::string& key, const Arrival& arrival, const VersionVector& sender,
+               bool is_sync);
+  bool needs_own_seal(const std::string& key, const Moment& latest, const Arrival& arrival,
+                      const VersionVector& sender, bool is_sync) const;
+  void seal(const std::string& key, const ExpiryContext& seen, bool held);
+  void notice(const std::string& key, SealNotice what);
+
+  const ReplicaOptions& options_;
+  const CausalState& causal_;
+  const CellStore& cells_;
+  LocalWriter& writer_;
+  // Between before_merge() and after_merge().
+  std::vector<std::pair<std::string, ExpiryContext>> learned_late_;
+  std::vector<std::string> merging_seals_;
+
+  std::map<std::string, SealNotice> notices_;
+};
+
+}  // namespace capstan::ap

@@ -1,0 +1,135 @@
+#include "ap/replica/moment.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "ap/wire/packed.h"
+#include "core/util/coding.h"
+#include "datatypes/element.h"
+#include "datatypes/expiry.h"
+
+namespace capstan::ap {
+namespace {
+
+// The flags of the extended format. The two lowest bits hold the state.
+constexpr std::uint8_t kMomentState = 3;
+constexpr std::uint8_t kMomentContent = 4;
+constexpr std::uint8_t kMomentOrigin = 8;
+constexpr std::uint8_t kMomentSeen = 16;
+constexpr std::uint8_t kMomentTotals = 32;
+
+constexpr std::size_t kSearchedCellsMax = 256;  // tombstones included
+
+std::optional<Cell> stored_cell(const Table& table, ByteView name) {
+  std::optional<Cell> cell;
+  table.show(Space::kCell, name, [&](ByteView bytes) { cell = decode_cell(bytes); });
+  return cell;
+}
+
+// Whether a live cell of the key matches, or the key has too many cells to tell.
+bool may_have_cell(const Table& table, const std::string& key,
+                   const std::function<bool(const Cell&, bool is_key)>& matches) {
+  const std::optional<Cell> own = stored_cell(table, key);
+  bool found = own && own->live() && matches(*own, true);
+  std::size_t searched = 0;
+  for (const std::string& collection : live_collections(table, key)) {
+    table.scan(Space::kCell, collection, end_of_collection(collection), [&](ByteView, ByteView at) {
+      found = found || ++searched > kSearchedCellsMax ||
+              (!is_tombstone(at) && matches(decode_cell(at), false));
+      return !found;
+    });
+  }
+  return found;
+}
+
+}  // namespace
+
+std::string encode_moment(const Moment& moment) {
+  std::string out;
+  put_u64(out, static_cast<std::uint64_t>(moment.ms));
+  put_u64(out, static_cast<std::uint64_t>(moment.lease));
+  const bool extended = moment.origin || moment.seen;
+  if (extended) {
+    put_u64(out, 0);  // no dot starts with node 0
+    put_u8(out, static_cast<std::uint8_t>(
+                    static_cast<std::uint8_t>(moment.state) |
+                    (moment.content ? kMomentContent : 0) | (moment.origin ? kMomentOrigin : 0) |
+                    (moment.seen ? kMomentSeen : 0) | (moment.totals.empty() ? 0 : kMomentTotals)));
+  }
+  if (moment.content) put_dot(out, moment.content);
+  if (moment.origin) put_dot(out, moment.origin);
+  if (moment.seen) put_vector(out, moment.seen->vector());
+  if (extended && !moment.totals.empty()) put_counter(out, moment.totals);
+  return out;
+}
+
+Moment decode_moment(ByteView bytes) {
+  Reader in(bytes);
+  Moment moment;
+  moment.ms = static_cast<std::int64_t>(in.u64());
+  moment.lease = static_cast<std::int64_t>(in.u64());
+  if (in.done()) return moment;
+  std::uint8_t flags = kMomentContent;
+  if (Reader extended = in; extended.u64() == 0) {
+    flags = extended.u8();
+    in = extended;
+  }
+  moment.state =
+      std::min(static_cast<Moment::State>(flags & kMomentState), Moment::State::kDeleted);
+  if ((flags & kMomentContent) != 0) moment.content = read_dot(in);
+  if ((flags & kMomentOrigin) != 0) moment.origin = read_dot(in);
+  if ((flags & kMomentSeen) != 0) moment.seen.emplace(read_vector(in));
+  if ((flags & kMomentTotals) != 0) moment.totals = read_counter(in);
+  return moment;
+}
+
+std::vector<Moment> moments_of(const Siblings& siblings) {
+  std::vector<Moment> all;
+  for (const Sibling& one : siblings.all()) {
+    if (one.value) all.push_back(decode_moment(*one.value));
+  }
+  return all;
+}
+
+std::vector<Moment> applicable_moments(const Table& table, const std::string& key) {
+  const std::optional<Cell> row = stored_cell(table, expiry_name(key));
+  if (!row || !row->live()) return {};
+  return applicable_expiries(moments_of(row->siblings), content_of(stored_cell(table, key)));
+}
+
+bool has_writes_outside(const Table& table, const std::string& key, const ExpiryContext& seen) {
+  return may_have_cell(table, key, [&](const Cell& cell, bool is_key) {
+    if (!is_key && cell.has_register() && !cell.deletes && !seen.covers(cell.tag.dot)) return true;
+    return std::ranges::any_of(cell.counter.slots(), [&](const CounterSlot& slot) {
+      return slot.live() && !seen.covers(slot.dot());
+    });
+  });
+}
+
+bool has_survivors(const Table& table, const std::string& key, const std::vector<Moment>& times) {
+  return may_have_cell(table, key, [&](const Cell& cell, bool is_key) {
+    return !is_whole(sealed_part(times, cell, is_key), cell);
+  });
+}
+
+std::vector<std::string> live_collections(const Table& table, const std::string& key) {
+  std::vector<std::string> names;
+  // The count leaves out the collections of leases, whose keys are elements.
+  if (!is_element(key) && collections(table) == 0) return names;
+  const std::optional<Cell> row = stored_cell(table, generation_name(key));
+  const std::uint64_t generation = row && row->live() ? std::stoull(row->value) : 0;
+  for (const DataType type : kDataTypes) {
+    std::string name = collection_name(key, type, generation);
+    if (tally_of(table, name) > 0) names.push_back(std::move(name));
+  }
+  std::ranges::sort(names);
+  return names;
+}
+
+}  // namespace capstan::ap

@@ -1,0 +1,136 @@
+// Executes the table of conflict rules in docs/consistency.md.
+#include <doctest/doctest.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <fstream>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "tests/ap/engine/redis_text.h"
+
+namespace capstan::ap::test {
+namespace {
+
+struct ConflictRule {
+  std::string line, before, a, b, read, a_earlier, b_earlier;
+};
+
+std::vector<ConflictRule> documented_rules() {
+  std::ifstream page(CAPSTAN_SOURCE_DIR "/docs/consistency.md");
+  std::string line;
+  while (std::getline(page, line) && !line.starts_with("| Type | Before | A | B |")) continue;
+  std::getline(page, line);
+  std::vector<ConflictRule> rules;
+  while (std::getline(page, line) && line.starts_with('|')) {
+    std::erase(line, '`');
+    const std::vector<std::string> cells = split_text(line, '|');
+    REQUIRE(cells.size() == 8);
+    rules.push_back({line, cells[2], cells[3], cells[4], cells[5], cells[6], cells[7]});
+  }
+  return rules;
+}
+
+// Leaves out what differs between runs or nodes, as the page says.
+std::string read_as_documented(EngineWorld& world, std::size_t node, const std::string& commands) {
+  std::string joined;
+  for (const std::string& command : split_text(commands, ';')) {
+    std::string text = redis(world, node, command.starts_with("TTL") ? "P" + command : command);
+    if (command.starts_with("TTL") && std::stoll(text) > 0) {
+      text = std::to_string((std::stoll(text) + 99'999) / 100'000 * 100);
+    } else if (command.starts_with("BOUNDED.GET")) {
+      text = split_text(text, ' ').front();
+    } else if (command.starts_with("MV.GET")) {
+      const std::vector<std::string> words = split_text(text, ' ');
+      text.clear();
+      for (const std::string& value : std::set(words.begin() + 1, words.end())) {
+        text += (text.empty() ? "" : " ") + value;
+      }
+    }
+    joined += (joined.empty() ? "" : "; ") + text;
+  }
+  return joined;
+}
+
+// A write's status is the first one that any node records for it.
+WriteFate status_in_ledgers(EngineWorld& world, const Dot& dot) {
+  WriteFate status = WriteFate::kNowhere;
+  for (std::size_t node = 0; node < 3; ++node) {
+    const FatesRequest request{{{dot.actor, {dot.sequence.value - 1}, dot.sequence}}};
+    status = std::min(status, std::get<FatesResult>(world.get(node, request).body).runs.at(0).fate);
+  }
+  return status;
+}
+
+// `sides`: the node of A and the node of B. The third node is on the side of node 1.
+void check_rule(const ConflictRule& rule, bool a_earlier,
+                std::pair<std::size_t, std::size_t> sides) {
+  EngineWorld world(3);
+  world.run(kSecondTicks / 2);
+  if (!rule.before.empty()) redis(world, sides.first, rule.before);
+  world.run(20);
+  world.cut({{0}, {1, 2}});
+  world.run(30);
+  std::vector<Dot> writes;
+  for (const bool is_a : {a_earlier, !a_earlier}) {
+    const Reply reply =
+        world.get(is_a ? sides.first : sides.second, redis_txn(is_a ? rule.a : rule.b));
+    REQUIRE(reply.outcome != Outcome::kFailed);
+    writes.push_back(reply.write_id);
+    world.run(2 * kSecondTicks);
+  }
+  world.heal();
+  world.run(kSecondTicks);
+
+  std::string expected = a_earlier ? rule.a_earlier : rule.b_earlier;
+  const bool logged = expected.ends_with(" (logged)");
+  if (logged) expected.erase(expected.rfind(' '));
+  for (const int ticks : {0, 3 * kSecondTicks}) {
+    CAPTURE(ticks);
+    world.run(ticks);
+    for (std::size_t node = 0; node < 3; ++node) {
+      const std::string got = read_as_documented(world, node, rule.read);
+      INFO("got ", got);
+      CHECK((" or " + expected + " or ").contains(" or " + got + " or "));
+    }
+  }
+  CHECK(world.run_until_equal(kSecondTicks) >= 0);
+
+  std::set<std::string> in_log, in_ledger;
+  for (std::size_t node = 0; node < 3; ++node) {
+    const Reply conflicts = world.get(node, ConflictsRequest{});
+    for (const Conflict& one : std::get<ConflictsResult>(conflicts.body).conflicts) {
+      in_log.insert(one.loser_id);
+    }
+    const Reply ledger = world.get(node, BooksRequest{});
+    for (const std::string& id : std::get<BooksResult>(ledger.body).lost) in_ledger.insert(id);
+  }
+  CHECK(in_log.size() == (logged ? 1 : 0));
+  CHECK(in_ledger == in_log);
+  const std::size_t earlier_node = a_earlier ? sides.first : sides.second;
+  if (logged && !in_log.empty()) {
+    CHECK(in_log.begin()->starts_with("n" + std::to_string(earlier_node + 1)));
+  }
+  for (const Dot& write : writes) {
+    if (write) CHECK(status_in_ledgers(world, write) != WriteFate::kNowhere);
+  }
+}
+
+}  // namespace
+
+TEST_CASE("ap conflicts: every row of the documented table holds across a partition") {
+  const std::vector<ConflictRule> rules = documented_rules();
+  REQUIRE(rules.size() > 80);
+  for (const ConflictRule& rule : rules) {
+    for (const bool a_earlier : {true, false}) {
+      INFO(rule.line, " with ", std::string(a_earlier ? "A" : "B"), " earlier");
+      // The first member expires keys before the others do, so each operation gets both roles.
+      check_rule(rule, a_earlier, a_earlier ? std::pair(0uz, 1uz) : std::pair(1uz, 0uz));
+    }
+  }
+}
+
+}  // namespace capstan::ap::test
