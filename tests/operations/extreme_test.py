@@ -61,6 +61,8 @@ class Generator:
     def _walk_tables(self, node):
         """Yields (label, send). An entry without a template raises KeyError."""
         for name, *_ in node.redis("COMMAND"):
+            if name.startswith("flush"):  # it would delete the keys that must stay untouched
+                continue
             for form in REDIS[name]:
                 yield form, functools.partial(self._redis, form)
         tables = node.json("/api/v1/routes")

@@ -139,6 +139,8 @@ class Target:
             RPUSH list {SECRET} member {SECRET}"""
         commands = [(name, self.prefix + key, *rest)
                     for name, key, *rest in map(str.split, re.split("[;\n]", lines))]
+        if "--max-cluster-version=1" in self.node.flags:  # lists need version 2
+            commands = [words for words in commands if words[0] != "RPUSH"]
         self.node.pipeline([("DEL", *(self.prefix + slot for slot in KEY_SLOTS)), *commands])
 
     def state(self):
