@@ -146,10 +146,12 @@ def _expect_estimate(words, ours):
 
 
 def _expect_error(words, ours):
-    """Capstan is stricter in two cases. It rejects an empty bound or cursor, which Redis reads as
-    0, and it checks the options of GETEX and of a scan even if the key is missing.
+    """Capstan is stricter than Redis, which reads an empty bound as 0, takes any number as a
+    cursor, and ignores the options of GETEX and of a scan if the key is missing.
     """
-    if b"" in words and re.match(rb"ERR (min or max is not a float|invalid cursor)", ours[1]):
+    if b"" in words and ours[1] == b"ERR min or max is not a float":
+        return [], lambda: True
+    if ours[1].startswith(b"ERR invalid cursor") and words[1 if words[0] == b"scan" else 2] != b"0":
         return [], lambda: True
     if words[0] in (b"getex", b"hscan", b"sscan", b"zscan") and ours[1].startswith(b"ERR"):
         return ([[b"exists", words[1]], words],
