@@ -11,8 +11,7 @@
 // Nodes are removed when they are empty and are never merged.
 //
 // Cost    A change rewrites one row of about 1 KiB per level. 1,000,000 short keys take 4 levels.
-// Source  Sen and Tarjan, "Deletion Without Rebalancing in Multiway Search Trees", TODS 39(1),
-// 2014.
+// Source  Sen and Tarjan, "Deletion Without Rebalancing in Multiway Search Trees", 2014.
 #pragma once
 
 #include <cstddef>

@@ -121,7 +121,8 @@ void ElementOrder::scan(const SortKeyRange& range, bool backwards, std::size_t s
   std::size_t seen = 0;
   scan_sort_keys(store_.unmetered(), collection_, range, backwards, [&](ByteView key) {
     try {
-      return (seen++ < skip || visit(key)) && seen < size_;
+      ++seen;
+      return (seen <= skip || visit(key)) && seen < size_;
     } catch (...) {
       thrown = std::current_exception();
       return false;
