@@ -251,7 +251,7 @@ TEST_CASE("compare and bench: a wrong call is a sentence and exit 2, nothing is 
       {{"compare", "--cut=n1/n2,n4"}, "unknown node \"n4\""},
       {{"compare", "--scenario=flood"},
        "--scenario=flood is invalid; expected one of minority-leader, "},
-      {{"compare", "--type=list"}, "--type=list is invalid; expected register, counter, "},
+      {{"compare", "--type=heap"}, "--type=heap is invalid; expected register, counter, "},
       {{"compare", "--net=wifi"}, "--net=wifi is invalid; expected loopback, netns or virtual."},
       {{"compare", "--type=counter", "--scenario=mtu-hole"}, "mtu-hole requires large values"},
       {{"compare", "--against=etcd", "--scenario=bridge"}, "supports only symmetric partitions"},
