@@ -17,6 +17,7 @@ struct WaitQueue {
   std::list<BlockedPop*> waiters;       // in order of arrival; never empty
   std::unique_ptr<WatchStream> stream;  // null: it has ended
   Micros reopen_at = 0;
+  Micros retry_at = 0;        // no waiter gets a turn before this time
   bool has_messages = false;  // the stream may have some
   bool changed = false;       // the key may have gained elements since the last turn was given
   std::size_t remaining = 0;  // elements that the last pop left, at most
@@ -27,7 +28,7 @@ class WaitQueues : public std::map<std::pair<std::string, bool>, WaitQueue> {};
 
 namespace {
 
-constexpr Micros kWatchReopenInterval = 100 * kMillisecond;
+constexpr Micros kRetryInterval = 100 * kMillisecond;
 
 // An unknown event counts as an addition, which costs one pop at worst.
 bool may_add_elements(const WatchEvent& event) {
@@ -115,7 +116,7 @@ void BlockedPop::watch(WaitQueue& queue) {
     queue.has_messages = true;
     queue.waiters.front()->wake_();
   };
-  queue.reopen_at = context_.now + kWatchReopenInterval;
+  queue.reopen_at = context_.now + kRetryInterval;
   queue.stream = context_.handler.watch(std::move(options));
   WatchRequest request;
   request.range.key = queue.key;
@@ -129,7 +130,7 @@ void BlockedPop::serve(WaitQueue& queue) {
     first.watch(queue);
     queue.changed = true;
   }
-  if (queue.turns > 0) return;
+  if (queue.turns > 0 || first.context_.now < queue.retry_at) return;
   const std::size_t wanted = std::max<std::size_t>(queue.remaining, queue.changed ? 1 : 0);
   for (BlockedPop* waiter : queue.waiters) {
     // A busy waiter keeps its place, and serves the queue again when it has its result.
@@ -173,6 +174,16 @@ std::optional<DataResult> BlockedPop::on_result(TxnResult result) {
   DataResult& popped = data_result_at(result, 0);
   if (std::holds_alternative<std::monostate>(popped.value)) return std::nullopt;
   return std::move(popped);
+}
+
+bool BlockedPop::retry_later() {
+  if (turn_ == nullptr || phase_ != Phase::kWaiting) return false;
+  in_flight_ = false;
+  WaitQueue& queue = *std::exchange(turn_, nullptr);
+  --queue.turns;
+  queue.changed = true;
+  queue.retry_at = context_.now + kRetryInterval;
+  return true;
 }
 
 std::optional<DataResult> BlockedPop::on_sizes(TxnResult& result) {

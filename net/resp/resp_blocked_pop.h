@@ -50,6 +50,9 @@ class BlockedPop {
   std::optional<TxnRequest> next_request();
   // Takes the result of that request. Returns the command's result, or nullopt if it continues.
   std::optional<DataResult> on_result(TxnResult result);
+  // That request failed for lack of a quorum. Returns true if the client was already waiting, and
+  // therefore continues to wait.
+  bool retry_later();
 
   // The client found nothing and has no request in flight, so it can be cancelled without loss.
   bool is_waiting() const { return phase_ == Phase::kWaiting && !in_flight_; }

@@ -62,6 +62,15 @@ std::string error_of(const Reply& reply) {
   return out;
 }
 
+// The error of a single command that the data layer rejected, although its request succeeded.
+std::optional<std::string> command_error(const Reply& reply) {
+  const auto* txn = std::get_if<TxnResult>(&reply.body);
+  if (txn == nullptr || txn->responses.size() != 1) return std::nullopt;
+  const auto* result = std::get_if<DataResult>(&txn->responses[0].result);
+  const auto* error = result != nullptr ? std::get_if<DataError>(&result->value) : nullptr;
+  return error != nullptr ? std::optional(error->text) : std::nullopt;
+}
+
 }  // namespace
 
 // ---- Bytes in -----------------------------------------------------------------------------------
@@ -192,7 +201,10 @@ void RespSession::send(std::uint64_t number, RequestBody body, Say say, Next nex
                             next = std::move(next)](Reply&& reply) mutable {
                              const auto self = std::static_pointer_cast<RespSession>(weak.lock());
                              if (self == nullptr) return;
+                             std::optional<std::string> error;
+                             if (writes) error = command_error(reply);
                              self->answer(number, reply, std::move(say), std::move(next));
+                             if (error) reply = refused(Reason::kInvalid, *std::move(error));
                              if (writes) self->wrote(std::move(reply));
                            });
 }
@@ -299,6 +311,12 @@ void RespSession::advance_blocked() {
     const auto self = std::static_pointer_cast<RespSession>(weak.lock());
     if (self == nullptr) return;
     BlockedPop& pop = *self->blocked_;
+    // A node that rejoins the majority sees new elements before it accepts writes.
+    const bool lacks_quorum =
+        reply.outcome == Outcome::kFailed &&
+        (reply.reason == Reason::kNoQuorum || reply.reason == Reason::kNoLeader ||
+         reply.reason == Reason::kNotLeader || reply.reason == Reason::kLeaderLost);
+    if (lacks_quorum && pop.retry_later()) return;
     if (!is_good(reply)) {
       self->unblock([&](RespWriter& out) { out.error(error_of(reply)); });
     } else if (const auto result = pop.on_result(std::get<TxnResult>(std::move(reply.body)))) {

@@ -208,6 +208,21 @@ TEST_CASE("blocked pop: a watch that ends is replaced, and the key is read again
   CHECK(node.heard(1) == popped_reply("q", "b"));
 }
 
+TEST_CASE("blocked pop: a waiter outlasts a lost quorum, and a new client gets the error") {
+  BlockingNode node(2);
+  node.send(0, "blpop q 0");
+  node.write({"rpush", "q", "a"});
+  node.handler.forced = refused(Reason::kNoQuorum, "No quorum.");
+  node.publish("q");
+  node.pass(kSecond);
+  CHECK(node.heard(0).empty());
+  node.send(1, "blpop other 0");
+  CHECK(node.heard(1) == "-CLUSTERDOWN No quorum.|");
+  node.handler.forced.reset();
+  node.pass(kSecond);
+  CHECK(node.heard(0) == popped_reply("q", "a"));
+}
+
 TEST_CASE("blocked pop: inside MULTI it does not block, and too many keys are refused") {
   BlockingNode node(1);
   node.send(0, "multi\r\nblpop q 0\r\nbrpoplpush q p 0\r\nexec");

@@ -203,6 +203,8 @@ TEST_CASE("resp: the word of an error tells what is to be done, the sentence why
   script.handler.forced.reset();
   script.say("set k v");
   CHECK(script.say("capstan outcome").contains("$8\r\nwrite_id\r\n$6\r\nn1:3:1\r\n"));
+  CHECK(script.say("incr k").starts_with("-ERR"));
+  CHECK(script.say("capstan outcome").contains("$7\r\noutcome\r\n$6\r\nfailed\r\n"));
 }
 
 TEST_CASE("resp: who has logged in stays so, for as long as the connection lives") {
