@@ -73,9 +73,9 @@ DataResult not_a_string(const DataStore& store, const std::string& key) {
 std::uint64_t expiring_keys(const Table& table) {
   std::uint64_t internal = tally_of(table, collection_name({}, DataType::kLease));
   std::size_t left = kRowsAtOnce;
-  // Retired collections are due at time 0. AP mode keeps markers from kNever on.
-  const MomentVisitor count = [&](ByteView key, std::int64_t moment) {
-    if (moment >= kNever || is_client_collection(key)) ++internal;
+  // Rows that await reclaiming are due at time 0. AP mode keeps markers from kNever on.
+  const MomentVisitor count = [&](ByteView, std::int64_t) {
+    ++internal;
     return --left > 0;
   };
   each_ending(table, 0, 0, count);

@@ -190,7 +190,7 @@ TEST_CASE("keyspaces: what may be written, and what stands behind it, is a keysp
   for (const std::vector<std::string>& wrong :
        {std::vector<std::string>{"--mode=cp", "--durability=none"},
         {"--mode=ap", "--durability=often"},
-        {"--mode=ap", "--types=list"},
+        {"--mode=ap", "--types=heap"},
         {"--mode=ap", "--types=set", "--merge=counter"}}) {
     CHECK(shop.cluster.run(combined({"keyspace", "create", "no/"}, wrong)).exit == 2);
   }

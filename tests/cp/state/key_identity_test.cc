@@ -7,6 +7,7 @@
 
 #include "core/util/random.h"
 #include "datatypes/key_removal.h"
+#include "datatypes/rank_index.h"
 #include "engine/request_check.h"
 #include "tests/cp/state/machine_store.h"
 #include "tests/support/request_ops.h"
@@ -240,6 +241,7 @@ TEST_CASE("key identity: sets match a model while retired generations are reclai
     for (const std::string& key : keys) store.call({"del", key});
     while (store.expire()) REQUIRE(collections(store.table) == 0);
     CHECK(store.rows(Space::kNow) == 0);
+    RankIndexBuilder(store.table, Space::kNow).step();  // finds that no build is pending
     CHECK(store.rows(Space::kTally) == 0);
     CHECK(store.rows(Space::kOrder) == 0);
   }
