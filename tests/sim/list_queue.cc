@@ -36,7 +36,9 @@ void ListQueue::step() {
 }
 
 void ListQueue::submit(SimNode& node, std::vector<std::string> args, Call& call) {
+  ++unanswered_;
   node.submit(redis_command(std::move(args)), [this, &call](const Reply& reply) {
+    --unanswered_;
     call.failed = reply.outcome == Outcome::kFailed;
     const DataResult* result = queue_result(reply);
     if (call.failed || reply.outcome == Outcome::kUnknown || result == nullptr) return;
@@ -70,6 +72,8 @@ void ListQueue::verify(const std::vector<int>& members, bool durable) {
   const auto failed = [](const auto& push) { return push.second.failed; };
   // All pushes are refused for as long as cluster version 1 is active.
   if (cluster_.world.failed() || std::ranges::all_of(pushes_, failed)) return;
+  // A call in flight would change the list between two reads. One at a crashed node never ends.
+  for (int waits = 0; unanswered_ > 0 && waits < 20; ++waits) cluster_.wait(100 * kMillisecond);
   std::optional<std::vector<std::string>> first;
   for (const int node : members) {
     if (cluster_.node(node).machine()->versions().active < ClusterVersion::k2) continue;

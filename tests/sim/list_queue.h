@@ -49,6 +49,7 @@ class ListQueue {
   Rng rng_;
   std::map<std::string, Call> pushes_;  // by value
   std::deque<Call> pops_;
+  int unanswered_ = 0;
 };
 
 }  // namespace capstan::sim
