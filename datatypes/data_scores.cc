@@ -233,6 +233,7 @@ DataResult zadd(DataStore& store, const Args& args) {
     const std::string name = set.at(args[first + 2 * i + 1]);
     const auto old = score_at(store, name);
     const double score = adds ? old.value_or(0) + scores[i] : scores[i];
+    if (old && if_absent && adds && !store.legacy_rules()) return {};
     if (std::isnan(score)) return error("ERR resulting score is not a number (NaN)");
     const bool skipped =
         old ? if_absent || (if_greater && score <= *old) || (if_less && score >= *old) : if_there;

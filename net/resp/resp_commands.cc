@@ -195,7 +195,9 @@ Planned plan_touch(const RespArgs& args) { return data_plan("exists", args); }
 
 // MEMORY USAGE key [SAMPLES count]
 Planned plan_memory(const RespArgs& args) {
-  if (!is_word(args[1], "usage")) return resp_error("ERR MEMORY supports only USAGE");
+  if (!is_word(args[1], "usage"))
+    return resp_error("ERR unknown subcommand '" + std::string(args[1].substr(0, 128)) +
+                      "'. MEMORY supports only USAGE");
   if (args.size() == 2)
     return resp_error("ERR wrong number of arguments for 'memory|usage' command");
   if (args.size() == 3) return data_plan("memory.usage", {args[0], args[2], "5"});

@@ -82,6 +82,13 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
     if (multi_) {
       // As in Redis, a bad argument fails only its own command, when the transaction runs.
       if (plan) return queue(*std::move(plan), found->kind, args);
+      // An unknown subcommand, or one with the wrong arity, aborts it instead.
+      if (plan.error().starts_with("ERR unknown subcommand") ||
+          plan.error().starts_with("ERR wrong number of arguments for '" +
+                                   std::string(found->name) + '|')) {
+        spoilt_ = true;
+        return say_error(std::move(plan.error()));
+      }
       return queue(local_plan([text = plan.error()](RespWriter& out) { out.error(text); }),
                    Kind::kRead, args);
     }

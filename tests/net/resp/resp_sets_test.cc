@@ -118,6 +118,17 @@ TEST_CASE("resp: what is missing for a reason says so, and spoils a transaction"
   script.say("multi");
   CHECK(script.say("eval x 0").starts_with("-ERR refused: scripts are not supported."));
   CHECK(script.say("exec").starts_with("-EXECABORT"));
+  for (const char* command : {"memory doctor", "memory usage"}) {
+    script.say("multi");
+    CHECK(script.say(command).starts_with("-ERR"));
+    CHECK(script.say("exec").starts_with("-EXECABORT"));
+  }
+}
+
+TEST_CASE("resp: ZADD NX INCR skips an existing member before it adds") {
+  RespScript script;
+  script.say("zadd z -inf m");
+  CHECK(script.say("zadd z nx incr inf m") == "$-1\r\n");
 }
 
 }  // namespace capstan::net
