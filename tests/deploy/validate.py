@@ -101,7 +101,9 @@ class RealTools(unittest.TestCase):
             # Compose must derive the same processes that deploy_test.py runs.
             for workload in manifests.compose(variables):
                 service = services[workload.hostname]
-                self.assertEqual(service["environment"], workload.environment)
+                # A container also inherits the variables of its image.
+                container = manifests.image(workload.hostname, service["environment"])
+                self.assertEqual(container.environment, workload.environment)
                 self.assertEqual(service["command"], workload.command[1:])
                 self.assertEqual(service["healthcheck"]["test"][1:], workload.probes["readiness"])
                 build = service["build"]
