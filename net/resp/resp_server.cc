@@ -90,10 +90,14 @@ void RespSession::receive(ByteView bytes) {
   if (!hold(unread_.size())) {
     unread_.clear();
     hold(0);
-    deaf_ = true;
-    ++context().counts.protocol_errors;
-    say_error("TRYAGAIN too many requests are pending on this node");
+    close_with_error("TRYAGAIN too many requests are pending on this node");
   }
+}
+
+void RespSession::close_with_error(std::string text) {
+  deaf_ = true;
+  ++context().counts.protocol_errors;
+  say_error(std::move(text));
 }
 
 // Draws from the door's budget for what is not read yet.
@@ -110,6 +114,13 @@ std::size_t RespSession::read(ByteView bytes) {
   std::size_t at = 0;
   held_up_ = false;
   while (!deaf_) {
+    const std::optional<std::size_t> skipped = discard_.consume(bytes.substr(at));
+    if (!skipped) {
+      close_with_error("ERR Protocol error: invalid bulk length");
+      break;
+    }
+    at += *skipped;
+    if (!discard_.done()) break;
     std::size_t count = 0;
     const RespRequest::Found found = read_ahead(bytes.substr(at), count);
     for (std::size_t i = 0; i < count && !deaf_; ++i) {
@@ -126,10 +137,14 @@ std::size_t RespSession::read(ByteView bytes) {
       at += requests_[i].size();
     }
     if (held_up_ || found == RespRequest::Found::kNothing) break;
-    if (found == RespRequest::Found::kError && !deaf_) {
-      ++context().counts.protocol_errors;
-      deaf_ = true;
+    if (found == RespRequest::Found::kError && !deaf_) close_with_error(requests_[count].error());
+    if (found == RespRequest::Found::kTooLarge && !deaf_) {
+      held_up_ = must_wait(nullptr);
+      if (held_up_) break;
+      spoilt_ = multi_;
       say_error(requests_[count].error());
+      at += requests_[count].size();
+      discard_ = requests_[count].discard();
     }
   }
   for (RespRequest& request : requests_) request.trim();

@@ -62,6 +62,7 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   std::size_t read(ByteView bytes);
   RespRequest::Found read_ahead(ByteView bytes, std::size_t& count);
   bool hold(std::size_t bytes);
+  void close_with_error(std::string text);
   bool must_wait(const RespCommand* command) const;
   void update_account();
   void run(const RespCommand* command, const RespArgs& args);
@@ -122,6 +123,7 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   bool held_up_ = false;    // there is a whole request in it that must wait
   std::size_t budget_ = 0;  // drawn for it
   std::vector<RespRequest> requests_;
+  RespDiscard discard_;
   std::deque<Slot> pipe_;    // in order of arrival
   std::uint64_t first_ = 0;  // number of pipe_.front()
   std::size_t sent_ = 0;     // of pipe_.front().said

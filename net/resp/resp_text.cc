@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <charconv>
+#include <climits>
 #include <cstdio>
 #include <utility>
 
@@ -13,6 +14,22 @@ namespace capstan::net {
 namespace {
 
 constexpr std::size_t kNumberBytesMax = 32;  // with its line end
+// Redis closes the connection beyond these sizes.
+constexpr std::int64_t kRedisBulkBytesMax = 512 << 20, kRedisArgsMax = INT_MAX;
+
+// The number between `at` + 1 and the end of the line; moves behind it.
+enum class Number { kThere, kMissing, kBad };
+Number read_number(ByteView bytes, std::size_t& at, std::int64_t& out) {
+  const ByteView line = bytes.substr(at, kNumberBytesMax);
+  const std::size_t end = line.find("\r\n");
+  if (end == ByteView::npos) {
+    return line.size() < kNumberBytesMax ? Number::kMissing : Number::kBad;
+  }
+  const auto [stop, error] = std::from_chars(line.data() + 1, line.data() + end, out);
+  if (error != std::errc() || stop != line.data() + end) return Number::kBad;
+  at += end + 2;
+  return Number::kThere;
+}
 
 bool is_space(char c) { return c == ' ' || c == '\t' || c == '\r' || c == '\n'; }
 
@@ -65,6 +82,33 @@ RespRequest::Found RespRequest::fail(std::string why) {
   return Found::kError;
 }
 
+RespRequest::Found RespRequest::too_large(std::string why, std::size_t used,
+                                          std::int64_t args_left) {
+  fail(std::move(why));
+  size_ = used;
+  discard_ = RespDiscard(args_left);
+  return Found::kTooLarge;
+}
+
+std::optional<std::size_t> RespDiscard::consume(ByteView bytes) {
+  std::size_t at = 0;
+  while (!done() && at < bytes.size()) {
+    if (bytes_left_ == 0) {
+      if (bytes[at] != '$') return std::nullopt;
+      std::int64_t size = 0;
+      const Number sized = read_number(bytes, at, size);
+      if (sized == Number::kMissing) break;
+      if (sized == Number::kBad || size < 0 || size > kRedisBulkBytesMax) return std::nullopt;
+      --args_left_;
+      bytes_left_ = static_cast<std::uint64_t>(size) + 2;
+    }
+    const std::size_t skipped = std::min<std::uint64_t>(bytes_left_, bytes.size() - at);
+    bytes_left_ -= skipped;
+    at += skipped;
+  }
+  return at;
+}
+
 RespRequest::Found RespRequest::read(ByteView bytes) {
   args_.clear();
   size_ = 0;
@@ -72,43 +116,36 @@ RespRequest::Found RespRequest::read(ByteView bytes) {
   return bytes[0] == '*' ? read_array(bytes) : read_line(bytes);
 }
 
-RespRequest::Number RespRequest::read_number(ByteView bytes, std::size_t& at, std::int64_t& out) {
-  const ByteView line = bytes.substr(at, kNumberBytesMax);
-  const std::size_t end = line.find("\r\n");
-  if (end == ByteView::npos) {
-    return line.size() < kNumberBytesMax ? Number::kMissing : Number::kBad;
-  }
-  const auto [stop, error] = std::from_chars(line.data() + 1, line.data() + end, out);
-  if (error != std::errc() || stop != line.data() + end) return Number::kBad;
-  at += end + 2;
-  return Number::kThere;
-}
-
 RespRequest::Found RespRequest::read_array(ByteView bytes) {
   std::size_t at = 0;
   std::int64_t count = 0;
   const Number counted = read_number(bytes, at, count);
   if (counted == Number::kMissing) return Found::kNothing;
-  if (counted == Number::kBad) return fail("invalid multibulk length");
+  if (counted == Number::kBad || count > kRedisArgsMax) return fail("invalid multibulk length");
   if (count > static_cast<std::int64_t>(kRespArgsMax)) {
-    return fail("invalid multibulk length; the limit is " + std::to_string(kRespArgsMax) +
-                " arguments");
+    return too_large(
+        "invalid multibulk length; the limit is " + std::to_string(kRespArgsMax) + " arguments", at,
+        count);
   }
   for (std::int64_t i = 0; i < count; ++i) {
     if (at == bytes.size()) return Found::kNothing;
     if (bytes[at] != '$') return fail(std::string("expected '$', got '") + bytes[at] + "'");
+    const std::size_t header = at;
     std::int64_t size = 0;
     const Number sized = read_number(bytes, at, size);
     if (sized == Number::kMissing) return Found::kNothing;
     if (sized == Number::kBad || size < 0) return fail("invalid bulk length");
     if (size > static_cast<std::int64_t>(kRequestBytesMax)) {
-      return fail("invalid bulk length; the limit is " + std::to_string(kRequestBytesMax) +
-                  " bytes");
+      std::string why =
+          "invalid bulk length; the limit is " + std::to_string(kRequestBytesMax) + " bytes";
+      return size > kRedisBulkBytesMax ? fail(std::move(why))
+                                       : too_large(std::move(why), header, count - i);
     }
     const auto length = static_cast<std::size_t>(size);
     if (at + length > 2 * kRequestBytesMax) {
-      return fail("the request is too large; the limit is " + std::to_string(kRequestBytesMax) +
-                  " bytes");
+      return too_large(
+          "the request is too large; the limit is " + std::to_string(kRequestBytesMax) + " bytes",
+          header, count - i);
     }
     if (bytes.size() - at < length + 2) return Found::kNothing;
     args_.push_back(bytes.substr(at, length));

@@ -7,6 +7,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -17,10 +18,25 @@ namespace capstan::net {
 inline constexpr std::size_t kRespArgsMax = 100'000;         // of one request
 inline constexpr std::size_t kRespLineBytesMax = 64 * 1024;  // typed by a person
 
+// Skips the rest of a request that exceeds a limit, without buffering it.
+class RespDiscard {
+ public:
+  explicit RespDiscard(std::int64_t args = 0) : args_left_(args) {}
+
+  bool done() const { return args_left_ == 0 && bytes_left_ == 0; }
+  // Returns how many of `bytes` it has used, or nullopt if they are malformed.
+  std::optional<std::size_t> consume(ByteView bytes);
+
+ private:
+  std::int64_t args_left_;
+  std::uint64_t bytes_left_ = 0;  // of the current argument and its line end
+};
+
 // The request at the beginning of a stream, if all of it is there.
 class RespRequest {
  public:
-  enum class Found { kNothing, kRequest, kError };
+  // After kTooLarge, the stream continues behind size() bytes and what discard() consumes.
+  enum class Found { kNothing, kRequest, kTooLarge, kError };
   // Views into `bytes`, but for what a person typed; valid until the next call. A request without
   // arguments asks nothing and gets no answer.
   //   cost  a look at each argument's length, repeated until the last byte is there
@@ -29,6 +45,7 @@ class RespRequest {
   const std::vector<ByteView>& args() const { return args_; }
   std::size_t size() const { return size_; }           // bytes it takes in the stream
   const std::string& error() const { return error_; }  // afterwards the stream makes no sense
+  RespDiscard discard() const { return discard_; }
   // Keeps no memory for as many arguments as few requests have.
   void trim() {
     if (args_.capacity() > 1000) args_ = std::vector<ByteView>();
@@ -38,14 +55,13 @@ class RespRequest {
   Found read_array(ByteView bytes);
   Found read_line(ByteView bytes);
   Found fail(std::string why);
-  // The number between `at` + 1 and the end of the line; moves behind it.
-  enum class Number { kThere, kMissing, kBad };
-  static Number read_number(ByteView bytes, std::size_t& at, std::int64_t& out);
+  Found too_large(std::string why, std::size_t used, std::int64_t args_left);
 
   std::vector<ByteView> args_;
   std::vector<std::string> typed_;
   std::size_t size_ = 0;
   std::string error_;
+  RespDiscard discard_;
 };
 
 // Appends replies in the protocol's version 2 or 3.

@@ -54,6 +54,41 @@ TEST_CASE("resp: in a pipeline no write overtakes one whose keyspace changes its
   CHECK(script.handler.waiting() == 2);
 }
 
+TEST_CASE("resp: an oversized command fails, aborts its MULTI and leaves the connection open") {
+  const auto bulk = [](const std::string& text) {
+    return "$" + std::to_string(text.size()) + "\r\n" + text + "\r\n";
+  };
+  // The discarded bytes look like commands, and must not run.
+  std::string value;
+  while (value.size() < 1'000'000) value += "set injected 1\r\n";
+  std::string many_args = "*100001\r\n" + bulk("del");
+  for (int i = 0; i < 100'000; ++i) many_args += bulk("k");
+  const std::string mega = bulk(value);
+  for (const std::string& command :
+       {"*4\r\n" + bulk("set") + bulk("k") + bulk(value + value) + bulk("get"), many_args,
+        "*6\r\n" + bulk("rpush") + bulk("l") + mega + mega + mega + mega}) {
+    for (const std::size_t piece : {std::size_t{65'521}, 2 * command.size()}) {
+      RespScript script;
+      const std::string stream = "multi\r\nset a 1\r\n" + command + "exec\r\nexists a injected\r\n";
+      for (std::size_t at = 0; at < stream.size(); at += piece) {
+        script.session->receive(ByteView(stream).substr(at, piece));
+      }
+      const std::string replies = script.hear();
+      CHECK(replies.starts_with("+OK\r\n+QUEUED\r\n-ERR "));
+      CHECK(replies.contains("the limit is"));
+      CHECK(std::ranges::count(replies, '\n') == 5);
+      CHECK(replies.ends_with("previous errors.\r\n:0\r\n"));
+      CHECK(!script.session->finished());
+      CHECK(script.context.counts.buffered_bytes == 0);
+    }
+  }
+  for (const char* malformed : {"*1\r\n$536870913\r\n", "*100001\r\nx"}) {
+    RespScript script;
+    CHECK(script.say(malformed).starts_with("-ERR Protocol error"));
+    CHECK(script.session->finished());
+  }
+}
+
 TEST_CASE("resp: WAIT counts no more nodes than are known to have the writes in CP mode") {
   RespScript script;
   CHECK(script.say("wait 2 0") == ":2\r\n");

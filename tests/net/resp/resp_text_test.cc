@@ -14,9 +14,9 @@ using Found = RespRequest::Found;
 using Args = std::vector<ByteView>;
 using namespace std::string_literals;
 
-std::string error_of(ByteView bytes) {
+std::string error_of(ByteView bytes, Found expected = Found::kError) {
   RespRequest request;
-  REQUIRE(request.read(bytes) == Found::kError);
+  REQUIRE(request.read(bytes) == expected);
   return request.error();
 }
 
@@ -69,12 +69,12 @@ TEST_CASE("resp: a request is read when its last byte is there, and no byte more
 
 TEST_CASE("resp: a stream that makes no sense is refused as soon as that can be told") {
   CHECK(error_of("*x\r\n") == "ERR Protocol error: invalid multibulk length");
-  CHECK(error_of("*100001\r\n") ==
+  CHECK(error_of("*100001\r\n", Found::kTooLarge) ==
         "ERR Protocol error: invalid multibulk length; the limit is 100000 arguments");
   CHECK(error_of("*" + std::string(40, '1')) == "ERR Protocol error: invalid multibulk length");
   CHECK(error_of("*1\r\nP") == "ERR Protocol error: expected '$', got 'P'");
   CHECK(error_of("*1\r\n$-1\r\n") == "ERR Protocol error: invalid bulk length");
-  CHECK(error_of("*1\r\n$" + std::to_string(kRequestBytesMax + 1) + "\r\n") ==
+  CHECK(error_of("*1\r\n$" + std::to_string(kRequestBytesMax + 1) + "\r\n", Found::kTooLarge) ==
         "ERR Protocol error: invalid bulk length; the limit is 1572864 bytes");
   CHECK(error_of("get \"k\r\n") == "ERR Protocol error: unbalanced quotes in request");
   CHECK(error_of("get \"k\"k\r\n") == "ERR Protocol error: unbalanced quotes in request");
@@ -85,7 +85,7 @@ TEST_CASE("resp: a stream that makes no sense is refused as soon as that can be 
   const std::string mega = "$1000000\r\n" + std::string(1'000'000, 'x') + "\r\n";
   std::string all = "*100\r\n";
   while (all.size() <= 2 * kRequestBytesMax) all += mega;
-  CHECK(error_of(all) ==
+  CHECK(error_of(all, Found::kTooLarge) ==
         "ERR Protocol error: the request is too large; the limit is 1572864 bytes");
 }
 
