@@ -18,7 +18,12 @@ std::optional<BaseCopy> BaseCopy::open(std::unique_ptr<BaseView> view) {
     if (key == kStateName) state = decode_state(value);
     return false;
   });
-  if (!read || !state) return std::nullopt;
+  bool provisional = false;
+  const Status checked = view->scan(Space::kMeta, kProvisionalName, [&](ByteView key, ByteView) {
+    provisional = key == kProvisionalName;
+    return false;
+  });
+  if (!read || !checked || !state || provisional) return std::nullopt;
   return BaseCopy(*state, BaseWalk(std::move(view), kSpaces, {}));
 }
 

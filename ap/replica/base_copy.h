@@ -19,7 +19,8 @@ namespace capstan::ap {
 
 class BaseCopy {
  public:
-  // Nullopt: nothing was ever checkpointed there.
+  // Nullopt: nothing was ever checkpointed there, or the checkpoint has provisional writes. Their
+  // timestamps may still be lowered, so no other replica may get them.
   static std::optional<BaseCopy> open(std::unique_ptr<BaseView> view);
 
   // As BaseWalk::next(); the facts come in the last slice.

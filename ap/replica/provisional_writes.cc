@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "ap/replica/saved_state.h"
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
 #include "core/util/coding.h"
@@ -12,7 +13,6 @@
 namespace capstan::ap {
 namespace {
 
-constexpr ByteView kProvisionalName = "ap.p";  // in Space::kMeta
 constexpr std::size_t kWriteTimesMax = 65'536;
 
 }  // namespace

@@ -7,6 +7,7 @@
 #include "ap/replica/replica_clock.h"
 #include "core/util/clock_offsets.h"
 #include "tests/ap/engine/engine_world.h"
+#include "tests/support/copied_base.h"
 
 namespace capstan::ap::test {
 namespace {
@@ -164,6 +165,19 @@ TEST_CASE("ap clocks: a copy with uncorrected timestamps converges") {
   restart_with_error(world, 0);
   heal_and_converge(world);
   CHECK(world.read(0, "k") == "new");
+}
+
+TEST_CASE("ap clocks: a joining node gets no copy of provisional writes") {
+  EngineWorld world(3);
+  world.cut({{0}, {1, 2}});
+  restart_with_error(world, kThreeHours);
+  world.put(0, "k", "v");
+  world.run(3 * kSecondTicks);  // a checkpoint
+  CHECK(!capstan::test::copied_base(world.base(0)));
+  heal_and_converge(world);
+  world.put(0, "k", "w");
+  world.run(3 * kSecondTicks);
+  CHECK(capstan::test::copied_base(world.base(0)));
 }
 
 TEST_CASE("ap clocks: the estimator and the replica's time follow the majority") {
