@@ -4,7 +4,7 @@ import json
 import re
 import tarfile
 
-from cluster import MODES, ROOT_LOGIN, cluster_case, eventually_equal, main
+from cluster import MODES, ROOT_LOGIN, assert_equal, cluster_case, eventually_equal, main
 from make_fixtures import FIXTURES
 from model import Model
 
@@ -60,6 +60,22 @@ def one_directory_restores(cluster, mode, name):
     node.data = cluster.directory / "restored"
     cluster.run("restore-backup", f"--from-data-dir={name}", *node.serve_flags())
     check_whole_and_writable(cluster, model)
+
+
+@cluster_case(MODES, size=1, start=False)
+def name_with_two_types_opens(cluster, mode):
+    unpack(f"two-types-{mode}", cluster)
+    cluster.start()
+    node = cluster.nodes[0]
+    eventually_equal(lambda: node.status().get("cluster_version"), 2, "cluster version 2")
+    for key in ("checkpointed", "logged"):
+        replies = node.pipeline([("GET", key), ("ZCARD", key), ("ZRANK", key, "m4321")])
+        assert_equal(replies, ["text", 5000, 4321])
+        assert_equal(node.pipeline([("DEL", key), ("SADD", key, "new")]), [1, 1])
+    cluster.crash_and_restart()
+    for key in ("checkpointed", "logged"):
+        assert_equal(node.pipeline([("TYPE", key), ("SMEMBERS", key)]), ["set", ["new"]])
+    eventually_equal(lambda: node.redis("DBSIZE"), 2)
 
 
 @cluster_case(on="cp", all_placements=True, start=False)

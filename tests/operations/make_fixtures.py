@@ -55,7 +55,22 @@ def backup():
         pack("backup", cluster, model, ["backup"])
 
 
+def two_types(mode):
+    """This release lets an etcd put add a string to the name of a collection."""
+    with Cluster(mode, size=1) as cluster:
+        node, model = cluster.nodes[0], Model(cluster_version=1)
+        for key in ("checkpointed", "logged"):
+            node.redis("ZADD", key, *(word for i in range(5000) for word in (i, f"m{i}")))
+            node.cli("put", key, "text")
+            assert node.redis("GET", key) == "text" and node.redis("ZCARD", key) == 5000
+            if key == "checkpointed":
+                cluster.checkpoint()
+        cluster.kill()
+        pack(f"two-types-{mode}", cluster, model, [node.name])
+
+
 if __name__ == "__main__":
     case(MODES)(directories)
     case(backup)
+    case(MODES)(two_types)
     main(jobs=3)
