@@ -13,6 +13,7 @@
 #include "tests/sim/cluster.h"
 #include "tests/sim/history_check.h"
 #include "tests/sim/keyspace_users.h"
+#include "tests/sim/large_hashes.h"
 #include "tests/sim/list_queue.h"
 #include "tests/sim/listeners.h"
 #include "tests/sim/oversized_writer.h"
@@ -48,7 +49,8 @@ class ApRun {
         keyspace_users_(cluster_),
         listener_(cluster_),
         oversized_(cluster_, seed),
-        list_queue_(cluster_, seed) {}
+        list_queue_(cluster_, seed),
+        large_hashes_(cluster_, seed) {}
 
   Cluster& cluster() { return cluster_; }
 
@@ -65,6 +67,7 @@ class ApRun {
     keyspace_users_.start();
     oversized_.start();
     list_queue_.start();
+    large_hashes_.start();
     backups_.start();
     cluster_.faults->start();
     world().run_until(cluster_.options.chaos);
@@ -82,6 +85,7 @@ class ApRun {
     finish_watchers();
     check_accounts();
     list_queue_.verify(members_, !cluster_.faults->disks_were_lost());
+    large_hashes_.verify(members_, !cluster_.faults->disks_were_lost());
     check_users();
     check_returned();
     check_ended();
@@ -327,6 +331,7 @@ class ApRun {
   Listener listener_;
   OversizedWriter oversized_;
   ListQueue list_queue_;
+  LargeHashes large_hashes_;
   std::vector<int> members_;
   std::vector<std::string> left_in_;  // of the set under kShut, by member
 };

@@ -11,6 +11,7 @@
 #include "tests/sim/history_check.h"
 #include "tests/sim/inquirer.h"
 #include "tests/sim/keyspace_users.h"
+#include "tests/sim/large_hashes.h"
 #include "tests/sim/lease_holders.h"
 #include "tests/sim/list_queue.h"
 #include "tests/sim/listeners.h"
@@ -49,7 +50,8 @@ class CpRun {
         keyspace_users_(cluster_),
         listener_(cluster_),
         oversized_(cluster_, seed),
-        list_queue_(cluster_, seed) {}
+        list_queue_(cluster_, seed),
+        large_hashes_(cluster_, seed) {}
 
   Cluster& cluster() { return cluster_; }
 
@@ -65,6 +67,7 @@ class CpRun {
     keyspace_users_.start();
     oversized_.start();
     list_queue_.start();
+    large_hashes_.start();
     world().after(world().rng.faults.between(0, kSecond), [this] { cluster_.faults->start(); });
     world().run_until(cluster_.options.chaos);
     if (world().failed()) return;
@@ -79,6 +82,7 @@ class CpRun {
     keyspace_users_.verify(members_, kAlikeWithin);
     check_histories();
     list_queue_.verify(members_, true);
+    large_hashes_.verify(members_, true);
     check_swept();
     check_compared();
     QuotaCheck(cluster_, members_).run();
@@ -464,6 +468,7 @@ class CpRun {
   Listener listener_;
   OversizedWriter oversized_;
   ListQueue list_queue_;
+  LargeHashes large_hashes_;
   std::vector<int> members_;    // who must go on after the heal
   std::optional<int> witness_;  // and beside them
   std::size_t reached_ = 0;
