@@ -5,6 +5,7 @@
 #   simulation   the deterministic simulator
 #   integration  starts nodes or other programs
 #   long, mutants, fuzz, deploy-tools   only in `./run test all`
+#   apps         only in `./run test apps`
 #
 # A suite also has the name of its top directory as a label.
 
@@ -199,6 +200,10 @@ capstan_script(deploy/install 10
   COMMAND ${python} ${root}/tests/deploy/install_test.py ${CMAKE_BINARY_DIR})
 capstan_suite(deploy/validate LABELS deploy-tools SECONDS 30 REALTIME 2
   COMMAND ${python} ${root}/tests/deploy/validate.py)
+foreach(name kubernetes patroni)
+  capstan_suite(apps/${name} SECONDS 180 REALTIME 2
+    COMMAND ${python} ${root}/tests/apps/${name}_test.py ${program})
+endforeach()
 
 file(GLOB scripts RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS operations/*_test.py)
 foreach(script IN LISTS scripts)

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Installs the missing Debian packages of the lists in tools/packages/. For `test` and `lint`, it
-# also downloads tools into build/. It uses the network only if something is missing.
+# Installs the missing Debian packages of the lists in tools/packages/. For `test`, `apps` and
+# `lint`, it also downloads tools into build/. It uses the network only if something is missing.
 #
 #   tools/packages.sh LIST...
 set -eu
@@ -72,6 +72,55 @@ unpack() ( # DIRECTORY PACKAGE PROGRAM
     dpkg -x "$package"_*.deb . && rm -rf lists cache "$package"_*.deb && ls usr/*bin/"$program"
 )
 
+# Runs FETCH in an empty directory, which becomes DIRECTORY only if FETCH succeeds.
+download() ( # DIRECTORY FETCH
+  [ -e "$1" ] && return
+  echo "downloading $1"
+  exec >>"$log" 2>&1 9>&-
+  rm -rf "$1.partial" && mkdir -p "$1.partial/scratch" && (cd "$1.partial" && "$2") &&
+    rm -rf "$1.partial/scratch" && mv "$1.partial" "$1"
+)
+
+# Runs apt-get or apt-cache with its state in scratch/, which needs no root.
+private() { # PROGRAM ARGUMENT...
+  mkdir -p scratch/lists/partial scratch/archives/partial &&
+    "$@" -o "Dir::State::Lists=$PWD/scratch/lists" -o "Dir::Cache=$PWD/scratch" \
+      -o "Dir::State::extended_states=$PWD/scratch/states" -o Debug::NoLocking=true
+}
+
+unpack_archives() {
+  for archive in scratch/archives/*.deb; do dpkg -x "$archive" . || return; done
+}
+
+# Debian 13 has etcd 3.5. Its packages come from the mirror of the installed release.
+fetch_etcd35() {
+  release=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
+  # shellcheck disable=SC2016 # the format belongs to apt-get
+  mirror=$(apt-get indextargets --no-release-info --format '$(RELEASE) $(REPO_URI)' |
+    sed -En "s/^($release|stable|oldstable) //p" | head -n 1)
+  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror trixie main" \
+    >scratch/sources.list
+  set -- -o "Dir::Etc::SourceList=$PWD/scratch/sources.list" -o Dir::Etc::SourceParts=/dev/null
+  private apt-get "$@" update && private apt-get "$@" download etcd-server etcd-client &&
+    mv ./*.deb scratch/archives && unpack_archives && usr/bin/etcdutl version
+}
+
+# Unpacks Patroni, PostgreSQL and those of their dependencies that the system lacks.
+fetch_patroni() {
+  private apt-get update || return
+  major=$(private apt-cache depends postgresql | sed -n 's/.*Depends: postgresql-//p' | head -n 1)
+  private apt-get install -y --download-only --reinstall --no-install-recommends \
+    patroni python3-etcd "postgresql-$major" "postgresql-client-$major" && unpack_archives
+}
+
+# micromamba registers each environment under HOME, so it gets a temporary one.
+fetch_kubernetes() {
+  HOME=$PWD/scratch micromamba create -y --root-prefix "$PWD/scratch/root" \
+    --prefix "$PWD/scratch/env" --override-channels -c conda-forge --no-deps \
+    kubernetes-server=1.34 &&
+    cp scratch/env/bin/kube-apiserver . && ./kube-apiserver --version
+}
+
 unavailable() { echo "cannot download $1, so the tests that need it will be skipped; see $log"; }
 
 if command -v dpkg-query >/dev/null && command -v apt-get >/dev/null; then
@@ -92,6 +141,17 @@ for list; do
         unavailable promtool
       unpack build/redis-exporter prometheus-redis-exporter prometheus-redis-exporter ||
         unavailable prometheus-redis-exporter
+      ;;
+    apps)
+      download build/etcd35 fetch_etcd35 || unavailable 'etcd 3.5 from Debian 13'
+      download build/patroni fetch_patroni || unavailable 'Patroni and PostgreSQL'
+      if [ -e build/kubernetes ] || command -v micromamba >/dev/null; then
+        download build/kubernetes fetch_kubernetes || unavailable kube-apiserver
+      else
+        echo "The Kubernetes test will be skipped, because micromamba is not on PATH."
+        echo "micromamba is a single program. Follow \"Micromamba Installation\" in the Mamba"
+        echo "manual, or unpack bin/micromamba from conda-forge's package of that name."
+      fi
       ;;
     lint)
       install_npm_modules tools/lint build/lint || { echo "npm ci failed; see $log" && exit 2; }

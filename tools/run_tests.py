@@ -10,8 +10,9 @@ tiers:
   thread       multithreaded code under ThreadSanitizer
   fuzz         fuzzers for the decoders
   deploy       validation of deploy/ with docker-compose and kube-apiserver
+  apps         kube-apiserver and Patroni on real clusters; needs micromamba
   release      functional, long and bugs
-  all          everything
+  all          everything except apps
 
 Arguments after -- go to CTest, for example: ./run test -- -R '^cp/'
 """
@@ -56,6 +57,7 @@ TIERS = {
     "long": [optimised("capstan sim ap_schedules")],
     "bugs": [optimised("mutants")],
     "deploy": [optimised("capstan")],
+    "apps": [optimised("capstan")],
     "address-unit": [address(UNIT_PROGRAMS)],
     "address-integration": [DRIVERS, address(f"capstan {UNIT_PROGRAMS}")],
     "thread": [DRIVERS, Build("thread", "build-tsan", "capstan core_tests net_tests")],
@@ -64,7 +66,7 @@ TIERS = {
 GROUPS = {
     "release": ["functional", "long", "bugs"],
     "address": ["address-unit", "address-integration"],
-    "all": [tier for tier in TIERS if tier != "fast"],
+    "all": [tier for tier in TIERS if tier not in ("fast", "apps")],
 }
 
 
@@ -86,9 +88,9 @@ def add_up(report: Path, logs: Path) -> tuple[Counts, list[str]]:
 
 
 def run_tier(tier: str, ctest_arguments: list[str]) -> tuple[Counts, list[str]]:
-    # The long tier builds release 0.1.0, which needs further packages.
-    if tier == "long" and subprocess.call(["sh", "tools/packages.sh", "long"], cwd=ROOT) != 0:
-        return Counts(failed=1), ["FAILED   the installation of tools/packages/long.txt"]
+    has_packages = (ROOT / f"tools/packages/{tier}.txt").exists()
+    if has_packages and subprocess.call(["sh", "tools/packages.sh", tier], cwd=ROOT) != 0:
+        return Counts(failed=1), [f"FAILED   the installation of tools/packages/{tier}.txt"]
     for build in TIERS[tier]:
         command = ["sh", "tools/build.sh", build.preset, build.directory, *build.targets.split()]
         if subprocess.call(command, cwd=ROOT) != 0:
