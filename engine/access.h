@@ -8,7 +8,7 @@
 //   a transaction         all it compares, and both branches
 //   lost writes (AP)      all keys must be readable
 //   only root             users and roles (own ones may be looked at), members, keyspaces, alarms,
-//                         hashes
+//                         hashes, leader transfer
 //   nobody need be known  who leads, alarms as they are, whether auth is on, logging in
 //   anybody known         leases, compaction, sessions, write outcomes
 //

@@ -51,7 +51,7 @@ class Watches::Stream final : public WatchStream {
   void cancel(std::int64_t id) override { cancel(id, {}); }
   void cancel(std::int64_t id, std::string why);
   void ask_progress() override {
-    ++progress_wanted_;
+    progress_wanted_ = is_behind_a_start() ? 1 : progress_wanted_ + 1;
     wake();
   }
   std::optional<WatchMessage> next() override;
@@ -64,7 +64,11 @@ class Watches::Stream final : public WatchStream {
     wake();
   }
   void turn() {
-    if (std::exchange(has_more_, false)) wake();
+    const bool withheld = progress_wanted_ > 0 && is_behind_a_start();
+    while (is_behind_a_start() && future_starts_.begin()->first <= all_->seen_.value) {
+      future_starts_.erase(future_starts_.begin());
+    }
+    if (std::exchange(has_more_, false) || (withheld && !is_behind_a_start())) wake();
   }
   void tick();
   void recheck();
@@ -83,8 +87,15 @@ class Watches::Stream final : public WatchStream {
   using Place = std::unordered_map<std::int64_t, std::unique_ptr<Watch>>::iterator;
   void forget(Place at) {
     quiet_.erase({at->second->listed, at->first});
+    future_starts_.erase({at->second->from, at->first});
     all_->remove(*at->second);
     watches_.erase(at);
+  }
+  // A client resumes from the revision of a progress message. A revision before the start of its
+  // watch would make it receive events again.
+  bool is_behind_a_start() const { return !future_starts_.empty(); }
+  bool is_behind_start_of(const Watch& watch) const {
+    return future_starts_.contains({watch.from, watch.request.id});
   }
   void refuse(std::string why);
   void wake() { options_.ready(); }
@@ -99,6 +110,8 @@ class Watches::Stream final : public WatchStream {
   // Of those that want to hear of silence, by when there was none for the last time, or before.
   std::set<std::pair<Micros, std::int64_t>> quiet_;
   std::deque<std::int64_t> due_;  // in turns; some may have been canceled since
+  // The start revisions that this node has not reached, with the IDs of their watches.
+  std::set<std::pair<std::uint64_t, std::int64_t>> future_starts_;
   int progress_wanted_ = 0;
   bool has_more_ = false;  // next() stopped early: ask again in a later turn
   bool ended_ = false;
@@ -140,6 +153,9 @@ void Watches::Stream::create(WatchRequest request) {
   if (all_ == nullptr || ended_) return;
   all_->advance();  // "from now on" begins where this stands
   if (request.range.key.empty()) request.range.key.assign(1, '\0');
+  if (request.start_revision < 0) {
+    return refuse("etcdserver: mvcc: required revision has been compacted");  // as etcd 3.6
+  }
   KeyBounds bounds(request.range);
   if (std::string no = why_not(request.range); !no.empty()) return refuse(std::move(no));
   if (is_element(request.range.key)) {
@@ -177,6 +193,7 @@ void Watches::Stream::create(WatchRequest request) {
       request.start_revision > 0 ? static_cast<std::uint64_t>(request.start_revision) : seen + 1;
   watch.quiet_since = watch.listed = all_->now_;
   if (request.progress_notify) quiet_.insert({watch.listed, id});
+  if (request.start_revision > 0 && watch.from > seen) future_starts_.insert({watch.from, id});
   all_->add(watch);
   watches_.emplace(id, std::move(made));
   say(std::move(created));
@@ -206,6 +223,7 @@ void Watches::Stream::end(Refusal why) {
   for (auto& [id, watch] : watches_) all_->remove(*watch);
   watches_.clear();
   quiet_.clear();
+  future_starts_.clear();
   ended_ = true;
   say(std::move(last));
 }
@@ -271,7 +289,7 @@ std::optional<WatchMessage> Watches::Stream::next() {
     }
     return out;
   }
-  if (progress_wanted_ > 0) {
+  if (progress_wanted_ > 0 && !is_behind_a_start()) {
     --progress_wanted_;
     return message(-1);
   }
@@ -285,7 +303,7 @@ void Watches::Stream::tick() {
     Watch& watch = *watches_.at(id);
     if (watch.due || now - watch.quiet_since >= kWatchProgressInterval) {
       watch.quiet_since = now;
-      if (!watch.due) say(message(id));
+      if (!watch.due && !is_behind_start_of(watch)) say(message(id));
     }
     quiet_.erase(quiet_.begin());
     quiet_.insert({watch.listed = watch.quiet_since, id});

@@ -66,6 +66,14 @@ class WatchHistory {
 // Of one who may not read the range, in etcd's words, as they arrive at its clients.
 inline constexpr std::string_view kWatchDenied =
     "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
+// etcd's Go client logs in again when it receives this text.
+inline constexpr std::string_view kWatchInvalidToken =
+    "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token";
+
+// Why a caller may not watch a range. An open Redis connection cannot renew its token.
+inline std::string watch_denial(const Caller& caller, bool token_is_valid) {
+  return std::string(token_is_valid || caller.token_in_use ? kWatchDenied : kWatchInvalidToken);
+}
 
 class Watches {
  public:

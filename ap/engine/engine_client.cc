@@ -314,9 +314,10 @@ std::unique_ptr<WatchStream> Engine::watch(WatchOptions options) {
   if (const auto why = s.access.watch_refusal())
     return s.watches.open_ended(std::move(options), *why);
   // This runs for each new watch, and for all watches in recheck_watches().
-  auto why_not = [&s, who = s.access.identify(options.caller, s.clock.now())](
+  auto why_not = [&s, caller = options.caller,
+                  who = s.access.identify(options.caller, s.clock.now())](
                      const KeyRange& range) -> std::string {
-    if (!s.access.may_read(who, range)) return std::string(kWatchDenied);
+    if (!s.access.may_read(who, range)) return watch_denial(caller, who.has_value());
     if (!s.parted.touched_by(RangeRequest{.range = range})) return "";
     return "some of these keys now belong to a separate keyspace: watch each keyspace separately";
   };

@@ -20,7 +20,7 @@ namespace capstan {
 struct WatchRequest {
   KeyRange range;                   // an empty key: from "\0" on
   std::int64_t id = 0;              // chosen by the client; 0: by the stream, counting from 0
-  std::int64_t start_revision = 0;  // <= 0: what comes after now
+  std::int64_t start_revision = 0;  // 0: what comes after now; a negative one is refused
   bool prev_kv = false;
   bool progress_notify = false;  // a message without events now and then where nothing happens
   bool no_put = false, no_delete = false;
@@ -55,7 +55,8 @@ class WatchStream {
   virtual ~WatchStream() = default;
   virtual void create(WatchRequest request) = 0;
   virtual void cancel(std::int64_t id) = 0;  // one that is not there: silence
-  // Answered once every event up to the revision it names has been taken.
+  // Answered once every event up to the revision it names has been taken, and the node has
+  // reached the start revision of every watch. A client can always resume after that revision.
   virtual void ask_progress() = 0;
   // Nullopt: nothing now; `ready` will be called when that may have changed.
   virtual std::optional<WatchMessage> next() = 0;

@@ -12,7 +12,9 @@ std::unique_ptr<WatchStream> WatchService::open(WatchOptions options,
     // The stream may have been opened before this node had the current signing key.
     if (!who || !*who) who = access_.authenticate(caller);
     const Auth& users = access_.users();
-    if (users.enabled() && (!who || users.must_read(*who, range))) return std::string(kWatchDenied);
+    if (users.enabled() && (!who || users.must_read(*who, range))) {
+      return watch_denial(caller, who.has_value());
+    }
     const auto moved =
         keyspace_refusal(ctx_.machine.keyspaces().rules(), RequestBody(RangeRequest{range}));
     return moved ? moved->detail : std::string();

@@ -97,7 +97,11 @@ std::optional<WatchMessage> KeyspaceWatches::next() {
     return message;
   }
   if (ended_) return std::nullopt;
-  if (std::optional<WatchMessage> message = own_->next()) return message;
+  while (std::optional<WatchMessage> message = own_->next()) {
+    // A withheld progress reply can arrive after a watch on another group was added.
+    const bool is_progress = message->id == -1 && !message->created && !message->end;
+    if (!is_progress || others_.empty() || options_.key_events) return message;
+  }
   for (auto at = others_.begin(); at != others_.end();) {
     auto& [epoch, other] = *at;
     if (std::optional<WatchMessage> message = next_of(epoch, other)) return message;

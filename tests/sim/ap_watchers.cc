@@ -101,7 +101,8 @@ void ApWatchers::connect(Watcher& watcher) {
                                     .caller = kRootUser});
     WatchRequest request;
     request.range = kAllKeys;
-    request.start_revision = static_cast<std::int64_t>(watcher.covered + 1);
+    watcher.start = watcher.covered + 1;
+    request.start_revision = static_cast<std::int64_t>(watcher.start);
     request.prev_kv = true;
     watcher.stream->create(std::move(request));
   });
@@ -129,6 +130,10 @@ void ApWatchers::pull(Watcher& watcher, node::Machine& machine) {
     if (connection != watcher.connection) return;
   }
   if (!finishing_ || watcher.finished || watcher.asked_progress) return;
+  // Progress is withheld until the node reaches the start revision. Until then no event is owed.
+  const Reply now = reply_at_once(machine, RangeRequest{.range = {"none", ""}}, kRootUser);
+  watcher.finished = now.outcome == Outcome::kOk && now.header.revision.value + 1 == watcher.start;
+  if (watcher.finished) return;
   watcher.asked_progress = true;
   watcher.stream->ask_progress();
 }
@@ -155,6 +160,11 @@ void ApWatchers::take(Watcher& watcher, WatchMessage message, node::Machine& mac
   }
   cluster_.counters.add("AP watch events", message.events.size());
   if (message.id != -1) return;
+  if (revision < std::max(watcher.covered, watcher.start)) {
+    return broken(watcher, "was sent progress " + std::to_string(revision) + ", but started at " +
+                               std::to_string(watcher.start) + " and had all up to " +
+                               std::to_string(watcher.covered));
+  }
   watcher.asked_progress = false;
   // What is applied may wait for the disk.
   const Reply now = reply_at_once(machine, RangeRequest{.range = {"none", ""}}, kRootUser);

@@ -43,6 +43,7 @@ class ApWatchers {
 
     std::map<std::string, KeyValue> copy;
     std::uint64_t covered = 0;  // the copy is of this revision
+    std::uint64_t start = 0;    // of the current watch
     std::uint64_t durable = 0;  // what a watch has shown is
   };
 

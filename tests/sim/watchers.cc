@@ -1,5 +1,6 @@
 #include "tests/sim/watchers.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "cp/engine/engine.h"
@@ -130,6 +131,7 @@ void Watchers::connect(Watcher& watcher) {
       request.start_revision = static_cast<std::int64_t>(watcher.covered + 1);
       cluster_.counters.add("watches resumed");
     }
+    watcher.start = static_cast<std::uint64_t>(request.start_revision);
     watcher.stream->create(std::move(request));
   });
 }
@@ -223,9 +225,14 @@ void Watchers::take(Watcher& watcher, WatchMessage message) {
   }
   if (message.events.empty()) {
     if (message.id != -1) return broken(watcher, "was sent a message of nothing");
+    if (revision < std::max(watcher.covered, watcher.start)) {
+      return broken(watcher, "was sent progress " + std::to_string(revision) + ", but started at " +
+                                 std::to_string(watcher.start) + " and had all up to " +
+                                 std::to_string(watcher.covered));
+    }
     watcher.asked_progress = false;
     if (revision > watcher.covered) cluster_.counters.add("watch bookmarks");
-    watcher.covered = std::max(watcher.covered, revision);
+    watcher.covered = revision;
     if (final_ != 0) lose_patience(watcher);
     return;
   }

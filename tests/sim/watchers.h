@@ -7,7 +7,8 @@
 //   reliable      nothing is missing, and a reader is woken for all of it
 //   atomic        a revision comes in one message
 //   resumable     from the last revision seen, at any node
-//   bookmarkable  from a progress message's revision, too
+//   bookmarkable  from a progress message's revision, too; it is never below an earlier one, an
+//                 event already sent, or the watch's start revision
 //
 // One that a compaction has left behind is told so, and goes on where history begins.
 //
@@ -59,6 +60,7 @@ class Watchers {
     bool pull_due = false;
     Micros pulled_at = 0;
     bool asked_progress = false;
+    std::uint64_t start = 0;  // the start revision that was requested
 
     std::uint64_t begin = 0;           // the first revision it is owed; 0: not known yet
     std::uint64_t covered = 0;         // everything up to here has come

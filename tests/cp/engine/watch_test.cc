@@ -197,6 +197,50 @@ TEST_CASE("watch: progress is told behind the events it speaks of") {
   CHECK(said(*stream) == "created | 2+a=1 3+a=2 | progress 3");
 }
 
+TEST_CASE("watch: requested progress is withheld until every start revision is reached") {
+  WatchStore store;
+  const auto stream = store.open();
+  stream->create(on("a"));
+  stream->create(on("a", "", 3));
+  stream->ask_progress();
+  stream->ask_progress();
+  CHECK(said(*stream) == "created | created");
+  const int woken = store.woken;
+  store.put("b", "1");
+  CHECK(store.woken == woken);
+  CHECK(said(*stream).empty());
+  store.put("b", "2");
+  CHECK(store.woken == woken + 1);
+  CHECK(said(*stream) == "progress 3");
+
+  stream->create(on("a", "", 52));
+  stream->ask_progress();
+  CHECK(said(*stream) == "created");
+  stream->cancel(2);
+  CHECK(said(*stream) == "canceled | progress 3");
+}
+
+TEST_CASE("watch: periodic progress is withheld until the start revision is reached") {
+  WatchStore store;
+  const auto stream = store.open();
+  WatchRequest future = on("a", "", 2);
+  future.progress_notify = true;
+  stream->create(future);
+  store.watches.tick(kWatchProgressInterval);
+  CHECK(said(*stream) == "created");
+  store.put("b", "1");
+  store.watches.tick(2 * kWatchProgressInterval);
+  CHECK(said(*stream) == "progress 2");
+}
+
+TEST_CASE("watch: a negative start revision is refused") {
+  WatchStore store;
+  const auto stream = store.open();
+  stream->create(on("a", "", -1));
+  CHECK(said(*stream) == "created, not: etcdserver: mvcc: required revision has been compacted");
+  CHECK(store.watches.count() == 0);
+}
+
 TEST_CASE("watch: one that asked for it hears now and then that nothing happens") {
   WatchStore store;
   const auto stream = store.open();
