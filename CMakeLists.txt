@@ -20,7 +20,10 @@ pkg_check_modules(UV REQUIRED IMPORTED_TARGET libuv)
 pkg_check_modules(LMDB REQUIRED IMPORTED_TARGET lmdb)
 pkg_check_modules(MPFR REQUIRED IMPORTED_TARGET mpfr)
 pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
+pkg_check_modules(CRYPT REQUIRED IMPORTED_TARGET libxcrypt)
 pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
+pkg_check_modules(ZLIB REQUIRED IMPORTED_TARGET zlib)
+find_library(WSLAY wslay REQUIRED DOC "WebSocket framing (Debian: libwslay-dev)")
 pkg_check_modules(EDIT REQUIRED IMPORTED_TARGET libedit)
 pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 pkg_check_modules(SIMDJSON REQUIRED IMPORTED_TARGET simdjson)
@@ -82,7 +85,7 @@ target_compile_definitions(capstan_web PRIVATE CAPSTAN_WEB="${CMAKE_SOURCE_DIR}/
 set_target_properties(capstan_web PROPERTIES CXX_COMPILER_LAUNCHER "" UNITY_BUILD OFF)
 
 capstan_library(capstan_net capstan_cp capstan_ap PRIVATE capstan_web capstan_schema
-  PkgConfig::UV PkgConfig::NGHTTP2 OpenSSL::SSL)
+  PkgConfig::UV PkgConfig::NGHTTP2 OpenSSL::SSL PkgConfig::ZLIB ${WSLAY})
 target_include_directories(capstan_net SYSTEM PRIVATE ${BEAST_INCLUDE})
 capstan_unit(capstan_net http_reader FILES net/http/http_reader.cc)
 capstan_unit(capstan_net peer FILES net/io/*.cc net/peer/*.cc net/client/grpc_*.cc)
@@ -90,6 +93,7 @@ capstan_unit(capstan_net http_client COLD FILES net/client/*.cc)
 capstan_unit(capstan_net server FILES net/*.cc LOCAL reasons:Row reasons:kRows service_claim:hex)
 
 capstan_library(capstan_node capstan_net PRIVATE PkgConfig::SODIUM PkgConfig::SYSTEMD)
+target_link_libraries(capstan_node PRIVATE PkgConfig::CRYPT)
 capstan_unit(capstan_node setup COLD FILES node/config/*.cc node/admin/api_client.cc
   node/admin/heal_*.cc node/admin/overview.cc node/server/join.cc node/server/restore.cc)
 capstan_unit(capstan_node server FILES node/*.cc LOCAL kFewRows)

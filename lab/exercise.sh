@@ -299,7 +299,7 @@ walk_2() {
   start="capstan serve --mode=$mode"
   typed 1 2 'lists 127.0.0.1:2379 twice' "$start $start_1 $start_1_urls $start_1_end"
   served 1 "$start $start_1 ${start_1_urls%,*} $start_1_end" 'lists only this node'
-  typed 1 0 'localhost:2379, [0-9a-f]+, 3.4.23, .*true' "$status_1"
+  typed 1 0 'localhost:2379, [0-9a-f]+, 3.6.14, .*true' "$status_1"
   served 2 "$start $start_2" 'node1 is listed at localhost:2380'
   [ "$mode" = ap ] || judge 0 '2 voters tolerate no failure'
   typed 1 0 '^OK$' "$put_1"

@@ -158,6 +158,7 @@ struct CompactResult {};
 struct HashResult {
   std::uint32_t hash = 0;
   Revision compacted;
+  Revision revision = {};  // the last revision that the hash covers
 };
 
 struct LeaseGrantResult {
@@ -276,6 +277,7 @@ struct StatusResult {
   std::uint64_t resident_bytes = 0;  // memory of the process; 0: unknown
   std::vector<std::string> errors;  // alarms and notes, as sentences
   std::vector<std::string> warnings;                 // advice that does not make the node unhealthy
+  std::uint64_t quota_bytes = 0;                     // the storage quota; 0: none
   int cluster_version = 1, max_cluster_version = 1;  // active, and supported by this node
 };
 struct MembersResult {

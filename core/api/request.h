@@ -198,6 +198,7 @@ struct AuthRequest {
   // signs tokens. Empty: who has none cannot log in, but may be known by a certificate.
   std::string secret = {};
   Permission permission = {};
+  bool hashed = false;  // the client has sent a bcrypt hash as `secret`; not stored in the log
 };
 // The door asks with the password. The engine does not look at it: it answers with a token and the
 // hash the password must have.
@@ -357,7 +358,7 @@ CAPSTAN_REQUEST(LeaseRevokeRequest, kWrites, kGroup, kItsKeys, kCpQuorum, kInAp,
 CAPSTAN_REQUEST(LeaseKeepAliveRequest, kWrites, kGroup, kLogin, kCpQuorum, kInAp, kLease);
 CAPSTAN_REQUEST(LeaseTimeToLiveRequest, kReads, kGroup, kItsKeys, kCpQuorum, kInAp, kOther);
 CAPSTAN_REQUEST(LeasesRequest, kReads, kGroup, kLogin, kCpQuorum, kInAp, kOther);
-CAPSTAN_REQUEST(MoveLeaderRequest, kWrites, kGroup, kPublic, kCpLocal, kNotInAp, kOther);
+CAPSTAN_REQUEST(MoveLeaderRequest, kWrites, kGroup, kRoot, kCpLocal, kNotInAp, kOther);
 CAPSTAN_REQUEST(DefragmentRequest, kReads, kGroup, kRoot, kCpLocal, kInAp, kOther);
 CAPSTAN_REQUEST(AlarmRequest, kMayWrite, kRaftLog, kByAction, kCpQuorum, kInAp, kOther);
 CAPSTAN_REQUEST(MemberChangeRequest, kWrites, kGroup, kRoot, kCpQuorum, kInAp, kOther);

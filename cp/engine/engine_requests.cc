@@ -140,7 +140,10 @@ std::optional<Refusal> Engine::State::dispatch(Request& request, Answer& answer)
           options.member = change.member;
         });
       },
-      [&](MoveLeaderRequest& move) { return transfer.request(move.target, answer); },
+      [&](MoveLeaderRequest& move) {
+        Verdict no = denied();
+        return no ? no : transfer.request(move.target, answer);
+      },
       [&](KeyspaceRequest& keyspace) {
         if (is_write(request.body)) {
           return write([&] { keyspace.rule.founders = raft.config().holders(); });

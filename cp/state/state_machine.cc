@@ -355,6 +355,7 @@ std::optional<Refusal> StateMachine::read(const HashRequest& request, HashResult
                        " was written by a version that did not store digests"};
   }
   out.hash = static_cast<std::uint32_t>(*digest ^ *digest >> 32);
+  out.revision = at;
   return std::nullopt;
 }
 

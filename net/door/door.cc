@@ -474,6 +474,7 @@ void DoorImpl::flush() {
 void DoorImpl::tick() {
   for (auto& [key, connection] : connections_) connection->tick();
   context_.budget.tick();
+  context_.leader_waits->tick(context_.now);
   if (!closing_) return;
   if (context_.now >= close_by_) connections_.clear();
   if (connections_.empty()) finish_close();

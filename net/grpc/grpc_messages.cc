@@ -10,6 +10,7 @@
 #include "core/util/limits.h"
 #include "net/grpc/grpc_methods.h"
 #include "net/grpc/grpc_protobuf.h"
+#include "net/service/json_text.h"
 
 namespace capstan::net {
 
@@ -230,8 +231,23 @@ Result<AuthRequest> to_auth_request(AuthRequest::Action action, auto& m) {
   if constexpr (requires { m.user(); }) r.user = m.user();
   if constexpr (requires { m.role(); }) r.role = m.role();
   if constexpr (requires { m.password(); }) r.secret = m.password();
+  if constexpr (requires { m.hashedpassword(); }) {
+    r.hashed = !m.hashedpassword().empty();
+    if (r.hashed) {
+      if (!r.secret.empty()) {
+        return fail(ErrorCode::kInvalid, "password and hashedPassword cannot be combined");
+      }
+      r.secret = base64_decoded(m.hashedpassword()).value_or("");
+      if (r.secret.empty()) return fail(ErrorCode::kInvalid, "hashedPassword is not valid base64");
+    }
+  }
   if constexpr (requires { m.options(); }) {
-    if (m.options().no_password()) r.secret.clear();
+    if (m.options().no_password()) {
+      if (r.hashed) {
+        return fail(ErrorCode::kInvalid, "no_password and hashedPassword cannot be combined");
+      }
+      r.secret.clear();
+    }
   }
   if constexpr (requires { m.perm(); }) {
     Result<Permission> permission = to_permission(*m.mutable_perm());

@@ -1,15 +1,17 @@
-// etcd's messages, as protobuf and as JSON, to and from the vocabulary of core/api/request.h. The one
-// place of the server that names protobuf; the JSON side is protobuf's own mapping, which is also
-// what etcd's gateway speaks (bytes in base64, 64-bit numbers as strings, zero values left out).
+// etcd's messages, as protobuf and as JSON, to and from the vocabulary of core/api/request.h. The
+// one place of the server that names protobuf; the JSON side is protobuf's own mapping, which is
+// also what etcd's gateway speaks (bytes in base64, 64-bit numbers as strings, zero values left
+// out).
 //
 // Decoding never trusts a length, is bounded in depth, skips unknown fields of protobuf and refuses
-// unknown fields of JSON, as etcd does.
+// unknown fields of JSON unless their value is empty.
 #pragma once
 
 #include <cstdint>
 #include <string>
 #include <variant>
 
+#include "core/api/range_stream.h"
 #include "core/api/reply.h"
 #include "core/api/request.h"
 #include "core/api/watch.h"
@@ -33,6 +35,11 @@ std::string_view grpc_path_of(GrpcMethod method);  // "" of kUnknown
 GrpcMethod gateway_method_of(std::string_view path);
 
 constexpr bool is_of_services(GrpcMethod method) { return method >= GrpcMethod::kLock; }
+// Whether the method is served by a ServiceCall (net/service/service_call.h).
+constexpr bool is_service_call(GrpcMethod method) {
+  return is_of_services(method) || method == GrpcMethod::kSnapshot ||
+         method == GrpcMethod::kDowngrade;
+}
 
 enum class Syntax : std::uint8_t { kProtobuf, kJson };
 
@@ -54,6 +61,9 @@ std::string range_head(const ReplyHeader& header);
 std::size_t range_row_bytes(KeyValue& kv);
 void append_range_row(KeyValue& kv, std::string& out);
 std::string range_tail(bool more, std::int64_t count);
+// Appends gRPC messages of RangeStream, about 1 MiB each, and takes the keys and values out of
+// `slice`. Only the last message of the last slice gets the header.
+void encode_range_slice(const ReplyHeader& header, RangeStream::Slice& slice, std::string& out);
 std::string range_head_json(const ReplyHeader& header);
 std::string range_row_json(KeyValue& kv);
 std::string range_tail_json(bool more, std::int64_t count);
@@ -75,6 +85,8 @@ void encode_watch_message(WatchMessage& message, std::string& out);
 std::string encode_watch_json(WatchMessage& message);
 
 // The version etcd's tools want to see; Capstan's own is in /version and in `capstan status`.
-inline constexpr std::string_view kEtcdVersion = "3.4.23";
+inline constexpr std::string_view kEtcdVersion = "3.6.14";
+// Reported as the cluster version and the storage version.
+inline constexpr std::string_view kEtcdClusterVersion = "3.6.0";
 
 }  // namespace capstan::net

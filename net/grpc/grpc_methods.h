@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <string_view>
 #include <tuple>
+#include <variant>
 
 #include "core/util/check.h"
 #include "net/schema/auth.pb.h"
@@ -29,11 +30,14 @@ struct Rpc {
   Action action = {};        // only for methods with an AuthResult
 };
 
-// Each request becomes a RequestBody. `Body` is the type of its result.
+// Each request becomes a RequestBody. `Body` is the type of its result, or std::monostate if the
+// reply has an encoder of its own.
 inline constexpr std::tuple kRequests{
     Rpc<pb::PutRequest, pb::PutResponse, PutResult>{kPut, "/etcdserverpb.KV/Put", "/kv/put"},
     Rpc<pb::RangeRequest, pb::RangeResponse, RangeResult>{kRange, "/etcdserverpb.KV/Range",
                                                           "/kv/range"},
+    Rpc<pb::RangeRequest, pb::RangeStreamResponse, std::monostate>{
+        kRangeStream, "/etcdserverpb.KV/RangeStream", ""},
     Rpc<pb::TxnRequest, pb::TxnResponse, TxnResult>{kTxn, "/etcdserverpb.KV/Txn", "/kv/txn"},
     Rpc<pb::DeleteRangeRequest, pb::DeleteRangeResponse, DeleteRangeResult>{
         kDeleteRange, "/etcdserverpb.KV/DeleteRange", "/kv/deleterange"},
@@ -57,8 +61,8 @@ inline constexpr std::tuple kRequests{
         kDefragment, "/etcdserverpb.Maintenance/Defragment", "/maintenance/defragment"},
     Rpc<pb::HashRequest, pb::HashResponse, HashResult>{kHash, "/etcdserverpb.Maintenance/Hash",
                                                        "/maintenance/hash"},
-    Rpc<pb::HashKVRequest, pb::HashKVResponse, HashResult>{kHashKv,
-                                                           "/etcdserverpb.Maintenance/HashKV", ""},
+    Rpc<pb::HashKVRequest, pb::HashKVResponse, HashResult>{
+        kHashKv, "/etcdserverpb.Maintenance/HashKV", "/maintenance/hashkv"},
     Rpc<pb::StatusRequest, pb::StatusResponse, BoxedStatus>{
         kStatus, "/etcdserverpb.Maintenance/Status", "/maintenance/status"},
     Rpc<pb::MemberAddRequest, pb::MemberAddResponse, MemberChangeResult>{
@@ -115,6 +119,8 @@ inline constexpr std::tuple kRequests{
 inline constexpr std::tuple kServiceCalls{
     Rpc<pb::SnapshotRequest, pb::SnapshotResponse, BackupRequest>{
         kSnapshot, "/etcdserverpb.Maintenance/Snapshot", "/maintenance/snapshot"},
+    Rpc<pb::DowngradeRequest, pb::DowngradeResponse, DowngradeRequest>{
+        kDowngrade, "/etcdserverpb.Maintenance/Downgrade", "/maintenance/downgrade"},
     Rpc<locks::LockRequest, locks::LockResponse, LockRequest>{kLock, "/v3lockpb.Lock/Lock",
                                                               "/lock/lock"},
     Rpc<locks::UnlockRequest, locks::UnlockResponse, UnlockRequest>{

@@ -2,6 +2,7 @@
 
 #include <google/protobuf/util/json_util.h>
 
+#include <iterator>
 #include <nlohmann/json.hpp>
 #include <utility>
 
@@ -12,20 +13,30 @@ namespace capstan::net {
 
 namespace {
 
-// Removes the line breaks from all fields of type bytes.
-void unwrap_base64(nlohmann::ordered_json& json, const google::protobuf::Descriptor& type) {
+// In protobuf, a field with such a value is the same as an absent one.
+bool is_default_value(const nlohmann::ordered_json& value) {
+  if (value.is_string()) return value.get_ref<const std::string&>().empty();
+  return value.empty() || value == false || value == 0;
+}
+
+// Removes the line breaks from all fields of type bytes, and the unknown fields that set nothing.
+void normalize_json(nlohmann::ordered_json& json, const google::protobuf::Descriptor& type) {
   if (json.is_array()) {
-    for (auto& element : json) unwrap_base64(element, type);
+    for (auto& element : json) normalize_json(element, type);
   }
   if (!json.is_object()) return;
-  for (auto at = json.begin(); at != json.end(); ++at) {
+  for (auto at = json.begin(); at != json.end();) {
     const auto* field = type.FindFieldByName(at.key());
     if (field == nullptr) field = type.FindFieldByCamelcaseName(at.key());
-    if (field == nullptr) continue;
-    if (field->message_type() != nullptr) unwrap_base64(*at, *field->message_type());
+    if (field == nullptr) {
+      at = is_default_value(*at) ? json.erase(at) : std::next(at);
+      continue;
+    }
+    if (field->message_type() != nullptr) normalize_json(*at, *field->message_type());
     if (field->type() == google::protobuf::FieldDescriptor::TYPE_BYTES && at->is_string()) {
       std::erase_if(at->get_ref<std::string&>(), [](char c) { return c == '\r' || c == '\n'; });
     }
+    ++at;
   }
 }
 
@@ -38,13 +49,13 @@ Status from_strict_json(google::protobuf::Message& message, ByteView json) {
   return fail(ErrorCode::kMalformed, std::string(status.message()));
 }
 
-// etcd accepts line-wrapped base64, and protobuf does not.
+// etcd accepts line-wrapped base64 and unknown fields, and protobuf does not.
 Status from_json(google::protobuf::Message& message, ByteView json) {
   Status strict = from_strict_json(message, json);
-  if (strict || !json.contains('\\')) return strict;
+  if (strict) return strict;
   auto parsed = nlohmann::ordered_json::parse(json, nullptr, /*allow_exceptions=*/false);
   if (parsed.is_discarded()) return strict;
-  unwrap_base64(parsed, *message.GetDescriptor());
+  normalize_json(parsed, *message.GetDescriptor());
   message.Clear();
   return from_strict_json(message, parsed.dump());
 }

@@ -18,6 +18,10 @@ bool GrpcRange::produce(std::string& out) {
     if (!slice) return false;
     if (!*slice) {
       end(end_of(slice->error()));
+    } else if (method_ == GrpcMethod::kRangeStream) {
+      RangeStream::Slice& part = **slice;
+      if (part.last || !part.kvs.empty()) encode_range_slice(header_, part, out);
+      if (part.last) end({GrpcCode::kOk, "", Reason::kNone});
     } else if (measured_) {
       send(**slice, out);
     } else {

@@ -1,6 +1,6 @@
 // The answer to KV.Range where it is too long to be held: one message all the same, as clients
 // expect, written piece by piece. Its length stands before it, so the range is read twice: once to
-// measure it, once to send it.
+// measure it, once to send it. KV.RangeStream reads it once, and sends a message for each slice.
 #pragma once
 
 #include <cstdint>
@@ -10,13 +10,14 @@
 
 #include "core/api/range_stream.h"
 #include "net/grpc/grpc_stream.h"
+#include "net/service/method.h"
 
 namespace capstan::net {
 
 class GrpcRange final : public GrpcStream {
  public:
-  GrpcRange(const ReplyHeader& header, std::shared_ptr<RangeStream> range)
-      : header_(header), range_(std::move(range)) {}
+  GrpcRange(GrpcMethod method, const ReplyHeader& header, std::shared_ptr<RangeStream> range)
+      : method_(method), header_(header), range_(std::move(range)) {}
 
   bool produce(std::string& out) override;
 
@@ -26,6 +27,7 @@ class GrpcRange final : public GrpcStream {
   void measure(RangeStream::Slice& slice, std::string& out);
   void send(RangeStream::Slice& slice, std::string& out);
 
+  const GrpcMethod method_;
   const ReplyHeader header_;
   std::shared_ptr<RangeStream> range_;
   std::uint64_t bytes_ = 0;  // of keys and values, as they will be sent

@@ -50,6 +50,7 @@ void fill(pb::HashKVResponse& to, HashResult& result) {
   to.set_hash(result.hash);
   const auto compacted = static_cast<std::int64_t>(result.compacted.value);
   to.set_compact_revision(compacted > 0 ? compacted : -1);  // etcd's word for never
+  to.set_hash_revision(static_cast<std::int64_t>(result.revision.value));
 }
 
 void fill(auto& to, OneOf<LeaseGrantResult, LeaseKeepAliveResult> auto& result) {
@@ -117,6 +118,10 @@ void fill(pb::StatusResponse& to, const BoxedStatus& boxed) {
   StatusResult& status = *boxed;
   const bool ap = status.mode == Mode::kAp;
   to.set_version(std::string(kEtcdVersion));
+  to.set_storageversion(std::string(kEtcdClusterVersion));
+  to.mutable_downgradeinfo()->set_enabled(false);
+  to.set_dbsizequota(static_cast<std::int64_t>(status.quota_bytes));
+  to.set_islearner(status.role == "learner");
   // What the keys take, as etcd's: the log is allocated ahead and not part of it. etcd's file is
   // never empty, and tools divide by its size.
   const std::uint64_t in_use =
@@ -187,7 +192,7 @@ void fill(M& to, AuthResult& result) {
 template <class Request, class M, class Body>
 auto with_message(const rpc::Rpc<Request, M, Body>&, Reply& reply, const auto& use) {
   Scratch<M> message;
-  // etcd 3.4 leaves it out where it says nothing of keys.
+  // etcd leaves it out of the replies to Defragment and MoveLeader.
   if constexpr (requires { message->mutable_header(); }) {
     fill(*message->mutable_header(), reply.header);
   }
@@ -215,6 +220,12 @@ void fill(pb::WatchResponse& to, WatchMessage& message) {
 }  // namespace
 
 bool encode_etcd_reply(GrpcMethod method, Reply& reply, std::string& out) {
+  auto* range = std::get_if<RangeResult>(&reply.body);
+  if (method == GrpcMethod::kRangeStream && range != nullptr) {
+    RangeStream::Slice all{std::move(range->kvs), true, range->more, range->count};
+    encode_range_slice(reply.header, all, out);
+    return true;
+  }
   return with_message(method, reply, [&out](const google::protobuf::Message& message) {
     const std::size_t bytes = message.ByteSizeLong();
     const bool fits = bytes < std::size_t{1} << 31;
@@ -253,6 +264,26 @@ std::string range_tail(bool more, std::int64_t count) {
   message.set_more(more);
   message.set_count(count);
   return message.SerializeAsString();
+}
+
+void encode_range_slice(const ReplyHeader& header, RangeStream::Slice& slice, std::string& out) {
+  constexpr std::size_t kChunkBytes = std::size_t{1} << 20;
+  auto kv = slice.kvs.begin();
+  do {
+    Scratch<pb::RangeStreamResponse> message;
+    pb::RangeResponse& chunk = *message->mutable_range_response();
+    for (std::size_t bytes = 0; kv != slice.kvs.end() && bytes < kChunkBytes; ++kv) {
+      mvccpb::KeyValue& row = *chunk.add_kvs();
+      fill(row, *kv);
+      bytes += row.ByteSizeLong();
+    }
+    if (slice.last && kv == slice.kvs.end()) {
+      fill(*chunk.mutable_header(), header);
+      chunk.set_more(slice.more);
+      chunk.set_count(slice.count);
+    }
+    append_message(*message, message->ByteSizeLong(), out);
+  } while (kv != slice.kvs.end());
 }
 
 std::string range_head_json(const ReplyHeader& header) {

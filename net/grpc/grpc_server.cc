@@ -10,6 +10,7 @@
 #include "core/util/check.h"
 #include "datatypes/request_budget.h"
 #include "engine/request_traits.h"
+#include "net/grpc/grpc_gzip.h"
 #include "net/grpc/grpc_health.h"
 #include "net/grpc/grpc_keep_alive.h"
 #include "net/grpc/grpc_messages.h"
@@ -259,7 +260,7 @@ void GrpcSession::headers_done(Call& call) {
                   Reason::kInvalid);
   }
   if (call.method == GrpcMethod::kUnknown) return refuse_absent(call);
-  if (!call.encoding.empty()) {
+  if (!call.encoding.empty() && call.encoding != "gzip") {
     return refuse(call, GrpcCode::kUnimplemented,
                   "grpc: Decompressor is not installed for grpc-encoding \"" + call.encoding + "\"",
                   Reason::kInvalid);
@@ -269,6 +270,7 @@ void GrpcSession::headers_done(Call& call) {
     return refuse_absent(call);
   call.talk = make_talk(call);
   if (!call.talk) return;
+  if (!call.encoding.empty()) call.talk->accept_gzip();
   call.handled = true;
   respond(call, grpc_response_headers(), read_talk);
 }
@@ -305,11 +307,15 @@ void GrpcSession::dispatch(Call& call) {
     return refuse(call, GrpcCode::kInternal, "the message is shorter than its length prefix",
                   Reason::kInvalid);
   }
-  if (prefix.compressed) {
+  const ByteView message = ByteView(call.body).substr(kGrpcPrefixBytes);
+  if (!prefix.compressed) return hand_over(call, message);
+  if (call.encoding.empty()) {
     return refuse(call, GrpcCode::kInternal, "compressed message without grpc-encoding",
                   Reason::kInvalid);
   }
-  hand_over(call, ByteView(call.body).substr(kGrpcPrefixBytes));
+  const auto plain = inflate_message(message, kGrpcMessageBytesMax);
+  if (!plain) return refuse(call, plain.error().code, plain.error().text, plain.error().reason);
+  hand_over(call, *plain);
 }
 
 void GrpcSession::hand_over(Call& call, ByteView message) {
@@ -371,7 +377,7 @@ void GrpcSession::answer(std::int32_t stream, Reply&& reply) {
   const HeaderBlock headers = grpc_reply_headers(reply, text, call->writes, first_write);
 
   if (reply.range != nullptr) {
-    call->talk = std::make_unique<GrpcRange>(reply.header, std::move(reply.range));
+    call->talk = std::make_unique<GrpcRange>(call->method, reply.header, std::move(reply.range));
     return respond(*call, headers, read_talk);
   }
   if (!encode_etcd_reply(call->method, reply, call->out)) {
@@ -454,7 +460,7 @@ std::unique_ptr<GrpcStream> GrpcSession::make_talk(const Call& call) {
     case GrpcMethod::kLeaseKeepAlive:
       return std::make_unique<GrpcKeepAlive>(asker_of(call), ready_of(call));
     default:
-      if (!is_of_services(call.method) && call.method != GrpcMethod::kSnapshot) return nullptr;
+      if (!is_service_call(call.method)) return nullptr;
       return std::make_unique<GrpcService>(asker_of(call), call.method, ready_of(call));
   }
 }

@@ -1,5 +1,7 @@
 #include "net/grpc/grpc_service_messages.h"
 
+#include <string>
+#include <type_traits>
 #include <utility>
 
 #include "net/grpc/grpc_methods.h"
@@ -37,6 +39,12 @@ Result<ServiceRequest> decode_call(const rpc::Rpc<M, Response, Body>&, ByteView 
   if constexpr (requires { r.value; }) r.value = std::move(*m->mutable_value());
   if constexpr (requires { r.lease; }) r.lease = m->lease();
   if constexpr (requires { r.leader; }) r.leader = leader_of(*m);
+  if constexpr (std::is_same_v<Body, DowngradeRequest>) {
+    if (!M::DowngradeAction_IsValid(m->action())) {
+      return fail(ErrorCode::kInvalid, "unknown downgrade action");
+    }
+    r = {m->action() == M::CANCEL, m->version()};
+  }
   return r;
 }
 
@@ -60,6 +68,7 @@ void fill_own(elections::LeaderResponse& to, ServiceReply& reply) {
 // How much is to come is not known while it is walked; etcd's clients do not ask.
 void fill_own(etcdserverpb::SnapshotResponse& to, ServiceReply& reply) {
   to.set_blob(std::move(reply.blob));
+  to.set_version(std::string(kEtcdClusterVersion));
 }
 
 // Calls `use` with the reply as its protobuf message.

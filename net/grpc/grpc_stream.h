@@ -15,6 +15,8 @@ class GrpcStream {
  public:
   virtual ~GrpcStream() = default;
 
+  // The call has declared that its messages may be compressed with gzip.
+  void accept_gzip() { accepts_gzip_ = true; }
   // Bytes of the client.
   void receive(ByteView bytes);
   // Bytes kept: of a message that is not whole yet, and what some kinds keep of whole ones.
@@ -36,6 +38,9 @@ class GrpcStream {
   void end_malformed(const std::string& why);
 
  private:
+  void take_compressed(ByteView message);
+
+  bool accepts_gzip_ = false;
   std::string body_;
   std::optional<End> end_;
 };

@@ -2,6 +2,7 @@
 
 #include <nlohmann/json.hpp>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "engine/request_traits.h"
@@ -10,6 +11,7 @@
 #include "net/http/http_replies.h"
 #include "net/http/json_limits.h"
 #include "net/http/json_reply_limit.h"
+#include "net/http/websocket.h"
 #include "net/service/absent.h"
 #include "net/service/asker.h"
 #include "net/service/service_step.h"
@@ -33,6 +35,41 @@ Asker asker_of(DoorContext& context, const HttpRequest& request) {
 }
 
 GrpcStatus stopping() { return grpc_status_of(Outcome::kFailed, Reason::kShuttingDown); }
+
+HttpReply hold_for_leader(DoorContext& context, HttpRequest&& request, HttpHandler& serve) {
+  const Reply stopped = refused(Reason::kShuttingDown, {});
+  HttpReply at_shutdown = gateway_error(stopped);
+  at_shutdown.headers = capstan_headers(stopped, false, context.handler);
+  if (request.waits_until == 0) request.waits_until = context.now + kLeaderWaitTimeout;
+  return context.leader_waits->hold(
+      std::move(request),
+      [&context, &serve](HttpRequest&& again, HttpAnswer&& answer) {
+        serve(context, std::move(again), std::move(answer));
+      },
+      std::move(at_shutdown));
+}
+
+// A call of several requests cannot be repeated halfway, so it waits before its first request.
+bool must_wait_to_start(const DoorContext& context, const HttpRequest& request) {
+  return context.options.mode == Mode::kCp && context.leader_waits->should_hold(request);
+}
+
+// A cluster that has not formed yet reports kRecovering.
+bool may_succeed_with_leader(const Reply& reply) {
+  return reply.outcome == Outcome::kFailed &&
+         (reply.reason == Reason::kNoQuorum || reply.reason == Reason::kNoLeader ||
+          reply.reason == Reason::kRecovering);
+}
+
+Result<std::vector<WatchAsked>> decode_watch_requests(ByteView json) {
+  std::vector<WatchAsked> requests;
+  while (!json.empty()) {
+    Result<WatchAsked> asked = decode_watch_asked(take_json_message(json), Syntax::kJson);
+    if (!asked) return std::unexpected(asked.error());
+    requests.push_back(std::move(*asked));
+  }
+  return requests;
+}
 
 // Messages as lines, as etcd's gateway writes them.
 class Lines : public HttpStream {
@@ -79,8 +116,35 @@ class Lines : public HttpStream {
 
 class WatchLines final : public Lines {
  public:
-  WatchLines(ReadyNote note, std::unique_ptr<WatchStream> stream, std::size_t watches)
-      : Lines(std::move(note)), stream_(std::move(stream)), open_(watches) {}
+  // A stream that is not `interactive` ends with its last watch.
+  WatchLines(const ReadyNote& note, DoorContext& context, const HttpRequest& request,
+             bool interactive)
+      : Lines(note),
+        stream_(asker_of(context, request)
+                    .watch({.ready = note.giver(), .require_leader = request.fail_fast == true})),
+        interactive_(interactive) {}
+
+  void run(std::vector<WatchAsked> requests) {
+    for (WatchAsked& asked : requests) {
+      if (auto* create = std::get_if<WatchRequest>(&asked)) {
+        ++open_;
+        stream_->create(std::move(*create));
+      } else if (const auto* cancel = std::get_if<CancelWatch>(&asked)) {
+        stream_->cancel(cancel->id);
+      } else if (std::holds_alternative<AskProgress>(asked)) {
+        stream_->ask_progress();
+      }
+    }
+  }
+  void receive(ByteView json) override {
+    if (stream_ == nullptr) return;
+    if (const Status bounded = check_json_limits(json); !bounded) {
+      return end(GrpcCode::kInvalidArgument, bounded.error().context);
+    }
+    auto requests = decode_watch_requests(json);
+    if (!requests) return end(GrpcCode::kInvalidArgument, requests.error().context);
+    run(std::move(*requests));
+  }
 
  private:
   std::optional<std::string> message() override {
@@ -91,13 +155,14 @@ class WatchLines final : public Lines {
       end(status.code, status.text);
       return std::nullopt;
     }
-    if (message->canceled && --open_ == 0) end();
+    if (message->canceled && --open_ == 0 && !interactive_) end();
     return encode_watch_json(*message);
   }
   void close() override { stream_.reset(); }
 
   std::unique_ptr<WatchStream> stream_;
-  std::size_t open_;
+  const bool interactive_;
+  std::size_t open_ = 0;
 };
 
 // Renews one lease after the other.
@@ -188,15 +253,23 @@ void serve_gateway(DoorContext& context, HttpRequest&& request, HttpAnswer&& ans
   if (!body) return answer(gateway_error(GrpcCode::kInvalidArgument, body.error().context));
   const bool writes = is_write(*body);
   const ReadyNote note;
+  Request decoded{.body = std::move(*body),
+                  .request_id = request.request_id,
+                  .epoch = *request.epoch,
+                  .caller = request.caller,
+                  .after = request.after,
+                  .more_ready = note.giver()};
+  if (request.waits_until == 0) request.waits_until = context.now + kLeaderWaitTimeout;
   context.handler.handle(
-      {.body = std::move(*body),
-       .request_id = std::move(request.request_id),
-       .epoch = *request.epoch,
-       .caller = std::move(request.caller),
-       .after = std::move(request.after),
-       .more_ready = note.giver()},
+      std::move(decoded),
       [method, writes, limit = context.options.reply_bytes_max, note, &handler = context.handler,
+       &context, weak_waits = std::weak_ptr(context.leader_waits), request = std::move(request),
        answer = std::move(answer)](Reply reply) mutable {
+        // `context` is valid while its waits exist.
+        const auto waits = may_succeed_with_leader(reply) ? weak_waits.lock() : nullptr;
+        if (waits && waits->should_hold(request)) {
+          return answer(hold_for_leader(context, std::move(request), serve_gateway));
+        }
         limit_json_reply(reply, writes, JsonBytes::kBase64, limit);
         HttpReply out = reply.range != nullptr || is_ok(reply) ? HttpReply{} : gateway_error(reply);
         out.headers = capstan_headers(reply, writes, handler);
@@ -214,22 +287,26 @@ void serve_gateway(DoorContext& context, HttpRequest&& request, HttpAnswer&& ans
 }
 
 void serve_watch(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
-  std::vector<WatchRequest> watches;
-  for (ByteView rest = json_of(request); !rest.empty();) {
-    Result<WatchAsked> asked = decode_watch_asked(take_json_message(rest), Syntax::kJson);
-    if (!asked) return answer(gateway_error(GrpcCode::kInvalidArgument, asked.error().context));
-    auto* create = std::get_if<WatchRequest>(&*asked);
-    if (create == nullptr) {
-      return answer(gateway_error(GrpcCode::kInvalidArgument,
-                                  "each message of a watch over HTTP must be a create_request"));
-    }
-    watches.push_back(std::move(*create));
+  auto requests = decode_watch_requests(json_of(request));
+  if (!requests) return answer(gateway_error(GrpcCode::kInvalidArgument, requests.error().context));
+  if (!std::holds_alternative<WatchRequest>(requests->front())) {
+    return answer(gateway_error(GrpcCode::kInvalidArgument,
+                                "the first message of a watch over HTTP must be a create_request"));
   }
-  const ReadyNote note;
-  std::unique_ptr<WatchStream> stream = asker_of(context, request).watch({.ready = note.giver()});
-  for (WatchRequest& watch : watches) stream->create(std::move(watch));
-  answer({.stream = std::make_unique<WatchLines>(note, std::move(stream), watches.size()),
-          .unbounded = true});
+  auto lines = std::make_unique<WatchLines>(ReadyNote(), context, request, false);
+  lines->run(std::move(*requests));
+  answer({.stream = std::move(lines), .unbounded = true});
+}
+
+void serve_websocket_watch(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
+  if (!request.websocket.requested) {
+    HttpReply reply = text_reply(405, "Method Not Allowed\n");
+    reply.headers = "Allow: POST\r\n";
+    return answer(std::move(reply));
+  }
+  if (auto refusal = websocket_refusal(request.websocket)) return answer(std::move(*refusal));
+  answer(accept_websocket(request.websocket,
+                          std::make_unique<WatchLines>(ReadyNote(), context, request, true)));
 }
 
 void serve_keep_alive(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
@@ -242,6 +319,9 @@ void serve_keep_alive(DoorContext& context, HttpRequest&& request, HttpAnswer&& 
   }
   // A single renewal reports its outcome in the status code and the headers.
   if (renewals.size() == 1) return serve_gateway(context, std::move(request), std::move(answer));
+  if (must_wait_to_start(context, request)) {
+    return answer(hold_for_leader(context, std::move(request), serve_keep_alive));
+  }
   answer({.stream = std::make_unique<KeepAliveLines>(ReadyNote(), asker_of(context, request),
                                                      std::move(renewals))});
 }
@@ -253,11 +333,15 @@ void serve_snapshot(DoorContext& context, HttpRequest&& request, HttpAnswer&& an
   answer({.stream = std::make_unique<ServiceLines>(GrpcMethod::kSnapshot, note, std::move(call))});
 }
 
-void serve_lock_or_election(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
+void serve_service_call(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
   const GrpcMethod method = gateway_method_of(request.path);
-  if (context.options.mode == Mode::kAp) return answer(absent(context, method));
+  const bool needs_cp = is_of_services(method);
+  if (needs_cp && context.options.mode == Mode::kAp) return answer(absent(context, method));
   Result<ServiceRequest> asked = decode_service_request(method, json_of(request), Syntax::kJson);
   if (!asked) return answer(gateway_error(GrpcCode::kInvalidArgument, asked.error().context));
+  if (needs_cp && must_wait_to_start(context, request)) {
+    return answer(hold_for_leader(context, std::move(request), serve_service_call));
+  }
   const ReadyNote note;
   auto call = open_service(asker_of(context, request), std::move(*asked), note.giver());
   HttpReply reply;

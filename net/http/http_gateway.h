@@ -7,8 +7,9 @@ namespace capstan::net {
 
 HttpHandler serve_gateway;
 HttpHandler serve_watch;
+HttpHandler serve_websocket_watch;
 HttpHandler serve_keep_alive;
 HttpHandler serve_snapshot;
-HttpHandler serve_lock_or_election;
+HttpHandler serve_service_call;  // locks, elections and Downgrade
 
 }  // namespace capstan::net

@@ -7,6 +7,7 @@ namespace capstan::net {
 
 HttpHandler serve_health;
 HttpHandler serve_probe;
+HttpHandler serve_debug_vars;
 HttpHandler serve_version;
 HttpHandler serve_metrics;
 

@@ -49,23 +49,26 @@ constexpr HttpRoute kHttpRoutes[] = {
     {"POST", "/v3/kv/deleterange", RouteAccess::kPerKey, serve_gateway},
     {"POST", "/v3/kv/compaction", RouteAccess::kLogin, serve_gateway},
     {"POST", "/v3/watch", RouteAccess::kPerKey, serve_watch},
+    {"GET", "/v3/watch", RouteAccess::kPerKey, serve_websocket_watch},
     {"POST", "/v3/lease/revoke", RouteAccess::kPerKey, serve_gateway},
     {"POST", "/v3/lease/timetolive", RouteAccess::kPerKey, serve_gateway},
     {"POST", "/v3/lease/grant", RouteAccess::kLogin, serve_gateway},
     {"POST", "/v3/lease/leases", RouteAccess::kLogin, serve_gateway},
     {"POST", "/v3/lease/keepalive", RouteAccess::kLogin, serve_keep_alive},
-    {"POST", "/v3/lock/lock", RouteAccess::kPerKey, serve_lock_or_election},
-    {"POST", "/v3/lock/unlock", RouteAccess::kPerKey, serve_lock_or_election},
-    {"POST", "/v3/election/campaign", RouteAccess::kPerKey, serve_lock_or_election},
-    {"POST", "/v3/election/proclaim", RouteAccess::kPerKey, serve_lock_or_election},
-    {"POST", "/v3/election/resign", RouteAccess::kPerKey, serve_lock_or_election},
-    {"POST", "/v3/election/leader", RouteAccess::kPerKey, serve_lock_or_election},
-    {"POST", "/v3/election/observe", RouteAccess::kPerKey, serve_lock_or_election},
+    {"POST", "/v3/lock/lock", RouteAccess::kPerKey, serve_service_call},
+    {"POST", "/v3/lock/unlock", RouteAccess::kPerKey, serve_service_call},
+    {"POST", "/v3/election/campaign", RouteAccess::kPerKey, serve_service_call},
+    {"POST", "/v3/election/proclaim", RouteAccess::kPerKey, serve_service_call},
+    {"POST", "/v3/election/resign", RouteAccess::kPerKey, serve_service_call},
+    {"POST", "/v3/election/leader", RouteAccess::kPerKey, serve_service_call},
+    {"POST", "/v3/election/observe", RouteAccess::kPerKey, serve_service_call},
     {"POST", "/v3/maintenance/alarm", RouteAccess::kPerKey, serve_gateway},
     {"POST", "/v3/maintenance/status", RouteAccess::kPublic, serve_gateway},
-    {"POST", "/v3/maintenance/transfer-leadership", RouteAccess::kPublic, serve_gateway},
+    {"POST", "/v3/maintenance/transfer-leadership", RouteAccess::kRoot, serve_gateway},
     {"POST", "/v3/maintenance/defragment", RouteAccess::kRoot, serve_gateway},
     {"POST", "/v3/maintenance/hash", RouteAccess::kRoot, serve_gateway},
+    {"POST", "/v3/maintenance/hashkv", RouteAccess::kRoot, serve_gateway},
+    {"POST", "/v3/maintenance/downgrade", RouteAccess::kRoot, serve_service_call},
     {"POST", "/v3/maintenance/snapshot", RouteAccess::kRoot, serve_snapshot},
     {"POST", "/v3/cluster/member/list", RouteAccess::kPublic, serve_gateway},
     {"POST", "/v3/cluster/member/add", RouteAccess::kRoot, serve_gateway},
@@ -98,6 +101,9 @@ constexpr HttpRoute kHttpRoutes[] = {
     {"GET", "/health", RouteAccess::kPublic, serve_health},
     {"GET", "/livez", RouteAccess::kPublic, serve_probe},
     {"GET", "/readyz", RouteAccess::kPublic, serve_probe},
+    {"GET", "/livez/{check}", RouteAccess::kPublic, serve_probe},
+    {"GET", "/readyz/{check}", RouteAccess::kPublic, serve_probe},
+    {"GET", "/debug/vars", RouteAccess::kPublic, serve_debug_vars},
     {"GET", "/version", RouteAccess::kPublic, serve_version},
     {"GET", "/metrics", RouteAccess::kPublic, serve_metrics},
     {"GET", "/", RouteAccess::kPublic, serve_file},
@@ -153,6 +159,9 @@ std::optional<Refusal> route_refusal(Handler& handler, RouteAccess access, const
 std::optional<Refusal> input_refusal(const HttpRequest& request) {
   if (!request.epoch) {
     return Refusal{Reason::kInvalid, "Capstan-Epoch must be a number (0 matches any epoch)"};
+  }
+  if (!request.fail_fast.has_value()) {
+    return Refusal{Reason::kInvalid, "Capstan-Fail-Fast must be true or false"};
   }
   if (request.request_id.size() > kRequestIdBytesMax) {
     return Refusal{Reason::kInvalid, http_limit_text("Capstan-Request-Id", kRequestIdBytesMax)};

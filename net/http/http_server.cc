@@ -40,6 +40,7 @@ class HttpSession final : public Session, public std::enable_shared_from_this<Ht
     bool head = false;
     bool http_1_0 = false;  // has no chunks: a stream ends with the connection
     bool unbounded = false;
+    bool upgraded = false;  // the stream has taken over the connection
     std::string bytes = {};
     std::unique_ptr<HttpStream> stream = {};
     std::unique_ptr<HttpLater> later = {};  // until it is ready
@@ -66,6 +67,10 @@ class HttpSession final : public Session, public std::enable_shared_from_this<Ht
     account().set_needs_reply(!pipe_.empty() && pipe_.front().bytes.empty());
   }
   bool held_up() const { return complete_ || (!in_request_ && !unparsed_.empty()); }
+  // Null unless the connection was upgraded.
+  HttpStream* upgraded_stream() const {
+    return !pipe_.empty() && pipe_.back().upgraded ? pipe_.back().stream.get() : nullptr;
+  }
   void give_back() { give_buffer(std::exchange(budget_, 0)); }
 
   const std::unique_ptr<HttpReader> reader_ = HttpReader::for_requests(
@@ -109,6 +114,10 @@ void HttpSession::receive(ByteView bytes) {
 void HttpSession::parse() {
   ByteView input = unparsed_;
   while (!deaf_) {
+    if (HttpStream* stream = upgraded_stream()) {
+      stream->receive(std::exchange(input, {}));
+      break;
+    }
     if (complete_) {
       const bool is_probe = is_monitoring_target(reader_->head().target);
       if (!(is_probe ? account().admit_probe() : account().admit_request())) break;
@@ -134,7 +143,9 @@ void HttpSession::parse() {
 
 // Charges all input that this connection holds to the node's budget.
 bool HttpSession::charge_input() {
-  const std::size_t held = unparsed_.size() + header_bytes_ + request_.body.size();
+  const HttpStream* stream = upgraded_stream();
+  const std::size_t held = unparsed_.size() + header_bytes_ + request_.body.size() +
+                           (stream != nullptr ? stream->buffered() : 0);
   if (held > budget_ && !take_buffer(held - budget_)) return false;
   if (held < budget_) give_buffer(budget_ - held);
   budget_ = held;
@@ -167,6 +178,7 @@ void HttpSession::request_done() {
   const HttpHead& head = reader_->head();
   request_.method = head.method;
   request_.set_target(head.target);
+  request_.websocket.possible = head.method == "GET" && head.keep_alive && !head.http_1_0;
   request_.caller = caller(std::move(request_.caller.token));
   HttpRequest request = std::exchange(request_, {});
   header_bytes_ = 0;
@@ -198,6 +210,7 @@ void HttpSession::reject(int status, std::string_view why) {
   give_back();
   std::exchange(request_, {});  // an assignment would keep the memory of the body
   deaf_ = true;
+  if (HttpStream* stream = upgraded_stream()) return stream->stop();
   pipe_.push_back({.number = next_number_++, .keep_alive = false});
   answer(pipe_.back().number, text_reply(status, std::string(why) + '\n'));
 }
@@ -219,8 +232,11 @@ void HttpSession::answer(std::uint64_t number, HttpReply reply) {
   slot.ready = true;
   slot.bytes = "HTTP/1.1 " + std::to_string(reply.status) + ' ';
   slot.bytes += http_status_phrase(reply.status);
-  slot.bytes += "\r\nContent-Type: " + reply.content_type;
-  if (reply.stream != nullptr && slot.http_1_0) {
+  slot.upgraded = reply.status == 101 && reply.stream != nullptr;
+  if (!slot.upgraded) slot.bytes += "\r\nContent-Type: " + reply.content_type;
+  if (slot.upgraded) {
+    slot.bytes += "\r\n";
+  } else if (reply.stream != nullptr && slot.http_1_0) {
     slot.bytes += "\r\n";
     slot.keep_alive = false;
     deaf_ = true;
@@ -265,7 +281,8 @@ bool HttpSession::take_chunk(Slot& slot) {
     return false;
   }
   if (!piece && !slot.stream->ended()) return false;
-  if (piece && slot.http_1_0) {
+  const bool chunked = !slot.http_1_0 && !slot.upgraded;
+  if (piece && !chunked) {
     slot.bytes = std::move(*piece);
   } else if (piece && !piece->empty()) {
     char size[20];
@@ -274,7 +291,8 @@ bool HttpSession::take_chunk(Slot& slot) {
     slot.bytes += *piece + "\r\n";
   }
   if (slot.stream->ended()) {
-    if (!slot.http_1_0) slot.bytes += "0\r\n\r\n";
+    if (chunked) slot.bytes += "0\r\n\r\n";
+    if (slot.upgraded) deaf_ = true;
     slot.stream.reset();
   }
   hold_output(slot.bytes);

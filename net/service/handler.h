@@ -71,6 +71,7 @@ struct Health {
   bool live = true;   // the loop turns and the disk answers; never depends on peers
   bool ready = true;  // CP: a write could commit now; AP: open and caught up after start
   std::vector<HealthCheck> checks;
+  bool learner = false;  // does not affect `ready`, because a learner serves clients
 };
 
 // What people see of the cluster: a picture of all its nodes, anew several times a second.
@@ -111,6 +112,9 @@ class Handler {
 
   // The active version. A protocol may translate a command differently below the newest one.
   virtual ClusterVersion cluster_version() const { return ClusterVersion::kNewest; }
+
+  // True if this node has a Raft log and is not in contact with a leader.
+  virtual bool lacks_leader() const { return false; }
 
   // These keys will be asked for next, up to Memtable::kExpectedMax: what stands under them may
   // come from memory meanwhile.

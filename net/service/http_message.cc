@@ -34,6 +34,20 @@ void HttpRequest::add_header(std::string_view name, std::string_view value) {
   if (name == "accept-language") has_language = true;
   if (name == "sec-fetch-site") has_fetch_site = true;
   if (name == "sec-fetch-mode") has_fetch_mode = true;
+  if (name == "capstan-fail-fast" && value != "true" && value != "false") fail_fast.reset();
+  if (name == "capstan-fail-fast" || name == "grpc-metadata-hasleader") {
+    if (fail_fast && value == "true") fail_fast = true;
+  }
+  if (name == "upgrade") websocket.requested = ascii_lower(value) == "websocket";
+  if (name == "sec-websocket-key") websocket.key = value;
+  if (name == "sec-websocket-version") websocket.version = value;
+  // A browser cannot set Authorization on a WebSocket. etcd accepts "Bearer, TOKEN" here instead.
+  constexpr std::string_view kBearerProtocol = "Bearer,";
+  if (name == "sec-websocket-protocol" && value.starts_with(kBearerProtocol)) {
+    value.remove_prefix(kBearerProtocol.size());
+    caller.token = value.substr(std::min(value.find_first_not_of(' '), value.size()));
+    websocket.bearer = true;
+  }
   if (name == "authorization") {
     constexpr std::string_view kBearer = "bearer ";  // etcd's gateway takes the bare token
     if (ascii_lower(value.substr(0, kBearer.size())) == kBearer)
@@ -43,14 +57,20 @@ void HttpRequest::add_header(std::string_view name, std::string_view value) {
 }
 
 std::optional<std::string_view> HttpRequest::parameter(std::string_view name) const {
+  const std::vector<std::string_view> values = parameters(name);
+  return values.empty() ? std::nullopt : std::optional(values.front());
+}
+
+std::vector<std::string_view> HttpRequest::parameters(std::string_view name) const {
+  std::vector<std::string_view> values;
   for (std::string_view rest = query; !rest.empty();) {
     const std::string_view field = rest.substr(0, rest.find('&'));
     if (field.substr(0, field.find('=')) == name) {
-      return field.substr(std::min(name.size() + 1, field.size()));
+      values.push_back(field.substr(std::min(name.size() + 1, field.size())));
     }
     rest.remove_prefix(std::min(field.size() + 1, rest.size()));
   }
-  return std::nullopt;
+  return values;
 }
 
 std::uint64_t HttpRequest::number(std::string_view name, std::uint64_t otherwise) const {
@@ -70,7 +90,8 @@ std::string http_limit_text(std::string_view part, std::size_t bytes) {
 
 bool is_monitoring_target(std::string_view target) {
   const std::string_view path = target.substr(0, target.find('?'));
-  return path == "/metrics" || path == "/health" || path == "/livez" || path == "/readyz";
+  return path == "/metrics" || path == "/health" || path == "/livez" || path == "/readyz" ||
+         path.starts_with("/livez/") || path.starts_with("/readyz/");
 }
 
 }  // namespace capstan::net

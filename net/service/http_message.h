@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "core/api/request.h"
 
@@ -18,6 +19,15 @@ inline constexpr std::size_t kHttpHeaderBytesMax = std::size_t{64} * 1024;
 // The largest value, 1.5 MiB, takes 2 MiB as base64.
 inline constexpr std::size_t kHttpBodyBytesMax = std::size_t{4} * 1024 * 1024;
 
+// The headers of a WebSocket handshake (RFC 6455).
+struct WebSocketOffer {
+  bool possible = false;   // the request is a GET over HTTP/1.1
+  bool requested = false;  // Upgrade: websocket
+  std::string key = {};
+  std::string version = {};
+  bool bearer = false;  // the token is in Sec-WebSocket-Protocol
+};
+
 struct HttpRequest {
   // Accepts a path or an absolute URL. The URL's host replaces that of the Host header.
   void set_target(std::string_view target);
@@ -26,6 +36,8 @@ struct HttpRequest {
 
   // The undecoded value of a query parameter, or nullopt if it is absent.
   std::optional<std::string_view> parameter(std::string_view name) const;
+  // The undecoded values of a parameter that can be repeated.
+  std::vector<std::string_view> parameters(std::string_view name) const;
   std::uint64_t number(std::string_view name, std::uint64_t otherwise) const;
 
   std::string method = {};
@@ -40,6 +52,10 @@ struct HttpRequest {
   bool has_language = false;    // Accept-Language
   bool has_fetch_site = false;  // Sec-Fetch-Site
   bool has_fetch_mode = false;  // Sec-Fetch-Mode
+  // Capstan-Fail-Fast or Grpc-Metadata-Hasleader; nullopt if the former is not a Boolean.
+  std::optional<bool> fail_fast = false;
+  Micros waits_until = 0;  // for a leader; 0 before the first attempt
+  WebSocketOffer websocket = {};
   Caller caller = {};
   std::string body = {};
 };
@@ -57,6 +73,11 @@ class HttpStream {
   virtual void stop() = 0;
   // `ready` is called when next() may have a piece. It must not call the stream.
   virtual void on_ready(std::function<void()> ready) = 0;
+
+  // After status 101, takes the further input of the connection.
+  virtual void receive(ByteView /*bytes*/) {}
+  // The memory that holds such input.
+  virtual std::size_t buffered() const { return 0; }
 };
 
 struct HttpReply;

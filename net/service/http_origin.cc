@@ -89,7 +89,7 @@ HttpReply cors_preflight_reply() {
   reply.headers =
       "Access-Control-Allow-Methods: GET, POST\r\n"
       "Access-Control-Allow-Headers: authorization, content-type, capstan-after, capstan-epoch, "
-      "capstan-request-id\r\n";
+      "capstan-fail-fast, capstan-request-id\r\n";
   return reply;
 }
 

@@ -9,6 +9,7 @@ namespace capstan::net {
 enum class GrpcMethod : std::uint8_t {
   kUnknown,
   kRange,
+  kRangeStream,  // a stream; net/grpc/grpc_range.h
   kPut,
   kDeleteRange,
   kTxn,
@@ -49,6 +50,7 @@ enum class GrpcMethod : std::uint8_t {
   kHealthWatch,     // a stream; net/grpc/grpc_health.h
   kWatch,           // a stream; net/grpc/grpc_watch.h
   kSnapshot,        // a stream; net/grpc/grpc_service.h
+  kDowngrade,       // net/grpc/grpc_service.h
   kLeaseKeepAlive,  // a stream; net/grpc/grpc_keep_alive.h
   // The lock and election services; net/grpc/grpc_service.h
   kLock,

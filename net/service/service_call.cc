@@ -1,5 +1,7 @@
 #include "net/service/service_call.h"
 
+#include <algorithm>
+#include <string_view>
 #include <utility>
 
 #include "core/util/overloaded.h"
@@ -60,6 +62,27 @@ CallEnd leader_missing() {
   return {GrpcCode::kUnknown, "\"leader\" field must be provided", Reason::kInvalid};
 }
 
+// MAJOR.MINOR or MAJOR.MINOR.PATCH.
+bool is_release_number(std::string_view text) {
+  const auto dots = std::ranges::count(text, '.');
+  return (dots == 1 || dots == 2) && !text.starts_with('.') && !text.ends_with('.') &&
+         !text.contains("..") && text.find_first_not_of("0123456789.") == std::string_view::npos;
+}
+
+// The codes and texts are etcd's.
+CallEnd downgrade_refusal(const Asker& asker, const DowngradeRequest& request) {
+  // A hash needs the same permission: the root role.
+  if (const auto denied = asker.handler.denied(asker.caller, HashRequest{})) return end_of(*denied);
+  if (request.cancels) {
+    return {GrpcCode::kFailedPrecondition, "etcdserver: no inflight downgrade job"};
+  }
+  if (!is_release_number(request.version)) {
+    return {GrpcCode::kInvalidArgument, "etcdserver: wrong downgrade target version format"};
+  }
+  return {GrpcCode::kInvalidArgument, "etcdserver: invalid downgrade target version",
+          Reason::kNotSupported, "Capstan cannot be downgraded to an etcd release."};
+}
+
 }  // namespace
 
 std::unique_ptr<ServiceCall> open_service(Asker asker, ServiceRequest request,
@@ -81,6 +104,9 @@ std::unique_ptr<ServiceCall> open_service(Asker asker, ServiceRequest request,
           [&](BackupRequest&) -> Made {
             std::unique_ptr<BackupStream> stream = asker.backup(std::move(ready));
             return stream ? std::make_unique<BackupCall>(std::move(stream)) : nullptr;
+          },
+          [&](DowngradeRequest& r) -> Made {
+            return std::make_unique<RefusedAtOnce>(downgrade_refusal(asker, r));
           },
           [&](UnlockRequest& r) -> Made {
             return one(DeleteRangeRequest{.range = {std::move(r.key), ""}}, header_alone);

@@ -61,8 +61,14 @@ struct ObserveRequest {
 };
 // Maintenance.Snapshot, whose replies are the pieces of a backup (net/service/backup_call.h).
 struct BackupRequest {};
-using ServiceRequest = std::variant<LockRequest, UnlockRequest, CampaignRequest, ProclaimRequest,
-                                    ResignRequest, LeaderRequest, ObserveRequest, BackupRequest>;
+// Maintenance.Downgrade. No etcd release can run on Capstan's files, so no target version is valid.
+struct DowngradeRequest {
+  bool cancels = false;
+  std::string version;
+};
+using ServiceRequest =
+    std::variant<LockRequest, UnlockRequest, CampaignRequest, ProclaimRequest, ResignRequest,
+                 LeaderRequest, ObserveRequest, BackupRequest, DowngradeRequest>;
 
 inline constexpr std::int64_t kSessionTtl = 60;  // seconds
 

@@ -18,6 +18,7 @@
 #include "engine/request_check.h"
 #include "net/service/door_options.h"
 #include "net/service/handler.h"
+#include "net/service/leader_waits.h"
 #include "net/service/resp_cursors.h"
 
 namespace capstan::net {
@@ -36,6 +37,7 @@ struct DoorContext {
   std::function<void(std::move_only_function<void()>)> later = [](auto task) { task(); };
   ClientBudget budget{options.memory_bytes_max};
   std::weak_ptr<WaitQueues> wait_queues = {};  // owned by the clients that are blocked
+  std::shared_ptr<LeaderWaits> leader_waits = std::make_shared<LeaderWaits>(handler);
 
   // Bytes of incomplete requests are drawn from one budget. False: it is used up.
   bool take_buffer(std::size_t bytes) {

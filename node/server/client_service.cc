@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "core/util/limits.h"
+#include "cp/engine/engine.h"
 #include "engine/auth.h"
 
 namespace capstan::node {
@@ -27,8 +28,11 @@ void ClientService::handle(Request&& request, Answer answer) {
   if (auto* auth = std::get_if<AuthRequest>(&request.body)) {
     if (auth->action == Action::kEnable) auth->secret = Passwords::random_key(kAuthKeyBytes);
     const bool sets = auth->action == Action::kAddUser || auth->action == Action::kSetPassword;
-    if (sets && !auth->secret.empty())
+    if (auth->hashed) {
+      if (auto refusal = check_client_hash(auth->secret)) return answer(*std::move(refusal));
+    } else if (sets && !auth->secret.empty()) {
       return hash_and_submit(std::move(request), std::move(answer));
+    }
   } else if (auto* outcome = std::get_if<OutcomeRequest>(&request.body)) {
     if (auto refusal = resolve_write_id(*outcome)) return answer(*std::move(refusal));
   } else if (auto* login = std::get_if<AuthenticateRequest>(&request.body)) {
@@ -41,6 +45,23 @@ void ClientService::handle(Request&& request, Answer answer) {
     answer = with_password_check(std::exchange(login->password, {}), std::move(answer));
   }
   submit(std::move(request), std::move(answer));
+}
+
+bool ClientService::lacks_leader() const {
+  return machine_.log() != nullptr && !machine_.log()->ready();
+}
+
+std::optional<Reply> ClientService::check_client_hash(const std::string& hash) const {
+  if (!is_supported_bcrypt_hash(hash)) {
+    return refused(Reason::kInvalid,
+                   "refused: hashedPassword must be a bcrypt hash with a cost from " +
+                       std::to_string(kBcryptCostMin) + " to " + std::to_string(kBcryptCostMax));
+  }
+  // A member of version 1 could not verify the password.
+  if (cluster_version() >= ClusterVersion::k2) return std::nullopt;
+  return refused(Reason::kNotSupported,
+                 "'hashedPassword' requires cluster version 2, but version 1 is active until all "
+                 "members are upgraded");
 }
 
 void ClientService::hash_and_submit(Request&& request, Answer answer) {
@@ -159,7 +180,11 @@ void ClientService::submit(Request&& request, Answer answer) {
   machine_.submit(std::move(request), [this, ticket, about_node, keyspace,
                                        answer = std::move(answer)](Reply&& reply) mutable {
     if (about_node) {
-      if (auto* status = status_in(reply.body)) monitor_.complete_status(*status, keyspace);
+      if (auto* status = status_in(reply.body)) {
+        monitor_.complete_status(*status, keyspace);
+        status->quota_bytes =
+            status->mode == Mode::kCp ? config_.quota_bytes : config_.ap_quota_bytes;
+      }
       if (auto* members = std::get_if<MembersResult>(&reply.body)) {
         peers_.describe_links(members->members);
         members->peer_tls = config_.peer_tls != nullptr;

@@ -40,6 +40,7 @@ class ClientService final : public net::Handler {
   void handle(Request&& request, Answer answer) override;
   std::string_view name_of(NodeId node) const override;
   ClusterVersion cluster_version() const override { return machine_.versions().active; }
+  bool lacks_leader() const override;
   Overtaken overtaken(const RequestBody& body) const override { return machine_.overtaken(body); }
   void expect(std::span<const ByteView> keys) override { machine_.expect(keys); }
   std::unique_ptr<WatchStream> watch(WatchOptions options) override {
@@ -57,6 +58,7 @@ class ClientService final : public net::Handler {
 
  private:
   void hash_and_submit(Request&& request, Answer answer);
+  std::optional<Reply> check_client_hash(const std::string& hash) const;
   Answer with_password_check(std::string password, Answer answer);
   std::optional<Reply> resolve_write_id(OutcomeRequest& outcome) const;
   Answer with_incident_record(const RequestBody& body, Answer answer);

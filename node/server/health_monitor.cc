@@ -145,6 +145,9 @@ net::Health HealthMonitor::assess(const Machine& machine,
   check("space", found.full);
   if (!found.corrupted.empty()) check("sound", found.corrupted);
   if (!found.closed.empty()) check("keyspaces", found.closed);
+  if (const cp::Engine* engine = machine.cp_engine()) {
+    health.learner = engine->raft().config().is_learner(engine->raft().self());
+  }
   health.live = found.dead.empty();
   health.ready = std::ranges::all_of(health.checks, &net::HealthCheck::ok);
   return health;

@@ -154,7 +154,9 @@ void etcd_metrics(MetricsWriter& out, const StatusResult& status, const cp::Engi
 std::string_view type_of(net::GrpcMethod method) {
   const bool streams =
       method == net::GrpcMethod::kWatch || method == net::GrpcMethod::kLeaseKeepAlive;
-  return streams ? "bidi_stream" : method == net::GrpcMethod::kObserve ? "server_stream" : "unary";
+  const bool server_streams =
+      method == net::GrpcMethod::kObserve || method == net::GrpcMethod::kRangeStream;
+  return streams ? "bidi_stream" : server_streams ? "server_stream" : "unary";
 }
 
 // As go-grpc-prometheus names the codes.
@@ -325,6 +327,11 @@ std::string Monitor::metrics_text(const net::DoorCounts& clients, std::size_t cl
   make_peer_labels_unique(status.peers);
 
   out.gauge("capstan_build_info", "Version of this build.", 1, metric_label("version", kVersion));
+  out.gauge("etcd_server_version", "The etcd version that this node reports.", 1,
+            metric_label("server_version", net::kEtcdVersion));
+  out.gauge(
+      "etcd_cluster_version", "The etcd cluster version that this node reports.", 1,
+      metric_label("cluster_version", net::kEtcdVersion.substr(0, net::kEtcdVersion.rfind('.'))));
   out.gauge("capstan_node_info", "Name and mode of this node.", 1,
             metric_label("node", config.name) + "," + metric_label("mode", to_text(config.mode)));
   requests.write(out);

@@ -1,7 +1,9 @@
 #include "node/server/passwords.h"
 
+#include <crypt.h>
 #include <sodium.h>
 
+#include <algorithm>
 #include <array>
 #include <condition_variable>
 #include <deque>
@@ -30,7 +32,36 @@ std::string hashed(const std::string& password) {
   return out;
 }
 
+bool matches_bcrypt_hash(const std::string& password, std::string hash) {
+  constexpr std::size_t kSignificantBytes = 72;
+  if (password.contains('\0')) return false;  // crypt_r would ignore the rest
+  hash[2] = 'b';  // Go computes every variant as $2b$; libxcrypt's $2a$ differs for some bytes
+  const auto data = std::make_unique<crypt_data>();
+  const char* computed =
+      crypt_r(password.substr(0, kSignificantBytes).c_str(), hash.c_str(), data.get());
+  return computed != nullptr && std::string_view(computed).size() == hash.size() &&
+         sodium_memcmp(computed, hash.data(), hash.size()) == 0;
+}
+
+bool matches_hash(const std::string& password, const std::string& hash) {
+  if (is_supported_bcrypt_hash(hash)) return matches_bcrypt_hash(password, hash);
+  return crypto_pwhash_str_verify(hash.c_str(), password.data(), password.size()) == 0;
+}
+
 }  // namespace
+
+// "$2a$10$", then 22 characters of salt and 31 of digest.
+bool is_supported_bcrypt_hash(std::string_view hash) {
+  const auto is_digit = [](char c) { return c >= '0' && c <= '9'; };
+  const auto is_encoded = [&](char c) {
+    return is_digit(c) || c == '.' || c == '/' || (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z');
+  };
+  if (hash.size() != 60 || !is_digit(hash[4]) || !is_digit(hash[5]) || hash[6] != '$') return false;
+  const int cost = (hash[4] - '0') * 10 + (hash[5] - '0');
+  return (hash.starts_with("$2a$") || hash.starts_with("$2b$") || hash.starts_with("$2y$")) &&
+         cost >= kBcryptCostMin && cost <= kBcryptCostMax &&
+         std::ranges::all_of(hash.substr(7), is_encoded);
+}
 
 struct Passwords::State {
   explicit State(net::Loop& on) : loop(on) {
@@ -112,7 +143,7 @@ bool Passwords::verify(std::string password, std::string hash,
   }
   auto check = [state = state_.get(), note, password = std::move(password),
                 hash = std::move(hash)]() mutable {
-    const bool good = crypto_pwhash_str_verify(hash.c_str(), password.data(), password.size()) == 0;
+    const bool good = matches_hash(password, hash);
     return [state, good, note = std::move(note)]() mutable {
       const auto callers = state->checking.extract(note);
       if (good) {

@@ -4,18 +4,27 @@
 // What was verified is remembered, as a keyed hash under a key of this process: a thousand clients
 // that log in as the same user cost one Argon2, and an attacker who guesses keeps nobody waiting
 // who was here before.
+//
+// A stored hash can also be a bcrypt hash from etcd, which libxcrypt verifies.
 #pragma once
 
 #include <cstddef>
 #include <functional>
 #include <memory>
 #include <string>
+#include <string_view>
 
 namespace capstan::net {
 class Loop;
 }
 
 namespace capstan::node {
+
+// Each step doubles the time of a login. etcd's default is 10.
+inline constexpr int kBcryptCostMin = 4, kBcryptCostMax = 14;
+
+// Whether `hash` has the form $2a$, $2b$ or $2y$, with a cost within those bounds.
+bool is_supported_bcrypt_hash(std::string_view hash);
 
 class Passwords {
  public:

@@ -260,9 +260,9 @@ TEST_CASE("as etcd: the gateway") {
       {status("-d '{}' http://@/v3/no/such"), "404\n"},
       {status("http://@/no/such"), "404\n"},
       {status("-d '{}' http://@/health"), "405\n"},
-      {"curl -s http://@/version | grep -o '.*3.4.0\"'",
-       R"({"etcdserver":"3.4.23","etcdcluster":"3.4.0")"
-       "\n"},
+      {R"(curl -s http://@/version | grep -cE '^."etcdserver":"(3\.[0-9]+)\.[0-9]+",)"
+       R"("etcdcluster":"\1\.0"')",
+       "1\n"},
       {"curl -s -d '{}' http://@/v3/maintenance/status | grep -oE "
        "'\"(version|dbSize|leader|raftIndex|raftTerm|raftAppliedIndex)\":\"[1-9]' | wc -l",
        "6\n"},
@@ -487,8 +487,7 @@ TEST_CASE("as etcd: maintenance") {
       {kEtcdctl + "defrag | sed 's/127.*//'", "Finished defragmenting etcd member[\n"},
       {gateway("/v3/maintenance/defragment", "{}"), "{}\n"},
       {kEtcdctl + "alarm list", ""},
-      {gateway("/v3/maintenance/alarm",
-               R"({"action":"ACTIVATE","memberID":"7","alarm":"NOSPACE"})"),
+      {told("/v3/maintenance/alarm", R"({"action":"ACTIVATE","memberID":"7","alarm":"NOSPACE"})"),
        R"({"alarms":[{"memberID":"7","alarm":"NOSPACE"}]})"
        "\n"},
       {kEtcdctl + "alarm list", "memberID:7 alarm:NOSPACE \n"},
@@ -497,8 +496,7 @@ TEST_CASE("as etcd: maintenance") {
        "Error: etcdserver: mvcc: database space exceeded\n"},
       {kEtcdctl + "lease grant 60",
        "Error: failed to grant lease (etcdserver: mvcc: database space exceeded)\n"},
-      {"curl -s http://@/health", R"({"health":"false"})"
-                                  "\n"},
+      {R"(curl -s http://@/health | grep -o '"health":"false"')", "\"health\":\"false\"\n"},
       {"curl -s 'http://@/health?exclude=NOSPACE'", R"({"health":"true"})"
                                                     "\n"},
       {"printf '\ndel k\n\n\n' | " + kEtcdctl + "txn", "SUCCESS\n\n1\n"},
@@ -509,7 +507,7 @@ TEST_CASE("as etcd: maintenance") {
       {"curl -s http://@/health", R"({"health":"true"})"
                                   "\n"},
       {kEtcdctl + "put k v", "OK\n"},
-      {gateway("/v3/maintenance/alarm", R"({"action":1,"memberID":7,"alarm":2})"),
+      {told("/v3/maintenance/alarm", R"({"action":1,"memberID":7,"alarm":2})"),
        R"({"alarms":[{"memberID":"7","alarm":"CORRUPT"}]})"
        "\n"},
       {kEtcdctl + "alarm list", "memberID:7 alarm:CORRUPT \n"},

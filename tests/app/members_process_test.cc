@@ -185,8 +185,8 @@ TEST_CASE("as etcd: three nodes, their leader, and a fourth that never comes") {
           {kEtcdctl + "put k v", "OK\n"},
           {kEtcdctl + "member list | cut -d, -f2,6 | sort | uniq -c", "      3  started, false\n"},
           {kEtcdctl + "endpoint health --cluster 2>&1 | grep -c 'is healthy: successfully'", "3\n"},
-          {kEtcdctl + "endpoint status --cluster | cut -d, -f3,5,6,10 | sort",
-           " 3.4.23, false, false, \n 3.4.23, false, false, \n 3.4.23, true, false, \n"},
+          {kEtcdctl + "endpoint status --cluster | cut -d, -f5,6,10 | sort",
+           " false, false, \n false, false, \n true, false, \n"},
           // Each of them is asked first, and so has heard of the key.
           {"for i in 1 2 3; do " + all + "get k; done > /dev/null; " + kEtcdctl +
                "endpoint hashkv --cluster --rev=2 | cut -d, -f2 | sort -u | wc -l",

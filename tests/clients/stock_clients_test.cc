@@ -101,7 +101,7 @@ TEST_CASE("clients: etcdctl shows status, health and members") {
   if (!installed("/usr/bin/etcdctl")) return;
   const Server server;
   const std::string status = server.run(kEtcdctl + "endpoint status -w table").out;
-  CHECK(status.find("8e9e05c52164694d |  3.4.23 |") != std::string::npos);
+  CHECK(status.find("8e9e05c52164694d |  3.6.14 |") != std::string::npos);
   CHECK(status.find("true") != std::string::npos);  // IS LEADER
   const Said health = server.run(kEtcdctl + "endpoint health");
   CHECK(health.code == 0);
@@ -190,7 +190,7 @@ END)");
   CAPTURE(got.out);
   CHECK(got.code == 0);
   CHECK(got.out ==
-        "b'v' 1 2\n[b'k', b'k2']\nTrue\n5 1400000\nTrue None\n3.4.23 ['n1', 'n2']\n"
+        "b'v' 1 2\n[b'k', b'k2']\nTrue\n5 1400000\nTrue None\n3.6.14 ['n1', 'n2']\n"
         "119 [60]\n");
 }
 

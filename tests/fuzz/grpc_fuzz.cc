@@ -58,6 +58,9 @@ const Call& call_of(std::uint8_t number) {
       {kMemberList, pb_number(1, 1)},
       {kAuthenticate, pb_bytes(1, "u") + pb_bytes(2, "p")},
       {kUserAdd, pb_bytes(1, "u") + pb_bytes(2, "p") + pb_bytes(3, pb_number(1, 1))},
+      {kUserChangePassword, pb_bytes(1, "u") + pb_bytes(3, "JDJhJDEwJA==")},
+      {kRangeStream, pb_bytes(1, "a") + pb_bytes(2, "z")},
+      {kDowngrade, pb_number(1, 1) + pb_bytes(2, "3.5")},
       {kRoleGrantPermission,
        pb_bytes(1, "r") + pb_bytes(2, pb_number(1, 2) + pb_bytes(2, "k") + pb_bytes(3, "l"))},
       {kRoleGet, pb_bytes(1, "r")},
@@ -77,7 +80,7 @@ Reached messages("protobuf"), watches("watch messages");
 
 // The message alone, without HTTP/2 around it.
 void decode(const Call& call, ByteView message) {
-  messages.saw(net::is_of_services(call.method)
+  messages.saw(net::is_service_call(call.method)
                    ? net::decode_service_request(call.method, message).has_value()
                    : net::decode_etcd_request(call.method, message).has_value());
 }

@@ -28,6 +28,7 @@ struct SessionScript {
   void advance(Micros time) {
     context.now += time;
     session->tick();
+    context.leader_waits->tick(context.now);
   }
   // Deletes a key and reports that to the newest watch.
   void erase(const std::string& key) {

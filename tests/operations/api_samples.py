@@ -209,6 +209,7 @@ _service(
     ("Range /kv/range", {"key": "<string>"}, _KEYS, _KEYS | {"serializable": True},
      _KEYS | {"limit": "<count>", "sort_order": "DESCEND", "sort_target": "VALUE"},
      _KEYS | {"revision": "<revision>", "min_mod_revision": "<count>"}),
+    ("RangeStream - Range", {"key": "<string>"}, _KEYS | {"limit": "<count>"}),
     ("DeleteRange /kv/deleterange", {"key": "<string>"}, _KEYS | {"prev_kv": True}),
     ("Txn /kv/txn", {"success": [{"request_put": _PUT}]}, {"success": [{"request_range": _KEYS}]},
      {"compare": [_KEYS | {"target": "VALUE", "value": "<value>"}],
@@ -233,7 +234,8 @@ _service(
      {"action": "DEACTIVATE", "memberID": "<id>", "alarm": "NOSPACE"}),
     ("Defragment /maintenance/defragment",),
     ("Hash /maintenance/hash",),
-    ("HashKV -", {"revision": "<revision>"}),
+    ("HashKV /maintenance/hashkv", {"revision": "<revision>"}),
+    ("Downgrade /maintenance/downgrade", {"action": "ENABLE", "version": "<name>"}),
     ("Status /maintenance/status",),
     ("Snapshot /maintenance/snapshot",))
 _service(
@@ -253,7 +255,8 @@ _service(
     ("UserGet /auth/user/get", {"name": "<user>"}),
     ("UserList /auth/user/list",),
     ("UserDelete /auth/user/delete", {"name": "<user>"}),
-    ("UserChangePassword /auth/user/changepw", _LOGIN),
+    ("UserChangePassword /auth/user/changepw", _LOGIN,
+     {"name": "<user>", "hashedPassword": base64.b64encode(b"$2a$04$" + b"." * 53).decode()}),
     ("UserGrantRole /auth/user/grant", {"user": "<user>", "role": "<role>"}),
     ("UserRevokeRole /auth/user/revoke", {"name": "<user>", "role": "<role>"}),
     ("RoleAdd /auth/role/add", {"name": "<role>"}),

@@ -27,6 +27,10 @@ def encode(path, filled):
     return _message_types()[GRPC[path].message](**filled).SerializeToString()
 
 
+def decode(type_name, data):
+    return _message_types()[type_name].FromString(data)
+
+
 def channel(node):
     return grpc.insecure_channel(node.address, options=[
         ("grpc.max_receive_message_length", -1), ("grpc.max_send_message_length", -1),

@@ -55,17 +55,18 @@ REDIS_NEEDS = table(
 
 ROUTE_NEEDS = table(
     (PUBLIC, "/ /web/{file} /health /livez /readyz /version /metrics /api/v1/status /api/v1/lab "
-             "/api/v1/members /api/v1/routes /api/v1/events"),
+             "/api/v1/members /api/v1/routes /api/v1/events /livez/{check} /readyz/{check} "
+             "/debug/vars /v3/watch"),  # etcd_api_test.py checks watches over a WebSocket
     (LOGIN, "/api/v1/session /api/v1/books /api/v1/heal-report"),
     (READ_ALL, "/api/v1/conflicts"))
 
 # JSON operations and gRPC methods. The samples name other users and roles than the caller's.
 CALL_NEEDS = table(
-    (PUBLIC, "authenticate auth_status move_leader alarm Authenticate AuthStatus MoveLeader Alarm "
-             "Status MemberList"),
+    (PUBLIC, "authenticate auth_status alarm Authenticate AuthStatus Alarm Status MemberList"),
     (LOGIN, "txn lease_grant lease_keep_alive leases episodes fates keyspaces outcome compact Txn "
             "Compact LeaseGrant LeaseKeepAlive LeaseLeases"),
-    (READ, "get range explain lease_time_to_live Range Watch LeaseTimeToLive Leader Observe"),
+    (READ, "get range explain lease_time_to_live Range RangeStream Watch LeaseTimeToLive Leader "
+           "Observe"),
     (WRITE, "put delete lease_revoke Put DeleteRange LeaseRevoke Unlock"),
     (BOTH, "Lock Campaign Proclaim Resign"),
     (ROOT, "defragment hash auth_enable auth_disable member_add member_remove member_promote "
@@ -75,7 +76,8 @@ CALL_NEEDS = table(
            "role_get role_delete role_grant role_revoke role_list Defragment Hash HashKV Snapshot "
            "MemberAdd MemberRemove MemberUpdate MemberPromote AuthEnable AuthDisable UserAdd "
            "UserGet UserList UserDelete UserChangePassword UserGrantRole UserRevokeRole RoleAdd "
-           "RoleGet RoleList RoleDelete RoleGrantPermission RoleRevokePermission"))
+           "RoleGet RoleList RoleDelete RoleGrantPermission RoleRevokePermission move_leader "
+           "MoveLeader Downgrade"))
 
 
 def call_needs(name, form):
@@ -214,7 +216,7 @@ class Target:
                 yield over_http(relay + "conflicts", None, READ_ALL)
             else:
                 body = None if method == "GET" else {"/api/v1/lab": {"op": "show"}}[path]
-                yield over_http(path.replace("{file}", "view.js"), body, ROUTE_NEEDS[path])
+                yield over_http(path.format(file="view.js", check="disk"), body, ROUTE_NEEDS[path])
 
 
 def check(placement, probe, user):

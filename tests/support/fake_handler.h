@@ -22,6 +22,7 @@ class FakeHandler final : public net::Handler, public net::AdminHandler {
   // Given instead of an answer of the map.
   std::optional<Reply> forced;
   bool ready = true;
+  bool has_leader = true;
   bool lab_allowed = true;
   Mode mode = Mode::kCp;
   bool changes_mode = false;
@@ -45,6 +46,7 @@ class FakeHandler final : public net::Handler, public net::AdminHandler {
   std::function<std::unique_ptr<WatchStream>(WatchOptions)> open_watch;
 
   void handle(Request&& request, Answer answer) override;
+  bool lacks_leader() const override { return !has_leader; }
   Overtaken overtaken(const RequestBody&) const override {
     if (changes_mode) return Overtaken::kByAny;
     return mode == Mode::kCp ? Overtaken::kByOtherKind : Overtaken::kByNone;

@@ -229,13 +229,13 @@ TEST_CASE("grpc: a stream refused before its end gets its status first and a res
   CHECK(status_of(script.say(h2_call(3, kPut, put_message("k", "v"))), 3) == "0");
 }
 
-TEST_CASE("grpc: a compressed request is refused with the text clients know") {
+TEST_CASE("grpc: an unknown compression is refused with the text clients know") {
   GreetedScript script;
   const auto frames =
-      script.say(h2_call(1, kPut, put_message("k", "v"), {{"grpc-encoding", "gzip"}}));
+      script.say(h2_call(1, kPut, put_message("k", "v"), {{"grpc-encoding", "zstd"}}));
   CHECK(status_of(frames, 1) == "12");
   CHECK(header_of(frames, 1, "grpc-message") ==
-        "grpc: Decompressor is not installed for grpc-encoding \"gzip\"");
+        "grpc: Decompressor is not installed for grpc-encoding \"zstd\"");
 }
 
 TEST_CASE("grpc: a message past the limit is refused at its length, before its bytes") {
@@ -437,7 +437,7 @@ TEST_CASE("grpc: in AP mode a node stands as its own leader in term 1") {
   const H2Frame* data = first_of(answer, kData);
   REQUIRE(data != nullptr);
   CHECK(data->payload.find(pb_number(4, 0x8e9e05c52164694d)) != std::string::npos);  // leader
-  CHECK(data->payload.find(pb_bytes(2, "3.4.23")) != std::string::npos);
+  CHECK(data->payload.find(pb_bytes(2, "3.6.14")) != std::string::npos);
   CHECK(data->payload.find("no leader") == std::string::npos);
 }
 

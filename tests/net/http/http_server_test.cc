@@ -30,7 +30,7 @@ TEST_CASE("http: probes say in etcd's shape and in Kubernetes' what the node can
   script.handler.ready = false;
   const std::string health = script.get("/health");
   CHECK(status_in(health) == 503);
-  CHECK(body_in(health) == R"({"health":"false"})");
+  CHECK(body_in(health) == R"({"health":"false","reason":"RAFT NO LEADER"})");
   const std::string ready = script.get("/readyz");
   CHECK(status_in(ready) == 503);
   CHECK(body_in(ready) ==
@@ -39,10 +39,33 @@ TEST_CASE("http: probes say in etcd's shape and in Kubernetes' what the node can
   CHECK(status_in(script.get("/livez")) == 200);
 }
 
+TEST_CASE("http: probes select and exclude checks by Capstan's and etcd's names") {
+  HttpScript script;
+  script.handler.ready = false;
+  for (const auto& [target, status] : {std::pair{"/health?exclude=NOSPACE&serializable=true", 200},
+                                       {"/health?exclude=NOSPACE&serializable=false", 503},
+                                       {"/readyz?exclude=quorum", 200},
+                                       {"/readyz?exclude=space&exclude=linearizable_read", 200},
+                                       {"/readyz?exclude=data_corruption", 503},
+                                       {"/readyz/quorum", 503},
+                                       {"/readyz/linearizable_read", 503},
+                                       {"/readyz/serializable_read", 200},
+                                       {"/readyz/data_corruption", 200},
+                                       {"/readyz/non_learner", 200},
+                                       {"/livez/serializable_read", 200},
+                                       {"/livez/linearizable_read", 404},
+                                       {"/readyz/", 404}}) {
+    CAPTURE(std::string(target));
+    CHECK(status_in(script.get(target)) == status);
+  }
+  CHECK(body_in(script.get("/livez?verbose&exclude=x")) ==
+        "[+]loop ok\nwarn: cannot exclude the unknown check x\nlivez check passed\n");
+}
+
 TEST_CASE("http: version and metrics") {
   HttpScript script;
   CHECK(body_in(script.get("/version")) ==
-        R"({"etcdserver":"3.4.23","etcdcluster":"3.4.0","capstan":"0.1.0"})");
+        R"({"etcdserver":"3.6.14","etcdcluster":"3.6.0","storage":"3.6.0","capstan":"0.1.0"})");
   const std::string metrics = script.get("/metrics");
   CHECK(metrics.find("Content-Type: text/plain; version=0.0.4") != std::string::npos);
   CHECK(body_in(metrics).find("capstan_up 1\n") != std::string::npos);
@@ -87,7 +110,7 @@ TEST_CASE("http: etcd's gateway, request and reply to the letter") {
                                 R"("success":[{"request_put":{"key":"Zm9v","value":"MQ=="}}]})"));
   CHECK(txn.ends_with(
       R"("succeeded":true,"responses":[{"response_put":{"header":{"revision":"4"}}}]})"));
-  CHECK(body_in(script.post("/v3/maintenance/status", "")).contains(R"("version":"3.4.23")"));
+  CHECK(body_in(script.post("/v3/maintenance/status", "")).contains(R"("version":"3.6.14")"));
   CHECK(body_in(script.post("/v3/cluster/member/list", "{}")).contains(R"("name":"n2")"));
 }
 
