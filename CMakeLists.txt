@@ -94,8 +94,10 @@ capstan_unit(capstan_net server FILES net/*.cc LOCAL reasons:Row reasons:kRows s
 
 capstan_library(capstan_node capstan_net PRIVATE PkgConfig::SODIUM PkgConfig::SYSTEMD)
 target_link_libraries(capstan_node PRIVATE PkgConfig::CRYPT)
+target_link_libraries(capstan_node PRIVATE capstan_schema)
 capstan_unit(capstan_node setup COLD FILES node/config/*.cc node/admin/api_client.cc
   node/admin/heal_*.cc node/admin/overview.cc node/server/join.cc node/server/restore.cc)
+capstan_unit(capstan_node migration FILES node/server/bolt_*.cc node/server/etcd_*.cc)
 capstan_unit(capstan_node server FILES node/*.cc LOCAL kFewRows)
 
 capstan_library(capstan_cli capstan_node)

@@ -18,6 +18,7 @@
   X(node, kRoleCommand) \
   X(node, kBackupCommand) \
   X(node, kRestoreBackupCommand) \
+  X(node, kExportEtcdCommand) \
   X(node, kPutCommand) \
   X(node, kGetCommand) \
   X(node, kDelCommand) \

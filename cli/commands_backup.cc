@@ -1,11 +1,5 @@
 // capstan backup: what `etcdctl snapshot save` writes, for capstan restore-backup.
-#include <fcntl.h>
-#include <sys/file.h>
-#include <unistd.h>
-
-#include <cerrno>
 #include <cstdio>
-#include <cstring>
 #include <ctime>
 #include <filesystem>
 #include <nlohmann/json.hpp>
@@ -13,7 +7,7 @@
 #include <vector>
 
 #include "cli/cli.h"
-#include "core/storage/file.h"
+#include "cli/new_file.h"
 #include "net/client/http_client.h"
 #include "net/io/uv_loop.h"
 #include "net/io/uv_timer.h"
@@ -26,53 +20,6 @@ namespace capstan::node {
 namespace {
 
 using Json = nlohmann::json;
-
-// A file that has its name only once all of it is on disk.
-class NewFile {
- public:
-  explicit NewFile(std::string path)
-      : path_(std::move(path)),
-        fd_(open((path_ + ".part").c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600)) {
-    owned_ = fd_ >= 0 && (flock(fd_, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK);
-    if (fd_ >= 0 && !owned_) {
-      trouble_ = "another backup is writing " + path_ + ".part";
-    } else if (fd_ < 0 || ftruncate(fd_, 0) != 0) {
-      failed();
-    }
-  }
-  ~NewFile() {
-    if (owned_ && !kept_) unlink((path_ + ".part").c_str());
-    if (fd_ >= 0) close(fd_);
-  }
-  NewFile(const NewFile&) = delete;
-
-  void write(std::string_view bytes) {
-    while (trouble_.empty() && !bytes.empty()) {
-      const ssize_t put = ::write(fd_, bytes.data(), bytes.size());
-      if (put < 0 && errno != EINTR) failed();
-      if (put > 0) bytes.remove_prefix(static_cast<std::size_t>(put));
-    }
-  }
-  void keep() {
-    if (!trouble_.empty()) return;
-    if (fsync(fd_) != 0 || std::rename((path_ + ".part").c_str(), path_.c_str()) != 0) failed();
-    kept_ = trouble_.empty();
-    if (!kept_) return;
-    const std::string parent = std::filesystem::path(path_).parent_path();
-    const auto directory = open_directory(parent.empty() ? "." : parent, false);
-    const Status synced = directory ? (*directory)->sync() : std::unexpected(directory.error());
-    if (!synced) trouble_ = synced.error().context;
-  }
-  const std::string& trouble() const { return trouble_; }
-
- private:
-  void failed() { trouble_ = path_ + ".part: " + std::strerror(errno); }
-
-  const std::string path_;
-  const int fd_;
-  bool owned_ = false, kept_ = false;
-  std::string trouble_;
-};
 
 constexpr Micros kBackupSilenceMax = 60 * kSecond;
 

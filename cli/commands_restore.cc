@@ -13,7 +13,34 @@
 namespace capstan::node {
 namespace {
 
+void report_import(const RestoreFrom& from, const EtcdImportSummary& imported, ClusterId cluster,
+                   const std::string& data_dir) {
+  std::string talk = "Keys: " + std::to_string(imported.keys) +
+                     ". Changes in history: " + std::to_string(imported.changes) +
+                     ". Compaction revision: " + std::to_string(imported.compacted.value) +
+                     ". Leases: " + std::to_string(imported.leases) +
+                     ". Users: " + std::to_string(imported.users) +
+                     ". Roles: " + std::to_string(imported.roles) + ". Authentication is " +
+                     (imported.auth_enabled ? "enabled.\n" : "disabled.\n");
+  if (from.revision_bump > 0) {
+    talk += "The revision is now " + std::to_string(imported.revision.value + from.revision_bump) +
+            ", and earlier revisions are compacted. ";
+  }
+  talk += "Writes after the snapshot are not included. Restore the same file on every member.\n";
+  if (from.skip_hash_check) {
+    talk +=
+        "WARNING: The SHA-256 was not checked. A database from an etcd data directory lacks the "
+        "writes that were only in the WAL.\n";
+  }
+  for (const std::string& warning : imported.warnings) talk += "WARNING: " + warning + "\n";
+  std::printf("restored into %s: revision %s of an etcd snapshot, as the new cluster %s\n",
+              data_dir.c_str(), std::to_string(imported.revision.value).c_str(),
+              id_text(cluster).c_str());
+  write_text(stderr, talk);
+}
+
 void report_restore(const RestoreFrom& from, const Restored& done, const std::string& data_dir) {
+  if (done.etcd) return report_import(from, *done.etcd, done.cluster, data_dir);
   const BackupManifest& source = done.source;
   std::string position = "revision " + std::to_string(source.revision.value);
   if (source.mode == Mode::kCp) {
@@ -68,6 +95,7 @@ int restore_backup_command(const Invocation& call, const Parsed& flags) {
     return call.fail("--bump-revision=N (above 0) and --mark-compacted must be used together.");
   }
   from.revision_bump = static_cast<std::uint64_t>(bump);
+  from.skip_hash_check = parsed.on("skip-hash-check");
   auto config = serve_config(parsed);
   if (!config) return call.fail(config.error().sentence);
   if (config->max_cluster_version < ClusterVersion::kNewest) {
@@ -111,6 +139,9 @@ The command creates a data directory with a new cluster ID and reports possible
 data loss. Other members join with empty directories or restore the same file
 with the same member list. After permanent quorum loss, use --from-data-dir.
 --mode must match the source cluster.
+
+FILE may also be a snapshot of etcd 3.4 to 3.6, which requires --mode=cp. The
+import keeps keys, history, revisions, leases, users and roles.
 )"};
 
 }  // namespace capstan::node

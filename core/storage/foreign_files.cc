@@ -14,8 +14,12 @@ namespace {
 struct OtherDatabase {
   std::string_view file;
   std::string_view product;
+  std::string_view advice = {};
 };
-constexpr std::array<OtherDatabase, 6> kOtherDatabases{{{"member", "etcd"},
+constexpr std::string_view kEtcdAdvice =
+    ". To migrate the data, run etcdctl snapshot save FILE and then capstan restore-backup FILE "
+    "with the new --data-dir (see docs/migration.md)";
+constexpr std::array<OtherDatabase, 6> kOtherDatabases{{{"member", "etcd", kEtcdAdvice},
                                                         {"dump.rdb", "Redis"},
                                                         {"appendonly.aof", "Redis"},
                                                         {"appendonlydir", "Redis"},
@@ -53,7 +57,8 @@ Status check_no_foreign_files(const std::string& path, bool unfinished) {
     return fail(ErrorCode::kMismatch, "the data directory " + path + " holds " +
                                           std::string(other->product) + " data (" + name +
                                           "), which Capstan cannot read. Nothing was changed. Use "
-                                          "another --data-dir");
+                                          "another --data-dir" +
+                                          std::string(other->advice));
   }
   const Result<std::vector<std::string>> segments = entries_of(path + "/wal");
   if (!segments) return std::unexpected(segments.error());

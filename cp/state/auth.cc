@@ -110,6 +110,38 @@ std::optional<Refusal> StoredAuth::apply(const AuthRequest& change) {
   return std::nullopt;
 }
 
+void StoredAuth::import_contents(const AuthContents& contents, const std::string& token_key) {
+  CAPSTAN_ASSERT(users_.empty() && roles_.empty() && contents.revision > 0);
+  enabled_ = contents.enabled;
+  revision_ = contents.revision;
+  if (enabled_) key_ = token_key;
+  for (const auto& [name, user] : contents.users) {
+    users_[name] = {user.hash, revision_, user.roles};
+    store_user(name);
+  }
+  for (const auto& [name, permissions] : contents.roles) {
+    Role& role = roles_[name];
+    for (const auto& [kind, range] : permissions) {
+      Permission::Kind& held = role.try_emplace({range.key, range.end}, kind).first->second;
+      if (held != kind) held = Permission::Kind::kReadWrite;
+    }
+    store_role(name);
+  }
+  store();
+}
+
+AuthContents StoredAuth::contents() const {
+  AuthContents out{enabled_, revision_, {}, {}};
+  for (const auto& [name, user] : users_) out.users[name] = {user.hash, user.roles};
+  for (const auto& [name, role] : roles_) {
+    std::vector<Permission>& permissions = out.roles[name];
+    for (const auto& [range, kind] : role) {
+      permissions.push_back({kind, {range.first, range.second}});
+    }
+  }
+  return out;
+}
+
 void StoredAuth::carry_out(const AuthRequest& change) {
   using Action = AuthRequest::Action;
   switch (change.action) {

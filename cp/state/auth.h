@@ -10,8 +10,11 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
+#include <set>
 #include <string>
+#include <vector>
 
 #include "core/storage/table.h"
 #include "core/util/fields.h"
@@ -27,6 +30,18 @@ inline constexpr auto kAsUser = [](auto io, auto& user) {
 };
 inline constexpr auto kAsRole = [](auto io, auto& role) { io.map(role, kAsBytesPair, kAsU8); };
 
+// All users and roles of a store, for an import or an export.
+struct AuthContents {
+  struct User {
+    std::string hash;  // empty: the user has no password
+    std::set<std::string> roles;
+  };
+  bool enabled = false;
+  std::uint64_t revision = 1;
+  std::map<std::string, User> users;
+  std::map<std::string, std::vector<Permission>> roles;
+};
+
 class StoredAuth final : public Auth {
  public:
   explicit StoredAuth(Table& table) : table_(table) {}
@@ -34,6 +49,9 @@ class StoredAuth final : public Auth {
   // Takes the rows from the table, as at start.
   void load();
   std::optional<Refusal> apply(const AuthRequest& change);
+  // Fills an empty store. Several permissions of a role for one range become their union.
+  void import_contents(const AuthContents& contents, const std::string& token_key);
+  AuthContents contents() const;
   // One number of all there is.
   std::uint64_t digest() const { return digest_; }
 

@@ -107,6 +107,19 @@ void Leases::remove(std::int64_t id) {
   fold(kRemoved, id, 0);
 }
 
+void Leases::import_lease(const LeaseGrantRequest& grant, std::int64_t remaining) {
+  table_.put(Space::kLease, lease_key(grant.id),
+             encode({grant.ttl, facts_.time + remaining * kSecond, ++facts_.generation}));
+  fold(kGranted, grant.id, grant.ttl);
+}
+
+LeaseGrantRequest Leases::read_row(ByteView key, ByteView row) {
+  LeaseGrantRequest grant;
+  grant.id = id_of(key);
+  grant.ttl = decode(row).ttl;
+  return grant;
+}
+
 bool Leases::holds(std::int64_t id) const {
   return table_.get(Space::kLease, lease_key(id)).has_value();
 }

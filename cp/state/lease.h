@@ -56,6 +56,10 @@ class Leases {
   // Its time to live from now on; 0: there is none.
   std::int64_t renew(std::int64_t id);
   void remove(std::int64_t id);
+  // Writes the row of a lease from another store. Times are in seconds. load() makes it visible.
+  void import_lease(const LeaseGrantRequest& grant, std::int64_t remaining);
+  // The ID and the TTL in a row of Space::kLease.
+  static LeaseGrantRequest read_row(ByteView key, ByteView row);
 
   bool holds(std::int64_t id) const;
   std::optional<Lease> find(std::int64_t id) const;

@@ -223,6 +223,29 @@ void Mvcc::erase_row(ByteView key, const NowRow& was) {
   count(key, -1);
 }
 
+void Mvcc::import_change(Place at, ByteView key, std::optional<VersionHead> head, ByteView value) {
+  const auto now = table_.get(Space::kNow, key);
+  const auto gone = now ? std::nullopt : table_.get(Space::kGone, key);
+  NowRow was;
+  if (now) was = parse_now(*now);
+  if (gone) was.tip = parse_gone(*gone);
+  const Step step = step_from(was.tip, at);
+  table_.put(Space::kHistory, history_key(at),
+             encode_change({step.prev, step.skip, key, head, value}, facts_.digest));
+  if (head) {
+    std::string row;
+    put_head(row, *head);
+    table_.put(Space::kNow, key, row + step.tip);
+    if (gone) table_.erase(Space::kGone, key);
+  } else {
+    table_.put(Space::kGone, key, step.tip);
+    if (now) table_.erase(Space::kNow, key);
+  }
+  hang(key, was.head.lease, head ? head->lease : 0);
+  if (now.has_value() != head.has_value()) count(key, head ? 1 : -1);
+  facts_.revision = {at.revision};
+}
+
 void Mvcc::mark_deleted(ByteView name) {
   CAPSTAN_ASSERT(is_element(name));
   if (before_) {

@@ -129,6 +129,9 @@ class Mvcc {
   void begin_undoable(bool rewrites);
   void commit();
   void roll_back();
+  // Appends a change from another store, with that store's numbers. `at` must follow all earlier
+  // changes, whose predecessors may have been compacted. Without `head`, the change is a delete.
+  void import_change(Place at, ByteView key, std::optional<VersionHead> head, ByteView value);
 
   // Store revision as a reader inside the command sees it.
   Revision revision() const { return {facts_.revision.value + (changes_ > 0 ? 1 : 0)}; }

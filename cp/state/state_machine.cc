@@ -172,6 +172,11 @@ Change StateMachine::nothing_at(const Position& position) {
   return {Space::kMeta, std::string(kStateKey), row_of({position, {}, {}, 0, 0})};
 }
 
+Change StateMachine::imported_at(EntryId applied, const Mvcc::Facts& keys,
+                                 const Leases::Facts& leases) {
+  return {Space::kMeta, std::string(kStateKey), row_of({{applied, {}}, keys, leases, 0, 0})};
+}
+
 Applied StateMachine::apply(ByteView bytes, Term term, const Answerer* answerer) {
   const std::optional<Command> command = decode_command(bytes);
   if (!command) {

@@ -69,6 +69,8 @@ class StateMachine {
 
   // The row of a state that ends there and holds nothing: that of a witness.
   static Change nothing_at(const Position& position);
+  // The row of a state whose keys and leases were imported.
+  static Change imported_at(EntryId applied, const Mvcc::Facts& keys, const Leases::Facts& leases);
 
   // Bytes that are no command change nothing; see Applied::undecodable.
   // `term` is that of its entry. Without `answerer`, every reply is built.

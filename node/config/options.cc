@@ -164,6 +164,8 @@ constexpr Option kOptions[] = {
      "add N to the restored revision; requires --mark-compacted", "restore-backup"},
     {"mark-compacted", kSwitch, "", "", "", "compact the history up to the bumped revision",
      "restore-backup"},
+    {"skip-hash-check", kSwitch, "", "", "",
+     "import an etcd database without a valid SHA-256, such as member/snap/db", "restore-backup"},
     {"verify", kSwitch, "", "", "", "check an existing FILE instead of saving one", "backup"},
     {"learner", kSwitch, "", "", "", "add: the member does not vote until promoted", "members"},
     {"as-witness", kSwitch, "", "", "", "add: the member votes but stores no data", "members"},

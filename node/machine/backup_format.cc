@@ -161,8 +161,8 @@ Status BackupDecoder::feed(ByteView bytes) {
 Status BackupDecoder::read_manifest(ByteView bytes, Reader& in) {
   if (!kBackupMagic.starts_with(bytes.substr(0, kBackupMagic.size()))) {
     return fail(ErrorCode::kMismatch,
-                "it is not a Capstan backup. Decompress a compressed backup first; snapshots of "
-                "etcd servers are not supported");
+                "it is not a Capstan backup. Decompress a compressed file first. Only "
+                "restore-backup also accepts an intact etcd snapshot");
   }
   in.u64();  // the magic
   BackupManifest manifest{in.u32(), {in.u64()}, {{in.u64()}, {in.u64()}}, {in.u64()}};

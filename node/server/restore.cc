@@ -4,6 +4,7 @@
 #include <filesystem>
 #include <functional>
 #include <map>
+#include <optional>
 #include <utility>
 
 #include "core/storage/data_dir.h"
@@ -22,7 +23,8 @@ constexpr std::uint64_t kRestoredRevisionMax = std::uint64_t{1} << 62;
 struct RestoreSource {
   BackupManifest manifest;
   std::string fingerprint;  // equal only for equal contents
-  std::function<Status(const BackupRowSink&)> read;
+  // Passes all rows to the sink, or writes them to the default store.
+  std::function<Status(const BackupRowSink&, Base& default_store)> read;
 };
 
 // Members get the same ID only if they start with the same state.
@@ -102,7 +104,7 @@ Result<Restored> restore_source(const RestoreSource& source, const ServeConfig& 
   }
 
   BackupLoader loader(config.mode, std::move(backends));
-  status = source.read(std::bind_front(&BackupLoader::add, &loader));
+  status = source.read(std::bind_front(&BackupLoader::add, &loader), *stores.at(root_id).base);
   if (!status) return std::unexpected(status.error());
   std::vector<Member> members;
   for (const ConfiguredMember& member : config.members) {
@@ -124,6 +126,26 @@ Result<Restored> restore_source(const RestoreSource& source, const ServeConfig& 
   return done;
 }
 
+Result<Restored> restore_etcd_snapshot(const RestoreFrom& from, const ServeConfig& config) {
+  if (config.mode != Mode::kCp) {
+    return fail(ErrorCode::kInvalid, "--mode=cp is required to import an etcd snapshot.");
+  }
+  const Result<EtcdSnapshot> snapshot = EtcdSnapshot::verify(from.backup, from.skip_hash_check);
+  if (!snapshot) return std::unexpected(snapshot.error());
+  std::optional<EtcdImportSummary> summary;
+  const auto read = [&](const BackupRowSink&, Base& store) -> Status {
+    Result<EtcdImportSummary> imported = snapshot->import_into(store);
+    if (!imported) return std::unexpected(imported.error());
+    summary = *std::move(imported);
+    return {};
+  };
+  const BackupManifest manifest{.revision = snapshot->revision(), .stores = {{kLogStore}}};
+  Result<Restored> done =
+      restore_source({manifest, snapshot->fingerprint(), read}, config, from.revision_bump);
+  if (done) done->etcd = std::move(summary);
+  return done;
+}
+
 Result<Restored> restore_file(const RestoreFrom& from, const ServeConfig& config) {
   std::error_code error;
   const std::filesystem::file_status file = std::filesystem::status(from.backup, error);
@@ -133,9 +155,13 @@ Result<Restored> restore_file(const RestoreFrom& from, const ServeConfig& config
                                    ? " is a directory; use --from-data-dir for a data directory"
                                    : " is not a regular file; a restore reads the backup twice"));
   }
+  if (EtcdSnapshot::is_at(from.backup)) return restore_etcd_snapshot(from, config);
   const Result<VerifiedBackup> verified = read_backup(from.backup, ProgressMeter("verifying"));
   if (!verified) return std::unexpected(verified.error());
-  const auto read = [&](const BackupRowSink& sink) -> Status {
+  if (from.skip_hash_check) {
+    return fail(ErrorCode::kInvalid, "--skip-hash-check applies only to an etcd snapshot.");
+  }
+  const auto read = [&](const BackupRowSink& sink, Base&) -> Status {
     const Result<VerifiedBackup> again = read_backup(from.backup, ProgressMeter("restoring"), sink);
     if (!again) return std::unexpected(again.error());
     if (again->sha256 == verified->sha256) return {};
@@ -145,11 +171,18 @@ Result<Restored> restore_file(const RestoreFrom& from, const ServeConfig& config
 }
 
 Result<Restored> restore_directory(const RestoreFrom& from, const ServeConfig& config) {
+  if (std::error_code error; std::filesystem::exists(from.data_dir + "/member/snap/db", error)) {
+    return fail(ErrorCode::kInvalid, from.data_dir + " is an etcd data directory. Restore " +
+                                         from.data_dir + "/member/snap/db with --skip-hash-check.");
+  }
+  if (from.skip_hash_check) {
+    return fail(ErrorCode::kInvalid, "--skip-hash-check applies only to an etcd snapshot.");
+  }
   OfflineBackup survivor(from.data_dir);
   Result<NodeSnapshot> snapshot = survivor.snapshot();
   if (!snapshot) return std::unexpected(snapshot.error());
   BackupEncoder encoder(*std::move(snapshot));
-  const auto read = [&](const BackupRowSink& sink) -> Status {
+  const auto read = [&](const BackupRowSink& sink, Base&) -> Status {
     ProgressMeter progress("restoring");
     BackupDecoder decoder(sink);
     for (std::uint64_t bytes = 0; !decoder.complete();) {
