@@ -41,6 +41,7 @@
   X(lab, kMaelstromCommand) \
   X(lab, kBenchCommand) \
   X(node, kConfigCommand) \
+  X(node, kEtcdCommand) \
   X(node, kCompletionCommand) \
   X(node, kKeyspaceCommand) \
   X(node, kSwitchModeCommand) \

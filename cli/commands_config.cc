@@ -8,6 +8,7 @@
 #include "cli/completion.h"
 #include "cli/subcommand.h"
 #include "core/util/ascii.h"
+#include "node/config/etcd_flags.h"
 #include "node/config/exit_codes.h"
 #include "node/config/options.h"
 #include "node/config/serve_config.h"
@@ -64,12 +65,13 @@ int config_command(const Invocation& call) {
   const auto config = validate_for_serve(*parsed);
   if (!config) return call.fail(config.error().sentence);
   for (const std::string& note : config->notes) std::fprintf(stderr, "%s\n", note.c_str());
+  for (const std::string& note : parsed->ignored) std::fprintf(stderr, "note: %s.\n", note.c_str());
   const auto file = find_config(option_table(), call.args.subspan(1), process_environment());
   std::printf("# Effective configuration of capstan serve%s\n",
               file && !file->path.empty() ? (", with " + file->path).c_str() : "");
-  for (const Option& option : option_table()) {
+  for (const Option& option : serve_options()) {
     const auto setting = parsed->settings.find(option.name);
-    if (!takes(option, "serve") || setting == parsed->settings.end()) continue;
+    if (setting == parsed->settings.end()) continue;
     std::string line = std::string(option.name) + " = " + toml_value(option, *parsed);
     line.resize(std::max<std::size_t>(line.size() + 2, 50), ' ');
     std::printf("%s# %s\n", line.c_str(), kSourceNames[static_cast<int>(setting->second.source)]);
@@ -114,7 +116,7 @@ Each setting comes from the first of these sources that defines it:
 
     1. a flag: --data-dir=DIR, --data-dir DIR or -data-dir DIR (-- ends flags)
     2. a variable such as CAPSTAN_DATA_DIR
-    3. a variable such as ETCD_DATA_DIR, for serve flags shared with etcd
+    3. a variable such as ETCD_DATA_DIR, or --config-file (capstan help etcd)
     4. the configuration file, for commands that accept --config
     5. the default
 
@@ -139,6 +141,21 @@ An omitted host means all IPv4 interfaces in a listen flag and 127.0.0.1
 elsewhere. A repeated single-valued flag prints a warning and uses the last
 value (--config uses the first).
 )"};
+
+extern const Subcommand kEtcdCommand = {
+    .name = "etcd",
+    .help = R"(capstan help etcd    the flags of etcd 3.5 and 3.6
+
+capstan serve reads each flag below from the command line, from a variable such
+as ETCD_MAX_TXN_OPS, or from the YAML file named by --config-file. The prefix
+"experimental-" is optional. Capitalized names belong in --feature-gates. An
+unknown ETCD_* variable or YAML key gets a warning.
+
+As in etcd, --config-file replaces etcd's flags and ETCD_* variables, and a
+duration without a unit in that file counts nanoseconds. Capstan's own flags,
+such as --mode, and CAPSTAN_* variables still apply.
+)",
+    .generated_help = etcd_flags_help};
 
 extern const Subcommand kCompletionCommand = {
     .name = "completion",

@@ -4,14 +4,20 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <csignal>
 #include <cstdio>
 #include <memory>
 
+#include "cli/help.h"
 #include "cli/reload.h"
 #include "cli/subcommand.h"
+#include "core/util/version.h"
+#include "net/grpc/grpc_messages.h"
 #include "net/io/uv_loop.h"
 #include "node/config/exit_codes.h"
+#include "node/config/log_outputs.h"
+#include "node/config/output.h"
 #include "node/server/bootstrap.h"
 #include "node/server/join.h"
 #include "node/server/node.h"
@@ -45,6 +51,11 @@ bool looks_free(const HostPort& at) {
   return free;
 }
 
+// It is not an option, because container images often set ETCD_VERSION or CAPSTAN_VERSION.
+bool is_version_flag(const std::string& arg) {
+  return arg == "--version" || arg == "-version" || arg == "--version=true";
+}
+
 int exit_of(const Error& error) {
   switch (error.code) {
     case ErrorCode::kMismatch:
@@ -59,6 +70,10 @@ int exit_of(const Error& error) {
 }
 
 int serve_command(const Invocation& call) {
+  if (std::ranges::any_of(call.args, is_version_flag)) {
+    return finish_output(print_page("capstan " + std::string(kVersion) +
+                                    "\netcd Version: " + std::string(net::kEtcdVersion) + "\n"));
+  }
   // Who reloads it while it still starts must not end it.
   const bool at_terminal = isatty(STDIN_FILENO) == 1;
   if (!at_terminal) std::signal(SIGHUP, SIG_IGN);
@@ -68,7 +83,11 @@ int serve_command(const Invocation& call) {
   if (!config) return call.fail(config.error().sentence);
   set_trace_level(config->log_level);
   set_trace_format(config->log_format);
+  if (auto opened = open_log_outputs(*parsed); !opened) return call.fail(opened.error().sentence);
   for (const std::string& note : config->notes) std::fprintf(stderr, "%s\n", note.c_str());
+  for (const std::string& message : parsed->ignored) {
+    trace(Level::kInfo, "setting_ignored", message);
+  }
 
   for (const auto* list : {&config->listen_client, &config->listen_peer}) {
     for (const HostPort& at : *list) {
@@ -133,9 +152,10 @@ Unnamed members in --join are called n1, n2, ... in order. etcd's URL flags and
 --initial-cluster are an alternative to --listen and --join. All client
 protocols share one port. A port with a certificate accepts only TLS.
 A new node needs --user=NAME:PASSWORD to join a cluster that requires a login.
+capstan help etcd lists further flags: TLS policy, request limits and listeners.
 
-SIGTERM shuts the node down gracefully. SIGHUP reloads the log level and format,
-the disk limits and the TLS files. Other settings require a restart.
+SIGTERM shuts the node down gracefully. SIGHUP reloads the log settings, the
+disk limits and the TLS files. Other settings require a restart.
 Under systemd (Type=notify), the node sends READY=1 once its ports are open.
 )"};
 

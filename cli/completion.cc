@@ -5,6 +5,7 @@
 
 #include "cli/cli.h"
 #include "node/config/addresses.h"
+#include "node/config/etcd_flags.h"
 #include "node/config/options.h"
 
 namespace capstan::node {
@@ -56,7 +57,7 @@ std::vector<std::string> completions(Registry registry, const std::vector<std::s
   } else if (before.back() == "--node") {
     all = nodes(endpoints);
   } else if (word.starts_with('-')) {
-    for (const Option& option : option_table()) {
+    for (const Option& option : with_etcd_flags(option_table())) {
       if (takes(option, command.name)) all.push_back("--" + std::string(option.name));
     }
   } else if (!command.verbs.empty() && before.size() == 1) {

@@ -42,12 +42,12 @@ int version_command(const Invocation&) {
 extern const Subcommand kHelpCommand = {
     .name = "help",
     .group = "Other",
-    .summary = "a command, config, exit, reference or man",
+    .summary = "a command, config, etcd, exit, reference or man",
     .listed_after = "version",
     .completes = Completes::kTopics,
     .takes_help_flag = false,
     .run = help_command,
-    .help = R"(capstan help TOPIC    a command, config, exit, reference or man
+    .help = R"(capstan help TOPIC    a command, config, etcd, exit, reference or man
 )"};
 
 extern const Subcommand kVersionCommand = {.name = "version",
@@ -111,8 +111,13 @@ std::string command_overview(Registry registry) {
   return page;
 }
 
+std::string help_text(const Subcommand& command) {
+  return std::string(command.help) +
+         (command.generated_help != nullptr ? command.generated_help() : "");
+}
+
 std::string help_page(const Subcommand& command) {
-  std::string page(command.help);
+  std::string page = help_text(command);
   const std::vector<Option> options = options_of(command);
   if (!options.empty()) page += "\nFlags\n" + options_help(options, command.name);
   if (is_client(command)) {

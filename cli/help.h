@@ -14,6 +14,8 @@ std::string first_page();
 std::string command_overview(Registry registry);
 // The help text of the command, followed by its flags.
 std::string help_page(const Subcommand& command);
+// The part of the page before its flags.
+std::string help_text(const Subcommand& command);
 
 // These two return an exit code, which the caller passes to finish_output().
 int print_page(const std::string& page);

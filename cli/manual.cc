@@ -45,7 +45,7 @@ struct ManualSection {
 };
 
 ManualSection section_of(const Subcommand& command) {
-  ManualSection section{std::string(command.name), std::string(command.help)};
+  ManualSection section{std::string(command.name), help_text(command)};
   for (const Option& option : options_of(command)) {
     section.flags.push_back({flag_usage(option), flag_description(option)});
   }

@@ -5,6 +5,8 @@
 #include <vector>
 
 #include "core/util/trace.h"
+#include "node/config/etcd_flags.h"
+#include "node/config/log_outputs.h"
 #include "node/config/terminal.h"
 #include "node/config/tls_flags.h"
 #include "node/server/bootstrap.h"
@@ -12,8 +14,8 @@
 namespace capstan::node {
 namespace {
 
-constexpr std::string_view kLive[] = {"log-level", "log-format", "quota-backend-bytes",
-                                      "quota-ap-bytes", "free-bytes-min"};
+constexpr std::string_view kLive[] = {"log-level",           "log-format",     "log-outputs",
+                                      "quota-backend-bytes", "quota-ap-bytes", "free-bytes-min"};
 // Of a port that has TLS and keeps it.
 constexpr std::string_view kLiveFiles[] = {"cert-file", "key-file", "trusted-ca-file"};
 
@@ -38,11 +40,12 @@ void reload(Args args, Parsed& running, Node& node) {
   if (!next) return failed(next.error());
   const auto config = restart_config(*next);
   if (!config) return failed(config.error());
+  if (auto opened = open_log_outputs(*next); !opened) return failed(opened.error());
 
   std::vector<std::string> taken, kept;
-  for (const Option& option : option_table()) {
+  for (const Option& option : serve_options()) {
     const std::string name(option.name);
-    if (!takes(option, "serve") || running.text(name) == next->text(name)) continue;
+    if (running.text(name) == next->text(name)) continue;
     const bool live = can_change(name, running, *next);
     (live ? taken : kept).push_back(name);
     if (live) running.settings[name] = {next->text(name), next->source(name)};

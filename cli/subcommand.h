@@ -62,6 +62,7 @@ struct Subcommand {
   std::variant<std::monostate, ClientHandler, FlagsHandler, RawHandler> run = {};
   // The help page up to its flags. Empty: the command is not listed, completed or suggested.
   std::string_view help = {};
+  std::string (*generated_help)() = nullptr;  // follows `help`
 };
 
 // Accepts a name or an alias. Returns null if there is no such command.

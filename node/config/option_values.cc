@@ -90,8 +90,8 @@ std::string_view trim_whitespace(std::string_view text) {
 
 NumericValue switch_value(std::string_view text) {
   const std::string word = ascii_lower(trim_whitespace(text));
-  if (word == "true" || word == "1" || word == "yes" || word == "on") return 1;
-  if (word == "false" || word == "0" || word == "no" || word == "off") return 0;
+  if (word == "true" || word == "t" || word == "1" || word == "yes" || word == "on") return 1;
+  if (word == "false" || word == "f" || word == "0" || word == "no" || word == "off") return 0;
   return kMalformedValue;
 }
 

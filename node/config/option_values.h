@@ -18,7 +18,7 @@ using NumericValue = std::expected<std::int64_t, ValueError>;
 std::string_view trim_whitespace(std::string_view text);
 
 // These four ignore letter case and surrounding whitespace.
-// 1 for true, yes, on or 1; 0 for false, no, off or 0.
+// 1 for true, t, yes, on or 1; 0 for false, f, no, off or 0.
 NumericValue switch_value(std::string_view text);
 NumericValue integer_value(std::string_view text);
 // Bytes in "1536", "4 MiB", "1g" or "8Gi". Every unit is a power of 1024.

@@ -2,7 +2,8 @@
 //
 // A flag may be written with one dash or two, with `=` or a space, anywhere among the words; `--`
 // ends the flags. What a flag does not say, the environment may (CAPSTAN_X, then ETCD_X), then the
-// file (capstan.toml), then the default: the first that speaks wins.
+// file (capstan.toml), then the default: the first that speaks wins. etcd's --config-file
+// takes the place of ETCD_X and of the flags that etcd has (node/config/etcd_flags.h).
 //
 // CLI11 is not used: its environment yields to its file, a single dash means a bundle of letters
 // there, and a typing error gets neither a suggestion nor exit 2.
@@ -48,6 +49,11 @@ struct Option {
 std::span<const Option> option_table();
 std::vector<std::string> commands_of(const Option& option);
 bool takes(const Option& option, std::string_view command);
+// Returns null if `command` has no such flag. An etcd flag may have the prefix "experimental-".
+const Option* find_option_named(std::span<const Option> table, std::string_view command,
+                                std::string_view name);
+// "CAPSTAN_DATA_DIR" for "CAPSTAN_" and "data-dir".
+std::string environment_name(std::string_view prefix, std::string_view name);
 
 enum class Source { kDefault, kFile, kEtcdEnvironment, kEnvironment, kFlag };
 
@@ -77,6 +83,7 @@ class Parsed {
   std::string with_sources(const std::string& message) const;
 
   std::vector<std::string> warnings;  // printed by parse_command()
+  std::vector<std::string> ignored;   // one message for each irrelevant etcd setting
 
   std::map<std::string, Setting, std::less<>> settings;
   std::map<std::string, std::int64_t, std::less<>> numbers;
@@ -100,6 +107,8 @@ struct FileSettings {
   std::map<std::string, std::string, std::less<>> values;
   std::vector<std::string> warnings = {};  // about unreadable files in the default locations
 };
+// The error names the path and the cause.
+Checked<std::string> read_config_text(const std::string& path);
 // Reads TOML: top-level keys only; an array is a list joined by commas. Keys that are no flag of
 // any command are errors with a suggestion.
 Checked<FileSettings> parse_config(std::span<const Option> table, const std::string& path,

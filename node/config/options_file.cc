@@ -1,14 +1,17 @@
 // The configuration file. toml++ is named here alone.
 #include <toml++/toml.h>
+#include <unistd.h>
 #include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
 #include <fstream>
+#include <iterator>
 #include <sstream>
 
 #include "core/util/ascii.h"
+#include "node/config/etcd_flags.h"
 #include "node/config/options.h"
 
 namespace capstan::node {
@@ -66,8 +69,15 @@ std::optional<std::string> text_of(const std::string& path) {
 
 }  // namespace
 
-Checked<FileSettings> parse_config(std::span<const Option> table, const std::string& path,
+Checked<std::string> read_config_text(const std::string& path) {
+  if (std::optional<std::string> text = text_of(path)) return *std::move(text);
+  const std::string cause = std::strerror(errno);
+  return wrong_in(path, "the configuration file cannot be read: " + cause + ".");
+}
+
+Checked<FileSettings> parse_config(std::span<const Option> own_table, const std::string& path,
                                    std::string_view text) {
+  const std::vector<Option> table = with_etcd_flags(own_table);
   toml::table root;
   try {
     root = toml::parse(text, path);
@@ -104,11 +114,8 @@ Checked<FileSettings> find_config(std::span<const Option> table, std::span<const
   if (!named) named = environment("CAPSTAN_CONFIG");
   if (named && !named->empty()) {
     named = expand_home(*named, environment).value_or(*named);
-    const std::optional<std::string> text = text_of(*named);
-    if (!text) {
-      const std::string cause = std::strerror(errno);
-      return wrong_in(*named, "the configuration file cannot be read: " + cause + ".");
-    }
+    const Checked<std::string> text = read_config_text(*named);
+    if (!text) return std::unexpected(text.error());
     return parse_config(table, *named, *text);
   }
   std::vector<std::string> places{"./capstan.toml"};
@@ -144,6 +151,11 @@ Checked<Parsed> parse_command(std::span<const Option> table, std::string_view co
   auto parsed = parse(table, command, args, process_environment(), file);
   if (!parsed || parsed->on("quiet")) return parsed;
   parsed->warnings.insert(parsed->warnings.end(), file.warnings.begin(), file.warnings.end());
+  if (command == "serve") {
+    std::vector<std::string> variables;
+    for (char** entry = environ; *entry != nullptr; ++entry) variables.emplace_back(*entry);
+    std::ranges::move(unknown_etcd_variables(variables), std::back_inserter(parsed->warnings));
+  }
   for (const std::string& warning : parsed->warnings) {
     std::fprintf(stderr, "warning: %s\n", warning.c_str());
   }

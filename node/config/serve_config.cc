@@ -490,12 +490,6 @@ void complete(const Parsed& parsed, ServeConfig& config) {
         "cluster, list all members on every node.");
   }
   note_loopback(config);
-  for (const char* flag : {"logger", "log-outputs", "snapshot-count", "enable-v2"}) {
-    if (parsed.source(flag) == Source::kFlag) {
-      config.notes.push_back("note: --" + std::string(flag) +
-                             " is accepted for etcd compatibility and ignored.");
-    }
-  }
 }
 
 }  // namespace

@@ -19,7 +19,9 @@ TEST_CASE("subcommands: each has a help page and is in the completion and the re
     CAPTURE(name);
     CHECK(find_subcommand(kSubcommands, name) == command);
     if (name == "complete") continue;  // only the completion scripts call it
-    CHECK(page.starts_with(name == "exit" ? "Exit codes" : "capstan " + name));
+    CHECK(page.starts_with(name == "exit"   ? "Exit codes"
+                           : name == "etcd" ? "capstan help etcd"
+                                            : "capstan " + name));
     CHECK(std::ranges::count(completed, name) == 1);
     CHECK(command_overview(kSubcommands).contains(" " + name));
     if (name != "help" && name != "version") CHECK(reference.contains(command->help));

@@ -84,6 +84,7 @@ const Library kLibraries[] = {
     {R"(CLI/.*|toml\+\+/.*|toml\.hpp)", R"(node/config/options.*\.cc|lab/run/workload_file\.cc)"},
     {R"(openssl/.*)", R"(net/io/(tls_.*|sha256\.cc)|net/http/websocket\.cc)"},
     {R"(sodium\.h)", R"(engine/token\.cc|node/server/passwords\.cc)"},
+    {R"(yaml-cpp/.*)", R"(node/config/etcd_file\.cc)"},
     {R"(hiredis\.h)", R"(lab/bench/bench_client_resp\.cc)"},
     {R"(nlohmann/json_fwd\.hpp)", R"(lab/run/incident_fields\.h)"},
     {R"(nlohmann/(?!json_fwd).*)",

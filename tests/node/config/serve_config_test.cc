@@ -208,7 +208,7 @@ TEST_CASE("serve: every contradiction a node can see by itself gets its sentence
       {{"--listen-client-urls=http://127.0.0.1:2380"},
        "clients and peers cannot share 127.0.0.1:2380; use a different port in "
        "--listen-peer-urls."},
-      {{"--heartbeat-interval=100"},
+      {{"--heartbeat-interval=100", "--election-timeout=250"},
        "--election-timeout=250 ms is less than 5 heartbeats of 100 ms, so a late heartbeat could "
        "trigger an election. Raise it to 500 ms or lower --heartbeat-interval."},
       {{"--heartbeat-interval=1"}, "--heartbeat-interval=1 ms is too short; the minimum is 10 ms."},
