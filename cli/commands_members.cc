@@ -47,8 +47,9 @@ int list_members(Cli& cli) {
   return cli.finish(out);
 }
 
-// HOST:PORT, or a URL as etcd's tools write it.
+// HOST:PORT, or URLs as etcd's tools write them.
 std::string peer_of(std::string text) {
+  if (text.contains(',')) return text;
   for (const std::string_view scheme : {"http://", "https://"}) {
     if (text.starts_with(scheme)) text.erase(0, scheme.size());
   }

@@ -16,16 +16,11 @@ namespace {
 
 constexpr std::string_view kLive[] = {"log-level",           "log-format",     "log-outputs",
                                       "quota-backend-bytes", "quota-ap-bytes", "free-bytes-min"};
-// Of a port that has TLS and keeps it.
-constexpr std::string_view kLiveFiles[] = {"cert-file", "key-file", "trusted-ca-file"};
 
 bool can_change(std::string_view name, const Parsed& running, const Parsed& next) {
   for (const std::string_view port : {kClientPort, kPeerPort}) {
-    const std::string certificate = std::string(port) + "cert-file";
-    if (!running.has(certificate) || !next.has(certificate)) continue;
-    for (const std::string_view file : kLiveFiles) {
-      if (name == std::string(port) + std::string(file)) return true;
-    }
+    const bool keeps_tls = has_certificate(running, port) && has_certificate(next, port);
+    if (keeps_tls && is_reloadable_tls_flag(name, port)) return true;
   }
   return std::ranges::find(kLive, name) != std::end(kLive);
 }

@@ -1,7 +1,6 @@
 #include "engine/request_check.h"
 
 #include <algorithm>
-#include <charconv>
 #include <iterator>
 #include <map>
 #include <set>
@@ -11,6 +10,7 @@
 #include "core/api/key_range.h"
 #include "core/util/limits.h"
 #include "core/util/overloaded.h"
+#include "core/util/url.h"
 #include "datatypes/data_command.h"
 #include "datatypes/data_json.h"
 #include "datatypes/element.h"
@@ -125,22 +125,12 @@ Problem check(const LeaseGrantRequest& r) {
                                                 " s; the limit is " + std::to_string(kLeaseTtlMax)};
 }
 
-// One address a member, with the port that others dial.
 Problem check(const MemberChangeRequest& r) {
   using Action = MemberChangeRequest::Action;
   if (r.action != Action::kAdd && r.action != Action::kUpdate) return std::nullopt;
-  const std::size_t colon = r.peer.rfind(':');
-  const std::string_view port =
-      colon == std::string::npos ? std::string_view() : std::string_view(r.peer).substr(colon + 1);
-  int number = 0;
-  const auto got = std::from_chars(port.data(), port.data() + port.size(), number);
-  if (colon != std::string::npos && colon > 0 && got.ec == std::errc{} &&
-      got.ptr == port.data() + port.size() && number > 0 && number < 65536 &&
-      r.peer.size() <= kPeerAddressMax) {
-    return std::nullopt;
-  }
+  if (r.peer.size() <= kPeerAddressMax && peer_urls_of(r.peer)) return std::nullopt;
   return Refusal{Reason::kBadPeerUrl,
-                 "\"" + r.peer + "\" is not a valid peer address; expected HOST:PORT"};
+                 "\"" + r.peer + "\" is not a valid peer address; expected HOST:PORT or URLs"};
 }
 
 Problem check_name(const std::string& name) {
@@ -343,6 +333,8 @@ std::pair<ClusterVersion, std::string_view> required_version(const TxnRequest& t
 
 std::pair<ClusterVersion, std::string_view> required_version(const RequestBody& body) {
   if (const auto* txn = std::get_if<TxnRequest>(&body)) return required_version(*txn);
+  const auto* change = std::get_if<MemberChangeRequest>(&body);
+  if (change != nullptr && is_url_list(change->peer)) return {ClusterVersion::k2, "peer URL list"};
   const auto* keyspace = std::get_if<KeyspaceRequest>(&body);
   if (keyspace != nullptr && keyspace->rule.types.test(static_cast<std::size_t>(KeyType::kList))) {
     return {ClusterVersion::k2, "list"};

@@ -6,6 +6,7 @@
 #include "core/util/hash.h"
 #include "core/util/limits.h"
 #include "core/util/trace.h"
+#include "core/util/url.h"
 
 namespace capstan::ap {
 namespace {
@@ -433,7 +434,7 @@ void Members::change(const MemberChangeRequest& request, const Membership& there
 void Members::update(const GroupMember& member, const MemberChangeRequest& request, Answer to) {
   for (const GroupMember& each : group_.all()) {
     if (!request.confirmed && is_present(each) && &each != &member &&
-        each.member.peer == request.peer) {
+        peers_overlap(each.member.peer, request.peer)) {
       return refuse(std::move(to), Reason::kPeerUrlExists,
                     "the peer address " + request.peer + " is already used by " + name_of(each));
     }
@@ -451,7 +452,7 @@ void Members::add(const MemberChangeRequest& request, Answer to) {
   for (const GroupMember& each : group_.all()) {
     if (!is_present(each)) continue;
     ++members;
-    if (each.member.peer == request.peer) {
+    if (peers_overlap(each.member.peer, request.peer)) {
       return refuse(std::move(to), Reason::kPeerUrlExists,
                     "the peer address " + request.peer + " is already used by " + name_of(each));
     }

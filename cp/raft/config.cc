@@ -7,6 +7,7 @@
 #include "core/util/coding.h"
 #include "core/util/fields.h"
 #include "core/util/limits.h"
+#include "core/util/url.h"
 #include "cp/raft/mutants.h"
 
 namespace capstan::cp {
@@ -126,7 +127,7 @@ std::expected<Config, Refusal> changed(const Config& now, const MemberChangeRequ
   const auto member = std::ranges::lower_bound(out.members, id, {}, &Member::id);
   if (request.action == Action::kAdd || (request.action == Action::kUpdate && !request.confirmed)) {
     for (const Member& other : now.members) {
-      if (other.id == id || other.peer != request.peer) continue;
+      if (other.id == id || !peers_overlap(other.peer, request.peer)) continue;
       return no(Reason::kPeerUrlExists,
                 "the peer address " + request.peer + " is already used by " +
                     (other.name.empty() ? id_text(other.id) : other.name) + ".");

@@ -22,6 +22,9 @@ namespace capstan::net {
 namespace {
 
 constexpr std::string_view kHttp2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+constexpr std::size_t kHttp11Required = 13;  // RFC 9113 7
+constexpr std::string_view kOnlyHttpText =
+    "this listener serves only HTTP/1; use an address in --listen-client-urls";
 // A session is asked for more once this much or less waits in the socket's queue.
 constexpr std::size_t kQueueTargetBytes = 256 * 1024;
 constexpr Micros kTickInterval = 100 * kMillisecond;
@@ -76,8 +79,9 @@ class DoorImpl;
 
 class Connection final : public StreamEvents {
  public:
-  Connection(DoorImpl& door, std::unique_ptr<TcpStream> stream, Micros now, bool surplus)
-      : door_(door), stream_(std::move(stream)), since_(now), surplus_(surplus) {
+  Connection(DoorImpl& door, std::unique_ptr<TcpStream> stream, Service service, Micros now,
+             bool surplus)
+      : door_(door), stream_(std::move(stream)), service_(service), since_(now), surplus_(surplus) {
     stream_->allow_half_close();
     stream_->set_events(*this);
   }
@@ -101,6 +105,7 @@ class Connection final : public StreamEvents {
 
  private:
   void choose_session(ByteView bytes);
+  void refuse_protocol(std::string reply);
   void receive(ByteView bytes);
   void answer_surplus();
   void send_output();
@@ -114,6 +119,7 @@ class Connection final : public StreamEvents {
 
   DoorImpl& door_;
   std::unique_ptr<TcpStream> stream_;
+  Service service_;
   std::shared_ptr<Session> session_;
   Protocol protocol_ = Protocol::kUnknown;
   std::string first_bytes_;  // until the protocol is known
@@ -161,7 +167,7 @@ class DoorImpl final : public Door, public TurnUser {
   void note_flush(Connection& connection) { to_flush_.push_back(&connection); }
 
  private:
-  void accept(std::unique_ptr<TcpStream> stream);
+  void accept(std::unique_ptr<TcpStream> stream, Service service);
   void tick();
   void remove(Connection* connection);
   void finish_close();
@@ -195,6 +201,7 @@ void Connection::on_bytes(ByteView bytes) {
   if (session_) return receive(bytes);
   first_bytes_.append(bytes);
   choose_session(first_bytes_);
+  if (session_) session_->set_arrival({service_, stream_->encrypted()});
   if (session_ && door_.context().options.users_by_certificate) {
     session_->known_as(stream_->certificate_name());
   }
@@ -257,11 +264,17 @@ void Connection::choose_session(ByteView bytes) {
   const ByteView shared = bytes.substr(0, kHttp2Preface.size());
   if (shared == kHttp2Preface.substr(0, shared.size())) {
     if (shared.size() < kHttp2Preface.size()) return;
+    if (serves_only_http(service_)) {
+      return refuse_protocol(http2_refusal(kHttp11Required, kOnlyHttpText));
+    }
     protocol_ = Protocol::kGrpc;
     session_ = make_grpc_session(door_.context(), wake);
   } else if (bytes[0] == '*' || is_letter(bytes[0])) {
     const auto protocol = bytes[0] == '*' ? Protocol::kResp : protocol_of_word(bytes);
     if (!protocol) return;
+    if (*protocol == Protocol::kResp && serves_only_http(service_)) {
+      return refuse_protocol("-ERR " + std::string(kOnlyHttpText) + "\r\n");
+    }
     protocol_ = *protocol;
     session_ = protocol_ == Protocol::kHttp ? make_http_session(door_.context(), wake)
                                             : make_resp_session(door_.context(), wake);
@@ -276,6 +289,13 @@ void Connection::choose_session(ByteView bytes) {
     ++door_.context().counts.protocol_errors;
     close();
   }
+}
+
+void Connection::refuse_protocol(std::string reply) {
+  ++door_.context().counts.protocol_errors;
+  finishing_ = true;
+  stream_->write(std::move(reply));
+  stream_->finish();
 }
 
 void Connection::on_plaintext(ByteView bytes) {
@@ -378,7 +398,10 @@ Status DoorImpl::listen() {
   for (const DoorAddress& address : options_.listen) {
     auto listener = TcpListener::listen(
         loop_, address.host, address.port,
-        [this](std::unique_ptr<TcpStream> stream) { accept(std::move(stream)); }, options_.tls);
+        [this, service = address.service](std::unique_ptr<TcpStream> stream) {
+          accept(std::move(stream), service);
+        },
+        address.tls == TlsUse::kOff ? nullptr : options_.tls, address.tls == TlsUse::kOptional);
     if (!listener) return std::unexpected(listener.error());
     listeners_.push_back(std::move(*listener));
   }
@@ -387,7 +410,7 @@ Status DoorImpl::listen() {
   return {};
 }
 
-void DoorImpl::accept(std::unique_ptr<TcpStream> stream) {
+void DoorImpl::accept(std::unique_ptr<TcpStream> stream, Service service) {
   const bool surplus = admitted_ >= options_.connections_max;
   if (!surplus) {
     ++admitted_;
@@ -397,7 +420,8 @@ void DoorImpl::accept(std::unique_ptr<TcpStream> stream) {
     surplus_.erase(surplus_.begin());
   }
   stream->be_modest();  // members are heard in time, however many clients talk
-  auto connection = std::make_unique<Connection>(*this, std::move(stream), context_.now, surplus);
+  auto connection =
+      std::make_unique<Connection>(*this, std::move(stream), service, context_.now, surplus);
   Connection* const key = connection.get();
   connections_.emplace(key, std::move(connection));
   if (surplus) surplus_.push_back(key);

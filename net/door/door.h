@@ -7,9 +7,11 @@
 // With a TlsContext these are the first bytes inside of TLS. Who speaks plaintext there is told so,
 // and so is who speaks TLS where there is none (net/io/tls_refusal.h).
 //
+// Each address has its own use of TLS and its own set of services (net/service/listener.h).
+//
 // Bounded in every direction: connections (net/door/surplus_client.h), their memory
-// (net/service/client_budget.h), time to say the first word. What clients send in one turn of the loop is
-// answered with at most one write per connection and turn.
+// (net/service/client_budget.h), time to say the first word. What clients send in one turn of the
+// loop is answered with at most one write per connection and turn.
 #pragma once
 
 #include <array>

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "core/util/limits.h"
+#include "core/util/url.h"
 #include "net/grpc/grpc_methods.h"
 #include "net/grpc/grpc_protobuf.h"
 #include "net/service/json_text.h"
@@ -161,18 +162,16 @@ WatchRequest to_watch(pb::WatchCreateRequest& m) {
   return r;
 }
 
-// A member has one peer address. What is none comes out empty, and is refused as such.
+// An invalid list becomes empty, which the request check refuses.
 template <class Urls>
 std::string peer_of(const Urls& urls) {
-  if (urls.size() != 1) return {};
-  std::string_view url = urls[0];
-  for (const std::string_view scheme : {"http://", "https://"}) {
-    if (!url.starts_with(scheme)) continue;
-    url.remove_prefix(scheme.size());
-    if (url.ends_with('/')) url.remove_suffix(1);
-    return std::string(url);
+  std::vector<Url> parsed;
+  for (const std::string& text : urls) {
+    std::optional<Url> url = url_of(text);
+    if (!url || text.contains(',')) return {};
+    parsed.push_back(*std::move(url));
   }
-  return {};
+  return parsed.empty() ? std::string() : to_text(PeerUrls(std::move(parsed)));
 }
 
 CompactRequest to_request(pb::CompactionRequest& m) { return {m.revision(), m.physical()}; }

@@ -9,6 +9,7 @@
 #include "core/util/check.h"
 #include "core/util/coding.h"
 #include "core/util/overloaded.h"
+#include "core/util/url.h"
 #include "net/grpc/grpc_messages.h"
 #include "net/grpc/grpc_methods.h"
 #include "net/grpc/grpc_protobuf.h"
@@ -141,7 +142,9 @@ void fill(pb::StatusResponse& to, const BoxedStatus& boxed) {
 void fill(pb::Member& to, const PeerStatus& peer, bool tls) {
   to.set_id(peer.id.value);
   to.set_name(peer.name);
-  to.add_peerurls((tls ? "https://" : "http://") + peer.peer_address);
+  if (const std::optional<PeerUrls> urls = peer_urls_of(peer.peer_address)) {
+    for (const Url& url : urls->urls(tls)) to.add_peerurls(url_text(url));
+  }
   // Etcd's clients, which ask whoever is listed, are not sent to one that would refuse them all.
   if (!peer.witness) {
     for (const std::string& url : peer.client_urls) to.add_clienturls(url);

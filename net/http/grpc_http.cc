@@ -55,6 +55,7 @@ void GrpcSession::dispatch_http(Call& call) {
   call.handled = true;
   call.deadline = 0;
   HttpRequest request = std::exchange(call.http->request, {});
+  request.arrival = arrival();
   request.caller = caller(std::move(request.caller.token));
   const auto charge = account().begin_request(request.body.size(), request.method == "POST");
   route_http(context(), std::move(request),

@@ -211,6 +211,7 @@ void route_http(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer
   if (auto why = browser_refusal(context.options, request)) {
     return answer(route_error(handler, request.path, {Reason::kInvalid, std::move(*why)}, 403));
   }
+  if (auto why = listener_refusal(context.options, request)) return answer(*std::move(why));
   if (is_cors_origin(context.options, request.origin)) {
     answer = with_cors_headers(request.origin, std::move(answer));
     if (request.method == "OPTIONS") return answer(cors_preflight_reply());

@@ -179,6 +179,7 @@ void HttpSession::request_done() {
   request_.method = head.method;
   request_.set_target(head.target);
   request_.websocket.possible = head.method == "GET" && head.keep_alive && !head.http_1_0;
+  request_.arrival = arrival();
   request_.caller = caller(std::move(request_.caller.token));
   HttpRequest request = std::exchange(request_, {});
   header_bytes_ = 0;

@@ -4,6 +4,7 @@
 #include <openssl/pem.h>
 #include <openssl/x509.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <ctime>
 #include <fstream>
@@ -18,11 +19,8 @@ namespace capstan::net {
 
 namespace {
 
-using BioPtr = std::unique_ptr<BIO, Releases<BIO_free>>;
-using CertificatePtr = std::unique_ptr<X509, Releases<X509_free>>;
-using KeyPtr = std::unique_ptr<EVP_PKEY, Releases<EVP_PKEY_free>>;
-
 constexpr const char* kCiphers = "ECDHE+AESGCM:ECDHE+CHACHA20";  // of TLS 1.2
+constexpr std::size_t kRevocationFileBytesMax = std::size_t{64} << 20;
 
 std::string named(const TlsFile& file) { return file.flag + '=' + file.path; }
 
@@ -31,16 +29,17 @@ std::unexpected<Error> unfit(const TlsFile& file, const std::string& what) {
   return fail(ErrorCode::kInvalid, named(file) + ' ' + what);
 }
 
-Result<std::string> read(const TlsFile& file) {
+Result<std::string> read(const TlsFile& file, std::size_t bytes_max = kTlsFileBytesMax) {
+  if (!file.text.empty()) return file.text;
   errno = 0;
   std::ifstream in(file.path, std::ios::binary);
-  std::string text(kTlsFileBytesMax + 1, '\0');
+  std::string text(bytes_max + 1, '\0');
   if (in) in.read(text.data(), static_cast<std::streamsize>(text.size()));
   if (in.bad() || (!in && in.gcount() == 0 && errno != 0)) {
     return unfit(file, "cannot be read: " + std::generic_category().message(errno) + ".");
   }
   text.resize(static_cast<std::size_t>(in.gcount()));
-  if (text.size() > kTlsFileBytesMax) return unfit(file, "is too large to be a PEM file.");
+  if (text.size() > bytes_max) return unfit(file, "is too large to be a PEM file.");
   return text;
 }
 
@@ -91,33 +90,32 @@ std::string text_of(const ASN1_TIME* time) {
   return text.data();
 }
 
-Status use_pair(SSL_CTX* ssl, const TlsOptions& options) {
-  Result<std::vector<CertificatePtr>> chain = certificates(options.certificate);
+Status use_pair(SSL_CTX* ssl, const TlsFile& certificate, const TlsFile& key_file) {
+  Result<std::vector<CertificatePtr>> chain = certificates(certificate);
   if (!chain) return std::unexpected(chain.error());
-  Result<KeyPtr> key = private_key(options.key);
+  Result<KeyPtr> key = private_key(key_file);
   if (!key) return std::unexpected(key.error());
   X509* const own = chain->front().get();
   if (X509_cmp_current_time(X509_get0_notAfter(own)) < 0) {
-    return unfit(options.certificate,
-                 "expired on " + text_of(X509_get0_notAfter(own)) + "; renew it.");
+    return unfit(certificate, "expired on " + text_of(X509_get0_notAfter(own)) + "; renew it.");
   }
   if (X509_cmp_current_time(X509_get0_notBefore(own)) > 0) {
-    return unfit(options.certificate, "is not valid before " + text_of(X509_get0_notBefore(own)) +
-                                          "; check the system clock.");
+    return unfit(certificate, "is not valid before " + text_of(X509_get0_notBefore(own)) +
+                                  "; check the system clock.");
   }
   if (X509_check_private_key(own, key->get()) != 1) {
-    return unfit(options.key, "does not match the certificate in " + named(options.certificate) +
-                                  "; use a matching certificate and key.");
+    return unfit(key_file, "does not match the certificate in " + named(certificate) +
+                               "; use a matching certificate and key.");
   }
   if (SSL_CTX_use_certificate(ssl, own) != 1) {
-    return unfit(options.certificate, "was rejected: " + openssl_text() + ".");
+    return unfit(certificate, "was rejected: " + openssl_text() + ".");
   }
   if (SSL_CTX_use_PrivateKey(ssl, key->get()) != 1) {
-    return unfit(options.key, "was rejected: " + openssl_text() + ".");
+    return unfit(key_file, "was rejected: " + openssl_text() + ".");
   }
   for (std::size_t i = 1; i < chain->size(); ++i) {
     if (SSL_CTX_add1_chain_cert(ssl, (*chain)[i].get()) != 1) {
-      return unfit(options.certificate, "was rejected: " + openssl_text() + ".");
+      return unfit(certificate, "was rejected: " + openssl_text() + ".");
     }
   }
   return {};
@@ -141,7 +139,10 @@ Status use_authority(SSL_CTX* ssl, const TlsFile& file) {
 // A port's choice among what is offered, in the port's order.
 int choose_protocol(SSL*, const unsigned char** out, unsigned char* out_bytes,
                     const unsigned char* offered, unsigned offered_bytes, void* options) noexcept {
-  for (const std::string& ours : static_cast<const TlsOptions*>(options)->protocols) {
+  const TlsOptions& with = *static_cast<const TlsOptions*>(options);
+  std::vector<std::string_view> accepted(with.protocols.begin(), with.protocols.end());
+  accepted.insert(accepted.end(), with.listener_protocols.begin(), with.listener_protocols.end());
+  for (const std::string_view ours : accepted) {
     for (unsigned at = 0; at < offered_bytes; at += 1u + offered[at]) {
       const std::string_view theirs(reinterpret_cast<const char*>(offered + at + 1), offered[at]);
       if (theirs != ours) continue;
@@ -153,13 +154,28 @@ int choose_protocol(SSL*, const unsigned char** out, unsigned char* out_bytes,
   return SSL_TLSEXT_ERR_ALERT_FATAL;
 }
 
+Status use_policy(SSL_CTX* ssl, const TlsPolicy& policy) {
+  const auto number = [](TlsVersion version) {
+    return version == TlsVersion::k12 ? TLS1_2_VERSION : TLS1_3_VERSION;
+  };
+  CAPSTAN_ASSERT(SSL_CTX_set_min_proto_version(ssl, number(policy.version_min)) == 1);
+  CAPSTAN_ASSERT(SSL_CTX_set_max_proto_version(ssl, number(policy.version_max)) == 1);
+  const std::string older = openssl_cipher_list(policy.cipher_suites, CipherSuiteKind::kTls12);
+  const std::string newer = openssl_cipher_list(policy.cipher_suites, CipherSuiteKind::kTls13);
+  if (SSL_CTX_set_cipher_list(ssl, older.empty() ? kCiphers : older.c_str()) != 1 ||
+      (!newer.empty() && SSL_CTX_set_ciphersuites(ssl, newer.c_str()) != 1)) {
+    return fail(ErrorCode::kInvalid, "--cipher-suites was rejected: " + openssl_text() + ".");
+  }
+  return {};
+}
+
 // `options` must outlive what is made.
-Result<SslContextPtr> make(const TlsOptions& options) {
+Result<SslContextPtr> make(const TlsOptions& options, const TlsFile& certificate,
+                           const TlsFile& key) {
   SslContextPtr made(SSL_CTX_new(TLS_method()));
   SSL_CTX* const ssl = made.get();
   CAPSTAN_ASSERT(ssl != nullptr);
-  CAPSTAN_ASSERT(SSL_CTX_set_min_proto_version(ssl, TLS1_2_VERSION) == 1);
-  CAPSTAN_ASSERT(SSL_CTX_set_cipher_list(ssl, kCiphers) == 1);
+  if (Status ok = use_policy(ssl, options.policy); !ok) return std::unexpected(ok.error());
   SSL_CTX_set_options(ssl, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION | SSL_OP_NO_TICKET |
                                SSL_OP_CIPHER_SERVER_PREFERENCE);
   SSL_CTX_set_num_tickets(ssl, 0);
@@ -169,8 +185,8 @@ Result<SslContextPtr> make(const TlsOptions& options) {
   // at each handshake.
   SSL_CTX_set_mode(ssl, SSL_MODE_NO_AUTO_CHAIN);
   SSL_CTX_set_max_cert_list(ssl, static_cast<long>(kTlsCertificatesBytesMax));
-  if (!options.certificate.path.empty()) {
-    if (Status ok = use_pair(ssl, options); !ok) return std::unexpected(ok.error());
+  if (!certificate.path.empty()) {
+    if (Status ok = use_pair(ssl, certificate, key); !ok) return std::unexpected(ok.error());
   }
   if (!options.authority.path.empty()) {
     if (Status ok = use_authority(ssl, options.authority); !ok) return std::unexpected(ok.error());
@@ -189,15 +205,40 @@ Result<SslContextPtr> make(const TlsOptions& options) {
   return made;
 }
 
+Result<SslContexts> make_contexts(const TlsOptions& options) {
+  Result<SslContextPtr> server = make(options, options.certificate, options.key);
+  if (!server) return std::unexpected(server.error());
+  if (options.client_certificate.path.empty()) {
+    SSL_CTX_up_ref(server->get());
+    SslContextPtr same(server->get());
+    return SslContexts{*std::move(server), std::move(same)};
+  }
+  Result<SslContextPtr> client = make(options, options.client_certificate, options.client_key);
+  if (!client) return std::unexpected(client.error());
+  return SslContexts{*std::move(server), *std::move(client)};
+}
+
 FileMark mark_of(const TlsFile& file) {
   struct stat found{};
-  if (file.path.empty() || stat(file.path.c_str(), &found) != 0) return {};
+  if (file.path.empty() || !file.text.empty() || stat(file.path.c_str(), &found) != 0) return {};
   return std::tuple(found.st_dev, found.st_ino, found.st_size, found.st_mtim.tv_sec,
                     found.st_mtim.tv_nsec, found.st_ctim.tv_sec, found.st_ctim.tv_nsec);
 }
 
 FileMarks marks_of(const TlsOptions& options) {
-  return {mark_of(options.certificate), mark_of(options.key), mark_of(options.authority)};
+  return {mark_of(options.certificate), mark_of(options.key), mark_of(options.authority),
+          mark_of(options.client_certificate), mark_of(options.client_key)};
+}
+
+Revocations read_revocations(const TlsFile& file) {
+  if (file.path.empty()) return {};
+  const FileMark mark = mark_of(file);
+  const auto size = static_cast<std::size_t>(mark ? std::get<2>(*mark) : 0);
+  const Result<std::string> text = read(file, std::min(size, kRevocationFileBytesMax));
+  if (!text) return {mark, {}, text.error().context};
+  Result<std::set<std::string>> serials = revoked_serials(*text);
+  if (!serials) return {mark, {}, named(file) + ' ' + serials.error().context};
+  return {mark, *std::move(serials), {}};
 }
 
 }  // namespace
@@ -211,15 +252,29 @@ std::string openssl_text() {
   return reason == nullptr ? "error " + std::to_string(code) : reason;
 }
 
-SSL_CTX* TlsContext::State::fresh() {
+const Revocations& TlsContext::State::fresh_revocations() {
+  // A failure may be transient, such as a lack of file descriptors.
+  if (revocations.failure.empty() && revocations.mark == mark_of(options.revocations)) {
+    return revocations;
+  }
+  const std::string before =
+      std::exchange(revocations, read_revocations(options.revocations)).failure;
+  if (!revocations.failure.empty() && revocations.failure != before) {
+    trace(Level::kError, "tls_reload_failed",
+          revocations.failure + " All certificates are rejected until the file is valid.");
+  }
+  return revocations;
+}
+
+const SslContexts& TlsContext::State::fresh() {
   const FileMarks now = marks_of(options);
   const bool changed = now != marks;
   // Unchanged files can become usable, for example when the certificate's validity begins.
   const auto time = std::chrono::steady_clock::now();
-  if (!changed && (failure.empty() || time < retry_at)) return ssl.get();
+  if (!changed && (failure.empty() || time < retry_at)) return ssl;
   retry_at = time + std::chrono::seconds(1);
   marks = now;
-  if (Result<SslContextPtr> made = make(options)) {
+  if (Result<SslContexts> made = make_contexts(options)) {
     ssl = std::move(*made);
     failure.clear();
     trace(Level::kInfo, "tls_reloaded", "new connections use the reloaded TLS files",
@@ -229,7 +284,7 @@ SSL_CTX* TlsContext::State::fresh() {
     trace(Level::kError, "tls_reload_failed",
           made.error().context + " The previously loaded files remain in use.");
   }
-  return ssl.get();
+  return ssl;
 }
 
 TlsContext::TlsContext(std::unique_ptr<State> state) : state_(std::move(state)) {}
@@ -239,16 +294,21 @@ const TlsOptions& TlsContext::options() const { return state_->options; }
 
 void TlsContext::follow(const TlsContext& other) {
   state_->options = other.options();
-  state_->marks = {};
+  state_->marks.reset();
+  state_->revocations = other.state_->revocations;
 }
 
 Result<std::shared_ptr<TlsContext>> TlsContext::load(TlsOptions options) {
   auto state = std::make_unique<State>();
   state->options = std::move(options);
   state->marks = marks_of(state->options);  // before they are read: a change in between is seen
-  Result<SslContextPtr> made = make(state->options);
+  Result<SslContexts> made = make_contexts(state->options);
   if (!made) return std::unexpected(made.error());
   state->ssl = std::move(*made);
+  state->revocations = read_revocations(state->options.revocations);
+  if (!state->revocations.failure.empty()) {
+    return fail(ErrorCode::kInvalid, state->revocations.failure);
+  }
   return std::make_shared<TlsContext>(std::move(state));
 }
 

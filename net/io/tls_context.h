@@ -1,12 +1,14 @@
 // TLS for a port, for those who dial, or for both: certificate, key and authority, from files that
 // may be replaced while the process runs.
 //
-// At each handshake the files are looked at (three calls of stat), and when one has changed, all
+// At each handshake the files are looked at (one stat each), and when one has changed, all
 // are read again. New connections use the new ones; old connections stay as they are. Files that
 // do not fit leave the last good ones in use, and are traced once as an error.
 //
-// Fixed, for every user: TLS 1.2 or 1.3, no renegotiation, no compression, no resumption (so that
-// a changed authority holds for every connection), ciphers as HTTP/2 wants them (RFC 7540 9.2.2).
+// An unusable revocation list is the exception: every certificate is rejected until it is repaired.
+//
+// There is no renegotiation, compression or resumption, so a changed CA applies to every new
+// connection. The default ciphers are those that HTTP/2 requires (RFC 7540 9.2.2).
 // OpenSSL is named in net/tls_*.cc and net/io/tls_internal.h only (and in net/io/sha256.cc).
 #pragma once
 
@@ -17,6 +19,7 @@
 #include "core/util/limits.h"
 #include "core/util/result.h"
 #include "core/util/time.h"
+#include "net/io/tls_policy.h"
 
 namespace capstan::net {
 
@@ -24,6 +27,7 @@ namespace capstan::net {
 struct TlsFile {
   std::string flag;  // "--cert-file"
   std::string path;  // empty: not given
+  std::string text = {};  // if not empty, it replaces the contents of the file
 };
 
 struct TlsOptions {
@@ -38,6 +42,10 @@ struct TlsOptions {
   // offered, and refuses who offers others only.
   std::vector<std::string> protocols;
   Micros handshake_timeout = kTlsHandshakeTimeout;  // from the connection to its end
+  std::vector<std::string> listener_protocols = {};  // accepted besides `protocols`, never offered
+  TlsFile client_certificate = {}, client_key = {};  // replace the pair on outgoing connections
+  TlsFile revocations = {};                          // a certificate revocation list (CRL)
+  TlsPolicy policy = {};
 };
 
 class TlsContext {

@@ -20,6 +20,7 @@ struct TlsSession::State {
   std::string why;
   bool refused = false;
   std::string names;  // whom a certificate is for that was not taken
+  std::string rejection;  // why the CRL or the policy rules out a trusted certificate
 
   ByteView in;       // of the wire, not yet read; into kept, or into what was fed
   std::string kept;  // what of it had to be copied
@@ -31,8 +32,6 @@ struct TlsSession::State {
 };
 
 namespace {
-
-using NamesPtr = std::unique_ptr<GENERAL_NAMES, Releases<GENERAL_NAMES_free>>;
 
 // ---- OpenSSL's view of the wire: two buffers ----------------------------------------------------
 
@@ -105,13 +104,89 @@ std::string names_in(const X509* certificate) {
   return out.empty() ? "no host name" : out;
 }
 
-// Called for each complaint of a verification; changes nothing.
-int note_names(int fine, X509_STORE_CTX* verification) noexcept {
-  if (fine == 1) return fine;
+// ---- Verification -------------------------------------------------------------------------------
+
+// As Go reads certificates: names stand in the subject's alternative names only.
+constexpr unsigned kHostFlags =
+    X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS;
+
+std::string common_name_of(const X509* shown) {
+  const X509_NAME* subject = X509_get_subject_name(shown);
+  int at = -1;  // the last common name is the most specific one, and the one that etcd uses
+  for (int next = 0; (next = X509_NAME_get_index_by_NID(subject, NID_commonName, at)) >= 0;) {
+    at = next;
+  }
+  if (at < 0) return {};
+  unsigned char* text = nullptr;
+  const int size =
+      ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at)));
+  if (size < 0) return {};
+  std::string name(reinterpret_cast<const char*>(text), static_cast<std::size_t>(size));
+  OPENSSL_free(text);
+  return name;
+}
+
+bool covers_host(X509* certificate, std::string host) {
+  if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
+  constexpr int kNotAnAddress = -2;
+  const int matched = X509_check_ip_asc(certificate, host.c_str(), 0);
+  if (matched != kNotAnAddress) return matched == 1;
+  if (host.ends_with('.')) host.pop_back();
+  // OpenSSL would match any subdomain of a name that begins with a dot.
+  return !host.empty() && !host.starts_with('.') &&
+         X509_check_host(certificate, host.data(), host.size(), kHostFlags, nullptr) == 1;
+}
+
+// Returns why the chain counts as revoked, or "".
+std::string revocation_clause(TlsContext::State& context, const STACK_OF(X509) * presented) {
+  const TlsFile& file = context.options.revocations;
+  if (file.path.empty()) return {};
+  const Revocations& revocations = context.fresh_revocations();
+  if (!revocations.failure.empty()) return file.flag + '=' + file.path + " is unusable";
+  for (int i = 0; i < sk_X509_num(presented); ++i) {
+    const std::string serial(bytes_in(X509_get0_serialNumber(sk_X509_value(presented, i))));
+    if (revocations.serials.contains(serial)) return "its certificate is revoked by " + file.flag;
+  }
+  return {};
+}
+
+// Returns why the policy does not allow the certificate, or "".
+std::string allow_list_clause(const TlsPolicy& policy, X509* certificate) {
+  if (!policy.allowed_common_names.empty()) {
+    std::string name = common_name_of(certificate);
+    if (std::ranges::count(policy.allowed_common_names, name) == 0) {
+      std::ranges::replace_if(name, [](char c) { return c < ' ' || c > '~'; }, '?');
+      return "its common name \"" + name.substr(0, 100) + "\" is not in " + policy.allowed_flag;
+    }
+  }
+  const auto covered = [&](const std::string& host) { return covers_host(certificate, host); };
+  if (policy.allowed_hosts.empty() || std::ranges::any_of(policy.allowed_hosts, covered)) return {};
+  return "its certificate covers no host in " + policy.allowed_flag + "; it covers " +
+         names_in(certificate);
+}
+
+// OpenSSL calls this for each error, and for each valid certificate from the root to the leaf.
+int verify_certificate(int valid, X509_STORE_CTX* verification) noexcept {
   auto* ssl = static_cast<SSL*>(
       X509_STORE_CTX_get_ex_data(verification, SSL_get_ex_data_X509_STORE_CTX_idx()));
-  state_of(SSL_get_rbio(ssl)).names = names_in(X509_STORE_CTX_get0_cert(verification));
-  return fine;
+  TlsSession::State& state = state_of(SSL_get_rbio(ssl));
+  X509* const leaf = X509_STORE_CTX_get0_cert(verification);
+  if (valid != 1) {
+    state.names = names_in(leaf);
+    return valid;
+  }
+  if (X509_STORE_CTX_get_error_depth(verification) > 0) return 1;
+  int error = X509_V_ERR_CERT_REVOKED;
+  state.rejection =
+      revocation_clause(state.context->state(), X509_STORE_CTX_get0_untrusted(verification));
+  const TlsPolicy& policy = state.context->options().policy;
+  if (state.rejection.empty() && (SSL_is_server(ssl) == 1 || policy.restricts_servers)) {
+    error = X509_V_ERR_CERT_REJECTED;
+    state.rejection = allow_list_clause(policy, leaf);
+  }
+  if (state.rejection.empty()) return 1;
+  X509_STORE_CTX_set_error(verification, error);
+  return 0;
 }
 
 // An alert that says what the other side thinks of our certificate.
@@ -134,6 +209,7 @@ bool is_about_certificates(int reason) {
 }  // namespace
 
 std::string TlsSession::State::certificate_clause(long verdict) {
+  if (!rejection.empty()) return rejection;
   const TlsOptions& options = context->options();
   const std::string text = X509_verify_cert_error_string(verdict);
   const std::string authority =
@@ -182,6 +258,11 @@ std::string TlsSession::State::clause() {
                  ? "it does not trust the CA of the local certificate"
                  : "it does not trust the CA of " + options.certificate.flag + '=' +
                        options.certificate.path;
+    case SSL_R_SSLV3_ALERT_CERTIFICATE_REVOKED:
+      return "its revocation list rejects the local certificate";
+    case SSL_R_UNSUPPORTED_PROTOCOL:
+    case SSL_R_TLSV1_ALERT_PROTOCOL_VERSION:
+      return "no common TLS version; check --tls-min-version and --tls-max-version";
     case SSL_R_SSLV3_ALERT_HANDSHAKE_FAILURE:
       return "it rejected the handshake; the port may not use TLS, or may require a client "
              "certificate";
@@ -205,9 +286,10 @@ void TlsSession::State::fail(int code) {
 namespace {
 
 // The state stays where it is for as long as its SSL.
-std::unique_ptr<TlsSession::State> begin(std::shared_ptr<TlsContext> context) {
+std::unique_ptr<TlsSession::State> begin(std::shared_ptr<TlsContext> context, bool dials) {
   auto state = std::make_unique<TlsSession::State>();
-  state->ssl.reset(SSL_new(context->state().fresh()));
+  const SslContexts& contexts = context->state().fresh();
+  state->ssl.reset(SSL_new(dials ? contexts.client.get() : contexts.server.get()));
   state->context = std::move(context);
   BIO* const bio = BIO_new(wire_method());
   CAPSTAN_ASSERT(state->ssl != nullptr);
@@ -222,25 +304,23 @@ std::unique_ptr<TlsSession::State> begin(std::shared_ptr<TlsContext> context) {
 
 std::unique_ptr<TlsSession> TlsSession::accept(std::shared_ptr<TlsContext> context) {
   const TlsOptions& options = context->options();
-  auto state = begin(std::move(context));
+  auto state = begin(std::move(context), false);
   SSL_set_accept_state(state->ssl.get());
   SSL_set_verify(state->ssl.get(),
                  options.demand_certificate ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT
                                             : SSL_VERIFY_NONE,
-                 nullptr);
+                 verify_certificate);
   return std::make_unique<TlsSession>(std::move(state));
 }
 
 std::unique_ptr<TlsSession> TlsSession::connect(std::shared_ptr<TlsContext> context,
                                                 const std::string& host) {
   const TlsOptions& options = context->options();
-  auto state = begin(std::move(context));
+  auto state = begin(std::move(context), true);
   SSL* const ssl = state->ssl.get();
   state->host = host;
   SSL_set_connect_state(ssl);
-  // As Go reads certificates: names stand in the subject's alternative names only.
-  SSL_set_hostflags(ssl,
-                    X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
+  SSL_set_hostflags(ssl, kHostFlags);
   if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host.c_str()) != 1) {
     ERR_clear_error();
     // Neither certificates nor SNI have the trailing dot of an absolute name.
@@ -249,7 +329,7 @@ std::unique_ptr<TlsSession> TlsSession::connect(std::shared_ptr<TlsContext> cont
     SSL_set1_host(ssl, name.c_str());
     SSL_set_tlsext_host_name(ssl, name.c_str());
   }
-  SSL_set_verify(ssl, options.verify ? SSL_VERIFY_PEER : SSL_VERIFY_NONE, note_names);
+  SSL_set_verify(ssl, options.verify ? SSL_VERIFY_PEER : SSL_VERIFY_NONE, verify_certificate);
   return std::make_unique<TlsSession>(std::move(state));
 }
 
@@ -325,20 +405,26 @@ bool TlsSession::refused() const { return state_->refused; }
 
 std::string TlsSession::certificate_name() const {
   const X509* shown = SSL_get0_peer_certificate(state_->ssl.get());
-  if (shown == nullptr) return {};
-  const X509_NAME* subject = X509_get_subject_name(shown);
-  int at = -1;  // the last common name is the most specific one, and the one that etcd uses
-  for (int next = 0; (next = X509_NAME_get_index_by_NID(subject, NID_commonName, at)) >= 0;) {
-    at = next;
+  return shown == nullptr ? std::string() : common_name_of(shown);
+}
+
+CertificateHosts TlsSession::certificate_hosts() const {
+  CertificateHosts hosts;
+  const X509* shown = SSL_get0_peer_certificate(state_->ssl.get());
+  if (shown == nullptr) return hosts;
+  const NamesPtr names(
+      static_cast<GENERAL_NAMES*>(X509_get_ext_d2i(shown, NID_subject_alt_name, nullptr, nullptr)));
+  for (int i = 0; i < sk_GENERAL_NAME_num(names.get()); ++i) {
+    const GENERAL_NAME* name = sk_GENERAL_NAME_value(names.get(), i);
+    if (name->type == GEN_DNS) hosts.names.emplace_back(bytes_in(name->d.dNSName));
+    if (name->type == GEN_IPADD) hosts.has_addresses = true;
   }
-  if (at < 0) return {};
-  unsigned char* text = nullptr;
-  const int size =
-      ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at)));
-  if (size < 0) return {};
-  std::string name(reinterpret_cast<const char*>(text), static_cast<std::size_t>(size));
-  OPENSSL_free(text);
-  return name;
+  return hosts;
+}
+
+bool TlsSession::certificate_covers(const std::string& host) const {
+  X509* shown = SSL_get0_peer_certificate(state_->ssl.get());
+  return shown != nullptr && covers_host(shown, host);
 }
 
 std::string TlsSession::protocol() const {

@@ -55,6 +55,9 @@ class TlsSession {
   bool refused() const;
   // The common name in the other side's certificate; empty: it showed none.
   std::string certificate_name() const;
+  CertificateHosts certificate_hosts() const;
+  // Whether the other side's certificate is valid for a host name or an IP address.
+  bool certificate_covers(const std::string& host) const;
   // The application protocol agreed on; empty: none.
   std::string protocol() const;
 

@@ -2,6 +2,7 @@
 
 #include <netdb.h>
 
+#include <array>
 #include <cstring>
 #include <mutex>
 #include <system_error>
@@ -36,6 +37,13 @@ Resolved resolve_blocking(const std::string& host) {
   freeaddrinfo(list);
   if (addresses.empty()) return std::unexpected("no address found");
   return addresses;
+}
+
+std::string ip_text(const sockaddr_storage& address) {
+  std::array<char, NI_MAXHOST> text{};
+  getnameinfo(reinterpret_cast<const sockaddr*>(&address), sizeof address, text.data(), text.size(),
+              nullptr, 0, NI_NUMERICHOST);
+  return text.data();
 }
 
 struct Resolver::Mailbox {

@@ -23,6 +23,7 @@ namespace capstan::net {
 using Resolved = std::expected<std::vector<sockaddr_storage>, std::string>;
 
 Resolved resolve_blocking(const std::string& host);
+std::string ip_text(const sockaddr_storage& address);  // without brackets and port
 
 class Resolver {
  public:

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/util/url.h"
 #include "net/io/uv_tcp_state.h"
 
 namespace capstan::net {
@@ -33,10 +34,10 @@ std::unique_ptr<TcpStream> TcpStream::connect(Loop& loop, const std::string& hos
                                               std::uint16_t port, StreamEvents& events,
                                               std::shared_ptr<TlsContext> tls) {
   auto state = std::make_shared<State>(loop);
-  if (tls) state->tls = std::make_unique<TlsLayer>(std::move(tls), host);
+  if (tls) state->tls = std::make_unique<TlsLayer>(std::move(tls), certificate_host(host));
   state->events = &events;
   state->phase = Phase::kConnecting;
-  state->target = (host.contains(':') ? '[' + host + ']' : host) + ':' + std::to_string(port);
+  state->target = socket_path(host) ? host : to_text(HostPort{host, port});
   state->dialer = std::make_unique<Dialer>(loop.state());
   state->dialer->start(host, port, [&self = *state](const auto& result) {
     if (result) return self.dialled(*result);
@@ -409,6 +410,13 @@ const std::string& TcpStream::remote() const { return state_->remote; }
 std::string TcpStream::certificate_name() const {
   return state_->tls ? state_->tls->session->certificate_name() : std::string();
 }
+CertificateHosts TcpStream::certificate_hosts() const {
+  return state_->tls ? state_->tls->session->certificate_hosts() : CertificateHosts();
+}
+bool TcpStream::certificate_covers(const std::string& host) const {
+  return state_->tls && state_->tls->session->certificate_covers(host);
+}
+bool TcpStream::encrypted() const { return state_->tls != nullptr; }
 const StreamCounts& TcpStream::counts() const { return state_->counts; }
 
 }  // namespace capstan::net

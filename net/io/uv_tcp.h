@@ -1,4 +1,5 @@
 // TCP for everyone: listener and stream, for the peer links, the front door and the clients.
+// A host may also name a Unix socket (core/util/url.h).
 //
 // A stream reads into one buffer shared by the whole loop (views die with the callback) and writes
 // at the end of the turn: what write() was given in one turn leaves in one writev. Its queue is
@@ -24,6 +25,7 @@
 
 #include "core/util/result.h"
 #include "core/util/types.h"
+#include "net/io/tls_policy.h"
 #include "net/io/uv_loop.h"
 
 namespace capstan::net {
@@ -127,6 +129,9 @@ class TcpStream {
   const std::string& remote() const;
   // The last common name in the certificate the other side showed; empty: it showed none.
   std::string certificate_name() const;
+  CertificateHosts certificate_hosts() const;
+  bool certificate_covers(const std::string& host) const;
+  bool encrypted() const;
   const StreamCounts& counts() const;
 
   struct State;  // for net/io/uv_tcp.cc only
@@ -144,11 +149,14 @@ class TcpListener {
   // and the seed exercise mean by `localhost`). Port 0 takes any free one. No-delay is set on all
   // streams. `accept` is called within turns; with `tls` the handshake begins when someone listens
   // to the stream.
+  // With `allow_plaintext`, a connection that does not begin with TLS stays plaintext; nothing may
+  // be written to it before its first bytes. A socket file is removed with its listener.
   //   errors  kExists   address in use         kNotFound  no such host or address here
   //           kIo       anything else; the context is a sentence: "listen 127.0.0.1:80: ..."
   static Result<std::unique_ptr<TcpListener>> listen(Loop& loop, const std::string& host,
                                                      std::uint16_t port, Accept accept,
-                                                     std::shared_ptr<TlsContext> tls = nullptr);
+                                                     std::shared_ptr<TlsContext> tls = nullptr,
+                                                     bool allow_plaintext = false);
   ~TcpListener();
   TcpListener(TcpListener&&) = delete;
 

@@ -5,7 +5,9 @@
 #include <array>
 #include <utility>
 
+#include "core/util/url.h"
 #include "net/io/uv_tcp_state.h"
+#include "net/io/uv_unix.h"
 
 namespace capstan::net {
 
@@ -70,27 +72,31 @@ void on_handle_closed(uv_handle_t* handle) noexcept {
 
 }  // namespace
 
-TcpHandle* open_handle(Loop::State& loop) {
+TcpHandle* open_handle(Loop::State& loop, const std::string& socket) {
   auto* handle = new TcpHandle;
-  CAPSTAN_ASSERT(uv_tcp_init(&loop.uv, &handle->uv) == 0);
-  handle->uv.data = handle;
+  handle->socket = socket;
+  CAPSTAN_ASSERT((socket.empty() ? uv_tcp_init(&loop.uv, &handle->uv)
+                                 : uv_pipe_init(&loop.uv, &handle->pipe, 0)) == 0);
+  as_handle(handle)->data = handle;
   return handle;
 }
 
 void close_handle(TcpHandle* handle, bool abort) {
   if (handle->closing) return;
   handle->closing = true;
-  if (abort && uv_tcp_close_reset(&handle->uv, on_handle_closed) == 0) return;
+  if (abort && handle->socket.empty() && uv_tcp_close_reset(&handle->uv, on_handle_closed) == 0)
+    return;
   uv_close(as_handle(handle), on_handle_closed);
 }
 
 void close_lingering(uv_handle_t* handle, void*) noexcept {
-  if (handle->type == UV_TCP && handle->data != nullptr) {
+  if ((handle->type == UV_TCP || handle->type == UV_NAMED_PIPE) && handle->data != nullptr) {
     close_handle(static_cast<TcpHandle*>(handle->data), false);
   }
 }
 
 std::string prepare_socket(TcpHandle* handle) {
+  if (!handle->socket.empty()) return handle->socket;
   sockaddr_storage address{};
   int size = sizeof address;
   const int code = uv_tcp_getpeername(&handle->uv, reinterpret_cast<sockaddr*>(&address), &size);
@@ -104,6 +110,7 @@ std::string prepare_socket(TcpHandle* handle) {
 void Dialer::start(const std::string& host, std::uint16_t port, Done done) {
   CAPSTAN_ASSERT(!done_);
   done_ = std::move(done);
+  if (const auto path = socket_path(host)) return connect_socket(host, std::string(*path));
   if (sockaddr_storage numeric; parse_numeric(host, port, numeric)) {
     addresses_ = {numeric};
     return try_next();
@@ -129,20 +136,28 @@ void Dialer::try_next() {
     const auto* address = reinterpret_cast<const sockaddr*>(&addresses_[next_++]);
     handle_ = open_handle(loop_);
     handle_->connect_request.data = this;
-    last_error_ = uv_tcp_connect(&handle_->connect_request, &handle_->uv, address,
-                                 [](uv_connect_t* request, int status) noexcept {
-                                   if (auto* self = static_cast<Dialer*>(request->data))
-                                     self->connected(status);
-                                 });
+    last_error_ = uv_tcp_connect(&handle_->connect_request, &handle_->uv, address, on_connected);
     if (last_error_ == 0) return;
     close_handle(std::exchange(handle_, nullptr), false);
   }
   done_(std::unexpected(last_error_ == 0 ? "no address found" : uv_text(last_error_)));
 }
 
+void Dialer::connect_socket(const std::string& host, const std::string& path) {
+  if (!fits_socket_address(path)) return done_(std::unexpected(uv_text(UV_ENAMETOOLONG)));
+  handle_ = open_handle(loop_, host);
+  handle_->connect_request.data = this;
+  uv_pipe_connect(&handle_->connect_request, &handle_->pipe, path.c_str(), on_connected);
+}
+
+void Dialer::on_connected(uv_connect_t* request, int status) noexcept {
+  if (auto* self = static_cast<Dialer*>(request->data)) self->connected(status);
+}
+
 void Dialer::connected(int status) {
   TcpHandle* handle = std::exchange(handle_, nullptr);
-  if (status == 0 && connected_to_itself(handle->uv)) status = UV_ECONNREFUSED;
+  if (status == 0 && handle->socket.empty() && connected_to_itself(handle->uv))
+    status = UV_ECONNREFUSED;
   if (status >= 0) return done_(handle);
   last_error_ = status;
   close_handle(handle, status == UV_ECONNREFUSED);
@@ -160,16 +175,20 @@ struct TcpListener::State : std::enable_shared_from_this<TcpListener::State> {
   TcpHandle* handle = nullptr;
   Accept accept;
   std::shared_ptr<TlsContext> tls;  // null: plaintext
+  bool allow_plaintext = false;
   std::string address;
   std::uint16_t port = 0;
 };
 
 void TcpListener::State::connection(int status) {
   if (status < 0 || handle == nullptr) return;
-  TcpHandle* accepted = open_handle(loop);
+  TcpHandle* accepted = open_handle(loop, handle->socket);
   if (uv_accept(as_stream(handle), as_stream(accepted)) != 0) return close_handle(accepted, false);
   auto stream = std::make_shared<TcpStream::State>(owner_loop);
-  if (tls) stream->tls = std::make_unique<TlsLayer>(tls);
+  if (tls) {
+    stream->tls = std::make_unique<TlsLayer>(tls);
+    stream->tls->optional = allow_plaintext;
+  }
   stream->adopt(accepted);
   loop.open_turn();
   const auto self = shared_from_this();  // accept() may destroy the listener
@@ -178,22 +197,30 @@ void TcpListener::State::connection(int status) {
 
 Result<std::unique_ptr<TcpListener>> TcpListener::listen(Loop& loop, const std::string& host,
                                                          std::uint16_t port, Accept accept,
-                                                         std::shared_ptr<TlsContext> tls) {
-  const std::string what = "listen " + host + ':' + std::to_string(port) + ": ";
+                                                         std::shared_ptr<TlsContext> tls,
+                                                         bool allow_plaintext) {
+  const std::string path(socket_path(host).value_or(""));
+  const bool is_socket = !path.empty();
+  const std::string what = "listen " + (is_socket ? host : to_text(HostPort{host, port})) + ": ";
   sockaddr_storage address{};
-  if (!parse_numeric(host, port, address)) {
+  if (is_socket) {
+    const Status removed = remove_stale_socket(path);
+    if (!removed) return fail(removed.error().code, what + removed.error().context);
+  } else if (!parse_numeric(host, port, address)) {
     const Resolved found = resolve_blocking(host);
     if (!found) return fail(ErrorCode::kNotFound, what + found.error());
     address = with_port(found->front(), port);
   }
   auto state = std::make_shared<State>(loop);
-  TcpHandle* handle = open_handle(state->loop);
+  TcpHandle* handle = open_handle(state->loop, is_socket ? host : "");
   handle->owner = state;
   state->handle = handle;
   state->accept = std::move(accept);
   state->tls = std::move(tls);
+  state->allow_plaintext = allow_plaintext;
   auto listener = std::make_unique<TcpListener>(state);  // closes the handle on any way out
-  int code = uv_tcp_bind(&handle->uv, reinterpret_cast<const sockaddr*>(&address), 0);
+  int code = is_socket ? uv_pipe_bind(&handle->pipe, path.c_str())
+                       : uv_tcp_bind(&handle->uv, reinterpret_cast<const sockaddr*>(&address), 0);
   if (code == 0) {
     code = uv_listen(as_stream(handle), kBacklog, [](uv_stream_t* server, int status) noexcept {
       auto* self = static_cast<TcpHandle*>(server->data);
@@ -206,6 +233,8 @@ Result<std::unique_ptr<TcpListener>> TcpListener::listen(Loop& loop, const std::
                                            : ErrorCode::kIo,
                 what + uv_text(code));
   }
+  state->address = host;
+  if (is_socket) return listener;
   sockaddr_storage bound{};
   int size = sizeof bound;
   uv_tcp_getsockname(&handle->uv, reinterpret_cast<sockaddr*>(&bound), &size);

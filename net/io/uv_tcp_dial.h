@@ -15,7 +15,11 @@ namespace capstan::net {
 
 // libuv's handle lives until its close callback, whatever became of the stream.
 struct TcpHandle {
-  uv_tcp_t uv{};
+  union {
+    uv_tcp_t uv;
+    uv_pipe_t pipe{};
+  };
+  std::string socket;  // "unix:PATH" if `pipe` is in use
   uv_connect_t connect_request{};
   std::shared_ptr<void> owner;  // keeps the state alive as long as libuv may call
   bool closing = false;
@@ -28,7 +32,7 @@ inline uv_stream_t* as_stream(TcpHandle* handle) {
   return reinterpret_cast<uv_stream_t*>(&handle->uv);
 }
 
-TcpHandle* open_handle(Loop::State& loop);
+TcpHandle* open_handle(Loop::State& loop, const std::string& socket = {});
 // The handle deletes itself when libuv is done with it. `abort` resets the connection.
 void close_handle(TcpHandle* handle, bool abort);
 // Sets the options of a connected socket. Returns the remote address, or "" if it is unknown.
@@ -51,6 +55,8 @@ class Dialer {
 
  private:
   void try_next();
+  void connect_socket(const std::string& host, const std::string& path);
+  static void on_connected(uv_connect_t* request, int status) noexcept;
   void connected(int status);
 
   Loop::State& loop_;

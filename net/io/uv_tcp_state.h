@@ -61,6 +61,7 @@ struct TlsLayer {
   std::size_t plain_bytes = 0;
   std::unique_ptr<Timer> deadline;  // of the handshake
   bool handshaking = true;
+  bool optional = false;    // the other side may begin in plaintext instead
   bool heard = false;       // something came from the other side
   bool decrypted = false;   // ... and plain bytes were in it
   bool said_close = false;  // our own close is in the queue

@@ -36,6 +36,10 @@ void TcpStream::State::begin_tls() {
 
 void TcpStream::State::read_tls(ByteView wire) {
   if (!std::exchange(tls->heard, true) && !begins_tls(wire.front(), !tls->host.empty())) {
+    if (tls->optional) {
+      tls.reset();
+      return events->on_bytes(wire);
+    }
     if (tls->host.empty()) return refuse_plaintext(wire);
     return fail_tls(CloseReason::kPlaintext, "it responded in plaintext");
   }

@@ -19,7 +19,7 @@ struct PeerAsk::State final : LinkUser {
   State(Loop& on, const PeerOptions& who, std::string own_name, std::vector<ListenAddress> where,
         Micros how_long, Done then, Rows take)
       : loop(on),
-        tls(who.tls),
+        options(who),
         addresses(std::move(where)),
         done(std::move(then)),
         rows(std::move(take)),
@@ -54,7 +54,7 @@ struct PeerAsk::State final : LinkUser {
     std::erase_if(links, [](const auto& link) { return link->done(); });
     for (const ListenAddress& at : addresses) {
       auto link = std::make_unique<Link>(*this, Link::Stage::kDialled, MemberId{}, now);
-      link->dial(loop, at.host, at.port, tls);
+      link->dial(loop, at.host, at.port, options.tls_for(at));
       links.push_back(std::move(link));
     }
     ticker.start(once ? kMillisecond : kAskEvery, [this] { ask(); });
@@ -137,7 +137,7 @@ struct PeerAsk::State final : LinkUser {
 
   Loop& loop;
   Hello hello;
-  std::shared_ptr<TlsContext> tls;
+  PeerOptions options;
   std::vector<ListenAddress> addresses;
   Done done;
   Rows rows;

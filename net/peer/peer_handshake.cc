@@ -1,5 +1,4 @@
 #include <algorithm>
-#include <cstdlib>
 #include <utility>
 
 #include "core/util/coding.h"
@@ -21,6 +20,11 @@ constexpr std::size_t kSaidMax = 64;  // names whose mismatch is remembered
 constexpr std::string_view kSameTls =
     ": set --peer-cert-file and --peer-key-file on all nodes or on none";
 
+// Release 0.1.0 writes an IPv6 host without brackets.
+std::string hello_address(const PeerAddress& member, const std::string& host) {
+  return member.urls.empty() ? host + ':' + std::to_string(member.port) : to_text(member.peer());
+}
+
 }  // namespace
 
 Hello PeerTransport::State::hello_to(MemberId to, bool knock) const {
@@ -38,30 +42,27 @@ Hello PeerTransport::State::hello_to(MemberId to, bool knock) const {
               .versions = options.versions,
               .wall = Loop::clock().wall};
   for (const PeerAddress& member : options.members) {
-    const std::string port = ':' + std::to_string(member.port);
-    if (member.id == options.self) hello.address = member.host + port;
+    if (member.id == options.self) {
+      hello.address = hello_address(member, member.host);
+      hello.urls = to_text(PeerUrls(member.peer().urls(options.usual_tls())));
+    }
     if (member.witness) hello.witness = member.name;
-    hello.members.push_back({member.name, comparable_host(member.host) + port});
+    hello.members.push_back({member.name, hello_address(member, comparable_host(member.host))});
   }
   std::sort(hello.members.begin(), hello.members.end());
   return hello;
 }
 
-std::optional<ListenAddress> PeerTransport::State::address_in(const Hello& hello) {
-  const std::size_t colon = hello.address.rfind(':');
-  if (colon == std::string::npos) return std::nullopt;
-  const long port = std::strtol(hello.address.c_str() + colon + 1, nullptr, 10);
-  if (port <= 0 || port > 65535) return std::nullopt;
-  return ListenAddress{hello.address.substr(0, colon), static_cast<std::uint16_t>(port)};
-}
-
 std::vector<ListenAddress> PeerTransport::State::addresses_of(const Peer& peer) const {
-  std::vector<ListenAddress> all{{peer.address.host, peer.address.port}};
-  const auto include = [&all](const ListenAddress& at) {
-    if (std::ranges::find(all, at) == all.end()) all.push_back(at);
+  std::vector<ListenAddress> all;
+  const auto include = [&](const PeerUrls& urls) {
+    for (const ListenAddress& at : listen_addresses(urls.urls(options.usual_tls()))) {
+      if (std::ranges::find(all, at) == all.end()) all.push_back(at);
+    }
   };
+  include(peer.address.peer());
   const auto hint = std::ranges::find(options.hints, peer.address.name, &PeerAddress::name);
-  if (hint != options.hints.end()) include({hint->host, hint->port});
+  if (hint != options.hints.end()) include(hint->peer());
   if (peer.announced) include(*peer.announced);
   return all;
 }
@@ -70,11 +71,10 @@ std::vector<ListenAddress> PeerTransport::State::addresses_of(const Peer& peer) 
 // not merge its data into this one.
 std::optional<std::string> PeerTransport::State::unknown_address(const Peer& peer,
                                                                  const Hello& theirs) const {
-  const std::optional<ListenAddress> at = address_in(theirs);
+  const std::optional<PeerUrls> at = peer_urls_of(theirs.address);
   if (options.mode != Mode::kAp || theirs.formed || !at) return std::nullopt;
   for (const ListenAddress& known : addresses_of(peer)) {
-    if (known.port == at->port && comparable_host(known.host) == comparable_host(at->host))
-      return {};
+    if (at->overlaps({known.host, known.port})) return {};
   }
   return name + " does not know " + theirs.name + " at " + theirs.address +
          ". If the member has moved, run capstan members update " + theirs.name + ' ' +
@@ -88,7 +88,7 @@ void PeerTransport::State::attempt(Peer& peer) {
     if (peer.attempts.size() >= kAttemptsMax * addresses.size()) drop(*peer.attempts.front());
     auto link = std::make_unique<Link>(*this, Link::Stage::kDialled, peer.address.id, now());
     const bool by_ip = peer.certified_by_ip && at.host == "localhost";
-    link->dial(loop, by_ip ? "127.0.0.1" : at.host, at.port, options.tls);
+    link->dial(loop, by_ip ? "127.0.0.1" : at.host, at.port, options.tls_for(at));
     peer.attempts.push_back(std::move(link));
   }
 }
@@ -112,6 +112,43 @@ void PeerTransport::State::accepted(std::unique_ptr<TcpStream> stream) {
   greeting.push_back(std::move(link));
 }
 
+bool PeerTransport::State::link_begins(Link& link, ByteView first) {
+  return admit_certificate(link) && !answer_http(link, first);
+}
+
+bool PeerTransport::State::admit_certificate(Link& link) {
+  if (!options.verifies_hosts || !link.stream().encrypted()) return true;
+  std::vector<std::string> hosts;
+  for (const auto& [id, peer] : peers) {
+    if (peer.guest) continue;
+    for (const ListenAddress& at : addresses_of(peer)) hosts.push_back(certificate_host(at.host));
+  }
+  using Verdict = PeerCertificateCheck::Verdict;
+  const Verdict verdict = certificates.check(link.stream(), hosts);
+  if (verdict == Verdict::kResolving) drop(link);
+  if (verdict == Verdict::kRejected) {
+    const std::string from = link.remote_host();
+    refuse(link, from,
+           name + " rejected a peer connection from " + from +
+               ": its certificate covers neither that address nor a member's host. Correct the "
+               "certificate, or set --peer-skip-client-san-verification");
+  }
+  return verdict == Verdict::kAccepted;
+}
+
+bool PeerTransport::State::answer_http(Link& link, ByteView first) {
+  if (!first.starts_with("GET ")) return false;
+  const ByteView path = first.substr(4, first.find_first_of(" ?", 4) - 4);
+  if (path != "/version" && path != "/members") return false;
+  const std::string body = events.on_http_get(path);
+  link.send_plain(
+      "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nConnection: close\r\n"
+      "Content-Length: " +
+      std::to_string(body.size()) + "\r\n\r\n" + body);
+  drop(link, true);
+  return true;
+}
+
 // A node that is to join: it gets what it asked for, and no link.
 void PeerTransport::State::tell_who_we_are(Link& link, const Hello& theirs) {
   Hello ours = hello_to({}, false);
@@ -127,7 +164,7 @@ void PeerTransport::State::tell_who_we_are(Link& link, const Hello& theirs) {
   }
   for (const PeerAddress& member : members) {
     ours.known.push_back(
-        {member.id, member.name, member.host + ':' + std::to_string(member.port), member.witness});
+        {member.id, member.name, hello_address(member, member.host), member.witness});
   }
   link.send(FrameKind::kHello, options.cluster, encode_hello(ours));
   if (theirs.copies) return give_copy(link);
@@ -199,8 +236,8 @@ void PeerTransport::State::greeted_by_dialler(Link& link, const Hello& theirs) {
 void PeerTransport::State::greeted_by_acceptor(Link& link, Peer& peer, const Hello& theirs) {
   std::optional<std::string> why = mismatch(hello_to({}, false), theirs);
   if (!why && theirs.self != peer.address.id) {
-    why = "the address of " + peer.address.name + ", " + peer.address.host + ':' +
-          std::to_string(peer.address.port) + ", belongs to " + theirs.name + ": check --join";
+    why = "the address of " + peer.address.name + ", " + to_text(peer.address.peer()) +
+          ", belongs to " + theirs.name + ": check --join";
   }
   if (why) {
     peer.seen.mismatch = *why;
@@ -221,7 +258,7 @@ void PeerTransport::State::heard_of(Peer& peer, Link& link, const Hello& theirs)
   link.versions = theirs.versions;
   link.exchanges_clocks = theirs.wall != 0;
   peer.seen.client_urls = printable_urls(theirs);
-  peer.announced = address_in(theirs);
+  peer.announced = announced_urls(theirs);
   if (peer.address.name.empty()) peer.address.name = theirs.name;
 }
 

@@ -46,6 +46,7 @@ std::string encode_hello(const Hello& hello) {
   put_u8(out, static_cast<std::uint8_t>(hello.versions.supported));
   put_u8(out, static_cast<std::uint8_t>(hello.versions.active));
   put_u64(out, static_cast<std::uint64_t>(hello.wall));
+  put_bytes(out, hello.urls);
   return out;
 }
 
@@ -89,9 +90,15 @@ Result<Hello> decode_hello(ByteView payload) {
     hello.versions.active = ClusterVersion{in.u8()};
     hello.wall = static_cast<Micros>(in.u64());
   }
+  if (in.ok() && !in.done()) hello.urls = printable(in.bytes(), 2 * kPeerAddressMax);
   // What a later format adds behind is not for us.
   if (!in.ok()) return fail(ErrorCode::kMalformed, "malformed handshake");
   return hello;
+}
+
+std::optional<PeerUrls> announced_urls(const Hello& hello) {
+  if (std::optional<PeerUrls> urls = peer_urls_of(hello.urls)) return urls;
+  return peer_urls_of(hello.address);
 }
 
 namespace {

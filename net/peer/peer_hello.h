@@ -15,6 +15,7 @@
 #include "core/util/result.h"
 #include "core/util/time.h"
 #include "core/util/types.h"
+#include "core/util/url.h"
 
 namespace capstan::net {
 
@@ -23,13 +24,13 @@ inline constexpr std::size_t kHelloBytesMax = 64 * 1024;
 
 struct HelloMember {
   std::string name;
-  std::string address;  // host:port
+  std::string address;  // host:port, or a list of URLs
   friend auto operator<=>(const HelloMember&, const HelloMember&) = default;
 };
 struct KnownMember {
   MemberId id;
   std::string name;     // empty: never heard of
-  std::string address;  // host:port
+  std::string address;  // host:port, or a list of URLs
   bool witness = false;
   friend auto operator<=>(const KnownMember&, const KnownMember&) = default;
 };
@@ -59,7 +60,11 @@ struct Hello {
   std::string witness = {};  // which of `members`; empty: none
   NodeVersions versions = {.supported = ClusterVersion::kNewest};
   Micros wall = 0;  // the sender's wall clock; 0 from version 0.1.0
+  std::string urls = {};  // all peer URLs of the sender, with their schemes; empty from 0.1.0
 };
+
+// Where the sender accepts peers; nullopt if the hello has no valid address.
+std::optional<PeerUrls> announced_urls(const Hello& hello);
 
 // A peer's words as they may be shown: at most `size_max` bytes, nothing a terminal would obey.
 std::string printable(ByteView text, std::size_t size_max = 200);

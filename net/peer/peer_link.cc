@@ -20,6 +20,7 @@ void Link::on_bytes(ByteView bytes) {
   if (first && stage == Stage::kAccepted && is_tls_hello(bytes)) {
     return user_.link_encrypted(*this);
   }
+  if (first && stage == Stage::kAccepted && !user_.link_begins(*this, bytes)) return;
   decoder_.feed(bytes);
   for (Frame frame; stage != Stage::kOver;) {
     const Result<bool> got = decoder_.next(frame);

@@ -31,6 +31,8 @@ class LinkUser {
   // Accepted links: they began in plaintext where we take TLS only, or with TLS where we take none.
   virtual void link_plaintext(Link& link, ByteView first) = 0;
   virtual void link_encrypted(Link& link) = 0;
+  // The first bytes of an accepted link. False: the user has ended the link.
+  virtual bool link_begins(Link& /*link*/, ByteView /*first*/) { return true; }
 };
 
 class Link : public StreamEvents {
@@ -68,6 +70,7 @@ class Link : public StreamEvents {
   // Over, and nothing left to write: may be destroyed.
   bool done() const { return stage == Stage::kOver && (!last_words_ || stream_closed_); }
 
+  const TcpStream& stream() const { return *stream_; }
   std::size_t queued_bytes() const { return stream_ ? stream_->queued_bytes() : 0; }
   std::string remote() const { return stream_ ? stream_->remote() : std::string(); }
 

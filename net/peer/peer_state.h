@@ -16,6 +16,7 @@
 #include "net/io/uv_loop.h"
 #include "net/io/uv_tcp.h"
 #include "net/io/uv_timer.h"
+#include "net/peer/peer_certificates.h"
 #include "net/peer/peer_hello.h"
 #include "net/peer/peer_link.h"
 #include "net/peer/peer_rejection.h"
@@ -33,7 +34,7 @@ inline constexpr Micros kRestSilence = 3;  // x E
 struct PeerTransport::State final : LinkUser {
   struct Peer {
     PeerAddress address;
-    std::optional<ListenAddress> announced;  // in its last handshake
+    std::optional<PeerUrls> announced;  // in its last handshake
     bool guest = false;
     bool certified_by_ip = false;  // listed as localhost, with a certificate for 127.0.0.1
     bool ours_to_dial = false;  // else we knock
@@ -62,6 +63,7 @@ struct PeerTransport::State final : LinkUser {
         options(std::move(the_options)),
         events(the_events),
         chance(options.node.value),
+        certificates(the_loop),
         ticker(the_loop),
         releaser(the_loop) {}
 
@@ -75,11 +77,12 @@ struct PeerTransport::State final : LinkUser {
 
   // Handshake
   Hello hello_to(MemberId to, bool knock) const;
-  static std::optional<ListenAddress> address_in(const Hello& hello);
   std::vector<ListenAddress> addresses_of(const Peer& peer) const;
   std::optional<std::string> unknown_address(const Peer& peer, const Hello& theirs) const;
   void attempt(Peer& peer);
   void accepted(std::unique_ptr<TcpStream> stream);
+  bool admit_certificate(Link& link);
+  bool answer_http(Link& link, ByteView first);
   void tell_who_we_are(Link& link, const Hello& theirs);
   void give_copy(Link& link);
   void give_some();
@@ -98,6 +101,7 @@ struct PeerTransport::State final : LinkUser {
   void link_bad(Link& link, const Error& error) override;
   void link_plaintext(Link& link, ByteView first) override;
   void link_encrypted(Link& link) override;
+  bool link_begins(Link& link, ByteView first) override;
   void attempt_ended(Peer& peer, Link& link, CloseReason why, const std::string& text);
   void hello_frame(Link& link, const Frame& frame, std::size_t bytes);
   void frame_of_link(Peer& peer, const Frame& frame);
@@ -162,6 +166,7 @@ struct PeerTransport::State final : LinkUser {
   Rng chance;  // which frames are lost
   Micros last_tick = 0;
   Micros wall_origin = 0;  // the wall clock minus the monotonic clock, at the last tick
+  PeerCertificateCheck certificates;
   Timer ticker;
   Timer releaser;  // runs while frames are held
 };

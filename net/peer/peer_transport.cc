@@ -22,6 +22,18 @@ std::string millis(Micros time) { return std::to_string(time / kMillisecond) + "
 
 }  // namespace
 
+PeerAddress peer_address(MemberId id, std::string name, const PeerUrls& at, bool witness) {
+  return {id, std::move(name), at.host, static_cast<std::uint16_t>(at.port), witness, at.list()};
+}
+
+std::vector<ListenAddress> listen_addresses(const std::vector<Url>& urls) {
+  std::vector<ListenAddress> all;
+  all.reserve(urls.size());
+  for (const Url& url : urls)
+    all.push_back({url.host, static_cast<std::uint16_t>(url.port), !url.tls});
+  return all;
+}
+
 // ---- Who there is -------------------------------------------------------------------------------
 
 PeerTransport::State::Peer& PeerTransport::State::add(const PeerAddress& address) {
@@ -35,13 +47,13 @@ PeerTransport::State::Peer& PeerTransport::State::add(const PeerAddress& address
 }
 
 PeerTransport::State::Peer* PeerTransport::State::admit_guest(const Hello& hello) {
-  const std::optional<ListenAddress> at = address_in(hello);
+  const std::optional<PeerUrls> at = announced_urls(hello);
   // An AP node learns of its removal by gossip, so it needs a link even if it has lost its disk.
   if (!options.formed || (!hello.formed && options.mode != Mode::kAp) || !at) return nullptr;
   const auto guests =
       std::ranges::count_if(peers, [](const auto& each) { return each.second.guest; });
   if (static_cast<std::size_t>(guests) >= kGuestsMax) return nullptr;
-  Peer& peer = add({hello.self, hello.name, at->host, at->port});
+  Peer& peer = add(peer_address(hello.self, hello.name, *at));
   peer.guest = true;
   peer.seen.last_heard = now();
   trace(Level::kInfo, "peer_guest", hello.name + " is not in this node's member list",
@@ -456,7 +468,7 @@ Result<std::unique_ptr<PeerTransport>> PeerTransport::open(Loop& loop, PeerOptio
   for (const ListenAddress& at : s.options.listen) {
     auto listener = TcpListener::listen(
         loop, at.host, at.port, [&s](std::unique_ptr<TcpStream> in) { s.accepted(std::move(in)); },
-        s.options.tls);
+        s.options.tls_for(at));
     if (!listener) return std::unexpected(listener.error());
     s.listeners.push_back(std::move(*listener));
   }

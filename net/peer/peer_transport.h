@@ -30,8 +30,8 @@
 // long as it speaks, at the address it says; what its words are worth is for the protocol to know.
 // Those that were removed are told so.
 //
-// A peer is dialled at its address in the membership, at the one in this node's flags and at the
-// one that it last announced, so links come back before the membership has recorded a move.
+// A peer is dialled at all its URLs in the membership, in this node's flags and in its last
+// handshake, so links come back before the membership has recorded a move. The first answer wins.
 //
 // Loop thread only. cost: a frame is one header of 32 bytes and one XXH3 pass on each side.
 #pragma once
@@ -41,6 +41,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "core/api/backup.h"
@@ -50,6 +51,7 @@
 #include "core/util/result.h"
 #include "core/util/time.h"
 #include "core/util/types.h"
+#include "core/util/url.h"
 #include "net/peer/faults.h"
 #include "net/peer/frame.h"
 
@@ -64,12 +66,19 @@ struct PeerAddress {
   std::string host;
   std::uint16_t port = 0;
   bool witness = false;
+  std::vector<Url> urls = {};  // PeerUrls::list(); empty: the member has only `host` and `port`
+
+  PeerUrls peer() const { return urls.empty() ? PeerUrls(host, port) : PeerUrls(urls); }
 };
+PeerAddress peer_address(MemberId id, std::string name, const PeerUrls& at, bool witness = false);
+
 struct ListenAddress {
   std::string host;
   std::uint16_t port = 0;  // 0: any free one, see listen_ports()
+  bool plaintext = false;  // even if PeerOptions::tls is set
   friend bool operator==(const ListenAddress&, const ListenAddress&) = default;
 };
+std::vector<ListenAddress> listen_addresses(const std::vector<Url>& urls);
 
 struct PeerOptions {
   MemberId self;
@@ -81,7 +90,7 @@ struct PeerOptions {
   bool formed = false;               // members change by set_members(); lists are not compared
   std::vector<PeerAddress> hints = {};  // additional addresses to dial, by name
   std::vector<ListenAddress> listen;
-  std::shared_ptr<TlsContext> tls;       // of all links, both ways; null: plaintext
+  std::shared_ptr<TlsContext> tls;       // both ways; null: all links are plaintext
   std::vector<std::string> client_urls;  // told to every peer, for its list of members
   Micros heartbeat_interval = kHeartbeatInterval;
   Micros election_timeout = kElectionTimeout;  // E
@@ -89,6 +98,14 @@ struct PeerOptions {
   std::size_t handshakes_max = 128;                  // accepted connections that are not links yet
   std::size_t queue_bytes_max = kPeerQueueBytesMax;  // per link
   NodeVersions versions = {};
+  bool usually_plaintext = false;  // HOST:PORT means http://, even if `tls` is set
+  bool tls_only = false;           // http:// URLs are dialled with TLS too
+  bool verifies_hosts = true;      // see net/peer/peer_certificates.h
+
+  bool usual_tls() const { return tls != nullptr && !usually_plaintext; }
+  std::shared_ptr<TlsContext> tls_for(const ListenAddress& at) const {
+    return at.plaintext && !tls_only ? nullptr : tls;
+  }
 };
 
 class PeerEvents {
@@ -111,6 +128,8 @@ class PeerEvents {
   virtual void on_clock_offset(MemberId /*peer*/, ClockOffsets::Estimate /*offset*/) {}
   // A node that is to join asks for a copy of the base. Null: there is none to give.
   virtual std::unique_ptr<BackupStream> on_copy_asked() { return nullptr; }
+  // The JSON body for GET /version or GET /members, which etcd serves on its peer port.
+  virtual std::string on_http_get(std::string_view /*path*/) { return "{}"; }
 };
 
 struct PeerState {

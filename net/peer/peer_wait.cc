@@ -49,8 +49,8 @@ std::optional<Hello> wait_for_dialler(Loop& loop, const PeerOptions& options, Mi
   };
   std::vector<std::unique_ptr<TcpListener>> listeners;
   for (const ListenAddress& at : options.listen) {
-    if (at.port == 0) continue;  // no peer can know the port
-    auto listener = TcpListener::listen(loop, at.host, at.port, accept, options.tls);
+    if (at.port == 0 && !socket_path(at.host)) continue;  // no peer can know the port
+    auto listener = TcpListener::listen(loop, at.host, at.port, accept, options.tls_for(at));
     if (!listener) return std::nullopt;  // opening the transport reports the error
     listeners.push_back(*std::move(listener));
   }

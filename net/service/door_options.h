@@ -12,6 +12,7 @@
 #include "core/util/time.h"
 #include "core/util/types.h"
 #include "net/service/client_budget.h"
+#include "net/service/listener.h"
 #include "net/service/method.h"
 #include "net/service/reasons.h"
 
@@ -19,16 +20,12 @@ namespace capstan::net {
 
 class TlsContext;
 
-struct DoorAddress {
-  std::string host;
-  std::uint16_t port = 0;  // 0: any free one, see Door::ports()
-};
-
 struct DoorOptions {
   std::vector<DoorAddress> listen;
-  std::shared_ptr<TlsContext> tls;    // for all addresses; null means plaintext
+  std::shared_ptr<TlsContext> tls;    // see DoorAddress::tls; null means plaintext
   bool users_by_certificate = false;  // a certificate's common name is a user name
   std::vector<std::string> names;     // host names under which the dashboard is served
+  bool restricts_hosts = false;       // `names` applies to all plaintext HTTP clients
   std::vector<std::string> cors;      // other origins whose pages may send requests; "*": all
   std::string version = "0.1.0";      // Capstan's, for /version
   Mode mode = Mode::kCp;              // selects the errors for unsupported requests

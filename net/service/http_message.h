@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "core/api/request.h"
+#include "net/service/listener.h"
 
 namespace capstan::net {
 
@@ -58,6 +59,7 @@ struct HttpRequest {
   WebSocketOffer websocket = {};
   Caller caller = {};
   std::string body = {};
+  Arrival arrival = {};
 };
 
 // A streamed body. The server pulls it, so a client that does not read costs no memory.

@@ -24,8 +24,10 @@ bool allow_list_has(const std::vector<std::string>& list, std::string_view lower
   });
 }
 
-bool is_trusted_host(const DoorOptions& options, std::string_view host) {
-  if (options.tls != nullptr || host.starts_with('[')) return true;
+bool is_trusted_host(const DoorOptions& options, const HttpRequest& request) {
+  const std::string lower_case = ascii_lower(request.host);
+  const std::string_view host = lower_case;
+  if (request.arrival.tls || host.starts_with('[')) return true;
   std::string_view name = host.substr(0, host.rfind(':'));
   if (name.ends_with('.')) name.remove_suffix(1);
   return name == "localhost" || name.ends_with(".localhost") ||
@@ -59,14 +61,26 @@ std::optional<std::string> browser_refusal(const DoorOptions& options, const Htt
   const std::string origin = ascii_lower(request.origin);
   // A proxy may add TLS in front of a plaintext port.
   const bool same_origin = origin.empty() || origin == "https://" + host ||
-                           (options.tls == nullptr && origin == "http://" + host);
+                           (!request.arrival.tls && origin == "http://" + host);
   if (!same_origin) {
     return "refused: cross-origin request from " + request.origin +
            ". Add the origin to --cors to allow it. Nothing changed.";
   }
-  if (is_trusted_host(options, host)) return std::nullopt;
+  if (is_trusted_host(options, request)) return std::nullopt;
   return "refused: a browser used the unknown host name " + request.host +
          ". Use the node's IP address, or add the name to --host-whitelist. Nothing changed.";
+}
+
+std::optional<HttpReply> listener_refusal(const DoorOptions& options, const HttpRequest& request) {
+  const Service service = request.arrival.service;
+  if (const auto why = path_refusal(service, request.path)) {
+    return text_reply(404, std::string(*why) + '\n');
+  }
+  if (!options.restricts_hosts || service == Service::kMetrics ||
+      is_trusted_host(options, request)) {
+    return std::nullopt;
+  }
+  return text_reply(421, "the host name " + request.host + " is not in --host-whitelist\n");
 }
 
 bool is_cors_origin(const DoorOptions& options, std::string_view origin) {

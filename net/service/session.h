@@ -92,6 +92,8 @@ class Session {
 
   // Whose certificate the connection showed; before the first byte.
   void known_as(std::string certificate_name) { certificate_name_ = std::move(certificate_name); }
+  void set_arrival(Arrival arrival) { arrival_ = arrival; }
+  Arrival arrival() const { return arrival_; }
 
   // What the client sent.
   virtual void receive(ByteView bytes) = 0;
@@ -164,6 +166,7 @@ class Session {
   std::shared_ptr<ClientAccount> account_;
   std::size_t output_bytes_ = 0;
   std::string certificate_name_;
+  Arrival arrival_;
 };
 
 }  // namespace capstan::net

@@ -5,8 +5,23 @@
 #include "core/util/ascii.h"
 
 namespace capstan::node {
+namespace {
+
+// gRPC clients also write unix:PATH.
+std::optional<Url> socket_url(std::string_view text) {
+  const std::size_t colon = text.find(':');
+  const std::string scheme = ascii_lower(text.substr(0, colon));
+  if (colon == std::string_view::npos || (scheme != "unix" && scheme != "unixs")) return {};
+  std::string_view path = text.substr(colon + 1);
+  if (integer_value(path)) return {};  // a host named "unix"
+  if (path.starts_with("//")) path.remove_prefix(2);
+  return url_of(scheme + "://" + std::string(path));
+}
+
+}  // namespace
 
 std::optional<Endpoint> endpoint_of(std::string text, bool tls) {
+  if (std::optional<Url> socket = socket_url(text)) return socket;
   for (const std::string_view scheme : {"http://", "https://"}) {
     if (!ascii_lower(text).starts_with(scheme)) continue;
     text.erase(0, scheme.size());
@@ -34,11 +49,12 @@ std::optional<Endpoint> endpoint_of(std::string text, bool tls) {
 
 std::optional<Endpoint> client_address(const PeerStatus& member) {
   for (const std::string& url : member.client_urls) {
-    if (std::optional<Endpoint> at = endpoint_of(url)) {
+    // A socket's path is valid only on the member's own host.
+    if (std::optional<Endpoint> at = endpoint_of(url); at && !socket_path(at->host)) {
       // a node that listens everywhere is found where its peers find it
       if (any_address(at->host)) {
-        const std::optional<Endpoint> peer = endpoint_of(member.peer_address);
-        if (peer) at->host = peer->host;
+        const std::optional<PeerUrls> peer = peer_urls_of(member.peer_address);
+        if (peer && !socket_path(peer->host)) at->host = peer->host;
       }
       return at;
     }
@@ -66,21 +82,20 @@ std::string spelling_note(const std::string& written) {
 
 namespace {
 
+std::unexpected<UsageError> missing_certificate(std::string_view flag, std::string_view url,
+                                                const Scheme& scheme) {
+  return wrong("--" + std::string(flag) + ": " + std::string(url) + " requires TLS; specify " +
+               scheme.flag("cert-file") + " and " + scheme.flag("key-file") + ", or use http://.");
+}
+
 // Removes a trailing slash and the scheme, which must match the TLS settings of the port.
 Checked<std::string_view> without_scheme(std::string_view flag, std::string_view url,
                                          const Scheme& scheme) {
   if (url.ends_with('/') && !url.ends_with("//")) url.remove_suffix(1);
   const bool secure = url.starts_with("https://");
   if (!secure && !url.starts_with("http://")) return url;
-  const std::string what = "--" + std::string(flag) + ": ";
-  if (secure && !scheme.tls) {
-    return wrong(what + std::string(url) + " requires TLS; specify " + scheme.flag("cert-file") +
-                 " and " + scheme.flag("key-file") + ", or use http://.");
-  }
-  if (!secure && scheme.tls) {
-    return wrong(what + std::string(url) + " is plaintext, but " + scheme.flag("cert-file") +
-                 " enables TLS; use https://, or remove the certificate.");
-  }
+  if (secure && !scheme.tls) return missing_certificate(flag, url, scheme);
+  if (!secure && scheme.tls) return plaintext_error(flag, url, scheme);
   return url.substr(scheme.text().size());
 }
 
@@ -130,36 +145,53 @@ Checked<HostPort> parse_address(std::string_view flag, std::string_view text, in
   return out;
 }
 
-Checked<HostPort> parse_url(std::string_view flag, std::string_view url, const Scheme& scheme) {
+std::unexpected<UsageError> plaintext_error(std::string_view flag, std::string_view url,
+                                            const Scheme& scheme) {
+  return wrong("--" + std::string(flag) + ": " + std::string(url) + " is plaintext, but " +
+               scheme.flag("cert-file") + " enables TLS; use https://, or remove the certificate.");
+}
+
+std::string address_text(const HostPort& address) {
+  if (socket_path(address.host)) return address.host;
+  return to_text(address.host == "::1" ? address : normal(address));
+}
+
+Checked<Url> parse_url(std::string_view flag, std::string_view url, const Scheme& scheme) {
   const std::string what = "--" + std::string(flag) + ": ";
+  if (const std::optional<Url> socket = socket_url(url)) {
+    if (socket->tls && !scheme.tls) return missing_certificate(flag, url, scheme);
+    return *socket;
+  }
   const bool secure = url.starts_with("https://");
   if (!secure && !url.starts_with("http://")) {
     return wrong(what + "\"" + std::string(url) + "\" is not a URL; expected " + scheme.text() +
                  "HOST:PORT.");
   }
-  Checked<HostPort> address = parse_address(flag, url, -1, scheme);
-  if (address && address->port < 0) {
-    return wrong("--" + std::string(flag) + ": " + std::string(url) +
-                 " has no port; expected a URL that ends in :PORT.");
+  const Checked<HostPort> address =
+      parse_address(flag, url, -1, {secure && scheme.tls, scheme.port});
+  if (!address) return std::unexpected(address.error());
+  if (address->port < 0) {
+    return wrong(what + std::string(url) + " has no port; expected a URL that ends in :PORT.");
   }
-  return address;
+  return Url{*address, secure};
 }
 
-Checked<std::vector<HostPort>> parse_urls(const std::string& flag, const Parsed& parsed,
-                                          const Scheme& scheme) {
+Checked<std::vector<Url>> parse_urls(const std::string& flag, const Parsed& parsed,
+                                     const Scheme& scheme) {
   std::string text = parsed.text(flag);
   if (!parsed.has(flag) && text.starts_with("http://")) text.replace(0, 7, scheme.text());
-  std::vector<HostPort> out;
+  std::vector<Url> out;
   for (const std::string& url : split(text, ',')) {
-    Checked<HostPort> address = parse_url(flag, url, scheme);
+    Checked<Url> address = parse_url(flag, url, scheme);
     if (!address) return std::unexpected(address.error());
     out.push_back(*address);
   }
   if (out.empty()) return wrong("--" + flag + " is empty; list at least one URL.");
   for (std::size_t i = 0; i < out.size(); ++i) {
     for (std::size_t j = 0; j < i; ++j) {
-      if (out[i].port != 0 && normal(out[i]) == normal(out[j])) {
-        return wrong("--" + flag + " lists " + to_text(normal(out[i])) + " twice" +
+      if ((out[i].port != 0 || socket_path(out[i].host)) && out[i].tls == out[j].tls &&
+          same_address(out[i], out[j])) {
+        return wrong("--" + flag + " lists " + address_text(out[i]) + " twice" +
                      spelling_note(text) + ".");
       }
     }

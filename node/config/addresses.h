@@ -9,15 +9,16 @@
 
 #include "core/api/reply.h"
 #include "core/util/host_port.h"
+#include "core/util/url.h"
 #include "node/config/options.h"
 
 namespace capstan::node {
 
+inline constexpr int kDefaultClientPort = 2379;
+
 // Where a node takes clients.
-struct Endpoint : HostPort {
-  bool tls = false;
-};
-// HOST[:PORT], with http://, https://, or neither: then `tls` decides.
+using Endpoint = Url;
+// HOST[:PORT], with http://, https://, or neither: then `tls` decides. Also a Unix socket's URL.
 std::optional<Endpoint> endpoint_of(std::string text, bool tls = false);
 // Of a member; nullopt when it has not said.
 std::optional<Endpoint> client_address(const PeerStatus& member);
@@ -42,10 +43,15 @@ struct Scheme {
 // interfaces in a listen flag and 127.0.0.1 elsewhere.
 Checked<HostPort> parse_address(std::string_view flag, std::string_view text, int default_port,
                                 const Scheme& scheme);
-// http://HOST:PORT or https://HOST:PORT as etcd writes it.
-Checked<HostPort> parse_url(std::string_view flag, std::string_view url, const Scheme& scheme);
+// http(s)://HOST:PORT, unix(s)://PATH or unix(s):PATH. TLS requires `scheme.tls`.
+Checked<Url> parse_url(std::string_view flag, std::string_view url, const Scheme& scheme);
 // What was said of `flag`, or its default, whose scheme follows the port's; none twice.
-Checked<std::vector<HostPort>> parse_urls(const std::string& flag, const Parsed& parsed,
-                                          const Scheme& scheme);
+Checked<std::vector<Url>> parse_urls(const std::string& flag, const Parsed& parsed,
+                                     const Scheme& scheme);
+// The error for a plaintext URL where only TLS can work.
+std::unexpected<UsageError> plaintext_error(std::string_view flag, std::string_view url,
+                                            const Scheme& scheme);
+// An address for an error message. localhost appears as 127.0.0.1.
+std::string address_text(const HostPort& address);
 
 }  // namespace capstan::node

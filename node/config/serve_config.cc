@@ -1,289 +1,16 @@
 #include "node/config/serve_config.h"
 
 #include <algorithm>
-#include <set>
 
 #include "core/util/hash.h"
 #include "core/util/limits.h"
+#include "node/config/listener_config.h"
 #include "node/config/options_clients.h"
 #include "node/config/terminal.h"
 #include "node/config/tls_flags.h"
 
 namespace capstan::node {
 namespace {
-
-constexpr int kDefaultClientPort = 2379;
-
-bool valid_name(std::string_view name) {
-  return !name.empty() && name.size() <= 64 && std::ranges::all_of(name, [](char c) {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||
-           c == '_' || c == '.';
-  });
-}
-
-std::unexpected<UsageError> invalid_name(std::string_view flag, const std::string& name) {
-  return wrong(
-      "--" + std::string(flag) + ": \"" + name +
-      "\" is not a valid member name; use 1 to 64 letters, digits, hyphens, underscores or dots.");
-}
-
-std::string names_of(const std::vector<ConfiguredMember>& members) {
-  return separated_by(", ", members, &ConfiguredMember::name);
-}
-
-// ---- The list of members ------------------------------------------------------------------------
-
-Checked<std::vector<ConfiguredMember>> parse_join(const std::string& text, const Scheme& clients) {
-  std::vector<ConfiguredMember> members;
-  for (const std::string& part : split(text, ',')) {
-    const std::size_t equals = part.find('=');
-    const std::string address = equals == std::string::npos ? part : part.substr(equals + 1);
-    ConfiguredMember member;
-    member.name = equals == std::string::npos ? "n" + std::to_string(members.size() + 1)
-                                              : part.substr(0, equals);
-    Checked<HostPort> client = parse_address("join", address, kDefaultClientPort, clients);
-    if (!client) return std::unexpected(client.error());
-    if (client->port == 0 || client->port == 65535) {
-      return wrong("--join: \"" + part + "\" requires a client port from 1 to 65534.");
-    }
-    member.client_urls = {clients.text() + to_text(*client)};
-    member.peer = {client->host, client->port + 1};
-    members.push_back(std::move(member));
-  }
-  return members;
-}
-
-Checked<std::vector<ConfiguredMember>> parse_initial_cluster(const std::string& text,
-                                                             const Scheme& peers) {
-  std::vector<ConfiguredMember> members;
-  for (const std::string& part : split(text, ',')) {
-    const std::size_t equals = part.find('=');
-    if (equals == std::string::npos) {
-      return wrong("--initial-cluster: \"" + part + "\" is invalid; expected NAME=URL.");
-    }
-    Checked<HostPort> peer = parse_url("initial-cluster", part.substr(equals + 1), peers);
-    if (!peer) return std::unexpected(peer.error());
-    members.push_back({.id = {}, .name = part.substr(0, equals), .peer = *peer, .client_urls = {}});
-  }
-  return members;
-}
-
-// Nobody twice, no address twice, no name that cannot be said on a command line.
-Checked<void> check_members(std::string_view flag, const std::string& written,
-                            const ServeConfig& config, int client_offset) {
-  const std::vector<ConfiguredMember>& members = config.members;
-  const std::size_t members_max = config.mode == Mode::kAp ? kApMembersMax : kMembersMax;
-  if (members.empty())
-    return wrong("--" + std::string(flag) + " is empty; list at least one member.");
-  if (members.size() > members_max) {
-    return wrong("--" + std::string(flag) + " names " + std::to_string(members.size()) +
-                 " members; at most " + std::to_string(members_max) + " are supported.");
-  }
-  std::set<std::string> names;
-  std::set<HostPort> addresses;
-  for (const ConfiguredMember& member : members) {
-    if (!valid_name(member.name)) return invalid_name(flag, member.name);
-    if (!names.insert(member.name).second) {
-      return wrong("--" + std::string(flag) + " names " + member.name +
-                   " twice; member names must be unique.");
-    }
-    if (!addresses.insert(normal(member.peer)).second) {
-      HostPort shown = normal(member.peer);
-      shown.port += client_offset;
-      return wrong("--" + std::string(flag) + " lists " + to_text(shown) + " twice" +
-                   spelling_note(written) + "; member addresses must be unique.");
-    }
-  }
-  return {};
-}
-
-const ConfiguredMember* find_name(const ServeConfig& config, std::string_view name) {
-  const auto it = std::ranges::find(config.members, name, &ConfiguredMember::name);
-  return it == config.members.end() ? nullptr : &*it;
-}
-
-// ---- Short form ---------------------------------------------------------------------------------
-
-// The list is of other nodes, which are to add this one.
-Checked<const ConfiguredMember*> joining(ServeConfig& config, const std::string& name,
-                                         const HostPort& listen) {
-  if (!valid_name(name)) return invalid_name("name", name);
-  if (any_address(listen.host)) {
-    return wrong("--listen=" + to_text(listen) +
-                 " is a wildcard address. To join a cluster, specify an address that the other "
-                 "members can reach.");
-  }
-  config.joins = true;
-  for (const ConfiguredMember& member : config.members) {
-    config.join_through.push_back({member.peer.host, member.peer.port - 1});
-  }
-  config.members = {
-      {.id = {},
-       .name = name,
-       .peer = {listen.host, listen.port + 1},
-       .client_urls = {(config.client_tls ? "https://" : "http://") + to_text(listen)}}};
-  return &config.members.front();
-}
-
-// Which member of the list --listen and --name mean. They must mean the same one.
-Checked<const ConfiguredMember*> self_in_join(ServeConfig& config, const Parsed& parsed,
-                                              const std::optional<HostPort>& listen) {
-  const ConfiguredMember* by_address = nullptr;
-  if (listen) {
-    const HostPort peer = normal({listen->host, listen->port + 1});
-    for (const ConfiguredMember& member : config.members) {
-      if (normal(member.peer) == peer) by_address = &member;
-    }
-  }
-  if (parsed.has("name")) {
-    const std::string name = parsed.text("name");
-    const ConfiguredMember* by_name = find_name(config, name);
-    if (by_name == nullptr && by_address != nullptr) {
-      return wrong("--join gives " + to_text(*listen) + " the name " + by_address->name + ", not " +
-                   name + "; write " + name + "=" + to_text(*listen) + " in --join on every node.");
-    }
-    if (by_name == nullptr && listen && listen->port != 0) {
-      return joining(config, name, *listen);
-    }
-    if (by_name == nullptr) {
-      return wrong("--name=" + name + " is not in --join, which lists " + names_of(config.members) +
-                   "; add " + name + "=HOST:PORT on every node.");
-    }
-    if (by_address != nullptr && by_address != by_name) {
-      return wrong("--listen is " + by_address->name + "'s address in --join, but --name is " +
-                   name + "; correct one of them.");
-    }
-    return by_name;
-  }
-  if (by_address != nullptr) return by_address;
-  if (config.members.size() == 1) return &config.members.front();
-  if (listen) {
-    return wrong("--listen=" + to_text(*listen) +
-                 " is not in --join. Add it on every node, or select a listed member with --name. "
-                 "To join an existing cluster, specify a new --name.");
-  }
-  return wrong("cannot determine which member of --join this node is. Specify --name=" +
-               config.members.front().name + " or --listen=HOST:PORT.");
-}
-
-Scheme client_scheme(const ServeConfig& config) {
-  return {config.client_tls != nullptr, kClientPort};
-}
-Scheme peer_scheme(const ServeConfig& config) { return {config.peer_tls != nullptr, kPeerPort}; }
-
-Checked<void> short_form(const Parsed& parsed, ServeConfig& config) {
-  const Scheme clients = client_scheme(config);
-  for (const char* flag : {"listen-client-urls", "advertise-client-urls", "listen-peer-urls",
-                           "initial-advertise-peer-urls", "initial-cluster"}) {
-    if (parsed.source(flag) == Source::kFlag) {
-      return wrong("--" + std::string(flag) + " cannot be combined with --listen or --join.");
-    }
-  }
-  std::optional<HostPort> listen;
-  if (parsed.has("listen")) {
-    Checked<HostPort> address =
-        parse_address("listen", parsed.text("listen"), kDefaultClientPort, clients);
-    if (!address) return std::unexpected(address.error());
-    listen = *address;
-  }
-  if (parsed.has("join")) {
-    const std::string text = parsed.text("join");
-    Checked<std::vector<ConfiguredMember>> members = parse_join(text, clients);
-    if (!members) return std::unexpected(members.error());
-    config.members = std::move(*members);
-    if (auto ok = check_members("join", text, config, -1); !ok) return ok;
-  } else {
-    const std::string name = parsed.has("name") ? parsed.text("name") : "n1";
-    const HostPort own = any_address(listen->host) ? HostPort{"127.0.0.1", listen->port} : *listen;
-    config.members = {{.id = {},
-                       .name = name,
-                       .peer = {own.host, own.port == 0 ? 0 : own.port + 1},
-                       .client_urls = {clients.text() + to_text(own)}}};
-    if (!valid_name(name)) return invalid_name("name", name);
-  }
-  Checked<const ConfiguredMember*> self = self_in_join(config, parsed, listen);
-  if (!self) return std::unexpected(self.error());
-  config.name = (*self)->name;
-  const HostPort own{(*self)->peer.host, (*self)->peer.port == 0 ? 0 : (*self)->peer.port - 1};
-  if (!listen) listen = own;
-  if (listen->port == 65535)
-    return wrong(
-        "--listen: port 65535 is too high, because peers use the next port; the maximum is 65534.");
-  if (listen->port != own.port) {
-    return wrong("--listen has port " + std::to_string(listen->port) + ", but --join has " +
-                 config.name + " at " + to_text(own) + "; correct one of them.");
-  }
-  config.listen_client = {*listen};
-  config.listen_peer = {{listen->host, listen->port == 0 ? 0 : listen->port + 1}};
-  config.advertise_client = (*self)->client_urls;
-  return {};
-}
-
-// ---- etcd's form --------------------------------------------------------------------------------
-
-Checked<void> long_form(const Parsed& parsed, ServeConfig& config) {
-  const Scheme client_urls = client_scheme(config), peer_urls = peer_scheme(config);
-  auto clients = parse_urls("listen-client-urls", parsed, client_urls);
-  if (!clients) return std::unexpected(clients.error());
-  auto peers = parse_urls("listen-peer-urls", parsed, peer_urls);
-  if (!peers) return std::unexpected(peers.error());
-  config.listen_client = std::move(*clients);
-  config.listen_peer = std::move(*peers);
-  for (const HostPort& client : config.listen_client) {
-    for (const HostPort& peer : config.listen_peer) {
-      if (client.port != 0 && normal(client) == normal(peer)) {
-        return wrong("clients and peers cannot share " + to_text(normal(client)) +
-                     "; use a different port in --listen-peer-urls.");
-      }
-    }
-  }
-
-  // A node advertises its listen URLs by default.
-  const auto advertised = [&](const char* flag, const Scheme& scheme, const auto& listen) {
-    return parsed.has(flag) ? parse_urls(flag, parsed, scheme) : listen;
-  };
-  const auto to_clients = advertised("advertise-client-urls", client_urls, config.listen_client);
-  if (!to_clients) return std::unexpected(to_clients.error());
-  for (const HostPort& url : *to_clients) {
-    config.advertise_client.push_back(client_urls.text() + to_text(url));
-  }
-  const auto to_peers = advertised("initial-advertise-peer-urls", peer_urls, config.listen_peer);
-  if (!to_peers) return std::unexpected(to_peers.error());
-  const bool advertises_peer = parsed.has("initial-advertise-peer-urls");
-
-  const std::string list = parsed.text("initial-cluster");
-  config.name = parsed.has("name") ? parsed.text("name") : list.empty() ? "n1" : "default";
-  if (list.empty()) {
-    if (!valid_name(config.name)) return invalid_name("name", config.name);
-    if (config.joins) {
-      return wrong(
-          "--initial-cluster-state=existing requires --initial-cluster, listing the current "
-          "members and this node.");
-    }
-    config.members = {
-        {.id = {}, .name = config.name, .peer = to_peers->front(), .client_urls = {}}};
-    return {};
-  }
-  Checked<std::vector<ConfiguredMember>> members = parse_initial_cluster(list, peer_urls);
-  if (!members) return std::unexpected(members.error());
-  config.members = std::move(*members);
-  if (auto ok = check_members("initial-cluster", list, config, 0); !ok) return ok;
-  const ConfiguredMember* self = find_name(config, config.name);
-  if (self == nullptr) {
-    return wrong("--name=" + config.name + " is not in --initial-cluster, which lists " +
-                 names_of(config.members) + ".");
-  }
-  const auto same = [&](const HostPort& url) { return normal(url) == normal(self->peer); };
-  if (std::ranges::none_of(*to_peers, same)) {
-    return wrong("--initial-cluster has " + config.name + " at " + peer_urls.text() +
-                 to_text(self->peer) + ", but " +
-                 (advertises_peer ? "--initial-advertise-peer-urls" : "--listen-peer-urls") +
-                 " is " + peer_urls.text() + to_text(to_peers->front()) + "; the two must match.");
-  }
-  return {};
-}
-
-// ---- The rest -----------------------------------------------------------------------------------
 
 Checked<void> read_choices(const Parsed& parsed, ServeConfig& config) {
   Checked<void> valid;  // holds the first error
@@ -405,7 +132,6 @@ Checked<void> read_numbers(const Parsed& parsed, ServeConfig& config) {
                  " is out of range; expected a duration from 1s to 366d.");
   }
   config.token_ttl = ttl * kSecond;
-  config.authenticates_peers = parsed.has("peer-trusted-ca-file");
   config.users_by_certificate = parsed.on("client-cert-auth");
   config.lab = parsed.on("lab");
   config.lab_token = parsed.text("lab-token");
@@ -432,7 +158,8 @@ Checked<void> read_witness(const Parsed& parsed, ServeConfig& config) {
   }
   const auto it = std::ranges::find(config.members, name, &ConfiguredMember::name);
   if (it == config.members.end()) {
-    return wrong(flag + " is not a member; expected one of " + names_of(config.members) + ".");
+    return wrong(flag + " is not a member; expected one of " +
+                 separated_by(", ", config.members, &ConfiguredMember::name) + ".");
   }
   if (!config.joins && config.members.size() < 3) {
     return wrong(flag + " requires at least two other members that store data.");
@@ -444,7 +171,7 @@ Checked<void> read_witness(const Parsed& parsed, ServeConfig& config) {
 // To every other machine, localhost is that machine itself. On one machine a mixed list works.
 void note_loopback(ServeConfig& config) {
   const auto loopback = [](const ConfiguredMember& member) {
-    return normal(member.peer).host.starts_with("127.");
+    return socket_path(member.peer.host) || normal(member.peer).host.starts_with("127.");
   };
   if (std::ranges::all_of(config.members, loopback)) return;
   for (const ConfiguredMember& member : config.members) {
@@ -462,7 +189,9 @@ void complete(const Parsed& parsed, ServeConfig& config) {
     member.id = member_id(config.token, member.name);
     // No name has a = in it.
     names.push_back(member.name + (member.witness ? "=witness" : ""));
-    places.push_back(member.name + "=" + to_text(normal(member.peer)) +
+    const bool is_list = !member.peer.list().empty();
+    places.push_back(member.name + "=" +
+                     (is_list ? to_text(member.peer) : to_text(normal(member.peer))) +
                      (member.witness ? " (witness)" : ""));
     if (member.name == config.name) {
       config.self = member.id;
@@ -519,18 +248,10 @@ static Checked<ServeConfig> read_serve_config(const Parsed& parsed) {
   if (auto ok = read_choices(parsed, config); !ok) return std::unexpected(ok.error());
   if (auto ok = read_numbers(parsed, config); !ok) return std::unexpected(ok.error());
   if (auto ok = read_client_options(parsed, config); !ok) return std::unexpected(ok.error());
-  auto client_tls = port_tls(parsed, kClientPort);
-  if (!client_tls) return std::unexpected(client_tls.error());
-  config.client_tls = std::move(*client_tls);
-  auto peer_tls = port_tls(parsed, kPeerPort);
-  if (!peer_tls) return std::unexpected(peer_tls.error());
-  config.peer_tls = std::move(*peer_tls);
-  const bool is_short = parsed.has("listen") || parsed.has("join");
-  if (auto ok = is_short ? short_form(parsed, config) : long_form(parsed, config); !ok) {
-    return std::unexpected(ok.error());
-  }
+  if (auto ok = read_listeners(parsed, config); !ok) return std::unexpected(ok.error());
   if (auto ok = read_witness(parsed, config); !ok) return std::unexpected(ok.error());
   complete(parsed, config);
+  if (auto ok = read_tls(parsed, config); !ok) return std::unexpected(ok.error());
   return config;
 }
 

@@ -4,7 +4,7 @@
 // Two ways to say it. Short: --listen=HOST[:PORT] and --join=[NAME=]HOST[:PORT],... with every
 // member, the same on every node; a member without a name is called n1, n2, ... by its place in the
 // list; the peer port is the client port plus one. Long: etcd's flags. One run uses one of the two.
-// A port is TLS if its certificate is given; URLs must say the same.
+// A URL selects TLS by its scheme. An address without one uses TLS if the port has a certificate.
 #pragma once
 
 #include <memory>
@@ -15,8 +15,10 @@
 #include "core/util/clock_offsets.h"
 #include "core/util/trace.h"
 #include "core/util/types.h"
+#include "core/util/url.h"
 #include "engine/engine.h"
 #include "net/io/tls_context.h"
+#include "net/io/tls_self_signed.h"
 #include "net/service/client_budget.h"
 #include "node/config/addresses.h"
 #include "node/config/options.h"
@@ -26,7 +28,7 @@ namespace capstan::node {
 struct ConfiguredMember {
   MemberId id;
   std::string name;
-  HostPort peer;
+  PeerUrls peer;
   std::vector<std::string> client_urls;  // known in the short form only
   bool witness = false;                  // CP
 };
@@ -35,11 +37,13 @@ struct ServeConfig {
   Mode mode = Mode::kCp;
   std::string name;
   std::string data_dir;
-  std::vector<HostPort> listen_client;
-  std::vector<HostPort> listen_peer;
+  std::vector<Url> listen_client, listen_client_http, listen_metrics, listen_peer;
   std::vector<std::string> advertise_client;    // URLs
   std::shared_ptr<net::TlsContext> client_tls;  // of the client port; null: plaintext
   std::shared_ptr<net::TlsContext> peer_tls;    // of the peer port, and of dialling peers; likewise
+  std::vector<net::SelfSigned> self_signed;     // to be stored in the data directory
+  bool usual_peer_tls = false;                  // the scheme of a peer address without one
+  bool verifies_peer_hosts = true;              // net/peer/peer_certificates.h
   std::vector<ConfiguredMember> members;        // as listed, itself included
   std::string token;
   ClusterId cluster;  // of the token, the sorted names, and which is the witness

@@ -11,15 +11,23 @@
 
 namespace capstan::node {
 
+struct ServeConfig;
+
 // The client port speaks HTTP/1.1 and gRPC, and leaves the choice to the client.
 inline constexpr std::string_view kClientPort = "";
 // Between nodes it is frames (net/peer/frame.h); nobody else is to take that port for its own.
 inline constexpr std::string_view kPeerPort = "peer-";
 
-// The TLS of a port, whose flags begin with `port`: --cert-file or --peer-cert-file, and so on.
-// Null: none was asked for. As etcd: --trusted-ca-file alone demands certificates of its authority,
-// and nodes that dial each other verify with it.
-Checked<std::shared_ptr<net::TlsContext>> port_tls(const Parsed& parsed, std::string_view port);
+// The flags of a port begin with `port`: --cert-file or --peer-cert-file, and so on.
+// Whether the port has a certificate, from files or generated.
+bool has_certificate(const Parsed& parsed, std::string_view port);
+// Refuses settings that contradict each other or could have no effect. It reads no file.
+Checked<void> check_tls_flags(const Parsed& parsed, std::string_view port);
+// Loads the TLS of both ports. It needs the listeners and the data directory. As in etcd,
+// --trusted-ca-file alone demands certificates of its CA, and nodes verify each other with it.
+Checked<void> read_tls(const Parsed& parsed, ServeConfig& config);
+// Whether a reload applies `flag` to a port that has TLS and keeps it.
+bool is_reloadable_tls_flag(std::string_view flag, std::string_view port);
 
 // How the command line dials https:// endpoints: --cacert (else the system's authorities), --cert
 // and --key, --insecure-skip-tls-verify, as etcdctl's. `protocol` is what it speaks inside.

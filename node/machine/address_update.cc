@@ -3,6 +3,7 @@
 #include "ap/engine/engine.h"
 #include "ap/gossip/members.h"
 #include "core/util/host_port.h"
+#include "core/util/url.h"
 #include "cp/engine/engine.h"
 #include "node/machine/requests.h"
 
@@ -15,8 +16,10 @@ void AddressUpdate::tick() {
   if (!self) return;
   // Release 0.1.0 stored the comparison form of a host name. That difference is not a move.
   const std::optional<HostPort> at = address_of(address_);
-  const bool respelled = at && at->host != "::1" && self->peer == to_text(normal(*at));
+  const bool respelled =
+      at && !is_url_list(address_) && at->host != "::1" && self->peer == to_text(normal(*at));
   if (self->peer == address_ || respelled) return address_.clear();
+  if (is_url_list(address_) && config_.cluster_version() < ClusterVersion::k2) return;
   Request request = internal_request(
       MemberChangeRequest{.action = MemberChangeRequest::Action::kUpdate,
                           .member = config_.self,

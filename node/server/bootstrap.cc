@@ -106,7 +106,8 @@ Bootstrap::Bootstrap(ServeConfig& config)
 
 void Bootstrap::restore(ServeConfig& config) {
   const bool implied = !config.peer_address_given && address_.port == record_.address.port;
-  if (implied || any_address(address_.host)) address_ = record_.address;
+  const bool unchanged = record_.address.shortened(config.usual_peer_tls) == address_;
+  if (implied || unchanged || any_address(address_.host)) address_ = record_.address;
   announces_ = address_ != record_.address;
   config.cluster = record_.cluster;
   config.self = record_.self;
@@ -123,7 +124,8 @@ void Bootstrap::restore(ServeConfig& config) {
 }
 
 std::string Bootstrap::new_address() const {
-  return announces_ && address_.port != 0 && !any_address(address_.host) ? to_text(address_) : "";
+  const bool is_fixed = address_.port != 0 || socket_path(address_.host);
+  return announces_ && is_fixed && !any_address(address_.host) ? to_text(address_) : "";
 }
 
 void Bootstrap::begin(const Identity& identity, std::vector<ConfiguredMember> first_members) {

@@ -30,7 +30,7 @@ class Bootstrap {
   void begin(const Identity& identity, std::vector<ConfiguredMember> first_members);
 
   const std::vector<ConfiguredMember>& listed() const { return listed_; }  // by this start's flags
-  const HostPort& address() const { return address_; }
+  const PeerUrls& address() const { return address_; }
   std::string new_address() const;  // empty: there is nothing to announce
   bool accepted() const { return record_.accepted; }
   bool removed() const { return record_.removed; }
@@ -47,7 +47,7 @@ class Bootstrap {
 
   std::string path_;
   std::vector<ConfiguredMember> listed_;
-  HostPort address_;
+  PeerUrls address_;
   BootstrapRecord record_;
   bool knows_first_members_ = true, announces_ = false, begun_ = false, dirty_ = true;
   Micros retry_at_ = 0;

@@ -12,13 +12,18 @@ constexpr const char* kBootstrapFile = "bootstrap";
 constexpr std::uint8_t kBootstrapFormat = 1;
 constexpr std::size_t kBootstrapBytesMax = std::size_t{1} << 20;
 
-void put_host_port(std::string& out, const HostPort& address) {
-  put_bytes(out, address.host);
+// A list of URLs takes the place of the host.
+void put_host_port(std::string& out, const PeerUrls& address) {
+  put_bytes(out, address.list().empty() ? address.host : to_text(address));
   put_varint(out, static_cast<std::uint64_t>(address.port));
 }
 
-HostPort read_host_port(Reader& in) {
-  return {std::string(in.bytes()), static_cast<int>(in.varint())};
+PeerUrls read_host_port(Reader& in) {
+  PeerUrls address{std::string(in.bytes()), static_cast<int>(in.varint())};
+  if (!is_url_list(address.host)) return address;
+  const std::optional<PeerUrls> list = peer_urls_of(address.host);
+  if (!list) in.reject();
+  return list.value_or(address);
 }
 
 std::string encode_bootstrap(const BootstrapRecord& record) {

@@ -14,7 +14,7 @@ struct BootstrapRecord {
   ClusterId cluster;  // with `self`: the identity that the record belongs to
   MemberId self;
   std::vector<ConfiguredMember> members;  // of the first start; the engines store later changes
-  HostPort address;                       // the last configured peer address that was announced
+  PeerUrls address;                       // the last configured peer address that was announced
   bool joined = false;                    // the cluster existed before this member
   bool accepted = false;                  // the cluster has admitted this data directory
   bool removed = false;                   // a peer has reported this member's removal

@@ -172,6 +172,11 @@ Answer ClientService::with_incident_record(const RequestBody& body, Answer answe
 }
 
 void ClientService::submit(Request&& request, Answer answer) {
+  if (auto* change = std::get_if<MemberChangeRequest>(&request.body);
+      change && is_url_list(change->peer)) {
+    const std::optional<PeerUrls> urls = peer_urls_of(change->peer);
+    if (urls) change->peer = to_text(urls->shortened(config_.usual_peer_tls));
+  }
   if (incidents_) answer = with_incident_record(request.body, std::move(answer));
   if (std::exchange(turn_ended_, false)) loop_.defer([] {});
   const RequestMetrics::Ticket ticket = metrics_.begin(request.body, loop_.now().monotonic);
@@ -187,10 +192,10 @@ void ClientService::submit(Request&& request, Answer answer) {
       }
       if (auto* members = std::get_if<MembersResult>(&reply.body)) {
         peers_.describe_links(members->members);
-        members->peer_tls = config_.peer_tls != nullptr;
+        members->peer_tls = config_.usual_peer_tls;
       }
     } else if (auto* change = std::get_if<MemberChangeResult>(&reply.body)) {
-      change->peer_tls = config_.peer_tls != nullptr;
+      change->peer_tls = config_.usual_peer_tls;
     }
     metrics_.finish(ticket, reply, loop_.now().monotonic, machine_.rules());
     answer(std::move(reply));

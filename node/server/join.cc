@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <cstdlib>
 #include <thread>
 
 #include "core/storage/base_walk.h"
@@ -12,6 +11,7 @@
 #include "net/peer/peer_ask.h"
 #include "net/peer/peer_wait.h"
 #include "node/admin/api_client.h"
+#include "node/config/listener_config.h"
 #include "node/config/terminal.h"
 
 namespace capstan::node {
@@ -23,9 +23,9 @@ constexpr Micros kRejoinPatience = 500 * kMillisecond;
 constexpr std::string_view kFormOne =
     " To create a new cluster instead, list all members, including this node.";
 
-bool is_self(const ServeConfig& config, const HostPort& peer) {
+bool is_self(const ServeConfig& config, const PeerUrls& peer) {
   const auto self = std::ranges::find(config.members, config.name, &ConfiguredMember::name);
-  return normal(self->peer) == normal(peer);
+  return self->peer.overlaps(peer);
 }
 
 std::optional<std::string> name_taken(const ServeConfig& config,
@@ -81,9 +81,9 @@ bool adopt(ServeConfig& config, ClusterId cluster, std::vector<ConfiguredMember>
 std::vector<net::ListenAddress> peers_of(const ServeConfig& config) {
   std::vector<net::ListenAddress> at;
   for (const ConfiguredMember& member : config.members) {
-    if (!is_self(config, member.peer)) {
-      at.push_back({member.peer.host, static_cast<std::uint16_t>(member.peer.port)});
-    }
+    if (is_self(config, member.peer)) continue;
+    const auto urls = net::listen_addresses(member.peer.urls(config.usual_peer_tls));
+    at.insert(at.end(), urls.begin(), urls.end());
   }
   return at;
 }
@@ -91,11 +91,8 @@ std::vector<net::ListenAddress> peers_of(const ServeConfig& config) {
 std::expected<net::WhoIsThere, std::string> ask(net::Loop& loop, const ServeConfig& config,
                                                 std::vector<net::ListenAddress> at,
                                                 net::PeerAsk::Rows rows = nullptr) {
-  net::PeerOptions who;
-  who.mode = config.mode;
+  net::PeerOptions who = peer_connection_options(config);
   who.self = config.self;  // if it has been added
-  who.token_hash = config.token_hash();
-  who.tls = config.peer_tls;
   std::expected<net::WhoIsThere, std::string> answer;
   const auto done = [&](auto said) {
     answer = std::move(said);
@@ -111,7 +108,7 @@ std::expected<net::WhoIsThere, std::string> ask(net::Loop& loop, const ServeConf
 std::vector<ConfiguredMember> members_of(const net::WhoIsThere& answer) {
   std::vector<ConfiguredMember> members;
   for (const net::KnownMember& member : answer.members) {
-    const std::optional<HostPort> peer = address_of(member.address);
+    const std::optional<PeerUrls> peer = peer_urls_of(member.address);
     if (peer) members.push_back({member.id, member.name, *peer, {}, member.witness});
   }
   return members;
@@ -136,23 +133,14 @@ void rejoin_if_listed(net::Loop& loop, ServeConfig& config) {
 // The first member of a cluster that grew from one node lists no peer to ask. If it has lost its
 // disk, the other members are dialling it, and it must not found a second cluster.
 std::expected<void, std::string> rejoin_if_dialled(net::Loop& loop, ServeConfig& config) {
-  net::PeerOptions options;
-  options.mode = config.mode;
-  options.token_hash = config.token_hash();
-  options.tls = config.peer_tls;
-  for (const HostPort& at : config.listen_peer) {
-    options.listen.push_back({at.host, static_cast<std::uint16_t>(at.port)});
-  }
+  const net::PeerOptions options = peer_connection_options(config);
   const auto hello = net::wait_for_dialler(loop, options, kRedialInterval * 9 / 4);
-  const std::size_t colon = hello ? hello->address.rfind(':') : std::string::npos;
-  if (colon == std::string::npos) return {};
-  const net::ListenAddress at{
-      hello->address.substr(0, colon),
-      static_cast<std::uint16_t>(std::strtoul(hello->address.c_str() + colon + 1, nullptr, 10))};
+  const std::optional<PeerUrls> at = hello ? net::announced_urls(*hello) : std::nullopt;
+  if (!at) return {};
   ServeConfig joining = config;
   joining.joins = true;
   joining.self = {};
-  const auto answer = ask(loop, joining, {at});
+  const auto answer = ask(loop, joining, net::listen_addresses(at->urls(config.usual_peer_tls)));
   const std::string expected = config.name + " has no data, but " + hello->name + " at " +
                               hello->address + " expects it as a member of a running cluster. ";
   if (!answer) return std::unexpected(expected + "Joining failed: " + answer.error());
@@ -227,7 +215,7 @@ std::optional<std::vector<ConfiguredMember>> members_of(const ApiAnswer& answer)
   if (list == nullptr || answer.reply.outcome != Outcome::kOk) return std::nullopt;
   std::vector<ConfiguredMember> out;
   for (const PeerStatus& member : *list) {
-    const std::optional<HostPort> peer = address_of(member.peer_address);
+    const std::optional<PeerUrls> peer = peer_urls_of(member.peer_address);
     if (peer) out.push_back({member.id, member.name, *peer, member.client_urls, member.witness});
   }
   return out;

@@ -8,13 +8,13 @@
 #include "ap/gossip/members.h"
 #include "core/util/trace.h"
 #include "cp/engine/engine.h"
+#include "node/config/listener_config.h"
 
 namespace capstan::node {
 namespace {
 
 net::PeerAddress link_address(const ConfiguredMember& member) {
-  const HostPort& at = member.peer;
-  return {member.id, member.name, at.host, static_cast<std::uint16_t>(at.port), member.witness};
+  return net::peer_address(member.id, member.name, member.peer, member.witness);
 }
 
 // False if the engine has taken its members from the flags.
@@ -53,18 +53,12 @@ const ConfiguredMember* restored_peer(const ServeConfig& config, const Machine& 
 
 net::PeerOptions MemberTracker::peer_options(const Identity& identity,
                                              const Machine& machine) const {
-  net::PeerOptions links;
+  net::PeerOptions links = peer_connection_options(config_);
   links.self = config_.self;
   links.node = identity.node;
   links.cluster = identity.cluster;
   links.formed = formed(machine);
-  links.mode = config_.mode;
-  links.token_hash = config_.token_hash();
   links.client_urls = config_.advertise_client;
-  links.tls = config_.peer_tls;
-  for (const HostPort& at : config_.listen_peer) {
-    links.listen.push_back({at.host, static_cast<std::uint16_t>(at.port)});
-  }
   for (ConfiguredMember member : config_.members) {
     if (member.id == config_.self) member.peer = bootstrap_.address();
     links.members.push_back(link_address(member));
@@ -92,7 +86,7 @@ Status MemberTracker::begin(const Identity& identity, const Machine& machine) {
     std::vector<ConfiguredMember> members{
         *std::ranges::find(config_.members, config_.self, &ConfiguredMember::id)};
     for (const Member& each : machine.members()) {
-      const std::optional<HostPort> at = address_of(each.peer);
+      const std::optional<PeerUrls> at = peer_urls_of(each.peer);
       // This node keeps its position, and is recorded even if it was removed.
       if (each.id == config_.self) std::ranges::rotate(members, members.begin() + 1);
       if (each.id == config_.self || !at) continue;

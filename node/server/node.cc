@@ -14,6 +14,7 @@
 #include "net/io/uv_memory.h"
 #include "node/admin/overview.h"
 #include "node/config/exit_codes.h"
+#include "node/config/listener_config.h"
 #include "node/server/access_file.h"
 #include "node/server/client_service.h"
 #include "node/server/descriptor_budget.h"
@@ -27,16 +28,31 @@ namespace {
 
 constexpr Micros kMaintenanceInterval = 100 * kMillisecond;
 
-// An error of a port, with the flag that chooses another.
+// An error of a listener, with the flag that chooses another.
 Error port_error(Error error, bool client) {
   if (error.code == ErrorCode::kExists) {
     error.code = ErrorCode::kBusy;
-    error.context +=
-        client ? "; stop the process using it, or choose another port with --listen=HOST:PORT."
-               : "; this is the peer port (client port + 1). Stop the process using it, or choose "
-                 "another client port with --listen=HOST:PORT.";
+    error.context += std::string("; stop the process using it, or choose another address with ") +
+                     (client ? "--listen or the --listen-*-urls flags."
+                             : "--listen (peers use PORT + 1) or --listen-peer-urls.");
   }
   return error;
+}
+
+Status store_generated_certificates(const ServeConfig& config) {
+  for (const net::SelfSigned& pair : config.self_signed) {
+    if (Status stored = net::store_certificate(pair); !stored) return stored;
+  }
+  return {};
+}
+
+std::string listener_text(const net::DoorAddress& at, std::uint16_t port) {
+  std::string text;
+  for (const bool tls : {false, true}) {
+    if (at.tls == (tls ? net::TlsUse::kOff : net::TlsUse::kRequired)) continue;
+    text += " " + url_text({{at.host, port}, tls}) + ",";
+  }
+  return text;
 }
 
 }  // namespace
@@ -103,6 +119,7 @@ Result<std::unique_ptr<Node>> Node::start(net::Loop& loop, ServeConfig config) {
   if (!store) return std::unexpected(store.error());
   parts->make_machine(*std::move(store));
   Status done = parts->members.begin(parts->stores.identity(), *parts->machine);
+  if (done) done = store_generated_certificates(parts->config);
   if (done) done = parts->open_record();
   if (done) done = parts->open_ports();
   if (!done) return std::unexpected(done.error());
@@ -248,9 +265,8 @@ Status Node::Parts::open_ports() {
   }
   front.names.insert(front.names.end(), config.host_whitelist.begin(), config.host_whitelist.end());
   front.cors = config.cors;
-  for (const HostPort& at : config.listen_client) {
-    front.listen.push_back({at.host, static_cast<std::uint16_t>(at.port)});
-  }
+  front.restricts_hosts = !config.host_whitelist.empty();
+  front.listen = door_addresses(config);
   Result<std::unique_ptr<net::Door>> opened =
       net::Door::open(loop, *clients, *this, std::move(front));
   if (!opened) return std::unexpected(port_error(opened.error(), true));
@@ -290,15 +306,20 @@ std::string Node::ready_line() const {
   const Parts& p = *parts_;
   std::string line = "capstan " + std::string(kVersion) + " " + p.config.name + " " +
                      std::string(to_text(p.config.mode)) + " ready: clients";
-  const auto add = [&](const std::vector<HostPort>& asked, const std::vector<std::uint16_t>& got,
-                       bool tls) {
-    for (std::size_t i = 0; i < asked.size(); ++i) {
-      line += (tls ? " https://" : " http://") + to_text(HostPort{asked[i].host, got[i]}) + ",";
+  const std::vector<net::DoorAddress> listeners = door_addresses(p.config);
+  const std::vector<std::uint16_t> ports = p.door->ports();
+  for (std::size_t i = 0; i < listeners.size(); ++i) {
+    if (i > 0 && listeners[i].service != listeners[i - 1].service) {
+      line += listeners[i].service == net::Service::kHttp ? " HTTP" : " metrics";
     }
-  };
-  add(p.config.listen_client, p.door->ports(), p.config.client_tls != nullptr);
+    line += listener_text(listeners[i], ports[i]);
+  }
   line += " peers";
-  add(p.config.listen_peer, p.peers.transport()->listen_ports(), p.config.peer_tls != nullptr);
+  const std::vector<std::uint16_t> peer_ports = p.peers.transport()->listen_ports();
+  for (std::size_t i = 0; i < peer_ports.size(); ++i) {
+    const Url& url = p.config.listen_peer[i];
+    line += " " + url_text({{url.host, peer_ports[i]}, url.tls}) + ",";
+  }
   line += " data " + p.config.data_dir;
   if (const cp::Engine* engine = p.machine->cp_engine(); engine && engine->is_witness()) {
     line += ", witness: votes, holds no data";
@@ -312,6 +333,9 @@ void Node::follow(const ServeConfig& config) {
   p.stores.set_free_bytes_min(config.free_bytes_min);
   p.config.quota_bytes = config.quota_bytes;
   p.machine->set_quotas({config.quota_bytes, config.ap_quota_bytes});
+  if (const Status stored = store_generated_certificates(config); !stored) {
+    trace(Level::kError, "tls_reload_failed", stored.error().context);
+  }
   if (p.config.client_tls && config.client_tls) p.config.client_tls->follow(*config.client_tls);
   if (p.config.peer_tls && config.peer_tls) p.config.peer_tls->follow(*config.peer_tls);
 }

@@ -1,5 +1,6 @@
 #include "node/server/peer_bridge.h"
 
+#include <nlohmann/json.hpp>
 #include <optional>
 #include <utility>
 #include <variant>
@@ -7,9 +8,11 @@
 #include "ap/engine/engine.h"
 #include "ap/gossip/members.h"
 #include "core/util/check.h"
-#include "core/util/host_port.h"
 #include "core/util/trace.h"
+#include "core/util/url.h"
+#include "core/util/version.h"
 #include "cp/engine/engine.h"
+#include "net/grpc/grpc_messages.h"
 #include "net/peer/codec_ap.h"
 #include "net/peer/codec_cp.h"
 
@@ -19,10 +22,9 @@ namespace {
 std::vector<net::PeerAddress> link_addresses(const std::vector<Member>& members) {
   std::vector<net::PeerAddress> list;
   for (const Member& member : members) {
-    const std::optional<HostPort> at = address_of(member.peer);
-    if (!at) continue;
-    list.push_back(
-        {member.id, member.name, at->host, static_cast<std::uint16_t>(at->port), member.witness});
+    if (const std::optional<PeerUrls> at = peer_urls_of(member.peer)) {
+      list.push_back(net::peer_address(member.id, member.name, *at, member.witness));
+    }
   }
   return list;
 }
@@ -33,6 +35,7 @@ Status PeerBridge::open(net::PeerOptions options, Machine& machine, IncidentLog*
   CAPSTAN_ASSERT(!transport_);
   machine_ = &machine;
   incidents_ = incidents;
+  usual_tls_ = options.usual_tls();
   auto opened = net::PeerTransport::open(loop_, std::move(options), *this);
   if (!opened) return std::unexpected(opened.error());
   transport_ = *std::move(opened);
@@ -111,6 +114,29 @@ void PeerBridge::on_disconnected(MemberId peer, const std::string& /*why*/) {
     incidents_->hears(lost.name, false, loop_.now().wall - silent);
   }
   machine_->peer_disconnected(peer);
+}
+
+std::string PeerBridge::on_http_get(std::string_view path) {
+  using Json = nlohmann::ordered_json;
+  if (path == "/version") {
+    const Json versions{{"etcdserver", net::kEtcdVersion},
+                        {"etcdcluster", net::kEtcdClusterVersion},
+                        {"storage", net::kEtcdClusterVersion},
+                        {"capstan", kVersion}};
+    return versions.dump();
+  }
+  Json list = Json::array();
+  for (const PeerStatus& member : machine_->describe().peers) {
+    Json row{{"id", member.id.value}, {"peerURLs", Json::array()}};
+    if (const std::optional<PeerUrls> peer = peer_urls_of(member.peer_address)) {
+      for (const Url& url : peer->urls(usual_tls_)) row["peerURLs"].push_back(url_text(url));
+    }
+    if (member.learner) row["isLearner"] = true;
+    if (!member.name.empty()) row["name"] = member.name;
+    if (!member.client_urls.empty() && !member.witness) row["clientURLs"] = member.client_urls;
+    list.push_back(std::move(row));
+  }
+  return list.dump(-1, ' ', false, Json::error_handler_t::replace);
 }
 
 std::unique_ptr<BackupStream> PeerBridge::on_copy_asked() {

@@ -9,6 +9,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "net/io/uv_loop.h"
@@ -52,12 +53,14 @@ class PeerBridge final : public PeerSender, public net::PeerEvents {
     machine_->peer_clock(peer, offset);
   }
   std::unique_ptr<BackupStream> on_copy_asked() override;
+  std::string on_http_get(std::string_view path) override;
 
   net::Loop& loop_;
   Machine* machine_ = nullptr;
   IncidentLog* incidents_ = nullptr;
   std::map<NodeId, std::string> names_;
   std::uint64_t bad_messages_ = 0;
+  bool usual_tls_ = false;
   std::unique_ptr<net::PeerTransport> transport_;
 };
 

@@ -254,8 +254,8 @@ TEST_CASE("tls: three nodes with TLS on both ports work in either mode, and meet
         cluster.node(0).says("n1 expects TLS on its peer port, but 127.0.0.1 sent plaintext that "
                              "is not the Capstan peer protocol"));
     const std::string peer = "https://" + cluster.peer_address(0);
-    CHECK(contains(said_by("curl -sS --cacert " + files.path("ca.pem") + " " + peer),
-                   "no application protocol"));
+    CHECK(contains(said_by("curl -sS --cacert " + files.path("ca.pem") + " " + peer + "/version"),
+                   "certificate required"));
   }
 }
 

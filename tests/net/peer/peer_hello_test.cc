@@ -26,6 +26,7 @@ TEST_CASE("hello: what is said comes back; what later versions add behind is ign
   sent.knock = true;
   sent.to = MemberId{2};
   sent.witness = "n2";
+  sent.urls = "https://10.0.0.1:2380,unix:///run/peer";
   sent.known = {{MemberId{3}, "n3", "10.0.0.3:2380"}, {MemberId{4}, "", "10.0.0.4:2380", true}};
   const std::string bytes = encode_hello(sent);
   for (const std::string& wire : {bytes, bytes + "more"}) {
@@ -37,19 +38,22 @@ TEST_CASE("hello: what is said comes back; what later versions add behind is ign
     CHECK(got->client_urls == sent.client_urls);
     CHECK(got->witness == "n2");
     CHECK(got->known == sent.known);
+    CHECK(got->urls == sent.urls);
   }
 }
 
 TEST_CASE("hello: every truncation is refused, and no mutation does harm") {
   const Hello sent = hello("n1", 1);
   const std::string bytes = encode_hello(sent);
-  const std::size_t before_versions = bytes.size() - 10;          // two versions, wall clock
+  const std::size_t before_urls = bytes.size() - 1;
+  const std::size_t before_versions = before_urls - 10;           // two versions, wall clock
   const std::size_t before_witness = before_versions - 9;         // no name, no id
   const std::size_t before_members_changed = before_witness - 3;  // flags, address, nobody known
   for (std::size_t size = 0; size < bytes.size(); ++size) {
     CAPTURE(size);
     CHECK(decode_hello(ByteView(bytes).substr(0, size)).has_value() ==
-          (size == before_members_changed || size == before_witness || size == before_versions));
+          (size == before_members_changed || size == before_witness || size == before_versions ||
+           size == before_urls));
   }
   Rng rng(1);
   std::size_t decoded = 0;

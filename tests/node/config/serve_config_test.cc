@@ -240,7 +240,7 @@ TEST_CASE(
   CHECK(bare.advertise_client.at(0) == "https://127.0.0.1:2379");
   const auto etcd = configured({cert, key, "--listen-client-urls=https://127.0.0.1:1"});
   CHECK(etcd.advertise_client.at(0) == "https://127.0.0.1:1");
-  CHECK(config_error({cert, key, "--listen-client-urls=https://127.0.0.1:1,http://127.0.0.1:2"}) ==
+  CHECK(config_error({cert, key, "--listen-client-urls=http://127.0.0.1:2"}) ==
         "--listen-client-urls: http://127.0.0.1:2 is plaintext, but --cert-file enables TLS; use "
         "https://, or remove the certificate.");
   CHECK(config_error({cert, key, "--advertise-client-urls=http://10.0.0.1:2379"})
@@ -312,6 +312,51 @@ TEST_CASE("serve: --max-cluster-version must be a known version") {
   CHECK(configured({"--max-cluster-version=1"}).max_cluster_version == ClusterVersion::k1);
   for (const char* flag : {"--max-cluster-version=0", "--max-cluster-version=257"}) {
     CHECK(config_error({flag}).contains("expected a version from 1 to"));
+  }
+}
+
+TEST_CASE("serve: a repeated name in --initial-cluster is one member with several URLs") {
+  const std::string own = "--listen-peer-urls=http://[::1]:1,http://127.0.0.1:1";
+  const std::string list = "--initial-cluster=a=http://[::1]:1,b=http://h:2,a=http://127.0.0.1:1";
+  const auto config = configured({"--name=a", own, list});
+  REQUIRE(config.members.size() == 2);
+  CHECK(config.list_text == "a=http://127.0.0.1:1,http://[::1]:1,b=h:2");
+  CHECK(config_error({"--name=a", own, list, "--max-cluster-version=1"})
+            .contains("allows one peer URL per member"));
+  CHECK(config_error({"--name=a", own, list + ",c=http://[::1]:1"}).contains("[::1]:1 twice"));
+  CHECK(config_error({"--name=a", own, list + ",a=unix://s"}).contains("the two must match"));
+}
+
+TEST_CASE("serve: listeners and TLS settings that cannot work are refused") {
+  const std::string ca = "--peer-trusted-ca-file=ca", cert = "--peer-cert-file=c",
+                    key = "--peer-key-file=k";
+  const std::vector<std::pair<std::vector<std::string>, std::string>> rows{
+      {{"--listen-metrics-urls=http://localhost:2379"}, "cannot share 127.0.0.1:2379"},
+      {{"--listen-client-http-urls=unix://s", "--listen-peer-urls=unix:s"}, "cannot share unix:s"},
+      {{"--listen-metrics-urls=https://h:1"}, "requires TLS"},
+      {{"--listen-client-urls=unixs:///s"}, "requires TLS"},
+      {{"--listen-client-urls=unix://"}, "is not a URL"},
+      {{"--peer-auto-tls", "--listen-peer-urls=http://h:1,https://h:1"}, "with and without TLS"},
+      {{"--peer-auto-tls", "--listen-peer-urls=http://h:1"}, "is plaintext"},
+      {{"--peer-auto-tls", ca}, "cannot be combined"},
+      {{"--auto-tls", "--self-signed-cert-validity=0"}, "a number of years"},
+      {{"--client-crl-file=f"}, "--client-crl-file requires TLS"},
+      {{"--auto-tls", "--client-cert-allowed-hostname=h"}, "requires a certificate authority"},
+      {{cert, key, "--peer-crl-file=f"}, "requires a certificate authority"},
+      {{cert, key, "--peer-cert-allowed-cn=a"}, "requires a certificate authority"},
+      {{cert, key, ca, "--peer-cert-allowed-cn=,"}, "at least one name"},
+      {{cert, key, ca, "--peer-cert-allowed-cn=a", "--peer-cert-allowed-hostname=h"}, "combined"},
+      {{cert, key, "--peer-client-cert-file=c"}, "without --peer-client-key-file"},
+      {{"--tls-min-version=TLS1.1"}, "expected TLS1.2 or TLS1.3"},
+      {{"--tls-min-version=TLS1.3", "--tls-max-version=TLS1.2"}, "is higher than"},
+      {{"--cipher-suites=TLS_RSA_WITH_NULL_SHA"}, "is unknown"},
+      {{"--cipher-suites=TLS_RSA_WITH_RC4_128_SHA"}, "no usable suite"},
+      {{"--cipher-suites=TLS_RSA_WITH_AES_128_CBC_SHA", "--tls-min-version=TLS1.3"}, "no usable"},
+  };
+  for (const auto& [args, expected] : rows) {
+    const std::string message = config_error(args);
+    CAPTURE(message);
+    CHECK(message.contains(expected));
   }
 }
 

@@ -16,7 +16,7 @@ TEST_CASE("bootstrap record: it is read back, and damage to any byte is detected
       .cluster = {7},
       .self = {2},
       .members = {{{1}, "n1", {"::1", 2380}, {}, true}, {{2}, "n2", {"b", 9}, {"http://b:8"}}},
-      .address = {"c", 10},
+      .address = peer_urls_of("https://c:10,unix:///s").value(),
       .accepted = true};
   REQUIRE(store_bootstrap_record(*directory, record));
   const BootstrapRecord read = load_bootstrap_record(*directory).value();
