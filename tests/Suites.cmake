@@ -204,6 +204,9 @@ foreach(name kubernetes patroni)
   capstan_suite(apps/${name} SECONDS 180 REALTIME 2
     COMMAND ${python} ${root}/tests/apps/${name}_test.py ${program})
 endforeach()
+capstan_suite(apps/migration SECONDS 60 REALTIME 1
+  COMMAND env CAPSTAN_TEST_ETCD_DIR=${release_build}/etcd35/usr/bin
+    ${python} ${root}/tests/operations/migration_test.py ${program} --all)
 
 file(GLOB scripts RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS operations/*_test.py)
 foreach(script IN LISTS scripts)
