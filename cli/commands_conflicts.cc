@@ -9,6 +9,7 @@
 
 #include "cli/cli.h"
 #include "cli/tables.h"
+#include "datatypes/data_removals.h"
 #include "datatypes/element.h"
 #include "net/http/json_api.h"
 
@@ -35,6 +36,8 @@ bool read_log(Cli& cli, const Endpoint& at, Epoch keyspace, std::map<std::string
     }
     dropped = std::max(dropped, page->dropped);
     for (const Conflict& conflict : page->conflicts) {
+      // Release 0.1.0 logs a delete that met another delete, although nothing was lost.
+      if (conflict.loser_deletes && conflict.winner_deletes) continue;
       // Of several nodes that saw it, one may have let go of the value.
       Conflict& kept = into.try_emplace(conflict.loser_id, conflict).first->second;
       if (kept.loser_value.empty()) kept = conflict;
@@ -113,11 +116,21 @@ int conflicts_command(Cli& cli) {
     }
   }
   if (shown.empty()) cli.talk("(no write was lost to a concurrent write)");
-  if (!shown.empty()) cli.talk("(capstan restore ID reapplies a lost write as a new write)");
+  if (std::ranges::any_of(shown, [](const Conflict* one) { return !is_element(one->key); })) {
+    cli.talk("(capstan restore ID reapplies a lost write as a new write)");
+  }
   if (dropped > 0) {
     cli.talk("(older conflicts with only their IDs retained: " + std::to_string(dropped) + ")");
   }
   return kExitDone;
+}
+
+std::string restore_advice(const std::string& element) {
+  if (data::added_element(element)) return "a set element; use RW.ADD";
+  const DataType type = collection_of(element).type;
+  if (type == DataType::kList) return "a list element; use LSET, LINSERT or LREM";
+  if (type == DataType::kSortedSet) return "a score; use ZADD";
+  return type == DataType::kDocument ? "a JSON value; use JSON.SET" : "a hash field; use HSET";
 }
 
 int restore_command(Cli& cli) {
@@ -141,11 +154,8 @@ int restore_command(Cli& cli) {
                      ". Select one with --keyspace=PREFIX. Nothing changed.");
   }
   if (is_element(lost.key)) {
-    const std::string advice = collection_of(lost.key).type == DataType::kList
-                                   ? "a list element; use LSET, LINSERT or LREM"
-                                   : "a hash field; use HSET";
-    cli.complain("cannot restore " + advice + " in redis-cli for " + row_text(lost.key) + " " +
-                 value_of(lost.loser_value, lost.loser_deletes));
+    cli.complain("cannot restore " + restore_advice(lost.key) + " in redis-cli for " +
+                 row_text(lost.key) + " " + value_of(lost.loser_value, lost.loser_deletes));
     return kExitUsage;
   }
   RequestBody again = PutRequest{.key = lost.key, .value = lost.loser_value};

@@ -21,6 +21,7 @@ TableRow row_of(const Orphan& orphan, const std::string& member) {
   if (orphan.name.empty()) return {member, "-", "removed", "-"};
   const std::string key = row_text(orphan.name);
   if (orphan.added) return {member, key, "added", std::to_string(*orphan.added)};
+  if (orphan.added_decimal) return {member, key, "added", *orphan.added_decimal};
   if (!orphan.value) return {member, key, "deleted", "-"};
   return {member, key, "written", printable(*orphan.value)};
 }

@@ -4,6 +4,7 @@
 #include <chrono>
 
 #include "datatypes/data_registers.h"
+#include "datatypes/data_removals.h"
 #include "datatypes/element.h"
 
 namespace capstan::node {
@@ -12,6 +13,7 @@ std::string row_text(const std::string& name) {
   if (!is_element(name)) return printable(name);
   const Collection within = collection_of(name);
   if (!data::siblings_prefix(name).empty()) return printable(within.key);  // has no name for people
+  if (data::added_element(name)) return printable(within.key) + " set element";
   if (within.type == DataType::kList) return printable(within.key) + " list element";
   return printable(within.key) + " field " + printable(name.substr(collection_prefix(name).size()));
 }

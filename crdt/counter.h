@@ -13,29 +13,33 @@
 // addition. `begun` tells its lives apart, so that who has forgotten the old life and who still
 // holds it come to the same.
 //
+// Totals are exact decimal numbers (crdt/amount.h), so they neither overflow nor round.
+//
 // Source  Baquero, Almeida, Lerche, "The problem with embedded CRDT counters and a solution",
 //         PaPoC 2016.
 #pragma once
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
 #include <utility>
 #include <vector>
 
+#include "crdt/amount.h"
 #include "crdt/dot.h"
 
 namespace capstan {
 
-__extension__ using WideSum = __int128;
-
 struct CounterSlot {
   Actor actor;
-  Sequence begun, last;    // the first and the newest update of this life
-  std::int64_t total = 0;  // of all of them; wraps around
-  Sequence seen;           // the newest of them that a reset had seen; 0: none
-  std::int64_t taken = 0;  // the total there
+  Sequence begun, last;                      // the first and the newest update of this life
+  Amount total = {};                         // of all of them
+  Sequence seen;                             // the newest of them that a reset had seen; 0: none
+  Amount taken = {};                         // the total there
+  CounterKind kind = CounterKind::kInteger;  // the greatest among its updates
 
   bool live() const { return last > seen; }
+  Amount value() const { return total - taken; }
   Dot dot() const { return {actor, last}; }
   friend bool operator==(const CounterSlot&, const CounterSlot&) = default;
 };
@@ -43,11 +47,12 @@ struct CounterSlot {
 class Counter {
  public:
   // `dot` is new, and of the actor that adds.
-  void add(const Dot& dot, std::int64_t by) {
+  void add(const Dot& dot, const Amount& by, CounterKind kind = CounterKind::kInteger) {
     CounterSlot& own = slot_of(dot.actor);
     if (!own.live()) own = {dot.actor, dot.sequence, dot.sequence, 0, {}, 0};
     own.last = dot.sequence;
-    own.total = plus(own.total, by);
+    own.total = own.total + by;
+    own.kind = std::max(own.kind, kind);
   }
   // Takes all there is. It leaves a mark in its own slot, by which others learn of it.
   void reset(const Dot& dot) {
@@ -76,6 +81,7 @@ class Counter {
         if (theirs.last > mine.last) {
           mine.last = theirs.last;
           mine.total = theirs.total;
+          mine.kind = theirs.kind;
           news = true;
         }
         if (theirs.seen > mine.seen) {
@@ -89,22 +95,30 @@ class Counter {
   }
 
   bool live() const { return std::ranges::any_of(slots_, &CounterSlot::live); }
-  // Concurrent additions can exceed 64 bits together. The sum is exact if each one fitted.
-  WideSum exact_value() const {
-    WideSum sum = 0;
-    for (const CounterSlot& slot : slots_) sum += WideSum{slot.total} - slot.taken;
+  Amount value() const {
+    Amount sum;
+    for (const CounterSlot& slot : slots_) sum = sum + slot.value();
     return sum;
   }
-  // Whether the actor's own total stays within 64 bits.
-  bool fits(const Actor& actor, std::int64_t by) const {
-    const CounterSlot* own = find(actor);
-    std::int64_t total = 0;
-    return own == nullptr || !own->live() || !__builtin_add_overflow(own->total, by, &total);
+  // One float increment that no reset has seen makes the whole counter a float counter.
+  CounterKind kind() const {
+    CounterKind kind = CounterKind::kInteger;
+    for (const CounterSlot& slot : slots_) kind = slot.live() ? std::max(kind, slot.kind) : kind;
+    return kind;
   }
-  // Modulo 2^64.
-  std::int64_t value() const {
-    std::int64_t sum = 0;
-    for (const CounterSlot& slot : slots_) sum = plus(sum, minus(slot.total, slot.taken));
+  // Whether all slots hold 64-bit integers, as cluster version 1 requires.
+  bool is_narrow() const {
+    return std::ranges::all_of(slots_, [](const CounterSlot& slot) {
+      return slot.kind == CounterKind::kInteger && slot.total.narrow() && slot.taken.narrow();
+    });
+  }
+  // An estimate of the encoded size.
+  std::size_t bytes() const {
+    constexpr std::size_t kSlotBytes = 24;
+    std::size_t sum = 0;
+    for (const CounterSlot& slot : slots_) {
+      sum += kSlotBytes + slot.total.wide_bytes() + slot.taken.wide_bytes();
+    }
     return sum;
   }
 
@@ -115,7 +129,7 @@ class Counter {
     return at != slots_.end() && at->actor == actor ? &*at : nullptr;
   }
   // As decoded, by actor; or a part of another one.
-  void take(CounterSlot slot) { slot_of(slot.actor) = slot; }
+  void take(const CounterSlot& slot) { slot_of(slot.actor) = slot; }
   template <class Predicate>
   void drop(const Predicate& predicate) {
     std::erase_if(slots_, predicate);
@@ -123,13 +137,6 @@ class Counter {
   friend bool operator==(const Counter&, const Counter&) = default;
 
  private:
-  // Signed numbers that wrap, as all copies must do alike.
-  static std::int64_t plus(std::int64_t a, std::int64_t b) {
-    return static_cast<std::int64_t>(static_cast<std::uint64_t>(a) + static_cast<std::uint64_t>(b));
-  }
-  static std::int64_t minus(std::int64_t a, std::int64_t b) {
-    return static_cast<std::int64_t>(static_cast<std::uint64_t>(a) - static_cast<std::uint64_t>(b));
-  }
   static void take_all(CounterSlot& slot) {
     slot.seen = slot.last;
     slot.taken = slot.total;

@@ -70,6 +70,14 @@ class MeteredStore final : public DataStore {
     charge_put(name.size(), sizeof by);
     store_.add(name, by);
   }
+  bool is_integer_counter(const std::string& name) const override {
+    return store_.is_integer_counter(name);
+  }
+  bool merges_floats() const override { return store_.merges_floats(); }
+  void add_up_to(const std::string& name, const std::string& sum, CounterKind kind) override {
+    charge_put(name.size(), sum.size());
+    store_.add_up_to(name, sum, kind);
+  }
   void keep(const std::string& name) override {
     charge_put(name.size(), 0);
     store_.keep(name);

@@ -38,14 +38,15 @@ namespace {
 DataResult add_to(DataStore& store, const std::string& name, std::int64_t by,
                   const char* not_a_number) {
   const std::optional<std::string> old = store.get(name);
-  const std::optional<std::int64_t> value = old ? integer(*old) : 0;
-  if (!value) return error(not_a_number);
-  std::int64_t sum = 0;
-  if (__builtin_add_overflow(*value, by, &sum)) {
-    return error("ERR increment or decrement would overflow");
+  const std::optional<Amount> value = old ? Amount::parse(*old) : Amount();
+  // Redis refuses a value beyond 64 bits, but a merged counter may return into the range.
+  if (!value || !value->is_integer() || (!value->narrow() && !store.is_integer_counter(name))) {
+    return error(not_a_number);
   }
+  const std::optional<std::int64_t> sum = (*value + by).narrow();
+  if (!sum) return error("ERR increment or decrement would overflow");
   store.add(name, by);
-  return {sum};
+  return {*sum};
 }
 
 DataResult count(DataStore& store, const std::string& key, std::int64_t by) {
@@ -76,7 +77,9 @@ DataResult add_fraction(DataStore& store, const std::string& name, const std::st
   if (!sum) return error("ERR increment would produce NaN or Infinity");
   const std::string text = *sum == "-0" && !store.legacy_rules() ? "0" : *sum;
   const auto whole = integer(by);
-  if (whole && old && integer(*old) && integer(text)) {
+  if (store.merges_floats()) {
+    store.add_up_to(name, text, CounterKind::kFloat);
+  } else if (whole && old && integer(*old) && integer(text)) {
     store.add(name, *whole);
   } else {
     put_keeping_moment(store, name, text);

@@ -19,6 +19,7 @@
 #include "core/api/request.h"
 #include "core/storage/table.h"
 #include "core/util/cluster_version.h"
+#include "crdt/amount.h"
 #include "crdt/sequence.h"
 #include "datatypes/element.h"
 
@@ -35,6 +36,14 @@ class DataStore {
   virtual void put(const std::string& name, std::string value) = 0;
   // To the number that is there, or 0.
   virtual void add(const std::string& name, std::int64_t by) = 0;
+  // Whether the row is a sum of integer increments. Only a merge takes it beyond 64 bits.
+  virtual bool is_integer_counter(const std::string& /*name*/) const { return false; }
+  // Whether add_up_to() writes an increment that merges with concurrent ones.
+  virtual bool merges_floats() const { return false; }
+  // Adds the amount that makes the row read as `sum`, a finite number (datatypes/counter_text.h).
+  virtual void add_up_to(const std::string& name, const std::string& sum, CounterKind /*kind*/) {
+    put(name, sum);
+  }
   // That it be there; it has no value.
   virtual void keep(const std::string& name) = 0;
   virtual void erase(const std::string& name) = 0;

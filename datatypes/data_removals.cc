@@ -107,8 +107,10 @@ DataResult rw_add(DataStore& store, const Args& args) {
   std::size_t added = 0;
   for (const std::string& element : std::span(args).subspan(2)) {
     const std::string additions = additions_of(set, element);
-    if (is_in(store, additions, words)) continue;
-    ++added;
+    const bool present = is_in(store, additions, words);
+    // In AP mode a repeated addition is written too, because it can conflict with a removal.
+    if (present && store.decides()) continue;
+    added += present ? 0 : 1;
     if (is_removed(store, additions)) store.erase(expiry_name(additions));
     store.keep(additions + words);
   }
@@ -184,6 +186,13 @@ std::optional<Removal> removal_of(ByteView expiry_row) {
   const ByteView row = of.substr(set.size());
   if (row.front() == kAdded) return Removal{std::string(of), {}};
   return Removal{set + kAdded, std::string(row.substr(1))};
+}
+
+std::optional<std::string> added_element(ByteView row) {
+  if (!is_element(row) || collection_of(row).type != DataType::kRegister) return std::nullopt;
+  const ByteView rest = row.substr(collection_prefix(row).size());
+  if (!rest.starts_with(kAdded) || !rest.contains(kElementEnd)) return std::nullopt;
+  return read_addition(rest.substr(1)).element;
 }
 
 }  // namespace capstan::data

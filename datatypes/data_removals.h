@@ -44,4 +44,7 @@ struct Removal {
 // nullopt: `expiry_row` is of a client's key, or of a lease.
 std::optional<Removal> removal_of(ByteView expiry_row);
 
+// Returns the element that the row adds, or nullopt for any other row.
+std::optional<std::string> added_element(ByteView row);
+
 }  // namespace capstan::data

@@ -21,11 +21,12 @@ std::optional<double> score_at(const DataStore& store, const std::string& name) 
   return text ? score_of(*text) : std::nullopt;
 }
 
-// A whole number is added, so that it adds up with what others add at the same time; else the sum
-// is written.
+// An infinite score is written like one of ZADD. So is a fraction in a store that cannot merge it.
 void add_score(DataStore& store, const std::string& name, double by, double sum) {
   constexpr double kExact = 9007199254740992;  // 2^53
-  if (std::trunc(by) == by && std::abs(by) < kExact) {
+  if (store.merges_floats() && std::isfinite(sum)) {
+    store.add_up_to(name, score_text(sum), CounterKind::kScore);
+  } else if (!store.merges_floats() && std::trunc(by) == by && std::abs(by) < kExact) {
     store.add(name, static_cast<std::int64_t>(by));
   } else {
     store.put(name, score_text(sum));

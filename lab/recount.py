@@ -49,7 +49,7 @@ def updates_in(read: Request, plan: Json) -> int:
 
 
 def is_stale(read: Request, earlier: list[Request], writes: list[Request], plan: Json) -> bool:
-    if plan["type"] in ("counter", "bounded"):
+    if plan["type"] in ("counter", "float", "bounded"):
         return updates_in(read, plan) < len(earlier)
     if plan["type"] != "register":
         replaced = {value for w in writes if w.start <= read.end for value in w.seen}
@@ -154,7 +154,7 @@ def ledger(writes: dict[str, list[Request]], final: list[Request], plan: Json, m
         values = [w.value for w in writes[key] if w.acknowledged]
         unknown = len(writes[key]) - len(values)
         count.update(acknowledged=len(values), unknown=unknown)
-        if plan["type"] in ("counter", "bounded"):
+        if plan["type"] in ("counter", "float", "bounded"):
             count.update(kept=min(len(values), updates_in(read, plan)))
             continue
         gone = set(values) - set(read.seen)

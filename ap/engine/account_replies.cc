@@ -4,7 +4,9 @@
 
 #include "ap/engine/fates.h"
 #include "ap/replica/moment.h"
+#include "datatypes/counter_text.h"
 #include "datatypes/data_command.h"
+#include "datatypes/data_removals.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
 
@@ -26,7 +28,7 @@ Conflict told(std::uint64_t number, Loss loss, const Names& names) {
   c.winner_deletes = loss.winner.deletes;
   c.loser_wall = loss.loser.tag.stamp.wall();
   c.winner_wall = loss.winner.tag.stamp.wall();
-  c.rule = "lww";
+  c.rule = data::added_element(c.key) ? "remove-wins" : "lww";
   return c;
 }
 
@@ -92,7 +94,7 @@ ExplainResult explain(const Replica& replica, const Table& table, const Names& n
     for (const CounterSlot& slot : cell->counter.slots()) {
       if (!slot.live()) continue;
       out.parts.push_back(
-          {"counted", std::to_string(slot.total - slot.taken), names.id(slot.dot()), 0});
+          {"counted", data::counter_text("0", slot.value(), slot.kind), names.id(slot.dot()), 0});
     }
   }
   const std::optional<Cell> current = replica.load(generation_name(key));

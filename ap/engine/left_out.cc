@@ -1,8 +1,24 @@
 #include "ap/engine/left_out.h"
 
+#include <cstdint>
 #include <utility>
 
 namespace capstan::ap {
+namespace {
+
+// Cluster version 1 has only 64-bit increments, so a sum of narrow slots is reported in parts.
+void report_increment(Amount amount, bool narrow_slots, std::vector<Orphan>& orphans) {
+  while (narrow_slots && !amount.narrow()) {
+    const std::int64_t part = amount.text().starts_with('-') ? INT64_MIN : INT64_MAX;
+    orphans.push_back({.member = {}, .added = part});
+    amount = amount - part;
+  }
+  Orphan& last = orphans.emplace_back();
+  last.added = amount.narrow();
+  if (!last.added) last.added_decimal = amount.text();
+}
+
+}  // namespace
 
 std::string outline_of(const Cell& cell) {
   Cell outline;
@@ -49,11 +65,9 @@ Beyond beyond(const Cell& ours, const std::optional<std::string>& outline,
       tell(ours.deletes, ours.value);
       both.siblings.take({ours.tag.dot, std::nullopt});
     }
-    const auto added =
-        static_cast<std::int64_t>(static_cast<std::uint64_t>(both.counter.value()) -
-                                  static_cast<std::uint64_t>(theirs.counter.value()));
+    const Amount added = both.counter.value() - theirs.counter.value();
     if (both.live() && added != 0) {
-      out.orphans.push_back({.member = {}, .added = added});
+      report_increment(added, both.counter.is_narrow() && theirs.counter.is_narrow(), out.orphans);
     } else if (both.live() != theirs.live()) {
       tell(!both.live(), text_of(both));
     }

@@ -34,6 +34,14 @@ class ReplicaData final : public DataStore {
     wrote(replica_.write(name, std::move(value)));
   }
   void add(const std::string& name, std::int64_t by) override { wrote(replica_.add(name, by)); }
+  bool is_integer_counter(const std::string& name) const override {
+    const std::optional<Cell> cell = replica_.load(name);
+    return cell && cell->counter.live() && cell->counter.kind() == CounterKind::kInteger;
+  }
+  bool merges_floats() const override { return replica_.cluster_version() >= ClusterVersion::k2; }
+  void add_up_to(const std::string& name, const std::string& sum, CounterKind kind) override {
+    wrote(replica_.add_up_to(name, sum, kind));
+  }
   void keep(const std::string& name) override { add(name, 0); }
   void erase(const std::string& name) override { wrote(replica_.write(name, std::nullopt)); }
   void scan(const std::string& from, const std::string& to, const Visitor& visit) const override {

@@ -124,7 +124,8 @@ bool Requests::prepare(const RequestBody& body) {
 
 // Deletes what a removal has won over. True: it is not even kept for others any more, of whom one
 // could else show it again when it hears that the word is gone before it hears of the rest.
-bool Requests::forget_beaten(const data::Removal& removal, std::size_t& left) {
+bool Requests::forget_beaten(const data::Removal& removal, const std::string& marker,
+                             std::size_t& left) {
   if (left == 0) return false;
   std::vector<std::string> beaten;
   bool gone = true;
@@ -136,7 +137,10 @@ bool Requests::forget_beaten(const data::Removal& removal, std::size_t& left) {
                 return beaten.size() < left;
               });
   left -= beaten.size();
-  for (const std::string& row : beaten) replica_.write(row, std::nullopt);
+  Dot winner;
+  const Cell removals = replica_.load(marker).value_or(Cell());
+  for (const Sibling& one : removals.siblings.all()) winner = one.value ? one.dot : winner;
+  for (const std::string& row : beaten) replica_.discard_additions(row, winner);
   replica_.cut_if_large();
   return gone;
 }
@@ -168,7 +172,7 @@ void Requests::forget_lasting() {
   for (const std::string& row : rows) {
     if (reclaimer_.is_scheduled(row.substr(expiry_set().size()))) continue;
     const std::optional<data::Removal> removal = data::removal_of(row);
-    if (!removal || forget_beaten(*removal, left)) replica_.write(row, std::nullopt);
+    if (!removal || forget_beaten(*removal, row, left)) replica_.write(row, std::nullopt);
   }
 }
 

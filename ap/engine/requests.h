@@ -48,7 +48,7 @@ class Requests {
   std::optional<Reply> refuse(const TxnRequest& request) const;
 
   bool has_ended(ByteView key) const;
-  bool forget_beaten(const data::Removal& removal, std::size_t& left);
+  bool forget_beaten(const data::Removal& removal, const std::string& marker, std::size_t& left);
   // Every live key in the bounds, ascending, with its cell.
   void scan(const KeyBounds& bounds, const Visitor& visit);
   RangeResult range(const RangeRequest& request);

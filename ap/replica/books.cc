@@ -8,6 +8,7 @@
 #include "core/util/check.h"
 #include "core/util/coding.h"
 #include "core/util/limits.h"
+#include "datatypes/data_removals.h"
 #include "datatypes/element.h"
 
 namespace capstan::ap {
@@ -216,8 +217,22 @@ void Books::lost(const std::string& key, const Cell& loser, const Cell& winner) 
   if (of_content(key) == WriteFate::kMerged) return merged(loser.tag.dot);
   // A backdated delete removes only the write that it saw. It has done that, so it is not lost.
   if (loser.deletes && loser.tag.stamp.value % 2 == 1) return merged(loser.tag.dot);
-  if (!losers_.insert(loser.tag.dot).second) return;
-  const Loss loss{key, loser, winner};
+  // Two deletes have the same effect, so neither is lost.
+  if (loser.deletes && winner.deletes) return merged(loser.tag.dot);
+  log_loss({key, loser, winner});
+}
+
+void Books::addition_lost(const std::string& key, const Dot& addition, const LwwTag& winner) {
+  Loss loss{key, {}, {}};
+  loss.loser.tag = {winner.stamp, addition};
+  loss.loser.value = data::added_element(key).value_or("");
+  loss.winner.tag = winner;
+  loss.winner.deletes = true;
+  log_loss(loss);
+}
+
+void Books::log_loss(const Loss& loss) {
+  if (!losers_.insert(loss.loser.tag.dot).second) return;
   body_bytes_ += body_bytes(loss);
   table_.put(Space::kConflict, number_key(next_++), encode_loss(loss));
   keep_within_budget();

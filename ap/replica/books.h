@@ -4,7 +4,8 @@
 //
 //     survived     it is the present content of its key (a delete: the key's tombstone, also after
 //                  the tombstone itself was collected)
-//     expired      its key ended by itself (datatypes/expiry.h) while it was the content; noted where
+//     expired      its key ended by itself (datatypes/expiry.h) while it was the content; noted
+//     where
 //                  the node that took it away did so
 //     superseded   a client's write replaced it on the node where that write was made, that is, by
 //                  someone who had seen it; noted there, and wherever the successor's delta finds
@@ -13,7 +14,8 @@
 //                  that happen has put it, body and all, into the conflict log
 //     merged       it was made to a type that merges, and is part of what is there now: an addition
 //                  to a number, an element of a set, one of several values beside each other; or a
-//                  removal of these, also after everybody has it. Registers are never merged
+//                  removal of these, also after everybody has it. A write to a register is merged
+//                  only if it is a delete that met another delete, or that is backdated
 //
 // Why they together must name every acknowledged write. Where it was accepted a write is the
 // present content (its stamp exceeds all that was applied there). If it is so no longer, one of
@@ -25,9 +27,9 @@
 // What merges stands beside other writes instead of replacing them, so it can be replaced only by
 // who has seen it, and the same chain holds. One thing is added: a node's next addition to a number
 // takes the place of the one before in the cell, while both are in the sum. The node that added
-// keeps the earlier ones by themselves (ap/replica/additions.h); they go the way of the later. A node whose
-// disk has lost some of its additions, and which others brought back, may still call one merged
-// that was taken away with those.
+// keeps the earlier ones by themselves (ap/replica/additions.h); they go the way of the later. A
+// node whose disk has lost some of its additions, and which others brought back, may still call one
+// merged that was taken away with those.
 //
 // How the lab settles a run: take the union of each list over all nodes (Request BooksRequest); the
 // fate of an acknowledged write is the first list that names it, in the order above. A write may be
@@ -102,6 +104,8 @@ class Books {
 
   // `loser` and `winner` were concurrent and met here. The same loser counts once.
   void lost(const std::string& key, const Cell& loser, const Cell& winner);
+  // An addition to a remove-wins set was concurrent with a removal. Both get the winner's time.
+  void addition_lost(const std::string& key, const Dot& addition, const LwwTag& winner);
   // A write that had seen `dot` replaced it as present content.
   void superseded(const Dot& dot) { superseded_.insert(dot); }
   // Its key came to its end.
@@ -165,6 +169,7 @@ class Books {
     DotSet dots_;
   };
 
+  void log_loss(const Loss& loss);
   void keep_within_budget();
 
   Table& table_;

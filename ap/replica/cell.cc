@@ -4,7 +4,7 @@
 #include "core/util/check.h"
 #include "core/util/coding.h"
 #include "core/util/hash.h"
-#include "datatypes/data_elements.h"
+#include "datatypes/counter_text.h"
 
 namespace capstan::ap {
 namespace {
@@ -36,30 +36,15 @@ LwwTag read_tag(Reader& in) {
 
 }  // namespace
 
-std::string exact_sum_text(const std::string& text, WideSum by) {
-  const std::optional<std::int64_t> base = data::integer(text);
-  if (!base) {
-    const std::optional<double> score = score_of(text);
-    return score ? score_text(*score + static_cast<double>(by)) : text;
-  }
-  const WideSum sum = by + *base;
-  if (const auto narrow = static_cast<std::int64_t>(sum); narrow == sum) {
-    return std::to_string(narrow);
-  }
-  std::string digits;
-  for (WideSum rest = sum < 0 ? -sum : sum; rest != 0; rest /= 10) {
-    digits.push_back(static_cast<char>('0' + rest % 10));
-  }
-  if (sum < 0) digits.push_back('-');
-  return {digits.rbegin(), digits.rend()};
+std::string base_of(const Cell& cell) {
+  return cell.has_register() && !cell.deletes ? cell.value : "0";
 }
 
 std::string text_of(const Cell& cell) {
   if (cell.siblings.live())
     return *std::ranges::max(cell.siblings.all(), {}, &Sibling::value).value;
   if (!cell.counter.live()) return cell.value;
-  const bool has_base = cell.has_register() && !cell.deletes;
-  return exact_sum_text(has_base ? cell.value : "0", cell.counter.exact_value());
+  return data::counter_text(base_of(cell), cell.counter.value(), cell.counter.kind());
 }
 
 std::string encode_cell(const Cell& cell) {

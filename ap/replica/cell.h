@@ -26,8 +26,8 @@ struct Cell : ReplicatedCell {
 // Of a live one: the register's, with the counter's sum added unless it is a text. Of siblings the
 // last in order.
 std::string text_of(const Cell& cell);
-// Like sum_text(), but an integer result can exceed 64 bits.
-std::string exact_sum_text(const std::string& text, WideSum by);
+// The text that the counter's sum is added to.
+std::string base_of(const Cell& cell);
 
 std::string encode_cell(const Cell& cell);
 // The base has checked a checksum, so bytes that do not decode are our own mistake: asserts.

@@ -9,6 +9,7 @@
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
 #include "core/util/limits.h"
+#include "datatypes/counter_text.h"
 
 namespace capstan::ap {
 namespace {
@@ -45,7 +46,7 @@ void LocalWriter::finish_write(Bucket bucket, const std::string& key, Cell&& cel
   const auto cause = update.ends ? CellStore::Cause::kExpiry : CellStore::Cause::kWrite;
   update.key = key;
   update.sequence = dot.sequence;
-  batch_bytes_ += key.size() + update.value.size() + 16 + 24 * update.counter.slots().size();
+  batch_bytes_ += key.size() + update.value.size() + 16 + update.counter.bytes();
   batch_->last = dot.sequence;
   batch_->updates.push_back(std::move(update));
   cells_.store(bucket, key, std::move(cell), old, cause);
@@ -137,36 +138,75 @@ void LocalWriter::reset(const std::string& key, const Counter& part, bool expiry
   finish_write(bucket, key, std::move(cell), old, std::move(update));
 }
 
-Dot LocalWriter::add(const std::string& key, std::int64_t by) {
+Dot LocalWriter::add(const std::string& key, const Amount& by, CounterKind kind) {
   const std::optional<Cell> old = cells_.load(key);
   Cell cell = old.value_or(Cell{});
-  if (!cell.counter.fits(causal_.actor(), by)) {
+  // A float or a wide total proves that some member has activated version 2.
+  const bool stays_narrow = options_.cluster_version() < ClusterVersion::k2 &&
+                            kind == CounterKind::kInteger && cell.counter.is_narrow();
+  cell.counter.add(causal_.next_dot(), by, kind);
+  if (stays_narrow && !cell.counter.is_narrow()) {
     // The sum becomes the register, and the counter restarts.
-    const Dot dot = write(key, exact_sum_text(text_of(cell), by), {});
+    const Dot dot = write(key, text_of(cell), {});
     move_expiry(key, content_of(old), dot);
     return dot;
   }
   if (trial_ != nullptr) {
     trial_->check_row(key.size(), 0);
-    cell.counter.add(causal_.next_dot(), by);
     return trial_store(key, cell);
   }
   const Bucket bucket = bucket_of(key);
   const Dot dot = begin_write(bucket);
-  for (const CounterSlot& slot : cell.counter.slots()) {
+  CAPSTAN_ASSERT(cell.counter.find(dot.actor)->dot() == dot);
+  static const Counter kNone;
+  for (const CounterSlot& slot : (old ? old->counter : kNone).slots()) {
     if (!slot.live()) {
       cells_.books().superseded(slot.dot());
     } else if (slot.actor == dot.actor) {
       cells_.books().counted(slot.dot(), dot);
     }
   }
-  cell.counter.add(dot, by);
   Update update;
   update.counts = true;
   update.stamp = causal_.draw_stamp();
   update.counter.take(*cell.counter.find(dot.actor));
   finish_write(bucket, key, std::move(cell), old, std::move(update));
   return dot;
+}
+
+Dot LocalWriter::add_up_to(const std::string& key, const std::string& sum, CounterKind kind) {
+  const Cell cell = cells_.load(key).value_or(Cell{});
+  const std::optional<Amount> base = data::exact_value(base_of(cell), kind);
+  // The result of INCRBYFLOAT is already rounded.
+  const std::optional<Amount> target =
+      kind == CounterKind::kScore ? data::exact_value(sum, kind) : Amount::parse(sum);
+  if (!base || !target) return write(key, sum, {});
+  return add(key, *target - *base - cell.counter.value(), kind);
+}
+
+void LocalWriter::discard_additions(const std::string& key, const Dot& winner) {
+  const std::optional<Cell> old = cells_.load(key);
+  if (!old || (old->has_register() && !old->deletes)) {
+    write(key, std::nullopt, {});
+    return;
+  }
+  const Bucket bucket = bucket_of(key);
+  const Dot dot = begin_write(bucket);
+  Update update;
+  update.counts = true;
+  update.stamp = causal_.draw_stamp();
+  if (options_.cluster_version() >= ClusterVersion::k2) update.lost_to = winner;
+  for (const CounterSlot& slot : old->counter.slots()) {
+    if (slot.live()) {
+      cells_.books().addition_lost(key, slot.dot(), {update.stamp, winner});
+    } else if (slot.actor == dot.actor) {
+      cells_.books().superseded(slot.dot());
+    }
+  }
+  Cell cell = *old;
+  cell.counter.reset(dot);
+  update.counter = cell.counter;
+  finish_write(bucket, key, std::move(cell), old, std::move(update));
 }
 
 Dot LocalWriter::assign(const std::string& key, std::optional<std::string>&& value, bool expiry) {

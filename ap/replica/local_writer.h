@@ -30,9 +30,11 @@ struct WriteOptions {
 // ap/replica/replica.h describes the functions that Replica forwards. In all, nullopt deletes.
 class LocalWriter {
  public:
-  LocalWriter(Journal& journal, const PeerTable& peers, CausalState& causal, CellStore& cells,
-              ProvisionalWrites& provisional, ExposedWrites& exposed, Pusher& pusher)
-      : journal_(journal),
+  LocalWriter(const ReplicaOptions& options, Journal& journal, const PeerTable& peers,
+              CausalState& causal, CellStore& cells, ProvisionalWrites& provisional,
+              ExposedWrites& exposed, Pusher& pusher)
+      : options_(options),
+        journal_(journal),
         peers_(peers),
         causal_(causal),
         cells_(cells),
@@ -41,7 +43,9 @@ class LocalWriter {
         pusher_(pusher) {}
 
   Dot write(const std::string& key, std::optional<std::string>&& value, const WriteOptions& how);
-  Dot add(const std::string& key, std::int64_t by);
+  Dot add(const std::string& key, const Amount& by, CounterKind kind = CounterKind::kInteger);
+  Dot add_up_to(const std::string& key, const std::string& sum, CounterKind kind);
+  void discard_additions(const std::string& key, const Dot& winner);
   Dot assign(const std::string& key, std::optional<std::string>&& value, bool expiry = false);
   // Deletes `part` of a counter, whether or not this replica has that part.
   void reset(const std::string& key, const Counter& part, bool expiry = false);
@@ -72,6 +76,7 @@ class LocalWriter {
   Dot trial_write(const std::string& key, std::optional<std::string> value, bool as_sibling);
   Dot trial_store(const std::string& key, const Cell& cell);
 
+  const ReplicaOptions& options_;
   Journal& journal_;
   const PeerTable& peers_;
   CausalState& causal_;

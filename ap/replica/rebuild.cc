@@ -6,6 +6,7 @@
 #include "ap/replica/log_record.h"
 #include "ap/replica/user_rows.h"
 #include "ap/wire/mutants.h"
+#include "datatypes/counter_text.h"
 
 namespace capstan::ap {
 
@@ -119,7 +120,7 @@ void Rebuild::repeat_reset(const std::string& key, const Counter& salvaged) {
     const Dot seen{was.actor, was.seen};
     if (was.taken != 0 && peers_.has_node(was.actor.node) &&
         !causal_.context(bucket_of(key)).covers(seen)) {
-      log_uncertain(key, seen, was.taken - (same ? is->total : 0), now);
+      log_uncertain(key, seen, was.taken - (same ? is->total : 0), was.kind, now);
     }
     // A slot that has restarted since was reset completely before.
     if (is == nullptr || is->begun > was.begun) continue;
@@ -139,24 +140,23 @@ void Rebuild::restore_slot(const std::string& key, const CounterSlot& slot) {
   const Cell now = cells_.load(key).value_or(Cell());
   const CounterSlot* known = now.counter.find(slot.actor);
   const bool same = known != nullptr && known->begun == slot.begun;
-  const std::int64_t rest =
-      slot.total - (same && known->last > slot.seen ? known->total : slot.taken);
+  const Amount rest = slot.total - (same && known->last > slot.seen ? known->total : slot.taken);
   // The peers may have reset and collected their part of the slot, so its amount is unknown.
   const bool collected =
       !same && causal_.context(bucket_of(key)).covers(Dot{slot.actor, slot.begun});
   if (rest == 0 || (!collected && slot.actor.node == causal_.node())) {
-    writer_.add(key, rest);
+    writer_.add(key, rest, slot.kind);
   } else {
-    log_uncertain(key, slot.dot(), rest, now);
+    log_uncertain(key, slot.dot(), rest, slot.kind, now);
   }
 }
 
 // The counter may or may not include `by`.
-void Rebuild::log_uncertain(const std::string& key, const Dot& dot, std::int64_t by,
-                            const Cell& now) {
+void Rebuild::log_uncertain(const std::string& key, const Dot& dot, const Amount& by,
+                            CounterKind kind, const Cell& now) {
   Cell loser;
   loser.tag.dot = dot;
-  loser.value = std::to_string(by);
+  loser.value = data::counter_text("0", by, kind);
   cells_.books().lost(key, loser, now);
 }
 

@@ -63,7 +63,8 @@ class Rebuild {
   void restore_register(const std::string& key, const Cell& salvaged);
   void repeat_reset(const std::string& key, const Counter& salvaged);
   void restore_slot(const std::string& key, const CounterSlot& slot);
-  void log_uncertain(const std::string& key, const Dot& dot, std::int64_t by, const Cell& now);
+  void log_uncertain(const std::string& key, const Dot& dot, const Amount& by, CounterKind kind,
+                     const Cell& now);
 
   Table& table_;  // for Space::kMeta only
   Journal& journal_;

@@ -59,7 +59,10 @@ void RemoteApplier::apply(const Delta& delta) {
     cell.counter = update.counter;
     const Source source = update.ends ? Source::kExpiryDelta : Source::kDelta;
     merge(bucket, update.key, std::move(cell),
-          {source, {delta.deps, find_ahead(delta.ahead, bucket)}, dot});
+          {source,
+           {delta.deps, find_ahead(delta.ahead, bucket)},
+           dot,
+           {update.stamp, update.lost_to}});
   }
   causal_.add(delta);
 }
@@ -199,7 +202,7 @@ void RemoteApplier::merge(Bucket bucket, const std::string& key, Cell&& incoming
       sender, {.whole_state = sender.source == Source::kSlice, .local_node = causal_.node()});
   if (incoming.has_register()) causal_.clock().observe(incoming.tag.stamp);
   note_register(key, merged.outcome, local, incoming, sender);
-  note_counter(local.counter, incoming.counter, sender);
+  note_counter(key, local.counter, incoming.counter, sender);
   for (const Sibling& one : local.siblings.all()) {
     if (merged.siblings.find(one.dot) == nullptr) note_replaced(one.dot, sender.source);
   }
@@ -248,8 +251,8 @@ void RemoteApplier::note_register(const std::string& key, RegisterMerge outcome,
 
 // From any source, a slot shows which local increments a reset had seen, and whether a later
 // increment includes them. A new increment supersedes the resets that it had seen.
-void RemoteApplier::note_counter(const Counter& local, const Counter& incoming,
-                                 const Sender& sender) {
+void RemoteApplier::note_counter(const std::string& key, const Counter& local,
+                                 const Counter& incoming, const Sender& sender) {
   Books& books = cells_.books();
   for (const CounterSlot& ours : local.slots()) {
     if (sender.source == Source::kSlice || !incoming.live()) break;
@@ -262,7 +265,11 @@ void RemoteApplier::note_counter(const Counter& local, const Counter& incoming,
         theirs.begun == ours->begun ? std::min(theirs.seen, ours->last) : ours->last;
     if (reset > ours->seen) {
       const Dot dot{theirs.actor, reset};
-      sender.source == Source::kExpiryDelta ? books.expired(dot) : books.reset(dot);
+      if (sender.lost_to.dot) {
+        books.addition_lost(key, dot, sender.lost_to);
+      } else {
+        sender.source == Source::kExpiryDelta ? books.expired(dot) : books.reset(dot);
+      }
     }
     if (theirs.actor.node == causal_.node() && reset < ours->last && theirs.last > ours->last) {
       books.counted(ours->dot(), theirs.dot());

@@ -59,7 +59,8 @@ class RemoteApplier {
   struct Sender {
     Source source;
     BucketContext seen;
-    Dot write = {};  // of a delta
+    Dot write = {};       // of a delta
+    LwwTag lost_to = {};  // has a dot if the write discards additions that lost
     // Whether the sender had seen `dot`.
     bool operator()(const Dot& dot) const {
       if (source != Source::kSlice && dot.actor == write.actor)
@@ -75,7 +76,8 @@ class RemoteApplier {
   void merge(Bucket bucket, const std::string& key, Cell&& incoming, const Sender& sender);
   void note_register(const std::string& key, RegisterMerge outcome, const Cell& local,
                      const Cell& incoming, const Sender& sender);
-  void note_counter(const Counter& local, const Counter& incoming, const Sender& sender);
+  void note_counter(const std::string& key, const Counter& local, const Counter& incoming,
+                    const Sender& sender);
   void note_replaced(const Dot& dot, Source source);
 
   Journal& journal_;

@@ -69,6 +69,14 @@ class Replica {
   }
   // Adds to the counter under `key`, which need not exist. The register stays.
   Dot add(const std::string& key, std::int64_t by) { return writer_.add(key, by); }
+  // Adds the amount that makes the counter read as `sum`. This needs cluster version 2.
+  Dot add_up_to(const std::string& key, const std::string& sum, CounterKind kind) {
+    return writer_.add_up_to(key, sum, kind);
+  }
+  // Deletes a row of a remove-wins set, and logs its additions as lost to the removal `winner`.
+  void discard_additions(const std::string& key, const Dot& winner) {
+    writer_.discard_additions(key, winner);
+  }
   // Writes a sibling (crdt/siblings.h), so concurrent values are kept. nullopt deletes.
   Dot assign(const std::string& key, std::optional<std::string> value) {
     return writer_.assign(key, std::move(value));
@@ -231,7 +239,7 @@ class Replica {
   ExposedWrites exposed_{provisional_};
   Stability stability_{journal_, peers_, causal_, cells_};
   Pusher pusher_{options_, journal_, exposed_};
-  LocalWriter writer_{journal_, peers_, causal_, cells_, provisional_, exposed_, pusher_};
+  LocalWriter writer_{options_, journal_, peers_, causal_, cells_, provisional_, exposed_, pusher_};
   TimestampRepair timestamps_{journal_, peers_, causal_, cells_, provisional_, exposed_, writer_};
   StaleWrites stale_{journal_, causal_, cells_, exposed_, stability_, writer_};
   Rebuild rebuild_{table_, journal_, peers_, causal_, cells_, stability_, writer_};

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "ap/wire/mutants.h"
+#include "datatypes/counter_text.h"
 
 namespace capstan::ap {
 namespace {
@@ -82,7 +83,7 @@ void StaleWrites::discard_slots(const std::string& key, Counter& counter, const 
     if (!slot.live() || !std::ranges::binary_search(drops, std::pair(key, slot.dot())))
       return false;
     if (has_sum(slot)) {
-      log_loss(key, {{}, slot.dot()}, std::to_string(slot.total));
+      log_loss(key, {{}, slot.dot()}, data::counter_text("0", slot.total, slot.kind));
     } else {
       cells_.books().merged(slot.dot());
     }
@@ -104,7 +105,7 @@ void StaleWrites::write_deletes() {
       part.take(slot);
       writer_.reset(key, part);
       if (!has_sum(slot)) {
-        writer_.add(key, 0);  // the element stays present
+        writer_.add(key, 0, slot.kind);  // the element stays present
         continue;
       }
     }

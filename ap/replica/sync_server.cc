@@ -14,7 +14,7 @@ namespace {
 
 constexpr std::uint64_t kIdleSessionTicks = 1000;
 constexpr int kCredit = 2;  // slices on the network or on their way to the requester's disk
-constexpr std::size_t kCellOverheadBytes = 16, kCounterSlotBytes = 24;  // estimates
+constexpr std::size_t kCellOverheadBytes = 16;  // an estimate
 constexpr std::size_t kFirstSymbols = 256, kFewSymbols = 16;
 constexpr std::size_t kSymbolsAtOnce = std::size_t{32} * 1024;  // about 900 kB
 constexpr std::size_t kKeysPerSymbolMin = 4;                    // below that, buckets go whole
@@ -209,8 +209,7 @@ SyncSlice SyncServer::next_slice(Session& session) {
         session.keys.pop_front();
         const std::optional<Cell> cell = cells_.load(key);
         if (!cell) continue;  // collected since
-        bytes += key.size() + cell->value.size() + kCellOverheadBytes +
-                 kCounterSlotBytes * cell->counter.slots().size();
+        bytes += key.size() + cell->value.size() + kCellOverheadBytes + cell->counter.bytes();
         slice.cells.push_back({key, cell->value, cell->deletes, cell->tag.stamp, cell->tag.dot,
                                cell->counter, cell->siblings});
       }

@@ -56,6 +56,7 @@ struct Update {
   Counter counter = {};  // the slots it changed
   bool beside = false;   // `value` is a sibling, not the register's; it replaces those seen
   bool ends = false;     // it takes away what has come to its end; for the books
+  Dot lost_to = {};      // the increments that it resets had lost to this write
   friend bool operator==(const Update&, const Update&) = default;
 };
 

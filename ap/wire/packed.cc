@@ -47,6 +47,20 @@ std::string read_value(Reader& in, bool deletes) {
   return std::string(value);
 }
 
+// `wide`: the counter has the format of cluster version 2.
+void put_amount(std::string& out, const Amount& amount, bool wide) {
+  wide ? put_bytes(out, amount.text()) : put_varint(out, zigzag(amount.narrow().value_or(0)));
+}
+
+Amount read_amount(Reader& in, bool wide) {
+  constexpr std::size_t kAmountBytesMax = 8192;  // the largest long double has 4,933 digits
+  if (!wide) return unzigzag(in.varint());
+  const ByteView text = in.bytes();
+  std::optional<Amount> amount = Amount::parse(text);
+  if (!amount || text.size() > kAmountBytesMax) in.reject();
+  return std::move(amount).value_or(Amount());
+}
+
 }  // namespace
 
 void put_actor(std::string& out, const Actor& actor) {
@@ -134,20 +148,25 @@ AheadVectors read_ahead(Reader& in) {
 }
 
 void put_counter(std::string& out, const Counter& counter) {
+  const bool wide = !counter.is_narrow();
+  if (wide) put_varint(out, 0);  // no counter is empty
   put_varint(out, counter.slots().size());
   for (const CounterSlot& slot : counter.slots()) {
     put_actor(out, slot.actor);
     put_varint(out, slot.begun.value);
     put_varint(out, slot.last.value - slot.begun.value);
-    put_varint(out, zigzag(slot.total));
+    if (wide) put_u8(out, std::to_underlying(slot.kind));
+    put_amount(out, slot.total, wide);
     put_varint(out, slot.seen ? slot.last.value - slot.seen.value + 1 : 0);
-    if (slot.seen) put_varint(out, zigzag(slot.taken));
+    if (slot.seen) put_amount(out, slot.taken, wide);
   }
 }
 
 Counter read_counter(Reader& in) {
   Counter counter;
-  const std::uint64_t count = in.varint();
+  std::uint64_t count = in.varint();
+  const bool wide = count == 0;
+  if (wide) count = in.varint();
   if (count == 0 || count > kActorsMax || !in.plausible(count, 13)) in.reject();
   for (std::uint64_t i = 0; i < count && in.ok(); ++i) {
     CounterSlot slot;
@@ -156,16 +175,19 @@ Counter read_counter(Reader& in) {
     const std::uint64_t more = in.varint();
     if (more > kSequenceMax) in.reject();
     slot.last = {slot.begun.value + more};
-    slot.total = unzigzag(in.varint());
+    if (wide) slot.kind = static_cast<CounterKind>(in.u8());
+    if (slot.kind > CounterKind::kScore) in.reject();
+    slot.total = read_amount(in, wide);
     const std::uint64_t since = in.varint();  // the reset, and one
     if (since > more + 1) in.reject();
     if (since > 0) {
       slot.seen = {slot.last.value + 1 - since};
-      slot.taken = unzigzag(in.varint());
+      slot.taken = read_amount(in, wide);
     }
     if (i > 0 && !(counter.slots().back().actor < slot.actor)) in.reject();
     if (in.ok()) counter.take(slot);
   }
+  if (wide && counter.is_narrow()) in.reject();
   return counter;
 }
 
@@ -206,13 +228,14 @@ std::string pack_delta(const Delta& delta) {
   put_varint(out, delta.updates.size());
   StampCoder stamps;
   for (const Update& u : delta.updates) {
-    put_u8(out,
-           static_cast<std::uint8_t>((u.deletes ? 1 : 0) | (u.counter.empty() ? 0 : 2) |
-                                     (u.counts ? 4 : 0) | (u.beside ? 8 : 0) | (u.ends ? 16 : 0)));
+    put_u8(out, static_cast<std::uint8_t>((u.deletes ? 1 : 0) | (u.counter.empty() ? 0 : 2) |
+                                          (u.counts ? 4 : 0) | (u.beside ? 8 : 0) |
+                                          (u.ends ? 16 : 0) | (u.lost_to ? 32 : 0)));
     stamps.put(out, u.stamp);
     put_bytes(out, u.key);
     if (!u.deletes && !u.counts) put_bytes(out, u.value);
     if (!u.counter.empty()) put_counter(out, u.counter);
+    if (u.lost_to) put_dot(out, u.lost_to);
   }
   return out;
 }
@@ -244,12 +267,13 @@ Result<Delta> unpack_delta(SharedBytes bytes) {
     u.counts = (flags & 4) != 0;
     u.beside = (flags & 8) != 0;
     // What leaves the register alone must have something else to say.
-    if (flags > 3 && flags != 6 && flags != 8 && flags != 9) in.reject();
+    if (flags > 3 && flags != 6 && flags != 8 && flags != 9 && flags != 38) in.reject();
     if (u.ends && !u.deletes && !u.counts) in.reject();
     u.stamp = stamps.read(in);
     u.key = read_key(in);
     u.value = read_value(in, u.deletes || u.counts);
     if ((flags & 2) != 0) u.counter = read_counter(in);
+    if ((flags & 32) != 0) u.lost_to = read_dot(in);
     delta.updates.push_back(std::move(u));
   }
   // Its own dots below `first` are implied; claiming more of them would be nonsense.

@@ -123,6 +123,10 @@ struct Orphan {
   std::string name = {};
   std::optional<std::string> value = {};   // as it was there; nullopt: deleted
   std::optional<std::int64_t> added = {};  // to a number, by writes that nobody else had
+  // Replaces `added` for an increment that is no 64-bit integer. It needs cluster version 2.
+  std::optional<std::string> added_decimal = {};
+
+  bool is_increment() const { return added || added_decimal; }
   friend bool operator==(const Orphan&, const Orphan&) = default;
 };
 

@@ -297,7 +297,7 @@ struct Conflict {
   std::string loser_value, winner_value;
   bool loser_deletes = false, winner_deletes = false;
   Micros loser_wall = 0, winner_wall = 0;
-  std::string rule;  // "lww"
+  std::string rule;  // "lww" or "remove-wins"
 };
 struct ConflictsResult {
   std::vector<Conflict> conflicts;

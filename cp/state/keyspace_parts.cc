@@ -54,10 +54,12 @@ void orphan_fields(auto io, Like<Orphan> auto& orphan) {
   io.u64(orphan.member);
   io.bytes(orphan.name);
   bool has_value = orphan.value.has_value(), has_added = orphan.added.has_value();
-  io.flags(has_value, has_added);
-  io.require(!has_value || !has_added);
+  bool has_decimal = orphan.added_decimal.has_value();
+  io.flags(has_value, has_added, has_decimal);
+  io.require(has_value + has_added + has_decimal <= 1);
   if (has_value) io.bytes(io.content(orphan.value));
   if (has_added) io.u64(io.content(orphan.added));
+  if (has_decimal) io.bytes(io.content(orphan.added_decimal));
 }
 
 bool needs_whole(const KeyspaceRule& rule) { return has_limits(rule) || rule.proof.revision; }

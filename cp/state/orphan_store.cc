@@ -10,6 +10,7 @@
 #include "cp/state/keyspace_parts.h"
 #include "cp/state/mvcc_data.h"
 #include "cp/state/txn.h"
+#include "datatypes/counter_text.h"
 #include "datatypes/data_command.h"
 #include "datatypes/data_elements.h"
 #include "datatypes/expiry.h"
@@ -56,6 +57,21 @@ Refusal orphans_remain(const KeyspaceRule& rule) {
 }
 Refusal no_orphans(const KeyspaceRule& rule) {
   return {Reason::kInvalid, "refused: \"" + rule.prefix + "\" has no orphans. Nothing changed."};
+}
+
+// Returns nullopt if the row no longer holds a finite number. Release 0.1.0 lets the sum wrap.
+std::optional<std::string> with_increment(const std::string& before, const Orphan& orphan,
+                                          bool legacy_rules) {
+  if (legacy_rules && orphan.added) {
+    std::string sum = sum_text(before, *orphan.added);
+    return sum == before ? std::nullopt : std::optional(std::move(sum));
+  }
+  const bool is_score = is_element(orphan.name) && has_order(orphan.name);
+  const CounterKind kind = is_score ? CounterKind::kScore : CounterKind::kFloat;
+  const std::optional<Amount> by =
+      orphan.added ? Amount(*orphan.added) : Amount::parse(orphan.added_decimal.value_or(""));
+  if (!by || !data::exact_value(before, kind)) return std::nullopt;
+  return data::counter_text(before, *by, kind);
 }
 
 }  // namespace
@@ -135,7 +151,7 @@ bool OrphanStore::add_report(KeyspaceRule& rule, const KeyspaceStep& step) {
   for (const Orphan& orphan : step.orphans) {
     if (Mutants::on(Mutant::kOrphansDropped)) break;
     const bool outdone =
-        !orphan.added && std::ranges::find(step.gone, orphan.name) != step.gone.end();
+        !orphan.is_increment() && std::ranges::find(step.gone, orphan.name) != step.gone.end();
     put(rule, orphan, outdone || orphan.name.empty());
   }
   put_outlines(rule, step);
@@ -195,11 +211,11 @@ bool OrphanStore::merge(const KeyspaceRules& rules, const Orphan& orphan, bool w
   }
   const auto now = mvcc_.get(name);
   const std::optional<std::string> there = now ? std::optional(now->value) : std::nullopt;
-  if (orphan.added) {
-    const std::string before = there.value_or("0");
-    std::string sum = sum_text(before, *orphan.added);
-    if (sum == before) return false;  // the value is no longer a number
-    put_row(mvcc_, leases_, name, std::move(sum));
+  if (orphan.is_increment()) {
+    std::optional<std::string> sum =
+        with_increment(there.value_or("0"), orphan, !mvcc_.clock().absolute());
+    if (!sum) return false;
+    put_row(mvcc_, leases_, name, *std::move(sum));
     return true;
   }
   if (there == orphan.value) return true;

@@ -170,6 +170,7 @@ void KeyBooks::settle_acknowledged(const Operation& op, Accounts& accounts) {
   ++accounts.acknowledged;
   if (listed(op, &FinalState::merged_ids)) {
     ++accounts.merged;
+    if (op.kind == OpKind::kDelete) return;  // it met a concurrent delete
     accounts.fail_check(describe(op) + " is a register write but is counted as merged");
   } else if (visible(op)) {
     ++accounts.survived;

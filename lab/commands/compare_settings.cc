@@ -37,7 +37,8 @@ constexpr Option kCompareOptions[] = {
      "kill, 2|2|1 (five nodes, no majority), none",
      "", false, node::kAnyCase},
     {"type", OptionKind::kText, "NAME", "register", "",
-     "data type: register (last writer wins), counter, set, list, siblings (multi-value register) "
+     "data type: register (last writer wins), counter, float, set, list, siblings (multi-value "
+     "register) "
      "or bounded (escrow counter)",
      "", false, node::kAnyCase},
     {"net", OptionKind::kText, "loopback|netns|virtual", "loopback", "",
@@ -98,7 +99,7 @@ FlagError read_plan_flags(const node::Parsed& flags, PlanOptions& plan) {
   if (!take_word(kNetworks, flags.text("net"), plan.net))
     return flags.invalid("net", "loopback, netns or virtual");
   if (!take_word(kValueTypes, flags.text("type"), plan.type))
-    return flags.invalid("type", "register, counter, set, list, siblings or bounded");
+    return flags.invalid("type", "register, counter, float, set, list, siblings or bounded");
   plan.against_etcd = flags.has("against");
   if (plan.against_etcd && flags.text("against") != "etcd") return flags.invalid("against", "etcd");
   plan.seed = static_cast<std::uint64_t>(flags.number("seed"));
@@ -193,7 +194,8 @@ std::optional<std::string> contradiction(const PlanOptions& plan) {
   }
   if (plan.against_etcd && plan.durability != Durability::kSync)
     return "--against=etcd requires --durability=sync.";
-  const bool numbers = plan.type == ValueType::kCounter || plan.type == ValueType::kBounded;
+  const bool numbers = plan.type == ValueType::kCounter || plan.type == ValueType::kFloat ||
+                       plan.type == ValueType::kBounded;
   if (plan.fault == Fault::kHole && numbers) {
     return "--scenario=mtu-hole requires large values; use --type=register, set or siblings.";
   }

@@ -222,6 +222,7 @@ CheckedHistory judge(const ModeRun& run, const PlanOptions& plan) {
       return {find_lacking_reads(history), settle_elements(run.mode, history, run.finals),
               check_reads_of_elements(history)};
     case ValueType::kCounter:
+    case ValueType::kFloat:
     case ValueType::kBounded:
       break;
   }

@@ -322,6 +322,7 @@ static std::string in_the_end(ValueType type, const Accounts& ap) {
              " lost to concurrent writes. The conflict log keeps the lost values. CRDT counters "
              "and sets lose no updates: try --type counter.";
     case ValueType::kCounter:
+    case ValueType::kFloat:
       return "the final counters include all " + counted(ap.merged, "acknowledged increment") + '.';
     case ValueType::kSet:
       return "the final sets contain all " + counted(ap.merged, "acknowledged element") + '.';

@@ -98,8 +98,8 @@ PlanOptions quick(PlanOptions options) {
 }
 
 std::vector<PlannedOperation> plan_load(const PlanOptions& options) {
-  constexpr OpKind kWrites[] = {OpKind::kPut,    OpKind::kAdd,  OpKind::kInsert,
-                                OpKind::kInsert, OpKind::kTake, OpKind::kInsert};
+  constexpr OpKind kWrites[] = {OpKind::kPut,  OpKind::kAdd,    OpKind::kInsert, OpKind::kInsert,
+                                OpKind::kTake, OpKind::kInsert, OpKind::kAdd};
   static_assert(std::size(kWrites) == std::size(kValueTypes));
   const KeyDraw keys(options.keys, options.zipf, options.skew);
   Rng rng{options.seed};

@@ -42,10 +42,11 @@ enum class ValueType : std::uint8_t {
   kSet,       // an element is put among others; all stay
   kSiblings,  // a text in place of what its writer has seen; what it has not seen stays beside it
   kBounded,   // 1 is taken from a number that never falls below 0
-  kList,      // an element is appended; all stay. It is last because workload files lack it.
+  kList,      // an element is appended; all stay. Workload files lack the types from here on.
+  kFloat,     // 0.5 is added to a number; the history records a read as a count of increments
 };
-inline constexpr std::string_view kValueTypes[] = {"register", "counter", "set",
-                                                   "siblings", "bounded", "list"};
+inline constexpr std::string_view kValueTypes[] = {"register", "counter", "set",  "siblings",
+                                                   "bounded",  "list",    "float"};
 inline std::string_view to_text(ValueType type) {
   return kValueTypes[static_cast<std::size_t>(type)];
 }

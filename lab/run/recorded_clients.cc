@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "lab/check/additions.h"
 #include "lab/check/elements.h"
 #include "net/client/http_client.h"
 #include "net/http/json_api.h"
@@ -104,7 +105,16 @@ TxnRequest all_of(const DataCommands& commands, bool stale) {
 }
 
 bool is_plain(ValueType type) {
-  return type == ValueType::kRegister || type == ValueType::kCounter;
+  return type == ValueType::kRegister || type == ValueType::kCounter || type == ValueType::kFloat;
+}
+
+// A float counter grows by 0.5, and is recorded as a count. Any other text counts as -1, which
+// fails the checks.
+std::string recorded_value(ValueType type, std::string value) {
+  if (type != ValueType::kFloat) return value;
+  const std::int64_t whole = number_in(value);
+  if (value == std::to_string(whole)) return std::to_string(2 * whole);
+  return value == std::to_string(whole) + ".5" ? std::to_string(2 * whole + 1) : "-1";
 }
 
 const DataError* error_in(const ClientReply& reply) {
@@ -185,6 +195,8 @@ void RecordedClients::begin(const PlannedOperation& planned) {
   if (op.kind == OpKind::kPut) {
     // The reply names what it replaced: evidence for the accounts.
     body = PutRequest{.key = op.key, .value = op.value, .prev_kv = true};
+  } else if (op.kind == OpKind::kAdd && type_ == ValueType::kFloat) {
+    body = single_command({"incrbyfloat", op.key, "0.5"});
   } else if (op.kind == OpKind::kAdd) {
     body = single_command({"incrby", op.key, "1"});
   } else if (op.kind == OpKind::kTake) {
@@ -239,7 +251,7 @@ void RecordedClients::answered(std::size_t index, const ClientReply& reply) {
   if (op.outcome != Outcome::kUnknown) idle_clients_[op.node].push_back(op.client);
   if (op.acknowledged()) {
     std::optional<std::string> seen;
-    if (!reply.kvs.empty()) seen = reply.kvs.front().value;
+    if (!reply.kvs.empty()) seen = recorded_value(type_, reply.kvs.front().value);
     if (op.kind == OpKind::kGet) {
       op.read = reply.data.empty() ? std::move(seen) : content_of(type_, reply.data.front());
     } else if (op.kind == OpKind::kPut || op.kind == OpKind::kDelete) {
@@ -286,15 +298,17 @@ void RecordedClients::dump(std::uint32_t node, bool stale,
   RangeRequest request;
   request.range = {std::string(1, '\0'), std::string(1, '\0')};  // every key
   request.serializable = stale;
-  ask_(node, std::move(request), kSecond, [done = std::move(done)](ClientReply reply) {
-    if (!reply.acknowledged()) return done(nullptr);
-    auto dump = std::make_unique<Dump>();
-    for (KeyValue& kv : reply.kvs) {
-      dump->emplace_hint(dump->end(), std::move(kv.key),
-                         Stored{std::move(kv.value), kv.mod_revision.value});
-    }
-    done(std::move(dump));
-  });
+  ask_(node, std::move(request), kSecond,
+       [type = type_, done = std::move(done)](ClientReply reply) {
+         if (!reply.acknowledged()) return done(nullptr);
+         auto dump = std::make_unique<Dump>();
+         for (KeyValue& kv : reply.kvs) {
+           dump->emplace_hint(
+               dump->end(), std::move(kv.key),
+               Stored{recorded_value(type, std::move(kv.value)), kv.mod_revision.value});
+         }
+         done(std::move(dump));
+       });
 }
 
 }  // namespace capstan::lab

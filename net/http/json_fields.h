@@ -472,6 +472,7 @@ void fields(auto& io, Is<Orphan> auto& orphan) {
   io.field("name", orphan.name, kBytes);
   io.optional("value", orphan.value, kBytes);
   io.optional("added", orphan.added);
+  io.optional("added_decimal", orphan.added_decimal);
 }
 void fields(auto& io, Is<Obstacle> auto& obstacle) {
   io.field("name", obstacle.name, kBytes);

@@ -47,6 +47,7 @@ void Orphans::add_some(KeyspaceStep& step, const KeyspaceRule& rule, const ap::E
     std::size_t more = beyond.outline.size() + name.size();
     for (const Orphan& orphan : beyond.orphans) {
       more += name.size() + (orphan.value ? orphan.value->size() : 0);
+      if (orphan.added_decimal) more += orphan.added_decimal->size();
     }
     if (++seen > kComparedAtOnce || (bytes > 0 && bytes + more > kToldBytes)) {
       next_ = name;
@@ -59,7 +60,7 @@ void Orphans::add_some(KeyspaceStep& step, const KeyspaceRule& rule, const ap::E
     const bool deleted_since = !is_there && beyond.was_there.value_or(log_.keyspaces().may_have_had(
                                                 rule, std::string(name)));
     for (Orphan& orphan : beyond.orphans) {
-      if (!orphan.value && !orphan.added && !is_there) continue;  // a delete of nothing
+      if (!orphan.value && !orphan.is_increment() && !is_there) continue;  // a delete of nothing
       orphan.member = self_;
       orphan.name = name;
       step.orphans.push_back(std::move(orphan));

@@ -58,7 +58,17 @@ void write_at_random(Side& side, std::uint64_t node, Rng& rng) {
     cell.value = cell.deletes ? "" : value;
   }
   if (kind == 1 || kind == 2) cell.counter.reset(dot);
-  if (kind == 3) cell.counter.add(dot, static_cast<std::int64_t>(rng.below(9)) - 4);
+  if (kind == 3) {
+    const char* const amounts[] = {"0",
+                                   "1",
+                                   "-4",
+                                   "0.1",
+                                   "-0.00000000000000001",
+                                   "9223372036854775807",
+                                   "-100000000000000000000.5"};
+    const Amount by = Amount::parse(amounts[rng.below(std::size(amounts))]).value();
+    cell.counter.add(dot, by, by.is_integer() ? CounterKind::kInteger : CounterKind::kFloat);
+  }
   if (kind > 3) cell.siblings.assign(dot, kind == 4 ? std::optional(value) : std::nullopt);
   side.seen.raise(dot.actor, dot.sequence);
 }
@@ -93,6 +103,8 @@ TEST_CASE("cell: the merge is commutative, associative and idempotent, and the l
       REQUIRE(((a + b).state() == (b + a).state()));
       REQUIRE((((a + b) + c).state() == (a + (b + c)).state()));
       REQUIRE(((a + a).state() == a.state()));
+      REQUIRE(((a + b) + c).cell.counter.value().text() ==
+              (c + (b + a)).cell.counter.value().text());
     }
   }
   CHECK(outcomes.size() == 5);
@@ -181,7 +193,7 @@ TEST_CASE("expiry register: seals remove exactly the increments that they saw, i
       } else {
         seals.push_back(
             {step, 0, {}, Moment::State::kSealed, {}, ExpiryContext(side.seen), side.cell.counter});
-        expired |= side.cell.counter.value();
+        expired |= side.cell.counter.value().narrow().value();
       }
     }
     ReplicatedCell cell = (sides[0] + sides[1] + sides[2]).cell;
@@ -223,7 +235,8 @@ TEST_CASE("escrow: decrements and transfers on stale replicas never overdraw the
         stock += by;
       };
       escrow::Rights rights;
-      for (const auto& [owner, counter] : replicas[i]) rights.emplace_back(owner, counter.value());
+      for (const auto& [owner, counter] : replicas[i])
+        rights.emplace_back(owner, counter.value().narrow().value());
       const std::int64_t usable = escrow::balance(rights, names[i]).usable;
       if (kind == 0) add(names[i], amount);
       if (kind == 1 && amount <= usable) {
@@ -238,7 +251,7 @@ TEST_CASE("escrow: decrements and transfers on stale replicas never overdraw the
         for (const auto& [owner, counter] : replicas[j]) replicas[i][owner].merge(counter);
       }
       REQUIRE(stock >= 0);
-      REQUIRE(replicas[i][names[i]].value() >= 0);
+      REQUIRE(replicas[i][names[i]].value().narrow().value() >= 0);
     }
   }
 }

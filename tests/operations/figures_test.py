@@ -22,7 +22,7 @@ os.environ["PATH"] += f":{ROOT}/build/etcd/usr/bin"  # see tools/packages.sh
 SCENARIOS = ["default", "none", "minority-leader", "minority-follower", "deaf", "deaf-leader",
              "mute", "mute-leader", "bridge", "mtu-hole", "slow-disk", "flap", "pause", "kill",
              "2|2|1"]
-TYPES = ["register", "counter", "set", "siblings", "bounded"]
+TYPES = ["register", "counter", "set", "siblings", "bounded", "float"]
 LIGHT = ["--rate=30", "--keys=20"]
 VIRTUAL = "--net=virtual"
 

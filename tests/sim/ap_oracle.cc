@@ -175,7 +175,14 @@ void ApOracle::settle(const std::vector<std::unique_ptr<Asked>>& all,
     } else if (!whole) {
       continue;
     } else if (merged.contains(asked.op.write_id)) {
-      world_.fail("accounting", about(asked) + " was made to a register, and has merged");
+      const auto deletes_too = [&](const std::unique_ptr<Asked>& other) {
+        return other->op.kind == lab::OpKind::kDelete && other->op.key == asked.op.key &&
+               (other.get() != &asked || asked.attempts > 1);
+      };
+      // A clock correction writes a delete again, under another ID.
+      if (put || (std::ranges::none_of(all, deletes_too) && corrected_.empty())) {
+        world_.fail("accounting", about(asked) + " was made to a register, and has merged");
+      }
     } else if (survived.contains(asked.op.write_id)) {
       counters_.add("writes survived");
       const auto now = visible.find(asked.op.key);

@@ -11,6 +11,7 @@
 #include "tests/sim/ap_watchers.h"
 #include "tests/sim/backups.h"
 #include "tests/sim/cluster.h"
+#include "tests/sim/float_counters.h"
 #include "tests/sim/history_check.h"
 #include "tests/sim/keyspace_users.h"
 #include "tests/sim/large_hashes.h"
@@ -64,6 +65,7 @@ class ApRun {
     watchers_.start();
     sessions_.start();
     users_.start();
+    floats_.start();
     keyspace_users_.start();
     oversized_.start();
     list_queue_.start();
@@ -87,6 +89,7 @@ class ApRun {
     list_queue_.verify(members_, !cluster_.faults->disks_were_lost());
     large_hashes_.verify(members_, !cluster_.faults->disks_were_lost());
     check_users();
+    floats_.verify(members_, !cluster_.faults->disks_were_lost());
     check_returned();
     check_ended();
     check_single_fault();
@@ -328,6 +331,7 @@ class ApRun {
   ApUsers users_;
   KeyspaceUsers keyspace_users_;
   Backups backups_{cluster_};
+  FloatCounters floats_{cluster_};
   Listener listener_;
   OversizedWriter oversized_;
   ListQueue list_queue_;

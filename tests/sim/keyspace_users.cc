@@ -247,7 +247,10 @@ void KeyspaceUsers::take_back(SimNode& node, const std::string& key) {
 }
 
 void KeyspaceUsers::add(SimNode& node, std::size_t which) {
-  Request request = request_of(redis_command({"incrby", sum_of(which), "1"}));
+  const bool as_float = writes_ % 2 == 0 && node.machine() != nullptr &&
+                        node.machine()->versions().active >= ClusterVersion::k2;
+  Request request = request_of(as_float ? redis_command({"incrbyfloat", sum_of(which), "1.0"})
+                                        : redis_command({"incrby", sum_of(which), "1"}));
   request.request_id = "add " + std::to_string(++writes_);
   ++sums_[which].unknown;
   node.submit(Request(request),

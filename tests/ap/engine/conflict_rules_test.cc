@@ -86,8 +86,9 @@ void check_rule(const ConflictRule& rule, bool a_earlier,
   world.run(kSecondTicks);
 
   std::string expected = a_earlier ? rule.a_earlier : rule.b_earlier;
-  const bool logged = expected.ends_with(" (logged)");
-  if (logged) expected.erase(expected.rfind(' '));
+  const bool logged = expected.ends_with("logged)");
+  const bool a_loses = a_earlier || expected.ends_with(" (A logged)");
+  if (logged) expected.erase(expected.rfind(" ("));
   for (const int ticks : {0, 3 * kSecondTicks}) {
     CAPTURE(ticks);
     world.run(ticks);
@@ -110,12 +111,15 @@ void check_rule(const ConflictRule& rule, bool a_earlier,
   }
   CHECK(in_log.size() == (logged ? 1 : 0));
   CHECK(in_ledger == in_log);
-  const std::size_t earlier_node = a_earlier ? sides.first : sides.second;
+  const std::size_t losing_node = a_loses ? sides.first : sides.second;
   if (logged && !in_log.empty()) {
-    CHECK(in_log.begin()->starts_with("n" + std::to_string(earlier_node + 1)));
+    CHECK(in_log.begin()->starts_with("n" + std::to_string(losing_node + 1)));
   }
   for (const Dot& write : writes) {
     if (write) CHECK(status_in_ledgers(world, write) != WriteFate::kNowhere);
+  }
+  if (rule.a.starts_with("RW.ADD") && logged) {
+    CHECK(status_in_ledgers(world, writes[a_earlier ? 0 : 1]) == WriteFate::kLost);
   }
 }
 

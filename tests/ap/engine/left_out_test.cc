@@ -44,6 +44,21 @@ TEST_CASE("left out: of a number only what nobody else had is told") {
   CHECK(beyond(before, outline_of(theirs), cut).orphans.empty());
 }
 
+TEST_CASE("left out: fractions and sums beyond 64 bits are reported exactly") {
+  Cell ours;
+  ours.counter.add({kAway, {1}}, Amount::parse("-0.25").value(), CounterKind::kFloat);
+  const Beyond fraction = beyond(ours, std::nullopt, {});
+  REQUIRE(fraction.orphans.size() == 1);
+  CHECK(fraction.orphans[0].added_decimal == "-0.25");
+  CHECK(!fraction.orphans[0].added);
+  check_settled(ours, fraction, {});
+
+  const Beyond wide = beyond(added(added({}, {kB, {1}}, INT64_MAX), {kAway, {1}}, 7), {}, {});
+  REQUIRE(wide.orphans.size() == 2);
+  CHECK(wide.orphans[0].added == INT64_MAX);
+  CHECK(wide.orphans[1].added == 7);
+}
+
 TEST_CASE("left out: who deleted a number takes away what it had seen") {
   const VersionVector cut{{kA, {2}}};
   const Cell before = added({}, {kA, {1}}, 5);

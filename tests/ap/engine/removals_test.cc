@@ -50,6 +50,29 @@ TEST_CASE("removals: one wins over an addition at the same time, and its word th
   CHECK(clear_waits_for_additions() == "");
 }
 
+TEST_CASE("removals: every node logs the addition that lost, also after a restart") {
+  EngineWorld world(3);
+  world.run_data(0, {"rw.add", "s", "seen"});
+  world.run(kSecondTicks);
+  world.cut({{0, 1}, {2}});
+  world.run_data(2, {"rw.add", "s", "unseen"});
+  world.run_data(1, {"rw.rem", "s", "seen", "unseen"});
+  world.heal();
+  world.run(5 * kSecondTicks);
+  world.crash(0);
+  world.start(0);
+  for (std::size_t node = 0; node < 3; ++node) {
+    const auto log = std::get<ConflictsResult>(world.get(node, ConflictsRequest{}).body);
+    REQUIRE(log.conflicts.size() == 1);
+    const Conflict& lost = log.conflicts.front();
+    CHECK(lost.loser_value == "unseen");
+    CHECK(lost.loser_id.starts_with("n3:"));
+    CHECK(lost.winner_id.starts_with("n2:"));
+    CHECK(lost.winner_deletes);
+    CHECK(lost.rule == "remove-wins");
+  }
+}
+
 TEST_CASE("removals: what comes after has the last word, on either side") {
   EngineWorld world(2);
   const auto number = [&](std::size_t node, std::vector<std::string> args) {

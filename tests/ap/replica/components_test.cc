@@ -58,7 +58,7 @@ struct Parts {
   ExposedWrites exposed{provisional};
   Stability stability{journal, peers, causal, cells};
   Pusher pusher{options, journal, exposed};
-  LocalWriter writer{journal, peers, causal, cells, provisional, exposed, pusher};
+  LocalWriter writer{options, journal, peers, causal, cells, provisional, exposed, pusher};
   StaleWrites stale{journal, causal, cells, exposed, stability, writer};
   ExpirySealer sealer{options, causal, cells, writer};
   RemoteApplier applier{journal, causal, cells, buffer, stability, writer, stale, sealer};

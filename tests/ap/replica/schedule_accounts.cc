@@ -89,6 +89,7 @@ std::string Schedule::check_accounts() {
                dot_text(loss.loser.tag.dot) + ", to " + dot_text(loss.winner.tag.dot) +
                " at node " + std::to_string(i);
       }
+      if (!loser.value && !winner.value) return "the log calls a delete lost to a delete";
       if (loser.tag > winner.tag) return "the log has winner and loser the wrong way round";
       if (loser.value.value_or("") != loss.loser.value) return "the log has another body";
     }
@@ -110,6 +111,12 @@ std::string Schedule::check_accounts() {
              other.second.seen.covers(dot);
     });
   };
+  const auto has_later_delete = [&](const Write& write) {
+    return std::ranges::any_of(writes_, [&](const auto& other) {
+      return other.second.key == write.key && !other.second.value && other.second.tag > write.tag &&
+             !other.second.seen.covers(write.tag.dot);
+    });
+  };
   for (const auto& [dot, write] : writes_) {
     if (std::ranges::find(keys(), write.key) == keys().end()) continue;
     if (!vector.covers(dot)) {
@@ -121,9 +128,9 @@ std::string Schedule::check_accounts() {
       if (is_replaced) return "a replaced write survived: " + dot_text(dot);
     } else if (provable.contains(dot)) {
       if (!superseded.contains(dot)) return "superseded without evidence: " + dot_text(dot);
-    } else if (!write.value && write.tag.stamp.value % 2 == 1 &&
+    } else if (!write.value && (write.tag.stamp.value % 2 == 1 || has_later_delete(write)) &&
                fate(write.key, dot) == WriteFate::kMerged) {
-      continue;  // a backdated delete that met a concurrent write
+      continue;  // a backdated delete that met a concurrent write, or a delete that met a delete
     } else if (!lost.contains(dot) && !superseded.contains(dot)) {
       return "unaccounted for: " + dot_text(dot) + " of " + write.key;
     }

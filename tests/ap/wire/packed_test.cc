@@ -20,6 +20,33 @@ TEST_CASE("packed: a vector has room for every start that a group may see in yea
   CHECK(in.done());
 }
 
+TEST_CASE("packed: only a float or a wide total changes the format of a counter") {
+  const auto packed = [](const Amount& by, CounterKind kind) {
+    Counter counter;
+    counter.add({{{1}, 1}, {1}}, by, kind);
+    counter.reset({{{2}, 1}, {1}});
+    std::string bytes;
+    put_counter(bytes, counter);
+    Reader in(bytes);
+    CHECK(read_counter(in) == counter);
+    CHECK(in.done());
+    return bytes;
+  };
+  CHECK(packed(INT64_MIN, CounterKind::kInteger).front() == 2);
+  CHECK(packed(Amount(INT64_MIN) - 1, CounterKind::kInteger).front() == 0);
+  CHECK(packed(5, CounterKind::kScore).front() == 0);
+
+  const std::string bytes = packed(Amount::parse("1.25").value(), CounterKind::kFloat);
+  const std::size_t at = bytes.find("1.25");
+  for (const std::string& bad :
+       {std::string(bytes).replace(at, 4, "1.20"), std::string(bytes).replace(at, 4, "1e25"),
+        std::string(bytes).replace(at - 2, 1, "\3")}) {
+    Reader in(bad);
+    read_counter(in);
+    CHECK(!in.ok());
+  }
+}
+
 TEST_CASE("cell: a register that was written once takes 24 bytes beside its value") {
   Cell cell;
   cell.tag = {{1'800'000'000'000ull << 16}, {{{~0ull}, 3}, {1'000'000}}};

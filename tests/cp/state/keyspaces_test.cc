@@ -450,6 +450,23 @@ TEST_CASE("keyspaces: one that returned without a member keeps what it alone had
   CHECK(store.refused(away) == Reason::kNone);
 }
 
+TEST_CASE("keyspaces: orphaned increments merge exactly from cluster version 2 on") {
+  LeftOutStore store;
+  store.machine.apply(encode_command(WallTime{kSecond, kSecond}), {1});
+  const auto decimal = [](std::string name, std::string by) {
+    return Orphan{.member = {3}, .name = std::move(name), .added_decimal = std::move(by)};
+  };
+  CHECK(
+      store.tell(0,
+                 {added_by_n3("likes/sum", INT64_MAX), added_by_n3("likes/sum", 5),
+                  decimal("likes/2", "0.1"), added_by_n3("likes/2", 1), decimal("likes/1", "0.5")},
+                 true) == Reason::kNone);
+  CHECK(store.ask(KeyspaceAction::kMergeOrphans) == Reason::kNone);
+  CHECK(store.value("likes/sum") == "9223372036854775822");
+  CHECK(store.value("likes/2") == "1.1");
+  CHECK(store.parked() == std::vector<std::string>{"likes/1"});  // which holds no number
+}
+
 TEST_CASE("keyspaces: merged, additions count once, and what was written since stays as it is") {
   LeftOutStore store;
   store.run(PutRequest{.key = "likes/2", .value = "since"});

@@ -51,7 +51,7 @@ TEST_CASE("virtual: whatever happens to whom, both modes keep what they promise"
   }
   plans.push_back({.nodes = 5, .sides = {{0, 1}, {2, 3}, {4}}});
   // Where not all are tried, some of each type.
-  const std::size_t count = test::share_of(plans.size()), step = count < plans.size() ? 7 : 1;
+  const std::size_t count = test::share_of(plans.size()), step = count < plans.size() ? 11 : 1;
   for (std::size_t n = 0; n < count; ++n) {
     const std::size_t i = n * step % plans.size();
     const PlanOptions& plan = plans[i];
