@@ -6,6 +6,7 @@
 // its clusters must survive an upgrade. As in etcd, a certificate without SANs passes.
 #pragma once
 
+#include <cstdint>
 #include <map>
 #include <memory>
 #include <set>
@@ -20,7 +21,7 @@ namespace capstan::net {
 
 class PeerCertificateCheck {
  public:
-  enum class Verdict { kAccepted, kRejected, kResolving };
+  enum class Verdict : std::uint8_t { kAccepted, kRejected, kResolving };
 
   explicit PeerCertificateCheck(Loop& loop) : loop_(loop), resolver_(loop) {}
 

@@ -58,7 +58,7 @@ constexpr EtcdFlag kEtcdOnlyFlags[] = {
     honored_flag("peer-auto-tls", kSwitch, "", "", "generate a self-signed certificate for peers"),
     honored_flag("self-signed-cert-validity", kNumber, "YEARS", "1",
                  "validity of generated certificates"),
-    honored_flag("cipher-suites", kText, "SUITE,...", "", "allowed TLS 1.2 cipher suites"),
+    honored_flag("cipher-suites", kText, "SUITE,...", "", "allowed TLS cipher suites"),
     honored_flag("tls-min-version", kText, "TLS1.2|TLS1.3", "TLS1.2", "oldest TLS version"),
     honored_flag("tls-max-version", kText, "TLS1.2|TLS1.3", "", "newest TLS version"),
     honored_flag("client-crl-file", kText, "FILE", "", "revoked client certificates"),

@@ -96,7 +96,7 @@ constexpr Option kOptions[] = {
     {"cors", kText, "ORIGIN,...", "", "", "other web origins whose pages may send requests, or *",
      "serve", true},
     {"host-whitelist", kText, "HOST,...", "", "",
-     "further host names that browsers may use without TLS, or *", "serve", true},
+     "further host names for HTTP clients without TLS, or *", "serve", true},
     {"max-clients", kNumber, "N", "10000", "",
      "most client connections; fewer if the open file limit is low", "serve"},
     {"max-client-memory", kBytes, "BYTES", "256MiB", "",
