@@ -154,6 +154,10 @@ unknown ETCD_* variable or YAML key gets a warning.
 As in etcd, --config-file replaces etcd's flags and ETCD_* variables, and a
 duration without a unit in that file counts nanoseconds. Capstan's own flags,
 such as --mode, and CAPSTAN_* variables still apply.
+
+With --auth-token=jwt,priv-key=FILE,sign-method=RS256,ttl=10m, a token expires
+after ttl even if it is in use, and changing the key revokes it. The token is
+opaque and not a JWT. Capstan accepts only the tokens that it has issued.
 )",
     .generated_help = etcd_flags_help};
 

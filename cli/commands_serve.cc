@@ -150,7 +150,7 @@ extern const Subcommand kServeCommand = {.name = "serve",
 
 Unnamed members in --join are called n1, n2, ... in order. etcd's URL flags and
 --initial-cluster are an alternative to --listen and --join. All client
-protocols share one port. A port with a certificate accepts only TLS.
+protocols share one port. An https:// address accepts only TLS.
 A new node needs --user=NAME:PASSWORD to join a cluster that requires a login.
 capstan help etcd lists further flags: TLS policy, request limits and listeners.
 

@@ -73,7 +73,7 @@ bool RequestBudget::write(std::uint64_t bytes) {
 
 bool RequestBudget::check_row(std::size_t name_bytes, std::size_t value_bytes) {
   return require(name_bytes <= kKeyBytesMax, Limit::kName) &&
-         require(value_bytes <= kRequestBytesMax, Limit::kValue);
+         require(value_bytes <= limits_.input.request_bytes, Limit::kValue);
 }
 
 Refusal RequestBudget::refusal() const {
@@ -100,7 +100,7 @@ Refusal RequestBudget::refusal() const {
     case Limit::kNone:
       break;
   }
-  return over("stored value", kRequestBytesMax, ". Not applied.");
+  return over("stored value", limits_.input.request_bytes, ". Not applied.");
 }
 
 std::size_t result_bytes(const KeyValue& row) {

@@ -62,6 +62,9 @@ struct EngineConfig {
   Micros push_interval = kPushInterval;              // AP: the least, while writes go on
   WatchBounds watches;
   RequestLimits request_limits = {};
+  InputLimits input_limits = {};
+  std::size_t learners_max = 1;  // CP: applies while this member is the leader
+  std::string jwt_key = {};      // see Tokens
   CompactionRule auto_compaction;
   std::uint64_t quota_bytes = 0;                   // CP: of what the keys take; 0: none
   Micros token_ttl = kTokenTtl;                    // of those who logged in

@@ -190,8 +190,6 @@ Problem check(const OutcomeRequest& r) {
   return Refusal{Reason::kInvalid, "exactly one valid write ID or request ID is required"};
 }
 
-std::size_t most_ops(bool in_order) { return in_order ? kTxnOpsMaxInOrder : kTxnOpsMax; }
-
 // Where the state changes under way, nothing may fail half-way.
 bool may_fail(const RequestOp& op) {
   if (const auto* put = std::get_if<PutRequest>(&op.op)) {
@@ -202,7 +200,7 @@ bool may_fail(const RequestOp& op) {
 }
 
 // Nested transactions have what the outer ones left of the allowance.
-Problem check_txn(const TxnRequest& txn, std::size_t ops_max, std::size_t depth,
+Problem check_txn(const TxnRequest& txn, std::size_t limit, std::size_t ops_max, std::size_t depth,
                   bool within_order = false) {
   within_order |= txn.in_order;
   if (depth > kTxnDepthMax) {
@@ -211,8 +209,8 @@ Problem check_txn(const TxnRequest& txn, std::size_t ops_max, std::size_t depth,
   }
   const std::size_t ops = std::max({txn.compare.size(), txn.success.size(), txn.failure.size()});
   if (ops > ops_max) {
-    return Refusal{Reason::kTooManyOps, "the transaction exceeds the limit of " +
-                                            std::to_string(most_ops(within_order)) + " operations"};
+    return Refusal{Reason::kTooManyOps,
+                   "the transaction exceeds the limit of " + std::to_string(limit) + " operations"};
   }
   for (const Compare& compare : txn.compare) {
     if (Problem bad = check_key(compare.range.key)) return bad;
@@ -226,7 +224,8 @@ Problem check_txn(const TxnRequest& txn, std::size_t ops_max, std::size_t depth,
                                                   "the transaction contains an empty operation"};
                                  },
                                  [&](const TxnRequest& r) {
-                                   return check_txn(r, ops_max - ops, depth + 1, within_order);
+                                   return check_txn(r, limit, ops_max - ops, depth + 1,
+                                                    within_order);
                                  },
                                  [](const auto& r) { return check(r); }},
                       op.op);
@@ -306,8 +305,9 @@ Problem collect_writes(const TxnRequest& txn, const std::vector<RequestOp>& ops,
   return std::nullopt;
 }
 
-Problem check(const TxnRequest& txn) {
-  if (Problem bad = check_txn(txn, most_ops(txn.in_order), 1)) return bad;
+Problem check_outer_txn(const TxnRequest& txn, const InputLimits& limits) {
+  const std::size_t limit = txn.in_order ? kTxnOpsMaxInOrder : limits.txn_ops;
+  if (Problem bad = check_txn(txn, limit, limit, 1)) return bad;
   Writes success, failure;
   if (Problem bad = collect_writes(txn, txn.success, success)) return bad;
   return collect_writes(txn, txn.failure, failure);
@@ -368,14 +368,32 @@ std::size_t request_bytes(const RequestBody& body) {
       body);
 }
 
-std::optional<Refusal> check_request(const RequestBody& body) {
+std::optional<Refusal> check_request(const RequestBody& body, const InputLimits& limits) {
   const std::size_t bytes = request_bytes(body);
-  if (bytes > kRequestBytesMax) {
+  if (bytes > limits.request_bytes) {
     return Refusal{Reason::kTooLarge, "the request is " + std::to_string(bytes) +
                                           " bytes; the limit is " +
-                                          std::to_string(kRequestBytesMax)};
+                                          std::to_string(limits.request_bytes)};
   }
-  return std::visit([](const auto& r) { return check(r); }, body);
+  return std::visit(Overloaded{[&](const TxnRequest& txn) { return check_outer_txn(txn, limits); },
+                               [](const auto& r) { return check(r); }},
+                    body);
+}
+
+std::optional<Refusal> check_request(const RequestBody& body, InputLimits configured, Mode mode,
+                                     ClusterVersion active) {
+  if (mode == Mode::kAp) {
+    configured.request_bytes = std::min(configured.request_bytes, kRequestBytesMax);
+  }
+  if (Problem bad = check_request(body, configured)) return bad;
+  const bool is_raised = configured.at_least_default() != InputLimits();
+  if (is_raised && mode == Mode::kCp && active < ClusterVersion::k2) {
+    if (Problem bad = check_request(body)) {
+      bad->detail += " until all members are upgraded and cluster version 2 is active";
+      return bad;
+    }
+  }
+  return check_cluster_version(body, active);
 }
 
 }  // namespace capstan

@@ -12,15 +12,20 @@
 #include "core/api/reply.h"
 #include "core/api/request.h"
 #include "core/util/cluster_version.h"
+#include "core/util/limits.h"
 
 namespace capstan {
 
-// How large a request is for kRequestBytesMax: the bytes of its keys and values.
+// How large a request is for InputLimits: the bytes of its keys and values.
 std::size_t request_bytes(const RequestBody& body);
 
 //   errors  kTooLarge, kKeyMissing, kKeyNotFound (an operation that is none), kValueProvided,
 //           kLeaseProvided, kLeaseTtlTooLarge, kTooManyOps, kDuplicateKey
-std::optional<Refusal> check_request(const RequestBody& body);
+std::optional<Refusal> check_request(const RequestBody& body, const InputLimits& limits = {});
+// Also applies check_cluster_version(). A size limit above the default applies only to CP keys, and
+// CP keys get raised limits only from cluster version 2.
+std::optional<Refusal> check_request(const RequestBody& body, InputLimits configured, Mode mode,
+                                     ClusterVersion active);
 
 // Refuses a request that older members cannot apply, until its cluster version is active.
 std::optional<Refusal> check_cluster_version(const RequestBody& body, ClusterVersion active);

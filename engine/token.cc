@@ -2,6 +2,7 @@
 
 #include <sodium.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "core/util/check.h"
@@ -55,6 +56,7 @@ std::optional<Refusal> Tokens::log_in(const Auth& auth, const std::string& user,
 std::string Tokens::mac(const std::string& key, ByteView bytes) const {
   std::string signed_bytes;
   put_u64(signed_bytes, cluster_.value);
+  signed_bytes += jwt_key_;
   signed_bytes += bytes;
   std::string out(kMacBytes, '\0');
   const int failed =
@@ -87,7 +89,7 @@ std::optional<Principal> Tokens::check(const std::string& key, const std::string
   }
   const auto seen = seen_.find(token);
   if (seen != seen_.end() && now.monotonic - seen->second.at < ttl_) {
-    seen->second.at = now.monotonic;
+    if (jwt_key_.empty()) seen->second.at = now.monotonic;
     return seen->second.who;
   }
   if (key.empty() || token.size() > kTokenTextMax) return std::nullopt;
@@ -113,7 +115,8 @@ std::optional<Principal> Tokens::check(const std::string& key, const std::string
   if (!in.done() || who.name.empty()) return std::nullopt;
   if (!ignores_age && now.wall - issued >= ttl_) return std::nullopt;
   if (seen_.size() >= kSeenMax) forget_old(now.monotonic);
-  seen_[token] = {who, now.monotonic};
+  const Micros age = jwt_key_.empty() ? 0 : std::max<Micros>(now.wall - issued, 0);
+  seen_[token] = {who, now.monotonic - age};
   return who;
 }
 

@@ -19,6 +19,7 @@
 #include <optional>
 #include <string>
 #include <unordered_map>
+#include <utility>
 
 #include "core/util/time.h"
 #include "core/util/types.h"
@@ -31,7 +32,10 @@ using Who = std::expected<std::optional<Principal>, Refusal>;
 
 class Tokens {
  public:
-  Tokens(ClusterId cluster, Micros ttl) : cluster_(cluster), ttl_(ttl) {}
+  // `jwt_key` identifies the key of --auth-token=jwt. If it is set, a token is valid only under the
+  // same key, and using a token does not extend its lifetime.
+  Tokens(ClusterId cluster, Micros ttl, std::string jwt_key = {})
+      : cluster_(cluster), ttl_(ttl), jwt_key_(std::move(jwt_key)) {}
 
   // Whom a client says it is, if it proves it.
   Who principal_of(const Auth& auth, const Caller& caller, Now now);
@@ -53,13 +57,14 @@ class Tokens {
  private:
   struct Seen {
     Principal who;
-    Micros at = 0;  // last, monotonic
+    Micros at = 0;  // monotonic: the last use or, with a JWT key, the issue
   };
   std::string mac(const std::string& key, ByteView bytes) const;
   void forget_old(Micros now);
 
   const ClusterId cluster_;
   const Micros ttl_;
+  const std::string jwt_key_;
   std::string key_;  // of all in seen_
   std::unordered_map<std::string, Seen> seen_;
 };

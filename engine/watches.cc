@@ -298,10 +298,10 @@ std::optional<WatchMessage> Watches::Stream::next() {
 
 void Watches::Stream::tick() {
   const Micros now = all_->now_;
-  while (!quiet_.empty() && now - quiet_.begin()->first >= kWatchProgressInterval) {
+  while (!quiet_.empty() && now - quiet_.begin()->first >= all_->bounds_.progress_interval) {
     const std::int64_t id = quiet_.begin()->second;
     Watch& watch = *watches_.at(id);
-    if (watch.due || now - watch.quiet_since >= kWatchProgressInterval) {
+    if (watch.due || now - watch.quiet_since >= all_->bounds_.progress_interval) {
       watch.quiet_since = now;
       if (!watch.due && !is_behind_start_of(watch)) say(message(id));
     }

@@ -62,7 +62,7 @@ class AccessControl {
   AuthAdmission admission_;
   bool has_saved_users_ = false;
   std::uint64_t seen_revision_ = 0;  // of the users, at the last take_changed()
-  Tokens tokens_{config_.cluster, config_.token_ttl};
+  Tokens tokens_{config_.cluster, config_.token_ttl, config_.jwt_key};
   Rng nonces_{config_.seed + 2};
 };
 

@@ -43,7 +43,7 @@ class StampCoder {
 std::string read_value(Reader& in, bool deletes) {
   if (deletes) return {};
   const ByteView value = in.bytes();
-  if (value.size() > kRequestBytesMax) in.reject();
+  if (value.size() > kInputLimitsMax.request_bytes) in.reject();  // it may come from CP mode
   return std::string(value);
 }
 

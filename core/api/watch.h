@@ -14,6 +14,7 @@
 
 #include "core/api/reply.h"
 #include "core/api/request.h"
+#include "core/util/limits.h"
 
 namespace capstan {
 
@@ -69,6 +70,7 @@ struct WatchBounds {
   std::size_t hits = 32;                       // revisions remembered of one watch
   std::size_t recent_bytes = 8 * 1024 * 1024;  // AP: of the latest changes, kept for all watches
   std::size_t revision_bytes = std::size_t{64} << 20;  // more events cancel the watch
+  Micros progress_interval = kWatchProgressInterval;
 };
 
 struct WatchOptions {

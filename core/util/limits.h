@@ -16,11 +16,26 @@ inline constexpr std::size_t kTxnOpsMax = 128;
 inline constexpr std::size_t kTxnOpsMaxInOrder = 65'536;  // Redis's clients join thousands
 inline constexpr std::size_t kTxnDepthMax = 8;
 
+// --max-request-bytes and --max-txn-ops. Only the node that receives a request checks them, so the
+// members of a cluster may differ. Formats allow up to kInputLimitsMax from cluster version 2.
+struct InputLimits {
+  std::size_t request_bytes = kRequestBytesMax;
+  std::size_t txn_ops = kTxnOpsMax;
+  friend bool operator==(const InputLimits&, const InputLimits&) = default;
+
+  InputLimits at_least_default() const {
+    return {request_bytes > kRequestBytesMax ? request_bytes : kRequestBytesMax,
+            txn_ops > kTxnOpsMax ? txn_ops : kTxnOpsMax};
+  }
+};
+inline constexpr InputLimits kInputLimitsMax{10 * 1024 * 1024, kTxnOpsMaxInOrder};
+
 // The budget of one request (datatypes/request_budget.h).
 struct RequestLimits {
   std::uint64_t read_bytes = std::uint64_t{512} << 20;
   std::uint64_t reply_bytes = std::uint64_t{64} << 20;
   std::uint64_t write_bytes = std::uint64_t{64} << 20;
+  InputLimits input = {};  // above the default only in a CP command, which carries it
   friend bool operator==(const RequestLimits&, const RequestLimits&) = default;
 };
 inline constexpr std::uint64_t kRequestLimitMin = std::uint64_t{16} << 20;  // of each option
@@ -29,7 +44,7 @@ inline constexpr std::uint64_t kRequestLimitMin = std::uint64_t{16} << 20;  // o
 inline constexpr std::size_t kEntryBytesMax = 256 * 1024;
 
 // Between nodes
-inline constexpr std::size_t kFrameBytesMax = 4 * 1024 * 1024;
+inline constexpr std::size_t kFrameBytesMax = 16 * 1024 * 1024;  // 4 MiB at cluster version 1
 inline constexpr std::size_t kPeerQueueBytesMax = 8 * 1024 * 1024;
 inline constexpr std::size_t kBackupPieceBytes = 32 * 1024;  // etcd's, about
 inline constexpr std::size_t kSnapshotChunkBytes = 256 * 1024;
@@ -89,7 +104,7 @@ inline constexpr std::size_t kWalSegmentBytes = 64 * 1024 * 1024;
 inline constexpr std::size_t kWalSegmentBytesKeyspace = 4 * 1024 * 1024;
 inline constexpr std::size_t kWalSegmentBytesMin = 1024 * 1024;
 inline constexpr std::size_t kWalPastSegments = 4;  // kept for members that are behind
-inline constexpr std::size_t kWalGroupBytesMax = 8 * 1024 * 1024;  // one sync writes at most this
+inline constexpr std::size_t kWalGroupBytesMax = 20 * 1024 * 1024;  // the most for one sync
 inline constexpr std::size_t kCheckpointTableBytes = 16 * 1024 * 1024;
 // In AP mode a key that is written again takes no more room there, and a write reads what was
 // before.
@@ -116,7 +131,7 @@ inline constexpr std::size_t kConflictLogBytesMax = 64 * 1024 * 1024;
 inline constexpr std::size_t kFatesMax = 1'000'000;  // writes one request may ask about
 inline constexpr std::size_t kEpisodesKept = 16;
 
-static_assert(kRequestBytesMax < kFrameBytesMax, "a request must fit into one frame");
+static_assert(kInputLimitsMax.request_bytes < kFrameBytesMax, "a request must fit into one frame");
 static_assert(kEntryBytesMax <= kRequestBytesMax);
 static_assert(kFrameBytesMax < kWalGroupBytesMax, "what a peer sends can be one record");
 static_assert(kWalSegmentBytesMin >= 4096 + kEntryBytesMax);

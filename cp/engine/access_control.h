@@ -13,7 +13,7 @@ namespace capstan::cp {
 class AccessControl {
  public:
   explicit AccessControl(const Context& ctx)
-      : ctx_(ctx), tokens_(ctx.config.cluster, ctx.config.token_ttl) {}
+      : ctx_(ctx), tokens_(ctx.config.cluster, ctx.config.token_ttl, ctx.config.jwt_key) {}
 
   const Auth& users() const {
     return ctx_.config.users != nullptr ? *ctx_.config.users : ctx_.machine.auth();

@@ -46,14 +46,23 @@ std::optional<Refusal> Proposals::add(const Request& request, const Who& who,
 std::optional<Refusal> Proposals::encode(const Request& request, const Who& who, Write& write) {
   const RequestLimits& configured = ctx_.config.request_limits;
   std::optional<RequestLimits> limits;
-  if (write.options.has_budget && ctx_.config.cluster_version() >= ClusterVersion::k2) {
+  const bool is_version_2 = ctx_.config.cluster_version() >= ClusterVersion::k2;
+  const InputLimits input =
+      is_version_2 ? ctx_.config.input_limits.at_least_default() : InputLimits();
+  if (write.options.has_budget && is_version_2) {
     limits = request.caller.node_itself ? RequestLimits() : configured;
+    limits->input = input;
   }
   write.command =
       encode_command({ctx_.actor, {++last_sequence_}}, request.request_id, request.body,
                      who.value_or(std::nullopt), ctx_.machine.keyspaces().last_epoch(), limits);
-  if (write.command.size() > kRequestBytesMax + kKeyBytesMax) {
-    return Refusal{Reason::kTooLarge, "refused: the request is larger than 1.5 MiB"};
+  // A mode switch carries values that another node has accepted.
+  const std::size_t bytes_max = request.caller.node_itself && is_version_2
+                                    ? kInputLimitsMax.request_bytes + kEntryBytesMax
+                                    : input.request_bytes;
+  if (write.command.size() > bytes_max + kKeyBytesMax) {
+    return Refusal{Reason::kTooLarge,
+                   "refused: the request is larger than " + std::to_string(bytes_max) + " bytes"};
   }
   if (!write.options.always_decodes && !decode_command(write.command)) {
     return Refusal{Reason::kInvalid,

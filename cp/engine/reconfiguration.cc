@@ -61,7 +61,8 @@ std::optional<Refusal> Reconfiguration::start(const Pending& change) {
   if (auto no = ctx_.machine.auth().must_be_root(change.who)) return no;
   const Config& current = ctx_.raft.config();
   if (change.id == current.asked) return std::nullopt;  // this very change is in force
-  std::expected<Config, Refusal> next = changed(current, change.request, change.id);
+  std::expected<Config, Refusal> next =
+      changed(current, change.request, change.id, ctx_.config.learners_max);
   if (!next) return std::move(next.error());
   const MemberId member = change.request.member;
   if (change.request.action == Action::kPromote && !members_.is_caught_up(member)) {

@@ -111,7 +111,7 @@ Config Config::left() const {
 }
 
 std::expected<Config, Refusal> changed(const Config& now, const MemberChangeRequest& request,
-                                       const WriteId& asked) {
+                                       const WriteId& asked, std::size_t learners_max) {
   using Action = MemberChangeRequest::Action;
   CAPSTAN_ASSERT(!now.joint());
   const auto no = [](Reason reason, std::string detail) {
@@ -142,9 +142,10 @@ std::expected<Config, Refusal> changed(const Config& now, const MemberChangeRequ
                 "a cluster can have at most " + std::to_string(kMembersMax) + " members.");
     }
     // Those that are promoted by themselves will be no learners soon.
-    if (request.learner && now.learners.size() > now.joining.size()) {
+    if (request.learner && now.learners.size() - now.joining.size() >= learners_max) {
       return no(Reason::kTooManyLearners,
-                "the cluster already has a learner; promote or remove it first.");
+                "the cluster has reached --max-learners=" + std::to_string(learners_max) +
+                    "; promote or remove a learner first.");
     }
     if (request.witness && std::ranges::any_of(now.members, &Member::witness)) {
       return no(Reason::kMemberExists, "the cluster already has a witness; remove it first.");

@@ -65,7 +65,7 @@ inline constexpr std::size_t kClientUrlsMax = 16;  // of a member
 //
 //   errors  kMemberExists, kPeerUrlExists, kMemberNotFound, kNotLearner, kTooManyLearners, kInvalid
 std::expected<Config, Refusal> changed(const Config& now, const MemberChangeRequest& request,
-                                       const WriteId& asked);
+                                       const WriteId& asked, std::size_t learners_max = 1);
 
 // Marks a member as leaving. Everything else stays as it is.
 Config with_leaving(Config config, MemberId member, const WriteId& asked);

@@ -1,5 +1,6 @@
 #include "cp/state/command.h"
 
+#include <algorithm>
 #include <tuple>
 #include <utility>
 
@@ -16,7 +17,7 @@ constexpr std::uint8_t kCommandFormat = 1;
 constexpr std::uint8_t kFormatWithWho = 2;     // behind the request id
 constexpr std::uint8_t kFormatsWithEpoch = 2;  // added to one of these: behind that
 
-// Either may precede the kind. The second is followed by the three limits.
+// Either may precede the kind. The second is followed by the five limits.
 constexpr std::uint8_t kWithStandardLimits = 21;
 constexpr std::uint8_t kWithOwnLimits = 22;
 constexpr RequestLimits kStandardLimits{512 << 20, 64 << 20, 64 << 20};
@@ -183,7 +184,7 @@ void operation_fields(FieldReader io, RequestOp& op, std::size_t depth);
 
 // The kind determines `in_order`.
 void fields(auto io, Like<TxnRequest> auto& txn, std::size_t depth = 1) {
-  const std::size_t most = txn.in_order ? kTxnOpsMaxInOrder : kTxnOpsMax;
+  const std::size_t most = kTxnOpsMaxInOrder;  // decode_command() applies the command's limit
   const auto operation = [depth](auto stream, auto& op) { operation_fields(stream, op, depth); };
   io.list(txn.compare, kAsCompare, most);
   io.list(txn.success, operation, most);
@@ -247,7 +248,10 @@ Kind read_command_head(Reader& in, Command& command) {
   head_fields(Fields(in), command.id, command.request_id, command.who, command.knows);
   const std::uint8_t kind = in.u8();
   if (kind == kWithStandardLimits) command.limits = kStandardLimits;
-  if (kind == kWithOwnLimits) command.limits = RequestLimits{in.varint(), in.varint(), in.varint()};
+  if (kind == kWithOwnLimits) {
+    command.limits =
+        RequestLimits{in.varint(), in.varint(), in.varint(), {in.varint(), in.varint()}};
+  }
   return static_cast<Kind>(command.limits ? in.u8() : kind);
 }
 
@@ -257,6 +261,19 @@ void put_limits(std::string& out, const RequestLimits& limits) {
   put_varint(out, limits.read_bytes);
   put_varint(out, limits.reply_bytes);
   put_varint(out, limits.write_bytes);
+  put_varint(out, limits.input.request_bytes);
+  put_varint(out, limits.input.txn_ops);
+}
+
+bool has_more_operations(const TxnRequest& txn, std::size_t most) {
+  const auto nested_has_more = [most](const RequestOp& op) {
+    const auto* nested = std::get_if<TxnRequest>(&op.op);
+    return nested != nullptr && has_more_operations(*nested, most);
+  };
+  const std::size_t longest =
+      std::max({txn.compare.size(), txn.success.size(), txn.failure.size()});
+  return (!txn.in_order && longest > most) || std::ranges::any_of(txn.success, nested_has_more) ||
+         std::ranges::any_of(txn.failure, nested_has_more);
 }
 
 // A command of the leader, without an ID or a user.
@@ -297,6 +314,9 @@ std::optional<Command> decode_command(ByteView bytes) {
   const Kind kind = read_command_head(in, command);
   read_body(Fields(in), kind, command.body, 0);
   if (!in.done()) return std::nullopt;
+  const auto* txn = std::get_if<TxnRequest>(&command.body);
+  const std::size_t most = command.limits ? command.limits->input.txn_ops : kTxnOpsMax;
+  if (txn != nullptr && has_more_operations(*txn, most)) return std::nullopt;
   return command;
 }
 

@@ -279,9 +279,9 @@ static_assert(kMethods.size() == kGrpcMethods - 1, "each method but kUnknown nee
 
 }  // namespace
 
-std::string too_large_text(std::size_t bytes) {
+std::string too_large_text(std::size_t bytes, std::size_t limit) {
   return "grpc: received message larger than max (" + std::to_string(bytes) + " vs. " +
-         std::to_string(kGrpcMessageBytesMax) + ")";
+         std::to_string(limit) + ")";
 }
 
 GrpcMethod grpc_method_of(std::string_view path) {

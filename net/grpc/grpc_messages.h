@@ -23,10 +23,14 @@
 namespace capstan::net {
 
 // etcd's own bound on what it receives: the request limit and half a MiB for everything around it.
-inline constexpr std::size_t kGrpcMessageBytesMax = kRequestBytesMax + 512 * 1024;
+constexpr std::size_t grpc_message_bytes_max(std::size_t request_bytes_max) {
+  return request_bytes_max + 512 * 1024;
+}
+// For streams, which carry no values to store.
+inline constexpr std::size_t kGrpcMessageBytesMax = grpc_message_bytes_max(kRequestBytesMax);
 
 // grpc's own words for a message of more.
-std::string too_large_text(std::size_t bytes);
+std::string too_large_text(std::size_t bytes, std::size_t limit = kGrpcMessageBytesMax);
 
 // "/etcdserverpb.KV/Put" -> kPut.
 GrpcMethod grpc_method_of(std::string_view path);

@@ -34,8 +34,7 @@ constexpr std::uint32_t kStreamWindowBytes = 1024 * 1024;
 // given up and cannot know whether it was read.
 constexpr std::int32_t kConnectionWindowBytes = 256 * 1024;
 constexpr std::uint32_t kHeaderListBytesMax = kHttpHeaderBytesMax;
-constexpr Micros kSilenceBeforePing = 120 * kSecond;
-constexpr Micros kPingTimeout = 20 * kSecond;
+constexpr int kEarlyPingsMax = 2;  // as in gRPC's keepalive design (gRFC A8)
 // Cancelling is a normal end of a call; thousands a second are an attack (CVE-2023-44487).
 constexpr std::uint64_t kResetsBurst = 4096;
 constexpr std::uint64_t kResetsPerSecond = 1000;
@@ -58,7 +57,7 @@ GrpcSession::GrpcSession(DoorContext& context, std::function<void()> wake)
   nghttp2_option_del(option);
   // Clients wait for our SETTINGS before they call the connection ready: they go out at once.
   const nghttp2_settings_entry settings[] = {
-      {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, kGrpcStreamsMax},
+      {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, context.options.grpc.streams_max},
       {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, kStreamWindowBytes},
       {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, kHeaderListBytesMax},
   };
@@ -140,15 +139,26 @@ void GrpcSession::shut() {
 // is asked for a sign of life.
 void GrpcSession::watch_silence() {
   const Micros silence = context().now - last_heard_;
-  if (silence < kSilenceBeforePing) return;
+  const GrpcOptions& grpc = context().options.grpc;
+  if (grpc.ping_interval == 0 || grpc.ping_timeout == 0 || silence < grpc.ping_interval) return;
   if (!ping_sent_) {
     ping_sent_ = true;
     nghttp2_submit_ping(h2_, NGHTTP2_FLAG_NONE, nullptr);
     wake();
-  } else if (silence > kSilenceBeforePing + kPingTimeout) {
+  } else if (silence - grpc.ping_interval > grpc.ping_timeout) {
     broken_ = true;
     wake();
   }
+}
+
+void GrpcSession::count_ping() {
+  const Micros minimum = context().options.grpc.client_ping_interval_min;
+  const std::optional<Micros> last = std::exchange(last_ping_, context().now);
+  if (!last || context().now - *last >= minimum || ++early_pings_ != kEarlyPingsMax + 1) return;
+  constexpr std::string_view kReason = "too_many_pings";  // clients then double their interval
+  nghttp2_submit_goaway(h2_, NGHTTP2_FLAG_NONE, nghttp2_session_get_last_proc_stream_id(h2_),
+                        NGHTTP2_ENHANCE_YOUR_CALM,
+                        reinterpret_cast<const std::uint8_t*>(kReason.data()), kReason.size());
 }
 
 void GrpcSession::tick() {
@@ -284,8 +294,10 @@ void GrpcSession::take_data(Call& call, ByteView bytes) {
   call.body.append(bytes);
   if (call.body.size() < kGrpcPrefixBytes) return;
   const GrpcPrefix prefix = parse_grpc_prefix(call.body);
-  if (prefix.length > kGrpcMessageBytesMax) {
-    refuse(call, GrpcCode::kResourceExhausted, too_large_text(prefix.length), Reason::kTooLarge);
+  const std::size_t limit = grpc_message_bytes_max(context().options.request_bytes_max);
+  if (prefix.length > limit) {
+    refuse(call, GrpcCode::kResourceExhausted, too_large_text(prefix.length, limit),
+           Reason::kTooLarge);
   } else if (call.body.size() > kGrpcPrefixBytes + prefix.length) {
     refuse(call, GrpcCode::kInternal, "more than one message in a unary request", Reason::kInvalid);
   }
@@ -313,7 +325,8 @@ void GrpcSession::dispatch(Call& call) {
     return refuse(call, GrpcCode::kInternal, "compressed message without grpc-encoding",
                   Reason::kInvalid);
   }
-  const auto plain = inflate_message(message, kGrpcMessageBytesMax);
+  const auto plain =
+      inflate_message(message, grpc_message_bytes_max(context().options.request_bytes_max));
   if (!plain) return refuse(call, plain.error().code, plain.error().text, plain.error().reason);
   hand_over(call, *plain);
 }
@@ -545,6 +558,9 @@ int GrpcSession::on_header(nghttp2_session*, const nghttp2_frame* frame, const s
 
 int GrpcSession::on_frame(nghttp2_session*, const nghttp2_frame* frame, void* self) {
   auto& session = *static_cast<GrpcSession*>(self);
+  if (frame->hd.type == NGHTTP2_PING && (frame->hd.flags & NGHTTP2_FLAG_ACK) == 0) {
+    session.count_ping();
+  }
   const bool headers = frame->hd.type == NGHTTP2_HEADERS;
   if (!headers && frame->hd.type != NGHTTP2_DATA) return 0;
   Call* call = session.call_of(frame->hd.stream_id);
@@ -570,8 +586,15 @@ int GrpcSession::on_data(nghttp2_session*, std::uint8_t, std::int32_t stream,
 // nghttp2 from sending the refusal.
 int GrpcSession::on_frame_sent(nghttp2_session* h2, const nghttp2_frame* frame, void* self) {
   const bool can_end = frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA;
+  auto& session = *static_cast<GrpcSession*>(self);
+  if (can_end) {  // a client may ping in response, to estimate the bandwidth
+    session.last_ping_.reset();
+    session.early_pings_ = 0;
+  } else if (frame->hd.type == NGHTTP2_GOAWAY) {
+    session.broken_ |= frame->goaway.error_code == NGHTTP2_ENHANCE_YOUR_CALM;
+  }
   if (!can_end || (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) == 0) return 0;
-  const Call* call = static_cast<GrpcSession*>(self)->call_of(frame->hd.stream_id);
+  const Call* call = session.call_of(frame->hd.stream_id);
   if (call == nullptr || call->request_ended) return 0;
   return nghttp2_submit_rst_stream(h2, NGHTTP2_FLAG_NONE, frame->hd.stream_id, NGHTTP2_NO_ERROR);
 }

@@ -16,8 +16,6 @@
 
 namespace capstan::net {
 
-inline constexpr std::size_t kGrpcStreamsMax = 4096;
-
 std::shared_ptr<Session> make_grpc_session(DoorContext& context, std::function<void()> wake);
 
 }  // namespace capstan::net

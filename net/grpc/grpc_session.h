@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -60,6 +61,7 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
     return last_;
   }
   void watch_silence();
+  void count_ping();
   void expire(Call& call);
   void headers_done(Call& call);
   void take_data(Call& call, ByteView bytes);
@@ -119,6 +121,8 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
   bool write_id_named_ = false;  // in the table that compresses headers
   Micros last_heard_;            // anything at all
   bool ping_sent_ = false;       // since then
+  std::optional<Micros> last_ping_;  // from the client, since our last headers or data
+  int early_pings_ = 0;
   bool watches_health_ = false;  // a call does, or did when we looked last
   bool shutting_ = false;
   bool broken_ = false;

@@ -42,8 +42,9 @@ void GrpcSession::open_http(Call& call) {
 
 void GrpcSession::take_http_data(Call& call, ByteView bytes) {
   std::string& body = call.http->request.body;
-  if (body.size() + bytes.size() > kHttpBodyBytesMax) {
-    return reject_http(call, 413, http_limit_text("body", kHttpBodyBytesMax));
+  const std::size_t body_max = http_body_bytes_max(context().options.request_bytes_max);
+  if (body.size() + bytes.size() > body_max) {
+    return reject_http(call, 413, http_limit_text("body", body_max));
   }
   if (!take_input(bytes.size())) return reject_http(call, 503, "too many requests");
   call.budget += bytes.size();

@@ -208,6 +208,9 @@ void resolve_path_aliases(std::string& path) {
 void route_http(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
   Handler& handler = context.handler;
   resolve_path_aliases(request.path);
+  if (!context.options.grpc.gateway && request.path.starts_with("/v3/")) {
+    return answer(no_route(request.path, ""));
+  }
   if (auto why = browser_refusal(context.options, request)) {
     return answer(route_error(handler, request.path, {Reason::kInvalid, std::move(*why)}, 403));
   }

@@ -102,7 +102,8 @@ void HttpSession::receive(ByteView bytes) {
   unparsed_.append(bytes);
   parse();
   // A client that pipelines on and on without reading answers gets no more memory.
-  if (unparsed_.size() > kHttpBodyBytesMax + kHttpHeaderBytesMax) {
+  const std::size_t body_max = http_body_bytes_max(context().options.request_bytes_max);
+  if (unparsed_.size() > body_max + kHttpHeaderBytesMax) {
     ++context().counts.protocol_errors;
     deaf_ = true;
     unparsed_.clear();
@@ -163,9 +164,9 @@ void HttpSession::take_event(const HttpEvent& event) {
   complete_ = event.kind == HttpEvent::Kind::kEnd;
   if (complete_) return;
   const HttpHead& head = reader_->head();
-  if (head.content_length > kHttpBodyBytesMax ||
-      request_.body.size() + event.text.size() > kHttpBodyBytesMax) {
-    return reject(413, http_limit_text("body", kHttpBodyBytesMax));
+  const std::size_t body_max = http_body_bytes_max(context().options.request_bytes_max);
+  if (head.content_length > body_max || request_.body.size() + event.text.size() > body_max) {
+    return reject(413, http_limit_text("body", body_max));
   }
   request_.body.append(event.text);
   if (std::exchange(expects_continue_, false) && pipe_.empty() && !head.http_1_0) {

@@ -490,7 +490,9 @@ bool PeerTransport::send(MemberId to, FrameKind kind, std::string payload) {
     return false;
   }
   const std::size_t queued = peer->link->queued_bytes() + peer->held_bytes;
-  if (queued + frame_bytes(payload.size()) > state_->options.queue_bytes_max) {
+  // A frame that is larger than the queue must still get through.
+  const std::size_t charged = std::min(frame_bytes(payload.size()), kPeerQueueBytesMax / 2);
+  if (queued + charged > state_->options.queue_bytes_max) {
     ++peer->counts.dropped_queue_full;
     return false;
   }

@@ -158,7 +158,7 @@ RespRequest::Found RespSession::read_ahead(ByteView bytes, std::size_t& count) {
   RespRequest::Found found = RespRequest::Found::kRequest;
   for (count = 0; count < keys.size(); ++count) {
     if (count == requests_.size()) requests_.emplace_back();
-    found = requests_[count].read(bytes);
+    found = requests_[count].read(bytes, context().options.request_bytes_max);
     if (found != RespRequest::Found::kRequest) break;
     bytes.remove_prefix(requests_[count].size());
     if (requests_[count].args().size() > 1) keys[named++] = requests_[count].args()[1];
@@ -188,8 +188,9 @@ void RespSession::finish(Slot& slot) {
 
 void RespSession::update_account() {
   account().set_needs_reply(!pipe_.empty() && !pipe_.front().ready);
-  account().set(MemoryUse::kState, transaction_memory_ + std::min(queued_bytes_, kRequestBytesMax) +
-                                       (listener_ ? listener_->memory_bytes() : 0));
+  account().set(MemoryUse::kState,
+                transaction_memory_ + std::min(queued_bytes_, context().options.request_bytes_max) +
+                    (listener_ ? listener_->memory_bytes() : 0));
 }
 
 void RespSession::ask(Kind kind, RequestBody body, Say say, Next next) {

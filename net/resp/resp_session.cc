@@ -228,12 +228,12 @@ void RespSession::run_plan(RespPlan plan, Kind kind) {
 
 void RespSession::queue(RespPlan plan, Kind kind, const RespArgs& args) {
   for (const ByteView arg : args) queued_bytes_ += arg.size();
-  if (queued_.size() == kTxnOpsMaxInOrder || queued_bytes_ > kRequestBytesMax) {
+  if (queued_.size() == kTxnOpsMaxInOrder || queued_bytes_ > context().options.request_bytes_max) {
     spoilt_ = true;
     queued_.clear();
     return say_error("ERR the transaction is too large: at most " +
                      std::to_string(kTxnOpsMaxInOrder) + " commands and " +
-                     std::to_string(kRequestBytesMax) + " bytes");
+                     std::to_string(context().options.request_bytes_max) + " bytes");
   }
   queued_writes_ |= kind == Kind::kWrite;
   transaction_memory_ += sizeof(RespPlan) + structure_bytes(plan.ask);

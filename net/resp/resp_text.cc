@@ -109,14 +109,14 @@ std::optional<std::size_t> RespDiscard::consume(ByteView bytes) {
   return at;
 }
 
-RespRequest::Found RespRequest::read(ByteView bytes) {
+RespRequest::Found RespRequest::read(ByteView bytes, std::size_t bytes_max) {
   args_.clear();
   size_ = 0;
   if (bytes.empty()) return Found::kNothing;
-  return bytes[0] == '*' ? read_array(bytes) : read_line(bytes);
+  return bytes[0] == '*' ? read_array(bytes, bytes_max) : read_line(bytes);
 }
 
-RespRequest::Found RespRequest::read_array(ByteView bytes) {
+RespRequest::Found RespRequest::read_array(ByteView bytes, std::size_t bytes_max) {
   std::size_t at = 0;
   std::int64_t count = 0;
   const Number counted = read_number(bytes, at, count);
@@ -135,17 +135,16 @@ RespRequest::Found RespRequest::read_array(ByteView bytes) {
     const Number sized = read_number(bytes, at, size);
     if (sized == Number::kMissing) return Found::kNothing;
     if (sized == Number::kBad || size < 0) return fail("invalid bulk length");
-    if (size > static_cast<std::int64_t>(kRequestBytesMax)) {
-      std::string why =
-          "invalid bulk length; the limit is " + std::to_string(kRequestBytesMax) + " bytes";
+    if (size > static_cast<std::int64_t>(bytes_max)) {
+      std::string why = "invalid bulk length; the limit is " + std::to_string(bytes_max) + " bytes";
       return size > kRedisBulkBytesMax ? fail(std::move(why))
                                        : too_large(std::move(why), header, count - i);
     }
     const auto length = static_cast<std::size_t>(size);
-    if (at + length > 2 * kRequestBytesMax) {
+    if (at + length > 2 * bytes_max) {
       return too_large(
-          "the request is too large; the limit is " + std::to_string(kRequestBytesMax) + " bytes",
-          header, count - i);
+          "the request is too large; the limit is " + std::to_string(bytes_max) + " bytes", header,
+          count - i);
     }
     if (bytes.size() - at < length + 2) return Found::kNothing;
     args_.push_back(bytes.substr(at, length));

@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "core/util/limits.h"
 #include "core/util/types.h"
 
 namespace capstan::net {
@@ -40,7 +41,7 @@ class RespRequest {
   // Views into `bytes`, but for what a person typed; valid until the next call. A request without
   // arguments asks nothing and gets no answer.
   //   cost  a look at each argument's length, repeated until the last byte is there
-  Found read(ByteView bytes);
+  Found read(ByteView bytes, std::size_t bytes_max = kRequestBytesMax);
 
   const std::vector<ByteView>& args() const { return args_; }
   std::size_t size() const { return size_; }           // bytes it takes in the stream
@@ -52,7 +53,7 @@ class RespRequest {
   }
 
  private:
-  Found read_array(ByteView bytes);
+  Found read_array(ByteView bytes, std::size_t bytes_max);
   Found read_line(ByteView bytes);
   Found fail(std::string why);
   Found too_large(std::string why, std::size_t used, std::int64_t args_left);

@@ -20,6 +20,14 @@ namespace capstan::net {
 
 class TlsContext;
 
+struct GrpcOptions {
+  std::uint32_t streams_max = 4096;  // per connection
+  // A silent client is pinged, and then disconnected. If either time is 0, it is not.
+  Micros ping_interval = 120 * kSecond, ping_timeout = 20 * kSecond;
+  Micros client_ping_interval_min = 0;  // a client that keeps pinging faster is disconnected
+  bool gateway = true;                  // the JSON API at /v3
+};
+
 struct DoorOptions {
   std::vector<DoorAddress> listen;
   std::shared_ptr<TlsContext> tls;    // see DoorAddress::tls; null means plaintext
@@ -30,6 +38,8 @@ struct DoorOptions {
   std::string version = "0.1.0";      // Capstan's, for /version
   Mode mode = Mode::kCp;              // selects the errors for unsupported requests
   std::size_t connections_max = kConnectionsMax;
+  std::size_t request_bytes_max = kRequestBytesMax;  // of keys and values; sizes the input buffers
+  GrpcOptions grpc = {};
   std::size_t reply_bytes_max = RequestLimits().reply_bytes;
   std::size_t memory_bytes_max = kClientMemoryDefault;
   std::size_t buffered_bytes_max = std::size_t{256} << 20;  // all incomplete requests

@@ -19,6 +19,11 @@ inline constexpr std::size_t kHttpTargetBytesMax = std::size_t{8} * 1024;
 inline constexpr std::size_t kHttpHeaderBytesMax = std::size_t{64} * 1024;
 // The largest value, 1.5 MiB, takes 2 MiB as base64.
 inline constexpr std::size_t kHttpBodyBytesMax = std::size_t{4} * 1024 * 1024;
+// The limit grows in proportion to --max-request-bytes.
+constexpr std::size_t http_body_bytes_max(std::size_t request_bytes_max) {
+  return request_bytes_max / 3 * 8 > kHttpBodyBytesMax ? request_bytes_max / 3 * 8
+                                                       : kHttpBodyBytesMax;
+}
 
 // The headers of a WebSocket handshake (RFC 6455).
 struct WebSocketOffer {

@@ -41,6 +41,12 @@ constexpr std::string_view kClientCommonNames = "client-transport-security.allow
 
 constexpr int kYamlMergesMax = 64;  // an alias may refer to its own mapping
 
+// YAML allows lines that end in CR alone, but yaml-cpp does not.
+std::string with_line_feeds(std::string text) {
+  if (!text.contains('\n')) std::ranges::replace(text, '\r', '\n');
+  return text;
+}
+
 // A scalar or a list of scalars as the text of a flag. Nullopt for any other value.
 std::optional<std::string> yaml_text(const YAML::Node& value) {
   if (value.IsNull()) return "";
@@ -166,7 +172,7 @@ Checked<void> YamlReader::read_setting(const YAML::Node& key, const YAML::Node& 
 Checked<EtcdFile> parse_etcd_file(std::span<const Option> table, const std::string& path,
                                   const std::string& text) {
   try {
-    const std::vector<YAML::Node> documents = YAML::LoadAll(text);
+    const std::vector<YAML::Node> documents = YAML::LoadAll(with_line_feeds(text));
     if (std::ranges::count(documents, false, &YAML::Node::IsNull) > 1) {
       return wrong(path + ": expected one YAML document, found several.");
     }
@@ -176,7 +182,9 @@ Checked<EtcdFile> parse_etcd_file(std::span<const Option> table, const std::stri
         return std::unexpected(ok.error());
       }
     }
-    return reader.take();
+    EtcdFile file = reader.take();
+    if (file.entries.empty()) file.warnings.push_back(path + " contains no settings.");
+    return file;
   } catch (const YAML::Exception& error) {
     return wrong(path + ": line " + std::to_string(error.mark.line + 1) +
                  ": invalid YAML: " + error.msg + ".");

@@ -83,7 +83,7 @@ constexpr EtcdFlag kEtcdOnlyFlags[] = {
     honored_flag("max-concurrent-streams", kNumber, "N", "4096",
                  "most gRPC streams per connection"),
     honored_flag("watch-progress-notify-interval", kDuration, "TIME", "10m",
-                 "time between progress notifications"),
+                 "time between progress notifications, to about 1 s"),
     honored_flag("grpc-keepalive-interval", kDuration, "TIME", "2m",
                  "ping a silent gRPC client after this time; 0 disables"),
     honored_flag("grpc-keepalive-timeout", kDuration, "TIME", "20s",

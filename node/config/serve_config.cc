@@ -4,6 +4,7 @@
 
 #include "core/util/hash.h"
 #include "core/util/limits.h"
+#include "node/config/etcd_options.h"
 #include "node/config/listener_config.h"
 #include "node/config/options_clients.h"
 #include "node/config/terminal.h"
@@ -121,10 +122,6 @@ Checked<void> read_numbers(const Parsed& parsed, ServeConfig& config) {
           parsed.invalid("max-cluster-version", "a version from 1 to " + std::to_string(newest)));
     }
     config.max_cluster_version = static_cast<ClusterVersion>(version);
-  }
-  if (parsed.text("auth-token") != "simple") {
-    return wrong("--auth-token=" + parsed.text("auth-token") +
-                 " is not supported; expected simple. The cluster signs tokens with its own key.");
   }
   const std::int64_t ttl = parsed.number("auth-token-ttl");
   if (ttl <= 0 || ttl > 366 * 24 * 3600) {
@@ -248,6 +245,7 @@ static Checked<ServeConfig> read_serve_config(const Parsed& parsed) {
   if (auto ok = read_choices(parsed, config); !ok) return std::unexpected(ok.error());
   if (auto ok = read_numbers(parsed, config); !ok) return std::unexpected(ok.error());
   if (auto ok = read_client_options(parsed, config); !ok) return std::unexpected(ok.error());
+  if (auto ok = read_etcd_options(parsed, config); !ok) return std::unexpected(ok.error());
   if (auto ok = read_listeners(parsed, config); !ok) return std::unexpected(ok.error());
   if (auto ok = read_witness(parsed, config); !ok) return std::unexpected(ok.error());
   complete(parsed, config);

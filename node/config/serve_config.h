@@ -20,6 +20,7 @@
 #include "net/io/tls_context.h"
 #include "net/io/tls_self_signed.h"
 #include "net/service/client_budget.h"
+#include "net/service/door_options.h"
 #include "node/config/addresses.h"
 #include "node/config/options.h"
 
@@ -65,6 +66,11 @@ struct ServeConfig {
   std::uint64_t quota_bytes = 0;      // 0: none
   std::uint64_t ap_quota_bytes = 0;   // for each AP store; 0: none
   RequestLimits request_limits = {};
+  InputLimits input_limits = {};
+  net::GrpcOptions grpc = {};
+  Micros watch_progress_interval = kWatchProgressInterval;
+  std::size_t max_learners = 1;
+  std::string jwt_key = {};  // empty: simple tokens (engine/token.h)
   std::vector<std::string> cors = {}, host_whitelist = {};
   std::size_t max_clients = kConnectionsMax;
   std::size_t max_client_memory = net::kClientMemoryDefault;

@@ -24,7 +24,7 @@ bool is_checked_in_log(const RequestBody& body) {
   if (is_write(body)) return true;
   if (const auto* range = std::get_if<RangeRequest>(&body)) return !range->serializable;
   if (const auto* txn = std::get_if<TxnRequest>(&body)) {
-    return check_request(body) || !cp::is_serializable(*txn);
+    return check_request(body, kInputLimitsMax) || !cp::is_serializable(*txn);
   }
   return traits_of(body).cp == traits::kCpQuorum;
 }

@@ -85,7 +85,7 @@ class AccessGate {
   ap::Engine* const replica_;
   std::function<Status(ByteView)> save_;
   Submit again_;
-  Tokens tokens_{config_.cluster, config_.token_ttl};
+  Tokens tokens_{config_.cluster, config_.token_ttl, config_.jwt_key};
   Rng nonces_{config_.seed + 3};
   Now now_;
 

@@ -380,8 +380,10 @@ void Machine::submit(Request&& request, Answer answer, bool waited) {
   if (keyspace_log_ && keyspace_log_->holds(request.body)) {
     return keyspace_log_->hold(std::move(request), std::move(answer));
   }
-  std::optional<Refusal> bad = check_request(request.body);
-  if (!bad) bad = check_cluster_version(request.body, config_.versions.active);
+  const InputLimits& limits = config_.engine.input_limits;
+  const std::optional<Refusal> bad =
+      check_request(request.body, request.caller.node_itself ? limits.at_least_default() : limits,
+                    rule.mode, config_.versions.active);
   if (bad) return refuse(bad->reason, "refused: " + bad->detail + ". Not applied.");
   if (no && no->reason == Reason::kNotSupported && can_cross(request.body)) {
     return read_across(

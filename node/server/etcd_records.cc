@@ -23,7 +23,7 @@ constexpr ByteView kEtcdCompactionScheduled = "scheduledCompactRev";
 constexpr ByteView kEtcdTombstone = "t";
 constexpr std::uint64_t kEtcdRevisionMax = std::uint64_t{1} << 62;
 // A member that joins later receives each change in one frame, together with one chunk of others.
-constexpr std::size_t kEtcdChangeBytesMax = kFrameBytesMax - 2 * kSnapshotChunkBytes;
+constexpr std::size_t kEtcdChangeBytesMax = kInputLimitsMax.request_bytes;
 
 std::string etcd_revision_key(cp::Place place) {
   std::string key;

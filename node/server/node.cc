@@ -177,7 +177,11 @@ void Node::Parts::make_machine(std::unique_ptr<Store> store) {
   with.engine.request_limits = config.request_limits;
   with.engine.watches.revision_bytes =
       std::max(config.request_limits.reply_bytes, config.request_limits.write_bytes);
+  with.engine.watches.progress_interval = config.watch_progress_interval;
+  with.engine.input_limits = config.input_limits;
+  with.engine.learners_max = config.max_learners;
   with.engine.token_ttl = config.token_ttl;
+  with.engine.jwt_key = config.jwt_key;
   // The active and the frozen memtable and LMDB's dirty pages can each reach eight times this size.
   if (config.mode == Mode::kAp && net::process_memory_limit() > 32 * kApCheckpointTableBytes) {
     with.engine.checkpoint_table_bytes = kApCheckpointTableBytes;
@@ -255,6 +259,8 @@ Status Node::Parts::open_ports() {
 
   net::DoorOptions front;
   front.mode = config.mode;
+  front.request_bytes_max = config.input_limits.request_bytes;
+  front.grpc = config.grpc;
   front.reply_bytes_max = config.request_limits.reply_bytes;
   front.memory_bytes_max = config.max_client_memory;
   front.buffered_bytes_max = config.max_client_memory / 4 * 3;

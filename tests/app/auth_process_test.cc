@@ -325,7 +325,7 @@ TEST_CASE("auth: it is there again after a restart, and in a backup") {
 
 TEST_CASE("auth: flags and words that make no sense are told so") {
   CHECK(run_capstan({"serve", "--mode=cp", "--auth-token=jwt"}) ==
-        Exit{2, "signs tokens with its own key"});
+        Exit{2, "jwt requires priv-key=FILE"});
   CHECK(run_capstan({"serve", "--mode=cp", "--auth-token-ttl=0"}) == Exit{2, "from 1s to 366d"});
   CHECK(run_capstan({"auth", "frob"}) == Exit{2, "enable, disable or status"});
   CHECK(run_capstan({"user", "frob"}) == Exit{2, "add NAME[:PASSWORD]"});

@@ -69,11 +69,11 @@ constexpr std::string_view kEtcdFlagNames =
     "experimental-initial-corrupt-check experimental-memory-mlock "
     "experimental-peer-skip-client-san-verification experimental-stop-grpc-service-on-defrag "
     "experimental-txn-mode-write-with-shared-buffer experimental-warning-apply-duration "
-    "experimental-watch-progress-notify-interval force-new-cluster grpc-keepalive-interval "
-    "grpc-keepalive-min-time grpc-keepalive-timeout heartbeat-interval host-whitelist "
-    "initial-advertise-peer-urls initial-cluster initial-cluster-state initial-cluster-token "
-    "initial-election-tick-advance key-file listen-client-http-urls listen-client-urls "
-    "listen-metrics-urls listen-peer-urls log-format log-level log-outputs "
+    "experimental-watch-progress-notify-interval feature-gates force-new-cluster "
+    "grpc-keepalive-interval grpc-keepalive-min-time grpc-keepalive-timeout heartbeat-interval "
+    "host-whitelist initial-advertise-peer-urls initial-cluster initial-cluster-state "
+    "initial-cluster-token initial-election-tick-advance key-file listen-client-http-urls "
+    "listen-client-urls listen-metrics-urls listen-peer-urls log-format log-level log-outputs "
     "log-rotation-config-json logger max-concurrent-streams max-learners max-request-bytes "
     "max-snapshots max-txn-ops max-wals metrics name peer-auto-tls peer-cert-allowed-cn "
     "peer-cert-allowed-hostname peer-cert-file peer-client-cert-auth peer-client-cert-file "
@@ -172,6 +172,16 @@ TEST_CASE("etcd flags: values in etcd's spelling are accepted") {
       refusal_of(parse_serve({"--unsafe-no-fsync", "--durability=sync"})).contains("contradicts"));
 }
 
+TEST_CASE("etcd flags: a limit that cannot be honored stops the start") {
+  for (const std::string flag :
+       {"--max-request-bytes=33554432", "--max-request-bytes=0", "--max-txn-ops=0",
+        "--max-txn-ops=65537", "--max-learners=-1", "--max-concurrent-streams=4294967296"}) {
+    const auto config = serve_config(parse_serve({"--mode=cp", flag}).value());
+    REQUIRE(!config);
+    CHECK(config.error().sentence.starts_with(flag + " is invalid; expected "));
+  }
+}
+
 TEST_CASE("etcd file: sections, lists, nulls, merges and nanoseconds") {
   const Parsed parsed = parse_yaml(R"(---
 Name: a
@@ -250,7 +260,8 @@ TEST_CASE("etcd file: a mistake is reported with its line") {
             .value()
             .warnings.at(0)
             .ends_with("line 2: unknown setting \"nmae\" has no effect; did you mean name?"));
-  CHECK(parse_yaml("# only a comment\n"));
+  CHECK(parse_yaml("# comment\n").value().warnings.at(0).ends_with("contains no settings."));
+  CHECK(parse_yaml("# comment\rname: a\r").value().text("name") == "a");
 }
 
 }  // namespace capstan::node
