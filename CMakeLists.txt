@@ -35,6 +35,7 @@ find_package(OpenSSL 3.0 REQUIRED)
 find_file(DYGRAPHS_JS dygraph.min.js PATH_SUFFIXES share/javascript/dygraphs REQUIRED
   DOC "The dashboard's chart library (Debian: libjs-dygraphs)")
 find_path(BEAST_INCLUDE boost/beast/http/basic_parser.hpp REQUIRED)  # header-only
+find_library(BOOST_CONTEXT NAMES libboost_context.a boost_context REQUIRED)
 if(NOT CAPSTAN_SANITIZE)  # a sanitizer provides its own allocator
   pkg_check_modules(JEMALLOC REQUIRED IMPORTED_TARGET jemalloc)
   set(CAPSTAN_ALLOCATOR PkgConfig::JEMALLOC)
@@ -47,7 +48,8 @@ function(capstan_library name)
   target_link_libraries(${name} PUBLIC capstan_warnings ${ARGN})
 endfunction()
 
-capstan_library(capstan_core Threads::Threads PRIVATE PkgConfig::LMDB spdlog::spdlog)
+capstan_library(capstan_core Threads::Threads PRIVATE PkgConfig::LMDB spdlog::spdlog
+  ${BOOST_CONTEXT})
 capstan_unit(capstan_core all FILES core/*.cc)
 
 add_library(capstan_crdt INTERFACE)

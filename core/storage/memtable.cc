@@ -6,6 +6,7 @@
 
 #include "core/util/check.h"
 #include "core/util/hash.h"
+#include "core/util/sliced_task.h"
 
 namespace capstan {
 
@@ -13,6 +14,10 @@ namespace {
 
 constexpr std::size_t kBlockBytes = 256 * 1024;
 constexpr std::size_t kAlign = alignof(Memtable::Row);
+constexpr std::size_t kSlotsMin = 64;
+// The hash table grows at a load of 2/3. Its successor is begun at 5/8, and takes three steps for
+// each slot: two to clear its own slots, and one to copy.
+constexpr std::size_t kGrowthStepsPerRow = 3 * 24 + 8;
 
 std::uint64_t hash_of(Space space, ByteView key) {
   return xxh3(key, static_cast<std::uint64_t>(space) + 1);
@@ -54,9 +59,11 @@ void Memtable::clear() {
   blocks_used_ = room_ = bytes_ = 0;
   if (rows_.size() * 8 < slots_.size()) slots_ = {};
   std::ranges::fill(slots_, Slot{});
+  next_slots_ = std::vector<Slot>();
+  copied_ = 0;
   rows_.clear();
   run_.clear();
-  for (Index& index : index_) index.clear();
+  indexes_.reset();
   indexed_ = {};
   savepoint_number_ = 0;
 }
@@ -84,16 +91,27 @@ std::size_t Memtable::slot_of(std::uint64_t hash, Space space, ByteView key) con
   }
 }
 
-void Memtable::grow() {
-  std::vector<Slot> old = std::exchange(slots_, {});
-  slots_.resize(std::max<std::size_t>(64, old.size() * 2));
-  const std::size_t mask = slots_.size() - 1;
-  for (const Slot& slot : old) {
-    if (slot.row == nullptr) continue;
-    std::size_t at = slot.hash & mask;
-    while (slots_[at].row != nullptr) at = (at + 1) & mask;
-    slots_[at] = slot;
+void Memtable::prepare_growth(std::size_t steps) {
+  const std::size_t size = std::max(kSlotsMin, slots_.size() * 2);
+  const std::size_t cleared = std::min(steps, size - next_slots_.size());
+  next_slots_.reserve(size);
+  next_slots_.resize(next_slots_.size() + cleared);
+  for (steps -= cleared; steps > 0 && copied_ < slots_.size(); --steps, ++copied_) {
+    if (slots_[copied_].row != nullptr) place_in_next(slots_[copied_]);
   }
+}
+
+void Memtable::grow() {
+  prepare_growth(SIZE_MAX);
+  slots_ = std::exchange(next_slots_, {});
+  copied_ = 0;
+}
+
+void Memtable::place_in_next(const Slot& slot) {
+  const std::size_t mask = next_slots_.size() - 1;
+  std::size_t at = slot.hash & mask;
+  while (next_slots_[at].row != nullptr) at = (at + 1) & mask;
+  next_slots_[at] = slot;
 }
 
 Memtable::Row* Memtable::new_row(Space space, ByteView key) {
@@ -124,10 +142,13 @@ void Memtable::set(Space space, ByteView key, std::optional<ByteView> value) {
   }
   if (rows_.size() * 3 >= slots_.size() * 2) grow();
   const std::uint64_t hash = hash_of(space, key);
-  Slot& slot = slots_[slot_of(hash, space, key)];
+  const std::size_t at = slot_of(hash, space, key);
+  Slot& slot = slots_[at];
   if (slot.row == nullptr) {
     slot = {hash, new_row(space, key)};
     rows_.push_back(slot.row);
+    if (at < copied_) place_in_next(slot);
+    if (rows_.size() * 8 >= slots_.size() * 5) prepare_growth(kGrowthStepsPerRow);
   } else if (savepoint_) {
     save_for_undo(*slot.row, value);
   }
@@ -162,19 +183,30 @@ void Memtable::expect(Space space, std::span<const ByteView> keys) const {
   }
 }
 
+Memtable::Index& Memtable::index_of(Space space) const {
+  if (indexes_ == nullptr) indexes_ = std::make_unique<Indexes>();
+  Index*& index = indexes_->of_space[static_cast<std::size_t>(space)];
+  if (index == nullptr)
+    index = std::pmr::polymorphic_allocator(&indexes_->pool).new_object<Index>();
+  return *index;
+}
+
 const Memtable::Index& Memtable::index(Space space) const {
+  static const Index kEmpty;  // an empty memtable may be shared between threads
+  if (rows_.empty()) return kEmpty;
   sort_some(space, rows_.size());
-  return index_[static_cast<std::size_t>(space)];
+  return index_of(space);
 }
 
 bool Memtable::sort_some(Space space, std::size_t rows_max) const {
-  Index& index = index_[static_cast<std::size_t>(space)];
+  Index& index = index_of(space);
   std::size_t& indexed = indexed_[static_cast<std::size_t>(space)];
-  for (; indexed < rows_.size() && rows_max > 0; ++indexed) {
+  constexpr std::size_t kSkipsPerRow = 16;  // a row of another space costs this much less
+  for (std::size_t work = 0; indexed < rows_.size() && work / kSkipsPerRow < rows_max; ++indexed) {
     const Row* row = rows_[indexed];
+    work += row->space == space ? kSkipsPerRow : 1;
     if (row->space != space) continue;
     index.emplace_hint(index.end(), row->key, row);  // logs and loads come in order
-    --rows_max;
   }
   return indexed == rows_.size();
 }
@@ -258,8 +290,10 @@ void Memtable::save_for_undo(Row& row, std::optional<ByteView> value) {
 void Memtable::remove_newest_row() {
   const Row& row = *rows_.back();
   rows_.pop_back();
+  if (copied_ > 0) next_slots_.clear();  // the successor starts over
+  copied_ = 0;
   const auto space = static_cast<std::size_t>(row.space);
-  if (indexed_[space] > rows_.size()) index_[space].erase(row.key);
+  if (indexed_[space] > rows_.size()) index_of(row.space).erase(row.key);
   for (std::size_t& indexed : indexed_) indexed = std::min(indexed, rows_.size());
   // Linear probing allows no gap between a row and its home slot, so later rows move back.
   const std::size_t mask = slots_.size() - 1;
@@ -276,9 +310,11 @@ void Memtable::each_erased_since_savepoint(const std::function<void(const Row&)>
   CAPSTAN_ASSERT(savepoint_);
   for (const Undo& undo : undo_) {
     if (undo.row->erased) visit(*undo.row);
+    SlicedTask::count_work();
   }
   for (const Row* row : std::span(rows_).subspan(savepoint_->rows)) {
     if (row->erased) visit(*row);
+    SlicedTask::count_work();
   }
 }
 
@@ -292,8 +328,9 @@ void Memtable::roll_back() {
     if (undo.overwritten > 0) overwritten_.copy(undo.data, undo.overwritten, offset);
     Row& row = *undo.row;
     row = {row.space, undo.erased, 0, row.key, undo.data, undo.size, undo.capacity};
+    SlicedTask::count_work();
   }
-  while (rows_.size() > saved.rows) remove_newest_row();
+  for (; rows_.size() > saved.rows; SlicedTask::count_work()) remove_newest_row();
   run_.resize(saved.run);
   large_.resize(saved.large);
   if (blocks_used_ > saved.blocks_used + 1) blocks_.resize(saved.blocks_used + 1);

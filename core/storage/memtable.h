@@ -19,6 +19,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <memory_resource>
 #include <mutex>
 #include <optional>
 #include <span>
@@ -41,7 +42,7 @@ class Memtable final : public ChangeSource {
     std::uint32_t size, capacity;
     ByteView value() const { return {data, size}; }
   };
-  using Index = std::map<ByteView, const Row*>;
+  using Index = std::pmr::map<ByteView, const Row*>;
   using Run = std::vector<std::pair<ByteView, Row*>>;
 
   // Each new key of such a space is above all before it. What was put last may be erased, or put
@@ -99,11 +100,21 @@ class Memtable final : public ChangeSource {
   };
   static constexpr std::size_t kSpaces = static_cast<std::size_t>(Space::kCount);
 
+  // The nodes of the maps are freed all at once with their pool. Freeing them one by one would hold
+  // the event loop after a large checkpoint, so the maps are never destroyed.
+  struct Indexes {
+    std::pmr::unsynchronized_pool_resource pool;
+    std::array<Index*, kSpaces> of_space{};
+  };
+
+  Index& index_of(Space space) const;
   char* allocate(std::size_t bytes);
   Row* new_row(Space space, ByteView key);
   void store(Row& row, std::optional<ByteView> value);
   std::size_t slot_of(std::uint64_t hash, Space space, ByteView key) const;
+  void prepare_growth(std::size_t steps);
   void grow();
+  void place_in_next(const Slot& slot);
   void save_for_undo(Row& row, std::optional<ByteView> value);
   void remove_newest_row();
 
@@ -124,8 +135,13 @@ class Memtable final : public ChangeSource {
   std::string overwritten_;
 
   // The loop's own; the keeper never looks.
-  mutable std::array<Index, kSpaces> index_;
-  mutable std::array<std::size_t, kSpaces> indexed_{};  // a space's rows_ below it are in index_
+  mutable std::unique_ptr<Indexes> indexes_;
+  mutable std::array<std::size_t, kSpaces> indexed_{};  // a space's rows_ below it are indexed
+
+  // The successor of slots_ is built a little with each new row, so that growing causes no pause.
+  // It has the rows of the first `copied_` slots.
+  std::vector<Slot> next_slots_;
+  std::size_t copied_ = 0;
 };
 
 // Hands out parts, and takes each back, on whatever thread, when nobody holds it any more; one is

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/util/check.h"
+#include "core/util/sliced_task.h"
 
 namespace capstan {
 
@@ -10,6 +11,9 @@ namespace {
 
 constexpr std::size_t kTableRowWork = 256;
 constexpr std::size_t kPreparedRowsMax = 4096;
+
+// For a job of core/util/sliced_task.h, which may be suspended here.
+void count_row_access(std::size_t bytes) { SlicedTask::count_work(1 + bytes / 1024); }
 
 // Walks one range of active and frozen as one ordered list; where both have a key, active wins.
 // `Iterator` runs up or down, and `before` says which of two keys it meets first.
@@ -89,10 +93,14 @@ class Merge {
 }  // namespace
 
 void Table::put(Space space, ByteView key, ByteView value) {
+  count_row_access(key.size() + value.size());
   if (ErasedRanges& erased = erased_in(space); !erased.empty()) erased.exclude(key);
   active_->set(space, key, value);
 }
-void Table::erase(Space space, ByteView key) { active_->set(space, key, std::nullopt); }
+void Table::erase(Space space, ByteView key) {
+  count_row_access(key.size());
+  active_->set(space, key, std::nullopt);
+}
 
 const Memtable::Row* Table::find(Space space, ByteView key) const {
   work_ += kTableRowWork + key.size();
@@ -103,6 +111,7 @@ const Memtable::Row* Table::find(Space space, ByteView key) const {
 std::optional<std::string> Table::get(Space space, ByteView key) const {
   std::optional<std::string> found;
   show(space, key, [&found](ByteView value) { found = value; });
+  count_row_access(key.size() + (found ? found->size() : 0));
   return found;
 }
 
@@ -165,11 +174,38 @@ const Memtable kNoRows;
 }  // namespace
 
 void Table::scan(Space space, ByteView from, ByteView to, const Visitor& visit) const {
-  scan_range(space, from, to, false, visit);
+  scan_in_slices(space, from, to, false, visit);
 }
 
 void Table::scan_back(Space space, ByteView from, ByteView to, const Visitor& visit) const {
-  scan_range(space, from, to, true, visit);
+  scan_in_slices(space, from, to, true, visit);
+}
+
+// A pass over the base holds its lock and a transaction, so a job is suspended only between passes.
+void Table::scan_in_slices(Space space, ByteView from, ByteView to, bool backwards,
+                           const Visitor& visit) const {
+  if (!SlicedTask::can_suspend()) return scan_range(space, from, to, backwards, visit);
+  while (!Memtable::comes_in_order(space) && !prepare_scan(space)) {
+    SlicedTask::count_work(kPreparedRowsMax);
+  }
+  std::optional<std::string> last;  // the row at which a pass has stopped
+  const Visitor counted = [&](ByteView key, ByteView value) {
+    count_row_access(key.size() + value.size());
+    if (!visit(key, value)) return false;
+    if (SlicedTask::is_slice_over()) last = key;
+    return !last;
+  };
+  for (std::string bound;;) {
+    {
+      const SlicedTask::Pin pin;
+      scan_range(space, from, to, backwards, counted);
+    }
+    SlicedTask::count_work();
+    if (!last || (backwards && last->empty())) return;
+    bound = *std::exchange(last, std::nullopt);
+    if (!backwards) bound += '\0';
+    (backwards ? to : from) = bound;
+  }
 }
 
 // Each pass ends at a range that is known to be erased, and the next pass begins beyond it.
@@ -210,6 +246,8 @@ void Table::roll_back() {
   active_->each_erased_since_savepoint(
       [this](const Memtable::Row& row) { erased_in(row.space).exclude(row.key); });
   active_->roll_back();
+  // A scan between two slices may have passed rows that are restored now.
+  if (SlicedTask::has_resumed()) erased_ = {};
 }
 
 Table::Frozen Table::freeze() {

@@ -5,6 +5,9 @@
 //     get/scan  ◄─ active, then frozen, then base: the newest answer wins, an erase is an answer
 //
 // One thread uses it. The frozen part is immutable and shared with the keeper until thaw_done().
+//
+// An access may suspend a job of core/util/sliced_task.h, except within the visitor of a scan. The
+// table can be read meanwhile, but no other code may change it or call thaw_done().
 #pragma once
 
 #include <array>
@@ -86,6 +89,8 @@ class Table {
   const Memtable::Row* find(Space space, ByteView key) const;
   std::optional<std::string> get_from_base(Space space, ByteView key) const;
   void failed(const Error& error) const;
+  void scan_in_slices(Space space, ByteView from, ByteView to, bool backwards,
+                      const Visitor& visit) const;
   void scan_range(Space space, ByteView from, ByteView to, bool backwards,
                   const Visitor& visit) const;
   ErasedRanges& erased_in(Space space) const { return erased_[static_cast<std::size_t>(space)]; }

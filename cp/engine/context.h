@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "core/util/hash.h"
+#include "core/util/sliced_task.h"
 #include "cp/raft/ports.h"
 #include "cp/raft/raft.h"
 #include "cp/state/state_machine.h"
@@ -46,6 +47,9 @@ struct Context {
   EntryId applied = {};     // never beyond Raft's commit index
   bool installing = false;  // a snapshot is replacing the state, which must not be read
   bool stopping = false;
+  // Runs commands and long reads. While one is suspended, only Raft advances: nothing else may
+  // change the state machine or serve its keys.
+  mutable SlicedTask task = {};
 
   Micros since(Micros time) const { return now.monotonic - time; }
   Micros deadline(const Request& request) const {

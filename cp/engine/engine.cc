@@ -149,8 +149,22 @@ void Engine::State::receive(MemberId from, Message&& message) {
 
 void Engine::State::tick() {
   if (halted) return;
+  if (ctx.task.suspended()) return tick_while_busy();
   ++ctx.ticks;
   raft.tick();
+  tick_components();
+}
+
+// Keeps this member's place in the cluster. Request timeouts and leases stand still.
+void Engine::State::tick_while_busy() {
+  raft.tick();
+  if (++busy_ticks % kHelloTicks == 0) members.greet_all();
+  quorum.tick();
+  stalls.on_own_write_applied();  // the writes do not wait for the network
+  stalls.tick(false);
+}
+
+void Engine::State::tick_components() {
   if (std::optional<TxnRequest> deletion = leases.tick()) {
     submit_own(*std::move(deletion), [this](Reply&&) { leases.on_keys_deleted(); });
   }
@@ -189,25 +203,50 @@ void Engine::State::end_turn() {
     reads.on_leader_changed();
   }
   transfer.poll();
-  offer_writes();
+  // Reads and checkpoints get a turn between two long commands.
+  const bool may_apply = !ctx.task.suspended() || continue_task();
+  if (halted) return;
+  if (!ctx.task.suspended() || !raft.is_leader()) offer_writes();
   reads.request_index();
-  carry_out(raft.take_ready(log.apply_limit()));
+  carry_out(raft.take_ready(may_apply ? log.apply_limit() : Index{}));
   if (halted) return;
   if (raft.handed_out() < std::min(raft.commit(), log.apply_limit()) && !ctx.installing) {
     ctx.request_turn();
   }
   follow_members();
-  // A restart without a quorum must know the current users and roles.
-  const std::uint64_t auth_before = std::exchange(last_auth_revision, machine.auth().revision());
-  if (auth_before != 0 && auth_before != last_auth_revision && config.users == nullptr &&
-      ctx.applied.index > known_at_start) {
-    log.record_commit();
+  if (!ctx.task.suspended()) {
+    // A restart without a quorum must know the current users and roles.
+    const std::uint64_t auth_before = std::exchange(last_auth_revision, machine.auth().revision());
+    if (auth_before != 0 && auth_before != last_auth_revision && config.users == nullptr &&
+        ctx.applied.index > known_at_start) {
+      log.record_commit();
+    }
+    watches.publish();
+    executor.run(reads);
   }
-  watches.publish();
-  executor.run(reads);
   maybe_checkpoint();
   snapshot_sender.advance();
   catch_up.advance();
+  if (ctx.task.suspended()) ctx.request_turn();
+}
+
+// Runs one slice of the suspended command or read. Returns true if a read has ended.
+bool Engine::State::continue_task() {
+  const bool is_read = !applying;
+  if (!ctx.task.resume()) return false;
+  if (is_read) {
+    executor.on_read_finished();
+  } else {
+    apply_remaining_commands();
+    if (applying) return false;
+  }
+  ctx.task.run_postponed();
+  if (std::exchange(busy_ticks, 0) > 0) {
+    ++ctx.ticks;
+    tick_components();
+  }
+  maybe_checkpoint();
+  return is_read;
 }
 
 void Engine::State::offer_writes() {
@@ -225,8 +264,8 @@ void Engine::State::carry_out(Ready ready) {
   log.write(ready);
   const WorkBudget::Mark start = budget.mark();
   for (const Entry& entry : ready.committed) {
-    if (budget.spent_since(start)) {  // a small entry can write a lot
-      raft.hand_back(ctx.applied.index);
+    if (applying || budget.spent_since(start)) {  // a small entry can write a lot
+      raft.hand_back(applying ? applying->entry.index : ctx.applied.index);
       break;
     }
     apply(entry);
@@ -244,25 +283,53 @@ void Engine::State::carry_out(Ready ready) {
 void Engine::State::apply(const Entry& entry) {
   CAPSTAN_ASSERT(entry.index == next(ctx.applied.index));
   if (observer) observer(entry);
-  const Micros time_before = machine.leases().facts().time;
-  const std::uint64_t keyspaces_before = machine.keyspaces().version();
+  applying = Applying{.entry = entry,
+                      .lease_time = machine.leases().facts().time,
+                      .keyspaces_version = machine.keyspaces().version(),
+                      .keys = machine.facts().keys + collections(table),
+                      .digest = machine.facts().digest};
   if (entry.kind == EntryKind::kConfig) {
     machine.apply(raft.config_at(entry.index));
     answer_member_change(raft.config_at(entry.index));
   } else if (entry.bytes() > 0 && entry.kind == EntryKind::kCommands) {
-    Reader in(*entry.data);
-    const Answerer self{ctx.actor, config.request_limits};
-    while (in.ok() && !in.done()) {
-      const ByteView command = in.bytes();
-      if (Mutants::on(Mutant::kExpiryByApplyClock) && !leases.is_expired_locally(command)) continue;
-      if (!in.ok()) return halt_at(entry.index);
-      Applied result = machine.apply(command, entry.term, &self);
-      if (result.undecodable) return halt_at(entry.index);
-      answer_write(std::move(result), entry.index);
-    }
+    return apply_remaining_commands();
   }
+  complete_entry();
+}
+
+// Returns early if a command is suspended, and continues when that command has ended.
+void Engine::State::apply_remaining_commands() {
+  const Entry& entry = applying->entry;
+  for (Reader in(ByteView(*entry.data).substr(applying->offset));;) {
+    if (std::optional<Applied>& result = applying->result) {
+      if (result->undecodable) return halt_at(entry.index);
+      answer_write(*std::move(result), entry.index);
+      result.reset();
+    }
+    if (in.done()) return complete_entry();
+    const ByteView command = in.bytes();
+    if (!in.ok()) return halt_at(entry.index);
+    if (Mutants::on(Mutant::kExpiryByApplyClock) && !leases.is_expired_locally(command)) continue;
+    applying->offset = entry.data->size() - in.left();
+    const bool ended = ctx.task.start([this, command] {
+      const Answerer self{ctx.actor, config.request_limits};
+      applying->result = machine.apply(command, applying->entry.term, &self);
+      // The next tick scans the expiry times, and would sort the new rows in one piece.
+      while (SlicedTask::has_resumed() && !table.prepare_scan(Space::kOrder)) {
+        SlicedTask::count_work(SlicedTask::kSliceWork);
+      }
+    });
+    if (!ended) return;
+  }
+}
+
+void Engine::State::complete_entry() {
+  const EntryId entry = applying->entry.id();
+  const Micros time_before = applying->lease_time;
+  const std::uint64_t keyspaces_before = applying->keyspaces_version;
+  applying.reset();
   const bool new_term = entry.term > ctx.applied.term;
-  ctx.applied = entry.id();
+  ctx.applied = entry;
   log.on_applied();
   if (machine.leases().facts().time != time_before) leases.on_time_applied();
   // A node that restarts without a quorum still serves AP keyspaces, so it must know them.
@@ -286,10 +353,12 @@ void Engine::State::follow_members() {
 }
 
 void Engine::State::maybe_checkpoint() {
-  if (log.is_checkpoint_ready()) log.checkpoint([this] { maybe_install(); });
+  if (ctx.task.suspended() || !log.is_checkpoint_ready()) return;
+  log.checkpoint([this] { maybe_install(); });
 }
 
 void Engine::State::maybe_install() {
+  if (ctx.task.suspended()) return ctx.task.when_idle([this] { maybe_install(); });
   if (!snapshot_receiver.is_ready_to_install()) return;
   ctx.installing = true;
   watches.on_installing();
@@ -344,8 +413,10 @@ void Engine::State::describe(StatusResult& status) const {
   status.revision = machine.revision();
   status.compacted = machine.facts().compacted;
   status.durability = ctx.disk.durability();
-  status.keys = machine.facts().keys + collections(machine.mvcc().table());
-  status.expiring_keys = data::expiring_keys(machine.mvcc().table());
+  status.keys =
+      applying && ctx.task.suspended() ? applying->keys : machine.facts().keys + collections(table);
+  if (!ctx.task.suspended()) expiring_keys = data::expiring_keys(table);
+  status.expiring_keys = expiring_keys;
   status.table_bytes = table.bytes();
   status.base_bytes = ctx.base.bytes_used();
   status.base_live_bytes = ctx.base.bytes_live();
@@ -436,6 +507,10 @@ std::expected<std::unique_ptr<TableSnapshot>, Refusal> Engine::snapshot() {
     return refuse(Reason::kRecovering,
                   s.config.name + " is still loading its CP data. Retry, or use another node.");
   }
+  if (s.ctx.task.suspended()) {
+    return refuse(Reason::kRecovering,
+                  s.config.name + " is running a long command. Retry, or use another node.");
+  }
   if (s.log.is_dirty()) s.machine.save({s.ctx.applied, s.raft.config_at(applied())});
   auto rows = s.table.snapshot();
   if (!rows) return refuse(Reason::kRecovering, rows.error().context);
@@ -450,7 +525,10 @@ const Raft& Engine::raft() const { return state_->raft; }
 Index Engine::applied() const { return state_->ctx.applied.index; }
 Index Engine::checkpointed() const { return state_->log.checkpointed(); }
 Revision Engine::revision() const { return state_->machine.revision(); }
-std::uint64_t Engine::state_digest() const { return state_->machine.facts().digest; }
+std::uint64_t Engine::state_digest() const {
+  return is_applying() ? state_->applying->digest : state_->machine.facts().digest;
+}
+bool Engine::is_applying() const { return state_->applying && state_->ctx.task.suspended(); }
 const Mvcc& Engine::mvcc() const { return state_->machine.mvcc(); }
 const Leases& Engine::leases() const { return state_->machine.leases(); }
 const Alarms& Engine::alarms() const { return state_->machine.alarms(); }

@@ -11,6 +11,9 @@
 // Read: a linearizable read joins the leader's next read round; at a follower it asks the leader
 // for one and is served here once applied that far. A serializable read is served at once.
 //
+// A long command or read takes several turns (core/util/sliced_task.h). Raft keeps running
+// meanwhile, and all other requests wait.
+//
 // Without a quorum: new requests are refused at once, reads under way too, writes under way are
 // `unknown` within 1.5 s of the loss. During an election with a quorum in reach they wait up to 2E.
 #pragma once
@@ -83,6 +86,8 @@ class Engine final : public capstan::Engine {
   bool has_applied(const std::string& request_id) const;
   std::size_t watches() const;  // open now
   bool is_witness() const;
+  // True while a long command is partly applied. The rows of mvcc() must not be read then.
+  bool is_applying() const;
   // Whom this node has to do with, itself included while it is a member, and those that were
   // removed; another version whenever that changes.
   std::uint64_t members_version() const;

@@ -39,6 +39,14 @@ void list_keyspaces(const Keyspaces& keyspaces, const KeyspaceRequest& request, 
 }  // namespace
 
 void Engine::State::submit(Request&& request, Answer&& answer) {
+  if (ctx.task.idle()) return admit(request, answer);
+  if (auto no = check_member()) return answer(ctx.refusal(*std::move(no)));
+  ctx.task.when_idle([this, request = std::move(request), answer = std::move(answer)]() mutable {
+    admit(request, answer);
+  });
+}
+
+void Engine::State::admit(Request& request, Answer& answer) {
   std::optional<Refusal> no = check_member();
   if (!no) no = dispatch(request, answer);
   if (no) answer(ctx.refusal(*std::move(no)));
@@ -55,7 +63,9 @@ std::optional<Refusal> Engine::State::check_member() const {
   if (ctx.stopping) return safe_to_retry(Reason::kShuttingDown, config.name + " is shutting down.");
   if (members.removed()) return Refusal{Reason::kRemoved, "refused: " + members.removed_text()};
   if (ctx.is_witness()) return members.witness_refusal();
-  if (proposals.size() + reads.load() < kPendingRequestsMax) return std::nullopt;
+  if (proposals.size() + reads.load() + ctx.task.postponed() < kPendingRequestsMax) {
+    return std::nullopt;
+  }
   return safe_to_retry(Reason::kOverloaded, "too many requests are pending.");
 }
 

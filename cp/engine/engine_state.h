@@ -40,6 +40,7 @@ namespace capstan::cp {
 struct Engine::State {
   State(EngineConfig config, Base& base, Disk& disk, Sender& sender, const Recovered& recovered,
         Mode own);
+  ~State() { ctx.task.finish(); }
 
   // engine.cc: turns, the application of entries, and status.
   RaftState recover(const Recovered& recovered);
@@ -47,10 +48,15 @@ struct Engine::State {
   bool admit(Message& message);
   void receive(MemberId from, Message&& message);
   void tick();
+  void tick_while_busy();
+  void tick_components();
   void end_turn();
   void offer_writes();
   void carry_out(Ready ready);
   void apply(const Entry& entry);
+  void apply_remaining_commands();
+  void complete_entry();
+  bool continue_task();
   void follow_members();
   void maybe_checkpoint();
   void maybe_install();
@@ -61,6 +67,7 @@ struct Engine::State {
 
   // engine_requests.cc. A function that returns no refusal has taken or called `answer`.
   void submit(Request&& request, Answer&& answer);
+  void admit(Request& request, Answer& answer);
   void submit_own(RequestBody body, Answer answer = [](Reply&&) {});
   std::optional<Refusal> check_member() const;
   std::optional<Refusal> dispatch(Request& request, Answer& answer);
@@ -104,6 +111,18 @@ struct Engine::State {
   Compactor compactor{ctx, log, ranges, watches.watches()};
   RankIndexBuilder rank_indexes{table, Space::kNow};
   HistoryMonitor history{ctx};
+
+  // The entry that is being applied, and what the state was before it.
+  struct Applying {
+    Entry entry;
+    Micros lease_time;
+    std::uint64_t keyspaces_version, keys, digest;
+    std::size_t offset = 0;              // of the next command
+    std::optional<Applied> result = {};  // of the previous command, until it is answered
+  };
+  std::optional<Applying> applying;
+  std::uint64_t busy_ticks = 0;             // that the components have missed
+  mutable std::uint64_t expiring_keys = 0;  // as last counted between entries
 
   // The values at the end of the last turn, to detect a change.
   MemberId last_leader;

@@ -46,6 +46,11 @@ bool HistoryMonitor::is_due(std::uint64_t stored_bytes) const {
 }
 
 void HistoryMonitor::measure_some() {
+  // A scan would sort the rows of a large write, and step over those that it erased, in one piece.
+  const Table& table = ctx_.table;
+  const bool awaits_checkpoint =
+      table.freezing() || table.bytes() > ctx_.config.checkpoint_table_bytes;
+  if (awaits_checkpoint || !table.prepare_scan(Space::kNow)) return;
   const std::uint64_t bytes_end = live_bytes_ + kMeasuredBytesPerTick;
   std::size_t rows = 0;
   const KeyBounds rest = KeyBounds::between(std::exchange(next_row_, {}).value_or(""), "");

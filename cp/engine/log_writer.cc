@@ -127,7 +127,9 @@ void LogWriter::checkpoint(std::move_only_function<void()> done) {
     done();
     release_log(checkpointed_);
   };
-  ctx_.disk.checkpoint(frozen, ctx_.guard(std::move(finish)));
+  ctx_.disk.checkpoint(frozen, ctx_.guard([this, finish = std::move(finish)]() mutable {
+    ctx_.task.when_idle(std::move(finish));
+  }));
 }
 
 // The hard state is written again, so that its older records can be released.

@@ -105,7 +105,7 @@ std::optional<Refusal> RangeScheduler::read(const RequestBody& body,
 bool RangeScheduler::grant_slice(Stream& stream) {
   constexpr std::uint64_t kSlicesResident = 128;  // then the pages read from the base leave memory
   const bool first = waiting_.empty() || waiting_.front() == &stream;
-  const bool granted = first && !slice_granted_ && !ctx_.installing;
+  const bool granted = first && !slice_granted_ && !ctx_.installing && !ctx_.task.suspended();
   if (granted) {
     std::erase(waiting_, &stream);
     slice_granted_ = true;

@@ -14,11 +14,12 @@ void ReadExecutor::run(ReadQueue& queue) {
   const WorkBudget::Mark start = budget_.mark();
   held_.release([&](Read& read) {
     answer(read);
-    return !budget_.spent_since(start);
+    return !budget_.spent_since(start) && !long_read_;
   });
   bool yields = budget_.spent_since(start);
   const WorkBudget::Mark after_held = budget_.mark();  // held reads must not starve new ones
   while (const std::optional<Index> index = queue.next_ready()) {
+    if (long_read_) break;
     if (*index && leases_.reads_must_wait()) break;
     const auto node = queue.take_ready();
     Read& read = node.mapped();
@@ -37,13 +38,31 @@ void ReadExecutor::run(ReadQueue& queue) {
 
 void ReadExecutor::answer(Read& read) {
   Reply out = ctx_.reply();
-  if (auto no = evaluate(read, out)) return read.answer(ctx_.refusal(*std::move(no)));
+  if (auto no = admit(read, out)) return send(read, std::move(no), std::move(out));
+  const auto* txn = std::get_if<TxnRequest>(&read.body);
+  if (txn == nullptr || is_surely_within(worst_case_cost(*txn), RequestLimits())) {
+    std::optional<Refusal> no = query(read, out);
+    return send(read, std::move(no), std::move(out));
+  }
+  long_read_.emplace(std::move(read), std::move(out), std::nullopt);
+  if (ctx_.task.start([this] { long_read_->refusal = query(long_read_->read, long_read_->out); })) {
+    on_read_finished();
+  }
+}
+
+void ReadExecutor::on_read_finished() {
+  send(long_read_->read, std::move(long_read_->refusal), std::move(long_read_->out));
+  long_read_.reset();
+}
+
+void ReadExecutor::send(Read& read, std::optional<Refusal>&& refusal, Reply&& out) {
+  if (refusal) return read.answer(ctx_.refusal(*std::move(refusal)));
   if (read.serializable && !quorum_.hears_leader()) out.age_at_least = quorum_.leader_silence();
   budget_.count_reply(out);
   read.answer(std::move(out));
 }
 
-std::optional<Refusal> ReadExecutor::evaluate(const Read& read, Reply& out) {
+std::optional<Refusal> ReadExecutor::admit(const Read& read, Reply& out) {
   if (ctx_.installing) {
     return Refusal{Reason::kRecovering, "refused: " + ctx_.config.name +
                                             " is installing a snapshot; try again shortly."};
@@ -63,7 +82,7 @@ std::optional<Refusal> ReadExecutor::evaluate(const Read& read, Reply& out) {
       out.epoch = touched.rule()->epoch;
     }
   }
-  return query(read, out);
+  return std::nullopt;
 }
 
 std::optional<Refusal> ReadExecutor::query(const Read& read, Reply& out) {

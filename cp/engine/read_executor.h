@@ -33,11 +33,21 @@ class ReadExecutor {
         budget_(budget) {}
 
   // Requests another turn if the budget runs out.
+  // A long read may stay suspended in the context's task.
   void run(ReadQueue& queue);
+  // The suspended read has ended.
+  void on_read_finished();
 
  private:
+  struct LongRead {
+    Read read;
+    Reply out;
+    std::optional<Refusal> refusal;
+  };
+
   void answer(Read& read);
-  std::optional<Refusal> evaluate(const Read& read, Reply& out);
+  void send(Read& read, std::optional<Refusal>&& refusal, Reply&& out);
+  std::optional<Refusal> admit(const Read& read, Reply& out);
   std::optional<Refusal> query(const Read& read, Reply& out);
 
   const Context& ctx_;
@@ -48,6 +58,7 @@ class ReadExecutor {
   RangeScheduler& ranges_;
   WorkBudget& budget_;
   HeldReads<Read> held_;
+  std::optional<LongRead> long_read_;
 };
 
 }  // namespace capstan::cp

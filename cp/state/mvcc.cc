@@ -6,6 +6,7 @@
 
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "core/util/sliced_task.h"
 #include "cp/raft/mutants.h"
 #include "cp/state/lease.h"
 #include "datatypes/element.h"
@@ -59,6 +60,7 @@ void Mvcc::begin(bool rewrites) {
 }
 
 Revision Mvcc::end() {
+  if (before_) clear_in_slices(*before_);
   if (subs_ != changes_) {
     facts_.digest = digest_before_;
     // That of the last change that stayed.
@@ -85,6 +87,7 @@ void Mvcc::commit() {
 // changed_ and cut_links_ may keep additional keys, which does not affect any result.
 void Mvcc::roll_back() {
   table_.roll_back();
+  if (before_) clear_in_slices(*before_);
   facts_.digest = digest_before_;
   facts_.keys = keys_before_;
   changes_ = subs_ = 0;

@@ -51,6 +51,7 @@ void KeyspaceGroups::tick() {
 
 void KeyspaceGroups::end_turn() {
   follow();
+  if (log_.is_applying()) return;  // the steps below read rows
   if (!stopping_) settle_orphans();
   if (!over_.empty()) let_go();
   for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {

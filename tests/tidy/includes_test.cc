@@ -78,7 +78,7 @@ const Library kLibraries[] = {
     {R"(wslay/.*)", R"(net/http/websocket\.cc)"},
     {R"(zlib\.h)", R"((tests/)?net/grpc/grpc_gzip.*)"},
     {R"(crypt\.h)", R"(node/server/passwords\.cc)"},
-    {R"(boost/.*)", R"(net/http/http_reader\.cc)"},
+    {R"(boost/.*)", R"(net/http/http_reader\.cc|core/util/sliced_task\.cc)"},
     {R"(simdjson\.h)", R"(lab/check/history_read\.cc)"},
     {R"(histedit\.h|editline/.*)", R"(lab/commands/line_editor\.cc)"},
     {R"(CLI/.*|toml\+\+/.*|toml\.hpp)", R"(node/config/options.*\.cc|lab/run/workload_file\.cc)"},

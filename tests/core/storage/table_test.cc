@@ -10,6 +10,7 @@
 
 #include "core/storage/memory_base.h"
 #include "core/util/random.h"
+#include "core/util/sliced_task.h"
 
 namespace capstan {
 namespace {
@@ -115,6 +116,97 @@ TEST_CASE(
       }
       check_against(table, twin, rng);
     }
+  }
+}
+
+TEST_CASE("table: a scan that is suspended visits the same rows as one that is not") {
+  MemoryBase base;
+  Table table(base);
+  Twin twin;
+  Rng rng(5);
+  for (int part = 0; part < 3; ++part) {  // the base, the frozen part and the active part
+    if (part > 0) {
+      const Table::Frozen frozen = table.freeze();
+      if (part == 1) {
+        REQUIRE(base.commit(*frozen));
+        table.thaw_done();
+      }
+    }
+    for (std::size_t i = 0; i < SlicedTask::kSliceWork * 2; ++i) {
+      const std::string key = std::to_string(rng.below(SlicedTask::kSliceWork * 4));
+      if (rng.chance(0.1)) {
+        table.erase(Space::kNow, key);
+        twin.erase({Space::kNow, key});
+      } else {
+        table.put(Space::kNow, key, twin[{Space::kNow, key}] = std::to_string(part));
+      }
+    }
+  }
+  SlicedTask task;
+  for (const bool back : {false, true}) {
+    Rows got;
+    const Visitor visit = [&](ByteView key, ByteView) {
+      got.emplace_back(key, table.get(Space::kNow, key).value_or("missing"));
+      return true;
+    };
+    bool ended = task.start([&] {
+      back ? table.scan_back(Space::kNow, "1", "8", visit)
+           : table.scan(Space::kNow, "1", "8", visit);
+    });
+    for (std::size_t before = 0; !ended; ended = task.resume()) {
+      CHECK(got.size() - std::exchange(before, got.size()) <= SlicedTask::kSliceWork / 2);
+    }
+    CHECK(got.size() > SlicedTask::kSliceWork * 2);
+    if (back) std::ranges::reverse(got);
+    CHECK((got == in_range(twin, Space::kNow, "1", "8")));
+  }
+}
+
+TEST_CASE("table: scans between the slices of a rollback hide no restored row") {
+  MemoryBase base;
+  Table table(base);
+  const std::size_t rows = SlicedTask::kSliceWork * 2;
+  for (std::size_t i = 0; i < rows; ++i) table.put(Space::kNow, std::to_string(i), "v");
+  const auto count = [&] {
+    std::size_t seen = 0;
+    table.scan(Space::kNow, {}, {}, [&](ByteView, ByteView) { return ++seen > 0; });
+    return seen;
+  };
+  SlicedTask task;
+  bool ended = task.start([&] {
+    table.set_savepoint();
+    for (std::size_t i = 0; i < rows; ++i) table.erase(Space::kNow, std::to_string(i));
+    table.roll_back();
+  });
+  for (; !ended; ended = task.resume()) count();
+  for (std::size_t i = 0; i < rows; i += 16) table.erase(Space::kNow, std::to_string(i));
+  for (char digit = '1'; digit <= '9'; ++digit) {
+    for (int i = 0; i < 8; ++i) table.erase(Space::kNow, std::string{digit, '!', char('a' + i)});
+  }
+  CHECK(count() == rows - rows / 16);
+}
+
+TEST_CASE("table: no row is lost while the hash table grows between rollbacks") {
+  for (std::uint64_t seed = 1; seed <= 10; ++seed) {
+    INFO("seed ", seed);
+    Rng rng(seed);
+    MemoryBase base;
+    Table table(base);
+    std::vector<bool> kept;
+    while (kept.size() < 3000) {
+      const bool undone = rng.chance(0.1);
+      table.set_savepoint();
+      for (std::uint64_t rows = 1 + rng.below(12); rows > 0; --rows) {
+        table.put(Space::kNow, std::to_string(kept.size()), "v");
+        kept.push_back(!undone);
+      }
+      undone ? table.roll_back() : table.release_savepoint();
+    }
+    std::vector<bool> found;
+    while (found.size() < kept.size()) {
+      found.push_back(table.get(Space::kNow, std::to_string(found.size())).has_value());
+    }
+    CHECK((found == kept));
   }
 }
 
