@@ -7,6 +7,7 @@
 #include <sstream>
 #include <utility>
 
+#include "core/util/sliced_task.h"
 #include "datatypes/key_removal.h"
 
 namespace capstan::data {
@@ -66,6 +67,12 @@ class JoinOperand {
       visit(element, score_of(std::string(score)).value_or(0));
     });
   }
+  // Stops when `visit` returns false.
+  void each_name(const DataStore::NameVisitor& visit) const {
+    store_.names(elements_.name(), elements_.end(),
+                 [&](ByteView name) { return visit(name.substr(elements_.name().size())); });
+  }
+  bool has(ByteView element) const { return store_.has(elements_.at(std::string(element))); }
 
  private:
   JoinOperand(const DataStore& store, const Elements& elements, bool sorted)
@@ -77,14 +84,37 @@ class JoinOperand {
   std::size_t size_;
 };
 
-std::optional<Scored> join_scores(DataStore& store, const Weighing& how,
-                                  std::span<const std::string> keys, Joint joint) {
+std::optional<std::vector<JoinOperand>> open_operands(DataStore& store,
+                                                      std::span<const std::string> keys) {
   std::vector<JoinOperand> operands;
   for (const std::string& key : keys) {
     std::optional<JoinOperand> operand = JoinOperand::open(store, key);
     if (!operand) return std::nullopt;
     operands.push_back(*std::move(operand));
   }
+  return operands;
+}
+
+// A `limit` of 0 means none.
+DataResult count_common(DataStore& store, std::span<const std::string> keys, std::size_t limit) {
+  const auto operands = open_operands(store, keys);
+  if (!operands) return wrong_type();
+  const JoinOperand& smallest = *std::ranges::min_element(*operands, {}, &JoinOperand::size);
+  std::size_t count = 0;
+  smallest.each_name([&](ByteView element) {
+    const bool common = std::ranges::all_of(*operands, [&](const JoinOperand& operand) {
+      return &operand == &smallest || operand.has(element);
+    });
+    return !common || ++count != limit;
+  });
+  return number(count);
+}
+
+std::optional<Scored> join_scores(DataStore& store, const Weighing& how,
+                                  std::span<const std::string> keys, Joint joint) {
+  const auto opened = open_operands(store, keys);
+  if (!opened) return std::nullopt;
+  const std::vector<JoinOperand>& operands = *opened;
   // As in Redis, the smallest operand comes first. The order affects the rounding of a sum, so
   // release 0.1.0's order of the arguments must be kept for its commands.
   std::vector<std::size_t> order(operands.size());
@@ -112,7 +142,10 @@ std::optional<Scored> join_scores(DataStore& store, const Weighing& how,
     }
   }
   if (legacy) return all;
-  for (auto& [element, score] : all) score += 0.0;  // turns -0 into 0
+  for (auto& [element, score] : all) {
+    score += 0.0;  // turns -0 into 0
+    SlicedTask::count_work();
+  }
   return all;
 }
 
@@ -132,16 +165,17 @@ DataResult told_scores(DataStore& store, const Args& args, Joint joint) {
 }
 
 DataResult stored_scores(DataStore& store, const Args& args, Joint joint) {
-  const auto all = join_scores(store, Weighing(args[1]), std::span(args).subspan(3), joint);
+  auto all = join_scores(store, Weighing(args[1]), std::span(args).subspan(3), joint);
   if (!all) return wrong_type();
   const Elements into(store, args[2], DataType::kSortedSet);
   for (const auto& [element, score] : *all) {
     if (is_too_long(into, element)) return too_long();
+    SlicedTask::count_work();
   }
   remove_key(store, args[2]);
   const Elements stored(store, args[2], DataType::kSortedSet);
   for (const auto& [element, score] : *all) store.put(stored.at(element), score_text(score));
-  return number(all->size());
+  return number(clear_in_slices(*all));
 }
 
 }  // namespace
@@ -150,6 +184,12 @@ DataResult zdiff(DataStore& store, const Args& args) {
   return told_scores(store, args, Joint::kDiff);
 }
 DataResult zinter(DataStore& store, const Args& args) {
+  constexpr std::string_view kCount = "count:";
+  if (args[1].starts_with(kCount)) {
+    const std::optional<std::int64_t> limit = integer(args[1].substr(kCount.size()));
+    if (!limit || *limit < 0) return error("ERR LIMIT can't be negative");
+    return count_common(store, std::span(args).subspan(2), static_cast<std::size_t>(*limit));
+  }
   return told_scores(store, args, Joint::kInter);
 }
 DataResult zunion(DataStore& store, const Args& args) {

@@ -1,5 +1,6 @@
 #include "datatypes/data_keys.h"
 
+#include <deque>
 #include <utility>
 
 #include "datatypes/data_expiry.h"
@@ -20,7 +21,7 @@ bool has_any(const DataStore& store, const std::string& key) {
 // Everything under `from`, in place of everything under `to`. An error: nothing has changed.
 std::optional<DataResult> put_under(DataStore& store, const std::string& from,
                                     const std::string& to) {
-  std::vector<Row> rows;
+  std::deque<Row> rows;
   for (const DataType type : kDataTypes) {
     const Elements elements(store, from, type), into(store, to, type);
     bool fits = true;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "core/util/sliced_task.h"
 #include "datatypes/data_lex.h"
 #include "datatypes/element_rank.h"
 
@@ -56,8 +57,11 @@ std::optional<SortKeyRange> score_range(const std::string& from, const std::stri
 
 std::vector<Found> select(const DataStore& store, const Elements& set, const SortKeyRange& range,
                           bool backwards, std::size_t skip, std::size_t most) {
+  std::vector<std::string> keys = ElementOrder(store, set).select(range, backwards, skip, most);
   std::vector<Found> all;
-  for (std::string& key : ElementOrder(store, set).select(range, backwards, skip, most)) {
+  all.reserve(keys.size());
+  for (std::string& key : keys) {
+    SlicedTask::count_work();
     const double score = read_order(key, {}).score;
     all.push_back({std::move(key.erase(0, kScoreBytes)), score});
   }

@@ -4,6 +4,7 @@
 #include <span>
 #include <utility>
 
+#include "core/util/sliced_task.h"
 #include "datatypes/key_removal.h"
 
 namespace capstan::data {
@@ -53,16 +54,17 @@ DataResult told_sets(DataStore& store, const Args& args, Joined how) {
 
 // In place of whatever is there under the first key.
 DataResult stored_set(DataStore& store, const Args& args, Joined how) {
-  const auto elements = join_sets(store, std::span(args).subspan(2), how);
+  auto elements = join_sets(store, std::span(args).subspan(2), how);
   if (!elements) return wrong_type();
   const Elements into(store, args[1], DataType::kSet);
   for (const std::string& element : *elements) {
     if (is_too_long(into, element)) return too_long();
+    SlicedTask::count_work();
   }
   remove_key(store, args[1]);
   const Elements stored(store, args[1], DataType::kSet);
   for (const std::string& element : *elements) store.keep(stored.at(element));
-  return number(elements->size());
+  return number(clear_in_slices(*elements));
 }
 
 }  // namespace
@@ -136,9 +138,9 @@ DataResult sdiffstore(DataStore& store, const Args& args) {
 // SINTERCARD limit key...; the door puts them in this order. 0: no limit
 DataResult sintercard(DataStore& store, const Args& args) {
   const auto limit = static_cast<std::size_t>(integer(args[1]).value_or(0));
-  const auto elements =
+  auto elements =
       join_sets(store, std::span(args).subspan(2), Joined::kInAll, limit == 0 ? SIZE_MAX : limit);
-  return elements ? number(elements->size()) : wrong_type();
+  return elements ? number(clear_in_slices(*elements)) : wrong_type();
 }
 
 }  // namespace capstan::data

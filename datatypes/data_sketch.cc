@@ -15,11 +15,12 @@ std::string register_name(std::size_t index, unsigned rank) {
 
 // The marker of an empty sketch is no register.
 void read_into(const DataStore& store, const Elements& sketch, HyperLogLog& registers) {
-  for (const std::string& element : ElementOrder(store, sketch).select({}, false, 0, SIZE_MAX)) {
-    if (element.size() != 3) continue;
+  ElementOrder(store, sketch).each([&](ByteView element) {
+    if (element.size() != 3) return true;
     const auto byte = [&](std::size_t i) { return static_cast<std::uint8_t>(element[i]); };
     registers.raise((std::size_t{byte(0)} << 8 | byte(1)) % kRegisters, byte(2));
-  }
+    return true;
+  });
 }
 
 // Raises a register; true if it was lower. What is below goes.
@@ -59,7 +60,7 @@ DataResult pfcount(DataStore& store, const Args& args) {
   for (std::size_t i = 1; i < args.size(); ++i) {
     const Elements sketch(store, args[i], DataType::kSketch);
     if (!sketch.usable()) return wrong_type();
-    store.transiently([&] { read_into(store, sketch, registers); });
+    read_into(store, sketch, registers);
   }
   return {registers.estimate()};
 }
@@ -70,7 +71,7 @@ DataResult pfmerge(DataStore& store, const Args& args) {
   for (std::size_t i = 1; i < args.size(); ++i) {
     const Elements sketch(store, args[i], DataType::kSketch);
     if (!sketch.usable()) return wrong_type();
-    store.transiently([&] { read_into(store, sketch, registers); });
+    read_into(store, sketch, registers);
   }
   const Elements into(store, args[1], DataType::kSketch);
   store.keep(into.at(""));

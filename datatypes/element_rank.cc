@@ -7,6 +7,7 @@
 
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "core/util/sliced_task.h"
 #include "datatypes/rank_index.h"
 
 namespace capstan::data {
@@ -76,6 +77,12 @@ std::vector<std::string> ElementOrder::select(const SortKeyRange& range, bool ba
   return keys;
 }
 
+void ElementOrder::each(const CountedTree::KeyVisitor& visit) const {
+  charge_seek();
+  store_.charge_work(size_ * (kElementCost + collection_.size()));
+  scan({}, false, 0, visit);
+}
+
 std::vector<std::string> ElementOrder::at(std::span<const std::size_t> ranks) const {
   std::vector<std::size_t> ascending(ranks.size());
   std::iota(ascending.begin(), ascending.end(), std::size_t{0});
@@ -136,6 +143,7 @@ void ElementOrder::charge_seek() const { store_.charge_work(2 * kLookupCost + co
 void ElementOrder::charge_key(ByteView key) const {
   store_.charge_work(kElementCost + collection_.size() + key.size());
   store_.charge_memory(kElementCost + key.size());
+  SlicedTask::count_work();
 }
 
 std::string element_at(const DataStore& store, const Elements& elements, std::size_t index) {

@@ -37,6 +37,8 @@ class ElementOrder {
   // a sorted set or a list can be read backwards.
   std::vector<std::string> select(const SortKeyRange& range, bool backwards, std::size_t skip,
                                   std::size_t limit) const;
+  // Visits every key, and charges no memory. The visitor must not use the store.
+  void each(const CountedTree::KeyVisitor& visit) const;
   // Returns the key at each rank. The ranks may repeat, and must be less than the size.
   std::vector<std::string> at(std::span<const std::size_t> ranks) const;
 

@@ -83,16 +83,18 @@ Planned plan_card(const RespArgs& args) {
   if (!limit || *limit < 0) return resp_error("ERR LIMIT can't be negative");
   const bool sorted = command_name(args) == "zintercard";
   const std::string most = std::to_string(*limit);
-  RespArgs own{args[0], sorted ? ByteView("sum") : ByteView(most)};
+  const std::string count = "count:" + most;
+  RespArgs own{args[0], sorted ? ByteView(count) : ByteView(most)};
   own.insert(own.end(), parts->keys.begin(), parts->keys.end());
   if (!sorted) return data_plan("sintercard", own);
   RespPlan plan = data_plan("zinter", own);
+  // A member with release 0.1.0 answers a relayed request with the whole intersection.
   plan.say = [most = *limit, all = std::move(plan.say)](RespWriter& out, TxnResult& txn) mutable {
     const auto& result = std::get<DataResult>(txn.responses.at(0).result);
     const auto* found = std::get_if<std::vector<DataResult>>(&result.value);
     if (found == nullptr) return all(out, txn);
-    const auto count = static_cast<std::int64_t>(found->size() / 2);
-    out.number(most == 0 ? count : std::min(most, count));
+    const auto common = static_cast<std::int64_t>(found->size() / 2);
+    out.number(most == 0 ? common : std::min(most, common));
   };
   return plan;
 }

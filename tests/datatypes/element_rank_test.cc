@@ -283,6 +283,7 @@ TEST_CASE("ranks: the cost of a query follows its answer") {
          }) {
       work[command[0]] = table_work(store, command);
     }
+    work["zintercard"] = table_work(store, {"zinter", "count:10", "z", "s"});
     return work;
   };
   const auto small = costs(200);
@@ -376,6 +377,23 @@ TEST_CASE("joins: weighted scores are combined as in Redis 7.0") {
   store.legacy = true;
   CHECK(score("sum 0 1") == 5);
   CHECK(score("min 0 1") == 0);
+}
+
+TEST_CASE("joins: ZINTERCARD counts up to its limit") {
+  TableStore store;
+  store.run({"zadd", "z", "1", "a", "2", "b", "3", "c", "4", "d"});
+  store.run({"sadd", "s", "b", "c", "d", "e", "f"});
+  store.run({"hset", "h", "a", "1"});
+  const auto count = [&](const std::string& limit, const std::string& other) {
+    return flattened(store.run({"zinter", "count:" + limit, "z", other}));
+  };
+  CHECK(count("0", "s") == "3");
+  CHECK(count("2", "s") == "2");
+  CHECK(count("4", "s") == "3");
+  CHECK(count("0", "z") == "4");
+  CHECK(count("0", "missing") == "0");
+  CHECK(count("1", "h").starts_with("WRONGTYPE"));
+  CHECK(count("-1", "s").starts_with("ERR LIMIT"));
 }
 
 TEST_CASE("sets: SMOVE from a missing key ignores the type of the destination") {
