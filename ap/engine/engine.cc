@@ -266,16 +266,25 @@ bool Engine::State::may_reclaim() const {
          !wal.pressure().congested();
 }
 
-// One member does it, the others only what it leaves.
 void Engine::State::end_keys() {
-  constexpr Micros kLeft = 5 * kSecond;
-  if (!may_reclaim()) return;
-  const bool first = present.front().id == config.self;
-  reclaimer.advance();
-  reclaimer.expire(replica.complete_until() - (first ? 0 : kLeft));
-  if (ticks % (kSecond / kTick) != 0) return;
+  if (!sweep() || ticks % (kSecond / kTick) != 0) return;
   reclaimer.resume();
-  if (first) requests.forget_lasting();
+  if (present.front().id == config.self) requests.forget_lasting();
+}
+
+// One member does it, the others only what it leaves. Returns false if it could not begin.
+bool Engine::State::sweep() {
+  constexpr Micros kLeft = 5 * kSecond;
+  constexpr Micros kBacklogInterval = 3 * kMillisecond;
+  next_sweep.reset();
+  if (!may_reclaim()) return false;
+  const bool prepared = !replica.moments().any() || reclaimer.prepare_expiry_scan();
+  if (prepared) {
+    reclaimer.advance();
+    reclaimer.expire(replica.complete_until() - (present.front().id == config.self ? 0 : kLeft));
+  }
+  if (reclaimer.is_exhausted()) next_sweep = clock.now().monotonic + kBacklogInterval;
+  return prepared;
 }
 
 // ---- End of a turn ------------------------------------------------------------------------------
@@ -290,6 +299,10 @@ void Engine::end_turn() {
     s.wal.park({std::move(reply), {}, std::move(answer)});
   }
   s.retry_held();
+  if (s.next_sweep && *s.next_sweep <= s.clock.now().monotonic) s.sweep();
+  if (s.next_sweep && s.config.wants_turn) {
+    s.config.wants_turn(*s.next_sweep - s.clock.now().monotonic);
+  }
   s.sessions.advance(s.clock.now().monotonic);
   s.take_durable();
   Ready ready = s.replica.take_ready(s.pushes_now());

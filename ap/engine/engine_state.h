@@ -52,6 +52,7 @@ struct Engine::State {
   void follow_episodes();
   bool may_reclaim() const;
   void end_keys();
+  bool sweep();
   bool pushes_now();
   void release(WalWriter::Outputs outputs);
   void take_durable();
@@ -113,6 +114,7 @@ struct Engine::State {
   std::vector<KeyEvent> told;  // durable since the last turn
   std::uint64_t asked = 0;     // the tick at which all peers were last asked for a heartbeat
   Micros pushed_at = 0;        // when this node last pushed its writes
+  std::optional<Micros> next_sweep;  // set while the reclaimer has a backlog
 
   std::move_only_function<void()> stop_done;
   std::uint64_t stop_since = 0;

@@ -58,6 +58,12 @@ void Reclaimer::take_notices() {
   }
 }
 
+// After a bulk load, a scan would sort the whole memtable in one piece.
+bool Reclaimer::prepare_scan(Space space, std::size_t& left) const {
+  while (left > 0 && !table_.prepare_scan(space)) left -= std::min(left, kRowsPerIteration / 2);
+  return left > 0;
+}
+
 bool Reclaimer::is_synced(const Sweep& sweep) const {
   return replica_.whole() || replica_.complete_until() >= sweep.noticed;
 }
@@ -102,7 +108,7 @@ void Reclaimer::expire(Micros upto) {
   for (const std::string& key : replica_.moments().due(upto / kMillisecond)) {
     if (left_ == 0) return;  // the remaining keys are due again
     if (is_client_collection(key)) {
-      data::reclaim(store, key, left_);
+      if (prepare_scan(Space::kCell, left_)) data::reclaim(store, key, left_);
     } else if (!data::has_ended(store, key)) {
       data::stay(store, key);  // a later write has replaced the value
     } else {
@@ -230,6 +236,10 @@ bool Reclaimer::remove_rows(const std::string& key, Sweep& sweep, bool all, std:
   for (const std::string& collection : live_collections(table_, key)) {
     const std::string end = end_of_collection(collection);
     if (end <= sweep.resume_at) continue;
+    if (!prepare_scan(Space::kCell, left)) {
+      sweep.resume_at = std::max(collection, sweep.resume_at);
+      return false;
+    }
     std::vector<std::string> names;
     bool more = false;
     table_.scan(Space::kCell, std::max(collection, sweep.resume_at), end,

@@ -27,13 +27,16 @@ namespace capstan::ap {
 
 class Reclaimer {
  public:
-  // An iteration visits about this many rows in the background.
-  static constexpr std::size_t kRowsPerIteration = 2048;
+  // An iteration visits about this many rows in the background, which takes a few milliseconds.
+  static constexpr std::size_t kRowsPerIteration = 512;
 
   Reclaimer(Replica& replica, const Table& table) : replica_(replica), table_(table) {}
 
   // `paused`: the disk is behind, so only small keys are swept, and only for a client's write.
   void begin_turn(bool paused) { left_ = paused ? 0 : kRowsPerIteration; }
+  bool is_exhausted() const { return left_ == 0; }
+  // Does a bounded part of the sorting that a scan of the expiry times needs. True: it is complete.
+  bool prepare_expiry_scan() { return prepare_scan(Space::kOrder, left_); }
   // Sweeps the keys whose deadline is not later than `upto`.
   void expire(Micros upto);
   // Continues the sweeps of sealed and deleted keys.
@@ -72,6 +75,7 @@ class Reclaimer {
   Sweep& schedule(const std::string& key, Micros delay);
   void forget(const std::string& key);
   void take_notices();
+  bool prepare_scan(Space space, std::size_t& left) const;
   bool is_synced(const Sweep& sweep) const;
   void run(const std::string& key);
   // These return true when the pass is complete. `all`: the key has expired without a seal.

@@ -1,5 +1,6 @@
 #include "ap/replica/change_index.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace capstan::ap {
@@ -60,6 +61,7 @@ void ChangeIndex::of(const Actor& actor, Sequence upto, std::vector<std::string>
 bool ChangeIndex::trim(
     const VersionVector& stable, std::size_t limit,
     const std::function<void(Bucket, const Dot&, const std::string& key)>& tombstone) {
+  constexpr std::size_t kTombstoneCost = 8;  // in entries; its cell is read and erased
   bool finished = true;
   for (std::size_t bucket = 0; bucket < kBuckets && finished && size_ > 0; ++bucket) {
     // Told only once the bucket is left alone: who hears of a tombstone may well change the index.
@@ -69,11 +71,12 @@ bool ChangeIndex::trim(
       auto& changes = actor->second;
       const Sequence upto = stable.of(actor->first);
       while (!changes.empty() && changes.begin()->first <= upto) {
-        if (limit-- == 0) {
+        if (limit == 0) {
           finished = false;
           break;
         }
         auto& [sequence, entry] = *changes.begin();
+        limit -= std::min(limit, entry.deletes ? kTombstoneCost : 1);
         if (entry.deletes)
           tombstones.emplace_back(Dot{actor->first, sequence}, std::move(entry.key));
         changes.erase(changes.begin());

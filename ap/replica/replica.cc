@@ -18,6 +18,7 @@ Replica::Replica(ReplicaOptions options, Table& table)
 
 void Replica::tick() {
   constexpr std::uint64_t kCollectTicks = 5, kListRetiredTicks = 20;
+  constexpr std::uint64_t kTombstoneBacklog = 2048;  // more than one collection removes
   ++ticks_;
   writer_.close_batch();
   buffer_.tick();
@@ -27,7 +28,8 @@ void Replica::tick() {
   client_.request_if_due();
   stale_.write_deletes();  // those that WAL replay has queued
   rebuild_.tick();
-  if (ticks_ % kCollectTicks == 0 && !server_.serves_full_sync()) stability_.collect(keeps_back());
+  const bool collects = ticks_ % kCollectTicks == 0 || tombstones() > kTombstoneBacklog;
+  if (collects && !server_.serves_full_sync()) stability_.collect(keeps_back());
   if (ticks_ % kListRetiredTicks == 0) stability_.list_retired();
 }
 

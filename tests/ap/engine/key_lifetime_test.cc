@@ -101,6 +101,29 @@ TEST_CASE("ap keys: a write waits for the removal of a large key, in order with 
   }
 }
 
+TEST_CASE("ap keys: each iteration removes a bounded number of rows and tombstones") {
+  constexpr int kMembers = 12 * Reclaimer::kRowsPerIteration;
+  EngineWorld world(2);
+  fill_set(world, 0, "k", kMembers);
+  world.run(20);
+  world.cut({{0}, {1}});  // the tombstones pile up
+  redis(world, 0, "del k");
+  for (int tick = 0; tick < 30; ++tick) {
+    const std::uint64_t before = writes_of(world, 0);
+    world.run(1);
+    CHECK(writes_of(world, 0) - before <= Reclaimer::kRowsPerIteration + 1);
+  }
+  std::uint64_t tombstones = world.status(0).tombstones;
+  CHECK(tombstones >= kMembers);
+  world.heal();
+  for (int tick = 0; tick < 5 * kSecondTicks && tombstones > 0; ++tick) {
+    world.run(1);
+    CHECK(std::exchange(tombstones, world.status(0).tombstones) <=
+          world.status(0).tombstones + 2048);
+  }
+  CHECK(tombstones == 0);
+}
+
 TEST_CASE("ap keys: a write that waits beyond its timeout is refused and not applied") {
   EngineWorld world(1);
   fill_set(world, 0, "k", 3 * kLargeSet);
