@@ -4,8 +4,10 @@
 One redis-server, one CP node and one AP node run in turn, all without fsync. The script prints:
 
 - the median latency of each command at two sizes, and their ratio;
-- the time per job of a queue that holds one job, at the start and the end of a run;
-- the longest wait of a concurrent PING while a large key is deleted, expires or is renamed.
+- the time per job of a queue that holds one job, at the start and the end of a run. The unit is
+  the time of a PING between the jobs, so that a change in the machine's speed has no effect;
+- the longest wait of a concurrent PING while a large key is deleted, expires or is renamed;
+- the same while a command with a small reply reads or writes a whole collection.
 
 The exit code is 1 if a deterministic reply differs from that of Redis.
 """
@@ -41,6 +43,7 @@ DETERMINISTIC = [
     "SINTERCARD 2 set:{n} set:{n} LIMIT 10",
     "SDIFF few set:{n}",
     "ZINTER 2 z:{n} few",
+    "ZINTERCARD 2 z:{n} lex:{n} LIMIT 10",
     "LINDEX list:{n} {half}",
     "LRANGE list:{n} -10 -1",
 ]
@@ -58,6 +61,21 @@ QUEUES = {
     "RPUSH, LPOP": ("RPUSH queue:list job{job}", "LPOP queue:list"),
 }
 REMOVALS = ["DEL lex:{n}", "PEXPIRE z:{n} 100", "RENAME set:{n} renamed"]
+# These run once each, in this order.
+LINEAR = [
+    "SINTERCARD 2 set:{n} set:{n}",
+    "ZINTERCARD 2 z:{n} lex:{n}",
+    "LPOS list:{n} missing",
+    "LINSERT list:{n} BEFORE missing new",
+    "LREM list:{n} 0 missing",
+    "COPY set:{n} copy REPLACE",
+    "RENAME copy moved",
+    "SUNIONSTORE union set:{n} few",
+    "ZUNIONSTORE scores 2 z:{n} lex:{n}",
+    "LTRIM list:{n} 0 0",
+    "ZREMRANGEBYRANK z:{n} 1 -1",
+    "SET set:{n} string",
+]
 
 
 class Refused(Exception):
@@ -98,7 +116,7 @@ class Client:
 
 @dataclass
 class Results:
-    """Times in seconds. A refused command has no entry."""
+    """Times are in seconds, except those of queues. A refused command has no entry."""
     latencies: dict[str, tuple[float, float]] = field(default_factory=dict)
     queues: dict[str, tuple[float, float]] = field(default_factory=dict)
     pauses: dict[str, tuple[float, float]] = field(default_factory=dict)
@@ -183,8 +201,9 @@ def median_latencies(client: Client, small: str, large: str) -> tuple[float, flo
 
 
 def queue_times(client: Client, push: str, pop: str, jobs: int) -> tuple[float, float]:
-    """Returns the median time per job in the first and the last tenth of the run."""
-    times = [client.seconds(push.format(job=job), pop) for job in range(jobs)]
+    """Returns the median PINGs per job in the first and the last tenth of the run."""
+    times = [client.seconds(push.format(job=job), pop) / client.seconds("PING")
+             for job in range(jobs)]
     tenth = max(jobs // 10, 1)
     return statistics.median(times[:tenth]), statistics.median(times[-tenth:])
 
@@ -226,10 +245,13 @@ def measure(port: int, options: argparse.Namespace) -> Results:
             if template in DETERMINISTIC:
                 results.replies[template] = [client.call(small), client.call(large)]
             results.latencies[template] = median_latencies(client, small, large)
-    for template in REMOVALS:
-        command = for_size(template, options.large)
-        with reporting_refusal(command):
-            results.pauses[template] = longest_ping(port, command, options.watch)
+    load(client, options.linear)
+    for templates, size, watch in ((LINEAR, options.linear, options.watch / 4),
+                                   (REMOVALS, options.large, options.watch)):
+        for template in templates:
+            command = for_size(template, size)
+            with reporting_refusal(command):
+                results.pauses[template] = longest_ping(port, command, watch)
     return results
 
 
@@ -252,11 +274,15 @@ def main() -> int:
     parser.add_argument("program", nargs="?", default="build/capstan")
     parser.add_argument("--small", type=int, default=1000, help="elements")
     parser.add_argument("--large", type=int, default=1_000_000, help="elements")
+    parser.add_argument("--linear", type=int, default=100_000,
+                        help="elements for the commands that visit them all")
     parser.add_argument("--jobs", type=int, default=20_000, help="jobs per queue")
     parser.add_argument("--watch", type=float, default=4, help="seconds of PINGs after a removal")
     options = parser.parse_args()
     if not 2 <= options.small < options.large or options.jobs < 1:
         parser.error("--small must be at least 2 and below --large, and --jobs must be positive")
+    if options.linear < 2 or options.linear in (options.small, options.large):
+        parser.error("--linear must be at least 2, and differ from --small and --large")
 
     results = []
     for server in SERVERS:
@@ -266,11 +292,13 @@ def main() -> int:
 
     print_table(f"Microseconds at {options.small:,} / {options.large:,} elements",
                 DETERMINISTIC + OTHERS, [each.latencies for each in results], with_ratio)
-    print_table(f"Microseconds per job, first / last tenth of {options.jobs:,}", list(QUEUES),
-                [each.queues for each in results], with_ratio)
-    print_table(f"Milliseconds at {options.large:,} elements, command / longest PING", REMOVALS,
-                [each.pauses for each in results],
-                lambda command, ping: f"{command * 1e3:,.1f} / {ping * 1e3:,.1f}")
+    print_table(f"PINGs per job, first / last tenth of {options.jobs:,}", list(QUEUES),
+                [each.queues for each in results],
+                lambda first, last: f"{first:.1f} / {last:.1f} ({last / first:.1f}x)")
+    for templates, size in ((LINEAR, options.linear), (REMOVALS, options.large)):
+        print_table(f"Milliseconds at {size:,} elements, command / longest PING", templates,
+                    [each.pauses for each in results],
+                    lambda command, ping: f"{command * 1e3:,.1f} / {ping * 1e3:,.1f}")
 
     differences = [f"{server}: {template}: {reply!r}, but Redis: {results[0].replies[template]!r}"
                    for server, each in zip(SERVERS, results)
