@@ -53,7 +53,7 @@ def compare(*flags, recount=True, tamper=None):
 def reach_verdicts(scenario, kind, seeds, *flags):
     flags = [*flags, *LIGHT, f"--type={kind}",
              *[f"--scenario={scenario}"] * (scenario != "default")]
-    if scenario == "mtu-hole" and kind in ("counter", "bounded"):
+    if scenario == "mtu-hole" and kind in ("counter", "float", "bounded"):
         done = run(options.program, "compare", *flags)
         assert done.returncode == 2 and "requires large values" in done.stderr, done
         return
