@@ -231,6 +231,21 @@ def revoked_certificates(server):
     assert_equal(admitted(), [yes, no, no])
 
 
+@case
+def security_settings_in_etcd_variables_are_enforced():
+    with Cluster("cp", size=1, start=False) as cluster:
+        server, metrics_port = Server(cluster, "capstan"), free_port()
+        good, revoked = (server.authority.issue(name, f"/CN={name}") for name in ("node", "other"))
+        server.node.env = {"ETCD_CLIENT_CRL_FILE": str(server.authority.revoke(revoked)),
+                           "ETCD_PEER_CERT_ALLOWED_CN": "node", "ETCD_TLS_MIN_VERSION": "TLS1.3",
+                           "ETCD_LISTEN_METRICS_URLS": f"http://{HOST}:{metrics_port}"}
+        server.start(*server.tls_flags(), *server.tls_flags("peer-"), peers="https")
+        clients = tls(good), tls(revoked), tls(good, TLS12)
+        assert_equal([server.admits_client(client) for client in clients], [True, False, False])
+        assert_equal([server.admits_peer(good), server.admits_peer(revoked)], [True, False])
+        assert_equal(get(metrics_port, "/metrics")[0], 200)
+
+
 @server_case
 def allowed_host_names(server):
     certificates = [server.authority.issue(f"c{i}", "/CN=b.x.test", f"IP:{HOST},{name}")
