@@ -68,6 +68,7 @@ struct HealthCheck {
   std::string detail;  // a sentence when not ok
 };
 struct Health {
+  bool live = true;   // the loop turns and the disk answers; never depends on peers
   bool ready = true;  // CP: a write could commit now; AP: open and caught up after start
   std::vector<HealthCheck> checks;
   bool learner = false;  // does not affect `ready`, because a learner serves clients

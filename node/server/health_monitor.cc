@@ -148,6 +148,7 @@ net::Health HealthMonitor::assess(const Machine& machine,
   if (const cp::Engine* engine = machine.cp_engine()) {
     health.learner = engine->raft().config().is_learner(engine->raft().self());
   }
+  health.live = found.dead.empty();
   health.ready = std::ranges::all_of(health.checks, &net::HealthCheck::ok);
   return health;
 }
