@@ -32,7 +32,7 @@ constexpr std::array<std::string_view, kOmissionWords.size()> kOmissionEffects{
     "Redis collections are not exported",
     "keys lose their TTL and become permanent",
     "users lose their Argon2id password and need a new one",
-    "authentication is disabled, because root loses its password",
+    "authentication is disabled in the snapshot",
 };
 using OmissionCounts = std::array<std::uint64_t, kOmissionWords.size()>;
 

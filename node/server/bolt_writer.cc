@@ -42,8 +42,9 @@ void BoltWriter::push(std::size_t level, Element element) {
   pending.bytes += bolt::kElementBytes + element.key.size() + element.value.size();
   pending.elements.push_back(std::move(element));
   const std::size_t count = pending.elements.size();
-  if (bolt::kPageHeaderBytes + pending.bytes > kPageBytes && count >= 2 * kBoltNodeElementsMin) {
-    push(level + 1, write_node(level, count - kBoltNodeElementsMin));
+  const std::size_t held = level == 0 ? 1 : kBoltNodeElementsMin;
+  if (bolt::kPageHeaderBytes + pending.bytes > kPageBytes && count >= kBoltNodeElementsMin + held) {
+    push(level + 1, write_node(level, count - held));
   }
 }
 

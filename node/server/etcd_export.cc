@@ -6,6 +6,8 @@
 #include <set>
 #include <system_error>
 
+#include "ap/replica/cell.h"
+#include "ap/replica/user_rows.h"
 #include "core/storage/memory_base.h"
 #include "core/util/check.h"
 #include "cp/state/state_machine.h"
@@ -24,13 +26,22 @@ bool is_exported_meta_row(ByteView key) {
   return key == cp::StateMachine::kStateKey || key == "cp/keyspaces" || key.starts_with("cp/auth");
 }
 
-// Converts the rows of a CP store, which arrive in the order of their sub-databases.
+bool is_ap_auth_row(const Change& row) {
+  return row.space == Space::kCell && ap::is_about_users(row.key) && row.value &&
+         !ap::is_tombstone(*row.value);
+}
+
+// Converts the rows of a backup's CP store, which arrive in the order of their sub-databases.
 class CpRowConverter {
  public:
   CpRowConverter(Mode mode, BoltWriter& file, OmissionSink omitted)
       : mode_(mode), file_(file), omitted_(std::move(omitted)) {}
 
-  Status add(const Change& row) {
+  Status add(Epoch store, const Change& row) {
+    if (store != kLogStore) {
+      has_ap_users_ = has_ap_users_ || is_ap_auth_row(row);
+      return {};
+    }
     if (row.space < space_) return fail(ErrorCode::kCorrupt, "the backup's rows are out of order");
     space_ = row.space;
     const ByteView value = row.value ? ByteView(*row.value) : ByteView();
@@ -68,6 +79,7 @@ class CpRowConverter {
       omitted_(Omission::kAuth, kRoot);
       auth.enabled = false;
     }
+    if (has_ap_users_) omitted_(Omission::kAuth, "(all users and roles of the AP cluster)");
     out.finish(summary_.compacted, auth);
     summary_.users = auth.users.size();
     summary_.roles = auth.roles.size();
@@ -125,6 +137,7 @@ class CpRowConverter {
   std::optional<EtcdDatabaseWriter> database_;
   std::set<std::string> retired_;  // deleted collections whose rows are still being reclaimed
   std::string last_collection_, last_key_;
+  bool has_ap_users_ = false;
   EtcdExportSummary summary_;
 };
 
@@ -164,8 +177,9 @@ Status EtcdExport::write(const std::function<Status(ByteView)>& sink) const {
   append(header_);
   BoltWriter file(append);
   CpRowConverter converter(manifest().mode, file, [](Omission, ByteView) {});
-  Status read = read_rows(
-      "exporting", [&](const Change& row) { return written ? converter.add(row) : written; });
+  Status read = read_rows("exporting", [&](Epoch store, const Change& row) {
+    return written ? converter.add(store, row) : written;
+  });
   if (!read) return read;
   converter.finish();
   const std::string header = file.finish();
@@ -173,11 +187,8 @@ Status EtcdExport::write(const std::function<Status(ByteView)>& sink) const {
   return written ? sink(hash.take()) : written;
 }
 
-Status EtcdExport::read_rows(const char* label,
-                             const std::function<Status(const Change&)>& sink) const {
-  const Result<VerifiedBackup> again = read_backup(
-      path_, ProgressMeter(label),
-      [&](Epoch store, const Change& row) { return store == kLogStore ? sink(row) : Status(); });
+Status EtcdExport::read_rows(const char* label, const BackupRowSink& sink) const {
+  const Result<VerifiedBackup> again = read_backup(path_, ProgressMeter(label), sink);
   if (!again) return std::unexpected(again.error());
   if (again->sha256 == backup_.sha256) return {};
   return fail(ErrorCode::kCorrupt, path_ + " changed during the export");

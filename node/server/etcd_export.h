@@ -22,7 +22,7 @@ enum class Omission : std::uint8_t {
   kCollection,
   kKeyTtl,    // the key is exported without its TTL
   kPassword,  // an Argon2id hash; the user is exported without a password
-  kAuth,      // authentication is exported as disabled, because root loses its password
+  kAuth,      // authentication becomes disabled: root loses its password, or users are AP data
 };
 inline constexpr std::array<std::string_view, 5> kOmissionWords{"ap-keyspaces", "collections",
                                                                 "ttls", "passwords", "auth"};
@@ -50,7 +50,7 @@ class EtcdExport {
   EtcdExport(std::string path, VerifiedBackup backup)
       : path_(std::move(path)), backup_(std::move(backup)) {}
 
-  Status read_rows(const char* label, const std::function<Status(const Change&)>& sink) const;
+  Status read_rows(const char* label, const BackupRowSink& sink) const;
 
   std::string path_;
   VerifiedBackup backup_;

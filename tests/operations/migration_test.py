@@ -425,10 +425,11 @@ def export_names_everything_that_it_omits():
 def export_takes_the_cp_keyspaces_of_an_ap_cluster():
     with Cluster("ap", size=1) as cluster:
         assert "has only AP data" in export(cluster)[1].stderr
-    with Cluster.of(CP_IN_AP, size=1) as cluster:
+    with Cluster.of(CP_IN_AP, size=1, auth=True) as cluster:
         cluster.nodes[0].pipeline([("SET", "c/k", "1"), ("SET", "other", "2")])
-        assert_equal(export(cluster)[1].stdout, "ap-keyspaces\t(default keyspace)\n")
-        with Etcd(cluster.directory, exported(cluster, "--omit=ap-keyspaces")) as etcd:
+        assert_equal(export(cluster)[1].stdout.splitlines(), [
+            "ap-keyspaces\t(default keyspace)", "auth\t(all users and roles of the AP cluster)"])
+        with Etcd(cluster.directory, exported(cluster, "--omit=ap-keyspaces,auth")) as etcd:
             assert_equal([kv["key"] for kv in Client(etcd.port).keys()], [b64("c/k")])
 
 
