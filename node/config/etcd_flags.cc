@@ -306,7 +306,7 @@ std::string from_etcd_value(const Option& option, const std::string& value) {
   }
   if (option.name == "log-format" && word == "console") return "text";
   if (option.name == "quota-backend-bytes" && integer_value(word).value_or(0) < 0) return "0";
-  if (option.name == "auth-token" && word == "simple") return word;
+  if (option.name == "auth-token" && word == "simple") return "simple";
   return value;
 }
 
