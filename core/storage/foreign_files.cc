@@ -56,8 +56,8 @@ Status check_no_foreign_files(const std::string& path, bool unfinished) {
     if (other == kOtherDatabases.end()) continue;
     return fail(ErrorCode::kMismatch, "the data directory " + path + " holds " +
                                           std::string(other->product) + " data (" + name +
-                                          "), which Capstan cannot read. Nothing was changed. Use "
-                                          "another --data-dir" +
+                                          "), which Capstan cannot read. Nothing was changed. Move "
+                                          "it away or use another --data-dir" +
                                           std::string(other->advice));
   }
   const Result<std::vector<std::string>> segments = entries_of(path + "/wal");

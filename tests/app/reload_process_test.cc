@@ -41,8 +41,8 @@ TEST_CASE("reload: what can change does, what cannot is named, and a bad file ch
   CHECK(at.reload(
       rest + "log-levle = \"debug\"\n",
       "unknown setting \"log-levle\"; did you mean log-level? The configuration is unchanged.\n"));
-  CHECK(at.reload(rest + "log-level = \"info\"\nquota-backend-bytes = -1\n",
-                  "quota-backend-bytes=-1 is out of range"));
+  CHECK(at.reload(rest + "log-level = \"info\"\nquota-ap-bytes = -1\n",
+                  "quota-ap-bytes=-1 is out of range"));
   CHECK(at.reload(rest + "log-level = \"info\"\nlab = true\n",
                   "needs_restart  restart the node to apply lab\n"));
   CHECK(at.reload(rest + "log-level = \"info\"\n", "reloaded  no reloadable setting changed\n"));
