@@ -53,6 +53,7 @@ AccessGate::AccessGate(const EngineConfig& config, const ReplicationGroup& group
       saved_(std::move(saved.rules)) {
   if (save_ && replica_ != nullptr) replica_->restore_users(saved_);
   if (save_ && log_ != nullptr) known_ = saved_ && snapshot_.decode(*saved_);
+  lost_data_ = log_ != nullptr && saved_ && saved_->empty();
   follow();
 }
 
@@ -65,7 +66,7 @@ const Auth& AccessGate::rules() const {
 
 void AccessGate::follow() {
   if (log_ != nullptr) follow_log();
-  if (save_ && known_ && now_.monotonic >= retry_save_at_) save();
+  if (save_ && (known_ || lost_data_) && now_.monotonic >= retry_save_at_) save();
 }
 
 void AccessGate::follow_log() {
@@ -86,14 +87,16 @@ void AccessGate::follow_log() {
   behind_ = stored.revision() < snapshot_.revision() && !log_->is_witness();
 }
 
+// Empty rules record that the data was lost, so that a restart does not trust the store too early.
 void AccessGate::save() {
   const Auth& auth = rules();
   const std::pair<std::uint64_t, int> version{
       auth.enabled() ? auth.revision() : 0,
-      replica_ != nullptr ? static_cast<int>(replica_->admission().stage()) : 0};
+      replica_ != nullptr ? static_cast<int>(replica_->admission().stage()) : int{known_}};
   if (saved_version_ == version) return;
-  std::optional<std::string> bytes =
-      replica_ != nullptr ? replica_->saved_users() : snapshot_.encode();
+  std::optional<std::string> bytes = replica_ != nullptr ? replica_->saved_users()
+                                     : known_            ? snapshot_.encode()
+                                                         : "";
   if (!bytes) return;
   if (const Status done = bytes == saved_ ? Status() : save_(*bytes); !done) {
     trace(Level::kError, "access_not_stored", done.error().context + "; retrying");
