@@ -17,8 +17,9 @@ std::string rename_target(const std::string& key) { return key + "-renamed"; }
 void LargeHashes::start() {
   // With tiny batches, thousands of rows cannot be synced or compacted within the time limits.
   const Options& options = cluster_.options;
-  const bool fits =
-      options.mode == Mode::kAp ? options.sync_slice_bytes > 10'000 : options.sweep_changes > 1000;
+  const bool fits = options.mode == Mode::kAp
+                        ? options.sync_slice_bytes > 10'000 && options.sync_list_keys > 1000
+                        : options.sweep_changes > 1000;
   if (rng_.below(25) != 0 || !fits) return;
   for (int i = 0; i < kLargeHashRounds; ++i) {
     cluster_.world.after(rng_.between(0, cluster_.options.chaos * 3 / 4),
