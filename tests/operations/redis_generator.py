@@ -40,7 +40,7 @@ _FORMS = """
 2 rename <set> <set>
 4 copy <key> <key> [REPLACE]
 2 keys <pattern>
-2 scan 0 [MATCH <pattern>] COUNT 10000 [TYPE string|STRING|hash|set|zset|list|none]
+2 scan 0 [MATCH <pattern>] COUNT 10000 [TYPE string|STRING|hash|set|zset|list|stream]
 2 memory USAGE <key> [SAMPLES 0|1|5]
 9 hset|hmset <hash> {<member> <value>}
 4 hsetnx <hash> <member> <value>
