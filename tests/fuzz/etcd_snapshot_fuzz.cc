@@ -49,6 +49,7 @@ test::Reached databases("databases");
 
 // The input is a flag byte, then edits of three bytes: page, offset and value. Most of the
 // structure lies in the first 512 bytes of a page. A corpus may also hold whole files.
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer defines this name
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   static const std::string sample = test::sample_etcd_database();
   const ByteView input(reinterpret_cast<const char*>(data), size);
