@@ -16,6 +16,7 @@ struct BenchReply {
   Outcome outcome = Outcome::kOk;
   std::string_view text = {};  // the error message, or the context of siblings
   bool declined = false;       // with kOk: a bounded counter refused a decrement
+  bool not_found = false;      // with kOk: a read found no key
   bool ap_mode = false;
 };
 

@@ -24,10 +24,11 @@ class GrpcBenchClient final : public BenchClient {
 
   void send(std::uint32_t id, const BenchRequest& request) override {
     const net::GrpcCallOptions options{.deadline = deadline_, .request_id = {}};
-    const auto done = [this, id](const net::GrpcReply& reply) {
-      listener_.on_reply(
-          id,
-          {.outcome = reply.outcome, .text = reply.message, .ap_mode = reply.mode == Mode::kAp});
+    const auto done = [this, id, read = is_read(request.action)](const net::GrpcReply& reply) {
+      listener_.on_reply(id, {.outcome = reply.outcome,
+                              .text = reply.message,
+                              .not_found = read && reply.kvs.empty(),
+                              .ap_mode = reply.mode == Mode::kAp});
     };
     if (is_read(request.action)) {
       const bool scan = request.action == WorkloadAction::kScan;

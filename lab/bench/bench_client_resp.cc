@@ -15,7 +15,7 @@ BenchReply classify_resp(const redisReply& reply) {
   if (reply.type == REDIS_REPLY_ARRAY && reply.elements > 0) {
     return {.text = {reply.element[0]->str, reply.element[0]->len}};
   }
-  if (reply.type != REDIS_REPLY_ERROR) return {};
+  if (reply.type != REDIS_REPLY_ERROR) return {.not_found = reply.type == REDIS_REPLY_NIL};
   const std::string_view text(reply.str, reply.len);
   if (text.contains("refused: the counter has ")) return {.declined = true};
   return {.outcome = text.starts_with("UNKNOWN") ? Outcome::kUnknown : Outcome::kFailed,
@@ -41,6 +41,11 @@ class RespBenchClient final : public BenchClient, private net::StreamEvents {
 
   void send(std::uint32_t id, const BenchRequest& request) override {
     pending_.push_back({id, loop_.now().monotonic + plan_.deadline});
+    if (request.operation == BenchOperation::kHset)
+      return write({"HSET", "hash", request.key, request.value});
+    if (request.operation == BenchOperation::kZadd)
+      return write({"ZADD", "zset", std::to_string(request.count), request.key});
+    if (request.operation == BenchOperation::kIncr) return write({"INCR", request.key});
     const bool bounded = request.type == ValueType::kBounded;
     const bool siblings = request.type == ValueType::kSiblings;
     switch (request.action) {

@@ -17,6 +17,7 @@ constexpr std::uint32_t kPreloadInflightMin = 256, kPreloadInflightMax = 1024;
 constexpr std::size_t kErrorMessagesMax = 20;
 // At higher rates requests leave in small batches, because each wake-up costs CPU time.
 constexpr Micros kSendIntervalMin = 100;
+constexpr Micros kGrowthTimeMax = kSecond * 3600 * 24 * 365;
 
 // net::Loop::clock() without its second reading, of the wall clock.
 Micros clock_micros(clockid_t clock = CLOCK_BOOTTIME) {
@@ -65,6 +66,7 @@ class Bench final : private BenchClient::Listener {
   void issue(std::uint32_t id, Micros due, Micros now);
   void issue_due(Micros now);
   void count(const Slot& slot, const BenchReply& reply, Micros now);
+  void continue_growth(std::uint32_t id, Micros now);
   void note_error(const std::string& message);
   void add_cpu_times(double sign);
   void end_part(Micros now);
@@ -84,7 +86,8 @@ class Bench final : private BenchClient::Listener {
   std::size_t ready_ = 0;
   std::uint64_t open_ = 0;
   Micros begin_ = 0, window_begin_ = 0, window_end_ = 0;
-  std::uint64_t issued_ = 0;  // fixed rate
+  std::uint64_t issued_ = 0;  // fixed rate and growth
+  std::uint64_t growth_parts_ = 0;
   BenchPart part_;
   Micros part_begin_ = 0;
   std::optional<Error> failure_;
@@ -132,12 +135,14 @@ void Bench::preload_next(std::uint32_t id) {
 }
 
 void Bench::measure() {
+  if (plan_.before_warmup) plan_.before_warmup();
   phase_ = Phase::kWarmingUp;
   slots_.resize(std::size_t{plan_.clients} * plan_.inflight);
   begin_ = clock_micros();
   part_begin_ = window_begin_ = begin_ + plan_.warmup;
-  window_end_ = window_begin_ + plan_.duration;
+  window_end_ = window_begin_ + (plan_.grow ? kGrowthTimeMax : plan_.duration);
   for (std::uint32_t id = 0; id < slots_.size(); ++id) {
+    if (plan_.grow && issued_++ >= plan_.keys) break;
     plan_.rate == 0 ? issue(id, begin_, begin_) : idle_.push_back(id);
   }
   on_alarm();
@@ -207,11 +212,25 @@ void Bench::on_reply(std::uint32_t id, const BenchReply& reply) {
     return;
   }
   count(slot, reply, now);
+  if (plan_.grow) return continue_growth(id, now);
   if (now >= window_end_) return;
   if (plan_.rate == 0) return issue(id, now, now);
   slot.idle_since = now;
   idle_.push_back(id);
   issue_due(now);
+}
+
+// The run ends early if every connection is lost.
+void Bench::continue_growth(std::uint32_t id, Micros now) {
+  if (issued_++ < plan_.keys) issue(id, now, now);
+  const std::uint64_t answered = result_.ok + result_.failed + result_.unknown;
+  if (answered * kGrowthParts >= plan_.keys * (growth_parts_ + 1)) {
+    ++growth_parts_;
+    end_part(now);
+  }
+  if (open_ > 0) return;
+  window_end_ = now;
+  end_window();
 }
 
 // Throughput counts the replies in the window. At a fixed rate, latency is that of the requests due
@@ -223,7 +242,8 @@ void Bench::count(const Slot& slot, const BenchReply& reply, Micros now) {
     if (measured(now)) {
       ++result_.ok;
       if (reply.declined) ++result_.declined;
-      if (plan_.part > 0) part_.latency.record(took);
+      if (reply.not_found) ++result_.not_found;
+      if (plan_.part > 0 || plan_.grow) part_.latency.record(took);
     }
     if (measured(plan_.rate == 0 ? now : slot.due)) {
       (is_read(slot.request.action) ? result_.latency.gets : result_.latency.puts).record(took);

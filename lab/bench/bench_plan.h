@@ -28,7 +28,20 @@ struct BenchEndpoint {
   std::string name() const { return host + ':' + std::to_string(port); }
 };
 
-enum class BenchOperation : std::uint8_t { kPut, kGet, kMixed };
+// The operations from kSet on exist only in RESP. kHset and kZadd use one collection, in which the
+// plan's keys are the fields or members.
+enum class BenchOperation : std::uint8_t { kPut, kGet, kMixed, kSet, kHset, kZadd, kIncr };
+inline constexpr std::string_view kBenchOperations[] = {"put",  "get",  "mixed", "set",
+                                                        "hset", "zadd", "incr"};
+inline std::string_view to_text(BenchOperation operation) {
+  return kBenchOperations[static_cast<std::size_t>(operation)];
+}
+inline bool requires_resp(BenchOperation operation) { return operation >= BenchOperation::kSet; }
+// The operation that creates the data which `operation` uses.
+inline BenchOperation preloaded_by(BenchOperation operation) {
+  return operation > BenchOperation::kSet ? operation : BenchOperation::kPut;
+}
+
 enum class BenchProtocol : std::uint8_t { kGrpc, kResp, kBoth };
 inline std::string_view to_text(BenchProtocol protocol) {
   if (protocol == BenchProtocol::kBoth) return "grpc+resp";
@@ -41,6 +54,8 @@ struct BenchPart {
   Histogram latency = {};        // microseconds, of successful operations
   std::uint64_t not_ok = 0;
 };
+
+inline constexpr std::uint64_t kGrowthParts = 5;
 
 struct BenchPlan {
   std::vector<BenchEndpoint> endpoints = {};  // connections are assigned round robin
@@ -57,6 +72,9 @@ struct BenchPlan {
   std::uint32_t value_bytes = 256;
   bool preload = false;  // write every key once before the warm-up
   std::uint64_t seed = 1;
+  // Inserts `keys` distinct random keys in a closed loop, however long that takes. Calls on_part
+  // after each of kGrowthParts equal shares. Requires no warm-up.
+  bool grow = false;
 
   std::uint32_t clients = 64;  // connections
   std::uint32_t inflight = 1;  // open requests per connection; a limit at a fixed rate
@@ -67,6 +85,7 @@ struct BenchPlan {
 
   Micros part = 0;  // the interval of on_part; 0: never
   std::function<void(const BenchPart&)> on_part = {};
+  std::function<void()> before_warmup = {};         // optional; may run the loop
   std::function<double()> server_cpu_seconds = {};  // optional; a running total
 };
 
@@ -81,6 +100,7 @@ struct BenchResult {
   double seconds = 0;  // measured
   std::uint64_t ok = 0, failed = 0, unknown = 0;
   std::uint64_t declined = 0;    // part of `ok`: a bounded counter refused a decrement
+  std::uint64_t not_found = 0;   // part of `ok`: a read found no key
   std::uint64_t never_sent = 0;  // fixed rate: due in the measured time, but not sent by its end
   BenchLatency latency = {};
   // Counts of failed and unknown requests and of lost connections, by message.

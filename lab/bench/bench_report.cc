@@ -1,74 +1,17 @@
 #include "lab/bench/bench_report.h"
 
 #include <algorithm>
-#include <cmath>
-#include <limits>
 #include <nlohmann/json.hpp>
 
+#include "lab/bench/bench_figures.h"
 #include "lab/report/formatted.h"
 #include "node/config/terminal.h"
 
 namespace capstan::lab {
 namespace {
 
-constexpr double kNotMeasured = std::numeric_limits<double>::quiet_NaN();
-
-struct BenchMetric {
-  const char* field;  // in JSON
-  const char* unit;
-  int decimals;
-  double (*of)(const BenchResult& run);
-};
-
-template <Histogram BenchLatency::* kind, int per_mille>
-double bench_quantile(const BenchResult& run) {
-  const Histogram& micros = run.latency.*kind;
-  return micros.count() == 0 ? kNotMeasured
-                             : static_cast<double>(micros.quantile(per_mille / 1000.0)) / 1000;
-}
-
-template <double BenchResult::* seconds>
-double bench_cpu(const BenchResult& run) {
-  return run.ok == 0 ? kNotMeasured : 1e6 * run.*seconds / static_cast<double>(run.ok);
-}
-
-constexpr BenchMetric kBenchRate{"per_second", "ops/s", 0,
-                                 [](const BenchResult& run) { return run.per_second(); }};
-constexpr BenchMetric kBenchP50{"p50_ms", "ms", 2, bench_quantile<&BenchLatency::all, 500>};
-constexpr BenchMetric kBenchP99{"p99_ms", "ms", 2, bench_quantile<&BenchLatency::all, 990>};
-constexpr BenchMetric kBenchP999{"p999_ms", "ms", 2, bench_quantile<&BenchLatency::all, 999>};
-constexpr BenchMetric kBenchReads{"read_p50_ms", "ms", 2, bench_quantile<&BenchLatency::gets, 500>};
-constexpr BenchMetric kBenchWrites{"write_p50_ms", "ms", 2,
-                                   bench_quantile<&BenchLatency::puts, 500>};
-constexpr BenchMetric kBenchCpu{"cpu_us_per_op", "µs", 1,
-                                bench_cpu<&BenchResult::server_cpu_seconds>};
-constexpr BenchMetric kBenchOwnCpu{"generator_cpu_us_per_op", "µs", 1,
-                                   bench_cpu<&BenchResult::cpu_seconds>};
-constexpr BenchMetric kBenchLag{"send_lag_p99_ms", "ms", 2,
-                                bench_quantile<&BenchLatency::send_lag, 990>};
-
-struct RoundSpread {
-  double median = kNotMeasured, min = kNotMeasured, max = kNotMeasured;
-};
-
-RoundSpread over_rounds(const BenchPoint& point, const BenchMetric& metric) {
-  std::vector<double> values;
-  for (const BenchResult& run : point.runs) {
-    if (const double value = metric.of(run); !std::isnan(value)) values.push_back(value);
-  }
-  if (values.empty()) return {};
-  std::ranges::sort(values);
-  return {(values[values.size() / 2] + values[(values.size() - 1) / 2]) / 2, values.front(),
-          values.back()};
-}
-
-std::string metric_digits(double value, const BenchMetric& metric) {
-  if (std::isnan(value)) return "-";
-  return formatted("%.*f", metric.decimals, value);
-}
-
 std::string metric_with_unit(const BenchPoint& point, const BenchMetric& metric) {
-  return metric_digits(over_rounds(point, metric).median, metric) + ' ' + metric.unit;
+  return metric_digits(over_rounds(point.runs, metric).median, metric) + ' ' + metric.unit;
 }
 
 bool is_generator_limited(const BenchPoint& point) {
@@ -84,8 +27,8 @@ bool is_saturated(const BenchPoint& point) {
 
 // At the real peak, requests queue. If latency has barely risen, more open requests would do more.
 bool is_window_limited(const BenchCurve& curve) {
-  return over_rounds(curve.peak, kBenchP50).median <
-         1.25 * over_rounds(curve.common, kBenchP50).median;
+  return over_rounds(curve.peak.runs, kBenchP50).median <
+         1.25 * over_rounds(curve.common.runs, kBenchP50).median;
 }
 
 std::string peak_text(const BenchCurve& curve) {
@@ -93,8 +36,9 @@ std::string peak_text(const BenchCurve& curve) {
 }
 
 SeriesColor bench_color(const BenchSystem& system) {
-  if (system.store == BenchStore::kEtcd) return SeriesColor::kGreen;
-  if (system.store == BenchStore::kRedis) return SeriesColor::kPurple;
+  if (system.name == "etcd") return SeriesColor::kGreen;
+  if (system.name == "Redis") return SeriesColor::kPurple;
+  if (system.peer) return SeriesColor::kAuto;
   if (system.store == BenchStore::kCp) return SeriesColor::kCp;
   return system.name == "AP" ? SeriesColor::kAp : SeriesColor::kPink;
 }
@@ -105,7 +49,7 @@ LineChart bench_chart(const BenchSweep& sweep, const std::string& label,
                   .x = {.label = "Throughput", .unit = kBenchRate.unit},
                   .y = {.label = label, .unit = metric.unit, .logarithmic = true}};
   const auto peak_of = [](const BenchCurve& curve) {
-    return over_rounds(curve.peak, kBenchRate).median;
+    return over_rounds(curve.peak.runs, kBenchRate).median;
   };
   const auto [slowest, fastest] = std::ranges::minmax_element(sweep.curves, {}, peak_of);
   chart.x.logarithmic = peak_of(*fastest) > 4 * peak_of(*slowest);
@@ -114,8 +58,9 @@ LineChart bench_chart(const BenchSweep& sweep, const std::string& label,
         .name = curve.system.name, .color = bench_color(curve.system), .markers = true};
     for (const BenchPoint* point : curve.points()) {
       if (is_saturated(*point)) continue;  // its latency only reflects the length of the run
-      const RoundSpread y = over_rounds(*point, metric);
-      series.points.push_back({over_rounds(*point, kBenchRate).median, y.median, y.min, y.max});
+      const RoundSpread y = over_rounds(point->runs, metric);
+      series.points.push_back(
+          {over_rounds(point->runs, kBenchRate).median, y.median, y.min, y.max});
     }
     chart.series.push_back(std::move(series));
   }
@@ -123,26 +68,14 @@ LineChart bench_chart(const BenchSweep& sweep, const std::string& label,
 }
 
 nlohmann::ordered_json bench_point_json(const BenchPoint& point) {
-  nlohmann::ordered_json json{{"offered", point.offered},
-                              {"saturated", is_saturated(point)},
-                              {"generator_limited", is_generator_limited(point)}};
-  nlohmann::ordered_json runs;
-  for (const BenchResult& run : point.runs) {
-    runs.push_back({{"ok", run.ok},
-                    {"failed", run.failed},
-                    {"unknown", run.unknown},
-                    {"declined", run.declined},
-                    {"never_sent", run.never_sent},
-                    {"errors", run.errors}});
-  }
-  for (const BenchMetric& metric : {kBenchRate, kBenchP50, kBenchP99, kBenchP999, kBenchReads,
-                                    kBenchWrites, kBenchCpu, kBenchOwnCpu, kBenchLag}) {
-    const RoundSpread all = over_rounds(point, metric);
-    json[metric.field] = {{"median", all.median}, {"min", all.min}, {"max", all.max}};
-    for (std::size_t i = 0; i < runs.size(); ++i) runs[i][metric.field] = metric.of(point.runs[i]);
-  }
-  json["runs"] = std::move(runs);
+  nlohmann::ordered_json json{{"offered", point.offered}, {"saturated", is_saturated(point)}};
+  json.update(bench_runs_json(point.runs));
   return json;
+}
+
+const BenchCurve& own_curve(const BenchSweep& sweep, BenchStore store) {
+  return *std::ranges::find(sweep.curves, store,
+                            [](const BenchCurve& curve) { return curve.system.store; });
 }
 
 }  // namespace
@@ -168,7 +101,8 @@ std::string BenchReport::setup() const {
 
 std::string BenchReport::summary() const {
   if (has_errors()) return "Requests failed, so these figures are not comparable.";
-  const BenchCurve &cp = sweep_.curves[0], &ap = sweep_.curves[1];
+  const BenchCurve &cp = own_curve(sweep_, BenchStore::kCp),
+                   &ap = own_curve(sweep_, BenchStore::kAp);
   return "CP reached " + peak_text(cp) + " and AP " + peak_text(ap) + ". With " +
          std::to_string(cp.common.offered) + " ops/s offered, the median latency was " +
          metric_with_unit(cp.common, kBenchP50) + " in CP and " +
@@ -194,10 +128,10 @@ std::vector<std::string> BenchReport::conditions() const {
   for (const BenchCurve& curve : sweep_.curves) {
     if (curve.system.store == BenchStore::kEtcd) {
       lines.push_back(
-          "etcd " + curve.version +
+          curve.system.label() +
           " replicates and reads as CP does, over gRPC. Each keeps its default election timeout.");
     } else if (curve.system.store == BenchStore::kRedis) {
-      lines.push_back("Redis " + curve.version +
+      lines.push_back(curve.system.label() +
                       " replicates asynchronously as AP does, but only its primary accepts writes. "
                       "It uses RESP and appendfsync " +
                       kRedisSyncs[durability] +
@@ -216,17 +150,9 @@ std::vector<std::string> BenchReport::conditions() const {
 std::vector<std::string> BenchReport::errors() const {
   std::vector<std::string> lines;
   for (const BenchCurve& curve : sweep_.curves) {
-    std::map<std::string, std::uint64_t> counts;
-    for (const BenchPoint* point : curve.points()) {
-      for (const BenchResult& run : point->runs) {
-        for (const auto& [message, count] : run.errors) counts[message] += count;
-      }
-    }
-    if (counts.empty()) continue;
-    const auto most =
-        std::ranges::max_element(counts, {}, [](const auto& entry) { return entry.second; });
-    lines.push_back(curve.system.name + " had errors, most often (" + std::to_string(most->second) +
-                    " times): " + most->first);
+    BenchErrors errors;
+    for (const BenchPoint* point : curve.points()) errors.add(point->runs);
+    errors.describe(curve.system.name, lines);
   }
   return lines;
 }
@@ -245,10 +171,7 @@ std::vector<std::string> BenchReport::warnings() const {
       declined = declined || std::ranges::any_of(point->runs, &BenchResult::declined);
     }
   }
-  if (limited)
-    lines.emplace_back(
-        "The load generator could not keep up in the rows marked G, so the servers may be faster "
-        "than shown.");
+  if (limited) lines.emplace_back(kGeneratorWarning);
   if (saturated)
     lines.emplace_back(
         "The system did not sustain the offered load in the rows marked S, so their latency is a "
@@ -257,9 +180,7 @@ std::vector<std::string> BenchReport::warnings() const {
     lines.emplace_back(
         "Bounded counters refused decrements. These count as completed operations; see "
         "\"declined\" in the JSON report.");
-  if (sweep_.data_in_memory)
-    lines.emplace_back(
-        "The data was on tmpfs, where fsync does nothing. Set TMPDIR to a directory on a disk.");
+  if (sweep_.host.data_in_memory) lines.emplace_back(kTmpfsWarning);
   return lines;
 }
 
@@ -272,14 +193,14 @@ ReportTable BenchReport::table() const {
     for (const BenchPoint* point : curve.points()) {
       std::vector<std::string> row{curve.system.name, point->label()};
       for (const BenchMetric& metric : {kBenchRate, kBenchP50, kBenchP99, kBenchP999, kBenchCpu}) {
-        row.push_back(metric_digits(over_rounds(*point, metric).median, metric));
+        row.push_back(metric_digits(over_rounds(point->runs, metric).median, metric));
       }
       std::uint64_t not_ok = 0;
       for (const BenchResult& run : point->runs) not_ok += run.failed + run.unknown;
       row.push_back(std::to_string(not_ok));
       if (settings_.repeat > 1) {
         for (const BenchMetric& metric : {kBenchRate, kBenchP99}) {
-          const RoundSpread all = over_rounds(*point, metric);
+          const RoundSpread all = over_rounds(point->runs, metric);
           row.push_back(metric_digits(all.min, metric) + '-' + metric_digits(all.max, metric));
         }
       }
@@ -317,7 +238,7 @@ std::string BenchReport::json() const {
   nlohmann::ordered_json out{{"v", 1},
                              {"kind", "bench_compare"},
                              {"command", settings_.command},
-                             {"machine", sweep_.machine},
+                             {"machine", sweep_.host.machine},
                              {"op", bench_load_name(plan)},
                              {"data", bench_data_text(plan)},
                              {"nodes", settings_.topology.nodes},
@@ -332,7 +253,7 @@ std::string BenchReport::json() const {
                              {"warnings", warnings()}};
   for (const BenchCurve& curve : sweep_.curves) {
     nlohmann::ordered_json system{{"name", curve.system.name},
-                                  {"version", curve.version},
+                                  {"version", curve.system.version},
                                   {"protocol", to_text(curve.system.protocol)},
                                   {"common", bench_point_json(curve.common)},
                                   {"peak", bench_point_json(curve.peak)}};
@@ -351,7 +272,7 @@ std::string BenchReport::html() const {
                   .warnings = warnings(),
                   .lead_html = chart_figure(latency_chart()),
                   .command = settings_.command,
-                  .footer = "Capstan " + first.version + ", " + sweep_.machine};
+                  .footer = "Capstan " + first.system.version + ", " + sweep_.host.machine};
   const auto add_card = [&](const std::string& label, BenchPoint BenchCurve::* point,
                             const BenchMetric& metric) {
     Headline card{.label = label};

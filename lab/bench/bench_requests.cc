@@ -1,11 +1,22 @@
 #include "lab/bench/bench_requests.h"
 
 #include <algorithm>
+#include <bit>
 
 namespace capstan::lab {
 namespace {
 
 constexpr std::size_t kValueOffsets = 4096;  // consecutive workload values differ
+constexpr std::uint64_t kScores = 1'000'000'000;
+
+// Shuffles the numbers below `size`, a power of two. Each step is invertible modulo `size`.
+std::uint64_t permuted(std::uint64_t n, std::uint64_t size) {
+  for (int round = 0; round < 3; ++round) {
+    n = (n * 0x9e3779b97f4a7c15 + 1) & (size - 1);
+    n ^= n >> (std::countr_zero(size) / 2);
+  }
+  return n;
+}
 
 void assign_bench_key(std::string& key, std::uint64_t n, std::uint32_t bytes) {
   key.assign(bytes, '0');
@@ -30,21 +41,32 @@ BenchRequests::BenchRequests(const BenchPlan& plan) : plan_(plan), rng_(plan.see
 
 void BenchRequests::next(BenchRequest& request) {
   if (generator_) return convert(generator_->next(), request);
-  const bool put = plan_.operation == BenchOperation::kPut ||
+  if (plan_.grow) {
+    return fill(request, WorkloadAction::kInsert,
+                permuted(plan_.seed + inserted_++, growth_keys_max(plan_.key_bytes)));
+  }
+  const bool get = plan_.operation == BenchOperation::kGet ||
                    (plan_.operation == BenchOperation::kMixed &&
-                    rng_.below(100) >= static_cast<std::uint64_t>(plan_.get_percent));
-  request.action = put ? WorkloadAction::kUpdate : WorkloadAction::kRead;
-  assign_bench_key(request.key, rng_.below(plan_.keys), plan_.key_bytes);
+                    rng_.below(100) < static_cast<std::uint64_t>(plan_.get_percent));
+  fill(request, get ? WorkloadAction::kRead : WorkloadAction::kUpdate, rng_.below(plan_.keys));
+}
+
+void BenchRequests::fill(BenchRequest& request, WorkloadAction action, std::uint64_t record) {
+  request.operation = plan_.operation;
+  request.action = action;
+  assign_bench_key(request.key, record, plan_.key_bytes);
   request.value = bytes_;
+  if (plan_.operation == BenchOperation::kIncr) request.key.insert(0, "counter:");
+  if (plan_.operation == BenchOperation::kZadd) {
+    request.count = static_cast<std::int64_t>(rng_.below(kScores));
+  }
 }
 
 bool BenchRequests::next_preload(BenchRequest& request) {
   if (!plan_.preload) return false;
   if (!generator_) {
     if (preload_record_ == plan_.keys) return false;
-    request.action = WorkloadAction::kInsert;
-    assign_bench_key(request.key, preload_record_++, plan_.key_bytes);
-    request.value = bytes_;
+    fill(request, WorkloadAction::kInsert, preload_record_++);
     return true;
   }
   for (; preload_dataset_ < plan_.workload->data.size(); ++preload_dataset_, preload_record_ = 0) {
@@ -73,6 +95,10 @@ void BenchRequests::convert(const WorkloadOperation& op, BenchRequest& request) 
   request.count = op.count;
   if (op.action == WorkloadAction::kScan) request.operand = data.range_end();
   if (op.action == WorkloadAction::kAdd) request.operand = op.value();
+}
+
+std::uint64_t growth_keys_max(std::uint32_t key_bytes) {
+  return std::uint64_t{1} << std::min(key_bytes * 332 / 100, 63U);  // a digit holds 3.32 bits
 }
 
 std::string bench_key(std::uint64_t n, std::uint32_t bytes) {

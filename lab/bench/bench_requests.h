@@ -11,12 +11,13 @@
 namespace capstan::lab {
 
 struct BenchRequest {
+  BenchOperation operation = BenchOperation::kPut;  // kHset, kZadd and kIncr replace the action
   WorkloadAction action = WorkloadAction::kRead;
   ValueType type = ValueType::kRegister;
   std::string key = {};
   std::string_view value = {};  // valid as long as the stream
   std::string operand = {};     // the end of a scan, a set element or the context of siblings
-  std::int64_t count = 0;       // a scan length or an amount
+  std::int64_t count = 0;       // a scan length, an amount or a score
   bool then_update = false;     // this read is the first half of a read-modify-write
 };
 
@@ -29,6 +30,7 @@ class BenchRequests {
   bool next_preload(BenchRequest& request);  // false once every key is loaded
 
  private:
+  void fill(BenchRequest& request, WorkloadAction action, std::uint64_t record);
   void convert(const WorkloadOperation& op, BenchRequest& request) const;
 
   const BenchPlan plan_;
@@ -37,7 +39,11 @@ class BenchRequests {
   std::string bytes_;  // every value is a part of these
   std::uint32_t preload_dataset_ = 0;
   std::uint64_t preload_record_ = 0;
+  std::uint64_t inserted_ = 0;  // with BenchPlan::grow
 };
+
+// The number of distinct keys that BenchPlan::grow can insert. It is a power of two.
+std::uint64_t growth_keys_max(std::uint32_t key_bytes);
 
 // The last `bytes` decimal digits of `n`, padded with zeros.
 std::string bench_key(std::uint64_t n, std::uint32_t bytes);

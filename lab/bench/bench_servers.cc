@@ -7,7 +7,6 @@
 #include <csignal>
 #include <cstdlib>
 #include <ctime>
-#include <filesystem>
 
 #include "lab/bench/bench_gateway.h"
 
@@ -17,24 +16,19 @@ namespace {
 constexpr char kBenchHost[] = "127.0.0.1";
 constexpr Micros kServerStartTimeout = 60 * kSecond;
 
-}  // namespace
-
-Result<std::string> server_program(BenchStore store) {
-  std::error_code error;
-  if (store == BenchStore::kCp || store == BenchStore::kAp) {
-    std::string self = std::filesystem::read_symlink("/proc/self/exe", error).string();
-    if (error) return fail(ErrorCode::kIo, "/proc/self/exe: " + error.message());
-    return self;
-  }
-  const bool etcd = store == BenchStore::kEtcd;
-  const std::string name = etcd ? "etcd" : "redis-server";
-  if (std::string file = program_on_path(name); !file.empty()) return file;
-  return fail(ErrorCode::kNotFound, name + " was not found in PATH; on Debian, install the " +
-                                        (etcd ? "etcd-server" : name) + " package.");
+// The number after `label` in a file under /proc.
+Result<std::uint64_t> process_figure(pid_t pid, const char* file, const std::string& label) {
+  const std::string path = "/proc/" + std::to_string(pid) + '/' + file;
+  const std::string text = file_text(path);
+  const std::size_t at = text.find('\n' + label + ':');
+  if (at == std::string::npos) return fail(ErrorCode::kIo, "cannot read " + label + " in " + path);
+  return std::strtoull(text.c_str() + at + label.size() + 2, nullptr, 10);
 }
 
-BenchServers::BenchServers(BenchLoop& loop, BenchStore store, BenchTopology topology)
-    : loop_(loop), store_(store), topology_(std::move(topology)) {}
+}  // namespace
+
+BenchServers::BenchServers(BenchLoop& loop, BenchSystem system, BenchTopology topology)
+    : loop_(loop), system_(std::move(system)), topology_(std::move(topology)) {}
 
 BenchServers::~BenchServers() {
   for (const auto& peer : peers_) {
@@ -44,39 +38,26 @@ BenchServers::~BenchServers() {
 }
 
 Status BenchServers::start() {
-  const Result<std::string> program = server_program(store_);
-  if (!program) return std::unexpected(program.error());
-  program_ = *program;
   auto directory = ScratchDirectory::create("capstan-bench-");
   if (!directory) return std::unexpected(directory.error());
   directory_ = std::move(*directory);
-  if (Status ok = read_version(); !ok) return ok;
-  if (store_ == BenchStore::kCp || store_ == BenchStore::kAp) return start_capstan();
+  if (system_.is_capstan()) return start_capstan();
   if (Status ok = reserve_ports(); !ok) return ok;
-  return store_ == BenchStore::kEtcd ? start_etcd() : start_redis();
-}
-
-Status BenchServers::read_version() {
-  const std::string output = directory_->path() + "/version";
-  const auto process = ChildProcess::start({program_, "--version"}, output);
-  if (!process) return std::unexpected(process.error());
-  if (Status ok = poll([&] { return !(*process)->running(); }); !ok) return ok;
-  const std::string text = file_text(output);
-  const std::size_t from = std::min(text.find_first_of("0123456789"), text.size());
-  version_ = text.substr(from, text.find_first_of(" \n", from) - from);
-  return {};
+  return system_.store == BenchStore::kEtcd ? start_etcd() : start_redis();
 }
 
 Status BenchServers::start_capstan() {
   ClusterOptions options;
-  options.mode = store_ == BenchStore::kCp ? Mode::kCp : Mode::kAp;
+  options.mode = system_.store == BenchStore::kCp ? Mode::kCp : Mode::kAp;
   options.nodes = topology_.nodes;
-  options.executable = program_;
+  options.executable = system_.program;
   options.directory = directory_->path();
   options.links = topology_.links;
   // The server's default segment size replaces the small one of the other lab commands.
   options.serve_flags = {"--durability=" + std::string(to_text(topology_.durability)),
                          "--wal-segment-bytes=" + std::to_string(kWalSegmentBytes)};
+  options.serve_flags.insert(options.serve_flags.end(), system_.serve_flags.begin(),
+                             system_.serve_flags.end());
   capstan_ = std::make_unique<Cluster>(loop_.events(), std::move(options));
   if (Status ok = capstan_->start(); !ok) return ok;
   for (std::uint32_t node = 0; node < topology_.nodes; ++node) {
@@ -91,7 +72,7 @@ Status BenchServers::start_capstan() {
     };
     capstan_->count_ready([&](std::uint32_t count) {
       if (count < topology_.nodes) return answer(false);
-      store_ == BenchStore::kCp ? capstan_->let_lead(0, answer) : answer(true);
+      system_.store == BenchStore::kCp ? capstan_->let_lead(0, answer) : answer(true);
     });
     return loop_.run_until([&] { return ready.has_value(); }) && *ready;
   });
@@ -117,7 +98,7 @@ Status BenchServers::start_etcd() {
   for (std::uint32_t node = 0; node < topology_.nodes; ++node) {
     const std::string url = "http://" + endpoints_[node].name();
     Status ok =
-        spawn({program_, "--name=" + node_name(node), "--data-dir=" + path_of(node),
+        spawn({system_.program, "--name=" + node_name(node), "--data-dir=" + path_of(node),
                "--listen-client-urls=" + url, "--advertise-client-urls=" + url,
                "--listen-peer-urls=" + peer_url(node),
                "--initial-advertise-peer-urls=" + peer_url(node), "--initial-cluster=" + members,
@@ -137,7 +118,7 @@ Status BenchServers::start_redis() {
   constexpr const char* kAppendFsync[] = {"always", "everysec", "no"};  // by Durability
   for (std::uint32_t node = 0; node < topology_.nodes; ++node) {
     if (Status ok = make_directory(path_of(node)); !ok) return ok;
-    std::vector<std::string> command{program_};
+    std::vector<std::string> command{system_.program};
     const auto set = [&](std::initializer_list<std::string> words) {
       command.insert(command.end(), words);
     };
@@ -181,7 +162,9 @@ Status BenchServers::check() {
   for (std::uint32_t node = 0; node < peers_.size(); ++node) {
     const std::string log = file_text(path_of(node) + ".out");
     std::string why = peers_[node]->ending();
-    if (why.empty() && log.contains("Connection with master lost")) why = "lost its primary";
+    const bool alone =
+        log.contains("Connection with master lost") || log.contains("Connection with primary lost");
+    if (why.empty() && alone) why = "lost its primary";
     if (why.empty()) continue;
     return fail(ErrorCode::kIo,
                 node_name(node) + ' ' + why + "; last output:\n" +
@@ -197,6 +180,10 @@ bool BenchServers::logged(std::uint32_t first_node, std::string_view text) const
   return true;
 }
 
+pid_t BenchServers::pid_of(std::uint32_t node) const {
+  return capstan_ ? capstan_->process(node).pid() : peers_[node]->pid();
+}
+
 std::string BenchServers::path_of(std::size_t node) const {
   return directory_->path() + '/' + node_name(static_cast<std::uint32_t>(node));
 }
@@ -209,14 +196,33 @@ bool BenchServers::data_in_memory() const {
 double BenchServers::cpu_seconds() const {
   double sum = 0;
   for (std::uint32_t node = 0; node < topology_.nodes; ++node) {
-    const pid_t pid = capstan_ ? capstan_->process(node).pid() : peers_[node]->pid();
     clockid_t clock = {};
     timespec time = {};
     // These fail only for a process that has ended, which check() reports.
-    if (clock_getcpuclockid(pid, &clock) == 0) clock_gettime(clock, &time);
+    if (clock_getcpuclockid(pid_of(node), &clock) == 0) clock_gettime(clock, &time);
     sum += static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_nsec) / 1e9;
   }
   return sum;
+}
+
+Result<std::vector<NodeUsage>> BenchServers::usage() const {
+  std::vector<NodeUsage> nodes;
+  for (std::uint32_t node = 0; node < topology_.nodes; ++node) {
+    const auto kibibytes = process_figure(pid_of(node), "status", "RssAnon");
+    const auto written = process_figure(pid_of(node), "io", "write_bytes");
+    if (!kibibytes || !written) return std::unexpected((kibibytes ? written : kibibytes).error());
+    nodes.push_back({.anonymous_bytes = *kibibytes * 1024, .written_bytes = *written});
+  }
+  return nodes;
+}
+
+void BenchServers::settle(Micros patience) {
+  constexpr Micros kStep = 50 * kMillisecond;
+  constexpr double kIdleCores = 0.1;
+  for (Micros waited = 0; waited < patience; waited += kStep) {
+    const double before = cpu_seconds();
+    if (!loop_.sleep(kStep) || (cpu_seconds() - before) * kSecond < kIdleCores * kStep) return;
+  }
 }
 
 }  // namespace capstan::lab

@@ -7,13 +7,11 @@
 #include <vector>
 
 #include "lab/bench/bench_loop.h"
-#include "lab/bench/bench_plan.h"
+#include "lab/bench/bench_systems.h"
 #include "lab/run/child_process.h"
 #include "lab/run/cluster.h"
 
 namespace capstan::lab {
-
-enum class BenchStore : std::uint8_t { kCp, kAp, kEtcd, kRedis };
 
 struct BenchTopology {
   std::uint32_t nodes = 3;
@@ -21,12 +19,15 @@ struct BenchTopology {
   LinkLatency links = {};                     // Capstan only
 };
 
-// The path of the store's server. The error names the package to install.
-Result<std::string> server_program(BenchStore store);
+// What the kernel reports about the process of one node.
+struct NodeUsage {
+  std::uint64_t anonymous_bytes = 0;  // resident now
+  std::uint64_t written_bytes = 0;    // to storage devices since the start
+};
 
 class BenchServers {
  public:
-  BenchServers(BenchLoop& loop, BenchStore store, BenchTopology topology);
+  BenchServers(BenchLoop& loop, BenchSystem system, BenchTopology topology);
   ~BenchServers();
 
   // Returns when every node serves and replicates.
@@ -36,12 +37,13 @@ class BenchServers {
 
   // The leader or primary comes first.
   const std::vector<BenchEndpoint>& endpoints() const { return endpoints_; }
-  const std::string& version() const { return version_; }
   bool data_in_memory() const;  // on tmpfs, where fsync does nothing
   double cpu_seconds() const;   // of all nodes since their start
+  Result<std::vector<NodeUsage>> usage() const;
+  // Waits until the nodes have finished their background work, or for `patience` at most.
+  void settle(Micros patience);
 
  private:
-  Status read_version();
   Status start_capstan();
   Status reserve_ports();
   Status start_etcd();
@@ -49,12 +51,12 @@ class BenchServers {
   Status spawn(const std::vector<std::string>& command);
   Status poll(const std::function<bool()>& ready);
   bool logged(std::uint32_t first_node, std::string_view text) const;
+  pid_t pid_of(std::uint32_t node) const;
   std::string path_of(std::size_t node) const;
 
   BenchLoop& loop_;
-  const BenchStore store_;
+  const BenchSystem system_;
   const BenchTopology topology_;
-  std::string program_, version_;
   std::unique_ptr<ScratchDirectory> directory_;  // outlives the processes
   std::unique_ptr<Cluster> capstan_;
   std::vector<std::unique_ptr<ChildProcess>> peers_;  // etcd or Redis

@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <sstream>
 
+#include "lab/bench/bench_requests.h"
 #include "lab/run/user_input.h"
 #include "node/config/addresses.h"
 #include "node/config/terminal.h"
@@ -15,55 +16,6 @@ namespace {
 
 using node::Option;
 using node::OptionKind;
-
-constexpr Option kBenchOptions[] = {
-    {"endpoints", OptionKind::kText, "HOST:PORT,...", "127.0.0.1:2379", "",
-     "endpoints to spread connections over; https:// enables TLS"},
-    {"cacert", OptionKind::kText, "FILE", "", "", "CA certificates in PEM (default: system CAs)"},
-    {"cert", OptionKind::kText, "FILE", "", "", "TLS client certificate"},
-    {"key", OptionKind::kText, "FILE", "", "", "private key for --cert"},
-    {"insecure-skip-tls-verify", OptionKind::kSwitch, "", "", "",
-     "do not verify server certificates (insecure)"},
-    {"leader", OptionKind::kSwitch, "", "", "", "send only to the leader"},
-    {"op", OptionKind::kText, "put|get|mixed", "put", "", "request type"},
-    {"get-percent", OptionKind::kNumber, "N", "50", "", "percentage of gets in --op=mixed"},
-    {"consistency", OptionKind::kText, "l|s", "l", "",
-     "linearizable or serializable (local) reads"},
-    {"clients", OptionKind::kNumber, "N", "64", "", "number of connections"},
-    {"inflight", OptionKind::kNumber, "N", "1", "", "open requests per connection"},
-    {"rate", OptionKind::kNumber, "N", "0", "", "total requests per second; 0: closed loop"},
-    {"keys", OptionKind::kNumber, "N", "100000", "", "number of distinct keys"},
-    {"key-bytes", OptionKind::kBytes, "SIZE", "16", "", "key size"},
-    {"value-bytes", OptionKind::kBytes, "SIZE", "256", "", "value size"},
-    {"duration", OptionKind::kDuration, "TIME", "5s", "s", "measurement time"},
-    {"warmup", OptionKind::kDuration, "TIME", "1s", "s", "unmeasured warm-up time"},
-    {"every", OptionKind::kDuration, "TIME", "0s", "s", "progress report interval; 0: off"},
-    {"preload", OptionKind::kSwitch, "", "", "", "write every key once first"},
-    {"seed", OptionKind::kNumber, "N", "1", "", "random seed"},
-    {"json", OptionKind::kSwitch, "", "", "", "print JSON Lines"},
-    {"protocol", OptionKind::kText, "grpc|resp", "", "",
-     "client protocol (default: grpc, or resp if the run needs it)"},
-    {"user", OptionKind::kText, "NAME[:PASSWORD]", "", "",
-     "log in; prompts if no password is given"},
-    {"password", OptionKind::kText, "PASSWORD", "", "", "password for --user"},
-    {"workload", OptionKind::kText, "NAME", "", "",
-     "ycsb-a to ycsb-f or a TOML file; preloads its keys"},
-    {"scenario", OptionKind::kText, "none", "", "",
-     "run a workload without its faults and invariants", "", false, node::kAnyCase},
-    {"compare", OptionKind::kSwitch, "", "", "",
-     "start and compare local clusters; the flags below need it"},
-    {"against", OptionKind::kText, "STORE,...", "", "", "add etcd or redis; redis implies --leader",
-     "", false, node::kAnyCase},
-    {"nodes", OptionKind::kNumber, "N", "3", "", "nodes per cluster"},
-    {"durability", OptionKind::kText, "sync|interval|none", "sync", "",
-     "fsync policy of every store"},
-    {"rtt", OptionKind::kDuration, "TIME", "0", "ms", "round-trip time between nodes"},
-    {"repeat", OptionKind::kNumber, "N", "1", "", "alternating rounds; reports medians and ranges"},
-    {"quick", OptionKind::kSwitch, "", "", "", "fewer and shorter measurements, about 15 s"},
-    {"out", OptionKind::kText, "DIR", "out", "", "directory for the HTML, JSON and SVG reports"},
-};
-
-constexpr std::uint64_t kOpenRequestsMax = 1'000'000;
 
 // Fills the settings in steps. Keeps the first error.
 class BenchFlags {
@@ -76,11 +28,16 @@ class BenchFlags {
       forbid({"endpoints", "cacert", "cert", "key", "insecure-skip-tls-verify", "user", "password",
               "every"},
              "cannot be used with --compare.");
+      read_peers();
+      read_loads();
     } else {
-      forbid({"against", "nodes", "durability", "repeat", "quick", "out"}, "requires --compare.");
+      forbid({"against", "nodes", "durability", "repeat", "quick", "out", "loads", "grow", "idle",
+              "modes", "serve-flags"},
+             "requires --compare.");
       read_endpoints();
     }
     read_load();
+    if (compare_) read_growth();
     read_topology();
     if (flags_.has("workload")) read_workload();
     read_protocol();
@@ -128,15 +85,25 @@ class BenchFlags {
     return items;
   }
   bool against(const std::string& store) const {
-    return compare_ && std::ranges::count(list("against"), store) > 0;
+    return std::ranges::count(peers_, store, &BenchPeer::store) > 0;
+  }
+  bool against_resp() const { return against("redis") || against("valkey"); }
+  std::vector<BenchOperation> operations() const {
+    std::vector<BenchOperation> all{plan_.operation};
+    for (const BenchLoad& load : settings_.loads) all.push_back(load.operation);
+    return all;
   }
 
   void read_endpoints();
+  void read_peers();
+  void read_loads();
   void read_load();
+  void read_growth();
   void read_topology();
   void read_workload();
   void read_protocol();
   void read_credentials();
+  std::vector<std::string> read_serve_flags();
   void read_systems();
   void read_schedule();
   void name_reports();
@@ -145,6 +112,7 @@ class BenchFlags {
   const bool compare_;
   BenchSettings settings_;
   BenchPlan& plan_ = settings_.plan;
+  std::vector<BenchPeer> peers_;
   std::optional<std::string> error_;
 };
 
@@ -156,14 +124,39 @@ void BenchFlags::read_endpoints() {
   }
 }
 
+void BenchFlags::read_peers() {
+  if (!flags_.has("against")) return;
+  for (const std::string& item : list("against")) {
+    const std::optional<BenchPeer> peer = BenchPeer::parse(item);
+    if (!peer)
+      return expect("against", "etcd, redis, valkey or capstan, each with an optional =PROGRAM");
+    peers_.push_back(*peer);
+  }
+}
+
+void BenchFlags::read_loads() {
+  if (!flags_.has("loads")) return;
+  forbid({"op", "clients", "inflight", "rate", "workload"}, "cannot be used with --loads.");
+  for (const std::string& item : list("loads")) {
+    const std::optional<BenchLoad> load = parse_bench_load(item);
+    if (!load) {
+      return expect("loads", "items such as put:16x64, with " + std::string(kBenchOperationWords) +
+                                 ", two numbers from 1 to " + std::to_string(kBenchClientsMax) +
+                                 " and a product of at most " + std::to_string(kOpenRequestsMax));
+    }
+    settings_.loads.push_back(*load);
+  }
+}
+
 void BenchFlags::read_load() {
-  plan_.operation =
-      static_cast<BenchOperation>(choice("op", {"put", "get", "mixed"}, "put, get or mixed"));
+  const auto operation = bench_operation_named(flags_.text("op"));
+  if (!operation) expect("op", kBenchOperationWords);
+  plan_.operation = operation.value_or(BenchOperation::kPut);
   plan_.serializable =
       choice("consistency", {"l", "s"}, "l (linearizable) or s (serializable)") == 1;
   plan_.get_percent = static_cast<int>(bounded("get-percent", 0, 100));
-  plan_.clients = bounded("clients", 1, 10'000);
-  plan_.inflight = bounded("inflight", 1, 10'000);
+  plan_.clients = bounded("clients", 1, kBenchClientsMax);
+  plan_.inflight = bounded("inflight", 1, kBenchInflightMax);
   plan_.rate = bounded("rate", compare_ && flags_.has("rate") ? 1 : 0, 10'000'000);
   plan_.keys = bounded("keys", 1, 1'000'000'000);
   plan_.key_bytes = bounded("key-bytes", 1, 60'000);
@@ -173,14 +166,16 @@ void BenchFlags::read_load() {
   if (plan_.duration <= 0) expect("duration", "a positive duration");
   plan_.preload = flags_.on("preload");
   plan_.seed = static_cast<std::uint64_t>(flags_.number("seed"));
-  settings_.leader = flags_.on("leader") || against("redis");
+  settings_.leader = flags_.on("leader") || against_resp();
   settings_.json = flags_.on("json");
   if (compare_) {
     if (!flags_.has("clients")) plan_.clients = 16;
     if (!flags_.has("inflight")) plan_.inflight = 64;
-    if (!flags_.has("keys")) plan_.keys = 10'000;
+    if (!flags_.has("keys") && settings_.loads.empty()) plan_.keys = 10'000;
     if (!flags_.has("rate")) plan_.rate = 1000;
-    if (!flags_.has("preload")) plan_.preload = plan_.operation != BenchOperation::kPut;
+    if (!flags_.has("preload")) {
+      plan_.preload = plan_.operation != BenchOperation::kPut || !settings_.loads.empty();
+    }
   } else {
     plan_.part = flags_.micros("every");
   }
@@ -188,13 +183,30 @@ void BenchFlags::read_load() {
     reject("--clients times --inflight must not exceed " + std::to_string(kOpenRequestsMax) + '.');
   }
   if (flags_.has("scenario")) choice("scenario", {"none"}, "none; capstan compare injects faults");
-  if (flags_.has("get-percent") && plan_.operation != BenchOperation::kMixed) {
+  if (flags_.has("get-percent") && std::ranges::count(operations(), BenchOperation::kMixed) == 0) {
     settings_.warnings.emplace_back("--get-percent has no effect without --op=mixed.");
   }
   if (std::to_string(plan_.keys - 1).size() > plan_.key_bytes) {
     settings_.warnings.push_back("--key-bytes allows only 1" + std::string(plan_.key_bytes, '0') +
                                  " distinct keys.");
   }
+}
+
+void BenchFlags::read_growth() {
+  plan_.grow = flags_.on("grow");
+  if (!plan_.grow) return forbid({"idle"}, "requires --grow.");
+  forbid(
+      {"loads", "op", "rate", "workload", "duration", "warmup", "preload", "quick", "consistency"},
+      "cannot be used with --grow.");
+  plan_.operation = BenchOperation::kPut;
+  plan_.preload = false;
+  plan_.keys = flags_.has("keys") ? bounded("keys", kGrowthParts, 1'000'000'000) : 2'500'000;
+  if (plan_.keys > growth_keys_max(plan_.key_bytes)) {
+    reject("--key-bytes allows --grow only " + std::to_string(growth_keys_max(plan_.key_bytes)) +
+           " keys.");
+  }
+  settings_.idle = flags_.micros("idle");
+  if (settings_.idle < 0) expect("idle", "a duration of 0 or more");
 }
 
 void BenchFlags::read_topology() {
@@ -249,22 +261,27 @@ void BenchFlags::read_protocol() {
     if (data.weight(WorkloadAction::kScan) > 0 && needs_grpc.empty())
       needs_grpc = "the operation scan";
     if (data.type != ValueType::kRegister) needs_resp = type;
-    if (against("redis") &&
-        (data.type == ValueType::kBounded || data.type == ValueType::kSiblings)) {
+    if (against_resp() && (data.type == ValueType::kBounded || data.type == ValueType::kSiblings)) {
       reject("Redis does not support " + type + '.');
     }
+  }
+  for (const BenchOperation operation : operations()) {
+    if (requires_resp(operation)) needs_resp = "the operation " + std::string(to_text(operation));
   }
   if (flags_.has("protocol")) {
     const bool resp = choice("protocol", {"grpc", "resp"}, "grpc or resp") == 1;
     (resp ? needs_resp : needs_grpc) = "--protocol=" + flags_.text("protocol");
   }
   // With both peers, read_systems() measures AP over both protocols.
-  if (against("redis") && (!against("etcd") || !needs_grpc.empty())) needs_resp = "--against=redis";
+  if (against_resp() && (!against("etcd") || !needs_grpc.empty())) {
+    needs_resp = against("redis") ? "--against=redis" : "--against=valkey";
+  }
   if (against("etcd") && needs_grpc.empty()) needs_grpc = "--against=etcd";
   if (needs_resp.empty()) return;
   plan_.protocol = needs_grpc.empty() ? BenchProtocol::kResp : BenchProtocol::kBoth;
   // Only Capstan serves both protocols, and only its gRPC reads can be serializable.
-  const bool one_protocol = flags_.has("protocol") || flags_.has("against") || plan_.serializable;
+  const bool one_protocol =
+      flags_.has("protocol") || against("etcd") || against_resp() || plan_.serializable;
   if (plan_.protocol == BenchProtocol::kBoth && one_protocol) {
     reject(needs_grpc + " requires gRPC, but " + needs_resp + " requires RESP.");
   }
@@ -288,40 +305,86 @@ void BenchFlags::read_credentials() {
                                                 : node::read_secret("Password for " + user + ": ");
 }
 
+std::vector<std::string> BenchFlags::read_serve_flags() {
+  if (!flags_.has("serve-flags")) return {};
+  std::vector<std::string> items = list("serve-flags");
+  for (const std::string& item : items) {
+    if (!item.starts_with("--"))
+      expect("serve-flags", "flags such as --NAME=VALUE, separated by commas");
+    const std::string name = item.substr(0, item.find('='));
+    for (const char* own :
+         {"--mode", "--name", "--data-dir", "--listen", "--join", "--durability"}) {
+      if (name == own)
+        reject("--serve-flags cannot contain " + name + ", which the benchmark sets.");
+    }
+  }
+  return items;
+}
+
 void BenchFlags::read_systems() {
   const BenchTopology& topology = settings_.topology;
-  std::vector<BenchSystem>& systems = settings_.systems;
-  systems = {{"CP", BenchStore::kCp, plan_.protocol}, {"AP", BenchStore::kAp, plan_.protocol}};
   const bool delayed = topology.links.longest() > 0;
   if (delayed && topology.nodes == 1) reject("link latency requires at least two nodes.");
-  if (!flags_.has("against")) return;
-  for (const std::string& store : list("against")) {
-    if (store != "etcd" && store != "redis") expect("against", "etcd, redis or etcd,redis");
+  if (delayed && (against("etcd") || against_resp()))
+    reject("--against requires --rtt=0, because only Capstan's links can be delayed.");
+  if (against("etcd") && topology.durability != Durability::kSync)
+    reject("--against=etcd requires --durability=sync.");
+  const bool sweeps = !plan_.grow && settings_.loads.empty();
+  if (sweeps) forbid({"modes"}, "requires --loads or --grow.");
+  const std::vector<std::string> modes =
+      sweeps ? std::vector<std::string>{"cp", "ap"} : list("modes");
+  const bool cp = std::ranges::count(modes, "cp") > 0, ap = std::ranges::count(modes, "ap") > 0;
+  if (modes.size() != (cp && ap ? 2 : 1) || !(cp || ap)) expect("modes", "cp, ap or cp,ap");
+
+  const auto add = [this](BenchSystem system, const BenchPeer& source) {
+    const Result<std::string> program = source.find_program();
+    if (!program) return reject(program.error().context);
+    system.program = *program;
+    settings_.systems.push_back(std::move(system));
+  };
+  const std::vector<std::string> serve_flags = read_serve_flags();
+  const auto add_builds = [&](const std::string& name, BenchStore store, BenchProtocol protocol) {
+    add({.name = name, .store = store, .protocol = protocol, .serve_flags = serve_flags},
+        {"capstan"});
+    for (const BenchPeer& peer : peers_) {
+      if (peer.store == "capstan") add({"baseline " + name, store, protocol, true}, peer);
+    }
+  };
+  if (cp) add_builds("CP", BenchStore::kCp, plan_.protocol);
+  if (ap) add_builds("AP", BenchStore::kAp, plan_.protocol);
+  for (const BenchPeer& peer : peers_) {
+    if (peer.store == "etcd") add({"etcd", BenchStore::kEtcd, BenchProtocol::kGrpc, true}, peer);
   }
-  if (delayed) reject("--against requires --rtt=0, because only Capstan's links can be delayed.");
-  if (against("etcd")) {
-    if (topology.durability != Durability::kSync)
-      reject("--against=etcd requires --durability=sync.");
-    systems.push_back({"etcd", BenchStore::kEtcd, BenchProtocol::kGrpc});
+  if (against("etcd") && against_resp()) {
+    add_builds(ap ? "AP (RESP)" : "CP (RESP)", ap ? BenchStore::kAp : BenchStore::kCp,
+               BenchProtocol::kResp);
   }
-  if (against("redis")) {
-    if (against("etcd")) systems.push_back({"AP (RESP)", BenchStore::kAp, BenchProtocol::kResp});
-    systems.push_back({"Redis", BenchStore::kRedis, BenchProtocol::kResp});
-  }
-  for (const BenchSystem& system : systems) {
-    if (const auto program = server_program(system.store); !program)
-      reject(program.error().context);
+  for (const BenchPeer& peer : peers_) {
+    if (peer.store != "redis" && peer.store != "valkey") continue;
+    add({peer.store == "redis" ? "Redis" : "Valkey", BenchStore::kRedis, BenchProtocol::kResp,
+         true},
+        peer);
   }
 }
 
 void BenchFlags::read_schedule() {
   const bool quick = flags_.on("quick");
   settings_.repeat = bounded("repeat", 1, 100);
+  if (plan_.grow || !settings_.loads.empty()) {
+    plan_.rate = 0;
+    if (!flags_.has("duration")) plan_.duration = (quick ? 500 : 2000) * kMillisecond;
+    if (!flags_.has("warmup")) {
+      plan_.warmup =
+          std::max((quick ? 200 : 500) * kMillisecond, 3 * settings_.topology.links.longest());
+    }
+    if (plan_.grow) plan_.warmup = 0;
+    return;
+  }
   settings_.sweep = quick ? std::vector{30, 70} : std::vector{10, 25, 50, 75, 90};
   // A quick round allows one second to start each cluster.
-  const Micros step =
-      quick ? (14 - std::ssize(settings_.systems)) * kSecond / settings_.measurements_per_round()
-            : 4 * kSecond;
+  const Micros step = quick ? std::max<Micros>(14 - std::ssize(settings_.systems), 7) * kSecond /
+                                  settings_.measurements_per_round()
+                            : 4 * kSecond;
   const Micros quarter = step / 4 / kMillisecond * kMillisecond;
   const bool file_has_duration = plan_.workload && plan_.workload->duration;
   if (!flags_.has("duration") && (quick || !file_has_duration)) plan_.duration = 3 * quarter;
@@ -340,13 +403,14 @@ void BenchFlags::name_reports() {
   std::string stem = "bench";
   settings_.command = "capstan bench --compare";
   for (const std::string name :
-       {"workload", "op",     "against",  "rtt",         "durability",  "nodes",
-        "protocol", "leader", "scenario", "get-percent", "consistency", "clients",
-        "inflight", "rate",   "keys",     "key-bytes",   "value-bytes", "preload",
-        "duration", "warmup", "seed",     "repeat",      "quick"}) {
+       {"grow",        "loads",       "modes",   "workload",   "op",     "against",
+        "rtt",         "durability",  "nodes",   "protocol",   "leader", "scenario",
+        "get-percent", "consistency", "clients", "inflight",   "rate",   "keys",
+        "key-bytes",   "value-bytes", "preload", "duration",   "warmup", "seed",
+        "repeat",      "quick",       "idle",    "serve-flags"}) {
     if (!flags_.has(name)) continue;
     const bool bare =
-        std::ranges::find(kBenchOptions, name, &Option::name)->kind == OptionKind::kSwitch &&
+        std::ranges::find(bench_options(), name, &Option::name)->kind == OptionKind::kSwitch &&
         flags_.on(name);
     const std::string value = flags_.text(name);
     const std::string flag =
@@ -356,20 +420,19 @@ void BenchFlags::name_reports() {
   }
   std::ranges::replace_if(stem, [](unsigned char c) { return std::isalnum(c) == 0; }, '-');
   if (flags_.text("out").empty()) expect("out", "a directory");
-  settings_.report_stem = std::filesystem::path(flags_.text("out")) / stem.substr(0, 240);
+  if (stem.size() > 240)
+    stem = stem.substr(0, 219) + '-' + std::to_string(std::hash<std::string>()(stem));
+  settings_.report_stem = std::filesystem::path(flags_.text("out")) / stem;
 }
 
 }  // namespace
-
-std::span<const node::Option> bench_options() { return kBenchOptions; }
 
 node::Checked<BenchSettings> read_bench_settings(const node::Parsed& flags) {
   return BenchFlags(flags).read();
 }
 
 std::string bench_load_name(const BenchPlan& plan) {
-  constexpr const char* kNames[] = {"put", "get", "mixed"};
-  return plan.workload ? plan.workload->name : kNames[static_cast<std::size_t>(plan.operation)];
+  return plan.workload ? plan.workload->name : std::string(to_text(plan.operation));
 }
 
 std::string bench_data_text(const BenchPlan& plan) {

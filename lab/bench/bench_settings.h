@@ -2,20 +2,13 @@
 // take effect is an error.
 #pragma once
 
-#include <span>
 #include <string>
 #include <vector>
 
+#include "lab/bench/bench_options.h"
 #include "lab/bench/bench_servers.h"
-#include "node/config/options.h"
 
 namespace capstan::lab {
-
-struct BenchSystem {
-  std::string name = {};  // "AP (RESP)"
-  BenchStore store = {};
-  BenchProtocol protocol = {};
-};
 
 struct BenchSettings {
   BenchPlan plan = {};  // --compare: `rate` is the load that all systems get
@@ -27,6 +20,8 @@ struct BenchSettings {
   std::vector<BenchSystem> systems = {};  // empty without --compare
   BenchTopology topology = {};
   std::vector<int> sweep = {};  // offered loads, in percent of each system's peak
+  std::vector<BenchLoad> loads = {};  // replace the sweep, as does plan.grow
+  Micros idle = 0;                    // plan.grow: the wait after the last insert
   std::uint32_t repeat = 1;
   std::string report_stem = {};  // the path of the reports, without an extension
   std::string command = {};      // repeats the run
@@ -37,10 +32,9 @@ struct BenchSettings {
   }
 };
 
-std::span<const node::Option> bench_options();
 node::Checked<BenchSettings> read_bench_settings(const node::Parsed& flags);
 
-// "put", "get", "mixed" or the name of the workload.
+// The operation or the name of the workload.
 std::string bench_load_name(const BenchPlan& plan);
 // "1000 keys of 16 B, 256 B values".
 std::string bench_data_text(const BenchPlan& plan);

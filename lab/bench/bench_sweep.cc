@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "lab/bench/bench_load.h"
 #include "lab/report/formatted.h"
 
 namespace capstan::lab {
@@ -18,21 +17,12 @@ std::uint64_t round_offered_rate(double rate) {
 
 using PointMeasured = std::function<void(const BenchCurve&, const BenchPoint&)>;
 
-Status measure_curve(BenchLoop& loop, const BenchSettings& settings, BenchServers& servers,
-                     BenchCurve& curve, const PointMeasured& measured) {
-  if (Status ok = servers.start(); !ok) return ok;
-  curve.version = servers.version();
-  BenchPlan plan = settings.plan;
-  plan.protocol = curve.system.protocol;
-  plan.endpoints = servers.endpoints();
-  if (settings.leader) plan.endpoints.resize(1);
-  plan.server_cpu_seconds = [&] { return servers.cpu_seconds(); };
-  BenchRequests requests(plan);  // one stream, so that inserts stay new and the preload runs once
+Status measure_curve(const BenchSettings& settings, BenchTurn& turn, BenchCurve& curve,
+                     const PointMeasured& measured) {
+  BenchRequests requests(turn.plan);  // one stream: inserts stay new and the preload runs once
   const auto measure = [&](BenchPoint& point) -> Status {
-    plan.rate = point.offered;
-    Result<BenchResult> result = run_bench(loop, plan, requests);
-    if (loop.interrupted()) return fail(ErrorCode::kBusy, "interrupted");
-    if (Status ok = servers.check(); !ok) return ok;
+    turn.plan.rate = point.offered;
+    Result<BenchResult> result = turn.measure(requests);
     if (!result) return std::unexpected(result.error());
     point.runs.push_back(std::move(*result));
     measured(curve, point);
@@ -61,7 +51,7 @@ std::vector<const BenchPoint*> BenchCurve::points() const {
 
 Result<BenchSweep> run_bench_sweep(BenchLoop& loop, const BenchSettings& settings,
                                    const BenchProgress& progress) {
-  BenchSweep sweep{.machine = machine_description()};
+  BenchSweep sweep;
   for (const BenchSystem& system : settings.systems) {
     sweep.curves.push_back({.system = system, .common = {.offered = settings.plan.rate}});
   }
@@ -77,15 +67,11 @@ Result<BenchSweep> run_bench_sweep(BenchLoop& loop, const BenchSettings& setting
                        point.runs.back().per_second(),
                        static_cast<double>(point.runs.back().latency.all.quantile(0.99)) / 1000));
   };
-  for (std::uint32_t round = 0; round < settings.repeat; ++round) {
-    for (BenchCurve& curve : sweep.curves) {
-      BenchServers servers(loop, curve.system.store, settings.topology);
-      if (const Status ok = measure_curve(loop, settings, servers, curve, measured); !ok) {
-        return fail(ok.error().code, curve.system.name + ": " + ok.error().context);
-      }
-      sweep.data_in_memory = servers.data_in_memory();
-    }
-  }
+  const Result<BenchHost> host = run_bench_rounds(loop, settings, [&](BenchTurn& turn) {
+    return measure_curve(settings, turn, sweep.curves[turn.system], measured);
+  });
+  if (!host) return std::unexpected(host.error());
+  sweep.host = *host;
   return sweep;
 }
 

@@ -5,11 +5,10 @@
 // the first, so that their results can be combined.
 #pragma once
 
-#include <functional>
 #include <string>
 #include <vector>
 
-#include "lab/bench/bench_settings.h"
+#include "lab/bench/bench_rounds.h"
 
 namespace capstan::lab {
 
@@ -22,7 +21,6 @@ struct BenchPoint {
 
 struct BenchCurve {
   BenchSystem system = {};
-  std::string version = {};
   BenchPoint common = {}, peak = {};
   std::vector<BenchPoint> sweep = {};
 
@@ -30,12 +28,9 @@ struct BenchCurve {
 };
 
 struct BenchSweep {
-  std::vector<BenchCurve> curves = {};  // CP, AP, then the others
-  std::string machine = {};
-  bool data_in_memory = false;
+  std::vector<BenchCurve> curves = {};  // one per system
+  BenchHost host = {};
 };
-
-using BenchProgress = std::function<void(const std::string& line)>;
 
 // Fails if a cluster does not start, a node ends or the loop is interrupted. Failed requests are
 // part of the result.

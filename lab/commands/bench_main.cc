@@ -8,6 +8,7 @@
 #include "lab/bench/bench_gateway.h"
 #include "lab/bench/bench_load.h"
 #include "lab/bench/bench_report.h"
+#include "lab/bench/bench_tables.h"
 #include "lab/report/formatted.h"
 #include "lab/run/child_process.h"
 
@@ -53,6 +54,7 @@ std::string json_text(const BenchPlan& plan, const BenchResult& result) {
                               {"errors", result.errors},
                               {"protocol", to_text(plan.protocol)},
                               {"declined", result.declined},
+                              {"not_found", result.not_found},
                               {"send_lag", latency_json(result.latency.send_lag)},
                               {"generator_limited", result.generator_limited()}};
   if (plan.workload) {
@@ -153,32 +155,44 @@ int bench_endpoints(const node::Invocation& call, BenchLoop& loop, BenchSettings
   return result->errors.empty() ? node::kExitDone : node::kExitNo;
 }
 
-int bench_local_clusters(const node::Invocation& call, BenchLoop& loop,
-                         const BenchSettings& settings) {
+Result<BenchOutput> compare_local_clusters(BenchLoop& loop, BenchSettings& settings) {
+  if (const Status ok = identify_systems(loop, settings.systems); !ok)
+    return std::unexpected(ok.error());
+  const BenchProgress progress = [](const std::string& line) {
+    std::fprintf(stderr, "%s\n", line.c_str());
+  };
+  if (settings.plan.grow) return compare_growth(loop, settings, progress);
+  if (!settings.loads.empty()) return compare_loads(loop, settings, progress);
+  const Result<BenchSweep> sweep = run_bench_sweep(loop, settings, progress);
+  if (!sweep) return std::unexpected(sweep.error());
+  const BenchReport report(settings, *sweep);
+  return BenchOutput{report.text(), report.json(), report.html(), report.svg(),
+                     report.has_errors()};
+}
+
+int bench_local_clusters(const node::Invocation& call, BenchLoop& loop, BenchSettings& settings) {
   const std::string out = std::filesystem::path(settings.report_stem).parent_path();
   std::error_code error;
   std::filesystem::create_directories(out, error);
   if (!error && ::access(out.c_str(), W_OK) != 0) error = {errno, std::generic_category()};
   if (error) return call.fail("cannot write to " + out + ": " + error.message());
 
-  const Result<BenchSweep> sweep = run_bench_sweep(loop, settings, [](const std::string& progress) {
-    std::fprintf(stderr, "%s\n", progress.c_str());
-  });
+  const Result<BenchOutput> report = compare_local_clusters(loop, settings);
   if (loop.interrupted())
     return call.fail("interrupted; all nodes were stopped", node::kExitInterrupted);
-  if (!sweep) return call.fail(sweep.error().context, node::kExitUnknown);
+  if (!report) return call.fail(report.error().context, node::kExitUnknown);
 
-  const BenchReport report(settings, *sweep);
-  std::fputs((settings.json ? report.json() : '\n' + report.text() + '\n').c_str(), stdout);
+  std::fputs((settings.json ? report->json : '\n' + report->text + '\n').c_str(), stdout);
   std::fflush(stdout);
   for (const auto& [extension, content] :
-       {std::pair(".html", report.html()), std::pair(".json", report.json()),
-        std::pair(".svg", report.svg())}) {
+       {std::pair(".html", report->html), std::pair(".json", report->json),
+        std::pair(".svg", report->svg)}) {
+    if (content.empty()) continue;
     const std::string path = settings.report_stem + extension;
     if (!write_file(path, content)) return call.fail("cannot write " + path);
     std::fprintf(settings.json ? stderr : stdout, "wrote %s\n", path.c_str());
   }
-  return report.has_errors() ? node::kExitNo : node::kExitDone;
+  return report->has_errors ? node::kExitNo : node::kExitDone;
 }
 
 int bench_command(const node::Invocation& call, const node::Parsed& flags) {
@@ -215,6 +229,19 @@ keys at the endpoints.
 measures each at --rate, at its peak and at fractions of its peak. Its defaults
 are --clients=16 --inflight=64 --keys=10000 --rate=1000 --duration=3s.
 With link latency, the default of --inflight rises to at most 1024.
+
+--loads measures several closed loops on one cluster per system and round, and
+prints the ratio to each peer. Its defaults are --keys=100000 --preload
+--duration=2s --warmup=500ms. hset and zadd write the keys as the fields of one
+hash and the members of one sorted set.
+
+  capstan bench --compare --against etcd,etcd=/opt/etcd --loads put:1x1,get:64x1
+  capstan bench --compare --against redis,valkey --modes ap --loads hset:16x32
+
+--grow inserts 2,500,000 keys by default. It reports the rate of each fifth,
+the bytes written to disk, and the memory at its peak and after --idle.
+
+  capstan bench --compare --grow --leader --against capstan=old/capstan
 
 Exit code: 0 measured, 1 requests failed, 5 the comparison could not run,
 7 unreachable, 8 login refused.

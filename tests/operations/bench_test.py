@@ -210,6 +210,106 @@ def against_etcd_and_redis():
             assert any(point["cpu_us_per_op"]["median"] for point in points), system
 
 
+@cluster_case(MODES, size=1)
+def operations_write_what_they_name(cluster, mode):
+    node = cluster.nodes[0]
+    assert_equal([measure(node, protocol, "--op=get")["not_found"] > 0 for protocol in PROTOCOLS],
+                 [True, True])
+    for op in "set", "hset", "zadd", "incr":
+        result = measure(node, f"--op={op}", "--keys=7", "--key-bytes=1", "--preload")
+        assert_equal((result["op"], result["protocol"], result["errors"]), (op, "resp", {}))
+    assert_equal((node.redis("HLEN", "hash"), node.redis("ZCARD", "zset")), (7, 7))
+    assert_equal(sum(int(node.redis("GET", f"counter:{n}")) for n in range(7)), 7 + 100)
+    for protocol in PROTOCOLS:
+        result = measure(node, protocol, "--op=get", "--keys=7", "--key-bytes=1")
+        assert_equal(result["not_found"], 0)
+
+
+@case
+def loads_are_compared_round_by_round():
+    with Sandbox() as box:
+        (box.path / "Old").symlink_to(options.program)
+        out = box.run("--compare", "--loads=get:1x1,PUT:2x4", "--modes=cp", "--keys=9", "--nodes=1",
+                      "--against=capstan=./Old", "--duration=100ms", "--warmup=0s", "--repeat=2")
+        page, data = sorted((box.path / "out").iterdir())
+        report = json.loads(data.read_text())
+        own, peer = report["systems"]
+        assert_equal((own["name"], peer["name"]), ("CP", "baseline CP " + own["version"]))
+        order = [line.split("]")[1].split()[0] for line in out.splitlines() if line.startswith("[")]
+        assert_equal(order, ["CP", "CP", "baseline", "baseline"] * 2)
+        assert_equal([(load["op"], load["clients"], load["inflight"]) for load in report["loads"]],
+                     [("get", 1, 1), ("put", 2, 4)])
+        for load in report["loads"]:
+            ours, theirs = load["results"].values()
+            assert_equal([run["not_found"] for run in ours["runs"]], [0, 0])
+            ratios = [a["per_second"] / b["per_second"]
+                      for a, b in zip(ours["runs"], theirs["runs"]) if b["ok"]]
+            if ratios:  # a stalled disk can leave a round without replies
+                ratio = ours["ratio_to"][peer["name"]]["median"]
+                assert_equal(ratio, sum(ratios) / len(ratios))
+                assert f"{ratio:.2f}" in out and f"{ratio:.2f}" in page.read_text(), out
+
+
+@case
+def peers_are_named_by_their_versions():
+    redis = shutil.which("redis-check-rdb")
+    if not redis:
+        raise Skip("Redis is not installed")
+    with Sandbox() as box:
+        (box.path / "redis-server").symlink_to(redis)
+        # Redis, with the version line of Valkey.
+        valkey = box.path / "valkey-server"
+        valkey.write_text('#!/bin/sh\n[ "$1" = --version ] && echo "Valkey server v=9.8.7 sha=0" '
+                          '&& exit\nexec redis-server "$@"\n')
+        valkey.chmod(0o755)
+        report = box.run("--compare", "--loads=incr:2x2", "--modes=ap", "--keys=20", "--json",
+                         "--against=redis,valkey,redis=valkey-server", "--nodes=2", "--quick")
+        version = report["systems"][1]["version"]
+        assert version.encode() in subprocess.check_output([redis, "--version"])
+        assert_equal(list(report["loads"][0]["results"]["AP"]["ratio_to"]),
+                     ["Redis " + version, "Valkey 9.8.7", "Valkey 9.8.7 #2"])
+        assert "is not etcd" in box.run("--compare", "--against=etcd=redis-server", code=5)
+
+
+@case
+def growth_inserts_every_key_once():
+    with Sandbox() as box:
+        # Three digits allow 512 keys, so a repeated key would leave one out.
+        process = box.start("--compare", "--grow", "--keys=512", "--key-bytes=3", "--modes=cp",
+                            "--nodes=1", "--idle=1h", "--clients=2", "--inflight=3")
+        next(line for line in process.stderr if line.startswith("[5/5]"))
+        words = Path(f"/proc/{box.servers()[0]}/cmdline").read_text().split("\0")
+        address = next(word for word in words if word.startswith("--listen=")).split("=")[1]
+        result = box.start("--op=get", "--keys=512", "--key-bytes=3", "--rate=10000", *SHORT,
+                           "--duration=500ms", "--inflight=100", f"--endpoints={address}")
+        reads = json.loads(result.communicate()[0])
+        assert reads["ok"] > 0 and reads["not_found"] == 0, reads
+        process.send_signal(signal.SIGINT)
+        box.finish(process, 130)
+
+
+@case
+def growth_is_reported():
+    with Sandbox() as box:
+        grow = ["--compare", "--grow", "--keys=1003", "--idle=100ms", "--nodes=2", "--json"]
+        report = box.run(*grow, "--against=capstan", "--serve-flags=--log-level=error")
+        assert_equal([system["serve_flags"] for system in report["systems"]],
+                     [["--log-level=error"], []] * 2)
+        for mode in "CP", "AP":
+            [peer] = report["results"][mode]["ratio_to"]
+            assert peer.startswith("baseline " + mode), peer
+            [run] = report["results"][mode]["runs"]
+            rates = [run[f"fifth_{n}_per_second"] for n in range(1, 6)]
+            assert_equal(run["ok"], 1003)
+            seconds = sum(keys / rate for keys, rate in zip([201, 201, 200, 201, 200], rates))
+            assert abs(seconds * run["per_second"] - 1003) < 1, run
+            assert_equal(run["last_to_first_percent"], 100 * rates[4] / rates[0])
+            assert_equal(run["peak_mib"], max(node["peak_mib"] for node in run["nodes"]))
+            assert 0 < run["idle_mib"] <= run["peak_mib"], run
+            assert run["written_per_payload_byte"] >= 1 or "tmpfs" in str(report["warnings"]), run
+        assert "unknown flag --nonsense" in box.run(*grow, "--serve-flags=--nonsense", code=5)
+
+
 @case(["SIGINT", "SIGTERM", "crash"])
 def nothing_is_left_after(event):
     with Sandbox() as box:
@@ -242,6 +342,26 @@ def settings_are_used_or_refused():
                 ("--compare --against=etcd --protocol=resp", "requires gRPC"),
                 ("--compare --against=etcd --durability=none", "requires --durability=sync"),
                 ("--compare --against=etcd --rtt=1ms", "requires --rtt=0"),
+                ("--op=hset --protocol=grpc", "the operation hset requires RESP"),
+                ("--op=lpush", "expected put, get, mixed, set"),
+                ("--loads=put:1x1", "--loads requires --compare"),
+                ("--grow", "--grow requires --compare"),
+                *((f"--compare --loads={load}", "expected items such as put:16x64") for load in [
+                    "put", "put:1", "put:0x1", "put:1x", "put:1x1x1", "put:-1x1", "pop:1x1",
+                    "put:10001x1", "put:9999x9999", "put:1x1,get"]),
+                ("--compare --loads=put:1x1 --clients=2", "--clients cannot be used with --loads"),
+                ("--compare --loads=zadd:1x1 --against=etcd", "the operation zadd requires RESP"),
+                ("--compare --modes=cp", "--modes requires --loads or --grow"),
+                ("--compare --grow --modes=cp,xp", "expected cp, ap or cp,ap"),
+                ("--compare --grow --duration=1s", "--duration cannot be used with --grow"),
+                ("--compare --grow --keys=4", "expected 5 to"),
+                ("--compare --grow --key-bytes=3", "allows --grow only 512 keys"),
+                ("--compare --idle=1s", "--idle requires --grow"),
+                ("--compare --serve-flags=lab", "expected flags such as"),
+                ("--compare --serve-flags=--mode=ap", "cannot contain --mode"),
+                ("--compare --against=valkey", "install the valkey-server package"),
+                ("--compare --against=etcd=", "expected etcd, redis"),
+                ("--compare --against=capstan=./w.toml", "./w.toml is not an executable file"),
                 ("--compare --out=w.toml/x", "cannot write to w.toml/x")]:
             output = box.run(*flags.split(), code=2)
             assert message in output, output

@@ -86,7 +86,8 @@ const Library kLibraries[] = {
     {R"(sodium\.h)", R"(engine/token\.cc|node/server/passwords\.cc)"},
     {R"(yaml-cpp/.*)", R"(node/config/etcd_file\.cc)"},
     {R"(hiredis\.h)", R"(lab/bench/bench_client_resp\.cc)"},
-    {R"(nlohmann/json_fwd\.hpp)", R"(lab/run/incident_fields\.h)"},
+    {R"(nlohmann/json_fwd\.hpp)",
+     R"(lab/run/incident_fields\.h|lab/bench/bench_(figures|tables)\.h)"},
     {R"(nlohmann/(?!json_fwd).*)",
      R"((net|node|cli|lab)/.*\.cc|datatypes/data_json\.cc|net/http/json_io\.h)"},
 };

@@ -1,0 +1,178 @@
+#include <algorithm>
+#include <nlohmann/json.hpp>
+#include <set>
+
+#include "lab/bench/bench_figures.h"
+#include "lab/bench/bench_tables.h"
+#include "lab/report/formatted.h"
+
+namespace capstan::lab {
+namespace {
+
+constexpr Micros kBackgroundWorkPatience = 3 * kSecond;
+
+class LoadComparison {
+ public:
+  LoadComparison(const BenchSettings& settings, const BenchProgress& progress)
+      : settings_(settings),
+        progress_(progress),
+        runs_(settings.loads.size() * settings.systems.size()) {}
+
+  Status measure(BenchTurn& turn);
+  BenchOutput report(const BenchHost& host) const;
+
+ private:
+  const std::vector<BenchResult>& runs(std::size_t load, std::size_t system) const {
+    return runs_[load * settings_.systems.size() + system];
+  }
+  ReportTable rates() const;
+  ReportTable ratios() const;
+  nlohmann::ordered_json json() const;
+  void add_warnings(BenchTables& content) const;
+
+  const BenchSettings& settings_;
+  const BenchProgress& progress_;
+  std::vector<std::vector<BenchResult>> runs_;
+  std::size_t done_ = 0;
+};
+
+Status LoadComparison::measure(BenchTurn& turn) {
+  std::set<BenchOperation> preloaded;
+  for (std::size_t index = 0; index < settings_.loads.size(); ++index) {
+    const BenchLoad& load = settings_.loads[index];
+    BenchPlan& plan = turn.plan;
+    plan.operation = load.operation;
+    plan.clients = load.clients;
+    plan.inflight = load.inflight;
+    plan.seed = settings_.plan.seed + index;  // a repeated ZADD would change nothing
+    plan.preload = settings_.plan.preload && preloaded.insert(preloaded_by(load.operation)).second;
+    plan.before_warmup = [&] { turn.servers.settle(kBackgroundWorkPatience); };
+    BenchRequests requests(plan);
+    Result<BenchResult> result = turn.measure(requests);
+    if (!result) return std::unexpected(result.error());
+    progress_(formatted("[%2zu/%zu] %-18s %-10s: %7.0f ops/s", ++done_,
+                        runs_.size() * settings_.repeat,
+                        settings_.systems[turn.system].label().c_str(), load.label().c_str(),
+                        result->per_second()));
+    runs_[index * settings_.systems.size() + turn.system].push_back(std::move(*result));
+  }
+  return {};
+}
+
+ReportTable LoadComparison::rates() const {
+  ReportTable table{
+      .caption = "Throughput, latency and CPU time per operation",
+      .columns = {"Load", "System", "ops/s", "p50 ms", "p99 ms", "CPU us", "Generator us"},
+      .text_columns = 2};
+  if (settings_.repeat > 1) table.columns.emplace_back("ops/s range");
+  table.columns.emplace_back("Note");
+  for (std::size_t load = 0; load < settings_.loads.size(); ++load) {
+    for (std::size_t system = 0; system < settings_.systems.size(); ++system) {
+      const std::vector<BenchResult>& rounds = runs(load, system);
+      std::vector<std::string> row{settings_.loads[load].label(),
+                                   settings_.systems[system].label()};
+      for (const BenchMetric& metric :
+           {kBenchRate, kBenchP50, kBenchP99, kBenchCpu, kBenchOwnCpu}) {
+        row.push_back(metric_digits(over_rounds(rounds, metric).median, metric));
+      }
+      if (settings_.repeat > 1) {
+        const RoundSpread rate = over_rounds(rounds, kBenchRate);
+        row.push_back(figure_digits(rate.min, 0) + '-' + figure_digits(rate.max, 0));
+      }
+      row.emplace_back(std::ranges::any_of(rounds, &BenchResult::generator_limited) ? "G" : "");
+      table.rows.push_back(std::move(row));
+    }
+  }
+  return table;
+}
+
+ReportTable LoadComparison::ratios() const {
+  const std::vector<BenchSystem>& systems = settings_.systems;
+  ReportTable table{.caption = "Throughput relative to each peer", .columns = {"Load"}};
+  for (const BenchLoad& load : settings_.loads) table.rows.push_back({load.label()});
+  for (std::size_t own = 0; own < systems.size(); ++own) {
+    for (std::size_t peer = 0; peer < systems.size(); ++peer) {
+      if (!systems[own].is_compared_with(systems[peer])) continue;
+      table.columns.push_back(systems[own].label() + " / " + systems[peer].label());
+      for (std::size_t load = 0; load < table.rows.size(); ++load) {
+        table.rows[load].push_back(
+            figure_digits(rate_ratio(runs(load, own), runs(load, peer)).median, 2));
+      }
+    }
+  }
+  return table;
+}
+
+nlohmann::ordered_json LoadComparison::json() const {
+  const std::vector<BenchSystem>& systems = settings_.systems;
+  nlohmann::ordered_json out{{"seconds", in_seconds(settings_.plan.duration)}};
+  for (std::size_t index = 0; index < settings_.loads.size(); ++index) {
+    const BenchLoad& load = settings_.loads[index];
+    nlohmann::ordered_json row{
+        {"op", to_text(load.operation)}, {"clients", load.clients}, {"inflight", load.inflight}};
+    for (std::size_t own = 0; own < systems.size(); ++own) {
+      nlohmann::ordered_json& result = row["results"][systems[own].label()];
+      result = bench_runs_json(runs(index, own));
+      for (std::size_t peer = 0; peer < systems.size(); ++peer) {
+        if (!systems[own].is_compared_with(systems[peer])) continue;
+        result["ratio_to"][systems[peer].label()] =
+            spread_json(rate_ratio(runs(index, own), runs(index, peer)));
+      }
+    }
+    out["loads"].push_back(std::move(row));
+  }
+  return out;
+}
+
+void LoadComparison::add_warnings(BenchTables& content) const {
+  bool limited = false;
+  for (std::size_t system = 0; system < settings_.systems.size(); ++system) {
+    const std::string name = settings_.systems[system].label();
+    BenchErrors errors;
+    std::uint64_t not_found = 0;
+    for (std::size_t load = 0; load < settings_.loads.size(); ++load) {
+      errors.add(runs(load, system));
+      for (const BenchResult& run : runs(load, system)) {
+        not_found += run.not_found;
+        limited = limited || run.generator_limited();
+      }
+    }
+    errors.describe(name, content.errors);
+    if (not_found > 0) {
+      content.warnings.push_back(std::to_string(not_found) + " reads of " + name +
+                                 " found no key.");
+    }
+  }
+  if (limited) content.warnings.emplace_back(kGeneratorWarning);
+}
+
+BenchOutput LoadComparison::report(const BenchHost& host) const {
+  const BenchPlan& plan = settings_.plan;
+  BenchTables content{.kind = "bench_loads", .title = "Throughput by load", .tables = {rates()}};
+  if (ReportTable table = ratios(); table.columns.size() > 1)
+    content.tables.push_back(std::move(table));
+  add_warnings(content);
+  content.method = {"The load OP:NxM keeps M requests open on each of N connections for " +
+                    flag_duration(plan.duration) + ". One cluster serves all loads of a round" +
+                    (plan.preload ? ", and its keys are preloaded" : "") +
+                    ". CP and etcd reads are " + (plan.serializable ? "local." : "linearizable.")};
+  return render_bench_tables(settings_, host, std::move(content), json());
+}
+
+}  // namespace
+
+Result<BenchOutput> compare_loads(BenchLoop& loop, const BenchSettings& settings,
+                                  const BenchProgress& progress) {
+  const std::int64_t total =
+      settings.repeat * std::ssize(settings.systems) * std::ssize(settings.loads);
+  progress(std::to_string(total) + " measurements, at least " +
+           std::to_string(total * (settings.plan.warmup + settings.plan.duration) / kSecond) +
+           " s");
+  LoadComparison comparison(settings, progress);
+  const Result<BenchHost> host =
+      run_bench_rounds(loop, settings, [&](BenchTurn& turn) { return comparison.measure(turn); });
+  if (!host) return std::unexpected(host.error());
+  return comparison.report(*host);
+}
+
+}  // namespace capstan::lab
