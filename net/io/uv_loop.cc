@@ -154,6 +154,8 @@ void Loop::State::close_turn() {
     for (Task& task : std::exchange(deferred, {})) task();
   }
   run_timers();
+  const bool had_turn = in_turn;
+  const Micros began = turn_now.monotonic;
   if (in_turn) {
     for (std::size_t i = 0; i < users.size(); ++i) {
       if (users[i] != nullptr) users[i]->end_turn();
@@ -162,6 +164,9 @@ void Loop::State::close_turn() {
     std::erase(users, nullptr);
   }
   for (const std::shared_ptr<Flushable>& stream : std::exchange(dirty, {})) stream->flush();
+  if (!had_turn) return;
+  const Micros busy = micros_of(CLOCK_BOOTTIME) - began;
+  for (TurnUser* user : users) user->turn_took(busy);
 }
 
 void Loop::State::run_posted() {

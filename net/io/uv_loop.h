@@ -32,6 +32,8 @@ class TurnUser {
   virtual ~TurnUser() = default;
   virtual void begin_turn(Now now) = 0;
   virtual void end_turn() = 0;
+  // Follows the writes of a turn. `busy` is the time since its start. It must not use the loop.
+  virtual void turn_took(Micros /*busy*/) {}
 };
 
 class Loop {

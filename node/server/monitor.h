@@ -13,6 +13,7 @@
 #include "net/service/door_options.h"
 #include "node/server/fault_injector.h"
 #include "node/server/health_monitor.h"
+#include "node/server/loop_stalls.h"
 #include "node/server/peer_bridge.h"
 #include "node/server/request_metrics.h"
 
@@ -29,7 +30,9 @@ class Monitor {
     const FaultInjector& faults;
     const RequestMetrics& requests;
   };
-  Monitor(Sources sources, Now started) : node_(sources), started_(started) {}
+  // `loop` outlives the monitor.
+  Monitor(net::Loop& loop, Sources sources, Now started)
+      : node_(sources), started_(started), stalls_(loop) {}
 
   // Call this after each tick of the machine. It tracks outages and leader changes.
   void tick();
@@ -54,6 +57,7 @@ class Monitor {
   Sources node_;
   Now started_;
   HealthMonitor health_;
+  LoopStalls stalls_;
   std::optional<Outage> outage_;
   Micros past_outages_ = 0;  // their total duration
   bool was_ready_ = false;   // at least once since the start

@@ -371,6 +371,7 @@ std::string Monitor::metrics_text(const net::DoorCounts& clients, std::size_t cl
             faults.active().size());
   client_metrics(out, clients, clients_max, config.max_client_memory);
   grpc_metrics(out, clients);
+  stalls_.write(out);
   process_metrics(out, started_);
   return out.take();
 }

@@ -251,7 +251,7 @@ Status Node::Parts::open_ports() {
   faults =
       std::make_unique<FaultInjector>(loop, config, *machine, peers.transport()->faults(), stores);
   monitor = std::make_unique<Monitor>(
-      Monitor::Sources{config, *machine, stores, peers, *faults, requests}, started);
+      loop, Monitor::Sources{config, *machine, stores, peers, *faults, requests}, started);
   clients = std::make_unique<ClientService>(loop, config, *machine, peers, *monitor, requests,
                                             incidents.get());
   overview = std::make_unique<Overview>(

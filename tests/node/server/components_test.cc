@@ -1,10 +1,14 @@
 // The components of a server, wired to a machine in memory. They open no socket and no file.
 #include <doctest/doctest.h>
 
+#include <chrono>
 #include <optional>
 #include <string>
+#include <thread>
 #include <utility>
+#include <vector>
 
+#include "core/util/trace.h"
 #include "node/server/client_service.h"
 #include "node/server/member_tracker.h"
 #include "tests/support/loop_until.h"
@@ -26,8 +30,8 @@ struct Components {
     members.emplace(config);
     REQUIRE(peers.open(members->peer_options({}, node.machine()), node.machine(), nullptr));
     faults.emplace(loop, config, node.machine(), peers.transport()->faults(), stores);
-    monitor.emplace(Monitor::Sources{config, node.machine(), stores, peers, *faults, requests},
-                    Now{});
+    monitor.emplace(
+        loop, Monitor::Sources{config, node.machine(), stores, peers, *faults, requests}, Now{});
     clients.emplace(loop, config, node.machine(), peers, *monitor, requests, nullptr);
   }
 
@@ -118,6 +122,42 @@ TEST_CASE("monitor: a node without a quorum is live but not ready, and the outag
   with.node.run_until([] { return false; }, 2 * kSecond);
   CHECK((with.monitor->health().live && !with.monitor->health().ready));
   CHECK(with.exports("capstan_minority_seconds_total 2"));
+}
+
+TEST_CASE_FIXTURE(Components, "monitor: the metrics include the time that a task blocks the loop") {
+  CHECK(exports("capstan_loop_iteration_max_seconds 0"));
+  loop.defer([this] {
+    std::this_thread::sleep_for(std::chrono::milliseconds(20));
+    loop.stop();
+  });
+  loop.run();
+  CHECK(exports("capstan_loop_iteration_seconds_count 1"));
+  CHECK(exports("capstan_loop_iteration_seconds_bucket{le=\"0.016384\"} 0"));
+  CHECK(!exports("capstan_loop_iteration_max_seconds 0"));
+}
+
+TEST_CASE("loop stalls: the first is logged at once, and later ones are summarised") {
+  net::Loop loop;
+  LoopStalls stalls(loop);
+  std::vector<std::string> lines;
+  const auto turn = [&](Micros at, Micros busy) {
+    set_trace_sink([&](std::string_view line) { lines.emplace_back(line); });
+    stalls.begin_turn({.monotonic = at, .wall = 0});
+    stalls.turn_took(busy);
+    set_trace_sink(nullptr);
+    return lines.size();
+  };
+  CHECK(turn(0, LoopStalls::kThreshold - 1) == 0);
+  REQUIRE(turn(kSecond, LoopStalls::kThreshold) == 1);
+  CHECK((lines[0].contains("loop_stalled") && lines[0].contains("stalls=1")));
+  CHECK(turn(2 * kSecond, 900 * kMillisecond) == 1);
+  CHECK(turn(3 * kSecond, 600 * kMillisecond) == 1);
+  REQUIRE(turn(2 * kSecond + LoopStalls::kLogInterval, 1) == 2);
+  CHECK((lines[1].contains("900 ms") && lines[1].contains("stalls=2")));
+  CHECK(turn(10 * LoopStalls::kLogInterval, 1) == 2);
+  MetricsText text;
+  stalls.write(text);
+  CHECK(text.take().contains("\ncapstan_loop_iteration_max_seconds 0.9\n"));
 }
 
 TEST_CASE("fault injector: a refused command changes nothing, and a heal ends every fault") {
