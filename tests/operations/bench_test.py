@@ -146,6 +146,89 @@ def a_silent_server_times_out():
 
 
 @case
+def replies_are_counted_however_they_are_split():
+    replies = [b"$3\r\nabc\r\n", b"$-1\r\n", b"+OK\r\n", b"$7\r\n+OK\r\n:1\r\n", b":12\r\n"]
+    stream = b"".join(replies[n % 5] for n in range(60))
+
+    def answer(n):  # also sends up to three bytes of the next reply
+        def end(count):
+            return sum(len(replies[i % 5]) for i in range(count)) + count % 4
+        return stream[end(n - 1):end(n)]
+
+    with Sandbox() as box, resp_server(answer) as flags:
+        result = box.run(*flags, "--rate=100", "--inflight=20")
+        assert_equal((result["latency_get"]["count"], result["errors"]), (20, {}))
+
+
+def frame(kind, flags, stream, payload=b""):
+    return len(payload).to_bytes(3) + bytes([kind, flags]) + stream.to_bytes(4) + payload
+
+
+def grpc_reply(stream, status=b"0", message=bytes(5)):
+    """Uses padding, a priority and a continued header block."""
+    trailers = b"\0\x0bgrpc-status" + bytes([len(status)]) + status
+    return (frame(1, 0x2c, stream, b"\2" + bytes(5) + b"\x88\0\0") +
+            frame(0, 8, stream, b"\1" + message + b"\0") +
+            frame(1, 1, stream, trailers[:4]) + frame(9, 4, stream, trailers[4:]))
+
+
+@contextlib.contextmanager
+def grpc_server(answer):
+    """Serves one connection. `answer(stream)` gives the reply to a request, or None to close."""
+    def serve():
+        connection, _ = listener.accept()
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        with connection, connection.makefile("rb") as data, contextlib.suppress(OSError):
+            data.read(24)
+            connection.sendall(frame(4, 0, 0))
+            while header := data.read(9):
+                data.read(int.from_bytes(header[:3]))
+                if header[3:5] == b"\0\1":
+                    if (reply := answer(int.from_bytes(header[5:]))) is None:
+                        return
+                    for byte in reply:
+                        connection.sendall(bytes([byte]))
+
+    with socket.create_server((HOST, 0)) as listener:
+        threading.Thread(target=serve, daemon=True).start()
+        yield [*SHORT, f"--endpoints={HOST}:{listener.getsockname()[1]}", "--op=get",
+               "--clients=1", "--rate=50", "--inflight=10"]
+
+
+@case
+def grpc_replies_are_checked():
+    with Sandbox() as box, grpc_server(grpc_reply) as flags:
+        assert_equal(box.run(*flags)["latency_get"]["count"], 10)
+    for answer, field, message in [
+            (lambda n: grpc_reply(n, status=b"14"), "failed", ""),
+            (lambda n: grpc_reply(n, message=b"\0\0\0\0\1\xff"), "unknown", "cannot be decoded"),
+            (lambda n: grpc_reply(n, message=b""), "unknown", "cannot be decoded"),
+            (lambda n: frame(1, 5, n, b"\x88"), "unknown", "no gRPC status"),
+            (lambda n: frame(1, 5, n, b"\xfe"), "unknown", "invalid HTTP/2 frame"),
+            (lambda n: frame(0, 8, n, b"\7"), "unknown", "invalid HTTP/2 frame"),
+            (lambda n: frame(3, 0, n, (7).to_bytes(4)), "failed", "reset the stream"),
+            (lambda n: frame(3, 0, n, (2).to_bytes(4)), "unknown", "reset the stream"),
+            (lambda n: frame(7, 0, 0, bytes(8)), "failed", "closing the connection"),
+            (lambda n: b"HTTP/1.1 400 Bad Request", "unknown", "does not speak HTTP/2"),
+            (lambda n: None, "unknown", "lost a connection"),
+            (lambda n: b"", "unknown", "before the deadline")]:
+        with Sandbox() as box, grpc_server(answer) as flags:
+            result = box.run(*flags, code=1)
+            assert result["ok"] == 0 and result[field] > 0, result
+            assert message in str(result["errors"]), result
+
+
+@cluster_case(["cp"], size=1)
+def grpc_calls_wait_for_windows_and_streams(cluster, mode):
+    node = cluster.nodes[0]
+    for keys, size, inflight in (9, 1_400_000, 4), (3000, 10, 10_000):
+        result = measure(node, "--op=mixed", "--preload", "--rate=0", "--clients=1",
+                         f"--keys={keys}", f"--value-bytes={size}", f"--inflight={inflight}")
+        assert_equal((result["errors"], result["not_found"]), ({}, 0))
+        assert_equal(node.redis("STRLEN", f"{keys - 1:016}"), size)
+
+
+@case
 def an_interrupted_measurement_is_reported():
     with Sandbox() as box, resp_server(lambda _: b"$-1\r\n") as flags:
         process = box.start(*flags, "--duration=1h", "--rate=1", "--every=100ms")
