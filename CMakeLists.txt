@@ -51,6 +51,12 @@ endfunction()
 capstan_library(capstan_core Threads::Threads PRIVATE PkgConfig::LMDB spdlog::spdlog
   ${BOOST_CONTEXT})
 capstan_unit(capstan_core all FILES core/*.cc)
+include(CheckLibraryExists)
+check_library_exists(xxhash XXH3_64bits_withSeed_dispatch "" CAPSTAN_XXHASH_DISPATCH)
+if(CAPSTAN_XXHASH_DISPATCH)
+  target_compile_definitions(capstan_core PRIVATE CAPSTAN_XXHASH_DISPATCH)
+  target_link_libraries(capstan_core PRIVATE xxhash)
+endif()
 
 add_library(capstan_crdt INTERFACE)
 target_link_libraries(capstan_crdt INTERFACE capstan_core)
@@ -69,6 +75,7 @@ capstan_unit(capstan_ap all FILES ap/*.cc)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_UNITY_BUILD AND NOT CAPSTAN_SANITIZE)
   # GCC's default inlining budget for a unit runs out before it covers the write path.
   target_compile_options(capstan_ap PRIVATE --param=inline-unit-growth=200)
+  target_compile_options(capstan_cp PRIVATE --param=inline-unit-growth=200)
 endif()
 
 foreach(layer core datatypes engine cp ap)

@@ -8,7 +8,7 @@
 // A disk may take less than the network brings, and what it does not take stays in memory. Whoever
 // fills the table asks has_room() first: two parts may be filled at once, and more as fast as half
 // of what the last checkpoint took a second. (To stop at a bound and wait for the checkpoint would
-// stop all writes for as long as it lasts.)
+// stop all writes for as long as it lasts.) EngineConfig::memtable_bytes_max lowers both bounds.
 #pragma once
 
 #include <algorithm>
@@ -22,7 +22,9 @@ namespace capstan {
 class CheckpointSchedule {
  public:
   explicit CheckpointSchedule(const EngineConfig& config)
-      : bytes_(config.checkpoint_table_bytes), interval_(config.checkpoint_interval) {
+      : bytes_(config.checkpoint_table_bytes),
+        total_max_(config.memtable_bytes_max),
+        interval_(config.checkpoint_interval) {
     const auto self = std::ranges::find(config.members, config.self, &Member::id);
     if (self == config.members.end()) return;
     count_ = config.members.size();
@@ -48,17 +50,21 @@ class CheckpointSchedule {
   }
   // While one is under way: may the table, which has so many bytes, take more?
   bool has_room(std::size_t table_bytes, Micros now) const {
-    if (table_bytes < kAtOnce * bytes_) return true;
+    // An oversized checkpoint leaves room for a part of the next one, so that writes continue.
+    const std::size_t left = std::max(total_max_ - std::min(total_max_, under_way_), bytes_ / 2);
+    const std::size_t at_once = std::min(kAtOnce * bytes_, left / 4 * 3);
+    if (table_bytes < at_once) return true;
     const double since =
         static_cast<double>(bytes_a_second_) / 2 * static_cast<double>(now - last_) / kSecond;
-    return table_bytes < kAtMost * bytes_ &&
-           static_cast<double>(table_bytes - kAtOnce * bytes_) < since;
+    return table_bytes < std::min(kAtMost * bytes_, left) &&
+           static_cast<double>(table_bytes - at_once) < since;
   }
 
  private:
   static constexpr std::size_t kAtOnce = 2, kAtMost = 8;  // x bytes_
 
   std::size_t bytes_;
+  std::size_t total_max_;
   Micros interval_;
   std::size_t share_ = 1, count_ = 1;
   Micros last_ = -1;

@@ -53,6 +53,7 @@ struct EngineConfig {
   Micros heartbeat_interval = kHeartbeatInterval;
   Micros election_timeout = kElectionTimeout;  // E
   std::size_t checkpoint_table_bytes = kCheckpointTableBytes;
+  std::size_t memtable_bytes_max = SIZE_MAX;  // of the active and the frozen memtable together
   Micros checkpoint_interval = kCheckpointInterval;
   std::size_t log_window_bytes = kLogWindowBytes;  // CP: entries kept in memory behind a checkpoint
   std::size_t sync_list_keys = kSyncListKeys;      // AP: listed in one turn for a full join
@@ -60,6 +61,7 @@ struct EngineConfig {
   std::size_t watch_all_max = kWatchAllMembersMax;   // AP: members; see core/util/limits.h
   std::size_t push_all_max = kDirectPushMembersMax;  // AP: the same
   Micros push_interval = kPushInterval;              // AP: the least, while writes go on
+  Micros commit_notice_delay = 0;                    // CP: see cp/engine/commit_notices.h
   WatchBounds watches;
   RequestLimits request_limits = {};
   InputLimits input_limits = {};

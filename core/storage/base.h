@@ -17,6 +17,7 @@
 
 #include "core/util/limits.h"
 #include "core/util/result.h"
+#include "core/util/time.h"
 #include "core/util/types.h"
 
 namespace capstan {
@@ -54,7 +55,7 @@ struct ChangeRef {
 class ChangeSource {
  public:
   virtual ~ChangeSource() = default;
-  // Return false to stop.
+  // Return false to stop. The views last as long as the source.
   virtual void each(const std::function<bool(const ChangeRef&)>& visit) const = 0;
 };
 
@@ -74,6 +75,16 @@ class BaseView {
 // ChangeSource says. Run where the base is written; it touches nothing but its own results, and may
 // be run again.
 using Amendment = std::function<Result<std::vector<Change>>(const BaseView& base)>;
+
+// When the LMDB backend writes and merges sorted runs (core/storage/lmdb_writer.h).
+struct RunPolicy {
+  // Puts go to the tree if they dirty at most this much of it, or twice their own size.
+  std::uint64_t tree_bytes_min = std::uint64_t{8} << 20;
+  std::size_t fan_in = 8;                             // runs of one level that start a merge
+  std::uint64_t step_bytes = std::uint64_t{4} << 20;  // written by one transaction of a merge
+  std::uint64_t filter_bytes_max = std::uint64_t{32} << 20;
+  Micros quiet_time = 60 * kSecond;  // without a new run; then all runs move into the trees
+};
 
 // Threads: get and scans on one thread (the loop), commit, stage, install, drop_staged and amend
 // on one other (the keeper). A view belongs to whoever asked for it.
@@ -100,6 +111,13 @@ class Base {
 
   // Commits what `amendment` makes of the last commit.
   Status amend(const Amendment& amendment);
+
+  // Lets later commits write sorted runs, which release 0.1.0 cannot read. Any thread.
+  virtual void allow_runs(const RunPolicy&) {}
+  // Does one bounded step of merging, on the thread that commits. It fails as commit() does, and
+  // never changes what a read returns. Returns the delay until the next step, or nullopt if there
+  // is none before the next commit. `now` is monotonic.
+  virtual Result<std::optional<Micros>> maintain(Micros /*now*/) { return std::nullopt; }
 
   // Takes what was read here out of this process's memory; the system's cache of the file keeps it.
   // For reads that go far; it is done a little later. The loop's thread.

@@ -4,11 +4,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <utility>
 
 #include "core/storage/lmdb_records.h"
+#include "core/storage/sorted_run.h"
 
 namespace capstan {
 namespace {
@@ -86,8 +88,13 @@ class PageReader {
       data = pages_.read(page * page_bytes_ + kPageHead, size, large_);
       if (data.size() != size) return true;
     }
-    const Result<lmdb::Row> row = lmdb::row_of(space_, key, data);
-    return !row || visit_(row->key, row->value);
+    if (const Result<lmdb::Row> row = lmdb::row_of(space_, key, data)) {
+      return visit_(row->key, row->value);
+    }
+    return std::ranges::all_of(lmdb::salvage_block(space_, key, data), [&](const auto& entry) {
+      const Result<lmdb::Row> row = lmdb::row_of(space_, entry.key, entry.record);
+      return !row || visit_(row->key, row->value);
+    });
   }
 
   const Pages& pages_;

@@ -34,6 +34,10 @@ constexpr auto kFullRetry = std::chrono::milliseconds(100);
 // A checkpoint that does not fit is expensive to try, and briefly takes all remaining space.
 constexpr auto kFullRetryMax = std::chrono::milliseconds(1600);
 constexpr Micros kCheckpointGrace = 60 * kSecond;
+constexpr Micros kMergeRetry = 10 * kSecond;
+// Checkpoints that follow each other this closely limit the write rate, so they keep their
+// priority.
+constexpr Micros kBusyInterval = 3 * kSecond;
 constexpr int kExitDisk = 74;  // EX_IOERR
 
 // Afterwards nobody knows what the disk holds, so nothing may be answered any more, not even by a
@@ -109,6 +113,7 @@ struct DiskThread::Shared {
   bool run_job(KeeperJob job);  // false: the disk is full and we are stopping
   bool base_fitted(const char* what, const Status& status) const;
   void reclaim();
+  std::optional<Micros> maintain();  // returns the delay until its next call
 
   // --- anywhere ---
   void complete(std::vector<Completion> done);
@@ -132,6 +137,7 @@ struct DiskThread::Shared {
   std::shared_ptr<std::atomic<bool>> abandoned = std::make_shared<std::atomic<bool>>(false);
 
   Background background;  // for the keeper's work
+  Micros busy_until = 0;  // the keeper's; it stays in the foreground until then
 
   DiskSpace space;
   std::atomic<std::uint64_t> wal_bytes = 0, queued_bytes = 0;
@@ -326,18 +332,26 @@ Clock::time_point DiskThread::Shared::next_deadline() const {
 
 void DiskThread::Shared::keeper_loop() {
   ::pthread_setname_np(::pthread_self(), "capstan-keeper");
-  for (bool rested = true;;) {
+  constexpr Clock::time_point kNever = Clock::time_point::max();
+  Clock::time_point rest_at = kNever, maintain_at = Clock::now();
+  for (;;) {
     KeeperJob job;
     {
       std::unique_lock lock(mutex);
       const auto work = [&] { return stopping || reclaim_due || !jobs.empty(); };
-      if (rested) {
+      if (std::min(rest_at, maintain_at) == kNever) {
         keeper_wakes.wait(lock, work);
-      } else if (!keeper_wakes.wait_for(lock, microseconds(options.rest_after), work)) {
+      } else if (!keeper_wakes.wait_until(lock, std::min(rest_at, maintain_at), work)) {
         lock.unlock();
-        rested = true;
-        base.rest();
-        reader.rest();
+        if (maintain_at <= rest_at) {
+          const std::optional<Micros> delay = maintain();
+          maintain_at = delay ? Clock::now() + microseconds(*delay) : kNever;
+          if (delay == 0) rest_at = maintain_at + microseconds(options.rest_after);
+        } else {
+          rest_at = kNever;
+          base.rest();
+          reader.rest();
+        }
         continue;
       }
       if (jobs.empty() && std::exchange(reclaim_due, false)) {
@@ -349,9 +363,24 @@ void DiskThread::Shared::keeper_loop() {
       job = std::move(jobs.front());
       jobs.pop_front();
     }
-    rested = false;
     if (job.run && !run_job(std::move(job))) return;  // later jobs build on this one
+    maintain_at = Clock::now();
+    rest_at = maintain_at + microseconds(options.rest_after);
   }
+}
+
+// A merge is optional, and can take space for a moment. It waits while the disk is nearly full.
+std::optional<Micros> DiskThread::Shared::maintain() {
+  if (!space.writes_allowed()) return kMergeRetry;
+  const Micros now = micros_of(Clock::now());
+  if (now >= busy_until) background.begin(now);
+  base_busy_since = now;
+  const Result<std::optional<Micros>> next = base.maintain(now);
+  base_busy_since = 0;
+  background.end();
+  if (next) return *next;
+  base_fitted("merging sorted runs", std::unexpected(next.error()));
+  return kMergeRetry;
 }
 
 bool DiskThread::Shared::base_fitted(const char* what, const Status& status) const {
@@ -370,7 +399,7 @@ void DiskThread::Shared::reclaim() {
 bool DiskThread::Shared::run_job(KeeperJob job) {
   for (auto pause = kFullRetry;; pause = std::min(2 * pause, kFullRetryMax)) {
     const Clock::time_point start = Clock::now();
-    background.begin(micros_of(start));
+    if (micros_of(start) >= busy_until) background.begin(micros_of(start));
     base_busy_since = micros_of(start);
     const Status ran = job.run();
     base_busy_since = 0;
@@ -378,6 +407,7 @@ bool DiskThread::Shared::run_job(KeeperJob job) {
     if (base_fitted(job.what, ran)) {
       space.backend_written(true);
       if (job.took == nullptr) break;
+      busy_until = micros_of(Clock::now()) + kBusyInterval;
       const std::scoped_lock lock(mutex);
       job.took->record(static_cast<std::uint64_t>(micros_since(start)));
       break;
@@ -416,6 +446,7 @@ void DiskThread::Shared::queue_job(KeeperJob job) {
 DiskThread::DiskThread(Directory& directory, std::unique_ptr<Wal> wal, Base& base,
                        DiskThreadOptions options, std::function<void()> wake)
     : shared_(std::make_unique<Shared>(directory, std::move(wal), base, options, std::move(wake))) {
+  shared_->wal->set_direct(shared_->options.durability == Durability::kSync);
   shared_->wal_bytes = shared_->wal->bytes();
   shared_->check_space();  // before anyone asks
   shared_->disk = std::thread([shared = shared_.get()] { shared->disk_loop(); });

@@ -21,6 +21,11 @@ class File {
   virtual ~File() = default;
   // Writes the parts one after another at `offset`, all of them or an error (kIo, kNoSpace).
   virtual Status write(std::uint64_t offset, std::span<const ByteView> parts) = 0;
+  // As write(), but bypasses the page cache if the write ends at a multiple of 4 KiB and the file
+  // system supports O_DIRECT. It waits for the device, and still needs sync().
+  virtual Status write_uncached(std::uint64_t offset, std::span<const ByteView> parts) {
+    return write(offset, parts);
+  }
   // Reads up to `size` bytes; fewer only at the end of the file.
   virtual Result<std::string> read(std::uint64_t offset, std::size_t size) = 0;
   // As read(), but from the disk and not from the page cache where the system can (O_DIRECT): after

@@ -1,12 +1,13 @@
 // The base over LMDB.
 //
-//   main     "format", "generation" (a or b), "salt"
+//   main     "format", "generation" (a or b), "salt", "manifest"
 //   a.*, b.* one database a space and generation; one generation is live, the other is being staged
+//   runs     the sorted runs of the live generation
 //
-// Keys and values lie in it as core/storage/lmdb_records.h says.
+// This file manages the environment and its transactions. core/storage/lmdb_reader.h and
+// core/storage/lmdb_writer.h handle the rows within a transaction.
 //
-// Every read renews one cached read transaction and resets it after, so that no reader pins pages
-// between calls; that costs 1 % of a get.
+// Reads share one read transaction. Every commit ends it, so that it pins no freed pages.
 //
 // LMDB keeps the memory that its largest commit took, until the file is closed. After a busy time
 // it is therefore opened anew (rest()): beside the old opening first, then one takes the other's
@@ -18,21 +19,23 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <bit>
 #include <cerrno>
 #include <cstring>
 #include <mutex>
+#include <optional>
 #include <span>
 #include <thread>
 #include <utility>
 
 #include "core/storage/base.h"
 #include "core/storage/lmdb_file.h"
-#include "core/storage/lmdb_records.h"
+#include "core/storage/lmdb_reader.h"
 #include "core/storage/lmdb_space.h"
 #include "core/storage/lmdb_txn.h"
+#include "core/storage/lmdb_writer.h"
 #include "core/storage/mapped_file.h"
+#include "core/storage/run_filter_builder.h"
 #include "core/util/check.h"
 #include "core/util/thread_sanitizer.h"
 
@@ -43,15 +46,12 @@ namespace {
 using namespace lmdb;
 
 constexpr std::size_t kSpaces = static_cast<std::size_t>(Space::kCount);
-constexpr std::uint32_t kFormat = 1;
 constexpr std::uint64_t kMapBytesMin = 1ull << 20;
 constexpr std::size_t kBusyChanges = 4096;  // each may take a page: 16 MiB
 constexpr std::size_t kUnmapSlice = 16 * 1024 * 1024;
 
-using Databases = std::array<MDB_dbi, kSpaces>;
-
 // One opening of the file.
-struct Opened {
+struct Opened : Layout {
   explicit Opened(MDB_env* the_env) : env(the_env), space(the_env) {}
   ~Opened() {
     const OpensUnseen unseen;
@@ -59,9 +59,6 @@ struct Opened {
   }
   Opened(const Opened&) = delete;
   Opened& operator=(const Opened&) = delete;
-  MDB_dbi database(std::size_t generation, Space of) const {
-    return databases[generation][static_cast<std::size_t>(of)];
-  }
 
   // Of the map, what the file has: the rest never had a page.
   std::span<char> used_map() const {
@@ -75,9 +72,6 @@ struct Opened {
   LmdbSpace space;
   std::span<char> map;  // of the file; empty: not found
   std::uint64_t map_bytes = 0;
-  MDB_dbi main = 0;
-  std::array<Databases, 2> databases{};
-  std::uint64_t salt = 0;  // of the hashes of longer keys
 };
 
 class LmdbView;
@@ -87,7 +81,7 @@ class LmdbBase final : public Base {
   static Result<std::unique_ptr<Base>> open(const std::string& directory, std::uint64_t map_bytes);
   ~LmdbBase() override {
     if (dropping_.joinable()) dropping_.join();  // before its map goes
-    if (reader_ != nullptr) mdb_txn_abort(reader_);
+    end_reading();
   }
 
   Result<std::optional<std::string>> get(Space space, ByteView key) const override;
@@ -96,6 +90,11 @@ class LmdbBase final : public Base {
   Result<std::unique_ptr<BaseView>> view() const override;
   Status install() override;
   Status drop_staged() override;
+  void allow_runs(const RunPolicy& policy) override {
+    const std::scoped_lock lock(reading_lock_);
+    policy_ = policy;
+  }
+  Result<std::optional<Micros>> maintain(Micros now) override;
   void let_go() const override;
   void rest() override;
   Status reclaim() override;
@@ -105,7 +104,7 @@ class LmdbBase final : public Base {
   }
   std::uint64_t bytes_live() const override {
     const std::scoped_lock lock(reading_lock_);
-    return file_->space.bytes_live();
+    return std::max(file_->space.bytes_live(), shadowed_bytes_) - shadowed_bytes_;
   }
 
  protected:
@@ -114,7 +113,6 @@ class LmdbBase final : public Base {
  private:
   friend class LmdbView;
   class Reading;
-  struct Writing;
 
   explicit LmdbBase(const std::string& directory)
       : directory_(directory), path_(directory + "/base.lmdb") {}
@@ -125,14 +123,22 @@ class LmdbBase final : public Base {
   Status set_up(Opened& file, Staged staged);
   static void find_map(Opened& file);
   // Runs `work` in a transaction and commits it, again with a larger map if necessary.
-  using Work = std::function<Status(MDB_txn* txn, std::size_t live)>;
+  using Work = std::function<Status(const TxnReader& before, TxnWriter& writer)>;
   Status transact(const Work& work);
   Status transact_once(const Work& work);
   Status set_live(MDB_txn* txn, std::uint64_t generation);
   Status clear(MDB_txn* txn, std::size_t generation);
-  Status write_change(Writing& writing, const ChangeRef& change);
-  // Which generation a transaction sees as live.
-  Result<std::size_t> live_in(MDB_txn* txn) const;
+  // Returns false if there was nothing to do.
+  Result<bool> merge_step(bool into_trees);
+  Status catch_up_on_merges(std::uint64_t bytes_written);
+  void follow(const RunManifest& manifest);
+  std::optional<RunPolicy> policy() const {
+    const std::scoped_lock lock(reading_lock_);
+    return policy_;
+  }
+  // These two need the lock.
+  Result<TxnReader> begin_reading() const;
+  void end_reading() const;
 
   std::string directory_;
   const std::string path_;
@@ -144,43 +150,36 @@ class LmdbBase final : public Base {
   mutable std::recursive_mutex reading_lock_;
   mutable std::size_t views_ = 0;
   mutable std::jthread dropping_;
-  // The loop's: one cached read transaction, and what it saw.
-  mutable MDB_txn* reader_ = nullptr;
+  mutable std::optional<TxnReader> reader_;
   mutable int reading_ = 0;  // scans nest: a visitor may read
-  mutable std::size_t reader_txn_id_ = 0;
-  mutable std::size_t reader_live_ = 0;
+  std::optional<RunPolicy> policy_;
+  std::uint64_t shadowed_bytes_ = 0;
+
+  RunFilters filters_;
+  // Only the thread that commits uses the remaining members.
+  RunFilterBuilder filter_builder_;
+  std::size_t runs_per_space_ = 0;     // at most
+  std::optional<Micros> last_run_at_;  // reset by a commit that writes a run
+  std::uint64_t last_commit_bytes_ = 0;
 };
 
-// Renews the cached read transaction for one call, or for the outermost of nested ones.
+// Holds the shared read transaction for one call.
 class LmdbBase::Reading {
  public:
   explicit Reading(const LmdbBase& base)
       : inside_(base.directory_.c_str()), base_(base), lock_(base.reading_lock_) {
-    if (base_.reading_++ > 0) return;
-    const int code = base_.reader_ == nullptr
-                         ? mdb_txn_begin(base_.file_->env, nullptr, MDB_RDONLY, &base_.reader_)
-                         : mdb_txn_renew(base_.reader_);
-    if (code != 0) {
-      status_ = failed("read transaction", code);
-      return;
+    ++base_.reading_;
+    if (base_.reader_) return;
+    if (Result<TxnReader> reader = base_.begin_reading()) {
+      base_.reader_ = *std::move(reader);
+    } else {
+      status_ = std::unexpected(reader.error());
     }
-    const std::size_t id = mdb_txn_id(base_.reader_);
-    if (id == base_.reader_txn_id_ && id != 0) return;
-    const Result<std::size_t> live = base_.live_in(base_.reader_);
-    if (!live) {
-      status_ = std::unexpected(live.error());
-      return;
-    }
-    base_.reader_txn_id_ = id;
-    base_.reader_live_ = *live;
   }
-  ~Reading() {
-    if (--base_.reading_ == 0 && base_.reader_ != nullptr) mdb_txn_reset(base_.reader_);
-  }
+  ~Reading() { --base_.reading_; }
   Reading(const Reading&) = delete;
   Reading& operator=(const Reading&) = delete;
   const Status& status() const { return status_; }
-  MDB_dbi database(Space space) const { return base_.file_->database(base_.reader_live_, space); }
 
  private:
   const Inside inside_;
@@ -192,25 +191,22 @@ class LmdbBase::Reading {
 class LmdbView final : public BaseView {
  public:
   // The lock is held.
-  LmdbView(const LmdbBase& base, MDB_txn* txn, std::size_t live)
-      : base_(base), txn_(txn), live_(live) {
+  LmdbView(const LmdbBase& base, TxnReader reader) : base_(base), reader_(std::move(reader)) {
     ++base_.views_;
   }
   ~LmdbView() override {
-    mdb_txn_abort(txn_);
+    mdb_txn_abort(reader_.txn());
     const std::scoped_lock lock(base_.reading_lock_);
     --base_.views_;
   }
   Status scan(Space space, ByteView from, const Visitor& visit) const override {
     const Inside inside(base_.directory_.c_str());
-    return run({space, from, {}, Way::kUp, visit, &group_}, txn_,
-               base_.file_->database(live_, space));
+    return reader_.scan({space, from, {}, Way::kUp, visit, &group_});
   }
 
  private:
   const LmdbBase& base_;
-  MDB_txn* txn_;
-  std::size_t live_;
+  TxnReader reader_;
   mutable SortedGroup group_;
 };
 
@@ -227,6 +223,12 @@ Result<std::unique_ptr<Base>> LmdbBase::open(const std::string& directory,
   if (base->stale_staged_) ready = base->set_up(**file, Staged::kKept);  // writes nothing
   if (!ready) return std::unexpected(ready.error());
   base->file_ = std::move(*file);
+  {
+    const Reading reading(*base);
+    if (!reading.status()) return std::unexpected(reading.status().error());
+  }
+  const RunManifest manifest = base->reader_->manifest();
+  base->follow(manifest);
   return base;
 }
 
@@ -247,7 +249,7 @@ Result<std::unique_ptr<Opened>> LmdbBase::open_file(std::uint64_t map_bytes_min)
     if (int code = mdb_env_create(&env); code != 0) return failed("create", code);
     auto file = std::make_unique<Opened>(env);  // closes it on every way out
     mdb_env_set_userctx(env, directory_.data());
-    mdb_env_set_maxdbs(env, 2 * kSpaces);
+    mdb_env_set_maxdbs(env, 2 * kSpaces + 1);
     mdb_env_set_mapsize(env, bytes);
     file->map_bytes = bytes;
     errno = 0;
@@ -286,8 +288,7 @@ bool LmdbBase::reopen(std::uint64_t map_bytes_min) {
   {
     const std::scoped_lock lock(reading_lock_);
     if (views_ > 0 || reading_ > 0) return false;
-    if (reader_ != nullptr) mdb_txn_abort(std::exchange(reader_, nullptr));
-    reader_txn_id_ = 0;
+    end_reading();
     dropping = std::move(dropping_);
     std::swap(file_, *fresh);
   }
@@ -320,7 +321,7 @@ Status LmdbBase::set_up(Opened& file, Staged staged) {
     }
     return code;
   };
-  std::uint32_t format = kFormat;
+  std::uint32_t format = kFormatWithoutRuns;
   std::uint64_t live = 0;
   if (::getrandom(&file.salt, sizeof file.salt, 0) != sizeof file.salt) {
     return failed("getrandom", errno);
@@ -329,21 +330,26 @@ Status LmdbBase::set_up(Opened& file, Staged staged) {
        {stored("format", format), stored("generation", live), stored("salt", file.salt)}) {
     if (code != 0) return failed("facts", code);
   }
-  if (format > kFormat) {
+  if (format > kFormatWithRuns) {
     return fail(ErrorCode::kMismatch, "base.lmdb: format " + std::to_string(format) +
                                           ", but this version supports formats up to " +
-                                          std::to_string(kFormat));
+                                          std::to_string(kFormatWithRuns));
   }
   for (std::size_t generation = 0; generation < 2; ++generation) {
     for (std::size_t space = 0; space < kSpaces; ++space) {
       const std::string name = std::string(generation == 0 ? "a." : "b.") + std::to_string(space);
-      MDB_dbi& dbi = file.databases[generation][space];
+      MDB_dbi& dbi = file.generations[generation][space];
       int code = mdb_dbi_open(txn.get(), name.c_str(), MDB_CREATE, &dbi);
       const bool drop = staged == Staged::kDropped && generation != live;
       if (code == 0 && drop) code = mdb_drop(txn.get(), dbi, 0);
       if (code != 0) return failed("database", code);
     }
   }
+  MDB_dbi runs = 0;
+  const unsigned create = staged == Staged::kDropped ? unsigned{MDB_CREATE} : 0u;
+  const int opened = mdb_dbi_open(txn.get(), "runs", create, &runs);
+  if (opened != 0 && opened != MDB_NOTFOUND) return failed("database", opened);
+  file.runs = opened == 0 ? std::optional(runs) : std::nullopt;
   if (int code = txn.commit(); code != 0) return failed("commit", code);
   file.space.committed();
   find_map(file);
@@ -359,28 +365,33 @@ void LmdbBase::find_map(Opened& file) {
   mdb_txn_abort(txn);
 }
 
-Result<std::size_t> LmdbBase::live_in(MDB_txn* txn) const {
-  MDB_val key = val("generation"), value{};
-  if (int code = mdb_get(txn, file_->main, &key, &value); code != 0) {
-    return failed("generation", code);
+// ---- reading ------------------------------------------------------------------------------------
+
+Result<TxnReader> LmdbBase::begin_reading() const {
+  MDB_txn* txn = nullptr;
+  if (int code = mdb_txn_begin(file_->env, nullptr, MDB_RDONLY, &txn); code != 0) {
+    return failed("read transaction", code);
   }
-  std::uint64_t live = 2;
-  if (value.mv_size == sizeof live) std::memcpy(&live, value.mv_data, sizeof live);
-  if (live > 1) return fail(ErrorCode::kCorrupt, "base.lmdb: invalid generation");
-  return static_cast<std::size_t>(live);
+  Result<TxnReader> reader = TxnReader::open(txn, *file_, filters_);
+  if (!reader) mdb_txn_abort(txn);
+  return reader;
 }
 
-// ---- reading ------------------------------------------------------------------------------------
+void LmdbBase::end_reading() const {
+  CAPSTAN_ASSERT(reading_ == 0);
+  if (reader_) mdb_txn_abort(reader_->txn());
+  reader_.reset();
+}
 
 Result<std::optional<std::string>> LmdbBase::get(Space space, ByteView key) const {
   const Reading reading(*this);
   if (!reading.status()) return std::unexpected(reading.status().error());
   const StoredKey stored(key, file_->salt);
-  MDB_val wanted = val(stored.view()), value{};
-  const int code = mdb_get(reader_, reading.database(space), &wanted, &value);
+  ByteView record;
+  const int code = reader_->find(space, stored.view(), record);
   if (code == MDB_NOTFOUND) return std::nullopt;
   if (code != 0) return failed("get", code);
-  const Result<Row> row = row_of(space, stored.view(), bytes_of(value));
+  const Result<Row> row = row_of(space, stored.view(), record);
   if (!row) return std::unexpected(row.error());
   if (row->key != key)
     return fail(ErrorCode::kCorrupt, "base.lmdb: record belongs to a different key");
@@ -390,28 +401,21 @@ Result<std::optional<std::string>> LmdbBase::get(Space space, ByteView key) cons
 Status LmdbBase::scan(Space space, ByteView from, ByteView to, const Visitor& visit) const {
   const Reading reading(*this);
   if (!reading.status()) return reading.status();
-  return run({space, from, to, Way::kUp, visit}, reader_, reading.database(space));
+  return reader_->scan({space, from, to, Way::kUp, visit});
 }
 
 Status LmdbBase::scan_back(Space space, ByteView from, ByteView to, const Visitor& visit) const {
   const Reading reading(*this);
   if (!reading.status()) return reading.status();
-  return run({space, from, to, Way::kDown, visit}, reader_, reading.database(space));
+  return reader_->scan({space, from, to, Way::kDown, visit});
 }
 
 Result<std::unique_ptr<BaseView>> LmdbBase::view() const {
   const Inside inside(directory_.c_str());
   const std::scoped_lock lock(reading_lock_);
-  MDB_txn* txn = nullptr;
-  if (int code = mdb_txn_begin(file_->env, nullptr, MDB_RDONLY, &txn); code != 0) {
-    return failed("read transaction", code);
-  }
-  const Result<std::size_t> live = live_in(txn);
-  if (!live) {
-    mdb_txn_abort(txn);
-    return std::unexpected(live.error());
-  }
-  return std::make_unique<LmdbView>(*this, txn, *live);
+  Result<TxnReader> reader = begin_reading();
+  if (!reader) return std::unexpected(reader.error());
+  return std::make_unique<LmdbView>(*this, *std::move(reader));
 }
 
 // ---- writing ------------------------------------------------------------------------------------
@@ -430,88 +434,80 @@ Status LmdbBase::transact(const Work& work) {
 Status LmdbBase::transact_once(const Work& work) {
   WriteTxn txn(file_->env);
   if (txn.begun() != 0) return failed("begin", txn.begun());
-  const Result<std::size_t> live = live_in(txn.get());
-  if (!live) return std::unexpected(live.error());
-  Status done = stale_staged_ ? clear(txn.get(), 1 - *live) : Status();
-  if (done) done = work(txn.get(), *live);
+  const Result<TxnReader> before = TxnReader::open(txn.get(), *file_, filters_);
+  if (!before) return std::unexpected(before.error());
+  TxnWriter writer(*before, filters_);
+  Status done = stale_staged_ ? clear(txn.get(), 1 - before->live_generation()) : Status();
+  if (done) done = work(*before, writer);
+  if (done) done = writer.finish();
+  changes_max_ = std::max<std::size_t>(changes_max_, writer.rows_written());
   if (!done) return done;
   if (int code = txn.commit(); code != 0) return failed("commit", code);
   stale_staged_ = false;
+  follow(writer.manifest());
   file_->space.committed();
   return {};
 }
 
-// One transaction over sorted changes: a cursor a space, and no search at all once behind the last
-// key of the space.
-struct LmdbBase::Writing {
-  MDB_txn* txn = nullptr;
-  std::size_t generation = 0;
-  std::array<std::unique_ptr<Cursor>, kSpaces> cursors{};
-  std::array<bool, kSpaces> appending{};
-
-  Result<Cursor*> cursor(const LmdbBase& base, Space space, ByteView first_key) {
-    const auto at = static_cast<std::size_t>(space);
-    if (cursors[at] == nullptr) {
-      cursors[at] = std::make_unique<Cursor>(txn, base.file_->database(generation, space));
-      if (int code = cursors[at]->opened(); code != 0) return failed("cursor", code);
-      const int code = cursors[at]->step(MDB_LAST);
-      if (code != 0 && code != MDB_NOTFOUND) return failed("last", code);
-      appending[at] = code == MDB_NOTFOUND || cursors[at]->key() < first_key;
-    }
-    return cursors[at].get();
-  }
-};
-
-Status LmdbBase::write_change(Writing& writing, const ChangeRef& change) {
-  const StoredKey stored(change.key, file_->salt);
-  const Result<Cursor*> cursor = writing.cursor(*this, change.space, stored.view());
-  if (!cursor) return std::unexpected(cursor.error());
-  bool& appending = writing.appending[static_cast<std::size_t>(change.space)];
-  if (stored.is_long()) appending = false;  // from here on in the order of hashes
-
-  MDB_val key = val(stored.view());
-  if (!change.value) {
-    if (appending) return {};  // behind the last key there is nothing to erase
-    int code = mdb_cursor_get((*cursor)->get(), &key, nullptr, MDB_SET);
-    if (code == MDB_NOTFOUND) return {};
-    if (code == 0) code = mdb_cursor_del((*cursor)->get(), 0);
-    return code == 0 ? Status() : failed("erase", code);
-  }
-
-  const std::uint32_t key_size = static_cast<std::uint32_t>(change.key.size());
-  const std::size_t in_value = stored.is_long() ? sizeof key_size + change.key.size() : 0;
-  MDB_val record{sizeof(std::uint32_t) + in_value + change.value->size(), nullptr};
-  const unsigned flags = MDB_RESERVE | (appending ? unsigned{MDB_APPEND} : 0u);
-  if (int code = mdb_cursor_put((*cursor)->get(), &key, &record, flags); code != 0) {
-    return failed("put", code);
-  }
-  char* const payload = static_cast<char*>(record.mv_data) + sizeof(std::uint32_t);
-  char* to = payload;
-  if (stored.is_long()) {
-    std::memcpy(to, &key_size, sizeof key_size);
-    std::memcpy(to + sizeof key_size, change.key.data(), change.key.size());
-    to += in_value;
-  }
-  if (!change.value->empty()) std::memcpy(to, change.value->data(), change.value->size());
-  const std::uint32_t check =
-      checksum(change.space, change.key, ByteView(payload, in_value + change.value->size()));
-  std::memcpy(record.mv_data, &check, sizeof check);
-  return {};
+void LmdbBase::follow(const RunManifest& manifest) {
+  runs_per_space_ = manifest.runs_per_space_max();
+  filters_.keep_if([&](std::uint64_t run) { return manifest.find(run) != nullptr; });
+  const std::uint64_t shadowed = manifest.total(&RunInfo::shadowed_bytes);
+  const std::scoped_lock lock(reading_lock_);
+  shadowed_bytes_ = shadowed;
+  end_reading();
 }
 
 Status LmdbBase::write(Generation to, const ChangeSource& changes) {
-  return transact([&](MDB_txn* txn, std::size_t live) {
-    Status status;
-    Writing writing{.txn = txn, .generation = to == Generation::kLive ? live : 1 - live};
-    std::size_t count = 0;
-    changes.each([&](const ChangeRef& change) {
-      ++count;
-      status = write_change(writing, change);
-      return status.has_value();
-    });
-    changes_max_ = std::max(changes_max_, count);
-    return status;
+  if (to == Generation::kStaged) {
+    return transact([&](const TxnReader&, TxnWriter& writer) { return writer.stage(changes); });
+  }
+  if (Status merged = catch_up_on_merges(last_commit_bytes_); !merged) return merged;
+  return transact([&, policy = policy()](const TxnReader&, TxnWriter& writer) {
+    Status written = writer.write(changes, policy);
+    last_commit_bytes_ = writer.bytes_written();
+    if (writer.wrote_run()) last_run_at_.reset();
+    return written;
   });
+}
+
+// Back-to-back commits leave no time for maintain(), and every further run slows the reads.
+Status LmdbBase::catch_up_on_merges(std::uint64_t bytes_written) {
+  constexpr std::size_t kLevels = 4;
+  const RunPolicy rules = policy().value_or(RunPolicy());
+  for (std::uint64_t steps = kLevels * (bytes_written / rules.step_bytes + 1);
+       steps > 0 && runs_per_space_ > kLevels * rules.fan_in; --steps) {
+    const Result<bool> merged = merge_step(false);
+    if (!merged && merged.error().code != ErrorCode::kNoSpace) {
+      return std::unexpected(merged.error());
+    }
+    if (!merged || !*merged) break;
+  }
+  return {};
+}
+
+Result<bool> LmdbBase::merge_step(bool into_trees) {
+  const RunPolicy rules = policy().value_or(RunPolicy());
+  bool worked = false;
+  const Status done = transact([&](const TxnReader& before, TxnWriter& writer) -> Status {
+    const Result<bool> built = filter_builder_.step(before, filters_, 4 * rules.step_bytes);
+    if (!built) return std::unexpected(built.error());
+    Status merged = *built ? Status() : writer.merge(rules, into_trees);
+    worked = *built || writer.manifest() != before.manifest();
+    return merged;
+  });
+  if (!done) return std::unexpected(done.error());
+  if (worked) changes_max_ = std::max(changes_max_, kBusyChanges);
+  return worked;
+}
+
+Result<std::optional<Micros>> LmdbBase::maintain(Micros now) {
+  if (runs_per_space_ == 0) return std::nullopt;
+  if (!last_run_at_) last_run_at_ = now;
+  const Micros wait = *last_run_at_ + policy().value_or(RunPolicy()).quiet_time - now;
+  const Result<bool> merged = merge_step(wait <= 0);
+  if (!merged) return std::unexpected(merged.error());
+  return *merged ? 0 : wait;
 }
 
 Status LmdbBase::set_live(MDB_txn* txn, std::uint64_t generation) {
@@ -521,21 +517,24 @@ Status LmdbBase::set_live(MDB_txn* txn, std::uint64_t generation) {
 }
 
 Status LmdbBase::clear(MDB_txn* txn, std::size_t generation) {
-  for (MDB_dbi dbi : file_->databases[generation]) {
+  for (MDB_dbi dbi : file_->generations[generation]) {
     if (int code = mdb_drop(txn, dbi, 0); code != 0) return failed("drop", code);
   }
   return {};
 }
 
 Status LmdbBase::install() {
-  return transact([this](MDB_txn* txn, std::size_t live) {
-    const Status switched = set_live(txn, 1 - live);
-    return switched ? clear(txn, live) : switched;
+  return transact([this](const TxnReader& before, TxnWriter& writer) {
+    Status done = set_live(before.txn(), 1 - before.live_generation());
+    if (done) done = writer.drop_runs();
+    return done ? clear(before.txn(), before.live_generation()) : done;
   });
 }
 
 Status LmdbBase::drop_staged() {
-  return transact([this](MDB_txn* txn, std::size_t live) { return clear(txn, 1 - live); });
+  return transact([this](const TxnReader& before, TxnWriter&) {
+    return clear(before.txn(), 1 - before.live_generation());
+  });
 }
 
 // Freed pages stay reserved for two more commits, so this makes two that change nothing.
@@ -544,7 +543,9 @@ Status LmdbBase::reclaim() {
   if (!file_->space.worth_reclaiming()) return {};
   Status done;
   for (int i = 0; i < 2 && done; ++i) {
-    done = transact([this](MDB_txn* txn, std::size_t live) { return set_live(txn, live); });
+    done = transact([this](const TxnReader& before, TxnWriter&) {
+      return set_live(before.txn(), before.live_generation());
+    });
   }
   if (done || done.error().code == ErrorCode::kNoSpace) file_->space.reclaim();
   return done;

@@ -20,10 +20,8 @@ class Walk {
         visit_(scan.visit),
         kept_(scan.kept) {}
 
-  Status run(MDB_txn* txn, MDB_dbi database) {
+  Status run(RecordCursor& cursor) {
     if (!to_.empty() && from_ >= to_) return {};
-    Cursor cursor(txn, database);
-    if (cursor.opened() != 0) return failed("cursor", cursor.opened());
     int code = way_ == Way::kUp ? first_up(cursor) : first_down(cursor);
     while (code == 0 && more_) {
       if (outside(cursor.key())) return {};
@@ -34,18 +32,11 @@ class Walk {
   }
 
  private:
-  MDB_cursor_op onward() const { return way_ == Way::kUp ? MDB_NEXT : MDB_PREV; }
-
-  int first_up(Cursor& cursor) {
-    if (from_.empty()) return cursor.step(MDB_FIRST);
-    return cursor.seek(from_.substr(0, kPrefix));
-  }
-  int first_down(Cursor& cursor) {
-    if (to_.empty()) return cursor.step(MDB_LAST);
+  int first_up(RecordCursor& cursor) { return cursor.seek(Way::kUp, from_.substr(0, kPrefix)); }
+  int first_down(RecordCursor& cursor) {
     std::string bound(to_.substr(0, kPrefix));
     if (to_.size() > kPrefix) bound.append(sizeof(Hash128) + 1, '\xff');  // above its whole group
-    const int code = cursor.seek(bound);
-    return cursor.step(code == MDB_NOTFOUND ? MDB_LAST : MDB_PREV);
+    return cursor.seek(Way::kDown, bound);
   }
 
   // True if this record, and so all behind it, lies beyond the far end of the range.
@@ -56,23 +47,23 @@ class Walk {
   }
 
   // Shows the record under the cursor, or its whole group, and moves on.
-  Status take(Cursor& cursor, int& code) {
+  Status take(RecordCursor& cursor, int& code) {
     if (cursor.key().size() <= kPrefix) {
       if (Status shown = show_record(cursor); !shown) return shown;
-      code = cursor.step(onward());
+      code = cursor.next();
       return {};
     }
     const ByteView prefix = cursor.key().substr(0, kPrefix);
     SortedGroup group = kept_ == nullptr ? SortedGroup() : std::exchange(*kept_, {});
     if (way_ == Way::kUp && group.space == space_ && group.prefix == prefix) {
-      code = cursor.seek(std::string(prefix).append(sizeof(Hash128) + 1, '\xff'));
+      code = cursor.seek(way_, std::string(prefix).append(sizeof(Hash128) + 1, '\xff'));
     } else {
       group = {space_, prefix, {}};
       do {
-        Result<Row> row = row_of(space_, cursor.key(), cursor.value());
+        Result<Row> row = row_of(space_, cursor.key(), cursor.record());
         if (!row) return std::unexpected(row.error());
         group.rows.push_back(*row);
-        code = cursor.step(onward());
+        code = cursor.next();
       } while (code == 0 && cursor.key().size() > kPrefix && cursor.key().starts_with(prefix));
       std::ranges::sort(group.rows, {}, &Row::key);
     }
@@ -86,8 +77,8 @@ class Walk {
     return {};
   }
 
-  Status show_record(const Cursor& cursor) {
-    Result<Row> row = row_of(space_, cursor.key(), cursor.value());
+  Status show_record(const RecordCursor& cursor) {
+    Result<Row> row = row_of(space_, cursor.key(), cursor.record());
     if (!row) return std::unexpected(row.error());
     show(*row);
     return {};
@@ -108,6 +99,10 @@ class Walk {
 }  // namespace
 
 std::unexpected<Error> failed(const char* call, int code) {
+  if (code == kBadBlock) {
+    return fail(ErrorCode::kCorrupt,
+                std::string("base.lmdb: ") + call + ": checksum mismatch in a sorted run");
+  }
   // LMDB reports a short write as EIO, although no system call failed.
   if (code == EIO && errno != EIO) code = ENOSPC;
   ErrorCode kind = ErrorCode::kIo;
@@ -146,8 +141,29 @@ Result<Row> row_of(Space space, ByteView stored, ByteView record) {
   return row;
 }
 
-Status run(const Scan& scan, MDB_txn* txn, MDB_dbi database) {
-  return Walk(scan).run(txn, database);
+void fill_record(const ChangeRef& change, char* record) {
+  char* const payload = record + sizeof(std::uint32_t);
+  char* to = payload;
+  if (change.key.size() > kPrefix) {
+    const auto key_size = static_cast<std::uint32_t>(change.key.size());
+    std::memcpy(to, &key_size, sizeof key_size);
+    to += sizeof key_size;
+    to += change.key.copy(to, key_size);
+  }
+  to += change.value->copy(to, change.value->size());
+  const std::uint32_t check = checksum(change.space, change.key, ByteView(payload, to));
+  std::memcpy(record, &check, sizeof check);
 }
+
+int TreeCursor::seek(Way way, ByteView bound) {
+  if (cursor_.opened() != 0) return cursor_.opened();
+  onward_ = way == Way::kUp ? MDB_NEXT : MDB_PREV;
+  if (bound.empty()) return moved(cursor_.step(way == Way::kUp ? MDB_FIRST : MDB_LAST));
+  const int code = cursor_.seek(bound);
+  if (way == Way::kUp || (code != 0 && code != MDB_NOTFOUND)) return moved(code);
+  return moved(cursor_.step(code == MDB_NOTFOUND ? MDB_LAST : MDB_PREV));
+}
+
+Status run(const Scan& scan, RecordCursor& cursor) { return Walk(scan).run(cursor); }
 
 }  // namespace capstan::lmdb

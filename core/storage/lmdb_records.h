@@ -1,5 +1,5 @@
 // How records lie in LMDB, and how a range of them is read. The inside of the base:
-// core/storage/lmdb_base.cc and core/storage/damaged_base.cc include it, and nobody else.
+// only the LMDB backend and core/storage/damaged_base.cc include it.
 //
 // LMDB's keys end at 511 bytes. A key of up to kPrefix bytes is stored as it is; a longer one as
 // its first kPrefix bytes and a salted hash of the whole, with the whole key in the value. Longer
@@ -27,6 +27,9 @@ namespace capstan::lmdb {
 inline constexpr std::size_t kPrefix = 480;
 inline constexpr std::size_t kStoredMax = kPrefix + sizeof(Hash128);
 static_assert(kStoredMax + 1 <= 511, "LMDB's own limit, with room for a bound above a group");
+
+// Joins LMDB's error codes: a block of a sorted run fails its checksum or contradicts the manifest.
+inline constexpr int kBadBlock = MDB_KEYEXIST - 1;
 
 // Reads errno, which the caller must clear before a call that writes.
 std::unexpected<Error> failed(const char* call, int code);
@@ -71,6 +74,20 @@ struct Row {
 // Takes a record apart and checks it.
 Result<Row> row_of(Space space, ByteView stored, ByteView record);
 
+// fill_record() writes record_bytes() bytes. The change must have a value.
+inline std::size_t record_bytes(ByteView key, ByteView value) {
+  const std::size_t long_key = key.size() > kPrefix ? sizeof(std::uint32_t) + key.size() : 0;
+  return sizeof(std::uint32_t) + long_key + value.size();
+}
+void fill_record(const ChangeRef& change, char* record);
+// Sorted changes lie scattered in their memtable.
+inline void prefetch_change(const ChangeRef& change) {
+  constexpr std::size_t kLine = 64, kBytesMax = 6 * kLine;
+  __builtin_prefetch(change.key.data());
+  const ByteView value = change.value.value_or(ByteView()).substr(0, kBytesMax);
+  for (std::size_t at = 0; at < value.size(); at += kLine) __builtin_prefetch(value.data() + at);
+}
+
 class Cursor {
  public:
   Cursor() = default;
@@ -99,6 +116,42 @@ class Cursor {
 
 enum class Way { kUp, kDown };
 
+// Moves over stored records in one direction. Both moves return MDB_NOTFOUND at the end.
+class RecordCursor {
+ public:
+  virtual ~RecordCursor() = default;
+  // Finds the first key from `bound` upwards, or the last key below it. An empty bound is no limit.
+  virtual int seek(Way way, ByteView bound) = 0;
+  virtual int next() = 0;
+  ByteView key() const { return key_; }
+  ByteView record() const { return record_; }
+
+ protected:
+  void set(ByteView key, ByteView record) {
+    key_ = key;
+    record_ = record;
+  }
+
+ private:
+  ByteView key_, record_;
+};
+
+class TreeCursor final : public RecordCursor {
+ public:
+  TreeCursor(MDB_txn* txn, MDB_dbi tree) : cursor_(txn, tree) {}
+  int seek(Way way, ByteView bound) override;
+  int next() override { return moved(cursor_.step(onward_)); }
+
+ private:
+  int moved(int code) {
+    set(cursor_.key(), cursor_.value());
+    return code;
+  }
+
+  Cursor cursor_;
+  MDB_cursor_op onward_ = MDB_NEXT;
+};
+
 // The long keys with one prefix, in ascending order.
 struct SortedGroup {
   Space space = Space::kCount;
@@ -116,6 +169,6 @@ struct Scan {
   // scans that share it must use one read transaction.
   SortedGroup* kept = nullptr;
 };
-Status run(const Scan& scan, MDB_txn* txn, MDB_dbi database);
+Status run(const Scan& scan, RecordCursor& cursor);
 
 }  // namespace capstan::lmdb

@@ -30,6 +30,32 @@ std::uint64_t head_of(ByteView key) {
   return __builtin_bswap64(head);
 }
 
+struct SortItem {
+  std::uint64_t head;
+  const Memtable::Row* row;
+};
+
+// Sorts distinct keys that agree in their first `depth` bytes. Comparing whole keys would miss the
+// cache each time, so this sorts by eight bytes at once and then descends into the ties.
+void sort_by_key(std::span<SortItem> items, std::size_t depth) {
+  constexpr std::size_t kFewItems = 4, kDepthMax = 128;
+  if (items.size() <= kFewItems || depth >= kDepthMax) {
+    std::ranges::sort(items, {}, [](const SortItem& item) { return item.row->key; });
+    return;
+  }
+  for (SortItem& item : items) {
+    item.head = depth < item.row->key.size() ? head_of(item.row->key.substr(depth)) : 0;
+  }
+  if (!std::ranges::is_sorted(items, {}, &SortItem::head)) {
+    std::ranges::sort(items, {}, &SortItem::head);
+  }
+  for (std::size_t first = 0, end = 1; first < items.size(); first = end++) {
+    while (end < items.size() && items[end].head == items[first].head) ++end;
+    if (end - first > 1)
+      sort_by_key(items.subspan(first, end - first), depth + sizeof(std::uint64_t));
+  }
+}
+
 }  // namespace
 
 // Aligned for a Row. A value beyond a quarter of a block gets memory of its own.
@@ -157,6 +183,10 @@ void Memtable::set(Space space, ByteView key, std::optional<ByteView> value) {
 
 const Memtable::Row* Memtable::find(Space space, ByteView key) const {
   if (comes_in_order(space)) {
+    if (run_.empty() || key < run_.front().first) return nullptr;
+    // A key begins with its revision, and most revisions have one row.
+    const std::uint64_t guess = head_of(key) - head_of(run_.front().first);
+    if (guess < run_.size() && run_[guess].first == key) return run_[guess].second;
     const auto at = std::ranges::lower_bound(run_, key, {}, &Run::value_type::first);
     return at == run_.end() || at->first != key ? nullptr : at->second;
   }
@@ -212,33 +242,23 @@ bool Memtable::sort_some(Space space, std::size_t rows_max) const {
 }
 
 void Memtable::each(const std::function<bool(const ChangeRef&)>& visit) const {
-  struct Place {
-    std::uint64_t head;
-    const Row* row;
-  };
-  std::vector<Place> order;
-  order.reserve(rows_.size());
-  for (const Row* row : rows_) order.push_back({head_of(row->key), row});
-  std::ranges::sort(order, [](const Place& a, const Place& b) {
-    if (a.row->space != b.row->space) return a.row->space < b.row->space;
-    if (a.head != b.head) return a.head < b.head;
-    return a.row->key < b.row->key;
-  });
+  std::array<std::vector<SortItem>, kSpaces> spaces;
+  for (const Row* row : rows_) spaces[static_cast<std::size_t>(row->space)].push_back({0, row});
   const auto show = [&visit](const Row& row) {
     const auto value = row.erased ? std::nullopt : std::optional(row.value());
     return visit({row.space, row.key, value});
   };
-  // The run stands between the spaces before its own and those behind.
-  const auto behind = std::ranges::partition_point(
-      order, [](const Place& place) { return place.row->space < Space::kHistory; });
-  for (auto at = order.begin(); at != behind; ++at) {
-    if (!show(*at->row)) return;
-  }
-  for (const auto& [key, row] : run_) {
-    if (!show(*row)) return;
-  }
-  for (auto at = behind; at != order.end(); ++at) {
-    if (!show(*at->row)) return;
+  for (std::size_t space = 0; space < kSpaces; ++space) {
+    if (comes_in_order(static_cast<Space>(space))) {
+      if (!std::ranges::all_of(run_, [&](const auto& at) { return show(*at.second); })) return;
+    }
+    std::vector<SortItem>& items = spaces[space];
+    sort_by_key(items, 0);
+    constexpr std::size_t kAhead = 8;
+    for (std::size_t i = 0; i < items.size(); ++i) {
+      if (i + kAhead < items.size()) __builtin_prefetch(items[i + kAhead].row);
+      if (!show(*items[i].row)) return;
+    }
   }
 }
 

@@ -12,6 +12,7 @@
 #include <cstring>
 #include <filesystem>
 #include <memory>
+#include <optional>
 #include <span>
 #include <system_error>
 #include <utility>
@@ -52,11 +53,18 @@ class Descriptor {
 constexpr std::size_t kBlock = 4096;
 constexpr std::size_t kDirectChunk = 1 << 20;
 
+struct FreeBuffer {
+  void operator()(char* p) const { std::free(p); }
+};
+using AlignedBuffer = std::unique_ptr<char, FreeBuffer>;
+
 class PosixFile final : public File {
  public:
   PosixFile(Descriptor fd, std::string path) : fd_(std::move(fd)), path_(std::move(path)) {}
 
   Status write(std::uint64_t offset, std::span<const ByteView> parts) override {
+    last_block_.reset();
+    if (!set_direct(false)) return failed("fcntl", path_);
     while (!parts.empty()) {
       const std::size_t count = std::min<std::size_t>(parts.size(), 64);
       if (Status done = write_some(offset, parts.first(count)); !done) return done;
@@ -66,7 +74,44 @@ class PosixFile final : public File {
     return {};
   }
 
+  // As the page cache does, this writes the whole first block again.
+  Status write_uncached(std::uint64_t offset, std::span<const ByteView> parts) override {
+    std::uint64_t end = offset;
+    for (ByteView part : parts) end += part.size();
+    std::uint64_t at = offset / kBlock * kBlock;
+    if (!supports_direct_ || end % kBlock != 0) return write(offset, parts);
+    if (buffer_ == nullptr) {
+      buffer_.reset(static_cast<char*>(std::aligned_alloc(kBlock, kDirectChunk)));
+      if (buffer_ == nullptr) return write(offset, parts);
+    }
+    std::size_t used = offset - at;
+    if (used > 0 && last_block_ != at) {
+      const Result<std::string> head = read(at, used);
+      if (!head || head->size() != used) return write(offset, parts);
+      head->copy(buffer_.get(), used);
+    }
+    last_block_.reset();
+    if (!set_direct(true)) return write_cached_from_now_on(offset, parts);
+    for (ByteView part : parts) {
+      while (!part.empty()) {
+        const std::size_t copied = part.copy(buffer_.get() + used, kDirectChunk - used);
+        part.remove_prefix(copied);
+        used += copied;
+        if (used < kDirectChunk && at + used < end) continue;
+        const ByteView chunk(buffer_.get(), used);
+        if (Status done = write_some(at, std::span(&chunk, 1)); !done) {
+          return last_error_ == EINVAL ? write_cached_from_now_on(offset, parts) : done;
+        }
+        std::memmove(buffer_.get(), chunk.data() + used - kBlock, kBlock);
+        at += std::exchange(used, 0);
+        if (at == end) last_block_ = at - kBlock;
+      }
+    }
+    return {};
+  }
+
   Result<std::string> read(std::uint64_t offset, std::size_t size) override {
+    if (!set_direct(false)) return failed("fcntl", path_);
     std::string out(size, '\0');
     std::size_t have = 0;
     while (have < size) {
@@ -91,11 +136,7 @@ class PosixFile final : public File {
       if (errno == EINVAL || errno == ENOENT) return read(offset, size);
       return failed("open (O_DIRECT)", path_);
     }
-    struct Free {
-      void operator()(char* p) const { std::free(p); }
-    };
-    const std::unique_ptr<char, Free> buffer(
-        static_cast<char*>(std::aligned_alloc(kBlock, kDirectChunk)));
+    const AlignedBuffer buffer(static_cast<char*>(std::aligned_alloc(kBlock, kDirectChunk)));
     if (buffer == nullptr) return fail(ErrorCode::kIo, "out of memory while reading " + path_);
     std::string out;
     out.reserve(size);
@@ -127,6 +168,19 @@ class PosixFile final : public File {
   }
 
  private:
+  bool set_direct(bool direct) {
+    if (direct == direct_) return true;
+    if (::fcntl(fd_.get(), F_SETFL, direct ? O_DIRECT : 0) != 0) return false;
+    direct_ = direct;
+    return true;
+  }
+
+  Status write_cached_from_now_on(std::uint64_t offset, std::span<const ByteView> parts) {
+    supports_direct_ = false;
+    buffer_.reset();
+    return write(offset, parts);
+  }
+
   // At most 64 parts: one system call, or more if it comes back short.
   Status write_some(std::uint64_t offset, std::span<const ByteView> parts) {
     std::array<iovec, 64> vector;
@@ -140,6 +194,7 @@ class PosixFile final : public File {
       const ssize_t n =
           ::pwritev(fd_.get(), next, static_cast<int>(count), static_cast<off_t>(offset));
       if (n < 0 && errno == EINTR) continue;
+      last_error_ = n < 0 ? errno : 0;
       if (n < 0) return failed("write", path_);
       offset += static_cast<std::uint64_t>(n);
       std::size_t left = static_cast<std::size_t>(n);
@@ -158,6 +213,10 @@ class PosixFile final : public File {
 
   Descriptor fd_;
   std::string path_;
+  int last_error_ = 0;  // of write_some()
+  bool direct_ = false, supports_direct_ = true;
+  AlignedBuffer buffer_;
+  std::optional<std::uint64_t> last_block_;  // the offset of the block that buffer_ begins with
 };
 
 class PosixDirectory final : public Directory {

@@ -34,7 +34,7 @@ Status write_zeros(File& file, std::uint64_t from, std::uint64_t to) {
   while (from < to) {
     const ByteView slice = ByteView(zeros).substr(
         0, static_cast<std::size_t>(std::min<std::uint64_t>(to - from, zeros.size())));
-    if (Status written = file.write(from, std::span(&slice, 1)); !written) return written;
+    if (Status written = file.write_uncached(from, std::span(&slice, 1)); !written) return written;
     if (Status synced = file.sync(); !synced) return synced;
     from += slice.size();
   }
@@ -181,6 +181,8 @@ bool Wal::owns(const std::string& name) {
          name == State::kFillingName || name == wal::kManifestName;
 }
 
+void Wal::set_direct(bool direct) { state_->direct = direct; }
+
 std::size_t Wal::record_bytes(const Record& record) { return wal::encoded_bytes(record); }
 
 Result<std::uint64_t> Wal::append(std::span<const Record> records) {
@@ -213,7 +215,9 @@ Result<std::uint64_t> Wal::State::append_group(std::span<const Record> records) 
   static const std::string zeros(wal::kPage, '\0');
   const std::size_t rest = (wal::kPage - (offset + bytes) % wal::kPage) % wal::kPage;
   const ByteView parts[] = {buffer, ByteView(zeros).substr(0, rest)};
-  if (Status written = active->write(offset, parts); !written) {
+  const Status written =
+      direct ? active->write_uncached(offset, parts) : active->write(offset, parts);
+  if (!written) {
     if (written.error().code != ErrorCode::kNoSpace) failed = true;
     return std::unexpected(written.error());
   }

@@ -67,6 +67,8 @@ class Wal {
   // Writes one group, not yet durable. Returns its position. kTooLarge (above kWalGroupBytesMax)
   // and kNoSpace (no spare, and the disk is full) leave the log as it was; kIo is final.
   Result<std::uint64_t> append(std::span<const Record> records);
+  // Appends bypass the page cache. This saves CPU time if each one is followed by a sync.
+  void set_direct(bool direct);
   // What a record adds to its group; for filling groups up to kWalGroupBytesMax.
   static std::size_t record_bytes(const Record& record);
   // Makes all groups so far durable. An error is final.

@@ -73,6 +73,7 @@ struct Wal::State {
   Hash128 digest;                // of the last group
   bool sealed = true;            // the last group is empty, or there is none
   bool failed = false;           // an error that is final has happened
+  bool direct = false;
   std::string buffer;            // of one group
 
   std::deque<Segment> past;          // released and still readable, oldest first

@@ -106,9 +106,6 @@ inline constexpr std::size_t kWalSegmentBytesMin = 1024 * 1024;
 inline constexpr std::size_t kWalPastSegments = 4;  // kept for members that are behind
 inline constexpr std::size_t kWalGroupBytesMax = 20 * 1024 * 1024;  // the most for one sync
 inline constexpr std::size_t kCheckpointTableBytes = 16 * 1024 * 1024;
-// In AP mode a key that is written again takes no more room there, and a write reads what was
-// before.
-inline constexpr std::size_t kApCheckpointTableBytes = 64 * 1024 * 1024;
 inline constexpr Micros kCheckpointInterval = 30 * kSecond;
 inline constexpr std::size_t kLogWindowBytes = 4 * 1024 * 1024;
 inline constexpr std::uint64_t kFreeBytesMin = 512ull * 1024 * 1024;  // below it, or 5 %: NOSPACE

@@ -113,6 +113,10 @@ constexpr Option kOptions[] = {
      "largest accepted difference between the members' clocks", "serve"},
     {"scrub-interval", kDuration, "TIME", "1h", "s",
      "time between disk corruption scans; 0 disables", "serve"},
+    {"memory-target-bytes", kBytes, "BYTES", "", "",
+     "memory for a store under sustained writes (default: 256 MiB, or a quarter of the memory "
+     "limit if that is less)",
+     "serve"},
     {"wal-segment-bytes", kBytes, "BYTES", "64MiB", "", "WAL segment size", "serve"},
     {"free-bytes-min", kBytes, "BYTES", "", "",
      "reject writes below this much free disk space (default: the larger of 512 MiB and 5%)",

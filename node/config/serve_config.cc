@@ -105,6 +105,13 @@ Checked<void> read_numbers(const Parsed& parsed, ServeConfig& config) {
   if (config.wal_segment_bytes > (std::size_t{1} << 30)) {
     return wrong(segment + " is too large; the maximum is 1 GiB.");
   }
+  if (parsed.has("memory-target-bytes")) {
+    config.memory_target_bytes = static_cast<std::uint64_t>(parsed.number("memory-target-bytes"));
+    if (*config.memory_target_bytes < MemoryPlan::kTargetMin ||
+        *config.memory_target_bytes > MemoryPlan::kTargetMax) {
+      return std::unexpected(parsed.invalid("memory-target-bytes", "a size from 64MiB to 64GiB"));
+    }
+  }
   if (parsed.has("free-bytes-min")) {
     config.free_bytes_min = static_cast<std::uint64_t>(parsed.number("free-bytes-min"));
   }

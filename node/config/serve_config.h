@@ -22,6 +22,7 @@
 #include "net/service/client_budget.h"
 #include "net/service/door_options.h"
 #include "node/config/addresses.h"
+#include "node/config/memory_plan.h"
 #include "node/config/options.h"
 
 namespace capstan::node {
@@ -60,6 +61,7 @@ struct ServeConfig {
   Micros election_timeout = kElectionTimeout;
   Durability durability = Durability::kSync;
   std::size_t wal_segment_bytes = kWalSegmentBytes;
+  std::optional<std::uint64_t> memory_target_bytes;
   Micros scrub_interval = 3600 * kSecond;       // 0: never
   std::optional<std::uint64_t> free_bytes_min;  // empty: the default floor
   CompactionRule auto_compaction;

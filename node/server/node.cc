@@ -11,7 +11,6 @@
 #include "core/util/version.h"
 #include "cp/engine/engine.h"
 #include "net/door/door.h"
-#include "net/io/uv_memory.h"
 #include "node/admin/overview.h"
 #include "node/config/exit_codes.h"
 #include "node/config/listener_config.h"
@@ -182,10 +181,9 @@ void Node::Parts::make_machine(std::unique_ptr<Store> store) {
   with.engine.learners_max = config.max_learners;
   with.engine.token_ttl = config.token_ttl;
   with.engine.jwt_key = config.jwt_key;
-  // The active and the frozen memtable and LMDB's dirty pages can each reach eight times this size.
-  if (config.mode == Mode::kAp && net::process_memory_limit() > 32 * kApCheckpointTableBytes) {
-    with.engine.checkpoint_table_bytes = kApCheckpointTableBytes;
-  }
+  with.engine.checkpoint_table_bytes = stores.memory().checkpoint_bytes;
+  with.engine.memtable_bytes_max = stores.memory().memtable_bytes;
+  with.engine.commit_notice_delay = kMillisecond;
   with.engine.seed = entropy();
   with.engine.incompatible = [](const std::string& message) {
     std::fprintf(stderr, "capstan serve: %s\n", message.c_str());

@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "core/util/trace.h"
+#include "net/io/uv_memory.h"
 #include "node/config/exit_codes.h"
 #include "node/machine/recovered.h"
 #include "node/server/entropy.h"
@@ -114,6 +115,7 @@ StoreManager::StoreManager(net::Loop& loop, const ServeConfig& config,
                            std::function<void(NodeId)> on_open)
     : loop_(loop),
       config_(config),
+      memory_(config.memory_target_bytes, net::process_memory_limit(), config.mode),
       on_open_(std::move(on_open)),
       free_bytes_min_(config.free_bytes_min) {}
 
@@ -199,8 +201,16 @@ const Identity& StoreManager::identity() const { return open_.at(default_id_)->d
 Status StoreManager::store_identity(const Identity& identity) {
   DataDir& data = open_.at(default_id_)->data;
   Status stored = capstan::store_identity(*data.root, identity);
-  if (stored) data.identity = identity;
-  return stored;
+  if (!stored) return stored;
+  data.identity = identity;
+  for (const auto& [id, store] : open_) allow_formats(*store);
+  return {};
+}
+
+// The stored cluster version keeps release 0.1.0 from opening the directory.
+void StoreManager::allow_formats(OpenStore& store) const {
+  if (identity().cluster_version < ClusterVersion::k2) return;
+  store.data.base->allow_runs({.filter_bytes_max = memory_.filter_bytes});
 }
 
 void StoreManager::open(Epoch id, std::optional<Durability> durability, Opened opened) {
@@ -229,6 +239,7 @@ std::unique_ptr<Store> StoreManager::adopt(Epoch id, DataDir data,
   store.id = id;
   store.path = path_of(id);
   store.data = std::move(data);
+  allow_formats(store);
   store.replicated = is_replicated(store.path);
   store.rebuilding = is_rebuilding(store.path);
   // The random offset keeps members that started together from repairing at the same time.

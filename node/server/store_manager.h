@@ -51,6 +51,7 @@ class StoreManager final : public Stores {
   Result<std::unique_ptr<Store>> open_default(Epoch id, std::function<Status(Base&)> first_rows);
   const Identity& identity() const;
   Status store_identity(const Identity& identity);
+  const MemoryPlan& memory() const { return memory_; }
 
   // Opens a keyspace store in the background, and retries once a second after a failure.
   void open(Epoch id, std::optional<Durability> durability, Opened opened) override;
@@ -84,6 +85,7 @@ class StoreManager final : public Stores {
   DataDirOptions directory_options(Epoch id) const;
   net::DiskThreadOptions disk_options(Epoch id, std::optional<Durability> durability) const;
   std::unique_ptr<Store> adopt(Epoch id, DataDir data, std::optional<Durability> durability);
+  void allow_formats(OpenStore& store) const;
   void close(Epoch id);
   void remove_directory(Epoch id);
   void start_scrub(OpenStore& store);
@@ -93,6 +95,7 @@ class StoreManager final : public Stores {
 
   net::Loop& loop_;
   const ServeConfig& config_;
+  const MemoryPlan memory_;
   std::function<void(NodeId)> on_open_;
   Epoch default_id_;
   std::optional<std::uint64_t> free_bytes_min_;

@@ -67,3 +67,19 @@ TEST_CASE(
   CHECK(schedule.has_room(7199, 100 * kSecond));
   CHECK(!schedule.has_room(7200, 100 * kSecond));
 }
+
+TEST_CASE("checkpoints: both memtables together stay within their limit") {
+  EngineConfig config = member(1, 1);
+  config.memtable_bytes_max = 2100;
+  CheckpointSchedule schedule(config);
+  schedule.begun(900, 0);
+  schedule.done(kSecond);
+  schedule.begun(900, kSecond);
+  CHECK(schedule.has_room(899, kSecond));
+  CHECK(!schedule.has_room(900, kSecond));
+  CHECK(schedule.has_room(1199, 100 * kSecond));
+  CHECK(!schedule.has_room(1200, 100 * kSecond));
+  schedule.begun(5000, 100 * kSecond);  // one large request
+  CHECK(schedule.has_room(300, 100 * kSecond));
+  CHECK(!schedule.has_room(450, 200 * kSecond));
+}

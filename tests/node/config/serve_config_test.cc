@@ -217,6 +217,8 @@ TEST_CASE("serve: every contradiction a node can see by itself gets its sentence
       {{"--wal-segment-bytes=4096"},
        "--wal-segment-bytes=4096 is too small; the minimum is 1 MiB."},
       {{"--wal-segment-bytes=1048577"}, "--wal-segment-bytes=1048577 is not a multiple of 4096."},
+      {{"--memory-target-bytes=1MiB"},
+       "--memory-target-bytes=1MiB is invalid; expected a size from 64MiB to 64GiB."},
       {{"--log-level=loud"},
        "--log-level=loud is invalid; expected debug, info, warn, error or off."},
   };

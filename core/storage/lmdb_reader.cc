@@ -1,0 +1,133 @@
+#include "core/storage/lmdb_reader.h"
+
+#include <algorithm>
+#include <cstring>
+#include <deque>
+#include <utility>
+
+namespace capstan::lmdb {
+namespace {
+
+// Presents several cursors as one. If they share a key, the one that was added first wins.
+class MergedCursor final : public RecordCursor {
+ public:
+  void add(RecordCursor& source) { sources_.push_back(&source); }
+
+  int seek(Way way, ByteView bound) override {
+    way_ = way;
+    queue_.clear();
+    for (std::size_t source = 0; source < sources_.size(); ++source) {
+      if (const int code = enqueue(source, sources_[source]->seek(way, bound)); code != 0) {
+        return code;
+      }
+    }
+    return show();
+  }
+
+  int next() override {
+    while (!queue_.empty() && sources_[queue_.back()]->key() == key()) {
+      const std::size_t source = queue_.back();
+      queue_.pop_back();
+      if (const int code = enqueue(source, sources_[source]->next()); code != 0) return code;
+    }
+    return show();
+  }
+
+ private:
+  int enqueue(std::size_t source, int code) {
+    if (code != 0) return code == MDB_NOTFOUND ? 0 : code;
+    const auto comes_later = [this](std::size_t a, std::size_t b) {
+      const int order = sources_[a]->key().compare(sources_[b]->key());
+      return order == 0 ? a > b : (order > 0) == (way_ == Way::kUp);
+    };
+    queue_.insert(std::ranges::lower_bound(queue_, source, comes_later), source);
+    return 0;
+  }
+
+  int show() {
+    if (queue_.empty()) return MDB_NOTFOUND;
+    set(sources_[queue_.back()]->key(), sources_[queue_.back()]->record());
+    return 0;
+  }
+
+  std::vector<RecordCursor*> sources_;
+  std::vector<std::size_t> queue_;  // the sources that have a record; the next one is last
+  Way way_ = Way::kUp;
+};
+
+// Returns `invalid` if the value has the wrong size.
+template <class Number>
+Result<Number> read_number(MDB_txn* txn, MDB_dbi main, const char* name, Number invalid) {
+  MDB_val key = val(name), value{};
+  if (const int code = mdb_get(txn, main, &key, &value); code != 0) return failed(name, code);
+  Number number = invalid;
+  if (value.mv_size == sizeof number) std::memcpy(&number, value.mv_data, sizeof number);
+  return number;
+}
+
+Result<RunManifest> read_run_manifest(MDB_txn* txn, const Layout& layout) {
+  MDB_val key = val(kRunManifestKey), value{};
+  const int code = mdb_get(txn, layout.main, &key, &value);
+  if (code == 0 && layout.runs) return RunManifest::decode(bytes_of(value));
+  if (code != 0 && code != MDB_NOTFOUND) return failed("manifest", code);
+  const Result<std::uint32_t> format = read_number(txn, layout.main, "format", kFormatWithoutRuns);
+  if (!format) return std::unexpected(format.error());
+  if (code == MDB_NOTFOUND && *format != kFormatWithRuns) return RunManifest();
+  return fail(ErrorCode::kCorrupt, "base.lmdb: the sorted runs or their manifest are missing");
+}
+
+}  // namespace
+
+Result<TxnReader> TxnReader::open(MDB_txn* txn, const Layout& layout, const RunFilters& filters) {
+  TxnReader reader(txn, layout);
+  const Result<std::uint64_t> live = read_number(txn, layout.main, "generation", UINT64_MAX);
+  if (!live) return std::unexpected(live.error());
+  if (*live > 1) return fail(ErrorCode::kCorrupt, "base.lmdb: invalid generation");
+  reader.live_ = *live;
+  Result<RunManifest> manifest = read_run_manifest(txn, layout);
+  if (!manifest) return std::unexpected(manifest.error());
+  reader.manifest_ = *std::move(manifest);
+  for (std::size_t space = 0; space < reader.filters_.size(); ++space) {
+    for (const RunInfo& run : reader.manifest_.of(static_cast<Space>(space))) {
+      reader.filters_[space].push_back(filters.find(run.id));
+    }
+  }
+  return reader;
+}
+
+int TxnReader::find_in_runs(Space space, ByteView stored_key, ByteView& record) const {
+  const Filters& all = filters(space);
+  if (all.empty()) return MDB_NOTFOUND;
+  const std::uint64_t hash = RunFilter::hash(stored_key);
+  for (const auto& filter : all) {
+    if (filter != nullptr) filter->prefetch(hash);
+  }
+  for (std::size_t i = 0; i < all.size(); ++i) {
+    if (all[i] != nullptr && !all[i]->may_hold(hash)) continue;
+    const int code = find_in_run(run(space, manifest_.of(space)[i].id), stored_key, record);
+    if (code != MDB_NOTFOUND) return code;
+  }
+  return MDB_NOTFOUND;
+}
+
+int TxnReader::find(Space space, ByteView stored_key, ByteView& record) const {
+  if (const int code = find_in_runs(space, stored_key, record); code != MDB_NOTFOUND) return code;
+  MDB_val key = val(stored_key), value{};
+  const int code = mdb_get(txn_, tree(space), &key, &value);
+  record = bytes_of(value);
+  return code;
+}
+
+Status TxnReader::scan(const Scan& scan) const {
+  TreeCursor of_tree(txn_, tree(scan.space));
+  if (manifest_.of(scan.space).empty()) return lmdb::run(scan, of_tree);
+  std::deque<RunCursor> of_runs;
+  MergedCursor merged;
+  for (const RunInfo& info : manifest_.of(scan.space)) {
+    merged.add(of_runs.emplace_back(run(scan.space, info.id)));
+  }
+  merged.add(of_tree);
+  return lmdb::run(scan, merged);
+}
+
+}  // namespace capstan::lmdb

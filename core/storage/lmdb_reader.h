@@ -1,0 +1,62 @@
+// Reads the rows that one LMDB transaction sees. A space consists of a tree and of sorted runs
+// (core/storage/sorted_run.h). The newest run that has a key holds its value, and otherwise the
+// tree does. Runs hold no deletes.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "core/storage/lmdb_records.h"
+#include "core/storage/run_filter.h"
+#include "core/storage/run_manifest.h"
+#include "core/storage/sorted_run.h"
+
+namespace capstan::lmdb {
+
+inline constexpr std::uint32_t kFormatWithoutRuns = 1, kFormatWithRuns = 2;
+inline constexpr ByteView kRunManifestKey = "manifest";
+
+// The databases of one opening of the file.
+struct Layout {
+  using Trees = std::array<MDB_dbi, static_cast<std::size_t>(Space::kCount)>;
+
+  MDB_dbi main = 0;
+  std::array<Trees, 2> generations{};
+  std::optional<MDB_dbi> runs;  // absent if the disk had no room to create it
+  std::uint64_t salt = 0;       // for the hashes of long keys
+};
+
+class TxnReader {
+ public:
+  // The reader is valid as long as the transaction and `layout`.
+  static Result<TxnReader> open(MDB_txn* txn, const Layout& layout, const RunFilters& filters);
+
+  // Sets `record`. Returns an LMDB error code, such as MDB_NOTFOUND, or kBadBlock.
+  int find(Space space, ByteView stored_key, ByteView& record) const;
+  int find_in_runs(Space space, ByteView stored_key, ByteView& record) const;
+  Status scan(const Scan& scan) const;
+
+  MDB_txn* txn() const { return txn_; }
+  const Layout& layout() const { return *layout_; }
+  std::size_t live_generation() const { return live_; }
+  MDB_dbi tree(Space space) const { return layout_->generations[live_][std::to_underlying(space)]; }
+  RunRef run(Space space, std::uint64_t id) const { return {txn_, *layout_->runs, space, id}; }
+  const RunManifest& manifest() const { return manifest_; }
+  // One filter for each run of manifest().of(space). A null filter excludes no key.
+  using Filters = std::vector<std::shared_ptr<const RunFilter>>;
+  const Filters& filters(Space space) const { return filters_[std::to_underlying(space)]; }
+
+ private:
+  TxnReader(MDB_txn* txn, const Layout& layout) : txn_(txn), layout_(&layout) {}
+
+  MDB_txn* txn_;
+  const Layout* layout_;
+  std::size_t live_ = 0;
+  RunManifest manifest_;
+  std::array<Filters, static_cast<std::size_t>(Space::kCount)> filters_;
+};
+
+}  // namespace capstan::lmdb

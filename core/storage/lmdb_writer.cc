@@ -1,0 +1,384 @@
+#include "core/storage/lmdb_writer.h"
+
+#include <algorithm>
+#include <bit>
+#include <deque>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "core/util/coding.h"
+
+namespace capstan::lmdb {
+namespace {
+
+constexpr std::uint64_t kAssumedPageBytes = 4096;
+constexpr std::size_t kPrefetchDistance = 8;  // in changes
+
+std::uintptr_t page_of(const void* address) {
+  return std::bit_cast<std::uintptr_t>(address) / kAssumedPageBytes;
+}
+
+// Changes one tree. Keys that follow its last key are appended without a search.
+class TreeWriter {
+ public:
+  TreeWriter(MDB_txn* txn, MDB_dbi tree) : cursor_(txn, tree) {}
+
+  // Points `record` at the space for the key's new record.
+  int reserve(ByteView stored_key, MDB_val& record) {
+    if (const int code = prepare(stored_key); code != 0) return code;
+    MDB_val key = val(stored_key);
+    const unsigned flags = MDB_RESERVE | (appending_ ? unsigned{MDB_APPEND} : 0u);
+    const int code = mdb_cursor_put(cursor_.get(), &key, &record, flags);
+    if (std::exchange(last_page_, page_of(record.mv_data)) != last_page_) ++pages_;
+    return code;
+  }
+
+  int apply(const ChangeRef& change, const StoredKey& stored) {
+    if (change.value) {
+      MDB_val record{record_bytes(change.key, *change.value), nullptr};
+      const int code = reserve(stored.view(), record);
+      if (code == 0) fill_record(change, static_cast<char*>(record.mv_data));
+      return code;
+    }
+    if (const int code = prepare(stored.view()); code != 0 || appending_) return code;
+    MDB_val key = val(stored.view());
+    const int code = mdb_cursor_get(cursor_.get(), &key, nullptr, MDB_SET);
+    if (code == MDB_NOTFOUND) return 0;
+    return code != 0 ? code : mdb_cursor_del(cursor_.get(), 0);
+  }
+
+  // An estimate of the bytes that the puts have dirtied.
+  std::uint64_t dirty_bytes() const { return pages_ * kAssumedPageBytes; }
+
+ private:
+  int prepare(ByteView stored_key) {
+    if (!std::exchange(prepared_, true)) {
+      const int code = cursor_.opened() != 0 ? cursor_.opened() : cursor_.step(MDB_LAST);
+      if (code != 0 && code != MDB_NOTFOUND) return code;
+      appending_ = code == MDB_NOTFOUND || cursor_.key() < stored_key;
+    }
+    if (stored_key.size() > kPrefix) appending_ = false;  // long keys are stored in hash order
+    return 0;
+  }
+
+  Cursor cursor_;
+  bool prepared_ = false, appending_ = false;
+  std::uintptr_t last_page_ = 0;
+  std::uint64_t pages_ = 0;
+};
+
+bool fits_into_run(const ChangeRef& change) {
+  return change.value && record_bytes(change.key, *change.value) <= kRunRecordBytesMax;
+}
+
+Status status_of(const char* call, int code) { return code == 0 ? Status() : failed(call, code); }
+
+// Takes records from the fronts of several runs, in key order.
+class MergeInputs {
+ public:
+  // Add the newest run first.
+  int add(const RunRef& run, RunInfo& info) {
+    inputs_.emplace_back(run, info);
+    return enqueue(inputs_.size() - 1);
+  }
+  bool empty() const { return queue_.empty(); }
+  const RunEntry& front() const { return inputs_[queue_.back()].eraser.front(); }
+
+  // Removes the first key from all runs.
+  int pop() {
+    const std::size_t newest = queue_.back();
+    const ByteView key = front().key;
+    for (queue_.pop_back(); !empty() && front().key == key;) {
+      const std::size_t older = queue_.back();
+      dropped_bytes_ += front().bytes();
+      queue_.pop_back();
+      if (const int code = advance(older); code != 0) return code;
+    }
+    return advance(newest);
+  }
+
+  // Updates the runs, and adds to `shadowed_bytes` what the moved rows still shadow.
+  int finish(std::uint64_t& shadowed_bytes) {
+    std::uint64_t moved = 0;
+    for (auto& [eraser, info] : inputs_) {
+      if (const int code = eraser.finish(); code != 0) return code;
+      moved += info.remove(eraser.erased_rows(), eraser.erased_bytes());
+    }
+    shadowed_bytes += moved - std::min(moved, dropped_bytes_);
+    return 0;
+  }
+
+ private:
+  struct Input {
+    Input(const RunRef& run, RunInfo& of_run) : eraser(run), info(of_run) {}
+    RunEraser eraser;
+    RunInfo& info;
+  };
+
+  int advance(std::size_t input) {
+    inputs_[input].eraser.pop_front();
+    return enqueue(input);
+  }
+
+  int enqueue(std::size_t input) {
+    auto& [eraser, info] = inputs_[input];
+    const int code = eraser.load_front();
+    if (code != 0 && code != MDB_NOTFOUND) return code;
+    // The run must hold as many rows as the manifest says.
+    if ((code == MDB_NOTFOUND) != (eraser.erased_rows() == info.rows)) return kBadBlock;
+    if (code == MDB_NOTFOUND) return 0;
+    const auto comes_later = [this](std::size_t a, std::size_t b) {
+      const int order = inputs_[a].eraser.front().key.compare(inputs_[b].eraser.front().key);
+      return order == 0 ? a > b : order > 0;
+    };
+    queue_.insert(std::ranges::lower_bound(queue_, input, comes_later), input);
+    return 0;
+  }
+
+  std::deque<Input> inputs_;
+  std::vector<std::size_t> queue_;  // the inputs that have a record; the next one is last
+  std::uint64_t dropped_bytes_ = 0;
+};
+
+int move_into_tree(MergeInputs& inputs, TreeWriter& tree, std::uint64_t step_bytes) {
+  while (!inputs.empty() && tree.dirty_bytes() < step_bytes) {
+    const RunEntry& entry = inputs.front();
+    MDB_val record{entry.record.size(), nullptr};
+    if (const int code = tree.reserve(entry.key, record); code != 0) return code;
+    entry.record.copy(static_cast<char*>(record.mv_data), entry.record.size());
+    if (const int code = inputs.pop(); code != 0) return code;
+  }
+  return 0;
+}
+
+int move_into_run(MergeInputs& inputs, const RunRef& run, RunInfo& info, RunFilter& filter,
+                  std::uint64_t step_bytes) {
+  RunAppender output(run);
+  // Hashes are added in a second pass, where their cache misses overlap.
+  std::vector<std::uint64_t> hashes;
+  for (const std::uint64_t end = info.bytes + step_bytes; !inputs.empty() && info.bytes < end;) {
+    const RunEntry& entry = inputs.front();
+    if (const int code = output.append(entry); code != 0) return code;
+    hashes.push_back(RunFilter::hash(entry.key));
+    ++info.rows;
+    info.bytes += entry.bytes();
+    if (const int code = inputs.pop(); code != 0) return code;
+  }
+  for (const std::uint64_t hash : hashes) filter.add(hash);
+  return output.finish();
+}
+
+}  // namespace
+
+Status TxnWriter::stage(const ChangeSource& changes) {
+  const Layout& layout = reader_.layout();
+  const Layout::Trees& trees = layout.generations[1 - reader_.live_generation()];
+  std::optional<TreeWriter> tree;
+  Space space = Space::kCount;
+  int code = 0;
+  changes.each([&](const ChangeRef& change) {
+    if (std::exchange(space, change.space) != change.space) {
+      tree.emplace(reader_.txn(), trees[std::to_underlying(space)]);
+    }
+    ++rows_written_;
+    code = tree->apply(change, StoredKey(change.key, layout.salt));
+    return code == 0;
+  });
+  return status_of("put", code);
+}
+
+Status TxnWriter::write(const ChangeSource& changes, const std::optional<RunPolicy>& policy) {
+  std::vector<ChangeRef> of_space;
+  Status status;
+  const auto flush = [&] {
+    if (!of_space.empty()) status = write_space(of_space.front().space, of_space, policy);
+    of_space.clear();
+  };
+  changes.each([&](const ChangeRef& change) {
+    if (!of_space.empty() && of_space.front().space != change.space) flush();
+    of_space.push_back(change);
+    ++rows_written_;
+    bytes_written_ += change.key.size() + change.value.value_or(ByteView()).size();
+    return status.has_value();
+  });
+  if (status) flush();
+  return status;
+}
+
+Status TxnWriter::write_space(Space space, std::span<ChangeRef> changes,
+                              const std::optional<RunPolicy>& policy) {
+  if (!policy || !reader_.layout().runs) return write_to_tree(space, changes);
+  const Result<Estimate> cost = estimate(space, changes, *policy);
+  if (!cost) return std::unexpected(cost.error());
+  if (!cost->scattered) return write_to_tree(space, changes);
+  const std::span<ChangeRef> others = std::ranges::stable_partition(changes, fits_into_run);
+  if (Status written = write_to_tree(space, others); !written) return written;
+  return write_run(space, changes.first(changes.size() - others.size()), cost->shadowed_bytes);
+}
+
+// Samples adjacent changes. A put dirties another page if its predecessor lies on a different page
+// of the tree, or if a run holds its key.
+Result<TxnWriter::Estimate> TxnWriter::estimate(Space space, std::span<const ChangeRef> changes,
+                                                const RunPolicy& policy) const {
+  constexpr std::size_t kSamples = 256;
+  std::uint64_t puts = 0, bytes = 0;
+  for (const ChangeRef& change : changes) {
+    if (!fits_into_run(change)) continue;
+    ++puts;
+    bytes += change.key.size() + change.value->size();
+  }
+  const std::uint64_t pages_max = std::max(policy.tree_bytes_min, 2 * bytes) / kAssumedPageBytes;
+  if (puts <= pages_max) return Estimate();
+  Cursor cursor(reader_.txn(), reader_.tree(space));
+  if (cursor.opened() != 0) return failed("cursor", cursor.opened());
+  int error = 0;
+  const auto found = [&error](int code) {
+    if (code != 0 && code != MDB_NOTFOUND) error = code;
+    return code == 0;
+  };
+  const auto page_for = [&](const StoredKey& key) {
+    return found(cursor.seek(key.view())) ? page_of(cursor.key().data()) : 0;
+  };
+  const std::size_t stride = changes.size() / kSamples + 1;
+  std::uint64_t pages = 0, shadowed = 0;
+  for (std::size_t i = 1; i < changes.size() && error == 0; i += stride) {
+    if (!fits_into_run(changes[i])) continue;
+    const StoredKey previous(changes[i - 1].key, reader_.layout().salt);
+    const StoredKey key(changes[i].key, reader_.layout().salt);
+    ByteView old;
+    const bool in_run = found(reader_.find_in_runs(space, key.view(), old));
+    if (in_run || page_for(previous) != page_for(key)) ++pages;
+    if (in_run || found(reader_.find(space, key.view(), old))) {
+      shadowed += key.view().size() + old.size();
+    }
+  }
+  if (error != 0) return failed("get", error);
+  return Estimate{.scattered = pages * stride > pages_max, .shadowed_bytes = shadowed * stride};
+}
+
+Status TxnWriter::write_to_tree(Space space, std::span<const ChangeRef> changes) {
+  RunManifest::Runs& runs = manifest_.of(space);
+  const TxnReader::Filters& filters = reader_.filters(space);
+  std::deque<RunEraser> erasers;
+  for (const RunInfo& run : runs) erasers.emplace_back(reader_.run(space, run.id));
+  TreeWriter tree(reader_.txn(), reader_.tree(space));
+  for (std::size_t at = 0; at < changes.size(); ++at) {
+    const ChangeRef& change = changes[at];
+    if (at + kPrefetchDistance < changes.size()) prefetch_change(changes[at + kPrefetchDistance]);
+    const StoredKey key(change.key, reader_.layout().salt);
+    const std::uint64_t hash = runs.empty() ? 0 : RunFilter::hash(key.view());
+    for (std::size_t i = 0; i < runs.size(); ++i) {
+      if (filters[i] != nullptr && !filters[i]->may_hold(hash)) continue;
+      if (const int code = erasers[i].erase(key.view()); code != 0) return failed("erase", code);
+    }
+    if (const int code = tree.apply(change, key); code != 0) {
+      return failed(change.value ? "put" : "erase", code);
+    }
+  }
+  for (std::size_t i = 0; i < runs.size(); ++i) {
+    if (const int code = erasers[i].finish(); code != 0) return failed("erase", code);
+    runs[i].remove(erasers[i].erased_rows(), erasers[i].erased_bytes());
+  }
+  return {};
+}
+
+Status TxnWriter::write_run(Space space, std::span<ChangeRef> puts, std::uint64_t shadowed_bytes) {
+  const std::uint64_t salt = reader_.layout().salt;
+  const auto is_long = [](const ChangeRef& put) { return put.key.size() > kPrefix; };
+  if (std::ranges::any_of(puts, is_long)) {
+    std::ranges::sort(puts, [salt](const ChangeRef& a, const ChangeRef& b) {
+      return StoredKey(a.key, salt).view() < StoredKey(b.key, salt).view();
+    });
+  }
+  RunInfo info{.id = manifest_.take_id(), .rows = puts.size(), .shadowed_bytes = shadowed_bytes};
+  auto filter = std::make_shared<RunFilter>(puts.size());
+  RunAppender run(reader_.run(space, info.id));
+  std::array<char, kRunRecordBytesMax> record;
+  for (std::size_t i = 0; i < puts.size(); ++i) {
+    if (i + kPrefetchDistance < puts.size()) prefetch_change(puts[i + kPrefetchDistance]);
+    const StoredKey key(puts[i].key, salt);
+    fill_record(puts[i], record.data());
+    const RunEntry entry{key.view(), {record.data(), record_bytes(puts[i].key, *puts[i].value)}};
+    if (const int code = run.append(entry); code != 0) return failed("put", code);
+    filter->add(RunFilter::hash(entry.key));
+    info.bytes += entry.bytes();
+  }
+  wrote_run_ = true;
+  filters_.publish(info.id, std::move(filter));
+  manifest_.of(space).insert(manifest_.of(space).begin(), info);
+  return status_of("put", run.finish());
+}
+
+// Runs move into the tree when their filters take too much memory, or when a third of the space
+// consists of replaced records.
+Status TxnWriter::plan_merges_into_trees(const RunPolicy& policy, bool all) {
+  all |= manifest_.total(&RunInfo::rows) * RunFilter::kBitsPerKey / 8 > policy.filter_bytes_max;
+  for (std::uint8_t i = 0; i < std::to_underlying(Space::kCount); ++i) {
+    const Space space{i};
+    if (manifest_.of(space).empty()) continue;
+    MDB_stat tree{};
+    if (const int code = mdb_stat(reader_.txn(), reader_.tree(space), &tree); code != 0) {
+      return failed("stat", code);
+    }
+    std::uint64_t bytes = (tree.ms_leaf_pages + tree.ms_overflow_pages) * tree.ms_psize;
+    std::uint64_t shadowed = 0;
+    for (const RunInfo& run : manifest_.of(space)) {
+      bytes += run.bytes;
+      shadowed += run.shadowed_bytes;
+    }
+    if (all || 3 * shadowed > bytes) manifest_.merge_into_tree(space);
+  }
+  return {};
+}
+
+Status TxnWriter::merge(const RunPolicy& policy, bool into_trees) {
+  if (Status planned = plan_merges_into_trees(policy, into_trees); !planned) return planned;
+  const std::optional<RunManifest::Merge> merge = manifest_.next_merge(policy.fan_in);
+  if (!merge) return {};
+  const Space space = merge->space;
+  RunManifest::Runs& runs = manifest_.of(space);
+  MergeInputs inputs;
+  int code = 0;
+  for (RunInfo& run : runs) {
+    if (code == 0 && run.target == merge->target)
+      code = inputs.add(reader_.run(space, run.id), run);
+  }
+  if (code != 0) return failed("merge", code);
+  if (merge->target == RunInfo::kTree) {
+    TreeWriter tree(reader_.txn(), reader_.tree(space));
+    std::uint64_t replaced_bytes = 0;
+    code = move_into_tree(inputs, tree, policy.step_bytes);
+    return status_of("merge", code != 0 ? code : inputs.finish(replaced_bytes));
+  }
+  RunInfo& output = *std::ranges::find(runs, merge->target, &RunInfo::id);
+  const bool starts = reader_.manifest().find(output.id) == nullptr;
+  const std::shared_ptr<RunFilter> filter =
+      starts ? std::make_shared<RunFilter>(manifest_.final_rows(space, output))
+             : filters_.find(output.id);
+  code = move_into_run(inputs, reader_.run(space, output.id), output, *filter, policy.step_bytes);
+  filters_.publish(output.id, filter);
+  return status_of("merge", code != 0 ? code : inputs.finish(output.shadowed_bytes));
+}
+
+Status TxnWriter::drop_runs() {
+  if (manifest_.runs_per_space_max() == 0) return {};
+  manifest_.clear();
+  return status_of("drop", mdb_drop(reader_.txn(), *reader_.layout().runs, 0));
+}
+
+Status TxnWriter::finish() {
+  manifest_.drop_empty_runs();
+  if (manifest_ == reader_.manifest()) return {};
+  const auto put = [this](ByteView name, ByteView bytes) {
+    MDB_val key = val(name), value = val(bytes);
+    return mdb_put(reader_.txn(), reader_.layout().main, &key, &value, 0);
+  };
+  std::string format;
+  put_u32(format, kFormatWithRuns);
+  const int code = put("format", format);
+  return status_of("put", code != 0 ? code : put(kRunManifestKey, manifest_.encode()));
+}
+
+}  // namespace capstan::lmdb

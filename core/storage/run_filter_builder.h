@@ -1,0 +1,26 @@
+// Rebuilds the Bloom filters of the sorted runs after a restart, in bounded steps.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+
+#include "core/storage/lmdb_reader.h"
+
+namespace capstan::lmdb {
+
+class RunFilterBuilder {
+ public:
+  // Reads about `step_bytes` of a run that lacks its filter. Returns false if no run does. No merge
+  // may add rows to a run until then.
+  Result<bool> step(const TxnReader& reader, RunFilters& filters, std::uint64_t step_bytes);
+
+ private:
+  Status extend(const RunRef& run, RunFilters& filters, std::uint64_t step_bytes);
+
+  std::uint64_t run_ = 0;
+  std::shared_ptr<RunFilter> filter_;
+  std::string resume_at_;
+};
+
+}  // namespace capstan::lmdb

@@ -1,0 +1,80 @@
+"""Stores that have grown enough to hold sorted runs: crashes, backups, joins and old formats."""
+
+import hashlib
+import mmap
+import socket
+
+from cluster import (AP_IN_CP, DEFAULT_AP, DEFAULT_CP, HOST, MODES, Cluster, assert_equal,
+                     cluster_case, eventually_equal, main, node_case)
+
+FLAGS = ["--memory-target-bytes=64MiB"]
+KEYS = 60_000  # their tree exceeds the 8 MiB that a checkpoint may rewrite
+
+
+def key_of(placement, number):
+    return placement.prefix + hashlib.sha512(b"%d" % number).hexdigest() * 2
+
+
+def fill(node, placement):
+    """Sets the keys in random order. redis-py would take several times as long."""
+    with socket.create_connection((HOST, node.port)) as connection:
+        replies = connection.makefile("rb")
+        for first in range(0, KEYS, 1000):
+            connection.sendall("".join(f"SET {key_of(placement, number)} {number}\r\n"
+                                       for number in range(first, first + 1000)).encode())
+            assert_equal(replies.read(5000), b"+OK\r\n" * 1000)
+
+
+def has_written_runs(node, placement):
+    with open(node.store(placement) / "base.lmdb", "rb") as file:
+        return mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ).find(b"manifest") >= 0
+
+
+def check(node, placement, changes):
+    numbers = [*range(0, KEYS, 97), *changes]
+    commands = [("GET", key_of(placement, number)) for number in numbers]
+    eventually_equal(lambda: node.pipeline(commands), [changes.get(n, str(n)) for n in numbers])
+    kept = [key_of(placement, number) for number in range(KEYS) if changes.get(number, True)]
+    prefix = placement.prefix + "ab"
+    assert_equal(sorted(node.redis("KEYS", prefix + "*")),
+                 sorted(key for key in kept if key.startswith(prefix)))
+    eventually_equal(lambda: node.status(placement)["keys"], len(kept))
+
+
+@cluster_case([DEFAULT_CP, DEFAULT_AP, AP_IN_CP], size=1, flags=FLAGS)
+def runs_survive_a_crash_a_backup_and_a_join(cluster, placement):
+    [node] = cluster.nodes
+    fill(node, placement)
+    changes = {number: None if number % 2 else "new" for number in range(0, KEYS, 13)}
+    node.pipeline(("SET", key_of(placement, number), value) if value
+                  else ("DEL", key_of(placement, number)) for number, value in changes.items())
+    cluster.checkpoint()
+    assert has_written_runs(node, placement)
+    cluster.crash_and_restart()
+    check(node, placement, changes)
+
+    backup = cluster.directory / "backup"
+    node.cli("backup", backup)
+    with Cluster(cluster.mode, cluster.placements, size=1, start=False) as restored:
+        restored.run("restore-backup", backup, *restored.nodes[0].serve_flags())
+        restored.start()
+        check(restored.nodes[0], placement, changes)
+    check(cluster.add(), placement, changes)
+
+
+@node_case(MODES, flags=[*FLAGS, "--max-cluster-version=1"])
+def cluster_version_1_keeps_the_old_format(node, mode):
+    placement = DEFAULT_CP if mode == "cp" else DEFAULT_AP
+    fill(node, placement)
+    node.cluster.checkpoint()
+    assert not has_written_runs(node, placement)
+    node.flags = FLAGS
+    node.cluster.restart()
+    eventually_equal(lambda: node.status()["cluster_version"], 2)
+    fill(node, placement)
+    node.cluster.checkpoint()
+    assert has_written_runs(node, placement)
+    check(node, placement, {})
+
+
+main()
