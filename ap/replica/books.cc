@@ -60,11 +60,19 @@ std::size_t body_bytes(const Loss& loss) {
 }  // namespace
 
 void DotSet::insert(const Dot& dot) {
-  const auto [at, fresh] = chunks_.try_emplace({dot.actor, dot.sequence.value / kChunkDots});
+  const ChunkId wanted{dot.actor, dot.sequence.value / kChunkDots};
+  auto& [cached, chunk] = recent_[(wanted.second + dot.actor.node.value) % recent_.size()];
+  bool fresh = false;
+  if (chunk == nullptr || cached != wanted) {
+    const auto [at, added] = chunks_.try_emplace(wanted);
+    cached = wanted;
+    chunk = &at->second;
+    fresh = added;
+  }
   const std::uint64_t bit = dot.sequence.value % kChunkDots;
-  std::uint8_t& bits = at->second.bits[bit / 8];
+  std::uint8_t& bits = chunk->bits[bit / 8];
   bits = static_cast<std::uint8_t>(bits | 1u << (bit % 8));
-  at->second.changed = true;
+  chunk->changed = true;
   if (!fresh || chunks_.size() <= kChunksMax) return;
   // The first chunk of the actor that has most: its oldest writes.
   std::map<Actor, std::size_t> sizes;
@@ -74,6 +82,7 @@ void DotSet::insert(const Dot& dot) {
   const auto oldest = chunks_.lower_bound({largest, 0});
   gone_.push_back(oldest->first);
   chunks_.erase(oldest);
+  recent_ = {};
 }
 
 bool DotSet::contains(const Dot& dot) const {

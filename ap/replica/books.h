@@ -66,6 +66,9 @@ class DotSet {
   static constexpr std::uint64_t kChunkDots = 4096;
   static constexpr std::size_t kChunksMax = 4096;
 
+  DotSet() = default;
+  DotSet(const DotSet&) = delete;  // recent_ points into chunks_
+
   void insert(const Dot& dot);
   bool contains(const Dot& dot) const;
   void for_each(const std::function<void(const Dot&)>& visit) const;
@@ -79,6 +82,7 @@ class DotSet {
   };
   using ChunkId = std::pair<Actor, std::uint64_t>;
   std::map<ChunkId, Chunk> chunks_;
+  std::array<std::pair<ChunkId, Chunk*>, 256> recent_{};  // a cache, by chunk number
   std::vector<ChunkId> gone_;  // since it was saved
 };
 

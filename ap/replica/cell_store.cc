@@ -37,7 +37,7 @@ void CellStore::restore(const SavedState& state) {
     const bool gone = cell.has_gone();
     cell.each_dot([&](const Dot& dot) {
       if (is_beginning(dot) || (!gone && state.trimmed.covers(dot))) return;
-      index_.add(bucket_of(key), dot, std::string(key), gone);
+      index_.add(bucket_of(key), dot, key, gone);
     });
     return true;
   });

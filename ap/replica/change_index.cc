@@ -5,15 +5,33 @@
 
 namespace capstan::ap {
 
-void ChangeIndex::add(Bucket bucket, const Dot& dot, std::string key, bool deletes) {
+void ChangeIndex::add(Bucket bucket, const Dot& dot, ByteView key, bool deletes) {
+  constexpr std::size_t kYoungBytesMax = std::size_t{2} << 20;
+  if (!deletes && young_.add(bucket, dot, key)) {
+    if (young_.bytes() > kYoungBytesMax) evict_young(kYoungBytesMax);
+    return;
+  }
+  young_.remove(dot);
+  young_.exclude(dot);
+  add_to_tree(bucket, dot, key, deletes);
+}
+
+void ChangeIndex::evict_young(std::size_t bytes_max) const {
+  young_.evict(bytes_max, [this](Bucket bucket, const Dot& dot, ByteView key) {
+    add_to_tree(bucket, dot, key, false);
+  });
+}
+
+void ChangeIndex::add_to_tree(Bucket bucket, const Dot& dot, ByteView key, bool deletes) const {
   Changed& changes = buckets_[bucket][dot.actor];
   const std::size_t before = changes.size();
   const auto at = changes.try_emplace(changes.end(), dot.sequence);  // most come in order
-  at->second = {std::move(key), deletes};
+  at->second = {std::string(key), deletes};
   size_ += changes.size() - before;
 }
 
 void ChangeIndex::remove(Bucket bucket, const Dot& dot) {
+  if (young_.remove(dot) || size_ == 0) return;
   auto& actors = buckets_[bucket];
   const auto actor = actors.find(dot.actor);
   if (actor == actors.end()) return;
@@ -24,10 +42,12 @@ void ChangeIndex::remove(Bucket bucket, const Dot& dot) {
 void ChangeIndex::clear() {
   for (auto& actors : buckets_) actors.clear();
   size_ = 0;
+  young_ = {};
 }
 
 void ChangeIndex::missing(Bucket bucket, const VersionVector& seen,
                           std::vector<std::string>& out) const {
+  evict_young(0);
   for (const auto& [actor, changes] : buckets_[bucket]) {
     for (auto at = changes.upper_bound(seen.of(actor)); at != changes.end(); ++at) {
       out.push_back(at->second.key);
@@ -36,18 +56,20 @@ void ChangeIndex::missing(Bucket bucket, const VersionVector& seen,
 }
 
 std::uint64_t ChangeIndex::count_missing(const VersionVector& seen, std::uint64_t exact_max) const {
+  const std::uint64_t young = young_.count_missing(seen);
   std::uint64_t count = 0;
   for (std::size_t bucket = 0; bucket < kBuckets; ++bucket) {
-    if (count > exact_max) return count * kBuckets / bucket;
+    if (count > exact_max) return young + count * kBuckets / bucket;
     for (const auto& [actor, changes] : buckets_[bucket]) {
       count += static_cast<std::uint64_t>(
           std::distance(changes.upper_bound(seen.of(actor)), changes.end()));
     }
   }
-  return count;
+  return young + count;
 }
 
 void ChangeIndex::of(const Actor& actor, Sequence upto, std::vector<std::string>& out) const {
+  evict_young(0);
   for (const auto& actors : buckets_) {
     const auto changes = actors.find(actor);
     if (changes == actors.end()) continue;
@@ -62,6 +84,7 @@ bool ChangeIndex::trim(
     const VersionVector& stable, std::size_t limit,
     const std::function<void(Bucket, const Dot&, const std::string& key)>& tombstone) {
   constexpr std::size_t kTombstoneCost = 8;  // in entries; its cell is read and erased
+  young_.trim(stable);
   bool finished = true;
   for (std::size_t bucket = 0; bucket < kBuckets && finished && size_ > 0; ++bucket) {
     // Told only once the bucket is left alone: who hears of a tombstone may well change the index.

@@ -2,7 +2,8 @@
 // miss. It answers "what do you hold that this vector does not cover?" in the size of the answer.
 //
 // A key stands here once, under its present dot: what was overwritten is never sent. Entries leave
-// when their dot is stable (ap/replica/replica.h), so the size follows the lag of the slowest member.
+// when their dot is stable (ap/replica/replica.h), so the size follows the lag of the slowest
+// member. An entry starts in YoungChanges, and moves to the trees if it stays or a sync needs it.
 #pragma once
 
 #include <absl/container/btree_map.h>
@@ -13,6 +14,7 @@
 #include <string>
 #include <vector>
 
+#include "ap/replica/young_changes.h"
 #include "ap/wire/message.h"
 #include "core/util/limits.h"
 #include "crdt/version_vector.h"
@@ -21,7 +23,7 @@ namespace capstan::ap {
 
 class ChangeIndex {
  public:
-  void add(Bucket bucket, const Dot& dot, std::string key, bool deletes);
+  void add(Bucket bucket, const Dot& dot, ByteView key, bool deletes);
   void remove(Bucket bucket, const Dot& dot);
   void clear();
 
@@ -40,7 +42,7 @@ class ChangeIndex {
   bool trim(const VersionVector& stable, std::size_t limit,
             const std::function<void(Bucket, const Dot&, const std::string& key)>& tombstone);
 
-  std::size_t size() const { return size_; }
+  std::size_t size() const { return size_ + young_.size(); }
 
  private:
   struct Entry {
@@ -50,8 +52,14 @@ class ChangeIndex {
   // Most writes put one in and take one out, anywhere: with a node of its own for each they would
   // wait for memory at every step.
   using Changed = absl::btree_map<Sequence, Entry>;
-  std::array<std::map<Actor, Changed>, kBuckets> buckets_;
-  std::size_t size_ = 0;
+
+  void add_to_tree(Bucket bucket, const Dot& dot, ByteView key, bool deletes) const;
+  void evict_young(std::size_t bytes_max) const;
+
+  // A query by bucket first moves the young entries to the trees.
+  mutable YoungChanges young_;
+  mutable std::array<std::map<Actor, Changed>, kBuckets> buckets_;
+  mutable std::size_t size_ = 0;  // of the trees
 };
 
 }  // namespace capstan::ap

@@ -2,9 +2,13 @@
 
 #include <doctest/doctest.h>
 
+#include <algorithm>
+#include <map>
 #include <string>
+#include <vector>
 
 #include "ap/replica/cell.h"
+#include "core/util/random.h"
 
 namespace capstan::ap {
 
@@ -25,6 +29,55 @@ TEST_CASE("change index: keys that lack are counted, or told from some buckets i
   CHECK(about < 21'000);
   seen.raise(actor, {30'000});
   CHECK(index.count_missing(seen, 0) == 0);
+}
+
+TEST_CASE("change index: random additions, removals and trims match a std::map") {
+  for (std::uint64_t seed = 1; seed <= 4; ++seed) {
+    INFO("seed ", seed);
+    Rng rng{seed};
+    ChangeIndex index;
+    std::map<Dot, std::pair<std::string, bool>> model;
+    VersionVector written, stable;
+    // Seed 4 writes enough long keys between two trims to overflow the young entries.
+    const std::size_t key_bytes = seed == 4 ? 8000 : 1;
+    for (int step = 0; step < 6000; ++step) {
+      const Actor actor{NodeId{1 + rng.below(3)}, 1};
+      const std::uint64_t last = written.of(actor).value, floor = stable.of(actor).value;
+      const Dot earlier{actor, {floor + 1 + rng.below(last - floor + 1)}};
+      if (rng.chance(0.7)) {
+        const std::uint64_t gap = rng.chance(0.01) ? rng.below(1000) : 0;
+        const Dot dot = rng.chance(0.02) ? earlier : Dot{actor, {last + 1 + gap}};
+        const std::string key = std::string(key_bytes, 'k') + std::to_string(dot.sequence.value);
+        model[dot] = {key, rng.chance(0.1)};
+        index.add(bucket_of(key), dot, key, model[dot].second);
+        written.raise(actor, dot.sequence);
+      } else if (const auto at = model.lower_bound(earlier); at != model.end()) {
+        index.remove(bucket_of(at->second.first), at->first);
+        model.erase(at);
+      }
+      REQUIRE(index.size() == model.size());
+      if (!rng.chance(seed == 4 ? 0.001 : 0.01)) continue;
+
+      stable.raise(actor, {std::min(earlier.sequence.value, last)});
+      std::vector<std::string> expected, got;
+      std::uint64_t unstable = 0;
+      for (const auto& [dot, entry] : model) {
+        unstable += stable.covers(dot) ? 0 : 1;
+        if (stable.covers(dot) && entry.second) expected.push_back(entry.first);
+      }
+      CHECK(index.count_missing(stable, UINT64_MAX) == unstable);
+      CHECK(index.trim(stable, SIZE_MAX,
+                       [&](Bucket, const Dot&, const std::string& key) { got.push_back(key); }));
+      std::erase_if(model, [&](const auto& entry) { return stable.covers(entry.first); });
+      if (rng.chance(0.3)) {
+        for (const auto& [dot, entry] : model) expected.push_back(entry.first);
+        for (std::size_t b = 0; b < kBuckets; ++b) index.missing(static_cast<Bucket>(b), {}, got);
+      }
+      std::ranges::sort(expected);
+      std::ranges::sort(got);
+      REQUIRE((got == expected));
+    }
+  }
 }
 
 }  // namespace capstan::ap
