@@ -1,6 +1,7 @@
 #include "cp/engine/engine.h"
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
@@ -60,6 +61,17 @@ RaftOptions raft_options(const Context& ctx) {
 AlarmRequest own_alarm(MemberId self, AlarmType type, bool raise) {
   using enum AlarmRequest::Action;
   return {.action = raise ? kRaise : kClear, .member = self, .type = type, .by_itself = true};
+}
+
+// Prefetches the rows of the next puts. Returns the number of commands that this covers.
+std::size_t prefetch_puts(const Table& table, Reader commands) {
+  std::array<ByteView, Memtable::kExpectedMax> keys;
+  std::size_t count = 0;
+  for (; count < keys.size() && commands.ok() && !commands.done(); ++count) {
+    keys[count] = put_key_of(commands.bytes());
+  }
+  if (count > 1) table.expect(Space::kNow, std::span(keys).first(count));
+  return count;
 }
 
 }  // namespace
@@ -208,7 +220,9 @@ void Engine::State::end_turn() {
   if (halted) return;
   if (!ctx.task.suspended() || !raft.is_leader()) offer_writes();
   reads.request_index();
+  notices.before_ready();
   carry_out(raft.take_ready(may_apply ? log.apply_limit() : Index{}));
+  notices.after_ready();
   if (halted) return;
   if (raft.handed_out() < std::min(raft.commit(), log.apply_limit()) && !ctx.installing) {
     ctx.request_turn();
@@ -300,13 +314,15 @@ void Engine::State::apply(const Entry& entry) {
 // Returns early if a command is suspended, and continues when that command has ended.
 void Engine::State::apply_remaining_commands() {
   const Entry& entry = applying->entry;
-  for (Reader in(ByteView(*entry.data).substr(applying->offset));;) {
+  std::size_t prefetched = 0;
+  for (Reader in(ByteView(*entry.data).substr(applying->offset));; --prefetched) {
     if (std::optional<Applied>& result = applying->result) {
       if (result->undecodable) return halt_at(entry.index);
       answer_write(*std::move(result), entry.index);
       result.reset();
     }
     if (in.done()) return complete_entry();
+    if (prefetched == 0) prefetched = prefetch_puts(table, in);
     const ByteView command = in.bytes();
     if (!in.ok()) return halt_at(entry.index);
     if (Mutants::on(Mutant::kExpiryByApplyClock) && !leases.is_expired_locally(command)) continue;

@@ -11,6 +11,7 @@
 #include <string_view>
 
 #include "cp/engine/access_control.h"
+#include "cp/engine/commit_notices.h"
 #include "cp/engine/compactor.h"
 #include "cp/engine/context.h"
 #include "cp/engine/engine.h"
@@ -105,6 +106,7 @@ struct Engine::State {
   AccessControl access{ctx};
   WorkBudget budget{table, config.request_limits};
   RangeScheduler ranges{ctx};
+  CommitNotices notices{ctx};
   ReadQueue reads{ctx, quorum};
   ReadExecutor executor{ctx, members, quorum, access, leases, ranges, budget};
   WatchService watches{ctx, access};

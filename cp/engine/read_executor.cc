@@ -1,6 +1,9 @@
 #include "cp/engine/read_executor.h"
 
+#include <algorithm>
+#include <array>
 #include <cstdint>
+#include <span>
 #include <utility>
 #include <variant>
 
@@ -9,6 +12,20 @@
 #include "engine/request_cost.h"
 
 namespace capstan::cp {
+namespace {
+
+// Prefetches the rows of the first reads. Returns the number of reads that this covers.
+std::size_t prefetch_gets(const Table& table, std::span<const Read> reads) {
+  std::array<ByteView, Memtable::kExpectedMax> keys;
+  const std::size_t count = std::min(keys.size(), reads.size());
+  for (std::size_t i = 0; i < count; ++i) {
+    if (const auto* get = std::get_if<RangeRequest>(&reads[i].body)) keys[i] = get->range.key;
+  }
+  if (count > 1) table.expect(Space::kNow, std::span(keys).first(count));
+  return count;
+}
+
+}  // namespace
 
 void ReadExecutor::run(ReadQueue& queue) {
   const WorkBudget::Mark start = budget_.mark();
@@ -18,11 +35,13 @@ void ReadExecutor::run(ReadQueue& queue) {
   });
   bool yields = budget_.spent_since(start);
   const WorkBudget::Mark after_held = budget_.mark();  // held reads must not starve new ones
+  std::size_t prefetched = 0;
   while (const std::optional<Index> index = queue.next_ready()) {
     if (long_read_) break;
     if (*index && leases_.reads_must_wait()) break;
-    const auto node = queue.take_ready();
-    Read& read = node.mapped();
+    if (prefetched == 0) prefetched = prefetch_gets(ctx_.table, queue.upcoming());
+    --prefetched;
+    Read read = queue.take_ready();
     ReplyGate* gate = read.caller.gate.get();
     const bool spent = budget_.spent_since(after_held);
     yields = yields || spent;

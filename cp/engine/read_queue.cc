@@ -10,18 +10,23 @@
 namespace capstan::cp {
 
 void ReadQueue::add(Request&& request, Answer&& answer, bool serializable) {
-  Read read{std::move(request.body),
-            std::move(request.caller),
-            std::move(answer),
-            std::move(request.more_ready),
-            serializable,
-            ctx_.now.monotonic,
-            ctx_.deadline(request)};
+  const Micros deadline = ctx_.deadline(request);
+  std::vector<Read>* reads = &queued_;
   if (serializable) {
-    indexed_.emplace(Index{}, std::move(read));
-  } else {
-    queued_.push_back(std::move(read));
+    auto at = indexed_.upper_bound(Index{});
+    // A batch that is being taken must not grow, or a busy client could keep it allocated.
+    if (at == indexed_.begin() || (--at)->second.taken > 0)
+      at = indexed_.emplace(Index{}, Indexed());
+    reads = &at->second.reads;
+    ++indexed_reads_;
   }
+  reads->emplace_back(std::move(request.body), std::move(request.caller), std::move(answer),
+                      std::move(request.more_ready), serializable, ctx_.now.monotonic, deadline);
+}
+
+void ReadQueue::add_indexed(Index index, std::vector<Read> reads) {
+  indexed_reads_ += reads.size();
+  if (!reads.empty()) indexed_.emplace(index, Indexed{std::move(reads)});
 }
 
 void ReadQueue::request_index() {
@@ -48,7 +53,7 @@ void ReadQueue::on_leader_changed() {
 void ReadQueue::on_round_confirmed(Round round, Index index) {
   for (auto at = rounds_.begin(); at != rounds_.end() && at->first <= round;
        at = rounds_.erase(at)) {
-    for (Read& read : at->second.reads) indexed_.emplace(index, std::move(read));
+    add_indexed(index, std::move(at->second.reads));
     for (const auto& [from, request] : at->second.requests) {
       ctx_.send(from, ReadReply{request.origin, request.number, false, index});
       // The follower cannot serve until it knows that the index is committed.
@@ -69,13 +74,8 @@ void ReadQueue::on_reply(const ReadReply& reply) {
   if (reply.origin != ctx_.actor) return;
   const auto batch = requested_.extract(reply.number);
   if (!batch) return;
-  for (Read& read : batch.mapped().reads) {
-    if (reply.refused) {
-      queued_.push_back(std::move(read));
-    } else {
-      indexed_.emplace(reply.index, std::move(read));
-    }
-  }
+  if (!reply.refused) return add_indexed(reply.index, std::move(batch.mapped().reads));
+  std::ranges::move(batch.mapped().reads, std::back_inserter(queued_));
 }
 
 void ReadQueue::tick() {
@@ -101,7 +101,11 @@ void ReadQueue::tick() {
   for (auto& [round, batch] : rounds_) std::erase_if(batch.reads, expire);
   // Serializable reads need no quorum, and run at the end of this turn.
   for (auto at = indexed_.upper_bound(Index{}); at != indexed_.end();) {
-    at = expire(at->second) ? indexed_.erase(at) : std::next(at);
+    auto& [reads, taken] = at->second;
+    reads.erase(reads.begin(), reads.begin() + static_cast<std::ptrdiff_t>(taken));
+    taken = 0;
+    indexed_reads_ -= std::erase_if(reads, expire);
+    at = reads.empty() ? indexed_.erase(at) : std::next(at);
   }
   for (Read& read : expired) {
     const std::string_view advice = quorum_.read_advice();
@@ -114,9 +118,13 @@ void ReadQueue::tick() {
   }
 }
 
-ReadQueue::Indexed::node_type ReadQueue::take_ready() {
+Read ReadQueue::take_ready() {
   CAPSTAN_ASSERT(next_ready().has_value());
-  return indexed_.extract(indexed_.begin());
+  Indexed& batch = indexed_.begin()->second;
+  Read read = std::move(batch.reads[batch.taken++]);
+  --indexed_reads_;
+  if (batch.taken == batch.reads.size()) indexed_.erase(indexed_.begin());
+  return read;
 }
 
 }  // namespace capstan::cp

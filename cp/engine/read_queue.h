@@ -13,6 +13,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -33,13 +34,11 @@ struct Read {
 
 class ReadQueue {
  public:
-  using Indexed = std::multimap<Index, Read>;
-
   ReadQueue(const Context& ctx, const QuorumMonitor& quorum) : ctx_(ctx), quorum_(quorum) {}
 
   void add(Request&& request, Answer&& answer, bool serializable);
   // For admission control. A follower's batch counts once, and a running round does not count.
-  std::size_t load() const { return queued_.size() + indexed_.size() + requested_.size(); }
+  std::size_t load() const { return queued_.size() + indexed_reads_ + requested_.size(); }
   // Asks for an index for the queued reads, if a leader is known.
   void request_index();
   void on_leader_changed();
@@ -54,7 +53,12 @@ class ReadQueue {
     if (indexed_.empty() || indexed_.begin()->first > ctx_.applied.index) return std::nullopt;
     return indexed_.begin()->first;
   }
-  Indexed::node_type take_ready();
+  Read take_ready();
+  // Some of the reads that take_ready() returns next.
+  std::span<const Read> upcoming() const {
+    const Indexed& batch = indexed_.begin()->second;
+    return std::span(batch.reads).subspan(batch.taken);
+  }
 
  private:
   struct Batch {
@@ -66,6 +70,13 @@ class ReadQueue {
     std::vector<std::pair<MemberId, ReadRequest>> requests;
   };
 
+  struct Indexed {
+    std::vector<Read> reads;
+    std::size_t taken = 0;  // fewer than all
+  };
+
+  void add_indexed(Index index, std::vector<Read> reads);
+
   const Context& ctx_;
   const QuorumMonitor& quorum_;
   MemberId leader_;  // as of on_leader_changed()
@@ -73,7 +84,8 @@ class ReadQueue {
   std::map<Round, InRound> rounds_;
   std::uint64_t last_request_ = ctx_.message_origin();
   std::map<std::uint64_t, Batch> requested_;
-  Indexed indexed_;
+  std::multimap<Index, Indexed> indexed_;
+  std::size_t indexed_reads_ = 0;
 };
 
 }  // namespace capstan::cp

@@ -184,6 +184,13 @@ class Raft {
   // Clients of `member` wait for the entries that are proposed before the next take_ready(). The
   // leader then announces their commit at once, and not with its next append or heartbeat.
   void member_awaits_commit(MemberId member);
+  // While `hold` is set, other members learn of a commit only with an append or a heartbeat.
+  void hold_commit_notices(bool hold) {
+    holds_notices_ = hold;
+    held_notice_ = false;
+  }
+  // Whether take_ready() has held back a notice since then.
+  bool has_held_commit_notice() const { return held_notice_; }
 
   // Every write up to `number`, and what was handed out with it, is on stable storage.
   void persisted(WriteNumber number);
@@ -404,6 +411,7 @@ class Raft {
   Index step_mark_, step_mark_next_;
   std::uint64_t step_mark_tick_ = 0;
   std::uint64_t heartbeat_tick_ = 0;
+  bool holds_notices_ = false, held_notice_ = false;
   std::size_t uncommitted_bytes_ = 0;
   MemberId transferee_;
   std::uint64_t transfer_tick_ = 0;

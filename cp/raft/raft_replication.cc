@@ -205,10 +205,12 @@ void Raft::replicate(MemberId to, Progress& progress) {
     }
     send(to, std::move(append));
   }
-  // With nothing under way to carry it, the commit index travels alone, at once.
-  if (progress.state == Progress::State::kReplicate && progress.commit_sent < commit_ &&
-      (progress.inflight.empty() || progress.commit_sent < progress.awaited)) {
+  // With nothing under way to carry it, the commit index travels alone.
+  if (progress.state != Progress::State::kReplicate || progress.commit_sent >= commit_) return;
+  if (progress.commit_sent < progress.awaited || (progress.inflight.empty() && !holds_notices_)) {
     send_heartbeat(to, progress);
+  } else if (progress.inflight.empty()) {
+    held_notice_ = true;
   }
 }
 

@@ -320,6 +320,12 @@ std::optional<Command> decode_command(ByteView bytes) {
   return command;
 }
 
+ByteView put_key_of(ByteView bytes) {
+  Reader in(bytes);
+  Command command;
+  return read_command_head(in, command) == Kind::kPut ? in.bytes() : ByteView();
+}
+
 bool is_version_1_kind(ByteView bytes) {
   Reader in(bytes);
   Command command;

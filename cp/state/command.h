@@ -138,6 +138,8 @@ bool tells_wall(const Body& body) {
 
 // nullopt: not a command. Never reads past the end, never recurses past kTxnDepthMax.
 std::optional<Command> decode_command(ByteView bytes);
+// The key of a put, without validation. It is empty for other commands.
+ByteView put_key_of(ByteView bytes);
 
 // True if the command has a format and a kind of cluster version 1, whatever its body holds.
 bool is_version_1_kind(ByteView bytes);

@@ -123,6 +123,7 @@ void CpCluster::start(int n) {
   config.sweep_changes = options_.sweep_changes;
   config.range_slice_keys = options_.range_slice_keys;
   config.wants_turn = [this](Micros) { ++turns_wanted; };
+  config.commit_notice_delay = options_.commit_notice_delay;
   config.auto_compaction = options_.auto_compaction;
   if (n == 1) config.quota_bytes = options_.quota_bytes;
   config.seed = options_.seed + (node.restores << 32);

@@ -39,6 +39,7 @@ class CpCluster {
     std::uint64_t quota_bytes = 0;  // of n1; the others have none
     int witness = 0;                // which of the first members; 0: none
     Mode own = Mode::kCp;           // kAp: the Raft group of an AP cluster
+    Micros commit_notice_delay = 0;
   };
   explicit CpCluster(Options options);
   explicit CpCluster(int members) : CpCluster(Options{.members = members}) {}
