@@ -21,6 +21,7 @@ void wal_append(benchmark::State& state) {
   const test::TempDir scratch;
   const auto directory = *open_directory(scratch.path(), false);
   Wal::Recovery log = *Wal::open(*directory, {.cluster = {1}, .node = {2}, .salt_seed = 3});
+  log.wal->set_direct(state.range(2) != 0);
   const auto bytes = static_cast<std::size_t>(state.range(0));
   const std::vector<Record> records(
       std::max<std::size_t>(1, bytes / 256),
@@ -35,8 +36,8 @@ void wal_append(benchmark::State& state) {
   state.SetItemsProcessed(groups * static_cast<std::int64_t>(records.size()));
 }
 BENCHMARK(wal_append)
-    ->ArgNames({"group_bytes", "sync"})
-    ->ArgsProduct({{256, 4096, 64 << 10, 256 << 10, 1 << 20}, {0, 1}})
+    ->ArgNames({"group_bytes", "sync", "direct"})
+    ->ArgsProduct({{256, 4096, 64 << 10, 256 << 10, 1 << 20}, {0, 1}, {0, 1}})
     ->UseRealTime();
 
 std::string key_of(std::uint64_t n) { return "key-" + std::to_string(10'000'000 + n); }

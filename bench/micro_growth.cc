@@ -1,0 +1,121 @@
+// The paths whose cost depends on the size of a store. TMPDIR selects the disk.
+#include <benchmark/benchmark.h>
+
+#include <cstdint>
+#include <memory>
+#include <string>
+
+#include "ap/replica/books.h"
+#include "ap/replica/change_index.h"
+#include "core/storage/memtable.h"
+#include "core/util/check.h"
+#include "core/util/random.h"
+#include "cp/state/history.h"
+#include "tests/support/temp_dir.h"
+
+namespace capstan {
+namespace {
+
+constexpr std::int64_t kCheckpointRows = 40'000;
+
+std::string scattered_key(std::uint64_t number) { return std::to_string(Rng{number}.next()); }
+
+// An LMDB backend with small rows, as in the CP key index.
+struct GrownStore {
+  GrownStore(int checkpoints, bool with_runs) {
+    if (with_runs) base->allow_runs({});
+    for (int i = 0; i < checkpoints; ++i) add_checkpoint();
+  }
+  // Includes the merges that become due.
+  void add_checkpoint() {
+    Memtable rows;
+    for (int i = 0; i < kCheckpointRows; ++i) {
+      rows.set(Space::kNow, scattered_key(keys++), "twelve bytes");
+    }
+    CAPSTAN_ASSERT(base->commit(rows).has_value());
+    while (base->maintain(0).value() == 0) {
+    }
+  }
+
+  test::TempDir scratch;
+  std::unique_ptr<Base> base = *open_lmdb_base(scratch.path());
+  std::uint64_t keys = 0;
+};
+
+void growth_checkpoint(benchmark::State& state) {
+  GrownStore store(20, state.range(0) != 0);
+  for ([[maybe_unused]] auto iteration : state) store.add_checkpoint();
+  state.SetItemsProcessed(state.iterations() * kCheckpointRows);
+}
+BENCHMARK(growth_checkpoint)->ArgName("runs")->DenseRange(0, 1)->Iterations(16)->UseRealTime();
+
+void growth_get(benchmark::State& state) {
+  const GrownStore store(30, state.range(0) != 0);
+  const std::uint64_t first = state.range(1) != 0 ? 0 : store.keys;
+  Rng rng{1};
+  for ([[maybe_unused]] auto iteration : state) {
+    benchmark::DoNotOptimize(
+        store.base->get(Space::kNow, scattered_key(first + rng.below(store.keys))));
+  }
+}
+BENCHMARK(growth_get)
+    ->ArgNames({"runs", "found"})
+    ->ArgsProduct({{0, 1}, {0, 1}})
+    ->Iterations(300'000);
+
+void growth_short_scan(benchmark::State& state) {
+  const GrownStore store(30, state.range(0) != 0);
+  Rng rng{1};
+  for ([[maybe_unused]] auto iteration : state) {
+    int rows = 0;
+    const Visitor first_ten = [&rows](ByteView, ByteView) { return ++rows < 10; };
+    CAPSTAN_ASSERT(store.base->scan(Space::kNow, scattered_key(rng.next()), {}, first_ten));
+  }
+}
+BENCHMARK(growth_short_scan)->ArgName("runs")->DenseRange(0, 1)->Iterations(50'000);
+
+void memtable_sort(benchmark::State& state) {
+  Memtable rows;
+  for (std::uint64_t i = 0; i < kCheckpointRows; ++i) {
+    rows.set(Space::kNow, "/registry/pods/" + scattered_key(i), "v");
+  }
+  for ([[maybe_unused]] auto iteration : state) rows.each([](const ChangeRef&) { return true; });
+  state.SetItemsProcessed(state.iterations() * kCheckpointRows);
+}
+BENCHMARK(memtable_sort);
+
+void memtable_find_revision(benchmark::State& state) {
+  Memtable rows;
+  const std::string value(256, 'v');
+  for (std::uint64_t i = 0; i < kCheckpointRows; ++i) {
+    rows.set(Space::kHistory, cp::history_key({i, 0}), value);
+  }
+  Rng rng{1};
+  for ([[maybe_unused]] auto iteration : state) {
+    const std::string key = cp::history_key({rng.below(kCheckpointRows), 0});
+    benchmark::DoNotOptimize(rows.find(Space::kHistory, key));
+  }
+}
+BENCHMARK(memtable_find_revision);
+
+// Each write supersedes a recent one, and becomes stable 30,000 writes later.
+void ap_index_write(benchmark::State& state) {
+  constexpr std::uint64_t kLag = 30'000, kKeys = 100'000;
+  const Actor actor{NodeId{1}, 1};
+  ap::ChangeIndex index;
+  ap::DotSet superseded;
+  Rng rng{1};
+  std::uint64_t sequence = kKeys;
+  for ([[maybe_unused]] auto iteration : state) {
+    const Dot old{actor, {sequence - rng.below(kKeys)}};
+    index.remove(static_cast<ap::Bucket>(old.sequence.value), old);
+    superseded.insert(old);
+    ++sequence;
+    index.add(static_cast<ap::Bucket>(sequence), {actor, {sequence}}, "a key of 16 byte", false);
+    if (sequence % 10'000 == 0) index.trim({{actor, {sequence - kLag}}}, SIZE_MAX, {});
+  }
+}
+BENCHMARK(ap_index_write);
+
+}  // namespace
+}  // namespace capstan
