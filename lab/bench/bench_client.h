@@ -12,9 +12,6 @@
 
 namespace capstan::lab {
 
-// A connection counts the ticks of a timer instead of reading the clock for each request.
-inline constexpr std::uint32_t kDeadlineTicks = 10;
-
 struct BenchReply {
   Outcome outcome = Outcome::kOk;
   std::string_view text = {};  // the error message, or the context of siblings

@@ -1,5 +1,5 @@
 #include "lab/bench/bench_client.h"
-#include "lab/bench/bench_client_http2.h"
+#include "net/client/grpc_client.h"
 
 namespace capstan::lab {
 namespace {
@@ -8,40 +8,51 @@ class GrpcBenchClient final : public BenchClient {
  public:
   GrpcBenchClient(net::Loop& loop, const BenchPlan& plan, const BenchEndpoint& at,
                   Listener& listener)
-      : connection_(loop, plan, at, listener) {
+      : listener_(listener), deadline_(plan.deadline) {
     get_.serializable = plan.serializable;
+    client_ = net::GrpcClient::connect(
+        loop, at.host, at.port,
+        [&listener, &at](net::GrpcClient::State state, const std::string& why) {
+          if (state == net::GrpcClient::State::kReady) return listener.on_ready();
+          listener.on_closed({ErrorCode::kNotFound, at.name() + ": " + why});
+        },
+        at.tls ? plan.tls : nullptr);
+    client_->set_token(at.token);
   }
 
-  bool ready() const override { return connection_.ready(); }
+  bool ready() const override { return client_->state() == net::GrpcClient::State::kReady; }
 
   void send(std::uint32_t id, const BenchRequest& request) override {
-    const auto call = [&](net::GrpcMethod method, const auto& body) {
-      message_.clear();
-      net::encode_etcd_request(body, message_);
-      connection_.call(id, method, message_);
+    const net::GrpcCallOptions options{.deadline = deadline_, .request_id = {}};
+    const auto done = [this, id, read = is_read(request.action)](const net::GrpcReply& reply) {
+      listener_.on_reply(id, {.outcome = reply.outcome,
+                              .text = reply.message,
+                              .not_found = read && reply.kvs.empty(),
+                              .ap_mode = reply.mode == Mode::kAp});
     };
     if (is_read(request.action)) {
       const bool scan = request.action == WorkloadAction::kScan;
       get_.range.key = request.key;
       get_.range.end = scan ? std::string_view(request.operand) : "";
       get_.limit = scan ? request.count : 0;
-      call(net::GrpcMethod::kRange, get_);
+      client_->range(get_, options, done);
     } else if (request.action == WorkloadAction::kDelete) {
       DeleteRangeRequest erase;
       erase.range.key = request.key;
-      call(net::GrpcMethod::kDeleteRange, erase);
+      client_->delete_range(erase, options, done);
     } else {
       put_.key = request.key;
       put_.value = request.value;
-      call(net::GrpcMethod::kPut, put_);
+      client_->put(put_, options, done);
     }
   }
 
  private:
-  BenchHttp2 connection_;
+  Listener& listener_;
+  const Micros deadline_;
+  std::unique_ptr<net::GrpcClient> client_;
   PutRequest put_;
   RangeRequest get_;
-  std::string message_;
 };
 
 }  // namespace

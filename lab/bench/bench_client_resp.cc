@@ -1,6 +1,5 @@
 #include <hiredis.h>
 
-#include <algorithm>
 #include <charconv>
 #include <deque>
 #include <utility>
@@ -23,32 +22,16 @@ BenchReply classify_resp(const redisReply& reply) {
           .text = text};
 }
 
-// The size of the complete status, integer or bulk string that begins `bytes`; otherwise 0.
-std::size_t plain_resp_bytes(ByteView bytes) {
-  if (bytes.starts_with("+OK\r\n")) return 5;
-  if (!bytes.starts_with(':') && !bytes.starts_with('$')) return 0;
-  std::uint32_t number = 0;
-  const auto [end, error] = std::from_chars(bytes.begin() + 1, bytes.end(), number);
-  const auto ends_line = [&](std::size_t at) {
-    return at < bytes.size() && bytes.substr(at).starts_with("\r\n");
-  };
-  const auto line = static_cast<std::size_t>(end - bytes.begin());
-  if (error != std::errc() || !ends_line(line)) return 0;
-  if (bytes.front() == ':') return line + 2;
-  return ends_line(line + 2 + number) ? line + 4 + number : 0;
-}
-
 class RespBenchClient final : public BenchClient, private net::StreamEvents {
  public:
   RespBenchClient(net::Loop& loop, const BenchPlan& plan, const BenchEndpoint& at,
                   Listener& listener)
-      : plan_(plan), at_(at), listener_(listener), timer_(loop) {
+      : loop_(loop), plan_(plan), at_(at), listener_(listener), timer_(loop) {
     stream_ = net::TcpStream::connect(loop, at.host, at.port, *this, at.tls ? plan.tls : nullptr);
     stream_->set_queue_bytes_max(SIZE_MAX);  // the in-flight limit bounds the queue
     // RESP cannot cancel one request, so a timeout ends the connection.
-    timer_.every(plan.deadline / kDeadlineTicks, [this] {
-      ++tick_;
-      if (!pending_.empty() && tick_ - pending_.front().tick > kDeadlineTicks) {
+    timer_.every(plan.deadline / 10, [this] {
+      if (!pending_.empty() && pending_.front().deadline <= loop_.now().monotonic) {
         close("no response before the deadline");
       }
     });
@@ -57,7 +40,7 @@ class RespBenchClient final : public BenchClient, private net::StreamEvents {
   bool ready() const override { return ready_; }
 
   void send(std::uint32_t id, const BenchRequest& request) override {
-    pending_.push_back({id, tick_});
+    pending_.push_back({id, loop_.now().monotonic + plan_.deadline});
     if (request.operation == BenchOperation::kHset)
       return write({"HSET", "hash", request.key, request.value});
     if (request.operation == BenchOperation::kZadd)
@@ -88,57 +71,29 @@ class RespBenchClient final : public BenchClient, private net::StreamEvents {
  private:
   struct Pending {
     std::uint32_t id = 0;
-    std::uint64_t tick = 0;  // when it was sent
+    Micros deadline = 0;
   };
 
-  // The commands that follow the replies of one read are passed to the stream together.
   void write(std::initializer_list<std::string_view> words) {
-    constexpr std::size_t kDigitsMax = 20, kFramingMax = kDigitsMax + 5;
-    std::size_t room = out_size_ + kFramingMax;
-    for (const std::string_view word : words) room += word.size() + kFramingMax;
-    if (out_.size() < room) out_.resize(2 * room);
-    char* at = out_.data() + out_size_;
-    const auto end_line = [&] { at = std::copy_n("\r\n", 2, at); };
-    const auto length = [&](char mark, std::size_t count) {
-      *at++ = mark;
-      at = std::to_chars(at, at + kDigitsMax, count).ptr;
-      end_line();
+    const auto length = [this](char mark, std::size_t count) {
+      char text[24] = {mark};
+      const char* end = std::to_chars(text + 1, std::end(text), count).ptr;
+      command_.append(text, static_cast<std::size_t>(end - text)).append("\r\n");
     };
+    command_.clear();
     length('*', words.size());
     for (const std::string_view word : words) {
       length('$', word.size());
-      at = std::copy_n(word.data(), word.size(), at);
-      end_line();
+      command_.append(word).append("\r\n");
     }
-    out_size_ = static_cast<std::size_t>(at - out_.data());
-    if (!receiving_) flush();
-  }
-
-  void flush() {
-    if (stream_ && out_size_ > 0) stream_->write(ByteView(out_.data(), out_size_));
-    out_size_ = 0;
+    stream_->write(ByteView(command_));
   }
 
   void on_connect() override {
     plan_.user.empty() ? write({"PING"}) : write({"AUTH", plan_.user, plan_.password});
   }
 
-  // hiredis copies and allocates for each reply, so it gets only what is not plain and complete.
   void on_bytes(ByteView bytes) override {
-    receiving_ = true;
-    const bool between_replies = reader_->ridx < 0 && reader_->pos == reader_->len;
-    while (between_replies && stream_) {
-      const std::size_t size = plain_resp_bytes(bytes);
-      if (size == 0) break;
-      bytes.remove_prefix(size);
-      deliver({});
-    }
-    if (stream_ && !bytes.empty()) parse(bytes);
-    receiving_ = false;
-    flush();
-  }
-
-  void parse(ByteView bytes) {
     redisReaderFeed(reader_.get(), bytes.data(), bytes.size());  // the next call reports its errors
     while (stream_) {
       void* parsed = nullptr;
@@ -176,6 +131,7 @@ class RespBenchClient final : public BenchClient, private net::StreamEvents {
     listener_.on_closed(error);
   }
 
+  net::Loop& loop_;
   const BenchPlan& plan_;
   const BenchEndpoint& at_;
   Listener& listener_;
@@ -184,10 +140,8 @@ class RespBenchClient final : public BenchClient, private net::StreamEvents {
                                                                redisReaderFree};
   std::unique_ptr<net::TcpStream> stream_;
   std::deque<Pending> pending_;
-  std::string out_;
-  std::size_t out_size_ = 0;
-  std::uint64_t tick_ = 0;
-  bool ready_ = false, receiving_ = false;
+  std::string command_;
+  bool ready_ = false;
 };
 
 }  // namespace

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <charconv>
 #include <cstring>
 #include <list>
 #include <optional>
@@ -25,7 +26,7 @@ constexpr std::uint32_t kStreamWindowBytes = 4 * 1024 * 1024;
 constexpr std::int32_t kConnectionWindowBytes = 64 * 1024 * 1024;
 constexpr std::size_t kReplyBytesMax = std::size_t{1} << 30;
 constexpr std::size_t kProduceBytes = 256 * 1024;
-constexpr int kNoStatus = GrpcResponse::kNoStatus;
+constexpr int kNoStatus = -1;
 // nghttp2 searches its queue to cancel a request, so further calls wait outside of it.
 constexpr std::size_t kQueuedFramesMax = 1024;
 
@@ -42,16 +43,21 @@ struct Call {
   std::optional<WaitingCalls::iterator> waiting;
   std::string out;       // the request
   std::size_t sent = 0;  // of out
-  GrpcResponse response;
+  std::string in;        // the reply
+  // From headers and trailers.
+  int status = kNoStatus;
+  std::string message, detail, write_id;
+  std::string outcome, reason;
+  Mode mode = Mode::kCp;
 
   void clear() {
-    std::string kept_out = std::move(out), kept_in = std::move(response.body);
+    std::string kept_out = std::move(out), kept_in = std::move(in);
     *this = Call{};
     constexpr std::size_t kKeep = 16 * 1024;
     if (kept_out.capacity() <= kKeep) out = std::move(kept_out);
-    if (kept_in.capacity() <= kKeep) response.body = std::move(kept_in);
+    if (kept_in.capacity() <= kKeep) in = std::move(kept_in);
     out.clear();
-    response.body.clear();
+    in.clear();
   }
 };
 
@@ -62,6 +68,44 @@ nghttp2_nv header(std::string_view name, std::string_view value, bool constant) 
   const unsigned flags =
       NGHTTP2_NV_FLAG_NO_COPY_NAME | (constant ? unsigned{NGHTTP2_NV_FLAG_NO_COPY_VALUE} : 0u);
   return {bytes(name), bytes(value), name.size(), value.size(), static_cast<std::uint8_t>(flags)};
+}
+
+// What a finished call means; the rules are in grpc_client.h.
+Outcome outcome_of(const Call& call, Reason reason) {
+  if (call.status == 0 && call.outcome.empty()) return Outcome::kOk;
+  for (const Outcome each :
+       {Outcome::kOk, Outcome::kOkLocal, Outcome::kFailed, Outcome::kUnknown}) {
+    if (call.outcome == to_text(each)) return each;
+  }
+  // An etcd. A read that was answered with an error has done nothing; of a write only some errors
+  // say so.
+  const auto code = static_cast<GrpcCode>(call.status);
+  const bool certain = call.method == GrpcMethod::kRange || certainly_not_applied(reason) ||
+                       reason == Reason::kOverloaded || code == GrpcCode::kUnimplemented ||
+                       code == GrpcCode::kUnauthenticated || code == GrpcCode::kPermissionDenied;
+  return certain ? Outcome::kFailed : Outcome::kUnknown;
+}
+
+GrpcReply reply_of(Call& call) {
+  GrpcReply reply;
+  reply.grpc_status = call.status;
+  reply.mode = call.mode;
+  reply.message = percent_decoded(call.message);
+  reply.detail = percent_decoded(call.detail);
+  reply.write_id = std::move(call.write_id);
+  reply.reason = reason_of_word(call.reason);
+  if (reply.reason == Reason::kNone) reply.reason = reason_of_etcd_text(reply.message);
+  reply.outcome = outcome_of(call, reply.reason);
+  if (call.status != 0) return reply;
+  const ByteView in = call.in;
+  const bool whole =
+      in.size() >= kGrpcPrefixBytes && parse_grpc_prefix(in).length == in.size() - kGrpcPrefixBytes;
+  if (!whole || !decode_etcd_reply(call.method, in.substr(kGrpcPrefixBytes), reply)) {
+    reply.outcome = Outcome::kUnknown;
+    reply.grpc_status = static_cast<int>(GrpcCode::kInternal);
+    reply.message = "the reply cannot be decoded";
+  }
+  return reply;
 }
 
 class GrpcClientImpl final : public GrpcClient, public StreamEvents, public TurnUser {
@@ -433,7 +477,18 @@ int GrpcClientImpl::on_header(nghttp2_session*, const nghttp2_frame* frame,
   if (call == nullptr) return 0;
   const std::string_view name(reinterpret_cast<const char*>(name_at), name_bytes);
   const std::string_view value(reinterpret_cast<const char*>(value_at), value_bytes);
-  call->response.add_header(name, value);
+  if (name == "grpc-status") {
+    std::from_chars(value.data(), value.data() + value.size(), call->status);
+  } else if (name == "grpc-message") {
+    call->message = value;
+  } else if (name.starts_with("capstan-")) {
+    const std::string_view what = name.substr(8);
+    if (what == "outcome") call->outcome = value;
+    if (what == "reason") call->reason = value;
+    if (what == "mode" && value == to_text(Mode::kAp)) call->mode = Mode::kAp;
+    if (what == "detail") call->detail = value;
+    if (what == "write-id") call->write_id = value;
+  }
   return 0;
 }
 
@@ -441,10 +496,10 @@ int GrpcClientImpl::on_data(nghttp2_session* h2, std::uint8_t, std::int32_t stre
                             const std::uint8_t* data, std::size_t bytes, void* self) {
   Call* call = static_cast<GrpcClientImpl*>(self)->call_of(stream);
   if (call == nullptr) return 0;
-  if (call->response.body.size() + bytes > kReplyBytesMax) {
+  if (call->in.size() + bytes > kReplyBytesMax) {
     return nghttp2_submit_rst_stream(h2, NGHTTP2_FLAG_NONE, stream, NGHTTP2_CANCEL);
   }
-  call->response.body.append(reinterpret_cast<const char*>(data), bytes);
+  call->in.append(reinterpret_cast<const char*>(data), bytes);
   return 0;
 }
 
@@ -453,8 +508,8 @@ int GrpcClientImpl::on_stream_close(nghttp2_session*, std::int32_t stream, std::
   auto& client = *static_cast<GrpcClientImpl*>(self);
   Call* call = client.call_of(stream);
   if (call == nullptr) return 0;
-  if (call->response.status != kNoStatus) {
-    client.finish(*call, call->response.take_reply(call->method));
+  if (call->status != kNoStatus) {
+    client.finish(*call, reply_of(*call));
     return 0;
   }
   // Refused streams, those behind a GOAWAY among them, were never looked at.

@@ -1,12 +1,9 @@
 #include "net/client/grpc_client_messages.h"
 
-#include <charconv>
 #include <utility>
 
 #include "core/util/check.h"
 #include "net/grpc/grpc_protobuf.h"
-#include "net/grpc/grpc_text.h"
-#include "net/service/reasons.h"
 
 namespace capstan::net {
 
@@ -46,22 +43,6 @@ bool decoded(ByteView protobuf, GrpcReply& reply) {
   reply.revision = message->header().revision();
   take(*message, reply);
   return true;
-}
-
-// What a finished call means; the rules are in grpc_client.h.
-Outcome outcome_of(const GrpcResponse& call, GrpcMethod method, Reason reason) {
-  if (call.status == 0 && call.outcome.empty()) return Outcome::kOk;
-  for (const Outcome each :
-       {Outcome::kOk, Outcome::kOkLocal, Outcome::kFailed, Outcome::kUnknown}) {
-    if (call.outcome == to_text(each)) return each;
-  }
-  // An etcd. A read that was answered with an error has done nothing; of a write only some errors
-  // say so.
-  const auto code = static_cast<GrpcCode>(call.status);
-  const bool certain = method == GrpcMethod::kRange || certainly_not_applied(reason) ||
-                       reason == Reason::kOverloaded || code == GrpcCode::kUnimplemented ||
-                       code == GrpcCode::kUnauthenticated || code == GrpcCode::kPermissionDenied;
-  return certain ? Outcome::kFailed : Outcome::kUnknown;
 }
 
 }  // namespace
@@ -110,49 +91,6 @@ bool decode_etcd_reply(GrpcMethod method, ByteView protobuf, GrpcReply& reply) {
   if (method == GrpcMethod::kRange) return decoded<pb::RangeResponse>(protobuf, reply);
   CAPSTAN_ASSERT(method == GrpcMethod::kDeleteRange);
   return decoded<pb::DeleteRangeResponse>(protobuf, reply);
-}
-
-void GrpcResponse::add_header(std::string_view name, std::string_view value) {
-  if (name == "grpc-status") {
-    std::from_chars(value.data(), value.data() + value.size(), status);
-  } else if (name == "grpc-message") {
-    message = value;
-  } else if (name.starts_with("capstan-")) {
-    const std::string_view what = name.substr(8);
-    if (what == "outcome") outcome = value;
-    if (what == "reason") reason = value;
-    if (what == "mode" && value == to_text(Mode::kAp)) mode = Mode::kAp;
-    if (what == "detail") detail = value;
-    if (what == "write-id") write_id = value;
-  }
-}
-
-GrpcReply GrpcResponse::take_reply(GrpcMethod method) {
-  GrpcReply reply;
-  reply.grpc_status = status;
-  reply.mode = mode;
-  reply.message = percent_decoded(message);
-  reply.detail = percent_decoded(detail);
-  reply.write_id = std::move(write_id);
-  reply.reason = reason_of_word(reason);
-  if (reply.reason == Reason::kNone) reply.reason = reason_of_etcd_text(reply.message);
-  reply.outcome = outcome_of(*this, method, reply.reason);
-  if (status != 0) return reply;
-  const ByteView in = body;
-  const bool whole =
-      in.size() >= kGrpcPrefixBytes && parse_grpc_prefix(in).length == in.size() - kGrpcPrefixBytes;
-  if (!whole || !decode_etcd_reply(method, in.substr(kGrpcPrefixBytes), reply)) {
-    reply.outcome = Outcome::kUnknown;
-    reply.grpc_status = static_cast<int>(GrpcCode::kInternal);
-    reply.message = "the reply cannot be decoded";
-  }
-  return reply;
-}
-
-void GrpcResponse::clear() {
-  for (std::string* text : {&body, &message, &detail, &write_id, &outcome, &reason}) text->clear();
-  status = kNoStatus;
-  mode = Mode::kCp;
 }
 
 }  // namespace capstan::net
