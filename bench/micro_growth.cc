@@ -7,7 +7,7 @@
 
 #include "ap/replica/books.h"
 #include "ap/replica/change_index.h"
-#include "core/storage/memtable.h"
+#include "core/storage/table.h"
 #include "core/util/check.h"
 #include "core/util/random.h"
 #include "cp/state/history.h"
@@ -73,6 +73,17 @@ void growth_short_scan(benchmark::State& state) {
   }
 }
 BENCHMARK(growth_short_scan)->ArgName("runs")->DenseRange(0, 1)->Iterations(50'000);
+
+void growth_key_index_get(benchmark::State& state) {
+  const GrownStore store(3, false);
+  Table table(*store.base);
+  table.cache_key_index(static_cast<std::size_t>(state.range(0)) << 20);
+  Rng rng{1};
+  for ([[maybe_unused]] auto iteration : state) {
+    benchmark::DoNotOptimize(table.get(Space::kNow, scattered_key(rng.below(store.keys))));
+  }
+}
+BENCHMARK(growth_key_index_get)->ArgName("cache_mib")->Arg(0)->Arg(16)->Iterations(2'000'000);
 
 void memtable_sort(benchmark::State& state) {
   Memtable rows;

@@ -54,6 +54,7 @@ struct EngineConfig {
   Micros election_timeout = kElectionTimeout;  // E
   std::size_t checkpoint_table_bytes = kCheckpointTableBytes;
   std::size_t memtable_bytes_max = SIZE_MAX;  // of the active and the frozen memtable together
+  std::size_t key_cache_bytes = 0;            // CP: see Table::cache_key_index()
   Micros checkpoint_interval = kCheckpointInterval;
   std::size_t log_window_bytes = kLogWindowBytes;  // CP: entries kept in memory behind a checkpoint
   std::size_t sync_list_keys = kSyncListKeys;      // AP: listed in one turn for a full join

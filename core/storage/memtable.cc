@@ -68,10 +68,11 @@ char* Memtable::allocate(std::size_t bytes) {
   }
   if (bytes > room_) {
     if (blocks_used_ == blocks_.size()) {
-      blocks_.push_back(std::make_unique_for_overwrite<char[]>(kBlockBytes));
+      const bool is_large = blocks_.size() * kBlockBytes >= kHugePageBytes;
+      blocks_.emplace_back(is_large ? kHugePageBytes : kBlockBytes);
     }
-    next_ = blocks_[blocks_used_++].get();
-    room_ = kBlockBytes;
+    next_ = blocks_[blocks_used_].data();
+    room_ = blocks_[blocks_used_++].size();
   }
   char* const at = next_;
   next_ += bytes;
@@ -83,9 +84,9 @@ void Memtable::clear() {
   blocks_.resize(blocks_used_);
   large_.clear();
   blocks_used_ = room_ = bytes_ = 0;
-  if (rows_.size() * 8 < slots_.size()) slots_ = {};
+  if (rows_.size() * 8 < slots_.size()) slots_ = HugeVector<Slot>();
   std::ranges::fill(slots_, Slot{});
-  next_slots_ = std::vector<Slot>();
+  next_slots_ = HugeVector<Slot>();
   copied_ = 0;
   rows_.clear();
   run_.clear();

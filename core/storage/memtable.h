@@ -28,6 +28,7 @@
 #include <vector>
 
 #include "core/storage/base.h"
+#include "core/util/huge_pages.h"
 
 namespace capstan {
 
@@ -73,6 +74,7 @@ class Memtable final : public ChangeSource {
   // pin_values() and clear() are not allowed meanwhile.
   void set_savepoint();
   void release_savepoint();
+  bool has_savepoint() const { return savepoint_.has_value(); }
   // Undoes the writes since the savepoint, frees their memory and releases the savepoint.
   void roll_back();
   // Visits at least the rows that were erased since the savepoint.
@@ -118,14 +120,14 @@ class Memtable final : public ChangeSource {
   void save_for_undo(Row& row, std::optional<ByteView> value);
   void remove_newest_row();
 
-  std::vector<std::unique_ptr<char[]>> blocks_;
+  std::vector<HugeBuffer> blocks_;
   std::size_t blocks_used_ = 0;
   std::vector<std::unique_ptr<char[]>> large_;  // a value each
   std::size_t room_ = 0;                        // left in the last block that is used
   char* next_ = nullptr;
   std::size_t bytes_ = 0;
 
-  std::vector<Slot> slots_;
+  HugeVector<Slot> slots_;
   std::vector<Row*> rows_;  // those in slots_, in the order they came
   Run run_;
 
@@ -140,7 +142,7 @@ class Memtable final : public ChangeSource {
 
   // The successor of slots_ is built a little with each new row, so that growing causes no pause.
   // It has the rows of the first `copied_` slots.
-  std::vector<Slot> next_slots_;
+  HugeVector<Slot> next_slots_;
   std::size_t copied_ = 0;
 };
 

@@ -96,10 +96,20 @@ void Table::put(Space space, ByteView key, ByteView value) {
   count_row_access(key.size() + value.size());
   if (ErasedRanges& erased = erased_in(space); !erased.empty()) erased.exclude(key);
   active_->set(space, key, value);
+  if (space != Space::kNow) return;
+  active_->has_savepoint() ? key_index_.erase(key) : key_index_.store(key, value);
 }
 void Table::erase(Space space, ByteView key) {
   count_row_access(key.size());
   active_->set(space, key, std::nullopt);
+  if (space == Space::kNow) key_index_.erase(key);
+}
+
+std::optional<ByteView> Table::find_cached(Space space, ByteView key) const {
+  if (space != Space::kNow) return std::nullopt;
+  const std::optional<ByteView> value = key_index_.find(key);
+  if (value) work_ += kTableRowWork + key.size() + value->size();
+  return value;
 }
 
 const Memtable::Row* Table::find(Space space, ByteView key) const {
@@ -117,7 +127,10 @@ std::optional<std::string> Table::get(Space space, ByteView key) const {
 
 std::optional<std::string> Table::get_from_base(Space space, ByteView key) const {
   Result<std::optional<std::string>> found = base_.get(space, key);
-  if (found && *found) work_ += (*found)->size();
+  if (found && *found) {
+    work_ += (*found)->size();
+    if (space == Space::kNow) key_index_.store(key, **found);
+  }
   if (found) return *std::move(found);
   failed(found.error());
   return std::nullopt;
@@ -263,10 +276,12 @@ void Table::thaw_done() {
   if (active_->bytes() > 0) return;
   // A quiet time: no memory is kept for the next part.
   parts_ = {};
+  key_index_.clear();
   active_ = parts_.take();
 }
 
 void Table::reset() {
+  key_index_.clear();
   active_ = parts_.take();
   frozen_ = nullptr;
   erased_ = {};

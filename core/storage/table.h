@@ -22,6 +22,7 @@
 #include "core/storage/base.h"
 #include "core/storage/erased_ranges.h"
 #include "core/storage/memtable.h"
+#include "core/storage/row_cache.h"
 
 namespace capstan {
 
@@ -36,6 +37,10 @@ class Table {
   explicit Table(const Base& base, std::function<void(const Error&)> base_failed = {})
       : base_(base), base_failed_(std::move(base_failed)) {}
 
+  // Caches the rows of Space::kNow, which every CP read and write looks up. Only checkpoints and
+  // snapshots may change that space in the base.
+  void cache_key_index(std::size_t bytes_max) { key_index_ = RowCache(bytes_max); }
+
   void put(Space space, ByteView key, ByteView value);
   void erase(Space space, ByteView key);
 
@@ -44,7 +49,9 @@ class Table {
   // visitor.
   template <class Show>
   void show(Space space, ByteView key, const Show& show) const {
-    if (const Memtable::Row* row = find(space, key)) {
+    if (const std::optional<ByteView> cached = find_cached(space, key)) {
+      show(ByteView(std::string(*cached)));  // a read by the visitor can change the cache
+    } else if (const Memtable::Row* row = find(space, key)) {
       work_ += row->erased ? 0 : row->size;
       if (!row->erased) show(row->value());
     } else if (const std::optional<std::string> value = get_from_base(space, key)) {
@@ -53,6 +60,9 @@ class Table {
   }
   // Of Memtable::expect().
   void expect(Space space, std::span<const ByteView> keys) const {
+    if (space == Space::kNow) {
+      for (const ByteView key : keys) key_index_.prefetch(key);
+    }
     active_->expect(space, keys);
     if (frozen_ != nullptr) frozen_->expect(space, keys);
   }
@@ -86,6 +96,7 @@ class Table {
   std::size_t bytes() const { return active_->bytes(); }  // that the active part takes
 
  private:
+  std::optional<ByteView> find_cached(Space space, ByteView key) const;
   const Memtable::Row* find(Space space, ByteView key) const;
   std::optional<std::string> get_from_base(Space space, ByteView key) const;
   void failed(const Error& error) const;
@@ -107,6 +118,7 @@ class Table {
   std::shared_ptr<Memtable> active_ = parts_.take();
   std::shared_ptr<const Memtable> frozen_;
   std::function<void(const Error&)> base_failed_;
+  mutable RowCache key_index_;  // holds no write that roll_back() could undo
   mutable std::uint64_t work_ = 0;
   mutable std::array<ErasedRanges, static_cast<std::size_t>(Space::kCount)> erased_;
 };

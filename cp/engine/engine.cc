@@ -84,6 +84,7 @@ Engine::State::State(EngineConfig c, Base& base, Disk& disk, Sender& sender,
       rng(config.seed ^ config.self.value),
       ctx{config, base, disk, sender, table, machine, raft, rng},
       raft(raft_options(ctx), recover(recovered), rng.split()) {
+  table.cache_key_index(config.key_cache_bytes);
   follow_members();
 }
 

@@ -21,12 +21,14 @@ struct MemoryPlan {
         // A rewritten AP key takes no more room, so a larger memtable saves checkpoints.
         checkpoint_bytes(mode == Mode::kAp ? target / 32 * 5 : target / 16),
         memtable_bytes(target / 8 * 3),
+        key_cache_bytes(target / 16),
         filter_bytes(target / 8) {}
 
   std::uint64_t target;
   // The rest of the target is left for the pages of an LMDB commit, and for queues.
   std::size_t checkpoint_bytes;
   std::size_t memtable_bytes;
+  std::size_t key_cache_bytes;  // only the CP store has this cache
   std::uint64_t filter_bytes;
 };
 

@@ -183,6 +183,7 @@ void Node::Parts::make_machine(std::unique_ptr<Store> store) {
   with.engine.jwt_key = config.jwt_key;
   with.engine.checkpoint_table_bytes = stores.memory().checkpoint_bytes;
   with.engine.memtable_bytes_max = stores.memory().memtable_bytes;
+  with.engine.key_cache_bytes = stores.memory().key_cache_bytes;
   with.engine.commit_notice_delay = kMillisecond;
   with.engine.seed = entropy();
   with.engine.incompatible = [](const std::string& message) {

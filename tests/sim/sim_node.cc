@@ -88,6 +88,7 @@ EngineConfig SimNode::engine_config(const Identity& identity) const {
   if (number() < options_.quotas) config.quota_bytes = kSimQuotaBytes;
   if (number() % 2 == 0) config.request_limits = kSimRequestLimits;
   config.auto_compaction = options_.auto_compaction;
+  if (number() % 2 == 1) config.key_cache_bytes = 2048;  // the other members must agree with these
   if (world_.seed() % 5 == 0) {
     config.commit_notice_delay = kMillisecond;
     config.memtable_bytes_max = options_.checkpoint_bytes / 5 * 12;  // as for a server in AP mode

@@ -124,6 +124,7 @@ void CpCluster::start(int n) {
   config.range_slice_keys = options_.range_slice_keys;
   config.wants_turn = [this](Micros) { ++turns_wanted; };
   config.commit_notice_delay = options_.commit_notice_delay;
+  config.key_cache_bytes = n == 2 ? 0 : 1 << 16;
   config.auto_compaction = options_.auto_compaction;
   if (n == 1) config.quota_bytes = options_.quota_bytes;
   config.seed = options_.seed + (node.restores << 32);
