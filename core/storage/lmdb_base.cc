@@ -504,6 +504,8 @@ Result<bool> LmdbBase::merge_step(bool into_trees) {
 Result<std::optional<Micros>> LmdbBase::maintain(Micros now) {
   if (runs_per_space_ == 0) return std::nullopt;
   if (!last_run_at_) last_run_at_ = now;
+  // A view pins the pages that a merge frees, so the file would grow.
+  if (const std::scoped_lock lock(reading_lock_); views_ > 0) return kSecond;
   const Micros wait = *last_run_at_ + policy().value_or(RunPolicy()).quiet_time - now;
   const Result<bool> merged = merge_step(wait <= 0);
   if (!merged) return std::unexpected(merged.error());

@@ -229,8 +229,7 @@ Result<TxnWriter::Estimate> TxnWriter::estimate(Space space, std::span<const Cha
     ++puts;
     bytes += change.key.size() + change.value->size();
   }
-  const std::uint64_t pages_max = std::max(policy.tree_bytes_min, 2 * bytes) / kAssumedPageBytes;
-  if (puts <= pages_max) return Estimate();
+  if (puts * kAssumedPageBytes <= std::max(policy.tree_bytes_min, bytes)) return Estimate();
   Cursor cursor(reader_.txn(), reader_.tree(space));
   if (cursor.opened() != 0) return failed("cursor", cursor.opened());
   int error = 0;
@@ -255,7 +254,11 @@ Result<TxnWriter::Estimate> TxnWriter::estimate(Space space, std::span<const Cha
     }
   }
   if (error != 0) return failed("get", error);
-  return Estimate{.scattered = pages * stride > pages_max, .shadowed_bytes = shadowed * stride};
+  // New keys add pages to the dirty ones, which replacing puts do not.
+  const std::uint64_t dirty_max =
+      std::max(policy.tree_bytes_min, bytes + std::min(bytes, shadowed * stride));
+  return Estimate{.scattered = pages * stride * kAssumedPageBytes > dirty_max,
+                  .shadowed_bytes = shadowed * stride};
 }
 
 Status TxnWriter::write_to_tree(Space space, std::span<const ChangeRef> changes) {

@@ -25,6 +25,13 @@ std::size_t prefetch_gets(const Table& table, std::span<const Read> reads) {
   return count;
 }
 
+// Even a short range may first have to sort the memtable.
+bool may_take_long(const RequestBody& body) {
+  if (const auto* range = std::get_if<RangeRequest>(&body)) return !range->range.end.empty();
+  const auto* txn = std::get_if<TxnRequest>(&body);
+  return txn != nullptr && !is_surely_within(worst_case_cost(*txn), RequestLimits());
+}
+
 }  // namespace
 
 void ReadExecutor::run(ReadQueue& queue) {
@@ -58,8 +65,7 @@ void ReadExecutor::run(ReadQueue& queue) {
 void ReadExecutor::answer(Read& read) {
   Reply out = ctx_.reply();
   if (auto no = admit(read, out)) return send(read, std::move(no), std::move(out));
-  const auto* txn = std::get_if<TxnRequest>(&read.body);
-  if (txn == nullptr || is_surely_within(worst_case_cost(*txn), RequestLimits())) {
+  if (!may_take_long(read.body)) {
     std::optional<Refusal> no = query(read, out);
     return send(read, std::move(no), std::move(out));
   }

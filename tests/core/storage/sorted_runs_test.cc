@@ -186,13 +186,14 @@ TEST_CASE("sorted runs: only scattered puts form a run, and only if runs are all
   store.check_all();
 }
 
-TEST_CASE("sorted runs: a view keeps its rows while they are merged and replaced") {
+TEST_CASE("sorted runs: a view postpones merges, and keeps its rows through all changes") {
   RunStore store;
   store.put_new(2000);
   for (int i = 0; i < 3; ++i) store.put_new(80);
   const RunStore::Model then = store.model;
   const auto view = store.base->view();
-  CHECK(store.merge(0) > 0);
+  CHECK(store.merge(0) == 0);
+  for (int i = 0; i < 15; ++i) store.put_new(20);  // so many runs force a merge
   REQUIRE(store.base->stage({{Space::kCell, "k", "v"}, {Space::kCell, "l", "v"}}).has_value());
   REQUIRE(store.base->stage({{Space::kNow, "k", "v"}, {Space::kNow, "l", "v"}}).has_value());
   store.check_all();

@@ -31,6 +31,8 @@ TEST_CASE_FIXTURE(DelayedNotices, "commit notices: sequential writes need none b
   }
   CHECK(heartbeats == 0);
   cluster.skip(kMillisecond);
+  cluster.engine(leader).begin_turn({cluster.now(), cluster.wall()});
+  cluster.engine(leader).end_turn();
   cluster.settle();
   CHECK(heartbeats == 2);
   CHECK(test::same_state(cluster));

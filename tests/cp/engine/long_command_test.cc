@@ -177,6 +177,27 @@ TEST_CASE("long commands: a checkpoint that ends in the middle of one waits for 
   CHECK(!table.freezing());
 }
 
+TEST_CASE("long commands: the first range after many puts sorts the memtable in slices") {
+  CpCluster cluster(1);
+  cluster.elect();
+  constexpr std::size_t kKeys = 3 * SlicedTask::kSliceWork;
+  TxnRequest puts;
+  puts.in_order = true;
+  for (std::size_t i = 0; i < kKeys; ++i)
+    puts.success.push_back({PutRequest{std::to_string(i), "v"}});
+  REQUIRE(cluster.ask(1, puts).outcome == Outcome::kOk);
+  for (const bool first : {true, false}) {
+    Request request;
+    request.body = RangeRequest{.range = {"9998", "9999"}};
+    std::optional<Reply> reply;
+    cluster.engine(1).submit(std::move(request), [&](Reply&& done) { reply = std::move(done); });
+    int turns = 0;
+    for (; !reply && turns < 100; ++turns) run_turn(cluster, 1);
+    CHECK((turns >= 3) == first);
+    CHECK(std::get<RangeResult>(reply.value().body).count == 1);
+  }
+}
+
 }  // namespace long_commands
 }  // namespace
 }  // namespace capstan::test
