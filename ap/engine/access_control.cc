@@ -32,6 +32,7 @@ std::optional<Refusal> AccessControl::denied(const Caller& caller, const Request
   if (!auth.enabled()) return std::nullopt;
   const Who who = tokens_.principal_of(auth, caller, now);
   const KeysOfLease keys_of = [this](std::int64_t lease) {
+    if (!table_readable_) return std::vector<std::string>();
     Executed nothing;
     ReplicaData store(replica_, table_, nothing);
     return Leases(store).keys_of(lease);
@@ -53,7 +54,7 @@ bool AccessControl::may_read(const Who& who, const KeyRange& range) {
 
 const Auth& AccessControl::users() {
   if (config_.users != nullptr) return *config_.users;
-  auth_.follow();
+  if (table_readable_) auth_.follow();
   return auth_;
 }
 
@@ -101,7 +102,7 @@ void AccessControl::restore(const std::optional<std::string>& saved) {
 }
 
 std::optional<std::string> AccessControl::save() {
-  if (!knows_users() && admission_.serves()) return std::nullopt;
+  if (!table_readable_ || (!knows_users() && admission_.serves())) return std::nullopt;
   std::string out;
   put_u8(out, static_cast<std::uint8_t>(admission_.stage()));
   if (users().enabled()) auth_.save(out);

@@ -34,6 +34,8 @@ class AccessControl {
   bool may_read(const Who& who, const KeyRange& range);
 
   const Auth& users();
+  // While the table holds half-done work, the users stay as they are and leases count as empty.
+  void set_table_readable(bool readable) { table_readable_ = readable; }
   bool knows_users() const;
   // True once after each change of the users or roles.
   bool take_changed();
@@ -61,6 +63,7 @@ class AccessControl {
   MergedAuth auth_{replica_, table_};
   AuthAdmission admission_;
   bool has_saved_users_ = false;
+  bool table_readable_ = true;
   std::uint64_t seen_revision_ = 0;  // of the users, at the last take_changed()
   Tokens tokens_{config_.cluster, config_.token_ttl, config_.jwt_key};
   Rng nonces_{config_.seed + 2};

@@ -93,11 +93,14 @@ void Checkpointer::write() {
   CAPSTAN_ASSERT(begun_ == ended_ + 1);
   disk_.checkpoint(table_.freeze(), [this, alive = std::weak_ptr(alive_)] {
     if (alive.expired()) return;
-    table_.thaw_done();
-    sample_size();
-    schedule_.done(now_.monotonic);
-    ++ended_;
-    written_ = true;
+    // A suspended job can refer to the rows of the frozen memtable.
+    jobs_.when_idle([this] {
+      table_.thaw_done();
+      sample_size();
+      schedule_.done(now_.monotonic);
+      ++ended_;
+      written_ = true;
+    });
   });
 }
 

@@ -10,6 +10,7 @@
 #include <memory>
 #include <optional>
 
+#include "ap/engine/job_queue.h"
 #include "engine/checkpoint_schedule.h"
 #include "engine/engine.h"
 
@@ -18,8 +19,15 @@ namespace capstan::ap {
 class Checkpointer {
  public:
   // `now` is the time of the current turn. All references must outlive the checkpointer.
-  Checkpointer(const EngineConfig& config, const Now& now, Table& table, Base& base, Disk& disk)
-      : config_(config), now_(now), table_(table), base_(base), disk_(disk), schedule_(config) {}
+  Checkpointer(const EngineConfig& config, const Now& now, Table& table, Base& base, Disk& disk,
+               JobQueue& jobs)
+      : config_(config),
+        now_(now),
+        table_(table),
+        base_(base),
+        disk_(disk),
+        jobs_(jobs),
+        schedule_(config) {}
   Checkpointer(const Checkpointer&) = delete;
   ~Checkpointer() { stop(); }
 
@@ -48,6 +56,7 @@ class Checkpointer {
   Table& table_;
   Base& base_;
   Disk& disk_;
+  JobQueue& jobs_;
   CheckpointSchedule schedule_;
   std::uint64_t begun_ = 0, ended_ = 0, wanted_ = 0;  // checkpoints; ended_ <= begun_ <= ended_ + 1
   Micros began_at_ = 0;

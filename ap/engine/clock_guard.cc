@@ -39,6 +39,11 @@ void ClockGuard::begin_turn(Now system, const Context& context) {
   }
 }
 
+void ClockGuard::begin_busy_turn(Now system) {
+  now_ = {system.monotonic, now_.wall + system.monotonic - now_.monotonic};
+  system_ = system;
+}
+
 bool ClockGuard::admits(const Body& body, const Context& context) {
   if (!replica_.provisional().is_open()) return true;
   begin_turn(system_, context);  // the connection's first measurement can be part of this turn

@@ -30,6 +30,10 @@ class ClockGuard {
   // Call this once, after the replica has recovered.
   void start();
   void begin_turn(Now system, const Context& context);
+  // Advances now(), but not the replica's time, which must stand still during a job.
+  void begin_busy_turn(Now system);
+  // The system time of this turn.
+  const Now& system() const { return system_; }
   // False if the message must be dropped. A heartbeat can end the provisional period.
   bool admits(const Body& body, const Context& context);
   // The time of this turn, with the corrected wall clock.

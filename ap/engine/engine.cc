@@ -3,12 +3,11 @@
 #include <algorithm>
 #include <iterator>
 #include <utility>
-#include <variant>
 
 #include "ap/engine/engine_state.h"
-#include "ap/wire/packed.h"
 #include "core/util/limits.h"
 #include "core/util/trace.h"
+#include "datatypes/data_expiry.h"
 
 namespace capstan::ap {
 namespace {
@@ -71,6 +70,7 @@ Engine::Engine(EngineConfig config, Base& base, Disk& disk, Sender& sender, Reco
   s.episodes.load(s.table, s.replica);
   s.recent.begin();
   s.names.learn(s.replica.actor().node, s.config.self);
+  s.update_summary();
 }
 
 void Engine::expect(std::span<const ByteView> keys) const {
@@ -80,9 +80,13 @@ void Engine::expect(std::span<const ByteView> keys) const {
 Engine::~Engine() = default;
 
 void Engine::begin_turn(Now now) {
-  state_->requests.begin_turn(state_->wal.pressure().bytes());
-  state_->reclaimer.begin_turn(state_->wal.pressure().congested());
-  state_->clock.begin_turn(now, state_->clock_context());
+  state_->jobs.running() ? state_->clock.begin_busy_turn(now) : state_->begin_turn(now);
+}
+
+void Engine::State::begin_turn(Now now) {
+  requests.begin_turn(wal.pressure().bytes());
+  reclaimer.begin_turn(wal.pressure().congested());
+  clock.begin_turn(now, clock_context());
 }
 
 ClockGuard::Context Engine::State::clock_context() const {
@@ -92,129 +96,37 @@ ClockGuard::Context Engine::State::clock_context() const {
 void Engine::tick() {
   State& s = *state_;
   ++s.ticks;
-  s.members.tick();
-  s.follow_members();
   s.membership.tick();
-  s.follow_membership();
-  s.watch_disk();
-  s.replica.tick();
-  s.access.tick(s.ticks);
-  s.end_keys();
-  if (may_build_indexes(s.config, s.table)) s.rank_indexes.step();
-  s.ask_if_due();
-  s.searches.advance();
-  s.watches.tick(s.clock.now().monotonic);
-  s.advance_stop();
+  if (std::exchange(s.tick_waits, true)) return;
+  s.jobs.when_idle([&s] { s.tick(); });
 }
 
-void Engine::receive(MemberId from, Message message) {
-  State& s = *state_;
-  if (message.epoch != s.config.epoch) return;
-  if (s.stop >= State::Stop::kMark) return;  // nothing may follow the clean mark
-  if (const auto* group = std::get_if<Group>(&message.body)) {
-    s.members.receive(from, *group);
-    return s.follow_members();
-  }
-  // Nothing counts of who was removed, or is not known yet.
-  if (!s.members.is_peer(from)) return s.members.met(from);
-  if (!s.auth_admits(from, message.body)) return;
-  s.membership.heard(from);
-  s.follow_membership();
-  if (!s.clock.admits(message.body, s.clock_context()) || !s.disk_admits(message.body)) return;
-
-  // Passed on without having been bytes (the simulator): unpack what came packed only.
-  if (auto* relayed = std::get_if<Relayed>(&message.body);
-      relayed != nullptr && relayed->delta.updates.empty()) {
-    Result<Delta> delta = unpack_delta(relayed->delta.packed);
-    if (!delta) return;
-    relayed->delta = std::move(*delta);
-  }
-  const auto* delta = std::get_if<Delta>(&message.body);
-  const auto* slice = std::get_if<SyncSlice>(&message.body);
-  const bool only_packed = (delta != nullptr && delta->packed && delta->updates.empty()) ||
-                           (slice != nullptr && slice->packed && slice->cells.empty());
-  if (only_packed) {
-    Result<Body> body =
-        unpack(kind_of(message.body), delta != nullptr ? delta->packed : slice->packed);
-    if (!body) return;
-    message.body = std::move(*body);
-  }
-
-  struct Dispatch {
-    State& s;
-    MemberId from;
-    void operator()(Delta& m) {
-      s.heartbeat.pushed_by(from);
-      s.replica.receive(from, std::move(m));
+void Engine::State::tick() {
+  const JobQueue::Hold hold(jobs);
+  tick_waits = false;
+  ++served_ticks;
+  members.tick();
+  follow_members();
+  follow_membership();
+  watch_disk();
+  const bool ended = start_job([this] {
+    {
+      // A heartbeat must not report the salvaged rows as restored before they are logged.
+      const SlicedTask::Pin pin(replica.keeps_back());
+      replica.tick();
     }
-    void operator()(Relayed& m) {
-      s.heartbeat.pushed_by(from);
-      if (!m.first) return s.replica.receive_relayed(from, std::move(m.delta));
-      s.pass_on(from, m);
-      s.replica.receive(from, std::move(m.delta));
-    }
-    void operator()(Beat& m) {
-      s.beats.heard(from, m);
-      s.take_beat(from, m);
-    }
-    void operator()(Still& m) {
-      if (const Beat* beat = s.beats.heard(from, m)) return s.take_beat(from, *beat);
-      s.send(from, Ask{true});
-    }
-    void operator()(Ask& m) {
-      if (m.whole) s.beats.forget(from);
-      s.send(from, s.beats.say(from, s.beat_to(from)));
-    }
-    void operator()(Ping& m) { s.membership.receive(from, m); }
-    void operator()(Pong& m) { s.membership.receive(from, m); }
-    void operator()(PingFor& m) { s.membership.receive(from, m); }
-    void operator()(SyncRequest& m) { s.replica.receive(from, m); }
-    void operator()(SyncMore& m) { s.replica.receive(from, m); }
-    void operator()(SketchWanted& m) { s.replica.receive(from, m); }
-    void operator()(Sketch& m) { s.replica.receive(from, std::move(m)); }
-    void operator()(SyncSlice& m) { s.replica.receive(from, std::move(m)); }
-    void operator()(SyncRefused& m) { s.replica.receive(from, m); }
-    void operator()(Group&) {}  // taken above
-    void operator()(Want& m) {
-      if (s.fenced.empty()) s.shares.receive(from, m);
-    }
-  };
-  std::visit(Dispatch{s, from}, message.body);
-  // Writes that survive a seal must be visible to the next read.
-  if (s.replica.has_seal_notices() && s.may_reclaim()) s.reclaimer.advance();
+    end_keys();
+    if (may_build_indexes(config, table)) rank_indexes.step();
+  });
+  ended ? finish_tick() : jobs.then([this] { finish_tick(); });
 }
 
-bool Engine::State::auth_admits(MemberId from, const Body& body) {
-  const AuthAdmission& admission = access.admission();
-  if (admission.stage() == AuthAdmission::Stage::kAdmitted) return true;
-  if (admission.quarantined()) return false;
-  if (const auto* beat = std::get_if<Beat>(&body)) {
-    if (const std::optional<Refusal> why = access.heard(from, *beat)) {
-      end_watches(*why);
-      if (admission.quarantined()) trace(Level::kError, "quarantined", why->detail);
-    }
-  }
-  if (admission.exchanges_with(from)) return true;
-  // Either side may have missed the other's first heartbeat.
-  if (std::holds_alternative<Ask>(body)) {
-    beats.forget(from);
-    send(from, beats.say(from, beat_to(from)));
-  } else if (!carries_writes(body)) {
-    send(from, Ask{true});
-  }
-  return false;
-}
-
-// The quota does not stop replication: the deletes that free space can depend on earlier writes.
-bool Engine::State::takes_replication() const {
-  return !wal.pressure().congested() && disk.replication_allowed();
-}
-
-// A dropped message looks like a lost one, so anti-entropy recovers its contents later.
-bool Engine::State::disk_admits(const Body& body) const {
-  if (carries_writes(body)) return takes_replication();
-  // The chunks of a reply stay in memory until the WAL is durable.
-  return !std::holds_alternative<SyncRequest>(body) || !wal.pressure().congested();
+void Engine::State::finish_tick() {
+  access.tick(served_ticks);
+  ask_if_due();
+  searches.advance();
+  watches.tick(clock.now().monotonic);
+  advance_stop();
 }
 
 void Engine::peer_connected(MemberId peer) {
@@ -225,7 +137,7 @@ void Engine::peer_connected(MemberId peer) {
 
 void Engine::peer_disconnected(MemberId peer) {
   state_->membership.link_closed(peer);
-  state_->follow_membership();
+  if (!state_->jobs.running()) state_->follow_membership();
 }
 
 void Engine::State::follow_members() {
@@ -267,7 +179,8 @@ bool Engine::State::may_reclaim() const {
 }
 
 void Engine::State::end_keys() {
-  if (!sweep() || ticks % (kSecond / kTick) != 0) return;
+  if (!sweep() || served_ticks % (kSecond / kTick) != 0) return;
+  summary.expiring_keys = replica.moments().any() ? data::expiring_keys(table) : 0;
   reclaimer.resume();
   if (present.front().id == config.self) requests.forget_lasting();
 }
@@ -289,47 +202,71 @@ bool Engine::State::sweep() {
 
 // ---- End of a turn ------------------------------------------------------------------------------
 
+// The turn that ends a job starts no other, so that the job's records and reply leave at once.
 void Engine::end_turn() {
   State& s = *state_;
-  s.follow_members();
-  s.follow_membership();
-  s.follow_episodes();
-  for (auto& [reply, answer] : s.members.take_answers()) {
-    s.finish_reply(reply);
-    s.wal.park({std::move(reply), {}, std::move(answer)});
+  {
+    const JobQueue::Hold hold(s.jobs);
+    if (s.held.size() > 0) s.schedule_retry();
+    s.jobs.running() ? s.resume_job() : s.jobs.run_waiting();
+    s.jobs.running() ? s.send_heartbeats() : s.flush();
   }
-  s.retry_held();
-  if (s.next_sweep && *s.next_sweep <= s.clock.now().monotonic) s.sweep();
-  if (s.next_sweep && s.config.wants_turn) {
-    s.config.wants_turn(*s.next_sweep - s.clock.now().monotonic);
+  s.jobs.end_turn();
+}
+
+void Engine::State::resume_job() {
+  if (!jobs.resume()) return;
+  access.set_table_readable(true);
+  replica.key_events().want(listeners.any());
+  begin_turn(clock.system());
+  jobs.complete();
+}
+
+// A heartbeat describes the durable state, so it is valid while a job is suspended.
+void Engine::State::send_heartbeats() {
+  send_all(membership.take_messages());
+  access.users();  // heartbeats state whether a login is required
+  if (heartbeat.take_due(ticks, replica.durable_vector(), membership.life())) {
+    const auto make = [this](MemberId to) { return beat_to(to); };
+    send_all(beats.round(ticks, members.peers(), make));
   }
-  s.sessions.advance(s.clock.now().monotonic);
-  s.take_durable();
-  Ready ready = s.replica.take_ready(s.pushes_now());
-  s.report(ready.events);
-  s.send_all(std::move(ready.send_now));
-  s.send_all(s.members.take_messages());
-  s.send_all(s.shares.take_messages());
-  s.send_all(s.membership.take_messages());
-  s.access.users();  // heartbeats state whether a login is required
-  if (s.heartbeat.take_due(s.ticks, s.replica.durable_vector(), s.membership.life())) {
-    const auto make = [&s](MemberId to) { return s.beat_to(to); };
-    s.send_all(s.beats.round(s.ticks, s.members.peers(), make));
+}
+
+void Engine::State::flush() {
+  follow_members();
+  follow_membership();
+  follow_episodes();
+  for (auto& [reply, answer] : members.take_answers()) {
+    finish_reply(reply);
+    wal.park({std::move(reply), {}, std::move(answer)});
   }
-  s.release(s.wal.seal(std::move(ready), s.checkpointer.has_room()));
-  s.wal.write(s.replica.revision());
-  if (s.stop == State::Stop::kMark) s.stop = State::Stop::kMarked;
-  if (s.checkpointer.prepare(s.wal.batches())) {
-    s.replica.save();
-    s.names.save();
-    s.checkpointer.write();
+  if (next_sweep && *next_sweep <= clock.now().monotonic) sweep();
+  if (next_sweep && config.wants_turn) {
+    config.wants_turn(*next_sweep - clock.now().monotonic);
   }
-  if (s.access.take_changed()) s.recheck_watches();
-  s.watches.advance();
-  s.listeners.tell(std::exchange(s.told, {}));
-  s.replica.key_events().want(s.listeners.any());
-  const std::size_t keep = s.config.watches.recent_bytes;
-  s.recent.trim(s.watches.count() > 0 ? keep : keep / kIdleRecentShare);
+  update_summary();
+  sessions.advance(clock.now().monotonic);
+  take_durable();
+  Ready ready = replica.take_ready(pushes_now());
+  report(ready.events);
+  send_all(std::move(ready.send_now));
+  send_all(members.take_messages());
+  send_all(shares.take_messages());
+  send_heartbeats();
+  release(wal.seal(std::move(ready), checkpointer.has_room()));
+  wal.write(replica.revision());
+  if (stop == Stop::kMark) stop = Stop::kMarked;
+  if (checkpointer.prepare(wal.batches())) {
+    replica.save();
+    names.save();
+    checkpointer.write();
+  }
+  if (access.take_changed()) recheck_watches();
+  watches.advance();
+  listeners.tell(std::exchange(told, {}));
+  replica.key_events().want(listeners.any());
+  const std::size_t keep = config.watches.recent_bytes;
+  recent.trim(watches.count() > 0 ? keep : keep / kIdleRecentShare);
 }
 
 // To wake every peer for a few writes costs more than the writes do. So who writes without a pause
@@ -394,15 +331,6 @@ Beat Engine::State::beat_to(MemberId peer) const {
   return beat;
 }
 
-void Engine::State::take_beat(MemberId from, const Beat& beat) {
-  names.learn(beat.actor.node, from);
-  members.receive(from, beat);
-  membership.receive(from, beat.life, beat.views);
-  const Actor actor = replica.actor();
-  if (replica.receive(from, beat) || replica.actor() != actor) heartbeat.greet(from);
-  episodes.beat(from, replica);
-}
-
 // Somebody waits until all that was written before some moment is here, or a key has come to its
 // end: at rest the others would not say soon enough how late it is for them.
 void Engine::State::ask_if_due() {
@@ -416,17 +344,6 @@ void Engine::State::ask_if_due() {
   if (ticks - asked < interval) return;
   asked = ticks;
   for (const MemberId peer : peers) send(peer, Ask{});
-}
-
-// In a large group an origin pushes to some, and these to others.
-void Engine::State::pass_on(MemberId from, const Relayed& relayed) {
-  Relayed out;
-  out.delta = relayed.delta;
-  out.delta.updates.clear();  // what is packed is all that is needed
-  for (const MemberId peer : members.peers()) {
-    if (peer < relayed.first || relayed.last < peer || peer == from) continue;
-    if (membership.direct(peer)) send(peer, out);
-  }
 }
 
 void Engine::State::report(const std::vector<Event>& events) {
@@ -446,14 +363,14 @@ void Engine::stop(std::move_only_function<void()> done) {
   State& s = *state_;
   s.stop_done = std::move(done);
   s.stop = State::Stop::kHandOver;
-  s.stop_since = s.ticks;
+  s.stop_since = s.served_ticks;
   s.checkpointer.stop();
 }
 
 // First peers get what they lack, for a moment; then the clean mark; then it is over.
 void Engine::State::advance_stop() {
   if (stop == Stop::kHandOver) {
-    if (!replica.handed_over() && ticks - stop_since < kHandOverTicks) {
+    if (!replica.handed_over() && served_ticks - stop_since < kHandOverTicks) {
       heartbeat.hurry();
       return;
     }
@@ -469,20 +386,33 @@ void Engine::State::advance_stop() {
 // ---- Delegation to the components ---------------------------------------------------------------
 
 void Engine::set_quota(std::uint64_t bytes) { state_->config.quota_bytes = bytes; }
-bool Engine::over_quota() const { return state_->checkpointer.over_quota(); }
+bool Engine::over_quota() const {
+  return busy() ? state_->was_over_quota : state_->checkpointer.over_quota();
+}
 bool Engine::stalled() const { return state_->wal.pressure().stalled(); }
+
+bool Engine::busy() const { return state_->jobs.running(); }
+bool Engine::idle() const { return state_->jobs.idle(); }
+void Engine::set_first_slice(std::size_t work) { state_->jobs.set_first_slice(work); }
 
 bool Engine::ready() const { return !state_->access.refusal(false); }
 bool Engine::filling() const { return state_->replica.filling(); }
 bool Engine::keeps_back() const { return state_->replica.keeps_back(); }
 
 const Members& Engine::members() const { return state_->members; }
-Members& Engine::members() { return state_->members; }
+// A change of the membership is logged, so it waits for a job.
 void Engine::follow(const std::vector<Member>& members, const std::vector<MemberId>& removed) {
-  state_->members.follow(members, removed);
+  state_->jobs.when_idle([this, members, removed] { state_->members.follow(members, removed); });
 }
-void Engine::want_log() { state_->members.want_log(); }
-void Engine::use_log() { state_->members.use_log(); }
+void Engine::want_log() {
+  state_->jobs.when_idle([this] { state_->members.want_log(); });
+}
+void Engine::use_log() {
+  state_->jobs.when_idle([this] { state_->members.use_log(); });
+}
+void Engine::leave() {
+  state_->jobs.when_idle([this] { state_->members.leave(); });
+}
 void Engine::await(std::vector<MemberId> in_log) { state_->members.await(std::move(in_log)); }
 
 const Auth& Engine::users() const { return state_->access.users(); }
@@ -496,7 +426,7 @@ std::optional<Refusal> Engine::users_unknown() const {
 }
 void Engine::restore_users(const std::optional<std::string>& saved) {
   state_->access.restore(saved);
-  state_->access.tick(state_->ticks);
+  state_->access.tick(state_->served_ticks);
 }
 
 RequestIds& Engine::request_ids() { return state_->request_ids; }

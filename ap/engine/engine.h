@@ -9,8 +9,12 @@
 // while one is not. Nothing is ever refused for want of peers, but by a node that is still to join.
 // What etcd's API cannot mean here
 // (--rev, compares) is refused with kNotInAp. Reads see this node's present state.
+//
+// A long request, merge or tick takes several turns (ap/engine/job_queue.h). Meanwhile the engine
+// answers probes, sends heartbeats and reports its earlier status. All other work waits.
 #pragma once
 
+#include <cstddef>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -67,6 +71,14 @@ class Engine final : public capstan::Engine {
   bool ready() const override;
   void stop(std::move_only_function<void()> done) override;
 
+  // A job is suspended, so vector() and fingerprint() show half-done work. copy() and the functions
+  // that visit or erase rows first run the job to its end, which blocks the event loop.
+  bool busy() const;
+  // Neither a job nor other work waits for the next turn.
+  bool idle() const;
+  // For tests: suspends each job after this much work, at most SlicedTask::kSliceWork.
+  void set_first_slice(std::size_t work);
+
   // Above the quota, clients cannot add data on this node. Replication continues. 0: no quota.
   void set_quota(std::uint64_t bytes);
   bool over_quota() const;
@@ -117,7 +129,7 @@ class Engine final : public capstan::Engine {
   void end_waiting(const Refusal& why);
 
   const Members& members() const;
-  Members& members();
+  void leave();  // see Members::leave()
   // The cluster is to have a log, too (ap/wire/group.h); and who has a part in it.
   void want_log();
   void use_log();

@@ -23,7 +23,7 @@ namespace capstan::ap {
 namespace {
 
 constexpr std::size_t kErasedAtOnce = 1000;
-constexpr std::size_t kHeldServedPerIteration = 256;
+constexpr std::size_t kHeldServedPerIteration = 4096;
 constexpr Micros kHeldWaitMax = 60 * kSecond;  // for a request without a timeout
 
 // Of keys, users and roles: a repeated one of these is not done again.
@@ -49,7 +49,7 @@ void charge_while_parked(const Caller& caller, const Reply& reply, Answer& answe
 // overload answers the request or passes the answer on.
 class Engine::State::Submission {
  public:
-  Submission(State& state, const Request& request, Answer& answer)
+  Submission(State& state, Request& request, Answer& answer)
       : s_(state), request_(request), answer_(answer), writes_(is_write(request.body)) {}
 
   // The write ledger is readable even while the node serves no data.
@@ -83,11 +83,11 @@ class Engine::State::Submission {
   void operator()(const DefragmentRequest&) {
     if (!admitted()) return;
     s_.checkpointer.request();
-    finish(s_.requests.execute(request_.body));
+    execute();
   }
   // Keys, leases and alarms. Requests refuses the types that AP mode does not serve.
   void operator()(const auto&) {
-    if (admitted()) finish(s_.requests.execute(request_.body));
+    if (admitted()) execute();
   }
 
  private:
@@ -136,12 +136,17 @@ class Engine::State::Submission {
   }
 
   void finish(Executed done) {
-    for (const Want& want : done.wants) s_.shares.want(want);
-    if (!done.wrote) return s_.answer_now(answer_, std::move(done.reply));
-    s_.request_ids.remember(request_.request_id, done.last);
-    s_.finish_reply(done.reply);
-    charge_while_parked(request_.caller, done.reply, answer_);
-    s_.wal.park({std::move(done.reply), done.last, std::move(answer_)});
+    s_.settle_request(request_, done, answer_);
+    if (!done.wrote) s_.answer_now(answer_, std::move(done.reply));
+  }
+
+  void execute() {
+    State& s = s_;
+    s.running.emplace(std::move(request_));
+    if (s.start_job([&s] { s.result.emplace(s.requests.execute(s.running->body)); })) {
+      return s.finish_running(answer_);
+    }
+    s.jobs.then([&s, answer = std::move(answer_)]() mutable { s.finish_running(answer); });
   }
 
   void wait_for_session(const SessionRequest& request) {
@@ -165,26 +170,49 @@ class Engine::State::Submission {
   }
 
   State& s_;
-  const Request& request_;
+  Request& request_;
   Answer& answer_;
   const bool writes_;
 };
+
+// Parks the reply of a request that has written. The caller answers any other request.
+void Engine::State::settle_request(const Request& request, Executed& done, Answer& answer) {
+  for (const Want& want : done.wants) shares.want(want);
+  if (!done.wrote) return;
+  request_ids.remember(request.request_id, done.last);
+  finish_reply(done.reply);
+  charge_while_parked(request.caller, done.reply, answer);
+  wal.park({std::move(done.reply), done.last, std::move(answer)});
+}
+
+void Engine::State::finish_running(Answer& answer) {
+  settle_request(*running, *result, answer);
+  running.reset();
+  if (result->wrote) return result.reset();
+  Reply reply = std::move(result->reply);  // the answer can submit the next request
+  result.reset();
+  answer_now(answer, std::move(reply));
+}
 
 void Engine::submit(Request&& request, Answer answer) {
   State& s = *state_;
   if (std::optional<Refusal> why = denied(request.caller, request.body)) {
     return s.answer_now(answer, refused(why->reason, std::move(why->detail)));
   }
-  if (!s.held.holds_connection_of(request) && !s.must_wait(request)) {
+  // A session request starts no job, so it need not wait behind other work.
+  const bool may_run =
+      s.jobs.idle() || (!s.jobs.running() && std::holds_alternative<SessionRequest>(request.body));
+  if (may_run && !s.held.holds_connection_of(request) && !s.must_wait(request)) {
     return std::visit(State::Submission(s, request, answer), std::as_const(request.body));
   }
   if (s.held.size() >= kPendingRequestsMax) {
     return s.answer_now(answer, refused(Reason::kOverloaded,
-                                        "refused: too many requests are waiting for the removal "
-                                        "of large keys. Not applied; safe to retry later."));
+                                        "refused: too many requests are waiting for commands on "
+                                        "large keys. Not applied; safe to retry later."));
   }
   const Micros wait = request.timeout > 0 ? request.timeout : kHeldWaitMax;
   s.held.add({std::move(request), std::move(answer), s.clock.now().monotonic + wait});
+  if (!may_run) s.schedule_retry();
 }
 
 // A write that will be refused does not wait.
@@ -194,14 +222,18 @@ bool Engine::State::must_wait(const Request& request) {
          !requests.prepare(request.body);
 }
 
+void Engine::State::schedule_retry() {
+  if (!std::exchange(retry_waits, true)) jobs.postpone([this] { retry_held(); });
+}
+
 void Engine::State::retry_held() {
-  if (held.size() == 0) return;
+  retry_waits = false;
   const auto serve = [this](HeldRequests::Held& one) {
-    const Request& request = one.request;
+    Request& request = one.request;
     std::optional<Refusal> why = access.denied(request.caller, request.body, clock.now());
     if (!why && clock.now().monotonic >= one.deadline) {
       why = {Reason::kOverloaded,
-             "refused: the request waited too long for the removal of a large key. Not applied; "
+             "refused: the request waited too long for a command on a large key. Not applied; "
              "safe to retry later."};
     }
     if (why) {
@@ -212,10 +244,12 @@ void Engine::State::retry_held() {
     const bool full =
         gate && !is_write(request.body) && gate->admit_reply() == ReplyGate::State::kWait;
     if (full || must_wait(request)) return false;
-    std::visit(Submission(*this, request, one.answer), request.body);
+    std::visit(Submission(*this, request, one.answer), std::as_const(request.body));
     return true;
   };
-  held.retry(serve, kHeldServedPerIteration);
+  std::size_t served = 0;
+  const auto is_over = [&] { return ++served == kHeldServedPerIteration || jobs.is_turn_over(); };
+  if (!held.retry(serve, is_over) && held.size() > 0) return schedule_retry();
   if (held.size() > 0 && config.wants_turn) config.wants_turn(kMillisecond);
 }
 
@@ -267,7 +301,7 @@ ReplyHeader Engine::State::header() const {
   ReplyHeader header;
   header.cluster = config.cluster;
   header.member = config.self;
-  header.revision = replica.revision();
+  header.revision = jobs.running() ? summary.revision : replica.revision();
   header.term = {1};
   return header;
 }
@@ -322,7 +356,7 @@ std::unique_ptr<WatchStream> Engine::watch(WatchOptions options) {
     return "some of these keys now belong to a separate keyspace: watch each keyspace separately";
   };
   if (!options.key_events) return s.watches.open(std::move(options), std::move(why_not));
-  s.replica.key_events().want(true);
+  if (!s.jobs.running()) s.replica.key_events().want(true);  // a listener gets whole commands
   return s.listeners.open(std::move(options), std::move(why_not));
 }
 
@@ -338,28 +372,45 @@ void Engine::State::recheck_watches() {
 
 void Engine::end_waiting(const Refusal& why) {
   state_->end_watches(why);
-  state_->sessions.advance(INT64_MAX);
+  state_->jobs.when_idle([this] {
+    const JobQueue::Hold hold(state_->jobs);
+    state_->sessions.advance(INT64_MAX);
+  });
+  const JobQueue::Hold hold(state_->jobs);
   const auto refuse = [&](HeldRequests::Held& one) {
     state_->answer_now(one.answer, refused(why.reason, why.detail));
     return true;
   };
-  state_->held.retry(refuse, SIZE_MAX);
+  state_->held.retry(refuse, [] { return false; });
 }
 
 // ---- Status and backups -------------------------------------------------------------------------
 
+void Engine::State::update_summary() {
+  summary.update(replica, table, reclaimer);
+  was_over_quota = checkpointer.over_quota();
+}
+
 std::uint64_t Engine::keys() const {
-  return state_->replica.keys() + collections(state_->table) - state_->reclaimer.deleted_keys();
+  State& s = *state_;
+  if (!busy()) {
+    s.update_summary();
+    s.summary.deleted_keys = s.reclaimer.deleted_keys();
+  }
+  return s.summary.keys();
 }
 
 void Engine::describe(StatusResult& status) const {
   const State& s = *state_;
+  status.keys = keys();  // this updates the summary
+  if (!busy()) state_->summary.expiring_keys = data::expiring_keys(s.table);
+  const DataSummary& data = s.summary;
   status.role = "replica";
   status.leader = s.config.self;
   status.leader_name = s.config.name;
   status.term = 1;
-  status.revision = s.replica.revision();
-  status.index = status.committed = status.applied = s.replica.revision().value;
+  status.revision = data.revision;
+  status.index = status.committed = status.applied = data.revision.value;
   status.voters = static_cast<int>(s.present.size());
   status.quorum = 1;
   status.reachable = 1;
@@ -367,7 +418,7 @@ void Engine::describe(StatusResult& status) const {
     if (peer.id == s.config.self) {
       peer.reachable = true;
       peer.last_heard_ago = 0;
-      peer.match = s.replica.vector().of(s.replica.actor()).value;
+      peer.match = data.vector.of(s.replica.actor()).value;
       continue;
     }
     peer.reachable = s.membership.reachable(peer.id);
@@ -378,26 +429,25 @@ void Engine::describe(StatusResult& status) const {
     if (!s.members.counts(peer.id)) peer.state = "joining";
     const VersionVector held = s.replica.held_by(peer.id);
     peer.match = held.of(s.replica.actor()).value;
-    peer.lacks = held.lacks(s.replica.vector());
+    peer.lacks = held.lacks(data.vector);
     const std::optional<std::uint64_t> keys = s.replica.keys_lacked_by(peer.id);
     peer.lacks_keys = keys ? static_cast<std::int64_t>(*keys) : -1;
   }
   const std::uint64_t alone = s.membership.alone_ticks();
   status.alone_for = alone == 0 ? -1 : static_cast<Micros>(alone) * kTick;
   status.durability = s.disk.durability();
-  status.keys = keys();
-  status.expiring_keys = data::expiring_keys(s.table);
+  status.expiring_keys = data.expiring_keys;
   status.base_bytes = s.base.bytes_used();
   status.base_live_bytes = s.base.bytes_live();
   status.wal_bytes = s.disk.wal_bytes();
-  status.table_bytes = s.table.bytes();
+  status.table_bytes = data.table_bytes;
   status.conflicts = s.replica.books().total();
-  status.tombstones = s.replica.tombstones();
+  status.tombstones = data.tombstones;
   if (s.replica.complete_until() > 0) {
     status.complete_age = std::max<Micros>(s.clock.now().wall - s.replica.complete_until(), 0);
   }
-  status.vector_text = s.names.text(s.replica.vector());
-  status.digest_text = s.names.hex(s.replica.digest().low ^ s.replica.digest().high);
+  status.vector_text = s.names.text(data.vector);
+  status.digest_text = s.names.hex(data.digest.low ^ data.digest.high);
   status.divergence_alarm = s.replica.diverged();
   status.returned = s.replica.returned();
   const SyncBytes& bytes = s.replica.sync_bytes();
@@ -425,6 +475,7 @@ void Engine::describe(StatusResult& status) const {
 }
 
 std::unique_ptr<BackupStream> Engine::copy() {
+  state_->jobs.finish();
   return ready() ? state_->checkpointer.open_copy() : nullptr;
 }
 
@@ -436,6 +487,10 @@ std::expected<std::unique_ptr<TableSnapshot>, Refusal> Engine::snapshot() {
         Refusal{Reason::kRecovering,
                 "refused: " + s.config.name +
                     " must reach every member to finish repairing its replica. Use another node."});
+  }
+  if (busy()) {
+    return std::unexpected(Refusal{
+        Reason::kRecovering, "refused: " + s.config.name + " is running a long command. Retry."});
   }
   s.replica.save();
   s.names.save();
@@ -461,7 +516,7 @@ std::vector<Engine::PeerProgress> Engine::peer_progress() const {
 std::optional<CopyReport> Engine::report() const {
   const State& s = *state_;
   const Replica& replica = s.replica;
-  const bool settled = s.wal.idle() && !replica.filling() &&
+  const bool settled = !busy() && s.wal.idle() && !replica.filling() &&
                        s.members.standing() == Standing::kMember &&
                        replica.durable_vector() == replica.vector();
   if (!settled) return std::nullopt;
@@ -476,6 +531,7 @@ std::optional<CopyReport> Engine::report() const {
 
 void Engine::each_row(const std::string& from, const std::string& to,
                       const std::function<bool(const Row&)>& visit) const {
+  state_->jobs.finish();
   state_->table.scan(Space::kCell, from, to, [&](ByteView name, ByteView bytes) {
     const std::optional<Row> row = export_row(state_->table, state_->replica, name, bytes);
     return !row || visit(*row);
@@ -483,6 +539,7 @@ void Engine::each_row(const std::string& from, const std::string& to,
 }
 
 bool Engine::find_row(const std::string& name, const std::function<void(const Row&)>& visit) const {
+  state_->jobs.finish();
   const auto bytes = state_->table.get(Space::kCell, name);
   const std::optional<Row> row =
       bytes ? export_row(state_->table, state_->replica, name, *bytes) : std::nullopt;
@@ -492,6 +549,7 @@ bool Engine::find_row(const std::string& name, const std::function<void(const Ro
 
 bool Engine::erase_rows(const std::string& from, const std::string& to) {
   State& s = *state_;
+  s.jobs.finish();
   std::vector<std::string> names;
   s.table.scan(Space::kCell, from, to, [&](ByteView name, ByteView bytes) {
     if (!is_tombstone(bytes)) names.emplace_back(name);
@@ -507,6 +565,7 @@ bool Engine::erase_rows(const std::string& from, const std::string& to) {
 
 void Engine::each_cell(const std::string& from,
                        const std::function<bool(ByteView, const Cell&)>& visit) const {
+  state_->jobs.finish();
   state_->table.scan(Space::kCell, from, {}, [&](ByteView name, ByteView bytes) {
     const bool of_no_client = is_element(name) && collection_of(name).key.empty();
     return of_no_client || visit(name, decode_cell(bytes));
@@ -515,6 +574,7 @@ void Engine::each_cell(const std::string& from,
 
 void Engine::each_outline(const std::string& from, const std::vector<MemberId>& away,
                           const OutlineVisitor& visit) const {
+  state_->jobs.finish();
   const Replica& replica = state_->replica;
   VersionVector everywhere = replica.vector();
   for (const MemberId member : away) everywhere.meet(replica.held_by(member));
@@ -527,6 +587,7 @@ void Engine::each_outline(const std::string& from, const std::vector<MemberId>& 
 void Engine::note_changes(bool on) { state_->replica.note_changes(on); }
 
 std::set<std::string> Engine::take_changed() {
+  state_->jobs.finish();
   return with_siblings(state_->table, state_->replica.take_changed());
 }
 

@@ -1,6 +1,7 @@
 // The components of ap::Engine, and the code that connects them.
 //
-//   engine.cc          turns, peer messages, disk completions, shutdown
+//   engine.cc          turns, disk completions, shutdown
+//   engine_peers.cc    peer messages
 //   engine_client.cc   client requests, status, backups, mode switches
 #pragma once
 
@@ -13,11 +14,13 @@
 #include "ap/engine/access_control.h"
 #include "ap/engine/checkpointer.h"
 #include "ap/engine/clock_guard.h"
+#include "ap/engine/data_summary.h"
 #include "ap/engine/engine.h"
 #include "ap/engine/episodes.h"
 #include "ap/engine/fates.h"
 #include "ap/engine/heartbeat_trigger.h"
 #include "ap/engine/held_requests.h"
+#include "ap/engine/job_queue.h"
 #include "ap/engine/names.h"
 #include "ap/engine/prefix_set.h"
 #include "ap/engine/requests.h"
@@ -35,18 +38,33 @@ namespace capstan::ap {
 
 struct Engine::State {
   State(EngineConfig config, Base& base, Disk& disk, Sender& sender);
+  ~State() { jobs.finish(); }
+  State(const State&) = delete;
+  State& operator=(const State&) = delete;
+
+  // Returns true if the job has ended in its first slice.
+  template <class Job>
+  bool start_job(Job job) {
+    access.users();  // permission checks use these until the job has ended
+    if (jobs.start(std::move(job))) return true;
+    access.set_table_readable(false);
+    return false;
+  }
 
   // ---- engine.cc
+  void begin_turn(Now now);
+  void tick();
+  void finish_tick();
+  void resume_job();
+  void flush();
+  void send_heartbeats();
   void send(MemberId to, Body body) {
     if (!access.admission().quarantined()) sender.send(to, Message{config.epoch, std::move(body)});
   }
   void send_all(std::vector<std::pair<MemberId, Body>> messages) {
     for (auto& [to, body] : messages) send(to, std::move(body));
   }
-  bool auth_admits(MemberId from, const Body& body);
   ClockGuard::Context clock_context() const;
-  bool takes_replication() const;
-  bool disk_admits(const Body& body) const;
   void follow_members();
   void follow_membership();
   void follow_episodes();
@@ -58,16 +76,28 @@ struct Engine::State {
   void take_durable();
   void watch_disk();
   Beat beat_to(MemberId peer) const;
-  void take_beat(MemberId from, const Beat& beat);
   void ask_if_due();
-  void pass_on(MemberId from, const Relayed& relayed);
   void advance_stop();
   void report(const std::vector<Event>& events);
+
+  // ---- engine_peers.cc
+  void postpone(MemberId from, Body body);
+  void receive(MemberId from, Body&& body, bool heard);
+  void dispatch(MemberId from, Body& body);
+  bool auth_admits(MemberId from, const Body& body);
+  bool takes_replication() const;
+  bool disk_admits(const Body& body) const;
+  void take_beat(MemberId from, const Beat& beat);
+  void pass_on(MemberId from, const Relayed& relayed);
 
   // ---- engine_client.cc
   class Submission;
   bool must_wait(const Request& request);
+  void schedule_retry();
   void retry_held();
+  void settle_request(const Request& request, Executed& done, Answer& answer);
+  void finish_running(Answer& answer);
+  void update_summary();
   std::optional<Refusal> write_refusal(const RequestBody& body) const;
   std::optional<Refusal> disk_refusal(const RequestBody& body) const;
   std::string who_has(const VersionVector& after) const;
@@ -84,6 +114,7 @@ struct Engine::State {
   Sender& sender;
   Table table;
   Replica replica;
+  JobQueue jobs{config, table};
   Members members{config, replica, table};  // who belongs to the cluster
   Membership membership;                    // which members are reachable
   Reclaimer reclaimer{replica, table};
@@ -103,12 +134,19 @@ struct Engine::State {
   HeartbeatTrigger heartbeat{beats};
   ClockGuard clock{config, replica, table};
   WalWriter wal{disk};
-  Checkpointer checkpointer{config, clock.now(), table, base, disk};
+  Checkpointer checkpointer{config, clock.now(), table, base, disk, jobs};
   RankIndexBuilder rank_indexes{table, Space::kCell, is_tombstone};
   PrefixSet fenced;  // keys that are switching to CP mode; clients cannot write them
   PrefixSet parted;  // keys that belong to other keyspaces; clients cannot watch them here
 
+  std::optional<Request> running;  // the request of the current job
+  std::optional<Executed> result;  // of that request
+  DataSummary summary;             // as of the last turn that ended without a suspended job
+  bool was_over_quota = false;     // likewise
+  bool tick_waits = false, retry_waits = false;  // in `jobs`
+
   std::uint64_t ticks = 0;
+  std::uint64_t served_ticks = 0;  // the ticks during a job count as one
   std::vector<Member> present;  // as of members_version
   std::uint64_t members_version = 0;
   std::vector<KeyEvent> told;  // durable since the last turn

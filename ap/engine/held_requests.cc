@@ -21,18 +21,28 @@ void HeldRequests::add(Held held) {
 }
 
 // An answer can submit another request, which add() then appends.
-void HeldRequests::retry(const Serve& serve, std::size_t served_max) {
+bool HeldRequests::retry(const Serve& serve, const std::function<bool()>& is_over) {
   for (auto at = queues_.begin(); at != queues_.end();) {
     Queue& queue = at->second;
     const ReplyGate* gate = queue.front().request.caller.gate.get();
-    while (!queue.empty() && served_max > 0 && serve(queue.front())) {
+    bool over = false;
+    while (!queue.empty() && !over && serve(queue.front())) {
       queue.pop_front();
       --size_;
-      --served_max;
+      over = is_over();
     }
     if (queue.empty()) queue_of_.erase(gate);
+    if (over && !queue.empty()) {
+      auto moved = queues_.extract(at);
+      moved.key() = next_queue_++;
+      if (gate != nullptr) queue_of_[gate] = moved.key();
+      queues_.insert(std::move(moved));
+      return false;
+    }
     at = queue.empty() ? queues_.erase(at) : std::next(at);
+    if (over) return false;
   }
+  return true;
 }
 
 }  // namespace capstan::ap

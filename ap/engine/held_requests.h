@@ -1,5 +1,6 @@
-// Holds the writes that wait for a sweep of their key (ap/engine/reclaimer.h), and the later
-// requests of their connections. The requests of one connection leave in the order of arrival.
+// Holds the requests that wait for a job (ap/engine/job_queue.h), the writes that wait for a sweep
+// of their key (ap/engine/reclaimer.h), and the later requests of their connections. The requests
+// of one connection leave in the order of arrival.
 #pragma once
 
 #include <cstddef>
@@ -27,7 +28,8 @@ class HeldRequests {
   bool holds_connection_of(const Request& request) const;
   void add(Held held);
   // Offers the first request of each connection, and the next one after each that is served.
-  void retry(const Serve& serve, std::size_t served_max);
+  // Returns false if `is_over` has ended the pass. The last connection served then goes last.
+  bool retry(const Serve& serve, const std::function<bool()>& is_over);
 
  private:
   using Queue = std::deque<Held>;

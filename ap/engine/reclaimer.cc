@@ -98,6 +98,17 @@ std::uint64_t Reclaimer::deleted_keys() const {
   return count;
 }
 
+std::optional<std::uint64_t> Reclaimer::deleted_keys_if_few() const {
+  constexpr std::size_t kFewSweeps = 16;
+  if (sweeps_.size() > kFewSweeps) return std::nullopt;
+  std::uint64_t count = 0;
+  for (const auto& [key, sweep] : sweeps_) {
+    const std::optional<Moment> latest = latest_expiry(applicable_moments(table_, key));
+    if (latest && is_deletion(*latest)) count += live_collections(table_, key).size();
+  }
+  return count;
+}
+
 // ---- Causes of a sweep --------------------------------------------------------------------------
 
 void Reclaimer::expire(Micros upto) {

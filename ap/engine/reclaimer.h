@@ -15,6 +15,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -56,6 +57,8 @@ class Reclaimer {
 
   // The deleted keys that still have rows.
   std::uint64_t deleted_keys() const;
+  // The same for the scheduled sweeps, without a scan. nullopt if there are many.
+  std::optional<std::uint64_t> deleted_keys_if_few() const;
   // Whether a seal of `key` may not have been applied yet.
   bool is_scheduled(const std::string& key) const { return sweeps_.contains(key); }
 

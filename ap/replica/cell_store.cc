@@ -7,6 +7,7 @@
 #include "ap/replica/user_rows.h"
 #include "ap/wire/mutants.h"
 #include "core/util/check.h"
+#include "core/util/sliced_task.h"
 #include "datatypes/element.h"
 
 namespace capstan::ap {
@@ -55,6 +56,7 @@ void CellStore::raise_revision(Revision revision) { revision_ = std::max(revisio
 std::optional<Cell> CellStore::load(ByteView key) const {
   std::optional<Cell> cell;
   table_.show(Space::kCell, key, [&cell](ByteView stored) { cell = decode_cell(stored); });
+  SlicedTask::count_work(1 + (cell ? cell->value.size() / 1024 : 0));
   return cell;
 }
 

@@ -50,7 +50,7 @@ bool Handover::leave_groups(const cp::Engine& log) {
       done = false;
     } else if (rule.mode == Mode::kAp && !rule.within && !rule.prefix.empty()) {
       ap::Engine* group = engines_.group(rule.epoch);
-      if (group != nullptr) group->members().leave();
+      if (group != nullptr) group->leave();
       done = done && group != nullptr && group->members().standing() == ap::Standing::kRemoved;
     }
   }

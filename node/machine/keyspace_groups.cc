@@ -123,6 +123,7 @@ void KeyspaceGroups::advance(const KeyspaceRule& rule, Group& group) {
   const bool takes_more = group.takes_over && group.takes_over->advance(rule);
   if (group.takes_over && group.takes_over->is_over()) begin(group, rule);
   ap::Engine* engine = find(rule.within ? rule.within : rule.epoch);
+  if (engine != nullptr && engine->busy()) return;  // the steps below read its rows
   const bool more = group.change->advance(rule, engine, copy_in(group, rule), now_);
   const bool at_once = more || group.part.goes_on();
   if ((at_once || takes_more) && config_.wants_turn) config_.wants_turn(at_once ? 0 : kRests);
@@ -370,6 +371,7 @@ void KeyspaceGroups::settle_orphans() {
     if (orphans == orphans_.end()) continue;
     const auto over = std::ranges::find(over_, rule.proof.from, &Over::epoch);
     const bool tells = over != over_.end() && over->owes_log && !over->opens && has_answered(*over);
+    if (tells && over->group.engine != nullptr && over->group.engine->busy()) continue;
     if (tells && orphans->second.tell(rule, over->group.engine) && config_.wants_turn) {
       config_.wants_turn(kRests);
     }

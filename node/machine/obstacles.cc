@@ -45,6 +45,10 @@ void find_obstacles(const cp::Keyspaces& known, const ap::Engine* group,
     }
     return;
   }
+  if (group->busy()) {  // the client asks for the same page again
+    result.next = std::max(asked.from, std::string(1, '\0'));
+    return;
+  }
   std::size_t seen = 0;
   for (const cp::Keyspaces::Area& area : as_if.areas_of(rule)) {
     if (area.to <= asked.from) continue;

@@ -51,7 +51,7 @@ std::string difference(const Dump& a, const Dump& b) {
 
 void ApOracle::turned(int node) {
   const node::Machine* machine = nodes_.at(node).machine();
-  if (machine == nullptr || world_.failed()) return;
+  if (machine == nullptr || world_.failed() || machine->ap_engine()->busy()) return;
   ap::Engine::Fingerprint now = machine->ap_engine()->fingerprint();
   std::optional<ap::Engine::Fingerprint>& last = last_[static_cast<std::size_t>(node)];
   if (!now.provisional && (!last || last->provisional)) {
@@ -97,6 +97,7 @@ std::string ApOracle::beside(int node, const ap::Engine::Fingerprint& now) {
 
 void ApOracle::witness(std::size_t operation, const Asked& asked, node::Machine& machine) {
   if (!is_write(asked.request.body)) return;
+  finish_ap_jobs(machine);  // the write must run in the state that is recorded here
   Before before;
   const ap::Engine::Fingerprint now = machine.ap_engine()->fingerprint();
   before.vector = now.vector;
@@ -116,8 +117,9 @@ bool ApOracle::converged(bool whole) const {
     const SimNode& node = nodes_.at(i);
     const auto& now = last(i);
     return node.running() && !node.stopping() && !node.refills() && now &&
-           (!whole || now->ahead_hash == 0) && now->vector == first->vector &&
-           now->ahead_hash == first->ahead_hash && now->digest == first->digest;
+           !node.machine()->ap_engine()->busy() && (!whole || now->ahead_hash == 0) &&
+           now->vector == first->vector && now->ahead_hash == first->ahead_hash &&
+           now->digest == first->digest;
   });
 }
 

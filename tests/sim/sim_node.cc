@@ -17,6 +17,7 @@ namespace capstan::sim {
 namespace {
 
 constexpr const char* kRoot = "root";
+constexpr Micros kApJobPauseMax = kMillisecond;  // between two slices
 
 // For each FakeDisk::Job: its name, and the part of Options::checkpoint_max that it takes at most.
 struct DiskJob {
@@ -27,13 +28,34 @@ constexpr DiskJob kDiskJobs[] = {{"checkpoint", 8},         {"amendment", 1},
                                  {"log read", 1},           {"snapshot piece staged", 2},
                                  {"snapshot installed", 8}, {"staged pieces dropped", 0}};
 
+bool any_ap_engine(const node::Machine& machine, bool (*test)(const ap::Engine&)) {
+  return std::ranges::any_of(machine.groups().all(), [test](const node::ReplicationGroup& group) {
+    return group.ap() != nullptr && test(*group.ap());
+  });
+}
+
+bool has_ap_work(const node::Machine& machine) {
+  return any_ap_engine(machine, [](const ap::Engine& engine) { return !engine.idle(); });
+}
+
+bool has_ap_job(const node::Machine& machine) {
+  return any_ap_engine(machine, [](const ap::Engine& engine) { return engine.busy(); });
+}
+
 }  // namespace
 
+void finish_ap_jobs(node::Machine& machine) {
+  while (has_ap_work(machine)) machine.end_turn();
+}
+
 Reply reply_at_once(node::Machine& machine, RequestBody body, Caller caller) {
-  auto slot = std::make_shared<Reply>();
+  auto slot = std::make_shared<std::optional<Reply>>();
+  const bool is_session = std::holds_alternative<SessionRequest>(body);
   machine.submit(request_of(std::move(body), std::move(caller)),
                  [slot](Reply reply) { *slot = std::move(reply); });
-  return std::move(*slot);
+  // A session request can come from an answer, where the turn must not end.
+  if (!*slot && !is_session) finish_ap_jobs(machine);
+  return std::move(*slot).value_or(Reply());
 }
 
 SimNode::SimNode(World& world, const Options& options, Counters& counters, int number,
@@ -409,6 +431,8 @@ void SimNode::turn() {
   if (dying_) return;
   in_turn_ = true;
   machine()->begin_turn(clock(self().wall_offset));
+  shorten_ap_slices();
+  if (has_ap_job(*machine())) counters_.add(idle() ? "AP job resumed" : "input during an AP job");
   take_inbox(options_.turn_max);
   if (!idle()) counters_.add("turn left work waiting");
   for (const auto& [peer, at] : clock_measured_at_) {
@@ -420,6 +444,15 @@ void SimNode::turn() {
   check_enforced_rules();
   observer_.turned(number());
   if (!idle()) wake();
+  if (running() && has_ap_work(*machine())) wake_after(world_.rng.nodes.between(1, kApJobPauseMax));
+}
+
+// In a quarter of the schedules, even small AP jobs are suspended, each at a random point.
+void SimNode::shorten_ap_slices() {
+  if (xxh3("short slices", world_.seed()) % 4 != 0) return;
+  for (const node::ReplicationGroup& group : machine()->groups().all()) {
+    if (ap::Engine* engine = group.ap()) engine->set_first_slice(1 + world_.rng.nodes.below(24));
+  }
 }
 
 // Holds across crashes, damage and empty disks.

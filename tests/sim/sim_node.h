@@ -48,7 +48,9 @@ inline Request request_of(RequestBody body, Caller caller = {}) {
 inline TxnRequest redis_command(std::vector<std::string> args) {
   return {{}, {{DataRequest{std::move(args)}}}, {}, true};
 }
-// Submits a request inside a turn. Returns an empty reply unless it is answered at once.
+// Ends turns until no AP engine has a suspended job or work that waits for one.
+void finish_ap_jobs(node::Machine& machine);
+// Submits a request inside a turn. Returns an empty reply unless it waits for AP jobs at most.
 Reply reply_at_once(node::Machine& machine, RequestBody body, Caller caller = {});
 
 class SimNode final : public Node {
@@ -132,6 +134,7 @@ class SimNode final : public Node {
   std::optional<Micros> turn_delay() override;
   void turn() override;
   void check_enforced_rules();
+  void shorten_ap_slices();
   void die_of(const Error& error);
   void tear_down();
   void measure_clock(int peer);

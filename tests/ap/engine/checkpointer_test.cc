@@ -13,7 +13,8 @@ TEST_CASE("checkpointer: the WAL release and an outgoing copy wait for the check
   MemoryBase base;
   Table table(base);
   sim::FakeDisk disk(base);
-  Checkpointer checkpointer(config, now, table, base, disk);
+  JobQueue jobs(config, table);
+  Checkpointer checkpointer(config, now, table, base, disk, jobs);
   table.put(Space::kMeta, "k", "v");
   CHECK(!checkpointer.prepare(0));
   const auto copy = checkpointer.open_copy();

@@ -25,6 +25,7 @@ struct EngineWorld::Node final : Sender {
   std::size_t index = 0;
   std::deque<Frame> arriving;  // in the order in which they were sent
   Micros clock_error = 0;
+  bool slow_jobs = false;
   ClockOffsets clocks;
   sim::MemoryStore store;
   std::unique_ptr<Engine> engine;
@@ -183,8 +184,18 @@ void EngineWorld::turn(std::size_t i, bool tick) {
   }
   while (!disk(i).held && disk(i).work()) continue;
   if (tick) node.engine->tick();
-  node.engine->end_turn();
+  end_turn(node);
 }
+
+void EngineWorld::end_turn(Node& node) {
+  node.engine->end_turn();
+  while (!node.slow_jobs && !node.engine->idle()) {
+    node.engine->begin_turn(now(node));
+    node.engine->end_turn();
+  }
+}
+
+void EngineWorld::slow_jobs(std::size_t node, bool slow) { nodes_[node]->slow_jobs = slow; }
 
 void EngineWorld::run(int ticks) {
   for (; ticks > 0; --ticks) {
@@ -237,11 +248,11 @@ std::shared_ptr<std::optional<Reply>> EngineWorld::submit_request(std::size_t i,
   auto reply = std::make_shared<std::optional<Reply>>();
   node.engine->begin_turn(now(node));
   node.engine->submit(std::move(request), [reply](Reply r) { *reply = std::move(r); });
-  node.engine->end_turn();
+  end_turn(node);
   if (!disk(i).held) {
     node.engine->begin_turn(now(node));
     while (disk(i).work()) continue;
-    node.engine->end_turn();
+    end_turn(node);
   }
   return reply;
 }

@@ -50,6 +50,8 @@ class EngineWorld {
   void heal();
   void hold_disk(std::size_t node, bool held) { disk(node).held = held; }
   void hold_checkpoints(std::size_t node, bool held) { disk(node).checkpoints_held = held; }
+  // While true, a suspended job gets one slice per tick. Otherwise it ends within the tick.
+  void slow_jobs(std::size_t node, bool slow);
   void full_disk(std::size_t node, bool full) { disk(node).space = !full; }
   // Withdraws Disk::replication_allowed().
   void exhaust_wal(std::size_t node, bool exhausted) { disk(node).wal_space = !exhausted; }
@@ -84,6 +86,7 @@ class EngineWorld {
   struct Node;
   sim::FakeDisk& disk(std::size_t node);
   void turn(std::size_t node, bool tick);
+  void end_turn(Node& node);
   Now now(const Node& node) const;
   bool passes(std::size_t a, std::size_t b) const;
 

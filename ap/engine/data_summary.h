@@ -1,0 +1,28 @@
+// The figures that a status reports about a replica's data. The engine keeps a copy, because the
+// replica itself shows trial writes and half-applied commands while a job is suspended.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+#include "ap/engine/reclaimer.h"
+#include "ap/replica/replica.h"
+
+namespace capstan::ap {
+
+struct DataSummary {
+  // Takes constant time. With many sweeps in progress, deleted_keys keeps its previous value.
+  void update(const Replica& replica, const Table& table, const Reclaimer& reclaimer);
+  std::uint64_t keys() const { return stored_keys > deleted_keys ? stored_keys - deleted_keys : 0; }
+
+  Revision revision;
+  VersionVector vector;
+  Hash128 digest;
+  std::uint64_t stored_keys = 0;    // with a value, and collections
+  std::uint64_t deleted_keys = 0;   // of those, the ones that wait for their sweep
+  std::uint64_t expiring_keys = 0;  // needs a scan, so update() leaves it to the caller
+  std::uint64_t tombstones = 0;
+  std::size_t table_bytes = 0;
+};
+
+}  // namespace capstan::ap
