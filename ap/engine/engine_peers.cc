@@ -21,7 +21,7 @@ bool needs_job(const Body& body) {
                                     std::holds_alternative<Sketch>(body);
 }
 
-// The memory of a message, approximately. It holds its keys and values both packed and unpacked.
+// The memory of a message, approximately. It can hold its rows both packed and unpacked.
 std::size_t message_bytes(const Body& body) {
   constexpr std::size_t kFixedBytes = 4096;
   const auto of_rows = [](const SharedBytes& packed, const auto& rows) {
@@ -84,7 +84,7 @@ void Engine::State::receive(MemberId from, Body&& body, bool heard) {
 }
 
 void Engine::State::dispatch(MemberId from, Body& body) {
-  // Passed on without having been bytes (the simulator): unpack what came packed only.
+  // Large messages arrive packed (net/peer/codec_ap.h), and so do all in the simulator.
   if (auto* relayed = std::get_if<Relayed>(&body);
       relayed != nullptr && relayed->delta.updates.empty()) {
     Result<Delta> delta = unpack_delta(relayed->delta.packed);
@@ -97,7 +97,11 @@ void Engine::State::dispatch(MemberId from, Body& body) {
                            (slice != nullptr && slice->packed && slice->cells.empty());
   if (only_packed) {
     Result<Body> unpacked = unpack(kind_of(body), delta != nullptr ? delta->packed : slice->packed);
-    if (!unpacked) return;
+    if (!unpacked) {
+      if (bad_messages++ % 1000 != 0) return;
+      return trace(Level::kWarn, "bad_message", "cannot decode a peer message",
+                   {{"why", unpacked.error().context}});
+    }
     body = std::move(*unpacked);
   }
 

@@ -149,6 +149,7 @@ struct Engine::State {
   std::uint64_t served_ticks = 0;  // the ticks during a job count as one
   std::vector<Member> present;  // as of members_version
   std::uint64_t members_version = 0;
+  std::uint64_t bad_messages = 0;
   std::vector<KeyEvent> told;  // durable since the last turn
   std::uint64_t asked = 0;     // the tick at which all peers were last asked for a heartbeat
   Micros pushed_at = 0;        // when this node last pushed its writes

@@ -8,6 +8,7 @@ namespace capstan::ap {
 
 bool JobQueue::resume() {
   CAPSTAN_ASSERT(running_);
+  if (ran_in_turn_) return false;
   running_ = task_.suspended() && !task_.resume();
   return !running_;
 }
@@ -40,7 +41,7 @@ bool JobQueue::is_turn_over() const {
 }
 
 void JobQueue::end_turn() {
-  turn_requested_ = false;
+  ran_in_turn_ = turn_requested_ = false;
   if (!idle()) request_turn();
 }
 

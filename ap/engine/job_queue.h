@@ -53,11 +53,12 @@ class JobQueue {
       job();
     });
     if (running_) request_turn();
+    ran_in_turn_ = running_;
     return !running_;
   }
   // Sets the function that complete() calls for the running job.
   void then(Function completion) { completion_ = std::move(completion); }
-  // Runs one slice. If it returns true, the job has ended and complete() must follow.
+  // Runs this turn's slice. If it returns true, the job has ended and complete() must follow.
   bool resume();
   void complete();
   // Runs all remaining slices now. The job counts as running until the next resume().
@@ -89,6 +90,7 @@ class JobQueue {
   const Table& table_;
   SlicedTask task_;
   bool running_ = false;
+  bool ran_in_turn_ = false;  // the running job started in this turn
   bool turn_requested_ = false;
   int holds_ = 0;
   std::size_t skipped_work_ = 0;

@@ -7,6 +7,7 @@
 #include "ap/wire/packed_parts.h"
 #include "core/util/check.h"
 #include "core/util/limits.h"
+#include "core/util/sliced_task.h"
 
 namespace capstan::ap {
 namespace {
@@ -257,7 +258,10 @@ Result<Delta> unpack_delta(SharedBytes bytes) {
   const std::uint64_t count = in.varint();
   if (count == 0 || !in.plausible(count, 5)) in.reject();
   StampCoder stamps;
+  constexpr std::uint64_t kReservedMax = 1 << 17;  // more than a batch has
+  if (in.ok()) delta.updates.reserve(std::min(count, kReservedMax));
   for (std::uint64_t i = 0; i < count && in.ok(); ++i) {
+    SlicedTask::count_work();
     Update u;
     u.sequence = {delta.first.value + i};
     std::uint8_t flags = in.u8();
@@ -388,6 +392,7 @@ Result<SyncSlice> unpack_slice(SharedBytes bytes) {
   StampCoder stamps;
   std::vector<std::uint64_t> last(actors.size(), 0);
   for (std::uint64_t i = 0; i < count && in.ok(); ++i) {
+    SlicedTask::count_work();
     CellState c;
     std::uint64_t who = in.varint();
     bool more = true;

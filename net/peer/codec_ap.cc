@@ -26,21 +26,51 @@ capnp::ReaderOptions reader_options() {
   return options;
 }
 
-Result<ap::Message> read(kj::ArrayPtr<const capnp::word> words) {
+template <class Body>
+ap::Body still_packed(SharedBytes bytes) {
+  Body body;
+  body.packed = std::move(bytes);
+  return body;
+}
+
+Result<ap::Body> unpack_body(ap::Kind kind, SharedBytes bytes, std::size_t unpacked_max) {
+  if (bytes->size() > unpacked_max) {
+    if (kind == ap::Kind::kDelta) return still_packed<ap::Delta>(std::move(bytes));
+    if (kind == ap::Kind::kSyncSlice) return still_packed<ap::SyncSlice>(std::move(bytes));
+  }
+  return ap::unpack(kind, std::move(bytes));
+}
+
+Result<ap::Message> read(kj::ArrayPtr<const capnp::word> words, std::size_t unpacked_max) {
   try {
     capnp::FlatArrayMessageReader reader(words, reader_options());
     const auto root = reader.getRoot<schema::ApMessage>();
     const auto body = root.getBody();
     if (root.getKind() > UINT8_MAX)
       return fail(ErrorCode::kMalformed, "ap message: invalid message type");
-    Result<ap::Body> unpacked = ap::unpack(
+    Result<ap::Body> unpacked = unpack_body(
         static_cast<ap::Kind>(root.getKind()),
-        shared_bytes(std::string(reinterpret_cast<const char*>(body.begin()), body.size())));
+        shared_bytes(std::string(reinterpret_cast<const char*>(body.begin()), body.size())),
+        unpacked_max);
     if (!unpacked) return std::unexpected(unpacked.error());
     return ap::Message{Epoch{root.getEpoch()}, std::move(*unpacked)};
   } catch (const kj::Exception& e) {  // truncated or hostile; it validates on access
     return fail(ErrorCode::kMalformed, e.getDescription().cStr());
   }
+}
+
+Result<ap::Message> read_frame(ByteView frame, std::size_t unpacked_max) {
+  if (frame.size() % sizeof(capnp::word) != 0 || frame.size() > kFrameBytesMax) {
+    return fail(ErrorCode::kMalformed, "ap frame: size is not word-aligned or exceeds the limit");
+  }
+  const std::size_t count = frame.size() / sizeof(capnp::word);
+  if (reinterpret_cast<std::uintptr_t>(frame.data()) % alignof(capnp::word) == 0) {
+    return read(kj::arrayPtr(reinterpret_cast<const capnp::word*>(frame.data()), count),
+                unpacked_max);
+  }
+  std::vector<capnp::word> aligned(count);
+  std::memcpy(aligned.data(), frame.data(), frame.size());
+  return read(kj::arrayPtr(aligned.data(), count), unpacked_max);
 }
 
 // Those of a delta or slice are there already, and shared.
@@ -75,17 +105,11 @@ std::string encode(const ap::Message& message) {
   return out;
 }
 
-Result<ap::Message> decode_ap(ByteView frame) {
-  if (frame.size() % sizeof(capnp::word) != 0 || frame.size() > kFrameBytesMax) {
-    return fail(ErrorCode::kMalformed, "ap frame: size is not word-aligned or exceeds the limit");
-  }
-  const std::size_t count = frame.size() / sizeof(capnp::word);
-  if (reinterpret_cast<std::uintptr_t>(frame.data()) % alignof(capnp::word) == 0) {
-    return read(kj::arrayPtr(reinterpret_cast<const capnp::word*>(frame.data()), count));
-  }
-  std::vector<capnp::word> aligned(count);
-  std::memcpy(aligned.data(), frame.data(), frame.size());
-  return read(kj::arrayPtr(aligned.data(), count));
+Result<ap::Message> decode_ap(ByteView frame) { return read_frame(frame, kFrameBytesMax); }
+
+Result<ap::Message> decode_ap_for_engine(ByteView frame) {
+  constexpr std::size_t kUnpackedBytesMax = std::size_t{64} << 10;
+  return read_frame(frame, kUnpackedBytesMax);
 }
 
 }  // namespace capstan::net

@@ -94,7 +94,7 @@ void PeerBridge::on_frame(MemberId from, net::FrameKind kind, ByteView payload) 
   if (kind == net::FrameKind::kCp) {
     take(net::decode_cp(payload));
   } else {
-    take(net::decode_ap(payload));
+    take(net::decode_ap_for_engine(payload));
   }
 }
 

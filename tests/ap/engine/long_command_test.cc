@@ -61,17 +61,17 @@ Pending send_as(EngineWorld& world, const Caller& caller, const std::string& com
 // A read of about 1.5 slices for each repetition.
 std::string long_read(int repetitions) {
   std::string commands = "scard s";
-  for (int i = 0; i < repetitions; ++i) commands += "; sintercard 2 s s";
+  for (int i = 0; i < repetitions; ++i) commands += "; sintercard 0 s s";
   return commands;
 }
 
 TEST_CASE("ap long commands: commands on a whole collection take several turns") {
   SlowWorld world(1);
-  const std::pair<std::string, std::string> rows[] = {{"copy s c", "1"},
+  const std::pair<std::string, std::string> rows[] = {{"copy s c replace", "1"},
                                                       {"rename c d", "OK"},
                                                       {"sunionstore u s d", "3000"},
-                                                      {"zunionstore z 2 s u", "3000"},
-                                                      {"zinterstore y 2 z z", "3000"},
+                                                      {"zunionstore sum z s u", "3000"},
+                                                      {"zinterstore sum y z z", "3000"},
                                                       {"zremrangebyrank z 1 -1", "2999"},
                                                       {"set d text", "OK"},
                                                       {long_read(3), "3000; 3000; 3000; 3000"}};
@@ -109,7 +109,7 @@ TEST_CASE("ap long commands: the status counts the writes that were acknowledged
   fill_set(world, 0, "deleted", kElements);
   CHECK(redis(world, 0, "set a 1") == "OK");
   CHECK(redis(world, 0, "del deleted") == "1");
-  world.submit(0, redis_txn("copy s c"));
+  world.submit(0, redis_txn("copy s c replace"));
   world.run_until_busy(0);
   CHECK(world.status(0).keys == 2);
 }
@@ -135,7 +135,7 @@ TEST_CASE("ap long commands: a busy node sends heartbeats and is not suspected")
 
 TEST_CASE("ap long commands: a peer's delta is merged after the command") {
   SlowWorld world(2);
-  const Pending copy = world.begin("copy s c");
+  const Pending copy = world.begin("copy s c replace");
   CHECK(redis(world, 1, "sadd s late; srem s m0 m999") == "1; 2");
   CHECK(world.await(copy) == "1");
   CHECK(world.run_until_equal(kSecondTicks) >= 0);
@@ -151,6 +151,25 @@ TEST_CASE("ap long commands: a large delta is merged in slices, and atomically")
   const Pending read = world.submit(0, redis_txn("scard s; scard t"));
   CHECK(!*read);
   CHECK(world.await(read) == "0; 3000");
+}
+
+TEST_CASE("ap long commands: a packed delta is checked before any of it is merged") {
+  SlowWorld world(2);
+  world.cut({{0}, {1}});
+  Delta delta;
+  world.on_send = [&](std::size_t, const Message& message) {
+    if (const auto* sent = std::get_if<Delta>(&message.body)) delta.packed = sent->packed;
+  };
+  CHECK(redis(world, 1, "rename s t") == "OK");
+  world.run(2);
+  REQUIRE(delta.packed);
+  Delta truncated;
+  truncated.packed = shared_bytes(delta.packed->substr(0, delta.packed->size() - 1));
+  world.engine(0).receive(EngineWorld::id(1), {Epoch{1}, truncated});
+  CHECK(world.engine(0).busy());
+  CHECK(redis(world, 0, "scard s; scard t") == "3000; 0");
+  world.engine(0).receive(EngineWorld::id(1), {Epoch{1}, delta});
+  CHECK(redis(world, 0, "scard s; scard t") == "0; 3000");
 }
 
 TEST_CASE("ap long commands: messages beyond the queue's limit are dropped and synced later") {
@@ -175,13 +194,20 @@ TEST_CASE("ap long commands: a checkpoint that completes during a command waits 
   world.hold_checkpoints(0, true);
   world.run(2 * kSecondTicks);  // the set is now in the frozen memtable
   const Pending rename = world.begin("rename s t");
+  const auto rows_in_base = [&] {
+    return world.base(0).contents().live[static_cast<std::size_t>(Space::kCell)].size();
+  };
+  REQUIRE(rows_in_base() == 0);
   world.hold_checkpoints(0, false);
+  world.run(1);
+  CHECK(rows_in_base() == kElements);
+  CHECK(world.engine(0).busy());
   CHECK(world.await(rename) == "OK");
   world.run(3 * kSecondTicks);
-  CHECK(world.status(0).table_bytes == 0);
+  CHECK(rows_in_base() > kElements);  // the next checkpoint has followed
   world.crash(0);
   world.start(0);
-  CHECK(redis(world, 0, "scard s; sintercard 2 t t") == "0; 3000");
+  CHECK(redis(world, 0, "scard s; sintercard 0 t t") == "0; 3000");
 }
 
 TEST_CASE("ap long commands: a crash in any slice leaves all of the command or nothing") {
@@ -206,7 +232,7 @@ TEST_CASE("ap long commands: a crash in any slice leaves all of the command or n
 
 TEST_CASE("ap long commands: a stop completes the command and refuses the writes behind it") {
   SlowWorld world(2);
-  const Pending copy = world.begin("copy s c");
+  const Pending copy = world.begin("copy s c replace");
   const Pending later = world.submit(0, redis_txn("set later 1"));
   world.stop(0);
   REQUIRE((*copy && *later));
@@ -219,7 +245,7 @@ TEST_CASE("ap long commands: a stop completes the command and refuses the writes
 
 TEST_CASE("ap long commands: a backup is retried, and an export sees the whole command") {
   SlowWorld world(1);
-  const Pending copy = world.begin("copy s c");
+  const Pending copy = world.begin("copy s c replace");
   const auto refused = world.engine(0).snapshot();
   REQUIRE(!refused);
   CHECK(refused.error().reason == Reason::kRecovering);
@@ -242,7 +268,7 @@ TEST_CASE("ap long commands: a key does not expire in the middle of a command") 
 TEST_CASE("ap long commands: waiting requests keep the order of their connection, and take turns") {
   SlowWorld world(1);
   const auto greedy = std::make_shared<Connection>(), slow = std::make_shared<Connection>();
-  world.begin("copy s c");
+  world.begin("copy s c replace");
   std::vector<Pending> copies(3);
   for (Pending& copy : copies) copy = send_as(world, {.gate = greedy}, "incr n; copy s c replace");
   slow->state = ReplyGate::State::kWait;
@@ -286,7 +312,8 @@ TEST_CASE("ap long commands: permissions do not follow a half-merged delta") {
   world.run(30);
   // One delta revokes the role and then copies the set.
   administer({.action = kRevokeRole, .user = "alice", .role = "root"});
-  world.submit_request(1, {.body = redis_txn("copy s c"), .request_id = {}, .caller = root});
+  world.submit_request(1,
+                       {.body = redis_txn("copy s c replace"), .request_id = {}, .caller = root});
   world.run_until_busy(0);
   CHECK(!world.engine(0).denied(alice, redis_txn("scard s")));
   const Pending stranger = send_as(world, {}, "scard s");
@@ -303,7 +330,7 @@ TEST_CASE("ap long commands: an answer can submit a long command") {
   std::optional<Reply> copied;
   Engine& engine = world.engine(0);
   engine.submit({.body = redis_txn("set k v"), .request_id = {}, .caller = {}}, [&](const Reply&) {
-    engine.submit({.body = redis_txn("copy s c"), .request_id = {}, .caller = {}},
+    engine.submit({.body = redis_txn("copy s c replace"), .request_id = {}, .caller = {}},
                   [&](Reply reply) { copied = std::move(reply); });
   });
   world.run(kSecondTicks);

@@ -49,6 +49,17 @@ TEST_CASE("ap codec: updates and cells keep their keys, values, stamps and dots"
   CHECK(slice.whole_buckets == some_slice().whole_buckets);
 }
 
+TEST_CASE("ap codec: the engine gets a large delta packed, and a small one unpacked") {
+  Delta delta = some_delta();
+  const auto received = [&] {
+    return std::get<Delta>(net::decode_ap_for_engine(net::encode({{1}, delta}))->body);
+  };
+  CHECK(received().updates == delta.updates);
+  delta.updates[0].value.assign(100'000, 'v');
+  CHECK(received().updates.empty());
+  CHECK(unpack_delta(received().packed)->updates == delta.updates);
+}
+
 TEST_CASE("ap codec: a cell of a slice costs its key and value and at most twelve bytes") {
   SyncSlice slice;
   slice.end_bucket = 256;
