@@ -117,7 +117,7 @@ bool ApOracle::converged(bool whole) const {
     const SimNode& node = nodes_.at(i);
     const auto& now = last(i);
     return node.running() && !node.stopping() && !node.refills() && now &&
-           !node.machine()->ap_engine()->busy() && (!whole || now->ahead_hash == 0) &&
+           node.machine()->ap_engine()->idle() && (!whole || now->ahead_hash == 0) &&
            now->vector == first->vector && now->ahead_hash == first->ahead_hash &&
            now->digest == first->digest;
   });
