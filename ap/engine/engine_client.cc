@@ -142,8 +142,10 @@ class Engine::State::Submission {
 
   void execute() {
     State& s = s_;
+    const Requests::Plan plan = s.requests.plan(request_.body);
+    if (plan.is_short) return finish(s.requests.execute(request_.body, plan));
     s.running.emplace(std::move(request_));
-    if (s.start_job([&s] { s.result.emplace(s.requests.execute(s.running->body)); })) {
+    if (s.start_job([&s, plan] { s.result.emplace(s.requests.execute(s.running->body, plan)); })) {
       return s.finish_running(answer_);
     }
     s.jobs.then([&s, answer = std::move(answer_)]() mutable { s.finish_running(answer); });

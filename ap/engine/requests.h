@@ -32,8 +32,16 @@ class Requests {
   // write must wait for that.
   bool prepare(const RequestBody& body);
 
+  // How a request must run in the current state.
+  struct Plan {
+    bool cheap = false;     // it cannot exceed the limits
+    bool busy = false;      // it is refused if it is much larger than its request
+    bool trial = false;     // it runs as a trial first
+    bool is_short = false;  // it touches a few rows and scans none, so it needs no job
+  };
+  Plan plan(const RequestBody& body) const;
   // Range, Put, DeleteRange or Txn. A request that exceeds the limits changes nothing.
-  Executed execute(const RequestBody& body);
+  Executed execute(const RequestBody& body, Plan plan);
   void forget_lasting();
 
  private:

@@ -41,6 +41,16 @@ bool has_several_commands(const TxnRequest& txn) {
   });
 }
 
+bool is_about_few_strings(const TxnRequest& txn) {
+  constexpr std::size_t kFewOperations = 16;
+  return txn.success.size() <= kFewOperations &&
+         std::ranges::all_of(txn.success, [](const RequestOp& op) {
+           if (const auto* data = std::get_if<DataRequest>(&op.op)) return data->args[0] == "set";
+           return std::holds_alternative<RangeRequest>(op.op) ||
+                  std::holds_alternative<PutRequest>(op.op);
+         });
+}
+
 // Returns the first refusal that the command would not get in CP mode.
 std::optional<Refusal> mode_refusal(const TxnResult& txn) {
   constexpr std::string_view kPermanent = "ERR refused", kTemporary = "TRYAGAIN refused";
@@ -68,9 +78,27 @@ void Requests::begin_turn(std::size_t backlog_bytes) {
   work_before_turn_ = table_.work();
 }
 
-Executed Requests::execute(const RequestBody& body) {
-  const bool cheap = is_surely_within(worst_case_cost(body), limits_);
-  if (!cheap && table_.work() - work_before_turn_ > kTableWorkPerIteration) {
+Requests::Plan Requests::plan(const RequestBody& body) const {
+  Plan plan{.cheap = is_surely_within(worst_case_cost(body), limits_)};
+  const auto* put = std::get_if<PutRequest>(&body);
+  const auto* txn = std::get_if<TxnRequest>(&body);
+  if (is_write(body)) {
+    const bool amplifies =
+        put != nullptr ? put->prev_kv || put->ignore_value : request_bytes(body) > 0;
+    plan.busy =
+        amplifies && (backlog_bytes_ > kBusyBacklogBytes || table_.bytes() > kBusyMemtableBytes);
+    plan.trial = !plan.cheap || plan.busy || (put != nullptr && drops_collection(put->key, true)) ||
+                 (txn != nullptr && (has_several_commands(*txn) || drops_collection(*txn)));
+  }
+  // A cheap range has a single key.
+  plan.is_short = plan.cheap && !plan.trial &&
+                  (put != nullptr || std::holds_alternative<RangeRequest>(body) ||
+                   (txn != nullptr && is_about_few_strings(*txn)));
+  return plan;
+}
+
+Executed Requests::execute(const RequestBody& body, Plan plan) {
+  if (!plan.cheap && table_.work() - work_before_turn_ > kTableWorkPerIteration) {
     return refused_as_busy();
   }
   if (!is_write(body)) {
@@ -80,14 +108,8 @@ Executed Requests::execute(const RequestBody& body) {
     if (budget_.exceeded()) done = not_executed(budget_.refusal());
     return done;
   }
-  const auto* put = std::get_if<PutRequest>(&body);
-  const auto* txn = std::get_if<TxnRequest>(&body);
-  const bool amplifies =
-      put != nullptr ? put->prev_kv || put->ignore_value : request_bytes(body) > 0;
-  const bool busy =
-      amplifies && (backlog_bytes_ > kBusyBacklogBytes || table_.bytes() > kBusyMemtableBytes);
-  if (!cheap || busy || (put != nullptr && drops_collection(put->key, true)) ||
-      (txn != nullptr && (has_several_commands(*txn) || drops_collection(*txn)))) {
+  if (plan.trial) {
+    const auto* txn = std::get_if<TxnRequest>(&body);
     budget_ = RequestBudget(limits_);
     budget_.observe(table_);
     Executed trial;
@@ -102,7 +124,7 @@ Executed Requests::execute(const RequestBody& body) {
       }
     }
     const std::size_t proportionate = kAmplificationMax * request_bytes(body) + kSmallWriteBytes;
-    if (busy && budget_.written() + budget_.held() > proportionate) return refused_as_busy();
+    if (plan.busy && budget_.written() + budget_.held() > proportionate) return refused_as_busy();
   }
   budget_ = RequestBudget();
   Executed done = run(body);

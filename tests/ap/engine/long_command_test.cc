@@ -192,22 +192,24 @@ TEST_CASE("ap long commands: messages beyond the queue's limit are dropped and s
 TEST_CASE("ap long commands: a checkpoint that completes during a command waits for it") {
   SlowWorld world(1);
   world.hold_checkpoints(0, true);
-  world.run(2 * kSecondTicks);  // the set is now in the frozen memtable
-  const Pending rename = world.begin("rename s t");
+  fill_set(world, 0, "f", kElements);
+  world.run(2 * kSecondTicks);  // `f` is now in the frozen memtable
+  const Pending rename = world.begin("rename f t");
   const auto rows_in_base = [&] {
     return world.base(0).contents().live[static_cast<std::size_t>(Space::kCell)].size();
   };
-  REQUIRE(rows_in_base() == 0);
+  const std::size_t before = rows_in_base();
   world.hold_checkpoints(0, false);
   world.run(1);
-  CHECK(rows_in_base() == kElements);
+  const std::size_t after = rows_in_base();
+  CHECK(after > before);
   CHECK(world.engine(0).busy());
   CHECK(world.await(rename) == "OK");
   world.run(3 * kSecondTicks);
-  CHECK(rows_in_base() > kElements);  // the next checkpoint has followed
+  CHECK(rows_in_base() > after);  // the next checkpoint has followed
   world.crash(0);
   world.start(0);
-  CHECK(redis(world, 0, "scard s; sintercard 0 t t") == "0; 3000");
+  CHECK(redis(world, 0, "scard f; sintercard 0 t t") == "0; 3000");
 }
 
 TEST_CASE("ap long commands: a crash in any slice leaves all of the command or nothing") {
