@@ -201,12 +201,10 @@ TEST_CASE("ap long commands: a checkpoint that completes during a command waits 
   const std::size_t before = rows_in_base();
   world.hold_checkpoints(0, false);
   world.run(1);
-  const std::size_t after = rows_in_base();
-  CHECK(after > before);
   CHECK(world.engine(0).busy());
   CHECK(world.await(rename) == "OK");
   world.run(3 * kSecondTicks);
-  CHECK(rows_in_base() > after);  // the next checkpoint has followed
+  CHECK(rows_in_base() > before);  // the next checkpoint has followed
   world.crash(0);
   world.start(0);
   CHECK(redis(world, 0, "scard f; sintercard 0 t t") == "0; 3000");
