@@ -123,7 +123,10 @@ void KeyspaceGroups::advance(const KeyspaceRule& rule, Group& group) {
   const bool takes_more = group.takes_over && group.takes_over->advance(rule);
   if (group.takes_over && group.takes_over->is_over()) begin(group, rule);
   ap::Engine* engine = find(rule.within ? rule.within : rule.epoch);
-  if (engine != nullptr && engine->busy()) return;  // the steps below read its rows
+  if (engine != nullptr && engine->busy()) {  // the steps below read its rows
+    if (config_.wants_turn) config_.wants_turn(0);
+    return;
+  }
   const bool more = group.change->advance(rule, engine, copy_in(group, rule), now_);
   const bool at_once = more || group.part.goes_on();
   if ((at_once || takes_more) && config_.wants_turn) config_.wants_turn(at_once ? 0 : kRests);
