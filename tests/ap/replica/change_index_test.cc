@@ -23,6 +23,8 @@ TEST_CASE("change index: keys that lack are counted, or told from some buckets i
   CHECK(index.count_missing(seen, 100'000) == 30'000);
   seen.raise(actor, {10'000});
   CHECK(index.count_missing(seen, 100'000) == 20'000);
+  std::vector<std::string> keys;
+  index.missing(0, seen, keys);  // moves the young entries, which are always counted exactly
   const std::uint64_t about = index.count_missing(seen, 5'000);
   CHECK(about != 20'000);
   CHECK(about > 19'000);
