@@ -25,15 +25,28 @@ struct NodeEntry {
 
 bool is_leaf_node(ByteView node) { return node.front() == kLeafNode; }
 
-NodeEntry node_entry_at(ByteView node, std::size_t offset) {
-  Reader in(node.substr(offset));
-  NodeEntry entry{.key = in.bytes(), .begin = offset};
-  if (!is_leaf_node(node)) {
-    entry.child = in.varint();
-    entry.count = in.varint();
+inline std::uint64_t node_varint(ByteView node, std::size_t& at) {
+  std::uint64_t value = 0;
+  for (unsigned shift = 0;; shift += 7) {
+    CAPSTAN_ASSERT(at < node.size() && shift < 64);
+    const auto byte = static_cast<std::uint8_t>(node[at++]);
+    value |= std::uint64_t{byte & 0x7fU} << shift;
+    if (byte < 0x80) return value;
   }
-  CAPSTAN_ASSERT(in.ok());
-  entry.end = node.size() - in.left();
+}
+
+// A search decodes up to a hundred entries per node.
+[[gnu::always_inline]] inline NodeEntry node_entry_at(ByteView node, std::size_t offset) {
+  std::size_t at = offset;
+  const std::uint64_t key_bytes = node_varint(node, at);
+  CAPSTAN_ASSERT(key_bytes <= node.size() - at);
+  NodeEntry entry{.key = {node.data() + at, key_bytes}, .begin = offset};
+  at += key_bytes;
+  if (!is_leaf_node(node)) {
+    entry.child = node_varint(node, at);
+    entry.count = node_varint(node, at);
+  }
+  entry.end = at;
   return entry;
 }
 
@@ -62,26 +75,27 @@ struct NodePosition {
   std::uint64_t keys_before = 0;
 };
 
+// Advances `found` by `stride` entries at a time while their keys do not exceed `key`.
+void advance_in_node(ByteView node, ByteView key, int stride, NodePosition& found) {
+  for (NodePosition probe = found;; found = probe) {
+    for (int i = 0; i < stride; ++i) {
+      if (probe.entry.end == node.size()) return;
+      probe = {node_entry_at(node, probe.entry.end), probe.keys_before + probe.entry.count};
+    }
+    if (probe.entry.key > key) return;
+  }
+}
+
 // In a leaf, finds the first entry that is not less than `key`, or an empty entry at the end. In an
 // inner node, finds the child that covers `key`.
 NodePosition seek_in_node(ByteView node, ByteView key) {
-  NodePosition found;
-  if (is_leaf_node(node)) {
-    for (std::size_t at = kNodeHeaderBytes; at < node.size(); at = found.entry.end) {
-      found.entry = node_entry_at(node, at);
-      if (found.entry.key >= key) return found;
-      ++found.keys_before;
-    }
-    found.entry = {.key = {}, .begin = node.size(), .end = node.size()};
-    return found;
-  }
-  found.entry = node_entry_at(node, kNodeHeaderBytes);
-  while (found.entry.end < node.size()) {
-    const NodeEntry next = node_entry_at(node, found.entry.end);
-    if (next.key > key) break;
-    found = {next, found.keys_before + found.entry.count};
-  }
-  return found;
+  const NodeEntry end{.key = {}, .begin = node.size(), .end = node.size()};
+  if (node.size() == kNodeHeaderBytes) return {end};
+  NodePosition found{node_entry_at(node, kNodeHeaderBytes)};
+  for (const int stride : {6, 1}) advance_in_node(node, key, stride, found);
+  if (!is_leaf_node(node) || found.entry.key >= key) return found;
+  return {found.entry.end < node.size() ? node_entry_at(node, found.entry.end) : end,
+          found.keys_before + 1};
 }
 
 }  // namespace

@@ -25,6 +25,7 @@
 #include "datatypes/data_sketch.h"
 #include "datatypes/key_removal.h"
 #include "datatypes/list_commands.h"
+#include "datatypes/name_index.h"
 
 namespace capstan {
 
@@ -558,9 +559,8 @@ std::span<const DataCommand> data_commands() {
 }
 
 const DataCommand* find_data_command(std::string_view name) {
-  const auto all = data_commands();
-  const auto at = std::ranges::lower_bound(all, name, {}, &DataCommand::name);
-  return at != all.end() && at->name == name ? &*at : nullptr;
+  static const NameIndex<DataCommand> index(data_commands());
+  return index.find(name);
 }
 
 const DataCommand* command_of(const DataRequest& request) {

@@ -3,8 +3,8 @@
 #include <array>
 #include <bit>
 #include <cctype>
+#include <charconv>
 #include <cmath>
-#include <cstdio>
 #include <cstdlib>
 #include <utility>
 
@@ -129,15 +129,24 @@ void element_changed(Table& table, ByteView element, const std::optional<std::st
 
 std::string score_text(double score) {
   std::array<char, 32> text;
-  const int size = std::snprintf(text.data(), text.size(), "%.17g", score);
-  return {text.data(), static_cast<std::size_t>(size)};
+  // The same text as printf's %.17g.
+  return {text.data(), std::to_chars(text.data(), text.data() + text.size(), score,
+                                     std::chars_format::general, 17)
+                           .ptr};
 }
 
 std::optional<double> score_of(const std::string& text) {
   if (text.empty() || std::isspace(static_cast<unsigned char>(text.front()))) return std::nullopt;
-  char* end = nullptr;
-  const double score = std::strtod(text.c_str(), &end);
-  if (end != text.c_str() + text.size() || std::isnan(score)) return std::nullopt;
+  const char* const last = text.c_str() + text.size();
+  double score = 0;
+  // strtod is slower, but also accepts a plus sign, hexadecimal and numbers out of range.
+  if (const auto plain = std::from_chars(text.c_str(), last, score);
+      plain.ec != std::errc() || plain.ptr != last) {
+    char* end = nullptr;
+    score = std::strtod(text.c_str(), &end);
+    if (end != last) return std::nullopt;
+  }
+  if (std::isnan(score)) return std::nullopt;
   return score == 0 ? 0 : score;  // not -0
 }
 

@@ -34,6 +34,9 @@ bool writes(const KeyspaceRequest& keyspace) {
 }  // namespace
 
 bool is_write(const RequestBody& body) {
+  if (const auto effect = traits_of(body).effect; effect != traits::kMayWrite) {
+    return effect != traits::kReads;
+  }
   return std::visit(
       []<class T>(const T& request) {
         if constexpr (kTraits<T>.effect == traits::kMayWrite) return writes(request);

@@ -3,13 +3,37 @@
 #include <doctest/doctest.h>
 
 #include <algorithm>
+#include <array>
+#include <bit>
+#include <cmath>
+#include <cstdio>
+#include <cstdlib>
+#include <string>
 #include <vector>
 
 #include "core/storage/memory_base.h"
+#include "core/util/random.h"
 
 namespace capstan {
 
 using namespace std::string_literals;
+
+TEST_CASE("element: scores are written as by printf and read as by strtod") {
+  Rng rng(1);
+  std::vector<double> scores{0, 1, -3, 0.1, 1e-5, 1e16, 1e17, 1e21, 5e-324, HUGE_VAL, -HUGE_VAL};
+  for (int i = 0; i < 2000; ++i) scores.push_back(std::bit_cast<double>(rng.next()));
+  for (const double score : scores) {
+    if (std::isnan(score)) continue;
+    std::array<char, 32> text;
+    std::snprintf(text.data(), text.size(), "%.17g", score);
+    CHECK(score_text(score) == std::string(text.data()));
+    CHECK(score_of(text.data()) == score);
+  }
+  for (const char* text : {"+1", "0x10", "1e999", "1e-999", ".5", "5.", "Infinity", "+inf"}) {
+    CHECK(score_of(text) == std::strtod(text, nullptr));
+  }
+  for (const char* text : {"nan", "-nan(1)", "1e", "1 ", "-", "."}) CHECK(!score_of(text));
+}
 
 TEST_CASE("element: names are read back, and stand in the order of their keys") {
   std::vector<std::string> keys{"",  "\0"s,  "\0\0"s, "\0\1"s, "\0\xff"s,
