@@ -409,7 +409,12 @@ void GrpcClientImpl::on_bytes(ByteView bytes) {
   if (nghttp2_session_want_read(h2_) == 0 && nghttp2_session_want_write(h2_) == 0) {
     return end("the server closed the connection");
   }
+  const std::shared_ptr<bool> alive = alive_;
   deliver();
+  if (!*alive || state_ != State::kReady) return;
+  // The server can start on the calls of these callbacks while other connections are read.
+  flush();
+  stream_->flush();
 }
 
 void GrpcClientImpl::on_close(CloseReason, const std::string& text) { end(text); }

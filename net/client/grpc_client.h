@@ -2,8 +2,9 @@
 // lab. It talks to Capstan and to etcd alike; what only Capstan says (outcome, write id) comes from
 // its `capstan-*` metadata and is derived or empty elsewhere.
 //
-// One object is one HTTP/2 connection with any number of calls in flight. Calls of one turn of the
-// loop leave in one write. Loop thread only.
+// One object is one HTTP/2 connection with any number of calls in flight. The calls that the
+// callbacks of one read make leave in one write at once, and others at the end of the turn. Loop
+// thread only.
 #pragma once
 
 #include <cstdint>

@@ -332,6 +332,7 @@ void Connection::send_output() {
     queue_charge_ = charge;
   };
   charge_queue();
+  bool filled = true;  // the session may have more
   if (const std::size_t queued = stream_->queued_bytes(); queued < kQueueTargetBytes) {
     std::string out;
     session_->produce(out, kQueueTargetBytes - queued);
@@ -340,11 +341,13 @@ void Connection::send_output() {
     door_.context().counts.bytes_out += out.size();
     if (protocol_ == Protocol::kGrpc) door_.context().counts.grpc_bytes_out += out.size();
     if (!out.empty()) stream_->write(std::move(out));
+    filled = stream_->queued_bytes() >= kQueueTargetBytes;
+    stream_->flush();  // this client need not wait until the others have their replies
     charge_queue();
   }
   // A connection that is being read asks the budget again when it has received more.
   if (paused_) update_reading();
-  if (queue_charge_ >= kQueueTargetBytes) {
+  if (filled) {
     stream_->want_drained(kQueueTargetBytes);
   } else if (session_->finished()) {
     finishing_ = true;

@@ -50,6 +50,7 @@ struct Loop::State {
   // Every callback of libuv that reaches a user calls this first.
   void open_turn();
   void close_turn();
+  void flush_streams();
   // Has this turn gone on for so long that timers and peers should not wait for it any more?
   bool turn_is_long() const;
   void set_alarm();

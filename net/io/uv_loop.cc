@@ -159,14 +159,19 @@ void Loop::State::close_turn() {
   if (in_turn) {
     for (std::size_t i = 0; i < users.size(); ++i) {
       if (users[i] != nullptr) users[i]->end_turn();
+      flush_streams();
     }
     in_turn = false;
     std::erase(users, nullptr);
   }
-  for (const std::shared_ptr<Flushable>& stream : std::exchange(dirty, {})) stream->flush();
+  flush_streams();
   if (!had_turn) return;
   const Micros busy = micros_of(CLOCK_BOOTTIME) - began;
   for (TurnUser* user : users) user->turn_took(busy);
+}
+
+void Loop::State::flush_streams() {
+  for (const std::shared_ptr<Flushable>& stream : std::exchange(dirty, {})) stream->flush();
 }
 
 void Loop::State::run_posted() {

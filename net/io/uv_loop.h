@@ -9,8 +9,8 @@
 //   read before tick     Timers run after the sockets were read, never before: a process that slept
 //                        finds the heartbeats it missed before it counts them as missing. libuv's
 //                        own timers run before the poll, so none are used for callbacks.
-//   one write a turn     Streams queue what they are given and leave with one writev at the end,
-//                        after every end_turn() has spoken.
+//   one write a turn     Streams queue what they are given and leave with one writev after the next
+//                        end_turn(), unless their owner flushes them earlier.
 //
 // Everything belongs to the loop's thread but post(). uv.h is named in net/uv_*.cc only.
 #pragma once

@@ -335,6 +335,10 @@ void TcpStream::write(SharedBytes bytes) {
   state_->enqueue({std::move(bytes)}, size);
 }
 
+void TcpStream::flush() {
+  if (state_->will_flush) state_->flush();
+}
+
 void TcpStream::set_queue_bytes_max(std::size_t bytes) { state_->queue_max = bytes; }
 std::size_t TcpStream::queued_bytes() const { return state_->queued; }
 

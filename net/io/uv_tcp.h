@@ -93,6 +93,9 @@ class TcpStream {
   void write(const char* text) { write(ByteView(text)); }
   // Shared bytes are not copied however often they are sent.
   void write(SharedBytes bytes);
+  // Passes the queue to the kernel now instead of at the end of the turn, so that the other side
+  // can work during the rest of the turn. It makes no callback.
+  void flush();
   void set_queue_bytes_max(std::size_t bytes);  // default: kClientWriteQueueBytesMax
 
   // Waiting here, not yet taken by the kernel.

@@ -42,6 +42,18 @@ TEST_CASE_TEMPLATE("stream: bytes of every size arrive in order, both ways", Kin
   CHECK((Kind::kEncrypted ? wire > sent.size() : wire == sent.size()));  // records have headers
 }
 
+TEST_CASE_TEMPLATE("stream: flush() writes before the end of the turn", Kind, Plain, Encrypted) {
+  Kind pair;
+  pair.loop.defer([&] {
+    pair.client->write("early");
+    CHECK(pair.client->queued_bytes() == 5);
+    pair.client->flush();
+    CHECK(pair.client->queued_bytes() == 0);
+    pair.client->write(" late");
+  });
+  CHECK(pair.until([&] { return pair.server_end.got == "early late"; }));
+}
+
 TEST_CASE_TEMPLATE(
     "stream: what is written while the kernel is still taking earlier bytes follows them", Kind,
     Plain, Encrypted) {
