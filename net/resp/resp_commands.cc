@@ -11,6 +11,7 @@
 #include "core/util/overloaded.h"
 #include "datatypes/data_command.h"
 #include "datatypes/data_expiry.h"
+#include "datatypes/name_index.h"
 #include "datatypes/request_budget.h"
 #include "net/resp/resp_data.h"
 #include "net/resp/resp_pops.h"
@@ -82,14 +83,15 @@ std::optional<CollectionKind> collection_in(const ResponseOp& response) {
 
 // Reads one string. `reply` takes the writer and the key's value, which is null if it has none.
 template <class WriteReply>
-RespPlan string_read_plan(ByteView key, WriteReply reply) {
-  return {{{}, {get_op(key)}, {}}, [reply](RespWriter& out, TxnResult& txn) {
-            const ResponseOp& response = txn.responses.at(0);
-            if (const auto kind = collection_in(response)) {
-              return out.error(data::not_a_string(*kind).text);
-            }
-            reply(out, found(response));
-          }};
+Planned string_read_plan(ByteView key, WriteReply reply) {
+  Planned plan(std::in_place);
+  plan->add<RangeRequest>().range.key = key;
+  plan->say = [reply](RespWriter& out, TxnResult& txn) {
+    const ResponseOp& response = txn.responses.at(0);
+    if (const auto kind = collection_in(response)) return out.error(data::not_a_string(*kind).text);
+    reply(out, found(response));
+  };
+  return plan;
 }
 void say_previous(RespWriter& out, TxnResult& txn) {
   say_value(out, previous(txn.responses.at(0)));
@@ -118,10 +120,18 @@ Planned plan_setnx_version_1(const RespArgs& args) {
   return RespPlan{{{exists(args[1], false)}, {put_op(args[1], args[2])}, {}}, say_done};
 }
 
+Planned plan_plain_set(ByteView key, ByteView value) {
+  Planned plan(std::in_place);
+  auto& put = plan->add<PutRequest>();
+  put.key = key;
+  put.value = value;
+  plan->say = say_ok;
+  return plan;
+}
+
 // SET key value [NX | XX] [GET] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL]
 Planned plan_set(const RespArgs& args) {
-  if (args.size() > 3) return plan_moment(args);
-  return RespPlan{{{}, {put_op(args[1], args[2])}, {}}, say_ok};
+  return args.size() > 3 ? plan_moment(args) : plan_plain_set(args[1], args[2]);
 }
 
 Planned plan_getset(const RespArgs& args) {
@@ -387,10 +397,8 @@ const RespCommand* find_resp_command(ByteView name) {
   std::array<char, 16> word;
   if (name.size() > word.size()) return nullptr;
   std::ranges::transform(name, word.begin(), lower_letter);
-  const std::string_view wanted(word.data(), name.size());
-  const auto all = resp_commands();
-  const auto at = std::ranges::lower_bound(all, wanted, {}, &RespCommand::name);
-  return at != all.end() && at->name == wanted ? &*at : nullptr;
+  static const NameIndex<RespCommand> index(resp_commands());
+  return index.find({word.data(), name.size()});
 }
 
 bool is_word(ByteView text, std::string_view word) {
@@ -423,8 +431,8 @@ std::vector<std::pair<std::string, std::string>> listed(DataResult& result) {
   return out;
 }
 
-RequestBody body_of(TxnRequest ask) {
-  if (!ask.compare.empty() || ask.success.size() != 1) return ask;
+RequestBody body_of(TxnRequest&& ask) {
+  if (!ask.compare.empty() || ask.success.size() != 1) return std::move(ask);
   return std::visit(
       [&](auto& one) -> RequestBody {
         using One = std::decay_t<decltype(one)>;
@@ -437,14 +445,14 @@ RequestBody body_of(TxnRequest ask) {
       ask.success.front().op);
 }
 
-TxnResult as_txn(ReplyBody body) {
-  if (auto* txn = std::get_if<TxnResult>(&body)) return std::move(*txn);
-  TxnResult out{true, {}};
-  ResponseOp& one = out.responses.emplace_back();
+TxnResult& as_txn(ReplyBody& body, TxnResult& single) {
+  if (auto* txn = std::get_if<TxnResult>(&body)) return *txn;
+  single.succeeded = true;
+  ResponseOp& one = single.responses.emplace_back();
   if (auto* range = std::get_if<RangeResult>(&body)) one.result = std::move(*range);
   if (auto* put = std::get_if<PutResult>(&body)) one.result = std::move(*put);
   if (auto* erase = std::get_if<DeleteRangeResult>(&body)) one.result = std::move(*erase);
-  return out;
+  return single;
 }
 
 }  // namespace capstan::net

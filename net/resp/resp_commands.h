@@ -33,6 +33,12 @@ struct RespPlan {
   // From the answers of the branch that was taken.
   std::move_only_function<void(RespWriter&, TxnResult&)> say;
   std::optional<RespPieces> pieces = {};  // in place of `ask`, outside of a transaction
+
+  // Appends an empty operation to the success branch.
+  template <class Op>
+  Op& add() {
+    return ask.success.emplace_back().op.emplace<Op>();
+  }
 };
 using RespArgs = std::vector<ByteView>;  // the name first
 
@@ -76,8 +82,8 @@ KeyRange range_of_glob(ByteView pattern);
 std::vector<std::pair<std::string, std::string>> listed(DataResult& result);
 
 // As its own request, where it is a single one.
-RequestBody body_of(TxnRequest ask);
-// The other way round, for the answer.
-TxnResult as_txn(ReplyBody body);
+RequestBody body_of(TxnRequest&& ask);
+// The other way round, for the answer. A single result moves to `single`, which must be empty.
+TxnResult& as_txn(ReplyBody& body, TxnResult& single);
 
 }  // namespace capstan::net

@@ -181,12 +181,11 @@ Planned plan_zpop(const RespArgs& args) {
 }
 
 RespPlan data_plan(std::string name, const RespArgs& args) {
-  DataRequest data;
+  RespPlan plan;
+  auto& data = plan.add<DataRequest>();
   data.args.assign(args.begin(), args.end());
   data.args[0] = std::move(name);
   const DataCommand::Shape shape = command_of(data)->shape;
-  RespPlan plan;
-  plan.ask.success.push_back({std::move(data)});
   plan.say = [shape](RespWriter& out, TxnResult& txn) {
     say_data(out, std::get<DataResult>(txn.responses.at(0).result), shape);
   };

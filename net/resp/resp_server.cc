@@ -13,6 +13,8 @@
 namespace capstan::net {
 namespace {
 
+constexpr std::size_t kJoinedRepliesBytes = 16 * 1024;
+
 // The word by which Redis's clients know a kind of error.
 std::string_view word_of(Outcome outcome, Reason reason) {
   if (outcome == Outcome::kUnknown) return "UNKNOWN";
@@ -179,9 +181,9 @@ bool RespSession::must_wait(const RespCommand* command) const {
 
 // ---- Answers ------------------------------------------------------------------------------------
 
-void RespSession::finish(Slot& slot) {
+void RespSession::finish(Slot& slot, std::size_t from) {
   slot.ready = true;
-  hold_output(slot.said);
+  hold_output(slot.said, from);
   update_account();
   wake();
 }
@@ -194,35 +196,32 @@ void RespSession::update_account() {
 }
 
 void RespSession::ask(Kind kind, RequestBody body, Say say, Next next) {
-  const std::uint64_t number = first_ + pipe_.size();
-  pipe_.emplace_back().charge = begin_request(body, kind == Kind::kWrite);
-  update_account();
-  if (asked_++ == 0) overtaken_ = Overtaken::kByNone;
-  overtaken_ = std::max(overtaken_, context().handler.overtaken(body));
-  // A command in pieces gathers its reply outside the budget, so only one runs at a time.
-  // Before cluster version 2, a DEL in pieces would also erase the writes that follow it.
-  if (next && (kind == Kind::kRead || uses_version_1())) overtaken_ = Overtaken::kByAny;
-  asked_kind_ = kind;
-  send(number, std::move(body), std::move(say), std::move(next));
+  pipe_.emplace_back().steps = std::make_unique<Steps>(Steps{std::move(say), std::move(next)});
+  start(kind, {.body = std::move(body), .request_id = {}, .caller = caller(token_)});
 }
 
-void RespSession::send(std::uint64_t number, RequestBody body, Say say, Next next) {
-  Request request;
-  const bool writes = is_write(body);
-  if (epoch_ && names_keys(body)) request.epoch = epoch_;
-  request.body = std::move(body);
-  request.caller = caller(token_);
-  context().handler.handle(std::move(request),
-                           [weak = weak_from_this(), number, writes, say = std::move(say),
-                            next = std::move(next)](Reply&& reply) mutable {
-                             const auto self = std::static_pointer_cast<RespSession>(weak.lock());
-                             if (self == nullptr) return;
-                             std::optional<std::string> error;
-                             if (writes) error = command_error(reply);
-                             self->answer(number, reply, std::move(say), std::move(next));
-                             if (error) reply = refused(Reason::kInvalid, *std::move(error));
-                             if (writes) self->wrote(std::move(reply));
-                           });
+void RespSession::start(Kind kind, Request&& request) {
+  Slot& slot = pipe_.back();
+  slot.charge = begin_request(request.body, kind == Kind::kWrite);
+  update_account();
+  if (asked_++ == 0) overtaken_ = Overtaken::kByNone;
+  overtaken_ = std::max(overtaken_, context().handler.overtaken(request.body));
+  // A command in pieces gathers its reply outside the budget, so only one runs at a time.
+  // Before cluster version 2, a DEL in pieces would also erase the writes that follow it.
+  if (slot.steps && slot.steps->next && (kind == Kind::kRead || uses_version_1())) {
+    overtaken_ = Overtaken::kByAny;
+  }
+  asked_kind_ = kind;
+  send(first_ + pipe_.size() - 1, std::move(request));
+}
+
+void RespSession::send(std::uint64_t number, Request&& request) {
+  pipe_[number - first_].writes = is_write(request.body);
+  if (epoch_ && names_keys(request.body)) request.epoch = epoch_;
+  // An Answer stores a closure of this size without an allocation.
+  context().handler.handle(std::move(request), [weak = weak_from_this(), number](Reply&& reply) {
+    if (const auto self = weak.lock()) self->answer(number, reply);
+  });
 }
 
 void RespSession::wrote(Reply&& reply) {
@@ -231,26 +230,49 @@ void RespSession::wrote(Reply&& reply) {
   last_write_ = std::move(reply);
 }
 
-void RespSession::answer(std::uint64_t number, Reply& reply, Say say, Next next) {
-  std::optional<RequestBody> more = next && is_good(reply) ? next(reply) : std::nullopt;
-  if (more) {
-    return context().later([weak = weak_from_this(), number, more = *std::move(more),
-                            say = std::move(say), next = std::move(next)]() mutable {
-      const auto self = std::static_pointer_cast<RespSession>(weak.lock());
-      if (self != nullptr) self->send(number, std::move(more), std::move(say), std::move(next));
-    });
-  }
+void RespSession::answer(std::uint64_t number, Reply& reply) {
   CAPSTAN_ASSERT(number >= first_ && number - first_ < pipe_.size());
-  Slot& slot = pipe_[number - first_];
+  const Slot& slot = pipe_[number - first_];
+  const bool writes = slot.writes;
+  std::optional<std::string> error;
+  if (writes) error = command_error(reply);
+  const bool continues = slot.steps && slot.steps->next && is_good(reply);
+  if (std::optional<RequestBody> more = continues ? slot.steps->next(reply) : std::nullopt) {
+    context().later([weak = weak_from_this(), number, more = *std::move(more)]() mutable {
+      const auto self = weak.lock();
+      if (self == nullptr) return;
+      self->send(number,
+                 {.body = std::move(more), .request_id = {}, .caller = self->caller(self->token_)});
+    });
+  } else {
+    write_reply(number - first_, reply);
+  }
+  if (error) reply = refused(Reason::kInvalid, *std::move(error));
+  if (writes) wrote(std::move(reply));
+}
+
+void RespSession::write_reply(std::size_t index, Reply& reply) {
+  Slot& slot = pipe_[index];
+  // Consecutive replies share one buffer, unless a part of it has been sent.
+  if (index > (sent_ > 0 ? 1U : 0U)) {
+    Slot& previous = pipe_[index - 1];
+    if (previous.ready && previous.said.size() < kJoinedRepliesBytes) slot.said.swap(previous.said);
+  }
+  const std::size_t from = slot.said.size();
   RespWriter out(slot.said, version_);
   --asked_;
-  if (is_good(reply)) {
-    say(out, reply);
-  } else {
+  if (!is_good(reply)) {
     out.error(error_of(reply));
+  } else if (slot.say_plan) {
+    slot.say_plan(out, as_txn(reply.body, single_));
+    single_.responses.clear();
+  } else {
+    slot.steps->say(out, reply);
   }
-  account().end_request(slot.charge, slot.said.size());
-  finish(slot);
+  slot.say_plan = nullptr;
+  slot.steps.reset();
+  account().end_request(slot.charge, slot.said.size() - from);
+  finish(slot, from);
 }
 
 void RespSession::produce(std::string& out, std::size_t room) {
@@ -268,13 +290,13 @@ void RespSession::produce(std::string& out, std::size_t room) {
 // What is ready, in order.
 void RespSession::give(std::string& out, std::size_t end) {
   while (out.size() < end && !pipe_.empty() && pipe_.front().ready) {
-    const std::string& said = pipe_.front().said;
-    const ByteView rest = ByteView(said).substr(sent_, end - out.size());
-    out += rest;
-    sent_ += rest.size();
-    if (sent_ < said.size()) return;
-    release_output(said.size());
-    sent_ = 0;
+    if (const std::string& said = pipe_.front().said; !said.empty()) {
+      const ByteView rest = ByteView(said).substr(sent_, end - out.size());
+      out += rest;
+      sent_ += rest.size();
+      if (sent_ < said.size()) return;
+      release_output(std::exchange(sent_, 0));
+    }
     pipe_.pop_front();
     ++first_;
   }

@@ -202,12 +202,14 @@ std::expected<RespPlan, std::string> RespSession::plan_of(const RespCommand& com
                                                                : command.plan(args);
 }
 
-void RespSession::run_plan(RespPlan plan, Kind kind) {
-  Next next;
+void RespSession::run_plan(RespPlan&& plan, Kind kind) {
+  Slot& slot = pipe_.emplace_back();
+  slot.say_plan = std::move(plan.say);
   if (plan.pieces) {
     plan.ask = std::move(plan.pieces->first);
-    next = [pieces =
-                std::move(plan.pieces->next)](Reply& reply) mutable -> std::optional<RequestBody> {
+    slot.steps = std::make_unique<Steps>();
+    slot.steps->next = [pieces = std::move(plan.pieces->next)](
+                           Reply& reply) mutable -> std::optional<RequestBody> {
       std::optional<TxnRequest> more = pieces(std::get<TxnResult>(reply.body));
       if (!more) return std::nullopt;
       more->in_order = true;
@@ -215,13 +217,7 @@ void RespSession::run_plan(RespPlan plan, Kind kind) {
     };
   }
   plan.ask.in_order = true;
-  ask(
-      kind, body_of(std::move(plan.ask)),
-      [say = std::move(plan.say)](RespWriter& out, Reply& reply) mutable {
-        TxnResult txn = as_txn(std::move(reply.body));
-        say(out, txn);
-      },
-      std::move(next));
+  start(kind, {.body = body_of(std::move(plan.ask)), .request_id = {}, .caller = caller(token_)});
 }
 
 // ---- Transactions -------------------------------------------------------------------------------

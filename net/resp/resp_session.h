@@ -46,10 +46,17 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   using Kind = RespCommand::Kind;
   using Say = std::move_only_function<void(RespWriter&, Reply&)>;
   using Next = std::move_only_function<std::optional<RequestBody>(Reply&)>;
+  struct Steps {
+    Say say;
+    Next next;
+  };
   struct Slot {
-    std::string said;
+    std::string said;  // can start with the replies of earlier slots, which are then empty
     bool ready = false;
+    bool writes = false;  // the request that the node has
     ClientAccount::Pending charge = {};
+    decltype(RespPlan::say) say_plan;  // null: steps->say writes the reply
+    std::unique_ptr<Steps> steps;      // null for a plan of one request
   };
 
   // A Redis login lasts as long as its connection.
@@ -66,7 +73,7 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   bool must_wait(const RespCommand* command) const;
   void update_account();
   void run(const RespCommand* command, const RespArgs& args);
-  void run_plan(RespPlan plan, Kind kind);
+  void run_plan(RespPlan&& plan, Kind kind);
   bool uses_version_1() const { return context().handler.cluster_version() < ClusterVersion::k2; }
   std::expected<RespPlan, std::string> plan_of(const RespCommand& command,
                                                const RespArgs& args) const;
@@ -90,10 +97,13 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   }
   // `next`: what is to be asked before it says anything.
   void ask(Kind kind, RequestBody body, Say say, Next next = nullptr);
-  void send(std::uint64_t number, RequestBody body, Say say, Next next);
-  void answer(std::uint64_t number, Reply& reply, Say say, Next next);
+  // Sends the first request of the last slot.
+  void start(Kind kind, Request&& request);
+  void send(std::uint64_t number, Request&& request);
+  void answer(std::uint64_t number, Reply& reply);
+  void write_reply(std::size_t index, Reply& reply);
   void wrote(Reply&& reply);
-  void finish(Slot& slot);
+  void finish(Slot& slot, std::size_t from = 0);
   void give(std::string& out, std::size_t end);
 
   // A blocking pop. It holds one slot, and later commands wait until it has its reply.
@@ -127,6 +137,7 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   std::deque<Slot> pipe_;    // in order of arrival
   std::uint64_t first_ = 0;  // number of pipe_.front()
   std::size_t sent_ = 0;     // of pipe_.front().said
+  TxnResult single_;         // for as_txn(); empty between replies
   // What the node has not answered yet, and the kind of the last of it.
   std::size_t asked_ = 0;
   Kind asked_kind_ = Kind::kRead;

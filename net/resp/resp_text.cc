@@ -19,7 +19,7 @@ constexpr std::int64_t kRedisBulkBytesMax = 512 << 20, kRedisArgsMax = INT_MAX;
 
 // The number between `at` + 1 and the end of the line; moves behind it.
 enum class Number { kThere, kMissing, kBad };
-Number read_number(ByteView bytes, std::size_t& at, std::int64_t& out) {
+Number read_any_number(ByteView bytes, std::size_t& at, std::int64_t& out) {
   const ByteView line = bytes.substr(at, kNumberBytesMax);
   const std::size_t end = line.find("\r\n");
   if (end == ByteView::npos) {
@@ -28,6 +28,22 @@ Number read_number(ByteView bytes, std::size_t& at, std::int64_t& out) {
   const auto [stop, error] = std::from_chars(line.data() + 1, line.data() + end, out);
   if (error != std::errc() || stop != line.data() + end) return Number::kBad;
   at += end + 2;
+  return Number::kThere;
+}
+
+// The same, in one pass if the line is complete and has at most nine digits.
+Number read_number(ByteView bytes, std::size_t& at, std::int64_t& out) {
+  const std::size_t limit = std::min(bytes.size(), at + 10);
+  std::size_t end = at + 1;
+  std::int64_t value = 0;
+  for (; end < limit && bytes[end] >= '0' && bytes[end] <= '9'; ++end) {
+    value = value * 10 + (bytes[end] - '0');
+  }
+  if (end == at + 1 || end + 2 > bytes.size() || bytes[end] != '\r' || bytes[end + 1] != '\n') {
+    return read_any_number(bytes, at, out);
+  }
+  out = value;
+  at = end + 2;
   return Number::kThere;
 }
 
@@ -206,6 +222,8 @@ void RespWriter::real(double value) {
 }
 
 void RespWriter::bulk(ByteView bytes) {
+  // Otherwise the line end could double the buffer and copy the value again.
+  if (bytes.size() > kNumberBytesMax) out_.reserve(out_.size() + bytes.size() + kNumberBytesMax);
   head('$', static_cast<std::int64_t>(bytes.size()));
   out_ += bytes;
   out_ += "\r\n";

@@ -128,16 +128,18 @@ class Session {
     context_.give_buffer(bytes);
     account_->add(MemoryUse::kInput, -static_cast<std::ptrdiff_t>(bytes));
   }
-  // Charges for one encoded reply, until its memory is freed. Empties it if the account is closed.
-  void hold_output(std::string& reply) {
-    const auto bytes = static_cast<std::ptrdiff_t>(reply.size());
+  // Charges for one encoded reply, until its memory is freed. Removes it if the account is closed.
+  // The reply starts at offset `from`; the bytes before it are already charged.
+  void hold_output(std::string& reply, std::size_t from = 0) {
+    const auto bytes = static_cast<std::ptrdiff_t>(reply.size() - from);
     account_->add_output(bytes);
     if (account_->closed()) {
       account_->add_output(-bytes);
-      std::string().swap(reply);
+      reply.resize(from);
+      reply.shrink_to_fit();
     }
-    output_bytes_ += reply.size();
-    context_.counts.waiting_out_bytes += reply.size();
+    output_bytes_ += reply.size() - from;
+    context_.counts.waiting_out_bytes += reply.size() - from;
   }
   void release_output(std::size_t bytes) {
     account_->add_output(-static_cast<std::ptrdiff_t>(bytes));

@@ -3,8 +3,14 @@
 #include <doctest/doctest.h>
 
 #include <algorithm>
+#include <array>
+#include <string>
+#include <utility>
+#include <vector>
 
 #include "core/util/limits.h"
+#include "datatypes/data_command.h"
+#include "net/resp/resp_commands.h"
 #include "tests/net/resp/resp_script.h"
 
 namespace capstan::net {
@@ -94,6 +100,46 @@ TEST_CASE("resp: WAIT counts no more nodes than are known to have the writes in 
   CHECK(script.say("wait 2 0") == ":2\r\n");
   script.say("set a 1");
   CHECK(script.say("wait 2 0") == ":1\r\n");
+}
+
+TEST_CASE(
+    "resp: replies keep their order and are all released, however they are answered and read") {
+  const std::array<std::string, 4> values{"a", std::string(100, 'b'), std::string(20'000, 'c'),
+                                          "d"};
+  std::string expected;
+  for (const std::string& value : values) {
+    expected += '$' + std::to_string(value.size()) + "\r\n" + value + "\r\n";
+  }
+  std::array<std::size_t, 4> order{0, 1, 2, 3};
+  do {
+    for (const std::size_t room : {0U, 3U, 7U, 50U, 100'000U}) {
+      RespScript script;
+      std::vector<Answer> answers;
+      script.handler.execute = [&](Request&&, Answer answer) {
+        answers.push_back(std::move(answer));
+      };
+      script.session->receive("get 0\r\nget 1\r\nget 2\r\nget 3\r\n");
+      std::string heard;
+      for (const std::size_t i : order) {
+        Reply reply;
+        reply.body.emplace<RangeResult>().kvs.emplace_back().value = values[i];
+        answers.at(i)(std::move(reply));
+        script.session->produce(heard, room);
+      }
+      CHECK((heard + script.hear() == expected));
+      CHECK(script.context.budget.usage().total() == 0);
+    }
+  } while (std::ranges::next_permutation(order).found);
+}
+
+TEST_CASE("resp: each command is found by its name, and by no longer one") {
+  for (const RespCommand& command : resp_commands()) {
+    CHECK(find_resp_command(command.name) == &command);
+    CHECK(find_resp_command(std::string(command.name) + '!') == nullptr);
+  }
+  for (const DataCommand& command : data_commands())
+    CHECK(find_data_command(command.name) == &command);
+  CHECK(find_data_command("") == nullptr);
 }
 
 TEST_CASE("resp: in a pipeline a read sees the writes before it") {
