@@ -100,6 +100,7 @@ target_include_directories(capstan_net SYSTEM PRIVATE ${BEAST_INCLUDE})
 capstan_unit(capstan_net http_reader FILES net/http/http_reader.cc)
 capstan_unit(capstan_net peer FILES net/io/*.cc net/peer/*.cc net/client/grpc_*.cc)
 capstan_unit(capstan_net http_client COLD FILES net/client/*.cc)
+capstan_unit(capstan_net http FILES net/http/*.cc)
 capstan_unit(capstan_net server FILES net/*.cc LOCAL reasons:Row reasons:kRows service_claim:hex)
 
 capstan_library(capstan_node capstan_net PRIVATE PkgConfig::SODIUM PkgConfig::SYSTEMD)

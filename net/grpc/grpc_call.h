@@ -62,7 +62,8 @@ struct Call {
     std::string kept_body = std::move(body), kept_out = std::move(out);
     kept_body.clear();
     kept_out.clear();
-    *this = Call{};
+    std::destroy_at(this);  // cheaper than assigning each string
+    std::construct_at(this);
     if (kept_body.capacity() <= kKeep) body = std::move(kept_body);
     if (kept_out.capacity() <= kKeep) out = std::move(kept_out);
   }

@@ -19,6 +19,7 @@ Call& CallTable::open(std::int32_t stream) {
   call->stream = stream;
   call->place = live_.size();
   live_.push_back(call);
+  recent_[entry_of(stream)] = call;
   return *call;
 }
 
@@ -37,6 +38,8 @@ void CallTable::close(Call& call) {
 
 void CallTable::free_spares() {
   CAPSTAN_ASSERT(live_.empty());
+  if (storage_.empty()) return;
+  recent_.fill(nullptr);
   spare_.clear();
   storage_.clear();
   account_.set(MemoryUse::kState, 0);

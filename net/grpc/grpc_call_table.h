@@ -5,6 +5,8 @@
 // queue, and Call::waits is true exactly then. Requests start in the order of their arrival.
 #pragma once
 
+#include <array>
+#include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <memory>
@@ -21,6 +23,11 @@ class CallTable {
 
   Call& open(std::int32_t stream);
   void close(Call& call);
+  // A cache of the latest calls. Null: the stream is closed, or a newer one has taken its entry.
+  Call* recent(std::int32_t stream) const {
+    Call* call = recent_[entry_of(stream)];
+    return call != nullptr && call->stream == stream ? call : nullptr;
+  }
   const std::vector<Call*>& live() const { return live_; }  // in no order
   // Requires that no call is open.
   void free_spares();
@@ -47,9 +54,15 @@ class CallTable {
   }
 
  private:
+  static constexpr std::size_t kRecent = 128;
+  static std::size_t entry_of(std::int32_t stream) {  // the streams of a client are odd
+    return static_cast<std::size_t>(stream) / 2 % kRecent;
+  }
+
   ClientAccount& account_;
   std::vector<std::unique_ptr<Call>> storage_;  // each is in live_ or in spare_
   std::vector<Call*> live_, spare_;
+  std::array<Call*, kRecent> recent_ = {};
   std::deque<Call*> waiting_requests_;
   std::vector<Call*> waiting_streams_;
   Micros next_deadline_ = 0;  // no live call has an earlier one; 0: none

@@ -115,7 +115,7 @@ HeaderBlock grpc_response_headers() {
   return headers;
 }
 
-HeaderBlock grpc_reply_headers(const Reply& reply, const ReplyText& text, bool writes,
+HeaderBlock grpc_reply_headers(const ReplyMetadata& reply, const ReplyText& text, bool writes,
                                bool first_write) {
   HeaderBlock headers = grpc_response_headers();
   // A header costs both sides more than the rest of a small reply, so default values are omitted.

@@ -70,7 +70,7 @@ class HeaderBlock {
 HeaderBlock grpc_response_headers();
 // The headers of a successful reply, which point into `text`. `first_write` adds the name of the
 // write ID header to the connection's compression table.
-HeaderBlock grpc_reply_headers(const Reply& reply, const ReplyText& text, bool writes,
+HeaderBlock grpc_reply_headers(const ReplyMetadata& reply, const ReplyText& text, bool writes,
                                bool first_write);
 // Submits a trailers-only response: one HEADERS frame that ends the stream.
 void submit_refusal(nghttp2_session* h2, std::int32_t stream, GrpcCode code,

@@ -262,6 +262,15 @@ Result<AuthRequest> to_auth_request(AuthRequest::Action action, auto& m) {
 template <class M, class Response, class Body>
 Result<RequestBody> decode_body(const rpc::Rpc<M, Response, Body>& row, ByteView bytes,
                                 Syntax syntax) {
+  if constexpr (std::is_same_v<M, pb::RangeRequest> || std::is_same_v<M, pb::PutRequest>) {
+    if (syntax == Syntax::kProtobuf && bytes.size() <= kReusedBytesMax) {
+      M& reused = reused_message<M>();  // parsing clears it
+      if (Status status = parse_message(reused, bytes); !status) {
+        return std::unexpected(status.error());
+      }
+      return to_request(reused);
+    }
+  }
   Scratch<M> message;
   if (Status status = parse_message(*message, bytes, syntax); !status)
     return std::unexpected(status.error());

@@ -36,6 +36,16 @@ class Scratch {
   M* message_;
 };
 
+// This thread's message of type M, with the contents of its last use. It saves the setup of an
+// arena, which dominates a small get or put. Its memory stays allocated, so it is only for payloads
+// of at most kReusedBytesMax.
+inline constexpr std::size_t kReusedBytesMax = 4096;
+template <class M>
+M& reused_message() {
+  static thread_local M message;
+  return message;
+}
+
 // errors  kMalformed  with what is wrong; JSON with the library's own account of it
 // JSON must have passed check_json_limits().
 Status parse_message(google::protobuf::Message& message, ByteView bytes, Syntax syntax = {});

@@ -220,9 +220,31 @@ void fill(pb::WatchResponse& to, WatchMessage& message) {
   for (WatchEvent& event : message.events) fill(*to.add_events(), event);
 }
 
+// Encodes the reply to a small get or a plain put. False: it is another reply.
+bool encode_small_reply(GrpcMethod method, Reply& reply, std::string& out) {
+  const auto append = [&](auto& message) {
+    fill(*message.mutable_header(), reply.header);
+    append_message(message, message.ByteSizeLong(), out);
+    return true;
+  };
+  if (const auto* put = std::get_if<PutResult>(&reply.body)) {
+    return method == GrpcMethod::kPut && !put->prev && append(reused_message<pb::PutResponse>());
+  }
+  auto* range = std::get_if<RangeResult>(&reply.body);
+  if (method != GrpcMethod::kRange || range == nullptr || range->kvs.size() > 1) return false;
+  for (const KeyValue& kv : range->kvs) {
+    if (kv.key.size() + kv.value.size() > kReusedBytesMax) return false;
+  }
+  auto& message = reused_message<pb::RangeResponse>();
+  message.clear_kvs();  // Clear() would free the header
+  fill(message, *range);
+  return append(message);
+}
+
 }  // namespace
 
 bool encode_etcd_reply(GrpcMethod method, Reply& reply, std::string& out) {
+  if (encode_small_reply(method, reply, out)) return true;
   auto* range = std::get_if<RangeResult>(&reply.body);
   if (method == GrpcMethod::kRangeStream && range != nullptr) {
     RangeStream::Slice all{std::move(range->kvs), true, range->more, range->count};

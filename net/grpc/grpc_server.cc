@@ -34,10 +34,18 @@ constexpr std::uint32_t kStreamWindowBytes = 1024 * 1024;
 // given up and cannot know whether it was read.
 constexpr std::int32_t kConnectionWindowBytes = 256 * 1024;
 constexpr std::uint32_t kHeaderListBytesMax = kHttpHeaderBytesMax;
+constexpr std::size_t kRepliesReserved = 64;
 constexpr int kEarlyPingsMax = 2;  // as in gRPC's keepalive design (gRFC A8)
 // Cancelling is a normal end of a call; thousands a second are an attack (CVE-2023-44487).
 constexpr std::uint64_t kResetsBurst = 4096;
 constexpr std::uint64_t kResetsPerSecond = 1000;
+
+// Eight bytes, so that an Answer can store it with a weak pointer and without an allocation.
+struct PendingCall {
+  std::uint32_t stream : 31;
+  bool returns_data : 1;
+  std::uint32_t charged_bytes;
+};
 
 }  // namespace
 
@@ -107,6 +115,20 @@ void GrpcSession::produce(std::string& out, std::size_t room) {
   resume_admitted();
   if (!woken_http_.empty()) resume_http();
   const std::size_t end = out.size() + room;
+  // The estimate allows for the frame headers of small replies.
+  out.reserve(out.size() + std::min(room, output_bytes() + output_bytes() / 4));
+  // If the replies compete for room or for the window, nghttp2 needs all of them to be fair.
+  const auto window = std::max(nghttp2_session_get_remote_window_size(h2_), 0);
+  const bool compete = nghttp2_session_want_write(h2_) != 0 ||
+                       output_bytes() > std::min(room, static_cast<std::size_t>(window));
+  for (const auto& [stream, metadata] : std::exchange(unsubmitted_, {})) {
+    if (Call* call = call_of(stream)) submit_reply(*call, metadata, read_response);
+    if (!compete) send_frames(out, end);
+  }
+  send_frames(out, end);
+}
+
+void GrpcSession::send_frames(std::string& out, std::size_t end) {
   while (out.size() < end) {
     const std::uint8_t* data = nullptr;
     const ssize_t bytes = nghttp2_session_mem_send(h2_, &data);
@@ -164,7 +186,6 @@ void GrpcSession::count_ping() {
 void GrpcSession::tick() {
   watch_silence();
   if (calls_.live().empty() && context().now - last_heard_ >= kSecond) {
-    last_ = nullptr;
     calls_.free_spares();
   }
   if (watches_health_) ask_for_health();
@@ -353,13 +374,15 @@ void GrpcSession::hand_over(Call& call, ByteView message) {
   const auto* range = std::get_if<RangeRequest>(&request.body);
   if (range != nullptr && !range->range.end.empty()) request.more_ready = ready_of(call);
   const auto charge = begin_request(request.body, call.writes);
-  context().handler.handle(
-      std::move(request), [weak = weak_from_this(), stream = call.stream, charge](Reply&& reply) {
-        const auto self = weak.lock();
-        if (!self) return;
-        self->account().end_request(charge, charge.returns_data ? result_bytes(reply.body) : 0);
-        self->answer(stream, std::move(reply));
-      });
+  const PendingCall pending{static_cast<std::uint32_t>(call.stream) & INT32_MAX,
+                            charge.returns_data, charge.bytes};
+  context().handler.handle(std::move(request), [weak = weak_from_this(), pending](Reply&& reply) {
+    const auto self = weak.lock();
+    if (!self) return;
+    self->account().end_request({pending.charged_bytes, pending.returns_data},
+                                pending.returns_data ? result_bytes(reply.body) : 0);
+    self->answer(pending.stream, std::move(reply));
+  });
 }
 
 void GrpcSession::refuse_overloaded(Call& call) {
@@ -385,13 +408,10 @@ void GrpcSession::answer(std::int32_t stream, Reply&& reply) {
     const GrpcCode code = grpc_status_of(reply.outcome, reply.reason).code;
     return refuse(*call, code, message, reply);
   }
-  const ReplyText text(reply, call->writes, context().handler);
-  const bool first_write = call->writes && !std::exchange(write_id_named_, true);
-  const HeaderBlock headers = grpc_reply_headers(reply, text, call->writes, first_write);
-
   if (reply.range != nullptr) {
     call->talk = std::make_unique<GrpcRange>(call->method, reply.header, std::move(reply.range));
-    return respond(*call, headers, read_talk);
+    call->answered = true;
+    return submit_reply(*call, ReplyMetadata(reply), read_talk);
   }
   if (!encode_etcd_reply(call->method, reply, call->out)) {
     call->out.clear();
@@ -399,13 +419,26 @@ void GrpcSession::answer(std::int32_t stream, Reply&& reply) {
     return refuse(*call, GrpcCode::kResourceExhausted, "the response is larger than 2 GiB", reply);
   }
   count_end(*call, GrpcCode::kOk);
-  respond(*call, headers, read_response);
+  call->answered = true;
+  hold_output(call->out);
+  if (unsubmitted_.empty()) unsubmitted_.reserve(std::min(calls_.live().size(), kRepliesReserved));
+  unsubmitted_.emplace_back(stream, reply);
+}
+
+void GrpcSession::submit_reply(Call& call, const ReplyMetadata& metadata, ReadBody* read) {
+  const ReplyText text(metadata, call.writes, context().handler);
+  const bool first_write = call.writes && !std::exchange(write_id_named_, true);
+  submit(call, grpc_reply_headers(metadata, text, call.writes, first_write), read);
 }
 
 // With the message, or what of it there is, in call.out.
 void GrpcSession::respond(Call& call, const HeaderBlock& headers, ReadBody* read) {
   call.answered = true;
   hold_output(call.out);
+  submit(call, headers, read);
+}
+
+void GrpcSession::submit(Call& call, const HeaderBlock& headers, ReadBody* read) {
   nghttp2_data_provider provider{};
   provider.source.ptr = &call;
   provider.read_callback = read;

@@ -53,13 +53,11 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
   static ReadBody read_response;  // a message in call.out
   static nghttp2_session_callbacks* callbacks();
 
-  // nghttp2 tells of one header at a time: mostly it is the call of last time.
-  Call* call_of(std::int32_t stream) {
-    if (last_ == nullptr || last_->stream != stream) {
-      last_ = static_cast<Call*>(nghttp2_session_get_stream_user_data(h2_, stream));
-    }
-    return last_;
+  Call* call_of(std::int32_t stream) const {
+    if (Call* call = calls_.recent(stream)) return call;
+    return static_cast<Call*>(nghttp2_session_get_stream_user_data(h2_, stream));
   }
+  void send_frames(std::string& out, std::size_t end);
   void watch_silence();
   void count_ping();
   void expire(Call& call);
@@ -70,6 +68,8 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
   void hand_over(Call& call, ByteView message);
   void answer_health(Call& call, ByteView message);
   void respond(Call& call, const HeaderBlock& headers, ReadBody* read);
+  void submit(Call& call, const HeaderBlock& headers, ReadBody* read);
+  void submit_reply(Call& call, const ReplyMetadata& metadata, ReadBody* read);
   void answer(std::int32_t stream, Reply&& reply);
   void refuse_overloaded(Call& call);
   void refuse_absent(Call& call);
@@ -117,7 +117,9 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
   CallTable calls_{account()};
   RequestHeaders arriving_;
   std::vector<std::int32_t> woken_http_;
-  Call* last_ = nullptr;
+  // Successful unary replies that produce() has yet to submit. nghttp2 can then take one at a time,
+  // and its queues and allocations stay in the CPU cache.
+  std::vector<std::pair<std::int32_t, ReplyMetadata>> unsubmitted_;
   bool write_id_named_ = false;  // in the table that compresses headers
   Micros last_heard_;            // anything at all
   bool ping_sent_ = false;       // since then

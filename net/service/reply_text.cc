@@ -11,7 +11,7 @@ std::string write_id_text(const WriteId& id, const Handler& handler) {
   return to_text(id, std::string_view(hex.data(), static_cast<std::size_t>(end - hex.data())));
 }
 
-ReplyText::ReplyText(const Reply& reply, bool writes, const Handler& handler) {
+ReplyText::ReplyText(const ReplyMetadata& reply, bool writes, const Handler& handler) {
   if (writes) write_id = write_id_text(reply.write_id, handler);
   replicas.number(reply.replicas_have);
   replicas.letter('/');

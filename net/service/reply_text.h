@@ -33,8 +33,31 @@ class SmallText {
 // "n1:3:17"; empty for the id of nothing.
 std::string write_id_text(const WriteId& id, const Handler& handler);
 
+// The fields of a successful reply that its headers need.
+struct ReplyMetadata {
+  explicit ReplyMetadata(const Reply& reply)
+      : write_id(reply.write_id),
+        epoch(reply.epoch),
+        age_at_least(reply.age_at_least),
+        replicas_have(reply.replicas_have),
+        replicas_all(reply.replicas_all),
+        outcome(reply.outcome),
+        mode(reply.mode),
+        durability(reply.durability) {}
+
+  WriteId write_id;
+  Epoch epoch;
+  Micros age_at_least;
+  int replicas_have, replicas_all;
+  Outcome outcome;
+  Mode mode;
+  Durability durability;
+};
+
 struct ReplyText {
-  ReplyText(const Reply& reply, bool writes, const Handler& handler);
+  ReplyText(const ReplyMetadata& reply, bool writes, const Handler& handler);
+  ReplyText(const Reply& reply, bool writes, const Handler& handler)
+      : ReplyText(ReplyMetadata(reply), writes, handler) {}
   std::string write_id;  // empty for reads
   SmallText replicas;    // "2/3"
   SmallText epoch;

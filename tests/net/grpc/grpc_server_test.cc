@@ -51,6 +51,46 @@ TEST_CASE("grpc: a put is answered with headers, one message and a status in the
   CHECK(script.session->requests_in_flight() == 0);
 }
 
+TEST_CASE("grpc: a small request or reply inherits no field from the one before it") {
+  GreetedScript script;
+  std::uint32_t stream = 1;
+  // Returns the reply without its header.
+  const auto call = [&](std::string_view path, const std::string& message) {
+    stream += 2;
+    const std::string reply = messages_of(script.say(h2_call(stream, path, message)), stream).at(0);
+    return reply.substr(2 + static_cast<std::size_t>(reply.at(1)));
+  };
+  const auto row = [](std::string_view key, std::uint64_t revision, const std::string& rest) {
+    return pb_bytes(2, pb_bytes(1, key) + pb_number(2, revision) + pb_number(3, revision) +
+                           pb_number(4, 1) + rest);
+  };
+  CHECK(call(kPut, put_message("a", "value")).empty());
+  CHECK(call(kPut, pb_bytes(1, "b")).empty());
+  CHECK(call(kRange, pb_bytes(1, "a") + pb_bytes(2, "b")) ==
+        row("a", 2, pb_bytes(5, "value")) + pb_number(4, 1));
+  CHECK(call(kRange, pb_bytes(1, "b")) == row("b", 3, "") + pb_number(4, 1));
+  CHECK(call(kRange, pb_bytes(1, "c")).empty());
+  CHECK(call(kPut, put_message("a", "2") + pb_number(4, 1)) == row("a", 2, pb_bytes(5, "value")));
+  CHECK(call(kPut, put_message("a", "3")).empty());
+}
+
+TEST_CASE("grpc: each of many replies reaches its own stream, unless that was reset meanwhile") {
+  GreetedScript script;
+  constexpr std::uint32_t kCalls = 300, kReset = 7;
+  script.handler.defer_answers = true;
+  for (std::uint32_t i = 0; i < kCalls; ++i) {
+    script.session->receive(h2_call(2 * i + 1, kPut, put_message("k", "v")));
+  }
+  script.handler.answer_waiting();
+  const auto frames = script.say(h2_frame(kResetStream, 0, 2 * kReset + 1, h2_number(8)));
+  for (std::uint32_t i = 0; i < kCalls; ++i) {
+    CHECK(header_of(frames, 2 * i + 1, "capstan-write-id") ==
+          (i == kReset ? "" : "n1:3:" + std::to_string(i + 1)));
+  }
+  CHECK(script.session->requests_in_flight() == 0);
+  CHECK(script.context.counts.waiting_out_bytes == 0);
+}
+
 TEST_CASE("grpc: a message may come in single bytes and end with an empty DATA frame") {
   GreetedScript script;
   script.say(h2_open(1, kPut));
