@@ -78,7 +78,7 @@ using Amendment = std::function<Result<std::vector<Change>>(const BaseView& base
 
 // When the LMDB backend writes and merges sorted runs (core/storage/lmdb_writer.h).
 struct RunPolicy {
-  // Puts go to the tree if they dirty at most this much of it, or twice their own size.
+  // Puts go to the tree if they dirty at most this much of it, or about their own size.
   std::uint64_t tree_bytes_min = std::uint64_t{8} << 20;
   std::size_t fan_in = 8;                             // runs of one level that start a merge
   std::uint64_t step_bytes = std::uint64_t{4} << 20;  // written by one transaction of a merge

@@ -1,5 +1,5 @@
-// A cache of small rows. A key maps to one bucket of two cache lines, which holds the rows that were
-// stored last. The cache starts small, and grows while it keeps receiving new keys.
+// A cache of small rows. A key maps to one bucket of two cache lines, which holds the rows that
+// were stored last. The cache starts small, and grows while it keeps receiving new keys.
 #pragma once
 
 #include <array>
