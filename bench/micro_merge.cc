@@ -21,11 +21,17 @@ struct Pair {
   Pair() {
     for (std::size_t i = 0; i < 2; ++i) {
       ReplicaOptions options;
+      options.member = {i + 1};
       options.node = {i + 1};
       options.peers = {{2 - i}};
       replicas[i].emplace(options, tables[i]);
       replicas[i]->recover({});
       replicas[i]->peer_heard({2 - i}, true);
+      turn(i);
+    }
+    // A replica pushes nothing until its peer's heartbeat names it.
+    for (const std::size_t i : {0U, 1U, 0U, 1U}) {
+      replicas[i]->receive({2 - i}, replicas[1 - i]->beat({i + 1}));
       turn(i);
     }
   }
@@ -50,8 +56,11 @@ struct Pair {
       replicas[i]->write("key-" + std::to_string(10'000'000 + first_key + k),
                          std::string(256, 'v'));
     }
+    return close_batch(i);
+  }
+  Delta close_batch(std::size_t i) {
     // The peer says what it has, so that the window of the push stays open.
-    replicas[i]->receive({2 - i}, replicas[1 - i]->beat({2}));
+    replicas[i]->receive({2 - i}, replicas[1 - i]->beat({i + 1}));
     std::optional<Delta> delta = turn(i);
     CAPSTAN_ASSERT(delta && delta->updates.size() == kBatch);
     return *std::move(delta);
@@ -80,6 +89,20 @@ void ap_write(benchmark::State& state) {
   state.SetItemsProcessed(state.iterations() * kBatch);
 }
 BENCHMARK(ap_write);
+
+// Increments on one replica, and their merge on the other.
+void ap_increment(benchmark::State& state) {
+  Pair pair;
+  std::uint64_t key = 0;
+  for (auto _ : state) {
+    for (int k = 0; k < kBatch; ++k) {
+      pair.replicas[0]->add("key-" + std::to_string(10'000'000 + key++ % 65'536), 1);
+    }
+    pair.deliver(1, pair.close_batch(0));
+  }
+  state.SetItemsProcessed(state.iterations() * kBatch);
+}
+BENCHMARK(ap_increment);
 
 enum class Meets { kNothing, kSeen, kConcurrent };
 
