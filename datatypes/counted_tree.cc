@@ -1,6 +1,10 @@
 #include "datatypes/counted_tree.h"
 
 #include <algorithm>
+#include <array>
+#include <bit>
+#include <cstring>
+#include <optional>
 #include <vector>
 
 #include "core/util/check.h"
@@ -13,6 +17,7 @@ constexpr std::uint64_t kRootNode = 0;
 constexpr char kLeafNode = 0, kInnerNode = 1;
 constexpr std::size_t kNodeHeaderBytes = 1;
 constexpr std::size_t kNodeBytesMax = 1024;
+constexpr std::size_t kSplitBytesMax = 768;  // a new node gets about this much at most
 // A split leaves this many entries on each side, so long keys make a node exceed kNodeBytesMax.
 constexpr std::size_t kSplitEntriesMin = 2;
 
@@ -25,29 +30,43 @@ struct NodeEntry {
 
 bool is_leaf_node(ByteView node) { return node.front() == kLeafNode; }
 
-inline std::uint64_t node_varint(ByteView node, std::size_t& at) {
+// A search parses and compares many short entries, so these functions are inlined.
+[[gnu::always_inline]] inline std::uint64_t node_varint(ByteView node, std::size_t& at) {
   std::uint64_t value = 0;
   for (unsigned shift = 0;; shift += 7) {
     CAPSTAN_ASSERT(at < node.size() && shift < 64);
     const auto byte = static_cast<std::uint8_t>(node[at++]);
-    value |= std::uint64_t{byte & 0x7fU} << shift;
+    value |= static_cast<std::uint64_t>(byte & 0x7f) << shift;
     if (byte < 0x80) return value;
   }
 }
 
-// A search decodes up to a hundred entries per node.
 [[gnu::always_inline]] inline NodeEntry node_entry_at(ByteView node, std::size_t offset) {
-  std::size_t at = offset;
-  const std::uint64_t key_bytes = node_varint(node, at);
-  CAPSTAN_ASSERT(key_bytes <= node.size() - at);
-  NodeEntry entry{.key = {node.data() + at, key_bytes}, .begin = offset};
-  at += key_bytes;
+  NodeEntry entry{.key = {}, .begin = offset};
+  const std::size_t size = node_varint(node, offset);
+  CAPSTAN_ASSERT(size <= node.size() - offset);
+  entry.key = {node.data() + offset, size};
+  offset += size;
   if (!is_leaf_node(node)) {
-    entry.child = node_varint(node, at);
-    entry.count = node_varint(node, at);
+    entry.child = node_varint(node, offset);
+    entry.count = node_varint(node, offset);
   }
-  entry.end = at;
+  entry.end = offset;
   return entry;
+}
+
+[[gnu::always_inline]] inline bool sorts_before(ByteView a, ByteView b) {
+  const std::size_t common = std::min(a.size(), b.size());
+  std::size_t at = 0;
+  for (std::uint64_t x = 0, y = 0; at + sizeof x <= common; at += sizeof x) {
+    std::memcpy(&x, a.data() + at, sizeof x);
+    std::memcpy(&y, b.data() + at, sizeof y);
+    if (x != y) return std::byteswap(x) < std::byteswap(y);
+  }
+  for (; at < common; ++at) {
+    if (a[at] != b[at]) return static_cast<std::uint8_t>(a[at]) < static_cast<std::uint8_t>(b[at]);
+  }
+  return a.size() < b.size();
 }
 
 std::vector<NodeEntry> node_entries(ByteView node) {
@@ -75,50 +94,90 @@ struct NodePosition {
   std::uint64_t keys_before = 0;
 };
 
-// Advances `found` by `stride` entries at a time while their keys do not exceed `key`.
-void advance_in_node(ByteView node, ByteView key, int stride, NodePosition& found) {
-  for (NodePosition probe = found;; found = probe) {
-    for (int i = 0; i < stride; ++i) {
-      if (probe.entry.end == node.size()) return;
-      probe = {node_entry_at(node, probe.entry.end), probe.keys_before + probe.entry.count};
+// In a leaf, finds the first entry that is not less than `key`, or an empty entry at the end. In an
+// inner node, finds the child that covers `key`. The search begins with the entry at offset `from`.
+NodePosition seek_in_node(ByteView node, ByteView key, std::size_t from = kNodeHeaderBytes) {
+  std::uint64_t keys_before = 0;
+  if (is_leaf_node(node)) {
+    for (; from < node.size(); ++keys_before) {
+      const NodeEntry entry = node_entry_at(node, from);
+      if (!sorts_before(entry.key, key)) return {entry, keys_before};
+      from = entry.end;
     }
-    if (probe.entry.key > key) return;
+    return {{.key = {}, .begin = from, .end = from}, keys_before};
   }
+  const NodeEntry first = node_entry_at(node, from);
+  for (std::uint64_t at = first.end, count = first.count; at < node.size();) {
+    const NodeEntry next = node_entry_at(node, at);
+    if (sorts_before(key, next.key)) break;
+    keys_before += std::exchange(count, next.count);
+    from = std::exchange(at, next.end);
+  }
+  return {node_entry_at(node, from), keys_before};
 }
 
-// In a leaf, finds the first entry that is not less than `key`, or an empty entry at the end. In an
-// inner node, finds the child that covers `key`.
-NodePosition seek_in_node(ByteView node, ByteView key) {
-  const NodeEntry end{.key = {}, .begin = node.size(), .end = node.size()};
-  if (node.size() == kNodeHeaderBytes) return {end};
-  NodePosition found{node_entry_at(node, kNodeHeaderBytes)};
-  for (const int stride : {6, 1}) advance_in_node(node, key, stride, found);
-  if (!is_leaf_node(node) || found.entry.key >= key) return found;
-  return {found.entry.end < node.size() ? node_entry_at(node, found.entry.end) : end,
-          found.keys_before + 1};
+std::string edited_leaf(ByteView leaf, std::span<const CountedTree::Edit> edits) {
+  constexpr std::size_t kLineBytes = 64;
+  for (std::size_t at = 0; at < std::min(leaf.size(), kNodeBytesMax); at += kLineBytes) {
+    __builtin_prefetch(leaf.data() + at, 1);
+  }
+  std::string out;
+  out.reserve(leaf.size() + edits.front().key.size() + kLineBytes);
+  std::size_t copied = 0;
+  for (const CountedTree::Edit& edit : edits) {
+    const NodeEntry at = seek_in_node(leaf, edit.key, std::max(copied, kNodeHeaderBytes)).entry;
+    const bool present = at.begin < at.end && at.key == edit.key;
+    CAPSTAN_ASSERT(present != edit.inserts);
+    out.append(leaf.substr(copied, at.begin - copied));
+    if (edit.inserts) put_bytes(out, edit.key);
+    copied = present ? at.end : at.begin;
+  }
+  out.append(leaf.substr(copied));
+  return out;
+}
+
+// A child of an inner node, and the edits of its keys.
+struct EditedChild {
+  NodeEntry entry;
+  std::span<const CountedTree::Edit> edits;
+};
+
+std::vector<EditedChild> edited_children(ByteView node, std::span<const CountedTree::Edit> edits) {
+  std::vector<EditedChild> children;
+  children.reserve(std::min(edits.size(), Memtable::kExpectedMax));
+  for (std::size_t from = kNodeHeaderBytes; !edits.empty(); from = children.back().entry.end) {
+    const NodeEntry child = seek_in_node(node, edits.front().key, from).entry;
+    std::size_t count = edits.size();
+    if (child.end < node.size()) {
+      const ByteView bound = node_entry_at(node, child.end).key;
+      for (count = 1; count < edits.size() && sorts_before(edits[count].key, bound);) ++count;
+    }
+    children.push_back({child, edits.first(count)});
+    edits = edits.subspan(count);
+  }
+  return children;
 }
 
 }  // namespace
 
+void CountedTree::apply(Table& table, std::span<const Edit> edits) const {
+  if (!edits.empty()) edit_subtree(table, kRootNode, edits);
+}
+
 void CountedTree::insert(Table& table, ByteView key) const {
-  std::string entry;
-  put_bytes(entry, key);
-  apply(table, kRootNode, {key, entry, 1});
+  apply(table, std::array{Edit{key, true}});
 }
 
 void CountedTree::append(Table& table, std::span<const std::string> keys) const {
-  while (!keys.empty()) {
-    std::string entries;
-    std::size_t count = 0;
-    while (count < keys.size() && entries.size() < kNodeBytesMax / 2) {
-      put_bytes(entries, keys[count++]);
-    }
-    apply(table, kRootNode, {keys.front(), entries, count});
-    keys = keys.subspan(count);
-  }
+  std::vector<Edit> edits;
+  edits.reserve(keys.size());
+  for (const std::string& key : keys) edits.push_back({key, true});
+  apply(table, edits);
 }
 
-void CountedTree::erase(Table& table, ByteView key) const { apply(table, kRootNode, {key}); }
+void CountedTree::erase(Table& table, ByteView key) const {
+  apply(table, std::array{Edit{key, false}});
+}
 
 void CountedTree::clear(Table& table) const {
   if (empty(table)) return;
@@ -171,73 +230,111 @@ std::uint64_t CountedTree::create(Table& table, ByteView bytes) const {
   return node;
 }
 
-std::optional<CountedTree::Split> CountedTree::apply(Table& table, std::uint64_t node,
-                                                     const Edit& edit) const {
-  std::string bytes = load(table, node);
-  const NodeEntry at = seek_in_node(bytes, edit.key).entry;
-  if (is_leaf_node(bytes)) {
-    const bool present = at.begin < at.end && at.key == edit.key;
-    CAPSTAN_ASSERT(present == (edit.added == 0));
-    bytes.replace(at.begin, present ? at.end - at.begin : 0, edit.entries);
-  } else {
-    const std::optional<Split> sibling = apply(table, at.child, edit);
-    std::uint64_t count = edit.added == 0 ? at.count - 1 : at.count + edit.added;
-    if (sibling) count -= sibling->count;
-    std::string entries;
-    if (count > 0) put_inner_entry(entries, at.key, at.child, count);
-    if (sibling) put_inner_entry(entries, sibling->lower_bound, sibling->node, sibling->count);
-    bytes.replace(at.begin, at.end - at.begin, entries);
+// Returns the new siblings of the node, in key order.
+std::vector<CountedTree::Split> CountedTree::edit_subtree(Table& table, std::uint64_t node,
+                                                          std::span<const Edit> edits) const {
+  const std::string row = row_of(node);
+  std::string bytes;
+  table.show(Space::kTally, row, [&](ByteView stored) {
+    bytes = is_leaf_node(stored) ? edited_leaf(stored, edits) : std::string(stored);
+  });
+  if (bytes.empty()) {
+    CAPSTAN_ASSERT(node == kRootNode);
+    bytes = edited_leaf({&kLeafNode, kNodeHeaderBytes}, edits);
+  } else if (!is_leaf_node(bytes)) {
+    bytes = edit_children(table, bytes, edits);
   }
-  std::optional<Split> split = edit.added > 0 ? split_if_full(table, bytes) : std::nullopt;
+  std::vector<Split> splits = split_if_full(table, bytes);
   if (node == kRootNode) {
-    store_root(table, std::move(bytes), split);
+    store_root(table, std::move(bytes), std::exchange(splits, {}));
   } else if (bytes.size() == kNodeHeaderBytes) {
-    table.erase(Space::kTally, row_of(node));
+    table.erase(Space::kTally, row);
   } else {
-    table.put(Space::kTally, row_of(node), bytes);
+    table.put(Space::kTally, row, bytes);
   }
-  return split;
+  return splits;
 }
 
-// Moves the second half of a full node to a new node.
-std::optional<CountedTree::Split> CountedTree::split_if_full(Table& table,
-                                                             std::string& bytes) const {
-  if (bytes.size() <= kNodeBytesMax) return std::nullopt;
-  const std::vector<NodeEntry> entries = node_entries(bytes);
-  if (entries.size() < 2 * kSplitEntriesMin) return std::nullopt;
-  std::size_t half = kSplitEntriesMin;
-  while (half + kSplitEntriesMin < entries.size() && entries[half].end <= bytes.size() / 2) ++half;
-  const NodeEntry& first = entries[half];
-  ByteView bound = first.key;
-  std::string right{bytes.front()};
-  if (is_leaf_node(bytes)) {
-    // The shortest prefix that separates the two leaves keeps the inner nodes small.
-    const auto common = std::ranges::mismatch(bound, entries[half - 1].key).in1 - bound.begin();
-    bound = bound.substr(0, static_cast<std::size_t>(common) + 1);
-    put_bytes(right, first.key);
-  } else {
-    put_inner_entry(right, {}, first.child, first.count);
+// Returns the new contents of the inner node.
+std::string CountedTree::edit_children(Table& table, ByteView node,
+                                       std::span<const Edit> edits) const {
+  const std::vector<EditedChild> children = edited_children(node, edits);
+  const auto prefetch = [&](std::span<const EditedChild> some) {
+    std::array<std::string, Memtable::kExpectedMax> rows;
+    std::array<ByteView, Memtable::kExpectedMax> names;
+    const std::size_t count = std::min(some.size(), rows.size());
+    for (std::size_t i = 0; i < count; ++i) names[i] = rows[i] = row_of(some[i].entry.child);
+    table.expect(Space::kTally, std::span(names).first(count));
+  };
+  constexpr std::size_t kGrowthBytes = 64;
+  std::string out;
+  out.reserve(node.size() + kGrowthBytes);
+  std::size_t copied = 0;
+  for (std::size_t i = 0; i < children.size(); ++i) {
+    if (i % Memtable::kExpectedMax == 0 && i + 1 < children.size()) {
+      prefetch(std::span(children).subspan(i));
+    }
+    const NodeEntry& child = children[i].entry;
+    const std::vector<Split> splits = edit_subtree(table, child.child, children[i].edits);
+    std::uint64_t count = child.count;
+    for (const Edit& edit : children[i].edits) count = edit.inserts ? count + 1 : count - 1;
+    for (const Split& split : splits) count -= split.count;
+    out.append(node.substr(copied, child.begin - copied));
+    if (count > 0) put_inner_entry(out, child.key, child.child, count);
+    for (const Split& split : splits) {
+      put_inner_entry(out, split.lower_bound, split.node, split.count);
+    }
+    copied = child.end;
   }
-  right.append(bytes, first.end);
-  Split split{std::string(bound), create(table, right),
-              keys_below(std::span(entries).subspan(half))};
-  bytes.resize(first.begin);
-  return split;
+  out.append(node.substr(copied));
+  return out;
+}
+
+// Moves the last entries of a full node to new nodes, and returns those in key order.
+std::vector<CountedTree::Split> CountedTree::split_if_full(Table& table, std::string& bytes) const {
+  std::vector<Split> splits;
+  if (bytes.size() <= kNodeBytesMax) return splits;
+  std::vector<NodeEntry> entries = node_entries(bytes);
+  while (bytes.size() > kNodeBytesMax && entries.size() >= 2 * kSplitEntriesMin) {
+    const std::size_t kept_bytes = std::max(bytes.size() / 2, bytes.size() - kSplitBytesMax);
+    std::size_t kept = entries.size() - kSplitEntriesMin;
+    while (kept > kSplitEntriesMin && entries[kept].begin > kept_bytes) --kept;
+    const NodeEntry& first = entries[kept];
+    ByteView bound = first.key;
+    std::string right{bytes.front()};
+    if (is_leaf_node(bytes)) {
+      // The shortest prefix that separates the two leaves keeps the inner nodes small.
+      const auto common = std::ranges::mismatch(bound, entries[kept - 1].key).in1 - bound.begin();
+      bound = bound.substr(0, static_cast<std::size_t>(common) + 1);
+      put_bytes(right, first.key);
+    } else {
+      put_inner_entry(right, {}, first.child, first.count);
+    }
+    right.append(bytes, first.end);
+    splits.push_back(
+        {std::string(bound), create(table, right), keys_below(std::span(entries).subspan(kept))});
+    bytes.resize(first.begin);
+    entries.resize(kept);
+  }
+  std::ranges::reverse(splits);
+  return splits;
 }
 
 // The root keeps its number while the tree gains and loses levels.
-void CountedTree::store_root(Table& table, std::string bytes,
-                             const std::optional<Split>& split) const {
+void CountedTree::store_root(Table& table, std::string bytes, std::vector<Split> splits) const {
   if (bytes.size() == kNodeHeaderBytes) {
     table.erase(Space::kTally, row_of(kRootNode));
     if (table.get(Space::kTally, prefix_)) table.erase(Space::kTally, prefix_);
     return;
   }
-  if (split) {
+  while (!splits.empty()) {
     std::string root{kInnerNode};
     put_inner_entry(root, {}, create(table, bytes), keys_below(node_entries(bytes)));
-    put_inner_entry(root, split->lower_bound, split->node, split->count);
+    for (const Split& split : splits) {
+      put_inner_entry(root, split.lower_bound, split.node, split.count);
+    }
     bytes = std::move(root);
+    splits = split_if_full(table, bytes);
   }
   while (!is_leaf_node(bytes)) {
     const NodeEntry first = node_entry_at(bytes, kNodeHeaderBytes);

@@ -11,16 +11,17 @@
 // Nodes are removed when they are empty and are never merged.
 //
 // Cost    A change rewrites one row of about 1 KiB per level. 1,000,000 short keys take 4 levels.
+//         The changes of one apply() call share the rows that they have in common.
 // Source  Sen and Tarjan, "Deletion Without Rebalancing in Multiway Search Trees", 2014.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <optional>
 #include <span>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "core/storage/table.h"
 #include "core/util/types.h"
@@ -32,9 +33,17 @@ class CountedTree {
   // Returns false to stop. The view is valid during the call only.
   using KeyVisitor = std::function<bool(ByteView key)>;
 
+  // An inserted key must be absent, and an erased key must be present.
+  struct Edit {
+    ByteView key;
+    bool inserts = false;
+  };
+
   // No other row may begin with `prefix`.
   explicit CountedTree(std::string prefix) : prefix_(std::move(prefix)) {}
 
+  // The keys must strictly ascend.
+  void apply(Table& table, std::span<const Edit> edits) const;
   // The key must be absent.
   void insert(Table& table, ByteView key) const;
   // The keys must ascend, and be greater than every key that the tree has held.
@@ -50,13 +59,7 @@ class CountedTree {
   void walk(const Table& table, std::size_t skip, bool backwards, const KeyVisitor& visit) const;
 
  private:
-  // Inserts `added` encoded leaf entries at the position of `key`, or erases `key` if that is 0.
-  struct Edit {
-    ByteView key;
-    ByteView entries = {};
-    std::uint64_t added = 0;
-  };
-  // The new right sibling of a node.
+  // A new right sibling of a node.
   struct Split {
     std::string lower_bound;
     std::uint64_t node, count;
@@ -65,9 +68,11 @@ class CountedTree {
   std::string row_of(std::uint64_t node) const;
   std::string load(const Table& table, std::uint64_t node) const;
   std::uint64_t create(Table& table, ByteView bytes) const;
-  std::optional<Split> apply(Table& table, std::uint64_t node, const Edit& edit) const;
-  std::optional<Split> split_if_full(Table& table, std::string& bytes) const;
-  void store_root(Table& table, std::string bytes, const std::optional<Split>& split) const;
+  std::vector<Split> edit_subtree(Table& table, std::uint64_t node,
+                                  std::span<const Edit> edits) const;
+  std::string edit_children(Table& table, ByteView node, std::span<const Edit> edits) const;
+  std::vector<Split> split_if_full(Table& table, std::string& bytes) const;
+  void store_root(Table& table, std::string bytes, std::vector<Split> splits) const;
   void erase_subtree(Table& table, std::uint64_t node) const;
   bool walk_subtree(const Table& table, std::uint64_t node, std::size_t& skip, bool backwards,
                     const KeyVisitor& visit) const;

@@ -50,6 +50,7 @@ std::optional<Amount> exact_value(const std::string& text, CounterKind kind) {
 }
 
 std::string counter_text(const std::string& base, const Amount& increments, CounterKind kind) {
+  if (kind != CounterKind::kScore && base == std::string_view("0")) return increments.text();
   if (const std::optional<Amount> exact = exact_value(base, kind)) {
     const Amount sum = *exact + increments;
     return kind == CounterKind::kScore ? score_text(nearest_double(sum)) : sum.text();

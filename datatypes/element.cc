@@ -10,7 +10,7 @@
 
 #include "core/util/check.h"
 #include "core/util/coding.h"
-#include "datatypes/rank_index.h"
+#include "datatypes/index_batch.h"
 
 namespace capstan {
 namespace {
@@ -104,6 +104,14 @@ bool has_order(ByteView element) {
 
 void element_changed(Table& table, ByteView element, const std::optional<std::string>& was,
                      const std::optional<std::string>& is, Revision revision) {
+  IndexBatch batch;
+  element_changed(table, batch, element, was, is, revision);
+  batch.flush(table);
+}
+
+void element_changed(Table& table, IndexBatch& batch, ByteView element,
+                     const std::optional<std::string>& was, const std::optional<std::string>& is,
+                     Revision revision) {
   const std::size_t size = prefix_size(element);
   const ByteView collection = element.substr(0, size);
   if (was.has_value() != is.has_value()) {
@@ -118,13 +126,7 @@ void element_changed(Table& table, ByteView element, const std::optional<std::st
   } else if (is && revision.value != 0) {
     change(table, collection, 0, revision);
   }
-  update_rank_index(table, collection, element.substr(size), was, is);
-  if (was == is || !has_order(element)) return;
-  const auto name = [&](const std::string& value) {
-    return order_name(collection, score_of(value).value_or(0), element.substr(size));
-  };
-  if (was) table.erase(Space::kOrder, name(*was));
-  if (is) table.put(Space::kOrder, name(*is), {});
+  batch.add(table, collection, element.substr(size), was, is);
 }
 
 std::string score_text(double score) {

@@ -57,36 +57,26 @@ std::optional<CountedTree> rank_index_of(const Table& table, ByteView collection
   return tree;
 }
 
-void update_rank_index(Table& table, ByteView collection, ByteView element,
-                       const std::optional<std::string>& was,
-                       const std::optional<std::string>& is) {
-  const DataType type = type_of_collection(collection);
-  const bool by_score = type == DataType::kSortedSet;
-  if (by_score ? was == is : was.has_value() == is.has_value()) return;
-  if (type == DataType::kList) {
-    const CountedTree tree = rank_tree(collection);
-    return is ? tree.insert(table, element) : tree.erase(table, element);
+void update_rank_index(Table& table, ByteView collection,
+                       std::span<const CountedTree::Edit> edits) {
+  if (type_of_collection(collection) == DataType::kList) {
+    return rank_tree(collection).apply(table, edits);
   }
   if (!gets_index_when_large(collection)) return;
   const std::size_t size = tally_of(table, collection);
-  if (size + 1 < kRankIndexKeepSize) return;
+  if (size + edits.size() < kRankIndexKeepSize) return;  // it was too small before the edits too
 
   const CountedTree tree = rank_tree(collection);
   const std::optional<std::string> built_to = table.get(Space::kTally, rank_build_row(collection));
   if (size < kRankIndexKeepSize) {
     tree.clear(table);
     if (built_to) table.erase(Space::kTally, rank_build_row(collection));
-  } else if (built_to || !tree.empty(table)) {
-    // Returns nullopt for an element that does not belong in the tree.
-    const auto key_of = [&](const std::optional<std::string>& value) -> std::optional<std::string> {
-      if (!value) return std::nullopt;
-      std::string key =
-          by_score ? order_name({}, score_of(*value).value_or(0), element) : std::string(element);
-      if (built_to && key >= *built_to) return std::nullopt;
-      return key;
-    };
-    if (const auto key = key_of(was)) tree.erase(table, *key);
-    if (const auto key = key_of(is)) tree.insert(table, *key);
+  } else if (built_to) {
+    const auto end =
+        std::ranges::lower_bound(edits, ByteView(*built_to), {}, &CountedTree::Edit::key);
+    tree.apply(table, {edits.begin(), end});
+  } else if (!tree.empty(table)) {
+    tree.apply(table, edits);
   } else if (size >= kRankIndexBuildSize) {
     schedule_rank_build(table, collection);
   }

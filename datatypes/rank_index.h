@@ -15,6 +15,7 @@
 
 #include <cstddef>
 #include <optional>
+#include <span>
 #include <string>
 
 #include "core/api/key_range.h"
@@ -30,10 +31,9 @@ inline constexpr std::size_t kRankIndexKeepSize = 64;
 // nullopt: the collection has no complete index.
 std::optional<CountedTree> rank_index_of(const Table& table, ByteView collection);
 
-// An element's value has changed. nullopt: the element is absent. The collection's tally must
-// include the change already.
-void update_rank_index(Table& table, ByteView collection, ByteView element,
-                       const std::optional<std::string>& was, const std::optional<std::string>& is);
+// The sort keys of a collection have changed. The edits must strictly ascend, and the collection's
+// tally must include them already.
+void update_rank_index(Table& table, ByteView collection, std::span<const CountedTree::Edit> edits);
 
 class RankIndexBuilder {
  public:

@@ -1,5 +1,8 @@
 #include "ap/replica/cell.h"
 
+#include <algorithm>
+
+#include "ap/wire/field_buffer.h"
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
 #include "core/util/coding.h"
@@ -19,10 +22,12 @@ constexpr std::uint8_t kWrittenOnce = 32;  // its version is 1, and it was creat
 constexpr std::uint8_t kOtherParts = kHasCounter | kHasSiblings;
 
 void put_tag(std::string& out, const LwwTag& tag) {
-  put_u64(out, tag.stamp.value);
-  put_u64(out, tag.dot.actor.node.value);
-  put_varint(out, tag.dot.actor.incarnation);
-  put_varint(out, tag.dot.sequence.value);
+  FieldBuffer<4> fields;
+  fields.u64(tag.stamp.value);
+  fields.u64(tag.dot.actor.node.value);
+  fields.varint(tag.dot.actor.incarnation);
+  fields.varint(tag.dot.sequence.value);
+  out.append(fields.bytes());
 }
 
 LwwTag read_tag(Reader& in) {
@@ -50,6 +55,11 @@ std::string text_of(const Cell& cell) {
 std::string encode_cell(const Cell& cell) {
   std::string out;
   out.reserve(48 + cell.value.size());
+  put_cell(out, cell);
+  return out;
+}
+
+void put_cell(std::string& out, const Cell& cell) {
   std::uint8_t flags = cell.live() ? 0 : kNothingThere;
   if (!cell.counter.empty()) flags |= kHasCounter;
   if (!cell.siblings.empty()) flags |= kHasSiblings;
@@ -63,11 +73,11 @@ std::string encode_cell(const Cell& cell) {
   if (!(flags & kNoRegister)) put_tag(out, cell.tag);
   if (flags & kHasCounter) put_counter(out, cell.counter);
   if (flags & kHasSiblings) put_siblings(out, cell.siblings);
-  if (!once) put_varint(out, cell.create.value);
-  put_varint(out, cell.mod.value);
-  if (!once) put_varint(out, cell.version);
-  out.append(cell.value);
-  return out;
+  FieldBuffer<3> revisions;
+  if (!once) revisions.varint(cell.create.value);
+  revisions.varint(cell.mod.value);
+  if (!once) revisions.varint(cell.version);
+  out.append(revisions.bytes()).append(cell.value);
 }
 
 Cell decode_cell(ByteView bytes) {
@@ -83,7 +93,7 @@ Cell decode_cell(ByteView bytes) {
   cell.mod.value = in.varint();
   if (once) cell.create = cell.mod;
   cell.version = once ? 1 : in.varint();
-  cell.value = in.raw(in.left());
+  if (in.left() > 0) cell.value = std::string(in.raw(in.left()));
   CAPSTAN_ASSERT(in.ok());
   return cell;
 }
@@ -103,7 +113,9 @@ Hash128 hash_of(ByteView key, const Cell& cell) {
     put_tag(canonical, cell.tag);
     canonical.append(cell.value);
   }
-  if (cell.counter.live()) {
+  if (!cell.counter.empty() && std::ranges::all_of(cell.counter.slots(), &CounterSlot::live)) {
+    put_counter(canonical, cell.counter);
+  } else if (cell.counter.live()) {
     Counter live = cell.counter;
     live.drop([](const CounterSlot& slot) { return !slot.live(); });
     put_counter(canonical, live);

@@ -30,6 +30,7 @@ std::string text_of(const Cell& cell);
 std::string base_of(const Cell& cell);
 
 std::string encode_cell(const Cell& cell);
+void put_cell(std::string& out, const Cell& cell);  // appends the same bytes
 // The base has checked a checksum, so bytes that do not decode are our own mistake: asserts.
 Cell decode_cell(ByteView bytes);
 // Only what a scan needs to decide whether to look further: nothing is there.

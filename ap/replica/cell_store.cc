@@ -15,6 +15,7 @@ namespace {
 
 constexpr Stamp kSnapshotStamp{2};          // earlier than every write
 constexpr std::size_t kCollectMax = 16384;  // index entries per call, to keep iterations short
+constexpr std::size_t kKeptBufferBytesMax = std::size_t{64} << 10;
 
 bool is_live_cell(const Cell* cell) { return cell != nullptr && cell->live(); }
 
@@ -73,7 +74,15 @@ void CellStore::store(Bucket bucket, const std::string& key, Cell&& cell,
     cell.version = 0;
   }
   derive(bucket, key, old ? &*old : nullptr, &cell, cause);
-  table_.put(Space::kCell, key, encode_cell(cell));
+  encoded_.clear();
+  put_cell(encoded_, cell);
+  table_.put(Space::kCell, key, encoded_);
+  if (encoded_.capacity() > kKeptBufferBytesMax) std::string().swap(encoded_);
+}
+
+void CellStore::end_bulk_write() {
+  in_bulk_write_ = false;
+  index_batch_.flush(table_);
 }
 
 void CellStore::erase(Bucket bucket, const std::string& key, const Cell& old, Cause cause) {
@@ -137,7 +146,8 @@ void CellStore::update_element(const std::string& key, const Cell* was, const Ce
     return ordered ? text_of(*cell) : std::string();
   };
   const std::optional<std::string> now = value(is);
-  element_changed(table_, key, value(was), now);
+  element_changed(table_, index_batch_, key, value(was), now);
+  if (!in_bulk_write_) index_batch_.flush(table_);
   if (expiry) expiries_.changed(now);
 }
 

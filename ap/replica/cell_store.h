@@ -21,6 +21,7 @@
 #include "ap/replica/key_listing.h"
 #include "ap/replica/saved_state.h"
 #include "datatypes/expiry.h"
+#include "datatypes/index_batch.h"
 
 namespace capstan::ap {
 
@@ -46,6 +47,10 @@ class CellStore {
   // Removes a limited number of stable dots from the index, and garbage-collects their tombstones.
   // Returns the latest timestamp of a collected register tombstone.
   Stamp collect(const VersionVector& stable);
+
+  // Between these calls, the order rows and rank indexes lag behind the cells and must not be read.
+  void begin_bulk_write() { in_bulk_write_ = true; }
+  void end_bulk_write();
 
   // A trial write changes only what a later read of the same request can see. end_trial() undoes
   // it.
@@ -98,6 +103,9 @@ class CellStore {
   KeyEvents key_events_;
   std::optional<std::set<std::string>> changed_;
   std::vector<std::weak_ptr<KeyListing>> listings_;
+  IndexBatch index_batch_;
+  bool in_bulk_write_ = false;
+  std::string encoded_;  // the buffer of store()
 };
 
 }  // namespace capstan::ap

@@ -36,6 +36,7 @@ void RemoteApplier::drain_buffer() {
 
 void RemoteApplier::apply(const Delta& delta) {
   CAPSTAN_ASSERT(causal_.follows(delta) && !writer_.has_batch());
+  cells_.begin_bulk_write();
   std::array<ByteView, Memtable::kExpectedMax> prefetch;
   for (std::size_t i = 0; i < delta.updates.size(); ++i) {
     if (i % prefetch.size() == 0) {
@@ -64,6 +65,7 @@ void RemoteApplier::apply(const Delta& delta) {
            dot,
            {update.stamp, update.lost_to}});
   }
+  cells_.end_bulk_write();
   causal_.add(delta);
 }
 

@@ -3,6 +3,8 @@
 #include <doctest/doctest.h>
 
 #include <algorithm>
+#include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -77,6 +79,53 @@ TEST_CASE("counted tree: ranks and walks are those of a sorted vector") {
       model = before;
       REQUIRE(base.commit(*table.freeze()));
       table.thaw_done();
+    }
+    CHECK(tree_rows(table) == 0);
+  }
+}
+
+TEST_CASE("counted tree: batches of edits split and remove many nodes at once") {
+  for (const std::size_t common : {0U, 100U, 2000U}) {
+    CAPTURE(common);
+    Rng rng(common);
+    MemoryBase base;
+    Table table(base);
+    const CountedTree tree("t");
+    std::set<std::string> model;
+    const auto key_at = [&](std::uint64_t number) {
+      return std::string(common, '\x90') + std::to_string(number);
+    };
+    constexpr int kRounds = 40;
+    for (int round = 1; round <= kRounds; ++round) {
+      std::map<std::string, bool> inserts;
+      const std::uint64_t first = rng.below(3000), width = 1 + rng.below(3000);
+      for (std::uint64_t i = rng.below(300); i > 0; --i) {
+        const std::string key = key_at(first + rng.below(width));
+        inserts[key] = !model.contains(key);
+      }
+      // A run of erased keys empties whole subtrees, and sometimes the tree.
+      if (round == kRounds) inserts.clear();
+      std::size_t run = round % 20 == 0 ? model.size() : rng.below(200);
+      auto at = round % 4 == 0 ? model.begin() : model.lower_bound(key_at(first));
+      for (; at != model.end() && run > 0; ++at, --run) inserts[*at] = false;
+
+      std::vector<CountedTree::Edit> edits;
+      for (const auto& [key, inserted] : inserts) {
+        edits.push_back({key, inserted});
+        if (inserted) model.insert(key);
+        if (!inserted) model.erase(key);
+      }
+      tree.apply(table, edits);
+
+      const SortedKeys sorted(model.begin(), model.end());
+      SortedKeys walked;
+      tree.walk(table, 0, false, [&](ByteView key) { return !walked.emplace_back(key).empty(); });
+      REQUIRE((walked == sorted));
+      for (int i = 0; i < 20; ++i) check_tree(tree, table, sorted, key_at(rng.below(6000)), rng);
+      table.scan(Space::kTally, {}, {}, [&](ByteView, ByteView node) {
+        CHECK(node.size() <= std::max<std::size_t>(1024, 3 * (common + 16)));
+        return true;
+      });
     }
     CHECK(tree_rows(table) == 0);
   }
