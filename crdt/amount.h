@@ -8,6 +8,7 @@
 #include <charconv>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -26,6 +27,10 @@ class Amount {
 
   // Accepts only what text() returns: no exponent, no plus sign and no redundant zero.
   static std::optional<Amount> parse(std::string_view text) {
+    const std::size_t sign = text.starts_with('-') ? 1 : 0;
+    if (text.size() > sign && (text[sign] != '0' || text.size() == 1)) {
+      if (const std::optional<std::int64_t> value = parse_narrow(text)) return *value;
+    }
     const auto [negative, whole, fraction] = split(text);
     const auto is_digits = [](std::string_view part) {
       return !part.empty() && part.find_first_not_of("0123456789") == std::string_view::npos;
@@ -36,26 +41,28 @@ class Amount {
     return from_canonical(text);
   }
 
-  std::string text() const { return wide_.empty() ? std::to_string(narrow_) : wide_; }
-  bool is_integer() const { return !wide_.contains('.'); }
+  std::string text() const { return wide_ ? *wide_ : std::to_string(narrow_); }
+  bool is_integer() const { return !wide_ || !wide_->contains('.'); }
   // Returns nullopt unless the amount is a 64-bit integer.
   std::optional<std::int64_t> narrow() const {
-    return wide_.empty() ? std::optional(narrow_) : std::nullopt;
+    return wide_ ? std::nullopt : std::optional(narrow_);
   }
   // The length of text(), or 0 for a 64-bit integer.
-  std::size_t wide_bytes() const { return wide_.size(); }
+  std::size_t wide_bytes() const { return wide_ ? wide_->size() : 0; }
 
   friend Amount operator+(const Amount& a, const Amount& b) {
     std::int64_t sum = 0;
     if (a.narrow() && b.narrow() && !__builtin_add_overflow(a.narrow_, b.narrow_, &sum)) return sum;
-    return add_digits(a.text(), b.text(), false);
+    return add_wide(a, b, false);
   }
   friend Amount operator-(const Amount& a, const Amount& b) {
     std::int64_t sum = 0;
     if (a.narrow() && b.narrow() && !__builtin_sub_overflow(a.narrow_, b.narrow_, &sum)) return sum;
-    return add_digits(a.text(), b.text(), true);
+    return add_wide(a, b, true);
   }
-  friend bool operator==(const Amount&, const Amount&) = default;
+  friend bool operator==(const Amount& a, const Amount& b) {
+    return a.wide_ && b.wide_ ? *a.wide_ == *b.wide_ : a.narrow() == b.narrow();
+  }
 
  private:
   struct Parts {
@@ -69,13 +76,23 @@ class Amount {
     return {negative, text.substr(0, point), text.substr(std::min(point + 1, text.size()))};
   }
 
-  static Amount from_canonical(std::string_view text) {
+  static std::optional<std::int64_t> parse_narrow(std::string_view text) {
     std::int64_t value = 0;
     const auto [end, problem] = std::from_chars(text.data(), text.data() + text.size(), value);
     if (problem == std::errc() && end == text.data() + text.size()) return value;
+    return std::nullopt;
+  }
+
+  static Amount from_canonical(std::string_view text) {
+    if (const std::optional<std::int64_t> value = parse_narrow(text)) return *value;
     Amount amount;
-    amount.wide_ = text;
+    amount.wide_ = std::make_shared<const std::string>(text);
     return amount;
+  }
+
+  // Out of line, so that the 64-bit case of the operators is inlined.
+  [[gnu::noinline]] static Amount add_wide(const Amount& a, const Amount& b, bool subtract) {
+    return add_digits(a.text(), b.text(), subtract);
   }
 
   static Amount add_digits(std::string_view left, std::string_view right, bool subtract) {
@@ -106,9 +123,9 @@ class Amount {
     return from_canonical(sum);  // which reads "-0" as 0
   }
 
-  // Invariant: wide_ is empty for a 64-bit integer. Otherwise narrow_ is 0.
+  // Invariant: wide_ is null for a 64-bit integer. Otherwise narrow_ is 0.
   std::int64_t narrow_ = 0;
-  std::string wide_;
+  std::shared_ptr<const std::string> wide_;
 };
 
 }  // namespace capstan

@@ -129,7 +129,10 @@ class Counter {
     return at != slots_.end() && at->actor == actor ? &*at : nullptr;
   }
   // As decoded, by actor; or a part of another one.
-  void take(const CounterSlot& slot) { slot_of(slot.actor) = slot; }
+  void take(const CounterSlot& slot) {
+    if (slots_.empty() || slots_.back().actor < slot.actor) return slots_.push_back(slot);
+    slot_of(slot.actor) = slot;
+  }
   template <class Predicate>
   void drop(const Predicate& predicate) {
     std::erase_if(slots_, predicate);

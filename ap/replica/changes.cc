@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <optional>
 
+#include "ap/wire/field_buffer.h"
 #include "core/util/check.h"
 #include "core/util/coding.h"
 
@@ -11,19 +12,33 @@ namespace {
 
 constexpr std::uint8_t kIs = 1, kWas = 2;  // there is a value now, there was one before
 constexpr std::size_t kLineBytes = 64, kFetchedBytes = 1024;
+constexpr std::size_t kChangeBlockBytes = std::size_t{16} << 10;
 // Deleting a large range must not load all its values. Later events have no previous value.
 constexpr std::size_t kDeletedBytesMax = std::size_t{64} << 20;
 
-void put_side(std::string& out, const Cell& cell) {
-  put_varint(out, cell.create.value);
-  put_varint(out, cell.mod.value);
-  put_varint(out, cell.version);
-  if (cell.counter.empty()) {
-    put_bytes(out, cell.value);
-  } else {
-    put_bytes(out, text_of(cell));
+// One version of a key, ready to be copied into a block.
+class ChangeSide {
+ public:
+  explicit ChangeSide(const Cell* cell) {
+    if (cell == nullptr) return;
+    value_ = cell->value;
+    if (!cell->counter.empty()) value_ = counter_text_ = text_of(*cell);
+    numbers_.varint(cell->create.value);
+    numbers_.varint(cell->mod.value);
+    numbers_.varint(cell->version);
+    numbers_.varint(value_.size());
   }
-}
+  ChangeSide(const ChangeSide&) = delete;
+  ChangeSide& operator=(const ChangeSide&) = delete;
+
+  std::size_t size() const { return numbers_.bytes().size() + value_.size(); }
+  void append_to(std::string& out) const { out.append(numbers_.bytes()).append(value_); }
+
+ private:
+  FieldBuffer<4> numbers_;
+  std::string counter_text_;
+  ByteView value_;
+};
 
 KeyValue read_side(Reader& in, ByteView key) {
   KeyValue kv;
@@ -70,31 +85,45 @@ void Changes::add(Revision revision, ByteView key, const Cell* was, const Cell* 
   if (was != nullptr && !was->live()) was = nullptr;
   if (is != nullptr && !is->live()) is = nullptr;
   if (was == nullptr && is == nullptr) return;
-  CAPSTAN_ASSERT(all_.empty() || all_.back().first < revision);
+  CAPSTAN_ASSERT(all_.empty() || all_.back().revision < revision);
   if (deleted_bytes_ > kDeletedBytesMax) was = nullptr;
   const std::size_t new_bytes = is != nullptr ? is->value.size() : 0;
   if (was != nullptr) deleted_bytes_ += std::max(was->value.size(), new_bytes) - new_bytes;
-  std::string packed;
-  constexpr std::size_t kNumbers = 24;  // of a side, about
-  packed.reserve(key.size() + (is ? is->value.size() + kNumbers : 0) +
-                 (was ? was->value.size() + kNumbers : 0));
-  // Its memory is that of the oldest change, and cold: fetched together, not line after line.
-  for (std::size_t at = 0; at < std::min(packed.capacity(), kFetchedBytes); at += kLineBytes) {
-    __builtin_prefetch(packed.data() + at, 1);
+  const ChangeSide now(is), before(was);
+  FieldBuffer<2> head;
+  head.varint((is ? kIs : 0U) | (was ? kWas : 0U));
+  head.varint(key.size());
+  const std::size_t size = head.bytes().size() + key.size() + now.size() + before.size();
+  std::string& block = block_with_room(size);
+  all_.push_back({revision, static_cast<std::uint32_t>(blocks_.size() - 1),
+                  static_cast<std::uint32_t>(block.size())});
+  bytes_ += sizeof(Entry);
+  // A block reuses the memory of the oldest changes, which is cold. The next change is fetched now.
+  const std::size_t ahead = std::min(size, kFetchedBytes);
+  const std::size_t end = std::min(block.size() + size + ahead + kLineBytes, block.capacity());
+  for (std::size_t at = block.empty() ? 0 : block.size() + size; at < end; at += kLineBytes) {
+    __builtin_prefetch(block.data() + at, 1);
   }
-  put_u8(packed, static_cast<std::uint8_t>((is ? kIs : 0) | (was ? kWas : 0)));
-  put_bytes(packed, key);
-  if (is != nullptr) put_side(packed, *is);
-  if (was != nullptr) put_side(packed, *was);
-  bytes_ += sizeof(all_.front()) + packed.capacity();
-  all_.emplace_back(revision, std::move(packed));
+  block.append(head.bytes()).append(key);
+  now.append_to(block);
+  before.append_to(block);
+}
+
+// Blocks grow with the number of changes, so that a short list wastes little.
+std::string& Changes::block_with_room(std::size_t bytes) {
+  if (blocks_.empty() || blocks_.back().capacity() - blocks_.back().size() < bytes) {
+    const std::size_t count = std::min(bytes_ / 4, kChangeBlockBytes) / bytes;
+    blocks_.emplace_back().reserve(bytes * std::max<std::size_t>(count, 1));
+    bytes_ += sizeof(std::string) + blocks_.back().capacity();
+  }
+  return blocks_.back();
 }
 
 bool Changes::each(Revision from, const WatchHistory::Visitor& visit) const {
-  for (auto at =
-           std::ranges::lower_bound(all_, from, {}, [](const auto& one) { return one.first; });
-       at != all_.end(); ++at) {
-    if (!visit(PackedChange(at->first, at->second))) return false;
+  for (auto at = std::ranges::lower_bound(all_, from, {}, &Entry::revision); at != all_.end();
+       ++at) {
+    const ByteView packed = ByteView(blocks_[at->block]).substr(at->offset);
+    if (!visit(PackedChange(at->revision, packed))) return false;
   }
   return true;
 }

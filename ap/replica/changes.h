@@ -1,13 +1,12 @@
 // What people see anew of their keys, update by update, in order: the events of watches.
 //
-// Every write pays for this and few are ever looked at, so each is packed into one string. What
+// Every write pays for this and few are ever looked at, so they are packed into blocks. What
 // changes nothing that people see is not in it: a write that lost, a delete of what was gone, the
 // elements within a key (datatypes/element.h).
 #pragma once
 
 #include <cstdint>
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "ap/replica/cell.h"
@@ -28,7 +27,15 @@ class Changes {
   bool each(Revision from, const WatchHistory::Visitor& visit) const;
 
  private:
-  std::vector<std::pair<Revision, std::string>> all_;
+  struct Entry {
+    Revision revision;
+    std::uint32_t block, offset;
+  };
+
+  std::string& block_with_room(std::size_t bytes);
+
+  std::vector<Entry> all_;
+  std::vector<std::string> blocks_;
   std::size_t bytes_ = 0;
   std::size_t deleted_bytes_ = 0;
 };

@@ -17,6 +17,7 @@ namespace {
 // A batch must fit in a frame. Only a transaction that deletes a very long range reaches this
 // limit. It is split, and peers may then see its parts one after the other.
 constexpr std::size_t kBatchBytesMax = std::size_t{2} << 20;
+constexpr std::size_t kReservedUpdatesMax = 512;
 
 }  // namespace
 
@@ -31,7 +32,10 @@ Dot LocalWriter::begin_write(Bucket bucket) {
     }
     provisional_.add(dot, causal_.clock().last(), causal_.time());
   }
-  if (!batch_) batch_ = causal_.start_delta(peers_.all_know_retired(causal_.retired().name()));
+  if (!batch_) {
+    batch_ = causal_.start_delta(peers_.all_know_retired(causal_.retired().name()));
+    batch_->updates.reserve(std::min(previous_batch_size_, kReservedUpdatesMax));
+  }
   if (const VersionVector* ahead = causal_.context(bucket).ahead;
       ahead != nullptr && find_ahead(batch_->ahead, bucket) == nullptr) {
     batch_->ahead.emplace_back(bucket, *ahead);
@@ -140,7 +144,7 @@ void LocalWriter::reset(const std::string& key, const Counter& part, bool expiry
 
 Dot LocalWriter::add(const std::string& key, const Amount& by, CounterKind kind) {
   const std::optional<Cell> old = cells_.load(key);
-  Cell cell = old.value_or(Cell{});
+  Cell cell = old ? *old : Cell();
   // A float or a wide total proves that some member has activated version 2.
   const bool stays_narrow = options_.cluster_version() < ClusterVersion::k2 &&
                             kind == CounterKind::kInteger && cell.counter.is_narrow();
@@ -301,6 +305,7 @@ void LocalWriter::close_batch() {
   journal_.log_data(
       salvaged_row_.empty() ? head_of(RecordKind::kLocal) : head_brought_back(salvaged_row_),
       batch_->packed);
+  previous_batch_size_ = batch_->updates.size();
   pusher_.add(*std::move(batch_));
   batch_.reset();
   batch_bytes_ = 0;

@@ -86,6 +86,7 @@ class LocalWriter {
   Pusher& pusher_;
   std::optional<Delta> batch_;
   std::size_t batch_bytes_ = 0;
+  std::size_t previous_batch_size_ = 0;  // in updates
   std::string salvaged_row_;
   RequestBudget* trial_ = nullptr;  // during run_trial()
 };

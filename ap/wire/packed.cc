@@ -4,6 +4,7 @@
 #include <map>
 #include <utility>
 
+#include "ap/wire/field_buffer.h"
 #include "ap/wire/packed_parts.h"
 #include "core/util/check.h"
 #include "core/util/limits.h"
@@ -48,9 +49,27 @@ std::string read_value(Reader& in, bool deletes) {
   return std::string(value);
 }
 
-// `wide`: the counter has the format of cluster version 2.
-void put_amount(std::string& out, const Amount& amount, bool wide) {
-  wide ? put_bytes(out, amount.text()) : put_varint(out, zigzag(amount.narrow().value_or(0)));
+void put_narrow_slot(std::string& out, const CounterSlot& slot) {
+  FieldBuffer<7> fields;
+  fields.u64(slot.actor.node.value);
+  fields.varint(slot.actor.incarnation);
+  fields.varint(slot.begun.value);
+  fields.varint(slot.last.value - slot.begun.value);
+  fields.varint(zigzag(slot.total.narrow().value_or(0)));
+  fields.varint(slot.seen ? slot.last.value - slot.seen.value + 1 : 0);
+  if (slot.seen) fields.varint(zigzag(slot.taken.narrow().value_or(0)));
+  out.append(fields.bytes());
+}
+
+// The format of cluster version 2.
+void put_wide_slot(std::string& out, const CounterSlot& slot) {
+  put_actor(out, slot.actor);
+  put_varint(out, slot.begun.value);
+  put_varint(out, slot.last.value - slot.begun.value);
+  put_u8(out, std::to_underlying(slot.kind));
+  put_bytes(out, slot.total.text());
+  put_varint(out, slot.seen ? slot.last.value - slot.seen.value + 1 : 0);
+  if (slot.seen) put_bytes(out, slot.taken.text());
 }
 
 Amount read_amount(Reader& in, bool wide) {
@@ -153,13 +172,7 @@ void put_counter(std::string& out, const Counter& counter) {
   if (wide) put_varint(out, 0);  // no counter is empty
   put_varint(out, counter.slots().size());
   for (const CounterSlot& slot : counter.slots()) {
-    put_actor(out, slot.actor);
-    put_varint(out, slot.begun.value);
-    put_varint(out, slot.last.value - slot.begun.value);
-    if (wide) put_u8(out, std::to_underlying(slot.kind));
-    put_amount(out, slot.total, wide);
-    put_varint(out, slot.seen ? slot.last.value - slot.seen.value + 1 : 0);
-    if (slot.seen) put_amount(out, slot.taken, wide);
+    wide ? put_wide_slot(out, slot) : put_narrow_slot(out, slot);
   }
 }
 
@@ -219,7 +232,9 @@ std::string pack_delta(const Delta& delta) {
   CAPSTAN_ASSERT(delta.updates.size() == delta.last.value - delta.first.value + 1);
   std::string out;
   std::size_t bytes = 128;
-  for (const Update& u : delta.updates) bytes += u.key.size() + u.value.size() + 16;
+  for (const Update& u : delta.updates) {
+    bytes += u.key.size() + u.value.size() + u.counter.bytes() + 16;
+  }
   out.reserve(bytes);
   put_u8(out, delta.past_lives == 0 ? kMessageFormat : kNamingFormat);
   put_dot(out, {delta.origin, delta.first});
