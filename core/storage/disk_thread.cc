@@ -90,6 +90,7 @@ struct DiskThread::Shared {
     std::move_only_function<Status()> run;  // null: only garbage
     std::move_only_function<void()> done;   // may be null
     std::shared_ptr<const void> garbage;    // freed on the keeper: it can be a large tree
+    bool awaited = false;                   // another member waits for it
     Histogram* took = nullptr;              // where its time is counted
   };
   struct Completion {
@@ -399,7 +400,7 @@ void DiskThread::Shared::reclaim() {
 bool DiskThread::Shared::run_job(KeeperJob job) {
   for (auto pause = kFullRetry;; pause = std::min(2 * pause, kFullRetryMax)) {
     const Clock::time_point start = Clock::now();
-    if (micros_of(start) >= busy_until) background.begin(micros_of(start));
+    if (!job.awaited && micros_of(start) >= busy_until) background.begin(micros_of(start));
     base_busy_since = micros_of(start);
     const Status ran = job.run();
     base_busy_since = 0;
@@ -538,7 +539,8 @@ void DiskThread::read_log(std::uint64_t position, std::size_t bytes_max,
          return {};
        },
        .done = [records, call = std::move(done)]() mutable { call(std::move(*records)); },
-       .garbage = {}});
+       .garbage = {},
+       .awaited = true});
 }
 
 void DiskThread::stage(std::vector<Change> changes, std::move_only_function<void()> done) {

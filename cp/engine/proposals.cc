@@ -155,8 +155,10 @@ void Proposals::forward(bool separate_deletes) {
   bool adding = false;
   const auto flush = [&] {
     if (commands.empty()) return;
+    // A large Forward takes longer, and needless copies of it would delay everything else.
+    const auto mebibytes = static_cast<Micros>(bytes >> 20);
     forwards_[++last_forward_] = {std::exchange(sequences, {}), ctx_.raft.term(),
-                                  ctx_.now.monotonic};
+                                  ctx_.now.monotonic, (1 + mebibytes) * kResendAfter};
     ctx_.send(ctx_.raft.leader(), Forward{ctx_.actor, last_forward_, std::exchange(commands, {})});
     bytes = 0;
   };
@@ -181,7 +183,7 @@ void Proposals::resend(bool all) {
   if (ctx_.raft.is_leader() || !ctx_.raft.leader()) return;
   for (auto at = forwards_.begin(); at != forwards_.end();) {
     auto& [number, sent] = *at++;
-    if (!all && ctx_.since(sent.sent_at) < kResendAfter) continue;
+    if (!all && ctx_.since(sent.sent_at) < sent.resend_after) continue;
     std::erase_if(sent.sequences, [this](std::uint64_t s) { return !writes_.contains(s); });
     // A write that was offered in another term may be in that term's log.
     if (sent.sequences.empty() || sent.term != ctx_.raft.term()) {

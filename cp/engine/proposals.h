@@ -89,6 +89,7 @@ class Proposals {
     std::vector<std::uint64_t> sequences;
     Term term;
     Micros sent_at = 0;
+    Micros resend_after = 0;
   };
   std::optional<Refusal> encode(const Request& request, const Who& who, Write& write);
   bool needs_wall_time(const ForwardInbox& inbox) const;

@@ -1,6 +1,7 @@
 #include "core/storage/disk_thread.h"
 
 #include <doctest/doctest.h>
+#include <sched.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -218,6 +219,29 @@ TEST_CASE_FIXTURE(
   CHECK(table.get(Space::kNow, "l") == std::nullopt);
   CHECK(table.get(Space::kNow, "never") == std::nullopt);
   CHECK(disk.figures().checkpoint_micros.count() == 1);
+}
+
+TEST_CASE_FIXTURE(SmallDisk, "disk thread: it reads the WAL for a follower at normal priority") {
+  std::atomic<int> policy = -1;
+  int usual = -1;
+  MemoryBase backend;
+  fs.set_hook([&](const FaultFs::Call& call) -> std::optional<Error> {
+    if (call.op == FaultFs::Op::kRead) policy = ::sched_getscheduler(0);
+    return std::nullopt;
+  });
+  std::thread([&] {
+    // CTest may have started the suite at idle priority, which new threads inherit.
+    const sched_param none{};
+    ::sched_setscheduler(0, SCHED_OTHER, &none);
+    usual = ::sched_getscheduler(0);
+    DiskThread disk = start(backend);
+    bool read = false;
+    disk.append(records("entry"), [&](std::uint64_t position) {
+      disk.read_log(position, 4096, [&](const std::vector<RecoveredRecord>&) { read = true; });
+    });
+    loop.run(disk, [&] { return read; });
+  }).join();
+  CHECK(policy == usual);
 }
 
 TEST_CASE_FIXTURE(SmallDisk,

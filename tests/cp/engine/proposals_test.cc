@@ -31,5 +31,24 @@ TEST_CASE_FIXTURE(test::FollowerRig, "proposals: a write is offered again only o
   CHECK(replies.at(1).outcome == Outcome::kFailed);   // still queued
 }
 
+TEST_CASE_FIXTURE(test::FollowerRig,
+                  "proposals: a large Forward is repeated later than a small one") {
+  LeaseClock leases(ctx);
+  Reconfiguration reconfiguration(ctx, members, quorum);
+  Proposals proposals(ctx, quorum, leases, reconfiguration);
+  for (const std::size_t bytes : {std::size_t{1}, kRequestBytesMax - 100}) {
+    const Request put = test::request_of(PutRequest{"k", std::string(bytes, 'v')});
+    REQUIRE(!proposals.add(put, {}, {}, client()));
+  }
+  follow(2);
+  proposals.forward(false);
+  REQUIRE(take<Forward>().size() == 2);
+  for (const std::size_t repeated : {1U, 2U}) {
+    pass(kResendAfter);
+    proposals.resend(false);
+    CHECK(take<Forward>().size() == repeated);
+  }
+}
+
 }  // namespace
 }  // namespace capstan::cp
