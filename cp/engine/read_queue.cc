@@ -13,11 +13,12 @@ void ReadQueue::add(Request&& request, Answer&& answer, bool serializable) {
   const Micros deadline = ctx_.deadline(request);
   std::vector<Read>* reads = &queued_;
   if (serializable) {
-    auto at = indexed_.upper_bound(Index{});
+    const auto after = indexed_.upper_bound(Index{});
     // A batch that is being taken must not grow, or a busy client could keep it allocated.
-    if (at == indexed_.begin() || (--at)->second.taken > 0)
-      at = indexed_.emplace(Index{}, Indexed());
-    reads = &at->second.reads;
+    if (after == indexed_.begin() || std::prev(after)->second.taken > 0) {
+      indexed_.emplace(Index{}, Indexed());
+    }
+    reads = &std::prev(after)->second.reads;
     ++indexed_reads_;
   }
   reads->emplace_back(std::move(request.body), std::move(request.caller), std::move(answer),
