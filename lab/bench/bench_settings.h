@@ -19,7 +19,7 @@ struct BenchSettings {
 
   std::vector<BenchSystem> systems = {};  // empty without --compare
   BenchTopology topology = {};
-  std::vector<int> sweep = {};  // offered loads, in percent of each system's peak
+  std::vector<int> sweep = {};        // offered loads, in percent of each system's peak
   std::vector<BenchLoad> loads = {};  // replace the sweep, as does plan.grow
   Micros idle = 0;                    // plan.grow: the wait after the last insert
   std::uint32_t repeat = 1;
