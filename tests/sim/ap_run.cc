@@ -3,6 +3,8 @@
 // write accounted for.
 #include <algorithm>
 
+#include "ap/replica/cell.h"
+#include "core/storage/table_snapshot.h"
 #include "datatypes/expiry.h"
 #include "tests/sim/ap_oracle.h"
 #include "tests/sim/ap_sessions.h"
@@ -37,6 +39,18 @@ bool keeps_short_ttls(const ap::Engine& engine) {
     return true;
   });
   return others ? own : engine.expires();
+}
+
+// Also sees the TTL of a replaced value, which each_row() omits. It changes the memtable.
+bool stores_only_long_ttls(ap::Engine& engine) {
+  const auto rows = engine.snapshot();
+  bool own = false;
+  const auto look = [&](ByteView name, ByteView cell) {
+    if (!is_expiry(name)) return false;
+    own = own || (!ap::is_tombstone(cell) && !KeyspaceUsers::is_of(key_of_row(name)));
+    return true;
+  };
+  return rows && (*rows)->scan(Space::kCell, expiry_set(), look) && !own;
 }
 
 class ApRun {
@@ -306,7 +320,13 @@ class ApRun {
         return !keeps_short_ttls(*cluster_.node(node).machine()->ap_engine());
       });
     };
-    if (!cluster_.within(kEndedWithin, none_left, 10 * kMillisecond)) {
+    const auto explained = [this](int node) {
+      ap::Engine& engine = *cluster_.node(node).machine()->ap_engine();
+      return !keeps_short_ttls(engine) ||
+             (cluster_.options.keyspaces && stores_only_long_ttls(engine));
+    };
+    if (!cluster_.within(kEndedWithin, none_left, 10 * kMillisecond) &&
+        !std::ranges::all_of(members_, explained)) {
       return world().fail("ends", "a key that ended by itself is still kept");
     }
     cluster_.counters.add("all that ended is gone");
