@@ -267,7 +267,7 @@ TEST_CASE("sorted runs: the filter limit moves the runs into the trees") {
   store.check_all();
 }
 
-TEST_CASE("sorted runs: commits merge by themselves if nothing else does") {
+TEST_CASE("sorted runs: commits merge runs if maintain() is never called") {
   RunStore store;
   store.put_new(2000);
   for (int i = 0; i < 60; ++i) store.put_new(20);
