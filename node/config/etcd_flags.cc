@@ -31,7 +31,7 @@ constexpr EtcdFlag refused_flag(std::string_view name, OptionKind kind, std::str
 
 constexpr std::string_view kNoBbolt = "it tunes bbolt, and Capstan uses LMDB";
 constexpr std::string_view kOwnRetention = "Capstan sizes its checkpoints and its WAL itself";
-constexpr std::string_view kOwnCompaction = "compaction runs on a low-priority thread";
+constexpr std::string_view kOwnCompaction = "compaction runs on a background thread";
 constexpr std::string_view kAlwaysChecked =
     "checksums are always verified, and members compare their state every 10 s";
 constexpr std::string_view kLeasesReplicated = "remaining lease time is always replicated";
