@@ -23,6 +23,20 @@ def fill(node, placement):
             connection.sendall("".join(f"SET {key_of(placement, number)} {number}\r\n"
                                        for number in range(first, first + 1000)).encode())
             assert_equal(replies.read(5000), b"+OK\r\n" * 1000)
+    node.cluster.checkpoint()
+    eventually_equal(lambda: node.status(placement)["table_bytes"], 0)
+
+
+def change_scattered_keys(node, placement):
+    """Writes a small checkpoint that touches most pages of the tree, so it must form a run.
+
+    Whether the large checkpoints of fill() form runs depends on their timing.
+    """
+    changes = {number: None if number % 4 == 1 else "new" for number in range(0, KEYS, 7)}
+    node.pipeline(("SET", key_of(placement, number), value) if value
+                  else ("DEL", key_of(placement, number)) for number, value in changes.items())
+    node.cluster.checkpoint()
+    return changes
 
 
 def has_written_runs(node, placement):
@@ -45,10 +59,7 @@ def check(node, placement, changes):
 def runs_survive_a_crash_a_backup_and_a_join(cluster, placement):
     [node] = cluster.nodes
     fill(node, placement)
-    changes = {number: None if number % 2 else "new" for number in range(0, KEYS, 13)}
-    node.pipeline(("SET", key_of(placement, number), value) if value
-                  else ("DEL", key_of(placement, number)) for number, value in changes.items())
-    cluster.checkpoint()
+    changes = change_scattered_keys(node, placement)
     assert has_written_runs(node, placement)
     cluster.crash_and_restart()
     check(node, placement, changes)
@@ -66,15 +77,14 @@ def runs_survive_a_crash_a_backup_and_a_join(cluster, placement):
 def cluster_version_1_keeps_the_old_format(node, mode):
     placement = DEFAULT_CP if mode == "cp" else DEFAULT_AP
     fill(node, placement)
-    node.cluster.checkpoint()
+    change_scattered_keys(node, placement)
     assert not has_written_runs(node, placement)
     node.flags = FLAGS
     node.cluster.restart()
     eventually_equal(lambda: node.status()["cluster_version"], 2)
-    fill(node, placement)
-    node.cluster.checkpoint()
+    changes = change_scattered_keys(node, placement)
     assert has_written_runs(node, placement)
-    check(node, placement, {})
+    check(node, placement, changes)
 
 
 main()
