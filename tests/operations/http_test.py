@@ -115,8 +115,9 @@ def the_documented_proxy_works(prefix):
                 assert files and not any(file.startswith("/") for file in files), page
                 assert_equal({proxy.http(prefix + file, None, headers)[0] for file in files}, {200})
                 assert_equal(proxy.http(prefix + "v3/kv/put", PUT, headers)[0], 200)
-                assert "data: " in exchange(proxy, f"GET {prefix}api/v1/events HTTP/1.0\r\nHost: x",
-                                            until="data: ")
+                events = f"GET {prefix}api/v1/events HTTP/1.0\r\nHost: "
+                assert "data: " in exchange(proxy, events + host, until="data: ")
+                assert " 421 " in exchange(proxy, events + "other.test", until="data: ")
             finally:
                 nginx.kill()
 
