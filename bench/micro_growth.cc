@@ -95,6 +95,24 @@ void memtable_sort(benchmark::State& state) {
 }
 BENCHMARK(memtable_sort);
 
+// The work of the first scan after many puts, at once or in the slices of Table::prepare_scan.
+void memtable_index(benchmark::State& state) {
+  constexpr std::int64_t kRows = 200'000;
+  Memtable rows;
+  for ([[maybe_unused]] auto iteration : state) {
+    state.PauseTiming();
+    rows.clear();
+    for (std::uint64_t i = 0; i < kRows; ++i) {
+      rows.set(Space::kNow, "/registry/pods/" + scattered_key(i), std::string(256, 'v'));
+    }
+    state.ResumeTiming();
+    while (!rows.sort_some(Space::kNow, static_cast<std::size_t>(state.range(0)))) {
+    }
+  }
+  state.SetItemsProcessed(state.iterations() * kRows);
+}
+BENCHMARK(memtable_index)->ArgName("slice")->Arg(4096)->Arg(200'000)->Iterations(5);
+
 void memtable_find_revision(benchmark::State& state) {
   Memtable rows;
   const std::string value(256, 'v');

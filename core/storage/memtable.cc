@@ -233,11 +233,19 @@ bool Memtable::sort_some(Space space, std::size_t rows_max) const {
   Index& index = index_of(space);
   std::size_t& indexed = indexed_[static_cast<std::size_t>(space)];
   constexpr std::size_t kSkipsPerRow = 16;  // a row of another space costs this much less
+  std::vector<SortItem> items;
   for (std::size_t work = 0; indexed < rows_.size() && work / kSkipsPerRow < rows_max; ++indexed) {
     const Row* row = rows_[indexed];
     work += row->space == space ? kSkipsPerRow : 1;
-    if (row->space != space) continue;
-    index.emplace_hint(index.end(), row->key, row);  // logs and loads come in order
+    if (row->space == space) items.push_back({0, row});
+  }
+  // In key order, an insertion needs no search or follows a path that is still in the CPU cache.
+  sort_by_key(items, 0);
+  auto next = index.end();
+  for (const SortItem& item : items) {
+    const auto inserted = index.emplace_hint(next, item.row->key, item.row);
+    // Stepping from the last node would climb the whole tree.
+    next = inserted == std::prev(index.end()) ? index.end() : std::next(inserted);
   }
   return indexed == rows_.size();
 }
