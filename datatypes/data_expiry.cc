@@ -72,6 +72,8 @@ DataResult not_a_string(const DataStore& store, const std::string& key) {
 
 std::uint64_t expiring_keys(const Table& table) {
   std::uint64_t internal = tally_of(table, collection_name({}, DataType::kLease));
+  if (expiring(table) <= internal) return 0;
+  if (!table.prepare_scan(Space::kOrder)) return expiring(table) - internal;
   std::size_t left = kRowsAtOnce;
   // Rows that await reclaiming are due at time 0. AP mode keeps markers from kNever on.
   const MomentVisitor count = [&](ByteView, std::int64_t) {

@@ -20,8 +20,8 @@ std::optional<CollectionKind> holds_collection(const DataStore& store, const std
 // The error of a string command on a collection.
 DataError not_a_string(CollectionKind kind);
 DataResult not_a_string(const DataStore& store, const std::string& key);
-// The number of clients' keys with a TTL. It is too high while more than 4,096 internal expiry
-// rows wait for removal, because only that many are examined.
+// The number of clients' keys with a TTL. The work is bounded, so the result includes internal
+// expiry rows while more than 4,096 of them wait for removal, or directly after a burst of writes.
 std::uint64_t expiring_keys(const Table& table);
 void end_key(DataStore& store, const std::string& key);
 // The same in pieces: of so many rows as are `left`, which it counts down. False: there are more.
