@@ -64,7 +64,7 @@ constexpr Option kBenchOptions[] = {
     {"rtt", OptionKind::kDuration, "TIME", "0", "ms", "round-trip time between nodes"},
     {"repeat", OptionKind::kNumber, "N", "1", "", "alternating rounds; reports medians and ranges"},
     {"quick", OptionKind::kSwitch, "", "", "", "fewer and shorter measurements, about 15 s"},
-    {"out", OptionKind::kText, "DIR", "out", "", "directory for the HTML, JSON and SVG reports"},
+    {"out", OptionKind::kText, "DIR", "out", "", "directory for the reports"},
 };
 
 }  // namespace

@@ -114,8 +114,6 @@ std::vector<std::string> BenchReport::conditions() const {
   const auto durability = static_cast<std::size_t>(settings_.topology.durability);
   constexpr const char* kSyncs[] = {"synced before each acknowledgement", "synced periodically",
                                     "never synced"};
-  constexpr const char* kRedisSyncs[] = {"always", "everysec, while Capstan syncs every 100 ms",
-                                         "no"};
   std::vector<std::string> lines{
       "Equal: the requests, the number of copies, a log that is " +
           std::string(kSyncs[durability]) + ", and " + std::to_string(plan.clients) + " x " +
@@ -126,17 +124,8 @@ std::vector<std::string> BenchReport::conditions() const {
           (plan.serializable ? "local" : "linearizable") +
           ". AP acknowledges before it replicates, and its reads are local."};
   for (const BenchCurve& curve : sweep_.curves) {
-    if (curve.system.store == BenchStore::kEtcd) {
-      lines.push_back(
-          curve.system.label() +
-          " replicates and reads as CP does, over gRPC. Each keeps its default election timeout.");
-    } else if (curve.system.store == BenchStore::kRedis) {
-      lines.push_back(curve.system.label() +
-                      " replicates asynchronously as AP does, but only its primary accepts writes. "
-                      "It uses RESP and appendfsync " +
-                      kRedisSyncs[durability] +
-                      ". Its CPU time excludes the processes that rewrite its log.");
-    }
+    if (curve.system.is_capstan()) continue;
+    lines.push_back(curve.system.conditions(settings_.topology.durability));
   }
   lines.push_back("Each measurement lasts " + flag_duration(plan.duration) +
                   ". The peak is a closed loop. The other loads are open loops, whose latency "

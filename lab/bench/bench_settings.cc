@@ -203,7 +203,7 @@ void BenchFlags::read_growth() {
   plan_.keys = flags_.has("keys") ? bounded("keys", kGrowthParts, 1'000'000'000) : 2'500'000;
   if (plan_.keys > growth_keys_max(plan_.key_bytes)) {
     reject("--key-bytes allows --grow only " + std::to_string(growth_keys_max(plan_.key_bytes)) +
-           " keys.");
+           " keys. Raise --key-bytes or lower --keys.");
   }
   settings_.idle = flags_.micros("idle");
   if (settings_.idle < 0) expect("idle", "a duration of 0 or more");

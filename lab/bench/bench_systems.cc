@@ -60,6 +60,21 @@ Status identify_system(BenchLoop& loop, BenchSystem& system) {
 
 }  // namespace
 
+std::string BenchSystem::conditions(Durability durability) const {
+  constexpr const char* kRedisSyncs[] = {"always", "everysec, while Capstan syncs every 100 ms",
+                                         "no"};
+  if (is_capstan()) return {};
+  if (store == BenchStore::kEtcd) {
+    return label() +
+           " replicates and reads as CP does, over gRPC. Each keeps its default election timeout.";
+  }
+  return label() +
+         " replicates asynchronously as AP does, but only its primary accepts writes. It uses RESP "
+         "and appendfsync " +
+         kRedisSyncs[static_cast<std::size_t>(durability)] +
+         ". Its CPU time excludes the processes that rewrite its log.";
+}
+
 std::optional<BenchPeer> BenchPeer::parse(std::string_view item) {
   const std::size_t equals = item.find('=');
   BenchPeer peer{.store = in_lower_case(item.substr(0, equals))};

@@ -26,6 +26,8 @@ struct BenchSystem {
   std::string label() const {
     return !peer || name.contains(version) ? name : name + ' ' + version;
   }
+  // For reports: how etcd or Redis differs from Capstan. Empty for Capstan.
+  std::string conditions(Durability durability) const;
   // Another build of Capstan is compared only in the same mode.
   bool is_compared_with(const BenchSystem& other) const {
     return !peer && other.peer && protocol == other.protocol &&

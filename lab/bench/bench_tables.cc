@@ -34,6 +34,16 @@ BenchOutput render_bench_tables(const BenchSettings& settings, const BenchHost& 
   if (topology.links.longest() > 0) setup += ", RTT " + flag_duration(topology.links.longest());
   content.warnings.insert(content.warnings.begin(), content.errors.begin(), content.errors.end());
   if (host.data_in_memory) content.warnings.emplace_back(kTmpfsWarning);
+  std::string protocols;
+  for (const BenchSystem& system : settings.systems) {
+    if (!system.is_capstan()) {
+      content.method.push_back(system.conditions(topology.durability));
+    } else if (!system.peer) {
+      protocols += (protocols.empty() ? "" : " ") + system.label() + " uses " +
+                   (system.protocol == BenchProtocol::kResp ? "RESP." : "gRPC.");
+    }
+  }
+  content.method.push_back(std::move(protocols));
   content.method.emplace_back(
       "The nodes and the load generator share this machine. CPU time is the sum over all nodes.");
   if (settings.repeat > 1) {

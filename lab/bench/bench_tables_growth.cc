@@ -10,6 +10,9 @@ namespace capstan::lab {
 namespace {
 
 constexpr Micros kMemorySampleInterval = 50 * kMillisecond;
+// Below these sizes, the report warns that a run is too short.
+constexpr std::uint64_t kWindowsPerPartMin = 10;  // a window is the number of open requests
+constexpr std::uint64_t kSteadyPayloadBytes = std::uint64_t{512} << 20;
 
 struct GrowthNode {
   double written_per_payload_byte = 0, peak_mib = 0, idle_mib = 0;
@@ -200,6 +203,17 @@ BenchOutput GrowthComparison::report(const BenchHost& host) const {
     if (std::ranges::any_of(runs_[system], &BenchResult::generator_limited)) {
       content.warnings.push_back("The load generator could not keep up with " + name + '.');
     }
+  }
+  const BenchPlan& plan = settings_.plan;
+  if (plan.keys / kGrowthParts < kWindowsPerPartMin * plan.clients * plan.inflight) {
+    content.warnings.emplace_back(
+        "A fifth of the keys is too small for the number of open requests, so its rate is "
+        "unreliable. Raise --keys.");
+  }
+  if (plan.keys * (plan.key_bytes + plan.value_bytes) < kSteadyPayloadBytes) {
+    content.warnings.emplace_back(
+        "The payload is under 512 MiB, so fixed costs such as preallocated WAL segments inflate "
+        "the written bytes.");
   }
   content.method = {
       "The load keeps " + std::to_string(settings_.plan.inflight) + " puts open on each of " +

@@ -154,8 +154,19 @@ BenchOutput LoadComparison::report(const BenchHost& host) const {
   add_warnings(content);
   content.method = {"The load OP:NxM keeps M requests open on each of N connections for " +
                     flag_duration(plan.duration) + ". One cluster serves all loads of a round" +
-                    (plan.preload ? ", and its keys are preloaded" : "") +
-                    ". CP and etcd reads are " + (plan.serializable ? "local." : "linearizable.")};
+                    (plan.preload ? ", and its keys are preloaded." : ".") +
+                    " The column \"Generator us\" is the load generator's CPU time per operation."};
+  const auto reads = [](const BenchLoad& load) {
+    return load.operation == BenchOperation::kGet || load.operation == BenchOperation::kMixed;
+  };
+  const auto uses_raft = [](const BenchSystem& system) {
+    return system.store == BenchStore::kCp || system.store == BenchStore::kEtcd;
+  };
+  if (std::ranges::any_of(settings_.loads, reads) &&
+      std::ranges::any_of(settings_.systems, uses_raft)) {
+    content.method.back() +=
+        plan.serializable ? " CP reads are local." : " CP reads are linearizable.";
+  }
   return render_bench_tables(settings_, host, std::move(content), json());
 }
 
@@ -165,9 +176,8 @@ Result<BenchOutput> compare_loads(BenchLoop& loop, const BenchSettings& settings
                                   const BenchProgress& progress) {
   const std::int64_t total =
       settings.repeat * std::ssize(settings.systems) * std::ssize(settings.loads);
-  progress(std::to_string(total) + " measurements, at least " +
-           std::to_string(total * (settings.plan.warmup + settings.plan.duration) / kSecond) +
-           " s");
+  progress(std::to_string(total) + (total == 1 ? " measurement" : " measurements") + ", at least " +
+           flag_duration(total * (settings.plan.warmup + settings.plan.duration)));
   LoadComparison comparison(settings, progress);
   const Result<BenchHost> host =
       run_bench_rounds(loop, settings, [&](BenchTurn& turn) { return comparison.measure(turn); });

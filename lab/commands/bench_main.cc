@@ -243,8 +243,8 @@ the bytes written to disk, and the memory at its peak and after --idle.
 
   capstan bench --compare --grow --leader --against capstan=old/capstan
 
-Exit code: 0 measured, 1 requests failed, 5 the comparison could not run,
-7 unreachable, 8 login refused.
+Exit code: 0 measured, 1 requests failed, 2 invalid flags or a missing peer,
+5 the comparison could not run, 7 unreachable, 8 login refused.
 )"};
 
 }  // namespace capstan::lab

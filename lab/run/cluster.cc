@@ -117,7 +117,12 @@ Status Cluster::start() {
                                "--join=" + addresses(),
                                "--lab-token=" + options_.lab_token};
     node.command.insert(node.command.end(), std::begin(own), std::end(own));
-    node.command.insert(node.command.end(), std::begin(kLabFlags), std::end(kLabFlags));
+    for (const std::string_view flag : kLabFlags) {
+      const auto overrides = [flag](std::string_view other) {
+        return other.substr(0, other.find('=')) == flag.substr(0, flag.find('='));
+      };
+      if (std::ranges::none_of(options_.serve_flags, overrides)) node.command.emplace_back(flag);
+    }
     node.command.insert(node.command.end(), options_.serve_flags.begin(),
                         options_.serve_flags.end());
     if (Status ok = restart(i); !ok) return ok;

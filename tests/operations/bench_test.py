@@ -234,6 +234,7 @@ def loads_are_compared_round_by_round():
         page, data = sorted((box.path / "out").iterdir())
         report = json.loads(data.read_text())
         own, peer = report["systems"]
+        assert "CP reads are linearizable" in " ".join(report["conditions"]), report["conditions"]
         assert_equal((own["name"], peer["name"]), ("CP", "baseline CP " + own["version"]))
         order = [line.split("]")[1].split()[0] for line in out.splitlines() if line.startswith("[")]
         assert_equal(order, ["CP", "CP", "baseline", "baseline"] * 2)
@@ -268,6 +269,9 @@ def peers_are_named_by_their_versions():
         assert version.encode() in subprocess.check_output([redis, "--version"])
         assert_equal(list(report["loads"][0]["results"]["AP"]["ratio_to"]),
                      ["Redis " + version, "Valkey 9.8.7", "Valkey 9.8.7 #2"])
+        conditions = " ".join(report["conditions"])
+        assert "AP uses RESP" in conditions and "linearizable" not in conditions, conditions
+        assert_equal(conditions.count("appendfsync always"), 3)
         assert "is not etcd" in box.run("--compare", "--against=etcd=redis-server", code=5)
 
 
@@ -307,7 +311,11 @@ def growth_is_reported():
             assert_equal(run["peak_mib"], max(node["peak_mib"] for node in run["nodes"]))
             assert 0 < run["idle_mib"] <= run["peak_mib"], run
             assert run["written_per_payload_byte"] >= 1 or "tmpfs" in str(report["warnings"]), run
+        assert "Raise --keys" in str(report["warnings"]), report["warnings"]
+        assert "inflate the written bytes" in str(report["warnings"]), report["warnings"]
         assert "unknown flag --nonsense" in box.run(*grow, "--serve-flags=--nonsense", code=5)
+        refusal = box.run(*grow, "--serve-flags=--memory-target-bytes=1", code=5)
+        assert "64MiB to 64GiB" in refusal and "more than once" not in refusal, refusal
 
 
 @case(["SIGINT", "SIGTERM", "crash"])
