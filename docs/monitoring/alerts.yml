@@ -52,6 +52,15 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: a member's clock is wrong; capstan status names it"
 
+      - alert: CapstanLoopStalls
+        expr: >
+          increase(capstan_loop_iteration_seconds_count[10m]) - ignoring(le)
+          increase(capstan_loop_iteration_seconds_bucket{le="0.262144"}[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: the event loop stalled for over 262 ms"
+          description: "Check for CPU starvation, swapping and slow disk reads."
+
       - alert: CapstanBehind
         expr: capstan_complete_age_seconds > 60
         for: 1m

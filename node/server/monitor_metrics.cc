@@ -53,6 +53,8 @@ void process_metrics(MetricsWriter& out, Now started) {
               memory.resident_bytes);
     out.gauge("process_virtual_memory_bytes", "Virtual address space in bytes.",
               memory.virtual_bytes);
+    out.gauge("capstan_anonymous_memory_bytes", "Resident memory without mapped files, in bytes.",
+              memory.anonymous_bytes);
   }
   if (DIR* fds = opendir("/proc/self/fd")) {
     double open = -1;  // excludes the descriptor of the directory itself
@@ -372,6 +374,8 @@ std::string Monitor::metrics_text(const net::DoorCounts& clients, std::size_t cl
   client_metrics(out, clients, clients_max, config.max_client_memory);
   grpc_metrics(out, clients);
   stalls_.write(out);
+  out.gauge("capstan_memory_target_bytes", "Memory target of each store in bytes.",
+            node_.stores.memory().target);
   process_metrics(out, started_);
   return out.take();
 }

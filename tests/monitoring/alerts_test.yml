@@ -107,3 +107,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1}
             exp_annotations: {summary: "n1: a member's clock is wrong; capstan status names it"}
+
+  - interval: 1m
+    input_series:
+      - {series: 'capstan_loop_iteration_seconds_count{instance="n1"}', values: 0+900x5 5401+900x5}
+      - series: 'capstan_loop_iteration_seconds_bucket{instance="n1",le="0.262144"}'
+        values: 0+900x11
+    alert_rule_test:
+      - {eval_time: 5m, alertname: CapstanLoopStalls}
+      - eval_time: 7m
+        alertname: CapstanLoopStalls
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1}
+            exp_annotations:
+              summary: "n1: the event loop stalled for over 262 ms"
+              description: "Check for CPU starvation, swapping and slow disk reads."

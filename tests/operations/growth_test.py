@@ -2,10 +2,12 @@
 
 import hashlib
 import mmap
+import re
 import socket
+from pathlib import Path
 
 from cluster import (AP_IN_CP, DEFAULT_AP, DEFAULT_CP, HOST, MODES, Cluster, assert_equal,
-                     cluster_case, eventually_equal, main, node_case)
+                     cluster_case, eventually_equal, main, node_case, wait_until)
 
 FLAGS = ["--memory-target-bytes=64MiB"]
 KEYS = 60_000  # their tree exceeds the 8 MiB that a checkpoint may rewrite
@@ -85,6 +87,17 @@ def cluster_version_1_keeps_the_old_format(node, mode):
     changes = change_scattered_keys(node, placement)
     assert has_written_runs(node, placement)
     check(node, placement, changes)
+
+
+@node_case(MODES, flags=FLAGS)
+def memory_is_exported(node, _mode):
+    def anonymous_bytes():
+        status = Path(f"/proc/{node.process.pid}/status").read_text()
+        return int(re.search(r"RssAnon:\s+(\d+) kB", status)[1]) * 1024
+
+    assert_equal(node.metrics()["capstan_memory_target_bytes"], 64 << 20)
+    wait_until(lambda: abs(node.metrics()["capstan_anonymous_memory_bytes"] - anonymous_bytes())
+               < 1 << 20, "the metric to match RssAnon")
 
 
 main()
