@@ -35,6 +35,8 @@ class SlicedTask::Fiber {
         other_(boost::context::detail::make_fcontext(stack_.sp, stack_.size, run_jobs)) {}
   ~Fiber() {
 #ifdef CAPSTAN_FIBER_ASAN
+    task_.job_ = [this] { leave_for_good(); };
+    switch_stacks();
     constexpr std::size_t kIdleFramesBytes = 16 << 10;  // these frames never return
     __asan_unpoison_memory_region(top() - kIdleFramesBytes, kIdleFramesBytes);
 #endif
@@ -82,6 +84,12 @@ class SlicedTask::Fiber {
   boost::context::stack_context stack_;
   boost::context::detail::fcontext_t other_;  // the side that is not running
 #ifdef CAPSTAN_FIBER_ASAN
+  // ASan frees a fiber's fake stack only if the last switch passes no place to save it.
+  void leave_for_good() {
+    __sanitizer_start_switch_fiber(nullptr, other_bottom_, other_size_);
+    boost::context::detail::jump_fcontext(other_, this);
+  }
+
   char* top() const { return static_cast<char*>(stack_.sp); }
   const void* other_bottom_ = top() - stack_.size;
   std::size_t other_size_ = stack_.size;
@@ -93,7 +101,10 @@ class SlicedTask::Fiber {
 
 SlicedTask::SlicedTask() = default;
 
-SlicedTask::~SlicedTask() { CAPSTAN_ASSERT(!suspended_); }
+SlicedTask::~SlicedTask() {
+  CAPSTAN_ASSERT(!suspended_);
+  fiber_.reset();  // it uses job_
+}
 
 bool SlicedTask::start(Function job) {
   CAPSTAN_ASSERT(!suspended_);
