@@ -225,7 +225,15 @@ TEST_CASE_FIXTURE(SmallDisk, "disk thread: it reads the WAL for a follower at no
   std::atomic<int> policy = -1;
   int usual = -1;
   MemoryBase backend;
-  fs.set_hook([&](const FaultFs::Call& call) -> std::optional<Error> {
+  const std::uint64_t position = wal->append(records("entry")).value();
+  REQUIRE(wal->sync().has_value());
+  // FaultFs is not thread-safe, so the reading thread gets a copy that nothing writes to.
+  FaultFs copy;
+  for (const std::string& name : fs.names("wal")) {
+    copy.set_image("wal/" + name, fs.image("wal/" + name));
+  }
+  const std::unique_ptr<Directory> copied = copy.directory("wal");
+  copy.set_hook([&](const FaultFs::Call& call) -> std::optional<Error> {
     if (call.op == FaultFs::Op::kRead) policy = ::sched_getscheduler(0);
     return std::nullopt;
   });
@@ -234,11 +242,9 @@ TEST_CASE_FIXTURE(SmallDisk, "disk thread: it reads the WAL for a follower at no
     const sched_param none{};
     ::sched_setscheduler(0, SCHED_OTHER, &none);
     usual = ::sched_getscheduler(0);
-    DiskThread disk = start(backend);
+    DiskThread disk(*copied, std::move(wal), backend, options, loop.wake());
     bool read = false;
-    disk.append(records("entry"), [&](std::uint64_t position) {
-      disk.read_log(position, 4096, [&](const std::vector<RecoveredRecord>&) { read = true; });
-    });
+    disk.read_log(position, 4096, [&](const std::vector<RecoveredRecord>&) { read = true; });
     loop.run(disk, [&] { return read; });
   }).join();
   CHECK(policy == usual);
