@@ -10,6 +10,7 @@
 
 #include "core/util/limits.h"
 #include "core/util/time.h"
+#include "core/util/version.h"
 #include "core/util/types.h"
 #include "net/service/client_budget.h"
 #include "net/service/listener.h"
@@ -35,8 +36,9 @@ struct DoorOptions {
   std::vector<std::string> names;     // host names under which the dashboard is served
   bool restricts_hosts = false;       // `names` applies to all plaintext HTTP clients
   std::vector<std::string> cors;      // other origins whose pages may send requests; "*": all
-  std::string version = "0.1.0";      // Capstan's, for /version
   Mode mode = Mode::kCp;              // selects the errors for unsupported requests
+  // Capstan's version, for /version and INFO.
+  std::string version = std::string(node::kVersion);
   std::size_t connections_max = kConnectionsMax;
   std::size_t request_bytes_max = kRequestBytesMax;  // of keys and values; sizes the input buffers
   GrpcOptions grpc = {};

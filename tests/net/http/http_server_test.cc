@@ -2,6 +2,7 @@
 
 #include <doctest/doctest.h>
 
+#include "core/util/version.h"
 #include "tests/net/http/http_script.h"
 #include "tests/support/echo_watch.h"
 
@@ -65,7 +66,8 @@ TEST_CASE("http: probes select and exclude checks by Capstan's and etcd's names"
 TEST_CASE("http: version and metrics") {
   HttpScript script;
   CHECK(body_in(script.get("/version")) ==
-        R"({"etcdserver":"3.6.14","etcdcluster":"3.6.0","storage":"3.6.0","capstan":"0.1.0"})");
+        R"({"etcdserver":"3.6.14","etcdcluster":"3.6.0","storage":"3.6.0","capstan":")" +
+            std::string(node::kVersion) + "\"}");
   const std::string metrics = script.get("/metrics");
   CHECK(metrics.find("Content-Type: text/plain; version=0.0.4") != std::string::npos);
   CHECK(body_in(metrics).find("capstan_up 1\n") != std::string::npos);
