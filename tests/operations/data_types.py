@@ -55,6 +55,9 @@ DATA_TYPES = {
     # Concurrent pushes have no fixed order. lists_test.py checks the order of the others.
     "list": DataType("RPUSH KEY e#", "LRANGE KEY 0 -1", sorted, _elements, "LREM KEY 0 e#",
                      since=2),
+    "float_counter": DataType("INCRBYFLOAT KEY #.25", "GET KEY", float,
+                              lambda rounds: sum(rounds) + len(rounds) / 4,
+                              "INCRBYFLOAT KEY -#.25", since=2),
 }
 
 
