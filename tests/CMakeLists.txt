@@ -86,7 +86,7 @@ add_library(lossy_disk MODULE soak/lossy_disk.cc)
 target_link_libraries(lossy_disk PRIVATE capstan_warnings ${CMAKE_DL_LIBS})
 add_dependencies(soak capstan lossy_disk)
 
-# The target `mutants` compiles the layers up to cp and ap again with the mutant switches. Those
+# The target `mutants` compiles the layers up to node/machine again with the mutant switches. Those
 # objects are linked before the regular libraries and replace them.
 if(NOT CAPSTAN_SANITIZE)
   capstan_library(capstan_planted absl::btree
@@ -94,14 +94,24 @@ if(NOT CAPSTAN_SANITIZE)
   capstan_unit(capstan_planted data FILES ../datatypes/*.cc)
   capstan_unit(capstan_planted storage FILES ../core/*.cc ../engine/*.cc)
   capstan_unit(capstan_planted cp FILES ../cp/*.cc)
-  capstan_unit(capstan_planted ap FILES ../ap/*.cc sim/mutants.cc)
+  capstan_unit(capstan_planted ap FILES ../ap/*.cc)
   target_compile_definitions(capstan_planted PUBLIC CAPSTAN_MUTANTS)
   target_compile_options(capstan_planted PRIVATE -O1)
-  capstan_test_program(sim_planted LINK capstan_planted capstan_simulator FILES sim/main.cc)
+  capstan_library(capstan_planted_node capstan_planted)
+  capstan_unit(capstan_planted_node machine FILES ../node/machine/*.cc
+    ../node/server/backup_loader.cc LOCAL kFewRows)
+  capstan_unit(capstan_planted_node switches FILES sim/mutants.cc)
+  target_compile_options(capstan_planted_node PRIVATE -O1)
+  capstan_test_program(sim_planted LINK capstan_planted capstan_planted_node capstan_simulator
+    FILES sim/main.cc)
+  # The regular node/machine shares an object file with code that the simulator needs. The linker
+  # keeps the first definition of each function.
+  target_link_options(sim_planted PRIVATE LINKER:--allow-multiple-definition)
   target_link_libraries(sim_planted PRIVATE ${CAPSTAN_ALLOCATOR})
   capstan_test_program(planted_tests LINK capstan_planted capstan_ap_harness ${doctest}
     FILES planted/*.cc)
-  set_target_properties(capstan_planted sim_planted planted_tests PROPERTIES EXCLUDE_FROM_ALL ON)
+  set_target_properties(capstan_planted capstan_planted_node sim_planted planted_tests
+    PROPERTIES EXCLUDE_FROM_ALL ON)
   add_custom_target(mutants)
   add_dependencies(mutants sim_planted planted_tests)
 endif()

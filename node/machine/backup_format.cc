@@ -5,6 +5,7 @@
 
 #include "core/util/hash.h"
 #include "cp/state/state_machine.h"
+#include "node/machine/mutants.h"
 #include "node/machine/stores.h"
 
 namespace capstan::node {
@@ -68,12 +69,15 @@ bool decode_backup_manifest(ByteView body, BackupManifest& manifest) {
 }  // namespace
 
 void NodeSnapshot::add(BackupStore store, std::unique_ptr<TableSnapshot> snapshot) {
+  if (mutants::backup_omits_keyspace && !store.prefix.empty()) return;
   manifest.estimated_bytes += snapshot->bytes();
   manifest.stores.push_back(std::move(store));
   rows.push_back(std::move(snapshot));
 }
 
-BackupEncoder::BackupEncoder(NodeSnapshot snapshot) : snapshot_(std::move(snapshot)) {}
+BackupEncoder::BackupEncoder(NodeSnapshot snapshot) : snapshot_(std::move(snapshot)) {
+  if (mutants::backup_omits_warnings) snapshot_.manifest.warnings.clear();
+}
 
 bool BackupEncoder::prepare_some() {
   return std::ranges::any_of(snapshot_.rows,

@@ -6,12 +6,14 @@
 #include "ap/gossip/members.h"
 #include "core/util/trace.h"
 #include "cp/engine/engine.h"
+#include "node/machine/mutants.h"
 #include "node/machine/requests.h"
 
 namespace capstan::node {
 
 void Handover::follow_membership() {
   if (stage_ == Stage::kRemoved) return;
+  if (mutants::removed_node_writes && engines_.was_removed(config_.self)) return;
   if (engines_.was_removed(config_.self)) {
     stage_ = Stage::kRemoved;
     refusal_ = {Reason::kRemoved, "refused: " + config_.name +
@@ -34,7 +36,7 @@ void Handover::tick() {
   cp::Engine* log = stage_ == Stage::kMember ? nullptr : engines_.log();
   if (log == nullptr || !log->knows_keyspaces()) return;
   if (stage_ == Stage::kLeaving) {
-    if (leave_groups(*log)) confirm(*log);
+    if (mutants::handover_unfinished || leave_groups(*log)) confirm(*log);
     return;
   }
   for (const KeyspaceRule& rule : log->keyspaces().rules().all()) {

@@ -5,6 +5,7 @@
 #include "ap/wire/mutants.h"
 #include "core/util/mutants.h"
 #include "cp/raft/mutants.h"
+#include "node/machine/mutants.h"
 
 namespace capstan::sim {
 
@@ -12,42 +13,48 @@ namespace capstan::sim {
 
 namespace {
 
-struct Named {
+struct Switch {
   const char* name;
-  bool* bug;
+  bool* enabled;
 };
-const Named kApBugs[] = {
-    {"any_node", &ap::mutants::any_node},
-    {"any_still", &ap::mutants::any_still},
-    {"back_early", &ap::mutants::back_early},
-    {"reuse_actor", &ap::mutants::reuse_actor},
-    {"no_removal_index", &ap::mutants::no_removal_index},
-    {"early_cover", &ap::mutants::early_cover},
-    {"forget_ahead", &ap::mutants::forget_ahead},
-    {"fifo_only", &ap::mutants::fifo_only},
-    {"gc_unsafe", &ap::mutants::gc_unsafe},
-    {"gc_ack_only", &ap::mutants::gc_ack_only},
-    {"no_horizon", &ap::mutants::no_horizon},
-    {"trust_clock", &ap::mutants::trust_clock},
-    {"yes_wins", &ap::mutants::yes_wins},
+
+// To register a switch, add a row here and a row to mutants.txt. A name works in both modes.
+#define CAPSTAN_SWITCH(layer, name) {#name, &layer::mutants::name}
+const Switch kSwitches[] = {
+    CAPSTAN_SWITCH(ap, any_node),
+    CAPSTAN_SWITCH(ap, any_still),
+    CAPSTAN_SWITCH(ap, back_early),
+    CAPSTAN_SWITCH(ap, reuse_actor),
+    CAPSTAN_SWITCH(ap, no_removal_index),
+    CAPSTAN_SWITCH(ap, early_cover),
+    CAPSTAN_SWITCH(ap, forget_ahead),
+    CAPSTAN_SWITCH(ap, fifo_only),
+    CAPSTAN_SWITCH(ap, gc_unsafe),
+    CAPSTAN_SWITCH(ap, gc_ack_only),
+    CAPSTAN_SWITCH(ap, no_horizon),
+    CAPSTAN_SWITCH(ap, trust_clock),
+    CAPSTAN_SWITCH(ap, yes_wins),
+    CAPSTAN_SWITCH(node, handover_unfinished),
+    CAPSTAN_SWITCH(node, removed_node_writes),
+    CAPSTAN_SWITCH(node, backup_omits_keyspace),
+    CAPSTAN_SWITCH(node, backup_omits_warnings),
+    {"30", &mutants::no_directory_sync},
+    {"31", &mutants::rot_cut_as_torn},
+    {"33", &mutants::sync_error_ignored},
+    {"37", &mutants::watch_splits_revision},
+    {"38", &mutants::progress_early},
 };
+#undef CAPSTAN_SWITCH
 
 }  // namespace
 
-bool plant(Mode mode, const std::string& name) {
-  if (mode == Mode::kCp && name == "30") return mutants::no_directory_sync = true;
-  if (mode == Mode::kCp && name == "31") return mutants::rot_cut_as_torn = true;
-  if (mode == Mode::kCp && name == "33") return mutants::sync_error_ignored = true;
-  if (mode == Mode::kCp && name == "37") return mutants::watch_splits_revision = true;
-  if (mode == Mode::kCp && name == "38") return mutants::progress_early = true;
-  if (mode == Mode::kCp) {
-    cp::Mutants::set(std::atoi(name.c_str()));
-    return std::atoi(name.c_str()) > 0;
+bool plant(Mode, const std::string& name) {
+  for (const Switch& one : kSwitches) {
+    if (name == one.name) return *one.enabled = true;
   }
-  for (const Named& bug : kApBugs) {
-    if (name == bug.name) return *bug.bug = true;
-  }
-  return false;
+  const int number = std::atoi(name.c_str());
+  if (number > 0) cp::Mutants::set(number);
+  return number > 0;
 }
 
 #else

@@ -8,7 +8,7 @@ set -u
 
 if [ $# -eq 5 ]; then # one of them: simulator, mode, planted bug, where to begin, schedules
   simulator=$1 mode=$2 bug=$3 first=$4 most=$5
-  log=$simulator.$bug.log
+  log=$simulator.$mode.$bug.log
   hunt() { # seed, schedules
     "$simulator" --mode="$mode" --mutant="$bug" --seed="$1" --count="$2" --jobs=1 >"$log" 2>&1
     grep -q '^RED' "$log"
