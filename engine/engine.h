@@ -57,6 +57,8 @@ struct EngineConfig {
   std::size_t key_cache_bytes = 0;            // CP: see Table::cache_key_index()
   Micros checkpoint_interval = kCheckpointInterval;
   std::size_t log_window_bytes = kLogWindowBytes;  // CP: entries kept in memory behind a checkpoint
+  // CP: the most WAL that is kept for a member that catches up, unless the data is larger.
+  std::uint64_t log_retention_bytes = std::uint64_t{2} << 30;
   std::size_t sync_list_keys = kSyncListKeys;      // AP: listed in one turn for a full join
   std::size_t sync_slice_bytes = kSyncSliceBytes;  // AP: of keys and values, about
   std::size_t watch_all_max = kWatchAllMembersMax;   // AP: members; see core/util/limits.h

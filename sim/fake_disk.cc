@@ -27,7 +27,14 @@ void FakeDisk::release(std::uint64_t position) {
   }
   log.released = position;
   if (past_kept) return;
+  if (retained != 0) position = std::min(position, retained);
   std::erase_if(log.records, [&](const RecoveredRecord& r) { return r.position < position; });
+}
+
+void FakeDisk::retain_log(std::uint64_t position) {
+  retained = position;
+  if (!wal_ || dead_) return;
+  if (Status s = wal_->retain(position); !s) die(s.error());
 }
 
 void FakeDisk::read_log(std::uint64_t position, std::size_t bytes_max,
@@ -92,9 +99,10 @@ std::uint64_t FakeDisk::store(std::vector<Record> group) {
 std::vector<RecoveredRecord> FakeDisk::read(std::uint64_t position, std::size_t bytes_max) {
   std::vector<RecoveredRecord> found;
   if (reader_) return reader_->read(position, bytes_max).value_or(found);
+  if (!past_kept && (retained == 0 || position < retained)) return found;
   std::size_t bytes = 0;
   for (const RecoveredRecord& record : log.records) {
-    if (!past_kept || record.position < position) continue;
+    if (record.position < position) continue;
     if (bytes > bytes_max && record.position != found.back().position) break;
     found.push_back(record);
     bytes += record.head.size() + (record.body ? record.body->size() : 0);

@@ -82,6 +82,7 @@ class FakeDisk final : public Disk {
   void checkpoint(Table::Frozen frozen, Completion done) override;
   void amend(Amendment amendment, Completion done) override;
   void release(std::uint64_t position) override;
+  void retain_log(std::uint64_t position) override;
   void read_log(std::uint64_t position, std::size_t bytes_max,
                 std::move_only_function<void(std::vector<RecoveredRecord>)> done) override;
   void stage(std::vector<Change> changes, Completion done) override;
@@ -108,6 +109,7 @@ class FakeDisk final : public Disk {
   MemoryLog log;
   Durability sync_policy = Durability::kSync;
   bool past_kept = false;  // `log` keeps released records; otherwise read_log() finds nothing
+  std::uint64_t retained = 0;  // see retain_log(); it overrides `past_kept` from there on
   bool space = true, wal_space = true;
   bool held = false, checkpoints_held = false;  // work() skips the appends, or the jobs
   bool eager = false;                   // a job takes effect at once, and work() only completes it

@@ -59,6 +59,10 @@ class Disk {
   // No record below `position` is needed any more: its segments may be reused.
   virtual void release(std::uint64_t position) = 0;
 
+  // Released groups from `position` on stay readable until the next call; 0 ends this. A restart
+  // or a shortage of disk space ends it too.
+  virtual void retain_log(std::uint64_t position) = 0;
+
   // The log's records from group `position` on, about `bytes_max` of them, on another thread;
   // `done` gets none if that group is not there any more. Released ones are, for a while.
   virtual void read_log(std::uint64_t position, std::size_t bytes_max,

@@ -25,7 +25,9 @@ Status DiskSpace::measured(const SpaceInfo& space, Wal& wal) {
   reserve_free_ = space.free_bytes >= reserve;
   if (space.free_bytes >= wal.segment_bytes()) spare_may_fit_ = true;
   Status done;
-  if (!writes_allowed()) {
+  // The retained log must not push the volume below the reserve, where client writes are refused.
+  if (space.free_bytes / 2 < reserve) done = wal.retain(0);
+  if (done && !writes_allowed()) {
     const std::size_t keep = backend_fits_ ? std::max<std::size_t>(spares_, 1) : 1;
     done = wal.drop_past(keep);
     if (done) done = wal.drop_spares(keep);

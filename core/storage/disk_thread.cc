@@ -131,6 +131,7 @@ struct DiskThread::Shared {
   bool unsynced = false;
   bool unsealed = false;
   std::uint64_t released = 0;
+  std::uint64_t retained = 0;
   Clock::time_point unsynced_since, last_write, last_space_check;
 
   // Shared by the pieces of one snapshot. The loop sets it when it drops them, so that a piece
@@ -150,6 +151,7 @@ struct DiskThread::Shared {
   bool gathering = false;  // the disk thread need not hear of an append
   std::uint64_t release_below = 0;
   std::deque<KeeperJob> jobs;
+  std::uint64_t retain_from = 0;
   std::vector<Completion> completions;
   bool reclaim_due = false;
   bool stopping = false;
@@ -277,11 +279,13 @@ bool DiskThread::Shared::write_group(std::span<const Record> group, std::uint64_
 }
 
 void DiskThread::Shared::recycle() {
-  std::uint64_t below = 0;
+  std::uint64_t below = 0, from = 0;
   {
     const std::scoped_lock lock(mutex);
     below = release_below;
+    from = retain_from;
   }
+  if (std::exchange(retained, from) != from) fitted("deleting WAL segments", wal->retain(from));
   if (below <= released) return;
   fitted("recycling WAL segments", wal->release(below));  // or the next release does it
   released = below;
@@ -526,6 +530,12 @@ void DiskThread::release(std::uint64_t position) {
     shared_->release_below = std::max(shared_->release_below, position);
   }
   shared_->disk_wakes.notify_one();
+}
+
+// The WAL thread takes the value when it next wakes, and before any later release.
+void DiskThread::retain_log(std::uint64_t position) {
+  const std::scoped_lock lock(shared_->mutex);
+  shared_->retain_from = position;
 }
 
 void DiskThread::read_log(std::uint64_t position, std::size_t bytes_max,

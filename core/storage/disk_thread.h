@@ -61,6 +61,7 @@ class DiskThread : public Disk {
   void checkpoint(Table::Frozen frozen, std::move_only_function<void()> done) override;
   void amend(Amendment amendment, std::move_only_function<void()> done) override;
   void release(std::uint64_t position) override;
+  void retain_log(std::uint64_t position) override;
   void read_log(std::uint64_t position, std::size_t bytes_max,
                 std::move_only_function<void(std::vector<RecoveredRecord>)> done) override;
   void stage(std::vector<Change> changes, std::move_only_function<void()> done) override;

@@ -263,10 +263,25 @@ Status Wal::release(std::uint64_t position) {
     s.past.push_back(s.segments.front());
     s.segments.pop_front();
   }
-  while (done && s.past.size() > s.options.past) done = s.recycle_past();
+  while (done && s.has_surplus_past()) done = s.recycle_past();
   // Before a spare is written over: under its old name it would look like rot.
   if (Status synced = s.directory.sync(); !synced) return s.give_up(synced.error());
   return done;
+}
+
+bool Wal::State::has_surplus_past() const {
+  if (past.size() <= options.past) return false;
+  return retained == 0 || (past.size() > 1 ? past[1] : segments.front()).first_group <= retained;
+}
+
+Status Wal::retain(std::uint64_t position) {
+  State& s = *state_;
+  s.retained = position;
+  for (; s.has_surplus_past(); s.past.pop_front()) {
+    const std::string name = State::past_name(s.past.front().sequence);
+    if (Status removed = s.directory.remove(name); !removed) return removed;
+  }
+  return {};
 }
 
 Status Wal::State::recycle_past() {

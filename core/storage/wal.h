@@ -80,6 +80,9 @@ class Wal {
   // them the newest stay readable until the next start, unless the disk is full; the others are
   // recycled.
   Status release(std::uint64_t position);
+  // Released segments with groups from `position` on stay readable; 0: no such groups. Deletes the
+  // segments that only the previous call kept.
+  Status retain(std::uint64_t position);
   // Gives the disk back the released segments that are still readable, after making up `spares`.
   Status drop_past(std::size_t spares = 0);
   // Deletes all but `keep` spare segments.

@@ -55,6 +55,8 @@ struct Wal::State {
   // Marks the WAL unusable. The result is kIo even for ENOSPC, because a retry is not safe.
   std::unexpected<Error> give_up(const Error& error);
   Status roll(std::size_t group_bytes);
+  // True if the oldest of `past` is neither among the newest nor retained.
+  bool has_surplus_past() const;
   // The oldest of `past` becomes a spare, or goes where there are enough.
   Status recycle_past();
   Result<std::uint64_t> append_group(std::span<const Record> records);
@@ -79,6 +81,7 @@ struct Wal::State {
   std::deque<Segment> past;          // released and still readable, oldest first
   std::deque<std::uint64_t> spares;  // numbers; whole and synced
   std::uint64_t next_spare = 1;
+  std::uint64_t retained = 0;     // see Wal::retain()
   std::unique_ptr<File> filling;  // a spare in the making
   std::uint64_t filled = 0;
 };
