@@ -135,8 +135,12 @@ bool Engine::State::admit(Message& message) {
 void Engine::State::receive(MemberId from, Message&& message) {
   quorum.on_message(from);
   if (halted || !admit(message)) return;
+  const Index last_before = raft.log().last_index();
   raft.step(from, message);
-  if (raft.leader() == from) quorum.on_leader_message();
+  if (raft.leader() == from) {
+    quorum.on_leader_message();
+    if (message.term == raft.term()) lag.on_leader_message(message, last_before);
+  }
   const Term term = message.term;
   const Overloaded handlers{
       [&](Forward& forward) { inbox.on_forward(from, term, std::move(forward)); },
@@ -229,6 +233,7 @@ void Engine::State::end_turn() {
     ctx.request_turn();
   }
   follow_members();
+  lag.end_turn();
   if (!ctx.task.suspended()) {
     // A restart without a quorum must know the current users and roles.
     const std::uint64_t auth_before = std::exchange(last_auth_revision, machine.auth().revision());
@@ -498,6 +503,22 @@ bool Engine::ready() const {
   if (s.ctx.installing || s.ctx.stopping || s.members.removed()) return false;
   if (s.raft.standing() != Standing::kNormal) return false;
   return s.raft.is_leader() ? s.raft.established() : s.quorum.hears_leader();
+}
+
+bool Engine::caught_up() const { return !state_->halted && state_->lag.caught_up(); }
+std::optional<std::string> Engine::log_conflict() const { return state_->conflict; }
+bool Engine::removed() const { return state_->members.removed(); }
+
+std::optional<Engine::Transfer> Engine::incoming_transfer() const {
+  const SnapshotReceiver& snapshot = state_->snapshot_receiver;
+  if (snapshot.is_receiving()) {
+    const std::uint64_t done = snapshot.received_bytes(), total = snapshot.total_bytes();
+    return Transfer{done, total == 0 ? 0 : std::max(done, total)};
+  }
+  const std::uint64_t done = state_->lag.received_bytes();
+  if (done == 0) return std::nullopt;
+  const std::optional<std::uint64_t> backlog = state_->lag.backlog_bytes();
+  return Transfer{done, backlog ? done + *backlog : 0};
 }
 
 void Engine::stop(std::move_only_function<void()> done) {

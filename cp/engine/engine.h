@@ -54,6 +54,19 @@ class Engine final : public capstan::Engine {
   void end_turn() override;
   void describe(StatusResult& status) const override;
   bool ready() const override;
+  // True if the durable log and the applied state are close enough to the leader's commit index to
+  // take part in a commit and to answer a linearizable read promptly (cp/engine/lag_monitor.h).
+  bool caught_up() const;
+  // Set once this member has stopped because its committed log conflicts with the leader's. The
+  // text says how to recover the writes. The process should exit.
+  std::optional<std::string> log_conflict() const;
+  struct Transfer {
+    std::uint64_t done_bytes, total_bytes;  // the total is an estimate; 0: unknown
+  };
+  // The progress of a snapshot or a long log catch-up that this member is receiving.
+  std::optional<Transfer> incoming_transfer() const;
+  // True once the removal of this member is committed.
+  bool removed() const;
   // Why nothing goes on here although others are heard, as a sentence; nullopt: it does.
   std::optional<std::string> trouble() const;
   Micros disk_stall() const;  // for how long the disk has not answered; 0: nothing waits for it

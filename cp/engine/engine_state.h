@@ -17,6 +17,7 @@
 #include "cp/engine/engine.h"
 #include "cp/engine/forward_inbox.h"
 #include "cp/engine/history_monitor.h"
+#include "cp/engine/lag_monitor.h"
 #include "cp/engine/leader_transfer.h"
 #include "cp/engine/lease_clock.h"
 #include "cp/engine/log_catch_up.h"
@@ -92,6 +93,7 @@ struct Engine::State {
 
   Membership members{ctx};
   QuorumMonitor quorum{ctx, members};
+  LagMonitor lag{ctx, quorum};
   StallMonitor stalls{ctx, members, quorum, log};
   SpaceMonitor space{ctx, members, quorum, log};
   StateVerifier verifier{ctx, members, quorum};
@@ -132,6 +134,7 @@ struct Engine::State {
   std::uint64_t last_auth_revision = 0;
   bool was_witness = false;
 
+  std::optional<std::string> conflict;  // see Engine::log_conflict()
   std::function<void(const Entry&)> observer;
   Micros stop_deadline = 0;
   std::move_only_function<void()> stopped;

@@ -12,6 +12,14 @@ namespace {
 
 constexpr Micros kSnapshotGiveUp = 2 * kSecond;
 
+std::size_t bytes_of_chunk(const SnapshotChunk& chunk) {
+  std::size_t bytes = 0;
+  for (const Change& row : chunk.changes) {
+    bytes += row.key.size() + (row.value ? row.value->size() : 0);
+  }
+  return bytes;
+}
+
 }  // namespace
 
 void SnapshotSender::begin(MemberId to) {
@@ -49,6 +57,7 @@ void SnapshotSender::advance() {
     const Result<bool> more = transfer.walk.next(kSnapshotChunkBytes, chunk.changes);
     if (!more) return finish(false);
     chunk.final = !*more;
+    chunk.total_bytes = ctx_.base.bytes_live();
   }
   transfer.final_sent = chunk.final;
   transfer.unacknowledged.push_back(chunk);
@@ -92,10 +101,13 @@ void SnapshotReceiver::on_chunk(MemberId from, Term term, SnapshotChunk chunk,
     number_ = chunk.number;
     last_ = chunk.last;
     received_ = staged_ = 0;
+    received_bytes_ = 0;
     final_received_ = false;
   }
   if (chunk.sequence != received_ || final_received_) return ctx_.send(from, reply(false));
   ++received_;
+  received_bytes_ += bytes_of_chunk(chunk);
+  total_bytes_ = chunk.total_bytes;
   final_received_ = chunk.final;
   auto acknowledge = [this, number = number_, staged = std::move(staged)]() mutable {
     if (!from_ || number_ != number) return;  // that transfer was abandoned

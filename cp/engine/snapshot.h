@@ -64,6 +64,13 @@ class SnapshotReceiver {
   // Restarts the log behind the installed snapshot, and then confirms it to the leader.
   void on_installed();
 
+  // True while a snapshot of the current leader is arriving or being installed.
+  bool is_receiving() const {
+    return from_ && term_ == ctx_.raft.term() && ctx_.raft.wants_snapshot(last_);
+  }
+  std::uint64_t received_bytes() const { return received_bytes_; }
+  std::uint64_t total_bytes() const { return total_bytes_; }  // the leader's estimate; 0: none
+
  private:
   SnapshotReply reply(bool installed) const {
     return {last_, number_, ctx_.raft.hello().life, staged_, installed};
@@ -77,6 +84,7 @@ class SnapshotReceiver {
   EntryId last_;
   std::uint32_t received_ = 0, staged_ = 0;  // chunks
   bool final_received_ = false;
+  std::uint64_t received_bytes_ = 0, total_bytes_ = 0;
 };
 
 }  // namespace capstan::cp

@@ -100,6 +100,7 @@ struct Append {
   EntryId prev;
   Index commit;
   std::vector<Entry> entries;
+  std::uint64_t backlog_bytes = 0;  // of the log behind these entries, about; 0: not stated
 };
 struct AppendReply {
   bool rejected = false;
@@ -166,6 +167,9 @@ struct SnapshotChunk {
   std::uint32_t sequence = 0;
   bool final = false;
   std::vector<Change> changes;
+  std::uint64_t total_bytes = 0;  // of all chunks, about; 0: not stated
+  // In chunk 0: the first known entry of each term up to `last`, oldest first. It may be empty.
+  std::vector<EntryId> terms = {};
 };
 struct SnapshotReply {
   EntryId last;

@@ -88,6 +88,7 @@ void write(schema::CpMessage::Builder to, const cp::Append& append) {
   auto out = to.initAppend();
   write(out.initPrev(), append.prev);
   out.setCommit(append.commit.value);
+  out.setBacklogBytes(append.backlog_bytes);
   auto list = out.initEntries(static_cast<capnp::uint>(append.entries.size()));
   for (capnp::uint i = 0; i < append.entries.size(); ++i) {
     const cp::Entry& entry = append.entries[i];
@@ -165,6 +166,9 @@ void write(schema::CpMessage::Builder to, const cp::SnapshotChunk& chunk) {
   out.setNumber(chunk.number);
   out.setSequence(chunk.sequence);
   out.setFinal(chunk.final);
+  out.setTotalBytes(chunk.total_bytes);
+  auto terms = out.initTerms(static_cast<capnp::uint>(chunk.terms.size()));
+  for (capnp::uint i = 0; i < chunk.terms.size(); ++i) write(terms[i], chunk.terms[i]);
   auto list = out.initChanges(static_cast<capnp::uint>(chunk.changes.size()));
   for (capnp::uint i = 0; i < chunk.changes.size(); ++i) {
     const Change& change = chunk.changes[i];
@@ -194,6 +198,7 @@ std::size_t words_needed(const Message& message) {
   } else if (const auto* forward = std::get_if<cp::Forward>(&message.body)) {
     for (const std::string& command : forward->commands) bytes += command.size() + 16;
   } else if (const auto* chunk = std::get_if<cp::SnapshotChunk>(&message.body)) {
+    bytes += chunk->terms.size() * sizeof(EntryId);
     for (const Change& change : chunk->changes) {
       bytes += change.key.size() + (change.value ? change.value->size() : 0) + 48;
     }
@@ -242,6 +247,7 @@ cp::Append read_append(Checker& check, Term term, schema::CpAppend::Reader from)
   cp::Append out;
   out.prev = check.id(from.getPrev());
   out.commit = {check.number(from.getCommit())};
+  out.backlog_bytes = check.number(from.getBacklogBytes());
   const auto list = from.getEntries();
   check.require(list.size() <= kEntriesMax);
   EntryId last = out.prev;
@@ -276,6 +282,16 @@ cp::SnapshotChunk read_chunk(Checker& check, schema::CpSnapshotChunk::Reader fro
   out.number = from.getNumber();
   out.sequence = from.getSequence();
   out.final = from.getFinal();
+  out.total_bytes = check.number(from.getTotalBytes());
+  const auto terms = from.getTerms();
+  check.require(terms.size() <= kEntriesMax);
+  for (capnp::uint i = 0; check.ok() && i < terms.size(); ++i) {
+    const EntryId first = check.id(terms[i]);
+    check.require(first.term <= out.last.term && first.index <= out.last.index);
+    check.require(i == 0 ||
+                  (out.terms.back().term < first.term && out.terms.back().index < first.index));
+    out.terms.push_back(first);
+  }
   const auto list = from.getChanges();
   check.require(list.size() <= kChangesMax);
   for (capnp::uint i = 0; check.ok() && i < list.size(); ++i) {

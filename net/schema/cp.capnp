@@ -82,6 +82,7 @@ struct CpAppend {
   prev @0 :CpEntryId;
   commit @1 :UInt64;
   entries @2 :List(CpEntry);
+  backlogBytes @3 :UInt64;
 }
 
 struct CpAppendReply {
@@ -147,6 +148,8 @@ struct CpSnapshotChunk {
   sequence @3 :UInt32;
   final @4 :Bool;
   changes @5 :List(CpChange);
+  totalBytes @6 :UInt64;
+  terms @7 :List(CpEntryId);
 }
 
 struct CpSnapshotReply {
