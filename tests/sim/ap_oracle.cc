@@ -103,7 +103,6 @@ void ApOracle::witness(std::size_t operation, const Asked& asked, node::Machine&
   before.vector = now.vector;
   before.whole = now.ahead_hash == 0;
   if (wrong_clocks_ && now.provisional) provisional_[now.actor.node].push_back(operation);
-  before.stalled = machine.ap_engine()->stalled();
   const Reply reply =
       reply_at_once(machine, RangeRequest{.range = {asked.op.key, ""}, .serializable = true});
   const auto* range = std::get_if<RangeResult>(&reply.body);
@@ -182,7 +181,7 @@ void ApOracle::settle(const std::vector<std::unique_ptr<Asked>>& all,
                (other.get() != &asked || asked.attempts > 1);
       };
       // A clock correction writes a delete again, under another ID.
-      if (put || (std::ranges::none_of(all, deletes_too) && corrected_.empty())) {
+      if (put || (std::ranges::none_of(all, deletes_too) && !corrected_.contains(x))) {
         world_.fail("accounting", about(asked) + " was made to a register, and has merged");
       }
     } else if (survived.contains(asked.op.write_id)) {
@@ -258,21 +257,6 @@ void ApOracle::check_episodes(const std::vector<std::unique_ptr<Asked>>& all,
   counters_.add("additions merged", additions.count());
   if (added.count(WriteFate::kMerged) != additions.count()) {
     world_.fail("accounting", "not every addition has merged:\n" + node::plain_of(added));
-  }
-}
-
-void ApOracle::check_promise(const std::vector<std::unique_ptr<Asked>>& all) {
-  for (std::size_t x = 0; x < all.size(); ++x) {
-    const auto& asked = all[x];
-    const bool stalled = before_.contains(x) && before_.at(x).stalled;
-    const bool excused =
-        (asked->op.reason == Reason::kOverloaded && stalled) ||
-        asked->op.reason == Reason::kUnreachable || asked->op.reason == Reason::kRecovering ||
-        asked->op.reason == Reason::kRemoved || asked->op.reason == Reason::kShuttingDown ||
-        asked->op.reason == Reason::kNoSpace || asked->op.reason == Reason::kTimeout;
-    if (asked->op.outcome == Outcome::kFailed && !excused) {
-      world_.fail("always available", about(*asked) + " was refused: " + asked->reply.detail);
-    }
   }
 }
 

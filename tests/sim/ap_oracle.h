@@ -7,7 +7,6 @@
 //                everybody
 //                and every write that was accepted while a member was out of reach is in an episode
 //                of its node; the fates of an episode's writes add up
-//   promise      a node that runs takes every read and write
 //
 // That a write y had seen a write x is known from y's node at the moment y was submitted: its
 // vector covered x, or its cell held x's value.
@@ -67,7 +66,6 @@ class ApOracle {
   using AskAll = std::function<std::vector<FatesResult>(const FatesRequest&)>;
   void check_episodes(const std::vector<std::unique_ptr<Asked>>& all,
                       const std::map<std::string, EpisodesResult>& episodes, const AskAll& ask);
-  void check_promise(const std::vector<std::unique_ptr<Asked>>& all);
 
  private:
   const std::optional<ap::Engine::Fingerprint>& last(int node) const {
@@ -77,7 +75,6 @@ class ApOracle {
   struct Before {
     VersionVector vector;
     bool whole = true;
-    bool stalled = false;  // the node's disk
     std::optional<std::string> value;
   };
   // Ids name members; a node that has not heard a disk's member yet writes the disk's number.

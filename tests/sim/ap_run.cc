@@ -11,8 +11,10 @@
 #include "tests/sim/ap_single_fault.h"
 #include "tests/sim/ap_users.h"
 #include "tests/sim/ap_watchers.h"
+#include "tests/sim/availability_oracle.h"
 #include "tests/sim/backups.h"
 #include "tests/sim/cluster.h"
+#include "tests/sim/disk_replacer.h"
 #include "tests/sim/float_counters.h"
 #include "tests/sim/history_check.h"
 #include "tests/sim/keyspace_users.h"
@@ -70,10 +72,12 @@ class ApRun {
   Cluster& cluster() { return cluster_; }
 
   void run() {
-    cluster_.clients.set_budget(120);
+    cluster_.clients.set_budget(cluster_.options.replace ? 300 : 120);
     cluster_.clients.set_witness([this](std::size_t operation, int, node::Machine& machine) {
       oracle_.witness(operation, *cluster_.clients.all()[operation], machine);
     });
+    cluster_.clients.set_observer(
+        [this](const Asked& asked) { check_availability(cluster_, asked); });
     cluster_.start_all();
     cluster_.clients.start();
     watchers_.start();
@@ -84,18 +88,17 @@ class ApRun {
     oversized_.start();
     list_queue_.start();
     large_hashes_.start();
+    replacer_.start();
     backups_.start();
     cluster_.faults->start();
     world().run_until(cluster_.options.chaos);
     if (world().failed()) return;
     cluster_.faults->heal();
     cluster_.net->calm();
-    cluster_.clients.stop();
-    sessions_.stop();
-    users_.stop();
-    keyspace_users_.stop();
-    backups_.stop();
+    if (!cluster_.options.replace) stop_clients();
     settle_members();
+    replacer_.finish();
+    stop_clients();
     check_convergence();
     if (cluster_.options.keyspaces) keyspace_users_.verify(members_, kConvergeWithin);
     finish_watchers();
@@ -124,9 +127,15 @@ class ApRun {
       if (cluster_.node(node).machine() != nullptr) keyspace_users_.node_turned(node);
       listener_.turned(node);
     };
-    // The log of keyspaces stands the loss of a minority's disks, as any log.
-    hooks.whole = [this](int) { return !cluster_.options.keyspaces; };
     return hooks;
+  }
+
+  void stop_clients() {
+    cluster_.clients.stop();
+    sessions_.stop();
+    users_.stop();
+    keyspace_users_.stop();
+    backups_.stop();
   }
 
   // From here on `members_` are those who belong to the cluster; the others are down.
@@ -170,7 +179,7 @@ class ApRun {
 
   void finish_watchers() {
     if (world().failed()) return;
-    watchers_.finish();
+    watchers_.finish(members_);
     if (!cluster_.within(kConvergeWithin, [this] { return watchers_.finished(); })) {
       world().fail("watch", "a watcher has not come to the end 10 s after all nodes were equal");
     }
@@ -232,7 +241,6 @@ class ApRun {
                                                            difference(dumps.front(), dumps.back()));
       }
     }
-    oracle_.check_promise(cluster_.clients.all());
     // With a disk went what only it had; nothing can be said about single writes then.
     if (!cluster_.faults->disks_were_lost()) {
       const std::string wrong = check_sum(cluster_.clients.all(), dumps.front()[kSum]);
@@ -243,9 +251,10 @@ class ApRun {
         !cluster_.faults->books_were_lost()) {
       const std::string wrong = sessions_.check(dumps.front());
       if (!wrong.empty()) return world().fail("causal", wrong);
-      oracle_.settle(cluster_.clients.all(), books, dumps.front(),
-                     !cluster_.faults->members().removed());
-      if (!world().failed() && !cluster_.faults->members().removed()) check_episodes();
+      const bool has_ledgers =
+          !cluster_.faults->members().removed() && !cluster_.faults->disks_were_replaced();
+      oracle_.settle(cluster_.clients.all(), books, dumps.front(), has_ledgers);
+      if (!world().failed() && has_ledgers) check_episodes();
     }
   }
 
@@ -356,14 +365,16 @@ class ApRun {
   OversizedWriter oversized_;
   ListQueue list_queue_;
   LargeHashes large_hashes_;
+  DiskReplacer replacer_{cluster_};
   std::vector<int> members_;
   std::vector<std::string> left_in_;  // of the set under kShut, by member
 };
 
 }  // namespace
 
-Verdict run_ap(std::uint64_t seed, Counters& counters, bool print_notes) {
-  return run_schedule<ApRun>(Mode::kAp, seed, counters, print_notes);
+Verdict run_ap(std::uint64_t seed, Counters& counters, bool print_notes,
+               const Overrides& overrides) {
+  return run_schedule<ApRun>(Mode::kAp, seed, counters, print_notes, overrides);
 }
 
 }  // namespace capstan::sim

@@ -66,7 +66,7 @@ bool ApWatchers::may_go_on(const Watcher& watcher) const {
   const SimNode& node = cluster_.node(watcher.node);
   return watcher.covered > 0 && watcher.durable >= watcher.covered &&
          node.life() == watcher.life + 2 && !node.impaired_at_start() &&
-         !cluster_.faults->disks_were_lost();
+         !cluster_.faults->log().held_since(watcher.node, Effect::kNewDisk, watcher.connected_at);
 }
 
 void ApWatchers::connect(Watcher& watcher) {
@@ -77,9 +77,11 @@ void ApWatchers::connect(Watcher& watcher) {
   if (!node.running()) return;
   const bool goes_on = may_go_on(watcher) && rng_.chance(0.7);
   watcher.life = node.life();
+  watcher.connected_at = cluster_.world.now();
+  if (!goes_on) watcher.covered = 0;
   node.post([this, &watcher, goes_on, connection = watcher.connection](node::Machine& machine) {
     if (connection != watcher.connection) return;
-    if (machine.ap_engine()->filling() || !machine.knows_keyspaces()) {  // it answers no reads
+    if (!machine.ready() || !machine.knows_keyspaces()) {  // it answers no reads
       cluster_.world.after(kLookAfter, [this, &watcher, connection] {
         if (connection == watcher.connection) connect(watcher);
       });
@@ -140,6 +142,12 @@ void ApWatchers::pull(Watcher& watcher, node::Machine& machine) {
 
 void ApWatchers::take(Watcher& watcher, WatchMessage message, node::Machine& machine) {
   const std::uint64_t revision = message.header.revision.value;
+  if (message.end && message.end->reason == Reason::kRemoved &&
+      cluster_.faults->log().is_open(watcher.node, Effect::kRemoval)) {
+    cluster_.counters.add("AP watches ended by a removal");
+    watcher.covered = 0;
+    return connect(watcher);
+  }
   if (message.end) return broken(watcher, "lost its stream: " + message.end->detail);
   if (message.canceled) {
     // Who came while auth was off is nobody once it is on, and has to come again.
@@ -199,9 +207,14 @@ void ApWatchers::broken(const Watcher& watcher, const std::string& what) {
   cluster_.world.fail("watch", "a watcher of n" + std::to_string(watcher.node + 1) + " " + what);
 }
 
-void ApWatchers::finish() {
+void ApWatchers::finish(const std::vector<int>& members) {
   finishing_ = true;
   for (auto& watcher : all_) {
+    if (std::ranges::find(members, watcher->node) == members.end()) {
+      watcher->node = members[rng_.below(members.size())];
+      watcher->covered = 0;
+      connect(*watcher);
+    }
     if (watcher->stream != nullptr) pull_soon(*watcher);
   }
 }

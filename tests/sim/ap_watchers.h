@@ -26,7 +26,8 @@ class ApWatchers {
 
   void start();
   // Nobody writes any more: all are to come to the end.
-  void finish();
+  // A watcher whose node has left the cluster moves to a member.
+  void finish(const std::vector<int>& members);
   bool finished() const;
   // Where a copy of this node differs from what it holds, or nothing.
   std::string check(int node, const std::vector<KeyValue>& kvs) const;
@@ -38,7 +39,7 @@ class ApWatchers {
     std::uint64_t life = 0;               // of the node
     std::unique_ptr<WatchStream> stream;  // none: looked after soon
     bool pull_due = false;
-    Micros pulled_at = 0;
+    Micros connected_at = 0, pulled_at = 0;
     bool asked_progress = false, finished = false;
 
     std::map<std::string, KeyValue> copy;

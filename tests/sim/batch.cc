@@ -20,12 +20,17 @@ namespace {
 
 // What to print should an assertion end the process: prepared before each schedule, because a
 // signal handler may only write.
-char replay_line[256];
+char replay_line[1024];
 
 std::string replay_of(const BatchOptions& options, std::uint64_t seed) {
-  return std::string(options.mutant.empty() ? "sim" : "sim_planted") +
-         " --mode=" + std::string(to_text(options.mode)) + " --seed=" + std::to_string(seed) +
-         (options.mutant.empty() ? "" : " --mutant=" + options.mutant);
+  std::string line = std::string(options.mutant.empty() ? "sim" : "sim_planted") +
+                     " --mode=" + std::string(to_text(options.mode)) +
+                     " --seed=" + std::to_string(seed) +
+                     (options.mutant.empty() ? "" : " --mutant=" + options.mutant);
+  for (const auto& [name, value] : options.overrides) {
+    line += (value ? " --with=" : " --without=") + name;
+  }
+  return line;
 }
 
 extern "C" void on_abort(int) {
@@ -51,8 +56,8 @@ struct Share {
 Verdict run_one(const BatchOptions& options, std::uint64_t seed, Counters& counters) {
   std::snprintf(replay_line, sizeof replay_line, "RED  %s\n  oracle   assertion (see stderr)\n",
                 replay_of(options, seed).c_str());
-  return options.mode == Mode::kCp ? run_cp(seed, counters, options.trace)
-                                   : run_ap(seed, counters, options.trace);
+  return options.mode == Mode::kCp ? run_cp(seed, counters, options.trace, options.overrides)
+                                   : run_ap(seed, counters, options.trace, options.overrides);
 }
 
 // Every `jobs`-th seed from `first` on. With a planted bug the first red seed is the answer.
@@ -178,6 +183,8 @@ std::vector<std::string> not_seen(Mode mode, const Counters& counters) {
                                     "power lost in a stall",
                                     "disk full",
                                     "disk wiped",
+                                    "old backup restored",
+                                    "disk damaged after a membership change",
                                     "wall clock moved",
                                     "checkpoint",
                                     "through the codec",
@@ -215,8 +222,8 @@ std::vector<std::string> not_seen(Mode mode, const Counters& counters) {
                                        "watches canceled",
                                        "watches without a leader",
                                        "watch bookmarks"};
-  const std::vector<std::string> ap = {"old backup restored", "digests compared",
-                                       "writes lost, body kept", "writes superseded"};
+  const std::vector<std::string> ap = {"digests compared", "writes lost, body kept",
+                                       "writes superseded"};
   const std::vector<std::string>& own = mode == Mode::kCp ? cp : ap;
   kinds.insert(kinds.end(), own.begin(), own.end());
   std::erase_if(kinds, [&](const std::string& kind) { return counters.of(kind) > 0; });
@@ -244,7 +251,7 @@ int run_batch(const BatchOptions& options) {
     std::printf("%14llu  %s\n", static_cast<unsigned long long>(count), name.c_str());
   }
   bool blind = false;
-  if (options.count >= 1'000 && options.mutant.empty()) {
+  if (options.count >= 1'000 && options.mutant.empty() && options.overrides.empty()) {
     for (const std::string& kind : not_seen(options.mode, total.counters)) {
       std::printf("RED  never seen: %s\n", kind.c_str());
       blind = true;

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "core/util/types.h"
+#include "tests/sim/options.h"
 
 namespace capstan::sim {
 
@@ -15,7 +16,8 @@ struct BatchOptions {
   int jobs = 1;
   bool trace = false;  // print every note
   bool twice = false;  // run each seed twice and compare the hashes
-  std::string mutant;  // a planted bug: its number (CP) or name (AP)
+  std::string mutant;  // its number or name
+  Overrides overrides;
 };
 
 // Runs seeds seed .. seed + count - 1; prints failures with the line that replays them, and the

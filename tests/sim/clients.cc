@@ -339,6 +339,7 @@ void Clients::finish(std::size_t operation, const Reply& reply, Done done) {
                                                         : "refused");
   world_.note(Kind::kAnswer, asked.op.client, operation, static_cast<std::uint64_t>(reply.outcome));
   --open_;
+  if (observer_) observer_(asked);
   if (done) done(asked);
 }
 

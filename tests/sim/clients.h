@@ -49,6 +49,8 @@ class Clients {
       : world_(world), options_(options), counters_(counters), nodes_(nodes) {}
 
   void set_witness(Witness witness) { witness_ = std::move(witness); }
+  // Called at the end of each operation.
+  void set_observer(std::function<void(const Asked&)> observer) { observer_ = std::move(observer); }
   // Operations at most; clients fall silent beyond, so that checking a schedule stays cheap.
   void set_budget(std::size_t operations) { budget_ = operations; }
   void start();
@@ -77,6 +79,7 @@ class Clients {
   Counters& counters_;
   Nodes& nodes_;
   Witness witness_;
+  std::function<void(const Asked&)> observer_;
   std::vector<std::unique_ptr<Asked>> all_;
   std::size_t budget_ = 400;
   std::size_t open_ = 0;

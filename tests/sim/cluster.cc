@@ -10,6 +10,14 @@ Cluster::Cluster(std::uint64_t seed, Options drawn, Counters& counts, Hooks hook
     const std::string name = "n" + std::to_string(i + 1);
     members_.push_back({MemberId{xxh3(name)}, name});
   }
+  hooks.started = [this, then = hooks.started](int node) {
+    faults->node_started(node);
+    then(node);
+  };
+  hooks.turned = [this, then = hooks.turned](int node) {
+    faults->node_turned(node);
+    then(node);
+  };
   std::vector<Port*> ports;
   for (int i = 0; i < options.nodes + options.spares; ++i) {
     nodes.push_back(std::make_unique<SimNode>(world, options, counters, i, members_, hooks));
@@ -19,7 +27,7 @@ Cluster::Cluster(std::uint64_t seed, Options drawn, Counters& counts, Hooks hook
   }
   net = std::make_unique<SimNet>(world, options, counters, ports);
   for (auto& node : nodes) node->connect(*net);
-  faults = std::make_unique<Faults>(world, options, counters, nodes, *net, std::move(hooks.whole));
+  faults = std::make_unique<Faults>(world, options, counters, nodes, *net);
 }
 
 void Cluster::start_all() {

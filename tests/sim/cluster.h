@@ -21,9 +21,7 @@ namespace capstan::sim {
 
 class Cluster {
  public:
-  struct Hooks : SimNode::Observer {
-    std::function<bool(int node)> whole = [](int) { return true; };
-  };
+  using Hooks = SimNode::Observer;
 
   Cluster(std::uint64_t seed, Options options, Counters& counters, Hooks hooks);
 
@@ -68,9 +66,10 @@ struct Verdict {
 
 // One schedule, from its seed to its verdict. `Run` is CpRun or ApRun: what is checked, and when.
 template <class Run>
-Verdict run_schedule(Mode mode, std::uint64_t seed, Counters& counters, bool print_notes) {
+Verdict run_schedule(Mode mode, std::uint64_t seed, Counters& counters, bool print_notes,
+                     const Overrides& overrides) {
   Rng rng = Streams(seed).options;
-  const Options options = draw_options(mode, rng);
+  const Options options = draw_options(mode, rng, overrides);
   Run run(seed, options, counters);
   World& world = run.cluster().world;
   world.print_notes(print_notes);
@@ -88,7 +87,9 @@ Verdict run_schedule(Mode mode, std::uint64_t seed, Counters& counters, bool pri
           .simulated = world.now()};
 }
 
-Verdict run_cp(std::uint64_t seed, Counters& counters, bool print_notes);
-Verdict run_ap(std::uint64_t seed, Counters& counters, bool print_notes);
+Verdict run_cp(std::uint64_t seed, Counters& counters, bool print_notes,
+               const Overrides& overrides = {});
+Verdict run_ap(std::uint64_t seed, Counters& counters, bool print_notes,
+               const Overrides& overrides = {});
 
 }  // namespace capstan::sim

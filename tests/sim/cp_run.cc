@@ -7,6 +7,7 @@
 #include "lab/check/linearizable.h"
 #include "tests/sim/backups.h"
 #include "tests/sim/cluster.h"
+#include "tests/sim/disk_replacer.h"
 #include "tests/sim/guarded_keys.h"
 #include "tests/sim/history_check.h"
 #include "tests/sim/inquirer.h"
@@ -41,7 +42,7 @@ class CpRun {
  public:
   CpRun(std::uint64_t seed, Options options, Counters& counters)
       : cluster_(seed, options, counters, hooks()),
-        oracle_(cluster_.world, counters, cluster_.nodes),
+        oracle_(cluster_.world, counters, cluster_.nodes, cluster_.faults->model()),
         watchers_(cluster_),
         lease_holders_(cluster_),
         backups_(cluster_, truth_),
@@ -68,12 +69,14 @@ class CpRun {
     oversized_.start();
     list_queue_.start();
     large_hashes_.start();
+    replacer_.start();
     world().after(world().rng.faults.between(0, kSecond), [this] { cluster_.faults->start(); });
     world().run_until(cluster_.options.chaos);
     if (world().failed()) return;
     cluster_.faults->heal();
     cluster_.net->calm();
     settle_members();
+    replacer_.finish();
     part_witness();
     check_progress();
     finish_clients();
@@ -108,12 +111,6 @@ class CpRun {
         keyspace_users_.node_turned(node);
       }
       listener_.turned(node);
-    };
-    hooks.whole = [this](int node) {
-      const cp::Engine* engine = cluster_.node(node).machine()->cp_engine();
-      // Also by its disk's word: a crash must not bring the damage back.
-      return engine->raft().standing() == cp::Standing::kNormal &&
-             cluster_.node(node).disk()->in_flight() == 0;
     };
     return hooks;
   }
@@ -469,6 +466,7 @@ class CpRun {
   OversizedWriter oversized_;
   ListQueue list_queue_;
   LargeHashes large_hashes_;
+  DiskReplacer replacer_{cluster_};
   std::vector<int> members_;    // who must go on after the heal
   std::optional<int> witness_;  // and beside them
   std::size_t reached_ = 0;
@@ -477,8 +475,9 @@ class CpRun {
 
 }  // namespace
 
-Verdict run_cp(std::uint64_t seed, Counters& counters, bool print_notes) {
-  return run_schedule<CpRun>(Mode::kCp, seed, counters, print_notes);
+Verdict run_cp(std::uint64_t seed, Counters& counters, bool print_notes,
+               const Overrides& overrides) {
+  return run_schedule<CpRun>(Mode::kCp, seed, counters, print_notes, overrides);
 }
 
 }  // namespace capstan::sim

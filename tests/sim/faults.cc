@@ -3,17 +3,18 @@
 #include <algorithm>
 #include <cstring>
 
+#include "cp/engine/engine.h"
+
 namespace capstan::sim {
 
-Faults::Faults(World& world, const Options& options, Counters& counters, Nodes& nodes, SimNet& net,
-               std::function<bool(int node)> whole)
+Faults::Faults(World& world, const Options& options, Counters& counters, Nodes& nodes, SimNet& net)
     : world_(world),
       options_(options),
       counters_(counters),
       nodes_(nodes),
       net_(net),
-      whole_(std::move(whole)),
-      members_(world, options, counters, nodes, net) {
+      members_(world, options, counters, nodes, net, log_, model_) {
+  for (const auto& node : nodes) log_.begin(node->number(), Effect::kFilling);
   const auto offer = [&](bool on, const char* name, void (Faults::*strike)()) {
     if (on) kinds_.emplace_back(name, [this, strike] { (this->*strike)(); });
   };
@@ -73,8 +74,13 @@ void Faults::cut_off_winner(int node) {
   const Micros lasts = some(100 * kMillisecond, 1'500 * kMillisecond);
   isolate(node, lasts);
   if (world_.rng.faults.chance(0.4)) return;
-  nodes_.at(node).disk()->stall(world_.now() + lasts +
-                                some(200 * kMillisecond, 600 * kMillisecond));
+  stall(node, world_.now() + lasts + some(200 * kMillisecond, 600 * kMillisecond));
+}
+
+// Stalls the default store of the running process.
+void Faults::stall(int node, Micros until) {
+  nodes_.at(node).disk()->stall(until);
+  log_.note(node, Effect::kStall, until);
 }
 
 // With its vote on the way, perhaps not durable, and the same election still on.
@@ -94,7 +100,7 @@ void Faults::crash_voter(int node) {
 void Faults::fence_read(int node) {
   if (!options_.fence_crash || stopped_ || !world_.rng.faults.chance(0.6)) return;
   SimNode& member = nodes_.at(node);
-  member.disk()->stall(world_.now() + 3 * kSecond);
+  stall(node, world_.now() + 3 * kSecond);
   world_.after(some(kMillisecond, 300 * kMillisecond), [this, &member, life = member.life()] {
     if (stopped_ || member.life() != life || !member.running()) return;
     counters_.add("crashed at a fence");
@@ -107,6 +113,29 @@ void Faults::fence_read(int node) {
 void Faults::start() {
   if (options_.vote_crash || options_.win_cut) strike_elections();
   if (!kinds_.empty()) next();
+}
+
+void Faults::node_started(int node) {
+  log_.note(node, Effect::kDown);
+  log_.end(node, Effect::kStopping);
+  log_.begin(node, Effect::kLoading);
+  started_unfilled_.erase(node);
+  if (log_.is_open(node, Effect::kFilling)) started_unfilled_.insert(node);
+}
+
+void Faults::node_turned(int node) {
+  const node::Machine& machine = *nodes_.at(node).machine();
+  model_.turned(node);
+  // A power loss can undo the end of a recovery until it is durable.
+  if (log_.is_open(node, Effect::kFilling) && machine.ready() &&
+      nodes_.at(node).disk()->in_flight() == 0) {
+    log_.end(node, Effect::kFilling);
+  }
+  if (machine.knows_keyspaces()) {
+    log_.end(node, Effect::kLoading);
+  } else if (started_unfilled_.contains(node)) {
+    log_.begin(node, Effect::kLoading);  // it has just learned that the cluster has keyspaces
+  }
 }
 
 void Faults::next() {
@@ -130,6 +159,7 @@ void Faults::strike() {
 void Faults::heal() {
   stopped_ = true;
   world_.note(Kind::kFault, 0, 0, 0, "everything heals");
+  log_.heal();
   while (!cuts_.empty()) lift(cuts_.begin()->first);
   for (auto& node : nodes_) {
     node->volume() = {};
@@ -208,42 +238,74 @@ void Faults::strike_crash_all() {
 }
 
 void Faults::strike_damage(const char* kind) {
-  std::erase_if(damaged_, [this](const auto& entry) {
-    return nodes_.at(entry.first).running() && whole_(entry.first);
-  });
   const int node = options_.witness ? options_.nodes - 1 : pick();
-  if (!damaged_.contains(node) && damaged_.size() >= (nodes_.size() - 1) / 2) return;
+  if (!model_.may_damage(node)) return;
   SimNode& target = nodes_.at(node);
   if (target.running()) target.crash(world_.rng.faults.chance(0.5));
   if (std::strcmp(kind, "wipe") == 0) {
     target.wipe();
     counters_.add("disk wiped");
-    damaged_[node] = true;
-    disks_were_lost_ = true;
+    note_damage(node);
   } else if (std::strcmp(kind, "file") == 0) {
     target.lose_file();
-    damaged_[node] = true;
-    disks_were_lost_ = true;
+    note_damage(node);
   } else if (target.rot()) {
     counters_.add("bit flipped in the log");
-    damaged_[node] = true;
+    note_damage(node);
   }
   restart_later(node, some(kMillisecond, 500 * kMillisecond));
 }
 
+void Faults::note_damage(int node, FaultModel::Damage damage) {
+  (damage.replaced ? disks_were_replaced_ : disks_were_lost_) = true;
+  if (members_.changed()) counters_.add("disk damaged after a membership change");
+  model_.damaged(node, damage);
+  log_.note(node, Effect::kNewDisk);
+  log_.begin(node, Effect::kFilling);
+}
+
+void Faults::replace_disk(int node) {
+  world_.note(Kind::kFault, static_cast<std::uint64_t>(node), 0, 0, "disk replaced");
+  counters_.add("disk replaced");
+  nodes_.at(node).wipe();
+  note_damage(node, {.replaced = true});
+}
+
 void Faults::strike_backup() {
-  if (backups_.empty() || world_.rng.faults.chance(0.5)) {
-    const int node = pick();
-    backups_.emplace_back(node, nodes_.at(node).back_up());
+  if (copies_.empty() || world_.rng.faults.chance(0.5)) {
+    return take_copy(options_.witness ? options_.nodes - 1 : pick());
+  }
+  restore_copy(copies_[world_.rng.faults.below(copies_.size())]);
+}
+
+// A Raft member restarts afterwards, so that its peers can see a later start.
+void Faults::take_copy(int node) {
+  SimNode& source = nodes_.at(node);
+  if (!source.running() || !members_.is_member(node)) return;
+  Copy copy{node, source.id(), source.life(), std::nullopt, source.back_up()};
+  const cp::Engine* log = source.machine()->log();
+  if (log != nullptr) copy.raft_life = log->raft().hard_state().life;
+  copies_.push_back(copy);
+  if (log == nullptr) return;
+  source.crash(false);
+  restart_later(node, some(kMillisecond, 50 * kMillisecond));
+  world_.after(some(200 * kMillisecond, 2 * kSecond), [this, copy] {
+    if (!stopped_) restore_copy(copy);
+  });
+}
+
+void Faults::restore_copy(const Copy& copy) {
+  SimNode& target = nodes_.at(copy.node);
+  if (target.id() != copy.member || !model_.may_damage(copy.node) ||
+      (copy.raft_life && !model_.detects_rollback(copy.node, copy.life))) {
     return;
   }
-  const auto& [node, backup] = backups_[world_.rng.faults.below(backups_.size())];
-  SimNode& target = nodes_.at(node);
   if (target.running()) target.crash(false);
-  target.restore(backup);
+  world_.note(Kind::kFault, static_cast<std::uint64_t>(copy.node), copy.life, 0, "old copy");
+  target.restore(copy.files);
   counters_.add("old backup restored");
-  disks_were_lost_ = true;
-  restart_later(node, some(kMillisecond, 300 * kMillisecond));
+  note_damage(copy.node, {.old_life = copy.raft_life});
+  restart_later(copy.node, some(kMillisecond, 300 * kMillisecond));
 }
 
 // In part of the cases one member alone has heard of the last writes, and is out of reach while the
@@ -264,12 +326,15 @@ void Faults::strike_base() {
 // Often only the way to its records is damaged, and each of them can still be read: then nothing of
 // what was acknowledged may be missing in the end.
 void Faults::damage_base(int node) {
+  if (!members_.is_member(node) || !model_.has_staying_peer(node)) return;
   SimNode& target = nodes_.at(node);
   if (target.running()) target.crash(false);
   const double lost = world_.rng.faults.chance(0.6) ? 0 : 0.2;
   if (!target.damage_base(lost)) return restart_later(target.number(), kMillisecond);
   counters_.add(lost > 0 ? "base damaged, records lost" : "base damaged");
   books_were_lost_ = true;
+  log_.begin(node, Effect::kFilling);
+  if (lost > 0) log_.note(node, Effect::kNewDisk);
   // What a removed member has left to this one alone nobody brings back.
   disks_were_lost_ = disks_were_lost_ || lost > 0 || members_.removed();
   restart_later(target.number(), some(kMillisecond, 300 * kMillisecond));
@@ -320,8 +385,10 @@ void Faults::strike_bridge() {
 }
 
 void Faults::strike_hole() {
-  net_.open_hole(pick(), world_.now() + some(500 * kMillisecond, 6 * kSecond),
-                 world_.rng.faults.chance(0.5));
+  const int node = pick();
+  const Micros until = world_.now() + some(500 * kMillisecond, 6 * kSecond);
+  net_.open_hole(node, until, world_.rng.faults.chance(0.5));
+  log_.note(node, Effect::kHole, until);
 }
 
 void Faults::strike_flap() {
@@ -342,7 +409,9 @@ void Faults::strike_pause() {
   if (!target.running() || target.paused()) return;
   counters_.add("paused");
   target.pause();
-  world_.after(some(10 * kMillisecond, 3 * kSecond), [&target, life = target.life()] {
+  const Micros lasts = some(10 * kMillisecond, 3 * kSecond);
+  log_.note(target.number(), Effect::kSlow, world_.now() + lasts);
+  world_.after(lasts, [&target, life = target.life()] {
     if (target.life() == life && target.paused()) target.resume();
   });
 }
@@ -351,8 +420,10 @@ void Faults::strike_slow_process() {
   SimNode& target = nodes_.at(pick());
   if (!target.running()) return;
   counters_.add("process slowed down");
-  target.slow_down(some(kMillisecond, 30 * kMillisecond),
-                   world_.now() + some(100 * kMillisecond, 3 * kSecond));
+  const Micros by = some(kMillisecond, 30 * kMillisecond);
+  const Micros until = world_.now() + some(100 * kMillisecond, 3 * kSecond);
+  target.slow_down(by, until);
+  log_.note(target.number(), Effect::kSlow, until + by);
 }
 
 void Faults::strike_clock() {
@@ -368,6 +439,7 @@ void Faults::strike_stall() {
   if (!target.running()) return;
   const Micros longest = options_.mode == Mode::kAp ? 8 * kSecond : 3 * kSecond;
   target.volume().stalled_until = world_.now() + some(50 * kMillisecond, longest);
+  log_.note(target.number(), Effect::kStall, target.volume().stalled_until);
 }
 
 // It hangs, and what it was given meanwhile is lost with the power.
@@ -375,7 +447,7 @@ void Faults::strike_dying_disk() {
   const int node = pick();
   SimNode& target = nodes_.at(node);
   if (!target.running()) return;
-  target.disk()->stall(world_.now() + 3 * kSecond);
+  stall(node, world_.now() + 3 * kSecond);
   const Micros lives = some(kMillisecond, 300 * kMillisecond);
   const Micros down = some(kMillisecond, 200 * kMillisecond);
   world_.after(lives, [this, &target, node, down, life = target.life()] {
@@ -386,11 +458,16 @@ void Faults::strike_dying_disk() {
   });
 }
 
+void Faults::stop_gracefully(int node, std::move_only_function<void()> done) {
+  log_.begin(node, Effect::kStopping);
+  nodes_.at(node).stop_cleanly(std::move(done));
+}
+
 void Faults::strike_restart() {
   const int node = pick();
   SimNode& target = nodes_.at(node);
   if (!target.running() || target.paused() || target.stopping()) return;
-  target.stop_cleanly([this, node, &target] {
+  stop_gracefully(node, [this, node, &target] {
     if (target.running()) return;
     counters_.add("stopped cleanly");
     restart_later(node, stopped_ ? 0 : some(kMillisecond, 500 * kMillisecond));
@@ -452,7 +529,9 @@ void Faults::strike_no_space() {
   using Fill = Volume::Fill;
   Volume& volume = target.volume();
   volume.fill = static_cast<Fill>(world_.rng.faults.between(1, static_cast<int>(Fill::kWalWaits)));
-  world_.after(some(50 * kMillisecond, 2 * kSecond), [&volume] { volume.fill = Fill::kNone; });
+  const Micros lasts = some(50 * kMillisecond, 2 * kSecond);
+  log_.note(target.number(), Effect::kFull, world_.now() + lasts);
+  world_.after(lasts, [&volume] { volume.fill = Fill::kNone; });
 }
 
 }  // namespace capstan::sim

@@ -1,17 +1,31 @@
 // What strikes the nodes during a schedule, drawn from the seed, and how it ends again.
 //
-// The fault atlas: a disk that lost or garbled what it had acknowledged (wiped, rotten) is out of
-// the promise once a majority of disks are like that. So at most a minority is damaged at a time,
-// until the owner of the atlas says that a damaged one is whole again.
+// Any kinds of faults can meet in one schedule. The guarantees rest on the following assumptions,
+// and a fault is skipped at a moment when it would violate one. fault_model.h evaluates them.
+//
+// 1. In every configuration that can still be in force, the intact voters outnumber the damaged
+//    members. Damage is a wiped disk, a lost file, a corrupted WAL or an old copy. A voter whose
+//    removal was requested is not intact, so this also restricts removals.
+// 2. In a cluster with a witness, only the witness is damaged. An entry that the witness helped to
+//    commit can be on a single disk.
+// 3. A Raft log is rolled back only if the other voters have stored a later start of that member.
+//    No member can detect a rollback otherwise.
+// 4. An AP backend is corrupted only if another member stays in the cluster to rebuild it.
+// 5. The operator replaces a disk with AP writes only after a graceful stop during which the member
+//    and one connected peer were free of faults. disk_replacer.h evaluates this one.
 #pragma once
 
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
+#include <set>
 #include <utility>
 #include <vector>
 
 #include "tests/sim/counters.h"
+#include "tests/sim/fault_log.h"
+#include "tests/sim/fault_model.h"
 #include "tests/sim/member_changes.h"
 #include "tests/sim/options.h"
 #include "tests/sim/sim_net.h"
@@ -22,11 +36,11 @@ namespace capstan::sim {
 
 class Faults {
  public:
-  // `whole`: has this node, once damaged, been repaired?
-  Faults(World& world, const Options& options, Counters& counters, Nodes& nodes, SimNet& net,
-         std::function<bool(int node)> whole);
+  Faults(World& world, const Options& options, Counters& counters, Nodes& nodes, SimNet& net);
 
   void start();
+  void node_started(int node);
+  void node_turned(int node);
   // Everything ends: cuts, pauses, stalls; whoever is down starts. No new ones.
   void heal();
 
@@ -36,15 +50,35 @@ class Faults {
   void lift(int cut);
 
   void restart_later(int node, Micros delay);
+  // Calls `done` when the process has ended, unless it crashes first.
+  void stop_gracefully(int node, std::move_only_function<void()> done);
+  // Empties the disk of a stopped node. This excuses the loss of no write.
+  void replace_disk(int node);
   // A member has just read that a keyspace is fenced.
   void fence_read(int node);
   std::uint64_t struck() const { return struck_; }
   MemberChanges& members() { return members_; }
-  bool disks_were_lost() const { return disks_were_lost_ || members_.lost(); }
+  const FaultLog& log() const { return log_; }
+  const FaultModel& model() const { return model_; }
+  // A fault may have destroyed the only copy of an acknowledged AP write. A rebuilt backend brings
+  // back only the node's own writes, and not those that a replaced disk has left to it.
+  bool disks_were_lost() const {
+    return disks_were_lost_ || members_.lost() || (books_were_lost_ && disks_were_replaced_);
+  }
+  // The conflict log and the write ledger of a replaced disk are gone.
+  bool disks_were_replaced() const { return disks_were_replaced_; }
   // What nodes had noted of the fate of writes.
   bool books_were_lost() const { return books_were_lost_; }
 
  private:
+  struct Copy {
+    int node;
+    MemberId member;
+    std::uint64_t life;  // of the process
+    std::optional<Actor> raft_life;
+    std::shared_ptr<const Backup> files;
+  };
+
   void next();
   void strike();
   int pick() { return nodes_.pick(world_.rng.faults); }
@@ -55,7 +89,11 @@ class Faults {
   void strike_crash();
   void strike_crash_all();
   void strike_damage(const char* kind);
+  void note_damage(int node, FaultModel::Damage damage = {});
   void strike_backup();
+  void take_copy(int node);
+  void restore_copy(const Copy& copy);
+  void stall(int node, Micros until);
   void strike_base();
   void damage_base(int node);
   void strike_cut();
@@ -88,15 +126,16 @@ class Faults {
   Counters& counters_;
   Nodes& nodes_;
   SimNet& net_;
-  std::function<bool(int)> whole_;
+  FaultLog log_{world_};
   MemberChanges members_;
+  FaultModel model_{options_, nodes_, members_};
   std::vector<std::pair<const char*, std::function<void()>>> kinds_;
   std::map<int, Cut> cuts_;
   int cuts_made_ = 0;
-  std::map<int, bool> damaged_;
-  std::vector<std::pair<int, std::shared_ptr<const Backup>>> backups_;
+  std::vector<Copy> copies_;
+  std::set<int> started_unfilled_;
   std::uint64_t struck_ = 0;
-  bool disks_were_lost_ = false, books_were_lost_ = false;
+  bool disks_were_lost_ = false, books_were_lost_ = false, disks_were_replaced_ = false;
   bool stopped_ = false;
   MemberId alarm_;
   Term won_;  // the newest term that somebody leads

@@ -3,12 +3,14 @@
 //   sim --mode=cp --seed=17            one schedule; prints its trace hash
 //   sim --mode=ap --seed=1 --count=20000 --jobs=2
 //   sim --mode=cp --seed=17 --trace    prints every note of the run
+//   sim --mode=ap --with=wipe,members --without=clock    overrides drawn options
 //   sim_planted --mode=cp --mutant=8 --count=2000    planted bug number 8
 //
 // Exit 0: every schedule green and every kind of fault seen; 1: a red schedule, or a fault that
 // never struck; 2: bad arguments.
 #include <cstdio>
 #include <cstdlib>
+#include <sstream>
 #include <string>
 #include <string_view>
 
@@ -28,7 +30,7 @@ bool take(std::string_view arg, std::string_view name, std::string& value) {
 int usage(const char* why) {
   std::fprintf(stderr,
                "sim: %s\nusage: sim --mode=cp|ap [--seed=N] [--count=M] [--jobs=J] [--trace] "
-               "[--mutant=NAME] [--twice]\n",
+               "[--mutant=NAME] [--twice] [--with=OPTION,...] [--without=OPTION,...]\n",
                why);
   return 2;
 }
@@ -51,6 +53,12 @@ int main(int argc, char** argv) {
       options.jobs = std::atoi(value.c_str());
     } else if (take(arg, "--mutant", value)) {
       options.mutant = value;
+    } else if (take(arg, "--with", value) || take(arg, "--without", value)) {
+      std::istringstream names(value);
+      for (std::string name; std::getline(names, name, ',');) {
+        if (!capstan::sim::is_flag(name)) return usage(("unknown option " + name).c_str());
+        options.overrides[name] = arg.starts_with("--with=");
+      }
     } else if (arg == "--trace") {
       options.trace = true;
     } else if (arg == "--twice") {

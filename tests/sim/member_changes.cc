@@ -7,26 +7,34 @@
 #include "ap/engine/engine.h"
 #include "ap/gossip/members.h"
 #include "cp/engine/engine.h"
+#include "tests/sim/fault_model.h"
 
 namespace capstan::sim {
 
 using MemberAction = MemberChangeRequest::Action;
 
 MemberChanges::MemberChanges(World& world, const Options& options, Counters& counters, Nodes& nodes,
-                             SimNet& net)
+                             SimNet& net, FaultLog& log, const FaultModel& model)
     : world_(world),
       counters_(counters),
       nodes_(nodes),
       net_(net),
+      log_(log),
+      model_(model),
       ap_(options.mode == Mode::kAp),
       witnesses_(options.witness),
-      keyspaces_(options.keyspaces),
-      damages_(options.damage || options.rot) {
+      keyspaces_(options.keyspaces) {
   for (int i = options.nodes; i < static_cast<int>(nodes.size()); ++i) out_.insert(i);
 }
 
 bool MemberChanges::absent(int node) const {
   return out_.contains(node) && !nodes_.at(node).running();
+}
+
+bool MemberChanges::is_member(int node) const {
+  const auto added = added_in_life_.find(node);
+  const bool awaits_start = added != added_in_life_.end() && added->second == nodes_.at(node).life();
+  return !out_.contains(node) && !awaits_start;
 }
 
 void MemberChanges::strike() {
@@ -96,6 +104,10 @@ void MemberChanges::add() {
   net_.renewed(number);
   machine.renew();
   machine.new_address.clear();
+  added_in_life_[number] = machine.life();
+  log_.end(number, Effect::kRemoval);
+  log_.note(number, Effect::kNewDisk);
+  log_.begin(number, Effect::kFilling);
   MemberChangeRequest request{.action = MemberAction::kAdd, .member = machine.id()};
   request.peer = machine.name() + ":2380";
   if (!ap_) {
@@ -108,10 +120,11 @@ void MemberChanges::add() {
       out_.insert(number);
       return;
     }
+    added_ = true;
     counters_.add(reply.outcome == Outcome::kOk ? "member added" : "member added, or not");
     world_.after(later, [this, &machine, life = machine.life()] {
       if (machine.running() || machine.life() != life) return;
-      if (ap_) copy_base(machine);
+      if (ap_ && life == added_in_life_[machine.number()]) copy_base(machine);
       machine.start();
     });
   });
@@ -127,7 +140,7 @@ void MemberChanges::copy_base(SimNode& to) {
 
 void MemberChanges::remove() {
   const int number = pick();
-  if (out_.contains(number)) return;
+  if (out_.contains(number) || !model_.may_remove(number)) return;
   // In AP nobody stops two sides of a cut from removing each other: it is the same somebody here,
   // who leaves two.
   if (ap_ && nodes_.size() <= out_.size() + static_cast<std::size_t>(open_) + 2) return;
@@ -164,7 +177,9 @@ void MemberChanges::remove_with_backlog(int number) {
 void MemberChanges::remove(int number, int at) {
   SimNode& node = nodes_.at(number);
   const MemberId id = node.id();
+  if (!model_.may_remove(number)) return;
   const auto answered = [this, &node, id](const Reply& reply) {
+    if (reply.outcome == Outcome::kFailed && may_leave(id)) leaving_.erase(leaving_.find(id));
     removed_ = removed_ || reply.outcome != Outcome::kFailed;
     if (reply.detail.contains("remains a member")) counters_.add("removal cancelled");
     if (reply.outcome == Outcome::kUnknown) {
@@ -183,13 +198,18 @@ void MemberChanges::remove(int number, int at) {
       if (node.id() == id && node.running()) node.crash(true);
     });
   };
-  ask({.action = MemberAction::kRemove, .member = id}, answered, at);
+  if (!ask({.action = MemberAction::kRemove, .member = id}, answered, at)) return;
+  leaving_.insert(id);
+  log_.begin(number, Effect::kRemoval);
 }
 
 // Every member is asked at the same moment to remove itself.
 void MemberChanges::remove_each_other() {
-  if (open_ > 0 || damages_) return;  // the last member has no peer to repair it
+  if (open_ > 0 || model_.any_damaged()) return;
   for (const auto& node : nodes_) {
+    // The last member would have no peer to rebuild it.
+    const bool fills = log_.is_open(node->number(), Effect::kFilling);
+    if (is_member(node->number()) && (fills || (node->running() && node->refills()))) return;
     if (node->running() && node->machine()->versions().active < ClusterVersion::k2) return;
   }
   for (const auto& node : nodes_) {
@@ -251,7 +271,11 @@ std::vector<int> MemberChanges::settle() {
     }
   }
   for (int i = 0; i < static_cast<int>(nodes_.size()); ++i) {
-    if (std::ranges::find(members, i) != members.end()) continue;
+    if (std::ranges::find(members, i) != members.end()) {
+      out_.erase(i);
+      leaving_.erase(nodes_.at(i).id());
+      continue;
+    }
     out_.insert(i);
     if (nodes_.at(i).running()) {
       nodes_.at(i).crash(false);
@@ -287,7 +311,11 @@ std::vector<int> MemberChanges::settled_group() {
       return known != nullptr && known->standing == ap::Standing::kRemoved &&
              !compatible(machine.versions(), node->machine()->versions());
     };
-    if (std::ranges::any_of(nodes_, locks_it_out)) continue;
+    const bool old_binary = node->machine()->versions().supported < ClusterVersion::k2;
+    if (old_binary && log_.is_open(node->number(), Effect::kRemoval) &&
+        std::ranges::any_of(nodes_, locks_it_out)) {
+      continue;
+    }
     if (group != nullptr && seen.group() != *group) return {};
     group = &seen.group();
   }

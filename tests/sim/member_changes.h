@@ -8,12 +8,14 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "tests/sim/counters.h"
+#include "tests/sim/fault_log.h"
 #include "tests/sim/options.h"
 #include "tests/sim/sim_net.h"
 #include "tests/sim/sim_node.h"
@@ -21,16 +23,24 @@
 
 namespace capstan::sim {
 
+class FaultModel;
+
 class MemberChanges {
  public:
   MemberChanges(World& world, const Options& options, Counters& counters, Nodes& nodes,
-                SimNet& net);
+                SimNet& net, FaultLog& log, const FaultModel& model);
 
   void strike();
   // Requests that are not answered yet.
   int open() const { return open_; }
   // Not a member as far as anybody was told, and not to be started by others.
   bool absent(int node) const;
+  // The machine has started as a member, and no removal of it has been confirmed.
+  bool is_member(int node) const;
+  // A removal of this member is pending, has succeeded or has an unknown outcome.
+  bool may_leave(MemberId member) const { return leaving_.contains(member); }
+  // An addition or a removal may have taken effect.
+  bool changed() const { return removed_ || added_; }
   // Everybody is asked: the machines of the committed configuration of the highest index (AP: of
   // the group that all see alike). Those of others stop for good. Empty: none leads, or a change is
   // under way.
@@ -66,10 +76,15 @@ class MemberChanges {
   Counters& counters_;
   Nodes& nodes_;
   SimNet& net_;
+  FaultLog& log_;
+  const FaultModel& model_;
   const bool ap_;
   const bool witnesses_;  // some newcomers are to be one
-  const bool keyspaces_, damages_;
+  const bool keyspaces_;
   std::set<int> out_;
+  std::map<int, std::uint64_t> added_in_life_;  // SimNode::life() before a newcomer starts
+  std::multiset<MemberId> leaving_;
+  bool added_ = false;
   int open_ = 0;
   bool lost_ = false, removed_ = false, skipped_handover_ = false, settled_ = false;
   std::set<MemberId> undecided_;  // CP: removals with an unknown outcome

@@ -6,6 +6,45 @@ namespace capstan::sim {
 
 namespace {
 
+const std::map<std::string, bool Options::*> kOptionFlags = {
+    {"alarms", &Options::alarms},
+    {"auth", &Options::auth},
+    {"backup", &Options::backup},
+    {"backups", &Options::backups},
+    {"bridge", &Options::bridge},
+    {"bursts", &Options::bursts},
+    {"clock", &Options::clock},
+    {"codec", &Options::codec},
+    {"crash", &Options::crash},
+    {"crash_all", &Options::crash_all},
+    {"cut", &Options::cut},
+    {"damage", &Options::damage},
+    {"dying", &Options::dying},
+    {"fence_crash", &Options::fence_crash},
+    {"flap", &Options::flap},
+    {"hole", &Options::hole},
+    {"isolate", &Options::isolate},
+    {"keyspaces", &Options::keyspaces},
+    {"late", &Options::late},
+    {"members", &Options::members},
+    {"moves", &Options::moves},
+    {"no_space", &Options::no_space},
+    {"one_way", &Options::one_way},
+    {"ordered", &Options::ordered},
+    {"pause", &Options::pause},
+    {"replace", &Options::replace},
+    {"restart", &Options::restart},
+    {"rot", &Options::rot},
+    {"slow_process", &Options::slow_process},
+    {"stall", &Options::stall},
+    {"sync_error", &Options::sync_error},
+    {"upgrade", &Options::upgrade},
+    {"vote_crash", &Options::vote_crash},
+    {"win_cut", &Options::win_cut},
+    {"wipe", &Options::wipe},
+    {"witness", &Options::witness},
+};
+
 template <class T>
 T one_of(Rng& rng, std::initializer_list<T> values) {
   return values.begin()[rng.below(values.size())];
@@ -37,15 +76,17 @@ void draw_faults(Options& o, Rng& rng) {
   }
   o.crash_all = o.crash_all && rng.chance(0.5);
   o.wipe = rng.chance(0.25);
-  o.backup = o.mode == Mode::kAp && rng.chance(0.25);
-  o.rot = o.mode == Mode::kCp && rng.chance(0.25);
+  o.backup = rng.chance(0.25);
+  o.rot = rng.chance(o.mode == Mode::kCp ? 0.25 : 0.1);
   o.tick_drift = one_of(rng, {0.0, 0.0, 0.1});
   o.damage = o.mode == Mode::kAp && rng.chance(0.3);
 }
 
 }  // namespace
 
-Options draw_options(Mode mode, Rng& rng) {
+bool is_flag(const std::string& name) { return kOptionFlags.contains(name); }
+
+Options draw_options(Mode mode, Rng& rng, const Overrides& overrides) {
   Options o;
   o.mode = mode;
   const bool cp = mode == Mode::kCp;
@@ -97,12 +138,6 @@ Options draw_options(Mode mode, Rng& rng) {
     o.lease_holders = one_of(rng, {0, 0, 1, 3});
     o.moves = rng.chance(0.3);
     o.alarms = rng.chance(0.2);
-    // The promise of the fault atlas is about a minority of the members, which change then.
-    o.members = rng.chance(0.2);
-    if (o.members) {
-      o.spares = 2;
-      o.wipe = o.rot = false;
-    }
     o.backups = rng.chance(0.3);
     o.auth = rng.chance(0.25);
     if (rng.chance(0.5)) o.range_slice_keys = 1 + rng.below(4);
@@ -120,24 +155,19 @@ Options draw_options(Mode mode, Rng& rng) {
       o.log_read_bytes = std::max<std::size_t>(o.log_read_bytes, 100'000);
       o.log_window_bytes = std::max<std::size_t>(o.log_window_bytes, 50'000);
     }
-  } else if (rng.chance(0.2)) {
-    o.members = true;
-    o.spares = one_of(rng, {1, 2});
-    o.watchers = 0;  // each belongs to a node, and would go with it
-    // What one node alone was told of others goes with its disk.
-    o.wipe = o.backup = false;
   }
   if (!cp) {
     // A few members do what else only large groups do.
     if (rng.chance(0.3)) o.watch_all_max = 2;
     if (rng.chance(0.3)) o.push_all_max = 2;
   }
-  o.keyspaces = o.quotas == 0 && rng.chance(cp ? 0.3 : 0.1);
-  // No log, that of an AP cluster's keyspaces included, stands a disk that is set back in silence.
-  if (o.keyspaces && !cp) o.backup = false;
-  if (o.keyspaces) o.sweep_changes = std::max<std::size_t>(o.sweep_changes, 50);
-  o.fence_crash = o.keyspaces && rng.chance(0.6);
+  o.members = rng.chance(0.25);
+  o.keyspaces = rng.chance(cp ? 0.3 : o.members ? 0.4 : 0.1);
+  o.fence_crash = rng.chance(0.6);
   o.upgrade = rng.chance(0.15);
+  for (const auto& [name, value] : overrides) o.*kOptionFlags.at(name) = value;
+  if (o.members) o.spares = cp ? 2 : one_of(rng, {1, 2});
+  if (o.keyspaces) o.sweep_changes = std::max<std::size_t>(o.sweep_changes, 50);
   return o;
 }
 
@@ -145,9 +175,6 @@ std::string to_text(const Options& o) {
   std::string text;
   const auto number = [&](const char* name, auto value) {
     text += std::string(text.empty() ? "" : " ") + name + "=" + std::to_string(value);
-  };
-  const auto flag = [&](const char* name, bool on) {
-    if (on) text += std::string(" ") + name;
   };
   number("nodes", o.nodes);
   number("clients", o.clients);
@@ -199,41 +226,9 @@ std::string to_text(const Options& o) {
   number("quotas", o.quotas);
   number("fault_gap", o.fault_gap);
   number("tick_drift", o.tick_drift);
-  flag("ordered", o.ordered);
-  flag("codec", o.codec);
-  flag("late", o.late);
-  flag("crash", o.crash);
-  flag("crash_all", o.crash_all);
-  flag("wipe", o.wipe);
-  flag("backup", o.backup);
-  flag("rot", o.rot);
-  flag("damage", o.damage);
-  flag("cut", o.cut);
-  flag("one_way", o.one_way);
-  flag("isolate", o.isolate);
-  flag("bridge", o.bridge);
-  flag("flap", o.flap);
-  flag("pause", o.pause);
-  flag("slow_process", o.slow_process);
-  flag("clock", o.clock);
-  flag("stall", o.stall);
-  flag("dying", o.dying);
-  flag("bursts", o.bursts);
-  flag("restart", o.restart);
-  flag("upgrade", o.upgrade);
-  flag("sync_error", o.sync_error);
-  flag("keyspaces", o.keyspaces);
-  flag("moves", o.moves);
-  flag("alarms", o.alarms);
-  flag("members", o.members);
-  flag("backups", o.backups);
-  flag("auth", o.auth);
-  flag("no_space", o.no_space);
-  flag("hole", o.hole);
-  flag("witness", o.witness);
-  flag("vote_crash", o.vote_crash);
-  flag("win_cut", o.win_cut);
-  flag("fence_crash", o.fence_crash);
+  for (const auto& [name, flag] : kOptionFlags) {
+    if (o.*flag) text += " " + name;
+  }
   return text;
 }
 

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <string>
 
 #include "core/api/watch.h"
@@ -92,6 +93,7 @@ struct Options {
   bool cut = false, one_way = false, isolate = false, bridge = false, flap = false;
   bool pause = false, slow_process = false, clock = false, stall = false, dying = false;
   bool restart = false;
+  bool replace = false;  // an operator replaces every disk in turn (disk_replacer.h)
   bool upgrade = false;  // some members support only cluster version 1 until they restart
   bool sync_error = false, no_space = false;
   bool hole = false;    // CP
@@ -106,7 +108,11 @@ struct Options {
   double tick_drift = 0;  // of each node's ticks, at most this share fast or slow
 };
 
-Options draw_options(Mode mode, Rng& rng);
+// Replaces the drawn values of boolean options, by name.
+using Overrides = std::map<std::string, bool>;
+bool is_flag(const std::string& name);
+
+Options draw_options(Mode mode, Rng& rng, const Overrides& overrides = {});
 std::string to_text(const Options& options);
 
 }  // namespace capstan::sim

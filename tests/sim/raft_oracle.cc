@@ -171,7 +171,7 @@ void RaftOracle::check_majority(int node, const cp::Raft& raft, const Seen& befo
   const auto holds = [&](MemberId member) {
     for (const auto& other : nodes_) {
       if (other->id() != member) continue;
-      if (!other->running()) return true;
+      if (!other->running() || model_.is_rolled_back(other->number())) return true;
       const cp::Raft& theirs = other->machine()->cp_engine()->raft();
       if (theirs.standing() != cp::Standing::kNormal || theirs.commit() >= last.index) return true;
       return theirs.log().stable() >= last.index && theirs.log().term_at(last.index) == last.term;
@@ -192,6 +192,7 @@ void RaftOracle::check_for_good(int node, const cp::Config& config, cp::EntryId 
   for (const auto& other : nodes_) {
     const cp::Engine* engine = engine_of(other->number());
     if (engine == nullptr || engine->raft().standing() != cp::Standing::kNormal) continue;
+    if (model_.is_rolled_back(other->number())) continue;  // it will learn that before it votes
     voters.emplace(other->id(), &engine->raft());
   }
   for (const auto& [candidate, theirs] : voters) {

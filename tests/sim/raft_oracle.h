@@ -31,8 +31,8 @@ namespace capstan::sim {
 
 class RaftOracle {
  public:
-  RaftOracle(World& world, Counters& counters, Nodes& nodes)
-      : world_(world), counters_(counters), nodes_(nodes), seen_(nodes.size()) {}
+  RaftOracle(World& world, Counters& counters, Nodes& nodes, const FaultModel& model)
+      : world_(world), counters_(counters), nodes_(nodes), model_(model), seen_(nodes.size()) {}
 
   void started(int node);
   void turned(int node);
@@ -77,6 +77,7 @@ class RaftOracle {
   World& world_;
   Counters& counters_;
   Nodes& nodes_;
+  const FaultModel& model_;
   std::vector<Seen> seen_;
   std::map<Term, std::pair<int, std::uint64_t>> leaders_;  // node and its life
   std::map<std::pair<Actor, Term>, MemberId> votes_;       // by the disk's life
