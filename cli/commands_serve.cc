@@ -8,6 +8,7 @@
 #include <csignal>
 #include <cstdio>
 #include <memory>
+#include <utility>
 
 #include "cli/help.h"
 #include "cli/reload.h"
@@ -110,16 +111,25 @@ int serve_command(const Invocation& call) {
 
   bool stopping = false;
   const auto on_stop = [&] {
-    if (stopping) _exit(kExitInterrupted);  // asked twice: at once
-    stopping = true;
+    if (std::exchange(stopping, true)) return;
     notify_stopping();
     (*node)->stop([&] { loop.stop(); });
   };
-  loop.on_signal(SIGTERM, on_stop);
-  loop.on_signal(SIGINT, on_stop);
+  const auto on_signal = [&, signalled = std::make_shared<bool>(false)] {
+    if (std::exchange(*signalled, true)) _exit(kExitInterrupted);  // asked twice: at once
+    on_stop();
+  };
+  int code = kExitDone;
+  (*node)->on_exit([&](int exit_code, const std::string& reason) {
+    code = exit_code;
+    std::fprintf(stderr, "capstan serve: %s\n", reason.c_str());
+    on_stop();
+  });
+  loop.on_signal(SIGTERM, on_signal);
+  loop.on_signal(SIGINT, on_signal);
   // Also what a terminal says when it closes: who was started there then stops with it.
   loop.on_signal(SIGHUP, [&] {
-    if (at_terminal && isatty(STDIN_FILENO) == 0) return on_stop();
+    if (at_terminal && isatty(STDIN_FILENO) == 0) return on_signal();
     reload(call.args, *parsed, **node);
   });
   std::printf("%s\n", (*node)->ready_line().c_str());
@@ -132,7 +142,7 @@ int serve_command(const Invocation& call) {
   loop.on_signal(SIGINT, nullptr);
   loop.on_signal(SIGHUP, nullptr);
   node->reset();
-  return kExitDone;
+  return code;
 }
 
 }  // namespace

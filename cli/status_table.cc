@@ -48,6 +48,42 @@ Mode mode_of(const std::vector<NodeView>& nodes) {
   return Mode::kCp;
 }
 
+// The role, unless the lifecycle says more. --plain always prints the role.
+const std::string& state_of(const StatusResult& s) {
+  const std::string& state = s.lifecycle.state;
+  const bool role_suffices = state.empty() || state == "serving" || s.role == "recovering";
+  return role_suffices ? s.role : state;
+}
+
+std::string mebibytes(std::uint64_t bytes) {
+  constexpr std::uint64_t kMiB = 1 << 20;
+  return std::to_string(bytes / kMiB) + "." + std::to_string(bytes % kMiB * 10 / kMiB) + " MiB";
+}
+
+// "n3 is copying data: 12.0 MiB of about 96.5 MiB, 7.0 s left"
+std::string lifecycle_lines(const std::vector<NodeView>& nodes) {
+  std::string out;
+  for (const NodeView& node : nodes) {
+    if (!node.status) continue;
+    const LifecycleStatus& own = node.status->lifecycle;
+    if (own.copied_bytes > 0 || own.total_bytes > 0) {
+      out += node.name + " is copying data: " + mebibytes(own.copied_bytes) +
+             (own.total_bytes > 0 ? " of about " + mebibytes(own.total_bytes) : "") +
+             (own.remaining > 0 ? ", " + duration_text(own.remaining) + " left" : "") + "\n";
+    }
+    // The verdict explains a lost quorum, and the errors explain the remaining states.
+    const bool is_explained = own.state != "founding" && own.state != "joining" &&
+                              own.state != "rebuilding" && own.state != "catching_up";
+    if (!is_explained && !own.unready.empty()) out += "not ready: " + own.unready.front() + "\n";
+  }
+  return out;
+}
+
+bool any_lifecycle(const std::vector<NodeView>& nodes, bool (*test)(const LifecycleStatus&)) {
+  return std::ranges::any_of(
+      nodes, [test](const NodeView& node) { return node.status && test(node.status->lifecycle); });
+}
+
 TableRow row_of(const NodeView& node, int side, bool split, const std::string& no_peers) {
   if (!node.status) {
     return {{node.name, node.address.empty() ? "-" : node.address,
@@ -179,6 +215,12 @@ std::string verdict(const std::vector<NodeView>& nodes, const std::vector<int>& 
       out += names;
     }
   }
+  if (any_lifecycle(nodes, [](const LifecycleStatus& s) { return !s.data_loss.empty(); })) {
+    return out + "   DATA LOSS\n";
+  }
+  if (any_lifecycle(nodes, [](const LifecycleStatus& s) { return s.state == "rebuilding"; })) {
+    return out + "   rebuilding\n";
+  }
   const bool same = all_equal(nodes) && (best->mode == Mode::kAp || side_count(sides) == 1);
   out += same ? "   converged" : best->mode == Mode::kAp && answered == all ? "   divergent" : "";
   return out + "\n";
@@ -232,9 +274,10 @@ std::string status_table(const std::vector<NodeView>& nodes) {
                               ap ? "UPDATES" : "APPLIED", "SIDE"}};
   for (std::size_t i = 0; i < nodes.size(); ++i) {
     rows.push_back(row_of(nodes[i], sides[i], side_count(sides) > 1, "none"));
+    if (nodes[i].status) rows.back()[2] = state_of(*nodes[i].status);
   }
   std::string out = aligned(rows, {4, 5}) + verdict(nodes, sides) + lonely_lines(nodes) +
-                    lag_lines(nodes) + bridge_lines(nodes);
+                    lifecycle_lines(nodes) + lag_lines(nodes) + bridge_lines(nodes);
   std::set<std::string> told;
   for (const NodeView& node : nodes) {
     if (!node.status) continue;

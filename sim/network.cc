@@ -5,18 +5,22 @@
 #include <variant>
 
 #include "core/util/check.h"
+#include "core/util/overloaded.h"
 #include "net/peer/codec_ap.h"
 #include "net/peer/codec_cp.h"
 
 namespace capstan::sim {
 
 std::string encode(const node::PeerMessage& message) {
-  return std::visit([](const auto& typed) { return net::encode(typed); }, message);
+  return std::visit(Overloaded{[](const node::LifecycleMessage& notice) { return notice.bytes; },
+                               [](const auto& typed) { return net::encode(typed); }},
+                    message);
 }
 
 Result<node::PeerMessage> decode(const node::PeerMessage& sent, const std::string& frame) {
   if (std::holds_alternative<cp::Message>(sent)) return net::decode_cp(frame);
-  return net::decode_ap(frame);
+  if (std::holds_alternative<ap::Message>(sent)) return net::decode_ap(frame);
+  return node::LifecycleMessage{frame};
 }
 
 Network::Network(VirtualTime& time, const std::vector<Port*>& ports, bool running)

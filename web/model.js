@@ -147,7 +147,14 @@ export class Cluster {
     } else if (this.isCut()) {
       words.push('All sides accept writes.');
     }
-    if (this.same.length === 1) {
+    const lifecycles = this.nodes.filter((node) => !node.silent)
+      .map((node) => ({ name: node.name, ...node.status.lifecycle }));
+    const rebuilding = lifecycles.filter(({ state }) => state === 'rebuilding');
+    if (lifecycles.some((node) => node.data_loss)) {
+      words.push('Acknowledged writes were lost with replaced disks.');
+    } else if (rebuilding.length > 0) {
+      words.push(`${subject(rebuilding.map(({ name }) => name))} rebuilding.`);
+    } else if (this.same.length === 1) {
       const busy = this.nodes.some((node) => node.perSecond.writes > 0);
       const proviso = busy ? ', except for writes in flight' : '';
       words.push(`All responding replicas have ${this.#inSync()}${proviso}.`);

@@ -22,6 +22,17 @@ const COLUMNS = {
   'Version': ({ status }) => status.version,
 };
 
+/**
+ * The role, followed by the reason why the node is not ready.
+ * @param {any} node
+ */
+function roleOf({ status, refuses }) {
+  const { state = 'serving', ready = true } = status.lifecycle ?? {};
+  if (refuses) return `${status.role}, no quorum`;
+  if (ready || state === status.role) return status.role;
+  return `${status.role}, ${state === 'serving' ? 'not ready' : state.replace('_', ' ')}`;
+}
+
 export class NodeTable {
   #body = required('#nodes tbody', HTMLTableSectionElement);
   #alarms = required('#alarms', HTMLElement);
@@ -38,7 +49,7 @@ export class NodeTable {
       cluster.nodes.map((node) => ({ cluster, node, name: `${cluster.title} ${node.name}` })));
     fill(this.#body, rows.map(({ cluster, node, name }) => [
       name, node.address,
-      node.silent ? 'not responding' : node.status.role + (node.refuses ? ', no quorum' : ''),
+      node.silent ? 'not responding' : roleOf(node),
       ...Object.values(COLUMNS).map((cell) => (node.silent ? '–' : cell(node, cluster)))]));
     rows.forEach(({ cluster, node }, i) => {
       this.#body.rows[i].className = node.silent ? 'down' : cluster.lagOf(node) ? 'degraded' : '';

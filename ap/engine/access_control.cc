@@ -11,6 +11,15 @@
 namespace capstan::ap {
 
 std::optional<Refusal> AccessControl::refusal(bool writes) const {
+  std::optional<Refusal> why = member_refusal(writes);
+  if (why || !unfilled_) return why;
+  return Refusal{Reason::kRecovering,
+                 "refused: the replica on " + config_.name +
+                     " is being filled from its peers. Not applied. Use another node, or try again "
+                     "shortly. If a member is permanently lost, remove it."};
+}
+
+std::optional<Refusal> AccessControl::member_refusal(bool writes) const {
   if (replica_.filling()) {
     return Refusal{Reason::kRecovering, "refused: the replica on " + config_.name +
                                             " was corrupted and is being rebuilt from its peers. "
@@ -44,7 +53,7 @@ std::optional<Refusal> AccessControl::denied(const Caller& caller, const Request
 }
 
 std::optional<Refusal> AccessControl::watch_refusal() const {
-  const bool rebuilds = config_.users == nullptr && replica_.filling();
+  const bool rebuilds = (config_.users == nullptr && replica_.filling()) || (unfilled_ && !holds_);
   return !knows_users() || rebuilds ? refusal(false) : std::nullopt;
 }
 

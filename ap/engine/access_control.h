@@ -26,6 +26,12 @@ class AccessControl {
 
   // Why this node cannot serve any client now.
   std::optional<Refusal> refusal(bool writes) const;
+  // As refusal(), but an unfilled replica passes: it may need a lost member to be removed.
+  std::optional<Refusal> member_refusal(bool writes) const;
+  // See Engine::set_unfilled().
+  void set_unfilled(bool unfilled, bool hold) { unfilled_ = unfilled, holds_ = unfilled && hold; }
+  bool unfilled() const { return unfilled_; }
+  bool holds_requests() const { return holds_; }
   // Why the caller may not make this request. A request that passes must still pass refusal().
   std::optional<Refusal> denied(const Caller& caller, const RequestBody& body, Now now);
   // Why no watch can be opened now.
@@ -64,6 +70,7 @@ class AccessControl {
   AuthAdmission admission_;
   bool has_saved_users_ = false;
   bool table_readable_ = true;
+  bool unfilled_ = false, holds_ = false;
   std::uint64_t seen_revision_ = 0;  // of the users, at the last take_changed()
   Tokens tokens_{config_.cluster, config_.token_ttl, config_.jwt_key};
   Rng nonces_{config_.seed + 2};

@@ -12,7 +12,6 @@
 namespace capstan::ap {
 namespace {
 
-constexpr std::uint64_t kHandOverTicks = 50;  // stop() waits this long for peers
 // Of the latest changes so much is kept while nobody watches: for who has read and is about to.
 constexpr std::size_t kIdleRecentShare = 8;
 
@@ -363,16 +362,20 @@ void Engine::stop(std::move_only_function<void()> done) {
   State& s = *state_;
   s.stop_done = std::move(done);
   s.stop = State::Stop::kHandOver;
-  s.stop_since = s.served_ticks;
   s.checkpointer.stop();
 }
 
-// First peers get what they lack, for a moment; then the clean mark; then it is over.
+// First peers get what they lack; then the clean mark; then it is over.
 void Engine::State::advance_stop() {
   if (stop == Stop::kHandOver) {
-    if (!replica.handed_over() && served_ticks - stop_since < kHandOverTicks) {
+    if (!handover.is_over(served_ticks)) {
       heartbeat.hurry();
       return;
+    }
+    if (const std::uint64_t left = handover.unreplicated()) {
+      trace(Level::kWarn, "stopped_with_unreplicated_writes",
+            config.name + " stops with " + std::to_string(left) +
+                " writes that no peer has confirmed. Keep its data directory");
     }
     episodes.stop(replica, membership);
     replica.mark_clean_stop();

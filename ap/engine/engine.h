@@ -60,6 +60,20 @@ class Engine final : public capstan::Engine {
   };
   // Covers the peers that can have accepted writes.
   std::vector<PeerProgress> peer_progress() const;
+  // What each peer has reported in its last heartbeat. `vector` is valid until the next input.
+  struct PeerClaim {
+    MemberId member;
+    bool synced;
+    NodeId disk;  // 0: no heartbeat since this start
+    const VersionVector* vector;
+  };
+  std::vector<PeerClaim> peer_claims() const;
+  // Every member has once reported these writes durable.
+  const VersionVector& stable_vector() const;
+  std::uint64_t stored_bytes() const;
+  // An unfilled replica lacks data that its peers have (node/machine/lifecycle.h). It replicates,
+  // but clients can only change the members. With `hold`, their requests wait instead of failing.
+  void set_unfilled(bool unfilled, bool hold);
   std::unique_ptr<WatchStream> watch(WatchOptions options) override;
   void receive(MemberId from, Message message);
   void peer_connected(MemberId peer) override;

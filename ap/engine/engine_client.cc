@@ -67,14 +67,16 @@ class Engine::State::Submission {
 
   void operator()(const MemberChangeRequest& m) {
     const bool exempt = s_.members.accepts_while_leaving(m, s_.membership);
-    if (available(!exempt)) s_.members.change(m, s_.membership, std::move(answer_));
+    if (passes(s_.access.member_refusal(!exempt))) {
+      s_.members.change(m, s_.membership, std::move(answer_));
+    }
   }
   void operator()(const SessionRequest& m) {
     if (available(false)) wait_for_session(m);
   }
   void operator()(const AuthenticateRequest& m) {
     // The other keyspaces need logins while this replica is being rebuilt.
-    const bool exempt = s_.replica.filling() && s_.access.knows_users();
+    const bool exempt = (s_.replica.filling() || s_.access.unfilled()) && s_.access.knows_users();
     if (exempt || available(false)) finish(s_.access.log_in(m, s_.clock.now()));
   }
   void operator()(const AuthRequest& m) {
@@ -98,8 +100,9 @@ class Engine::State::Submission {
   }
 
   // If available() or admitted() returns false, it has taken care of the answer.
-  bool available(bool writes) {
-    std::optional<Refusal> why = s_.access.refusal(writes);
+  bool available(bool writes) { return passes(s_.access.refusal(writes)); }
+
+  bool passes(std::optional<Refusal> why) {
     if (why) s_.answer_now(answer_, refused(why->reason, std::move(why->detail)));
     return !why;
   }
@@ -219,6 +222,9 @@ void Engine::submit(Request&& request, Answer answer) {
 
 // A write that will be refused does not wait.
 bool Engine::State::must_wait(const Request& request) {
+  if (access.holds_requests() && !request.caller.node_itself && !access.member_refusal(false)) {
+    return true;
+  }
   return reclaimer.may_have_work() && is_write(request.body) && !access.refusal(true) &&
          !write_refusal(request.body) && !disk_refusal(request.body) &&
          !requests.prepare(request.body);
@@ -234,9 +240,10 @@ void Engine::State::retry_held() {
     Request& request = one.request;
     std::optional<Refusal> why = access.denied(request.caller, request.body, clock.now());
     if (!why && clock.now().monotonic >= one.deadline) {
-      why = {Reason::kOverloaded,
-             "refused: the request waited too long for a command on a large key. Not applied; "
-             "safe to retry later."};
+      why = access.refusal(false).value_or(
+          Refusal{Reason::kOverloaded,
+                  "refused: the request waited too long for a command on a large key. Not applied; "
+                  "safe to retry later."});
     }
     if (why) {
       answer_now(one.answer, refused(why->reason, std::move(why->detail)));
@@ -513,12 +520,29 @@ std::vector<Engine::PeerProgress> Engine::peer_progress() const {
   return peers;
 }
 
+std::vector<Engine::PeerClaim> Engine::peer_claims() const {
+  const Replica& replica = state_->replica;
+  std::vector<PeerClaim> claims;
+  for (const auto& [id, peer] : replica.peers().all()) {
+    claims.push_back({id, replica.met(id), peer.actor.node, &peer.claim.vector});
+  }
+  return claims;
+}
+
+const VersionVector& Engine::stable_vector() const { return state_->replica.trimmed(); }
+
+std::uint64_t Engine::stored_bytes() const {
+  return state_->base.bytes_live() + state_->summary.table_bytes;
+}
+
+void Engine::set_unfilled(bool unfilled, bool hold) { state_->access.set_unfilled(unfilled, hold); }
+
 // ---- Mode switches ------------------------------------------------------------------------------
 
 std::optional<CopyReport> Engine::report() const {
   const State& s = *state_;
   const Replica& replica = s.replica;
-  const bool settled = !busy() && s.wal.idle() && !replica.filling() &&
+  const bool settled = !busy() && s.wal.idle() && !replica.filling() && !s.access.unfilled() &&
                        s.members.standing() == Standing::kMember &&
                        replica.durable_vector() == replica.vector();
   if (!settled) return std::nullopt;

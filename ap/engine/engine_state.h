@@ -26,6 +26,7 @@
 #include "ap/engine/requests.h"
 #include "ap/engine/sessions.h"
 #include "ap/engine/shares.h"
+#include "ap/engine/stop_handover.h"
 #include "ap/engine/wal_writer.h"
 #include "ap/gossip/members.h"
 #include "ap/gossip/membership.h"
@@ -156,7 +157,7 @@ struct Engine::State {
   std::optional<Micros> next_sweep;  // set while the reclaimer has a backlog
 
   std::move_only_function<void()> stop_done;
-  std::uint64_t stop_since = 0;
+  StopHandover handover{replica};
   enum class Stop : std::uint8_t { kNo, kHandOver, kMark, kMarked, kDone } stop = Stop::kNo;
 };
 

@@ -165,6 +165,7 @@ class Replica {
   void pause_pulls(bool paused) { client_.pause(paused); }
   Books& books() { return cells_.books(); }
   const Books& books() const { return cells_.books(); }
+  const PeerTable& peers() const { return peers_; }
   // What `peer` has reported durable.
   VersionVector held_by(MemberId peer) const;
   // The number of keys whose current content `peer` has not reported, estimated above 10,000.

@@ -236,6 +236,16 @@ struct PeerStatus {
   // the two have to be compared whole.
   std::int64_t lacks_keys = 0;
 };
+// See node/machine/lifecycle.h.
+struct LifecycleStatus {
+  std::string state;        // empty from releases before 0.3.0
+  std::string founding_id;  // empty before the founding, and for a restored or older cluster
+  bool ready = false;       // as /readyz reports it
+  std::vector<std::string> unready;                 // the reasons
+  std::uint64_t copied_bytes = 0, total_bytes = 0;  // of a copy in progress; 0: none, or unknown
+  Micros remaining = 0;                             // of that copy; 0: unknown
+  std::string data_loss;                            // the text of the alarm; empty: none
+};
 struct StatusResult {
   std::string name;
   MemberId id;
@@ -279,6 +289,7 @@ struct StatusResult {
   std::vector<std::string> warnings;                 // advice that does not make the node unhealthy
   std::uint64_t quota_bytes = 0;                     // the storage quota; 0: none
   int cluster_version = 1, max_cluster_version = 1;  // active, and supported by this node
+  LifecycleStatus lifecycle;
 };
 struct MembersResult {
   std::vector<PeerStatus> members;

@@ -29,7 +29,22 @@ groups:
         expr: capstan_writes_allowed == 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} is refusing writes: its disk is nearly full"
+          summary: "{{ $labels.instance }} is refusing writes: its disk or its quota is full"
+
+      - alert: CapstanNotReady
+        expr: capstan_ready == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is not ready; do not stop another node"
+          description: "capstan status gives the reason and the progress of a copy."
+
+      - alert: CapstanDataLoss
+        expr: capstan_data_loss_alarm == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: acknowledged writes were lost with replaced disks"
+          description: "Stop replacing nodes. Keep the old disks, or restore a backup."
 
       - alert: CapstanCopiesDiffer
         expr: capstan_divergence_alarm == 1 or increase(capstan_returned_keys_total[10m]) > 0

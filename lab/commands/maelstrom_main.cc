@@ -29,6 +29,7 @@
 #include "node/machine/machine.h"
 #include "node/machine/recovered.h"
 #include "node/server/entropy.h"
+#include "sim/network.h"
 
 namespace capstan::lab {
 namespace {
@@ -194,7 +195,7 @@ class MaelstromNode final : public net::TurnUser, public node::PeerSender {
   void send(MemberId to, node::PeerMessage message) override {
     const auto other = others_.find(to);
     if (other == others_.end() || !other->second.connected) return;
-    say(other->second, std::visit([](const auto& m) { return net::encode(m); }, message));
+    say(other->second, sim::encode(message));
   }
 
   void say(Other& other, ByteView bytes) {

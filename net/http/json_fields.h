@@ -291,6 +291,16 @@ void fields(Io& io, Is<BoxedStatus> auto& status) {
   if constexpr (Io::kReads) status = std::make_shared<StatusResult>();
   io.field("status", *status);
 }
+void fields(auto& io, Is<LifecycleStatus> auto& s) {
+  io.field("state", s.state);
+  io.field("founding_id", s.founding_id);
+  io.field("ready", s.ready);
+  io.field("unready", s.unready);
+  io.optional("copied_bytes", s.copied_bytes);
+  io.optional("total_bytes", s.total_bytes);
+  io.optional("remaining_micros", s.remaining);
+  io.optional("data_loss", s.data_loss);
+}
 void fields(auto& io, Is<StatusResult> auto& s) {
   io.field("name", s.name);
   io.field("id", s.id, kId);
@@ -344,6 +354,7 @@ void fields(auto& io, Is<StatusResult> auto& s) {
   io.field("write_p99_micros", s.write_p99);
   io.field("uptime_micros", s.uptime);
   io.field("resident_bytes", s.resident_bytes);
+  io.field("lifecycle", s.lifecycle);
   io.optional("warnings", s.warnings);
   io.field("errors", s.errors);
 }

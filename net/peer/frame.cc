@@ -36,6 +36,8 @@ std::string_view to_text(FrameKind kind) {
       return "copy";
     case FrameKind::kVersion:
       return "version";
+    case FrameKind::kLifecycle:
+      return "lifecycle";
     case FrameKind::kCp:
       return "cp";
     case FrameKind::kAp:

@@ -33,6 +33,7 @@ enum class FrameKind : std::uint8_t {
   kPong = 5,
   kCopy = 6,     // rows of a base, for who asked for a copy; empty: that was all
   kVersion = 7,  // the sender has activated a newer cluster version
+  kLifecycle = 8,  // opaque here; release 0.2.0 ignores it
   // the engines', opaque here
   kCp = 16,
   kAp = 17,

@@ -25,6 +25,10 @@ std::string hello_address(const PeerAddress& member, const std::string& host) {
   return member.urls.empty() ? host + ':' + std::to_string(member.port) : to_text(member.peer());
 }
 
+PeerGreeting greeting_in(const Hello& hello) {
+  return {hello.self, hello.name, hello.node, hello.address, hello.formed, hello.lifecycle};
+}
+
 }  // namespace
 
 Hello PeerTransport::State::hello_to(MemberId to, bool knock) const {
@@ -40,7 +44,8 @@ Hello PeerTransport::State::hello_to(MemberId to, bool knock) const {
               .client_urls = options.client_urls,
               .formed = options.formed,
               .versions = options.versions,
-              .wall = Loop::clock().wall};
+              .wall = Loop::clock().wall,
+              .lifecycle = events.greeting()};
   for (const PeerAddress& member : options.members) {
     if (member.id == options.self) {
       hello.address = hello_address(member, member.host);
@@ -209,15 +214,12 @@ void PeerTransport::State::give_some() {
 void PeerTransport::State::greeted_by_dialler(Link& link, const Hello& theirs) {
   if (theirs.asks) return tell_who_we_are(link, theirs);
   Peer* peer = find(theirs.self);
-  std::optional<std::string> why = mismatch(hello_to({}, false), theirs);
-  if (!why && std::ranges::find(removed, theirs.self) != removed.end()) {
-    why = theirs.name + std::string(kRefusalOfRemoved) +
-          " and should be stopped. To rejoin, add it again and start it with an empty data "
-          "directory";
-  }
+  const PeerVerdict verdict = verdict_on(peer, theirs);
+  if (verdict.kind == PeerVerdict::Kind::kDefer) return drop(link);
+  std::optional<std::string> why;
+  if (verdict.kind == PeerVerdict::Kind::kRefuse) why = verdict.reason;
   if (!why && peer == nullptr) peer = admit_guest(theirs);
   if (!why && peer == nullptr) why = theirs.name + " is not in the member list of " + name;
-  if (!why) why = second_disk(*peer, theirs);
   if (!why) why = unknown_address(*peer, theirs);
   if (why) {
     if (peer != nullptr) peer->seen.mismatch = *why;
@@ -239,6 +241,11 @@ void PeerTransport::State::greeted_by_acceptor(Link& link, Peer& peer, const Hel
     why = "the address of " + peer.address.name + ", " + to_text(peer.address.peer()) +
           ", belongs to " + theirs.name + ": check --join";
   }
+  if (!why) {
+    const PeerVerdict verdict = verdict_on(&peer, theirs);
+    if (verdict.kind == PeerVerdict::Kind::kDefer) return drop(link);
+    if (verdict.kind == PeerVerdict::Kind::kRefuse) why = verdict.reason;
+  }
   if (why) {
     peer.seen.mismatch = *why;
     drop(link);
@@ -254,7 +261,7 @@ void PeerTransport::State::greeted_by_acceptor(Link& link, Peer& peer, const Hel
 }
 
 void PeerTransport::State::heard_of(Peer& peer, Link& link, const Hello& theirs) {
-  link.node = theirs.node;
+  link.greeting = greeting_in(theirs);
   link.versions = theirs.versions;
   link.exchanges_clocks = theirs.wall != 0;
   peer.seen.client_urls = printable_urls(theirs);
@@ -262,11 +269,15 @@ void PeerTransport::State::heard_of(Peer& peer, Link& link, const Hello& theirs)
   if (peer.address.name.empty()) peer.address.name = theirs.name;
 }
 
-// A process that died leaves a link that ends. A living link and another disk are two processes.
-std::optional<std::string> PeerTransport::State::second_disk(const Peer& peer,
-                                                             const Hello& theirs) const {
-  if (!peer.link || peer.link->ended_unseen || peer.link->node == theirs.node) return std::nullopt;
-  return "two running nodes are named " + theirs.name + ": stop one, or give it a unique name";
+PeerVerdict PeerTransport::State::verdict_on(Peer* peer, const Hello& theirs) {
+  if (auto why = mismatch(hello_to({}, false), theirs)) return {PeerVerdict::Kind::kRefuse, *why};
+  if (peer == nullptr || !peer->link || peer->link->ended_unseen) {
+    return events.on_greeting(greeting_in(theirs), nullptr);
+  }
+  const LiveLink existing{peer->link->greeting, peer->link->heard_at};
+  PeerVerdict verdict = events.on_greeting(greeting_in(theirs), &existing);
+  if (verdict.kind == PeerVerdict::Kind::kDefer) peer->next_ping = 0;
+  return verdict;
 }
 
 void PeerTransport::State::refuse(Link& link, const std::string& who, const std::string& sentence) {
@@ -290,7 +301,7 @@ void PeerTransport::State::say_mismatch(const std::string& who, const std::strin
 void PeerTransport::State::adopt(Peer& peer, std::unique_ptr<Link> link) {
   if (peer.link) lose(peer, "replaced by a new connection");
   while (!peer.attempts.empty()) drop(*peer.attempts.back());
-  if (peer.seen.node && peer.seen.node != link->node) {
+  if (peer.seen.node && peer.seen.node != link->greeting.disk) {
     ++peer.seen.disk_changes;
     trace(Level::kWarn, "peer_disk_changed",
           peer.address.name + " reconnected with a different data directory",
@@ -299,10 +310,9 @@ void PeerTransport::State::adopt(Peer& peer, std::unique_ptr<Link> link) {
   link->now_up();
   peer.link = std::move(link);
   peer.seen.connected = true;
-  peer.seen.node = peer.link->node;
+  peer.seen.node = peer.link->greeting.disk;
   peer.seen.last_heard = peer.silent_since = now();
   peer.seen.mismatch.clear();
-  rejections.connected(peer.address.id);
   ++peer.seen.connects;
   peer.next_ping = 0;
   peer.rests_from = now() + kSecond;
@@ -310,7 +320,7 @@ void PeerTransport::State::adopt(Peer& peer, std::unique_ptr<Link> link) {
         {{"peer", peer.address.name}, {"address", peer.link->remote()}});
   events.on_versions(peer.address.id, peer.link->versions);
   if (peer.link->clock_offset) events.on_clock_offset(peer.address.id, *peer.link->clock_offset);
-  events.on_connected(peer.address.id, peer.link->node);
+  events.on_connected(peer.link->greeting);
 }
 
 // ---- TLS on one side only -----------------------------------------------------------------------
@@ -335,7 +345,7 @@ void PeerTransport::State::attempt_ended(Peer& peer, Link& link, CloseReason why
   } else {
     return;
   }
-  rejections.refused(peer.address.id, false, peer.seen.mismatch);
+  events.on_refused(peer.address.id, false, peer.seen.mismatch);
   say_mismatch(peer.address.name, peer.seen.mismatch);
 }
 

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
+#include "core/api/peer_greeting.h"
 #include "core/util/coding.h"
 #include "core/util/limits.h"
-#include "net/peer/peer_rejection.h"
 
 namespace capstan::net {
 
@@ -47,6 +47,7 @@ std::string encode_hello(const Hello& hello) {
   put_u8(out, static_cast<std::uint8_t>(hello.versions.active));
   put_u64(out, static_cast<std::uint64_t>(hello.wall));
   put_bytes(out, hello.urls);
+  put_bytes(out, hello.lifecycle);
   return out;
 }
 
@@ -91,6 +92,7 @@ Result<Hello> decode_hello(ByteView payload) {
     hello.wall = static_cast<Micros>(in.u64());
   }
   if (in.ok() && !in.done()) hello.urls = printable(in.bytes(), 2 * kPeerAddressMax);
+  if (in.ok() && !in.done()) hello.lifecycle = in.bytes();  // version 0.2.0 ends before it
   // What a later format adds behind is not for us.
   if (!in.ok()) return fail(ErrorCode::kMalformed, "malformed handshake");
   return hello;

@@ -7,6 +7,7 @@
 #include <string>
 #include <utility>
 
+#include "core/api/peer_greeting.h"
 #include "core/util/clock_offsets.h"
 #include "core/util/time.h"
 #include "core/util/types.h"
@@ -96,8 +97,9 @@ class Link : public StreamEvents {
   // Policy's notes, by net/peer/peer_transport.cc.
   Stage stage;
   MemberId peer;              // 0: not known yet
-  NodeId node;                // from its hello
+  PeerGreeting greeting;      // from its hello
   Micros opened;              // Now::monotonic
+  Micros heard_at = 0;        // likewise, of its last frame
   bool ended_unseen = false;  // ended behind a cut: nobody may know yet
   std::string end_text;
   NodeVersions versions = {};                               // of the peer

@@ -19,7 +19,6 @@
 #include "net/peer/peer_certificates.h"
 #include "net/peer/peer_hello.h"
 #include "net/peer/peer_link.h"
-#include "net/peer/peer_rejection.h"
 #include "net/peer/peer_transport.h"
 
 namespace capstan::net {
@@ -91,7 +90,7 @@ struct PeerTransport::State final : LinkUser {
   static void heard_of(Peer& peer, Link& link, const Hello& theirs);
   void refuse(Link& link, const std::string& name, const std::string& sentence);
   void say_mismatch(const std::string& name, const std::string& sentence);
-  std::optional<std::string> second_disk(const Peer& peer, const Hello& theirs) const;
+  PeerVerdict verdict_on(Peer* peer, const Hello& theirs);
   void adopt(Peer& peer, std::unique_ptr<Link> link);
 
   // Links
@@ -149,8 +148,6 @@ struct PeerTransport::State final : LinkUser {
   std::string name;
   std::map<MemberId, Peer> peers;
   std::vector<PeerAddress> members;  // as of now
-  std::vector<MemberId> removed;
-  PeerRejections rejections;
   std::vector<std::unique_ptr<Link>> greeting;  // accepted, oldest first
   struct Given {
     std::unique_ptr<Link> link;

@@ -48,8 +48,7 @@ PeerTransport::State::Peer& PeerTransport::State::add(const PeerAddress& address
 
 PeerTransport::State::Peer* PeerTransport::State::admit_guest(const Hello& hello) {
   const std::optional<PeerUrls> at = announced_urls(hello);
-  // An AP node learns of its removal by gossip, so it needs a link even if it has lost its disk.
-  if (!options.formed || (!hello.formed && options.mode != Mode::kAp) || !at) return nullptr;
+  if (!at) return nullptr;
   const auto guests =
       std::ranges::count_if(peers, [](const auto& each) { return each.second.guest; });
   if (static_cast<std::size_t>(guests) >= kGuestsMax) return nullptr;
@@ -88,7 +87,6 @@ void PeerTransport::State::forget_if(const Which& which) {
       continue;
     }
     part(at->second);
-    rejections.forget(at->first);
     at = peers.erase(at);
   }
 }
@@ -100,11 +98,9 @@ void PeerTransport::State::forget_guests() {
 }
 
 void PeerTransport::set_members(const std::vector<PeerAddress>& members,
-                                std::vector<MemberId> removed,
                                 const std::vector<PeerAddress>& probed) {
   State& s = *state_;
   s.members = members;
-  s.removed = std::move(removed);
   for (const PeerAddress& member : members) {
     if (member.id != s.options.self) s.add(member);
   }
@@ -140,7 +136,7 @@ void PeerTransport::State::link_frame(Link& link, const Frame& frame, std::size_
   KindCounts& counts = peer->counts.kinds[kind < kFrameKinds ? kind : 0];
   ++counts.frames_in;
   counts.bytes_in += bytes;
-  peer->seen.last_heard = peer->silent_since = now();
+  link.heard_at = peer->seen.last_heard = peer->silent_since = now();
 
   // Only a hello or a refusal may come from another cluster: it says so.
   if (frame.cluster != options.cluster && frame.kind != FrameKind::kHello &&
@@ -157,7 +153,7 @@ void PeerTransport::State::link_frame(Link& link, const Frame& frame, std::size_
     const std::string sentence = printable(frame.payload, 1000);
     peer->seen.mismatch = sentence;
     if (std::ranges::find(members, link.peer, &PeerAddress::id) != members.end()) {
-      rejections.refused(link.peer, frame.cluster == options.cluster, sentence);
+      events.on_refused(link.peer, frame.cluster == options.cluster, sentence);
     }
     drop(link);
     return say_mismatch(peer->address.name, sentence);
@@ -237,6 +233,8 @@ void PeerTransport::State::frame_of_link(Peer& peer, const Frame& frame) {
       smooth = smooth < 0 ? took : smooth + (took - smooth) / 8;
       return;
     }
+    case FrameKind::kLifecycle:
+      return events.on_frame(peer.address.id, frame.kind, frame.payload);
     case FrameKind::kCp:
     case FrameKind::kAp:
       spoke(peer, peer.protocol_in);
@@ -496,20 +494,9 @@ bool PeerTransport::send(MemberId to, FrameKind kind, std::string payload) {
     ++peer->counts.dropped_queue_full;
     return false;
   }
-  state_->spoke(*peer, peer->protocol_out);
+  if (kind != FrameKind::kLifecycle) state_->spoke(*peer, peer->protocol_out);
   state_->send_own(*peer, *peer->link, kind, std::move(payload));
   return true;
-}
-
-bool PeerTransport::has_link() const {
-  return std::ranges::any_of(state_->peers, [](const auto& each) { return !!each.second.link; });
-}
-
-bool PeerTransport::reported_removed() const { return state_->rejections.removed(); }
-
-std::optional<std::string> PeerTransport::rejection() const {
-  if (has_link()) return std::nullopt;
-  return state_->rejections.rejection(state_->options.formed, state_->members.size());
 }
 
 PeerState PeerTransport::state(MemberId id) const {
@@ -517,7 +504,6 @@ PeerState PeerTransport::state(MemberId id) const {
   if (peer == nullptr) return {};
   PeerState out = peer->seen;
   out.name = peer->address.name;
-  out.other_cluster = out.mismatch.contains(kRefusalOfOtherCluster);
   if (peer->link) out.queued_bytes = peer->link->queued_bytes() + peer->held_bytes;
   return out;
 }

@@ -28,7 +28,7 @@
 // Who the peers are may change (set_members). A node of the same cluster that is not among them is
 // a guest: this node may have been away while it was added. A guest is a peer like others for as
 // long as it speaks, at the address it says; what its words are worth is for the protocol to know.
-// Those that were removed are told so.
+// PeerEvents::on_greeting() decides whether a node whose configuration matches gets a link.
 //
 // A peer is dialled at all its URLs in the membership, in this node's flags and in its last
 // handshake, so links come back before the membership has recorded a move. The first answer wins.
@@ -45,6 +45,7 @@
 #include <vector>
 
 #include "core/api/backup.h"
+#include "core/api/peer_greeting.h"
 #include "core/util/clock_offsets.h"
 #include "core/util/cluster_version.h"
 #include "core/util/limits.h"
@@ -111,11 +112,18 @@ struct PeerOptions {
 class PeerEvents {
  public:
   virtual ~PeerEvents() = default;
-  // The link stands. `node` is the disk behind the name; a different one than last time has been
-  // reported as state().disk_changes.
-  virtual void on_connected(MemberId peer, NodeId node) = 0;
+  // This node's PeerGreeting::lifecycle.
+  virtual std::string greeting() { return {}; }
+  // `link` is the one that this member has already, or null.
+  virtual PeerVerdict on_greeting(const PeerGreeting& /*peer*/, const LiveLink* /*link*/) {
+    return {};
+  }
+  // A member that this node dialled has refused it.
+  virtual void on_refused(MemberId /*peer*/, bool /*same_cluster*/, const std::string& /*why*/) {}
+  // The link stands. A different disk than last time has been reported as state().disk_changes.
+  virtual void on_connected(const PeerGreeting& peer) = 0;
   virtual void on_disconnected(MemberId peer, const std::string& why) = 0;
-  // kCp or kAp. The payload is 8-byte aligned and valid during the call only.
+  // kCp, kAp or kLifecycle. The payload is 8-byte aligned and valid during the call only.
   virtual void on_frame(MemberId from, FrameKind kind, ByteView payload) = 0;
   // At most once per 5 s and peer: why no link to `name` can be, as a sentence for people ("n2 was
   // started with 2 members, n1 with 1: give every node the same --join"). Already traced.
@@ -139,7 +147,6 @@ struct PeerState {
   Micros last_heard = -1;       // Now::monotonic of the last frame of any kind; -1: never
   Micros round_trip = -1;       // smoothed over pings; -1: not measured
   std::string mismatch;         // why there can be no link; empty: none known
-  bool other_cluster = false;   // the mismatch is that the two cluster IDs differ
   std::uint64_t connects = 0;   // links ever made
   std::uint64_t disk_changes = 0;
   std::size_t queued_bytes = 0;
@@ -172,20 +179,15 @@ class PeerTransport {
   //   payload  at most kFrameBytesMax - kFrameHeaderBytes
   bool send(MemberId to, FrameKind kind, std::string payload);
 
-  // The members from now on, itself included or not, and those that were removed. Links of whoever
-  // is left out end, after what was sent to them; new members are dialled, and so are `probed`.
-  void set_members(const std::vector<PeerAddress>& members, std::vector<MemberId> removed,
+  // The members from now on, itself included or not. Links of whoever is left out end, after what
+  // was sent to them; new members are dialled, and so are `probed`.
+  void set_members(const std::vector<PeerAddress>& members,
                    const std::vector<PeerAddress>& probed = {});
   // From now on the cluster keeps its list itself.
   void set_formed();
   // Peers learn the version before any later frame. A peer that does not support it receives no
   // more frames and is disconnected.
   void activate(ClusterVersion version);
-
-  bool has_link() const;
-  // See net/peer/peer_rejection.h.
-  bool reported_removed() const;
-  std::optional<std::string> rejection() const;
 
   PeerState state(MemberId peer) const;
   // Of one peer, over all its connections; of all together with MemberId{}.

@@ -53,6 +53,7 @@ const ReplicationGroup& GroupTable::start(Epoch id, EngineConfig config,
   if (now_) engine->begin_turn(*now_);
   for (const MemberId peer : connected_) engine->peer_connected(peer);
   groups_.push_back({id, std::move(store), std::move(engine)});
+  if (after_start_) after_start_(groups_.back());
   return groups_.back();
 }
 

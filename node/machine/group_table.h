@@ -15,6 +15,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <string>
 #include <variant>
 
 #include "ap/wire/message.h"
@@ -33,7 +34,11 @@ class Engine;
 
 namespace capstan::node {
 
-using PeerMessage = std::variant<cp::Message, ap::Message>;
+// An encoded LifecycleNotice (node/machine/lifecycle_formats.h).
+struct LifecycleMessage {
+  std::string bytes;
+};
+using PeerMessage = std::variant<cp::Message, ap::Message, LifecycleMessage>;
 
 // Sending never fails. A message that cannot be delivered is lost.
 class PeerSender {
@@ -76,6 +81,10 @@ class GroupTable final : private cp::Sender, private ap::Sender {
   void retire(Epoch id);
   // Destroys a retired group and closes its store.
   void erase(Epoch id);
+  // The observer sees each new group before the group takes a request.
+  void after_start(std::function<void(const ReplicationGroup&)> observer) {
+    after_start_ = std::move(observer);
+  }
   // The observer must release its views of the store.
   void before_erase(std::function<void(Epoch)> observer) { before_erase_ = std::move(observer); }
 
@@ -87,7 +96,7 @@ class GroupTable final : private cp::Sender, private ap::Sender {
 
   void begin_turn(Now now);
   void tick();
-  // Drops a message for an unknown group.
+  // Takes the message of an engine, and drops it if the group is unknown.
   void receive(MemberId from, PeerMessage message);
   void peer_connected(MemberId peer);
   void peer_disconnected(MemberId peer);
@@ -106,6 +115,7 @@ class GroupTable final : private cp::Sender, private ap::Sender {
   std::list<ReplicationGroup> groups_;
   std::set<MemberId> connected_;
   std::optional<Now> now_;
+  std::function<void(const ReplicationGroup&)> after_start_;
   std::function<void(Epoch)> before_erase_;
 };
 

@@ -19,9 +19,10 @@ constexpr std::uint64_t kMemberTicks = 3;       // for members that came or went
 
 }  // namespace
 
-KeyspaceLog::KeyspaceLog(const EngineConfig& config, GroupTable& table, Stores& stores,
-                         std::function<void(Now)> begun, Submit again)
+KeyspaceLog::KeyspaceLog(const EngineConfig& config, const Lifecycle& lifecycle, GroupTable& table,
+                         Stores& stores, std::function<void(Now)> begun, Submit again)
     : config_(config),
+      lifecycle_(lifecycle),
       own_(*table.default_group().ap()),
       stores_(stores),
       table_(table),
@@ -91,8 +92,8 @@ void KeyspaceLog::begin(std::unique_ptr<Store> store) {
 }
 
 void KeyspaceLog::look_whether_read() {
-  is_read_ = in_use_ ? knows_rules()
-                     : own_.members().was_told() || now_.monotonic - *since_ >= kToldWithin;
+  const bool is_settled = own_.members().was_told() && lifecycle_.record().founding;
+  is_read_ = in_use_ ? knows_rules() : is_settled || now_.monotonic - *since_ >= kToldWithin;
   if (!is_read_ || has_log_) return;
   // Among them may be what a log is wanted for.
   for (Waiting& one : std::exchange(waiting_, {})) {

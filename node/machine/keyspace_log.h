@@ -22,6 +22,7 @@
 #include "cp/engine/engine.h"
 #include "engine/engine.h"
 #include "node/machine/group_table.h"
+#include "node/machine/lifecycle.h"
 #include "node/machine/requests.h"
 #include "node/machine/stores.h"
 
@@ -31,8 +32,8 @@ class KeyspaceLog {
  public:
   // `config` is that of the default group. `begun` is told once there is an engine; `again` takes
   // what had to wait. All outlive this.
-  KeyspaceLog(const EngineConfig& config, GroupTable& table, Stores& stores,
-              std::function<void(Now)> begun, Submit again);
+  KeyspaceLog(const EngineConfig& config, const Lifecycle& lifecycle, GroupTable& table,
+              Stores& stores, std::function<void(Now)> begun, Submit again);
 
   // It may have keyspaces, as far as this node has heard.
   bool in_use() const { return in_use_; }
@@ -65,6 +66,7 @@ class KeyspaceLog {
   void ask(MemberChangeRequest change);
 
   const EngineConfig& config_;
+  const Lifecycle& lifecycle_;
   ap::Engine& own_;
   Stores& stores_;
   GroupTable& table_;

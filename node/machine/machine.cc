@@ -1,6 +1,7 @@
 #include "node/machine/machine.h"
 
 #include <algorithm>
+#include <cctype>
 #include <tuple>
 #include <utility>
 
@@ -47,6 +48,29 @@ Refusal stale_epoch(const KeyspaceRule& rule, Epoch named) {
               std::to_string(named.value) + ". Not applied; specify the current epoch or omit it."};
 }
 
+Reply switched_meanwhile() {
+  return refused(Reason::kRecovering,
+                 "refused: the keyspace changed while the request was in progress. Not applied; "
+                 "safe to retry.");
+}
+
+// Under cluster version 1, these commands lose concurrent increments.
+bool adds_fractions(const TxnRequest& txn) {
+  const auto adds_fraction = [](const RequestOp& op) {
+    const auto* data = std::get_if<DataRequest>(&op.op);
+    if (data == nullptr || data->args.empty()) return false;
+    const auto is = [](const std::string& word, std::string_view name) {
+      return std::ranges::equal(word, name, {}, [](unsigned char c) { return std::tolower(c); });
+    };
+    const std::string& name = data->args.front();
+    const auto is_incr = [&](const std::string& word) { return is(word, "incr"); };
+    return is(name, "incrbyfloat") || is(name, "hincrbyfloat") || is(name, "zincrby") ||
+           (is(name, "zadd") && std::ranges::any_of(data->args, is_incr));
+  };
+  return std::ranges::any_of(txn.success, adds_fraction) ||
+         std::ranges::any_of(txn.failure, adds_fraction);
+}
+
 // Leases are granted by the group of the cluster's own keys, so no other finds one.
 Reply foreign_lease() {
   return refused(
@@ -76,7 +100,7 @@ Machine::Machine(MachineConfig config, std::unique_ptr<Store> store, PeerSender&
       [this] { return log(); },
       [this](Request&& request, Answer answer) { submit(std::move(request), std::move(answer)); }};
   sessions_ = std::make_unique<KeyspaceSessions>(config_.engine, std::move(from));
-  groups_.start(default_group_id(config_.mode, config_.engine), config_.engine, std::move(store));
+  start_lifecycle(std::move(store), sender);
   access_ = std::make_unique<AccessGate>(
       config_.engine, groups_.default_group(), std::exchange(config_.access, {}),
       [this](Request&& request, Answer answer) { submit(std::move(request), std::move(answer)); });
@@ -86,7 +110,40 @@ Machine::Machine(MachineConfig config, std::unique_ptr<Store> store, PeerSender&
     begin_keyspaces({});
   } else {
     keyspace_log_ = std::make_unique<KeyspaceLog>(
-        config_.engine, groups_, *stores_, [this](Now now) { begin_keyspaces(now); }, again());
+        config_.engine, lifecycle(), groups_, *stores_, [this](Now now) { begin_keyspaces(now); },
+        again());
+  }
+}
+
+void Machine::start_lifecycle(std::unique_ptr<Store> store, PeerSender& sender) {
+  LifecycleDriver::Hooks hooks{[this](NodeFacts& facts) { check_keyspaces(facts); },
+                               [this] {
+                                 negotiator_.found();
+                                 negotiate_version();
+                               }};
+  lifecycle_ = std::make_unique<LifecycleDriver>(
+      config_.engine, config_.mode, std::exchange(config_.lifecycle, {}), config_.versions.active,
+      store->recovered.fresh, groups_, sender, std::move(hooks));
+  groups_.after_start([this](const ReplicationGroup& group) { lifecycle_->group_started(group); });
+  groups_.start(default_group_id(config_.mode, config_.engine), config_.engine, std::move(store));
+}
+
+void Machine::check_keyspaces(NodeFacts& facts) const {
+  const std::string& name = config_.engine.name;
+  facts.available = facts.available && access_->store_is_current();
+  if (lacks_keyspaces() || (cp_engine() != nullptr && !cp_engine()->knows_keyspaces())) {
+    facts.keyspace_problem = name + " has not loaded the keyspace list and cannot serve keys";
+  }
+  if (!facts.keyspace_problem.empty() || !keyspaces_ || log()->is_witness()) return;
+  for (const KeyspaceRule& rule : rules().all()) {
+    if (rule.mode != Mode::kAp || is_own(rule)) continue;
+    const ap::Engine* engine = ap_engine(rule.epoch);
+    if (engine != nullptr && engine->ready()) continue;
+    facts.keyspace_opening = engine == nullptr;
+    facts.keyspace_problem = name + " has not opened " + called(rule);
+    if (engine == nullptr) continue;
+    facts.keyspace_problem = name + " cannot serve " + called(rule) + " until it has its data";
+    return;
   }
 }
 
@@ -141,6 +198,7 @@ void Machine::tick() {
     address_update_.tick();
   }
   groups_.tick();
+  lifecycle_->step(now_);
   negotiate_version();
   access_->tick();
   warn_of_open_peer_port();
@@ -149,6 +207,7 @@ void Machine::tick() {
   if (keyspaces_) keyspaces_->tick();
 }
 void Machine::end_turn() {
+  if (lifecycle().has_news()) lifecycle_->step(now_);
   sessions_->end_turn();
   // The CP keyspaces of an AP cluster must see this turn's changes before they notify watchers.
   if (config_.mode == Mode::kAp) access_->follow();
@@ -162,8 +221,12 @@ void Machine::end_turn() {
   accounts_.advance(*log(), config_.engine.self,
                     [this](const KeyspaceRule& rule) { return serves(rule); });
 }
-void Machine::peer_connected(MemberId peer) { groups_.peer_connected(peer); }
+void Machine::peer_connected(const PeerGreeting& peer) {
+  lifecycle_->lifecycle().connected(peer);
+  groups_.peer_connected(peer.member);
+}
 void Machine::peer_disconnected(MemberId peer) {
+  lifecycle_->lifecycle().disconnected(peer);
   negotiator_.disconnected(peer);
   groups_.peer_disconnected(peer);
 }
@@ -186,8 +249,16 @@ void Machine::negotiate_version() {
   if (config_.on_activation) config_.on_activation(config_.versions.active);
 }
 
-bool Machine::ready() const {
-  return !stopping_ && !rejection_ && default_engine().ready() && access_->store_is_current();
+bool Machine::can_commit() const {
+  return !stopping_ && !lifecycle().refusal() && default_engine().ready() &&
+         access_->store_is_current();
+}
+
+std::optional<Refusal> Machine::lifecycle_refusal(const RequestBody& body) const {
+  const std::optional<Refusal>& why = lifecycle().refusal();
+  if (!why || traits_of(body).scope == traits::kNode) return std::nullopt;
+  if (!is_write(body) && lifecycle().state() != LifecycleState::kConflict) return std::nullopt;
+  return Refusal{why->reason, "refused: " + why->detail + " Not applied."};
 }
 
 void Machine::warn_of_open_peer_port() {
@@ -236,6 +307,9 @@ Engine* Machine::engine_of(Epoch epoch) const {
 }
 
 void Machine::receive(MemberId from, PeerMessage message) {
+  if (const auto* notice = std::get_if<LifecycleMessage>(&message)) {
+    return lifecycle_->receive(from, *notice);
+  }
   groups_.receive(from, std::move(message));
 }
 
@@ -304,10 +378,15 @@ Answer Machine::accounted(const Request& request, const KeyspaceRule& rule, std:
                           bool waited, Answer answer) {
   std::optional<WriteAccounts::Phase> writes;
   if (writes_of_client(request)) writes = accounts_.asked(rule, waited || !serves(rule));
-  // It may get to the log behind the entry by which its keys are in AP mode.
+  // The rule can change before the request runs. A copy is too expensive to make every time.
+  const bool follows_rules = !request.epoch && !request.caller.node_itself &&
+                             traits_of(request.body).scope == traits::kKeys;
+  const bool may_be_outdated = !waited && rule.mode == Mode::kCp && !lifecycle_->log_is_current();
   std::unique_ptr<Request> again;
-  if (rule.leaving && !request.epoch) again = std::make_unique<Request>(request);
-  return [this, bytes, mode = rule.mode, epoch = rule.epoch, writes,
+  if (!request.epoch && (rule.leaving || (follows_rules && (rule.returning || may_be_outdated)))) {
+    again = std::make_unique<Request>(request);
+  }
+  return [this, bytes, mode = rule.mode, epoch = rule.epoch, writes, follows_rules,
           apart = writes && !is_own(rule), again = std::move(again),
           answer = std::move(answer)](Reply&& reply) mutable {
     admission_.release(bytes);
@@ -317,6 +396,7 @@ Answer Machine::accounted(const Request& request, const KeyspaceRule& rule, std:
       accounts_.answered(epoch, *writes, elsewhere ? std::nullopt : std::optional(reply.outcome));
     }
     if (has_left) return submit(std::move(*again), std::move(answer), true);
+    if (follows_rules && reply.reason == Reason::kWrongEpoch) reply = switched_meanwhile();
     if (apart && reply.reason == Reason::kLeaseNotFound) reply = foreign_lease();
     if (auto* keyspaces = std::get_if<KeyspacesResult>(&reply.body)) {
       for (KeyspaceRule& one : keyspaces->rules) {
@@ -360,9 +440,7 @@ void Machine::submit(Request&& request, Answer answer, bool waited) {
   const auto refuse = [&](Reason reason, std::string detail) {
     answer(stamped(refused(reason, std::move(detail)), rule));
   };
-  if (rejection_ && is_write(request.body)) {
-    return refuse(rejection_->reason, "refused: " + rejection_->detail + " Not applied.");
-  }
+  if (auto why = lifecycle_refusal(request.body)) return refuse(why->reason, std::move(why->detail));
   // The refusal would name keyspaces.
   if (no) no = access_->denied(request.caller, KeyspaceRequest{}).value_or(*no);
   if (traits_of(request.body).scope == traits::kNode) {
@@ -381,9 +459,16 @@ void Machine::submit(Request&& request, Answer answer, bool waited) {
     return keyspace_log_->hold(std::move(request), std::move(answer));
   }
   const InputLimits& limits = config_.engine.input_limits;
-  const std::optional<Refusal> bad =
+  std::optional<Refusal> bad =
       check_request(request.body, request.caller.node_itself ? limits.at_least_default() : limits,
                     rule.mode, config_.versions.active);
+  const auto* txn = std::get_if<TxnRequest>(&request.body);
+  if (!negotiator_.finished() && config_.mode == Mode::kAp && !lifecycle().record().founding &&
+      txn != nullptr && (bad ? bad->detail.contains("cluster version") : adds_fractions(*txn))) {
+    bad = {Reason::kRecovering, "this command needs the cluster version, which " +
+                                    config_.engine.name +
+                                    " knows only when it has reached a majority of the members"};
+  }
   if (bad) return refuse(bad->reason, "refused: " + bad->detail + ". Not applied.");
   if (no && no->reason == Reason::kNotSupported && can_cross(request.body)) {
     return read_across(
@@ -529,7 +614,9 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
   const bool own = is_own(rule);
   const Engine* engine = own ? &default_engine() : engine_of(rule.epoch);
   if (engine != nullptr) engine->describe(status);
-  if (rejection_) status.errors.push_back(rejection_->detail);
+  lifecycle().describe(lifecycle_->facts(now_), status.lifecycle);
+  if (const auto& why = lifecycle().refusal()) status.errors.push_back(why->detail);
+  if (!status.lifecycle.data_loss.empty()) status.errors.push_back(status.lifecycle.data_loss);
   if (!own) return status;
   for (const ReplicationGroup& group : groups_.all()) {
     if (group.retired || &group == &groups_.default_group()) continue;
@@ -549,6 +636,7 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
 
 void Machine::stop(std::move_only_function<void()> done) {
   stopping_ = true;
+  lifecycle_->lifecycle().stop();
   access_->stop();
   sessions_->stop();
   backups_.stop();

@@ -40,6 +40,7 @@
 #include "node/machine/backup_service.h"
 #include "node/machine/group_table.h"
 #include "node/machine/handover.h"
+#include "node/machine/lifecycle_driver.h"
 #include "node/machine/member_removals.h"
 #include "node/machine/requests.h"
 #include "node/machine/stores.h"
@@ -64,6 +65,7 @@ struct MachineConfig {
   std::function<void(ClusterVersion)> on_activation = {};
   std::string new_address = {};  // this node's peer address, if it has moved
   SavedAccess access = {};
+  LifecycleConfig lifecycle = {};
   bool authenticates_peers = true;  // otherwise enabling authentication logs a warning
 };
 
@@ -86,7 +88,18 @@ class Machine {
   void tick();
   // A message of the other mode is dropped: the sender is misconfigured and the transport says so.
   void receive(MemberId from, PeerMessage message);
-  void peer_connected(MemberId peer);
+  // The handshake: this node's part of a PeerGreeting, its verdict on a peer, and a peer's refusal.
+  // These may be called outside a turn.
+  std::string greeting() const { return encode_lifecycle(lifecycle().greeting()); }
+  PeerVerdict admit(const PeerGreeting& peer, const LiveLink* link, Now now) {
+    return lifecycle_->admit(peer, link, now);
+  }
+  void peer_refused(MemberId peer, bool same_cluster, std::string reason) {
+    lifecycle_->lifecycle().refused(peer, same_cluster, std::move(reason), now_.monotonic);
+  }
+  void peer_connected(const PeerGreeting& peer);
+  // For a driver without handshakes.
+  void peer_connected(MemberId peer) { peer_connected(PeerGreeting{peer}); }
   void peer_disconnected(MemberId peer);
   void peer_versions(MemberId peer, NodeVersions versions);
   void peer_clock(MemberId peer, ClockOffsets::Estimate measured) {
@@ -125,11 +138,13 @@ class Machine {
   // Everyone who belongs to the cluster now.
   std::vector<Member> members() const;
   bool announces_address() const { return address_update_.pending(); }
-  // A node that its peers reject is unready and refuses writes.
-  void set_rejection(std::optional<Refusal> why) { rejection_ = std::move(why); }
-  const std::optional<Refusal>& rejection() const { return rejection_; }
+  const Lifecycle& lifecycle() const { return lifecycle_->lifecycle(); }
   StatusResult describe() const;
-  bool ready() const;
+  // A node is ready if another node may be stopped. The server adds the state of the disks.
+  Lifecycle::Assessment assess() const { return lifecycle().assess(lifecycle_->facts(now_)); }
+  bool ready() const { return assess().ready(); }
+  // The default group accepts writes on this node.
+  bool can_commit() const;
   std::size_t pending() const { return admission_.pending(); }
   Mode mode() const { return config_.mode; }
   const KeyspaceRules& rules() const;
@@ -159,7 +174,10 @@ class Machine {
 
  private:
   Engine& default_engine() const { return *groups_.default_group().engine; }
+  void start_lifecycle(std::unique_ptr<Store> store, PeerSender& sender);
+  void check_keyspaces(NodeFacts& facts) const;
   void negotiate_version();
+  std::optional<Refusal> lifecycle_refusal(const RequestBody& body) const;
   MemberEngines member_engines() const;
 
   // `waited`: for a change of mode that is over now.
@@ -195,6 +213,7 @@ class Machine {
   ClockOffsets clocks_{config_.max_clock_offset};
   Now now_;
   GroupTable groups_;
+  std::unique_ptr<LifecycleDriver> lifecycle_;
   std::unique_ptr<AccessGate> access_;
   bool warned_of_peers_ = false;
   Stores* const stores_;
@@ -205,7 +224,6 @@ class Machine {
   Handover handover_{config_.engine, member_engines()};
   MemberRemovals removals_{config_.engine, member_engines()};
   AddressUpdate address_update_{config_.engine, member_engines(), config_.new_address};
-  std::optional<Refusal> rejection_;
   WriteAccounts accounts_;
   Admission admission_{config_.engine.name, {kPendingRequestsMax, config_.pending_bytes_max}};
   bool stopping_ = false;

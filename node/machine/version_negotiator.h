@@ -1,7 +1,8 @@
 // Selects the active cluster version from the announcements of the peers. It does no I/O.
 //
 // The node activates a version when every member is connected and supports it, or when a peer has
-// activated it. The active version never decreases and never exceeds the supported version.
+// activated it. The founders of an AP cluster do not wait for the other members. The active version
+// never decreases and never exceeds the supported version.
 #pragma once
 
 #include <algorithm>
@@ -28,6 +29,13 @@ class VersionNegotiator {
 
   // A disconnected peer may return with an older binary.
   void disconnected(MemberId peer) { supported_by_.erase(peer); }
+
+  // The node has founded a cluster with its connected peers.
+  void found() {
+    ClusterVersion common = versions_.supported;
+    for (const auto& [peer, supported] : supported_by_) common = std::min(common, supported);
+    versions_.active = std::max(versions_.active, common);
+  }
 
   void update(const std::vector<Member>& members) {
     // A node that is joining or was removed may not know every member.

@@ -8,22 +8,12 @@
 #include "cp/engine/engine.h"
 #include "cp/raft/quorum.h"
 #include "node/config/terminal.h"
-#include "node/machine/cross_range.h"
 
 namespace capstan::node {
 namespace {
 
-constexpr Micros kKeyspaceOpeningGrace = 5 * kSecond;
 constexpr Micros kDiskStallUnready = 3 * kSecond;
 constexpr Micros kDiskStallDead = 30 * kSecond;
-
-const KeyspaceRule* unopened_keyspace(const Machine& machine) {
-  if (machine.log() == nullptr || machine.log()->is_witness()) return nullptr;
-  for (const KeyspaceRule& rule : machine.rules().all()) {
-    if (rule.mode == Mode::kAp && machine.ap_engine(rule.epoch) == nullptr) return &rule;
-  }
-  return nullptr;
-}
 
 std::string clock_problem(const Machine& machine) {
   const ClockOffsets& clocks = machine.clocks();
@@ -80,30 +70,6 @@ void HealthMonitor::observe(const Machine& machine) {
   if (!clock_alarm() && had_alarm) {
     trace(Level::kInfo, "clock_offset_cleared", "the clocks of the reachable members agree");
   }
-
-  const Micros now = machine.now().monotonic;
-  const bool loaded = machine.ready() && machine.knows_keyspaces();
-  if (loaded && unopened_keyspace(machine) == nullptr) all_open_at_ = now;
-  tolerates_opening_ = all_open_at_ && now - *all_open_at_ < kKeyspaceOpeningGrace;
-}
-
-std::string HealthMonitor::keyspace_problem(const Machine& machine) const {
-  const std::string& name = machine.config().engine.name;
-  if (machine.lacks_keyspaces()) {
-    return name + " has not loaded the keyspace list and cannot serve keys";
-  }
-  if (const KeyspaceRule* rule = unopened_keyspace(machine); rule && !tolerates_opening_) {
-    return name + " has not opened " + called(*rule);
-  }
-  for (const KeyspaceRule& rule : machine.rules().all()) {
-    const ap::Engine* engine = rule.mode == Mode::kAp ? machine.ap_engine(rule.epoch) : nullptr;
-    if (engine == nullptr || engine == machine.ap_engine() || engine->ready()) continue;
-    StatusResult status;
-    engine->describe(status);
-    return name + " cannot serve " + called(rule) +
-           (status.errors.empty() ? "" : ": " + status.errors.front());
-  }
-  return {};
 }
 
 net::Health HealthMonitor::assess(const Machine& machine,
@@ -128,7 +94,8 @@ net::Health HealthMonitor::assess(const Machine& machine,
   if (const cp::Engine* engine = machine.cp_engine()) {
     found.stalled = engine->trouble().value_or(found.stalled);
   }
-  if (found.closed.empty()) found.closed = keyspace_problem(machine);
+  const Lifecycle::Assessment lifecycle = machine.assess();
+  if (found.closed.empty()) found.closed = lifecycle.keyspace_problem;
 
   net::Health health;
   const auto check = [&](const char* name, const std::string& problem) {
@@ -137,11 +104,7 @@ net::Health HealthMonitor::assess(const Machine& machine,
   check("loop", "");
   check("disk", found.dead);
   check("progress", found.stalled);
-  check(machine.mode() == Mode::kCp ? "quorum" : "open",
-        machine.ready() ? ""
-        : machine.rejection()
-            ? machine.rejection()->detail
-            : machine.config().engine.name + " cannot commit a write now; see /api/v1/status");
+  check(machine.mode() == Mode::kCp ? "quorum" : "open", lifecycle.problem);
   check("space", found.full);
   if (!found.corrupted.empty()) check("sound", found.corrupted);
   if (!found.closed.empty()) check("keyspaces", found.closed);
@@ -156,12 +119,12 @@ net::Health HealthMonitor::assess(const Machine& machine,
 std::vector<std::string> HealthMonitor::problems(const Machine& machine,
                                                  const std::vector<StoreStatus>& stores) const {
   const StoreProblems found = problems_of(stores);
-  std::vector<std::string> all{found.closed,  found.corrupted,           found.full,
-                               found.stalled, keyspace_problem(machine), clock_problem_};
+  std::vector<std::string> all{
+      found.closed,  found.corrupted, found.full, found.stalled, machine.assess().keyspace_problem,
+      clock_problem_};
   std::erase(all, "");
   for (const ReplicationGroup& group : machine.groups().all()) {
     if (group.retired || &group == &machine.groups().default_group()) continue;
-    if (group.mode() == Mode::kAp && !group.engine->ready()) continue;  // reported above
     StatusResult status;
     group.engine->describe(status);
     const std::string subject =

@@ -1,10 +1,10 @@
-// Derives liveness and readiness from every replication group and every store of a node.
+// Derives liveness and readiness from the lifecycle and from every store of a node. assess() is the
+// one source of /readyz, the metrics and the status.
 //
 // A node is ready if it can serve all keyspaces. There is one exception: in an AP cluster, the CP
 // keyspaces need no quorum, because a load balancer must keep using the node during a partition.
 #pragma once
 
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -26,11 +26,6 @@ class HealthMonitor {
                                     const std::vector<StoreStatus>& stores) const;
 
  private:
-  std::string keyspace_problem(const Machine& machine) const;
-
-  // All nodes open a new keyspace together. That must not make them all unready.
-  std::optional<Micros> all_open_at_;
-  bool tolerates_opening_ = false;
   std::string clock_problem_;
 };
 

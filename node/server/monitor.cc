@@ -23,7 +23,7 @@ void Monitor::track_outage() {
   constexpr Micros kReminderInterval = 30 * kSecond;
   const std::string& name = node_.config.name;
   const std::uint64_t failed = node_.requests.totals().failed;
-  if (node_.machine.ready()) {
+  if (node_.machine.can_commit()) {
     if (outage_) {
       past_outages_ += now() - outage_->since;
       trace(Level::kInfo, was_ready_ ? "quorum_regained" : "serving",
@@ -80,6 +80,12 @@ void Monitor::complete_status(StatusResult& status, Epoch keyspace) const {
   if (!keyspace) {
     std::ranges::move(health_.problems(node_.machine, node_.stores.statuses()),
                       std::back_inserter(status.errors));
+  }
+  const net::Health now_health = health();
+  status.lifecycle.ready = now_health.ready;
+  status.lifecycle.unready.clear();
+  for (const net::HealthCheck& check : now_health.checks) {
+    if (!check.ok) status.lifecycle.unready.push_back(check.detail);
   }
   node_.requests.data().tell(status, keyspace, now());
   status.uptime = now() - started_.monotonic;

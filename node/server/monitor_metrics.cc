@@ -338,8 +338,13 @@ std::string Monitor::metrics_text(const net::DoorCounts& clients, std::size_t cl
             metric_label("node", config.name) + "," + metric_label("mode", to_text(config.mode)));
   requests.write(out);
   out.gauge("capstan_requests_pending", "Requests in progress.", machine.pending());
-  out.gauge("capstan_ready", "1 if this node can accept writes.",
-            machine.ready() && !machine.lacks_keyspaces());
+  const net::Health now_health = health();
+  out.gauge("capstan_ready", "1 if /readyz passes, so that another node may be stopped.",
+            now_health.ready);
+  out.gauge("capstan_lifecycle_state", "1 for the current state of this node.", 1,
+            metric_label("state", status.lifecycle.state));
+  out.gauge("capstan_data_loss_alarm", "1 if every copy of some acknowledged writes is gone.",
+            !status.lifecycle.data_loss.empty());
   out.gauge("capstan_members", "Configured members.", status.peers.size());
   out.gauge("capstan_members_reachable", "Reachable members, including this node.",
             status.reachable);
@@ -352,7 +357,8 @@ std::string Monitor::metrics_text(const net::DoorCounts& clients, std::size_t cl
   } else {
     ap_metrics(out, status);
   }
-  out.gauge("capstan_writes_allowed", "1 if there is enough disk space for writes.", has_space_);
+  out.gauge("capstan_writes_allowed", "1 if the disk space and the quotas allow writes.",
+            std::ranges::find(now_health.checks, "space", &net::HealthCheck::name)->ok);
   out.gauge("capstan_cluster_version", "Active cluster version.", status.cluster_version);
   storage_metrics(out, status, stores.disk_totals());
   store_metrics(out, machine.groups(), stores.statuses());

@@ -14,12 +14,12 @@
 #include "node/admin/overview.h"
 #include "node/config/exit_codes.h"
 #include "node/config/listener_config.h"
-#include "node/server/access_file.h"
 #include "node/server/client_service.h"
 #include "node/server/descriptor_budget.h"
 #include "node/server/entropy.h"
 #include "node/server/join.h"
 #include "node/server/member_tracker.h"
+#include "node/server/state_file.h"
 #include "node/server/store_repair.h"
 
 namespace capstan::node {
@@ -103,6 +103,7 @@ struct Node::Parts final : net::TurnUser, net::AdminHandler {
   std::unique_ptr<Overview> overview;
   std::unique_ptr<net::Door> door;
   net::Timer ticks{loop}, maintenance{loop}, wanted_turn{loop};
+  ExitHandler on_exit;
   Now started;
   std::size_t clients_max = 0;
   Micros next_version_store = 0;  // monotonic
@@ -146,6 +147,12 @@ void Node::Parts::maintain_stores() {
     if (!group.retired) stores.maintain(group.id, replica_state(group));
   }
   monitor->observe();
+  if (on_exit && machine->lifecycle().must_exit()) {
+    const Lifecycle& lifecycle = machine->lifecycle();
+    const bool removed = lifecycle.state() == LifecycleState::kRemoved;
+    std::exchange(on_exit, nullptr)(removed ? kExitDone : kExitUsage,
+                                    lifecycle.refusal().value_or(Refusal()).detail);
+  }
   if (loop.now().monotonic >= next_version_store) store_cluster_version(machine->versions().active);
 }
 
@@ -209,7 +216,9 @@ void Node::Parts::make_machine(std::unique_ptr<Store> store) {
     with.order.push_back(member.id);
   }
   with.engine.joins = config.joins;
-  with.access = open_access_file(config.data_dir, stores.identity().node);
+  SavedBytes access = open_state_file(config.data_dir, "access", stores.identity().node);
+  with.access = {std::move(access.bytes), std::move(access.save)};
+  with.lifecycle = members.lifecycle_config(stores.identity());
   with.authenticates_peers = config.authenticates_peers;
   with.new_address = members.new_address();
   std::ranges::sort(with.engine.members, {}, &Member::id);
@@ -344,6 +353,8 @@ void Node::follow(const ServeConfig& config) {
   if (p.config.client_tls && config.client_tls) p.config.client_tls->follow(*config.client_tls);
   if (p.config.peer_tls && config.peer_tls) p.config.peer_tls->follow(*config.peer_tls);
 }
+
+void Node::on_exit(ExitHandler handler) { parts_->on_exit = std::move(handler); }
 
 void Node::stop(std::function<void()> done) {
   Parts& p = *parts_;

@@ -31,8 +31,12 @@ class Node {
   // Takes over what can change while it runs: limits, and the files of a port that has TLS.
   void follow(const ServeConfig& config);
 
-  // Leadership handed over, clean mark written, ports closed; then `done`, at most about 1.5 s
-  // away.
+  // Called once if the node must not continue. The handler must call stop().
+  using ExitHandler = std::function<void(int exit_code, const std::string& reason)>;
+  void on_exit(ExitHandler handler);
+
+  // Leadership and unreplicated AP writes handed over, clean mark written, ports closed; then
+  // `done`.
   void stop(std::function<void()> done);
 
  private:

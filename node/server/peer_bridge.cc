@@ -45,15 +45,10 @@ Status PeerBridge::open(net::PeerOptions options, Machine& machine, IncidentLog*
 void PeerBridge::update_links() {
   if (incidents_) incidents_->set_members(machine_->members(), loop_.now().wall);
   if (const ap::Engine* engine = machine_->ap_engine()) {
-    // A removed AP member can still connect, because it learns of its removal from the others.
-    return transport_->set_members(link_addresses(engine->members().linked()), {},
+    return transport_->set_members(link_addresses(engine->members().linked()),
                                    link_addresses(engine->members().probed()));
   }
-  // A member can connect until its removal is committed.
-  const std::vector<Member> linked = machine_->cp_engine()->linked();
-  std::vector<MemberId> removed = machine_->cp_engine()->raft().config().removed;
-  for (const Member& member : linked) std::erase(removed, member.id);
-  transport_->set_members(link_addresses(linked), std::move(removed));
+  transport_->set_members(link_addresses(machine_->cp_engine()->linked()));
 }
 
 void PeerBridge::describe_links(std::vector<PeerStatus>& peers) const {
@@ -78,6 +73,8 @@ void PeerBridge::send(MemberId to, PeerMessage message) {
   if (!transport_) return;
   if (const auto* cp = std::get_if<cp::Message>(&message)) {
     transport_->send(to, net::FrameKind::kCp, net::encode(*cp));
+  } else if (auto* notice = std::get_if<LifecycleMessage>(&message)) {
+    transport_->send(to, net::FrameKind::kLifecycle, std::move(notice->bytes));
   } else {
     transport_->send(to, net::FrameKind::kAp, net::encode(std::get<ap::Message>(message)));
   }
@@ -93,17 +90,19 @@ void PeerBridge::on_frame(MemberId from, net::FrameKind kind, ByteView payload) 
   };
   if (kind == net::FrameKind::kCp) {
     take(net::decode_cp(payload));
+  } else if (kind == net::FrameKind::kLifecycle) {
+    machine_->receive(from, LifecycleMessage{std::string(payload)});
   } else {
     take(net::decode_ap_for_engine(payload));
   }
 }
 
-void PeerBridge::on_connected(MemberId peer, NodeId node) {
-  net::PeerState state = transport_->state(peer);
-  names_[node] = state.name;
+void PeerBridge::on_connected(const PeerGreeting& peer) {
+  net::PeerState state = transport_->state(peer.member);
+  names_[peer.disk] = state.name;
   // The peer's own description replaces the guess from --join.
-  machine_->describes_itself(peer, std::move(state.name), std::move(state.client_urls));
-  if (incidents_) incidents_->hears(names_[node], true, loop_.now().wall);
+  machine_->describes_itself(peer.member, std::move(state.name), std::move(state.client_urls));
+  if (incidents_) incidents_->hears(names_[peer.disk], true, loop_.now().wall);
   machine_->peer_connected(peer);
 }
 

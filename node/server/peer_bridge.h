@@ -43,7 +43,14 @@ class PeerBridge final : public PeerSender, public net::PeerEvents {
   void add_name(NodeId node, const std::string& name) { names_[node] = name; }
 
  private:
-  void on_connected(MemberId peer, NodeId node) override;
+  std::string greeting() override { return machine_->greeting(); }
+  PeerVerdict on_greeting(const PeerGreeting& peer, const LiveLink* link) override {
+    return machine_->admit(peer, link, loop_.now());
+  }
+  void on_refused(MemberId peer, bool same_cluster, const std::string& why) override {
+    machine_->peer_refused(peer, same_cluster, why);
+  }
+  void on_connected(const PeerGreeting& peer) override;
   void on_disconnected(MemberId peer, const std::string& why) override;
   void on_frame(MemberId from, net::FrameKind kind, ByteView payload) override;
   void on_versions(MemberId peer, NodeVersions versions) override {

@@ -70,7 +70,7 @@ tests:
         alertname: CapstanDiskFull
         exp_alerts:
           - exp_labels: {severity: critical, instance: n1}
-            exp_annotations: {summary: "n1 is refusing writes: its disk is nearly full"}
+            exp_annotations: {summary: "n1 is refusing writes: its disk or its quota is full"}
       - eval_time: 8m
         alertname: CapstanCopiesDiffer
         exp_alerts:
@@ -122,3 +122,25 @@ tests:
             exp_annotations:
               summary: "n1: the event loop stalled for over 262 ms"
               description: "Check for CPU starvation, swapping and slow disk reads."
+  - interval: 1m
+    input_series:
+      - {series: 'capstan_ready{instance="n1"}', values: '1x5 0x5'}
+      - {series: 'capstan_ready{instance="n2"}', values: '1x6 0 1x3'}
+      - {series: 'capstan_data_loss_alarm{instance="n1"}', values: '0x5 1x5'}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: CapstanNotReady}
+      - {eval_time: 5m, alertname: CapstanDataLoss}
+      - eval_time: 9m
+        alertname: CapstanNotReady
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1}
+            exp_annotations:
+              summary: "n1 is not ready; do not stop another node"
+              description: "capstan status gives the reason and the progress of a copy."
+      - eval_time: 6m
+        alertname: CapstanDataLoss
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: n1}
+            exp_annotations:
+              summary: "n1: acknowledged writes were lost with replaced disks"
+              description: "Stop replacing nodes. Keep the old disks, or restore a backup."

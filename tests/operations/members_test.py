@@ -46,6 +46,12 @@ def assert_rejected(node, why):
         assert isinstance(reply, Refused) and why in str(reply), f"{prefix}: {reply}"
 
 
+def assert_exits_as_removed(node):
+    assert_equal(node.wait_exit(), 0)
+    assert "was removed from the cluster" in node.log(since_start=True)
+    assert any(node.data.glob("wal/*.wal")), "the data directory is kept"
+
+
 @cluster_case(AP_KEYSPACES, ["at_peer", "at_itself"])
 def removal_after_a_partition_keeps_all_writes(cluster, placement, where):
     n1, n2, n3 = cluster.nodes
@@ -107,19 +113,19 @@ def removal_during_writes_and_mode_switches_keeps_all_writes(placement):
 
 
 @cluster_case(MODES, all_placements=True)
-def node_removed_while_down_refuses_writes(cluster, mode):
+def node_removed_while_down_exits(cluster, mode):
     n1, _, n3 = cluster.nodes
     n3.stop()
     cluster.wait_ready()
     done = remove(n3, n1)
     cluster.nodes.remove(n3)
-    n3.start()
-    assert_rejected(n3, "was removed from the cluster")
+    n3.start(wait=False)
+    assert_exits_as_removed(n3)
     assert "unreplicated writes" in done.stdout, done.stdout
     assert_replicates(cluster, "after")
     cluster.stop()
-    n3.restart()
-    assert_rejected(n3, "was removed from the cluster")
+    n3.start(wait=False)
+    assert_exits_as_removed(n3)
 
 
 @cluster_case(MODES, all_placements=True)
@@ -268,8 +274,8 @@ def members_that_force_each_other_out_keep_one_side():
         wait_until(lambda: n1.status()["reachable"] == n2.status()["reachable"] == 1)
         list(pool.map(lambda pair: remove(*pair, "--force"), [(n1, n2), (n2, n1)]))
         cluster.heal()
-        [loser] = wait_until(lambda: [node for node in cluster.nodes if not node.ready()])
-        assert_rejected(loser, "was removed from the cluster")
+        [loser] = wait_until(lambda: [node for node in cluster.nodes if not node.running])
+        assert_exits_as_removed(loser)
         assert_equal(cluster.others(loser)[0].redis("SET", "k", "v"), "OK")
 
 

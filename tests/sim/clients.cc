@@ -285,6 +285,7 @@ void Clients::attempt(std::size_t operation, int node, Micros timeout, Done done
       if (!machine.knows_keyspaces()) {
         return read->settle(lost(Outcome::kFailed, Reason::kUnreachable));
       }
+      if (waits_for_fill(machine)) return read->settle(lost(Outcome::kFailed, Reason::kRecovering));
       if (witness_) witness_(operation, node, machine);
       Request request = all_[operation]->request;
       request.caller = kRootUser;

@@ -18,6 +18,7 @@ const char* describe_message(const node::PeerMessage& message) {
     static_assert(std::size(kNames) == std::variant_size_v<cp::Body>);
     return kNames[cp->body.index()];
   }
+  if (std::holds_alternative<node::LifecycleMessage>(message)) return "lifecycle notice";
   static constexpr const char* kNames[] = {
       "delta",     "beat",       "ping",          "pong",  "ping for", "sync request",
       "sync more", "sync slice", "sync refused",  "group", "want",     "still",

@@ -48,6 +48,12 @@ void finish_ap_jobs(node::Machine& machine) {
   while (has_ap_work(machine)) machine.end_turn();
 }
 
+bool waits_for_fill(const node::Machine& machine) {
+  return machine.mode() == Mode::kAp &&
+         machine.lifecycle().gate(machine.groups().default_group().id) ==
+             node::Lifecycle::Gate::kWait;
+}
+
 Reply reply_at_once(node::Machine& machine, RequestBody body, Caller caller) {
   auto slot = std::make_shared<std::optional<Reply>>();
   const bool is_session = std::holds_alternative<SessionRequest>(body);
@@ -65,7 +71,9 @@ SimNode::SimNode(World& world, const Options& options, Counters& counters, int n
       options_(options),
       counters_(counters),
       members_(members),
-      observer_(std::move(observer)) {}
+      observer_(std::move(observer)) {
+  self().node = this;
+}
 
 SimNode::~SimNode() { tear_down(); }
 
@@ -182,6 +190,11 @@ void SimNode::start() {
       return Status();
     };
   }
+  config.lifecycle.record = saved_lifecycle_;
+  config.lifecycle.save = [this](ByteView record) {
+    saved_lifecycle_ = record;
+    return Status();
+  };
   host(std::make_unique<node::Machine>(config, *base_, *disk_, *this, std::move(recovered),
                                        &stores_));
   if (const cp::Engine* engine = machine()->cp_engine()) {
@@ -264,6 +277,8 @@ void SimNode::tear_down() {
   disk_.reset();
   wal_directory_.reset();
   clock_measured_at_.clear();
+  dialled_.clear();
+  links_.clear();
   slow_until_ = 0;
   dying_ = stopping_ = false;
 }
@@ -323,6 +338,7 @@ void SimNode::wipe() {
   CAPSTAN_ASSERT(!running());
   damage_ = {};
   saved_access_.reset();
+  saved_lifecycle_.reset();
   fs_ = std::make_unique<test::FaultFs>();
   base_ = std::make_unique<MemoryBase>();
   stores_.wipe();
@@ -343,13 +359,14 @@ void SimNode::begin_like(const SimNode& other) {
 }
 
 std::shared_ptr<const Backup> SimNode::back_up() const {
-  return std::make_shared<const Backup>(*fs_, base_->contents(), saved_access_);
+  return std::make_shared<const Backup>(*fs_, base_->contents(), saved_access_, saved_lifecycle_);
 }
 
 void SimNode::restore(std::shared_ptr<const Backup> backup) {
   CAPSTAN_ASSERT(!running());
   damage_ = {};
   saved_access_ = backup->access;
+  saved_lifecycle_ = backup->lifecycle;
   enforced_revision_ = 0;
   fs_ = std::make_unique<test::FaultFs>(backup->fs);
   fs_->set_hook({});
@@ -401,7 +418,8 @@ bool SimNode::damage_base(double lost) {
 
 bool SimNode::refills() const {
   const ap::Engine* engine = machine()->ap_engine();
-  return engine->filling() || engine->keeps_back();
+  const auto gate = machine()->lifecycle().gate(machine()->groups().default_group().id);
+  return engine->filling() || engine->keeps_back() || gate != node::Lifecycle::Gate::kOpen;
 }
 
 void SimNode::lose_file() {
@@ -443,6 +461,10 @@ void SimNode::turn() {
   in_turn_ = false;
   check_enforced_rules();
   observer_.turned(number());
+  if (running() && !stopping_ && machine()->lifecycle().must_exit()) {
+    counters_.add("exited by its lifecycle");
+    stop_cleanly([] {});
+  }
   if (!idle()) wake();
   if (running() && has_ap_work(*machine())) wake_after(world_.rng.nodes.between(1, kApJobPauseMax));
 }
@@ -490,30 +512,90 @@ void SimNode::deliver(int from, node::PeerMessage message) {
       from);
 }
 
+PeerGreeting SimNode::greeting() const {
+  const std::string address = new_address.empty() ? name() + ":2380" : new_address;
+  return {id(),    name(), machine()->config().engine.node, address, machine()->lifecycle().formed(),
+          machine()->greeting()};
+}
+
+PeerVerdict SimNode::verdict_on(const SimNode& other) const {
+  std::optional<LiveLink> existing;
+  const Now now = clock(self().wall_offset);
+  for (const auto& [peer, its] : links_) {
+    if (its.member != other.id() || peer == other.number()) continue;
+    // A link that is up answers the transport's ping.
+    existing = {its, net_->linked(number(), peer) ? now.monotonic : 0};
+  }
+  return machine()->admit(other.greeting(), existing ? &*existing : nullptr, now);
+}
+
+// The network reports a connection to both ends at once. The second end starts the handshake.
 void SimNode::link_up(int peer) {
+  dialled_.insert(peer);
+  SimNode& other = *members_[static_cast<std::size_t>(peer)].node;
+  if (other.dialled_.contains(number())) shake_hands(other);
+}
+
+void SimNode::shake_hands(SimNode& other) {
+  if (id() == other.id()) return;  // no node dials itself
+  bool accepted = true;
+  for (const auto& [judge, judged] : {std::pair{this, &other}, std::pair{&other, this}}) {
+    PeerVerdict verdict = judge->verdict_on(*judged);
+    accepted = accepted && verdict.kind == PeerVerdict::Kind::kAccept;
+    if (verdict.kind != PeerVerdict::Kind::kRefuse) continue;
+    counters_.add("handshake refused");
+    world_.note(Kind::kText, static_cast<std::uint64_t>(judge->number()), 0, 0, verdict.reason);
+    judged->post([by = judge->id(), why = std::move(verdict.reason)](
+                     node::Machine& machine) { machine.peer_refused(by, true, why); },
+                 judge->number());
+  }
+  if (accepted) {
+    open_link(other);
+    return other.open_link(*this);
+  }
+  const std::uint64_t connection = net_->connection(number(), other.number());
+  world_.after(kRedialInterval, [this, &other, connection] {
+    const bool same = net_->connection(number(), other.number()) == connection;
+    if (same && net_->linked(number(), other.number())) shake_hands(other);
+  });
+}
+
+void SimNode::open_link(const SimNode& other) {
+  const int peer = other.number();
+  // The link of an earlier process of this member ends first.
+  for (const auto& [earlier, its] : std::map(links_)) {
+    if (its.member == other.id()) link_down(earlier);
+  }
+  links_[peer] = other.greeting();
   post(
-      [this, peer](node::Machine& machine) {
+      [this, peer, greeting = links_[peer]](node::Machine& machine) {
         const SimMember& who = members_[static_cast<std::size_t>(peer)];
         if (options_.members) machine.describes_itself(who.id, who.name, {"http://" + who.name});
         machine.peer_versions(who.id, who.versions);
         measure_clock(peer);
-        machine.peer_connected(who.id);
+        machine.peer_connected(greeting);
       },
       peer);
 }
 
 void SimNode::link_down(int peer) {
+  dialled_.erase(peer);
+  const auto link = links_.extract(peer);
+  if (!link) return;
   post(
-      [this, peer](node::Machine& machine) {
+      [this, peer, member = link.mapped().member](node::Machine& machine) {
         clock_measured_at_.erase(peer);
-        machine.peer_disconnected(members_[static_cast<std::size_t>(peer)].id);
+        machine.peer_disconnected(member);
       },
       peer);
 }
 
 void SimNode::send(MemberId to, node::PeerMessage message) {
-  const int peer = index_of(to);
-  if (peer >= 0) net_->send(number(), peer, std::move(message));
+  const auto link = std::ranges::find_if(links_, [to](const auto& each) {
+    return each.second.member == to;
+  });
+  if (link != links_.end()) return net_->send(number(), link->first, std::move(message));
+  counters_.add("message without link");
 }
 
 }  // namespace capstan::sim

@@ -28,12 +28,15 @@
 
 namespace capstan::sim {
 
+class SimNode;
+
 struct SimMember {
   MemberId id;
   std::string name;
   int renewals = 0;
   NodeVersions versions = {};  // as its handshake would announce them
   Micros wall_offset = 0;
+  SimNode* node = nullptr;
 };
 
 // Whoever does not say who it is.
@@ -50,6 +53,8 @@ inline TxnRequest redis_command(std::vector<std::string> args) {
 }
 // Ends turns until no AP engine has a suspended job or work that waits for one.
 void finish_ap_jobs(node::Machine& machine);
+// Whether the default AP store holds requests back until it is filled.
+bool waits_for_fill(const node::Machine& machine);
 // Submits a request inside a turn. Returns an empty reply unless it waits for AP jobs at most.
 Reply reply_at_once(node::Machine& machine, RequestBody body, Caller caller = {});
 
@@ -143,6 +148,11 @@ class SimNode final : public Node {
   EngineConfig engine_config(const Identity& identity) const;
   FakeDisk::Host disk_host();
   int index_of(MemberId id) const;
+  // The transport's handshake: both lifecycles must accept the other node.
+  void shake_hands(SimNode& other);
+  PeerGreeting greeting() const;
+  PeerVerdict verdict_on(const SimNode& other) const;
+  void open_link(const SimNode& other);
 
   World& world_;
   const Options& options_;
@@ -154,7 +164,7 @@ class SimNode final : public Node {
   // Survives crashes.
   std::unique_ptr<test::FaultFs> fs_ = std::make_unique<test::FaultFs>();
   std::unique_ptr<MemoryBase> base_ = std::make_unique<MemoryBase>();
-  std::optional<std::string> saved_access_;
+  std::optional<std::string> saved_access_, saved_lifecycle_;
   std::uint64_t enforced_revision_ = 0;
   StoreDamage damage_;
   Volume volume_;
@@ -165,6 +175,8 @@ class SimNode final : public Node {
   std::unique_ptr<Directory> wal_directory_;
   std::unique_ptr<FakeDisk> disk_;
   std::map<int, Micros> clock_measured_at_;  // of the connected peers
+  std::set<int> dialled_;                    // the peers with a connection
+  std::map<int, PeerGreeting> links_;        // those of them that passed the handshake
   bool in_turn_ = false, dying_ = false, stopping_ = false;
   bool impaired_at_start_ = false;
 };
@@ -184,7 +196,7 @@ struct Nodes : std::vector<std::unique_ptr<SimNode>> {
 struct Backup {
   test::FaultFs fs;
   MemoryBase::Contents base;
-  std::optional<std::string> access = {};
+  std::optional<std::string> access = {}, lifecycle = {};
 };
 
 }  // namespace capstan::sim

@@ -27,7 +27,11 @@ struct Quiet {
 
 // One node's transport, and what it was told.
 struct End : PeerEvents {
-  void on_connected(MemberId peer, NodeId) override { story += "+" + number(peer); }
+  PeerVerdict on_greeting(const PeerGreeting& peer, const LiveLink* link) override {
+    return verdict ? verdict(peer, link) : PeerVerdict{};
+  }
+  void on_refused(MemberId peer, bool, const std::string&) override { refusals += number(peer); }
+  void on_connected(const PeerGreeting& peer) override { story += "+" + number(peer.member); }
   void on_disconnected(MemberId peer, const std::string& why) override {
     story += "-" + number(peer);
     last_why = why;
@@ -47,7 +51,8 @@ struct End : PeerEvents {
   static std::string number(MemberId id) { return std::to_string(id.value); }
 
   std::unique_ptr<PeerTransport> links;
-  std::string story, last_why;
+  std::string story, last_why, refusals;
+  std::function<PeerVerdict(const PeerGreeting&, const LiveLink*)> verdict;
   std::function<std::unique_ptr<BackupStream>()> copy;  // of its base
   NodeVersions peer_versions;
   std::vector<ClockOffsets::Estimate> clock_offsets;

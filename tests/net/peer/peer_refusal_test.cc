@@ -34,7 +34,8 @@ void expect_mismatch(const std::function<void(Cluster&, PeerOptions&)>& change,
     CAPTURE(c[1].mismatches[0]);
     CAPTURE(c[2].mismatches[0]);
     CHECK(said);
-    CHECK(c.links(1).state(two.self).other_cluster == (two.cluster != one.cluster));
+    CHECK(c.links(1).state(two.self).mismatch.contains(kRefusalOfOtherCluster) ==
+          (two.cluster != one.cluster));
     CHECK(c[1].story.empty());
     CHECK(c[2].story.empty());
   }
@@ -96,8 +97,16 @@ TEST_CASE("peers: a member found at another's address is said") {
   CHECK(c[1].mismatches[0].find("a different member") != std::string::npos);
 }
 
-TEST_CASE("peers: a second process with a living member's name is refused") {
+TEST_CASE("peers: a deferred handshake tests the link, and a refusal reaches the second process") {
   Connected c(2);
+  std::optional<Micros> first_heard;
+  c[1].verdict = [&](const PeerGreeting& peer, const LiveLink* link) -> PeerVerdict {
+    if (peer.disk != NodeId{999}) return {};
+    REQUIRE((link != nullptr && link->peer.disk == NodeId{102}));
+    if (!first_heard) first_heard = link->heard_at;
+    if (link->heard_at == *first_heard) return {PeerVerdict::Kind::kDefer};
+    return {PeerVerdict::Kind::kRefuse, "two running nodes are named n2"};
+  };
   PeerOptions twin = c.options(2);
   twin.node = NodeId{999};
   twin.listen = {{"127.0.0.1", 0}};
@@ -106,6 +115,7 @@ TEST_CASE("peers: a second process with a living member's name is refused") {
   REQUIRE(opened);
   REQUIRE(c.until([&] { return !other.mismatches.empty(); }));
   CHECK(other.mismatches[0].find("two running nodes are named n2") != std::string::npos);
+  CHECK(other.refusals == "1");
   CHECK(c[1].story == "+2");
   CHECK(c.connected(1, 2));
 }

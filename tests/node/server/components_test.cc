@@ -112,7 +112,7 @@ TEST_CASE_FIXTURE(Components,
   CHECK(members->update(node.machine(), *peers.transport(), 0));
   CHECK(!members->update(node.machine(), *peers.transport(), 0));
   CHECK(members->peer_options({}, node.machine()).formed);
-  CHECK(!node.machine().rejection());
+  CHECK(!node.machine().lifecycle().refusal());
 }
 
 TEST_CASE("monitor: a node without a quorum is live but not ready, and the outage is timed") {

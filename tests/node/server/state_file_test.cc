@@ -1,4 +1,4 @@
-#include "node/server/access_file.h"
+#include "node/server/state_file.h"
 
 #include <doctest/doctest.h>
 
@@ -6,19 +6,21 @@
 
 namespace capstan::node {
 
-TEST_CASE("access file: it survives a power loss, and any damage makes it count as missing") {
+TEST_CASE("state file: it survives a power loss, and any damage makes it count as missing") {
   capstan::test::FaultFs fs;
-  const auto open = [&fs](NodeId node) { return open_access_file(fs.directory("data"), node); };
-  CHECK(!open({1}).rules);
+  const auto open = [&fs](NodeId node) {
+    return open_state_file(fs.directory("data"), "access", node);
+  };
+  CHECK(!open({1}).bytes);
   CHECK(open({1}).save("old"));
   CHECK(open({1}).save("new"));
   Rng rng(1);
   fs.crash(rng);
-  CHECK(open({1}).rules == "new");
-  CHECK(!open({2}).rules);
+  CHECK(open({1}).bytes == "new");
+  CHECK(!open({2}).bytes);
   for (std::size_t at = 0; at < fs.image("data/access").size(); ++at) {
     fs.flip("data/access", at, 1);
-    CHECK(!open({1}).rules);
+    CHECK(!open({1}).bytes);
     fs.flip("data/access", at, 1);
   }
 }

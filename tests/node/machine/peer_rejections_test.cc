@@ -1,13 +1,13 @@
-#include "net/peer/peer_rejection.h"
+#include "node/machine/peer_rejections.h"
 
 #include <doctest/doctest.h>
 
-namespace capstan::net {
+namespace capstan::node {
 
 TEST_CASE("peer rejections: any refusal stops a new node until a peer accepts it") {
   PeerRejections rejections;
   CHECK(!rejections.rejection(false, 3));
-  rejections.refused({2}, false, "different cluster tokens");
+  rejections.refused({2}, false, "different cluster tokens", 0);
   CHECK(rejections.rejection(false, 3) == "different cluster tokens");
   rejections.connected({3});
   CHECK(!rejections.rejection(false, 3));
@@ -15,24 +15,24 @@ TEST_CASE("peer rejections: any refusal stops a new node until a peer accepts it
 
 TEST_CASE("peer rejections: only a majority of its own cluster stops an established member") {
   PeerRejections rejections;
-  rejections.refused({2}, false, "n1 was removed from the cluster");
-  rejections.refused({3}, true,
-                     "n1 expected a different member at the address of n2: check --join");
+  rejections.refused({2}, false, "n1 was removed from the cluster", 0);
+  rejections.refused({3}, true, "n1 expected a different member at the address of n2: check --join",
+                     0);
   CHECK(!rejections.removed());
-  rejections.refused({2}, true, "two running nodes are named n1");
+  rejections.refused({2}, true, "two running nodes are named n1", 0);
   CHECK(!rejections.rejection(true, 2));
   CHECK(!rejections.rejection(true, 3));
-  rejections.refused({3}, true, "two running nodes are named n1");
+  rejections.refused({3}, true, "two running nodes are named n1", 0);
   CHECK(rejections.rejection(true, 3) == "two running nodes are named n1");
 }
 
 TEST_CASE("peer rejections: only the reporting peer withdraws a removal") {
   PeerRejections rejections;
-  rejections.refused({2}, true, "n1 was removed from the cluster and should be stopped");
+  rejections.refused({2}, true, "n1 was removed from the cluster and should be stopped", 0);
   rejections.connected({3});
   CHECK(rejections.removed());
   rejections.connected({2});
   CHECK(!rejections.removed());
 }
 
-}  // namespace capstan::net
+}  // namespace capstan::node

@@ -1,0 +1,31 @@
+#include "ap/engine/stop_handover.h"
+
+#include <utility>
+
+namespace capstan::ap {
+
+bool StopHandover::is_over(std::uint64_t tick) {
+  if (!held_) {
+    held_ = replica_.vector();
+    began_ = progressed_ = tick;
+  }
+  if (!replica_.handed_over() && tick - began_ < kAllPeersTicks) return false;
+  // A sync advances the peer's buckets long before its version vector.
+  std::uint64_t mark = unreplicated();
+  bool reaches_peer = false;
+  for (const auto& [id, peer] : replica_.peers().all()) {
+    reaches_peer = reaches_peer || peer.reachable;
+    if (peer.reachable) mark += peer.ahead_hash;
+  }
+  if (std::exchange(progress_mark_, mark) != mark) progressed_ = tick;
+  return !reaches_peer || unreplicated() == 0 || tick - progressed_ >= kNoProgressTicks;
+}
+
+std::uint64_t StopHandover::unreplicated() const {
+  if (!held_ || replica_.peers().all().empty()) return 0;
+  VersionVector elsewhere;
+  for (const auto& [id, peer] : replica_.peers().all()) elsewhere.join(peer.claim.vector);
+  return elsewhere.lacks(*held_);
+}
+
+}  // namespace capstan::ap

@@ -1,0 +1,34 @@
+// Decides how long a replica that shuts down keeps serving its data to its peers. It does no I/O.
+//
+// The disk may be destroyed after the stop. The replica therefore waits until its peers hold every
+// write that it had when the stop began, including the writes of other members. It waits as long as
+// a reachable peer makes progress. All reachable peers get a moment to fetch its own writes.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+
+#include "ap/replica/replica.h"
+
+namespace capstan::ap {
+
+class StopHandover {
+ public:
+  static constexpr std::uint64_t kAllPeersTicks = 50;
+  static constexpr std::uint64_t kNoProgressTicks = 500;
+
+  explicit StopHandover(const Replica& replica) : replica_(replica) {}
+
+  // The first call begins the handover. The replica must accept no more writes from clients.
+  bool is_over(std::uint64_t tick);
+  // The writes of that moment that no peer has reported durable. It is 0 without peers.
+  std::uint64_t unreplicated() const;
+
+ private:
+  const Replica& replica_;
+  std::optional<VersionVector> held_;
+  std::uint64_t began_ = 0, progressed_ = 0;  // ticks
+  std::uint64_t progress_mark_ = 0;
+};
+
+}  // namespace capstan::ap

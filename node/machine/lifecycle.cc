@@ -1,0 +1,549 @@
+#include "node/machine/lifecycle.h"
+
+#include <algorithm>
+#include <array>
+
+#include "core/util/check.h"
+#include "core/util/trace.h"
+#include "node/machine/lifecycle_mutants.h"
+
+namespace capstan::node {
+namespace {
+
+using NodeStanding = NodeFacts::Standing;
+
+constexpr Micros kNoticeInterval = 100 * kMillisecond;
+// All nodes open a new keyspace together. That must not make them all unready.
+constexpr Micros kKeyspaceOpeningGrace = 5 * kSecond;
+
+std::optional<LifecycleGreeting> greeting_of(const PeerGreeting& peer) {
+  return peer.lifecycle.empty() ? std::nullopt : decode_lifecycle_greeting(peer.lifecycle);
+}
+
+// Whether the peer is a full member of a cluster. An older release does not say so exactly.
+bool is_established(const PeerGreeting& peer) {
+  const std::optional<LifecycleGreeting> theirs = greeting_of(peer);
+  return theirs ? theirs->members > 0 : peer.formed;
+}
+
+std::string removal_text(const std::string& name) {
+  return name + std::string(kRefusalOfRemoved) +
+         " and stops. Its data directory is unchanged, and may hold AP writes that no member has. "
+         "To rejoin, add it again and start it with a new data directory.";
+}
+
+}  // namespace
+
+std::string_view to_text(LifecycleState state) {
+  constexpr std::array<std::string_view, 11> kNames{
+      "founding", "joining", "rebuilding", "catching_up", "serving", "leaving",
+      "stopping", "removed", "rejected",   "duplicate",   "conflict"};
+  return kNames.at(static_cast<std::size_t>(state));
+}
+
+Lifecycle::Lifecycle(LifecycleOptions options, LifecycleRecord record)
+    : options_(std::move(options)),
+      record_(std::move(record)),
+      formed_(options_.joins || options_.accepted),
+      reported_removed_(options_.removed),
+      verified_(!options_.has_notices) {}
+
+// ---- Inputs -------------------------------------------------------------------------------------
+
+void Lifecycle::set_members(MemberFacts members) {
+  members_ = std::move(members);
+  has_news_ = true;
+}
+
+void Lifecycle::store_opened(Epoch store, bool damaged) {
+  replicas_[store] = {};
+  const auto stored = record_.filled.find(store);
+  const bool filled = stored != record_.filled.end() ? stored->second : !record_.new_disk;
+  if ((!filled || damaged) && options_.has_notices && !lifecycle_mutants::empty_is_filled) {
+    set_filled(store, false);
+  }
+  for (auto& [member, link] : links_) link.answered = false;
+  has_news_ = true;
+}
+
+void Lifecycle::store_closed(Epoch store) {
+  replicas_.erase(store);
+  record_.filled.erase(store);
+}
+
+void Lifecycle::connected(const PeerGreeting& peer) {
+  if (should_follow(peer)) introductions_.push_back(peer);
+  links_[peer.member] = {greeting_of(peer), peer.disk};
+  contenders_.erase(peer.member);
+  rejections_.connected(peer.member);
+  has_news_ = true;
+}
+
+void Lifecycle::disconnected(MemberId peer) {
+  if (links_.erase(peer) == 0) return;
+  for (auto& [store, replica] : replicas_) {
+    if (replica.fill) replica.fill->forget(peer);
+  }
+  std::erase_if(inbox_, [peer](const auto& notice) { return notice.first == peer; });
+  left_.push_back(peer);
+  has_news_ = true;
+}
+
+void Lifecycle::refused(MemberId by, bool same_cluster, std::string reason, Micros now) {
+  rejections_.refused(by, same_cluster, std::move(reason), now);
+  has_news_ = true;
+}
+
+void Lifecycle::receive(MemberId from, LifecycleNotice notice) {
+  if (!links_.contains(from)) return;
+  inbox_.emplace_back(from, std::move(notice));
+  has_news_ = true;
+}
+
+// ---- Accepting a peer ---------------------------------------------------------------------------
+
+bool Lifecycle::is_listed(MemberId member) const {
+  return std::ranges::count(members_.present, member, &MemberFacts::Entry::id) > 0 ||
+         std::ranges::count(members_.removed, member) > 0;
+}
+
+// Every addition passes through a sole member, so it cannot have missed one.
+bool Lifecycle::is_sole_member() const {
+  return standing_ == NodeStanding::kMember && members_.present.size() == 1;
+}
+
+PeerVerdict Lifecycle::admit(const PeerGreeting& peer, const LiveLink* link, Micros now) {
+  const auto refuse = [](std::string reason) {
+    return PeerVerdict{PeerVerdict::Kind::kRefuse, std::move(reason)};
+  };
+  // An AP node learns of its removal by gossip, so it needs a link even if it has lost its disk.
+  if (options_.mode == Mode::kCp) {
+    if (std::optional<std::string> why = separate_cluster(peer)) return refuse(*std::move(why));
+    if (std::ranges::count(members_.removed, peer.member) > 0) {
+      return refuse(removal_text(peer.name));
+    }
+  }
+  // This node may have been away while the peer was added.
+  if (!is_listed(peer.member) && !peer.formed && !(formed_ && options_.mode == Mode::kAp)) {
+    return refuse(peer.name + " is not in the member list of " + options_.name);
+  }
+  return link != nullptr ? second_process(peer, *link, now) : PeerVerdict{};
+}
+
+// This node stops if the other cluster has a quorum without the members of this one. A forgotten
+// node of a small cluster therefore cannot stop the cluster that has replaced it.
+std::optional<std::string> Lifecycle::separate_cluster(const PeerGreeting& peer) {
+  if (lifecycle_mutants::second_cluster) return std::nullopt;
+  const std::optional<LifecycleGreeting> theirs = greeting_of(peer);
+  const bool is_stranger = !is_listed(peer.member) && is_established(peer);
+  const bool has_founders = record_.founding && record_.founding->id != 0;
+  bool separate = false;
+  if (has_founders && theirs && theirs->founding) {
+    const Founding& other = *theirs->founding;
+    separate = other.id != 0 ? !other.shares_founder(*record_.founding) : is_stranger;
+  }
+  const bool outnumbered = separate && theirs->members >= 2 * members_.present.size();
+  const bool replaced = is_stranger && is_sole_member() && (theirs || has_founders);
+  if (record_.conflict.empty() && (outnumbered || replaced)) {
+    record_.conflict =
+        options_.name + " runs a cluster of its own, but " + peer.name + " at " + peer.address +
+        " has it as a member of a larger one. " + options_.name +
+        " stops and keeps its data directory, which may hold writes that the larger cluster lacks. "
+        "Recover them with capstan restore-backup --from-data-dir, and start " +
+        options_.name + " on a new data directory.";
+    has_news_ = true;
+  }
+  if (!separate && record_.conflict.empty()) return std::nullopt;
+  return options_.name + " and " + peer.name +
+         " have the same flags, but the histories of their clusters differ";
+}
+
+// The link of a process that has died can outlast it, so the link must prove to be alive first.
+PeerVerdict Lifecycle::second_process(const PeerGreeting& peer, const LiveLink& link, Micros now) {
+  const auto run_of = [](const PeerGreeting& greeting) {
+    const std::optional<LifecycleGreeting> decoded = greeting_of(greeting);
+    return decoded ? decoded->run : greeting.disk.value;
+  };
+  const std::uint64_t run = run_of(peer);
+  if (run == run_of(link.peer) || lifecycle_mutants::duplicate_admitted) return {};
+  Contender& contender = contenders_.try_emplace(peer.member, Contender{run, now}).first->second;
+  if (link.heard_at <= contender.since) {
+    contender.run = run;
+    return {PeerVerdict::Kind::kDefer};
+  }
+  if (contender.run != run) {
+    contender = {run, now};
+    return {PeerVerdict::Kind::kDefer};
+  }
+  return {PeerVerdict::Kind::kRefuse, std::string(kRefusalOfDuplicate) + peer.name + ": " +
+                                          options_.name + " is connected to the one at " +
+                                          link.peer.address + " and refuses the one at " +
+                                          peer.address + ". Stop one, or give it a unique name"};
+}
+
+// Gossip ignores unknown nodes. A node with an outdated member list must listen to one of them.
+bool Lifecycle::should_follow(const PeerGreeting& peer) const {
+  if (options_.mode != Mode::kAp || is_listed(peer.member) || !is_established(peer) ||
+      lifecycle_mutants::second_cluster) {
+    return false;
+  }
+  if (!record_.founding || is_sole_member()) return true;
+  const std::optional<LifecycleGreeting> theirs = greeting_of(peer);
+  const Founding other = theirs ? theirs->founding.value_or(*record_.founding) : Founding{};
+  return theirs && other.precedes(*record_.founding) && !other.shares_founder(*record_.founding);
+}
+
+LifecycleGreeting Lifecycle::greeting() const {
+  const bool is_member = standing_ == NodeStanding::kMember && record_.founding;
+  return {options_.run, record_.founding, is_member ? members_.present.size() : 0};
+}
+
+// ---- A step -------------------------------------------------------------------------------------
+
+bool Lifecycle::needs_replicas() const {
+  return has_news_ || std::ranges::any_of(replicas_, [](const auto& each) {
+           return each.second.fill || each.second.losses.is_watching();
+         });
+}
+
+Lifecycle::Output Lifecycle::step(const NodeFacts& facts,
+                                  const std::vector<ReplicaFacts>& replicas) {
+  now_ = facts.now.monotonic;
+  if (!started_at_) started_at_ = now_;
+  standing_ = facts.standing;
+  has_news_ = false;
+  Output out{.notices = {}, .introduce = std::exchange(introductions_, {})};
+  for (const auto& [from, notice] : std::exchange(inbox_, {})) take_notice(from, notice, replicas);
+  if (!record_.founding) out.founded = try_founding(facts);
+  follow_replicas(replicas);
+  follow_standing(facts);
+  send_notices(replicas, out);
+
+  const Assessment now = assess(facts);
+  if (std::exchange(state_, now.state) != now.state && options_.has_notices) {
+    const std::string name(to_text(now.state));
+    trace(Level::kInfo, "lifecycle", options_.name + " is in the state " + name, {{"state", name}});
+  }
+  if (facts.available && facts.keyspace_problem.empty()) keyspaces_open_at_ = now_;
+  if (now.ready()) {
+    CAPSTAN_ASSERT(now.state == LifecycleState::kServing && !is_filling());  // L1
+    was_ready_ = true;
+    record_.new_disk = false;
+    record_.filled.clear();
+  }
+  const std::optional<NodeFacts::Copy> copy = copy_progress(facts);
+  if (!copy || (progress_ && copy->done_bytes < progress_->first_bytes)) progress_.reset();
+  if (copy && !progress_) progress_ = {now_, copy->done_bytes};
+  return out;
+}
+
+void Lifecycle::take_notice(MemberId from, const LifecycleNotice& notice,
+                            const std::vector<ReplicaFacts>& replicas) {
+  Link& link = links_.at(from);
+  link.owed_answer = link.owed_answer || notice.asks;
+  if (link.greeting) link.greeting->founding = notice.founding;
+  const bool same_cluster = notice.founding && take_founding(*notice.founding);
+  if (!notice.replicas) return;
+  link.answered = true;
+  for (const ReplicaReport& report : *notice.replicas) {
+    const auto own = std::ranges::find(replicas, report.store, &ReplicaFacts::store);
+    if (own == replicas.end()) continue;
+    const bool has_lost_data = !own->held->covers(report.stable);
+    const bool is_member = std::ranges::count(own->peers, from, &ReplicaFacts::Peer::member) > 0;
+    if (same_cluster && is_member && report.filled && has_lost_data &&
+        !lifecycle_mutants::old_copy_serves) {
+      set_filled(report.store, false);
+    }
+    if (auto& fill = replicas_.at(report.store).fill) fill->take(from, report);
+  }
+}
+
+// Returns whether this node belongs to the peer's cluster now.
+bool Lifecycle::take_founding(const Founding& theirs) {
+  // Raft decides whether an empty CP node takes part in the founding.
+  const bool may_be_founder =
+      standing_ == NodeStanding::kEmpty || standing_ == NodeStanding::kMember;
+  if (!record_.founding && options_.mode == Mode::kCp && may_be_founder) return false;
+  const std::optional<Founding> before = record_.founding;
+  const bool related = before && (before->shares_founder(theirs) || before->id == theirs.id);
+  if (before) {
+    record_.founding->merge(theirs);
+  } else {
+    record_.founding = theirs;
+  }
+  if (record_.founding == before) return related;
+  for (auto& [member, link] : links_) link.answered = false;
+  if (before && !related && options_.mode == Mode::kAp) {
+    for (const auto& [store, replica] : replicas_) set_filled(store, false);
+  }
+  return true;
+}
+
+// Returns true if this node has founded an AP cluster.
+bool Lifecycle::try_founding(const NodeFacts& facts) {
+  std::vector<NodeId> founders{options_.disk};
+  const Founding* existing = nullptr;
+  static const Founding kOfOlderRelease;
+  for (const auto& [member, link] : links_) {
+    if (!link.greeting) {
+      if (existing == nullptr) existing = &kOfOlderRelease;
+    } else if (link.greeting->founding) {
+      existing = &*link.greeting->founding;
+    } else if (is_listed(member)) {
+      founders.push_back(link.disk);
+    }
+  }
+  if (options_.mode == Mode::kCp) {
+    if (standing_ == NodeStanding::kEmpty) return false;
+    if (!facts.founders.empty()) {
+      record_.founding = Founding::by(facts.founders, facts.now.wall);
+    } else if (existing != nullptr) {
+      record_.founding = *existing;
+    }
+    for (auto& [member, link] : links_) link.answered = link.answered && !record_.founding;
+    return false;
+  }
+  // A peer with notices sends its founding together with the reports that a fill needs.
+  if (existing == &kOfOlderRelease) record_.founding = *existing;
+  const std::size_t listed = members_.present.size();
+  const bool has_majority = 2 * founders.size() > listed || lifecycle_mutants::founds_alone;
+  const bool has_waited = founders.size() == listed || now_ - *started_at_ >= kFoundingDelay;
+  if (existing != nullptr || options_.joins || !has_majority || !has_waited) return false;
+  record_.founding = Founding::by(std::move(founders), facts.now.wall);
+  for (const auto& [store, replica] : replicas_) set_filled(store, true);
+  for (auto& [member, link] : links_) link.answered = false;
+  verified_ = true;
+  return !lifecycle_mutants::founds_version_1;
+}
+
+void Lifecycle::set_filled(Epoch store, bool filled) {
+  Replica& replica = replicas_.at(store);
+  if (!filled && !replica.fill) replica.fill.emplace();
+  if (filled) {
+    replica.fill.reset();
+    replica.closed_at.reset();
+  }
+  record_.filled[store] = filled || lifecycle_mutants::fill_forgotten;
+}
+
+std::vector<ReplicaFill::Source> Lifecycle::sources() const {
+  std::vector<ReplicaFill::Source> all;
+  for (const MemberFacts::Entry& member : members_.present) {
+    if (member.id == options_.self || !member.holds_data) continue;
+    ReplicaFill::Source& source = all.emplace_back(member.id);
+    const auto link = links_.find(member.id);
+    if (link == links_.end()) continue;
+    source = {member.id, true, link->second.greeting.has_value(), link->second.answered};
+  }
+  // Gossip may not have told this node yet that a peer is a member.
+  for (const auto& [member, link] : links_) {
+    const bool is_member = options_.mode == Mode::kAp && link.greeting &&
+                           link.greeting->members > 0 &&
+                           std::ranges::count(members_.removed, member) == 0;
+    if (is_member && std::ranges::count(all, member, &ReplicaFill::Source::member) == 0) {
+      all.push_back({member, true, true, link.answered});
+    }
+  }
+  return all;
+}
+
+void Lifecycle::follow_replicas(const std::vector<ReplicaFacts>& replicas) {
+  const std::vector<MemberId> left = std::exchange(left_, {});
+  if (replicas.empty()) return;
+  const std::vector<ReplicaFill::Source> others = sources();
+  const bool all_connected = std::ranges::all_of(others, &ReplicaFill::Source::connected);
+  for (const ReplicaFacts& own : replicas) {
+    Replica& replica = replicas_.at(own.store);
+    replica.bytes = own.bytes;
+    for (const MemberId peer : left) replica.losses.peer_left(peer, own);
+    const bool had_loss = replica.losses.lost() > 0;
+    if (replica.losses.is_watching()) replica.losses.update(own, all_connected, now_);
+    if (!had_loss && replica.losses.lost() > 0) {
+      trace(Level::kError, "data_loss", data_loss().value_or(""));
+    }
+    if (!replica.fill || !record_.founding) continue;
+    if (!replica.closed_at) replica.closed_at = now_;
+    if (replica.fill->is_done(own, others)) set_filled(own.store, true);
+  }
+}
+
+void Lifecycle::send_notices(const std::vector<ReplicaFacts>& replicas, Output& out) {
+  const bool keeps_asking = !record_.founding || is_filling();
+  for (auto& [member, link] : links_) {
+    verified_ = verified_ || link.answered || !link.greeting;
+    if (!link.greeting) continue;
+    const bool asks = (keeps_asking || !link.answered) &&
+                      (!link.asked_at || now_ - *link.asked_at >= kNoticeInterval);
+    if (!asks && !link.owed_answer) continue;
+    LifecycleNotice notice{asks, record_.founding};
+    if (asks) link.asked_at = now_;
+    if (std::exchange(link.owed_answer, false)) {
+      notice.replicas.emplace();
+      for (const ReplicaFacts& own : replicas) {
+        const bool filled = own.complete && !replicas_.at(own.store).fill;
+        notice.replicas->push_back({own.store, filled, *own.held, *own.stable, own.bytes});
+      }
+    }
+    out.notices.emplace_back(member, std::move(notice));
+  }
+}
+
+void Lifecycle::follow_standing(const NodeFacts& facts) {
+  const bool is_ap = options_.mode == Mode::kAp;
+  formed_ = formed_ || (is_ap ? has_link() || members_.grown : standing_ != NodeStanding::kEmpty);
+  std::vector<MemberId> listed;
+  bool all_connected = true;
+  for (const MemberFacts::Entry& member : members_.present) {
+    listed.push_back(member.id);
+    all_connected = all_connected && (member.id == options_.self || links_.contains(member.id));
+  }
+  if (record_.founding && (all_connected || !is_ap)) record_.founding->complete = true;
+  // A node that joins an AP cluster lists only itself at first.
+  if (standing_ != NodeStanding::kJoining) rejections_.expire(listed, has_link(), now_);
+  // Leaders do not send to removed members, so a node that has a leader was not removed.
+  reported_removed_ = !is_ap && !facts.available && (reported_removed_ || rejections_.removed());
+  if (standing_ != NodeStanding::kRemoved && !reported_removed_ && !must_exit()) {
+    removed_at_.reset();
+  } else if (!removed_at_) {
+    removed_at_ = now_;
+  }
+
+  const bool was_refusing = std::exchange(refusal_, std::nullopt).has_value();
+  const Assessment now = assess_node(facts);
+  if (now.state >= LifecycleState::kRemoved) {
+    refusal_ = {now.state == LifecycleState::kRemoved ? Reason::kRemoved : Reason::kRecovering,
+                now.problem};
+    if (!was_refusing) trace(Level::kError, "rejected", now.problem);
+  }
+}
+
+// ---- Decisions ----------------------------------------------------------------------------------
+
+std::optional<std::string> Lifecycle::rejection() const {
+  // Empty nodes can found a cluster before they reach a member that was restored from a backup. A
+  // cluster that has ever connected all its members cannot be stopped that way.
+  if (options_.id_from_flags && !(record_.founding && record_.founding->complete)) {
+    for (const MemberFacts::Entry& member : members_.present) {
+      if (!rejections_.in_other_cluster(member.id)) continue;
+      return options_.name + " started empty and accepts no writes, because " + member.name +
+             " belongs to a restored cluster. Restore the same backup on every listed member, or "
+             "restore a one-member cluster and add the others.";
+    }
+  }
+  if (has_link() || (options_.mode == Mode::kCp && !formed_)) return std::nullopt;
+  const std::optional<std::string> why = rejections_.rejection(formed_, members_.present.size());
+  if (!why) return std::nullopt;
+  return options_.name + " is rejected by its peers and accepts no writes: " + *why +
+         (formed_ ? "."
+                  : ". If its token or member names are wrong, start it with the right ones on a "
+                    "new data directory.");
+}
+
+bool Lifecycle::is_filling() const {
+  return std::ranges::any_of(replicas_, [](const auto& each) { return bool(each.second.fill); });
+}
+
+bool Lifecycle::is_unverified() const {
+  return !verified_ && !replicas_.empty() && members_.present.size() > 1 &&
+         (!started_at_ || now_ - *started_at_ < kVerifyWithin);
+}
+
+Lifecycle::Assessment Lifecycle::assess_node(const NodeFacts& facts) const {
+  using enum LifecycleState;
+  const std::string& name = options_.name;
+  if (!record_.conflict.empty()) return {kConflict, record_.conflict};
+  if (!facts.conflict.empty()) return {kConflict, facts.conflict};
+  if (removed_at_) return {kRemoved, removal_text(name)};
+  if (stopping_) return {kStopping, name + " is shutting down"};
+  if (const std::optional<std::string> why = rejections_.duplicate()) {
+    return {kDuplicate, name + " accepts no writes, because " + *why + "."};
+  }
+  if (std::optional<std::string> why = rejection()) return {kRejected, *std::move(why)};
+  if (facts.standing == NodeStanding::kLeaving) return {kLeaving, name + " is leaving the cluster"};
+  const bool is_new =
+      options_.mode == Mode::kAp ? !record_.founding : facts.standing == NodeStanding::kEmpty;
+  if (facts.standing == NodeStanding::kJoining || (is_new && options_.joins)) {
+    return {kJoining, name + " is joining the cluster"};
+  }
+  if (is_new) {
+    return {kFounding, name + " has no data yet, and waits for its cluster or for " +
+                           (options_.mode == Mode::kAp ? "a majority of the" : "all") +
+                           " members to found one"};
+  }
+  if (facts.standing == NodeStanding::kRecovering || facts.log_recovering || is_filling()) {
+    return {kRebuilding, name + " lacks data that the other members have, and is fetching it"};
+  }
+  if (facts.log_behind) return {kCatchingUp, name + " is too far behind the leader to commit"};
+  if (is_unverified()) return {kCatchingUp, name + " has not compared its data with a peer yet"};
+  if (!facts.available) return {kServing, name + " cannot commit a write now; see /api/v1/status"};
+  return {kServing};
+}
+
+Lifecycle::Assessment Lifecycle::assess(const NodeFacts& facts) const {
+  Assessment out = assess_node(facts);
+  const bool tolerated = facts.keyspace_opening && was_ready_ && keyspaces_open_at_ &&
+                         now_ - *keyspaces_open_at_ < kKeyspaceOpeningGrace;
+  if (!tolerated) out.keyspace_problem = facts.keyspace_problem;
+  return out;
+}
+
+Lifecycle::Gate Lifecycle::gate(Epoch store) const {
+  const Replica& replica = replicas_.at(store);
+  if (!replica.fill || (!record_.founding && options_.mode == Mode::kAp)) return Gate::kOpen;  // L2
+  const bool is_recent = !replica.closed_at || now_ - *replica.closed_at < kFillWait;
+  return is_recent && !stopping_ ? Gate::kWait : Gate::kClosed;
+}
+
+bool Lifecycle::must_exit() const {
+  if (state_ == LifecycleState::kConflict) return true;
+  return removed_at_ && now_ - *removed_at_ >= kExitDelay && !lifecycle_mutants::removed_stays;
+}
+
+std::optional<std::string> Lifecycle::data_loss() const {
+  std::uint64_t lost = 0;
+  for (const auto& [store, replica] : replicas_) lost += replica.losses.lost();
+  if (lost == 0) return std::nullopt;
+  return options_.name + " knows of up to " + std::to_string(lost) +
+         " acknowledged writes that no member holds, because the disks that held them were "
+         "replaced. Keep those disks, or restore a backup";
+}
+
+std::optional<NodeFacts::Copy> Lifecycle::copy_progress(const NodeFacts& facts) const {
+  std::optional<NodeFacts::Copy> sum = facts.log_copy;
+  for (const auto& [store, replica] : replicas_) {
+    const std::uint64_t total = replica.fill ? replica.fill->total_bytes() : 0;
+    if (total == 0) continue;
+    if (!sum) sum.emplace();
+    sum->done_bytes += std::min(replica.bytes, total);
+    sum->total_bytes += total;
+  }
+  return sum;
+}
+
+void Lifecycle::describe(const NodeFacts& facts, LifecycleStatus& status) const {
+  Assessment now = assess(facts);
+  status.state = to_text(now.state);
+  status.ready = now.ready();
+  for (std::string* problem : {&now.problem, &now.keyspace_problem}) {
+    if (!problem->empty()) status.unready.push_back(std::move(*problem));
+  }
+  if (record_.founding && record_.founding->id != 0) {
+    status.founding_id = id_text(ClusterId{record_.founding->id});
+  }
+  status.data_loss = data_loss().value_or("");
+  const std::optional<NodeFacts::Copy> copy = copy_progress(facts);
+  if (!copy) return;
+  status.copied_bytes = copy->done_bytes;
+  status.total_bytes = copy->total_bytes;
+  if (!progress_ || copy->done_bytes <= progress_->first_bytes ||
+      copy->total_bytes <= copy->done_bytes) {
+    return;
+  }
+  const auto ratio = static_cast<double>(copy->total_bytes - copy->done_bytes) /
+                     static_cast<double>(copy->done_bytes - progress_->first_bytes);
+  constexpr double kRemainingMax = 1e15;
+  status.remaining = static_cast<Micros>(
+      std::min(ratio * static_cast<double>(now_ - progress_->since), kRemainingMax));
+}
+
+}  // namespace capstan::node

@@ -1,0 +1,201 @@
+// The lifecycle of a node: whether it founds, joins, rebuilds, serves, leaves or stops, and whether
+// it accepts a peer. It does no I/O and reads no clock. LifecycleDriver connects it to the engines.
+//
+//   founding ──┬───────────────────────────────► serving ──► leaving ──► removed (exits)
+//              ├─► joining ────┬─► catching_up ──┘  │ ▲
+//              └─► rebuilding ─┘        ▲           │ └──► rejected, duplicate
+//                      ▲────────────────┴───────────┘      conflict (exits), stopping
+//
+// Founding. An empty directory is a new disk. It takes the founding of the cluster that it meets.
+// Otherwise it founds a cluster: in CP mode when Raft forms, which needs all members, and in AP
+// mode with a majority of empty members. Two AP clusters with the same flags merge, and the later
+// one is rebuilt. Two CP clusters cannot merge, so they refuse each other.
+//
+// Filling. Every AP store of a new disk is unfilled. So is a store that lacks writes which all
+// members once had, such as an old copy. Raft tracks the same for the CP store (cp/raft/raft.h).
+//
+// Invariants:
+//   L1  A node is ready only in the state serving, and then all its stores are filled.
+//   L2  An unfilled store answers clients only while the node has met no cluster.
+//   L3  The record marks a new disk before its stores take a write, so a restart does not end a
+//   fill. L4  A member has at most one link, and a live link is never replaced by another process.
+//   L5  The states removed and conflict are final, and neither changes any stored data.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "core/api/peer_greeting.h"
+#include "core/api/reply.h"
+#include "node/machine/lifecycle_facts.h"
+#include "node/machine/lifecycle_formats.h"
+#include "node/machine/loss_detector.h"
+#include "node/machine/peer_rejections.h"
+#include "node/machine/replica_fill.h"
+
+namespace capstan::node {
+
+enum class LifecycleState : std::uint8_t {
+  kFounding,
+  kJoining,
+  kRebuilding,
+  kCatchingUp,
+  kServing,
+  kLeaving,
+  kStopping,
+  kRemoved,
+  kRejected,
+  kDuplicate,
+  kConflict,
+};
+std::string_view to_text(LifecycleState state);
+
+struct LifecycleOptions {
+  Mode mode = Mode::kCp;
+  MemberId self;
+  std::string name = {};
+  NodeId disk = {};
+  std::uint64_t run = 0;       // random for each process
+  bool joins = false;          // the node was started to join a cluster, and never founds one
+  bool accepted = false;       // AP: a peer has accepted this directory before
+  bool removed = false;        // CP: a peer reported the removal before this start
+  bool id_from_flags = false;  // false for a restored cluster
+  bool has_notices = true;     // false if the driver carries no lifecycle messages
+};
+
+class Lifecycle {
+ public:
+  // An AP majority waits this long for a member that may have the data. Peers redial sooner.
+  static constexpr Micros kFoundingDelay = 450 * kMillisecond;
+  // A restarted node waits this long for a peer that could prove its directory outdated.
+  static constexpr Micros kVerifyWithin = kSecond;
+  // Requests wait this long for a fill before they are refused.
+  static constexpr Micros kFillWait = 2 * kSecond;
+  // A removed node keeps running this long, so that the reply to its removal can leave.
+  static constexpr Micros kExitDelay = kSecond;
+
+  Lifecycle(LifecycleOptions options, LifecycleRecord record);
+
+  // ---- Inputs. They take effect at the next step().
+  void set_members(MemberFacts members);
+  // `damaged`: the engine is replacing a corrupted backend.
+  void store_opened(Epoch store, bool damaged);
+  void store_closed(Epoch store);
+  // Decides on a handshake whose configuration matches. `link` is null if the member has none.
+  PeerVerdict admit(const PeerGreeting& peer, const LiveLink* link, Micros now);
+  void connected(const PeerGreeting& peer);
+  void disconnected(MemberId peer);
+  void refused(MemberId by, bool same_cluster, std::string reason, Micros now);
+  void receive(MemberId from, LifecycleNotice notice);
+  void stop() { stopping_ = true; }
+
+  // Whether a step is due before the next tick, and whether it needs the facts of the AP stores.
+  bool has_news() const { return has_news_; }
+  bool needs_replicas() const;
+  struct Output {
+    std::vector<std::pair<MemberId, LifecycleNotice>> notices;
+    std::vector<PeerGreeting> introduce;  // AP: members that gossip must learn to listen to
+    bool founded = false;                 // in this step, with the connected peers
+  };
+  Output step(const NodeFacts& facts, const std::vector<ReplicaFacts>& replicas);
+
+  // ---- Decisions
+  const LifecycleRecord& record() const { return record_; }  // to be stored when it changes
+  LifecycleGreeting greeting() const;
+  // The cluster stores its own member list, so handshakes no longer compare the flags.
+  bool formed() const { return formed_; }
+  bool has_link() const { return !links_.empty(); }
+  bool reported_removed() const { return reported_removed_; }
+  enum class Gate : std::uint8_t { kOpen, kWait, kClosed };
+  Gate gate(Epoch store) const;
+  // Why the node refuses writes. In the state conflict it refuses reads too.
+  const std::optional<Refusal>& refusal() const { return refusal_; }
+  LifecycleState state() const { return state_; }  // as of the last step
+  // The process must shut down. refusal() has the reason.
+  bool must_exit() const;
+  std::optional<std::string> data_loss() const;
+
+  struct Assessment {
+    LifecycleState state;
+    // Why the node is not ready. It is ready if both are empty.
+    std::string problem = {}, keyspace_problem = {};
+    bool ready() const { return problem.empty() && keyspace_problem.empty(); }
+  };
+  Assessment assess(const NodeFacts& facts) const;
+  void describe(const NodeFacts& facts, LifecycleStatus& status) const;
+
+ private:
+  struct Link {
+    std::optional<LifecycleGreeting> greeting;  // nullopt before release 0.3.0
+    NodeId disk;
+    bool answered = false, owed_answer = false;
+    std::optional<Micros> asked_at = {};
+  };
+  struct Replica {
+    std::optional<ReplicaFill> fill;  // set while the store is unfilled
+    std::optional<Micros> closed_at = {};
+    std::uint64_t bytes = 0;
+    LossDetector losses = {};
+  };
+  // A process that wants the link of a member which has one.
+  struct Contender {
+    std::uint64_t run;
+    Micros since;
+  };
+  struct Progress {
+    Micros since;
+    std::uint64_t first_bytes;
+  };
+
+  bool is_listed(MemberId member) const;
+  bool is_sole_member() const;
+  std::optional<std::string> separate_cluster(const PeerGreeting& peer);
+  PeerVerdict second_process(const PeerGreeting& peer, const LiveLink& link, Micros now);
+  bool should_follow(const PeerGreeting& peer) const;
+
+  void take_notice(MemberId from, const LifecycleNotice& notice,
+                   const std::vector<ReplicaFacts>& replicas);
+  bool take_founding(const Founding& theirs);
+  bool try_founding(const NodeFacts& facts);
+  void set_filled(Epoch store, bool filled);
+  std::vector<ReplicaFill::Source> sources() const;
+  void follow_replicas(const std::vector<ReplicaFacts>& replicas);
+  void send_notices(const std::vector<ReplicaFacts>& replicas, Output& out);
+  void follow_standing(const NodeFacts& facts);
+  std::optional<std::string> rejection() const;
+  Assessment assess_node(const NodeFacts& facts) const;
+  bool is_filling() const;
+  bool is_unverified() const;
+  std::optional<NodeFacts::Copy> copy_progress(const NodeFacts& facts) const;
+
+  const LifecycleOptions options_;
+  LifecycleRecord record_;
+  MemberFacts members_;
+  std::map<MemberId, Link> links_;
+  std::map<MemberId, Contender> contenders_;
+  std::map<Epoch, Replica> replicas_;
+  PeerRejections rejections_;
+
+  // Inputs for the next step.
+  std::vector<std::pair<MemberId, LifecycleNotice>> inbox_;
+  std::vector<PeerGreeting> introductions_;
+  std::vector<MemberId> left_;
+  bool has_news_ = true;
+
+  LifecycleState state_ = LifecycleState::kFounding;
+  NodeFacts::Standing standing_ = NodeFacts::Standing::kEmpty;
+  std::optional<Refusal> refusal_;
+  Micros now_ = 0;
+  std::optional<Micros> started_at_, removed_at_, keyspaces_open_at_;
+  std::optional<Progress> progress_;
+  bool formed_ = false, reported_removed_ = false, stopping_ = false;
+  bool verified_ = false, was_ready_ = false;
+};
+
+}  // namespace capstan::node

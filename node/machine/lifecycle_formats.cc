@@ -1,0 +1,124 @@
+#include "node/machine/lifecycle_formats.h"
+
+#include <algorithm>
+#include <tuple>
+#include <utility>
+
+#include "ap/wire/packed.h"
+#include "core/util/fields.h"
+#include "core/util/hash.h"
+
+namespace capstan::node {
+namespace {
+
+void normalize_founders(std::vector<NodeId>& disks) {
+  std::ranges::sort(disks);
+  disks.erase(std::ranges::unique(disks).begin(), disks.end());
+  if (disks.size() > Founding::kFoundersMax) disks.resize(Founding::kFoundersMax);
+}
+
+// A flag, followed by the value if there is one.
+void maybe_fields(auto io, auto& value, const auto& each) {
+  bool present = value.has_value();
+  io.flags(present);
+  if constexpr (decltype(io)::kReads) {
+    if (present) value.emplace();
+  }
+  if (value) each(io, *value);
+}
+
+constexpr auto kAsFounding = [](auto io, auto& founding) {
+  io.u64(founding.id);
+  io.signed_varint(founding.time);
+  io.list(founding.founders, kAsU64, Founding::kFoundersMax);
+  io.flags(founding.complete);
+};
+
+constexpr auto kAsReplicaReport = [](auto io, auto& report) {
+  io.varint(report.store);
+  io.flags(report.filled);
+  io.custom(report.held, ap::put_vector, ap::read_vector);
+  io.custom(report.stable, ap::put_vector, ap::read_vector);
+  io.varint(report.bytes);
+};
+
+void lifecycle_fields(auto io, Like<LifecycleRecord> auto& record) {
+  maybe_fields(io, record.founding, kAsFounding);
+  io.flags(record.new_disk);
+  io.map(record.filled, kAsVarint, [](auto each, auto& filled) { each.flags(filled); });
+  io.bytes(record.conflict);
+}
+
+void lifecycle_fields(auto io, Like<LifecycleGreeting> auto& greeting) {
+  io.u64(greeting.run);
+  maybe_fields(io, greeting.founding, kAsFounding);
+  io.varint(greeting.members);
+}
+
+void lifecycle_fields(auto io, Like<LifecycleNotice> auto& notice) {
+  io.flags(notice.asks);
+  maybe_fields(io, notice.founding, kAsFounding);
+  maybe_fields(io, notice.replicas,
+               [](auto each, auto& reports) { each.list(reports, kAsReplicaReport); });
+}
+
+std::string lifecycle_bytes(const auto& value) {
+  std::string out;
+  lifecycle_fields(Fields(out), value);
+  return out;
+}
+
+template <class Value>
+std::optional<Value> lifecycle_value(ByteView bytes) {
+  Reader in(bytes);
+  Value value;
+  lifecycle_fields(Fields(in), value);
+  return in.ok() ? std::optional(std::move(value)) : std::nullopt;
+}
+
+}  // namespace
+
+// Node IDs are random, so members that see the same founders draw the same random ID.
+Founding Founding::by(std::vector<NodeId> disks, Micros time) {
+  normalize_founders(disks);
+  std::string text;
+  for (const NodeId disk : disks) put_u64(text, disk.value);
+  return {std::max<std::uint64_t>(xxh3(text), 1), std::max<Micros>(time, 1), std::move(disks)};
+}
+
+bool Founding::shares_founder(const Founding& other) const {
+  return std::ranges::find_first_of(founders, other.founders) != founders.end();
+}
+
+bool Founding::precedes(const Founding& other) const {
+  return std::tie(time, id) < std::tie(other.time, other.id);
+}
+
+void Founding::merge(const Founding& other) {
+  if (!shares_founder(other) && id != other.id) {
+    if (other.precedes(*this)) *this = other;
+    return;
+  }
+  if (other.precedes(*this)) std::tie(time, id) = std::tie(other.time, other.id);
+  complete = complete || other.complete;
+  founders.insert(founders.end(), other.founders.begin(), other.founders.end());
+  normalize_founders(founders);
+}
+
+std::string encode_lifecycle(const LifecycleRecord& record) { return lifecycle_bytes(record); }
+std::string encode_lifecycle(const LifecycleGreeting& greeting) {
+  return lifecycle_bytes(greeting);
+}
+std::string encode_lifecycle(const LifecycleNotice& notice) { return lifecycle_bytes(notice); }
+
+std::optional<LifecycleRecord> decode_lifecycle_record(ByteView bytes) {
+  return lifecycle_value<LifecycleRecord>(bytes);
+}
+std::optional<LifecycleGreeting> decode_lifecycle_greeting(ByteView bytes) {
+  return lifecycle_value<LifecycleGreeting>(bytes);
+}
+std::optional<LifecycleNotice> decode_lifecycle_notice(ByteView bytes) {
+  return lifecycle_value<LifecycleNotice>(bytes);
+}
+
+}  // namespace capstan::node

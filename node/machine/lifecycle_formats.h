@@ -1,0 +1,75 @@
+// The values that a node's lifecycle stores and sends. docs/formats.md describes their bytes.
+//
+// A decoder ignores bytes after the last field, so that a later release can append fields.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "core/util/time.h"
+#include "core/util/types.h"
+#include "crdt/version_vector.h"
+
+namespace capstan::node {
+
+// The creation of a cluster. The cluster ID derives from the flags, so it cannot tell two clusters
+// with the same flags apart. A cluster that an older release or a restore created has no founders.
+struct Founding {
+  static constexpr std::size_t kFoundersMax = 256;
+
+  std::uint64_t id = 0;               // random; 0 without founders
+  Micros time = 0;                    // wall clock
+  std::vector<NodeId> founders = {};  // the data directories that took part; sorted
+  bool complete = false;              // all members have been connected to one of them
+
+  static Founding by(std::vector<NodeId> disks, Micros time);
+  // Members that found a cluster together can see different founders, but never disjoint ones.
+  bool shares_founder(const Founding& other) const;
+  bool precedes(const Founding& other) const;
+  // Keeps the earlier ID. The order of merges does not affect the ID.
+  void merge(const Founding& other);
+  friend bool operator==(const Founding&, const Founding&) = default;
+};
+
+struct LifecycleRecord {
+  std::optional<Founding> founding = {};  // nullopt until the node has founded or met a cluster
+  bool new_disk = false;                  // the node has never been ready on this directory
+  std::map<Epoch, bool> filled = {};      // by AP store; without an entry: !new_disk
+  std::string conflict = {};              // why the node must not serve again
+  friend bool operator==(const LifecycleRecord&, const LifecycleRecord&) = default;
+};
+
+// Part of the peer handshake.
+struct LifecycleGreeting {
+  std::uint64_t run = 0;  // random for each process
+  std::optional<Founding> founding = {};
+  std::uint64_t members = 0;  // of the sender's cluster; 0: the sender is no full member yet
+};
+
+struct ReplicaReport {
+  Epoch store;
+  bool filled = false;
+  VersionVector held = {};    // durable at the sender
+  VersionVector stable = {};  // every member has once reported these writes durable
+  std::uint64_t bytes = 0;    // the size of the store
+};
+
+// Sent over a link. A notice that `asks` is answered by one with reports.
+struct LifecycleNotice {
+  bool asks = false;
+  std::optional<Founding> founding = {};
+  std::optional<std::vector<ReplicaReport>> replicas = {};
+};
+
+std::string encode_lifecycle(const LifecycleRecord& record);
+std::string encode_lifecycle(const LifecycleGreeting& greeting);
+std::string encode_lifecycle(const LifecycleNotice& notice);
+// Each returns nullopt for malformed input.
+std::optional<LifecycleRecord> decode_lifecycle_record(ByteView bytes);
+std::optional<LifecycleGreeting> decode_lifecycle_greeting(ByteView bytes);
+std::optional<LifecycleNotice> decode_lifecycle_notice(ByteView bytes);
+
+}  // namespace capstan::node

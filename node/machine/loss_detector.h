@@ -1,0 +1,43 @@
+// Detects acknowledged AP writes whose only copies were on disks that have been replaced. It does
+// no I/O.
+//
+// When a peer disconnects, the detector keeps the part of its last heartbeat that this replica
+// lacks. Those writes are lost if the peer returns with another disk and no member reports them.
+// A write that no surviving node has heard of cannot be detected.
+//
+// Invariant: lost() counts only writes that some peer has reported durable.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <vector>
+
+#include "node/machine/lifecycle_facts.h"
+
+namespace capstan::node {
+
+class LossDetector {
+ public:
+  // A member can have received writes that its heartbeats do not show yet.
+  static constexpr Micros kConfirmAfter = 2 * kSecond;
+
+  void peer_left(MemberId peer, const ReplicaFacts& own);
+  // `all_connected`: every other member that holds data has a link.
+  void update(const ReplicaFacts& own, bool all_connected, Micros now);
+
+  bool is_watching() const { return !claims_.empty(); }
+  // An upper bound, because an interrupted sync can have delivered some of them.
+  std::uint64_t lost() const { return lost_; }
+
+ private:
+  struct Claim {
+    MemberId member;
+    NodeId disk;
+    VersionVector writes;
+  };
+  std::vector<Claim> claims_;
+  std::optional<Micros> missing_since_;
+  std::uint64_t lost_ = 0;
+};
+
+}  // namespace capstan::node

@@ -1,0 +1,61 @@
+#include "node/machine/peer_rejections.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace capstan::node {
+
+void PeerRejections::refused(MemberId by, bool same_cluster, std::string reason, Micros now) {
+  const bool from_member = same_cluster && !reason.ends_with(kRefusalOfWrongAddress);
+  Entry& entry = refusals_[by];
+  if (entry.from_member && !from_member && !entry.outdated) return;  // an old address of the peer
+  entry.at = now;
+  entry.outdated = false;
+  entry.from_member = from_member;
+  entry.removed = from_member && reason.contains(kRefusalOfRemoved);
+  entry.duplicate = from_member && reason.contains(kRefusalOfDuplicate);
+  entry.other_cluster = reason.contains(kRefusalOfOtherCluster);
+  entry.reason = std::move(reason);
+}
+
+// Two removed members can still connect to each other, and so can a copy and a third member.
+void PeerRejections::connected(MemberId peer) {
+  refusals_.erase(peer);
+  for (auto& [by, entry] : refusals_) entry.outdated = !entry.removed && !entry.duplicate;
+}
+
+void PeerRejections::expire(const std::vector<MemberId>& members, bool has_link, Micros now) {
+  std::erase_if(refusals_, [&](const auto& each) {
+    const Entry& entry = each.second;
+    return std::ranges::find(members, each.first) == members.end() ||
+           (entry.duplicate && has_link && now - entry.at > kRepeatedWithin);
+  });
+}
+
+bool PeerRejections::removed() const {
+  return std::ranges::any_of(refusals_, [](const auto& each) { return each.second.removed; });
+}
+
+std::optional<std::string> PeerRejections::duplicate() const {
+  for (const auto& [peer, entry] : refusals_) {
+    if (entry.duplicate) return entry.reason;
+  }
+  return std::nullopt;
+}
+
+bool PeerRejections::in_other_cluster(MemberId peer) const {
+  const auto found = refusals_.find(peer);
+  return found != refusals_.end() && found->second.other_cluster;
+}
+
+std::optional<std::string> PeerRejections::rejection(bool established, std::size_t members) const {
+  std::size_t count = 0;
+  for (const auto& [peer, entry] : refusals_) {
+    if (entry.outdated) continue;
+    if (entry.from_member) ++count;
+    if (!established || 2 * count > members) return entry.reason;
+  }
+  return std::nullopt;
+}
+
+}  // namespace capstan::node

@@ -1,0 +1,26 @@
+// A small file in a data directory that is replaced as a whole. `access` holds the users and roles
+// that the node last enforced (node/machine/access_gate.h), and `lifecycle` its LifecycleRecord. A
+// release ignores the files that are newer than it.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "core/storage/file.h"
+#include "core/util/types.h"
+
+namespace capstan::node {
+
+struct SavedBytes {
+  std::optional<std::string> bytes = {};
+  std::function<Status(ByteView)> save = {};  // atomic and durable
+};
+
+// Reads the file now. A corrupted file, or one from another node's directory, counts as missing.
+SavedBytes open_state_file(const std::shared_ptr<Directory>& directory, const std::string& name,
+                           NodeId node);
+SavedBytes open_state_file(const std::string& data_dir, const std::string& name, NodeId node);
+
+}  // namespace capstan::node
