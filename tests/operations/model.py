@@ -118,6 +118,10 @@ class Model:
             wait_until(lambda: node.check_running() and self._matches(node),
                        f"{node} to match the model after round {self.round}")
 
+    def verify_now(self, node):
+        """Compares the values and deadlines on one node, without waiting for replication."""
+        assert_equal([*self._compare_values(node), *self._compare_deadlines(node)], [])
+
     def verify_placement(self, node, placement):
         """Compares only one placement's values and deadlines. In AP mode this needs no peers."""
         part = Model()

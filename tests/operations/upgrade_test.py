@@ -1,6 +1,6 @@
 """Upgrades clusters under load with deploy/rolling-upgrade.
 
-The cases `from_release` run release 0.1.0 itself (see old_release.py), and are not in the sample.
+The cases that name a release run that release itself (see old_release.py). The sample omits them.
 In the other cases, PROGRAM with --max-cluster-version=1 is the old version.
 """
 
@@ -12,6 +12,7 @@ from cluster import (CP_IN_AP, DEADLINE, MODES, PLACEMENTS, Cluster, Node, asser
                      cluster_case, eventually_equal, main, options, placements_of)
 from load import Load
 from model import Model
+from old_release import RELEASES, V0_2
 
 SCRIPT = old_release.ROOT / "deploy" / "rolling-upgrade"
 HOLD = ["--max-cluster-version=1"]
@@ -49,11 +50,12 @@ def versions(cluster):
     return [node.status().get("cluster_version", 1) for node in cluster.nodes]
 
 
-def upgrade_under_load(mode, auth, old_program, old_flags):
+def upgrade_under_load(mode, auth, old_program, old_flags, old_version):
     old, new = install(old_program, old_flags), install(options.program, [])
     with Cluster(mode, placements_of(mode), program=old_program, flags=old_flags,
                  auth=auth) as cluster:
-        model, load = Model(cluster_version=1), Load(cluster.placements)
+        eventually_equal(lambda: versions(cluster), [old_version] * 3)
+        model, load = Model(old_version), Load(cluster.placements)
         model.populate(cluster)
         last = cluster.leader(CP_IN_AP if mode == "ap" else None)
         first, second = cluster.others(last)
@@ -73,7 +75,7 @@ def upgrade_under_load(mode, auth, old_program, old_flags):
             write_and_verify(second)
             rolling_upgrade(cluster, old, f"--only={first}")
             model.verify(cluster)
-            assert_equal(versions(cluster), [1, 1, 1])
+            assert_equal(versions(cluster), [old_version] * 3)
 
             assert_equal(set(rolling_upgrade(cluster, new)), set(cluster.nodes))
             assert_equal(versions(cluster), [2, 2, 2])
@@ -82,10 +84,14 @@ def upgrade_under_load(mode, auth, old_program, old_flags):
             write_and_verify(last)
 
             old(second)
-            assert_equal(second.wait_exit(), 2)
-            assert re.search("identity: format|cluster version", second.log(since_start=True))
-            second.program, second.flags = options.program, []
-            cluster.start()
+            if old_version == 1:
+                assert_equal(second.wait_exit(), 2)
+                assert re.search("identity: format|cluster version", second.log(since_start=True))
+                second.program, second.flags = options.program, []
+                cluster.start()
+            else:  # a rollback stays possible after the last member is upgraded
+                cluster.wait_ready()
+                write_and_verify(second)
         model.verify(cluster)
         load.verify(cluster)
         print("background writes:", {x: load.count(x) for x in ("ok", "failed", "unknown")})
@@ -93,12 +99,55 @@ def upgrade_under_load(mode, auth, old_program, old_flags):
 
 @case(MODES)
 def from_version_1(mode):
-    upgrade_under_load(mode, mode == "cp", options.program, HOLD)
+    upgrade_under_load(mode, mode == "cp", options.program, HOLD, 1)
 
 
-@case(MODES, ["no_auth", "auth"], sample=lambda *_: False)
-def from_release(mode, auth):
-    upgrade_under_load(mode, auth == "auth", old_release.program(), [])
+@case(RELEASES, MODES, ["no_auth", "auth"], sample=lambda *_: False)
+def from_release(release, mode, auth):
+    upgrade_under_load(mode, auth == "auth", old_release.program(release), [],
+                       release.cluster_version)
+
+
+@case([V0_2], MODES, sample=lambda *_: False)
+def wiped_nodes_join_an_old_cluster(release, mode):
+    """Every member restarts with the new version on an empty directory."""
+    old_program = old_release.program(release)
+    with Cluster(mode, placements_of(mode), program=old_program) as cluster:
+        eventually_equal(lambda: versions(cluster), [release.cluster_version] * 3)
+        model, load = Model(), Load(cluster.placements)
+        model.populate(cluster)
+        for node in cluster.nodes:
+            # The old release does not hand over its writes, so the load avoids this node.
+            load.verify(cluster)
+            with load.on(*cluster.others(node)):
+                node.wipe()
+                node.program = options.program
+                node.start()
+                node.wait_ready()
+                model.verify_now(node)
+                model.write(node)
+                model.verify(cluster)
+        assert_equal([x.status()["lifecycle"]["founding_id"] for x in cluster.nodes], [""] * 3)
+        check_rollback(cluster, old_program, model, load)
+
+
+@case([V0_2], MODES, sample=lambda *_: False)
+def new_cluster_rolls_back(release, mode):
+    old_program = old_release.program(release)
+    with Cluster(mode, placements_of(mode)) as cluster:
+        model = Model()
+        model.populate(cluster)
+        check_rollback(cluster, old_program, model, Load(cluster.placements))
+
+
+def check_rollback(cluster, old_program, model, load):
+    """The old release opens directories that the new version created, and the reverse."""
+    with load.on(*cluster.nodes):
+        for program in (old_program, options.program):
+            rolling_upgrade(cluster, install(program, []))
+            model.write(cluster.nodes[0])
+            model.verify(cluster)
+    load.verify(cluster)
 
 
 @cluster_case(on="cp", flags=["--witness=n3"], start=False)
