@@ -18,7 +18,8 @@ x-node: &node
     timeout: 5s
     start_period: 60s
   restart: unless-stopped
-  stop_grace_period: 30s
+  # A stopping node first hands its unreplicated AP writes to a peer.
+  stop_grace_period: 5m
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]

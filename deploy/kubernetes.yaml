@@ -45,8 +45,8 @@ spec:
   replicas: 3
   # OrderedReady would deadlock, because the first CP pod is not ready without its peers.
   podManagementPolicy: Parallel
-  # The upgrade script deletes the pods, because it waits for catch-up and takes the leader last.
-  updateStrategy: {type: OnDelete}
+  # The controller replaces one pod and waits until it is ready. A ready pod has caught up.
+  updateStrategy: {type: RollingUpdate}
   selector:
     matchLabels:
       app.kubernetes.io/name: capstan
@@ -55,6 +55,8 @@ spec:
       labels:
         app.kubernetes.io/name: capstan
     spec:
+      # A stopping node first hands its unreplicated AP writes to a peer.
+      terminationGracePeriodSeconds: 300
       automountServiceAccountToken: false
       # Service links would add CAPSTAN_* variables, the prefix that configures the node.
       enableServiceLinks: false

@@ -222,7 +222,7 @@ foreach(mode cp ap)
     COMMAND ${python} ${root}/tests/operations/extreme_test.py ${program} full/${mode})
 endforeach()
 foreach(name matrix lost_files disk_space ap_replica auth budget connections http network
-    permissions client figures workloads replay bench)
+    permissions client figures workloads replay bench rollout)
   capstan_suite(operations/${name}_all LABELS integration long SECONDS 300
     REALTIME ${realtime_slots}
     COMMAND ${python} ${root}/tests/operations/${name}_test.py ${program} --all)
@@ -231,8 +231,13 @@ foreach(mode cp ap)
   capstan_suite(operations/redis_differential_${mode} LABELS integration long SECONDS 300 REALTIME 2
     COMMAND ${python} ${root}/tests/operations/redis_differential_test.py ${program} long/${mode})
 endforeach()
-capstan_suite(operations/upgrade_from_release LABELS integration long SECONDS 300 REALTIME 2
-  COMMAND ${python} ${root}/tests/operations/upgrade_test.py ${program} from_release)
+foreach(release 0.1.0 0.2.0)
+  capstan_suite(operations/upgrade_from_${release} LABELS integration long SECONDS 300 REALTIME 2
+    COMMAND ${python} ${root}/tests/operations/upgrade_test.py ${program} /${release}/)
+endforeach()
+# Both suites build release 0.2.0 in one directory.
+set_tests_properties(operations/upgrade_from_0.2.0 operations/rollout_all
+  PROPERTIES RESOURCE_LOCK release_0.2.0)
 
 file(GLOB scripts RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS
   tools/*_test.py pages/*_test.py)

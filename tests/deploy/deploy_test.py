@@ -25,8 +25,9 @@ class KubernetesObjects(unittest.TestCase):
         self.assertEqual(peers["clusterIP"], "None")
         self.assertTrue(peers["publishNotReadyAddresses"])
 
-    def test_a_new_image_starts_no_rolling_update(self):
-        self.assertEqual(manifests.kubernetes("StatefulSet")["updateStrategy"]["type"], "OnDelete")
+    def test_a_new_image_replaces_one_pod_at_a_time(self):
+        self.assertEqual(manifests.kubernetes("StatefulSet")["updateStrategy"],
+                         {"type": "RollingUpdate"})
 
     def test_services_select_the_pods(self):
         spec = manifests.kubernetes("StatefulSet")
@@ -140,7 +141,7 @@ class Deployments:
         self.wait_for_probe("startup")
         for host in self.hosts:
             self.assertTrue(host.probe("liveness"))
-            self.assertEqual(host.probe("readiness"), self.mode == "ap")
+            self.assertFalse(host.probe("readiness"))
         self.publish([first, second])
         self.wait_for_probe("liveness")
         self.publish(self.hosts)

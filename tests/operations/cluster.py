@@ -14,6 +14,7 @@
 Usage: /usr/bin/python3 -B TOPIC_test.py PROGRAM [PART_OF_A_CASE_NAME...] [--all] [--list] [--keep]
 """
 
+import contextlib
 import functools
 import http.client
 import itertools
@@ -37,6 +38,7 @@ from cases import Skip, case, main, options  # noqa: F401 (tests import these fr
 HOST = "127.0.0.1"
 DEADLINE = float(os.environ.get("CAPSTAN_TEST_DEADLINE", 60))  # seconds, for every wait
 ROOT_LOGIN = ("root", "root-password")
+LARGE_VALUE = "x" * 100_000  # Cluster.stall_copy() keeps it from a node
 
 
 @dataclass(frozen=True)
@@ -92,6 +94,17 @@ def wait_until(condition, what="the condition", seconds=DEADLINE):
         pause = min(pause * 1.5, 0.5)
 
 
+def happens_within(seconds, condition):
+    """Polls condition() until it is true or the time is up. A failed call counts as false."""
+    deadline = time.monotonic() + seconds
+    while time.monotonic() < deadline:
+        with contextlib.suppress(*CALL_ERRORS):
+            if condition():
+                return True
+        time.sleep(0.02)
+    return False
+
+
 def assert_equal(actual, expected):
     assert actual == expected, f"got {actual!r:.1000}, expected {expected!r:.1000}"
 
@@ -138,7 +151,7 @@ class Node:
     def __init__(self, cluster, name):
         self.cluster = cluster
         self.name = name
-        self.port = free_port()
+        self.host, self.port = HOST, free_port()
         self.data = cluster.directory / name
         self.program = cluster.program
         self.member_flags = []  # --join or --initial-cluster
@@ -154,11 +167,11 @@ class Node:
 
     @property
     def address(self):
-        return f"{HOST}:{self.port}"
+        return f"{self.host}:{self.port}"
 
     @property
     def peer_address(self):
-        return f"{HOST}:{self.port + 1}"
+        return f"{self.host}:{self.port + 1}"
 
     @property
     def running(self):
@@ -262,7 +275,7 @@ class Node:
 
     def connect(self, login=True, timeout=DEADLINE):
         """A redis-py Connection. `login` is (user, password), False, or True for the cluster's."""
-        connection = redis.Connection(HOST, self.port, socket_timeout=timeout,
+        connection = redis.Connection(self.host, self.port, socket_timeout=timeout,
                                       parser_class=_VerbatimErrors, decode_responses=True,
                                       encoding_errors="surrogateescape")
         if credentials := self.cluster.login if login is True else login:
@@ -292,7 +305,7 @@ class Node:
 
     def http(self, path, body=None, headers=None, timeout=DEADLINE):
         """Returns (status code, text). A body is posted as JSON."""
-        connection = http.client.HTTPConnection(HOST, self.port, timeout=timeout)
+        connection = http.client.HTTPConnection(self.host, self.port, timeout=timeout)
         try:
             method, text = ("GET", None) if body is None else ("POST", json.dumps(body))
             connection.request(method, path, text, headers or {})
@@ -531,14 +544,23 @@ class Cluster:
                      for peer in self.nodes if peer not in side]
             node.lab("drop", drops=drops, for_micros=600_000_000)
 
+    def stall_copy(self, node, value=LARGE_VALUE):
+        """Keeps frames that can hold the value from a node, which may be stopped."""
+        for peer in self.others(node):
+            peer.lab("loss", to=[node.name], loss_percent=100, above_bytes=len(value) // 2,
+                     for_micros=600_000_000)
+
     def heal(self):
         for node in self.running():
             node.lab("heal")
 
     def new_node(self):
         """A stopped node with the next name. It is not a member yet."""
-        self._all_nodes.append(Node(self, f"n{len(self._all_nodes) + 1}"))
+        self._all_nodes.append(self.make_node(len(self._all_nodes)))
         return self._all_nodes[-1]
+
+    def make_node(self, index):
+        return Node(self, f"n{index + 1}")
 
     def use_current_member_list(self, *nodes):
         """Puts the current names and addresses into --join of the given nodes, or of all."""
