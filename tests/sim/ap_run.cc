@@ -15,6 +15,7 @@
 #include "tests/sim/backups.h"
 #include "tests/sim/cluster.h"
 #include "tests/sim/disk_replacer.h"
+#include "tests/sim/duplicate_runner.h"
 #include "tests/sim/float_counters.h"
 #include "tests/sim/history_check.h"
 #include "tests/sim/keyspace_users.h"
@@ -89,10 +90,12 @@ class ApRun {
     list_queue_.start();
     large_hashes_.start();
     replacer_.start();
+    duplicates_.start();
     backups_.start();
     cluster_.faults->start();
     world().run_until(cluster_.options.chaos);
     if (world().failed()) return;
+    duplicates_.stop();
     cluster_.faults->heal();
     cluster_.net->calm();
     if (!cluster_.options.replace) stop_clients();
@@ -164,7 +167,7 @@ class ApRun {
           // Nor does one answer that has yet to learn of keyspaces.
           const bool idle = std::ranges::all_of(members_, [this](int node) {
             SimNode& each = cluster_.node(node);
-            return each.idle() && each.machine()->knows_keyspaces();
+            return each.running() && each.idle() && each.machine()->knows_keyspaces();
           });
           return idle && cluster_.clients.open() == 0 &&
                  oracle_.converged(!cluster_.faults->disks_were_lost() &&
@@ -366,6 +369,7 @@ class ApRun {
   ListQueue list_queue_;
   LargeHashes large_hashes_;
   DiskReplacer replacer_{cluster_};
+  DuplicateRunner duplicates_{cluster_};
   std::vector<int> members_;
   std::vector<std::string> left_in_;  // of the set under kShut, by member
 };

@@ -81,7 +81,7 @@ void ApWatchers::connect(Watcher& watcher) {
   if (!goes_on) watcher.covered = 0;
   node.post([this, &watcher, goes_on, connection = watcher.connection](node::Machine& machine) {
     if (connection != watcher.connection) return;
-    if (!machine.ready() || !machine.knows_keyspaces()) {  // it answers no reads
+    if (!machine.can_commit() || !machine.knows_keyspaces()) {  // it answers no reads
       cluster_.world.after(kLookAfter, [this, &watcher, connection] {
         if (connection == watcher.connection) connect(watcher);
       });

@@ -10,6 +10,7 @@ Cluster::Cluster(std::uint64_t seed, Options drawn, Counters& counts, Hooks hook
     const std::string name = "n" + std::to_string(i + 1);
     members_.push_back({MemberId{xxh3(name)}, name});
   }
+  if (options.duplicate) members_.emplace_back();
   hooks.started = [this, then = hooks.started](int node) {
     faults->node_started(node);
     then(node);
@@ -25,8 +26,13 @@ Cluster::Cluster(std::uint64_t seed, Options drawn, Counters& counts, Hooks hook
     nodes.back()->drift(drift);
     ports.push_back(nodes.back().get());
   }
+  if (options.duplicate) {
+    duplicate = std::make_unique<SimNode>(world, options, counters, size(), members_, Hooks());
+    ports.push_back(duplicate.get());
+  }
   net = std::make_unique<SimNet>(world, options, counters, ports);
   for (auto& node : nodes) node->connect(*net);
+  if (duplicate) duplicate->connect(*net);
   faults = std::make_unique<Faults>(world, options, counters, nodes, *net);
 }
 

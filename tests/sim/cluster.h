@@ -50,6 +50,7 @@ class Cluster {
 
  public:
   Nodes nodes;
+  std::unique_ptr<SimNode> duplicate;  // the machine of duplicate_runner.h, if there is one
   std::unique_ptr<SimNet> net;
   std::unique_ptr<Faults> faults;
   Clients clients;

@@ -8,6 +8,7 @@
 #include "tests/sim/backups.h"
 #include "tests/sim/cluster.h"
 #include "tests/sim/disk_replacer.h"
+#include "tests/sim/duplicate_runner.h"
 #include "tests/sim/guarded_keys.h"
 #include "tests/sim/history_check.h"
 #include "tests/sim/inquirer.h"
@@ -70,9 +71,11 @@ class CpRun {
     list_queue_.start();
     large_hashes_.start();
     replacer_.start();
+    duplicates_.start();
     world().after(world().rng.faults.between(0, kSecond), [this] { cluster_.faults->start(); });
     world().run_until(cluster_.options.chaos);
     if (world().failed()) return;
+    duplicates_.stop();
     cluster_.faults->heal();
     cluster_.net->calm();
     settle_members();
@@ -467,6 +470,7 @@ class CpRun {
   ListQueue list_queue_;
   LargeHashes large_hashes_;
   DiskReplacer replacer_{cluster_};
+  DuplicateRunner duplicates_{cluster_};
   std::vector<int> members_;    // who must go on after the heal
   std::optional<int> witness_;  // and beside them
   std::size_t reached_ = 0;

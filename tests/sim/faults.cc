@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cstring>
 
+#include "ap/engine/engine.h"
+#include "ap/gossip/members.h"
 #include "cp/engine/engine.h"
 
 namespace capstan::sim {
@@ -15,6 +17,10 @@ Faults::Faults(World& world, const Options& options, Counters& counters, Nodes& 
       net_(net),
       members_(world, options, counters, nodes, net, log_, model_) {
   for (const auto& node : nodes) log_.begin(node->number(), Effect::kFilling);
+  if (options.restored) {
+    restore_source_.emplace(options, nodes);
+    for (int i = 0; i < options.nodes; ++i) restore_source_->restore(nodes.at(i), world.rng.disk);
+  }
   const auto offer = [&](bool on, const char* name, void (Faults::*strike)()) {
     if (on) kinds_.emplace_back(name, [this, strike] { (this->*strike)(); });
   };
@@ -39,6 +45,7 @@ Faults::Faults(World& world, const Options& options, Counters& counters, Nodes& 
     kinds_.emplace_back("lost file", [this] { strike_damage("file"); });
   }
   offer(options.backup, "restored backup", &Faults::strike_backup);
+  offer(options.restored, "restored again", &Faults::strike_restore);
   offer(options.damage, "damaged base", &Faults::strike_base);
   offer(options.hole, "hole", &Faults::strike_hole);
   offer(options.moves, "leader moved", &Faults::strike_move);
@@ -126,8 +133,14 @@ void Faults::node_started(int node) {
 void Faults::node_turned(int node) {
   const node::Machine& machine = *nodes_.at(node).machine();
   model_.turned(node);
-  // A power loss can undo the end of a recovery until it is durable.
+  if (const auto loss = machine.lifecycle().data_loss(); loss && !disks_were_lost()) {
+    world_.fail("no false alarm", "no fault destroyed a write, but " + *loss);
+  }
+  // Any member can still prove an AP replica outdated, and a power loss can undo the end of a
+  // recovery until it is durable.
+  const ap::Engine* gossip = machine.ap_engine();
   if (log_.is_open(node, Effect::kFilling) && machine.ready() &&
+      (gossip == nullptr || gossip->members().known_to_all()) &&
       nodes_.at(node).disk()->in_flight() == 0) {
     log_.end(node, Effect::kFilling);
   }
@@ -271,6 +284,18 @@ void Faults::replace_disk(int node) {
   note_damage(node, {.replaced = true});
 }
 
+// A start script restores the first backup whenever the data directory is empty.
+void Faults::strike_restore() {
+  const int node = options_.witness ? options_.nodes - 1 : pick();
+  SimNode& target = nodes_.at(node);
+  if (!restore_source_->lists(target.id()) || !model_.may_damage(node)) return;
+  if (target.running()) target.crash(false);
+  restore_source_->restore(target, world_.rng.disk);
+  counters_.add("restored again");
+  note_damage(node);
+  restart_later(node, some(kMillisecond, 300 * kMillisecond));
+}
+
 void Faults::strike_backup() {
   if (copies_.empty() || world_.rng.faults.chance(0.5)) {
     return take_copy(options_.witness ? options_.nodes - 1 : pick());
@@ -282,8 +307,10 @@ void Faults::strike_backup() {
 void Faults::take_copy(int node) {
   SimNode& source = nodes_.at(node);
   if (!source.running() || !members_.is_member(node)) return;
-  Copy copy{node, source.id(), source.life(), std::nullopt, source.back_up()};
   const cp::Engine* log = source.machine()->log();
+  Copy copy{node, source.id(), source.life(), std::nullopt, source.back_up()};
+  // The store of the Raft log is not open yet.
+  if (log == nullptr && copy.files->stores.contains(node::kLogStore)) return;
   if (log != nullptr) copy.raft_life = log->raft().hard_state().life;
   copies_.push_back(copy);
   if (log == nullptr) return;

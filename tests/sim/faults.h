@@ -4,8 +4,8 @@
 // and a fault is skipped at a moment when it would violate one. fault_model.h evaluates them.
 //
 // 1. In every configuration that can still be in force, the intact voters outnumber the damaged
-//    members. Damage is a wiped disk, a lost file, a corrupted WAL or an old copy. A voter whose
-//    removal was requested is not intact, so this also restricts removals.
+//    members. Damage is a wiped disk, a lost file, a corrupted WAL, an old copy or a restore. A
+//    voter whose removal was requested is not intact, so this also restricts removals.
 // 2. In a cluster with a witness, only the witness is damaged. An entry that the witness helped to
 //    commit can be on a single disk.
 // 3. A Raft log is rolled back only if the other voters have stored a later start of that member.
@@ -13,6 +13,8 @@
 // 4. An AP backend is corrupted only if another member stays in the cluster to rebuild it.
 // 5. The operator replaces a disk with AP writes only after a graceful stop during which the member
 //    and one connected peer were free of faults. disk_replacer.h evaluates this one.
+// 6. A copy of a running member reaches only members that are connected to the original. Any other
+//    member cannot tell it from a restart. SimNode::may_meet() evaluates this one.
 #pragma once
 
 #include <functional>
@@ -28,6 +30,7 @@
 #include "tests/sim/fault_model.h"
 #include "tests/sim/member_changes.h"
 #include "tests/sim/options.h"
+#include "tests/sim/restore_source.h"
 #include "tests/sim/sim_net.h"
 #include "tests/sim/sim_node.h"
 #include "tests/sim/world.h"
@@ -90,6 +93,7 @@ class Faults {
   void strike_crash_all();
   void strike_damage(const char* kind);
   void note_damage(int node, FaultModel::Damage damage = {});
+  void strike_restore();
   void strike_backup();
   void take_copy(int node);
   void restore_copy(const Copy& copy);
@@ -133,6 +137,7 @@ class Faults {
   std::map<int, Cut> cuts_;
   int cuts_made_ = 0;
   std::vector<Copy> copies_;
+  std::optional<RestoreSource> restore_source_;
   std::set<int> started_unfilled_;
   std::uint64_t struck_ = 0;
   bool disks_were_lost_ = false, books_were_lost_ = false, disks_were_replaced_ = false;

@@ -33,8 +33,8 @@ bool MemberChanges::absent(int node) const {
 
 bool MemberChanges::is_member(int node) const {
   const auto added = added_in_life_.find(node);
-  const bool awaits_start = added != added_in_life_.end() && added->second == nodes_.at(node).life();
-  return !out_.contains(node) && !awaits_start;
+  return !out_.contains(node) &&
+         (added == added_in_life_.end() || added->second != nodes_.at(node).life());
 }
 
 void MemberChanges::strike() {
@@ -327,7 +327,11 @@ std::vector<int> MemberChanges::settled_group() {
     const auto there = std::ranges::find_if(
         nodes_, [&](const auto& node) { return node->id() == each.member.id && node->running(); });
     if (there == nodes_.end()) {
-      remove_again(each.member.id);
+      const auto restarts = [&](const auto& node) {
+        return node->id() == each.member.id && log_.is_open(node->number(), Effect::kStopping) &&
+               !log_.is_open(node->number(), Effect::kRemoval);
+      };
+      if (std::ranges::none_of(nodes_, restarts)) remove_again(each.member.id);
       return {};
     }
     // After a crash it may be the last to hear that it is one.

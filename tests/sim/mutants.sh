@@ -6,11 +6,13 @@
 #   mutants.sh PATH/TO/sim_planted [JOBS]
 set -u
 
-if [ $# -eq 5 ]; then # one of them: simulator, mode, planted bug, where to begin, schedules
+if [ $# -ge 5 ]; then # one of them: simulator, mode, planted bug, where to begin, schedules, options
   simulator=$1 mode=$2 bug=$3 first=$4 most=$5
+  shift 5
+  options=$*
   log=$simulator.$mode.$bug.log
   hunt() { # seed, schedules
-    "$simulator" --mode="$mode" --mutant="$bug" --seed="$1" --count="$2" --jobs=1 >"$log" 2>&1
+    "$simulator" --mode="$mode" --mutant="$bug" --seed="$1" --count="$2" --jobs=1 $options >"$log" 2>&1
     grep -q '^RED' "$log"
   }
   if ! hunt "$first" 1 && ! hunt 1 "$most"; then
@@ -19,7 +21,7 @@ if [ $# -eq 5 ]; then # one of them: simulator, mode, planted bug, where to begi
   fi
   # The same schedule is green without it: what was seen is this bug.
   seed=$(sed -n 's/^RED.* --seed=\([0-9]*\).*/\1/p' "$log" | head -n 1)
-  if "$simulator" --mode="$mode" --seed="$seed" --count=1 >"$log.without" 2>&1; then
+  if "$simulator" --mode="$mode" --seed="$seed" --count=1 $options >"$log.without" 2>&1; then
     echo "caught $mode $bug: $(grep -m 1 RED "$log") $(grep -m 1 oracle "$log")"
   else
     echo "MISSED $mode $bug: red without it, too: $(grep -m 1 RED "$log.without")"

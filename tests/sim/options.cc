@@ -19,6 +19,7 @@ const std::map<std::string, bool Options::*> kOptionFlags = {
     {"crash_all", &Options::crash_all},
     {"cut", &Options::cut},
     {"damage", &Options::damage},
+    {"duplicate", &Options::duplicate},
     {"dying", &Options::dying},
     {"fence_crash", &Options::fence_crash},
     {"flap", &Options::flap},
@@ -34,6 +35,7 @@ const std::map<std::string, bool Options::*> kOptionFlags = {
     {"pause", &Options::pause},
     {"replace", &Options::replace},
     {"restart", &Options::restart},
+    {"restored", &Options::restored},
     {"rot", &Options::rot},
     {"slow_process", &Options::slow_process},
     {"stall", &Options::stall},
@@ -165,6 +167,9 @@ Options draw_options(Mode mode, Rng& rng, const Overrides& overrides) {
   o.keyspaces = rng.chance(cp ? 0.3 : o.members ? 0.4 : 0.1);
   o.fence_crash = rng.chance(0.6);
   o.upgrade = rng.chance(0.15);
+  o.replace = rng.chance(0.15);
+  o.restored = rng.chance(0.15);
+  o.duplicate = rng.chance(0.15);
   for (const auto& [name, value] : overrides) o.*kOptionFlags.at(name) = value;
   if (o.members) o.spares = cp ? 2 : one_of(rng, {1, 2});
   if (o.keyspaces) o.sweep_changes = std::max<std::size_t>(o.sweep_changes, 50);

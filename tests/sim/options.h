@@ -93,7 +93,9 @@ struct Options {
   bool cut = false, one_way = false, isolate = false, bridge = false, flap = false;
   bool pause = false, slow_process = false, clock = false, stall = false, dying = false;
   bool restart = false;
-  bool replace = false;  // an operator replaces every disk in turn (disk_replacer.h)
+  bool replace = false;    // an operator replaces every disk in turn (disk_replacer.h)
+  bool restored = false;   // the founders start from a backup, and some are restored again
+  bool duplicate = false;  // copies of running members start beside them
   bool upgrade = false;  // some members support only cluster version 1 until they restart
   bool sync_error = false, no_space = false;
   bool hole = false;    // CP

@@ -67,6 +67,9 @@ void RaftOracle::started(int node) {
   seen.applied = engine->applied();
   seen.term_on_disk = engine->raft().term();
   const cp::RaftLog& log = engine->raft().log();
+  // A restored cluster continues the log of its backup.
+  const cp::EntryId base = log.base();
+  if (committed_.size() == 1) committed_.resize(base.index.value + 1, {base.term, 0, {}});
   for (Index i = log.first(); i <= log.last_index(); i = next(i)) seen.on_disk[i] = log.at(i).term;
   engine->on_apply([this, node](const cp::Entry& entry) { take(node, entry, "applied"); });
 }

@@ -16,7 +16,6 @@ namespace capstan::sim {
 
 namespace {
 
-constexpr const char* kRoot = "root";
 constexpr Micros kApJobPauseMax = kMillisecond;  // between two slices
 
 // For each FakeDisk::Job: its name, and the part of Options::checkpoint_max that it takes at most.
@@ -209,7 +208,8 @@ void SimNode::start() {
 
 void SimNode::set_up_versions(node::MachineConfig& config, const Identity& identity) {
   if (options_.upgrade) {
-    const bool old_binary = life() == 1 && number() < options_.nodes && number() % 2 == 0;
+    const bool old_binary = life() == 1 && number() < options_.nodes && number() % 2 == 0 &&
+                            identity.cluster_version == ClusterVersion::k1;
     config.versions = {old_binary ? ClusterVersion::k1 : ClusterVersion::kNewest,
                        identity.cluster_version};
   }
@@ -359,7 +359,8 @@ void SimNode::begin_like(const SimNode& other) {
 }
 
 std::shared_ptr<const Backup> SimNode::back_up() const {
-  return std::make_shared<const Backup>(*fs_, base_->contents(), saved_access_, saved_lifecycle_);
+  return std::make_shared<const Backup>(*fs_, base_->contents(), saved_access_, saved_lifecycle_,
+                                        stores_.copy());
 }
 
 void SimNode::restore(std::shared_ptr<const Backup> backup) {
@@ -372,7 +373,22 @@ void SimNode::restore(std::shared_ptr<const Backup> backup) {
   fs_->set_hook({});
   fs_->crash(world_.rng.disk);
   base_ = std::make_unique<MemoryBase>(backup->base);
-  stores_.wipe();
+  stores_.restore(backup->stores);
+}
+
+void SimNode::duplicate(const SimNode& original) {
+  self().id = original.id();
+  self().name = original.name();
+  new_address = name() + ":2580";
+  original_ = &original;
+  restore(original.back_up());
+}
+
+bool SimNode::may_meet(const SimNode& other) const {
+  const SimNode* original = other.original_;
+  if (original == nullptr) return true;
+  return original->id() == other.id() && links_.contains(original->number()) &&
+         net_->linked(number(), original->number());
 }
 
 // The record is found by its bytes, so that this needs to know nothing of the log's format. The
@@ -538,8 +554,10 @@ void SimNode::link_up(int peer) {
 
 void SimNode::shake_hands(SimNode& other) {
   if (id() == other.id()) return;  // no node dials itself
-  bool accepted = true;
+  const bool meets = may_meet(other) && other.may_meet(*this);
+  bool accepted = meets;
   for (const auto& [judge, judged] : {std::pair{this, &other}, std::pair{&other, this}}) {
+    if (!meets) break;
     PeerVerdict verdict = judge->verdict_on(*judged);
     accepted = accepted && verdict.kind == PeerVerdict::Kind::kAccept;
     if (verdict.kind != PeerVerdict::Kind::kRefuse) continue;

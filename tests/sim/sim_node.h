@@ -94,6 +94,10 @@ class SimNode final : public Node {
   // Of this node's own disk. Like a directory copy, it brings back its identity file.
   void restore(std::shared_ptr<const struct Backup> backup);
   std::shared_ptr<const struct Backup> back_up() const;
+  // Takes the identity of a running member and a copy of its disk.
+  void duplicate(const SimNode& original);
+  // False if `other` is a duplicate and this node has no link to its original.
+  bool may_meet(const SimNode& other) const;
   // Flips one bit that was once durable and has a valid group behind it. False: nothing to rot.
   bool rot();
 
@@ -160,6 +164,7 @@ class SimNode final : public Node {
   std::vector<SimMember>& members_;
   Observer observer_;
   SimNet* net_ = nullptr;
+  const SimNode* original_ = nullptr;  // of a duplicate
 
   // Survives crashes.
   std::unique_ptr<test::FaultFs> fs_ = std::make_unique<test::FaultFs>();
@@ -197,6 +202,7 @@ struct Backup {
   test::FaultFs fs;
   MemoryBase::Contents base;
   std::optional<std::string> access = {}, lifecycle = {};
+  SimStores::Copy stores = {};
 };
 
 }  // namespace capstan::sim

@@ -80,6 +80,26 @@ bool SimStores::lose_file() {
   return true;
 }
 
+SimStores::Copy SimStores::copy() const {
+  Copy all;
+  for (const auto& [epoch, ground] : grounds_) {
+    all.emplace(epoch, Files{ground.fs, ground.base->contents(), ground.node, ground.starts,
+                             ground.damage});
+  }
+  return all;
+}
+
+void SimStores::restore(const Copy& copy) {
+  grounds_.clear();
+  for (const auto& [epoch, files] : copy) {
+    Ground& ground = grounds_[epoch];
+    ground = {files.fs,     std::make_unique<MemoryBase>(files.base),
+              files.node,   files.starts,
+              files.damage, nullptr};
+    ground.fs.crash(world_.rng.disk);
+  }
+}
+
 void SimStores::keep_only(const std::vector<Epoch>& epochs, Epoch last) {
   std::erase_if(grounds_, [&](const auto& ground) {
     return ground.first <= last && std::ranges::find(epochs, ground.first) == epochs.end();

@@ -34,6 +34,17 @@ class SimStores final : public node::Stores {
   // The node is down, and nothing of it is open. `abruptly`: as SimNode::crash().
   void crash(bool abruptly);
   void wipe() { grounds_.clear(); }
+  // The files of all stores, as in a copy of the data directory.
+  struct Files {
+    test::FaultFs fs;
+    MemoryBase::Contents base;
+    NodeId node;
+    Incarnation starts;
+    StoreDamage damage;
+  };
+  using Copy = std::map<Epoch, Files>;
+  Copy copy() const;
+  void restore(const Copy& copy);
   // Damages a file of one store, deletes the store, or puts back an old copy of an AP store.
   // Returns false if there is no store.
   bool lose_file();

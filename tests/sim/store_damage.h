@@ -15,6 +15,7 @@
 namespace capstan::sim {
 
 inline constexpr ClusterId kCluster{0xc1a5};
+inline constexpr const char* kRoot = "root";
 inline constexpr const char* kWal = "wal";  // the log's directory
 
 class StoreDamage {

@@ -1,0 +1,86 @@
+#include "tests/sim/restore_source.h"
+
+#include <algorithm>
+#include <functional>
+#include <utility>
+
+#include "core/util/check.h"
+#include "node/server/backup_loader.h"
+#include "tests/support/memory_node.h"
+
+namespace capstan::sim {
+namespace {
+
+std::string backup_of_new_cluster(Mode mode) {
+  test::MemoryNode source(mode);
+  source.start();
+  const bool serves = source.settle();
+  CAPSTAN_ASSERT(serves);
+  std::unique_ptr<BackupStream> stream;
+  source.post([&] { stream = source.machine().backup(kRootUser, [] {}); });
+  std::string file;
+  const bool complete = source.run_until([&] {
+    while (auto piece = stream ? stream->next() : std::nullopt) {
+      CAPSTAN_ASSERT(*piece);
+      if ((*piece)->last) return true;
+      file += (*piece)->bytes;
+    }
+    return false;
+  });
+  CAPSTAN_ASSERT(complete);
+  return file;
+}
+
+}  // namespace
+
+RestoreSource::RestoreSource(const Options& options, const Nodes& nodes)
+    : options_(options), backup_(backup_of_new_cluster(options.mode)) {
+  for (int i = 0; i < options.nodes; ++i) {
+    const SimNode& node = nodes.at(i);
+    members_.push_back({.id = node.id(),
+                        .name = node.name(),
+                        .peer = node.name() + ":2380",
+                        .witness = options.witness && i == options.nodes - 1});
+  }
+}
+
+bool RestoreSource::lists(MemberId member) const {
+  return std::ranges::find(members_, member, &Member::id) != members_.end();
+}
+
+void RestoreSource::restore(SimNode& node, Rng& rng) const {
+  CAPSTAN_ASSERT(lists(node.id()));
+  MemoryBase base;
+  const Epoch store = node::BackupManifest{.mode = options_.mode}.default_store();
+  node::BackupLoader loader(options_.mode, {{store, &base}});
+  node::BackupDecoder decoder(std::bind_front(&node::BackupLoader::add, &loader));
+  const Status read = decoder.feed(backup_);
+  const auto loaded = loader.finish(members_, 0);
+  CAPSTAN_ASSERT(read && decoder.complete() && loaded);
+
+  auto files = std::make_shared<Backup>(test::FaultFs(), base.contents());
+  const Identity identity{.mode = options_.mode,
+                          .cluster = kCluster,
+                          .name = node.name(),
+                          .node = {rng.next()},
+                          .incarnation = 1,
+                          .member = {},
+                          .cluster_version = ClusterVersion::kNewest};
+  const Status stored = store_identity(*files->fs.directory(kRoot), identity);
+  CAPSTAN_ASSERT(stored);
+  if (options_.mode == Mode::kCp) {
+    const std::unique_ptr<Directory> directory = files->fs.directory(kWal);
+    const Result<Wal::Recovery> log =
+        Wal::open(*directory, {.cluster = kCluster,
+                               .node = identity.node,
+                               .segment_bytes = options_.segment_bytes,
+                               .salt_seed = rng.next()});
+    const bool written =
+        log && log->wal->append(node::restored_wal(loaded->applied, node.id(), identity.node)) &&
+        log->wal->sync();
+    CAPSTAN_ASSERT(written);
+  }
+  node.restore(std::move(files));
+}
+
+}  // namespace capstan::sim
