@@ -273,8 +273,10 @@ bool Lifecycle::take_founding(const Founding& theirs) {
   }
   if (record_.founding == before) return related;
   for (auto& [member, link] : links_) link.answered = false;
-  if (before && !related && options_.mode == Mode::kAp) {
-    for (const auto& [store, replica] : replicas_) set_filled(store, false);
+  // A founder lacks nothing. The member of a later cluster may lack everything.
+  const bool is_founder = std::ranges::count(theirs.founders, options_.disk) > 0;
+  if (options_.mode == Mode::kAp && (before ? !related : is_founder)) {
+    for (const auto& [store, replica] : replicas_) set_filled(store, !before);
   }
   return true;
 }

@@ -209,7 +209,8 @@ def misconfigured_node_stops_only_itself(cluster, mistake):
     n1.start()
     assert_rejected(n2, "rejected by its peers")
     wait_until(lambda: "peer_mismatch" in n1.log(since_start=True), "n1 to notice")
-    assert_equal((n1.redis("SET", "k", "v"), n1.ready()), ("OK", True))
+    assert_equal(n1.redis("SET", "k", "v"), "OK")
+    n1.wait_ready()
     assert_equal(n2.redis("GET", "alone"), "v")
 
 

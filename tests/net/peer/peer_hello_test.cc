@@ -45,7 +45,8 @@ TEST_CASE("hello: what is said comes back; what later versions add behind is ign
 TEST_CASE("hello: every truncation is refused, and no mutation does harm") {
   const Hello sent = hello("n1", 1);
   const std::string bytes = encode_hello(sent);
-  const std::size_t before_urls = bytes.size() - 1;
+  const std::size_t before_lifecycle = bytes.size() - 1;
+  const std::size_t before_urls = before_lifecycle - 1;
   const std::size_t before_versions = before_urls - 10;           // two versions, wall clock
   const std::size_t before_witness = before_versions - 9;         // no name, no id
   const std::size_t before_members_changed = before_witness - 3;  // flags, address, nobody known
@@ -53,7 +54,7 @@ TEST_CASE("hello: every truncation is refused, and no mutation does harm") {
     CAPTURE(size);
     CHECK(decode_hello(ByteView(bytes).substr(0, size)).has_value() ==
           (size == before_members_changed || size == before_witness || size == before_versions ||
-           size == before_urls));
+           size == before_urls || size == before_lifecycle));
   }
   Rng rng(1);
   std::size_t decoded = 0;
