@@ -245,6 +245,11 @@ void Engine::State::retry_held() {
                   "refused: the request waited too long for a command on a large key. Not applied; "
                   "safe to retry later."});
     }
+    if (!why && !request.caller.node_itself && parted.touched_by(request.body)) {
+      why = {Reason::kRecovering,
+             "refused: these keys moved to another keyspace while the request waited. Not applied; "
+             "safe to retry."};
+    }
     if (why) {
       answer_now(one.answer, refused(why->reason, std::move(why->detail)));
       return true;
