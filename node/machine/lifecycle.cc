@@ -45,8 +45,7 @@ Lifecycle::Lifecycle(LifecycleOptions options, LifecycleRecord record)
     : options_(std::move(options)),
       record_(std::move(record)),
       formed_(options_.joins || options_.accepted),
-      reported_removed_(options_.removed),
-      verified_(!options_.has_notices) {}
+      reported_removed_(options_.removed) {}
 
 // ---- Inputs -------------------------------------------------------------------------------------
 
@@ -57,6 +56,7 @@ void Lifecycle::set_members(MemberFacts members) {
 
 void Lifecycle::store_opened(Epoch store, bool damaged) {
   replicas_[store] = {};
+  replicas_[store].verified = was_ready_ || !options_.has_notices;
   const auto stored = record_.filled.find(store);
   const bool filled = stored != record_.filled.end() ? stored->second : !record_.new_disk;
   if ((!filled || damaged) && options_.has_notices && !lifecycle_mutants::empty_is_filled) {
@@ -201,7 +201,7 @@ LifecycleGreeting Lifecycle::greeting() const {
 // ---- A step -------------------------------------------------------------------------------------
 
 bool Lifecycle::needs_replicas() const {
-  return has_news_ || std::ranges::any_of(replicas_, [](const auto& each) {
+  return has_news_ || is_unverified() || std::ranges::any_of(replicas_, [](const auto& each) {
            return each.second.fill || each.second.losses.is_watching();
          });
 }
@@ -254,7 +254,9 @@ void Lifecycle::take_notice(MemberId from, const LifecycleNotice& notice,
         !lifecycle_mutants::old_copy_serves) {
       set_filled(report.store, false);
     }
-    if (auto& fill = replicas_.at(report.store).fill) fill->take(from, report);
+    Replica& replica = replicas_.at(report.store);
+    replica.verified = replica.verified || report.filled;
+    if (replica.fill) replica.fill->take(from, report);
   }
 }
 
@@ -314,7 +316,6 @@ bool Lifecycle::try_founding(const NodeFacts& facts) {
   record_.founding = Founding::by(std::move(founders), facts.now.wall);
   for (const auto& [store, replica] : replicas_) set_filled(store, true);
   for (auto& [member, link] : links_) link.answered = false;
-  verified_ = true;
   return !lifecycle_mutants::founds_version_1;
 }
 
@@ -324,6 +325,7 @@ void Lifecycle::set_filled(Epoch store, bool filled) {
   if (filled) {
     replica.fill.reset();
     replica.closed_at.reset();
+    replica.verified = true;
   }
   record_.filled[store] = filled || lifecycle_mutants::fill_forgotten;
 }
@@ -354,9 +356,13 @@ void Lifecycle::follow_replicas(const std::vector<ReplicaFacts>& replicas) {
   if (replicas.empty()) return;
   const std::vector<ReplicaFill::Source> others = sources();
   const bool all_connected = std::ranges::all_of(others, &ReplicaFill::Source::connected);
+  const bool has_older_peer = !std::ranges::all_of(others, &ReplicaFill::Source::reports);
   for (const ReplicaFacts& own : replicas) {
     Replica& replica = replicas_.at(own.store);
     replica.bytes = own.bytes;
+    if (!replica.opened_at) replica.opened_at = now_;
+    replica.verified = replica.verified || others.empty() || has_older_peer ||
+                       now_ - *replica.opened_at >= kVerifyWithin;
     for (const MemberId peer : left) replica.losses.peer_left(peer, own);
     const bool had_loss = replica.losses.lost() > 0;
     if (replica.losses.is_watching()) replica.losses.update(own, all_connected, now_);
@@ -370,9 +376,8 @@ void Lifecycle::follow_replicas(const std::vector<ReplicaFacts>& replicas) {
 }
 
 void Lifecycle::send_notices(const std::vector<ReplicaFacts>& replicas, Output& out) {
-  const bool keeps_asking = !record_.founding || is_filling();
+  const bool keeps_asking = !record_.founding || is_filling() || is_unverified();
   for (auto& [member, link] : links_) {
-    verified_ = verified_ || link.answered || !link.greeting;
     if (!link.greeting) continue;
     const bool asks = (keeps_asking || !link.answered) &&
                       (!link.asked_at || now_ - *link.asked_at >= kNoticeInterval);
@@ -446,8 +451,7 @@ bool Lifecycle::is_filling() const {
 }
 
 bool Lifecycle::is_unverified() const {
-  return !verified_ && !replicas_.empty() && members_.present.size() > 1 &&
-         (!started_at_ || now_ - *started_at_ < kVerifyWithin);
+  return std::ranges::any_of(replicas_, [](const auto& each) { return !each.second.verified; });
 }
 
 Lifecycle::Assessment Lifecycle::assess_node(const NodeFacts& facts) const {

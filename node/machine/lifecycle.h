@@ -139,7 +139,8 @@ class Lifecycle {
   };
   struct Replica {
     std::optional<ReplicaFill> fill;  // set while the store is unfilled
-    std::optional<Micros> closed_at = {};
+    std::optional<Micros> opened_at = {}, closed_at = {};
+    bool verified = false;  // a filled peer has reported on the store, or the wait is over
     std::uint64_t bytes = 0;
     LossDetector losses = {};
   };
@@ -195,7 +196,7 @@ class Lifecycle {
   std::optional<Micros> started_at_, removed_at_, keyspaces_open_at_;
   std::optional<Progress> progress_;
   bool formed_ = false, reported_removed_ = false, stopping_ = false;
-  bool verified_ = false, was_ready_ = false;
+  bool was_ready_ = false;
 };
 
 }  // namespace capstan::node

@@ -203,6 +203,18 @@ TEST_CASE_FIXTURE(LifecycleCluster, "lifecycle: only a replica that lacks stable
   CHECK(old_copy.lifecycle.state() == LifecycleState::kRebuilding);
 }
 
+TEST_CASE_FIXTURE(LifecycleCluster, "lifecycle: a store that opens late is verified by itself") {
+  LifecycleNode &n1 = add_filled(1), &n2 = add_filled(2);
+  n2.facts.keyspace_problem = "not open";
+  link(n1, n2);
+  run(kSecond);
+  n2.lifecycle.store_opened(kOnlyStore, false);
+  n2.facts.keyspace_problem.clear();
+  CHECK(!n2.ready());
+  run(3 * kTick);
+  CHECK(n2.ready());
+}
+
 TEST_CASE_FIXTURE(LifecycleCluster, "lifecycle: an AP member that founded again joins the first") {
   LifecycleNode &n2 = add_filled(2), &n1 = add_empty(1, 1);
   n1.held = n1.stable = {{Actor{n1.disk, 1}, Sequence{200}}};
