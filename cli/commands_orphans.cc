@@ -1,10 +1,13 @@
 #include "cli/commands_orphans.h"
 
 #include <algorithm>
+#include <chrono>
 #include <map>
+#include <thread>
 #include <utility>
 
 #include "cli/tables.h"
+#include "datatypes/expiry.h"
 
 namespace capstan::node {
 namespace {
@@ -19,11 +22,31 @@ OrExit<AnswerWith<KeyspacesResult>> ask_for_orphans(Cli& cli, const KeyspaceRule
 
 TableRow row_of(const Orphan& orphan, const std::string& member) {
   if (orphan.name.empty()) return {member, "-", "removed", "-"};
+  if (is_expiry(orphan.name)) {
+    const std::string key = printable(key_of_row(orphan.name));
+    if (!orphan.value) return {member, key, "persisted", "-"};
+    return {member, key, "expires", *orphan.value};
+  }
   const std::string key = row_text(orphan.name);
   if (orphan.added) return {member, key, "added", std::to_string(*orphan.added)};
   if (orphan.added_decimal) return {member, key, "added", *orphan.added_decimal};
   if (!orphan.value) return {member, key, "deleted", "-"};
   return {member, key, "written", printable(*orphan.value)};
+}
+
+// The nodes set the TTLs directly after a merge, and list them without a member until then.
+bool has_pending_ttls(const KeyspacesResult& result) {
+  return !result.orphans.empty() && !result.orphans.front().member;
+}
+
+OrExit<AnswerWith<KeyspacesResult>> remaining_orphans(Cli& cli, const KeyspaceRule& rule) {
+  using namespace std::chrono_literals;
+  const auto deadline = std::chrono::steady_clock::now() + 30s;
+  for (;; std::this_thread::sleep_for(10ms)) {
+    auto left = ask_for_orphans(cli, rule, OrphansAction::kOrphans);
+    if (!left || !has_pending_ttls(left->result())) return left;
+    if (std::chrono::steady_clock::now() > deadline) return left;
+  }
 }
 
 }  // namespace
@@ -53,7 +76,7 @@ OrExit<std::string> orphans_text(Cli& cli, const KeyspaceRule& rule) {
   std::string out = owed_text(rule, *members);
   std::map<MemberId, std::uint64_t> counts;
   for (const Orphan& orphan : answer->result().orphans) {
-    ++counts[orphan.member];
+    if (orphan.member) ++counts[orphan.member];
   }
   for (const auto& [member, count] : counts) {
     out += member_name(member, *members) + " has " + std::to_string(count) +
@@ -72,7 +95,7 @@ int list_orphans(Cli& cli, const KeyspaceRule& rule) {
   const auto& orphans = answer->result().orphans;
   std::vector<TableRow> rows{{"MEMBER", "KEY", "CHANGE", "VALUE"}};
   for (const Orphan& orphan : orphans) {
-    rows.push_back(row_of(orphan, member_name(orphan.member, *members)));
+    rows.push_back(row_of(orphan, orphan.member ? member_name(orphan.member, *members) : "-"));
   }
   if (!orphans.empty()) cli.print(table(cli, std::move(rows)));
   if (!answer->reply.detail.empty()) cli.talk(answer->reply.detail);
@@ -92,7 +115,7 @@ int settle_orphans(Cli& cli, const KeyspaceRule& rule, bool merges) {
     if (!answer) return answer.error();
     more = !answer->result().orphans.empty();
   }
-  const auto left = ask_for_orphans(cli, rule, OrphansAction::kOrphans);
+  const auto left = remaining_orphans(cli, rule);
   if (!left) return left.error();
   if (cli.json()) return cli.finish(left->json);
   const std::size_t stay = left->result().orphans.size();
@@ -101,6 +124,9 @@ int settle_orphans(Cli& cli, const KeyspaceRule& rule, bool merges) {
     cli.print("The orphaned writes in " + name + " were discarded.");
   } else if (stay == 0) {
     cli.print("All orphaned writes were merged into " + name + ".");
+  } else if (has_pending_ttls(left->result())) {
+    cli.print("Orphaned writes were merged into " + name +
+              ". Some TTLs are not set yet, which needs a quorum and cluster version 2.");
   } else {
     cli.print("Orphaned writes were merged into " + name +
               ", except for keys modified since the switch.");

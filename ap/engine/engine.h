@@ -29,6 +29,7 @@
 #include "ap/wire/ports.h"
 #include "core/storage/base.h"
 #include "core/storage/disk.h"
+#include "core/storage/table.h"
 #include "engine/engine.h"
 
 namespace capstan::ap {
@@ -178,6 +179,9 @@ class Engine final : public capstan::Engine {
   Fingerprint fingerprint() const;
   // Is anything kept of keys that end by themselves?
   bool expires() const;
+
+  // The cells, in Space::kCell. This first runs a suspended job to its end.
+  const Table& rows() const;
 
  private:
   struct State;

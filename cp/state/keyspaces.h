@@ -97,6 +97,10 @@ class Keyspaces {
   bool may_have_had(const KeyspaceRule& rule, const std::string& name) const {
     return orphans_.may_have_had(rule, name);
   }
+  bool changed_since_switch(const KeyspaceRule& rule, const std::string& key) const {
+    return orphans_.changed_since_switch(rule, key);
+  }
+  const OrphanExpiry& orphan_expiry() const { return orphans_.expiry(); }
 
  private:
   Keyspaces(Table& table, Mvcc& mvcc, const Leases& leases, KeyspaceRules rules)

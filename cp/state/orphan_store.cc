@@ -23,6 +23,7 @@ constexpr std::size_t kOutlinesAtOnce = 1000;  // rows
 constexpr std::size_t kMergedAtOnce = 1000;    // rows
 constexpr std::size_t kMergedBytes = kEntryBytesMax;
 constexpr std::size_t kListedBytes = kRequestBytesMax;  // in one answer
+constexpr std::size_t kPendingTtlsListed = 16;
 
 // The epoch of the AP group that ended.
 Epoch ended(const KeyspaceRule& rule) {
@@ -79,6 +80,7 @@ std::optional<std::string> with_increment(const std::string& before, const Orpha
 void OrphanStore::clear() {
   counters_.clear();
   erased_up_to_.clear();
+  expiry_.load();
 }
 
 void OrphanStore::decode(Reader& in) {
@@ -172,11 +174,13 @@ std::vector<Orphan> OrphanStore::list(const KeyspaceRule& rule,
                                       KeyspaceRequest::Action action) const {
   using Action = KeyspaceRequest::Action;
   std::vector<Orphan> orphans;
+  if (action == Action::kOrphans) orphans = expiry_.pending(rule, kPendingTtlsListed);
   std::size_t bytes = 0;
   each_orphan(rule, [&](ByteView name, ByteView row) {
     if (action == Action::kMergeOrphans && is_manual(name)) return false;
     Reader in(row.substr(1));
     orphan_fields(Fields(in), orphans.emplace_back());
+    orphans.back() = OrphanExpiry::shown(std::move(orphans.back()));
     bytes += row.size();
     return action == Action::kOrphans && bytes < kListedBytes;
   });
@@ -252,11 +256,15 @@ std::optional<Refusal> OrphanStore::resolve(const KeyspaceRules& rules, const Ke
   for (const auto& [name, was_there, orphan] : some) {
     table_.erase(Space::kMeta, name);
     --state->second.orphans;
-    if (merges && !merge(rules, orphan, was_there, state->second.switched_at)) {
+    if (!merges) continue;
+    expiry_.before_merge(rule, orphan, state->second.switched_at);
+    if (!merge(rules, orphan, was_there, state->second.switched_at)) {
+      expiry_.not_merged(orphan);
       put(rule, orphan, true);
     }
   }
   mvcc_.end();
+  expiry_.after_merge(rule, list(rule, KeyspaceRequest::Action::kMergeOrphans).empty());
   erase_if_resolved(rule);
   return std::nullopt;
 }

@@ -23,6 +23,7 @@
 #include "core/util/coding.h"
 #include "cp/state/lease.h"
 #include "cp/state/mvcc.h"
+#include "cp/state/orphan_expiry.h"
 
 namespace capstan::cp {
 
@@ -31,7 +32,7 @@ class OrphanStore {
   OrphanStore(Table& table, Mvcc& mvcc, const Leases& leases)
       : table_(table), mvcc_(mvcc), leases_(leases) {}
 
-  void clear();  // the state in memory, before a decode()
+  void clear();  // resets the state in memory, before a decode()
   void decode(Reader& in);
   void encode(std::string& out) const;
 
@@ -50,8 +51,13 @@ class OrphanStore {
   std::uint64_t count(const KeyspaceRule& rule) const { return counters(rule).orphans; }
   // True if the key existed at the switch, or if that history is compacted.
   bool may_have_had(const KeyspaceRule& rule, const std::string& name) const;
+  bool changed_since_switch(const KeyspaceRule& rule, const std::string& key) const {
+    return expiry_.changed_since(key, counters(rule).switched_at);
+  }
+  const OrphanExpiry& expiry() const { return expiry_; }
 
-  // kOrphans lists as many as fit. A merge or drop lists the first that the next one would take.
+  // kOrphans lists as many as fit, after the TTLs that are being merged.
+  // A merge or drop lists the first that the next one would take.
   std::vector<Orphan> list(const KeyspaceRule& rule, KeyspaceRequest::Action action) const;
   // Merges or drops one batch.
   std::optional<Refusal> resolve(const KeyspaceRules& rules, const KeyspaceRule& rule, bool merges);
@@ -76,6 +82,7 @@ class OrphanStore {
   Mvcc& mvcc_;
   const Leases& leases_;
   std::map<Epoch, Counters> counters_;
+  OrphanExpiry expiry_{mvcc_, leases_};
   // No outline is left before this name. It is not replicated, and only saves scans of erased rows.
   std::map<Epoch, std::string> erased_up_to_;
 };

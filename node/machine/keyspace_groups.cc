@@ -4,6 +4,7 @@
 #include <string>
 
 #include "ap/gossip/members.h"
+#include "core/util/clock_offsets.h"
 #include "core/util/limits.h"
 #include "core/util/trace.h"
 
@@ -26,6 +27,14 @@ KeyspaceRule in_ap_mode(KeyspaceRule rule) {
 // Which of the groups here has to do with it; 0: none.
 Epoch group_of(const KeyspaceRule& rule) {
   return rule.ap_epoch() || !rule.within ? rule.ap_epoch() : rule.epoch;
+}
+
+// A clock that is ahead of the peers' clocks must not make orphans expire.
+Micros earliest_wall(const ClockOffsets* clocks, Now now) {
+  if (clocks == nullptr) return now.wall;
+  const ClockOffsets::Assessment peers = clocks->assess(now);
+  if (peers.verdict == ClockOffsets::Verdict::kAgreed) return now.wall;
+  return now.wall + std::min<Micros>(peers.median, 0);
 }
 
 }  // namespace
@@ -372,10 +381,15 @@ void KeyspaceGroups::settle_orphans() {
   for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
     const auto orphans = orphans_.find(rule.epoch);
     if (orphans == orphans_.end()) continue;
+    if (config_.cluster_version() >= ClusterVersion::k2) {
+      orphans->second.set_ttls(rule, now_.monotonic);
+    }
     const auto over = std::ranges::find(over_, rule.proof.from, &Over::epoch);
     const bool tells = over != over_.end() && over->owes_log && !over->opens && has_answered(*over);
     if (tells && over->group.engine != nullptr && over->group.engine->busy()) continue;
-    if (tells && orphans->second.tell(rule, over->group.engine) && config_.wants_turn) {
+    if (tells &&
+        orphans->second.tell(rule, over->group.engine, earliest_wall(config_.clocks, now_)) &&
+        config_.wants_turn) {
       config_.wants_turn(kRests);
     }
     orphans->second.lead(rule);

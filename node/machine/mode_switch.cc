@@ -3,9 +3,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "ap/engine/left_out_expiry.h"
 #include "ap/gossip/members.h"
 #include "core/util/limits.h"
 #include "core/util/trace.h"
+#include "datatypes/element.h"
 #include "datatypes/expiry.h"
 #include "node/machine/obstacles.h"
 
@@ -218,6 +220,8 @@ bool ModeSwitch::carry(const KeyspaceRule& rule) {
     add_gaps(batch, rule);
   } else if (carried_.stage == Carried::Stage::kOutlines) {
     add_outlines(batch, rule);
+  } else if (carried_.stage == Carried::Stage::kExpiries) {
+    add_expiry_outlines(batch);
   } else {
     for (const std::string& row : engine_->take_changed()) {
       if (log_.keyspaces().is_of(rule, row)) carried_.changed.insert(row);
@@ -285,6 +289,23 @@ void ModeSwitch::add_outlines(Batch& batch, const KeyspaceRule& rule) {
                             return !more && batch.in_the_way.empty();
                           });
   }
+  if (more) return;
+  carried_.stage = rule.without.empty() ? Carried::Stage::kChanges : Carried::Stage::kExpiries;
+}
+
+void ModeSwitch::add_expiry_outlines(Batch& batch) {
+  bool more = false;
+  const std::string from = std::max(std::exchange(carried_.next, {}), std::string(expiry_set()));
+  engine_->rows().scan(Space::kCell, from, end_of_collection(expiry_set()),
+                       [&](ByteView name, ByteView cell) {
+                         more = ++batch.seen > kSeenAtOnce || batch.bytes > kBatchBytes;
+                         if (more) {
+                           carried_.next = name;
+                         } else if (ap::is_key_expiry(name)) {
+                           batch.add_outline(name, std::string(cell));
+                         }
+                         return !more;
+                       });
   if (!more) carried_.stage = Carried::Stage::kChanges;
 }
 
@@ -300,7 +321,9 @@ void ModeSwitch::add_changes(Batch& batch, const KeyspaceRule& rule) {
     });
     if (full || batch.bytes > kBatchBytes || !batch.in_the_way.empty()) return;
     if (!is_here && there) batch.remove(name);
-    if (!rule.without.empty()) {
+    if (!rule.without.empty() && ap::is_key_expiry(name)) {
+      batch.add_outline(name, engine_->rows().get(Space::kCell, name).value_or(""));
+    } else if (!rule.without.empty()) {
       engine_->each_outline(name, rule.without, [&](ByteView at, std::string outline) {
         if (at == name) batch.add_outline(name, std::move(outline));
         return false;

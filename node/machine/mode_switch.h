@@ -53,6 +53,7 @@ class ModeSwitch {
   void add_rows(Batch& batch, const KeyspaceRule& rule);
   void add_gaps(Batch& batch, const KeyspaceRule& rule);
   void add_outlines(Batch& batch, const KeyspaceRule& rule);
+  void add_expiry_outlines(Batch& batch);
   void add_changes(Batch& batch, const KeyspaceRule& rule);
   void clear_group(const KeyspaceRule& rule);
   void give_up(const KeyspaceRule& rule, const std::string& why);
@@ -73,7 +74,7 @@ class ModeSwitch {
   // which they can tell later what they alone had (node/machine/orphans.h).
   struct Carried {
     bool begun = false;
-    enum class Stage : std::uint8_t { kRows, kGaps, kOutlines, kChanges };
+    enum class Stage : std::uint8_t { kRows, kGaps, kOutlines, kExpiries, kChanges };
     Stage stage = Stage::kRows;
     std::string next = {};  // of the rows to look at
     std::set<std::string> changed = {};

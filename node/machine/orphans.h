@@ -10,13 +10,15 @@
 // them.
 #pragma once
 
-#include <string>
+#include <memory>
+#include <optional>
 
 #include "ap/engine/engine.h"
 #include "core/api/keyspace.h"
 #include "core/api/request.h"
 #include "cp/engine/engine.h"
 #include "node/machine/log_steps.h"
+#include "node/machine/orphan_report.h"
 
 namespace capstan::node {
 
@@ -27,18 +29,25 @@ class Orphans {
 
   // Once a turn, with a rule that names this member as left out. `copy`: of the group that ended;
   // null: there never was one here. True: there is more to do at once.
-  bool tell(const KeyspaceRule& rule, const ap::Engine* copy);
+  bool tell(const KeyspaceRule& rule, const ap::Engine* copy, Micros wall);
   // Once a turn, with a rule in CP mode, at the leader.
   void lead(const KeyspaceRule& rule);
+  // Once a turn, on every member. Submits the TTLs of merged orphans (cp/state/orphan_expiry.h).
+  // This requires cluster version 2.
+  void set_ttls(const KeyspaceRule& rule, Micros monotonic);
 
  private:
-  void add_some(KeyspaceStep& step, const KeyspaceRule& rule, const ap::Engine& copy);
-
   cp::Engine& log_;
   const MemberId self_;
-  std::string next_;    // of the rows to compare
+  std::optional<OrphanReport> report_;
+  Micros retry_ttls_at_ = 0;
   Epoch nothing_left_;  // leader: of this keyspace there are no outlines
   LogSteps steps_;
+  struct Submitted {
+    int open = 0;
+    bool refused = false;
+  };
+  std::shared_ptr<Submitted> ttls_ = std::make_shared<Submitted>();  // replies may come late
 };
 
 }  // namespace capstan::node

@@ -68,7 +68,6 @@ void KeyspaceUsers::node_started(int node) {
 void KeyspaceUsers::node_turned(int node) {
   for (const KeyspaceRule& rule : machine(node)->rules().all()) {
     if (rule.mode == Mode::kCp && !rule.without.empty() && left_out_.insert(rule.epoch).second) {
-      partial_.insert(rule.prefix);
       cluster_.counters.add("keyspaces that returned without a member");
     }
     if (leaves_out_) note_orphans(node, rule);
@@ -124,7 +123,6 @@ void KeyspaceUsers::change(SimNode& node) {
   });
 }
 
-// Their values come back, but not when they were to end.
 void KeyspaceUsers::note_orphans(int node, const KeyspaceRule& rule) {
   const cp::Keyspaces& keyspaces = machine(node)->cp_engine()->keyspaces();
   const std::uint64_t parked = keyspaces.parked(rule);
@@ -190,8 +188,26 @@ void KeyspaceUsers::write_ending(SimNode& node) {
   } else {
     txn.success = {{DataRequest{{"set", key, key, "px", ms}}}};
   }
-  node.submit(std::move(txn), [this, key, lasts, asked = cluster_.world.now()](const Reply& reply) {
-    if (good(reply)) lives_[key] = {asked, lasts, reply.epoch};
+  const Micros asked = cluster_.world.now();
+  node.submit(std::move(txn), [this, &node, key, lasts, asked](const Reply& reply) {
+    if (!good(reply)) return;
+    lives_[key] = {asked, lasts, reply.epoch};
+    if (lasts == kLasts && writes_ % 3 == 0) persist_later(node, key);
+  });
+}
+
+// The node that set the TTL removes it, so the two writes are not concurrent.
+void KeyspaceUsers::persist_later(SimNode& node, const std::string& key) {
+  cluster_.world.after(rng_.between(1, kSecond), [this, &node, key] {
+    if (stopped_ || !node.running()) return;
+    Life life = lives_.extract(key).mapped();  // unknown until the reply
+    node.submit(redis_command({"persist", key}), [this, key, life](const Reply& reply) mutable {
+      const auto* txn = std::get_if<TxnResult>(&reply.body);
+      if (!good(reply) || txn == nullptr) return;
+      const DataResult& had_ttl = std::get<DataResult>(txn->responses.at(0).result);
+      life.persisted = std::get<std::int64_t>(had_ttl.value) == 1;
+      lives_[key] = life;
+    });
   });
 }
 
@@ -335,12 +351,17 @@ std::string KeyspaceUsers::check_lives(const std::vector<int>& members) {
   // No clock is late for long, and what is told in milliseconds is less than one of them off.
   const Micros off = cluster_.options.clock ? kLasts / 2 : 100 * kMillisecond;
   for (const auto& [key, life] : lives_) {
-    const auto is_around = [&](const std::string& prefix) { return key.starts_with(prefix); };
-    if (merged_.contains(key) || std::ranges::any_of(partial_, is_around)) continue;
+    const auto is_its_row = [&](const std::string& row) { return key_of_row(row) == key; };
+    if (std::ranges::any_of(parked_, is_its_row)) continue;
+    // A merged orphan gets its TTL only at cluster version 2.
+    if (cluster_.options.upgrade && merged_.contains(key)) continue;
+    if (merged_.contains(key)) cluster_.counters.add("TTLs of merged orphans");
     const int node = members[rng_.below(members.size())];
     const Micros from = cluster_.world.now();
     Micros left = left_of(node, key);
-    if (life.lasts == kLasts) {
+    if (life.persisted) {
+      if (left != -kMillisecond) return key + " was persisted, and its PTTL is not -1";
+    } else if (life.lasts == kLasts) {
       const Micros due = life.asked + life.lasts - cluster_.world.now();
       if (left < due - off || left > life.lasts + off) {
         return key + " has " + std::to_string(left) + " us left to live, not " +
@@ -375,6 +396,13 @@ void KeyspaceUsers::merge_orphans(int node) {
       return KeyspacesResult{};
     };
     while (!ask(Action::kMergeOrphans).orphans.empty()) {
+    }
+    const auto ttls_are_set = [&] {
+      const cp::Keyspaces& keyspaces = machine(node)->log()->keyspaces();
+      return keyspaces.orphan_expiry().pending(keyspaces.rules().of(prefix), 1).empty();
+    };
+    if (!cluster_.within(10 * kSecond, ttls_are_set)) {
+      cluster_.world.fail("keyspaces", "merged orphans do not get their TTLs");
     }
     for (const Orphan& orphan : ask(Action::kOrphans).orphans) parked_.insert(orphan.name);
   }

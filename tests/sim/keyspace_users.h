@@ -52,6 +52,7 @@ class KeyspaceUsers {
   struct Life {
     Micros asked = 0, lasts = 0;
     Epoch epoch;  // of the keyspace that took it
+    bool persisted = false;
   };
 
   // Is no change under way, and do all these nodes have every keyspace, and the same in each?
@@ -64,6 +65,7 @@ class KeyspaceUsers {
   void merge_orphans(int node);
   void write(SimNode& node, std::size_t which);
   void write_ending(SimNode& node);
+  void persist_later(SimNode& node, const std::string& key);
   void write_sibling(SimNode& node);
   std::string check_siblings(int node);
   void note_orphans(int node, const KeyspaceRule& rule);
@@ -93,7 +95,6 @@ class KeyspaceUsers {
   std::uint64_t changes_ = 0;
   std::set<std::string> merged_;  // keys of which members alone had something
   std::map<std::pair<int, Epoch>, std::uint64_t> noted_;  // how many, by who says so
-  std::set<std::string> partial_;  // that returned without one: when keys end may be lost there
   std::set<std::string> parked_;   // rows that are listed in the end
   bool leaves_out_ = false;        // some keyspace was to return without somebody
   std::set<Epoch> left_out_;       // of keyspaces that returned without somebody

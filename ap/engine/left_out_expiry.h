@@ -1,0 +1,59 @@
+// The TTL of one key, as an excluded member and the other members would have merged it in AP mode
+// (crdt/expiry_register.h). The other members' state comes from outlines (ap/engine/left_out.h).
+// The outline of an expiry row is its whole cell.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "ap/replica/cell.h"
+#include "core/storage/table.h"
+#include "crdt/expiry_register.h"
+#include "datatypes/expiry.h"
+
+namespace capstan::ap {
+
+// Whether `name` is the expiry row of a client's key, and not an internal marker.
+bool is_key_expiry(ByteView name);
+
+class LeftOutExpiry {
+ public:
+  struct Replicas {
+    const Table& rows;          // of the excluded member
+    const VersionVector& seen;  // by the excluded member
+    const VersionVector& cut;   // what the other members had seen
+    std::int64_t now_ms;
+  };
+  LeftOutExpiry(const Replicas& replicas, const std::string& key,
+                const std::optional<std::string>& key_outline,
+                const std::optional<std::string>& expiry_outline);
+
+  // Whether a write of the excluded member that has not been reported yet affects the result.
+  bool is_news() const { return is_news_; }
+  // Unix milliseconds, or kNever. A deadline that has passed is kNever, because after_expiry()
+  // removes the rows.
+  std::int64_t deadline() const { return deadline_; }
+  // Whether the winning contents had a TTL at the switch.
+  bool others_had_deadline() const { return others_had_deadline_; }
+  // The outline of the expiry row with the excluded member's writes. Empty: it is unchanged.
+  const std::string& outline() const { return outline_; }
+
+  // Whether the key has expired on the excluded member, or is being deleted there.
+  bool has_ended() const { return !ended_.empty(); }
+  // Whether that removes `cell`, a row of the key.
+  bool removes(ByteView name, const Cell& cell) const;
+  // Such a row as its deletion. nullopt: the other members' contents are not affected.
+  std::optional<Cell> after_expiry(Cell cell) const;
+
+ private:
+  std::vector<Moment> ended_;  // the excluded member's times
+  std::string outline_;
+  std::int64_t deadline_ = kNever;
+  bool is_news_ = false, others_had_deadline_ = false;
+  bool saved_ = false;  // by a later deadline of the other members
+  bool ends_for_others_ = false;
+};
+
+}  // namespace capstan::ap

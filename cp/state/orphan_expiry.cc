@@ -1,0 +1,188 @@
+#include "cp/state/orphan_expiry.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/util/coding.h"
+#include "core/util/trace.h"
+#include "cp/state/mvcc_data.h"
+#include "datatypes/data_elements.h"
+#include "datatypes/data_expiry.h"
+#include "datatypes/element.h"
+#include "datatypes/expiry.h"
+
+namespace capstan::cp {
+namespace {
+
+constexpr ByteView kPendingTtlPrefix = "cp/orphan-ttl/", kPendingTtlEnd = "cp/orphan-ttl0";
+
+struct ReportedExpiry {
+  std::int64_t deadline = 0;
+  bool replaces = false;
+};
+
+// No client's key has a collection of this type.
+std::string reported_expiry_prefix(const std::string& key) {
+  return expiry_name(collection_name(key, DataType::kExpiry));
+}
+
+std::optional<ReportedExpiry> reported_expiry(const Orphan& orphan) {
+  if (!is_expiry(orphan.name)) return std::nullopt;
+  const std::string prefix = reported_expiry_prefix(key_of_row(orphan.name));
+  if (!orphan.name.starts_with(prefix)) return std::nullopt;
+  Reader in(ByteView(orphan.name).substr(prefix.size()));
+  const ReportedExpiry expiry{static_cast<std::int64_t>(in.u64_be()), in.u8() != 0};
+  return in.done() ? std::optional(expiry) : std::nullopt;
+}
+
+Orphan expiry_row_orphan(MemberId member, const std::string& key, std::int64_t deadline) {
+  Orphan orphan{.member = member, .name = expiry_name(key)};
+  if (deadline < kNever) orphan.value = std::to_string(deadline);
+  return orphan;
+}
+
+}  // namespace
+
+Orphan OrphanExpiry::orphan_of(MemberId member, const std::string& key, std::int64_t deadline,
+                               bool replaces) {
+  Orphan orphan{.member = member, .name = reported_expiry_prefix(key)};
+  put_u64_be(orphan.name, static_cast<std::uint64_t>(deadline));
+  put_u8(orphan.name, replaces ? 1 : 0);
+  return orphan;
+}
+
+Orphan OrphanExpiry::shown(Orphan orphan) {
+  const std::optional<ReportedExpiry> expiry = reported_expiry(orphan);
+  if (!expiry) return orphan;
+  return expiry_row_orphan(orphan.member, key_of_row(orphan.name), expiry->deadline);
+}
+
+bool OrphanExpiry::changed_since(const std::string& key, Revision revision) const {
+  const MvccData store(mvcc_, leases_);
+  if (store.last_change(key) > std::max(revision, mvcc_.facts().compacted)) return true;
+  if (revision >= mvcc_.facts().compacted) return false;
+  for (const std::string& name : {key, expiry_name(key), generation_name(key)}) {
+    const std::optional<KeyValue> row = mvcc_.get_metadata(name);
+    if (row && row->mod_revision > revision) return true;
+  }
+  const std::uint64_t generation = data::generation_of(store, key);
+  return std::ranges::any_of(kDataTypes, [&](DataType type) {
+    return revision_of(store.table(), collection_name(key, type, generation)) > revision;
+  });
+}
+
+void OrphanExpiry::before_merge(const KeyspaceRule& rule, const Orphan& orphan, Revision switched) {
+  if (orphan.name.empty()) return;
+  const std::string key = key_of_row(orphan.name);
+  const auto [at, first] = command_.try_emplace(key);
+  Touched& touched = at->second;
+  if (first) {
+    const auto earlier = merged_[rule.epoch].extract(key);
+    touched.unchanged = !changed_since(key, earlier ? earlier.mapped() : switched);
+    if (const auto waiting = pending_[rule.epoch].extract(key)) {
+      if (!changed_since(key, waiting.mapped().merged))
+        touched.deadline = waiting.mapped().deadline;
+    }
+  }
+  if (const std::optional<ReportedExpiry> expiry = reported_expiry(orphan)) {
+    touched.deadline = expiry->deadline;
+    if (expiry->replaces && !mvcc_.get_metadata(expiry_name(key))) touched.unchanged = false;
+  }
+}
+
+void OrphanExpiry::not_merged(const Orphan& orphan) {
+  if (!orphan.name.empty()) command_[key_of_row(orphan.name)].unchanged = false;
+}
+
+void OrphanExpiry::after_merge(const KeyspaceRule& rule, bool finished) {
+  for (const auto& [key, touched] : std::exchange(command_, {})) {
+    if (touched.unchanged) {
+      merged_[rule.epoch][key] = mvcc_.revision();
+      if (touched.deadline) pending_[rule.epoch][key] = {*touched.deadline, mvcc_.revision()};
+    } else if (touched.deadline) {
+      trace(Level::kWarn, "orphan_ttl_skipped",
+            "an orphaned TTL change was not merged, because the key has changed since the switch",
+            {{"key", key}});
+    }
+  }
+  if (finished) merged_.erase(rule.epoch);
+  store();
+}
+
+void OrphanExpiry::load() {
+  merged_.clear();
+  pending_.clear();
+  mvcc_.table().scan(Space::kMeta, kPendingTtlPrefix, kPendingTtlEnd,
+                     [&](ByteView name, ByteView row) {
+                       Reader parts(name.substr(kPendingTtlPrefix.size())), in(row);
+                       auto& keys = pending_[Epoch{parts.u64_be()}];
+                       keys[std::string(parts.raw(parts.left()))] = {
+                           static_cast<std::int64_t>(in.u64()), {in.u64()}};
+                       return true;
+                     });
+}
+
+// Replaces the rows of earlier merges.
+void OrphanExpiry::store() {
+  Table& table = mvcc_.table();
+  std::vector<std::string> old;
+  table.scan(Space::kMeta, kPendingTtlPrefix, kPendingTtlEnd, [&](ByteView name, ByteView) {
+    old.emplace_back(name);
+    return true;
+  });
+  for (const std::string& name : old) table.erase(Space::kMeta, name);
+  for (auto& [epoch, keys] : pending_) {
+    std::erase_if(keys, [&](const auto& one) { return !is_needed(one.first, one.second); });
+    for (const auto& [key, expiry] : keys) {
+      std::string name(kPendingTtlPrefix), row;
+      put_u64_be(name, epoch.value);
+      put_u64(row, static_cast<std::uint64_t>(expiry.deadline));
+      put_u64(row, expiry.merged.value);
+      table.put(Space::kMeta, name + key, row);
+    }
+  }
+}
+
+bool OrphanExpiry::is_needed(const std::string& key, const Pending& expiry) const {
+  const MvccData store(mvcc_, leases_);
+  if (changed_since(key, expiry.merged) || data::has_ended(store, key)) return false;
+  if (expiry.deadline >= kNever) return data::moment_of(store, key).has_value();
+  return store.has(key) || data::has_collection(store, key);
+}
+
+std::vector<Orphan> OrphanExpiry::pending(const KeyspaceRule& rule, std::size_t max) const {
+  std::vector<Orphan> orphans;
+  const auto found = pending_.find(rule.epoch);
+  if (found == pending_.end()) return orphans;
+  auto& keys = found->second;
+  for (auto at = keys.begin(); at != keys.end() && orphans.size() < max;) {
+    if (is_needed(at->first, at->second)) {
+      orphans.push_back(expiry_row_orphan({}, at->first, at->second.deadline));
+      ++at;
+    } else {
+      at = keys.erase(at);
+    }
+  }
+  if (keys.empty()) pending_.erase(found);
+  return orphans;
+}
+
+std::vector<TxnRequest> OrphanExpiry::transactions(const KeyspaceRule& rule,
+                                                   std::size_t max) const {
+  std::vector<TxnRequest> all;
+  for (const Orphan& orphan : pending(rule, max)) {
+    const std::string key = key_of_row(orphan.name);
+    TxnRequest& txn = all.emplace_back();
+    txn.in_order = true;
+    txn.compare.push_back({CompareResult::kLess,
+                           CompareTarget::kLastChange,
+                           {key, ""},
+                           static_cast<std::int64_t>(next(mvcc_.revision()).value),
+                           ""});
+    txn.success.push_back({orphan.value ? DataRequest{{"pexpireat", key, *orphan.value}}
+                                        : DataRequest{{"persist", key}}});
+  }
+  return all;
+}
+
+}  // namespace capstan::cp

@@ -1,0 +1,17 @@
+// Mutants of the rules for orphans and misrouted writes. A simulation turns one on, and an oracle
+// must notice. Without CAPSTAN_MUTANTS they are constants.
+#pragma once
+
+namespace capstan::node::mutants {
+
+#ifdef CAPSTAN_MUTANTS
+#define CAPSTAN_ORPHAN_MUTANT(name) inline bool name = false
+#else
+#define CAPSTAN_ORPHAN_MUTANT(name) inline constexpr bool name = false
+#endif
+
+CAPSTAN_ORPHAN_MUTANT(orphan_ttl_dropped);  // an excluded member does not report its TTLs
+
+#undef CAPSTAN_ORPHAN_MUTANT
+
+}  // namespace capstan::node::mutants

@@ -1,0 +1,160 @@
+#include "node/machine/orphan_report.h"
+
+#include <cstddef>
+#include <optional>
+#include <utility>
+
+#include "ap/engine/left_out.h"
+#include "ap/engine/left_out_expiry.h"
+#include "ap/replica/moment.h"
+#include "ap/wire/packed.h"
+#include "core/util/limits.h"
+#include "datatypes/element.h"
+#include "datatypes/expiry.h"
+#include "node/machine/orphan_mutants.h"
+
+namespace capstan::node {
+
+// One step of the report.
+class OrphanReport::Batch {
+ public:
+  Batch(const cp::Keyspaces& log, const KeyspaceRule& rule,
+        const ap::LeftOutExpiry::Replicas& replicas, KeyspaceStep& step)
+      : log_(log), rule_(rule), replicas_(replicas), step_(step) {}
+
+  // `row_bytes`: the size of the next row, which is about what its orphan would add.
+  bool has_room(std::size_t row_bytes) {
+    constexpr std::size_t kRowsMax = 5000;
+    return ++rows_ <= kRowsMax && (bytes_ == 0 || bytes_ + row_bytes <= kEntryBytesMax);
+  }
+
+  void add_row(const std::string& name, const ap::Cell& cell) {
+    const std::string key = key_of_row(name);
+    if (key.empty()) return;  // an internal row
+    const bool unreported = ap::is_beyond(cell, replicas_.cut);
+    if (!unreported && !replicas_.rows.get(Space::kCell, expiry_name(key))) return;
+    const ap::LeftOutExpiry& expiry = expiry_of(key);
+    if (!expiry.removes(name, cell)) {
+      if (unreported) add_cell(name, cell, false);
+    } else if (log_.row(name) && !log_.changed_since_switch(rule_, key)) {
+      if (const auto deleted = expiry.after_expiry(cell)) add_cell(name, *deleted, true);
+    }
+    if (name == key && is_plain(key)) add_expiry(key);
+  }
+
+  void add_expiry_row(const std::string& name, const ap::Cell& cell) {
+    if (!ap::is_key_expiry(name) || !ap::is_beyond(cell, replicas_.cut)) return;
+    if (const std::string key = key_of_row(name); !is_plain(key)) add_expiry(key);
+  }
+
+ private:
+  // The TTL of such a key directly follows its only row.
+  bool is_plain(const std::string& key) const {
+    return replicas_.rows.get(Space::kCell, key) &&
+           ap::live_collections(replicas_.rows, key).empty();
+  }
+
+  const ap::LeftOutExpiry& expiry_of(const std::string& key) {
+    if (!expiry_ || expiry_key_ != key) {
+      expiry_key_ = key;
+      return expiry_.emplace(replicas_, key, log_.outline(rule_, key),
+                             log_.outline(rule_, expiry_name(key)));
+    }
+    return *expiry_;
+  }
+
+  void add_cell(const std::string& name, const ap::Cell& cell, bool expired) {
+    ap::Beyond beyond = ap::beyond(cell, log_.outline(rule_, name), replicas_.cut);
+    if (beyond.outline.empty()) return;
+    if (expired && beyond.outdone) beyond.orphans.erase(beyond.orphans.begin());
+    const bool is_there = log_.row(name).has_value();
+    const bool deleted_since =
+        !is_there && beyond.was_there.value_or(log_.may_have_had(rule_, name));
+    for (Orphan& orphan : beyond.orphans) {
+      if (!orphan.value && !orphan.is_increment() && !is_there) continue;  // a delete of nothing
+      orphan.member = step_.copy.member;
+      orphan.name = name;
+      add(std::move(orphan));
+    }
+    if (beyond.outdone || deleted_since) step_.gone.push_back(name);
+    add_outline(name, std::move(beyond.outline));
+  }
+
+  void add_expiry(const std::string& key) {
+    const ap::LeftOutExpiry& expiry = expiry_of(key);
+    if (!expiry.is_news() || mutants::orphan_ttl_dropped) return;
+    const std::string name = expiry_name(key);
+    if (!expiry.outline().empty()) add_outline(name, expiry.outline());
+    const std::optional<std::string> stored = log_.row(name);
+    if (expiry.deadline() == (stored ? std::stoll(*stored) + rule_.clock_ahead : kNever)) return;
+    const bool changed = log_.changed_since_switch(rule_, key);
+    // A client has given the key its present TTL, and the excluded member has not touched the TTL.
+    if (changed && expiry.outline().empty()) return;
+    Orphan orphan = cp::OrphanExpiry::orphan_of(step_.copy.member, key, expiry.deadline(),
+                                                stored || expiry.others_had_deadline());
+    if (changed) step_.gone.push_back(orphan.name);
+    add(std::move(orphan));
+  }
+
+  void add(Orphan orphan) {
+    bytes_ += orphan.name.size() + orphan.value.value_or("").size() +
+              orphan.added_decimal.value_or("").size();
+    step_.orphans.push_back(std::move(orphan));
+  }
+
+  void add_outline(const std::string& name, std::string outline) {
+    bytes_ += name.size() + outline.size();
+    step_.counters.emplace_back(name, std::move(outline));
+  }
+
+  const cp::Keyspaces& log_;
+  const KeyspaceRule& rule_;
+  const ap::LeftOutExpiry::Replicas replicas_;
+  KeyspaceStep& step_;
+  std::size_t rows_ = 0, bytes_ = 0;
+  std::string expiry_key_;
+  std::optional<ap::LeftOutExpiry> expiry_;  // of expiry_key_
+};
+
+VersionVector cutover_vector(const KeyspaceRule& rule) {
+  if (rule.proof.copies.empty() || rule.proof.copies.front().vector.empty()) return {};
+  Reader in(rule.proof.copies.front().vector);
+  return ap::read_vector(in);
+}
+
+KeyspaceStep OrphanReport::empty(const cp::Keyspaces& log, const KeyspaceRule& rule) const {
+  KeyspaceStep step{
+      .kind = KeyspaceStep::Kind::kOrphans, .prefix = rule.prefix, .about = rule.epoch};
+  step.copy.member = self_;
+  step.batch = log.told(rule);
+  step.last = true;
+  return step;
+}
+
+KeyspaceStep OrphanReport::next(const cp::Keyspaces& log, const KeyspaceRule& rule,
+                                const Table& rows, const VersionVector& seen) {
+  KeyspaceStep step = empty(log, rule);
+  const VersionVector cut = cutover_vector(rule);
+  Batch batch(log, rule, {rows, seen, cut, now_ms_}, step);
+  const auto visit = [&](ByteView name, ByteView bytes) {
+    if (!batch.has_room(2 * name.size() + bytes.size())) {
+      next_ = name;
+      step.last = false;
+    } else if (second_pass_) {
+      batch.add_expiry_row(std::string(name), ap::decode_cell(bytes));
+    } else if (!is_expiry(name)) {
+      batch.add_row(std::string(name), ap::decode_cell(bytes));
+    }
+    return step.last;
+  };
+  if (!second_pass_) {
+    rows.scan(Space::kCell, std::exchange(next_, {}), {}, visit);
+    if (!step.last) return step;
+    second_pass_ = true;
+    next_ = expiry_set();
+  }
+  rows.scan(Space::kCell, std::string(next_), end_of_collection(expiry_set()), visit);
+  return step;
+}
+
+}  // namespace capstan::node

@@ -1,0 +1,46 @@
+// Compares an excluded member's replica with the outlines in the log, and builds its report.
+//
+// The first pass visits the rows of clients, and the second one the expiry rows. The TTL of a key
+// therefore always follows its rows, as cp/state/orphan_expiry.h requires. Rows that have expired
+// when the report starts are reported as deletions, or not at all.
+//
+// The log must apply each step before next() is called again. If a step is lost, start a new
+// report: the outlines then leave out what has been reported.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "core/api/keyspace.h"
+#include "core/api/request.h"
+#include "core/storage/table.h"
+#include "core/util/time.h"
+#include "cp/state/keyspaces.h"
+#include "crdt/version_vector.h"
+
+namespace capstan::node {
+
+// The version vector of the members that took part in the keyspace's switch to CP mode.
+VersionVector cutover_vector(const KeyspaceRule& rule);
+
+class OrphanReport {
+ public:
+  OrphanReport(MemberId self, Micros wall) : self_(self), now_ms_(wall / kMillisecond) {}
+
+  // Visits a bounded number of rows. `seen` is the replica's version vector. A step that is not
+  // the last and has no outlines need not be logged.
+  KeyspaceStep next(const cp::Keyspaces& log, const KeyspaceRule& rule, const Table& rows,
+                    const VersionVector& seen);
+  // The only step of a member that has no replica.
+  KeyspaceStep empty(const cp::Keyspaces& log, const KeyspaceRule& rule) const;
+
+ private:
+  class Batch;
+
+  MemberId self_;
+  std::int64_t now_ms_;
+  bool second_pass_ = false;
+  std::string next_;  // row
+};
+
+}  // namespace capstan::node

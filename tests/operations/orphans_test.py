@@ -1,0 +1,130 @@
+"""Acknowledged AP writes that did not reach their keyspace: orphans and misrouted writes."""
+
+import time
+
+from cluster import (AP_IN_CP, assert_equal, cluster_case, eventually_equal, main,
+                     wait_until)
+
+LONG = 100_000  # seconds; a TTL that does not end during a test
+
+
+def run(node, script):
+    """Runs commands that are separated by semicolons, and returns their replies."""
+    return node.pipeline([command.split() for command in script.split(";") if command.strip()])
+
+
+def ttl_of(node, key):
+    """The TTL, rounded to 1000 s. -1: the key has none. -2: the key does not exist."""
+    seconds = node.redis("TTL", key)
+    return seconds if seconds < 0 else round(seconds, -3)
+
+
+def contents(node, key):
+    read = {"none": "GET @", "string": "GET @", "set": "SMEMBERS @", "hash": "HGETALL @"}
+    value, = run(node, read[node.redis("TYPE", key)].replace("@", key))
+    return " ".join(sorted(value)) if isinstance(value, list) else value
+
+
+def switch_without(cluster, absent):
+    first = cluster.others(absent)[0]
+    wait_until(lambda: first.cli("switch-mode", "a/", "--mode=cp", f"--without={absent}"))
+
+
+def heal_and_wait_for_report(cluster):
+    cluster.heal()
+    for node in cluster.running():
+        wait_until(lambda: all(rule["mode"] == "cp" and not rule.get("without")
+                               for rule in node.api("keyspaces")["keyspaces"]), "the report")
+
+
+# Before the partition, on the absent member, on the majority, and the resulting contents and TTL.
+TTL_CONFLICTS = [
+    ("", "SET @ v PX 300", "", None, -2),
+    ("", "SET @ v EX 5000", "", "v", 5000),
+    ("SET @ x", "SET @ v PX 300", "", None, -2),
+    ("SET @ x", "EXPIRE @ 5000", "", "x", 5000),
+    ("SET @ x EX 9000", "PERSIST @", "", "x", -1),
+    ("SET @ x EX 9000", "SET @ v", "", "v", -1),
+    ("SET @ x EX 9000", "SET @ v KEEPTTL", "", "v", 9000),
+    ("SET @ x EX 9000", "EXPIRE @ 5000", "", "x", 5000),
+    ("SET @ x EX 9000", "PEXPIRE @ 300", "", None, -2),
+    ("SET @ x EX 9000", "EXPIRE @ 5000", "EXPIRE @ 7000", "x", 7000),
+    ("SET @ x EX 9000", "EXPIRE @ 7000", "EXPIRE @ 5000", "x", 7000),
+    ("SET @ x EX 9000", "EXPIRE @ 5000", "PERSIST @", "x", -1),
+    ("SET @ x EX 9000", "PERSIST @", "EXPIRE @ 5000", "x", -1),
+    ("SET @ x EX 9000", "SET @ v KEEPTTL", "EXPIRE @ 5000", "v", 9000),
+    ("SET @ x", "EXPIRE @ 5000", "SET @ w", "w", -1),
+    ("SET @ x", "PEXPIRE @ 300", "SET @ w", "w", -1),
+    ("SET @ x", "SET @ v", "EXPIRE @ 5000", "v", -1),
+    ("", "INCRBY @ 3; EXPIRE @ 5000", "", "3", 5000),
+    ("", "INCRBY @ 3; PEXPIRE @ 300", "", None, -2),
+    ("", "INCRBY @ 3; PEXPIRE @ 300", "INCR @; EXPIRE @ 5000", "1", 5000),
+    ("INCRBY @ 10", "PEXPIRE @ 300", "INCR @", "1", -1),
+    ("", "HSET @ f v; EXPIRE @ 5000", "", "f v", 5000),
+    ("", "HSET @ f v; PEXPIRE @ 300", "", None, -2),
+    ("SADD @ x", "SADD @ a; PEXPIRE @ 300", "SADD @ b", "b", -1),
+    ("SADD @ x", "EXPIRE @ 5000", "SADD @ b", "b x", 5000),
+    ("SADD @ x; EXPIRE @ 9000", "SADD @ a; PERSIST @", "", "a x", -1),
+    ("SET @ x EX 9000", "DEL @; SADD @ a; EXPIRE @ 5000", "", "a", 5000),
+]
+
+
+@cluster_case(["merge", "heal"], on=AP_IN_CP)
+def concurrent_ttls_resolve_as_in_ap_mode(cluster, how):
+    """With `heal`, the keyspace stays in AP mode, which verifies the expected results."""
+    n1, _, n3 = cluster.nodes
+
+    def write(node, column):
+        for number, row in enumerate(TTL_CONFLICTS):
+            run(node, row[column].replace("@", f"a/{number}"))
+
+    def differences():
+        found = [(row, contents(n1, f"a/{number}"), ttl_of(n1, f"a/{number}"))
+                 for number, row in enumerate(TTL_CONFLICTS)]
+        return [(row[:3], *result) for row, *result in found if tuple(result) != row[3:]]
+
+    write(n1, 0)
+    cluster.wait_converged()
+    cluster.partition(n3)
+    write(n3, 1)
+    write(n1, 2)
+    time.sleep(0.4)  # the short TTLs end
+    if how == "heal":
+        cluster.heal()
+        return eventually_equal(differences, [])
+    switch_without(cluster, n3)
+    heal_and_wait_for_report(cluster)
+    assert "All orphaned writes were merged" in n1.cli("keyspace", "merge-orphans", "a/").stdout
+    assert_equal(differences(), [])
+
+
+@cluster_case(on=AP_IN_CP)
+def a_merge_sees_what_happened_after_the_report(cluster):
+    n1, _, n3 = cluster.nodes
+    run(n1, f"SET a/deleted x EX {LONG}; SET a/persisted x EX {LONG}; SET a/early x")
+    cluster.wait_converged()
+    cluster.partition(n3)
+    run(n3, f"""SET a/rewritten v EX {LONG}; SET a/kept v EX {LONG}; DEL a/deleted;
+                EXPIRE a/persisted 5000; EXPIRE a/early 5000""")
+    n3.pipeline([("SADD", "a/large", *range(2500)), ("EXPIRE", "a/large", LONG)])
+    switch_without(cluster, n3)
+    n1.redis("SET", "a/early", "w")
+    run(n3, "SET a/session v PX 3000; SADD a/visitors v; PEXPIRE a/visitors 3000")
+    deadline = time.monotonic() + 3
+    heal_and_wait_for_report(cluster)
+    run(n1, "SET a/rewritten w; PERSIST a/persisted; SET other x")
+    n1.api("compact", revision=n1.status()["revision"])
+    time.sleep(max(deadline - time.monotonic(), 0))
+
+    n1.cli("keyspace", "merge-orphans", "a/")
+    assert_equal(run(n1, "GET a/session; EXISTS a/visitors; INCR a/deleted; SCARD a/large"),
+                 [None, 0, 1, 2500])
+    expected = {"kept": LONG, "large": LONG, "rewritten": -1, "deleted": -1, "persisted": -1,
+                "early": -1}
+    assert_equal({key: ttl_of(n1, "a/" + key) for key in expected}, expected)
+    left = n1.cli("keyspace", "orphans", "a/", "--plain").stdout.splitlines()
+    assert_equal(sorted(line.split("\t")[1:3] for line in left),
+                 [["a/early", "expires"], ["a/rewritten", "written"]])
+
+
+main()
