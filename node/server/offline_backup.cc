@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <chrono>
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
@@ -13,6 +14,7 @@
 #include "cp/state/state_machine.h"
 #include "datatypes/element.h"
 #include "node/config/exit_codes.h"
+#include "node/machine/orphan_report.h"
 #include "node/machine/recovered.h"
 #include "node/machine/stores.h"
 #include "node/server/entropy.h"
@@ -44,6 +46,14 @@ bool replay_offline(const cp::Entry& entry, cp::StateMachine& machine,
     if (machine.apply(in.bytes(), entry.term).undecodable) return false;
   }
   return true;
+}
+
+ap::ReplicaOptions offline_replica(MemberId member, const DataDir& data) {
+  ap::ReplicaOptions options;
+  options.member = member;
+  options.node = data.identity.node;
+  options.incarnation = data.identity.incarnation;
+  return options;
 }
 
 }  // namespace
@@ -134,6 +144,10 @@ Status OfflineBackup::add_cp_store() {
   }
   if (!position.applied.index) return absent();
   rules_ = machine.keyspaces().rules();
+  for (const KeyspaceRule& rule : rules_.all()) {
+    if (rule.mode != Mode::kCp) continue;
+    if (Status added = add_orphans(machine, rule, position.applied.term); !added) return added;
+  }
   last_epoch_ = machine.keyspaces().last_epoch();
   // The first configuration comes from the flags and may not be stored yet.
   if (position.config.voters.empty()) position.config.voters = {identity_.member};
@@ -142,17 +156,41 @@ Status OfflineBackup::add_cp_store() {
   return add({kLogStore, "", machine.facts().keys}, table, machine.revision());
 }
 
+Status OfflineBackup::add_orphans(cp::StateMachine& machine, const KeyspaceRule& rule, Term term) {
+  const auto own = std::ranges::count(rule.without, identity_.member);
+  if (std::ssize(rule.without) > own) {
+    warn(kLogStore,
+         "lacks the orphans of \"" + rule.prefix +
+             "\" that another excluded member has not reported. Keep its data directory.");
+  }
+  if (own == 0) return {};
+  const Result<DataDir*> data = open(rule.proof.from);
+  if (!data) return std::unexpected(data.error());
+  if (*data == nullptr) return {};
+  Table table(*(*data)->base, exit_on_read_error(directory(rule.proof.from)));
+  ap::Replica replica(offline_replica(identity_.member, **data), table);
+  replica.recover(recovered_from(**data));
+  if (replica.keeps_back()) warn(rule.proof.from, "was being repaired, so orphans may be missing.");
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  OrphanReport report(identity_.member, now / std::chrono::microseconds(1));
+  for (bool last = false; !last;) {
+    const KeyspaceStep step = report.next(machine.keyspaces(), rule, table, replica.vector());
+    last = step.last;
+    if (const auto no = machine.apply(cp::encode_command({}, "", step), term).refusal) {
+      return fail(ErrorCode::kMismatch, "cannot restore the orphans in " +
+                                            directory(rule.proof.from) + ": " + no->detail);
+    }
+  }
+  return {};
+}
+
 Status OfflineBackup::add_ap_store(const KeyspaceRule& rule) {
   const Epoch id = rule.ap_epoch();
   const Result<DataDir*> data = open(id);
   if (!data) return std::unexpected(data.error());
   if (*data == nullptr) return {};
   Table table(*(*data)->base, exit_on_read_error(directory(id)));
-  ap::ReplicaOptions options;
-  options.member = identity_.member;
-  options.node = (*data)->identity.node;
-  options.incarnation = (*data)->identity.incarnation;
-  ap::Replica replica(options, table);
+  ap::Replica replica(offline_replica(identity_.member, **data), table);
   // An initial snapshot is valid only once its state row has been written.
   bool unfinished = false;
   if (!table.get(Space::kMeta, ap::kStateName)) {
@@ -179,11 +217,6 @@ Status OfflineBackup::add_ap_store(const KeyspaceRule& rule) {
 
 Status OfflineBackup::add_keyspaces() {
   for (const KeyspaceRule& rule : rules_.all()) {
-    if (rule.mode == Mode::kCp &&
-        std::ranges::find(rule.without, identity_.member) != rule.without.end()) {
-      warn(rule.proof.from,
-           "may hold unreported orphans of \"" + rule.prefix + "\", which are not restored.");
-    }
     if (!has_own_ap_store(rule)) continue;
     if (Status added = add_ap_store(rule); !added) return added;
   }

@@ -2,6 +2,7 @@
 //
 // Each store is locked and recovered as at a start, but its backend is not changed. All Raft
 // entries in the WAL are applied, because any of them may have been committed by the lost members.
+// Orphans that the node has not reported yet are added to the Raft state, as its report would.
 #pragma once
 
 #include <cstdint>
@@ -10,6 +11,7 @@
 
 #include "core/api/keyspace.h"
 #include "core/storage/data_dir.h"
+#include "cp/state/state_machine.h"
 #include "node/machine/backup_format.h"
 
 namespace capstan::node {
@@ -32,6 +34,7 @@ class OfflineBackup {
   Result<DataDir*> open(Epoch id);
   Status add(BackupStore store, Table& table, Revision revision);
   Status add_cp_store();
+  Status add_orphans(cp::StateMachine& machine, const KeyspaceRule& rule, Term term);
   Status add_ap_store(const KeyspaceRule& rule);
   Status add_keyspaces();
 

@@ -2,7 +2,7 @@
 
 import time
 
-from cluster import (AP_IN_CP, assert_equal, cluster_case, eventually_equal, main,
+from cluster import (AP_IN_CP, Cluster, assert_equal, cluster_case, eventually_equal, main,
                      wait_until)
 
 LONG = 100_000  # seconds; a TTL that does not end during a test
@@ -125,6 +125,31 @@ def a_merge_sees_what_happened_after_the_report(cluster):
     left = n1.cli("keyspace", "orphans", "a/", "--plain").stdout.splitlines()
     assert_equal(sorted(line.split("\t")[1:3] for line in left),
                  [["a/early", "expires"], ["a/rewritten", "written"]])
+
+
+@cluster_case(on=AP_IN_CP)
+def a_restore_from_a_data_directory_keeps_unreported_orphans(cluster):
+    n1, _, n3 = cluster.nodes
+    n1.redis("INCRBY", "a/count", 10)
+    cluster.wait_converged()
+    cluster.partition(n3)
+    run(n3, f"INCRBY a/count 3; SET a/text v EX {LONG}")
+    n3.pipeline([("SADD", "a/large", *range(30_000))])
+    switch_without(cluster, n3)
+    cluster.heal()
+    # The report takes several Raft entries, and n3 stops when it has learned of the switch.
+    while n3.api("keyspaces")["keyspaces"][1]["mode"] != "cp":
+        pass
+    cluster.kill()
+
+    with Cluster("cp", [AP_IN_CP], size=1, start=False) as restored:
+        node, = restored.nodes
+        done = restored.run("restore-backup", f"--from-data-dir={n3.data}", *node.serve_flags())
+        assert "not restored" not in done.stdout + done.stderr, done
+        restored.start()
+        node.cli("keyspace", "merge-orphans", "a/")
+        assert_equal(run(node, "GET a/count; GET a/text; SCARD a/large"), ["13", "v", 30_000])
+        assert_equal(ttl_of(node, "a/text"), LONG)
 
 
 main()
