@@ -1,5 +1,6 @@
 // capstan conflicts, restore: what concurrent writes overwrote, and bringing it back (ap).
 #include <algorithm>
+#include <chrono>
 #include <iterator>
 #include <map>
 #include <optional>
@@ -8,9 +9,11 @@
 #include <vector>
 
 #include "cli/cli.h"
+#include "cli/misrouted_restore.h"
 #include "cli/tables.h"
 #include "datatypes/data_removals.h"
 #include "datatypes/element.h"
+#include "datatypes/expiry.h"
 #include "net/http/json_api.h"
 
 namespace capstan::node {
@@ -82,6 +85,11 @@ std::string value_of(const std::string& value, bool deletes) {
   return deletes ? "(deleted)" : printable(value);
 }
 
+std::string lost_row_text(const std::string& name) {
+  if (!is_expiry(name)) return row_text(name);
+  return printable(key_of_row(name)) + (data::removal_of(name) ? " set removal" : " expiry time");
+}
+
 int conflicts_command(Cli& cli) {
   if (cli.words().size() > 1) {
     return cli.usage("expected at most one key: capstan conflicts [KEY]");
@@ -93,7 +101,7 @@ int conflicts_command(Cli& cli) {
   for (const auto& [id, conflict] : *all) {
     const bool wanted =
         cli.words().empty() || conflict.key == cli.words()[0] ||
-        (is_element(conflict.key) && collection_of(conflict.key).key == cli.words()[0]);
+        key_of_row(conflict.key) == cli.words()[0];
     if (wanted) shown.push_back(&conflict);
   }
   std::ranges::sort(shown, {}, &Conflict::loser_wall);
@@ -108,15 +116,23 @@ int conflicts_command(Cli& cli) {
     const std::string lost = value_of(one->loser_value, one->loser_deletes);
     const std::string won = value_of(one->winner_value, one->winner_deletes);
     if (cli.plain()) {
-      cli.print(row_text(one->key) + "\t" + one->loser_id + "\t" + lost + "\t" + one->winner_id +
-                "\t" + won);
+      cli.print(lost_row_text(one->key) + "\t" + one->loser_id + "\t" + lost + "\t" +
+                one->winner_id + "\t" + won);
+    } else if (is_misrouted(*one)) {
+      cli.print(lost_row_text(one->key) + "  " + lost + "  " + won + "  " +
+                time_ago(one->loser_wall) + "  " + one->loser_id);
     } else {
       cli.print(row_text(one->key) + "  " + lost + "  lost to  " + won + "  " +
                 time_ago(one->loser_wall) + "  " + one->loser_id);
     }
   }
   if (shown.empty()) cli.talk("(no write was lost to a concurrent write)");
-  if (std::ranges::any_of(shown, [](const Conflict* one) { return !is_element(one->key); })) {
+  const auto misrouted = [](const Conflict* one) { return is_misrouted(*one); };
+  if (std::ranges::any_of(shown, misrouted)) {
+    cli.talk(
+        "(a misrouted write was accepted by a node that did not know its keyspace; capstan restore "
+        "ID repeats all such writes to that key, so run it once per key)");
+  } else if (std::ranges::any_of(shown, [](const auto* one) { return !is_element(one->key); })) {
     cli.talk("(capstan restore ID reapplies a lost write as a new write)");
   }
   if (dropped > 0) {
@@ -131,6 +147,46 @@ std::string restore_advice(const std::string& element) {
   if (type == DataType::kList) return "a list element; use LSET, LINSERT or LREM";
   if (type == DataType::kSortedSet) return "a score; use ZADD";
   return type == DataType::kDocument ? "a JSON value; use JSON.SET" : "a hash field; use HSET";
+}
+
+// Sends as many commands in one transaction as the default limits allow.
+int repeat_writes(Cli& cli, const std::vector<Conflict>& writes) {
+  constexpr std::size_t kBytesAtOnce = 256 * 1024;
+  const std::string key = printable(key_of_row(writes.front().key));
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  if (deadline_of(writes).value_or(kNever) <= now / std::chrono::milliseconds(1)) {
+    cli.complain("the TTL of these writes to " + key + " has ended. Nothing changed.");
+    return kExitRefused;
+  }
+  std::vector<DataRequest> commands = commands_of(writes);
+  for (auto next = commands.begin(); next != commands.end();) {
+    TxnRequest txn;
+    txn.in_order = true;
+    const auto done = next - commands.begin();
+    for (std::size_t bytes = 0; next != commands.end(); ++next) {
+      for (const std::string& word : next->args) bytes += word.size() + sizeof word;
+      if (bytes > kBytesAtOnce && !txn.success.empty()) break;
+      txn.success.push_back({std::move(*next)});
+    }
+    const auto answer = cli.ask(std::move(txn));
+    const auto* result = answer ? std::get_if<TxnResult>(&answer->reply.body) : nullptr;
+    if (result == nullptr) {
+      if (done > 0) cli.complain(std::to_string(done) + " writes to " + key + " were restored.");
+      return answer ? cli.say_written(*answer, key + " restored") : answer.error();
+    }
+    for (const ResponseOp& response : result->responses) {
+      const auto* data = std::get_if<DataResult>(&response.result);
+      if (const auto* error = data != nullptr ? std::get_if<DataError>(&data->value) : nullptr) {
+        cli.complain("not all writes to " + key + " were restored: " + error->text);
+        return kExitRefused;
+      }
+    }
+    if (next == commands.end()) {
+      return cli.say_written(*answer,
+                             key + " restored, writes: " + std::to_string(commands.size()));
+    }
+  }
+  return cli.finish("These writes left " + key + " unchanged.");
 }
 
 int restore_command(Cli& cli) {
@@ -153,6 +209,14 @@ int restore_command(Cli& cli) {
                      row_text(lost.key) + " and " + row_text(std::next(found)->second.key) +
                      ". Select one with --keyspace=PREFIX. Nothing changed.");
   }
+  if (is_misrouted(lost)) {
+    std::vector<Conflict> writes;
+    for (const auto& [id, other] : *all) {
+      if (are_restored_together(lost, other)) writes.push_back(other);
+    }
+    return repeat_writes(cli, writes);
+  }
+  if (is_lost_increment(lost) && !is_element(lost.key)) return repeat_writes(cli, {lost});
   if (is_element(lost.key)) {
     cli.complain("cannot restore " + restore_advice(lost.key) + " in redis-cli for " +
                  row_text(lost.key) + " " + value_of(lost.loser_value, lost.loser_deletes));
@@ -188,8 +252,9 @@ extern const Subcommand kRestoreCommand = {
     .run = restore_command,
     .help = R"(capstan restore ID [flags]    reapply a write that lost a conflict (AP)
 
-The value is written again and replaces the current one. An ID that is not in
-capstan conflicts exits with 3.
+The value is written again and replaces the current one. A lost increment is
+added again. For a misrouted write, the command repeats all misrouted writes of
+that node to the key. An ID that is not in capstan conflicts exits with 3.
 )"};
 
 }  // namespace capstan::node

@@ -1,11 +1,81 @@
 // The node's direct access to the cells, for rows that move between replication groups.
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+
 #include "ap/engine/engine_state.h"
+#include "ap/replica/moment.h"
+#include "core/util/trace.h"
+#include "datatypes/counter_text.h"
+#include "datatypes/expiry.h"
 
 namespace capstan::ap {
+namespace {
+
+// Returns the number of new entries in the conflict log.
+std::size_t record_misrouted(Replica& replica, const std::string& name, const Cell& cell,
+                             const VersionVector& taken_along) {
+  std::size_t count = 0;
+  const auto record = [&](const LwwTag& tag, const std::string& value, bool is_increment) {
+    if (is_beginning(tag.dot) || taken_along.covers(tag.dot)) return;
+    count += replica.books().misrouted(name, tag, value, is_increment) ? 1 : 0;
+  };
+  const Stamp now = Hlc::at(replica.wall());  // only a register has a timestamp
+  if (content_of(cell)) record(cell.tag, cell.value, false);
+  for (const CounterSlot& slot : cell.counter.slots()) {
+    if (!slot.live()) continue;
+    record({now, slot.dot()}, data::counter_text("0", slot.value(), slot.kind), true);
+  }
+  for (const Sibling& one : cell.siblings.all()) {
+    if (!one.value || !is_expiry(name)) continue;
+    // A deleted key that is still being removed has a deadline in the past.
+    const std::int64_t deadline = decode_moment(*one.value).ms;
+    record({now, one.dot}, deadline < kNever ? std::to_string(deadline) : "", false);
+  }
+  return count;
+}
+
+// Every concurrent write survives this delete.
+void delete_observed(Replica& replica, const std::string& name, const Cell& cell) {
+  CellPart live{bool(content_of(cell)), cell.counter};
+  live.counter.drop([](const CounterSlot& slot) { return !slot.live(); });
+  replica.remove_part(name, cell, live, false);
+  if (cell.siblings.live()) replica.assign(name, std::nullopt);
+  replica.cut_if_large();
+}
+
+}  // namespace
 
 const Table& Engine::rows() const {
   state_->jobs.finish();
   return state_->table;
+}
+
+bool Engine::evict_rows(const StoredRows& rows, const VersionVector& taken_along, bool deletes) {
+  State& s = *state_;
+  s.jobs.finish();
+  if (s.stop != State::Stop::kNo || !s.disk.deletes_allowed() || s.access.refusal(true)) {
+    return false;
+  }
+  std::size_t recorded = 0;
+  for (const auto& [name, cell] : rows) {
+    recorded += record_misrouted(s.replica, name, decode_cell(cell), taken_along);
+  }
+  if (recorded > 0) {
+    trace(Level::kWarn, "misrouted_writes",
+          std::to_string(recorded) +
+              " writes were accepted by a node that did not know their keyspace, and are not "
+              "applied; see `capstan conflicts`",
+          {{"node", s.config.name}});
+    s.checkpointer.request();  // the WAL does not hold these entries
+  }
+  if (!deletes || !s.replica.books().has_stored_misrouted(s.base)) return false;
+  for (const auto& [name, cell] : rows) {
+    if (s.table.get(Space::kCell, name) == cell)
+      delete_observed(s.replica, name, decode_cell(cell));
+  }
+  return true;
 }
 
 }  // namespace capstan::ap

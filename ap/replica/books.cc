@@ -118,6 +118,7 @@ void Books::load() {
   expired_.load(table_);
   merged_.load(table_);
   old_deletes_.load(table_);
+  misrouted_.load(table_);
   additions_.load(table_);
   if (const auto stored = table_.get(Space::kMeta, kUnnamedName)) {
     unnamed_ = {Reader(*stored).u64_be()};
@@ -149,6 +150,7 @@ void Books::save() {
   expired_.save(table_);
   merged_.save(table_);
   old_deletes_.save(table_);
+  misrouted_.save(table_);
   additions_.save(table_);
 }
 
@@ -162,7 +164,7 @@ void Books::counted(const Dot& dot, const Dot& next) {
 void Books::settle_additions() {
   if (std::exchange(additions_settled_, true)) return;
   additions_.drop([&](const Dot& dot, const Dot& next) {
-    for (SavedDots* list : {&expired_, &superseded_}) {
+    for (SavedDots* list : {&misrouted_, &expired_, &superseded_}) {
       if (!list->dots().contains(dot) && !list->dots().contains(next)) continue;
       list->insert(dot);
       return true;
@@ -172,6 +174,7 @@ void Books::settle_additions() {
 }
 
 WriteFate Books::fate(const Dot& dot) const {
+  if (misrouted_.dots().contains(dot)) return WriteFate::kLost;
   if (expired_.dots().contains(dot)) return WriteFate::kExpired;
   if (superseded_.dots().contains(dot)) return WriteFate::kSuperseded;
   if (losers_.contains(dot)) return WriteFate::kLost;
@@ -238,6 +241,27 @@ void Books::addition_lost(const std::string& key, const Dot& addition, const Lww
   loss.winner.tag = winner;
   loss.winner.deletes = true;
   log_loss(loss);
+}
+
+bool Books::misrouted(const std::string& key, const LwwTag& tag, const std::string& value,
+                      bool is_increment) {
+  if (misrouted_.dots().contains(tag.dot)) return false;
+  misrouted_.insert(tag.dot);
+  additions_settled_ = false;
+  Loss loss{key, {}, {}};
+  loss.loser.tag = tag;
+  loss.loser.value = value;
+  loss.winner.tag.stamp = tag.stamp;
+  loss.winner.value = is_increment ? kMisroutedIncrement : kMisroutedWrite;
+  log_loss(loss);
+  last_misrouted_ = total();
+  return true;
+}
+
+bool Books::has_stored_misrouted(const Base& base) const {
+  if (last_misrouted_ + losers_.size() < next_) return true;  // none, or it has left the log
+  const auto stored = base.get(Space::kConflict, number_key(last_misrouted_));
+  return stored && stored->has_value();
 }
 
 void Books::log_loss(const Loss& loss) {
@@ -314,12 +338,17 @@ std::vector<std::pair<std::uint64_t, Loss>> Books::losses(std::uint64_t after,
 
 void Books::for_each_lost(const std::function<void(const Dot&)>& visit) const {
   for (const Dot& dot : losers_) visit(dot);
+  misrouted_.dots().for_each([&](const Dot& dot) {
+    if (!losers_.contains(dot)) visit(dot);
+  });
 }
 void Books::for_each_expired(const std::function<void(const Dot&)>& visit) const {
   expired_.dots().for_each(visit);
 }
 void Books::for_each_superseded(const std::function<void(const Dot&)>& visit) const {
-  superseded_.dots().for_each(visit);
+  superseded_.dots().for_each([&](const Dot& dot) {
+    if (!misrouted_.dots().contains(dot)) visit(dot);
+  });
 }
 void Books::for_each_collected(const std::function<void(const Dot&)>& visit) const {
   for (const auto& [key, tag] : collected_) visit(tag.dot);

@@ -55,6 +55,7 @@
 #include "ap/replica/additions.h"
 #include "ap/replica/cell.h"
 #include "core/api/reply.h"
+#include "core/storage/base.h"
 #include "core/storage/table.h"
 
 namespace capstan::ap {
@@ -93,6 +94,11 @@ struct Loss {
   bool bodies_kept = true;
 };
 
+// The winner's value in the entry of a misrouted write (node/machine/misrouted_writes.h).
+// The winner has no dot.
+inline constexpr ByteView kMisroutedWrite = "(misrouted write)";
+inline constexpr ByteView kMisroutedIncrement = "(misrouted increment)";
+
 class Books {
  public:
   explicit Books(Table& table) : table_(table) {}
@@ -110,6 +116,12 @@ class Books {
   void lost(const std::string& key, const Cell& loser, const Cell& winner);
   // An addition to a remove-wins set was concurrent with a removal. Both get the winner's time.
   void addition_lost(const std::string& key, const Dot& addition, const LwwTag& winner);
+  // The write is in the store of another keyspace. It is lost, whatever deletes it there. Returns
+  // false if that is already recorded.
+  bool misrouted(const std::string& key, const LwwTag& tag, const std::string& value,
+                 bool is_increment);
+  // Whether a checkpoint has stored all these entries.
+  bool has_stored_misrouted(const Base& base) const;
   // A write that had seen `dot` replaced it as present content.
   void superseded(const Dot& dot) { superseded_.insert(dot); }
   // Its key came to its end.
@@ -184,6 +196,8 @@ class Books {
   std::set<Dot> losers_;
   SavedDots superseded_{"ap.s"}, expired_{"ap.x"}, merged_{"ap.u"};
   SavedDots old_deletes_{"ap.d"};  // that have left collected_ for want of space
+  SavedDots misrouted_{"ap.v"};
+  std::uint64_t last_misrouted_ = 0;  // the number of its entry, since the start
   Additions additions_;
   bool additions_settled_ = false;
   std::map<std::string, LwwTag> collected_;

@@ -47,7 +47,9 @@ KeyspaceGroups::KeyspaceGroups(const EngineConfig& config, GroupTable& table, St
       users_(users),
       stores_(stores),
       table_(table),
-      again_(std::move(again)) {}
+      again_(std::move(again)) {
+  if (own_ != nullptr) misrouted_.emplace(log_, *own_);
+}
 
 KeyspaceGroups::~KeyspaceGroups() = default;
 
@@ -62,6 +64,9 @@ void KeyspaceGroups::end_turn() {
   follow();
   if (log_.is_applying()) return;  // the steps below read rows
   if (!stopping_) settle_orphans();
+  if (misrouted_ && !stopping_ && std::exchange(misrouted_tick_, ticks_) != ticks_) {
+    misrouted_->advance(now_.monotonic);
+  }
   if (!over_.empty()) let_go();
   for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
     const auto group = groups_.find(group_of(rule));

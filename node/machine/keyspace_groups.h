@@ -24,6 +24,7 @@
 #include "cp/engine/engine.h"
 #include "engine/engine.h"
 #include "node/machine/group_table.h"
+#include "node/machine/misrouted_writes.h"
 #include "node/machine/mode_switch.h"
 #include "node/machine/orphans.h"
 #include "node/machine/part_copy.h"
@@ -114,6 +115,8 @@ class KeyspaceGroups {
   std::map<Epoch, Orphans> orphans_;  // of keyspaces that returned, by their epoch
   std::uint64_t version_ = 0;         // of the rules that were followed
   std::uint64_t ticks_ = 0;
+  std::optional<MisroutedWrites> misrouted_;  // in an AP cluster
+  std::uint64_t misrouted_tick_ = 0;
   Now now_;
   bool stopping_ = false;
   std::shared_ptr<char> life_ = std::make_shared<char>();  // stores may be opened after us

@@ -9,7 +9,9 @@
 #include "core/util/trace.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
+#include "node/machine/misrouted_writes.h"
 #include "node/machine/obstacles.h"
+#include "node/machine/orphan_report.h"
 
 namespace capstan::node {
 namespace {
@@ -338,9 +340,11 @@ void ModeSwitch::add_changes(Batch& batch, const KeyspaceRule& rule) {
 void ModeSwitch::clear_group(const KeyspaceRule& rule) {
   const cp::Keyspaces& keyspaces = log_.keyspaces();
   if (engine_ != nullptr) {
-    for (const cp::Keyspaces::Area& area : keyspaces.areas_of(rule)) {
-      goes_on_ = goes_on_ || engine_->erase_rows(area.from, area.to);
-    }
+    ap::Engine::StoredRows rows;
+    const auto next = collect_rows(keyspaces, rule, engine_->rows(), cleared_up_to_, rows);
+    if (!rows.empty() && !engine_->evict_rows(rows, cutover_vector(rule), true)) return;
+    cleared_up_to_ = next.value_or("");
+    goes_on_ = next || !rows.empty();
     if (goes_on_) return;
   } else if (std::ranges::find(keyspaces.rules().all(), rule.within, &KeyspaceRule::epoch) !=
              keyspaces.rules().all().end()) {

@@ -83,6 +83,7 @@ class ModeSwitch {
   };
   Carried carried_;
   std::int64_t clock_ahead_ = 0;  // as the moments that were carried have it
+  std::string cleared_up_to_;     // leader: the next row to delete in the group that it has left
   bool goes_on_ = false;          // it looked at some rows, and has more to look at
 };
 

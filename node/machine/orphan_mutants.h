@@ -10,7 +10,9 @@ namespace capstan::node::mutants {
 #define CAPSTAN_ORPHAN_MUTANT(name) inline constexpr bool name = false
 #endif
 
-CAPSTAN_ORPHAN_MUTANT(orphan_ttl_dropped);  // an excluded member does not report its TTLs
+CAPSTAN_ORPHAN_MUTANT(orphan_ttl_dropped);      // an excluded member does not report its TTLs
+CAPSTAN_ORPHAN_MUTANT(misrouted_hidden);        // misrouted writes stay in the default store
+CAPSTAN_ORPHAN_MUTANT(misrouted_while_moving);  // rows are evicted before their keyspace has them
 
 #undef CAPSTAN_ORPHAN_MUTANT
 

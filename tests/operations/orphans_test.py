@@ -1,9 +1,11 @@
 """Acknowledged AP writes that did not reach their keyspace: orphans and misrouted writes."""
 
+import json
+import signal
 import time
 
-from cluster import (AP_IN_CP, Cluster, assert_equal, cluster_case, eventually_equal, main,
-                     wait_until)
+from cluster import (AP_IN_AP, AP_IN_CP, CP_IN_AP, Cluster, assert_equal, cluster_case,
+                     eventually_equal, main, wait_until)
 
 LONG = 100_000  # seconds; a TTL that does not end during a test
 
@@ -150,6 +152,90 @@ def a_restore_from_a_data_directory_keeps_unreported_orphans(cluster):
         node.cli("keyspace", "merge-orphans", "a/")
         assert_equal(run(node, "GET a/count; GET a/text; SCARD a/large"), ["13", "v", 30_000])
         assert_equal(ttl_of(node, "a/text"), LONG)
+
+
+# Writes to a new key, and commands that read all of it. A node that has never reached a member
+# refuses lists and fractional increments.
+TYPES = {
+    "string": ("SET @ v", "GET @"),
+    "expiring": ("SET @ v PXAT 4000000000000", "GET @; PEXPIRETIME @"),
+    "counter": ("SET @ 10; INCRBY @ 2; INCRBY @ 3", "GET @"),
+    "hash": ("HSET @ f v; HINCRBY @ n 2; PEXPIREAT @ 4000000000000", "HGETALL @; PEXPIRETIME @"),
+    "set": ("SADD @ a b c; SREM @ b", "SMEMBERS @"),
+    "zset": ("ZADD @ 1 a 2 b", "ZRANGE @ 0 -1 WITHSCORES"),
+    "json": (r'JSON.SET @ $ {"a":{"q\"":[1]},"n":1}; JSON.NUMINCRBY @ $.n 2', "JSON.GET @"),
+    "hyperloglog": ("PFADD @ " + " ".join(map(str, range(200))), "PFCOUNT @"),
+    "flag": ("FLAG.ENABLE @", "FLAG.GET @"),
+    "extremes": ("MAX.SET @ 7; MIN.SET @ -1.5", "MAX.GET @; MIN.GET @"),
+    "bounded": ("BOUNDED.ADD @ 4", "BOUNDED.ADD @ 1"),
+    "remove_wins": ("RW.ADD @ a b", "RW.MEMBERS @"),
+    "siblings": ("MV.SET @ a", "EXISTS @"),
+}
+
+
+def start_wiped_and_alone(cluster, node):
+    """Pauses the other members. Their ports still accept connections."""
+    node.wipe()
+    for other in cluster.others():
+        other.signal(signal.SIGSTOP)
+    node.start()
+    wait_until(lambda: node.redis("SET", "default", "v"), "a write without peers")
+
+
+def resume(cluster):
+    for node in cluster.running():
+        node.signal(signal.SIGCONT)
+
+
+@cluster_case([CP_IN_AP, AP_IN_AP], sample=lambda placement: placement is CP_IN_AP)
+def misrouted_writes_are_reported_and_restorable(cluster, placement):
+    n1, _, n3 = cluster.nodes
+    prefix = placement.prefix
+
+    def each_type(node, part, where):
+        return {name: run(node, scripts[part].replace("@", where + name))
+                for name, scripts in TYPES.items()}
+
+    def lost_writes():
+        lines = n1.cli("conflicts", "--plain").stdout.splitlines()
+        return {line.split()[0]: line.split("\t")[1] for line in lines}
+
+    n1.redis("INCRBY", prefix + "shared", 10)
+    start_wiped_and_alone(cluster, n3)
+    each_type(n3, 0, prefix)
+    n3.redis("INCRBY", prefix + "shared", 5)
+    resume(cluster)
+    keys = {prefix + name for name in [*TYPES, "shared"]}
+    eventually_equal(lambda: set(lost_writes()), keys, "the conflict log")
+    for node in cluster.nodes:
+        eventually_equal(lambda: node.redis("DBSIZE"), 2, f"DBSIZE on {node}")
+    report = json.loads(n1.cli("heal-report", "--json").stdout)
+    assert_equal((report["survived"], report["unaccounted"]), (1, 0))
+    assert report["lost"] > 200, report
+
+    cluster.crash_and_restart()
+    lost = lost_writes()
+    assert_equal(set(lost), keys)
+    for write_id in lost.values():
+        n1.cli("restore", write_id)
+    each_type(n1, 0, prefix + "model/")
+    assert_equal(each_type(n1, 1, prefix), each_type(n1, 1, prefix + "model/"))
+    assert_equal(n1.redis("GET", prefix + "shared"), "15")
+
+
+@cluster_case(on="ap")
+def rows_that_a_keyspace_takes_along_are_not_misrouted(cluster):
+    n1, _, n3 = cluster.nodes
+    n1.pipeline(("SET", f"a/{number}", "v", "EX", LONG) for number in range(3000))
+    n1.cli("keyspace", "create", "a/", "--mode=ap")
+    eventually_equal(lambda: n3.redis("DBSIZE"), 3000)
+    wait_until(lambda: n1.cli("keyspace", "drop", "a/", "--confirm=a/"))
+    eventually_equal(lambda: len(n3.api("keyspaces")["keyspaces"]), 1)
+    n3.redis("SET", "a/0", "after the drop")
+    n1.cli("keyspace", "create", "c/", "--mode=cp")
+    time.sleep(2.5)  # two passes over the default store
+    assert_equal(n1.cli("conflicts", "--plain").stdout, "")
+    assert_equal(run(n1, "GET a/0; DBSIZE"), ["after the drop", 1])
 
 
 main()

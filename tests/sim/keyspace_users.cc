@@ -7,6 +7,7 @@
 
 #include "ap/engine/engine.h"
 #include "ap/gossip/members.h"
+#include "ap/replica/books.h"
 #include "cp/engine/engine.h"
 #include "datatypes/expiry.h"
 
@@ -57,9 +58,12 @@ void KeyspaceUsers::later() {
 }
 
 void KeyspaceUsers::node_started(int node) {
-  if (!cluster_.options.keyspaces || stopped_) return;
-  cluster_.world.after(0, [this, node] {
-    for (std::size_t which = 0; which < kPrefixes.size(); ++which) {
+  if (!cluster_.options.keyspaces) return;
+  cluster_.world.after(0, [this, node, writes = !stopped_] {
+    if (cluster_.node(node).running() && machine(node)->ap_engine() != nullptr) {
+      disks_.insert(machine(node)->ap_engine()->fingerprint().actor.node);
+    }
+    for (std::size_t which = 0; writes && which < kPrefixes.size(); ++which) {
       if (cluster_.node(node).running()) write(cluster_.node(node), which);
     }
   });
@@ -165,6 +169,7 @@ void KeyspaceUsers::write(SimNode& node, std::size_t which) {
     if (reply.reason == Reason::kWrongEpoch) cluster_.counters.add("refused by the log: left it");
     if (!good(reply)) return;
     acknowledged_[key] = reply.epoch;
+    if (reply.mode == Mode::kAp && reply.epoch == Epoch{1}) in_default_store_[key] = disks_.size();
     if (!drops_ && rng_.chance(0.2)) take_back(cluster_.node(number), key);
     if (reply.mode == Mode::kCp) return;
     cluster_.counters.add("AP writes beside the log");
@@ -290,7 +295,9 @@ void KeyspaceUsers::repeat(SimNode& node, std::uint64_t life, const Request& req
 
 void KeyspaceUsers::verify(const std::vector<int>& members, Micros patience) {
   if (!cluster_.within(patience, [&] { return alike(members); })) {
-    return cluster_.world.fail("keyspaces", "the copies of a keyspace do not become equal");
+    return cluster_.world.fail(
+        "keyspaces",
+        "the copies of a keyspace do not become equal, or the default store keeps its rows");
   }
   cluster_.world.judge("keyspaces", check(members));
 }
@@ -305,7 +312,7 @@ bool KeyspaceUsers::alike(const std::vector<int>& members) {
   const auto& rules = machine(members[0])->rules().all();
   return std::ranges::all_of(members, [&](int member) {
     if (machine(member)->log() == nullptr) return machine(members[0])->log() == nullptr;
-    if (machine(member)->rules().all() != rules) return false;
+    if (machine(member)->rules().all() != rules || hides_rows(member)) return false;
     return std::ranges::all_of(rules, [&](const KeyspaceRule& rule) {
       if (rule.is_changing() || rule.within || !rule.without.empty()) return false;
       if (rule.mode != Mode::kAp) {
@@ -321,6 +328,43 @@ bool KeyspaceUsers::alike(const std::vector<int>& members) {
              !machine(member)->log()->keyspaces().holds_any(rule);
     });
   });
+}
+
+// Whether the default store of an AP cluster has a row that a keyspace owns.
+bool KeyspaceUsers::hides_rows(int node) {
+  const ap::Engine* own = machine(node)->ap_engine();
+  if (own == nullptr) return false;
+  if (own->busy()) return true;
+  bool hides = false;
+  own->rows().scan(Space::kCell, "~", {}, [&](ByteView name, ByteView cell) {
+    hides = !ap::is_tombstone(cell) && !machine(node)->rules().of(key_of_row(name)).prefix.empty();
+    return !hides;
+  });
+  return hides;
+}
+
+// A write to the default store is readable or reported as misrouted, unless a disk was lost after
+// it. Only a node with a new disk can misroute a write.
+std::string KeyspaceUsers::check_default_store(const std::vector<int>& members, bool lost_disks) {
+  std::set<std::string> reported;
+  for (const int member : members) {
+    const Reply reply = ask(member, ConflictsRequest{.limit = 1'000'000});
+    const auto* log = std::get_if<ConflictsResult>(&reply.body);
+    if (log == nullptr) return {};  // it has failed already
+    for (const Conflict& lost : log->conflicts) {
+      if (lost.winner_value == ap::kMisroutedWrite) reported.insert(lost.key);
+    }
+  }
+  if (!reported.empty()) cluster_.counters.add("misrouted writes reported");
+  for (const auto& [key, disks] : in_default_store_) {
+    if (!lost_disks && reported.contains(key)) return key + " was reported as misrouted";
+    const bool may_be_gone = drops_ || disks < disks_.size() || !acknowledged_.contains(key) ||
+                             cluster_.faults->books_were_lost() || cluster_.options.damage ||
+                             cluster_.faults->members().skipped_handover();
+    if (may_be_gone || reported.contains(key) || read(members[0], key) == key) continue;
+    return key + " was acknowledged by the default store, and is neither readable nor reported";
+  }
+  return {};
 }
 
 // Asked until it is answered: a node may have to refuse for a moment.
@@ -422,6 +466,9 @@ std::string KeyspaceUsers::check(const std::vector<int>& members) {
   // Where keys go with their keyspace, they go in the middle of an epoch of those around it.
   if (!drops_) {
     if (std::string wrong = registers_.check(!loses, left_out_); !wrong.empty()) return wrong;
+  }
+  if (options.mode == Mode::kAp) {
+    if (std::string wrong = check_default_store(members, loses); !wrong.empty()) return wrong;
   }
   if (loses) return {};
   if (faults.members().removed()) cluster_.counters.add("keyspaces checked after a handover");

@@ -67,6 +67,8 @@ class KeyspaceUsers {
   void write_ending(SimNode& node);
   void persist_later(SimNode& node, const std::string& key);
   void write_sibling(SimNode& node);
+  bool hides_rows(int node);
+  std::string check_default_store(const std::vector<int>& members, bool lost_disks);
   std::string check_siblings(int node);
   void note_orphans(int node, const KeyspaceRule& rule);
   void take_back(SimNode& node, const std::string& key);
@@ -85,6 +87,9 @@ class KeyspaceUsers {
   KeyspaceRegisters registers_;
   std::map<std::string, Epoch> acknowledged_;  // key -> of the keyspace that took it
   std::set<std::string> deleted_;
+  std::set<NodeId> disks_;  // that the default store of an AP cluster has had
+  // Keys that the default store took, and the size of disks_ at that time.
+  std::map<std::string, std::size_t> in_default_store_;
   std::map<std::string, Life> lives_;
   std::map<std::string, std::map<std::string, Epoch>> beside_;  // acknowledged siblings, by key
   std::size_t values_ = 0;

@@ -1,0 +1,185 @@
+#include "cli/misrouted_restore.h"
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <cstddef>
+#include <cstring>
+#include <tuple>
+#include <utility>
+
+#include "ap/replica/books.h"
+#include "core/util/coding.h"
+#include "crdt/hyperloglog.h"
+#include "datatypes/data_removals.h"
+#include "datatypes/element.h"
+#include "datatypes/expiry.h"
+
+namespace capstan::node {
+namespace {
+
+using RedisWords = std::vector<std::string>;
+
+std::optional<std::int64_t> whole_number(ByteView text) {
+  std::int64_t number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  return error == std::errc() && end == text.data() + text.size() ? std::optional(number)
+                                                                  : std::nullopt;
+}
+
+// A write ID is NODE:INCARNATION:SEQUENCE.
+ByteView writer_of(const Conflict& write) {
+  return ByteView(write.loser_id).substr(0, write.loser_id.rfind(':'));
+}
+std::int64_t sequence_of(const Conflict& write) {
+  return whole_number(ByteView(write.loser_id).substr(write.loser_id.rfind(':') + 1)).value_or(0);
+}
+
+bool is_ttl_write(const Conflict& write) {
+  return is_expiry(write.key) && !data::removal_of(write.key);
+}
+
+std::string json_path_of(ByteView element) {
+  std::string path = "$";
+  for (Reader in(element); in.ok() && !in.done();) {
+    path += "[\"";
+    for (const char c : in.name()) {
+      if (c == '"' || c == '\\') path += '\\';
+      path += c;
+    }
+    path += "\"]";
+  }
+  return path;
+}
+
+// The first byte of an element selects the kind (datatypes/data_registers.cc).
+RedisWords register_command(const std::string& key, ByteView element, const Conflict& write) {
+  if (auto added = data::added_element(write.key)) return {"rw.add", key, *std::move(added)};
+  const char kind = element.empty() ? '\0' : element.front();
+  if (kind == 'v') return {"mv.set", key, write.loser_value};
+  if (kind == 'e' || kind == 'd') return {kind == 'e' ? "flag.enable" : "flag.disable", key};
+  if (kind == 'h' || kind == 'l') {
+    return {kind == 'h' ? "max.set" : "min.set", key,
+            score_text(read_order(element.substr(1), {}).score)};
+  }
+  const bool adds = kind == 'b' && whole_number(write.loser_value).value_or(0) > 0;
+  return adds ? RedisWords{"bounded.add", key, write.loser_value} : RedisWords{};
+}
+
+// Empty for a row that needs no command of its own.
+RedisWords command_of_row(const std::string& key, const Conflict& write) {
+  const std::string& value = write.loser_value;
+  const bool adds = is_lost_increment(write);
+  const std::string incr = whole_number(value) ? "incrby" : "incrbyfloat";
+  if (!is_element(write.key)) return {adds ? incr : "set", key, value};
+  if (is_ttl_write(write)) return {};
+  if (is_expiry(write.key)) {
+    const auto removed = data::added_element(ByteView(write.key).substr(expiry_set().size()));
+    return removed ? RedisWords{"rw.rem", key, *removed} : RedisWords{"rw.clear", key};
+  }
+  const std::string element = write.key.substr(collection_prefix(write.key).size());
+  switch (collection_of(write.key).type) {
+    case DataType::kHash:
+      return {adds ? "h" + incr : "hset", key, element, value};
+    case DataType::kSet:
+      return {"sadd", key, element};
+    case DataType::kSortedSet:
+      return {adds ? "zincrby" : "zadd", key, value, element};
+    case DataType::kList:
+      return {"rpush", key, value};
+    case DataType::kDocument:
+      return {adds ? "json.numincrby" : "json.set", key, json_path_of(element), value};
+    case DataType::kRegister:
+      return register_command(key, element, write);
+    case DataType::kSketch:
+      return element.empty() ? RedisWords{"pfadd", key} : RedisWords{};
+    default:
+      return {};
+  }
+}
+
+// A HyperLogLog keeps no elements, so this searches for others that set the same registers. Ranks
+// above about 13 are rare, and get the nearest lower rank that the search finds.
+void add_sketch_commands(const std::string& key, const std::vector<Conflict>& writes,
+                         std::vector<DataRequest>& commands) {
+  constexpr std::uint64_t kCandidatesMax = std::uint64_t{1} << 27;
+  HyperLogLog wanted, reached;
+  std::size_t missing = 0;
+  for (const Conflict& write : writes) {
+    if (!is_element(write.key) || collection_of(write.key).type != DataType::kSketch) continue;
+    Reader in(ByteView(write.key).substr(collection_prefix(write.key).size()));
+    if (in.left() != 3) continue;
+    const std::size_t high = in.u8(), index = (high << 8 | in.u8()) % HyperLogLog::kRegisters;
+    missing += wanted.rank(index) == 0 ? 1 : 0;
+    wanted.raise(index, in.u8());
+  }
+  std::vector<std::string> elements(missing > 0 ? HyperLogLog::kRegisters : 0);
+  std::array<char, sizeof(std::uint64_t)> candidate{};
+  for (std::uint64_t number = 0; missing > 0 && number < kCandidatesMax; ++number) {
+    std::memcpy(candidate.data(), &number, sizeof number);
+    const ByteView element(candidate.data(), candidate.size());
+    const auto [index, rank] = HyperLogLog::position_of(element);
+    if (rank > wanted.rank(index) || rank <= reached.rank(index)) continue;
+    reached.raise(index, rank);
+    elements[index] = element;
+    missing -= rank == wanted.rank(index) ? 1 : 0;
+  }
+  for (std::string& element : elements) {
+    if (!element.empty()) commands.push_back({{"pfadd", key, std::move(element)}});
+  }
+}
+
+}  // namespace
+
+bool is_misrouted(const Conflict& conflict) {
+  return conflict.winner_id.empty() && (conflict.winner_value == ap::kMisroutedWrite ||
+                                        conflict.winner_value == ap::kMisroutedIncrement);
+}
+
+// A counter slot has no timestamp (ap/replica/rebuild.h, ap/replica/stale_writes.h).
+bool is_lost_increment(const Conflict& conflict) {
+  if (is_misrouted(conflict)) return conflict.winner_value == ap::kMisroutedIncrement;
+  return conflict.loser_wall == 0 && !conflict.loser_deletes;
+}
+
+bool are_restored_together(const Conflict& a, const Conflict& b) {
+  return is_misrouted(a) && is_misrouted(b) && key_of_row(a.key) == key_of_row(b.key) &&
+         writer_of(a) == writer_of(b);
+}
+
+std::optional<std::int64_t> deadline_of(const std::vector<Conflict>& writes) {
+  const Conflict* last = nullptr;
+  for (const Conflict& write : writes) {
+    if (is_ttl_write(write) && (last == nullptr || sequence_of(write) > sequence_of(*last))) {
+      last = &write;
+    }
+  }
+  return last != nullptr ? whole_number(last->loser_value) : std::nullopt;
+}
+
+std::vector<DataRequest> commands_of(std::vector<Conflict> writes) {
+  if (writes.empty()) return {};
+  const std::string key = key_of_row(writes.front().key);
+  // The order of the rows is that of a list, and puts a JSON object before its fields. The newest
+  // entry of a counter includes the earlier ones.
+  std::ranges::sort(writes, {}, [](const Conflict& write) {
+    return std::tuple(ByteView(write.key), is_lost_increment(write), -sequence_of(write));
+  });
+  const auto repeated = std::ranges::unique(writes, {}, [](const Conflict& write) {
+    return std::pair(ByteView(write.key), is_lost_increment(write));
+  });
+  writes.erase(repeated.begin(), repeated.end());
+  std::vector<DataRequest> commands;
+  for (const Conflict& write : writes) {
+    if (RedisWords words = command_of_row(key, write); !words.empty()) {
+      commands.push_back({std::move(words)});
+    }
+  }
+  add_sketch_commands(key, writes, commands);
+  if (const auto deadline = deadline_of(writes)) {
+    commands.push_back({{"pexpireat", key, std::to_string(*deadline)}});
+  }
+  return commands;
+}
+
+}  // namespace capstan::node

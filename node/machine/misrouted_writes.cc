@@ -1,0 +1,110 @@
+#include "node/machine/misrouted_writes.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "ap/replica/cell.h"
+#include "core/util/limits.h"
+#include "node/machine/orphan_mutants.h"
+#include "node/machine/orphan_report.h"
+#include "node/machine/requests.h"
+
+namespace capstan::node {
+
+std::optional<std::string> collect_rows(const cp::Keyspaces& keyspaces, const KeyspaceRule& rule,
+                                        const Table& cells, const std::string& from,
+                                        ap::Engine::StoredRows& rows) {
+  constexpr std::size_t kRowsMax = 1000, kCellsMax = 20'000;
+  std::optional<std::string> next;
+  std::size_t visited = 0, bytes = 0;
+  for (const cp::Keyspaces::Area& area : keyspaces.areas_of(rule)) {
+    if (next || area.to <= from) continue;
+    cells.scan(Space::kCell, std::max(area.from, from), area.to, [&](ByteView name, ByteView cell) {
+      if (++visited > kCellsMax || rows.size() >= kRowsMax || bytes > kRequestBytesMax) {
+        next = name;
+      } else if (!ap::is_tombstone(cell)) {
+        rows.emplace_back(name, cell);
+        bytes += name.size() + cell.size();
+      }
+      return !next;
+    });
+  }
+  return next;
+}
+
+void MisroutedWrites::advance(Micros monotonic) {
+  if (mutants::misrouted_hidden || log_.keyspaces().rules().only_own() || own_.busy()) return;
+  if (!pass_ && pass_is_due(monotonic)) pass_ = Pass{.deletes = found_};
+  if (!pass_) return;
+  if (batch_ && !settle(*batch_, pass_->deletes)) return;
+  batch_.reset();
+  scan(*pass_, monotonic);
+}
+
+// A scan makes the store sort its memtable, so it is rare in a steady state.
+bool MisroutedWrites::pass_is_due(Micros now) {
+  constexpr Micros kShortInterval = 250 * kMillisecond, kLongInterval = 30 * kSecond;
+  constexpr Micros kDeleteDelay = 1500 * kMillisecond, kAlertFor = 10 * kSecond;
+  const auto reachable =
+      std::ranges::count_if(own_.peer_progress(), &ap::Engine::PeerProgress::reachable);
+  const std::pair circumstances{
+      log_.keyspaces().last_epoch().value,
+      own_.vector().entries().size() * (kMembersMax + 1) + static_cast<std::size_t>(reachable)};
+  if (std::exchange(circumstances_, circumstances) != circumstances || found_) changed_at_ = now;
+  const Micros usual = now - changed_at_ < kAlertFor ? kShortInterval : kLongInterval;
+  return now - last_pass_ >= (found_ ? kDeleteDelay : usual);
+}
+
+void MisroutedWrites::scan(Pass& pass, Micros now) {
+  const Table& cells = own_.rows();
+  if (!cells.prepare_scan(Space::kCell)) return;
+  for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
+    const bool moving = rule.within && !mutants::misrouted_while_moving;
+    if (rule.prefix.empty() || rule.prefix < pass.prefix || moving) continue;
+    Batch batch{rule.prefix, rule.epoch};
+    const std::string from = rule.prefix == pass.prefix ? pass.next : std::string();
+    const auto next = collect_rows(log_.keyspaces(), rule, cells, from, batch.rows);
+    pass.prefix = next ? rule.prefix : rule.prefix + '\0';
+    pass.next = next.value_or("");
+    if (batch.rows.empty() && !next) continue;
+    if (batch.rows.empty()) return;
+    pass.found = true;
+    log_.submit(internal_request(AlarmRequest{.action = AlarmRequest::Action::kList, .member = {}}),
+                [barrier = batch.barrier](const Reply& reply) {
+                  *barrier = reply.outcome == Outcome::kOk ? Barrier::kPassed : Barrier::kFailed;
+                });
+    batch_ = std::move(batch);
+    return;
+  }
+  found_ = pass.found;
+  last_pass_ = now;
+  pass_.reset();
+}
+
+// Returns false while the batch has to wait.
+bool MisroutedWrites::settle(const Batch& batch, bool deletes) {
+  if (*batch.barrier != Barrier::kPassed) return *batch.barrier == Barrier::kFailed;
+  const KeyspaceRule* rule = log_.keyspaces().rules().find(batch.prefix);
+  if (rule == nullptr || rule->epoch != batch.epoch) return true;
+  own_.evict_rows(batch.rows, taken_along(*rule), deletes);
+  return true;
+}
+
+// The oldest keyspace around the rows is the one that took them from the default store. Its first
+// migration report has the version vector of that moment.
+VersionVector MisroutedWrites::taken_along(const KeyspaceRule& rule) const {
+  std::optional<Epoch> oldest;
+  VersionVector cut;
+  for (const KeyspaceRule& around : log_.keyspaces().rules().all()) {
+    if (around.prefix.empty() || !rule.prefix.starts_with(around.prefix)) continue;
+    const KeyspaceRequest request{.action = KeyspaceRequest::Action::kCertificates,
+                                  .rule = {.prefix = around.prefix}};
+    const std::vector<KeyspaceRule> reports = log_.keyspaces().answer(request).rules;
+    if (reports.empty() || (oldest && *oldest < reports.front().proof.from)) continue;
+    oldest = reports.front().proof.from;
+    cut = cutover_vector(reports.front());
+  }
+  return cut;
+}
+
+}  // namespace capstan::node

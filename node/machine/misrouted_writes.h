@@ -1,0 +1,76 @@
+// Moves hidden rows of an AP cluster's default store into the conflict log.
+//
+// A node with an empty disk that reaches no member does not know the keyspaces. It stores every
+// write in the default store, where no client can read a key that a keyspace owns. Every member
+// looks for such rows, in passes over the keyspaces' prefixes:
+//
+//   scan a batch ─► linearizable read of the log ─► record the batch ─► next batch
+//   a later pass does the same, and also deletes the batch
+//
+// Invariants:
+// - A keyspace that is still moving out of a group is skipped, so a mode switch loses no row.
+// - A row is touched only if its keyspace had the same epoch before the scan and after the read.
+//   It was therefore not written after a drop that this node has not applied yet.
+// - A write that the keyspace took along when it was created is deleted without a record.
+// - A row is deleted only when its record is durable here. The delay between the passes lets the
+//   other members record it too.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "ap/engine/engine.h"
+#include "core/util/time.h"
+#include "cp/engine/engine.h"
+
+namespace capstan::node {
+
+// Adds the live cells of a keyspace to `rows`, starting at the name `from`. It visits a bounded
+// number of cells, and returns the name to continue with, if there are more.
+std::optional<std::string> collect_rows(const cp::Keyspaces& keyspaces, const KeyspaceRule& rule,
+                                        const Table& cells, const std::string& from,
+                                        ap::Engine::StoredRows& rows);
+
+class MisroutedWrites {
+ public:
+  // Both engines must outlive this object. `own` is the default group.
+  MisroutedWrites(cp::Engine& log, ap::Engine& own) : log_(log), own_(own) {}
+
+  // Call this once per tick, at the end of the turn, while the log is not applying an entry.
+  void advance(Micros monotonic);
+
+ private:
+  enum class Barrier : std::uint8_t { kPending, kPassed, kFailed };
+  struct Pass {
+    bool deletes = false, found = false;
+    std::string prefix = {};  // of the current keyspace
+    std::string next = {};    // row
+  };
+  struct Batch {
+    std::string prefix;
+    Epoch epoch;
+    ap::Engine::StoredRows rows = {};
+    std::shared_ptr<Barrier> barrier = std::make_shared<Barrier>(Barrier::kPending);
+  };
+
+  bool pass_is_due(Micros now);
+  void scan(Pass& pass, Micros now);
+  bool settle(const Batch& batch, bool deletes);
+  VersionVector taken_along(const KeyspaceRule& rule) const;
+
+  cp::Engine& log_;
+  ap::Engine& own_;
+  std::optional<Pass> pass_;
+  std::optional<Batch> batch_;
+  Micros last_pass_ = 0;
+  bool found_ = false;  // in the last pass
+  // Passes are frequent for a while after the rules, the reachable members or the writers changed.
+  std::pair<std::uint64_t, std::size_t> circumstances_;
+  Micros changed_at_ = 0;
+};
+
+}  // namespace capstan::node
