@@ -185,7 +185,11 @@ class BackupService::Stream final : public BackupStream {
     }
     trace(Level::kInfo, "backup_begun",
           config.name + ": revision " + std::to_string(manifest.revision.value));
-    for (const std::string& text : manifest.warnings) trace(Level::kWarn, "backup_warning", text);
+    service_.warnings_.clear();
+    for (const std::string& text : manifest.warnings) {
+      trace(Level::kWarn, "backup_warning", text);
+      service_.warnings_.push_back("the latest backup may lack writes: " + text);
+    }
     encoder_.emplace(std::move(snapshot));
   }
 

@@ -8,6 +8,8 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <string>
+#include <vector>
 
 #include "core/api/backup.h"
 #include "engine/engine.h"
@@ -30,6 +32,8 @@ class BackupService {
   void tick(bool knows_keyspaces);
   // Cancels the current backup and refuses later ones.
   void stop();
+  // For the status: why the latest backup may lack writes. etcd clients cannot show a warning.
+  const std::vector<std::string>& warnings() const { return warnings_; }
 
  private:
   class Stream;
@@ -40,6 +44,7 @@ class BackupService {
   // The node may have acknowledged the Raft entries up to this index before it restarted.
   std::optional<Index> recovered_index_;
   Stream* active_ = nullptr;
+  std::vector<std::string> warnings_;
   bool stopping_ = false;
 };
 

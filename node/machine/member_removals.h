@@ -11,6 +11,7 @@
 
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -30,6 +31,9 @@ class MemberRemovals {
   void submit(Request&& request, Answer answer);
   void tick();
   void stop();  // answers all requests
+  // For the status: the latest removal through this node that skipped the handover. etcd clients
+  // cannot show a warning.
+  const std::optional<std::string>& warning() const { return warning_; }
 
  private:
   struct Removal;
@@ -42,6 +46,7 @@ class MemberRemovals {
 
   const EngineConfig& config_;
   MemberEngines engines_;
+  std::optional<std::string> warning_;
   Micros now_ = 0;
   std::vector<std::shared_ptr<Removal>> removals_;
 };
