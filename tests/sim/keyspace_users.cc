@@ -58,12 +58,9 @@ void KeyspaceUsers::later() {
 }
 
 void KeyspaceUsers::node_started(int node) {
-  if (!cluster_.options.keyspaces) return;
-  cluster_.world.after(0, [this, node, writes = !stopped_] {
-    if (cluster_.node(node).running() && machine(node)->ap_engine() != nullptr) {
-      disks_.insert(machine(node)->ap_engine()->fingerprint().actor.node);
-    }
-    for (std::size_t which = 0; writes && which < kPrefixes.size(); ++which) {
+  if (!cluster_.options.keyspaces || stopped_) return;
+  cluster_.world.after(0, [this, node] {
+    for (std::size_t which = 0; which < kPrefixes.size(); ++which) {
       if (cluster_.node(node).running()) write(cluster_.node(node), which);
     }
   });
@@ -162,14 +159,16 @@ void KeyspaceUsers::write(SimNode& node, std::size_t which) {
   request.body = PutRequest{.key = key, .value = key};
   const ap::Engine* gossip = node.machine()->ap_engine();
   const bool removed = gossip != nullptr && gossip->members().standing() == ap::Standing::kRemoved;
-  node.submit(std::move(request), [this, key, removed, number = node.number()](const Reply& reply) {
+  const int number = node.number();
+  const Micros asked = cluster_.world.now();
+  node.submit(std::move(request), [this, key, removed, number, asked](const Reply& reply) {
     if (removed && good(reply) && reply.mode == Mode::kAp) {
       cluster_.world.fail("keyspaces", "a node that knew of its removal acknowledged " + key);
     }
     if (reply.reason == Reason::kWrongEpoch) cluster_.counters.add("refused by the log: left it");
     if (!good(reply)) return;
     acknowledged_[key] = reply.epoch;
-    if (reply.mode == Mode::kAp && reply.epoch == Epoch{1}) in_default_store_[key] = disks_.size();
+    if (reply.mode == Mode::kAp && reply.epoch == Epoch{1}) in_default_store_[key] = asked;
     if (!drops_ && rng_.chance(0.2)) take_back(cluster_.node(number), key);
     if (reply.mode == Mode::kCp) return;
     cluster_.counters.add("AP writes beside the log");
@@ -231,6 +230,8 @@ void KeyspaceUsers::write_sibling(SimNode& node) {
 std::string KeyspaceUsers::check_siblings(int node) {
   if (!left_out_.empty()) return {};  // what was kept aside comes beside what stayed, or is listed
   for (const auto& [key, written] : beside_) {
+    const auto is_its_row = [&](const std::string& row) { return key_of_row(row) == key; };
+    if (std::ranges::any_of(parked_, is_its_row)) continue;
     const Reply reply = ask(node, redis_command({"mv.get", key}));
     const auto* txn = std::get_if<TxnResult>(&reply.body);
     if (txn == nullptr) return {};  // it has failed already
@@ -343,23 +344,36 @@ bool KeyspaceUsers::hides_rows(int node) {
   return hides;
 }
 
+bool KeyspaceUsers::lost_disk_since(Micros time) const {
+  for (int node = 0; node < cluster_.options.nodes + cluster_.options.spares; ++node) {
+    if (cluster_.faults->log().held_since(node, Effect::kNewDisk, time)) return true;
+  }
+  return false;
+}
+
 // A write to the default store is readable or reported as misrouted, unless a disk was lost after
 // it. Only a node with a new disk can misroute a write.
-std::string KeyspaceUsers::check_default_store(const std::vector<int>& members, bool lost_disks) {
+std::string KeyspaceUsers::check_default_store(const std::vector<int>& members) {
   std::set<std::string> reported;
   for (const int member : members) {
     const Reply reply = ask(member, ConflictsRequest{.limit = 1'000'000});
     const auto* log = std::get_if<ConflictsResult>(&reply.body);
     if (log == nullptr) return {};  // it has failed already
     for (const Conflict& lost : log->conflicts) {
-      if (lost.winner_value == ap::kMisroutedWrite) reported.insert(lost.key);
+      if (lost.winner_value == ap::kMisroutedWrite ||
+          lost.winner_value == ap::kMisroutedIncrement) {
+        reported.insert(lost.key);
+      }
     }
   }
-  if (!reported.empty()) cluster_.counters.add("misrouted writes reported");
-  for (const auto& [key, disks] : in_default_store_) {
-    if (!lost_disks && reported.contains(key)) return key + " was reported as misrouted";
-    const bool may_be_gone = drops_ || disks < disks_.size() || !acknowledged_.contains(key) ||
-                             cluster_.faults->books_were_lost() || cluster_.options.damage ||
+  if (!reported.empty()) {
+    if (!lost_disk_since(0)) return key_of_row(*reported.begin()) + " was reported as misrouted";
+    cluster_.counters.add("misrouted writes reported");
+  }
+  parked_.insert(reported.begin(), reported.end());
+  for (const auto& [key, asked] : in_default_store_) {
+    const bool may_be_gone = drops_ || lost_disk_since(asked) || !acknowledged_.contains(key) ||
+                             cluster_.faults->books_were_lost() ||
                              cluster_.faults->members().skipped_handover();
     if (may_be_gone || reported.contains(key) || read(members[0], key) == key) continue;
     return key + " was acknowledged by the default store, and is neither readable nor reported";
@@ -468,7 +482,7 @@ std::string KeyspaceUsers::check(const std::vector<int>& members) {
     if (std::string wrong = registers_.check(!loses, left_out_); !wrong.empty()) return wrong;
   }
   if (options.mode == Mode::kAp) {
-    if (std::string wrong = check_default_store(members, loses); !wrong.empty()) return wrong;
+    if (std::string wrong = check_default_store(members); !wrong.empty()) return wrong;
   }
   if (loses) return {};
   if (faults.members().removed()) cluster_.counters.add("keyspaces checked after a handover");

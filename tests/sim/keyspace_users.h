@@ -68,7 +68,8 @@ class KeyspaceUsers {
   void persist_later(SimNode& node, const std::string& key);
   void write_sibling(SimNode& node);
   bool hides_rows(int node);
-  std::string check_default_store(const std::vector<int>& members, bool lost_disks);
+  std::string check_default_store(const std::vector<int>& members);
+  bool lost_disk_since(Micros time) const;
   std::string check_siblings(int node);
   void note_orphans(int node, const KeyspaceRule& rule);
   void take_back(SimNode& node, const std::string& key);
@@ -87,9 +88,7 @@ class KeyspaceUsers {
   KeyspaceRegisters registers_;
   std::map<std::string, Epoch> acknowledged_;  // key -> of the keyspace that took it
   std::set<std::string> deleted_;
-  std::set<NodeId> disks_;  // that the default store of an AP cluster has had
-  // Keys that the default store took, and the size of disks_ at that time.
-  std::map<std::string, std::size_t> in_default_store_;
+  std::map<std::string, Micros> in_default_store_;  // of an AP cluster: key -> when it was asked
   std::map<std::string, Life> lives_;
   std::map<std::string, std::map<std::string, Epoch>> beside_;  // acknowledged siblings, by key
   std::size_t values_ = 0;
@@ -100,7 +99,7 @@ class KeyspaceUsers {
   std::uint64_t changes_ = 0;
   std::set<std::string> merged_;  // keys of which members alone had something
   std::map<std::pair<int, Epoch>, std::uint64_t> noted_;  // how many, by who says so
-  std::set<std::string> parked_;   // rows that are listed in the end
+  std::set<std::string> parked_;   // rows that are listed as orphans or misrouted in the end
   bool leaves_out_ = false;        // some keyspace was to return without somebody
   std::set<Epoch> left_out_;       // of keyspaces that returned without somebody
   std::uint64_t writes_ = 0;
