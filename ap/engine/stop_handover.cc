@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "ap/engine/mutants.h"
+
 namespace capstan::ap {
 
 bool StopHandover::is_over(std::uint64_t tick) {
@@ -9,7 +11,10 @@ bool StopHandover::is_over(std::uint64_t tick) {
     held_ = replica_.vector();
     began_ = progressed_ = tick;
   }
-  if (!replica_.handed_over() && tick - began_ < kAllPeersTicks) return false;
+  if (mutants::stop_keeps_writes) return true;
+  // The failure detector can still report a peer unreachable just after a partition has healed.
+  const bool owes_writes = !replica_.handed_over() || unreplicated() > 0;
+  if (owes_writes && tick - began_ < kAllPeersTicks) return false;
   // A sync advances the peer's buckets long before its version vector.
   std::uint64_t mark = unreplicated();
   bool reaches_peer = false;
