@@ -22,6 +22,13 @@ bool lists_as_removed(const Group& group, MemberId id) {
   return known != nullptr && !is_present(*known);
 }
 
+// A leaving member still seals expiry times. A sync that carries a seal can end only while that
+// member remains, and its buckets would otherwise stay ahead of the version vector permanently.
+bool has_latest_writes(const Replica& replica, MemberId id) {
+  const auto& peer = replica.peers().all().at(id);
+  return replica.vector().of(peer.actor) >= peer.claim.vector.of(peer.actor);
+}
+
 // Sorted.
 std::vector<MemberId> remaining_members(const Group& group) {
   std::vector<MemberId> ids;
@@ -336,7 +343,8 @@ void Members::part_from_leaving() {
   for (const GroupMember& each : group_.all()) {
     const MemberId id = each.member.id;
     const bool needed = in_log_ && std::ranges::find(*in_log_, id) != in_log_->end();
-    if (each.standing == Standing::kLeaving && !needed && replica_.took_over(id)) {
+    if (each.standing == Standing::kLeaving && !needed && replica_.took_over(id) &&
+        has_latest_writes(replica_, id)) {
       gone.push_back(id);
     }
   }
