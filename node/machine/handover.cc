@@ -13,7 +13,6 @@ namespace capstan::node {
 
 void Handover::follow_membership() {
   if (stage_ == Stage::kRemoved) return;
-  if (mutants::removed_node_writes && engines_.was_removed(config_.self)) return;
   if (engines_.was_removed(config_.self)) {
     stage_ = Stage::kRemoved;
     refusal_ = {Reason::kRemoved, "refused: " + config_.name +

@@ -12,7 +12,6 @@ namespace capstan::node::mutants {
 #endif
 
 CAPSTAN_NODE_MUTANT(handover_unfinished);    // a member leaves before its keyspaces are copied
-CAPSTAN_NODE_MUTANT(removed_node_writes);    // a removed node accepts writes in AP keyspaces
 CAPSTAN_NODE_MUTANT(backup_omits_keyspace);  // a backup lacks the stores of AP keyspaces
 CAPSTAN_NODE_MUTANT(backup_omits_warnings);  // a backup of a lagging member has no warning
 

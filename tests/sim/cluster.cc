@@ -1,6 +1,7 @@
 #include "tests/sim/cluster.h"
 
 #include "core/util/hash.h"
+#include "tests/sim/lifecycle_oracle.h"
 
 namespace capstan::sim {
 
@@ -15,8 +16,9 @@ Cluster::Cluster(std::uint64_t seed, Options drawn, Counters& counts, Hooks hook
     faults->node_started(node);
     then(node);
   };
-  hooks.turned = [this, then = hooks.turned](int node) {
+  hooks.turned = [this, then = hooks.turned, oracle = LifecycleOracle(*this)](int node) mutable {
     faults->node_turned(node);
+    oracle.turned(node);
     then(node);
   };
   std::vector<Port*> ports;

@@ -133,9 +133,6 @@ void Faults::node_started(int node) {
 void Faults::node_turned(int node) {
   const node::Machine& machine = *nodes_.at(node).machine();
   model_.turned(node);
-  if (const auto loss = machine.lifecycle().data_loss(); loss && !disks_were_lost()) {
-    world_.fail("no false alarm", "no fault destroyed a write, but " + *loss);
-  }
   // Any member can still prove an AP replica outdated, and a power loss can undo the end of a
   // recovery until it is durable.
   const ap::Engine* gossip = machine.ap_engine();

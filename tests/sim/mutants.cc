@@ -2,9 +2,11 @@
 
 #include <cstdlib>
 
+#include "ap/engine/mutants.h"
 #include "ap/wire/mutants.h"
 #include "core/util/mutants.h"
 #include "cp/raft/mutants.h"
+#include "node/machine/lifecycle_mutants.h"
 #include "node/machine/mutants.h"
 
 namespace capstan::sim {
@@ -19,25 +21,34 @@ struct Switch {
 };
 
 // To register a switch, add a row here and a row to mutants.txt. A name works in both modes.
-#define CAPSTAN_SWITCH(layer, name) {#name, &layer::mutants::name}
+#define CAPSTAN_SWITCH(space, name) {#name, &space::name}
 const Switch kSwitches[] = {
-    CAPSTAN_SWITCH(ap, any_node),
-    CAPSTAN_SWITCH(ap, any_still),
-    CAPSTAN_SWITCH(ap, back_early),
-    CAPSTAN_SWITCH(ap, reuse_actor),
-    CAPSTAN_SWITCH(ap, no_removal_index),
-    CAPSTAN_SWITCH(ap, early_cover),
-    CAPSTAN_SWITCH(ap, forget_ahead),
-    CAPSTAN_SWITCH(ap, fifo_only),
-    CAPSTAN_SWITCH(ap, gc_unsafe),
-    CAPSTAN_SWITCH(ap, gc_ack_only),
-    CAPSTAN_SWITCH(ap, no_horizon),
-    CAPSTAN_SWITCH(ap, trust_clock),
-    CAPSTAN_SWITCH(ap, yes_wins),
-    CAPSTAN_SWITCH(node, handover_unfinished),
-    CAPSTAN_SWITCH(node, removed_node_writes),
-    CAPSTAN_SWITCH(node, backup_omits_keyspace),
-    CAPSTAN_SWITCH(node, backup_omits_warnings),
+    CAPSTAN_SWITCH(ap::mutants, any_node),
+    CAPSTAN_SWITCH(ap::mutants, any_still),
+    CAPSTAN_SWITCH(ap::mutants, back_early),
+    CAPSTAN_SWITCH(ap::mutants, reuse_actor),
+    CAPSTAN_SWITCH(ap::mutants, no_removal_index),
+    CAPSTAN_SWITCH(ap::mutants, early_cover),
+    CAPSTAN_SWITCH(ap::mutants, forget_ahead),
+    CAPSTAN_SWITCH(ap::mutants, fifo_only),
+    CAPSTAN_SWITCH(ap::mutants, gc_unsafe),
+    CAPSTAN_SWITCH(ap::mutants, gc_ack_only),
+    CAPSTAN_SWITCH(ap::mutants, no_horizon),
+    CAPSTAN_SWITCH(ap::mutants, stop_keeps_writes),
+    CAPSTAN_SWITCH(ap::mutants, trust_clock),
+    CAPSTAN_SWITCH(ap::mutants, yes_wins),
+    CAPSTAN_SWITCH(node::mutants, handover_unfinished),
+    CAPSTAN_SWITCH(node::mutants, backup_omits_keyspace),
+    CAPSTAN_SWITCH(node::mutants, backup_omits_warnings),
+    CAPSTAN_SWITCH(node::lifecycle_mutants, founds_alone),
+    CAPSTAN_SWITCH(node::lifecycle_mutants, founds_version_1),
+    CAPSTAN_SWITCH(node::lifecycle_mutants, empty_is_filled),
+    CAPSTAN_SWITCH(node::lifecycle_mutants, fill_forgotten),
+    CAPSTAN_SWITCH(node::lifecycle_mutants, old_copy_serves),
+    CAPSTAN_SWITCH(node::lifecycle_mutants, duplicate_admitted),
+    CAPSTAN_SWITCH(node::lifecycle_mutants, second_cluster),
+    CAPSTAN_SWITCH(node::lifecycle_mutants, removed_stays),
+    CAPSTAN_SWITCH(node::lifecycle_mutants, loss_unnoticed),
     {"30", &mutants::no_directory_sync},
     {"31", &mutants::rot_cut_as_torn},
     {"33", &mutants::sync_error_ignored},
