@@ -134,6 +134,14 @@ Record commit_record(EntryId last) {
   return {RecordType::kCommit, encode_position(last, 0), nullptr};
 }
 
+std::vector<Record> restored_records(EntryId applied, MemberId self, NodeId node) {
+  HardState hard;
+  hard.term = applied.term;
+  hard.life = {node, 0};
+  hard.roll = {{self, hard.life}};
+  return {restart_record(applied), hard_state_record(hard)};
+}
+
 Replayed replay(const Recovered& recovered, EntryId base, const Config& config) {
   Replayed out;
   Suffix suffix(base.index);

@@ -23,6 +23,8 @@ Record hard_state_record(const HardState& hard);
 Record entry_record(const Entry& entry);
 Record restart_record(EntryId base);
 Record commit_record(EntryId last);
+// The first records of a store that was restored from a backup at `applied`. The member is fresh.
+std::vector<Record> restored_records(EntryId applied, MemberId self, NodeId node);
 
 // False for an unknown kind or an invalid configuration. Commands are decoded when they are applied.
 bool is_readable(const Entry& entry);

@@ -47,6 +47,9 @@ Raft::Raft(RaftOptions options, RaftState state, Rng rng)
     hard_.life = {options_.life.node, 0};  // the same until something is written
     if (state.impaired) hard_.life = options_.life;
   }
+  if (Mutants::on(Mutant::kRestoredVotesAtOnce) && is_fresh_from_backup()) {
+    set_standing(Standing::kNormal);
+  }
   if (state.impaired) {
     hard_.life = {options_.life.node, next_life};
     set_standing(Standing::kImpaired);
@@ -105,7 +108,7 @@ void Raft::step(MemberId from, const Message& message) {
   // where links are made, and only the configuration says who counts.
   if (from == options_.self) return;
   if (const Hello* hello = std::get_if<Hello>(&message.body)) {
-    on_hello(from, *hello);
+    on_hello(from, message.term, *hello);
     return check_rollback(from, message.term, *hello);
   }
   if (message.term < hard_.term) return step_lower_term(from, message);

@@ -15,7 +15,8 @@
 //   fresh      nothing was ever written on this disk. Becomes normal once every other configured
 //              member has said that it is fresh too, or that the cluster was formed with this very
 //              disk (its life is in the other's roll). Hears of a cluster formed without it:
-//              impaired.
+//              impaired. A disk that was restored from a backup is fresh too, and its roll names
+//              only itself. It forms a cluster only with other restored disks.
 //   normal     the Raft of the books.
 //   impaired   follows and stores, but does not vote or campaign, and its acknowledgements count in
 //              no quorum: commit, check-quorum, read round. Restored by a leader that has had a
@@ -233,6 +234,10 @@ class Raft {
   Term term() const { return hard_.term; }
   MemberId leader() const { return leader_; }  // 0: none known
   Standing standing() const { return restored_write_ != 0 ? Standing::kImpaired : hard_.standing; }
+  // True for a fresh member whose disk is not empty: it holds a backup and that cluster's ID.
+  bool is_fresh_from_backup() const {
+    return hard_.standing == Standing::kFresh && !hard_.roll.empty();
+  }
   // The standing in the peer's last Hello, or nullopt if none has arrived.
   std::optional<Standing> standing_of(MemberId peer) const {
     const auto found = hellos_.find(peer);
@@ -343,7 +348,7 @@ class Raft {
   void check_rollback(MemberId from, Term term, const Hello& hello);
 
   // raft_standing.cc
-  void on_hello(MemberId from, const Hello& hello);
+  void on_hello(MemberId from, Term term, const Hello& hello);
   void learn(MemberId member, const Actor& life);
   void try_form();
   void tick_restoring();
@@ -425,6 +430,7 @@ class Raft {
 
   // Standing
   std::map<MemberId, Hello> hellos_;  // the last of each, of this process's life
+  std::map<MemberId, Term> hello_terms_;  // of those, while this member is fresh
   struct Restoring {
     MemberId member;
     Actor life;

@@ -30,9 +30,12 @@ void Raft::learn(MemberId member, const Actor& life) {
   hard_changed_ = true;
 }
 
-void Raft::on_hello(MemberId from, const Hello& hello) {
+void Raft::on_hello(MemberId from, Term term, const Hello& hello) {
   hellos_[from] = hello;
-  if (hard_.standing == Standing::kFresh) return try_form();
+  if (hard_.standing == Standing::kFresh) {
+    hello_terms_[from] = term;
+    return try_form();
+  }
   if (hello.standing == Standing::kFresh) {
     now_.push_back({from, {hard_.term, this->hello()}});  // so that it learns where it stands
   } else {
@@ -54,6 +57,7 @@ void Raft::on_hello(MemberId from, const Hello& hello) {
 
 void Raft::try_form() {
   if (hard_.standing != Standing::kFresh) return;
+  const bool restored = is_fresh_from_backup();
   Roll roll;
   for (MemberId voter : config().voters) {
     if (voter == options_.self) {
@@ -63,11 +67,17 @@ void Raft::try_form() {
     const auto heard = hellos_.find(voter);
     if (heard == hellos_.end()) continue;
     const Hello& hello = heard->second;
-    if (hello.standing == Standing::kFresh) {
+    const bool fresh = hello.standing == Standing::kFresh;
+    // Empty disks could elect a leader without the backup. They become non-voters first.
+    if (fresh && restored && hello.roll.empty()) continue;
+    const Actor* us = find_life(hello.roll, options_.self);
+    // Such a non-voter has seen no election since the backup. Neither has a disk that release 0.2.0
+    // has just restored, although it starts as a voter.
+    const bool unused = restored && us == nullptr && hello_terms_.at(voter) <= log_.base().term;
+    if (unused || (fresh && restored != hello.roll.empty())) {
       roll.push_back({voter, hello.life});
       continue;
     }
-    const Actor* us = find_life(hello.roll, options_.self);
     if (us == nullptr && hello.standing == Standing::kImpaired) continue;  // it may have lost us
     if (us != nullptr && *us == hard_.life) {
       hard_.roll = hello.roll;  // formed with this very disk, while we were slow to hear
@@ -79,8 +89,8 @@ void Raft::try_form() {
     // fresh again, which must not look like the disk that the cluster was formed with.
     hard_.life = options_.life;
     set_standing(Standing::kImpaired);
-    return say("impaired",
-               "started on an empty data directory; catching up as a non-voter");
+    return say("impaired", std::string("started on ") + (restored ? "a restored" : "an empty") +
+                               " data directory; catching up as a non-voter");
   }
   if (roll.size() < config().voters.size() || !is_voter(options_.self)) return;
   hard_.roll = std::move(roll);

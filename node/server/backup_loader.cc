@@ -121,12 +121,7 @@ Result<BackupLoader::Loaded> BackupLoader::finish(std::vector<Member> members,
 }
 
 std::vector<Record> restored_wal(cp::EntryId applied, MemberId self, NodeId node) {
-  cp::HardState hard;
-  hard.term = applied.term;
-  hard.standing = cp::Standing::kNormal;
-  hard.life = {node, 0};
-  hard.roll = {{self, hard.life}};
-  return {cp::restart_record(applied), cp::hard_state_record(hard)};
+  return cp::restored_records(applied, self, node);
 }
 
 }  // namespace capstan::node

@@ -1,4 +1,4 @@
-"""A CP member starts from an old copy of its data directory."""
+"""A CP member starts from an old copy of its data directory, or from a restored backup."""
 
 from cluster import (CP_IN_AP, DEFAULT_CP, assert_equal, cluster_case, eventually_equal, main,
                      wait_until)
@@ -41,6 +41,33 @@ def a_copy_elects_no_leader_that_lacks_committed_writes(cluster, placement):
     wait_until(lambda: "rolled_back" in n3.log() or n2.redis("GET", key))
     cluster.start()
     for node in cluster.nodes:
+        assert_equal(wait_until(lambda: node.redis("GET", key)), "new")
+
+
+@cluster_case([DEFAULT_CP, CP_IN_AP], sample=lambda placement: placement == DEFAULT_CP)
+def a_second_restore_elects_no_leader_that_lacks_committed_writes(cluster, placement):
+    n1, n2, n3 = cluster.nodes
+    key, backup = placement.prefix + "k", cluster.directory / "backup"
+
+    def restore(node):
+        node.wipe()
+        cluster.run("restore-backup", backup, *node.serve_flags())
+
+    wait_until(lambda: n1.redis("SET", key, "old"))
+    n1.cli("backup", backup)
+    cluster.kill()
+    for node in cluster.nodes:
+        restore(node)
+    cluster.start()
+    cluster.wait_converged()
+    n2.stop()
+    wait_until(lambda: n1.redis("SET", key, "new"))
+    cluster.kill()
+    restore(n3)
+    cluster.start(n2, n3, wait=False)
+    wait_until(lambda: "non-voter" in n3.log(since_start=True) or n2.redis("GET", key))
+    n1.start()
+    for node in (n2, n3, n1):
         assert_equal(wait_until(lambda: node.redis("GET", key)), "new")
 
 

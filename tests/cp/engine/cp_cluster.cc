@@ -3,6 +3,7 @@
 #include <doctest/doctest.h>
 
 #include "core/util/clock_offsets.h"
+#include "cp/engine/records.h"
 #include "sim/memory_store.h"
 
 namespace capstan::test {
@@ -102,6 +103,19 @@ std::function<void()> CpCluster::copy_disk(int n) {
     REQUIRE(node.engine == nullptr);
     ++node.restores;
     node.store.restore(backup);
+  };
+}
+
+std::function<void(int)> CpCluster::back_up(int n) {
+  ask(n, DefragmentRequest{});
+  REQUIRE(run_until([&] { return engine(n).checkpointed() == engine(n).applied(); }));
+  const cp::EntryId applied{engine(n).raft().term(), engine(n).applied()};
+  return [this, applied, contents = base(n).contents()](int target) {
+    wipe(target);
+    sim::MemoryStore& store = nodes_.at(target)->store;
+    store.replace_base(contents);
+    store.disk->append(cp::restored_records(applied, id(target), store.node), [](std::uint64_t) {});
+    store.disk->work();
   };
 }
 

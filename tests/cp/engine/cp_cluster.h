@@ -83,6 +83,8 @@ class CpCluster {
   void rot(int n);  // while down: the last half of its log becomes unreadable
   // Copies the durable state. The result puts the copy back while the member is down.
   std::function<void()> copy_disk(int n);
+  // Takes a backup. The result restores it on a new disk of a member that is down.
+  std::function<void(int)> back_up(int n);
 
   // Submits and returns the place the reply will be put.
   PendingReply submit(int n, Request request);

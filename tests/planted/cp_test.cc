@@ -1,0 +1,29 @@
+// Each rule of CP recovery is broken once, and its scenario must notice.
+#include <doctest/doctest.h>
+
+#include <functional>
+
+#include "cp/raft/mutants.h"
+#include "tests/cp/engine/cp_cluster.cc"  // NOLINT(bugprone-suspicious-include): it is no library
+#include "tests/cp/engine/restored_disks.h"
+
+namespace capstan::test {
+namespace {
+
+void check_caught(cp::Mutant mutant, const std::function<bool()>& scenario) {
+  CAPTURE(static_cast<int>(mutant));
+  CHECK(scenario());
+  cp::Mutants::set(static_cast<int>(mutant));
+  CHECK(!scenario());
+  cp::Mutants::set(0);
+}
+
+TEST_CASE("mutants: a restored disk that votes at once is caught") {
+  check_caught(cp::Mutant::kRestoredVotesAtOnce, [] {
+    RestoredCluster restored;
+    return second_restore_elects_nobody(restored, false);
+  });
+}
+
+}  // namespace
+}  // namespace capstan::test
