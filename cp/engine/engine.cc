@@ -86,6 +86,10 @@ Engine::State::State(EngineConfig c, Base& base, Disk& disk, Sender& sender,
       raft(raft_options(ctx), recover(recovered), rng.split()) {
   table.cache_key_index(config.key_cache_bytes);
   follow_members();
+  if (!raft.has_conflict()) return;
+  halted = true;
+  conflict = conflict_text();
+  trace(Level::kError, "log_conflict", *conflict);
 }
 
 RaftState Engine::State::recover(const Recovered& recovered) {
@@ -115,6 +119,30 @@ void Engine::State::halt_at(Index index) {
   config.incompatible(message);
 }
 
+// The process exits on `conflict`, so it is set only when a restart would find it again.
+void Engine::State::stop_at_conflict() {
+  halted = true;
+  trace(Level::kError, "log_conflict", conflict_text());
+  log.record_conflict([this] { conflict = conflict_text(); });
+  const Refusal no = conflict_refusal();
+  watches.end_all(no);
+  proposals.fail_all(Reason::kLeaderLost, no);
+  reads.fail_all(no);
+}
+
+std::string Engine::State::conflict_text() const {
+  if (ctx.is_witness()) {
+    return config.name +
+           " has stopped because it witnessed committed writes that the cluster lacks. A stopped "
+           "data member may hold the only copy. Keep that member's data directory, and recover the "
+           "writes from it with capstan restore-backup --from-data-dir.";
+  }
+  return config.name +
+         " has stopped because it holds committed writes that the cluster lacks: its Raft log "
+         "conflicts with the leader's. Keep its data directory, which may be the only copy. To "
+         "recover the writes into a new cluster, run capstan restore-backup --from-data-dir on it.";
+}
+
 // Removes the entries that this node cannot store. The leader sends them again, as after a packet
 // loss. Returns false if nothing is left of the message.
 bool Engine::State::admit(Message& message) {
@@ -137,6 +165,7 @@ void Engine::State::receive(MemberId from, Message&& message) {
   if (halted || !admit(message)) return;
   const Index last_before = raft.log().last_index();
   raft.step(from, message);
+  if (raft.has_conflict()) return stop_at_conflict();
   if (raft.leader() == from) {
     quorum.on_leader_message();
     if (message.term == raft.term()) lag.on_leader_message(message, last_before);
@@ -165,6 +194,7 @@ void Engine::State::receive(MemberId from, Message&& message) {
 }
 
 void Engine::State::tick() {
+  if (halted && stopped) return std::exchange(stopped, nullptr)();
   if (halted) return;
   if (ctx.task.suspended()) return tick_while_busy();
   ++ctx.ticks;
@@ -381,7 +411,7 @@ void Engine::State::maybe_checkpoint() {
 
 void Engine::State::maybe_install() {
   if (ctx.task.suspended()) return ctx.task.when_idle([this] { maybe_install(); });
-  if (!snapshot_receiver.is_ready_to_install()) return;
+  if (halted || !snapshot_receiver.is_ready_to_install()) return;
   ctx.installing = true;
   watches.on_installing();
   if (!Mutants::on(Mutant::kInstallWhileApplying)) raft.set_installing(true);
@@ -393,7 +423,7 @@ void Engine::State::on_installed() {
   table.reset();
   const StateMachine::Position position = machine.load();
   ctx.applied = position.applied;
-  log.reset();
+  log.reset(snapshot_receiver.terms());
   leases.on_time_applied();
   compactor.answer_waiters();
   verifier.on_installed();
@@ -414,6 +444,7 @@ void Engine::State::finish_stop() {
 }
 
 std::optional<std::string> Engine::State::trouble() const {
+  if (raft.has_conflict()) return conflict_text();
   if (verifier.damaged()) return "degraded: " + verifier.damage_text();
   if (space.paused()) return "degraded: " + space.paused_text();
   return stalls.trouble();
@@ -487,10 +518,12 @@ std::unique_ptr<WatchStream> Engine::watch(WatchOptions options) {
   std::optional<Refusal> no;
   if (s.verifier.damaged()) no = {Reason::kCorrupt, s.verifier.damage_text()};
   if (is_witness()) no = s.members.witness_refusal();
+  if (s.raft.has_conflict()) no = s.conflict_refusal();
   return s.watches.open(std::move(options), std::move(no));
 }
 
 void Engine::peer_connected(MemberId peer) {
+  if (raft().has_conflict()) return;
   state_->raft.peer_connected(peer);
   state_->members.greet(peer);
   state_->transfer.on_connected(peer);
@@ -500,7 +533,7 @@ void Engine::peer_disconnected(MemberId peer) { state_->raft.peer_disconnected(p
 
 bool Engine::ready() const {
   const State& s = *state_;
-  if (s.ctx.installing || s.ctx.stopping || s.members.removed()) return false;
+  if (s.halted || s.ctx.installing || s.ctx.stopping || s.members.removed()) return false;
   if (s.raft.standing() != Standing::kNormal) return false;
   return s.raft.is_leader() ? s.raft.established() : s.quorum.hears_leader();
 }
@@ -538,6 +571,7 @@ std::expected<std::unique_ptr<TableSnapshot>, Refusal> Engine::snapshot() {
   const auto refuse = [](Reason reason, const std::string& detail) {
     return std::unexpected(Refusal{reason, "refused: " + detail});
   };
+  if (s.raft.has_conflict()) return std::unexpected(s.conflict_refusal());
   if (is_witness()) return std::unexpected(s.members.witness_refusal());
   if (s.members.removed()) return refuse(Reason::kRemoved, s.members.removed_text());
   if (s.verifier.damaged()) return refuse(Reason::kCorrupt, s.verifier.damage_text());

@@ -60,6 +60,7 @@ void Engine::State::submit_own(RequestBody body, Answer answer) {
 }
 
 std::optional<Refusal> Engine::State::check_member() const {
+  if (raft.has_conflict()) return conflict_refusal();
   if (ctx.stopping) return safe_to_retry(Reason::kShuttingDown, config.name + " is shutting down.");
   if (members.removed()) return Refusal{Reason::kRemoved, "refused: " + members.removed_text()};
   if (ctx.is_witness()) return members.witness_refusal();
@@ -282,8 +283,8 @@ std::string Engine::State::alarm_text(const MemberAlarm& alarm) const {
       machine.alarms().raised_by_itself(alarm.member, alarm.type).value_or(false);
   if (alarm.type == AlarmType::kCorrupt) {
     return automatic ? "the state of " + who +
-                           " differs from the other replicas, so it refuses requests. Restart it "
-                           "with an empty data directory."
+                           " differs from the other replicas, so it refuses requests. " +
+                           StateVerifier::repair_advice(who)
                      : "the CORRUPT alarm is active for " + who +
                            ": all writes are refused until it is disarmed (etcdctl alarm disarm).";
   }

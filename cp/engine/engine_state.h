@@ -47,6 +47,9 @@ struct Engine::State {
   // engine.cc: turns, the application of entries, and status.
   RaftState recover(const Recovered& recovered);
   void halt_at(Index index);
+  void stop_at_conflict();
+  Refusal conflict_refusal() const { return {Reason::kCorrupt, "refused: " + conflict_text()}; }
+  std::string conflict_text() const;
   bool admit(Message& message);
   void receive(MemberId from, Message&& message);
   void tick();
@@ -87,7 +90,7 @@ struct Engine::State {
   Rng rng;
   Context ctx;
   LogWriter log{ctx};
-  bool halted = false;  // at an undecodable entry
+  bool halted = false;  // at an undecodable entry or a conflict
   Raft raft;            // recover() builds its state, and may use the members above
   const Index known_at_start = raft.commit();
 
@@ -99,7 +102,7 @@ struct Engine::State {
   StateVerifier verifier{ctx, members, quorum};
   LeaderTransfer transfer{ctx, members};
   Reconfiguration reconfiguration{ctx, members, quorum};
-  SnapshotSender snapshot_sender{ctx, members};
+  SnapshotSender snapshot_sender{ctx, members, log.past()};
   SnapshotReceiver snapshot_receiver{ctx, log};
   LogCatchUp catch_up{ctx, log.past(), snapshot_sender};
   LeaseClock leases{ctx};

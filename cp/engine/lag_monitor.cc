@@ -41,7 +41,7 @@ void LagMonitor::end_turn() {
   } else {
     const bool prompt = reached >= newest || (target_ && ctx_.since(target_at_) <= kPrompt);
     // The commit index of a new leader may be stale until it has committed an entry.
-    if (prompt && ctx_.applied.term == raft.term()) caught_up_ = true;
+    if (prompt && ctx_.applied.term == raft.term() && raft.matches_leader()) caught_up_ = true;
     target_ = reached >= newest ? std::nullopt : std::optional(newest);
     target_at_ = ctx_.now.monotonic;
   }

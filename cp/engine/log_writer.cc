@@ -9,7 +9,7 @@
 namespace capstan::cp {
 
 void LogWriter::adopt_state() {
-  checkpointed_ = ctx_.applied.index;
+  checkpointed_ = recorded_commit_ = ctx_.applied.index;
   checkpointed_compaction_ = ctx_.machine.facts().compacted;
   durable_keyspaces_ = ctx_.machine.keyspaces().version();
 }
@@ -17,7 +17,8 @@ void LogWriter::adopt_state() {
 void LogWriter::recover(const Replayed& replayed, bool wal_damaged) {
   adopt_state();
   wal_damaged_ = wal_damaged;
-  past_.reset(replayed.state.base);
+  const bool terms_reach_base = next(replayed.terms_end) >= replayed.state.base.index;
+  past_.reset(replayed.state.base, terms_reach_base ? replayed.terms : std::vector<EntryId>());
   for (const Entry& entry : replayed.state.entries) {
     if (entry.index <= checkpointed_) past_.applied(entry.id());
   }
@@ -33,8 +34,15 @@ void LogWriter::write(Ready& ready) {
     CAPSTAN_ASSERT(ready.write > last_write_);
     last_write_ = ready.write;
     std::vector<Record> records;
-    records.reserve(ready.entries.size() + 1);
+    records.reserve(ready.entries.size() + 2);
     if (ready.hard_state) records.push_back(hard_state_record(*ready.hard_state));
+    // After a crash, a conflict with the leader must not pass for an uncommitted suffix. Without
+    // syncs, a majority may lose committed entries by design.
+    if (ctx_.applied.index > recorded_commit_ && ctx_.disk.durability() == Durability::kSync &&
+        !Mutants::on(Mutant::kCommitNotRecorded)) {
+      recorded_commit_ = ctx_.applied.index;
+      records.push_back(commit_record(ctx_.applied));
+    }
     for (const Entry& entry : ready.entries) records.push_back(entry_record(entry));
     std::size_t bytes = 0;
     for (const Record& record : records) bytes += record.body ? record.body->size() : 0;
@@ -79,6 +87,13 @@ void LogWriter::record_keyspaces() {
     durable_keyspaces_ = version;
   };
   ctx_.disk.append({commit_record(ctx_.applied)}, ctx_.guard(done));
+}
+
+void LogWriter::record_conflict(std::move_only_function<void()> done) {
+  const Index commit = ctx_.raft.commit();
+  const EntryId last{ctx_.raft.log().term_at(commit).value_or(Term{}), commit};
+  ctx_.disk.append({conflict_record(last)},
+                   ctx_.guard([done = std::move(done)](std::uint64_t) mutable { done(); }));
 }
 
 // A due checkpoint limits application to the durable log, so the base cannot get ahead of it. A
@@ -132,19 +147,21 @@ void LogWriter::checkpoint(std::move_only_function<void()> done) {
   }));
 }
 
-// The hard state is written again, so that its older records can be released.
+// The hard state and the terms are written again, so that their older records can be released.
 void LogWriter::release_log(Index upto) {
+  if (ctx_.raft.has_conflict()) return;
   auto release = [this, upto](std::uint64_t position) {
     while (!positions_.empty() && positions_.front().first <= upto) positions_.pop_front();
     ctx_.disk.release(positions_.empty() ? position
                                          : std::min(position, positions_.front().second));
   };
-  ctx_.disk.append({hard_state_record(ctx_.raft.hard_state())}, ctx_.guard(release));
+  ctx_.disk.append({hard_state_record(ctx_.raft.hard_state()), current_terms()},
+                   ctx_.guard(release));
 }
 
-void LogWriter::reset() {
+void LogWriter::reset(const std::vector<EntryId>& terms) {
   adopt_state();
-  past_.reset(ctx_.applied);
+  past_.reset(ctx_.applied, terms);
   checkpoint_due_ = false;
   schedule_.begun(0, ctx_.now.monotonic);
 }
@@ -155,8 +172,9 @@ void LogWriter::restart_log(std::move_only_function<void()> done) {
     ctx_.disk.release(mark);
     done();
   };
-  ctx_.disk.append({restart_record(ctx_.applied), hard_state_record(ctx_.raft.hard_state())},
-                   ctx_.guard(std::move(release)));
+  ctx_.disk.append(
+      {restart_record(ctx_.applied), hard_state_record(ctx_.raft.hard_state()), current_terms()},
+      ctx_.guard(std::move(release)));
 }
 
 }  // namespace capstan::cp

@@ -3,7 +3,7 @@
 // Invariants:
 //   - A message that promises durability leaves only after every earlier write is durable.
 //   - A checkpoint never contains an entry that the local log could still lose.
-//   - The WAL is released only up to a durable checkpoint.
+//   - The WAL is released only up to a durable checkpoint, and not at all after a conflict.
 #pragma once
 
 #include <cstdint>
@@ -37,6 +37,9 @@ class LogWriter {
     return durable_keyspaces_ == ctx_.machine.keyspaces().version();
   }
 
+  // Records Raft::has_conflict(). `done` runs when that is durable.
+  void record_conflict(std::move_only_function<void()> done);
+
   // Asks for a checkpoint before its scheduled time.
   void request_checkpoint() { checkpoint_due_ = true; }
   // True if a checkpoint is due and may start. The caller then calls checkpoint().
@@ -47,7 +50,7 @@ class LogWriter {
   Index apply_limit() const;
 
   // Takes the loaded state machine as the checkpoint, after a snapshot was installed.
-  void reset();
+  void reset(const std::vector<EntryId>& terms);
   // Voids and releases the WAL's earlier entries. `done` runs when that is durable.
   void restart_log(std::move_only_function<void()> done);
 
@@ -63,6 +66,9 @@ class LogWriter {
   void on_durable(WriteNumber write);
   void adopt_state();
   void release_log(Index upto);
+  Record current_terms() const {
+    return terms_record(ctx_.applied, past_.terms_up_to(ctx_.applied.index));
+  }
 
   const Context& ctx_;
   WriteNumber last_write_ = 0;
@@ -70,6 +76,7 @@ class LogWriter {
   std::deque<std::pair<WriteNumber, std::vector<Outgoing>>> held_;  // until that write is durable
   std::deque<std::pair<Index, std::uint64_t>> positions_;  // last index of a group, its position
   PastLog past_;
+  Index recorded_commit_;
   std::uint64_t durable_keyspaces_ = 0;  // Keyspaces::version()
 
   CheckpointSchedule schedule_;

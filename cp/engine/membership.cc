@@ -90,7 +90,8 @@ bool Membership::is_caught_up(MemberId member) const {
 std::string Membership::removed_text() const {
   return ctx_.config.name +
          " was removed from the cluster and should be stopped. To rejoin, add it again and start "
-         "it with an empty data directory.";
+         "it with a new data directory. Keep the old one until the cluster is known to hold all "
+         "its data.";
 }
 
 Refusal Membership::witness_refusal() const {

@@ -9,11 +9,16 @@ namespace {
 
 constexpr std::size_t kMarkBytes = 16 * 1024;
 constexpr std::size_t kMarksMax = 16384;  // of more log than is kept on disk
+constexpr std::ptrdiff_t kTermsListedMax = 1024;
 
 }  // namespace
 
-void PastLog::reset(EntryId base) {
-  terms_ = {base};
+void PastLog::reset(EntryId base, const std::vector<EntryId>& terms) {
+  terms_.clear();
+  for (const EntryId& first : terms) {
+    if (first.index < base.index && first.term <= base.term) terms_.push_back(first);
+  }
+  if (terms_.empty() || terms_.back().term != base.term) terms_.push_back(base);
   applied_ = highest_ = base.index;
   marks_.clear();
 }
@@ -47,6 +52,11 @@ std::optional<EntryId> PastLog::last_not_after(Term term, Index from) const {
     if (at->index <= index) index = {at->index.value - 1};
   }
   return std::nullopt;
+}
+
+std::vector<EntryId> PastLog::terms_up_to(Index last) const {
+  const auto end = std::ranges::upper_bound(terms_, last, {}, &EntryId::index);
+  return {end - std::min(end - terms_.begin(), kTermsListedMax), end};
 }
 
 std::optional<std::uint64_t> PastLog::position_behind(Index index) const {

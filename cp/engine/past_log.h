@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <deque>
 #include <optional>
+#include <vector>
 
 #include "cp/raft/message.h"
 
@@ -17,7 +18,8 @@ namespace capstan::cp {
 class PastLog {
  public:
   // Nothing is known before `base`, and nothing was written behind it.
-  void reset(EntryId base);
+  // Only the terms are known of earlier entries, if `terms` has the first entry of each.
+  void reset(EntryId base, const std::vector<EntryId>& terms = {});
   // A group of the log, in the order of writing: where it lies, and its last entry.
   void written(Index last, std::uint64_t position, std::size_t bytes);
   // What was applied here, each entry once and in order.
@@ -27,6 +29,8 @@ class PastLog {
   std::optional<Term> term_at(Index index) const;
   // The last applied entry up to `from` that is of `term` or an older one; nullopt: as above.
   std::optional<EntryId> last_not_after(Term term, Index from) const;
+  // The first known entry of each of the newest terms, up to `last`.
+  std::vector<EntryId> terms_up_to(Index last) const;
   // No entry behind `index` lies before that group, which need not be there any more.
   std::optional<std::uint64_t> position_behind(Index index) const;
   // How much was written behind `index`, since this process began; about.

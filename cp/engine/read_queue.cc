@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "core/util/check.h"
+#include "cp/raft/mutants.h"
 
 namespace capstan::cp {
 
@@ -32,6 +33,8 @@ void ReadQueue::add_indexed(Index index, std::vector<Read> reads) {
 
 void ReadQueue::request_index() {
   if (queued_.empty() || !ctx_.raft.leader()) return;
+  // The leader's index means nothing in a different log.
+  if (!ctx_.raft.matches_leader() && !Mutants::on(Mutant::kReadBeforeLogMatch)) return;
   std::vector<Read> reads = std::exchange(queued_, {});
   queued_.reserve(reads.size());  // a Read is costly to move, and about as many will follow
   if (ctx_.raft.is_leader()) {
@@ -116,6 +119,15 @@ void ReadQueue::tick() {
                    seconds_text(ctx_.since(read.since)) + "." + std::string(advice);
     }
     read.answer(ctx_.refusal(std::move(why)));
+  }
+}
+
+void ReadQueue::fail_all(const Refusal& why) {
+  on_leader_changed();  // queues the reads that have no index
+  for (Read& read : std::exchange(queued_, {})) read.answer(ctx_.refusal(why));
+  indexed_reads_ = 0;
+  for (auto& [index, batch] : std::exchange(indexed_, {})) {
+    for (Read& read : std::span(batch.reads).subspan(batch.taken)) read.answer(ctx_.refusal(why));
   }
 }
 

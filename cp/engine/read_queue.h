@@ -39,7 +39,7 @@ class ReadQueue {
   void add(Request&& request, Answer&& answer, bool serializable);
   // For admission control. A follower's batch counts once, and a running round does not count.
   std::size_t load() const { return queued_.size() + indexed_reads_ + requested_.size(); }
-  // Asks for an index for the queued reads, if a leader is known.
+  // Asks for an index for the queued reads, if a leader is known and its log matches.
   void request_index();
   void on_leader_changed();
   void on_round_confirmed(Round round, Index index);
@@ -47,6 +47,7 @@ class ReadQueue {
   void on_reply(const ReadReply& reply);
   // Refuses the reads that have timed out or lost their quorum, and repeats overdue requests.
   void tick();
+  void fail_all(const Refusal& why);
 
   // The index of the next read that may run. take_ready() requires that there is one.
   std::optional<Index> next_ready() const {

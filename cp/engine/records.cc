@@ -11,6 +11,8 @@ namespace capstan::cp {
 namespace {
 
 constexpr std::uint8_t kFormat = 1;
+// The first byte of a commit record's body.
+constexpr std::uint8_t kCommitWithTerms = 1, kCommitWithConflict = 2;
 
 struct Position {
   EntryId id;
@@ -46,6 +48,25 @@ void hard_state_fields(auto io, Like<HardState> auto& hard) {
     stream.u64(entry.member);
     actor_fields(stream, entry.life);
   });
+}
+
+void term_list_fields(auto io, Like<std::vector<EntryId>> auto& terms) {
+  io.list(terms, [](auto stream, auto& first) {
+    stream.varint(first.term);
+    stream.varint(first.index);
+  });
+}
+
+void read_commit_body(ByteView body, Index index, Replayed& out) {
+  Reader in(body);
+  const std::uint8_t kind = in.u8();
+  if (kind == kCommitWithConflict) out.state.conflict = true;
+  if (kind != kCommitWithTerms) return;
+  std::vector<EntryId> terms;
+  term_list_fields(Fields(in), terms);
+  if (!in.done()) return;
+  out.terms = std::move(terms);
+  out.terms_end = index;
 }
 
 // The entries the log ends with, as they come by.
@@ -134,6 +155,19 @@ Record commit_record(EntryId last) {
   return {RecordType::kCommit, encode_position(last, 0), nullptr};
 }
 
+Record terms_record(EntryId last, const std::vector<EntryId>& terms) {
+  std::string body;
+  put_u8(body, kCommitWithTerms);
+  term_list_fields(Fields(body), terms);
+  return {RecordType::kCommit, encode_position(last, 0), shared_bytes(std::move(body))};
+}
+
+Record conflict_record(EntryId last) {
+  std::string body;
+  put_u8(body, kCommitWithConflict);
+  return {RecordType::kCommit, encode_position(last, 0), shared_bytes(std::move(body))};
+}
+
 std::vector<Record> restored_records(EntryId applied, MemberId self, NodeId node) {
   HardState hard;
   hard.term = applied.term;
@@ -157,7 +191,9 @@ Replayed replay(const Recovered& recovered, EntryId base, const Config& config) 
     } else if (record.type == RecordType::kMark) {
       suffix.restart();
     } else if (record.type == RecordType::kCommit) {
-      if (const auto upto = decode_entry_id(record.head)) committed.push_back(*upto);
+      const std::optional<EntryId> upto = decode_entry_id(record.head);
+      if (upto) committed.push_back(*upto);
+      if (upto && record.body) read_commit_body(*record.body, upto->index, out);
     } else if (auto entry = entry_of(record)) {
       suffix.add(*std::move(entry), record.position);
     }

@@ -51,6 +51,7 @@ void SnapshotSender::advance() {
   if (transfer.final_sent || transfer.unacknowledged.size() >= kWindow) return;
   const StateMachine::Position& position = transfer.walk.position();
   SnapshotChunk chunk{position.applied, transfer.number, transfer.sequence++, true, {}};
+  if (chunk.sequence == 0) chunk.terms = past_.terms_up_to(chunk.last.index);
   if (transfer.to_witness) {
     chunk.changes = {StateMachine::nothing_at(position)};
   } else {
@@ -105,7 +106,7 @@ void SnapshotReceiver::on_chunk(MemberId from, Term term, SnapshotChunk chunk,
     final_received_ = false;
   }
   if (chunk.sequence != received_ || final_received_) return ctx_.send(from, reply(false));
-  ++received_;
+  if (received_++ == 0) terms_ = std::move(chunk.terms);
   received_bytes_ += bytes_of_chunk(chunk);
   total_bytes_ = chunk.total_bytes;
   final_received_ = chunk.final;

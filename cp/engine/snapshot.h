@@ -10,6 +10,7 @@
 #include <functional>
 #include <optional>
 #include <set>
+#include <vector>
 
 #include "cp/engine/context.h"
 #include "cp/engine/log_writer.h"
@@ -24,7 +25,8 @@ class SnapshotSender {
  public:
   static constexpr std::size_t kWindow = 8;
 
-  SnapshotSender(const Context& ctx, const Membership& members) : ctx_(ctx), members_(members) {}
+  SnapshotSender(const Context& ctx, const Membership& members, const PastLog& past)
+      : ctx_(ctx), members_(members), past_(past) {}
 
   void request(MemberId to) { requested_.insert(to); }
   // Sends at most one new chunk, because the event loop has other work.
@@ -47,6 +49,7 @@ class SnapshotSender {
 
   const Context& ctx_;
   const Membership& members_;
+  const PastLog& past_;
   std::set<MemberId> requested_;
   std::optional<Transfer> transfer_;
 };
@@ -68,6 +71,7 @@ class SnapshotReceiver {
   bool is_receiving() const {
     return from_ && term_ == ctx_.raft.term() && ctx_.raft.wants_snapshot(last_);
   }
+  const std::vector<EntryId>& terms() const { return terms_; }  // see SnapshotChunk
   std::uint64_t received_bytes() const { return received_bytes_; }
   std::uint64_t total_bytes() const { return total_bytes_; }  // the leader's estimate; 0: none
 
@@ -82,6 +86,7 @@ class SnapshotReceiver {
   Term term_;
   std::uint64_t number_ = 0;
   EntryId last_;
+  std::vector<EntryId> terms_;
   std::uint32_t received_ = 0, staged_ = 0;  // chunks
   bool final_received_ = false;
   std::uint64_t received_bytes_ = 0, total_bytes_ = 0;

@@ -55,8 +55,15 @@ StateVerifier::Actions StateVerifier::judge_own_state() {
 
 std::string StateVerifier::damage_text() const {
   return "the state of " + ctx_.config.name +
-         " differs from the other replicas, so it refuses requests. Use another node, and restart "
-         "this one with an empty data directory.";
+         " differs from the other replicas, so it refuses requests. Use another node. " +
+         repair_advice(ctx_.config.name);
+}
+
+std::string StateVerifier::repair_advice(const std::string& name) {
+  return "Stop " + name +
+         " and keep its data directory, which may hold writes that the others lack (capstan "
+         "restore-backup --from-data-dir recovers them). If a majority agrees, start " +
+         name + " with a new data directory.";
 }
 
 std::string StateVerifier::warning(MemberId peer) const {
@@ -65,8 +72,8 @@ std::string StateVerifier::warning(MemberId peer) const {
   if (verdict.answer == StateCompare::Answer::kDifferent) {
     return "the states of " + ctx_.config.name + " and " + members_.name_of(peer) +
            " have differed since at least index " + std::to_string(verdict.differed_at.value) +
-           ": one of them is corrupted. Find the node that differs from the majority and restart "
-           "it with an empty data directory.";
+           ": one of them is corrupted. Find the node that differs from the majority. " +
+           repair_advice("that node");
   }
   const Micros silent = ctx_.since(std::max(verdict.equal_at, quorum_.started_at()));
   if (verdict.answer == StateCompare::Answer::kEqual || silent <= StateCompare::kFresh) return {};

@@ -38,6 +38,7 @@ class StateVerifier {
 
   bool damaged() const { return damaged_; }
   std::string damage_text() const;
+  static std::string repair_advice(const std::string& name);
   void describe(StatusResult& status) const;
 
  private:

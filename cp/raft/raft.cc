@@ -35,6 +35,7 @@ Raft::Raft(RaftOptions options, RaftState state, Rng rng)
   configs_.emplace_back(state.applied, std::move(state.config));
   for (Index i = next(state.applied); i <= log_.last_index(); i = next(i)) take_config(log_.at(i));
   commit_to(state.committed);
+  conflict_ = state.conflict && !Mutants::on(Mutant::kConflictForgotten);
   if (Mutants::on(Mutant::kVoteForgotten)) hard_.vote = {};
   durable_roll_ = hard_.roll;
   if (options_.start_nonce != 0) {
@@ -106,7 +107,7 @@ void Raft::reset_for_role() {
 void Raft::step(MemberId from, const Message& message) {
   // A member we do not know may be one that came while we were away: who speaks at all is decided
   // where links are made, and only the configuration says who counts.
-  if (from == options_.self) return;
+  if (from == options_.self || conflict_) return;
   if (const Hello* hello = std::get_if<Hello>(&message.body)) {
     on_hello(from, message.term, *hello);
     return check_rollback(from, message.term, *hello);
@@ -160,8 +161,10 @@ void Raft::dispatch(MemberId from, const Message& message) {
     on_timeout_now(from);
   } else if (const auto* restored = std::get_if<Restored>(&body)) {
     on_restored(from, *restored);
-  } else if (std::holds_alternative<SnapshotChunk>(body)) {
-    if (!is_leader()) heard_leader(from);
+  } else if (const auto* chunk = std::get_if<SnapshotChunk>(&body)) {
+    if (is_leader()) return;
+    heard_leader(from);
+    if (!installing_) compare_snapshot(*chunk);
   } else if (std::holds_alternative<SnapshotReply>(body)) {
     const auto at = progress_.find(from);
     if (at != progress_.end()) heard_from(from, at->second.counts);
@@ -169,6 +172,7 @@ void Raft::dispatch(MemberId from, const Message& message) {
 }
 
 void Raft::tick() {
+  if (conflict_) return;
   ++tick_;
   if (is_leader()) {
     check_quorum();

@@ -34,6 +34,10 @@
 // Stable Storage", 2017.) A cluster of one or two cannot restore a member: nobody could vouch for
 // it, so it waits for people.
 //
+// Conflict. A majority that has lost entries, for example by starting from old copies, can elect a
+// leader without them. A member that has committed those entries refuses whatever contradicts
+// them, and stops permanently once the leader has committed the contradiction (raft_conflict.cc).
+//
 // Witness (cp/raft/config.h). It is sent entries without their commands. What the leader and the witness
 // alone hold is committed, and if the leader dies then, nobody leads until it is back: the witness
 // has no vote for a shorter log, and no data to give. So the leader keeps from it what the voters
@@ -102,6 +106,7 @@ struct RaftState {
   Index committed;             // of `entries`, as far as is known; 0: not beyond `applied`
   Config config;               // as of `applied`
   bool impaired = false;       // a promise may be missing
+  bool conflict = false;       // see Raft::has_conflict()
 };
 
 // Something people may want to read.
@@ -228,6 +233,12 @@ class Raft {
   // The state machine's durable part reaches `index`: the window may be cut behind it.
   void checkpointed(Index index);
 
+  // True once a leader has committed a log that contradicts this member's committed entries. The
+  // member then ignores all messages and ticks. The caller must make this durable.
+  bool has_conflict() const { return conflict_; }
+  // True if the committed entries are known to be in the log of this term's leader.
+  bool matches_leader() const { return is_leader() || verified_ >= commit_; }
+
   MemberId self() const { return options_.self; }
   Role role() const { return role_; }
   bool is_leader() const { return role_ == Role::kLeader; }
@@ -334,6 +345,11 @@ class Raft {
   void advance_transfer();
   Progress* heard_from(MemberId from, bool counts);
 
+  // raft_conflict.cc
+  bool contradicts(EntryId theirs) const;
+  bool agrees_with(const Append& append);
+  void compare_snapshot(const SnapshotChunk& chunk);
+
   // raft_witness.cc
   void follow_steps();
   Index witness_limit() const;
@@ -391,6 +407,7 @@ class Raft {
   Index verified_;                  // the log matches this term's leader up to here
   std::optional<AppendReply> ack_;  // at most one a turn
   bool installing_ = false;
+  bool conflict_ = false;
 
   // Candidate
   struct Vote {

@@ -30,7 +30,7 @@ void Raft::heard_leader(MemberId from) {
 void Raft::on_append(MemberId from, const Append& append) {
   if (is_leader()) return;
   heard_leader(from);
-  if (installing_) return;
+  if (installing_ || !agrees_with(append)) return;
   if (log_.holds(append.prev) || append.prev.index < commit_) return accept(append);
   const Index hint = log_.last_not_after(append.prev.term, append.prev.index);
   AppendReply reply;
@@ -43,9 +43,9 @@ void Raft::on_append(MemberId from, const Append& append) {
 }
 
 void Raft::accept(const Append& append) {
-  // What is committed here is what the leader has; it need not be compared (nor can it be, below
-  // the window).
-  const Index last{std::max(commit_.value, append.prev.index.value + append.entries.size())};
+  // The acknowledgement covers all committed entries only once they have been compared.
+  Index last{append.prev.index.value + append.entries.size()};
+  if (matches_leader()) last = std::max(last, commit_);
   const bool always = Mutants::on(Mutant::kTruncateOnEveryAppend);
   if (always && !append.entries.empty()) {
     const Index from{std::max(commit_, append.prev.index).value + 1};

@@ -1,7 +1,9 @@
 """A CP member starts from an old copy of its data directory, or from a restored backup."""
 
-from cluster import (CP_IN_AP, DEFAULT_CP, assert_equal, cluster_case, eventually_equal, main,
-                     wait_until)
+import signal
+
+from cluster import (CALL_ERRORS, CP_IN_AP, DEFAULT_CP, Cluster, assert_equal, cluster_case,
+                     eventually_equal, main, wait_until)
 
 
 def take_copy(cluster, node):
@@ -69,6 +71,44 @@ def a_second_restore_elects_no_leader_that_lacks_committed_writes(cluster, place
     n1.start()
     for node in (n2, n3, n1):
         assert_equal(wait_until(lambda: node.redis("GET", key)), "new")
+
+
+@cluster_case(["stop", "kill"], on=DEFAULT_CP)
+def the_holder_of_lost_writes_stops_and_keeps_them(cluster, how):
+    holder = cluster.leader()
+    copied, behind = cluster.others(holder)
+    copied.signal(signal.SIGSTOP)
+    copy = copied.copy_data()
+    behind.kill()
+    copied.signal(signal.SIGCONT)
+    for number in range(20):
+        wait_until(lambda: holder.redis("SET", f"k{number}", "lost"))
+    copied.kill()
+    getattr(holder, how)()
+    copied.restore_data(copy)
+    cluster.start(copied, behind)
+    wait_until(lambda: behind.redis("SET", "new", "1"))
+
+    def has_stopped():
+        try:
+            return ["served", holder.redis("GET", "new")]
+        except CALL_ERRORS:
+            return "holds committed writes that the cluster lacks" in holder.log(since_start=True)
+
+    holder.start(wait=False)
+    assert_equal(wait_until(has_stopped), True)
+    wait_until(lambda: not holder.running or not holder.ready())
+    holder.stop()
+    cluster.kill()
+    holder.start(wait=False)
+    assert_equal(wait_until(has_stopped), True)
+    holder.stop()
+
+    with Cluster("cp", size=1, start=False) as recovered:
+        node = recovered.nodes[0]
+        recovered.run("restore-backup", f"--from-data-dir={holder.data}", *node.serve_flags())
+        recovered.start()
+        assert_equal(node.redis("GET", "k19"), "lost")
 
 
 main()

@@ -5,6 +5,7 @@
 
 #include "cp/raft/mutants.h"
 #include "tests/cp/engine/cp_cluster.cc"  // NOLINT(bugprone-suspicious-include): it is no library
+#include "tests/cp/engine/lost_writes.h"
 #include "tests/cp/engine/restored_disks.h"
 
 namespace capstan::test {
@@ -22,6 +23,18 @@ TEST_CASE("mutants: a restored disk that votes at once is caught") {
   check_caught(cp::Mutant::kRestoredVotesAtOnce, [] {
     RestoredCluster restored;
     return second_restore_elects_nobody(restored, false);
+  });
+}
+
+TEST_CASE("mutants: a member that overlooks a conflict is caught") {
+  using enum cp::Mutant;
+  check_caught(kConflictIgnored, [] { return LostWrites({}).holder_stops(); });
+  check_caught(kCommitNotRecorded, [] { return LostWrites({}).holder_stops(); });
+  check_caught(kSnapshotNotCompared, [] { return LostWrites({40, true}).holder_stops(); });
+  check_caught(kReadBeforeLogMatch, [] { return LostWrites({}).holder_serves_no_early_read(); });
+  check_caught(kConflictForgotten, [] {
+    LostWrites lost({});
+    return lost.holder_stops() && lost.holder_stops_again();
   });
 }
 

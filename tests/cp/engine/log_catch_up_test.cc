@@ -144,7 +144,7 @@ TEST_CASE_FIXTURE(test::LeaderRig, "log catch-up: entries that the disk lacks ca
   cp::PastLog past;
   past.reset(ctx.applied);
   past.written({2}, 1, 0);
-  cp::SnapshotSender snapshots(ctx, members);
+  cp::SnapshotSender snapshots(ctx, members, past);
   cp::LogCatchUp catch_up(ctx, past, snapshots);
   catch_up.begin(test::k3);
   snapshots.advance();
