@@ -559,7 +559,8 @@ void DiskThread::stage(std::vector<Change> changes, std::move_only_function<void
        .run = [&base = shared_->base, abandoned = shared_->abandoned,
                rows = std::move(changes)] { return *abandoned ? Status() : base.stage(rows); },
        .done = std::move(done),
-       .garbage = {}});
+       .garbage = {},
+       .awaited = true});
 }
 
 void DiskThread::install(std::move_only_function<void()> done) {
@@ -567,7 +568,8 @@ void DiskThread::install(std::move_only_function<void()> done) {
   shared_->queue_job({.what = "installing a snapshot",
                       .run = [&base = shared_->base] { return base.install(); },
                       .done = std::move(done),
-                      .garbage = {}});
+                      .garbage = {},
+                      .awaited = true});
 }
 
 void DiskThread::drop_staged() {

@@ -72,7 +72,7 @@ std::optional<std::uint64_t> Wal::State::spare_number(const std::string& name) {
 // ---- segments -----------------------------------------------------------------------------------
 
 Result<std::unique_ptr<File>> Wal::State::take_blank(std::uint64_t bytes, std::string& name) {
-  while (spares.empty() && !past.empty()) {  // rather than wait for zeros
+  while (spares.empty() && may_drop_past()) {  // rather than wait for zeros
     if (Status recycled = recycle_past(); !recycled) return std::unexpected(recycled.error());
   }
   if (bytes == options.segment_bytes && !spares.empty()) {
@@ -269,8 +269,8 @@ Status Wal::release(std::uint64_t position) {
   return done;
 }
 
-bool Wal::State::has_surplus_past() const {
-  if (past.size() <= options.past) return false;
+bool Wal::State::may_drop_past() const {
+  if (past.empty()) return false;
   return retained == 0 || (past.size() > 1 ? past[1] : segments.front()).first_group <= retained;
 }
 

@@ -55,8 +55,9 @@ struct Wal::State {
   // Marks the WAL unusable. The result is kIo even for ENOSPC, because a retry is not safe.
   std::unexpected<Error> give_up(const Error& error);
   Status roll(std::size_t group_bytes);
-  // True if the oldest of `past` is neither among the newest nor retained.
-  bool has_surplus_past() const;
+  // True if `past` has an oldest segment, and it is not retained.
+  bool may_drop_past() const;
+  bool has_surplus_past() const { return past.size() > options.past && may_drop_past(); }
   // The oldest of `past` becomes a spare, or goes where there are enough.
   Status recycle_past();
   Result<std::uint64_t> append_group(std::span<const Record> records);

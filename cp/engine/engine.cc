@@ -179,9 +179,12 @@ void Engine::State::receive(MemberId from, Message&& message) {
       [&](SnapshotChunk& chunk) {
         snapshot_receiver.on_chunk(from, term, std::move(chunk), [this] { maybe_install(); });
       },
-      [&](SnapshotReply& reply) { snapshot_sender.on_reply(from, term, reply); },
+      [&](SnapshotReply& reply) {
+        if (snapshot_sender.on_reply(from, term, reply)) stalls.on_catch_up(from);
+      },
       [&](AppendReply& reply) {
-        if (reply.rejected) catch_up.on_rejected(from, reply);
+        if (reply.rejected) return catch_up.on_rejected(from, reply);
+        if (catch_up.on_accepted(from)) stalls.on_catch_up(from);
       },
       [&](Hello& hello) {
         verifier.on_hello(from, hello);
@@ -224,8 +227,6 @@ void Engine::State::tick_components() {
   if (verified.end_watches) watches.end_all({Reason::kCorrupt, verifier.damage_text()});
   if (verified.alarm) submit_own(own_alarm(config.self, AlarmType::kCorrupt, *verified.alarm));
   proposals.resend(false);
-  snapshot_sender.advance();
-  catch_up.advance();
   if (const auto compaction = compactor.auto_compaction()) submit_own(*compaction);
   if (const auto raise = space.check_quota()) {
     submit_own(own_alarm(config.self, AlarmType::kNoSpace, *raise));
@@ -277,6 +278,7 @@ void Engine::State::end_turn() {
   maybe_checkpoint();
   snapshot_sender.advance();
   catch_up.advance();
+  retention.advance();
   if (ctx.task.suspended()) ctx.request_turn();
 }
 
@@ -486,6 +488,7 @@ void Engine::State::describe(StatusResult& status) const {
   }
   if (const auto text = trouble()) status.errors.push_back(*text);
   stalls.describe(status);
+  retention.describe(status);
   history.describe(status);
   if (raft.standing() == Standing::kImpaired) {
     status.errors.push_back(config.name +

@@ -21,6 +21,7 @@
 #include "cp/engine/leader_transfer.h"
 #include "cp/engine/lease_clock.h"
 #include "cp/engine/log_catch_up.h"
+#include "cp/engine/log_retention.h"
 #include "cp/engine/log_writer.h"
 #include "cp/engine/membership.h"
 #include "cp/engine/proposals.h"
@@ -102,9 +103,10 @@ struct Engine::State {
   StateVerifier verifier{ctx, members, quorum};
   LeaderTransfer transfer{ctx, members};
   Reconfiguration reconfiguration{ctx, members, quorum};
-  SnapshotSender snapshot_sender{ctx, members, log.past()};
+  LogRetention retention{ctx, members, quorum, log};
+  SnapshotSender snapshot_sender{ctx, members, log.past(), retention};
   SnapshotReceiver snapshot_receiver{ctx, log};
-  LogCatchUp catch_up{ctx, log.past(), snapshot_sender};
+  LogCatchUp catch_up{ctx, members, log.past(), retention, snapshot_sender};
   LeaseClock leases{ctx};
   ForwardInbox inbox{ctx, space, leases, reconfiguration};
   Proposals proposals{ctx, quorum, leases, reconfiguration};

@@ -18,7 +18,8 @@ void LagMonitor::on_leader_message(const Message& message, Index last_before) {
   const Index last = ctx_.raft.log().last_index();
   if (caught_up_ || last <= last_before) return;
   for (const Entry& entry : append->entries) {
-    if (entry.index > last_before && entry.index < leader_commit_) received_bytes_ += entry.bytes();
+    const bool missed = entry.index < leader_commit_ || append->backlog_bytes > 0;
+    if (missed && entry.index > last_before) received_bytes_ += entry.bytes();
   }
   backlog_bytes_ = append->backlog_bytes > 0 ? std::optional(append->backlog_bytes) : std::nullopt;
 }

@@ -159,6 +159,12 @@ void LogWriter::release_log(Index upto) {
                    ctx_.guard(release));
 }
 
+void LogWriter::retain(std::optional<Index> index) {
+  past_.keep_positions(index);
+  const std::uint64_t position = index ? past_.position_behind(*index).value_or(0) : 0;
+  if (std::exchange(retained_, position) != position) ctx_.disk.retain_log(position);
+}
+
 void LogWriter::reset(const std::vector<EntryId>& terms) {
   adopt_state();
   past_.reset(ctx_.applied, terms);

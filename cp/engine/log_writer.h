@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -49,6 +50,9 @@ class LogWriter {
   // The highest index that may be applied now.
   Index apply_limit() const;
 
+  // Keeps the entries after `index` readable although they are released. Nullopt ends that.
+  void retain(std::optional<Index> index);
+
   // Takes the loaded state machine as the checkpoint, after a snapshot was installed.
   void reset(const std::vector<EntryId>& terms);
   // Voids and releases the WAL's earlier entries. `done` runs when that is durable.
@@ -77,6 +81,7 @@ class LogWriter {
   std::deque<std::pair<Index, std::uint64_t>> positions_;  // last index of a group, its position
   PastLog past_;
   Index recorded_commit_;
+  std::uint64_t retained_ = 0;  // see Disk::retain_log()
   std::uint64_t durable_keyspaces_ = 0;  // Keyspaces::version()
 
   CheckpointSchedule schedule_;

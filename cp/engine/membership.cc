@@ -5,6 +5,7 @@
 
 #include "core/util/check.h"
 #include "core/util/trace.h"
+#include "cp/raft/quorum.h"
 
 namespace capstan::cp {
 
@@ -85,6 +86,15 @@ bool Membership::is_caught_up(MemberId member) const {
   return at != raft.progress().end() && raft.hears(member) &&
          at->second.state == Progress::State::kReplicate &&
          at->second.match.value + kLagMax >= raft.log().last_index().value;
+}
+
+bool Membership::quorum_needs(MemberId member) const {
+  const Raft& raft = ctx_.raft;
+  return raft.config().is_voter(member) && !has_quorum(raft.config(), [&](MemberId voter) {
+           if (voter == raft.self()) return true;
+           return voter != member && raft.hears(voter) &&
+                  raft.progress().at(voter).state != Progress::State::kSnapshot;
+         });
 }
 
 std::string Membership::removed_text() const {

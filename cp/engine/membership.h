@@ -34,6 +34,8 @@ class Membership {
   bool is_witness(MemberId member) const { return witnesses_.contains(member); }
   // Leader: true if the member is reachable and close to the end of the log.
   bool is_caught_up(MemberId member) const;
+  // Leader: true if commits wait for this voter, because the others are unreachable or far behind.
+  bool quorum_needs(MemberId member) const;
   bool removed() const { return removed_; }
   std::string removed_text() const;
   Refusal witness_refusal() const;

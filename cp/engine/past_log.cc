@@ -26,7 +26,7 @@ void PastLog::reset(EntryId base, const std::vector<EntryId>& terms) {
 void PastLog::written(Index last, std::uint64_t position, std::size_t bytes) {
   if (marks_.empty() || bytes_ >= kMarkBytes) {
     marks_.push_back({highest_, position, written_});
-    if (marks_.size() > kMarksMax) marks_.pop_front();
+    while (marks_.size() > kMarksMax && (!kept_ || marks_[1].before <= *kept_)) marks_.pop_front();
     bytes_ = 0;
   }
   bytes_ += bytes;

@@ -33,6 +33,8 @@ class PastLog {
   std::vector<EntryId> terms_up_to(Index last) const;
   // No entry behind `index` lies before that group, which need not be there any more.
   std::optional<std::uint64_t> position_behind(Index index) const;
+  // position_behind() keeps its answer for `index` and later ones, however much is written.
+  void keep_positions(std::optional<Index> index) { kept_ = index; }
   // How much was written behind `index`, since this process began; about.
   std::uint64_t bytes_behind(Index index) const;
 
@@ -46,6 +48,7 @@ class PastLog {
   Index applied_;
   std::deque<Mark> marks_;  // one for every so many bytes
   Index highest_;
+  std::optional<Index> kept_;
   std::size_t bytes_ = 0;  // since the last mark
   std::uint64_t written_ = 0;
 };

@@ -8,53 +8,61 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
-#include <optional>
-#include <set>
+#include <map>
 #include <vector>
 
 #include "cp/engine/context.h"
+#include "cp/engine/log_retention.h"
 #include "cp/engine/log_writer.h"
 #include "cp/engine/membership.h"
+#include "cp/engine/send_window.h"
 #include "cp/state/state_walk.h"
 
 namespace capstan::cp {
 
-// The leader's side. It walks a frozen view of the base, for one follower at a time. At most
-// kWindow chunks are unacknowledged, and those are kept for retransmission. Raft learns the result.
+// The leader's side. It walks a frozen view of the base for each follower, and holds the log behind
+// that view. Raft learns the result.
 class SnapshotSender {
  public:
-  static constexpr std::size_t kWindow = 8;
+  SnapshotSender(const Context& ctx, const Membership& members, const PastLog& past,
+                 LogRetention& retention)
+      : ctx_(ctx), members_(members), past_(past), retention_(retention) {}
 
-  SnapshotSender(const Context& ctx, const Membership& members, const PastLog& past)
-      : ctx_(ctx), members_(members), past_(past) {}
-
-  void request(MemberId to) { requested_.insert(to); }
-  // Sends at most one new chunk, because the event loop has other work.
+  // Does nothing if a transfer to that member is running.
+  void request(MemberId to);
+  bool is_sending(MemberId to) const {
+    const auto at = transfers_.find(to);
+    return at != transfers_.end() && at->second.term == ctx_.raft.term();
+  }
+  // Reads about kSnapshotChunkBytes per follower, because the event loop has other work.
   void advance();
-  void on_reply(MemberId from, Term term, const SnapshotReply& reply);
+  // Returns true if the transfer has made progress.
+  bool on_reply(MemberId from, Term term, const SnapshotReply& reply);
 
  private:
   struct Transfer {
-    MemberId to;
+    Term term;
     std::uint64_t number;
     StateWalk walk;
     bool to_witness;  // it gets the position and no data
-    Micros progress_at, resent_at;
+    std::uint64_t total_bytes;
+    SendWindow window;
     std::uint32_t sequence = 0;
-    bool final_sent = false;
-    std::deque<SnapshotChunk> unacknowledged = {};
+    bool final_read = false;
+    bool any_staged = false;
   };
-  void begin(MemberId to);
-  void finish(bool sent);
+  bool read_chunks(Transfer& transfer) const;
+  void finish(MemberId to, bool sent);
 
   const Context& ctx_;
   const Membership& members_;
   const PastLog& past_;
-  std::set<MemberId> requested_;
-  std::optional<Transfer> transfer_;
+  LogRetention& retention_;
+  std::map<MemberId, Transfer> transfers_;
 };
 
 // The follower's side. It accepts chunks only in order, and acknowledges them when they are staged.
+// The chunks that arrive during one disk write share the next.
 class SnapshotReceiver {
  public:
   SnapshotReceiver(const Context& ctx, LogWriter& log) : ctx_(ctx), log_(log) {}
@@ -76,6 +84,7 @@ class SnapshotReceiver {
   std::uint64_t total_bytes() const { return total_bytes_; }  // the leader's estimate; 0: none
 
  private:
+  void stage_waiting();
   SnapshotReply reply(bool installed) const {
     return {last_, number_, ctx_.raft.hello().life, staged_, installed};
   }
@@ -89,6 +98,9 @@ class SnapshotReceiver {
   std::vector<EntryId> terms_;
   std::uint32_t received_ = 0, staged_ = 0;  // chunks
   bool final_received_ = false;
+  std::deque<SnapshotChunk> waiting_;  // received, and not handed to the disk
+  std::uint64_t generation_ = 0;       // counts the transfers
+  std::move_only_function<void()> on_staged_;
   std::uint64_t received_bytes_ = 0, total_bytes_ = 0;
 };
 

@@ -49,8 +49,21 @@ Micros StallMonitor::commit_stall() const {
   return ctx_.raft.is_leader() ? ages_.age_behind(ctx_.raft.commit(), ctx_.now.monotonic) : 0;
 }
 
+void StallMonitor::on_catch_up(MemberId member) {
+  if (!members_.quorum_needs(member)) return;
+  awaited_ = member;
+  awaited_at_ = ctx_.now.monotonic;
+}
+
+bool StallMonitor::awaits_catch_up() const {
+  constexpr Micros kPause = 5 * kSecond;  // covers the install of a snapshot
+  return awaited_ && ctx_.since(awaited_at_) < kPause;
+}
+
+// An election would restart the transfer that the commits wait for.
 bool StallMonitor::is_stuck() const {
-  return std::max(commit_stall(), disk_stall()) >= kStallReportedAfter + 500 * kMillisecond;
+  return std::max(awaits_catch_up() ? 0 : commit_stall(), disk_stall()) >=
+         kStallReportedAfter + 500 * kMillisecond;
 }
 
 std::optional<std::string> StallMonitor::trouble() const {
@@ -60,6 +73,10 @@ std::optional<std::string> StallMonitor::trouble() const {
   }
   const Micros write_stall = writes_wait_since_ < 0 ? 0 : ctx_.since(writes_wait_since_);
   if (std::max(commit_stall(), write_stall) < kStallReportedAfter) return std::nullopt;
+  if (commit_stall() >= kStallReportedAfter && awaits_catch_up()) {
+    return "degraded: nothing has been committed for " + seconds_text(commit_stall()) +
+           " because the quorum needs " + members_.name_of(awaited_) + ", which is catching up.";
+  }
   const std::string heard = quorum_.voters_heard_within(kHeardLately);
   if (heard.empty()) return std::nullopt;
   const std::string although =

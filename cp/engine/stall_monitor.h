@@ -27,6 +27,8 @@ class StallMonitor {
 
   void tick(bool writes_pending);
   void on_own_write_applied() { writes_wait_since_ = -1; }
+  // Leader: `member` has acknowledged more of a snapshot or of the log from disk.
+  void on_catch_up(MemberId member);
   // Logs a trouble when it begins, and then every 30 seconds.
   void log_trouble(const std::optional<std::string>& trouble);
 
@@ -39,6 +41,8 @@ class StallMonitor {
   void describe(StatusResult& status) const;
 
  private:
+  bool awaits_catch_up() const;
+
   const Context& ctx_;
   const Membership& members_;
   const QuorumMonitor& quorum_;
@@ -46,6 +50,8 @@ class StallMonitor {
   LogAges ages_;  // empty on a follower
   WriteNumber durable_before_ = 0;
   Micros writes_pending_at_ = 0;
+  MemberId awaited_;  // the last member that made progress while the quorum needed it
+  Micros awaited_at_ = 0;
   // -1 stands for a condition that does not hold.
   Micros disk_waits_since_ = -1;
   Micros writes_wait_since_ = -1;  // no forwarded write has completed since then

@@ -5,6 +5,7 @@
 
 #include "cp/raft/mutants.h"
 #include "tests/cp/engine/cp_cluster.cc"  // NOLINT(bugprone-suspicious-include): it is no library
+#include "tests/cp/engine/distant_member.h"
 #include "tests/cp/engine/lost_writes.h"
 #include "tests/cp/engine/restored_disks.h"
 
@@ -35,6 +36,22 @@ TEST_CASE("mutants: a member that overlooks a conflict is caught") {
   check_caught(kConflictForgotten, [] {
     LostWrites lost({});
     return lost.holder_stops() && lost.holder_stops_again();
+  });
+}
+
+TEST_CASE("mutants: a catch-up that is slow or does not finish is caught") {
+  using enum cp::Mutant;
+  check_caught(kLogNotRetained,
+               [] { return DistantMember(kSnapshotUnderLoad).needs_one_snapshot(); });
+  check_caught(kWindowFixed, [] {
+    return DistantMember({.bytes_per_second = 5'000'000, .missed_bytes = 15'000'000})
+        .uses_half_of_the_link();
+  });
+  check_caught(kNeededMemberPaced, needed_member_is_not_paced);
+  check_caught(kReadyWhileBehind, [] {
+    DistantMember distant(kSnapshotUnderLoad);
+    for (int i = 0; i < 100; ++i) distant.tick();
+    return !distant.cluster.engine(distant.member).caught_up();
   });
 }
 

@@ -106,5 +106,29 @@ TEST_CASE(
   CHECK(past() == 0);
 }
 
+TEST_CASE("wal reader: retained groups stay readable until the retention moves on") {
+  test::FaultFs fs;
+  const auto directory = fs.directory("wal");
+  const WalOptions options{
+      .cluster = {7}, .node = {9}, .segment_bytes = 64 * 1024, .salt_seed = 1, .past = 1};
+  const std::unique_ptr<Wal> wal = std::move(Wal::open(*directory, options)->wal);
+  const Record record{RecordType::kEntry, "e", shared_bytes(std::string(30'000, 'x'))};
+  const auto is_readable = [&](std::uint64_t position) {
+    return !WalReader(*directory).read(position, 1)->empty();
+  };
+  REQUIRE(wal->retain(10));
+  for (int i = 0; i < 40; ++i) {
+    REQUIRE(wal->append(std::span(&record, 1)).has_value());
+    REQUIRE(wal->release(wal->position()));
+  }
+  CHECK(!is_readable(8));
+  CHECK(is_readable(10));
+  REQUIRE(wal->retain(20));
+  CHECK(!is_readable(18));
+  CHECK(is_readable(20));
+  REQUIRE(wal->retain(0));
+  CHECK(std::ranges::count_if(fs.names("wal"), is_released_segment) == 1);
+}
+
 }  // namespace
 }  // namespace capstan

@@ -134,6 +134,7 @@ void CpCluster::start(int n) {
   if (config.joins) config.members.push_back(member(n));
   config.checkpoint_table_bytes = options_.checkpoint_table_bytes;
   config.log_window_bytes = options_.log_window_bytes;
+  config.log_retention_bytes = options_.log_retention_bytes;
   config.sweep_changes = options_.sweep_changes;
   config.range_slice_keys = options_.range_slice_keys;
   config.wants_turn = [this](Micros) { ++turns_wanted; };

@@ -40,6 +40,7 @@ class CpCluster {
     int witness = 0;                // which of the first members; 0: none
     Mode own = Mode::kCp;           // kAp: the Raft group of an AP cluster
     Micros commit_notice_delay = 0;
+    std::uint64_t log_retention_bytes = EngineConfig{}.log_retention_bytes;
   };
   explicit CpCluster(Options options);
   explicit CpCluster(int members) : CpCluster(Options{.members = members}) {}

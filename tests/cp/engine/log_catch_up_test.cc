@@ -144,8 +144,8 @@ TEST_CASE_FIXTURE(test::LeaderRig, "log catch-up: entries that the disk lacks ca
   cp::PastLog past;
   past.reset(ctx.applied);
   past.written({2}, 1, 0);
-  cp::SnapshotSender snapshots(ctx, members, past);
-  cp::LogCatchUp catch_up(ctx, past, snapshots);
+  cp::SnapshotSender snapshots(ctx, members, past, retention);
+  cp::LogCatchUp catch_up(ctx, members, past, retention, snapshots);
   catch_up.begin(test::k3);
   snapshots.advance();
   CHECK(sent.empty());

@@ -5,6 +5,7 @@
 #include <variant>
 #include <vector>
 
+#include "cp/engine/log_retention.h"
 #include "cp/engine/log_writer.h"
 #include "cp/engine/quorum_monitor.h"
 #include "tests/cp/engine/cp_cluster.h"
@@ -54,6 +55,7 @@ struct Rig : cp::Sender {
   cp::Membership members{ctx};
   cp::QuorumMonitor quorum{ctx, members};
   cp::LogWriter log{ctx};
+  cp::LogRetention retention{ctx, members, quorum, log};
   std::vector<cp::Body> sent;
   Answer answer;
   std::vector<Reply> replies;

@@ -14,7 +14,7 @@ TEST_CASE_FIXTURE(test::LeaderRig,
   log.request_checkpoint();
   log.checkpoint([] {});
   disk.work();
-  SnapshotSender sender(ctx, members, log.past());
+  SnapshotSender sender(ctx, members, log.past(), retention);
   sender.request(test::k2);
   for (int i = 0; i < 2; ++i, pass(kResendAfter)) sender.advance();
   const std::vector<SnapshotChunk> chunks = take<SnapshotChunk>();
