@@ -55,6 +55,11 @@ void wait_voters(const TestCluster& cluster, const std::string& at, int voters) 
   cluster.expect_output({"status", "--node=n2", "--json", "--endpoints=" + at}, want, 2000);
 }
 
+void check_exits_as_removed(NodeProcess& node) {
+  CHECK(node.says("was removed from the cluster"));
+  CHECK(node.wait_end() == 0);
+}
+
 }  // namespace
 
 TEST_CASE("nodes join by etcd's flags and by --join, are counted, and stay through restarts") {
@@ -145,25 +150,10 @@ TEST_CASE("every first member is replaced while three clients write, and no writ
     CHECK(cluster.run({"get", "likes/7", "--endpoints=" + each.address()}).out == "1\n");
   }
 
-  // Those that left know it, and say it to whoever asks; also after a restart.
-  const auto says_so = [&cluster](std::size_t i) {
-    RunResult said;
-    for (int tries = 0; tries < 300; ++tries) {
-      said = cluster.run({"put", "k", "x", "--endpoints=" + cluster.address(i)});
-      if (contains(said.err, "was removed from the cluster")) return said.exit == 4;
-    }
-    MESSAGE(said.err);
-    return false;
-  };
-  for (std::size_t i = 0; i < 3; ++i) CHECK(says_so(i));
-  // Killed before that was on its disk it hears it from the others, who will not talk to it.
-  cluster.crash_and_restart({0});
-  const std::string status = "curl -s http://" + cluster.address(0) + "/api/v1/status";
-  bool known = false;
-  for (int tries = 0; tries < 300 && !known; ++tries) {
-    known = contains(said_by(status), "was removed from the cluster");
-  }
-  CHECK(known);
+  // A removed member exits, and does so again after a restart.
+  for (std::size_t i = 0; i < 3; ++i) check_exits_as_removed(cluster.node(i));
+  cluster.start(0);
+  check_exits_as_removed(cluster.node(0));
 }
 
 TEST_CASE("members remove wants to be sure, and says who there is") {
@@ -255,7 +245,7 @@ TEST_CASE("ap: nodes join while all serve, and one that is removed leaves nothin
   for (std::size_t i = 0; i < 3; ++i) cluster.start(i);
   n4.start(short_form(n4, cluster, "ap"));
   n5.start(long_form(n5, cluster, "ap"));
-  CHECK(cluster.run({"put", "k", "x", n1}) == Exit{4, "was removed from the cluster"});
+  check_exits_as_removed(cluster.node(0));
   CHECK(cluster.run_until_ok({"put", "k", "w", at(n5)}).exit == 0);
   cluster.expect_exactly({"get", "k", at(n4)}, "w\n", 300);
   CHECK(contains(cluster.run({"put", "k", "w", at(n4)}).out, "ok"));

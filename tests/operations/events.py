@@ -151,12 +151,8 @@ def member_remove_while_down(cluster, model, load):
     with load.on(n1, n2):
         remove_dead_member(cluster, n3)
         n3.start(wait=False)
-        wait_until(lambda: not n3.running or "removed" in str(n3.status()["errors"]),
-                   f"{n3} to report its removal")
-        if n3.running:
-            assert not n3.ready(), "the removed node is ready"
-        if n3.running and not cluster.login:
-            assert all(refuses_writes(n3, placement) for placement in cluster.placements)
+        assert n3.wait_exit() == 0
+        assert "was removed from the cluster" in n3.log(since_start=True)
 
 
 def remove_dead_member(cluster, node):

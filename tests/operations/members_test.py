@@ -5,8 +5,9 @@ import shutil
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import (AP_IN_AP, AP_IN_CP, CP_IN_AP, MODES, Cluster, Refused, assert_equal, case,
-                     cluster_case, eventually_equal, free_port, main, wait_until)
+from cluster import (AP_IN_AP, AP_IN_CP, CALL_ERRORS, CP_IN_AP, MODES, Cluster, Refused,
+                     assert_equal, case, cluster_case, eventually_equal, free_port, main,
+                     wait_until)
 
 AP_KEYSPACES = [AP_IN_CP, AP_IN_AP]
 
@@ -91,7 +92,10 @@ def removal_during_writes_and_mode_switches_keeps_all_writes(placement):
         def write(node):
             for i in itertools.takewhile(lambda _: not done.is_set(), itertools.count()):
                 batch = [f"{prefix}{node}/{i}" for prefix in ("", placement.prefix)]
-                replies = node.pipeline([("SET", key, "v") for key in batch], check=False)
+                try:
+                    replies = node.pipeline([("SET", key, "v") for key in batch], check=False)
+                except CALL_ERRORS:
+                    return assert_exits_as_removed(node)
                 keys.extend(key for key, reply in zip(batch, replies) if reply == "OK")
                 done.wait(0.002)
 
