@@ -128,8 +128,6 @@ class Engine final : public capstan::Engine {
   // Every cell of clients, from a name on.
   void each_cell(const std::string& from,
                  const std::function<bool(ByteView name, const Cell&)>& visit) const;
-  // Deletes the first of these rows, for everybody; false: there are none.
-  bool erase_rows(const std::string& from, const std::string& to);
   // Under `fenced` clients write nothing; others' writes are still taken. Under `parted` are
   // keyspaces of their own: nobody watches their keys here.
   void follow_rules(const std::vector<std::string>& fenced, const std::vector<std::string>& parted);

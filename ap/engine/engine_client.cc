@@ -22,7 +22,6 @@
 namespace capstan::ap {
 namespace {
 
-constexpr std::size_t kErasedAtOnce = 1000;
 constexpr std::size_t kHeldServedPerIteration = 4096;
 constexpr Micros kHeldWaitMax = 60 * kSecond;  // for a request without a timeout
 
@@ -576,22 +575,6 @@ bool Engine::find_row(const std::string& name, const std::function<void(const Ro
       bytes ? export_row(state_->table, state_->replica, name, *bytes) : std::nullopt;
   if (row) visit(*row);
   return row.has_value();
-}
-
-bool Engine::erase_rows(const std::string& from, const std::string& to) {
-  State& s = *state_;
-  s.jobs.finish();
-  std::vector<std::string> names;
-  s.table.scan(Space::kCell, from, to, [&](ByteView name, ByteView bytes) {
-    if (!is_tombstone(bytes)) names.emplace_back(name);
-    return names.size() < kErasedAtOnce;
-  });
-  if (s.stop != State::Stop::kNo || !s.disk.writes_allowed() || s.access.refusal(true)) return true;
-  for (const std::string& name : names) {
-    s.replica.write(name, std::nullopt);
-    s.replica.cut_if_large();
-  }
-  return !names.empty();
 }
 
 void Engine::each_cell(const std::string& from,

@@ -618,6 +618,8 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
   if (const auto& why = lifecycle().refusal()) status.errors.push_back(why->detail);
   if (!status.lifecycle.data_loss.empty()) status.errors.push_back(status.lifecycle.data_loss);
   if (!own) return status;
+  if (removals_.warning()) status.warnings.push_back(*removals_.warning());
+  std::ranges::copy(backups_.warnings(), std::back_inserter(status.warnings));
   for (const ReplicationGroup& group : groups_.all()) {
     if (group.retired || &group == &groups_.default_group()) continue;
     StatusResult part;

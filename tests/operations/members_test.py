@@ -126,6 +126,7 @@ def node_removed_while_down_exits(cluster, mode):
     n3.start(wait=False)
     assert_exits_as_removed(n3)
     assert "unreplicated writes" in done.stdout, done.stdout
+    assert "unreplicated writes" in " ".join(n1.status()["warnings"])  # for users of etcdctl
     assert_replicates(cluster, "after")
     cluster.stop()
     n3.start(wait=False)

@@ -8,6 +8,7 @@
 #include "cp/raft/mutants.h"
 #include "node/machine/lifecycle_mutants.h"
 #include "node/machine/mutants.h"
+#include "node/machine/orphan_mutants.h"
 
 namespace capstan::sim {
 
@@ -40,6 +41,9 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(node::mutants, handover_unfinished),
     CAPSTAN_SWITCH(node::mutants, backup_omits_keyspace),
     CAPSTAN_SWITCH(node::mutants, backup_omits_warnings),
+    CAPSTAN_SWITCH(node::mutants, orphan_ttl_dropped),
+    CAPSTAN_SWITCH(node::mutants, misrouted_hidden),
+    CAPSTAN_SWITCH(node::mutants, misrouted_while_moving),
     CAPSTAN_SWITCH(node::lifecycle_mutants, founds_alone),
     CAPSTAN_SWITCH(node::lifecycle_mutants, founds_version_1),
     CAPSTAN_SWITCH(node::lifecycle_mutants, empty_is_filled),
