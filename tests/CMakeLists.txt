@@ -108,7 +108,7 @@ if(NOT CAPSTAN_SANITIZE)
   # keeps the first definition of each function.
   target_link_options(sim_planted PRIVATE LINKER:--allow-multiple-definition)
   target_link_libraries(sim_planted PRIVATE ${CAPSTAN_ALLOCATOR})
-  capstan_test_program(planted_tests LINK capstan_planted capstan_ap_harness ${doctest}
+  capstan_test_program(planted_tests LINK capstan_planted capstan_planted_node capstan_ap_harness ${doctest}
     FILES planted/*.cc)
   set_target_properties(capstan_planted capstan_planted_node sim_planted planted_tests
     PROPERTIES EXCLUDE_FROM_ALL ON)

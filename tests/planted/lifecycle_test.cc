@@ -1,0 +1,74 @@
+// Each scenario holds with its rule of the lifecycle, and fails without it.
+#include <doctest/doctest.h>
+
+#include "node/machine/lifecycle_mutants.h"
+#include "tests/node/machine/lifecycle_cluster.h"
+
+namespace capstan::node {
+namespace {
+
+void check_caught(bool& mutant, bool (*holds)(LifecycleCluster&)) {
+  for (const bool enabled : {true, false}) {
+    mutant = enabled;
+    LifecycleCluster cluster;
+    CHECK(holds(cluster) == !enabled);
+  }
+}
+
+TEST_CASE("lifecycle mutants: the founders choose the cluster version") {
+  check_caught(lifecycle_mutants::founds_version_1, [](LifecycleCluster& cluster) {
+    LifecycleNode &n1 = cluster.add_empty(1), &n2 = cluster.add_empty(2);
+    cluster.link(n1, n2);
+    cluster.run(kSecond);
+    return n1.founded || n2.founded;
+  });
+}
+
+TEST_CASE("lifecycle mutants: a fill outlasts a restart") {
+  check_caught(lifecycle_mutants::fill_forgotten, [](LifecycleCluster& cluster) {
+    LifecycleNode &n1 = cluster.add_filled(1), &n3 = cluster.add_empty(3);
+    cluster.link(n1, n3);
+    cluster.run(kSecond);
+    const LifecycleNode& restarted = cluster.add(3, n3.lifecycle.record());
+    cluster.run(5 * kSecond);
+    return !restarted.ready();
+  });
+}
+
+TEST_CASE("lifecycle mutants: an old copy is rebuilt") {
+  check_caught(lifecycle_mutants::old_copy_serves, [](LifecycleCluster& cluster) {
+    LifecycleNode &n1 = cluster.add_filled(1), &copy = cluster.add_filled(3);
+    copy.held = copy.stable = {};
+    cluster.link(n1, copy);
+    cluster.run(5 * kSecond);
+    return !copy.ready();
+  });
+}
+
+TEST_CASE("lifecycle mutants: a member that founded again stops") {
+  check_caught(lifecycle_mutants::second_cluster, [](LifecycleCluster& cluster) {
+    cluster.mode = Mode::kCp;
+    LifecycleNode &n2 = cluster.add_filled(2), &n1 = cluster.add_empty(1, 1);
+    n1.facts.founders = {n1.disk};
+    cluster.run(kTick);
+    n1.lifecycle.admit(n2.greeting(), nullptr, cluster.now);
+    cluster.run(kTick);
+    return n1.lifecycle.must_exit();
+  });
+}
+
+TEST_CASE("lifecycle mutants: the loss of the only copy raises the alarm") {
+  check_caught(lifecycle_mutants::loss_unnoticed, [](LifecycleCluster& cluster) {
+    LifecycleNode &n1 = cluster.add_filled(1), &n2 = cluster.add_empty(2, 2);
+    cluster.link(n1, n2);
+    cluster.run(kSecond);
+    LifecycleCluster::unlink(n1);
+    cluster.run(kSecond);
+    cluster.link(cluster.add_empty(1, 2), n2);
+    cluster.run(5 * kSecond);
+    return n2.lifecycle.data_loss().has_value();
+  });
+}
+
+}  // namespace
+}  // namespace capstan::node
