@@ -153,7 +153,7 @@ NodeFacts::Standing LifecycleDriver::standing() const {
   const cp::Engine& engine = *log();
   const cp::Raft& raft = engine.raft();
   if (engine.removed()) return kRemoved;
-  if (raft.standing() == cp::Standing::kFresh) return kEmpty;
+  if (raft.standing() == cp::Standing::kFresh && !raft.is_fresh_from_backup()) return kEmpty;
   const cp::Config& applied = raft.config_at(engine.applied());
   if (!applied.is_member(engine_.self)) return kJoining;
   if (raft.standing() == cp::Standing::kImpaired) return kRecovering;
@@ -169,7 +169,9 @@ NodeFacts LifecycleDriver::facts(Now now) const {
     const ap::Engine* gossip = groups_.default_group().ap();
     const bool matters = gossip == nullptr || gossip->members().group().log_founder().stage ==
                                                   ap::LogFounder::Stage::kInUse;
-    facts.log_recovering = matters && engine->raft().standing() != cp::Standing::kNormal;
+    // A restored store has its data. It only waits for the other members.
+    facts.log_recovering = matters && engine->raft().standing() != cp::Standing::kNormal &&
+                           !engine->raft().is_fresh_from_backup();
     const bool is_filled_late = lifecycle_.record().new_disk && !log_is_current_;
     facts.log_behind = matters && engine->ready() && (!engine->caught_up() || is_filled_late);
     if (const auto transfer = engine->incoming_transfer()) {
