@@ -519,7 +519,7 @@ std::optional<NodeFacts::Copy> Lifecycle::copy_progress(const NodeFacts& facts) 
   for (const auto& [store, replica] : replicas_) {
     const std::uint64_t total = replica.fill ? replica.fill->total_bytes() : 0;
     if (total == 0) continue;
-    if (!sum) sum.emplace();
+    if (!sum) sum = NodeFacts::Copy{};
     sum->done_bytes += std::min(replica.bytes, total);
     sum->total_bytes += total;
   }
