@@ -108,7 +108,7 @@ class FakeDisk final : public Disk {
 
   MemoryLog log;
   Durability sync_policy = Durability::kSync;
-  bool past_kept = false;  // `log` keeps released records; otherwise read_log() finds nothing
+  bool past_kept = false;      // `log` keeps released records; otherwise read_log() finds nothing
   std::uint64_t retained = 0;  // see retain_log(); it overrides `past_kept` from there on
   bool space = true, wal_space = true;
   bool held = false, checkpoints_held = false;  // work() skips the appends, or the jobs

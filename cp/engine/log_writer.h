@@ -81,7 +81,7 @@ class LogWriter {
   std::deque<std::pair<Index, std::uint64_t>> positions_;  // last index of a group, its position
   PastLog past_;
   Index recorded_commit_;
-  std::uint64_t retained_ = 0;  // see Disk::retain_log()
+  std::uint64_t retained_ = 0;           // see Disk::retain_log()
   std::uint64_t durable_keyspaces_ = 0;  // Keyspaces::version()
 
   CheckpointSchedule schedule_;

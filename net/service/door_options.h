@@ -10,8 +10,8 @@
 
 #include "core/util/limits.h"
 #include "core/util/time.h"
-#include "core/util/version.h"
 #include "core/util/types.h"
+#include "core/util/version.h"
 #include "net/service/client_budget.h"
 #include "net/service/listener.h"
 #include "net/service/method.h"
