@@ -179,8 +179,8 @@ class PeerTransport {
   //   payload  at most kFrameBytesMax - kFrameHeaderBytes
   bool send(MemberId to, FrameKind kind, std::string payload);
 
-  // The members from now on, itself included or not. Links of whoever is left out end, after what
-  // was sent to them; new members are dialled, and so are `probed`.
+  // Replaces the member list, which may include this node. A connection to an unlisted peer closes
+  // after its queued frames are sent. The transport connects to new members and to `probed`.
   void set_members(const std::vector<PeerAddress>& members,
                    const std::vector<PeerAddress>& probed = {});
   // From now on the cluster keeps its list itself.
