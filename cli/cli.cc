@@ -232,7 +232,8 @@ OrExit<ApiAnswer> Cli::send(ApiCall call, bool is_write) {
     // only where surely nothing was done may the next one be tried
     const bool nothing_sent =
         answer.failure == ApiAnswer::Failure::kNobody || answer.failure == ApiAnswer::Failure::kTls;
-    if (!nothing_sent && answer.reply.reason != Reason::kWitness) break;
+    const Reason reason = answer.reply.reason;
+    if (!nothing_sent && reason != Reason::kWitness && reason != Reason::kLeaderOnly) break;
   }
   if (answer.oversized && !is_write) {
     set_reply(answer, refused(Reason::kLimitExceeded, answer.why + ". Read the data in pages."));

@@ -146,7 +146,7 @@ extern const Subcommand kMembersCommand = {
     capstan members promote n4            make a learner a voter
     capstan members remove n1 --confirm=n1
     capstan members update n2 HOST:PORT   change the peer address
-    capstan members lead n2               transfer leadership; send to leader
+    capstan members lead n2               transfer leadership
 
 Removal is permanent. CP mode applies one change at a time, before it responds.
 AP mode has no voters and allows concurrent changes.

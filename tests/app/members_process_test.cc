@@ -253,4 +253,13 @@ TEST_CASE("ap: nodes join while all serve, and one that is removed leaves nothin
   CHECK(cluster.run_until_ok({"get", "bank/a", at(n4)}).out == "2\n");
 }
 
+TEST_CASE("members lead: the command finds the leader among the endpoints") {
+  const TestCluster cluster(Mode::kCp, 3);
+  for (const std::size_t next : {1U, 2U, 0U}) {
+    const RunResult moved = cluster.run({"members", "lead", "n" + std::to_string(next + 1)});
+    CHECK(moved == Exit{0});
+    CHECK(cluster.leader() == next);
+  }
+}
+
 }  // namespace capstan::node
