@@ -83,10 +83,16 @@ Status MemoryBase::write(Generation to, const ChangeSource& changes) {
     CAPSTAN_ASSERT(!change.key.empty());
     std::pair<Space, std::string> place(change.space, change.key);
     CAPSTAN_ASSERT(!last || *last < place);  // sorted, no key twice
+    Rows& rows = rows_of(contents, change.space);
+    const auto [row, is_new] = rows.try_emplace(place.second);
+    if (bytes_ && to == Generation::kLive) {
+      if (!is_new) *bytes_ -= change.key.size() + row->second.size();
+      if (change.value) *bytes_ += change.key.size() + change.value->size();
+    }
     if (change.value) {
-      rows_of(contents, change.space).insert_or_assign(place.second, std::string(*change.value));
+      row->second = *change.value;
     } else {
-      rows_of(contents, change.space).erase(place.second);
+      rows.erase(row);
     }
     last = std::move(place);
     return true;
@@ -97,6 +103,7 @@ Status MemoryBase::write(Generation to, const ChangeSource& changes) {
 Status MemoryBase::install() {
   if (write_error_) return std::unexpected(*write_error_);
   contents_ = std::exchange(staged_, Contents());
+  bytes_.reset();
   return {};
 }
 
@@ -106,11 +113,12 @@ Status MemoryBase::drop_staged() {
 }
 
 std::uint64_t MemoryBase::bytes_used() const {
+  if (bytes_) return *bytes_;
   std::uint64_t bytes = 0;
   for (const Rows& rows : contents_.live) {
     for (const auto& [key, value] : rows) bytes += key.size() + value.size();
   }
-  return bytes;
+  return bytes_.emplace(bytes);
 }
 
 }  // namespace capstan

@@ -48,6 +48,7 @@ class MemoryBase final : public Base {
   Contents contents_;
   Contents staged_;
   mutable std::uint64_t gets_ = 0;
+  mutable std::optional<std::uint64_t> bytes_;  // of contents_, once it has been counted
   std::optional<Error> write_error_;
   std::optional<std::pair<Space, std::string>> rotten_;
 };

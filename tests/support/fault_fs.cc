@@ -143,7 +143,7 @@ std::string FaultFs::path_of(InodeId id, const std::string& otherwise) const {
 
 void FaultFs::put(std::string& bytes, std::uint64_t offset, ByteView from) {
   if (bytes.size() < offset + from.size()) bytes.resize(offset + from.size());
-  std::ranges::copy(from, bytes.begin() + static_cast<std::ptrdiff_t>(offset));
+  from.copy(bytes.data() + offset, from.size());
 }
 
 void FaultFs::apply(Names& names, const NameChange& change) {
