@@ -134,6 +134,9 @@ class Base {
   // used again or given back to the file system. Any thread.
   virtual std::uint64_t bytes_used() const = 0;
   virtual std::uint64_t bytes_live() const = 0;
+  // The number of a commit that is durable, and not older than the last one that has returned. It
+  // grows for the life of the file. 0: unknown. Any thread.
+  virtual std::uint64_t last_commit() const { return 0; }
 
  protected:
   enum class Generation : std::uint8_t { kLive, kStaged };

@@ -11,6 +11,7 @@
 #include "core/storage/foreign_files.h"
 #include "core/storage/incarnation.h"
 #include "core/storage/lmdb_file.h"
+#include "core/storage/wal_manifest.h"
 #include "core/util/random.h"
 #include "core/util/trace.h"
 
@@ -91,21 +92,28 @@ std::unexpected<Error> unrepairable(const std::string& path, const Error& error,
                               other_remedy);
 }
 
-Result<std::unique_ptr<Base>> open_checked_base(const DataDirOptions& options, bool fresh) {
+Result<std::unique_ptr<Base>> open_checked_base(const DataDirOptions& options, bool fresh,
+                                                std::uint64_t commit_min) {
   if (!fresh) {
     std::error_code error;  // the backend may be a symbolic link to another volume
     const auto file = std::filesystem::weakly_canonical(options.path + "/" + kBase, error);
     if (error) return fail(ErrorCode::kIo, options.path + "/" + kBase + ": " + error.message());
     const Result<std::unique_ptr<Directory>> parent = open_directory(file.parent_path(), false);
     if (!parent) return std::unexpected(parent.error());
-    const Status whole = lmdb::check_file(**parent, file.filename());
+    Status whole = lmdb::check_file(**parent, file.filename(), commit_min);
+    if (!whole && options.salvages) {
+      const Error first = whole.error();
+      whole = lmdb::check_file(**parent, file.filename());
+      if (whole) trace(Level::kWarn, "base_outdated", first.context + ". Writes are missing");
+    }
     if (!whole) return std::unexpected(whole.error());
   }
   return open_lmdb_base(options.path, options.map_bytes);
 }
 
 // The base, or an empty one in the place of one that cannot be read.
-Result<std::unique_ptr<Base>> open_base(const DataDirOptions& options, DataDir& out) {
+Result<std::unique_ptr<Base>> open_base(const DataDirOptions& options, DataDir& out,
+                                        std::uint64_t commit_min) {
   Result<bool> damaged = has(*out.root, kDamaged);
   if (!damaged) return std::unexpected(damaged.error());
   const Result<bool> aside = has(*out.root, kDamagedBase);
@@ -117,7 +125,7 @@ Result<std::unique_ptr<Base>> open_base(const DataDirOptions& options, DataDir& 
     if (Status past = remove_if_there(*out.root, kDamagedBase); !past) {
       return std::unexpected(past.error());
     }
-    Result<std::unique_ptr<Base>> base = open_checked_base(options, out.fresh);
+    Result<std::unique_ptr<Base>> base = open_checked_base(options, out.fresh, commit_min);
     if (base || !options.refills || base.error().code != ErrorCode::kCorrupt) return base;
     trace(Level::kError, "base_unreadable", options.path + ": " + base.error().context);
     if (Status marked = leave_mark(*out.root, kDamaged); !marked) {
@@ -281,20 +289,24 @@ Result<DataDir> open_data_dir(const DataDirOptions& options) {
     }
   }
 
-  Result<std::unique_ptr<Directory>> wal = open_directory(wal_path, true);
-  if (!wal) return std::unexpected(wal.error());
-  out.wal_directory = *std::move(wal);
+  Result<std::unique_ptr<Directory>> wal_directory = open_directory(wal_path, true);
+  if (!wal_directory) return std::unexpected(wal_directory.error());
+  out.wal_directory = *std::move(wal_directory);
   if (out.fresh) {
     if (Status cleared = clear(*out.root, *out.wal_directory); !cleared) {
       return std::unexpected(cleared.error());
     }
   }
-  Result<std::unique_ptr<Base>> base = open_base(options, out);
+  const Result<std::optional<wal::Manifest>> manifest = wal::load_manifest(*out.wal_directory);
+  if (!manifest) return std::unexpected(manifest.error());
+  const std::uint64_t commit_min = manifest->value_or(wal::Manifest()).backend_commit;
+  Result<std::unique_ptr<Base>> base = open_base(options, out, commit_min);
   if (!base && options.refills) return std::unexpected(base.error());
   if (!base) return unrepairable(options.path, base.error());
   out.base = *std::move(base);
-  Result<Wal::Recovery> log =
-      Wal::open(*out.wal_directory, wal_options_for(options, out, draws.next()));
+  WalOptions wal_options = wal_options_for(options, out, draws.next());
+  if (out.damaged.empty()) wal_options.backend_commit = commit_min;
+  Result<Wal::Recovery> log = Wal::open(*out.wal_directory, wal_options);
   if (!log && options.refills) return std::unexpected(log.error());
   if (!log) {
     return unrepairable(options.path, log.error(),

@@ -287,7 +287,8 @@ void DiskThread::Shared::recycle() {
   }
   if (std::exchange(retained, from) != from) fitted("deleting WAL segments", wal->retain(from));
   if (below <= released) return;
-  fitted("recycling WAL segments", wal->release(below));  // or the next release does it
+  // If it fails, the next release does it.
+  fitted("recycling WAL segments", wal->release(below, base.last_commit()));
   released = below;
 }
 

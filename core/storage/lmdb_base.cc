@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
 #include <bit>
 #include <cerrno>
 #include <cstring>
@@ -106,6 +107,7 @@ class LmdbBase final : public Base {
     const std::scoped_lock lock(reading_lock_);
     return std::max(file_->space.bytes_live(), shadowed_bytes_) - shadowed_bytes_;
   }
+  std::uint64_t last_commit() const override { return last_commit_; }
 
  protected:
   Status write(Generation to, const ChangeSource& changes) override;
@@ -154,6 +156,7 @@ class LmdbBase final : public Base {
   mutable int reading_ = 0;  // scans nest: a visitor may read
   std::optional<RunPolicy> policy_;
   std::uint64_t shadowed_bytes_ = 0;
+  std::atomic<std::uint64_t> last_commit_ = 0;
 
   RunFilters filters_;
   // Only the thread that commits uses the remaining members.
@@ -443,6 +446,7 @@ Status LmdbBase::transact_once(const Work& work) {
   changes_max_ = std::max<std::size_t>(changes_max_, writer.rows_written());
   if (!done) return done;
   if (int code = txn.commit(); code != 0) return failed("commit", code);
+  if (MDB_envinfo info{}; mdb_env_info(file_->env, &info) == 0) last_commit_ = info.me_last_txnid;
   stale_staged_ = false;
   follow(writer.manifest());
   file_->space.committed();

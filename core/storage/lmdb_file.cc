@@ -102,7 +102,7 @@ Result<std::string> newest_meta(File& file, const std::string& name) {
 
 }  // namespace
 
-Status check_file(Directory& directory, const std::string& name) {
+Status check_file(Directory& directory, const std::string& name, std::uint64_t commit_min) {
   const Result<std::unique_ptr<File>> file = directory.open(name);
   if (!file && file.error().code == ErrorCode::kNotFound) {
     return fail(ErrorCode::kCorrupt, name + " is missing");
@@ -113,6 +113,11 @@ Status check_file(Directory& directory, const std::string& name) {
   if (*size == 0) return fail(ErrorCode::kCorrupt, name + " is empty");
   const Result<std::string> meta = newest_meta(**file, name);
   if (!meta) return std::unexpected(meta.error());
+  if (const auto last = field<std::uint64_t>(*meta, kTransactionAt); last < commit_min) {
+    return fail(ErrorCode::kCorrupt, name + " is older than the WAL: it ends at commit " +
+                                         std::to_string(last) + ", and the WAL needs commit " +
+                                         std::to_string(commit_min));
+  }
   const std::size_t page_bytes = field<std::uint32_t>(*meta, kPageSizeAt);
   const PagedFile in{.file = **file, .page_bytes = page_bytes, .pages = *size / page_bytes};
   const std::uint64_t pages = field<std::uint64_t>(*meta, kLastPageAt) + 1;

@@ -10,8 +10,9 @@
 namespace capstan::lmdb {
 
 // Returns kCorrupt if the file is missing, has invalid meta pages or lacks a page that is in use.
-// Changes nothing. Reads only the meta pages and, if the file is short, the free list.
-Status check_file(Directory& directory, const std::string& name);
+// So it does if the file lacks the commit `commit_min`. Changes nothing. Reads only the meta pages
+// and, if the file is short, the free list.
+Status check_file(Directory& directory, const std::string& name, std::uint64_t commit_min = 0);
 
 // The part of this process's address space that one backend maps before it needs more.
 std::uint64_t address_space_share();

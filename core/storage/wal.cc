@@ -130,7 +130,8 @@ std::unexpected<Error> Wal::State::give_up(const Error& error) {
 Status Wal::State::record_segments(std::size_t released) {
   wal::Manifest manifest{.oldest = segments[released].sequence,
                          .newest = segments.back().sequence,
-                         .newest_first_batch = segments.back().first_group};
+                         .newest_first_batch = segments.back().first_group,
+                         .backend_commit = options.backend_commit};
   for (std::size_t i = released; i < segments.size(); ++i) manifest.bytes += segments[i].file_bytes;
   const Status stored = wal::store_manifest(directory, manifest);
   return stored ? stored : give_up(stored.error());
@@ -248,12 +249,13 @@ Status Wal::seal() {
 
 // ---- space --------------------------------------------------------------------------------------
 
-Status Wal::release(std::uint64_t position) {
+Status Wal::release(std::uint64_t position, std::uint64_t backend_commit) {
   State& s = *state_;
   CAPSTAN_ASSERT(!s.failed);
   std::size_t count = 0;
   while (count + 1 < s.segments.size() && s.segments[count + 1].first_group <= position) ++count;
   if (count == 0) return {};
+  s.options.backend_commit = std::max(s.options.backend_commit, backend_commit);
   if (Status recorded = s.record_segments(count); !recorded) return recorded;
   Status done;
   for (; count > 0; --count) {

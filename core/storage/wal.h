@@ -40,6 +40,7 @@ struct WalOptions {
   bool backend_lost = false;            // records a gap: released records are gone with the backend
   // If the manifest is lost with the newest segment, positions resume above this value.
   std::uint64_t position_floor = 0;
+  std::uint64_t backend_commit = 0;  // for the manifest, until release() names a later one
 };
 
 class Wal {
@@ -78,8 +79,8 @@ class Wal {
   Status seal();
   // Segments that lie wholly below `position` are needed no more; the last one always stays. Of
   // them the newest stay readable until the next start, unless the disk is full; the others are
-  // recycled.
-  Status release(std::uint64_t position);
+  // recycled. `backend_commit` is a durable commit of the backend that contains their records.
+  Status release(std::uint64_t position, std::uint64_t backend_commit = 0);
   // Released segments with groups from `position` on stay readable; 0: no such groups. Deletes the
   // segments that only the previous call kept.
   Status retain(std::uint64_t position);

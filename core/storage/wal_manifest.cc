@@ -7,7 +7,9 @@ namespace capstan::wal {
 namespace {
 
 constexpr ByteView kManifestMagic = "capstanM";
-constexpr std::size_t kManifestBytes = 48;  // within one sector, so an overwrite cannot tear
+constexpr std::size_t kManifestBytes = 64;  // within one sector, so an overwrite cannot tear
+// Release 0.2.0 reads and overwrites only this part. That invalidates the checksum of the rest.
+constexpr std::size_t kSegmentListBytes = 48;
 
 std::string encode_manifest(const Manifest& manifest) {
   std::string out(kManifestMagic);
@@ -15,6 +17,8 @@ std::string encode_manifest(const Manifest& manifest) {
   put_u64(out, manifest.newest);
   put_u64(out, manifest.newest_first_batch);
   put_u64(out, manifest.bytes);
+  put_u64(out, xxh3(out));
+  put_u64(out, manifest.backend_commit);
   put_u64(out, xxh3(out));
   return out;
 }
@@ -38,11 +42,15 @@ Result<std::optional<Manifest>> load_manifest(Directory& directory) {
   if (!file) return std::unexpected(file.error());
   const Result<std::string> bytes = (*file)->read_uncached(0, kManifestBytes);
   if (!bytes) return std::unexpected(bytes.error());
-  if (bytes->size() != kManifestBytes) return std::nullopt;
+  if (bytes->size() < kSegmentListBytes) return std::nullopt;
   Reader in(ByteView(*bytes).substr(kManifestMagic.size()));
-  const Manifest manifest{
+  Manifest manifest{
       .oldest = in.u64(), .newest = in.u64(), .newest_first_batch = in.u64(), .bytes = in.u64()};
-  if (encode_manifest(manifest) != *bytes) return std::nullopt;
+  in.u64();
+  manifest.backend_commit = in.u64();
+  const std::string expected = encode_manifest(manifest);
+  if (!expected.starts_with(bytes->substr(0, kSegmentListBytes))) return std::nullopt;
+  if (expected != *bytes) manifest.backend_commit = 0;
   return manifest;
 }
 

@@ -1,5 +1,6 @@
 // The WAL manifest records which segments must exist. The checksum chain alone cannot reveal that
-// the oldest or the newest segment is missing.
+// the oldest or the newest segment is missing. It also names the backend commit that has replaced
+// the released segments, which reveals an old copy of the backend.
 //
 // The WAL adds a segment to the manifest before the first append to it, and takes a segment out
 // before releasing it. A crash can therefore leave extra segments, but never too few.
@@ -21,6 +22,7 @@ struct Manifest {
   std::uint64_t newest = 0;
   std::uint64_t newest_first_batch = 0;
   std::uint64_t bytes = 0;  // total size of the segments
+  std::uint64_t backend_commit = 0;  // the released records are in this commit; 0: unknown
 };
 
 // Returns nullopt if the manifest is missing or corrupted.

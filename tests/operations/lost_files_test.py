@@ -113,6 +113,26 @@ def single_node_refuses(cluster, placement, loss):
             assert node.wait_exit() > 0
 
 
+@cluster_case([DEFAULT_AP, DEFAULT_CP], size=1, flags=FLAGS)
+def single_node_refuses_an_old_backend(cluster, placement):
+    node, = cluster.nodes
+    backend = node.store(placement) / "base.lmdb"
+    node.stop()
+    old = backend.read_bytes()
+    cluster.start()
+
+    def oldest_segment_is_released():
+        write_three_segments(cluster, placement, no_backend)
+        return first not in segments(node.store(placement))
+    first = segments(node.store(placement))[0]
+    wait_until(oldest_segment_is_released, "the release of a WAL segment")
+    node.kill()
+    backend.write_bytes(old)
+    node.start(wait=False)
+    assert node.wait_exit() > 0
+    assert "base.lmdb is older than the WAL" in node.log(since_start=True)
+
+
 @case([AP_IN_CP, AP_IN_AP, CP_IN_AP])
 def single_node_misses_keyspace(placement):
     single_node_refuses(placement, no_store)

@@ -246,5 +246,57 @@ TEST_CASE("data directory: a base that does not open is set aside where others h
   CHECK(!refilled->damaged.empty());
 }
 
+TEST_CASE("data directory: an old backend beside a current WAL is detected") {
+  const test::TempDir temp;
+  DataDirOptions wanted = options(temp / "data");
+  wanted.want.mode = Mode::kAp;
+  const std::string backend = temp / "data/base.lmdb", copy = temp / "copy";
+  const auto checkpoint = [&](bool releases) {
+    Result<DataDir> data = open_data_dir(wanted);
+    REQUIRE(data.has_value());
+    Wal& log = *data->log.wal;
+    const Record record{RecordType::kDelta, "", shared_bytes(std::string(40'000, 'x'))};
+    for (int i = 0; i < 3; ++i) REQUIRE((log.append(std::span(&record, 1)) && log.sync()));
+    REQUIRE(data->base->commit({{Space::kMeta, "k", std::to_string(log.position())}}));
+    if (releases) REQUIRE(log.release(log.position(), data->base->last_commit()));
+  };
+  const auto put_back = [&] {
+    std::filesystem::copy_file(copy, backend, std::filesystem::copy_options::overwrite_existing);
+  };
+  checkpoint(true);
+  std::filesystem::copy_file(backend, copy);
+  checkpoint(false);
+  put_back();  // the WAL still has all that the copy lacks
+  checkpoint(true);
+  REQUIRE(open_data_dir(wanted).has_value());
+  put_back();
+
+  for (int attempt = 0; attempt < 5; ++attempt) {
+    const Result<DataDir> alone = open_data_dir(wanted);
+    REQUIRE_FALSE(alone.has_value());
+    CHECK(alone.error().context.contains("base.lmdb is older than the WAL"));
+  }
+  SUBCASE("peers rebuild it") {
+    wanted.refills = true;
+    {
+      Result<DataDir> data = open_data_dir(wanted);
+      REQUIRE(data.has_value());
+      REQUIRE_FALSE(data->damaged.empty());
+      REQUIRE(end_refill(*data));
+    }
+    const Result<DataDir> again = open_data_dir(wanted);
+    REQUIRE(again.has_value());
+    CHECK(again->damaged.empty());
+  }
+  SUBCASE("the remainder can be recovered") {
+    wanted.salvages = true;
+    CHECK(open_data_dir(wanted).has_value());
+  }
+  SUBCASE("release 0.2.0 wrote the manifest") {
+    std::filesystem::resize_file(temp / "data/wal/0.past", 48);
+    CHECK(open_data_dir(wanted).has_value());
+  }
+}
+
 }  // namespace
 }  // namespace capstan
