@@ -16,6 +16,21 @@ namespace {
 
 constexpr ByteView kPendingTtlPrefix = "cp/orphan-ttl/", kPendingTtlEnd = "cp/orphan-ttl0";
 
+std::string merged_prefix(Epoch epoch) {
+  std::string prefix = "cp/orphan-merged/";
+  put_u64_be(prefix, epoch.value);
+  return prefix;
+}
+
+void erase_meta_rows(Table& table, ByteView from, ByteView to) {
+  std::vector<std::string> names;
+  table.scan(Space::kMeta, from, to, [&](ByteView name, ByteView) {
+    names.emplace_back(name);
+    return true;
+  });
+  for (const std::string& name : names) table.erase(Space::kMeta, name);
+}
+
 struct ReportedExpiry {
   std::int64_t deadline = 0;
   bool replaces = false;
@@ -77,8 +92,10 @@ void OrphanExpiry::before_merge(const KeyspaceRule& rule, const Orphan& orphan, 
   const auto [at, first] = command_.try_emplace(key);
   Touched& touched = at->second;
   if (first) {
-    const auto earlier = merged_[rule.epoch].extract(key);
-    touched.unchanged = !changed_since(key, earlier ? earlier.mapped() : switched);
+    const std::string name = merged_prefix(rule.epoch) + key;
+    const std::optional<std::string> earlier = mvcc_.table().get(Space::kMeta, name);
+    if (earlier) mvcc_.table().erase(Space::kMeta, name);
+    touched.unchanged = !changed_since(key, earlier ? Revision{Reader(*earlier).u64()} : switched);
     if (const auto waiting = pending_[rule.epoch].extract(key)) {
       if (!changed_since(key, waiting.mapped().merged))
         touched.deadline = waiting.mapped().deadline;
@@ -97,7 +114,9 @@ void OrphanExpiry::not_merged(const Orphan& orphan) {
 void OrphanExpiry::after_merge(const KeyspaceRule& rule, bool finished) {
   for (const auto& [key, touched] : std::exchange(command_, {})) {
     if (touched.unchanged) {
-      merged_[rule.epoch][key] = mvcc_.revision();
+      std::string revision;
+      put_u64(revision, mvcc_.revision().value);
+      if (!finished) mvcc_.table().put(Space::kMeta, merged_prefix(rule.epoch) + key, revision);
       if (touched.deadline) pending_[rule.epoch][key] = {*touched.deadline, mvcc_.revision()};
     } else if (touched.deadline) {
       trace(Level::kWarn, "orphan_ttl_skipped",
@@ -105,12 +124,13 @@ void OrphanExpiry::after_merge(const KeyspaceRule& rule, bool finished) {
             {{"key", key}});
     }
   }
-  if (finished) merged_.erase(rule.epoch);
+  if (finished) {
+    erase_meta_rows(mvcc_.table(), merged_prefix(rule.epoch), merged_prefix(next(rule.epoch)));
+  }
   store();
 }
 
 void OrphanExpiry::load() {
-  merged_.clear();
   pending_.clear();
   mvcc_.table().scan(Space::kMeta, kPendingTtlPrefix, kPendingTtlEnd,
                      [&](ByteView name, ByteView row) {
@@ -125,12 +145,7 @@ void OrphanExpiry::load() {
 // Replaces the rows of earlier merges.
 void OrphanExpiry::store() {
   Table& table = mvcc_.table();
-  std::vector<std::string> old;
-  table.scan(Space::kMeta, kPendingTtlPrefix, kPendingTtlEnd, [&](ByteView name, ByteView) {
-    old.emplace_back(name);
-    return true;
-  });
-  for (const std::string& name : old) table.erase(Space::kMeta, name);
+  erase_meta_rows(table, kPendingTtlPrefix, kPendingTtlEnd);
   for (auto& [epoch, keys] : pending_) {
     std::erase_if(keys, [&](const auto& one) { return !is_needed(one.first, one.second); });
     for (const auto& [key, expiry] : keys) {

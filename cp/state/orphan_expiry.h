@@ -6,11 +6,13 @@
 // an orphan without effect. This class watches the merge. If nothing else has changed the key since
 // the switch, it yields an ordinary transaction that sets the TTL.
 //
-// Invariant: this class changes nothing that members compare. It only keeps the pending TTLs in
+// Invariant: this class changes nothing that members compare. It only keeps its own rows in
 // Space::kMeta, where release 0.2.0 ignores them. A transaction compares the key's last change, so
 // any member may submit it, any number of times.
 //
-//   cp/orphan-ttl/ EPOCH key   the deadline, and the revision of the merge
+//   cp/orphan-ttl/ EPOCH key      the deadline, and the revision of the merge
+//   cp/orphan-merged/ EPOCH key   the revision of the last merge of a key that no client has
+//   changed
 #pragma once
 
 #include <cstddef>
@@ -68,8 +70,6 @@ class OrphanExpiry {
     std::optional<std::int64_t> deadline = {};
   };
   std::map<std::string, Touched> command_;  // the keys of the current merge command
-  // The revision after the last merge command that touched an unchanged key.
-  std::map<Epoch, std::map<std::string, Revision>> merged_;
   // pending() erases the entries that are no longer needed.
   mutable std::map<Epoch, std::map<std::string, Pending>> pending_;
 };
