@@ -48,19 +48,21 @@ enum class Mutant {
   kCopiesNotCompared = 51,            // or though they do not say the same
   kAppliedNotAsked = 52,              // a write is repeated in AP mode though the log has done it
   kOrphansDropped = 53,               // what a member alone had of a keyspace is not kept
-  kReadBehindFence = 54,  // a member answers from its AP copy while the log may have more
-  kLeaderClockTrusted = 60,  // keys expire by the clock of the leader alone
-  kRollbackIgnored = 61,     // a member started from an old copy votes as if it were intact
-  kRestoredVotesAtOnce = 70,   // a restored disk votes before it has heard every member
-  kConflictIgnored = 71,       // a member follows a leader that contradicts its committed log
-  kSnapshotNotCompared = 72,   // a snapshot replaces committed entries that it does not contain
-  kConflictForgotten = 73,     // a member that stopped at a conflict serves again after a restart
-  kReadBeforeLogMatch = 74,    // a follower serves reads before it has compared its committed log
-  kCommitNotRecorded = 75,     // after a crash, committed entries look uncommitted
-  kLogNotRetained = 76,        // the log behind a running transfer is released
-  kWindowFixed = 77,           // the window of a transfer does not grow
-  kNeededMemberPaced = 78,     // a catch-up is paced although commits wait for it
-  kReadyWhileBehind = 79,      // a member reports that it has caught up as soon as it has a leader
+  kReadBehindFence = 54,      // a member answers from its AP copy while the log may have more
+  kLeaderClockTrusted = 60,   // keys expire by the clock of the leader alone
+  kRollbackIgnored = 61,      // a member started from an old copy votes as if it were intact
+  kRestoredVotesAtOnce = 70,  // a restored disk votes before it has heard every member
+  kConflictIgnored = 71,      // a member follows a leader that contradicts its committed log
+  kSnapshotNotCompared = 72,  // a snapshot replaces committed entries that it does not contain
+  kConflictForgotten = 73,    // a member that stopped at a conflict serves again after a restart
+  kReadBeforeLogMatch = 74,   // a follower serves reads before it has compared its committed log
+  kCommitNotRecorded = 75,    // after a crash, committed entries look uncommitted
+  kLogNotRetained = 76,       // the log behind a running transfer is released
+  kWindowFixed = 77,          // the window of a transfer does not grow
+  kNeededMemberPaced = 78,    // a catch-up is paced although commits wait for it
+  kReadyWhileBehind = 79,     // a member reports that it has caught up as soon as it has a leader
+  kRestoredMajorityHurries = 80,  // restored disks do not wait for a member that is slow to connect
+  kReplacedDiskForgotten = 81,    // a disk that returns after its replacement votes at once
 };
 
 struct Mutants {

@@ -1,13 +1,16 @@
 #include "cp/raft/peer_marks.h"
 
+#include <algorithm>
+
 #include "core/util/coding.h"
 #include "core/util/fields.h"
+#include "cp/raft/mutants.h"
 
 namespace capstan::cp {
 namespace {
 
-constexpr std::uint8_t kPeerMarksFormat = 1;
-constexpr std::size_t kOwnStartsKept = 16;
+constexpr std::uint8_t kPeerMarksFormat = 1, kPeerMarksWithReplaced = 2;
+constexpr std::size_t kOwnStartsKept = 16, kReplacedDisksKept = 16;
 
 constexpr auto kAsDiskMark = [](auto io, auto& mark) {
   actor_fields(io, mark.life);
@@ -18,8 +21,14 @@ constexpr auto kAsDiskMark = [](auto io, auto& mark) {
 }  // namespace
 
 bool PeerMarks::observe(MemberId peer, const DiskMark& mark) {
-  if (mark.start == 0) return false;
+  if (mark.start == 0 || is_replaced(mark.life)) return false;
   DiskMark& known = marks_[peer];
+  if (known.start != 0 && known.life.node != mark.life.node &&
+      !Mutants::on(Mutant::kReplacedDiskForgotten)) {
+    std::erase_if(replaced_, [&](const Actor& old) { return old.node == mark.life.node; });
+    if (replaced_.size() == kReplacedDisksKept) replaced_.erase(replaced_.begin());
+    replaced_.push_back(known.life);
+  }
   if (known.life.node != mark.life.node || known.life < mark.life) {
     known = mark;
     return true;
@@ -37,6 +46,18 @@ DiskMark PeerMarks::of(MemberId peer) const {
   return found == marks_.end() ? DiskMark{} : found->second;
 }
 
+// A mark of a later life makes the peer start a new one, which observe() accepts.
+DiskMark PeerMarks::for_peer(MemberId peer, const Actor& life) const {
+  if (!is_replaced(life)) return of(peer);
+  const Actor& last = *std::ranges::find(replaced_, life.node, &Actor::node);
+  return {.life = {last.node, last.incarnation + 1}, .start = 1, .committed = {}};
+}
+
+bool PeerMarks::is_replaced(const Actor& life) const {
+  return std::ranges::any_of(
+      replaced_, [&](const Actor& old) { return old.node == life.node && life <= old; });
+}
+
 void PeerMarks::forget_removed(const Config& config) {
   std::erase_if(marks_, [&](const auto& each) { return config.was_removed(each.first); });
 }
@@ -44,20 +65,25 @@ void PeerMarks::forget_removed(const Config& config) {
 std::string PeerMarks::encode() const {
   std::string out;
   if (marks_.empty() && own_nonces_.empty()) return out;
-  put_u8(out, kPeerMarksFormat);
+  put_u8(out, replaced_.empty() ? kPeerMarksFormat : kPeerMarksWithReplaced);
   Fields(out).map(marks_, kAsU64, kAsDiskMark);
   Fields(out).map(own_nonces_, kAsVarint, kAsU64);
+  for (const Actor& life : replaced_) actor_fields(Fields(out), life);
   return out;
 }
 
 PeerMarks PeerMarks::decode(ByteView bytes) {
   Reader in(bytes);
-  if (in.u8() != kPeerMarksFormat) return {};
+  const std::uint8_t format = in.u8();
+  if (format != kPeerMarksFormat && format != kPeerMarksWithReplaced) return {};
   PeerMarks out;
   Fields(in).map(out.marks_, kAsU64, kAsDiskMark);
   for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
     const auto start = static_cast<Incarnation>(in.varint());
     out.started(start, in.u64());
+  }
+  while (format == kPeerMarksWithReplaced && in.ok() && in.left() > 0) {
+    actor_fields(Fields(in), out.replaced_.emplace_back());
   }
   return in.done() ? out : PeerMarks{};
 }

@@ -4,12 +4,16 @@
 // remembers the newest DiskMark of each peer and sends it back. A member that is behind its own
 // mark has been rolled back. The rollback is undetectable while no reachable peer has a newer mark.
 //
+// A member also remembers the disks that a peer has replaced. Such a disk counts as rolled back
+// when it returns, because its successor may have voted and acknowledged entries.
+//
 // Starts are stored durably. Log positions are kept only in memory, so that a whole cluster can
 // start from disk snapshots that were taken a few seconds apart.
 #pragma once
 
 #include <map>
 #include <string>
+#include <vector>
 
 #include "cp/raft/message.h"
 
@@ -20,6 +24,10 @@ class PeerMarks {
   // Returns true if the durable part has changed.
   bool observe(MemberId peer, const DiskMark& mark);
   DiskMark of(MemberId peer) const;
+  // The mark to send to a peer that runs in `life`.
+  DiskMark for_peer(MemberId peer, const Actor& life) const;
+  // True if another disk has taken over from this life.
+  bool is_replaced(const Actor& life) const;
   void forget_removed(const Config& config);
 
   // Remembers a start of this member. Only the most recent ones are kept.
@@ -35,6 +43,7 @@ class PeerMarks {
  private:
   std::map<MemberId, DiskMark> marks_;
   std::map<Incarnation, std::uint64_t> own_nonces_;
+  std::vector<Actor> replaced_;  // the last life of each disk, oldest first
 };
 
 }  // namespace capstan::cp

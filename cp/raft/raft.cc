@@ -174,6 +174,7 @@ void Raft::dispatch(MemberId from, const Message& message) {
 void Raft::tick() {
   if (conflict_) return;
   ++tick_;
+  if (restored_majority_tick_) try_form();
   if (is_leader()) {
     check_quorum();
     if (!is_leader()) return;

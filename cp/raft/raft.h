@@ -16,7 +16,8 @@
 //              member has said that it is fresh too, or that the cluster was formed with this very
 //              disk (its life is in the other's roll). Hears of a cluster formed without it:
 //              impaired. A disk that was restored from a backup is fresh too, and its roll names
-//              only itself. It forms a cluster only with other restored disks.
+//              only itself. It forms a cluster only with other restored disks. A majority of them
+//              is enough if the other members stay silent for kRestoreWaitTicks.
 //   normal     the Raft of the books.
 //   impaired   follows and stores, but does not vote or campaign, and its acknowledgements count in
 //              no quorum: commit, check-quorum, read round. Restored by a leader that has had a
@@ -71,6 +72,9 @@ namespace capstan::cp {
 
 enum class Role : std::uint8_t { kFollower, kPreCandidate, kCandidate, kLeader };
 std::string_view to_text(Role role);
+
+// A silent member may be the only one with later writes. Peers redial much sooner than this.
+inline constexpr std::uint64_t kRestoreWaitTicks = 200;
 
 // What a member must never forget.
 struct HardState {
@@ -392,6 +396,7 @@ class Raft {
   std::deque<std::pair<WriteNumber, Roll>> written_rolls_;  // handed out, not durable yet
   Roll durable_roll_;
   WriteNumber restored_write_ = 0;  // impaired until this is durable; 0: by hard_ alone
+  std::optional<std::uint64_t> restored_majority_tick_;  // since when a majority could form
 
   Role role_ = Role::kFollower;
   MemberId leader_;

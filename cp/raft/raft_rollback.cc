@@ -13,7 +13,8 @@ DiskMark Raft::own_mark() const {
 Hello Raft::hello_to(MemberId peer) const {
   Hello out = hello();
   out.own = own_mark();
-  out.yours = hard_.marks.of(peer);
+  const auto heard = hellos_.find(peer);
+  out.yours = hard_.marks.for_peer(peer, heard != hellos_.end() ? heard->second.life : Actor());
   const auto progress = progress_.find(peer);
   if (progress != progress_.end()) out.acknowledged = progress->second.match;
   return out;

@@ -1,7 +1,9 @@
 // Standing: who may be counted. The story and the argument are in raft.h.
+#include <algorithm>
 #include <utility>
 
 #include "core/util/check.h"
+#include "cp/raft/mutants.h"
 #include "cp/raft/raft.h"
 
 namespace capstan::cp {
@@ -20,6 +22,7 @@ void Raft::set_standing(Standing standing) {
 // Lives of one disk are ordered; of two disks, the one we hear of now is the one that lives.
 void Raft::learn(MemberId member, const Actor& life) {
   if (hard_.standing == Standing::kFresh || member == options_.self) return;
+  if (hard_.marks.is_replaced(life)) return;
   const auto at = std::ranges::lower_bound(hard_.roll, member, {}, &RollEntry::member);
   if (at != hard_.roll.end() && at->member == member) {
     if (at->life.node == life.node && at->life.incarnation >= life.incarnation) return;
@@ -59,23 +62,25 @@ void Raft::try_form() {
   if (hard_.standing != Standing::kFresh) return;
   const bool restored = is_fresh_from_backup();
   Roll roll;
-  for (MemberId voter : config().voters) {
-    if (voter == options_.self) {
-      roll.push_back({voter, hard_.life});
-      continue;
-    }
-    const auto heard = hellos_.find(voter);
-    if (heard == hellos_.end()) continue;
-    const Hello& hello = heard->second;
+  std::size_t non_voters = 0;
+  if (is_voter(options_.self)) roll.push_back({options_.self, hard_.life});
+  for (const auto& [voter, hello] : hellos_) {
     const bool fresh = hello.standing == Standing::kFresh;
+    // The cluster may have replaced every member of the first list.
+    const bool listed = is_voter(voter);
+    if (!listed && hello.standing != Standing::kNormal) continue;
     // Empty disks could elect a leader without the backup. They become non-voters first.
     if (fresh && restored && hello.roll.empty()) continue;
     const Actor* us = find_life(hello.roll, options_.self);
     // Such a non-voter has seen no election since the backup. Neither has a disk that release 0.2.0
-    // has just restored, although it starts as a voter.
-    const bool unused = restored && us == nullptr && hello_terms_.at(voter) <= log_.base().term;
-    if (unused || (fresh && restored != hello.roll.empty())) {
+    // has just restored, although it starts as a voter, or one that was damaged before any
+    // election.
+    const bool unused = (restored || hello.standing == Standing::kImpaired) && us == nullptr &&
+                        hello_terms_.at(voter) <= log_.base().term &&
+                        hello.own.committed <= log_.base().index;
+    if (listed && (unused || (fresh && restored != hello.roll.empty()))) {
       roll.push_back({voter, hello.life});
+      if (hello.standing == Standing::kImpaired) ++non_voters;
       continue;
     }
     if (us == nullptr && hello.standing == Standing::kImpaired) continue;  // it may have lost us
@@ -92,11 +97,21 @@ void Raft::try_form() {
     return say("impaired", std::string("started on ") + (restored ? "a restored" : "an empty") +
                                " data directory; catching up as a non-voter");
   }
-  if (roll.size() < config().voters.size() || !is_voter(options_.self)) return;
+  const bool has_all = roll.size() == config().voters.size();
+  if (!restored || 2 * (roll.size() - non_voters) <= config().voters.size()) {
+    restored_majority_tick_.reset();
+  } else if (!restored_majority_tick_) {
+    restored_majority_tick_ = tick_;
+  }
+  const std::uint64_t wait = Mutants::on(Mutant::kRestoredMajorityHurries) ? 0 : kRestoreWaitTicks;
+  const bool has_waited = restored_majority_tick_ && tick_ - *restored_majority_tick_ >= wait;
+  if (!(has_all || has_waited) || !is_voter(options_.self)) return;
+  std::ranges::sort(roll, {}, &RollEntry::member);
   hard_.roll = std::move(roll);
   set_standing(Standing::kNormal);
   campaign_soon({});
-  say("formed", "cluster bootstrapped with all configured members");
+  say("formed", has_all ? "cluster bootstrapped with all configured members"
+                        : "cluster bootstrapped with a majority of the restored members");
 }
 
 // One member is restored at a time. Its round is a read round of its own, begun after we heard of

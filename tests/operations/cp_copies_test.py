@@ -47,6 +47,23 @@ def a_copy_elects_no_leader_that_lacks_committed_writes(cluster, placement):
 
 
 @cluster_case([DEFAULT_CP, CP_IN_AP], sample=lambda placement: placement == DEFAULT_CP)
+def a_restored_majority_serves_without_the_last_member(cluster, placement):
+    n1, n2, n3 = cluster.nodes
+    key, backup = placement.prefix + "k", cluster.directory / "backup"
+    wait_until(lambda: n1.redis("SET", key, "old"))
+    n1.cli("backup", backup)
+    cluster.kill()
+    for node in cluster.nodes:
+        node.wipe()
+        cluster.run("restore-backup", backup, *node.serve_flags())
+    cluster.start(n1, n2, wait=False)
+    assert_equal(wait_until(lambda: n2.redis("GET", key)), "old")
+    wait_until(lambda: n1.redis("SET", key, "new"))
+    n3.start()
+    assert_equal(wait_until(lambda: n3.redis("GET", key)), "new")
+
+
+@cluster_case([DEFAULT_CP, CP_IN_AP], sample=lambda placement: placement == DEFAULT_CP)
 def a_second_restore_elects_no_leader_that_lacks_committed_writes(cluster, placement):
     n1, n2, n3 = cluster.nodes
     key, backup = placement.prefix + "k", cluster.directory / "backup"

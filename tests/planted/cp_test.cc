@@ -8,6 +8,7 @@
 #include "tests/cp/engine/distant_member.h"
 #include "tests/cp/engine/lost_writes.h"
 #include "tests/cp/engine/restored_disks.h"
+#include "tests/cp/raft/returning_disk.h"
 
 namespace capstan::test {
 namespace {
@@ -20,10 +21,24 @@ void check_caught(cp::Mutant mutant, const std::function<bool()>& scenario) {
   cp::Mutants::set(0);
 }
 
+TEST_CASE("mutants: a restored majority that does not wait is caught") {
+  check_caught(cp::Mutant::kRestoredMajorityHurries, [] {
+    RestoredCluster restored;
+    return second_restore_elects_nobody(restored, true);
+  });
+}
+
 TEST_CASE("mutants: a restored disk that votes at once is caught") {
   check_caught(cp::Mutant::kRestoredVotesAtOnce, [] {
     RestoredCluster restored;
     return second_restore_elects_nobody(restored, false);
+  });
+}
+
+TEST_CASE("mutants: a member that forgets a peer's replaced disk is caught") {
+  check_caught(cp::Mutant::kReplacedDiskForgotten, [] {
+    CpCluster cluster(3);
+    return returning_disk_elects_nobody(cluster);
   });
 }
 

@@ -22,7 +22,8 @@ struct RestoredCluster {
 };
 
 // A follower is restored again while the only other copy of a write is down. The third member has
-// missed the write, or with `both` is restored again too. Returns true if they elect no leader.
+// missed the write, or with `both` is restored again too. Returns true if they elect no leader in
+// the time that a running member needs to connect.
 inline bool second_restore_elects_nobody(RestoredCluster& restored, bool both) {
   CpCluster& cluster = restored.cluster;
   for (int n = 1; n <= 3; ++n) cluster.start(n);
@@ -37,9 +38,9 @@ inline bool second_restore_elects_nobody(RestoredCluster& restored, bool both) {
   cluster.drop<cp::Hello>();  // a vote must not overtake the peer's knowledge
   cluster.start(again);
   cluster.start(behind);
-  cluster.run(200);
+  cluster.run(both ? 50 : 200);
   cluster.filter = {};
-  cluster.run(200);
+  cluster.run(both ? 100 : 3 * static_cast<int>(cp::kRestoreWaitTicks));
   const bool nobody = cluster.leader() == 0;
   cluster.start(leader);
   return nobody;

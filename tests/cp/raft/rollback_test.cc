@@ -3,6 +3,7 @@
 
 #include "cp/raft/peer_marks.h"
 #include "tests/cp/engine/cp_cluster.h"
+#include "tests/cp/raft/returning_disk.h"
 
 using namespace capstan;
 using test::CpCluster;
@@ -74,6 +75,29 @@ TEST_CASE("rollback: a copy does not elect a member that lacks committed writes"
   cluster.start(leader);
   REQUIRE(cluster.run_until([&] { return cluster.engine(copied).ready(); }));
   CHECK(test::value_of(cluster.get_now(copied, "k")) == "new");
+}
+
+TEST_CASE("rollback: a disk that returns after its replacement does not vote at once") {
+  CpCluster cluster(3);
+  CHECK(test::returning_disk_elects_nobody(cluster));
+  for (int n = 1; n <= 3; ++n) {
+    REQUIRE(cluster.run_until([&] { return cluster.is_normal(n) && cluster.engine(n).ready(); }));
+    CHECK(test::value_of(cluster.get_now(n, "k")) == "new");
+  }
+}
+
+TEST_CASE("peer marks: a replaced disk is accepted again in a later life") {
+  const cp::DiskMark old_disk{{{7}, 2}, 3, 99, {}}, new_disk{{{8}, 1}, 1, 11, {}};
+  cp::PeerMarks before;
+  before.observe({1}, old_disk);
+  CHECK(before.encode().front() == 1);  // the format of release 0.2.0
+  before.observe({1}, new_disk);
+  cp::PeerMarks marks = cp::PeerMarks::decode(before.encode());
+  CHECK_FALSE(marks.observe({1}, old_disk));
+  CHECK(marks.for_peer({1}, new_disk.life) == new_disk);
+  CHECK(cp::PeerMarks().is_rolled_back(old_disk.life, {}, marks.for_peer({1}, old_disk.life)));
+  CHECK(marks.observe({1}, {{{7}, 4}, 4, 22, {}}));
+  CHECK(marks.is_replaced(new_disk.life));
 }
 
 TEST_CASE("rollback: a whole cluster starts from snapshots of different ages") {
