@@ -546,8 +546,8 @@ void Engine::set_unfilled(bool unfilled, bool hold) { state_->access.set_unfille
 std::optional<CopyReport> Engine::report() const {
   const State& s = *state_;
   const Replica& replica = s.replica;
-  const bool settled = !busy() && s.wal.idle() && !replica.filling() && !s.access.unfilled() &&
-                       s.members.standing() == Standing::kMember &&
+  const bool settled = !busy() && s.wal.idle() && !replica.filling() && !keeps_back() &&
+                       !s.access.unfilled() && s.members.standing() == Standing::kMember &&
                        replica.durable_vector() == replica.vector();
   if (!settled) return std::nullopt;
   CopyReport report;

@@ -1,4 +1,5 @@
 // The node's direct access to the cells, for rows that move between replication groups.
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -13,12 +14,24 @@
 namespace capstan::ap {
 namespace {
 
+// All replicas hold such a write, but no vector covers it, because the disk of its actor was lost
+// during a sync. A cutover takes it along like any other.
+bool is_remnant(const Replica& replica, const Dot& dot) {
+  return !replica.vector().covers(dot) &&
+         std::ranges::all_of(replica.peers().all(), [&](const auto& peer) {
+           return peer.second.ahead_hash == replica.ahead_hash();
+         });
+}
+
 // Returns the number of new entries in the conflict log.
 std::size_t record_misrouted(Replica& replica, const std::string& name, const Cell& cell,
                              const VersionVector& taken_along) {
   std::size_t count = 0;
   const auto record = [&](const LwwTag& tag, const std::string& value, bool is_increment) {
-    if (is_beginning(tag.dot) || taken_along.covers(tag.dot)) return;
+    // An actor that took part in the cutover knew the keyspace. Its later writes are corrections.
+    if (is_beginning(tag.dot) || taken_along.of(tag.dot.actor) || is_remnant(replica, tag.dot)) {
+      return;
+    }
     count += replica.books().misrouted(name, tag, value, is_increment) ? 1 : 0;
   };
   const Stamp now = Hlc::at(replica.wall());  // only a register has a timestamp
@@ -30,8 +43,9 @@ std::size_t record_misrouted(Replica& replica, const std::string& name, const Ce
   for (const Sibling& one : cell.siblings.all()) {
     if (!one.value || !is_expiry(name)) continue;
     // A deleted key that is still being removed has a deadline in the past.
-    const std::int64_t deadline = decode_moment(*one.value).ms;
-    record({now, one.dot}, deadline < kNever ? std::to_string(deadline) : "", false);
+    const Moment expiry = decode_moment(*one.value);
+    if (expiry.state == Moment::State::kSealed) continue;  // no client has written it
+    record({now, one.dot}, expiry.ms < kNever ? std::to_string(expiry.ms) : "", false);
   }
   return count;
 }

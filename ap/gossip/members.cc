@@ -286,6 +286,10 @@ void Members::follow(const std::vector<Member>& members, const std::vector<Membe
     if (member.witness || group_.find(member.id) != nullptr) continue;
     news |= group_.merge({member, Standing::kJoining, 0});
   }
+  const auto is_gone = [&](const Member& contact) {
+    return contact.id == config_.self || std::ranges::count(removed, contact.id) > 0;
+  };
+  news |= has_contacts_ && std::ranges::all_of(config_.members, is_gone);
   if (news) has_contacts_ = false;
   const std::vector<MemberId> others = peers();
   if (standing() == Standing::kJoining && present().front().id == config_.self &&

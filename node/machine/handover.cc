@@ -1,6 +1,7 @@
 #include "node/machine/handover.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "ap/engine/engine.h"
 #include "ap/gossip/members.h"
@@ -35,8 +36,7 @@ void Handover::tick() {
   cp::Engine* log = stage_ == Stage::kMember ? nullptr : engines_.log();
   if (log == nullptr || !log->knows_keyspaces()) return;
   if (stage_ == Stage::kLeaving) {
-    if (mutants::handover_unfinished || leave_groups(*log)) confirm(*log);
-    return;
+    return mutants::handover_unfinished || leave_groups(*log) ? confirm(*log) : resign(*log);
   }
   for (const KeyspaceRule& rule : log->keyspaces().rules().all()) {
     if (ap::Engine* group = engines_.group(rule.epoch)) group->follow({}, {config_.self});
@@ -60,11 +60,27 @@ bool Handover::leave_groups(const cp::Engine& log) {
 
 void Handover::confirm(cp::Engine& log) {
   const cp::Config& members = log.raft().config();
-  if (*confirming_ || !members.is_member(config_.self) || members.was_removed(config_.self)) return;
-  Request request = internal_request(MemberChangeRequest{
-      .action = MemberChangeRequest::Action::kRemove, .member = config_.self, .confirmed = true});
-  *confirming_ = true;
-  log.submit(std::move(request), [confirming = confirming_](const Reply&) { *confirming = false; });
+  if (!members.is_member(config_.self) || members.was_removed(config_.self)) return;
+  ask(log, MemberChangeRequest{.action = MemberChangeRequest::Action::kRemove,
+                               .member = config_.self,
+                               .confirmed = true});
+}
+
+void Handover::resign(cp::Engine& log) {
+  const cp::Raft& raft = log.raft();
+  if (!raft.established() || mutants::leaving_leader_stays) return;
+  for (const MemberId voter : raft.config().voters) {
+    const bool stays = !engines_.is_leaving(voter) && !engines_.was_removed(voter);
+    const bool can_lead = !raft.is_witness(voter) && raft.connected(voter) &&
+                          raft.standing_of(voter) == cp::Standing::kNormal;
+    if (stays && can_lead) return ask(log, MoveLeaderRequest{voter});
+  }
+}
+
+void Handover::ask(cp::Engine& log, RequestBody body) {
+  if (std::exchange(*asking_, true)) return;
+  log.submit(internal_request(std::move(body)),
+             [asking = asking_](const Reply&) { *asking = false; });
 }
 
 }  // namespace capstan::node

@@ -3,7 +3,8 @@
 // 1. The membership marks the node as leaving: in the Raft configuration of a CP cluster, or in the
 //    default group of an AP cluster. The mark survives restarts.
 // 2. The node refuses keyspace writes and leaves each group. A staying member removes it from a
-//    group after storing the whole replica (ap/gossip/members.h).
+//    group after storing the whole replica (ap/gossip/members.h). The node gives up the Raft
+//    leadership, because the leader must write in a group to finish a mode switch.
 // 3. The node reports its orphans, waits for fenced mode switches and confirms its removal to the
 //    Raft leader. The leader refuses if the node has missed a keyspace change.
 // 4. In an AP cluster, the default group then releases the node in the same way as in step 2.
@@ -37,12 +38,14 @@ class Handover {
 
   bool leave_groups(const cp::Engine& log);  // true once nothing is left to hand over
   void confirm(cp::Engine& log);
+  void resign(cp::Engine& log);
+  void ask(cp::Engine& log, RequestBody body);  // one request at a time
 
   const EngineConfig& config_;
   MemberEngines engines_;
   Stage stage_ = Stage::kMember;
   std::optional<Refusal> refusal_;
-  std::shared_ptr<bool> confirming_ = std::make_shared<bool>(false);
+  std::shared_ptr<bool> asking_ = std::make_shared<bool>(false);
 };
 
 }  // namespace capstan::node

@@ -55,11 +55,11 @@ void KeyspaceLog::end_turn() {
 void KeyspaceLog::look() {
   const ap::LogFounder& founder = own_.members().group().log_founder();
   using enum ap::LogFounder::Stage;
-  saw_it_wanted_ = saw_it_wanted_ || (founder.member && founder.stage == kWanted);
+  saw_it_unused_ = saw_it_unused_ || (founder.member && founder.stage != kInUse);
   if (founder.stage == kInUse && !std::exchange(in_use_, true)) {
     // Without a member nothing is agreed on, so it goes on. One that joins the cluster may come
     // late, and so does one that was a member before it lost its disk.
-    is_read_ = is_read_ && saw_it_wanted_ && own_.members().standing() != ap::Standing::kJoining;
+    is_read_ = is_read_ && saw_it_unused_ && own_.members().standing() != ap::Standing::kJoining;
   }
   if (founder.stage == kWanted || std::exchange(has_log_, true)) return;
   stores_.open(kLogStore, std::nullopt,

@@ -74,7 +74,7 @@ class KeyspaceLog {
   Submit again_;
 
   bool has_log_ = false, in_use_ = false, stopping_ = false;
-  bool saw_it_wanted_ = false;    // before it was there: what it says came later
+  bool saw_it_unused_ = false;    // so every keyspace was created with this node
   bool is_read_ = false;          // as far as it says which keyspaces there are
   std::optional<Micros> since_;   // the first turn
   cp::Engine* engine_ = nullptr;  // owned by the table

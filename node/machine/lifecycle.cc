@@ -211,6 +211,11 @@ Lifecycle::Output Lifecycle::step(const NodeFacts& facts,
   now_ = facts.now.monotonic;
   if (!started_at_) started_at_ = now_;
   standing_ = facts.standing;
+  if (!facts.log_recovering || lifecycle_mutants::outdated_keyspace_serves) {
+    log_recovering_since_.reset();
+  } else if (!log_recovering_since_) {
+    log_recovering_since_ = now_;
+  }
   has_news_ = false;
   Output out{.notices = {}, .introduce = std::exchange(introductions_, {})};
   for (const auto& [from, notice] : std::exchange(inbox_, {})) take_notice(from, notice, replicas);
@@ -495,8 +500,11 @@ Lifecycle::Assessment Lifecycle::assess(const NodeFacts& facts) const {
 
 Lifecycle::Gate Lifecycle::gate(Epoch store) const {
   const Replica& replica = replicas_.at(store);
-  if (!replica.fill || (!record_.founding && options_.mode == Mode::kAp)) return Gate::kOpen;  // L2
-  const bool is_recent = !replica.closed_at || now_ - *replica.closed_at < kFillWait;
+  const bool is_unfilled = replica.fill && (record_.founding || options_.mode == Mode::kCp);
+  const bool may_be_outdated = log_recovering_since_ && store != options_.default_store;
+  if (!is_unfilled && !may_be_outdated) return Gate::kOpen;  // L2
+  const std::optional<Micros> since = is_unfilled ? replica.closed_at : log_recovering_since_;
+  const bool is_recent = !since || now_ - *since < kFillWait;
   return is_recent && !stopping_ ? Gate::kWait : Gate::kClosed;
 }
 

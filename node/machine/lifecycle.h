@@ -16,9 +16,10 @@
 //
 // Invariants:
 //   L1  A node is ready only in the state serving, and then all its stores are filled.
-//   L2  An unfilled store answers clients only while the node has met no cluster.
-//   L3  The record marks a new disk before its stores take a write, so a restart does not end a
-//   fill. L4  A member has at most one link, and a live link is never replaced by another process.
+//   L2  An unfilled store answers clients only while the node has met no cluster. No keyspace
+//       answers while the CP store recovers, because that store says whether the keyspace exists.
+//   L3  A restart does not end a fill: the record marks a new disk before its stores take a write.
+//   L4  A member has at most one link, and a live link is never replaced by another process.
 //   L5  The states removed and conflict are final, and neither changes any stored data.
 #pragma once
 
@@ -61,6 +62,7 @@ struct LifecycleOptions {
   MemberId self;
   std::string name = {};
   NodeId disk = {};
+  Epoch default_store{1};
   std::uint64_t run = 0;       // random for each process
   bool joins = false;          // the node was started to join a cluster, and never founds one
   bool accepted = false;       // AP: a peer has accepted this directory before
@@ -193,7 +195,7 @@ class Lifecycle {
   NodeFacts::Standing standing_ = NodeFacts::Standing::kEmpty;
   std::optional<Refusal> refusal_;
   Micros now_ = 0;
-  std::optional<Micros> started_at_, removed_at_, keyspaces_open_at_;
+  std::optional<Micros> started_at_, removed_at_, keyspaces_open_at_, log_recovering_since_;
   std::optional<Progress> progress_;
   bool formed_ = false, reported_removed_ = false, stopping_ = false;
   bool was_ready_ = false;

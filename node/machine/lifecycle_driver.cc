@@ -8,11 +8,24 @@
 #include "core/util/hash.h"
 #include "core/util/trace.h"
 #include "cp/engine/engine.h"
+#include "node/machine/lifecycle_mutants.h"
 
 namespace capstan::node {
 namespace {
 
 constexpr Micros kLifecycleSaveRetry = 5 * kSecond;
+constexpr Micros kNewLogLeaderWait = 5 * kSecond;
+
+// A restored store has its data. It only waits for the other members.
+bool is_recovering(const cp::Raft& raft) {
+  return raft.standing() != cp::Standing::kNormal && !raft.is_fresh_from_backup();
+}
+
+ap::LogFounder::Stage log_stage(const GroupTable& groups) {
+  const ap::Engine* gossip = groups.default_group().ap();
+  return gossip != nullptr ? gossip->members().group().log_founder().stage
+                           : ap::LogFounder::Stage::kInUse;
+}
 
 LifecycleOptions lifecycle_options(const EngineConfig& engine, Mode mode,
                                    const LifecycleConfig& config) {
@@ -20,6 +33,7 @@ LifecycleOptions lifecycle_options(const EngineConfig& engine, Mode mode,
           .self = engine.self,
           .name = engine.name,
           .disk = engine.node,
+          .default_store = default_group_id(mode, engine),
           .run = xxh3("run", engine.seed),
           .joins = engine.joins,
           .accepted = config.accepted,
@@ -30,8 +44,11 @@ LifecycleOptions lifecycle_options(const EngineConfig& engine, Mode mode,
 
 // A directory with data and without a record comes from an older release or from a restore. Those
 // releases activated version 2 when all members had connected.
-LifecycleRecord first_record(bool is_new, ClusterVersion stored_version) {
-  if (is_new) return {.new_disk = true};
+LifecycleRecord first_record(const LifecycleConfig& config, bool is_new,
+                             ClusterVersion stored_version) {
+  // A damaged record may have marked a store as unfilled.
+  const bool is_damaged = config.record && !lifecycle_mutants::damaged_record_trusted;
+  if (config.save && (is_new || is_damaged)) return {.new_disk = true};
   return {.founding = Founding{.complete = stored_version > ClusterVersion::k1}};
 }
 
@@ -72,8 +89,8 @@ LifecycleDriver::LifecycleDriver(const EngineConfig& engine, Mode mode, Lifecycl
       save_(config.save),
       saved_(config.record ? decode_lifecycle_record(*config.record) : std::nullopt),
       lifecycle_(lifecycle_options(engine, mode, config),
-                 saved_.value_or(first_record(save_ && (is_empty || engine.incarnation == 1),
-                                              stored_version))) {
+                 saved_.value_or(
+                     first_record(config, is_empty || engine.incarnation == 1, stored_version))) {
   save(0);  // L3
 }
 
@@ -104,7 +121,7 @@ void LifecycleDriver::step(Now now) {
     return true;
   });
   follow_members();
-  follow_log();
+  follow_log(now.monotonic);
   Lifecycle::Output out = lifecycle_.step(
       facts(now), lifecycle_.needs_replicas() ? replica_facts() : std::vector<ReplicaFacts>());
   save(now.monotonic);
@@ -133,12 +150,34 @@ void LifecycleDriver::follow_members() {
                                            : members_of_log(*log()));
 }
 
-void LifecycleDriver::follow_log() {
+void LifecycleDriver::follow_log(Micros now) {
+  if (log_stage(groups_) != ap::LogFounder::Stage::kSealed) {
+    log_sealed_at_.reset();
+  } else if (!log_sealed_at_) {
+    log_sealed_at_ = now;
+  }
   const cp::Engine* engine = log();
+  if (engine != nullptr && is_recovering(engine->raft())) {
+    recovery_target_ = engine->raft().commit();
+  } else if (recovery_target_ && engine->applied() >= *recovery_target_) {
+    recovery_target_.reset();
+  }
   const bool is_close = engine != nullptr && engine->ready() && engine->caught_up();
   if (!is_close) log_target_.reset();
   if (is_close && !log_target_) log_target_ = engine->raft().commit();
   log_is_current_ = log_target_ && engine->applied() >= *log_target_;
+}
+
+// A new disk may stand for a voter of a Raft group that an AP cluster is still creating. It waits
+// for its vote, unless the group stays without a leader.
+bool LifecycleDriver::awaits_new_log(Micros now) const {
+  if (!lifecycle_.record().new_disk || log_stage(groups_) != ap::LogFounder::Stage::kSealed) {
+    return false;
+  }
+  const cp::Engine* engine = log();
+  if (engine != nullptr && engine->raft().standing() == cp::Standing::kNormal) return false;
+  return (engine != nullptr && engine->raft().leader()) ||
+         now - log_sealed_at_.value_or(now) < kNewLogLeaderWait;
 }
 
 NodeFacts::Standing LifecycleDriver::standing() const {
@@ -166,12 +205,8 @@ NodeFacts LifecycleDriver::facts(Now now) const {
   if (const cp::Engine* engine = log()) {
     const cp::HardState& hard = engine->raft().hard_state();
     // The CP keyspaces of an AP cluster need no quorum, and hold nothing until they are in use.
-    const ap::Engine* gossip = groups_.default_group().ap();
-    const bool matters = gossip == nullptr || gossip->members().group().log_founder().stage ==
-                                                  ap::LogFounder::Stage::kInUse;
-    // A restored store has its data. It only waits for the other members.
-    facts.log_recovering = matters && engine->raft().standing() != cp::Standing::kNormal &&
-                           !engine->raft().is_fresh_from_backup();
+    const bool matters = log_stage(groups_) == ap::LogFounder::Stage::kInUse;
+    facts.log_recovering = matters && (is_recovering(engine->raft()) || recovery_target_);
     const bool is_filled_late = lifecycle_.record().new_disk && !log_is_current_;
     facts.log_behind = matters && engine->ready() && (!engine->caught_up() || is_filled_late);
     if (const auto transfer = engine->incoming_transfer()) {
@@ -184,6 +219,7 @@ NodeFacts LifecycleDriver::facts(Now now) const {
       for (const cp::RollEntry& entry : hard.roll) facts.founders.push_back(entry.life.node);
     }
   }
+  facts.log_recovering = facts.log_recovering || awaits_new_log(now.monotonic);
   hooks_.check_keyspaces(facts);
   return facts;
 }
@@ -194,8 +230,10 @@ std::vector<ReplicaFacts> LifecycleDriver::replica_facts() const {
     const ap::Engine& engine = *groups_.find(store)->ap();
     ReplicaFacts& facts = all.emplace_back(store, &engine.durable_vector(), &engine.stable_vector(),
                                            engine.stored_bytes());
+    // A removed replica has no peers, so all its writes look stable.
+    const ap::Standing standing = engine.members().standing();
     facts.complete = !engine.filling() && engine.admission().serves() &&
-                     engine.members().standing() != ap::Standing::kJoining;
+                     standing != ap::Standing::kJoining && standing != ap::Standing::kRemoved;
     for (const ap::Engine::PeerClaim& peer : engine.peer_claims()) {
       facts.peers.push_back({peer.member, peer.synced, peer.disk, peer.vector});
     }

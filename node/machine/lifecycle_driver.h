@@ -19,7 +19,7 @@
 namespace capstan::node {
 
 struct LifecycleConfig {
-  std::optional<std::string> record = {};
+  std::optional<std::string> record = {};  // malformed bytes make the directory a new disk
   // Returns when the record is durable.
   std::function<Status(ByteView record)> save = {};
   bool accepted = false, removed = false, id_from_flags = false;  // see LifecycleOptions
@@ -55,7 +55,8 @@ class LifecycleDriver {
   const cp::Engine* log() const;
   NodeFacts::Standing standing() const;
   void follow_members();
-  void follow_log();
+  void follow_log(Micros now);
+  bool awaits_new_log(Micros now) const;
   std::vector<ReplicaFacts> replica_facts() const;
   void set_gates();
   void save(Micros now);
@@ -72,6 +73,9 @@ class LifecycleDriver {
   std::optional<std::uint64_t> members_version_;
   std::optional<Index> log_target_;
   bool log_is_current_ = false;
+  std::optional<Index> recovery_target_;  // the CP store recovers until it has applied this entry
+  std::optional<Micros>
+      log_sealed_at_;  // AP: when this process learned of a Raft group in creation
 };
 
 }  // namespace capstan::node

@@ -63,7 +63,7 @@ struct ReplicaFacts {
   const VersionVector* held = nullptr;  // durable
   const VersionVector* stable = nullptr;
   std::uint64_t bytes = 0;
-  bool complete = true;  // false while the engine itself is joining, repairing or quarantined
+  bool complete = true;  // false while the engine is joining, repairing, quarantined or removed
   std::vector<Peer> peers = {};
 };
 

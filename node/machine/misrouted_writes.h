@@ -11,7 +11,7 @@
 // - A keyspace that is still moving out of a group is skipped, so a mode switch loses no row.
 // - A row is touched only if its keyspace had the same epoch before the scan and after the read.
 //   It was therefore not written after a drop that this node has not applied yet.
-// - A write that the keyspace took along when it was created is deleted without a record.
+// - The writes of an actor that took part in the keyspace's creation are deleted without a record.
 // - A row is deleted only when its record is durable here. The delay between the passes lets the
 //   other members record it too.
 #pragma once

@@ -5,6 +5,7 @@
 #include "ap/wire/packed.h"
 #include "core/util/coding.h"
 #include "core/util/hash.h"
+#include "node/machine/mutants.h"
 
 namespace capstan::node {
 namespace {
@@ -28,6 +29,10 @@ std::optional<VersionVector> joined(const std::vector<CopyReport>& copies,
 
 std::optional<CopyReport> PartCopy::advance(const KeyspaceRule& rule, const cp::Engine& log,
                                             const ap::Engine& group, MemberId self) {
+  // Salvaged writes would return to the group after the rows have left it.
+  if ((group.filling() || group.keeps_back()) && !mutants::unfilled_part_reported) {
+    return std::nullopt;
+  }
   if (!stopped_) stopped_ = group.vector();
   const VersionVector& durable = group.durable_vector();
   if (!durable.covers(*stopped_)) return std::nullopt;

@@ -57,6 +57,7 @@ LifecycleConfig MemberTracker::lifecycle_config(const Identity& identity) const 
   std::vector<std::string> names(config_.members.size());
   std::ranges::transform(config_.members, names.begin(), &ConfiguredMember::name);
   SavedBytes file = open_state_file(config_.data_dir, "lifecycle", identity.node);
+  if (file.unreadable) file.bytes.emplace();
   return {.record = std::move(file.bytes),
           .save = std::move(file.save),
           .accepted = config_.mode == Mode::kAp && bootstrap_.accepted(),

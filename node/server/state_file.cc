@@ -46,6 +46,7 @@ SavedBytes open_state_file(const std::shared_ptr<Directory>& directory, const st
   if (Result<std::string> content = read_state_file(*directory, name, node)) {
     saved.bytes = *std::move(content);
   } else if (content.error().code != ErrorCode::kNotFound) {
+    saved.unreadable = true;
     trace(Level::kWarn, name + "_unreadable", content.error().context + "; rewriting the file");
   }
   return saved;

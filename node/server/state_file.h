@@ -16,9 +16,10 @@ namespace capstan::node {
 struct SavedBytes {
   std::optional<std::string> bytes = {};
   std::function<Status(ByteView)> save = {};  // atomic and durable
+  bool unreadable = false;                    // the file exists, but has no bytes
 };
 
-// Reads the file now. A corrupted file, or one from another node's directory, counts as missing.
+// Reads the file now. A corrupted file, or one from another node's directory, is unreadable.
 SavedBytes open_state_file(const std::shared_ptr<Directory>& directory, const std::string& name,
                            NodeId node);
 SavedBytes open_state_file(const std::string& data_dir, const std::string& name, NodeId node);

@@ -192,6 +192,10 @@ def member_serves_nothing_until_it_is_filled(cluster, placement, disk):
     n3.kill()
     n3.start()
     assert_stays_unready(n3)
+    n3.kill()
+    (n3.data / "lifecycle").write_bytes(b"damaged")
+    n3.start()
+    assert_stays_unready(n3)
 
     cluster.heal()
     n3.wait_ready()
