@@ -2,6 +2,7 @@
 // everything heals and all nodes must be equal within 10 simulated seconds, with every acknowledged
 // write accounted for.
 #include <algorithm>
+#include <functional>
 
 #include "ap/replica/cell.h"
 #include "core/storage/table_snapshot.h"
@@ -106,10 +107,10 @@ class ApRun {
     if (cluster_.options.keyspaces) keyspace_users_.verify(members_, kConvergeWithin);
     finish_watchers();
     check_accounts();
-    list_queue_.verify(members_, !cluster_.faults->disks_were_lost());
-    large_hashes_.verify(members_, !cluster_.faults->disks_were_lost());
+    list_queue_.verify(members_);
+    large_hashes_.verify(members_);
     check_users();
-    floats_.verify(members_, !cluster_.faults->disks_were_lost());
+    floats_.verify(members_);
     check_returned();
     check_ended();
     check_single_fault();
@@ -244,12 +245,15 @@ class ApRun {
                                                            difference(dumps.front(), dumps.back()));
       }
     }
-    // With a disk went what only it had; nothing can be said about single writes then.
-    if (!cluster_.faults->disks_were_lost()) {
-      const std::string wrong = check_sum(cluster_.clients.all(), dumps.front()[kSum]);
-      if (!wrong.empty()) return world().fail("sum", wrong);
-      check_stock();
-    }
+    const Faults& faults = *cluster_.faults;
+    doubt_writes([&](int node, Micros time) { return faults.may_have_lost(node, time); });
+    world().judge("sum", check_sum(cluster_.clients.all(), dumps.front()[kSum]));
+    if (!world().failed()) check_stock();
+    // A salvaged write has a new ID.
+    doubt_writes([&](int node, Micros time) {
+      return faults.log().held_since(node, Effect::kCorrupt, time);
+    });
+    oracle_.settle(cluster_.clients.all(), books, dumps.front(), false);
     if (!world().failed() && !cluster_.faults->disks_were_lost() &&
         !cluster_.faults->books_were_lost()) {
       const std::string wrong = sessions_.check(dumps.front());
@@ -258,6 +262,16 @@ class ApRun {
           !cluster_.faults->members().removed() && !cluster_.faults->disks_were_replaced();
       oracle_.settle(cluster_.clients.all(), books, dumps.front(), has_ledgers);
       if (!world().failed() && has_ledgers) check_episodes();
+    }
+  }
+
+  // Gives the outcome `unknown` to the acknowledged requests that a fault on their node excuses.
+  void doubt_writes(const std::function<bool(int node, Micros time)>& is_excused) {
+    for (const auto& asked : cluster_.clients.all()) {
+      lab::Operation& op = asked->op;
+      if (op.acknowledged() && is_excused(static_cast<int>(op.node), op.start)) {
+        op.outcome = Outcome::kUnknown;
+      }
     }
   }
 

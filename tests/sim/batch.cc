@@ -184,6 +184,7 @@ std::vector<std::string> not_seen(Mode mode, const Counters& counters) {
                                     "disk full",
                                     "disk wiped",
                                     "disk replaced",
+                                    "lifecycle record damaged",
                                     "restored again",
                                     "duplicate refused",
                                     "old backup restored",

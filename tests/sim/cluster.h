@@ -15,6 +15,7 @@
 #include "tests/sim/options.h"
 #include "tests/sim/sim_net.h"
 #include "tests/sim/sim_node.h"
+#include "tests/sim/state_report.h"
 #include "tests/sim/world.h"
 
 namespace capstan::sim {
@@ -82,7 +83,7 @@ Verdict run_schedule(Mode mode, std::uint64_t seed, Counters& counters, bool pri
           .oracle = world.oracle(),
           .what = world.what(),
           .options = to_text(options),
-          .tail = world.failed() ? world.tail() : "",
+          .tail = world.failed() ? world.tail() + state_report(run.cluster().nodes) : "",
           .hash = world.trace_hash(),
           .events = world.events(),
           .simulated = world.now()};

@@ -87,8 +87,8 @@ class CpRun {
     check_ended();
     keyspace_users_.verify(members_, kAlikeWithin);
     check_histories();
-    list_queue_.verify(members_, true);
-    large_hashes_.verify(members_, true);
+    list_queue_.verify(members_);
+    large_hashes_.verify(members_);
     check_swept();
     check_compared();
     QuotaCheck(cluster_, members_).run();

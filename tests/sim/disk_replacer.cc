@@ -8,8 +8,6 @@ namespace {
 
 constexpr Micros kReplacerPoll = 5 * kMillisecond;  // shorter than any partition
 constexpr Micros kReplacerPatience = 15 * kSecond;  // for one member, without faults
-// A sync waits for a checkpoint whenever the memtable is full, and that can hold just a few rows.
-constexpr Micros kFillCheckpoints = 40;
 
 bool passes_probe(const SimNode& node) {
   return node.running() && !node.paused() && !node.stopping() && node.machine()->ready();
@@ -26,12 +24,15 @@ void DiskReplacer::start() {
 void DiskReplacer::finish() {
   if (!cluster_.options.replace) return;
   finishing_ = true;
-  const Micros patience = kReplacerPatience + kFillCheckpoints * cluster_.options.checkpoint_max;
   while (!done() && !cluster_.world.failed()) {
-    if (cluster_.within(patience, [this, at = node_] { return node_ != at; })) continue;
-    cluster_.world.fail(
-        "readiness", cluster_.node(node_).name() +
-                         (step_ == Step::kStopping ? " does not stop" : " does not become ready"));
+    if (cluster_.within(kReplacerPatience, [this, at = node_] { return node_ != at; })) continue;
+    const SimNode& node = cluster_.node(node_);
+    std::string what = step_ == Step::kStopping ? " does not stop" : " does not become ready";
+    if (node.running()) {
+      for (const std::string& why : node.machine()->describe().lifecycle.unready)
+        what += "; " + why;
+    }
+    cluster_.world.fail("readiness", node.name() + what);
   }
 }
 

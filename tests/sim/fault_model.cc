@@ -1,6 +1,7 @@
 #include "tests/sim/fault_model.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "ap/engine/engine.h"
 #include "ap/gossip/members.h"
@@ -38,9 +39,16 @@ void FaultModel::turned(int number) {
       slot = {raft.config_index(), raft.config()};
     }
     if (options_.backup) note_marks(node, raft);
+    if (options_.restored && options_.mode == Mode::kCp) note_formation(raft);
   }
   const auto damage = damaged_.find(node.id());
   if (damage != damaged_.end() && is_repaired(node, damage->second)) damaged_.erase(damage);
+}
+
+// A restored majority can form without the other members, which then lack its writes.
+void FaultModel::note_formation(const cp::Raft& raft) {
+  if (raft.standing() != cp::Standing::kNormal || std::exchange(has_formed_, true)) return;
+  for (int node = 0; node < options_.nodes; ++node) damaged_.try_emplace(nodes_.at(node).id());
 }
 
 void FaultModel::note_marks(const SimNode& node, const cp::Raft& raft) {

@@ -49,6 +49,7 @@ class FaultModel {
   };
 
   bool is_repaired(const SimNode& node, const Damage& damage) const;
+  void note_formation(const cp::Raft& raft);
   void note_marks(const SimNode& node, const cp::Raft& raft);
   std::vector<std::vector<MemberId>> voter_sets() const;
   std::set<MemberId> damaged_members(bool trusts_replaced) const;
@@ -59,6 +60,7 @@ class FaultModel {
   const MemberChanges& members_;
   std::map<MemberId, Damage> damaged_;
   std::set<MemberId> joined_;  // the founders, and the members that have been ready
+  bool has_formed_ = false;
   bool has_log_;
   Latest committed_;
   std::map<int, Latest> uncommitted_;             // by node

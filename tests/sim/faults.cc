@@ -170,6 +170,11 @@ void Faults::heal() {
   stopped_ = true;
   world_.note(Kind::kFault, 0, 0, 0, "everything heals");
   log_.heal();
+  // A disk that needs 500 ms for 512 bytes is a fault too. No copy would finish under load.
+  constexpr Micros kSlowDisksEnd = 3 * kSecond;
+  world_.after(kSlowDisksEnd, [this] {
+    for (auto& node : nodes_) node->speed_up_disk();
+  });
   while (!cuts_.empty()) lift(cuts_.begin()->first);
   for (auto& node : nodes_) {
     node->volume() = {};
@@ -233,8 +238,18 @@ void Faults::strike_crash() {
   const int node = pick();
   if (!nodes_.at(node).running()) return;
   nodes_.at(node).crash(world_.rng.faults.chance(0.6));
+  if (options_.replace && world_.rng.faults.chance(0.3)) damage_record(node);
   restart_later(
       node, some(kMillisecond, world_.rng.faults.chance(0.5) ? 100 * kMillisecond : 2 * kSecond));
+}
+
+// This destroys no data, so it excuses no lost write.
+void Faults::damage_record(int node) {
+  if (!model_.may_damage(node)) return;
+  world_.note(Kind::kFault, static_cast<std::uint64_t>(node), 0, 0, "lifecycle record damaged");
+  counters_.add("lifecycle record damaged");
+  nodes_.at(node).damage_lifecycle_record();
+  log_.begin(node, Effect::kFilling);
 }
 
 void Faults::strike_crash_all() {
@@ -357,6 +372,7 @@ void Faults::damage_base(int node) {
   if (!target.damage_base(lost)) return restart_later(target.number(), kMillisecond);
   counters_.add(lost > 0 ? "base damaged, records lost" : "base damaged");
   books_were_lost_ = true;
+  log_.note(node, Effect::kCorrupt);
   log_.begin(node, Effect::kFilling);
   if (lost > 0) log_.note(node, Effect::kNewDisk);
   // What a removed member has left to this one alone nobody brings back.

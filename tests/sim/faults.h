@@ -5,7 +5,8 @@
 //
 // 1. In every configuration that can still be in force, the intact voters outnumber the damaged
 //    members. Damage is a wiped disk, a lost file, a corrupted WAL, an old copy or a restore. A
-//    voter whose removal was requested is not intact, so this also restricts removals.
+//    restored member counts as damaged until it votes. A voter whose removal was requested is not
+//    intact, so this also restricts removals.
 // 2. In a cluster with a witness, only the witness is damaged. An entry that the witness helped to
 //    commit can be on a single disk.
 // 3. A Raft log is rolled back only if the other voters have stored a later start of that member.
@@ -68,6 +69,15 @@ class Faults {
   bool disks_were_lost() const {
     return disks_were_lost_ || members_.lost() || (books_were_lost_ && disks_were_replaced_);
   }
+  // The same for a write that `node` accepted at `time`. It is safe while that node keeps its disk.
+  bool may_have_lost(int node, Micros time) const {
+    return disks_were_lost() && lacks_disk_of(node, time);
+  }
+  // The disk that `node` had at `time` may no longer be intact and in the cluster.
+  bool lacks_disk_of(int node, Micros time) const {
+    const auto held = [&](Effect effect) { return log_.held_since(node, effect, time); };
+    return held(Effect::kNewDisk) || held(Effect::kCorrupt) || held(Effect::kRemoval);
+  }
   // The conflict log and the write ledger of a replaced disk are gone.
   bool disks_were_replaced() const { return disks_were_replaced_; }
   // What nodes had noted of the fate of writes.
@@ -90,6 +100,7 @@ class Faults {
   void lift_later(int cut, Micros delay);
 
   void strike_crash();
+  void damage_record(int node);
   void strike_crash_all();
   void strike_damage(const char* kind);
   void note_damage(int node, FaultModel::Damage damage = {});

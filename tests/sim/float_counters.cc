@@ -36,12 +36,13 @@ void FloatCounters::step() {
   sums_[counter].unknown += by;
   node.submit(counter == kFloatField ? redis_command({"hincrbyfloat", kFloatHashKey, name, text})
                                      : redis_command({"zincrby", kFloatScoresKey, text, name}),
-              [this, counter, by](const Reply& reply) {
+              [this, counter, by, number = node.number(),
+               asked = cluster_.world.now()](const Reply& reply) {
                 --unanswered_;
                 if (reply.outcome == Outcome::kUnknown) return;
                 sums_[counter].unknown -= by;
                 if (reply.outcome == Outcome::kFailed) return;
-                sums_[counter].acknowledged += by;
+                sums_[counter].acknowledged.push_back({number, asked, by});
                 cluster_.counters.add("float increments");
               });
 }
@@ -62,7 +63,7 @@ std::optional<double> FloatCounters::read(int node, std::size_t counter) {
   return std::nullopt;
 }
 
-void FloatCounters::verify(const std::vector<int>& members, bool durable) {
+void FloatCounters::verify(const std::vector<int>& members) {
   if (cluster_.world.failed() || submitted_ == 0) return;
   // A call in flight would change a sum between two reads. One at a crashed node never ends.
   for (int waits = 0; unanswered_ > 0 && waits < 20; ++waits) cluster_.wait(100 * kMillisecond);
@@ -72,9 +73,13 @@ void FloatCounters::verify(const std::vector<int>& members, bool durable) {
     for (const int node : members) {
       if (read(node, counter) != sum) return cluster_.world.fail("floats", "two members differ");
     }
-    const auto [least, more] = sums_[counter];
+    double least = 0, more = sums_[counter].unknown;
+    for (const auto& [node, asked, by] : sums_[counter].acknowledged) {
+      const bool ap = cluster_.options.mode == Mode::kAp;
+      (ap && cluster_.faults->may_have_lost(node, asked) ? more : least) += by;
+    }
     const double rounding = counter == kRoundedScore ? 1e-9 : 0;
-    if (durable && (*sum < least - rounding || *sum > least + more + rounding)) {
+    if (*sum < least - rounding || *sum > least + more + rounding) {
       return cluster_.world.fail("floats", "the sum is " + score_text(*sum) + " after " +
                                                score_text(least) + " was acknowledged and " +
                                                score_text(more) + " has an unknown outcome");

@@ -18,12 +18,18 @@ class FloatCounters {
 
   // Runs until the faults end, in a quarter of the schedules.
   void start();
-  // Call it when the members have converged. `durable`: no acknowledged write went with a disk.
-  void verify(const std::vector<int>& members, bool durable);
+  // Call it when the members have converged.
+  void verify(const std::vector<int>& members);
 
  private:
+  struct Increment {
+    int node;
+    Micros asked;
+    double by;
+  };
   struct Sum {
-    double acknowledged = 0, unknown = 0;
+    std::vector<Increment> acknowledged;
+    double unknown = 0;
   };
 
   void step();

@@ -160,15 +160,15 @@ void KeyspaceUsers::write(SimNode& node, std::size_t which) {
   const ap::Engine* gossip = node.machine()->ap_engine();
   const bool removed = gossip != nullptr && gossip->members().standing() == ap::Standing::kRemoved;
   const int number = node.number();
-  const Micros asked = cluster_.world.now();
-  node.submit(std::move(request), [this, key, removed, number, asked](const Reply& reply) {
+  origins_[key] = origin_at(node);
+  node.submit(std::move(request), [this, key, removed, number](const Reply& reply) {
     if (removed && good(reply) && reply.mode == Mode::kAp) {
       cluster_.world.fail("keyspaces", "a node that knew of its removal acknowledged " + key);
     }
     if (reply.reason == Reason::kWrongEpoch) cluster_.counters.add("refused by the log: left it");
     if (!good(reply)) return;
     acknowledged_[key] = reply.epoch;
-    if (reply.mode == Mode::kAp && reply.epoch == Epoch{1}) in_default_store_[key] = asked;
+    if (reply.mode == Mode::kAp && reply.epoch == Epoch{1}) in_default_store_.insert(key);
     if (!drops_ && rng_.chance(0.2)) take_back(cluster_.node(number), key);
     if (reply.mode == Mode::kCp) return;
     cluster_.counters.add("AP writes beside the log");
@@ -193,6 +193,7 @@ void KeyspaceUsers::write_ending(SimNode& node) {
     txn.success = {{DataRequest{{"set", key, key, "px", ms}}}};
   }
   const Micros asked = cluster_.world.now();
+  origins_[key] = origin_at(node);
   node.submit(std::move(txn), [this, &node, key, lasts, asked](const Reply& reply) {
     if (!good(reply)) return;
     lives_[key] = {asked, lasts, reply.epoch};
@@ -275,11 +276,12 @@ void KeyspaceUsers::add(SimNode& node, std::size_t which) {
                                         : redis_command({"incrby", sum_of(which), "1"}));
   request.request_id = "add " + std::to_string(++writes_);
   ++sums_[which].unknown;
+  const Origin origin = origin_at(node);
   node.submit(Request(request),
-              [this, which, &node, request, life = node.life()](const Reply& reply) {
+              [this, which, &node, request, origin, life = node.life()](const Reply& reply) {
                 const bool lost = reply.outcome == Outcome::kUnknown;
                 if (!lost) --sums_[which].unknown;
-                if (good(reply)) ++sums_[which].acknowledged;
+                if (good(reply)) sums_[which].acknowledged.push_back(origin);
                 if (lost || good(reply)) repeat(node, life, request);
               });
 }
@@ -351,8 +353,27 @@ bool KeyspaceUsers::lost_disk_since(Micros time) const {
   return false;
 }
 
-// A write to the default store is readable or reported as misrouted, unless a disk was lost after
-// it. Only a node with a new disk can misroute a write.
+KeyspaceUsers::Origin KeyspaceUsers::origin_at(const SimNode& node) const {
+  const cp::Engine* log = node.machine()->log();
+  const bool unaware = log == nullptr || log->raft().standing() == cp::Standing::kNormal;
+  return {node.number(), cluster_.world.now(),
+          unaware && cluster_.faults->model().is_rolled_back(node.number())};
+}
+
+bool KeyspaceUsers::loses_writes() const {
+  Faults& faults = *cluster_.faults;
+  return faults.members().skipped_handover() || faults.disks_were_lost() ||
+         faults.books_were_lost();
+}
+
+// A write is safe while the node that accepted it is a member and keeps its disk.
+bool KeyspaceUsers::may_be_lost(const Origin& origin) const {
+  return origin.outdated ||
+         (loses_writes() && cluster_.faults->lacks_disk_of(origin.node, origin.time));
+}
+
+// A write to the default store is readable or reported as misrouted, unless its node has lost its
+// disk. Only a node with a new disk can misroute a write.
 std::string KeyspaceUsers::check_default_store(const std::vector<int>& members) {
   std::set<std::string> reported;
   for (const int member : members) {
@@ -367,14 +388,16 @@ std::string KeyspaceUsers::check_default_store(const std::vector<int>& members) 
     }
   }
   if (!reported.empty()) {
-    if (!lost_disk_since(0)) return key_of_row(*reported.begin()) + " was reported as misrouted";
+    if (!lost_disk_since(0)) return *reported.begin() + " was reported as misrouted";
     cluster_.counters.add("misrouted writes reported");
   }
   parked_.insert(reported.begin(), reported.end());
-  for (const auto& [key, asked] : in_default_store_) {
-    const bool may_be_gone = drops_ || lost_disk_since(asked) || !acknowledged_.contains(key) ||
-                             cluster_.faults->books_were_lost() ||
-                             cluster_.faults->members().skipped_handover();
+  for (const std::string& key : in_default_store_) {
+    // A report is not handed over with a disk.
+    const Origin& origin = origins_.at(key);
+    const bool may_be_gone =
+        drops_ || !acknowledged_.contains(key) || may_be_lost(origin) ||
+        cluster_.faults->log().held_since(origin.node, Effect::kNewDisk, origin.time);
     if (may_be_gone || reported.contains(key) || read(members[0], key) == key) continue;
     return key + " was acknowledged by the default store, and is neither readable nor reported";
   }
@@ -410,7 +433,7 @@ std::string KeyspaceUsers::check_lives(const std::vector<int>& members) {
   const Micros off = cluster_.options.clock ? kLasts / 2 : 100 * kMillisecond;
   for (const auto& [key, life] : lives_) {
     const auto is_its_row = [&](const std::string& row) { return key_of_row(row) == key; };
-    if (std::ranges::any_of(parked_, is_its_row)) continue;
+    if (std::ranges::any_of(parked_, is_its_row) || may_be_lost(origins_.at(key))) continue;
     // A merged orphan gets its TTL only at cluster version 2.
     if (cluster_.options.upgrade && merged_.contains(key)) continue;
     if (merged_.contains(key)) cluster_.counters.add("TTLs of merged orphans");
@@ -456,6 +479,7 @@ void KeyspaceUsers::merge_orphans(int node) {
     while (!ask(Action::kMergeOrphans).orphans.empty()) {
     }
     const auto ttls_are_set = [&] {
+      if (machine(node)->versions().active < ClusterVersion::k2) return true;  // after the upgrade
       const cp::Keyspaces& keyspaces = machine(node)->log()->keyspaces();
       return keyspaces.orphan_expiry().pending(keyspaces.rules().of(prefix), 1).empty();
     };
@@ -472,11 +496,9 @@ std::string KeyspaceUsers::check(const std::vector<int>& members) {
       std::ranges::any_of(machine(members[0])->rules().all(), is_ap)) {
     cluster_.counters.add("newcomers with an AP keyspace");
   }
-  // What one node alone had may have gone with its disk, or with an unreachable member.
   const Options& options = cluster_.options;
   Faults& faults = *cluster_.faults;
-  const bool loses = options.wipe || options.rot || faults.members().skipped_handover() ||
-                     faults.disks_were_lost() || faults.books_were_lost();
+  const bool loses = loses_writes();
   // Where keys go with their keyspace, they go in the middle of an epoch of those around it.
   if (!drops_) {
     if (std::string wrong = registers_.check(!loses, left_out_); !wrong.empty()) return wrong;
@@ -484,11 +506,12 @@ std::string KeyspaceUsers::check(const std::vector<int>& members) {
   if (options.mode == Mode::kAp) {
     if (std::string wrong = check_default_store(members); !wrong.empty()) return wrong;
   }
-  if (loses) return {};
-  if (faults.members().removed()) cluster_.counters.add("keyspaces checked after a handover");
+  if (!loses && faults.members().removed())
+    cluster_.counters.add("keyspaces checked after a handover");
   if (leaves_out_) merge_orphans(members[0]);
   const auto any = [&] { return members[rng_.below(members.size())]; };
   for (const auto& [key, epoch] : acknowledged_) {
+    if (may_be_lost(origins_.at(key))) continue;
     const int at = any();
     const std::string value = read(at, key);
     // Its keyspace may be gone, and its keys with it; also since a moment ago. They may have come
@@ -505,6 +528,7 @@ std::string KeyspaceUsers::check(const std::vector<int>& members) {
     cluster_.counters.add("writes found again, in either mode");
   }
   for (const std::string& key : deleted_) {
+    if (may_be_lost(origins_.at(key))) continue;
     if (!parked_.contains(key) && !read(any(), key).empty())
       return key + " was deleted, and is there";
     cluster_.counters.add("deletes found again, in either mode");
@@ -512,13 +536,14 @@ std::string KeyspaceUsers::check(const std::vector<int>& members) {
   for (std::size_t i = 0; i < sums_.size(); ++i) {
     if (parked_.contains(sum_of(i))) continue;  // its keyspace is in AP mode again
     const std::int64_t sum = std::atoll(read(any(), sum_of(i)).c_str());
-    const auto [least, more] = sums_[i];
+    std::int64_t least = 0, more = sums_[i].unknown;
+    for (const Origin& origin : sums_[i].acknowledged) ++(may_be_lost(origin) ? more : least);
     if (sum < least || sum > least + more) {
       return sum_of(i) + " is " + std::to_string(sum) + " after " + std::to_string(least) +
              " additions, and " + std::to_string(more) + " of which nobody knows";
     }
   }
-  if (std::string wrong = check_siblings(any()); !wrong.empty()) return wrong;
+  if (std::string wrong = loses ? "" : check_siblings(any()); !wrong.empty()) return wrong;
   return check_lives(members);
 }
 

@@ -44,9 +44,16 @@ class KeyspaceUsers {
   void verify(const std::vector<int>& members, Micros patience);
 
  private:
+  // Where and when a write was submitted.
+  struct Origin {
+    int node = 0;
+    Micros time = 0;
+    bool outdated = false;  // the node ran on an old copy, and no peer had told it yet
+  };
   // Additions of 1 to one key.
   struct Sum {
-    std::int64_t acknowledged = 0, unknown = 0;
+    std::vector<Origin> acknowledged;
+    std::int64_t unknown = 0;
   };
 
   struct Life {
@@ -70,6 +77,9 @@ class KeyspaceUsers {
   bool hides_rows(int node);
   std::string check_default_store(const std::vector<int>& members);
   bool lost_disk_since(Micros time) const;
+  Origin origin_at(const SimNode& node) const;
+  bool loses_writes() const;
+  bool may_be_lost(const Origin& origin) const;
   std::string check_siblings(int node);
   void note_orphans(int node, const KeyspaceRule& rule);
   void take_back(SimNode& node, const std::string& key);
@@ -87,8 +97,9 @@ class KeyspaceUsers {
   const SiblingRule siblings_;  // of the changes that do not refuse them
   KeyspaceRegisters registers_;
   std::map<std::string, Epoch> acknowledged_;  // key -> of the keyspace that took it
+  std::map<std::string, Origin> origins_;      // by key
   std::set<std::string> deleted_;
-  std::map<std::string, Micros> in_default_store_;  // of an AP cluster: key -> when it was asked
+  std::set<std::string> in_default_store_;  // of an AP cluster
   std::map<std::string, Life> lives_;
   std::map<std::string, std::map<std::string, Epoch>> beside_;  // acknowledged siblings, by key
   std::size_t values_ = 0;

@@ -81,10 +81,12 @@ bool LargeHashes::is_possible(const Round& round, std::int64_t at_key, std::int6
          after[step + 1] == std::pair(at_key, at_target);
 }
 
-void LargeHashes::verify(const std::vector<int>& members, bool durable) {
+void LargeHashes::verify(const std::vector<int>& members) {
   for (const Round& round : rounds_) {
+    if (cluster_.options.mode == Mode::kAp && cluster_.faults->may_have_lost(round.node, 0))
+      continue;
     for (const int node : members) {
-      if (cluster_.world.failed() || !durable) return;
+      if (cluster_.world.failed()) return;
       const auto at_key = length(node, round.key);
       const auto at_target = length(node, rename_target(round.key));
       if (!at_key || !at_target) return cluster_.world.fail("large hash", "it was not read");

@@ -19,8 +19,8 @@ class LargeHashes {
 
   // Runs in at most one of 25 schedules, because it is expensive.
   void start();
-  // Call it when the members have converged. `durable`: no acknowledged write went with a disk.
-  void verify(const std::vector<int>& members, bool durable);
+  // Call it when the members have converged.
+  void verify(const std::vector<int>& members);
 
  private:
   enum Step : std::uint8_t { kFill, kRemove, kRewrite, kDone };

@@ -37,6 +37,7 @@ void ListQueue::step() {
 
 void ListQueue::submit(SimNode& node, std::vector<std::string> args, Call& call) {
   ++unanswered_;
+  call.node = node.number();
   node.submit(redis_command(std::move(args)), [this, &call](const Reply& reply) {
     --unanswered_;
     call.failed = reply.outcome == Outcome::kFailed;
@@ -68,7 +69,7 @@ std::optional<std::vector<std::string>> ListQueue::read(int node) {
   return std::nullopt;
 }
 
-void ListQueue::verify(const std::vector<int>& members, bool durable) {
+void ListQueue::verify(const std::vector<int>& members) {
   const auto failed = [](const auto& push) { return push.second.failed; };
   // All pushes are refused for as long as cluster version 1 is active.
   if (cluster_.world.failed() || std::ranges::all_of(pushes_, failed)) return;
@@ -82,10 +83,24 @@ void ListQueue::verify(const std::vector<int>& members, bool durable) {
     if (!first) first = values;
     if (*values != *first) return cluster_.world.fail("list", "two members hold different lists");
   }
-  if (first) cluster_.world.judge("list", check(*first, durable));
+  if (first) cluster_.world.judge("list", check(*first));
 }
 
-std::string ListQueue::check(const std::vector<std::string>& remaining, bool durable) const {
+bool ListQueue::is_durable(const Call& call) const {
+  return cluster_.options.mode == Mode::kCp ||
+         !cluster_.faults->may_have_lost(call.node, call.start);
+}
+
+// Two corrupted backends can hold the only copies of a push and of its pop. The push is then
+// salvaged as a new write, and the pop goes to the conflict log (ap/replica/rebuild.h).
+bool ListQueue::may_return(const Call& push, const Call& pop) const {
+  const auto was_corrupted = [this](const Call& call) {
+    return cluster_.faults->log().held_since(call.node, Effect::kCorrupt, call.start);
+  };
+  return !is_durable(pop) || (push.node != pop.node && was_corrupted(push) && was_corrupted(pop));
+}
+
+std::string ListQueue::check(const std::vector<std::string>& remaining) const {
   const bool cp = cluster_.options.mode == Mode::kCp;
   Deliveries deliveries;
   std::size_t unknown_pops = 0;
@@ -100,7 +115,9 @@ std::string ListQueue::check(const std::vector<std::string>& remaining, bool dur
     ++later;
     const auto [at, is_new] = deliveries.emplace(value, Call{later, later});
     if (!is_new && !at->second.popped) return value + " is in the list twice";
-    if (!is_new && durable) return value + " was popped and is in the list";
+    if (!is_new && pushes_.contains(value) && !may_return(pushes_.at(value), at->second)) {
+      return value + " was popped and is in the list";
+    }
   }
   for (const auto& [value, pop] : deliveries) {
     const auto push = pushes_.find(value);
@@ -109,9 +126,10 @@ std::string ListQueue::check(const std::vector<std::string>& remaining, bool dur
     }
   }
   const auto missing = std::ranges::count_if(pushes_, [&](const auto& push) {
-    return push.second.end != kUnanswered && !deliveries.contains(push.first);
+    return push.second.end != kUnanswered && is_durable(push.second) &&
+           !deliveries.contains(push.first);
   });
-  if (durable && std::cmp_greater(missing, unknown_pops)) {
+  if (std::cmp_greater(missing, unknown_pops)) {
     return std::to_string(missing) + " values are missing, and only " +
            std::to_string(unknown_pops) + " pops have an unknown outcome";
   }

@@ -25,8 +25,8 @@ class ListQueue {
 
   // Runs until the faults end, in a third of the schedules.
   void start();
-  // Call it when the members have converged. `durable`: no acknowledged write went with a disk.
-  void verify(const std::vector<int>& members, bool durable);
+  // Call it when the members have converged.
+  void verify(const std::vector<int>& members);
 
  private:
   static constexpr Micros kUnanswered = INT64_MAX;
@@ -35,6 +35,7 @@ class ListQueue {
     Micros end = kUnanswered;  // of an acknowledged call
     bool failed = false;
     std::optional<std::string> popped = {};
+    int node = 0;
   };
   // The pop of each delivered value. A value that remains has one that begins after all others.
   using Deliveries = std::map<std::string, Call>;
@@ -42,7 +43,9 @@ class ListQueue {
   void step();
   void submit(SimNode& node, std::vector<std::string> args, Call& call);
   std::optional<std::vector<std::string>> read(int node);
-  std::string check(const std::vector<std::string>& remaining, bool durable) const;
+  std::string check(const std::vector<std::string>& remaining) const;
+  bool is_durable(const Call& call) const;
+  bool may_return(const Call& push, const Call& pop) const;
   std::string check_order(const Deliveries& deliveries) const;
 
   Cluster& cluster_;

@@ -224,6 +224,9 @@ void SimNode::set_up_versions(node::MachineConfig& config, const Identity& ident
       if (index < 0 || members_[static_cast<std::size_t>(index)].versions.supported >= version) {
         continue;
       }
+      // The founders of an AP cluster do not wait for a member that they have never reached.
+      const auto& founding = machine()->lifecycle().record().founding;
+      if (founding && !founding->complete && founding->id != 0 && !links_.contains(index)) continue;
       world_.fail("every member supports the cluster version", name() + " ignored " + member.name);
     }
     stored.cluster_version = version;
@@ -236,11 +239,11 @@ FakeDisk::Host SimNode::disk_host() {
   FakeDisk::Host host{
       .time = &world_.time(), .volume = &volume_, .log_read_bytes = options_.log_read_bytes};
   host.write_time = [this] {
-    return world_.rng.disk.between(options_.sync_min, options_.sync_max);
+    return std::min(world_.rng.disk.between(options_.sync_min, options_.sync_max), disk_time_max_);
   };
   host.job_time = [this, sync_time = host.write_time](FakeDisk::Job job) {
     const Micros longest = options_.checkpoint_max * kDiskJobs[static_cast<int>(job)].eighths / 8;
-    const Micros work = world_.rng.disk.between(0, longest);
+    const Micros work = std::min(world_.rng.disk.between(0, longest), disk_time_max_);
     return work + sync_time();
   };
   host.post = [this, own = life()](FakeDisk::Completion done) {

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <functional>
+#include <limits>
 #include <map>
 #include <memory>
 #include <optional>
@@ -106,11 +107,14 @@ class SimNode final : public Node {
   bool damage_base(double lost);
   // Damages a file of the default store or of a keyspace store.
   void lose_file();
+  void damage_lifecycle_record() { saved_lifecycle_.emplace(); }
 
   // The process must end at that call, and must not believe its cache when it starts again.
   void fail_next_sync();
   // No stall, no error to come.
   void heal_disk();
+  // From now on, a sync and a checkpoint each take at most a millisecond.
+  void speed_up_disk() { disk_time_max_ = kMillisecond; }
 
   void shift_wall(Micros by) { self().wall_offset += by; }
   // Each turn begins up to `by` later than it could, until `until`.
@@ -174,6 +178,7 @@ class SimNode final : public Node {
   StoreDamage damage_;
   Volume volume_;
   SimStores stores_{world_, options_, counters_, number(), [this] { return disk_host(); }};
+  Micros disk_time_max_ = std::numeric_limits<Micros>::max();
   Micros slow_by_ = 0, slow_until_ = 0;
 
   // One life.
