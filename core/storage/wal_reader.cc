@@ -26,7 +26,9 @@ Result<std::vector<RecoveredRecord>> WalReader::read(std::uint64_t position,
   while (out.empty()) {
     const bool here = file_ != nullptr && next_ == position;
     if (!here) {
-      const Result<bool> there = seek(position);
+      // A release can rename the segment after the directory was listed. It does so only once.
+      Result<bool> there = seek(position);
+      if (there && !*there) there = seek(position);
       if (!there) return std::unexpected(there.error());
       if (!*there) break;
     }

@@ -47,10 +47,6 @@ class PeerSender {
   virtual void send(MemberId to, PeerMessage message) = 0;
 };
 
-inline Epoch default_group_id(Mode mode, const EngineConfig& config) {
-  return mode == Mode::kCp ? kLogStore : config.epoch;
-}
-
 struct ReplicationGroup {
   Epoch id;
   std::unique_ptr<Store> store;

@@ -211,11 +211,7 @@ Lifecycle::Output Lifecycle::step(const NodeFacts& facts,
   now_ = facts.now.monotonic;
   if (!started_at_) started_at_ = now_;
   standing_ = facts.standing;
-  if (!facts.log_recovering || lifecycle_mutants::outdated_keyspace_serves) {
-    log_recovering_since_.reset();
-  } else if (!log_recovering_since_) {
-    log_recovering_since_ = now_;
-  }
+  log_recovering_ = facts.log_recovering;
   has_news_ = false;
   Output out{.notices = {}, .introduce = std::exchange(introductions_, {})};
   for (const auto& [from, notice] : std::exchange(inbox_, {})) take_notice(from, notice, replicas);
@@ -500,12 +496,17 @@ Lifecycle::Assessment Lifecycle::assess(const NodeFacts& facts) const {
 
 Lifecycle::Gate Lifecycle::gate(Epoch store) const {
   const Replica& replica = replicas_.at(store);
-  const bool is_unfilled = replica.fill && (record_.founding || options_.mode == Mode::kCp);
-  const bool may_be_outdated = log_recovering_since_ && store != options_.default_store;
-  if (!is_unfilled && !may_be_outdated) return Gate::kOpen;  // L2
-  const std::optional<Micros> since = is_unfilled ? replica.closed_at : log_recovering_since_;
-  const bool is_recent = !since || now_ - *since < kFillWait;
+  if (!replica.fill || (!record_.founding && options_.mode == Mode::kAp)) return Gate::kOpen;  // L2
+  const bool is_recent = !replica.closed_at || now_ - *replica.closed_at < kFillWait;
   return is_recent && !stopping_ ? Gate::kWait : Gate::kClosed;
+}
+
+std::optional<Refusal> Lifecycle::keyspace_write_refusal() const {
+  if (!log_recovering_ || lifecycle_mutants::outdated_keyspace_serves) return std::nullopt;  // L2
+  return Refusal{Reason::kRecovering,
+                 "refused: " + options_.name +
+                     " is recovering its Raft log, so its keyspace list may be outdated. Not "
+                     "applied. Use another node, or try again shortly."};
 }
 
 bool Lifecycle::must_exit() const {

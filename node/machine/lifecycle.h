@@ -16,8 +16,8 @@
 //
 // Invariants:
 //   L1  A node is ready only in the state serving, and then all its stores are filled.
-//   L2  An unfilled store answers clients only while the node has met no cluster. No keyspace
-//       answers while the CP store recovers, because that store says whether the keyspace exists.
+//   L2  An unfilled store answers clients only while the node has met no cluster. No AP keyspace
+//       takes writes while the CP store recovers, because that store says whether it still exists.
 //   L3  A restart does not end a fill: the record marks a new disk before its stores take a write.
 //   L4  A member has at most one link, and a live link is never replaced by another process.
 //   L5  The states removed and conflict are final, and neither changes any stored data.
@@ -62,7 +62,6 @@ struct LifecycleOptions {
   MemberId self;
   std::string name = {};
   NodeId disk = {};
-  Epoch default_store{1};
   std::uint64_t run = 0;       // random for each process
   bool joins = false;          // the node was started to join a cluster, and never founds one
   bool accepted = false;       // AP: a peer has accepted this directory before
@@ -118,6 +117,7 @@ class Lifecycle {
   Gate gate(Epoch store) const;
   // Why the node refuses writes. In the state conflict it refuses reads too.
   const std::optional<Refusal>& refusal() const { return refusal_; }
+  std::optional<Refusal> keyspace_write_refusal() const;
   LifecycleState state() const { return state_; }  // as of the last step
   // The process must shut down. refusal() has the reason.
   bool must_exit() const;
@@ -195,10 +195,10 @@ class Lifecycle {
   NodeFacts::Standing standing_ = NodeFacts::Standing::kEmpty;
   std::optional<Refusal> refusal_;
   Micros now_ = 0;
-  std::optional<Micros> started_at_, removed_at_, keyspaces_open_at_, log_recovering_since_;
+  std::optional<Micros> started_at_, removed_at_, keyspaces_open_at_;
   std::optional<Progress> progress_;
   bool formed_ = false, reported_removed_ = false, stopping_ = false;
-  bool was_ready_ = false;
+  bool was_ready_ = false, log_recovering_ = false;
 };
 
 }  // namespace capstan::node

@@ -20,7 +20,7 @@ CAPSTAN_LIFECYCLE_MUTANT(second_cluster);      // a member that founded again ke
 CAPSTAN_LIFECYCLE_MUTANT(removed_stays);       // a removed member does not exit
 CAPSTAN_LIFECYCLE_MUTANT(loss_unnoticed);      // no alarm for writes that went with a disk
 CAPSTAN_LIFECYCLE_MUTANT(damaged_record_trusted);    // the stores count as filled after such damage
-CAPSTAN_LIFECYCLE_MUTANT(outdated_keyspace_serves);  // keyspaces serve while the CP store recovers
+CAPSTAN_LIFECYCLE_MUTANT(outdated_keyspace_serves);  // keyspaces take writes during a log recovery
 
 #undef CAPSTAN_LIFECYCLE_MUTANT
 

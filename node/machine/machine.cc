@@ -528,8 +528,11 @@ void Machine::dispatch(const KeyspaceRule& rule, Request&& request, Answer answe
   if (about_keyspaces) answer = with_obstacles(request, std::move(answer));
   const Epoch id = route(rule, request.body);
   if (is_keyspace_group(id)) {
-    const std::optional<Refusal>& why = handover_.refusal();
-    if (why && is_write(request.body)) return answer(refused(why->reason, why->detail));
+    if (is_write(request.body)) {
+      const auto why =
+          handover_.refusal() ? handover_.refusal() : lifecycle().keyspace_write_refusal();
+      if (why) return answer(refused(why->reason, why->detail));
+    }
     return keyspaces_->submit(rule, std::move(request), std::move(answer));
   }
   if (id == kLogStore && keyspaces_ && !request.request_id.empty() && is_write(request.body) &&

@@ -69,6 +69,10 @@ struct MachineConfig {
   bool authenticates_peers = true;  // otherwise enabling authentication logs a warning
 };
 
+inline Epoch default_group_id(Mode mode, const EngineConfig& config) {
+  return mode == Mode::kCp ? kLogStore : config.epoch;
+}
+
 class Machine {
  public:
   // All that is referred to outlives the machine. Without `stores` there are no keyspaces beside

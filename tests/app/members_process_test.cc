@@ -255,6 +255,7 @@ TEST_CASE("ap: nodes join while all serve, and one that is removed leaves nothin
 
 TEST_CASE("members lead: the command finds the leader among the endpoints") {
   const TestCluster cluster(Mode::kCp, 3);
+  REQUIRE(cluster.run_until_ok({"put", "k", "v"}).exit == 0);  // a leader has been elected
   for (const std::size_t next : {1U, 2U, 0U}) {
     const RunResult moved = cluster.run({"members", "lead", "n" + std::to_string(next + 1)});
     CHECK(moved == Exit{0});

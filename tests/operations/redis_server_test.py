@@ -130,7 +130,8 @@ def info_and_memory_usage_report_measured_values(mode):
         node.pipeline([("SET", "text", "x" * 1000, "EX", 3600), ("SET", "kept", 1, "EX", 3600),
                        ("PERSIST", "kept"), ("HSET", "hash", "a", "1", "b", "x" * 101),
                        ("SADD", "large", *range(600)), ("DEL", "large")])
-        assert_equal(info(node, "KEYSPACE"), {"db0": "keys=3,expires=1,avg_ttl=0"})
+        # The status repeats its earlier counts while the removal of the large set is suspended.
+        eventually_equal(lambda: info(node, "KEYSPACE"), {"db0": "keys=3,expires=1,avg_ttl=0"})
         assert_equal(info(node, "server")["process_id"], str(node.process.pid))
         with closing(Connection(node.port)) as idle:
             idle.call(b"ping")

@@ -70,15 +70,13 @@ TEST_CASE("lifecycle mutants: the loss of the only copy raises the alarm") {
   });
 }
 
-TEST_CASE("lifecycle mutants: keyspaces wait while the CP store recovers") {
+TEST_CASE("lifecycle mutants: keyspaces take no writes while the CP store recovers") {
   check_caught(lifecycle_mutants::outdated_keyspace_serves, [](LifecycleCluster& cluster) {
-    constexpr Epoch kKeyspace{5};
     LifecycleNode& node = cluster.add_filled(1);
-    node.lifecycle.store_opened(kKeyspace, false);
+    CHECK_FALSE(node.lifecycle.keyspace_write_refusal());
     node.facts.log_recovering = true;
     cluster.run(kTick);
-    return node.lifecycle.gate(kOnlyStore) == Lifecycle::Gate::kOpen &&
-           node.lifecycle.gate(kKeyspace) != Lifecycle::Gate::kOpen;
+    return node.lifecycle.keyspace_write_refusal().has_value();
   });
 }
 

@@ -3,7 +3,9 @@
 #include <doctest/doctest.h>
 
 #include <algorithm>
+#include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "core/storage/wal.h"
@@ -128,6 +130,27 @@ TEST_CASE("wal reader: retained groups stay readable until the retention moves o
   CHECK(is_readable(20));
   REQUIRE(wal->retain(0));
   CHECK(std::ranges::count_if(fs.names("wal"), is_released_segment) == 1);
+}
+
+TEST_CASE("wal reader: finds a retained segment that is released during the read") {
+  test::FaultFs fs;
+  const auto directory = fs.directory("wal");
+  const WalOptions options{.cluster = {7}, .node = {9}, .segment_bytes = 64 * 1024, .past = 0};
+  const std::unique_ptr<Wal> wal = std::move(Wal::open(*directory, options)->wal);
+  const Record record{RecordType::kEntry, "", shared_bytes(std::string(40'000, 'x'))};
+  const std::uint64_t first = *wal->append(std::span(&record, 1));
+  for (int i = 0; i < 3; ++i) REQUIRE(wal->append(std::span(&record, 1)).has_value());
+  REQUIRE(wal->retain(first));
+  bool released = false;
+  fs.set_hook([&](const test::FaultFs::Call& call) -> std::optional<Error> {
+    if (call.op == test::FaultFs::Op::kOpen && !std::exchange(released, true)) {
+      REQUIRE(wal->release(wal->position()));
+    }
+    return std::nullopt;
+  });
+  const auto records = WalReader(*directory).read(first, 1);
+  REQUIRE((released && records.has_value() && !records->empty()));
+  CHECK(records->front().position == first);
 }
 
 }  // namespace
