@@ -21,7 +21,7 @@ struct Manifest {
   std::uint64_t oldest = 0;  // sequence numbers
   std::uint64_t newest = 0;
   std::uint64_t newest_first_batch = 0;
-  std::uint64_t bytes = 0;  // total size of the segments
+  std::uint64_t bytes = 0;           // total size of the segments
   std::uint64_t backend_commit = 0;  // the released records are in this commit; 0: unknown
 };
 

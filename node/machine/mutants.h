@@ -11,10 +11,10 @@ namespace capstan::node::mutants {
 #define CAPSTAN_NODE_MUTANT(name) inline constexpr bool name = false
 #endif
 
-CAPSTAN_NODE_MUTANT(handover_unfinished);    // a member leaves before its keyspaces are copied
-CAPSTAN_NODE_MUTANT(backup_omits_keyspace);  // a backup lacks the stores of AP keyspaces
-CAPSTAN_NODE_MUTANT(backup_omits_warnings);  // a backup of a lagging member has no warning
-CAPSTAN_NODE_MUTANT(leaving_leader_stays);   // a leader keeps its office during its handover
+CAPSTAN_NODE_MUTANT(handover_unfinished);     // a member leaves before its keyspaces are copied
+CAPSTAN_NODE_MUTANT(backup_omits_keyspace);   // a backup lacks the stores of AP keyspaces
+CAPSTAN_NODE_MUTANT(backup_omits_warnings);   // a backup of a lagging member has no warning
+CAPSTAN_NODE_MUTANT(leaving_leader_stays);    // a leader keeps its office during its handover
 CAPSTAN_NODE_MUTANT(unfilled_part_reported);  // a replica that is being rebuilt confirms a fence
 
 #undef CAPSTAN_NODE_MUTANT
