@@ -1,6 +1,8 @@
 // Scenarios with members that were restored from a backup. The mutant tests run them too.
 #pragma once
 
+#include <doctest/doctest.h>
+
 #include <functional>
 
 #include "tests/cp/engine/cp_cluster.h"

@@ -1,6 +1,8 @@
 // A scenario with a disk that returns after its replacement. The mutant tests run it too.
 #pragma once
 
+#include <doctest/doctest.h>
+
 #include "tests/cp/engine/cp_cluster.h"
 
 namespace capstan::test {
