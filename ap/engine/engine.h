@@ -181,7 +181,7 @@ class Engine final : public capstan::Engine {
   // The cells, in Space::kCell. This first runs a suspended job to its end.
   const Table& rows() const;
   // Handles rows whose keys another group owns. Each is a name and a stored cell. The writes
-  // outside `taken_along` go to the conflict log. With `deletes`, the rows that are unchanged are
+  // of actors outside `taken_along` go to the conflict log. With `deletes`, unchanged rows are
   // deleted if those entries are durable. Returns whether that has happened.
   using StoredRows = std::vector<std::pair<std::string, std::string>>;
   bool evict_rows(const StoredRows& rows, const VersionVector& taken_along, bool deletes);
