@@ -76,7 +76,14 @@ async function open(address, options = {}, groups = 2) {
   return page;
 }
 // Waits for a text, as a reader would.
-const sees = (page, where, text) => page.locator(where).filter({ hasText: text }).first().waitFor({ timeout: 20000 });
+async function sees(page, where, text) {
+  try {
+    await page.locator(where).filter({ hasText: text }).first().waitFor({ timeout: 20000 });
+  } catch (cause) {
+    const shown = (await page.locator(where).allInnerTexts()).join(' | ').slice(0, 1000);
+    throw new Error(`${where} does not show ${text}, but: ${shown}`, { cause });
+  }
+}
 const write = async (page, node, value) => {
   await page.locator('#value').fill(value);
   await page.getByRole('button', { name: `Write to ${node}` }).click();
@@ -521,9 +528,11 @@ await test('the report: from a file, every plot without scripts, and with them t
 
 await test('keys of both modes in one cluster: each half live and in the report', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'mixed-'));
-  const compare = spawn(program, ['compare', '--mixed', `--out=${directory}`]);
+  // A busy machine needs over 10 s to open the page. The partition lasts from 7.5 s to 27.5 s.
+  const compare = spawn(program,
+    ['compare', '--mixed', '--duration=35s', '--rate=20', `--out=${directory}`]);
   const over = new Promise((ended) => compare.on('exit', ended));
-  const live = await open(await saidBy(compare, /http:\S+/));
+  const live = await open(await saidBy(compare, /http:\S+(?=\s[^]*load:)/));
   const [bank, likes] = ['.group:nth-child(1)', '.group:nth-child(2)'];
   await sees(live, `${likes} h2`, 'AP likes/');
   await sees(live, `${bank} .verdict`, /No quorum on n1: 1 of 3 voters reachable/);
