@@ -97,6 +97,11 @@ void LogCatchUp::read_ahead(MemberId to, Follower& follower) {
     const auto elapsed = static_cast<std::size_t>(ctx_.since(follower.read_at));
     bytes = std::clamp(follower.bytes_per_second / kSecond * elapsed, kLogReadBytesMin, bytes);
   }
+  // The retention does not keep the groups without entries that precede the next entry.
+  if (!Mutants::on(Mutant::kReleasedGroupsRead)) {
+    follower.position =
+        std::max(follower.position, past_.position_behind(follower.last_read.index).value_or(0));
+  }
   follower.read_at = ctx_.now.monotonic;
   follower.read = ++last_read_;
   auto done = [this, to, read = last_read_](const std::vector<RecoveredRecord>& records) {

@@ -19,7 +19,7 @@ void LogRetention::on_log_missing(MemberId member, Index index) {
   const auto at = holds_.find(member);
   if (at == holds_.end() || index < at->second.index) return;
   holds_.erase(at);
-  report(member, "its free disk space is too low");
+  report(member, "its free disk space is too low or its WAL is unreadable");
 }
 
 bool LogRetention::needs_disk(MemberId member) const {

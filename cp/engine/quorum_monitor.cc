@@ -88,7 +88,9 @@ std::string QuorumMonitor::reach_text() const {
 std::string QuorumMonitor::no_quorum_text() const {
   if (is_forming()) {
     const std::string missing = unreachable_voters(",");
-    return "the cluster is not formed yet. The first start requires every member; " +
+    const std::string needed =
+        ctx_.raft.is_fresh_from_backup() ? "a majority of restored members" : "every member";
+    return "the cluster is not formed yet. The first start requires " + needed + "; " +
            ctx_.config.name + " is waiting for " + (missing.empty() ? "a response" : missing) + ".";
   }
   Micros silent = ctx_.since(started_at());

@@ -63,6 +63,9 @@ enum class Mutant {
   kReadyWhileBehind = 79,     // a member reports that it has caught up as soon as it has a leader
   kRestoredMajorityHurries = 80,  // restored disks do not wait for a member that is slow to connect
   kReplacedDiskForgotten = 81,    // a disk that returns after its replacement votes at once
+  kFirstListRequired = 82,        // an empty member heeds only the members of its first list
+  kDamagedFounderAwaited = 83,    // a WAL that was damaged before any election blocks the founding
+  kReleasedGroupsRead = 84,       // a catch-up reads groups that the retention no longer keeps
 };
 
 struct Mutants {

@@ -68,14 +68,19 @@ void Raft::try_form() {
     const bool fresh = hello.standing == Standing::kFresh;
     // The cluster may have replaced every member of the first list.
     const bool listed = is_voter(voter);
-    if (!listed && hello.standing != Standing::kNormal) continue;
+    if (!listed &&
+        (hello.standing != Standing::kNormal || Mutants::on(Mutant::kFirstListRequired))) {
+      continue;
+    }
     // Empty disks could elect a leader without the backup. They become non-voters first.
     if (fresh && restored && hello.roll.empty()) continue;
     const Actor* us = find_life(hello.roll, options_.self);
     // Such a non-voter has seen no election since the backup. Neither has a disk that release 0.2.0
     // has just restored, although it starts as a voter, or one that was damaged before any
     // election.
-    const bool unused = (restored || hello.standing == Standing::kImpaired) && us == nullptr &&
+    const bool damaged =
+        hello.standing == Standing::kImpaired && !Mutants::on(Mutant::kDamagedFounderAwaited);
+    const bool unused = (restored || damaged) && us == nullptr &&
                         hello_terms_.at(voter) <= log_.base().term &&
                         hello.own.committed <= log_.base().index;
     if (listed && (unused || (fresh && restored != hello.roll.empty()))) {

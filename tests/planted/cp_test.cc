@@ -6,6 +6,7 @@
 #include "cp/raft/mutants.h"
 #include "tests/cp/engine/cp_cluster.cc"  // NOLINT(bugprone-suspicious-include): it is no library
 #include "tests/cp/engine/distant_member.h"
+#include "tests/cp/engine/first_contact.h"
 #include "tests/cp/engine/lost_writes.h"
 #include "tests/cp/engine/restored_disks.h"
 #include "tests/cp/raft/returning_disk.h"
@@ -42,6 +43,14 @@ TEST_CASE("mutants: a member that forgets a peer's replaced disk is caught") {
   });
 }
 
+TEST_CASE("mutants: an empty member that waits forever is caught") {
+  check_caught(cp::Mutant::kDamagedFounderAwaited, forms_with_damaged_founder);
+  check_caught(cp::Mutant::kFirstListRequired, [] {
+    CpCluster cluster(3);
+    return rejoins_with_outdated_list(cluster);
+  });
+}
+
 TEST_CASE("mutants: a member that overlooks a conflict is caught") {
   using enum cp::Mutant;
   check_caught(kConflictIgnored, [] { return LostWrites({}).holder_stops(); });
@@ -62,6 +71,7 @@ TEST_CASE("mutants: a catch-up that is slow or does not finish is caught") {
     return DistantMember({.bytes_per_second = 5'000'000, .missed_bytes = 15'000'000})
         .uses_half_of_the_link();
   });
+  check_caught(kReleasedGroupsRead, prompt_member_needs_no_snapshot);
   check_caught(kNeededMemberPaced, needed_member_is_not_paced);
   check_caught(kReadyWhileBehind, [] {
     DistantMember distant(kSnapshotUnderLoad);

@@ -85,6 +85,13 @@ void CpCluster::change_base(int n, Space space, const std::string& key,
   REQUIRE(node.store.base->commit({{space, key, *row}}).has_value());
 }
 
+void CpCluster::lose_wal(int n) {
+  sim::MemoryStore& store = nodes_.at(n)->store;
+  store.disk->log.records.clear();
+  store.damage.impaired = "test: a segment is missing";
+  store.damage.impaired_last = store.disk->log.position + 1;
+}
+
 void CpCluster::rot(int n) {
   Node& node = *nodes_.at(n);
   REQUIRE(node.engine == nullptr);

@@ -81,7 +81,8 @@ class CpCluster {
   // While down: one row of its base becomes another.
   void change_base(int n, Space space, const std::string& key,
                    const std::function<void(std::string&)>& change);
-  void rot(int n);  // while down: the last half of its log becomes unreadable
+  void rot(int n);       // while down: the last half of its log becomes unreadable
+  void lose_wal(int n);  // while down
   // Copies the durable state. The result puts the copy back while the member is down.
   std::function<void()> copy_disk(int n);
   // Takes a backup. The result restores it on a new disk of a member that is down.
@@ -108,7 +109,7 @@ class CpCluster {
   std::map<int, Micros> clock_errors;
   ClusterVersion version = ClusterVersion::kNewest;
   std::map<int, std::string> halted;  // see EngineConfig::incompatible
-  int turns_wanted = 0;  // by any engine
+  int turns_wanted = 0;               // by any engine
   // Looks at, and may swallow, every message: return false to drop it.
   std::function<bool(int from, int to, const cp::Message&)> filter;
   // Sets `filter` to drop the messages of one type: those to member `to`, or all if it is 0.

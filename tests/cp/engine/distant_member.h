@@ -149,4 +149,13 @@ inline bool needed_member_is_not_paced() {
   return local.rate() >= 40'000'000;
 }
 
+// The member acknowledges each paced read before the next, so the retention follows closely.
+inline bool prompt_member_needs_no_snapshot() {
+  DistantMember local({.one_way = 0, .missed_bytes = 10'000'000, .value_bytes = 1'000'000});
+  CpDisk& disk = local.cluster.disk(local.leader);
+  if (!local.cluster.run_until([&] { return disk.retained != 0; })) return false;
+  disk.past_kept = false;
+  return local.rate() > 0 && local.cluster.disk(local.member).installs == 0;
+}
+
 }  // namespace capstan::test

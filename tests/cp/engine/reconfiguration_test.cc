@@ -8,6 +8,7 @@
 #include <variant>
 
 #include "cp/raft/config.h"
+#include "tests/cp/engine/first_contact.h"
 #include "tests/cp/engine/rig.h"
 #include "tests/cp/raft/raft_builder.h"
 
@@ -130,25 +131,13 @@ TEST_CASE("members: one that was started with an old list speaks with whoever le
 
 TEST_CASE("members: a wiped member rejoins although all others of its first list were replaced") {
   CpCluster cluster(3);
-  for (const int n : {4, 5}) {
-    REQUIRE(cluster.ask(cluster.elect(), add(n)).outcome == Outcome::kOk);
-    cluster.join(n);
-    REQUIRE(cluster.run_until([&] { return cluster.is_normal(n); }));
-    cluster.run(100);
-  }
-  cluster.ask(cluster.elect(), MoveLeaderRequest{CpCluster::id(4)});
-  for (const int n : {1, 2}) {
-    REQUIRE(cluster.ask(cluster.elect(), remove(n)).outcome == Outcome::kOk);
-    cluster.run(100);
-    cluster.crash(n);
-  }
-  REQUIRE(cluster.put_now(4, "k", "v").outcome == Outcome::kOk);
-  cluster.crash(3);
-  cluster.wipe(3);
-  cluster.start(3);
-  REQUIRE(
-      cluster.run_until([&] { return cluster.is_normal(3) && settled(cluster, 3, {3, 4, 5}); }));
+  REQUIRE(rejoins_with_outdated_list(cluster));
+  REQUIRE(cluster.run_until([&] { return settled(cluster, 3, {3, 4, 5}); }));
   CHECK(value_of(cluster.get_now(3, "k")) == "v");
+}
+
+TEST_CASE("members: a cluster forms although a WAL was damaged before the first election") {
+  CHECK(forms_with_damaged_founder());
 }
 
 TEST_CASE_FIXTURE(Elected, "members: a learner stays one until it is promoted, and only in step") {

@@ -77,6 +77,10 @@ TEST_CASE("retention: one snapshot is enough while writes continue, and then the
       [&] { return distant.cluster.disk(distant.leader).retained == 0; }));
 }
 
+TEST_CASE("retention: a member that has acknowledged every read so far needs no snapshot") {
+  CHECK(prompt_member_needs_no_snapshot());
+}
+
 TEST_CASE("retention: the limit is reported until the member has caught up") {
   DistantMember::Options options = kSnapshotUnderLoad;
   options.retention_bytes = 0;  // the size of the data is the limit then
