@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "ap/wire/mutants.h"
 #include "core/util/check.h"
 #include "core/util/hash.h"
 #include "core/util/limits.h"
@@ -289,7 +290,7 @@ void Members::follow(const std::vector<Member>& members, const std::vector<Membe
   const auto is_gone = [&](const Member& contact) {
     return contact.id == config_.self || std::ranges::count(removed, contact.id) > 0;
   };
-  news |= has_contacts_ && std::ranges::all_of(config_.members, is_gone);
+  news |= has_contacts_ && std::ranges::all_of(config_.members, is_gone) && !mutants::contacts_kept;
   if (news) has_contacts_ = false;
   const std::vector<MemberId> others = peers();
   if (standing() == Standing::kJoining && present().front().id == config_.self &&
@@ -342,7 +343,9 @@ void Members::advance_departure() {
 void Members::part_from_leaving() {
   // A rebuild ends on a peer's heartbeat, so it would never end after the last peer has left.
   if (replica_.filling()) return;
-  if (!in_log_ && group_.log_founder().stage == LogFounder::Stage::kInUse) return;
+  // Until the Raft log is open, any member may be one of its voters.
+  const bool has_log = group_.log_founder().stage != LogFounder::Stage::kWanted;
+  if (!in_log_ && has_log && !mutants::voter_released) return;
   std::vector<MemberId> gone;
   for (const GroupMember& each : group_.all()) {
     const MemberId id = each.member.id;

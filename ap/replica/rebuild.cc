@@ -4,20 +4,29 @@
 #include <vector>
 
 #include "ap/replica/log_record.h"
+#include "ap/replica/moment.h"
 #include "ap/replica/user_rows.h"
 #include "ap/wire/mutants.h"
 #include "datatypes/counter_text.h"
+#include "datatypes/element.h"
+#include "datatypes/expiry.h"
 
 namespace capstan::ap {
+namespace {
+
+constexpr std::size_t kRowsPerTick = 1024;
+
+}  // namespace
 
 void Rebuild::load() {
   const auto stored = table_.get(Space::kMeta, kRefillName);
   if (!stored) return;
   state_ = decode_refill(*stored);
   cells_.raise_revision(state_.revision);
-  table_.scan(Space::kMeta, kKeptPrefix, kKeptEnd, [this](ByteView, ByteView) {
-    has_salvage_ = true;
-    return false;
+  table_.scan(Space::kMeta, kKeptPrefix, kKeptEnd, [this](ByteView name, ByteView) {
+    has_rows_ = true;
+    has_salvage_ = name >= first_pending();
+    return !has_salvage_;
   });
 }
 
@@ -48,19 +57,30 @@ void Rebuild::mark_filled() {
   }
 }
 
-// The state records the progress too, because corrupted storage can show erased rows again.
+// The state records the progress too, because corrupted storage can show erased rows again. An
+// expiry row stays until the end, because it sorts before the elements of its key.
 void Rebuild::mark_restored(const std::string& row) {
-  table_.erase(Space::kMeta, kept_name(row));
+  if (!is_expiry(key_of(row))) table_.erase(Space::kMeta, kept_name(row));
   state_.done = row;
   table_.put(Space::kMeta, kRefillName, encode_refill(state_));
 }
 
+void Rebuild::erase_restored() {
+  std::vector<std::string> names;
+  table_.scan(Space::kMeta, kKeptPrefix, kKeptEnd, [&](ByteView name, ByteView) {
+    names.emplace_back(name);
+    return names.size() < kRowsPerTick;
+  });
+  for (const std::string& name : names) table_.erase(Space::kMeta, name);
+  has_rows_ = names.size() == kRowsPerTick;
+}
+
 void Rebuild::tick() {
-  constexpr std::size_t kRowsPerTick = 1024;
+  if (!has_salvage_ && has_rows_) erase_restored();
   if (!has_salvage_ || state_.filling) return;
   if (!stability_.synced_with_all() && !mutants::back_early) return;
   std::vector<std::pair<std::string, Cell>> rows;
-  table_.scan(Space::kMeta, kKeptPrefix, kKeptEnd, [&](ByteView name, ByteView value) {
+  table_.scan(Space::kMeta, first_pending(), kKeptEnd, [&](ByteView name, ByteView value) {
     rows.emplace_back(name.substr(kKeptPrefix.size()), decode_cell(value));
     return rows.size() < kRowsPerTick;
   });
@@ -68,21 +88,27 @@ void Rebuild::tick() {
   for (const auto& [row, salvaged] : rows) {
     // One WAL record holds the writes and marks the row done, so a crash keeps both or neither.
     writer_.set_salvaged_row(row);
-    restore(key_of(row), salvaged);
+    restore(row, salvaged);
     writer_.set_salvaged_row({});
     mark_restored(row);
   }
 }
 
 // After a sync with every member, no replica has a retired actor's write that is unseen here.
-void Rebuild::restore(const std::string& key, const Cell& salvaged) {
+void Rebuild::restore(const std::string& row, const Cell& salvaged) {
+  const std::string key = key_of(row);
   const auto is_missing = [this, seen = causal_.context(bucket_of(key))](const Dot& dot) {
     return !seen.covers(dot) && !peers_.has_node(dot.actor.node);
   };
   repeat_reset(key, salvaged.counter);
-  if (salvaged.has_register() && is_missing(salvaged.tag.dot)) restore_register(key, salvaged);
+  const bool expired = has_expired(row, salvaged);
+  // The register of a key still replaces an older value, and then expires.
+  if (salvaged.has_register() && is_missing(salvaged.tag.dot) &&
+      (!expired || salvaged.deletes || !is_element(key))) {
+    restore_register(row, salvaged);
+  }
   for (const CounterSlot& slot : salvaged.counter.slots()) {
-    if (slot.live() && is_missing(slot.dot())) restore_slot(key, slot);
+    if (slot.live() && is_missing(slot.dot()) && !expired) restore_slot(key, slot);
   }
   for (const Sibling& one : salvaged.siblings.all()) {
     const std::optional<Cell> now = cells_.load(key);
@@ -94,7 +120,8 @@ void Rebuild::restore(const std::string& key, const Cell& salvaged) {
   }
 }
 
-void Rebuild::restore_register(const std::string& key, const Cell& salvaged) {
+void Rebuild::restore_register(const std::string& row, const Cell& salvaged) {
+  const std::string key = key_of(row);
   const std::optional<Cell> now = cells_.load(key);
   const bool occupied = now && now->has_register();
   Cell collected;
@@ -103,10 +130,45 @@ void Rebuild::restore_register(const std::string& key, const Cell& salvaged) {
   const Cell& rival = occupied ? *now : collected;
   if (salvaged.tag.stamp > rival.tag.stamp) {
     if (occupied) cells_.books().lost(key, rival, salvaged);
-    if (occupied || !salvaged.deletes) writer_.rewrite(key, salvaged, salvaged.tag.stamp);
+    if (!occupied && salvaged.deletes) return;
+    const Dot restored = writer_.rewrite(key, salvaged, salvaged.tag.stamp);
+    if (!salvaged.deletes) restore_expiry(row, salvaged.tag.dot, restored);
   } else if (!salvaged.deletes) {
     cells_.books().lost(key, salvaged, rival);
   }
+}
+
+std::optional<Cell> Rebuild::salvaged_expiry(const std::string& row) const {
+  const std::string name = expiry_name(key_of_row(key_of(row)));
+  const auto stored = table_.get(Space::kMeta, kept_name(row_of(number_of(row), name)));
+  return stored ? std::optional(decode_cell(*stored)) : std::nullopt;
+}
+
+// A restored write has a new dot, which no seal covers. It would therefore outlive its deadline.
+bool Rebuild::has_expired(const std::string& row, const Cell& salvaged) const {
+  const std::string name = key_of(row), key = key_of_row(name);
+  if (key.empty() || is_expiry(name) || mutants::salvage_without_ttl) return false;
+  const bool is_key = name == key;
+  // Without a salvaged expiry row, every member had the times that applied to this write.
+  const std::optional<Cell> own = salvaged_expiry(row);
+  const Cell expiry = own ? *own : cells_.load(expiry_name(key)).value_or(Cell());
+  const std::vector<Moment> times =
+      applicable_expiries(moments_of(expiry.siblings), is_key ? content_of(salvaged) : Dot());
+  const std::optional<Moment> latest = latest_expiry(times);
+  if (!latest || latest->lease != 0) return false;
+  if (latest->open()) return latest->ms <= causal_.time().earliest / kMillisecond;
+  return own ? is_whole(sealed_part(times, salvaged, is_key), salvaged)
+             : latest->state == Moment::State::kSealed;
+}
+
+// An expiry time names the dot of its register.
+void Rebuild::restore_expiry(const std::string& row, const Dot& original, const Dot& restored) {
+  const std::string key = key_of(row);
+  const std::optional<Cell> times = is_element(key) ? std::nullopt : salvaged_expiry(row);
+  std::optional<Moment> expiry = times ? latest_moment(*times, original) : std::nullopt;
+  if (!expiry || expiry->state == Moment::State::kDeleted || mutants::salvage_without_ttl) return;
+  expiry->content = restored;
+  writer_.assign(expiry_name(key), encode_moment(*expiry));
 }
 
 // Removes only what the salvaged reset had removed, so two replicas can both repeat it.

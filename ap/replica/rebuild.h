@@ -5,12 +5,15 @@
 // dots. It takes the place that the original would have had:
 //
 //   register   The old timestamp decides. If the key is absent, the timestamp must be later than
-//              every collected tombstone. Otherwise the value goes to the conflict log.
+//              every collected tombstone. Otherwise the value goes to the conflict log. It keeps
+//              its TTL.
 //   counter    A salvaged reset is repeated first, for the increments that it had seen. The
 //              increments unknown to the peers are then added. No replica collects a reset until
 //              then (Stability::collect). An uncertain amount goes to the conflict log.
 //   siblings   A value returns only if the key has none. In a row of users and roles, it also
 //              returns if it wins over the current one.
+//
+// An increment or an element is not restored after the deadline of its key.
 //
 // No write may be applied twice, so restoring waits for a sync with every member. Several replicas
 // can be corrupted at once, so each restores only its own writes and those of removed members. The
@@ -59,8 +62,13 @@ class Rebuild {
   void mark_restored(const std::string& row);
 
  private:
-  void restore(const std::string& key, const Cell& salvaged);
-  void restore_register(const std::string& key, const Cell& salvaged);
+  std::string first_pending() const { return kept_name(state_.done) + '\0'; }
+  void erase_restored();
+  std::optional<Cell> salvaged_expiry(const std::string& row) const;
+  bool has_expired(const std::string& row, const Cell& salvaged) const;
+  void restore(const std::string& row, const Cell& salvaged);
+  void restore_register(const std::string& row, const Cell& salvaged);
+  void restore_expiry(const std::string& row, const Dot& original, const Dot& restored);
   void repeat_reset(const std::string& key, const Counter& salvaged);
   void restore_slot(const std::string& key, const CounterSlot& slot);
   void log_uncertain(const std::string& key, const Dot& dot, const Amount& by, CounterKind kind,
@@ -75,6 +83,7 @@ class Rebuild {
   LocalWriter& writer_;
   RefillState state_;
   bool has_salvage_ = false;
+  bool has_rows_ = false;  // salvaged ones, including those that are restored
   mutable std::optional<Actor> has_history_as_;
 };
 

@@ -80,8 +80,6 @@ Cells kept_before(const WholeRecords& each, const RefillState& refill) {
   return out;
 }
 
-std::uint64_t number_of(ByteView row) { return Reader(row).u64_be(); }
-
 // What came after the last checkpoint.
 void take(Cells& cells, const Delta& delta) {
   for (const Update& update : delta.updates) {
@@ -157,6 +155,7 @@ std::string row_of(std::uint64_t number, ByteView key) {
   put_u64_be(out, number);
   return out.append(key);
 }
+std::uint64_t number_of(ByteView row) { return Reader(row).u64_be(); }
 std::string key_of(ByteView row) { return std::string(row.substr(sizeof(std::uint64_t))); }
 
 std::string encode_refill(const RefillState& state) {

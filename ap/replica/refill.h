@@ -46,6 +46,7 @@ RefillState decode_refill(ByteView bytes);
 inline constexpr ByteView kKeptPrefix = "ap.r", kKeptEnd = "ap.s";
 inline std::string kept_name(ByteView row) { return std::string(kKeptPrefix).append(row); }
 std::string row_of(std::uint64_t number, ByteView key);
+std::uint64_t number_of(ByteView row);
 std::string key_of(ByteView row);
 
 }  // namespace capstan::ap

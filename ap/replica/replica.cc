@@ -53,7 +53,7 @@ void Replica::recover(const Recovered& recovered) {
   journal_.set_replaying(false);
   causal_.choose_actor(options_.incarnation, rng_);
   pusher_.restart(causal_.head());
-  if (gap) journal_.log_mark(mark_of(RecordKind::kInUse, actor(), replay.gap_number()));
+  if (gap) replay.record_gap(recovered, journal_);
   journal_.recovered(summary());
 }
 

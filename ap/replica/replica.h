@@ -202,7 +202,7 @@ class Replica {
   const ClockReading& time() const { return causal_.time(); }
   Micros wall() const { return time().now; }
   // Every write that any member accepted before this time, by its own clock, is here.
-  Micros complete_until() const { return stability_.complete_until(); }
+  Micros complete_until() const { return keeps_back() ? 0 : stability_.complete_until(); }
   bool everywhere(const Dot& dot) const { return stability_.stable().covers(dot); }
   // See Engine.
   void note_changes(bool on) { cells_.track_changes(on); }

@@ -16,6 +16,7 @@ namespace capstan::ap {
 inline constexpr ByteView kStateName = "ap.m";  // in Space::kMeta
 inline constexpr ByteView kGroupName = "ap.g";  // the same: encoded, as ap/wire/group.h has it
 inline constexpr ByteView kProvisionalName = "ap.p";  // see ap/replica/provisional_writes.h
+inline constexpr ByteView kGapName = "ap.k";          // see ap/replica/wal_replay.h
 // Also in Space::kMeta: the prefix and the number of a partition interval (ap/engine/episodes.h).
 inline constexpr ByteView kEpisodePrefix = "ap.e", kEpisodeEnd = "ap.f";
 

@@ -60,7 +60,10 @@ VersionVector Stability::stable() const {
 
 Micros Stability::complete_until() const {
   Micros time = causal_.time().now;
-  for (const auto& [peer, claims] : claims_) time = std::min(time, claims.settled.time);
+  // A member with salvaged rows has yet to publish some of its earlier writes.
+  for (const auto& [peer, claims] : claims_) {
+    time = std::min(time, claims.settled.keeps_back ? 0 : claims.settled.time);
+  }
   return time;
 }
 

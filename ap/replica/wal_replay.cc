@@ -1,23 +1,42 @@
 #include "ap/replica/wal_replay.h"
 
 #include <algorithm>
+#include <ranges>
 #include <string>
 #include <utility>
 
 #include "ap/replica/saved_state.h"
+#include "ap/wire/mutants.h"
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
 #include "core/util/hash.h"
 
 namespace capstan::ap {
+namespace {
+
+// Returns the dot of the mark that a start after a gap logs first, or no dot for another record.
+Dot gap_mark(const RecoveredRecord& record) {
+  if (record.type != RecordType::kMark) return {};
+  const Result<LogRecord> mark = read_record(record);
+  if (!mark || mark->kind != RecordKind::kInUse) return {};
+  return (mark->dot.sequence.value & kGapRecovered) == kGapRecovered ? mark->dot : Dot();
+}
+
+}  // namespace
 
 bool WalReplay::run(const Recovered& recovered) {
   const auto provisional_start = [this] { return causal_.last_incarnation(provisional_.dots()); };
   if (provisional_start() == 0) provisional_.close();  // another node's backup
-  const Incarnation checkpointed =
-      std::max(exposed_.sound_actor().incarnation, causal_.last_incarnation(causal_.vector()));
+  const GapRecovery recovery = checkpointed_recovery();
+  const Incarnation checkpointed = std::max({recovery.start, exposed_.sound_actor().incarnation,
+                                             causal_.last_incarnation(causal_.vector())});
+  // Positions start again if the whole WAL is lost. The mark of that start ends the obsolete part.
+  const auto is_obsolete = [&](const RecoveredRecord& record) {
+    return record.position < recovery.position &&
+           gap_mark(record).actor.incarnation < recovery.start;
+  };
   bool gap = !recovered.impaired.empty();
-  for (const RecoveredRecord& record : recovered.records) {
+  for (const RecoveredRecord& record : recovered.records | std::views::drop_while(is_obsolete)) {
     if (record.position < rebuild_.first_wal_position()) continue;
     if (gap && record.position >= std::max(recovered.impaired_position, recovered.impaired_last)) {
       const Incarnation start = start_after_gap(record, checkpointed);
@@ -33,6 +52,24 @@ bool WalReplay::run(const Recovered& recovered) {
   return gap;
 }
 
+void WalReplay::record_gap(const Recovered& recovered, Journal& journal) {
+  journal.log_mark(mark_of(RecordKind::kInUse, causal_.actor(), gap_number()));
+  std::string row;
+  put_actor(row, causal_.actor());
+  put_varint(row, recovered.records.empty() ? 0 : recovered.records.back().position + 1);
+  table_.put(Space::kMeta, kGapName, std::move(row));
+}
+
+WalReplay::GapRecovery WalReplay::checkpointed_recovery() const {
+  const auto row = table_.get(Space::kMeta, kGapName);
+  if (!row || mutants::gap_forgotten) return {};
+  Reader in(*row);
+  const Actor actor = read_actor(in);
+  const std::uint64_t position = in.varint();
+  CAPSTAN_ASSERT(in.done());
+  return actor.node == causal_.node() ? GapRecovery{actor.incarnation, position} : GapRecovery();
+}
+
 std::uint64_t WalReplay::gap_number() const {
   std::string bytes;
   put_vector(bytes, causal_.vector());
@@ -45,13 +82,9 @@ std::uint64_t WalReplay::gap_number() const {
 // Returns its incarnation if `record` is its first one and this holds, and otherwise 0.
 Incarnation WalReplay::start_after_gap(const RecoveredRecord& record,
                                        Incarnation checkpointed) const {
-  if (record.type != RecordType::kMark) return 0;
-  const Result<LogRecord> mark = read_record(record);
-  if (!mark || mark->kind != RecordKind::kInUse) return 0;
-  const std::uint64_t number = mark->dot.sequence.value;
-  if ((number & kGapRecovered) != kGapRecovered) return 0;
-  const Incarnation start = mark->dot.actor.incarnation;
-  return checkpointed >= start || number == gap_number() ? start : 0;
+  const Dot mark = gap_mark(record);
+  const Incarnation start = mark.actor.incarnation;
+  return checkpointed >= start || mark.sequence.value == gap_number() ? start : 0;
 }
 
 void WalReplay::replay(const LogRecord& record, bool after_gap) {

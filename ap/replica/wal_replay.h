@@ -3,7 +3,8 @@
 //
 // A record after a gap in the WAL may depend on missing ones. A delta names its dependencies, so
 // the causal delivery check decides. A slice depends on the whole state, so it is skipped. The
-// peers have all that is skipped.
+// peers have all that is skipped. The skipped records can outlast the segment with the gap, so the
+// next checkpoint records where the replayed WAL ended, and later starts ignore what precedes that.
 //
 // Invariant: the parts of a split bucket are applied together or not at all. Cells that no vector
 // covers would never be sent to a peer, and would show up as a divergence.
@@ -32,12 +33,20 @@ class WalReplay {
         rebuild_(rebuild),
         applier_(applier) {}
 
-  // Returns true if it found a gap that no earlier start has recovered from. The first record of
-  // this start must then be a kInUse mark with gap_number().
+  // Returns true if it found a gap that no earlier start has recovered from. The caller must then
+  // choose its actor and call record_gap() before it logs anything else.
   bool run(const Recovered& recovered);
-  std::uint64_t gap_number() const;
+  void record_gap(const Recovered& recovered, Journal& journal);
 
  private:
+  // The latest start after a gap that the checkpoint includes.
+  struct GapRecovery {
+    Incarnation start = 0;
+    std::uint64_t position = 0;  // its records begin here or later
+  };
+
+  GapRecovery checkpointed_recovery() const;
+  std::uint64_t gap_number() const;
   Incarnation start_after_gap(const RecoveredRecord& record, Incarnation checkpointed) const;
   void replay(const LogRecord& record, bool after_gap);
   void replay_provisional(const LogRecord& record);

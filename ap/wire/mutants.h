@@ -29,9 +29,13 @@ CAPSTAN_AP_MUTANT(end_wins);         // what a key's end takes away, it also tak
 CAPSTAN_AP_MUTANT(removal_early);    // what says "removed" goes while an addition may still come
 CAPSTAN_AP_MUTANT(siblings_return);  // a sibling that was replaced comes back from an old copy
 CAPSTAN_AP_MUTANT(back_early);       // what a damaged copy kept comes back before all were met
-CAPSTAN_AP_MUTANT(any_still);        // "as before" is taken for whatever beat was heard last
-CAPSTAN_AP_MUTANT(yes_wins);         // who had not heard that a right was taken back gives it again
-CAPSTAN_AP_MUTANT(past_forgotten);   // I5  what a write had seen of past lives is not minded
+CAPSTAN_AP_MUTANT(gap_forgotten);    // records behind a WAL gap are replayed once it is released
+CAPSTAN_AP_MUTANT(voter_released);   // a member is removed before the keyspace Raft log is open
+CAPSTAN_AP_MUTANT(salvage_without_ttl);  // salvaged writes lose their TTLs
+CAPSTAN_AP_MUTANT(contacts_kept);        // a joining member waits for contacts that were removed
+CAPSTAN_AP_MUTANT(any_still);            // "as before" is taken for whatever beat was heard last
+CAPSTAN_AP_MUTANT(yes_wins);        // who had not heard that a right was taken back gives it again
+CAPSTAN_AP_MUTANT(past_forgotten);  // I5  what a write had seen of past lives is not minded
 CAPSTAN_AP_MUTANT(late_relay);  // I7  what a member wrote in a past life still comes through others
 CAPSTAN_AP_MUTANT(no_horizon);  // I8  level 1 serves peers it has forgotten too much for
 

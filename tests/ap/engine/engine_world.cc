@@ -105,6 +105,8 @@ void EngineWorld::lose_wal(std::size_t i) {
   nodes_[i]->store.damage.impaired_last = disk(i).log.position + 1;
 }
 
+sim::MemoryStore& EngineWorld::store(std::size_t i) { return nodes_[i]->store; }
+
 void EngineWorld::wipe(std::size_t i) {
   Node& node = *nodes_[i];
   CAPSTAN_ASSERT(!node.engine);

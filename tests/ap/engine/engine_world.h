@@ -61,6 +61,7 @@ class EngineWorld {
   // The same, and no link says so.
   void vanish(std::size_t node);
   void lose_wal(std::size_t node);  // while down; every later start reports the gap
+  sim::MemoryStore& store(std::size_t node);
   void wipe(std::size_t node);  // while down: an empty disk, another node id
   // While down: its disk as a backup has it, and such a one put back.
   using Backup = sim::MemoryStore::Backup;

@@ -2,12 +2,15 @@
 
 #include <doctest/doctest.h>
 
+#include <algorithm>
 #include <functional>
+#include <iterator>
 #include <optional>
 #include <set>
 #include <string>
 #include <vector>
 
+#include "ap/replica/log_record.h"
 #include "ap/replica/saved_state.h"
 #include "ap/replica/scrub.h"
 #include "tests/ap/engine/engine_world.h"
@@ -391,6 +394,75 @@ TEST_CASE("ap refill: writes after the recovery from a WAL gap survive the next 
   world.crash(2);
   world.start(2);
   CHECK(world.read(2, "k") == "new");
+}
+
+TEST_CASE("ap refill: a slice behind a WAL gap stays skipped after the gap is released") {
+  EngineWorld world(2);
+  world.run(kCheckpointTicks);
+  world.hold_checkpoints(1, true);
+  const auto before = world.back_up(1);
+  for (const char* key : {"first", "second"}) {
+    world.cut({{0}, {1}});
+    world.run(kSecondTicks);
+    world.put(0, key, "v");
+    world.run(kSecondTicks);
+    world.heal();
+    REQUIRE(world.run_until_equal(3 * kSecondTicks) > 0);
+    world.run(5);
+  }
+  world.crash(1);
+  world.cut({{0}, {1}});
+  sim::MemoryStore& store = world.store(1);
+  store.replace_base(before.base);
+  std::vector<RecoveredRecord> slices;
+  std::ranges::copy_if(store.disk->log.records, std::back_inserter(slices), [](const auto& record) {
+    return read_record(record)->kind == RecordKind::kSlice;
+  });
+  REQUIRE(slices.size() == 2);
+  store.disk->log.records = {slices[1]};
+  store.damage.impaired = "a record is corrupted";
+  store.damage.impaired_position = store.damage.impaired_last = slices[0].position;
+  world.start(1);
+  world.store(1).disk->past_kept = true;
+  world.put(1, "own", "v");
+  world.run(kCheckpointTicks);
+  world.crash(1);
+  store.damage = {};
+  store.disk->log.released = slices[1].position;  // its segment is still in use
+  world.start(1);
+  world.heal();
+  world.run(3 * kSecondTicks);
+  for (const char* key : {"first", "second", "own"}) CHECK(world.read(1, key) == "v");
+}
+
+TEST_CASE("ap refill: salvaged writes keep their TTLs") {
+  EngineWorld world(3);
+  world.run_data(0, {"sadd", "known", "replicated"});
+  world.run_data(0, {"pexpire", "known", "6000"});
+  world.run(kCheckpointTicks);
+  world.cut({{0}, {1, 2}});
+  world.run_data(0, {"set", "string", "v", "px", "100000"});
+  world.run_data(0, {"sadd", "known", "salvaged"});
+  for (const char* key : {"short", "long"}) world.run_data(0, {"sadd", key, "x"});
+  world.run_data(0, {"pexpire", "short", "3000"});
+  world.run_data(0, {"pexpire", "long", "100000"});
+  world.run(kCheckpointTicks);
+  world.crash(0);
+  world.damage(0);
+  world.run(4 * kSecondTicks);
+  world.heal();
+  world.start(0);
+  world.run(5 * kSecondTicks);
+  for (std::size_t node = 0; node < 3; ++node) {
+    const auto ttl = [&](const char* key) {
+      const auto ms = std::get<std::int64_t>(world.run_data(node, {"pttl", key}).value);
+      return ms < 0 ? ms : (ms + 500) / 1000;
+    };
+    CHECK(ttl("string") == 89);
+    CHECK(ttl("long") == 89);
+    CHECK(ttl("short") == -2);
+    CHECK(ttl("known") == -2);
+  }
 }
 
 }  // namespace capstan::ap::test
