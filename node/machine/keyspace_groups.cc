@@ -7,6 +7,8 @@
 #include "core/util/clock_offsets.h"
 #include "core/util/limits.h"
 #include "core/util/trace.h"
+#include "node/machine/orphan_mutants.h"
+#include "node/machine/orphan_report.h"
 
 namespace capstan::node {
 namespace {
@@ -48,7 +50,7 @@ KeyspaceGroups::KeyspaceGroups(const EngineConfig& config, GroupTable& table, St
       stores_(stores),
       table_(table),
       again_(std::move(again)) {
-  if (own_ != nullptr) misrouted_.emplace(log_, *own_);
+  if (own_ != nullptr) misrouted_.emplace(log_, *own_, "");
 }
 
 KeyspaceGroups::~KeyspaceGroups() = default;
@@ -64,13 +66,20 @@ void KeyspaceGroups::end_turn() {
   follow();
   if (log_.is_applying()) return;  // the steps below read rows
   if (!stopping_) settle_orphans();
-  if (misrouted_ && !stopping_ && std::exchange(misrouted_tick_, ticks_) != ticks_) {
-    misrouted_->advance(now_.monotonic);
-  }
+  if (!stopping_ && std::exchange(misrouted_tick_, ticks_) != ticks_) move_misrouted();
   if (!over_.empty()) let_go();
   for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
     const auto group = groups_.find(group_of(rule));
     if (group != groups_.end() && group->second.change && !stopping_) advance(rule, group->second);
+  }
+}
+
+void KeyspaceGroups::move_misrouted() {
+  if (misrouted_) misrouted_->advance(now_.monotonic);
+  for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
+    const auto group = groups_.find(rule.epoch);
+    if (group == groups_.end() || !group->second.misrouted || rule.is_changing()) continue;
+    group->second.misrouted->advance(now_.monotonic);
   }
 }
 
@@ -141,7 +150,10 @@ void KeyspaceGroups::advance(const KeyspaceRule& rule, Group& group) {
     if (config_.wants_turn) config_.wants_turn(0);
     return;
   }
-  const bool more = group.change->advance(rule, engine, copy_in(group, rule), now_);
+  std::optional<CopyReport> copy = copy_in(group, rule);
+  const bool is_logged = copy && std::ranges::count(rule.copies, *copy) > 0;
+  group.confirmed_fence = rule.fenced && (group.confirmed_fence || is_logged);
+  const bool more = group.change->advance(rule, engine, std::move(copy), now_);
   const bool at_once = more || group.part.goes_on();
   if ((at_once || takes_more) && config_.wants_turn) config_.wants_turn(at_once ? 0 : kRests);
   std::vector<Waiting> waiting = std::exchange(group.waiting, {});
@@ -208,6 +220,7 @@ void KeyspaceGroups::follow() {
     end(std::move(over), epoch);
   }
   tell_rules();
+  open_leftovers();
   look_who_owes();
   let_go();
 }
@@ -257,14 +270,48 @@ void KeyspaceGroups::tell_rules() {
 // Of what is over, once nobody waits for an answer of it any more.
 void KeyspaceGroups::let_go() {
   std::erase_if(over_, [this](const Over& over) {
-    if (over.owes_log || over.opens || !has_answered(over)) return false;
+    if (over.owes_log || over.opens || !has_answered(over) ||
+        *over.report == Orphans::Completion::kPending) {
+      return false;
+    }
+    const bool keeps = has_late_writes(over);
     table_.erase(over.epoch);
+    closed_.insert(over.epoch);
+    if (!keeps) return true;
+    trace(
+        Level::kWarn, "store_orphaned",
+        config_.name + " accepted writes in the AP keyspace of epoch " +
+            std::to_string(over.epoch.value) +
+            " before it learned of its switch to CP mode. It keeps the store; see capstan status");
+    set_aside_.insert(over.epoch);
+    stores_.set_aside(over.epoch);
     return true;
   });
-  std::vector<Epoch> present{kLogStore};
+  std::vector<Epoch> present(set_aside_.begin(), set_aside_.end());
+  present.push_back(kLogStore);
   for (const auto& [epoch, group] : groups_) present.push_back(epoch);
   for (const Over& over : over_) present.push_back(over.epoch);
   stores_.keep_only(present, log_.keyspaces().last_epoch());
+}
+
+// A replica that has confirmed the fence can still grow, but not by the writes of its clients.
+bool KeyspaceGroups::has_late_writes(const Over& over) const {
+  if (over.group.engine == nullptr || over.group.confirmed_fence ||
+      *over.report == Orphans::Completion::kApplied || mutants::late_writes_deleted) {
+    return false;
+  }
+  const std::optional<VersionVector> cut = cutover_vector(log_.keyspaces(), over.epoch);
+  return cut && !cut->covers(over.group.engine->vector());
+}
+
+// The process may have ended before it could examine a store that a switch had ended.
+void KeyspaceGroups::open_leftovers() {
+  for (const Epoch epoch : stores_.existing()) {
+    const bool is_known = epoch == kLogStore || groups_.contains(epoch) ||
+                          closed_.contains(epoch) ||
+                          std::ranges::count(over_, epoch, &Over::epoch) > 0;
+    if (!is_known && cutover_vector(log_.keyspaces(), epoch)) open_again(epoch);
+  }
 }
 
 void KeyspaceGroups::open(const KeyspaceRule& rule) {
@@ -293,6 +340,7 @@ void KeyspaceGroups::begin(Group& group, const KeyspaceRule& rule) {
   group.takes_over.reset();
   group.began = ap::Beginning::found_in(group.store->base());
   group.engine = table_.start(rule.epoch, config_of(rule), std::move(group.store)).ap();
+  group.misrouted.emplace(log_, *group.engine, rule.prefix);
   tell_rules();
   trace(Level::kInfo, "keyspace",
         config_.name + " opened keyspace \"" + rule.prefix + "\" in AP mode, epoch " +
@@ -357,7 +405,7 @@ void KeyspaceGroups::look_who_owes() {
     orphans_.try_emplace(rule.epoch, log_, config_.self);
     if (std::ranges::find(rule.without, config_.self) == rule.without.end()) continue;
     const auto over = std::ranges::find(over_, rule.proof.from, &Over::epoch);
-    (over == over_.end() ? open_again(rule) : *over).owes_log = true;
+    (over == over_.end() ? open_again(rule.proof.from) : *over).owes_log = true;
   }
   std::erase_if(orphans_, [&](const auto& one) {
     return std::ranges::find(present, one.first) == present.end();
@@ -365,9 +413,9 @@ void KeyspaceGroups::look_who_owes() {
 }
 
 // This node has started since.
-KeyspaceGroups::Over& KeyspaceGroups::open_again(const KeyspaceRule& rule) {
-  over_.push_back({rule.proof.from, {}, now_.monotonic, true, true});
-  open({.prefix = rule.prefix, .mode = Mode::kAp, .epoch = rule.proof.from});
+KeyspaceGroups::Over& KeyspaceGroups::open_again(Epoch epoch) {
+  over_.push_back({epoch, {}, now_.monotonic, true});
+  open({.mode = Mode::kAp, .epoch = epoch});
   return over_.back();
 }
 
@@ -375,7 +423,7 @@ void KeyspaceGroups::opened_over(KeyspaceRule rule, std::unique_ptr<Store> store
   const auto over = std::ranges::find(over_, rule.epoch, &Over::epoch);
   if (over == over_.end()) return;
   over->opens = false;
-  if (!over->owes_log) return;
+  if (!over->owes_log && !cutover_vector(log_.keyspaces(), rule.epoch)) return;
   rule.founders = {config_.self};  // it speaks with nobody
   over->group.engine = table_.start(rule.epoch, config_of(rule), std::move(store)).ap();
   table_.retire(rule.epoch);
@@ -393,7 +441,8 @@ void KeyspaceGroups::settle_orphans() {
     const bool tells = over != over_.end() && over->owes_log && !over->opens && has_answered(*over);
     if (tells && over->group.engine != nullptr && over->group.engine->busy()) continue;
     if (tells &&
-        orphans->second.tell(rule, over->group.engine, earliest_wall(config_.clocks, now_)) &&
+        orphans->second.tell(rule, over->group.engine, earliest_wall(config_.clocks, now_),
+                             over->report) &&
         config_.wants_turn) {
       config_.wants_turn(kRests);
     }

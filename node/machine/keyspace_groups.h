@@ -1,12 +1,16 @@
-// The groups of AP keyspaces on one node (core/api/keyspace.h). Which there are stands in the log of
-// the CP keys; each is an ap::Engine of its own, with its own store, vector and members, so that it
-// goes on where the log does not, and ends as a whole.
+// The groups of AP keyspaces on one node (core/api/keyspace.h). Which there are stands in the log
+// of the CP keys; each is an ap::Engine of its own, with its own store, vector and members, so that
+// it goes on where the log does not, and ends as a whole.
 //
 //   rules in the log ─► follow() ─► Stores::open() ─► engine, one an epoch; of a keyspace that is
 //                                                     to leave the log before it does
 //
 // What is asked before it can be answered waits a moment: until the store is open and holds what
 // the keyspace began with, or until a change of mode is over. Driven in turns, as the engines are.
+//
+// Invariant: a store that a switch has ended is deleted only if the log has all its writes, as rows
+// or as orphans. Otherwise it is set aside. That happens on an old copy of a data directory, which
+// accepts writes until it learns of the switch.
 #pragma once
 
 #include <cstdint>
@@ -15,6 +19,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -71,6 +76,8 @@ class KeyspaceGroups {
     std::optional<ModeSwitch> change;  // once the store is open
     std::vector<Waiting> waiting;
     bool opens = false;
+    bool confirmed_fence = false;  // the log has this process's report of the replica
+    std::optional<MisroutedWrites> misrouted;
     std::shared_ptr<std::size_t> open = std::make_shared<std::size_t>(0);  // given to the engine
   };
 
@@ -104,13 +111,18 @@ class KeyspaceGroups {
     Micros since = 0;
     bool opens = false;  // its store
     bool owes_log = false;
+    std::shared_ptr<Orphans::Completion> report = std::make_shared<Orphans::Completion>();
   };
   bool has_answered(const Over& over) const;
   void look_who_owes();
-  Over& open_again(const KeyspaceRule& rule);
+  Over& open_again(Epoch epoch);
+  void open_leftovers();
+  bool has_late_writes(const Over& over) const;
+  void move_misrouted();
   void opened_over(KeyspaceRule rule, std::unique_ptr<Store> store);
   void settle_orphans();
   std::list<Over> over_;
+  std::set<Epoch> closed_, set_aside_;  // by this process
   std::map<Epoch, Group> groups_;
   std::map<Epoch, Orphans> orphans_;  // of keyspaces that returned, by their epoch
   std::uint64_t version_ = 0;         // of the rules that were followed

@@ -250,7 +250,8 @@ void Lifecycle::take_notice(MemberId from, const LifecycleNotice& notice,
     const auto own = std::ranges::find(replicas, report.store, &ReplicaFacts::store);
     if (own == replicas.end()) continue;
     const bool has_lost_data = !own->held->covers(report.stable);
-    const bool is_member = std::ranges::count(own->peers, from, &ReplicaFacts::Peer::member) > 0;
+    const bool is_member = std::ranges::count(own->peers, from, &ReplicaFacts::Peer::member) > 0 ||
+                           lifecycle_mutants::former_replica_trusted;
     if (same_cluster && is_member && report.filled && has_lost_data &&
         !lifecycle_mutants::old_copy_serves) {
       set_filled(report.store, false);
@@ -387,9 +388,13 @@ void Lifecycle::send_notices(const std::vector<ReplicaFacts>& replicas, Output& 
     if (asks) link.asked_at = now_;
     if (std::exchange(link.owed_answer, false)) {
       notice.replicas.emplace();
+      // Stability no longer waits for a removed member, so a lag says nothing about its disk.
+      const bool is_removed = std::ranges::count(members_.removed, member) > 0 &&
+                              !lifecycle_mutants::removed_member_rebuilds;
       for (const ReplicaFacts& own : replicas) {
         const bool filled = own.complete && !replicas_.at(own.store).fill;
-        notice.replicas->push_back({own.store, filled, *own.held, *own.stable, own.bytes});
+        notice.replicas->push_back(
+            {own.store, filled, *own.held, is_removed ? VersionVector() : *own.stable, own.bytes});
       }
     }
     out.notices.emplace_back(member, std::move(notice));
@@ -498,7 +503,7 @@ Lifecycle::Gate Lifecycle::gate(Epoch store) const {
   const Replica& replica = replicas_.at(store);
   if (!replica.fill || (!record_.founding && options_.mode == Mode::kAp)) return Gate::kOpen;  // L2
   const bool is_recent = !replica.closed_at || now_ - *replica.closed_at < kFillWait;
-  return is_recent && !stopping_ ? Gate::kWait : Gate::kClosed;
+  return is_recent && !stopping_ && !removed_at_ ? Gate::kWait : Gate::kClosed;
 }
 
 std::optional<Refusal> Lifecycle::keyspace_write_refusal() const {

@@ -170,6 +170,7 @@ void LifecycleDriver::follow_log(Micros now) {
 // A new disk may stand for a voter of a Raft group that an AP cluster is still creating. It waits
 // for its vote, unless the group stays without a leader.
 bool LifecycleDriver::awaits_new_log(Micros now) const {
+  if (lifecycle_mutants::new_log_not_awaited) return false;
   if (!lifecycle_.record().new_disk || log_stage(groups_) != ap::LogFounder::Stage::kSealed) {
     return false;
   }

@@ -2,6 +2,7 @@
 // says something waits for the answer; it may come after he is gone.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <utility>
 
@@ -17,12 +18,14 @@ class LogSteps {
   // The engine outlives it.
   explicit LogSteps(cp::Engine& log) : log_(log) {}
 
-  void say(KeyspaceStep step) {
+  void say(KeyspaceStep step, std::function<void(bool applied)> done = nullptr) {
     ++state_->open;
-    log_.submit(internal_request(std::move(step)), [state = state_](const Reply& reply) {
-      --state->open;
-      state->refused = state->refused || reply.outcome != Outcome::kOk;
-    });
+    log_.submit(internal_request(std::move(step)),
+                [state = state_, done = std::move(done)](const Reply& reply) {
+                  --state->open;
+                  state->refused = state->refused || reply.outcome != Outcome::kOk;
+                  if (done) done(reply.outcome == Outcome::kOk);
+                });
   }
   bool waits() const { return state_->open > 0; }
   // Was one of them refused, or lost, since this was asked last?

@@ -440,7 +440,8 @@ void Machine::submit(Request&& request, Answer answer, bool waited) {
   const auto refuse = [&](Reason reason, std::string detail) {
     answer(stamped(refused(reason, std::move(detail)), rule));
   };
-  if (auto why = lifecycle_refusal(request.body)) return refuse(why->reason, std::move(why->detail));
+  if (auto why = lifecycle_refusal(request.body))
+    return refuse(why->reason, std::move(why->detail));
   // The refusal would name keyspaces.
   if (no) no = access_->denied(request.caller, KeyspaceRequest{}).value_or(*no);
   if (traits_of(request.body).scope == traits::kNode) {
@@ -623,6 +624,13 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
   if (!own) return status;
   if (removals_.warning()) status.warnings.push_back(*removals_.warning());
   std::ranges::copy(backups_.warnings(), std::back_inserter(status.warnings));
+  for (const std::string& path :
+       stores_ ? stores_->set_aside_paths() : std::vector<std::string>()) {
+    status.warnings.push_back(
+        path +
+        " may hold AP writes that the cluster lacks. Recover them with capstan "
+        "restore-backup --from-data-dir, and then delete the directory");
+  }
   for (const ReplicationGroup& group : groups_.all()) {
     if (group.retired || &group == &groups_.default_group()) continue;
     StatusResult part;

@@ -33,12 +33,18 @@ std::optional<std::string> collect_rows(const cp::Keyspaces& keyspaces, const Ke
 }
 
 void MisroutedWrites::advance(Micros monotonic) {
-  if (mutants::misrouted_hidden || log_.keyspaces().rules().only_own() || own_.busy()) return;
+  const bool has_inner = std::ranges::any_of(log_.keyspaces().rules().all(),
+                                             [this](const auto& rule) { return is_inner(rule); });
+  if (mutants::misrouted_hidden || !has_inner || own_.busy()) return;
   if (!pass_ && pass_is_due(monotonic)) pass_ = Pass{.deletes = found_};
   if (!pass_) return;
   if (batch_ && !settle(*batch_, pass_->deletes)) return;
   batch_.reset();
   scan(*pass_, monotonic);
+}
+
+bool MisroutedWrites::is_inner(const KeyspaceRule& rule) const {
+  return rule.prefix.size() > prefix_.size() && rule.prefix.starts_with(prefix_);
 }
 
 // A scan makes the store sort its memtable, so it is rare in a steady state.
@@ -60,7 +66,7 @@ void MisroutedWrites::scan(Pass& pass, Micros now) {
   if (!cells.prepare_scan(Space::kCell)) return;
   for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
     const bool moving = rule.within && !mutants::misrouted_while_moving;
-    if (rule.prefix.empty() || rule.prefix < pass.prefix || moving) continue;
+    if (!is_inner(rule) || rule.prefix < pass.prefix || moving) continue;
     Batch batch{rule.prefix, rule.epoch};
     const std::string from = rule.prefix == pass.prefix ? pass.next : std::string();
     const auto next = collect_rows(log_.keyspaces(), rule, cells, from, batch.rows);
@@ -90,13 +96,13 @@ bool MisroutedWrites::settle(const Batch& batch, bool deletes) {
   return true;
 }
 
-// The oldest keyspace around the rows is the one that took them from the default store. Its first
+// The oldest inner keyspace around the rows is the one that took them from this store. Its first
 // migration report has the version vector of that moment.
 VersionVector MisroutedWrites::taken_along(const KeyspaceRule& rule) const {
   std::optional<Epoch> oldest;
   VersionVector cut;
   for (const KeyspaceRule& around : log_.keyspaces().rules().all()) {
-    if (around.prefix.empty() || !rule.prefix.starts_with(around.prefix)) continue;
+    if (!is_inner(around) || !rule.prefix.starts_with(around.prefix)) continue;
     const KeyspaceRequest request{.action = KeyspaceRequest::Action::kCertificates,
                                   .rule = {.prefix = around.prefix}};
     const std::vector<KeyspaceRule> reports = log_.keyspaces().answer(request).rules;

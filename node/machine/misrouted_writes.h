@@ -1,8 +1,8 @@
-// Moves hidden rows of an AP cluster's default store into the conflict log.
+// Moves hidden rows of an AP store into its conflict log.
 //
-// A node with an empty disk that reaches no member does not know the keyspaces. It stores every
-// write in the default store, where no client can read a key that a keyspace owns. Every member
-// looks for such rows, in passes over the keyspaces' prefixes:
+// A node with an empty or old disk that reaches no member does not know all keyspaces. It stores a
+// write in the enclosing store, where no client can read a key that an inner keyspace owns. Every
+// member looks for such rows, in passes over the prefixes of the inner keyspaces:
 //
 //   scan a batch ─► linearizable read of the log ─► record the batch ─► next batch
 //   a later pass does the same, and also deletes the batch
@@ -37,8 +37,9 @@ std::optional<std::string> collect_rows(const cp::Keyspaces& keyspaces, const Ke
 
 class MisroutedWrites {
  public:
-  // Both engines must outlive this object. `own` is the default group.
-  MisroutedWrites(cp::Engine& log, ap::Engine& own) : log_(log), own_(own) {}
+  // Both engines must outlive this object. `own` stores the keyspace with this prefix.
+  MisroutedWrites(cp::Engine& log, ap::Engine& own, std::string prefix)
+      : log_(log), own_(own), prefix_(std::move(prefix)) {}
 
   // Call this once per tick, at the end of the turn, while the log is not applying an entry.
   void advance(Micros monotonic);
@@ -57,6 +58,7 @@ class MisroutedWrites {
     std::shared_ptr<Barrier> barrier = std::make_shared<Barrier>(Barrier::kPending);
   };
 
+  bool is_inner(const KeyspaceRule& rule) const;
   bool pass_is_due(Micros now);
   void scan(Pass& pass, Micros now);
   bool settle(const Batch& batch, bool deletes);
@@ -64,6 +66,7 @@ class MisroutedWrites {
 
   cp::Engine& log_;
   ap::Engine& own_;
+  std::string prefix_;
   std::optional<Pass> pass_;
   std::optional<Batch> batch_;
   Micros last_pass_ = 0;

@@ -122,6 +122,17 @@ VersionVector cutover_vector(const KeyspaceRule& rule) {
   return ap::read_vector(in);
 }
 
+std::optional<VersionVector> cutover_vector(const cp::Keyspaces& log, Epoch store) {
+  for (const KeyspaceRule& rule : log.rules().all()) {
+    const KeyspaceRequest request{.action = KeyspaceRequest::Action::kCertificates,
+                                  .rule = {.prefix = rule.prefix}};
+    for (const KeyspaceRule& report : log.answer(request).rules) {
+      if (report.mode == Mode::kCp && report.proof.from == store) return cutover_vector(report);
+    }
+  }
+  return std::nullopt;
+}
+
 KeyspaceStep OrphanReport::empty(const cp::Keyspaces& log, const KeyspaceRule& rule) const {
   KeyspaceStep step{
       .kind = KeyspaceStep::Kind::kOrphans, .prefix = rule.prefix, .about = rule.epoch};

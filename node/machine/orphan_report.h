@@ -9,6 +9,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "core/api/keyspace.h"
@@ -22,6 +23,8 @@ namespace capstan::node {
 
 // The version vector of the members that took part in the keyspace's switch to CP mode.
 VersionVector cutover_vector(const KeyspaceRule& rule);
+// The same for the switch that ended an AP store. Nullopt if its keyspace was dropped.
+std::optional<VersionVector> cutover_vector(const cp::Keyspaces& log, Epoch store);
 
 class OrphanReport {
  public:

@@ -7,16 +7,24 @@
 
 namespace capstan::node {
 
-bool Orphans::tell(const KeyspaceRule& rule, const ap::Engine* copy, Micros wall) {
+bool Orphans::tell(const KeyspaceRule& rule, const ap::Engine* copy, Micros wall,
+                   const std::shared_ptr<Completion>& completion) {
   if (steps_.waits()) return false;
   if (steps_.take_refused() || !report_) report_.emplace(self_, wall);
   const cp::Keyspaces& keyspaces = log_.keyspaces();
   KeyspaceStep step = copy != nullptr ? report_->next(keyspaces, rule, copy->rows(), copy->vector())
                                       : report_->empty(keyspaces, rule);
-  if (step.last) report_.reset();
-  const bool says = step.last || !step.counters.empty();
-  if (says) steps_.say(std::move(step));
-  return !says;
+  if (!step.last) {
+    if (step.counters.empty()) return true;
+    steps_.say(std::move(step));
+    return false;
+  }
+  report_.reset();
+  *completion = Completion::kPending;
+  steps_.say(std::move(step), [completion](bool applied) {
+    *completion = applied ? Completion::kApplied : Completion::kNone;
+  });
+  return false;
 }
 
 void Orphans::set_ttls(const KeyspaceRule& rule, Micros monotonic) {

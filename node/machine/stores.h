@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -62,6 +63,11 @@ class Stores {
   virtual void open(Epoch epoch, std::optional<Durability> durability, Opened opened) = 0;
   // Deletes what there is of epochs up to `last`, but for these; none of it is open.
   virtual void keep_only(const std::vector<Epoch>& epochs, Epoch last) = 0;
+  // The epochs of the stores on the disk.
+  virtual std::vector<Epoch> existing() const = 0;
+  // Moves a store that is not open to where only the operator deletes it.
+  virtual void set_aside(Epoch epoch) = 0;
+  virtual std::vector<std::string> set_aside_paths() const = 0;
 };
 
 }  // namespace capstan::node

@@ -29,6 +29,19 @@ constexpr Micros kStoreRetryInterval = kSecond;
 // A member that has just reconnected may not have reported the loss of its data yet.
 constexpr Micros kRepairDelay = kSecond;
 
+constexpr char kOrphanedStores[] = "/orphaned";
+
+std::vector<std::filesystem::path> entries_of(const std::string& directory) {
+  std::vector<std::filesystem::path> paths;
+  std::error_code error;
+  for (std::filesystem::directory_iterator entry(directory, error), end; !error && entry != end;
+       entry.increment(error)) {
+    paths.push_back(entry->path());
+  }
+  std::ranges::sort(paths);
+  return paths;
+}
+
 // Returns false if a stop was requested.
 bool wait_to_retry(const std::stop_token& stop) {
   std::mutex mutex;
@@ -80,7 +93,7 @@ struct StoreManager::OpenStore {
   std::string path;
   DataDir data;
   std::optional<LoopDisk> disk;
-  bool remove_after_close = false;
+  std::function<void()> after_close;
 
   std::optional<bool> replicated;  // as the marker on disk says
   bool rebuilding = false;
@@ -265,27 +278,69 @@ void StoreManager::close(Epoch id) {
     store.disk->close();
     // Undelivered completions hold objects of the event loop, so the loop destroys the store.
     post([this, id] {
-      const bool remove = closing_.extract(id).mapped()->remove_after_close;
-      if (remove) remove_directory(id);
+      const std::function<void()> then = std::move(closing_.at(id)->after_close);
+      closing_.erase(id);
+      if (then) then();
     });
   });
 }
 
-void StoreManager::keep_only(const std::vector<Epoch>& ids, Epoch last) {
-  std::error_code error;
-  for (std::filesystem::directory_iterator entry(config_.data_dir + "/keyspaces", error), end;
-       !error && entry != end; entry.increment(error)) {
-    const std::string name = entry->path().filename();
+void StoreManager::when_closed(Epoch id, std::function<void()> task) {
+  const auto closing = closing_.find(id);
+  if (closing == closing_.end()) return task();
+  closing->second->after_close = std::move(task);
+}
+
+std::vector<Epoch> StoreManager::store_directories() const {
+  std::vector<Epoch> ids;
+  for (const std::filesystem::path& path : entries_of(config_.data_dir + "/keyspaces")) {
+    const std::string name = path.filename();
     Epoch id;
     std::from_chars(name.data(), name.data() + name.size(), id.value);
-    const bool is_store = name == std::to_string(id.value) && id != default_id_;
-    if (!is_store || id > last || std::ranges::find(ids, id) != ids.end()) continue;
-    if (const auto closing = closing_.find(id); closing != closing_.end()) {
-      closing->second->remove_after_close = true;
-    } else {
-      remove_directory(id);
-    }
+    if (name == std::to_string(id.value) && id != default_id_) ids.push_back(id);
   }
+  return ids;
+}
+
+// A directory without a receipt was being created or deleted.
+std::vector<Epoch> StoreManager::existing() const {
+  std::vector<Epoch> ids = store_directories();
+  std::erase_if(ids, [this](Epoch id) { return ::access(receipt_of(id).c_str(), F_OK) != 0; });
+  return ids;
+}
+
+void StoreManager::keep_only(const std::vector<Epoch>& ids, Epoch last) {
+  for (const Epoch id : store_directories()) {
+    if (id > last || std::ranges::find(ids, id) != ids.end()) continue;
+    when_closed(id, [this, id] { remove_directory(id); });
+  }
+}
+
+void StoreManager::set_aside(Epoch id) {
+  when_closed(id, [this, id] { move_directory(id); });
+}
+
+std::vector<std::string> StoreManager::set_aside_paths() const {
+  const std::vector<std::filesystem::path> paths = entries_of(config_.data_dir + kOrphanedStores);
+  return {paths.begin(), paths.end()};
+}
+
+// The receipt stays until the move is durable, so that the next start repeats a lost move.
+void StoreManager::move_directory(Epoch id) {
+  run_job([id, root = config_.data_dir, path = path_of(id),
+           receipt = receipt_of(id)](const std::stop_token&) {
+    const std::string parent = root + kOrphanedStores;
+    std::error_code error;
+    std::filesystem::create_directory(parent, root, error);
+    if (!error)
+      std::filesystem::rename(path, parent + "/keyspace-" + std::to_string(id.value), error);
+    if (error) return trace(Level::kWarn, "keyspace_left", path + ": " + error.message());
+    const auto is_synced = [](const std::string& name) {
+      const Result<std::unique_ptr<Directory>> directory = open_directory(name, false);
+      return directory && (*directory)->sync();
+    };
+    if (is_synced(parent) && is_synced(root)) std::filesystem::remove(receipt, error);
+  });
 }
 
 void StoreManager::remove_directory(Epoch id) {

@@ -56,6 +56,10 @@ class StoreManager final : public Stores {
   // Opens a keyspace store in the background, and retries once a second after a failure.
   void open(Epoch id, std::optional<Durability> durability, Opened opened) override;
   void keep_only(const std::vector<Epoch>& ids, Epoch last) override;
+  std::vector<Epoch> existing() const override;
+  // Moves the store to orphaned/, where it is the data directory of a single AP node.
+  void set_aside(Epoch id) override;
+  std::vector<std::string> set_aside_paths() const override;
 
   // Runs the disk completions that are ready.
   void deliver();
@@ -87,7 +91,10 @@ class StoreManager final : public Stores {
   std::unique_ptr<Store> adopt(Epoch id, DataDir data, std::optional<Durability> durability);
   void allow_formats(OpenStore& store) const;
   void close(Epoch id);
+  void when_closed(Epoch id, std::function<void()> task);
+  std::vector<Epoch> store_directories() const;
   void remove_directory(Epoch id);
+  void move_directory(Epoch id);
   void start_scrub(OpenStore& store);
   void run_job(std::move_only_function<void(const std::stop_token&)> job);
   // Any thread may call this. The task is dropped if the manager is destroyed first.

@@ -1,6 +1,7 @@
 """Acknowledged AP writes that did not reach their keyspace: orphans and misrouted writes."""
 
 import json
+import shutil
 import signal
 import time
 
@@ -152,6 +153,36 @@ def a_restore_from_a_data_directory_keeps_unreported_orphans(cluster):
         node.cli("keyspace", "merge-orphans", "a/")
         assert_equal(run(node, "GET a/count; GET a/text; SCARD a/large"), ["13", "v", 30_000])
         assert_equal(ttl_of(node, "a/text"), LONG)
+
+
+@cluster_case([AP_IN_CP, AP_IN_AP], sample=lambda placement: placement is AP_IN_CP)
+def an_old_copy_keeps_what_it_accepts_after_a_switch(cluster, _placement):
+    n1, n2, n3 = cluster.nodes
+    kept = n3.data / "orphaned" / f"keyspace-{cluster.epochs['a/']}"
+    n3.redis("SET", "a/early", "v")
+    cluster.wait_converged()
+    n3.stop()
+    copy = n3.copy_data()
+    cluster.start()
+    wait_until(lambda: n1.cli("switch-mode", "a/", "--mode=cp"))
+    n1.redis("SET", "a/switched", "v")
+    cluster.stop()
+    n3.restore_data(copy)
+    n3.start()
+    wait_until(lambda: n3.redis("SET", "a/late", "v", "EX", LONG), "a write without peers")
+    n3.kill()
+    cluster.start()
+    wait_until(lambda: f"{kept} may hold AP writes" in str(n3.status()["warnings"]), "the warning")
+    assert_equal(run(n3, "GET a/early; GET a/late"), ["v", None])
+    assert not any((node.data / "orphaned").exists() for node in (n1, n2))
+
+    with Cluster("ap", size=1, start=False) as restored:
+        node, = restored.nodes
+        restored.run("restore-backup", f"--from-data-dir={kept}", *node.serve_flags())
+        restored.start()
+        assert_equal([node.redis("GET", "a/late"), ttl_of(node, "a/late")], ["v", LONG])
+    shutil.rmtree(kept)
+    assert_equal(n3.status().get("warnings", []), [])
 
 
 # Writes to a new key, and commands that read all of it. A node that has never reached a member

@@ -45,6 +45,30 @@ TEST_CASE("lifecycle mutants: an old copy is rebuilt") {
   });
 }
 
+TEST_CASE("lifecycle mutants: a replica that has left the group starts no rebuild") {
+  check_caught(lifecycle_mutants::former_replica_trusted, [](LifecycleCluster& cluster) {
+    LifecycleNode &n1 = cluster.add_filled(1), &n2 = cluster.add_filled(2);
+    n2.held = n2.stable = {};
+    n2.former_replica = n1.id;
+    cluster.link(n1, n2);
+    cluster.run(kSecond);
+    return n2.lifecycle.gate(kOnlyStore) == Lifecycle::Gate::kOpen;
+  });
+}
+
+TEST_CASE("lifecycle mutants: a removed member starts no rebuild") {
+  check_caught(lifecycle_mutants::removed_member_rebuilds, [](LifecycleCluster& cluster) {
+    LifecycleNode &n1 = cluster.add_filled(1), &n3 = cluster.add_filled(3);
+    n3.held = n3.stable = {};
+    n1.members.present.pop_back();
+    n1.members.removed = {n3.id};
+    n1.lifecycle.set_members(n1.members);
+    cluster.link(n1, n3);
+    cluster.run(kSecond);
+    return n3.lifecycle.gate(kOnlyStore) == Lifecycle::Gate::kOpen;
+  });
+}
+
 TEST_CASE("lifecycle mutants: a member that founded again stops") {
   check_caught(lifecycle_mutants::second_cluster, [](LifecycleCluster& cluster) {
     cluster.mode = Mode::kCp;

@@ -254,15 +254,14 @@ class ApRun {
       return faults.log().held_since(node, Effect::kCorrupt, time);
     });
     oracle_.settle(cluster_.clients.all(), books, dumps.front(), false);
-    if (!world().failed() && !cluster_.faults->disks_were_lost() &&
-        !cluster_.faults->books_were_lost()) {
-      const std::string wrong = sessions_.check(dumps.front());
-      if (!wrong.empty()) return world().fail("causal", wrong);
-      const bool has_ledgers =
-          !cluster_.faults->members().removed() && !cluster_.faults->disks_were_replaced();
-      oracle_.settle(cluster_.clients.all(), books, dumps.front(), has_ledgers);
-      if (!world().failed() && has_ledgers) check_episodes();
+    if (!world().failed()) world().judge("causal", sessions_.check(dumps.front()));
+    // The fate of a write can be in the ledger of any node.
+    if (faults.disks_were_lost() || faults.books_were_lost() || faults.disks_were_replaced() ||
+        cluster_.faults->members().removed()) {
+      return;
     }
+    oracle_.settle(cluster_.clients.all(), books, dumps.front(), true);
+    if (!world().failed()) check_episodes();
   }
 
   // Gives the outcome `unknown` to the acknowledged requests that a fault on their node excuses.
@@ -314,8 +313,6 @@ class ApRun {
         return world().fail("users", "nodes differ:\n" + first + "and\n" + said);
       }
     }
-    // With a disk went what only it had heard of.
-    if (cluster_.faults->disks_were_lost() || cluster_.faults->books_were_lost()) return;
     world().judge("users", users_.check(asks(members_.front())));
   }
 

@@ -1,6 +1,7 @@
 #include "tests/sim/ap_sessions.h"
 
 #include <memory>
+#include <set>
 #include <utility>
 
 #include "lab/check/causal.h"
@@ -112,7 +113,19 @@ std::string ApSessions::check(const std::map<std::string, std::string>& in_the_e
     read.outcome = Outcome::kOk;
     if (const auto at = in_the_end.find(read.key); at != in_the_end.end()) read.read = at->second;
   }
-  return lab::check_causal(history_, afterwards);
+  std::set<std::string> doubtful;
+  for (const lab::Operation& op : history_) {
+    if (op.is_write() && cluster_.faults->may_have_altered(static_cast<int>(op.node), op.start)) {
+      doubtful.insert(op.value);
+    }
+  }
+  const auto is_doubtful = [&](const lab::Operation& op) {
+    return doubtful.contains(op.is_write() ? op.value : op.read.value_or(""));
+  };
+  lab::History history = history_;
+  std::erase_if(history, is_doubtful);
+  std::erase_if(afterwards, is_doubtful);
+  return lab::check_causal(history, afterwards);
 }
 
 }  // namespace capstan::sim

@@ -81,7 +81,8 @@ void ApUsers::carry_out(int node, AuthRequest request, std::function<void(const 
     }
     const ap::Engine::Fingerprint now = machine.ap_engine()->fingerprint();
     const std::size_t number = changes_.size();
-    changes_.push_back({request, now.vector, now.ahead_hash != 0, std::nullopt});
+    changes_.push_back(
+        {request, now.vector, now.ahead_hash != 0, std::nullopt, node, cluster_.world.now()});
     machine.submit(request_of(request), [this, number, then](const Reply& reply) {
       if (is_done(reply) && reply.write_id) changes_[number].write = reply.write_id;
       then(reply);
@@ -137,11 +138,12 @@ std::string ApUsers::check(const Ask& ask) const {
 std::string ApUsers::check_password(const std::string& user, const std::string& hash) const {
   const auto set = std::ranges::find_if(
       changes_, [&](const Change& change) { return change.request.secret == hash; });
-  if (hash.empty() || set == changes_.end() || !set->write) return {};
+  if (hash.empty() || set == changes_.end() || !set->write || is_doubtful(*set)) return {};
   for (const Change& later : changes_) {
     const bool ends =
         later.request.action == Action::kDeleteUser || later.request.action == Action::kSetPassword;
-    if (ends && later.request.user == user && later.write && later.seen.covers(*set->write)) {
+    if (ends && later.request.user == user && later.write && !is_doubtful(later) &&
+        later.seen.covers(*set->write)) {
       return "the password " + hash + " of " + user + " counts, and was replaced by " +
              (later.request.action == Action::kDeleteUser ? "deleting the user"
                                                           : later.request.secret);
@@ -159,9 +161,10 @@ std::string ApUsers::check_role(bool has) const {
     return change.request.user == kLasting && change.request.action == action;
   };
   for (const Change& taken : changes_) {
-    if (!is(taken, Action::kRevokeRole) || !taken.write) continue;
+    if (!is(taken, Action::kRevokeRole) || !taken.write || is_doubtful(taken)) continue;
     const bool given_again = std::ranges::any_of(changes_, [&](const Change& given) {
-      return is(given, Action::kGrantRole) && (given.saw_more || given.seen.covers(*taken.write));
+      return is(given, Action::kGrantRole) &&
+             (given.saw_more || given.seen.covers(*taken.write) || is_doubtful(given));
     });
     if (!given_again) return "a role that was taken from a user is back, and nobody gave it again";
   }

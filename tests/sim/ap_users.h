@@ -43,6 +43,8 @@ class ApUsers {
     VersionVector seen;        // by its node, just before
     bool saw_more = false;     // of single buckets, which the vector does not tell
     std::optional<Dot> write;  // of one that was answered as done
+    int node = 0;
+    Micros time = 0;
   };
 
   void next();
@@ -50,6 +52,9 @@ class ApUsers {
   void carry_out(int node, AuthRequest request, std::function<void(const Reply&)> then);
   std::string check_password(const std::string& user, const std::string& hash) const;
   std::string check_role(bool has) const;
+  bool is_doubtful(const Change& change) const {
+    return cluster_.faults->may_have_altered(change.node, change.time);
+  }
 
   Cluster& cluster_;
   std::vector<Change> changes_;

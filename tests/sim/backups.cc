@@ -25,10 +25,14 @@ std::map<std::string, std::string> lasting_strings(const node::Machine& machine)
       if (!is_element(name) && &machine.rules().of(name) == &rule) values[name] = value;
       return true;
     };
-    if (rule.mode == Mode::kCp) {
-      if (!rule.prefix.empty()) machine.log()->keyspaces().each_row(rule, "", add);
-    } else if (const auto* group = machine.groups().find(rule.within ? rule.within : rule.epoch)) {
+    const bool is_cp = rule.mode == Mode::kCp;
+    if (is_cp && !rule.prefix.empty()) machine.log()->keyspaces().each_row(rule, "", add);
+    // During a switch to AP mode, the new store can already hold the peers' later writes.
+    if (is_cp && !rule.leaving) continue;
+    const Epoch store = !is_cp && rule.within ? rule.within : rule.ap_epoch();
+    if (const auto* group = machine.groups().find(store)) {
       group->ap()->each_cell("", [&](ByteView name, const ap::Cell& cell) {
+        if (&machine.rules().of(name) == &rule) values.erase(std::string(name));
         // A counter can return to an earlier value, so two equal reads prove nothing.
         const bool expires = group->ap()->find_row(expiry_name(name), [](const auto&) {});
         if (cell.live() && cell.counter.empty() && !expires) add(std::string(name), cell.value);

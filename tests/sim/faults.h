@@ -73,6 +73,11 @@ class Faults {
   bool may_have_lost(int node, Micros time) const {
     return disks_were_lost() && lacks_disk_of(node, time);
   }
+  // Such a write may be lost, or salvaged as a new write with other causal dependencies.
+  bool may_have_altered(int node, Micros time) const {
+    return log_.held_since(node, Effect::kCorrupt, time) ||
+           ((disks_were_lost() || members_.skipped_handover()) && lacks_disk_of(node, time));
+  }
   // The disk that `node` had at `time` may no longer be intact and in the cluster.
   bool lacks_disk_of(int node, Micros time) const {
     const auto held = [&](Effect effect) { return log_.held_since(node, effect, time); };

@@ -54,20 +54,39 @@ void KeyspaceRegisters::ask(SimNode& node) {
   });
 }
 
-std::string KeyspaceRegisters::check(bool ap, const std::set<Epoch>& fed) const {
+// Drops the AP operations of nodes with a disk fault, and the AP reads of their writes.
+void KeyspaceRegisters::drop_doubtful() {
+  const auto is_faulty = [this](const Seen& seen) {
+    return cluster_.faults->may_have_altered(static_cast<int>(seen.op.node), 0);
+  };
+  std::set<std::string> values;
+  for (const Seen& seen : all_) {
+    const bool is_cp = seen.op.acknowledged() && seen.mode == Mode::kCp;
+    if (seen.op.is_write() && !is_cp && is_faulty(seen)) values.insert(seen.op.value);
+  }
+  for (Seen& seen : all_) {
+    if (seen.mode != Mode::kAp || !seen.op.acknowledged()) continue;
+    if (is_faulty(seen) || values.contains(seen.op.read.value_or(""))) {
+      seen.op.outcome = Outcome::kFailed;
+    }
+  }
+}
+
+std::string KeyspaceRegisters::check(const std::set<Epoch>& fed) {
+  drop_doubtful();
   std::set<std::pair<Epoch, Mode>> epochs;
   for (const Seen& seen : all_) {
     if (seen.op.acknowledged()) epochs.emplace(seen.epoch, seen.mode);
   }
   for (const auto& [epoch, mode] : epochs) {
-    if ((mode == Mode::kAp && !ap) || fed.contains(epoch)) continue;
+    if (fed.contains(epoch)) continue;
     if (std::string wrong = check(epoch, mode); !wrong.empty()) {
       return "epoch " + std::to_string(epoch.value) + ", " + std::string(to_text(mode)) + ": " +
              wrong;
     }
     cluster_.counters.add("epochs of keyspaces judged by what was seen");
   }
-  return ap ? check_across(fed.empty()) : std::string();
+  return check_across(fed.empty());
 }
 
 // A member that was left out goes on in its epoch until it hears of the next, and what it alone had

@@ -29,9 +29,9 @@ class KeyspaceRegisters {
   void start() { later(); }
   void stop() { stopped_ = true; }
 
-  // The first contradiction as a sentence, or nothing. `ap`: no disk was lost that may have been
-  // the only one to have an AP write. `fed`: epochs to which one member's writes may come later.
-  std::string check(bool ap, const std::set<Epoch>& fed) const;
+  // The first contradiction as a sentence, or nothing. `fed`: epochs to which one member's writes
+  // may come later.
+  std::string check(const std::set<Epoch>& fed);
 
  private:
   struct Seen {
@@ -45,6 +45,7 @@ class KeyspaceRegisters {
 
   void later();
   void ask(SimNode& node);
+  void drop_doubtful();
   std::string check(Epoch epoch, Mode mode) const;
   std::string check_across(bool all_took_part) const;
   lab::History history_of(Epoch epoch, Mode mode) const;

@@ -160,7 +160,7 @@ void KeyspaceUsers::write(SimNode& node, std::size_t which) {
   const ap::Engine* gossip = node.machine()->ap_engine();
   const bool removed = gossip != nullptr && gossip->members().standing() == ap::Standing::kRemoved;
   const int number = node.number();
-  origins_[key] = origin_at(node);
+  origins_[key] = origin_at(node, key);
   node.submit(std::move(request), [this, key, removed, number](const Reply& reply) {
     if (removed && good(reply) && reply.mode == Mode::kAp) {
       cluster_.world.fail("keyspaces", "a node that knew of its removal acknowledged " + key);
@@ -193,7 +193,7 @@ void KeyspaceUsers::write_ending(SimNode& node) {
     txn.success = {{DataRequest{{"set", key, key, "px", ms}}}};
   }
   const Micros asked = cluster_.world.now();
-  origins_[key] = origin_at(node);
+  origins_[key] = origin_at(node, key);
   node.submit(std::move(txn), [this, &node, key, lasts, asked](const Reply& reply) {
     if (!good(reply)) return;
     lives_[key] = {asked, lasts, reply.epoch};
@@ -222,6 +222,7 @@ void KeyspaceUsers::write_sibling(SimNode& node) {
   const std::string key =
       kPrefixes[number / 3 % kPrefixes.size()] + ("mv" + std::to_string(number / 3));
   const std::string value = std::to_string(number);
+  sibling_origins_[value] = origin_at(node, key);
   node.submit(redis_command({"mv.set", key, value}), [this, key, value](const Reply& reply) {
     if (good(reply)) beside_[key][value] = reply.epoch;
   });
@@ -230,7 +231,13 @@ void KeyspaceUsers::write_sibling(SimNode& node) {
 // All are there; or, where the latest stays, some, and at most one from before the last return.
 std::string KeyspaceUsers::check_siblings(int node) {
   if (!left_out_.empty()) return {};  // what was kept aside comes beside what stayed, or is listed
-  for (const auto& [key, written] : beside_) {
+  for (auto& [key, written] : beside_) {
+    // A salvaged sibling returns only if its key has none.
+    std::erase_if(written, [this](const auto& value) {
+      const Origin& origin = sibling_origins_.at(value.first);
+      return may_be_lost(origin) || cluster_.faults->may_have_altered(origin.node, origin.time);
+    });
+    if (written.empty()) continue;
     const auto is_its_row = [&](const std::string& row) { return key_of_row(row) == key; };
     if (std::ranges::any_of(parked_, is_its_row)) continue;
     const Reply reply = ask(node, redis_command({"mv.get", key}));
@@ -264,7 +271,12 @@ void KeyspaceUsers::take_back(SimNode& node, const std::string& key) {
     acknowledged_.erase(key);
     node.submit(DeleteRangeRequest{.range = {key, ""}}, [this, key, written](const Reply& reply) {
       // Where its keyspace has returned without the node that has it, there was nothing to delete.
-      if (good(reply) && (!leaves_out_ || reply.epoch == written)) deleted_.insert(key);
+      if (!good(reply) || (leaves_out_ && reply.epoch != written)) return;
+      // Neither was there while a rebuilt replica had yet to restore the write.
+      const Origin& origin = origins_.at(key);
+      const bool rebuilt =
+          cluster_.faults->log().held_since(origin.node, Effect::kCorrupt, origin.time);
+      if (!rebuilt || std::get<DeleteRangeResult>(reply.body).deleted > 0) deleted_.insert(key);
     });
   });
 }
@@ -276,7 +288,7 @@ void KeyspaceUsers::add(SimNode& node, std::size_t which) {
                                         : redis_command({"incrby", sum_of(which), "1"}));
   request.request_id = "add " + std::to_string(++writes_);
   ++sums_[which].unknown;
-  const Origin origin = origin_at(node);
+  const Origin origin = origin_at(node, sum_of(which));
   node.submit(Request(request),
               [this, which, &node, request, origin, life = node.life()](const Reply& reply) {
                 const bool lost = reply.outcome == Outcome::kUnknown;
@@ -300,7 +312,7 @@ void KeyspaceUsers::verify(const std::vector<int>& members, Micros patience) {
   if (!cluster_.within(patience, [&] { return alike(members); })) {
     return cluster_.world.fail(
         "keyspaces",
-        "the copies of a keyspace do not become equal, or the default store keeps its rows");
+        "the copies of a keyspace do not become equal, or an enclosing store keeps its rows");
   }
   cluster_.world.judge("keyspaces", check(members));
 }
@@ -333,43 +345,44 @@ bool KeyspaceUsers::alike(const std::vector<int>& members) {
   });
 }
 
-// Whether the default store of an AP cluster has a row that a keyspace owns.
+// Whether an AP store has a row that an inner keyspace owns.
 bool KeyspaceUsers::hides_rows(int node) {
-  const ap::Engine* own = machine(node)->ap_engine();
-  if (own == nullptr) return false;
-  if (own->busy()) return true;
-  bool hides = false;
-  own->rows().scan(Space::kCell, "~", {}, [&](ByteView name, ByteView cell) {
-    hides = !ap::is_tombstone(cell) && !machine(node)->rules().of(key_of_row(name)).prefix.empty();
-    return !hides;
+  const KeyspaceRules& rules = machine(node)->rules();
+  return std::ranges::any_of(rules.all(), [&](const KeyspaceRule& rule) {
+    const ap::Engine* store =
+        rule.mode == Mode::kAp ? machine(node)->ap_engine(rule.epoch) : nullptr;
+    if (store == nullptr || rule.within) return false;
+    if (store->busy()) return true;
+    bool hides = false;
+    store->rows().scan(Space::kCell, "~", {}, [&](ByteView name, ByteView cell) {
+      const std::string key = key_of_row(name);
+      hides = !ap::is_tombstone(cell) && is_of(key) && &rules.of(key) != &rule;
+      return !hides;
+    });
+    return hides;
   });
-  return hides;
 }
 
-bool KeyspaceUsers::lost_disk_since(Micros time) const {
-  for (int node = 0; node < cluster_.options.nodes + cluster_.options.spares; ++node) {
-    if (cluster_.faults->log().held_since(node, Effect::kNewDisk, time)) return true;
-  }
-  return false;
-}
-
-KeyspaceUsers::Origin KeyspaceUsers::origin_at(const SimNode& node) const {
+KeyspaceUsers::Origin KeyspaceUsers::origin_at(const SimNode& node, const std::string& key) const {
   const cp::Engine* log = node.machine()->log();
   const bool unaware = log == nullptr || log->raft().standing() == cp::Standing::kNormal;
+  const KeyspaceRule& rule = node.machine()->rules().of(key);
+  const bool is_innermost = rule.prefix.size() == key.rfind('/') + 1 && !rule.within;
   return {node.number(), cluster_.world.now(),
-          unaware && cluster_.faults->model().is_rolled_back(node.number())};
+          unaware && cluster_.faults->model().is_rolled_back(node.number()), rule.group().second,
+          rule.mode == Mode::kAp && !is_innermost};
 }
 
-bool KeyspaceUsers::loses_writes() const {
-  Faults& faults = *cluster_.faults;
-  return faults.members().skipped_handover() || faults.disks_were_lost() ||
-         faults.books_were_lost();
-}
-
-// A write is safe while the node that accepted it is a member and keeps its disk.
+// A write is safe while the node that accepted it is a member and keeps its disk. A write on an old
+// copy can instead end in a store that is set aside, or as a misrouted write (see hides_rows()).
 bool KeyspaceUsers::may_be_lost(const Origin& origin) const {
-  return origin.outdated ||
-         (loses_writes() && cluster_.faults->lacks_disk_of(origin.node, origin.time));
+  if (origin.outdated &&
+      (origin.nested || cluster_.node(origin.node).stores().was_set_aside(origin.store))) {
+    return true;
+  }
+  Faults& faults = *cluster_.faults;
+  return (faults.members().skipped_handover() || faults.disks_were_lost()) &&
+         faults.lacks_disk_of(origin.node, origin.time);
 }
 
 // A write to the default store is readable or reported as misrouted, unless its node has lost its
@@ -387,8 +400,12 @@ std::string KeyspaceUsers::check_default_store(const std::vector<int>& members) 
       }
     }
   }
-  if (!reported.empty()) {
-    if (!lost_disk_since(0)) return *reported.begin() + " was reported as misrouted";
+  for (const std::string& row : reported) {
+    const auto origin = origins_.find(key_of_row(row));
+    if (origin != origins_.end() &&
+        !cluster_.faults->log().held_since(origin->second.node, Effect::kNewDisk, 0)) {
+      return row + " was reported as misrouted";
+    }
     cluster_.counters.add("misrouted writes reported");
   }
   parked_.insert(reported.begin(), reported.end());
@@ -498,15 +515,14 @@ std::string KeyspaceUsers::check(const std::vector<int>& members) {
   }
   const Options& options = cluster_.options;
   Faults& faults = *cluster_.faults;
-  const bool loses = loses_writes();
   // Where keys go with their keyspace, they go in the middle of an epoch of those around it.
   if (!drops_) {
-    if (std::string wrong = registers_.check(!loses, left_out_); !wrong.empty()) return wrong;
+    if (std::string wrong = registers_.check(left_out_); !wrong.empty()) return wrong;
   }
   if (options.mode == Mode::kAp) {
     if (std::string wrong = check_default_store(members); !wrong.empty()) return wrong;
   }
-  if (!loses && faults.members().removed())
+  if (faults.members().removed() && !faults.members().skipped_handover())
     cluster_.counters.add("keyspaces checked after a handover");
   if (leaves_out_) merge_orphans(members[0]);
   const auto any = [&] { return members[rng_.below(members.size())]; };
@@ -543,7 +559,7 @@ std::string KeyspaceUsers::check(const std::vector<int>& members) {
              " additions, and " + std::to_string(more) + " of which nobody knows";
     }
   }
-  if (std::string wrong = loses ? "" : check_siblings(any()); !wrong.empty()) return wrong;
+  if (std::string wrong = check_siblings(any()); !wrong.empty()) return wrong;
   return check_lives(members);
 }
 

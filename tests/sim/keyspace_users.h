@@ -49,6 +49,8 @@ class KeyspaceUsers {
     int node = 0;
     Micros time = 0;
     bool outdated = false;  // the node ran on an old copy, and no peer had told it yet
+    Epoch store = {};       // as the node knew it
+    bool nested = false;    // an inner keyspace that the node did not know may own the key
   };
   // Additions of 1 to one key.
   struct Sum {
@@ -76,9 +78,7 @@ class KeyspaceUsers {
   void write_sibling(SimNode& node);
   bool hides_rows(int node);
   std::string check_default_store(const std::vector<int>& members);
-  bool lost_disk_since(Micros time) const;
-  Origin origin_at(const SimNode& node) const;
-  bool loses_writes() const;
+  Origin origin_at(const SimNode& node, const std::string& key) const;
   bool may_be_lost(const Origin& origin) const;
   std::string check_siblings(int node);
   void note_orphans(int node, const KeyspaceRule& rule);
@@ -101,6 +101,7 @@ class KeyspaceUsers {
   std::set<std::string> deleted_;
   std::set<std::string> in_default_store_;  // of an AP cluster
   std::map<std::string, Life> lives_;
+  std::map<std::string, Origin> sibling_origins_;               // by value
   std::map<std::string, std::map<std::string, Epoch>> beside_;  // acknowledged siblings, by key
   std::size_t values_ = 0;
   std::set<std::pair<int, Epoch>> fences_read_;  // by which node

@@ -85,6 +85,7 @@ class SimNode final : public Node {
   bool stopping() const { return stopping_; }
   // AP: what a damaged base had is not all back yet.
   bool refills() const;
+  const SimStores& stores() const { return stores_; }
 
   // --- what only people and bad disks do; the node is down ---
   void wipe();

@@ -106,6 +106,18 @@ void SimStores::keep_only(const std::vector<Epoch>& epochs, Epoch last) {
   });
 }
 
+std::vector<Epoch> SimStores::existing() const {
+  std::vector<Epoch> epochs;
+  for (const auto& [epoch, ground] : grounds_) epochs.push_back(epoch);
+  return epochs;
+}
+
+void SimStores::set_aside(Epoch epoch) {
+  counters_.add("stores set aside");
+  set_aside_.insert(epoch);
+  grounds_.erase(epoch);
+}
+
 void SimStores::crash(bool abruptly) {
   for (auto& [epoch, ground] : grounds_) {
     if (abruptly) {

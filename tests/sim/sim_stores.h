@@ -5,6 +5,9 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
+#include <string>
+#include <vector>
 
 #include "core/storage/memory_base.h"
 #include "node/machine/stores.h"
@@ -30,6 +33,10 @@ class SimStores final : public node::Stores {
 
   void open(Epoch epoch, std::optional<Durability> durability, Opened opened) override;
   void keep_only(const std::vector<Epoch>& epochs, Epoch last) override;
+  std::vector<Epoch> existing() const override;
+  void set_aside(Epoch epoch) override;
+  std::vector<std::string> set_aside_paths() const override { return {}; }
+  bool was_set_aside(Epoch epoch) const { return set_aside_.contains(epoch); }
 
   // The node is down, and nothing of it is open. `abruptly`: as SimNode::crash().
   void crash(bool abruptly);
@@ -68,6 +75,7 @@ class SimStores final : public node::Stores {
   const int node_;
   std::function<FakeDisk::Host()> host_;
   std::map<Epoch, Ground> grounds_;
+  std::set<Epoch> set_aside_;  // on any disk of this node
 };
 
 }  // namespace capstan::sim

@@ -132,6 +132,9 @@ class MemoryNode final : private node::Stores, private node::PeerSender {
         [this, id, opened = std::move(opened)]() mutable { opened(make_store(id)); });
   }
   void keep_only(const std::vector<Epoch>&, Epoch) override {}
+  std::vector<Epoch> existing() const override { return {}; }
+  void set_aside(Epoch) override {}
+  std::vector<std::string> set_aside_paths() const override { return {}; }
   void send(MemberId, node::PeerMessage) override {}
 
   Now now_{kSecond, 1'700'000'000 * kSecond};

@@ -50,6 +50,7 @@ struct LifecycleNode {
   std::uint64_t bytes = 0;
   std::map<MemberId, LifecycleNode*> links;
   std::map<MemberId, std::pair<NodeId, VersionVector>> heartbeats;
+  MemberId former_replica;  // has left the store's group
   std::vector<PeerGreeting> introduced;
   bool founded = false;  // the driver would have activated the newest cluster version
 };
@@ -88,6 +89,7 @@ struct LifecycleCluster {
     ReplicaFacts replica{kOnlyStore, &node.held, &node.stable, node.bytes};
     for (const auto& [id, peer] : node.links) node.heartbeats[id] = {peer->disk, peer->held};
     for (const auto& [id, last] : node.heartbeats) {
+      if (id == node.former_replica) continue;
       replica.peers.push_back({id, node.held.covers(last.second), last.first, &last.second});
     }
     node.facts.now = {now, now};
