@@ -1,5 +1,6 @@
 #include "ap/replica/rebuild.h"
 
+#include <algorithm>
 #include <utility>
 #include <vector>
 
@@ -114,7 +115,8 @@ void Rebuild::restore(const std::string& row, const Cell& salvaged) {
     const std::optional<Cell> now = cells_.load(key);
     const bool occupied = now && now->siblings.live();
     if (one.value && is_missing(one.dot) &&
-        (!occupied || (is_about_users(key) && *one.value > text_of(*now)))) {
+        (!occupied || (is_about_users(key) && *one.value > text_of(*now)) ||
+         (is_expiry(key) && replaces_expiry(key, one, now->siblings)))) {
       writer_.assign(key, std::optional(one.value));
     }
   }
@@ -159,6 +161,24 @@ bool Rebuild::has_expired(const std::string& row, const Cell& salvaged) const {
   if (latest->open()) return latest->ms <= causal_.time().earliest / kMillisecond;
   return own ? is_whole(sealed_part(times, salvaged, is_key), salvaged)
              : latest->state == Moment::State::kSealed;
+}
+
+// A salvaged time replaces the earlier ones of this node. It is concurrent with all others, and of
+// concurrent times the latest wins.
+bool Rebuild::replaces_expiry(const std::string& name, const Sibling& salvaged,
+                              const Siblings& current) const {
+  const Moment ours = decode_moment(*salvaged.value);
+  const std::optional<Cell> content = cells_.load(name.substr(expiry_set().size()));
+  if (!ours.open() || ours.content != content_of(content) || mutants::salvage_without_ttl) {
+    return false;
+  }
+  return std::ranges::all_of(current.all(), [&](const Sibling& one) {
+    if (!one.value || (one.dot.actor.node == salvaged.dot.actor.node && one.dot < salvaged.dot)) {
+      return true;
+    }
+    const Moment theirs = decode_moment(*one.value);
+    return theirs.state != Moment::State::kDeleted && theirs.ms < ours.ms;
+  });
 }
 
 // An expiry time names the dot of its register.

@@ -10,8 +10,8 @@
 //   counter    A salvaged reset is repeated first, for the increments that it had seen. The
 //              increments unknown to the peers are then added. No replica collects a reset until
 //              then (Stability::collect). An uncertain amount goes to the conflict log.
-//   siblings   A value returns only if the key has none. In a row of users and roles, it also
-//              returns if it wins over the current one.
+//   siblings   A value returns only if the key has none. In a row of users, roles or expiry
+//              times, it also returns if it wins over the current one.
 //
 // An increment or an element is not restored after the deadline of its key.
 //
@@ -68,6 +68,8 @@ class Rebuild {
   bool has_expired(const std::string& row, const Cell& salvaged) const;
   void restore(const std::string& row, const Cell& salvaged);
   void restore_register(const std::string& row, const Cell& salvaged);
+  bool replaces_expiry(const std::string& name, const Sibling& salvaged,
+                       const Siblings& current) const;
   void restore_expiry(const std::string& row, const Dot& original, const Dot& restored);
   void repeat_reset(const std::string& key, const Counter& salvaged);
   void restore_slot(const std::string& key, const CounterSlot& slot);

@@ -439,10 +439,15 @@ TEST_CASE("ap refill: salvaged writes keep their TTLs") {
   EngineWorld world(3);
   world.run_data(0, {"sadd", "known", "replicated"});
   world.run_data(0, {"pexpire", "known", "6000"});
+  for (const char* key : {"persisted", "shortened"}) {
+    world.run_data(0, {"set", key, "v", "px", "200000"});
+  }
   world.run(kCheckpointTicks);
   world.cut({{0}, {1, 2}});
   world.run_data(0, {"set", "string", "v", "px", "100000"});
   world.run_data(0, {"sadd", "known", "salvaged"});
+  world.run_data(0, {"persist", "persisted"});
+  world.run_data(0, {"pexpire", "shortened", "100000"});
   for (const char* key : {"short", "long"}) world.run_data(0, {"sadd", key, "x"});
   world.run_data(0, {"pexpire", "short", "3000"});
   world.run_data(0, {"pexpire", "long", "100000"});
@@ -460,6 +465,8 @@ TEST_CASE("ap refill: salvaged writes keep their TTLs") {
     };
     CHECK(ttl("string") == 89);
     CHECK(ttl("long") == 89);
+    CHECK(ttl("shortened") == 89);
+    CHECK(ttl("persisted") == -1);
     CHECK(ttl("short") == -2);
     CHECK(ttl("known") == -2);
   }
