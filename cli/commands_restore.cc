@@ -61,8 +61,9 @@ void report_restore(const RestoreFrom& from, const Restored& done, const std::st
             ", and earlier revisions are compacted.";
   }
   talk +=
-      " Do not restart any member of the old cluster. Give the other nodes empty data "
-      "directories, then ";
+      " To copy keys back to a running cluster, serve this directory on other ports. Do not "
+      "restart any member of the old cluster if this one replaces it. In that case, give the other "
+      "nodes new data directories, then ";
   talk += from.data_dir.empty() ? "restore the same backup or use --join." : "use --join.";
   for (const std::string& prefix : done.left_out) {
     talk += "\nWARNING: The source has no AP data for " + printable(prefix) +

@@ -222,7 +222,7 @@ void PeerTransport::State::greeted_by_dialler(Link& link, const Hello& theirs) {
   if (!why && peer == nullptr) why = theirs.name + " is not in the member list of " + name;
   if (!why) why = unknown_address(*peer, theirs);
   if (why) {
-    if (peer != nullptr) peer->seen.mismatch = *why;
+    if (peer != nullptr) peer->set_mismatch(*why, now());
     return refuse(link, theirs.name, *why);
   }
   heard_of(*peer, link, theirs);
@@ -247,7 +247,7 @@ void PeerTransport::State::greeted_by_acceptor(Link& link, Peer& peer, const Hel
     if (verdict.kind == PeerVerdict::Kind::kRefuse) why = verdict.reason;
   }
   if (why) {
-    peer.seen.mismatch = *why;
+    peer.set_mismatch(*why, now());
     drop(link);
     return say_mismatch(peer.address.name, *why);
   }
@@ -371,7 +371,7 @@ void PeerTransport::State::link_plaintext(Link& link, ByteView first) {
     }
   }
   const std::string sentence = expects + who + " connected in plaintext" + std::string(kSameTls);
-  if (Peer* peer = find(link.peer)) peer->seen.mismatch = sentence;
+  if (Peer* peer = find(link.peer)) peer->set_mismatch(sentence, now());
   refuse(link, who, sentence);
 }
 

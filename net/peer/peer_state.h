@@ -25,8 +25,8 @@ namespace capstan::net {
 
 inline constexpr Micros kHandshakeMin = 1 * kSecond;
 
-// An AP node that has nothing new beats every 10 heartbeat intervals (ap/gossip/beats.h). That says as
-// much as a ping, so only a link where less is said is pinged.
+// An AP node that has nothing new beats every 10 heartbeat intervals (ap/gossip/beats.h). That says
+// as much as a ping, so only a link where less is said is pinged.
 inline constexpr Micros kRestIntervals = 11;
 inline constexpr Micros kRestSilence = 3;  // x E
 
@@ -36,7 +36,7 @@ struct PeerTransport::State final : LinkUser {
     std::optional<PeerUrls> announced;  // in its last handshake
     bool guest = false;
     bool certified_by_ip = false;  // listed as localhost, with a certificate for 127.0.0.1
-    bool ours_to_dial = false;  // else we knock
+    bool ours_to_dial = false;     // else we knock
     std::unique_ptr<Link> link;
     // Frames that the lab's delay keeps from the link, oldest first.
     struct Held {
@@ -47,6 +47,11 @@ struct PeerTransport::State final : LinkUser {
     std::deque<Held> held;
     std::size_t held_bytes = 0;
     std::vector<std::unique_ptr<Link>> attempts;  // outgoing, oldest first
+    void set_mismatch(std::string why, Micros now) {
+      seen.mismatch = std::move(why);
+      mismatch_at = now;
+    }
+    Micros mismatch_at = 0;
     Micros next_attempt = 0;
     Micros last_sent = 0;
     Micros next_ping = 0;                      // whatever else was sent
@@ -126,8 +131,8 @@ struct PeerTransport::State final : LinkUser {
     return std::max((options.tls ? 3 : 2) * options.election_timeout, kHandshakeMin);
   }
 
-  // Members of a large AP group watch each other (ap/gossip/membership.h): all links together are looked
-  // after as often as those of the largest small one.
+  // Members of a large AP group watch each other (ap/gossip/membership.h): all links together are
+  // looked after as often as those of the largest small one.
   Micros in_turn(Micros interval) const {
     if (options.mode != Mode::kAp) return interval;
     return interval *
@@ -147,7 +152,7 @@ struct PeerTransport::State final : LinkUser {
   PeerEvents& events;
   std::string name;
   std::map<MemberId, Peer> peers;
-  std::vector<PeerAddress> members;  // as of now
+  std::vector<PeerAddress> members;             // as of now
   std::vector<std::unique_ptr<Link>> greeting;  // accepted, oldest first
   struct Given {
     std::unique_ptr<Link> link;

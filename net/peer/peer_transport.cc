@@ -410,6 +410,8 @@ void PeerTransport::State::tick_peer(Peer& peer) {
     if (now() >= peer.next_attempt) attempt(peer);
     return;
   }
+  // Beside a live link, a mismatch concerns another process. It repeats while that process runs.
+  if (now() - peer.mismatch_at > 15 * kRedialInterval) peer.seen.mismatch.clear();
   // Whatever is sent says that we are there. Where both ends are quiet the dialler pings, and the
   // answer speaks for the other one, who waits a little longer.
   const Micros interval = in_turn(options.heartbeat_interval * (rests(peer) ? kRestIntervals : 1));

@@ -468,7 +468,7 @@ Lifecycle::Assessment Lifecycle::assess_node(const NodeFacts& facts) const {
   if (removed_at_) return {kRemoved, removal_text(name)};
   if (stopping_) return {kStopping, name + " is shutting down"};
   if (const std::optional<std::string> why = rejections_.duplicate()) {
-    return {kDuplicate, name + " accepts no writes, because " + *why + "."};
+    return {kDuplicate, name + " serves no clients, because " + *why + "."};
   }
   if (std::optional<std::string> why = rejection()) return {kRejected, *std::move(why)};
   if (facts.standing == NodeStanding::kLeaving) return {kLeaving, name + " is leaving the cluster"};

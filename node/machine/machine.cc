@@ -257,7 +257,9 @@ bool Machine::can_commit() const {
 std::optional<Refusal> Machine::lifecycle_refusal(const RequestBody& body) const {
   const std::optional<Refusal>& why = lifecycle().refusal();
   if (!why || traits_of(body).scope == traits::kNode) return std::nullopt;
-  if (!is_write(body) && lifecycle().state() != LifecycleState::kConflict) return std::nullopt;
+  const LifecycleState state = lifecycle().state();
+  const bool reads = state != LifecycleState::kConflict && state != LifecycleState::kDuplicate;
+  if (reads && !is_write(body)) return std::nullopt;
   return Refusal{why->reason, "refused: " + why->detail + " Not applied."};
 }
 
@@ -629,7 +631,7 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
     status.warnings.push_back(
         path +
         " may hold AP writes that the cluster lacks. Recover them with capstan "
-        "restore-backup --from-data-dir, and then delete the directory");
+        "restore-backup --mode=ap --from-data-dir, and then delete the directory");
   }
   for (const ReplicationGroup& group : groups_.all()) {
     if (group.retired || &group == &groups_.default_group()) continue;

@@ -396,12 +396,16 @@ def copy_beside_its_original_is_refused(cluster, mode, index):
     assert_reports(copy, ["duplicate"], ready=False)
     for placement in cluster.placements:
         assert_refused(copy, "INCR", placement.prefix + "count")
+        assert_refused(copy, "GET", placement.prefix + "count")
         wait_until(lambda: original.redis("SET", placement.prefix + "count", 7), "a write")
         for node in cluster.nodes:
             eventually_equal(lambda: node.redis("GET", placement.prefix + "count"), "7")
     for node in cluster.nodes:
         assert_reports(node, ["serving"], ready=True)
         assert copy.peer_address not in node.cli("members", "--plain").stdout
+    copy.kill()
+    for node in cluster.nodes:
+        wait_until(lambda: message not in str(node.status()["errors"]), "the end of the warning")
 
 
 @cluster_case(MODES, all_placements=True)
