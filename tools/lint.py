@@ -57,14 +57,21 @@ def language_of(path: Path) -> str | None:
     return None
 
 
+def defines_entry_point(path: Path) -> bool:
+    pattern = rb"\bint (main|LLVMFuzzerTestOneInput)\("
+    return path.is_file() and re.search(pattern, path.read_bytes()) is not None
+
+
 def tidy_units(files: list[str]) -> list[list[str]]:
     """Returns clang-tidy arguments that check each directory as one translation unit.
 
-    Nearly all of clang-tidy's time goes into library headers, which the files share.
+    Nearly all of clang-tidy's time goes into library headers, which the files share. A file that
+    defines a program's entry point is checked alone, because a unit can hold only one.
     """
     directories: dict[Path, list[str]] = {}
     for file in sorted(files, key=lambda name: name.endswith(".h")):
-        directories.setdefault(Path(file).parent, []).append(file)
+        unit = Path(file) if defines_entry_point(ROOT / file) else Path(file).parent
+        directories.setdefault(unit, []).append(file)
     units = []
     for main, *others in sorted(directories.values(), key=len, reverse=True):
         if main.endswith(".h"):  # a header that is the main file must not be included again

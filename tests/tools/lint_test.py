@@ -6,7 +6,7 @@ import unittest
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tools"))
-from lint import commands_for, is_about_other_files  # noqa: E402
+from lint import commands_for, is_about_other_files, tidy_units  # noqa: E402
 from new_files import git, new_files  # noqa: E402
 
 
@@ -61,6 +61,11 @@ class ToolsTest(unittest.TestCase):
             with self.subTest(file):
                 commands = str(commands_for([file]))
                 self.assertEqual([tool for tool in tools if tool in commands], expected)
+
+    def test_files_with_an_entry_point_are_checked_separately(self):
+        fuzzers = ["tests/fuzz/etcd_snapshot_fuzz.cc", "tests/fuzz/settings_fuzz.cc"]
+        self.assertEqual([unit[0] for unit in tidy_units(fuzzers)], fuzzers)
+        self.assertEqual(len(tidy_units(["ap/replica/rebuild.cc", "ap/replica/refill.cc"])), 1)
 
     def test_only_type_errors_in_imported_files_are_ignored(self):
         command = ["tsc", "web/new.js"]
