@@ -1,4 +1,4 @@
-// capstan backup: what `etcdctl snapshot save` writes, for capstan restore-backup.
+// capstan backup: saves a backup for capstan restore-backup.
 #include <cstdio>
 #include <ctime>
 #include <filesystem>

@@ -1,6 +1,7 @@
 // capstan conflicts, restore: what concurrent writes overwrote, and bringing it back (ap).
 #include <algorithm>
 #include <chrono>
+#include <cstdio>
 #include <iterator>
 #include <map>
 #include <optional>
@@ -15,6 +16,7 @@
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
 #include "net/http/json_api.h"
+#include "node/config/output.h"
 
 namespace capstan::node {
 namespace {
@@ -43,7 +45,9 @@ bool read_log(Cli& cli, const Endpoint& at, Epoch keyspace, std::map<std::string
       if (conflict.loser_deletes && conflict.winner_deletes) continue;
       // Of several nodes that saw it, one may have let go of the value.
       Conflict& kept = into.try_emplace(conflict.loser_id, conflict).first->second;
+      const std::int64_t expires_ms = std::max(kept.loser_expires_ms, conflict.loser_expires_ms);
       if (kept.loser_value.empty()) kept = conflict;
+      kept.loser_expires_ms = expires_ms;
     }
     if (page->conflicts.size() < kPage) return true;
     after = page->conflicts.back().number;
@@ -99,9 +103,8 @@ int conflicts_command(Cli& cli) {
   if (!all) return all.error();
   std::vector<const Conflict*> shown;
   for (const auto& [id, conflict] : *all) {
-    const bool wanted =
-        cli.words().empty() || conflict.key == cli.words()[0] ||
-        key_of_row(conflict.key) == cli.words()[0];
+    const bool wanted = cli.words().empty() || conflict.key == cli.words()[0] ||
+                        key_of_row(conflict.key) == cli.words()[0];
     if (wanted) shown.push_back(&conflict);
   }
   std::ranges::sort(shown, {}, &Conflict::loser_wall);
@@ -109,7 +112,10 @@ int conflicts_command(Cli& cli) {
     ConflictsResult result;
     result.total = shown.size();
     result.dropped = dropped;
-    for (const Conflict* one : shown) result.conflicts.push_back(*one);
+    for (const Conflict* one : shown) {
+      Conflict& told = result.conflicts.emplace_back(*one);
+      if (!told.type.empty()) told.row = std::exchange(told.key, told.collection);
+    }
     return cli.finish(net::encode_api_summary(result));
   }
   for (const Conflict* one : shown) {
@@ -141,6 +147,9 @@ int conflicts_command(Cli& cli) {
   return kExitDone;
 }
 
+// Cli::complain() is silent with --json, and these failures have no reply to print instead.
+void report_not_restored(const std::string& text) { write_text(stderr, text + "\n"); }
+
 std::string restore_advice(const std::string& element) {
   if (data::added_element(element)) return "a set element; use RW.ADD";
   const DataType type = collection_of(element).type;
@@ -155,7 +164,7 @@ int repeat_writes(Cli& cli, const std::vector<Conflict>& writes) {
   const std::string key = printable(key_of_row(writes.front().key));
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   if (deadline_of(writes).value_or(kNever) <= now / std::chrono::milliseconds(1)) {
-    cli.complain("the TTL of these writes to " + key + " has ended. Nothing changed.");
+    report_not_restored("the TTL of these writes to " + key + " has ended. Nothing changed.");
     return kExitRefused;
   }
   std::vector<DataRequest> commands = commands_of(writes);
@@ -171,13 +180,14 @@ int repeat_writes(Cli& cli, const std::vector<Conflict>& writes) {
     const auto answer = cli.ask(std::move(txn));
     const auto* result = answer ? std::get_if<TxnResult>(&answer->reply.body) : nullptr;
     if (result == nullptr) {
-      if (done > 0) cli.complain(std::to_string(done) + " writes to " + key + " were restored.");
+      if (done > 0)
+        report_not_restored(std::to_string(done) + " writes to " + key + " were restored.");
       return answer ? cli.say_written(*answer, key + " restored") : answer.error();
     }
     for (const ResponseOp& response : result->responses) {
       const auto* data = std::get_if<DataResult>(&response.result);
       if (const auto* error = data != nullptr ? std::get_if<DataError>(&data->value) : nullptr) {
-        cli.complain("not all writes to " + key + " were restored: " + error->text);
+        report_not_restored("not all writes to " + key + " were restored: " + error->text);
         return kExitRefused;
       }
     }
@@ -199,8 +209,8 @@ int restore_command(Cli& cli) {
   if (!all) return all.error();
   const auto [found, end] = all->equal_range(cli.words()[0]);
   if (found == end) {
-    cli.complain("write " + printable(cli.words()[0]) +
-                 " is not in the conflict log; see capstan conflicts.");
+    report_not_restored("write " + printable(cli.words()[0]) +
+                        " is not in the conflict log; see capstan conflicts.");
     return kExitNotFound;
   }
   const Conflict& lost = found->second;
@@ -218,11 +228,22 @@ int restore_command(Cli& cli) {
   }
   if (is_lost_increment(lost) && !is_element(lost.key)) return repeat_writes(cli, {lost});
   if (is_element(lost.key)) {
-    cli.complain("cannot restore " + restore_advice(lost.key) + " in redis-cli for " +
-                 row_text(lost.key) + " " + value_of(lost.loser_value, lost.loser_deletes));
+    report_not_restored("cannot restore " + restore_advice(lost.key) + " in redis-cli for " +
+                        row_text(lost.key) + " " + value_of(lost.loser_value, lost.loser_deletes));
     return kExitUsage;
   }
   RequestBody again = PutRequest{.key = lost.key, .value = lost.loser_value};
+  if (lost.loser_expires_ms != 0) {
+    const auto now = std::chrono::system_clock::now().time_since_epoch();
+    if (lost.loser_expires_ms <= now / std::chrono::milliseconds(1)) {
+      report_not_restored("the TTL of this write to " + row_text(lost.key) +
+                          " has ended. Nothing changed.");
+      return kExitRefused;
+    }
+    const std::string deadline = std::to_string(lost.loser_expires_ms);
+    again = TxnRequest{
+        {}, {{DataRequest{{"set", lost.key, lost.loser_value, "pxat", deadline}}}}, {}, true};
+  }
   if (lost.loser_deletes) again = DeleteRangeRequest{.range = {lost.key, ""}};
   const auto answer = cli.ask(std::move(again));
   if (!answer) return answer.error();
@@ -252,9 +273,10 @@ extern const Subcommand kRestoreCommand = {
     .run = restore_command,
     .help = R"(capstan restore ID [flags]    reapply a write that lost a conflict (AP)
 
-The value is written again and replaces the current one. A lost increment is
-added again. For a misrouted write, the command repeats all misrouted writes of
-that node to the key. An ID that is not in capstan conflicts exits with 3.
+The value is written again, with its original deadline, and replaces the current
+one. A lost increment is added again. For a misrouted write, the command repeats
+all misrouted writes of that node to the key. An ID that is not in capstan
+conflicts exits with 3.
 )"};
 
 }  // namespace capstan::node

@@ -23,6 +23,9 @@ std::string line_of(const ExplainResult::Part& part) {
   }
   if (part.what == "deleted") return "(deleted)  " + time_ago(part.wall) + by(part.id);
   if (part.what == "counted") return part.value + "  net increments from one node" + by(part.id);
+  if (part.what == "ends" && part.value.starts_with('-')) {
+    return "expired " + part.value.substr(1) + " s ago" + by(part.id);
+  }
   if (part.what == "ends") return "expires in " + part.value + " s" + by(part.id);
   if (part.what == "stays") return "no expiry (overrides concurrent TTLs)" + by(part.id);
   return part.what + " of size " + part.value;
@@ -90,11 +93,13 @@ int explain_command(Cli& cli) {
     cli.talk("(the replicas differ; they converge once they can reach each other)");
   }
   for (const auto& [id, conflict] : lost) {
-    cli.print("lost  " + (conflict.loser_deletes ? "(deleted)" : printable(conflict.loser_value)) +
+    const std::string part = conflict.field.empty() ? conflict.type : printable(conflict.field);
+    cli.print("lost  " + (part.empty() ? "" : part + "  ") +
+              (conflict.loser_deletes ? "(deleted)" : printable(conflict.loser_value)) +
               "  written " + time_ago(conflict.loser_wall) + "  " + id + ", overwritten by " +
               conflict.winner_id);
   }
-  if (!lost.empty()) {
+  if (std::ranges::any_of(lost, [](const auto& one) { return one.second.type.empty(); })) {
     cli.talk(
         "(the concurrent write with the latest timestamp wins; capstan restore ID reapplies a lost "
         "write)");

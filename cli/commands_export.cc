@@ -46,7 +46,7 @@ std::string describe_omissions(const OmissionCounts& counts, const std::string& 
   return text;
 }
 
-Status write_etcd_snapshot(const EtcdExport& plan, const std::string& path) {
+Status write_export(const EtcdExport& plan, const std::string& path) {
   NewFile file(path);
   const auto status = [&file] {
     return file.trouble().empty() ? Status() : fail(ErrorCode::kIo, file.trouble());
@@ -107,7 +107,7 @@ int export_etcd_command(const Invocation& call, const Parsed& flags) {
                          "To export without this data, add --omit=" + required,
                      kExitNo);
   }
-  if (const Status written = write_etcd_snapshot(*plan, *snapshot); !written) {
+  if (const Status written = write_export(*plan, *snapshot); !written) {
     return call.fail(written.error().context, kExitNo);
   }
 

@@ -97,6 +97,8 @@ int restore_backup_command(const Invocation& call, const Parsed& flags) {
   }
   from.revision_bump = static_cast<std::uint64_t>(bump);
   from.skip_hash_check = parsed.on("skip-hash-check");
+  // The configuration of a member that once joined its etcd cluster still says so.
+  if (parsed.has("initial-cluster")) parsed.settings["initial-cluster-state"].value = "new";
   auto config = serve_config(parsed);
   if (!config) return call.fail(config.error().sentence);
   if (config->max_cluster_version < ClusterVersion::kNewest) {

@@ -16,6 +16,7 @@
 #include "core/util/version.h"
 #include "net/grpc/grpc_messages.h"
 #include "net/io/uv_loop.h"
+#include "node/config/etcd_flags.h"
 #include "node/config/exit_codes.h"
 #include "node/config/log_outputs.h"
 #include "node/config/output.h"
@@ -88,6 +89,14 @@ int serve_command(const Invocation& call) {
   for (const std::string& note : config->notes) std::fprintf(stderr, "%s\n", note.c_str());
   for (const std::string& message : parsed->ignored) {
     trace(Level::kInfo, "setting_ignored", message);
+  }
+
+  if (uses_etcd_timings(*parsed)) {
+    trace(Level::kInfo, "etcd_timings",
+          "configured as etcd: the heartbeat interval is " +
+              std::to_string(config->heartbeat_interval / kMillisecond) +
+              " ms and the election timeout is " +
+              std::to_string(config->election_timeout / kMillisecond) + " ms");
   }
 
   for (const auto* list : {&config->listen_client, &config->listen_peer}) {

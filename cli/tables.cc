@@ -6,6 +6,7 @@
 #include "datatypes/data_registers.h"
 #include "datatypes/data_removals.h"
 #include "datatypes/element.h"
+#include "datatypes/row_name.h"
 
 namespace capstan::node {
 
@@ -15,6 +16,9 @@ std::string row_text(const std::string& name) {
   if (!data::siblings_prefix(name).empty()) return printable(within.key);  // has no name for people
   if (data::added_element(name)) return printable(within.key) + " set element";
   if (within.type == DataType::kList) return printable(within.key) + " list element";
+  if (within.type == DataType::kDocument) {
+    return printable(within.key) + " path " + printable(data::describe_row(name).field);
+  }
   return printable(within.key) + " field " + printable(name.substr(collection_prefix(name).size()));
 }
 

@@ -49,13 +49,16 @@ std::optional<Amount> exact_value(const std::string& text, CounterKind kind) {
   return *rounded == "-0" ? Amount() : Amount::parse(*rounded);
 }
 
-std::string counter_text(const std::string& base, const Amount& increments, CounterKind kind) {
+std::string counter_text(const std::string& base, const Amount& increments, CounterKind kind,
+                         bool is_score) {
   if (kind != CounterKind::kScore && base == std::string_view("0")) return increments.text();
   if (const std::optional<Amount> exact = exact_value(base, kind)) {
     const Amount sum = *exact + increments;
     return kind == CounterKind::kScore ? score_text(nearest_double(sum)) : sum.text();
   }
-  const std::optional<double> score = kind == CounterKind::kInteger ? score_of(base) : std::nullopt;
+  if (kind != CounterKind::kInteger) return base;
+  if (!is_score) return counter_text(base, increments, CounterKind::kFloat);
+  const std::optional<double> score = score_of(base);
   return score ? score_text(*score + nearest_double(increments)) : base;
 }
 

@@ -4,7 +4,7 @@
 // that its node held. Without concurrency, the sum is therefore Redis's result. Concurrent
 // differences add up without rounding, so the merge order does not affect the text.
 //
-//   kInteger  The exact sum. A base that is no integer is added in double precision.
+//   kInteger  The exact sum. A base that is no integer counts as for kFloat.
 //   kFloat    The exact sum. A base that is no integer counts as INCRBYFLOAT reads it.
 //   kScore    The exact sum, rounded once to the nearest double, which can be infinite.
 #pragma once
@@ -20,6 +20,9 @@ namespace capstan::data {
 std::optional<Amount> exact_value(const std::string& text, CounterKind kind);
 
 // Returns `base` itself if it is infinite or no number.
-std::string counter_text(const std::string& base, const Amount& increments, CounterKind kind);
+// `is_score`: integer increments of a fractional base add in double precision, because the stored
+// order of a sorted set depends on that result.
+std::string counter_text(const std::string& base, const Amount& increments, CounterKind kind,
+                         bool is_score = false);
 
 }  // namespace capstan::data

@@ -28,8 +28,7 @@ bool is_deadline_option(const DataStore& store, const std::string& word) {
 
 DataResult no_such_time() { return error("ERR invalid expire time"); }
 
-// A CP range read returns a string until it is removed, so a deadline in the past removes it at
-// once.
+// In CP mode, a deadline in the past removes the key at once.
 void set_deadline(DataStore& store, const std::string& key, std::int64_t deadline) {
   store.set_moment(key, deadline);
   if (store.decides() && !store.legacy_rules() && deadline <= store.now()) end_key(store, key);

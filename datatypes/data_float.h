@@ -10,7 +10,7 @@
 namespace capstan::data {
 
 // Returns the sum with at most 17 decimals, no exponent and no trailing zeros, or nullopt if it is
-// not finite. score_of() must accept both arguments.
+// not finite. score_of() must accept both arguments. The time is linear in their length.
 std::optional<std::string> float_sum(const std::string& left, const std::string& right);
 
 }  // namespace capstan::data

@@ -154,6 +154,9 @@ leads_no_more() { ! leads "$1"; }
 says_no_leader() { # host
   ask "$1" status --node="node$1" --json 2>/dev/null | grep -q '"leader": *"0*"'
 }
+refuses_reads() { # host: it first waits three election timeouts for a leader
+  ask "$1" get key1 2>&1 | grep -q 'refused: no leader'
+}
 one_of_these_leads() { # host...: sets `leader`
   for leader in "$@"; do leads "$leader" && return; done
   return 1
@@ -444,6 +447,7 @@ walk_3() {
   typed 1 0 '^OK$' "$put_1"
   if [ "$mode" = cp ]; then
     comes 'node2 lost its leader' 5000 says_no_leader 2
+    comes 'node2 refused a read' 8000 refuses_reads 2
   else
     comes 'node2 received the write through node3' 5000 reads 2 key1 value1
   fi

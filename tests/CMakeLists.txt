@@ -104,12 +104,16 @@ if(NOT CAPSTAN_SANITIZE)
   target_compile_options(capstan_planted_node PRIVATE -O1)
   capstan_test_program(sim_planted LINK capstan_planted capstan_planted_node capstan_simulator
     FILES sim/main.cc)
+  capstan_test_program(planted_tests
+    LINK capstan_planted capstan_planted_node capstan_ap_harness capstan_simulator ${doctest}
+    FILES planted/cluster_test.cc)
+  capstan_unit(planted_tests_code engines COLD FILES planted/*.cc)
   # The regular node/machine shares an object file with code that the simulator needs. The linker
   # keeps the first definition of each function.
-  target_link_options(sim_planted PRIVATE LINKER:--allow-multiple-definition)
-  target_link_libraries(sim_planted PRIVATE ${CAPSTAN_ALLOCATOR})
-  capstan_test_program(planted_tests LINK capstan_planted capstan_planted_node capstan_ap_harness ${doctest}
-    FILES planted/*.cc)
+  foreach(name sim_planted planted_tests)
+    target_link_options(${name} PRIVATE LINKER:--allow-multiple-definition)
+    target_link_libraries(${name} PRIVATE ${CAPSTAN_ALLOCATOR})
+  endforeach()
   set_target_properties(capstan_planted capstan_planted_node sim_planted planted_tests
     PROPERTIES EXCLUDE_FROM_ALL ON)
   add_custom_target(mutants)

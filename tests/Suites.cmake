@@ -235,8 +235,15 @@ foreach(release 0.1.0 0.2.0)
   capstan_suite(operations/upgrade_from_${release} LABELS integration long SECONDS 300 REALTIME 2
     COMMAND ${python} ${root}/tests/operations/upgrade_test.py ${program} /${release}/)
 endforeach()
-# Both suites build release 0.2.0 in one directory.
-set_tests_properties(operations/upgrade_from_0.2.0 operations/rollout_all
+foreach(release 0.1.0 0.2.0)
+  capstan_suite(operations/tests_of_${release} LABELS integration long SECONDS 900
+    REALTIME ${realtime_slots}
+    COMMAND ${python} ${root}/tests/operations/release_suites.py ${program} /${release}/)
+endforeach()
+# These suites build a release in one directory.
+set_tests_properties(operations/upgrade_from_0.1.0 operations/tests_of_0.1.0
+  PROPERTIES RESOURCE_LOCK release_0.1.0)
+set_tests_properties(operations/upgrade_from_0.2.0 operations/tests_of_0.2.0 operations/rollout_all
   PROPERTIES RESOURCE_LOCK release_0.2.0)
 
 file(GLOB scripts RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS

@@ -9,6 +9,7 @@
 #include "datatypes/data_removals.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
+#include "datatypes/row_name.h"
 
 namespace capstan::ap {
 namespace {
@@ -29,6 +30,14 @@ Conflict told(std::uint64_t number, Loss loss, const Names& names) {
   c.loser_wall = loss.loser.tag.stamp.wall();
   c.winner_wall = loss.winner.tag.stamp.wall();
   c.rule = data::added_element(c.key) ? "remove-wins" : "lww";
+  if (is_element(c.key)) {
+    data::RowName name = data::describe_row(c.key);
+    c.collection = std::move(name.key);
+    c.type = name.type;
+    c.field = std::move(name.field);
+  } else if (const std::optional<Moment> expiry = latest_moment(loss.loser)) {
+    c.loser_expires_ms = expiry->ms;
+  }
   return c;
 }
 
@@ -116,7 +125,7 @@ ExplainResult explain(const Replica& replica, const Table& table, const Names& n
     }
   }
   for (auto& [number, loss] : replica.books().losses(0, SIZE_MAX)) {
-    if (loss.key != key) continue;
+    if (key_of_row(loss.key) != key) continue;
     out.lost.push_back(told(number, std::move(loss), names));
     if (out.lost.size() > kLostMax) out.lost.erase(out.lost.begin());
   }

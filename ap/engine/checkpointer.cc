@@ -69,7 +69,8 @@ bool Checkpointer::prepare(std::size_t wal_batches) {
   // Deletes free space only at a checkpoint.
   const bool urgent =
       begun_ < wanted_ || (now - began_at_ >= kSecond && (!disk_.writes_allowed() || over_quota()));
-  if (urgent && batches_before_release_ && wal_batches == 0) {  // a next batch may never come
+  const bool due = schedule_.due(table_.bytes(), now) || urgent;
+  if (due && batches_before_release_ && wal_batches == 0) {  // a next batch may never come
     batches_before_release_.reset();
     release_at_ = last_position_;
   }
@@ -79,7 +80,6 @@ bool Checkpointer::prepare(std::size_t wal_batches) {
     release_at_.reset();
   }
   if (table_.freezing() || batches_before_release_ || written_) return false;
-  const bool due = schedule_.due(table_.bytes(), now) || urgent;
   if (!due || table_.bytes() == 0) return false;
   schedule_.begun(table_.bytes(), now);
   ++begun_;

@@ -255,9 +255,12 @@ void Engine::State::flush() {
   release(wal.seal(std::move(ready), checkpointer.has_room()));
   wal.write(replica.revision());
   if (stop == Stop::kMark) stop = Stop::kMarked;
+  if (replica.needs_checkpoint()) checkpointer.request();
+  advance_publication();
   if (checkpointer.prepare(wal.batches())) {
     replica.save();
     names.save();
+    replica.checkpoint_begins();
     checkpointer.write();
   }
   if (access.take_changed()) recheck_watches();
@@ -266,6 +269,26 @@ void Engine::State::flush() {
   replica.key_events().want(listeners.any());
   const std::size_t keep = config.watches.recent_bytes;
   recent.trim(watches.count() > 0 ? keep : keep / kIdleRecentShare);
+}
+
+// Each step is a job that takes its turn with the requests.
+void Engine::State::advance_publication() {
+  if (!replica.can_publish() || stop >= Stop::kMark || std::exchange(publication_waits, true)) {
+    return;
+  }
+  jobs.postpone([this] {
+    publication_waits = false;
+    if (!replica.can_publish() || stop >= Stop::kMark) return;
+    start_job([this] {
+      replica.publish();
+      reveal_survivors();
+    });
+  });
+}
+
+// Writes that survive a seal must be visible to the next read.
+void Engine::State::reveal_survivors() {
+  if (replica.has_seal_notices() && may_reclaim()) reclaimer.advance();
 }
 
 // To wake every peer for a few writes costs more than the writes do. So who writes without a pause
@@ -439,8 +462,13 @@ bool Engine::expires() const { return state_->replica.moments().any(); }
 
 Engine::Fingerprint Engine::fingerprint() const {
   const Replica& replica = state_->replica;
-  return {replica.vector(), replica.digest(),        replica.ahead_hash(),
-          replica.actor(),  replica.trusted_stamp(), replica.provisional().is_open()};
+  return {.vector = replica.vector(),
+          .digest = replica.digest(),
+          .ahead_hash = replica.ahead_hash(),
+          .actor = replica.actor(),
+          .clock = replica.trusted_stamp(),
+          .provisional = replica.provisional().is_open(),
+          .merges_sync = replica.has_complete_sync()};
 }
 
 }  // namespace capstan::ap

@@ -48,8 +48,8 @@ class Engine final : public capstan::Engine {
   void tick() override;
   void submit(Request&& request, Answer answer) override;
   void expect(std::span<const ByteView> keys) const;  // of Table::expect()
-  // What this node's base holds, for one that is to join (ap/replica/base_copy.h); the last piece is empty.
-  // Null: not now. To be asked now and then; it may outlive the engine, and then says so.
+  // What this node's base holds, for one that is to join (ap/replica/base_copy.h); the last piece
+  // is empty. Null: not now. To be asked now and then; it may outlive the engine, and then says so.
   std::unique_ptr<BackupStream> copy();
   // The current state, for a backup. Reason::kRecovering means that a later call may succeed.
   std::expected<std::unique_ptr<TableSnapshot>, Refusal> snapshot();
@@ -173,6 +173,7 @@ class Engine final : public capstan::Engine {
     Actor actor;                   // who writes here now
     Stamp clock = {};              // the HLC as peers see it
     bool provisional = false;      // ap/replica/provisional_writes.h
+    bool merges_sync = false;      // a complete sync is staged (ap/replica/sync_stage.h)
   };
   Fingerprint fingerprint() const;
   // Is anything kept of keys that end by themselves?

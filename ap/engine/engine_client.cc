@@ -14,10 +14,12 @@
 #include "core/storage/table_snapshot.h"
 #include "core/util/coding.h"
 #include "core/util/limits.h"
+#include "core/util/overloaded.h"
 #include "datatypes/data_expiry.h"
 #include "datatypes/element.h"
 #include "datatypes/request_budget.h"
 #include "engine/access.h"
+#include "engine/request_keys.h"
 
 namespace capstan::ap {
 namespace {
@@ -28,6 +30,29 @@ constexpr Micros kHeldWaitMax = 60 * kSecond;  // for a request without a timeou
 // Of keys, users and roles: a repeated one of these is not done again.
 bool is_done_once(const RequestBody& body) {
   return traits_of(body).scope == traits::kKeys || traits_of(body).scope == traits::kUsers;
+}
+
+bool puts_with_lease(const TxnRequest& txn) {
+  return std::ranges::any_of(txn.success, [](const RequestOp& op) {
+    const auto* put = std::get_if<PutRequest>(&op.op);
+    const auto* nested = std::get_if<TxnRequest>(&op.op);
+    return (put != nullptr && put->lease != 0) || (nested != nullptr && puts_with_lease(*nested));
+  });
+}
+
+bool uses_lease(const RequestBody& body) {
+  const Overloaded uses{[](const PutRequest& put) { return put.lease != 0; },
+                        [](const TxnRequest& txn) { return puts_with_lease(txn); },
+                        []<class T>(const T&) {
+                          return OneOf<T, LeaseGrantRequest, LeaseKeepAliveRequest,
+                                       LeaseTimeToLiveRequest, LeasesRequest>;
+                        }};
+  return std::visit(uses, body);
+}
+
+bool uses_keys_of_lease(const RequestBody& body) {
+  const auto* query = std::get_if<LeaseTimeToLiveRequest>(&body);
+  return std::holds_alternative<LeaseRevokeRequest>(body) || (query != nullptr && query->keys);
 }
 
 // A large reply that waits for the disk counts towards its connection's memory.
@@ -84,6 +109,7 @@ class Engine::State::Submission {
   void operator()(const DefragmentRequest&) {
     if (!admitted()) return;
     s_.checkpointer.request();
+    s_.disk.defragment([] {});
     execute();
   }
   // Keys, leases and alarms. Requests refuses the types that AP mode does not serve.
@@ -224,9 +250,24 @@ bool Engine::State::must_wait(const Request& request) {
   if (access.holds_requests() && !request.caller.node_itself && !access.member_refusal(false)) {
     return true;
   }
+  if (replica.is_publishing() && !access.refusal(false) && reads_staged_rows(request.body)) {
+    return true;
+  }
   return reclaimer.may_have_work() && is_write(request.body) && !access.refusal(true) &&
          !write_refusal(request.body) && !disk_refusal(request.body) &&
          !requests.prepare(request.body);
+}
+
+// Permissions come first: a write can depend on a revocation that preceded it.
+bool Engine::State::reads_staged_rows(const RequestBody& body) {
+  bool current = true;
+  const auto check = [&](const KeyBounds& bounds) { current &= replica.is_current(bounds); };
+  const auto check_key = [&](ByteView key) { check(KeyBounds(KeyRange{std::string(key), {}})); };
+  check_key(SyncStage::kUsersKey);
+  each_named_range(body, check);
+  if (uses_lease(body)) check_key(SyncStage::kLeasesKey);
+  if (uses_keys_of_lease(body)) check(KeyBounds::between({}, {}));
+  return !current;
 }
 
 void Engine::State::schedule_retry() {
@@ -239,10 +280,11 @@ void Engine::State::retry_held() {
     Request& request = one.request;
     std::optional<Refusal> why = access.denied(request.caller, request.body, clock.now());
     if (!why && clock.now().monotonic >= one.deadline) {
-      why = access.refusal(false).value_or(
-          Refusal{Reason::kOverloaded,
-                  "refused: the request waited too long for a command on a large key. Not applied; "
-                  "safe to retry later."});
+      why = access.refusal(false).value_or(Refusal{
+          Reason::kOverloaded, std::string("refused: the request waited too long for ") +
+                                   (replica.is_publishing() ? "the writes of a peer to be merged"
+                                                            : "a command on a large key") +
+                                   ". Not applied; safe to retry later."});
     }
     if (!why && !request.caller.node_itself && parted.touched_by(request.body)) {
       why = {Reason::kRecovering,
@@ -505,6 +547,10 @@ std::expected<std::unique_ptr<TableSnapshot>, Refusal> Engine::snapshot() {
     return std::unexpected(Refusal{
         Reason::kRecovering, "refused: " + s.config.name + " is running a long command. Retry."});
   }
+  if (s.replica.is_publishing()) {
+    return std::unexpected(Refusal{
+        Reason::kRecovering, "refused: " + s.config.name + " is merging a peer's writes. Retry."});
+  }
   s.replica.save();
   s.names.save();
   auto rows = s.table.snapshot();
@@ -548,7 +594,7 @@ std::optional<CopyReport> Engine::report() const {
   const Replica& replica = s.replica;
   const bool settled = !busy() && s.wal.idle() && !replica.filling() && !keeps_back() &&
                        !s.access.unfilled() && s.members.standing() == Standing::kMember &&
-                       replica.durable_vector() == replica.vector();
+                       replica.durable_vector() == replica.vector() && !replica.has_complete_sync();
   if (!settled) return std::nullopt;
   CopyReport report;
   report.member = s.config.self;

@@ -145,8 +145,7 @@ void Engine::State::dispatch(MemberId from, Body& body) {
     }
   };
   std::visit(Dispatch{*this, from}, body);
-  // Writes that survive a seal must be visible to the next read.
-  if (replica.has_seal_notices() && may_reclaim()) reclaimer.advance();
+  reveal_survivors();
 }
 
 bool Engine::State::auth_admits(MemberId from, const Body& body) {

@@ -72,6 +72,8 @@ struct Engine::State {
   bool may_reclaim() const;
   void end_keys();
   bool sweep();
+  void advance_publication();
+  void reveal_survivors();
   bool pushes_now();
   void release(WalWriter::Outputs outputs);
   void take_durable();
@@ -94,6 +96,7 @@ struct Engine::State {
   // ---- engine_client.cc
   class Submission;
   bool must_wait(const Request& request);
+  bool reads_staged_rows(const RequestBody& body);
   void schedule_retry();
   void retry_held();
   void settle_request(const Request& request, Executed& done, Answer& answer);
@@ -144,16 +147,16 @@ struct Engine::State {
   std::optional<Executed> result;  // of that request
   DataSummary summary;             // as of the last turn that ended without a suspended job
   bool was_over_quota = false;     // likewise
-  bool tick_waits = false, retry_waits = false;  // in `jobs`
+  bool tick_waits = false, retry_waits = false, publication_waits = false;  // in `jobs`
 
   std::uint64_t ticks = 0;
   std::uint64_t served_ticks = 0;  // the ticks during a job count as one
-  std::vector<Member> present;  // as of members_version
+  std::vector<Member> present;     // as of members_version
   std::uint64_t members_version = 0;
   std::uint64_t bad_messages = 0;
-  std::vector<KeyEvent> told;  // durable since the last turn
-  std::uint64_t asked = 0;     // the tick at which all peers were last asked for a heartbeat
-  Micros pushed_at = 0;        // when this node last pushed its writes
+  std::vector<KeyEvent> told;        // durable since the last turn
+  std::uint64_t asked = 0;           // the tick at which all peers were last asked for a heartbeat
+  Micros pushed_at = 0;              // when this node last pushed its writes
   std::optional<Micros> next_sweep;  // set while the reclaimer has a backlog
 
   std::move_only_function<void()> stop_done;

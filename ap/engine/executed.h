@@ -13,9 +13,8 @@ namespace capstan::ap {
 struct Executed {
   Reply reply;  // without header and outcome of a write: the engine fills them when durable
   bool wrote = false;
-  bool in_txn = false;
-  Dot last;                 // of the last write, where there was one
-  std::vector<Want> wants;  // that its client could not have
+  Dot last;                          // of the last write, where there was one
+  std::vector<Want> wants;           // that its client could not have
   std::vector<std::string> deleted;  // keys whose rows ap/engine/reclaimer.h must remove
 };
 

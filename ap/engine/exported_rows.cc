@@ -51,7 +51,7 @@ std::optional<Engine::Row> export_row(const Table& table, const Replica& replica
   if (is_tombstone(bytes)) return std::nullopt;
   const Cell cell = decode_cell(bytes);
   if (is_expiry(name)) return export_expiry(table, replica, name, cell);
-  Engine::Row row{name, text_of(cell)};
+  Engine::Row row{name, text_of(cell, name)};
   if (const auto values = values_under(table, data::siblings_prefix(name)); values.size() > 1) {
     using enum Engine::Row::Sibling;
     row.sibling = std::ranges::max(values).second == name ? kLatest : kEarlier;

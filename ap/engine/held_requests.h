@@ -1,6 +1,6 @@
-// Holds the requests that wait for a job (ap/engine/job_queue.h), the writes that wait for a sweep
-// of their key (ap/engine/reclaimer.h), and the later requests of their connections. The requests
-// of one connection leave in the order of arrival.
+// Holds the requests that wait for a job (ap/engine/job_queue.h), for a sweep of their key
+// (ap/engine/reclaimer.h) or for staged rows (ap/replica/sync_stage.h), and the later requests of
+// their connections. The requests of one connection leave in the order of arrival.
 #pragma once
 
 #include <cstddef>

@@ -23,7 +23,7 @@ class ReplicaData final : public DataStore {
 
   std::optional<std::string> get(const std::string& name) const override {
     const std::optional<Cell> cell = replica_.load(name);
-    return cell && cell->live() ? std::optional(text_of(*cell)) : std::nullopt;
+    return cell && cell->live() ? std::optional(text_of(*cell, name)) : std::nullopt;
   }
   bool has(const std::string& name) const override {
     bool live = false;
@@ -45,14 +45,14 @@ class ReplicaData final : public DataStore {
   void keep(const std::string& name) override { add(name, 0); }
   void erase(const std::string& name) override { wrote(replica_.write(name, std::nullopt)); }
   void scan(const std::string& from, const std::string& to, const Visitor& visit) const override {
-    table_.scan(Space::kCell, from, to, [&](ByteView name, ByteView bytes) {
-      return is_tombstone(bytes) || visit(name, text_of(decode_cell(bytes)));
+    table_.scan_live_cells(from, to, is_tombstone, [&](ByteView name, ByteView bytes) {
+      return visit(name, text_of(decode_cell(bytes), name));
     });
   }
   void names(const std::string& from, const std::string& to,
              const NameVisitor& visit) const override {
-    table_.scan(Space::kCell, from, to,
-                [&](ByteView name, ByteView bytes) { return is_tombstone(bytes) || visit(name); });
+    table_.scan_live_cells(from, to, is_tombstone,
+                           [&](ByteView name, ByteView) { return visit(name); });
   }
   bool decides() const override { return false; }
   std::string unique_name() const override {

@@ -62,7 +62,6 @@ Executed Requests::run(const RequestBody& body) {
       },
       [&](const DeleteRangeRequest& m) { out = erase(m, done); },
       [&](const TxnRequest& m) {
-        done.in_txn = true;
         no = refuse(m);
         if (!no) out = txn(m, done);
       },
@@ -146,8 +145,8 @@ bool Requests::forget_beaten(const data::Removal& removal, const std::string& ma
 }
 
 // What says that a key stays has won over all that was written beside it once everybody has it. So
-// has what says that something was removed (datatypes/data_removals.h): all that it wins over is here by
-// then.
+// has what says that something was removed (datatypes/data_removals.h): all that it wins over is
+// here by then.
 void Requests::forget_lasting() {
   if (!replica_.moments().any()) return;
   std::vector<std::string> rows;
@@ -232,7 +231,7 @@ void Requests::scan(const KeyBounds& bounds, const Visitor& visit) {
   if (bounds.single) {
     table_.show(Space::kCell, bounds.from, [&](ByteView stored) { live(bounds.from, stored); });
   } else if (!bounds.empty()) {
-    table_.scan(Space::kCell, bounds.from, bounds.to, live);
+    table_.scan_live_cells(bounds.from, bounds.to, is_tombstone, live);
   }
 }
 
@@ -331,8 +330,6 @@ DeleteRangeResult Requests::erase(const DeleteRangeRequest& request, Executed& d
     run_within(budget_, store, [&](DataStore& rows) { data::forget_moments(rows, bounds); });
     done.last = replica_.write(key, std::nullopt);
     done.wrote = true;
-    // A transaction stays whole; a large plain delete need not travel as one batch.
-    if (!done.in_txn) replica_.cut_if_large();
   }
   out.deleted = static_cast<std::int64_t>(keys.size());
   return out;

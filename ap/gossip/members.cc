@@ -201,8 +201,15 @@ bool Members::grown() const {
 }
 
 void Members::receive(MemberId from, const Group& theirs) {
-  // Nobody adds itself. One that joins knows nobody yet, and hears everybody.
-  if (group_.find(from) == nullptr && standing() != Standing::kJoining) return;
+  // Nobody adds itself. One that joins knows nobody yet, and hears everybody. So does
+  // an empty replica whose configured peers have all been removed.
+  const auto is_removed = [&](MemberId id) { return lists_as_removed(theirs, id); };
+  const bool has_only_successors = !mutants::contacts_kept && !known_to_any() && !peers().empty() &&
+                                   std::ranges::all_of(peers(), is_removed) &&
+                                   replica_.trimmed().empty();
+  if (group_.find(from) == nullptr && standing() != Standing::kJoining && !has_only_successors) {
+    return;
+  }
   if (lists_as_removed(group_, from)) return receive_from_removed(from, theirs);
   const Standing before = standing();
   const bool news = group_.merge(theirs);

@@ -24,6 +24,13 @@ std::optional<BaseCopy> BaseCopy::open(std::unique_ptr<BaseView> view) {
     return false;
   });
   if (!read || !checked || !state || provisional) return std::nullopt;
+  // The rest of a half-merged sync is staged, and a copy does not include the stage.
+  bool half_merged = false;
+  const Status staged = view->scan(Space::kMeta, kStageName, [&](ByteView key, ByteView) {
+    half_merged = key == kStageName && !state->ahead.empty();
+    return false;
+  });
+  if (!staged || half_merged) return std::nullopt;
   return BaseCopy(*state, BaseWalk(std::move(view), kSpaces, {}));
 }
 

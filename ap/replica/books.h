@@ -84,13 +84,13 @@ class DotSet {
   using ChunkId = std::pair<Actor, std::uint64_t>;
   std::map<ChunkId, Chunk> chunks_;
   std::array<std::pair<ChunkId, Chunk*>, 256> recent_{};  // a cache, by chunk number
-  std::vector<ChunkId> gone_;  // since it was saved
+  std::vector<ChunkId> gone_;                             // since it was saved
 };
 
 // One concurrent loss.
 struct Loss {
   std::string key;
-  Cell loser, winner;
+  Cell loser, winner;  // a lost string has its expiry time as its only sibling
   bool bodies_kept = true;
 };
 

@@ -78,13 +78,12 @@ VersionVector CausalState::joined_vector() const {
 bool CausalState::has_dependencies(const Delta& delta) const {
   if (mutants::fifo_only) return true;
   if (ahead_.empty() && delta.ahead.empty()) return vector_.covers(delta.deps);
-  return std::ranges::all_of(delta.updates, [&](const Update& update) {
-    const Bucket bucket = bucket_of(update.key);
-    const BucketContext seen = context(bucket);
-    if (seen.covers(Dot{delta.origin, update.sequence})) return true;
-    const VersionVector* more = find_ahead(delta.ahead, bucket);
-    return seen.covers(delta.deps) && (more == nullptr || seen.covers(*more));
-  });
+  const auto has_seen = [&](const auto& at) { return context(at.first).covers(at.second); };
+  return std::ranges::all_of(delta.ahead, has_seen) &&
+         std::ranges::all_of(delta.updates, [&](const Update& update) {
+           const BucketContext seen = context(bucket_of(update.key));
+           return seen.covers(Dot{delta.origin, update.sequence}) || seen.covers(delta.deps);
+         });
 }
 
 void CausalState::add(const Delta& delta) {
@@ -122,6 +121,13 @@ Delta CausalState::start_delta(bool name_retired) const {
   for (const auto& [actor, sequence] : vector_.entries()) {
     if (actor == actor_ || (named && list->of(actor) == sequence)) continue;
     delta.deps.raise(actor, sequence);
+  }
+  // The writer may have read any bucket that is ahead.
+  VersionVector listed;
+  for (const auto& [bucket, vector] : ahead_) {
+    if (listed.covers(vector) || mutants::publication_not_a_dependency) continue;
+    listed.join(vector);
+    delta.ahead.emplace_back(bucket, vector);
   }
   return delta;
 }

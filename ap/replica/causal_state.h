@@ -1,7 +1,7 @@
 // The writes that a replica has seen, the actor that it writes as, and its clocks.
 //
-// The version vector holds the last dot seen of each actor. During a sync, a bucket (1/256 of the
-// keys) can be ahead of that vector, and then has a vector of its own.
+// The version vector holds the last dot seen of each actor. While a sync is published, a bucket
+// (1/256 of the keys) can be ahead of that vector, and then has a vector of its own.
 //
 // Invariants (I1, I4 and I5 in ap/replica/replica.h): the vectors only grow outside a trial run,
 // and the actor's incarnation only rises.
@@ -63,7 +63,8 @@ class CausalState {
   bool covers(const Delta& delta) const { return vector_.of(delta.origin) >= delta.last; }
   // Whether all earlier writes of the delta's origin have been seen.
   bool follows(const Delta& delta) const { return delta.first <= next(vector_.of(delta.origin)); }
-  // The causal delivery check: each bucket that the delta changes has seen what its writer saw.
+  // The causal delivery check: each bucket that the delta changes or names has seen what its
+  // writer saw.
   bool has_dependencies(const Delta& delta) const;
 
   // Call these after the cells have been stored. (I3)

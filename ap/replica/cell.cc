@@ -8,6 +8,7 @@
 #include "core/util/coding.h"
 #include "core/util/hash.h"
 #include "datatypes/counter_text.h"
+#include "datatypes/element.h"
 
 namespace capstan::ap {
 namespace {
@@ -45,11 +46,12 @@ std::string base_of(const Cell& cell) {
   return cell.has_register() && !cell.deletes ? cell.value : "0";
 }
 
-std::string text_of(const Cell& cell) {
+std::string text_of(const Cell& cell, ByteView name) {
   if (cell.siblings.live())
     return *std::ranges::max(cell.siblings.all(), {}, &Sibling::value).value;
   if (!cell.counter.live()) return cell.value;
-  return data::counter_text(base_of(cell), cell.counter.value(), cell.counter.kind());
+  return data::counter_text(base_of(cell), cell.counter.value(), cell.counter.kind(),
+                            is_element(name) && has_order(name));
 }
 
 std::string encode_cell(const Cell& cell) {
@@ -103,7 +105,7 @@ bool is_tombstone(ByteView encoded_cell) {
   return (static_cast<std::uint8_t>(encoded_cell.front()) & kNothingThere) != 0;
 }
 
-Bucket bucket_of(ByteView key) { return static_cast<Bucket>(xxh3(key) >> 56); }
+Bucket bucket_of(ByteView key) { return bucket_of_hash(xxh3(key)); }
 
 Hash128 hash_of(ByteView key, const Cell& cell) {
   thread_local std::string canonical;  // twice for each write on each node: its memory is kept

@@ -25,7 +25,7 @@ struct Cell : ReplicatedCell {
 
 // Of a live one: the register's, with the counter's sum added unless it is a text. Of siblings the
 // last in order.
-std::string text_of(const Cell& cell);
+std::string text_of(const Cell& cell, ByteView name = {});  // a score needs the name of its row
 // The text that the counter's sum is added to.
 std::string base_of(const Cell& cell);
 
@@ -36,13 +36,22 @@ Cell decode_cell(ByteView bytes);
 // Only what a scan needs to decide whether to look further: nothing is there.
 bool is_tombstone(ByteView encoded_cell);
 
-// Of a row that its group began with (ap/engine/beginning.h): all of them are one write of nobody's.
+// Of a row that its group began with (ap/engine/beginning.h): all of them are one write of
+// nobody's.
 inline bool is_beginning(const Dot& dot) { return dot.actor.incarnation == 0; }
 
 // Of some keys, one write each.
 using KeyDots = std::vector<std::pair<std::string, Dot>>;
 
 Bucket bucket_of(ByteView key);
+inline Bucket bucket_of_hash(std::uint64_t xxh3_of_key) {
+  return static_cast<Bucket>(xxh3_of_key >> 56);
+}
+// An estimate of the size of a cell in a slice.
+inline std::size_t bytes_of(const CellState& cell) {
+  constexpr std::size_t kOverheadBytes = 16;
+  return cell.key.size() + cell.value.size() + cell.counter.bytes() + kOverheadBytes;
+}
 
 // Level 0: the wrapping sum of a hash of every live cell (key, stamp, dot, value). A sum, so that a
 // write costs two hashes and any order of writes gives the same; tombstones are left out, since

@@ -31,6 +31,7 @@ void CellStore::restore(const SavedState& state) {
     digest_.add(state.digests[i]);
   }
   books_.load();
+  snapshots_.load();
   expiries_.load();
   // The index is rebuilt from the cells. The scan is needed only if some dot may be unstable.
   if (tombstones_ == 0 && state.ahead.empty() && state.trimmed.covers(state.vector)) return;
@@ -95,6 +96,7 @@ void CellStore::derive(Bucket bucket, const std::string& key, const Cell* was, c
                        Cause cause) {
   const bool was_live = is_live_cell(was), live = is_live_cell(is);
   const bool announced = cause != Cause::kSnapshot && !journal_.replaying();
+  if (was != nullptr) snapshots_.before_change(bucket, key, *was);
   update_digests(bucket, key, was_live ? was : nullptr, live ? is : nullptr);
   if (was != nullptr && !was_live) --tombstones_;
   if (is != nullptr && !live) ++tombstones_;
@@ -143,7 +145,7 @@ void CellStore::update_element(const std::string& key, const Cell* was, const Ce
       const Moment latest = *latest_moment(*cell);
       return std::to_string(latest.state == Moment::State::kDeleted ? 0 : latest.ms);
     }
-    return ordered ? text_of(*cell) : std::string();
+    return ordered ? text_of(*cell, key) : std::string();
   };
   const std::optional<std::string> now = value(is);
   element_changed(table_, index_batch_, key, value(was), now);

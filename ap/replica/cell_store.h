@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "ap/replica/books.h"
+#include "ap/replica/cell_snapshots.h"
 #include "ap/replica/change_index.h"
 #include "ap/replica/journal.h"
 #include "ap/replica/key_listing.h"
@@ -31,7 +32,7 @@ class CellStore {
   enum class Cause : std::uint8_t { kWrite, kExpiry, kSnapshot };
 
   CellStore(Table& table, Journal& journal)
-      : table_(table), journal_(journal), books_(table), expiries_(table) {}
+      : table_(table), journal_(journal), books_(table), expiries_(table), snapshots_(table) {}
   void restore(const SavedState& state);
   void save(SavedState& state) const;
 
@@ -60,6 +61,11 @@ class CellStore {
 
   // The store updates the listing for as long as the caller keeps it.
   std::shared_ptr<KeyListing> list_keys(KeyListing::Role role, std::size_t keys_per_step);
+  // `is_needed` selects the cells that the snapshot must keep when they change.
+  std::shared_ptr<CellSnapshot> snapshot(CellSnapshot::Filter is_needed) {
+    return snapshots_.open(revision_, std::move(is_needed));
+  }
+  void sweep_snapshots() { snapshots_.sweep(); }
   // While tracking is on, take_changed() returns the rows changed since its previous call.
   void track_changes(bool on);
   std::set<std::string> take_changed() { return std::exchange(*changed_, {}); }
@@ -99,6 +105,7 @@ class CellStore {
   std::uint64_t user_changes_ = 0;
   Books books_;
   Moments expiries_;
+  CellSnapshots snapshots_;
   bool expiries_before_trial_ = false;
   KeyEvents key_events_;
   std::optional<std::set<std::string>> changed_;

@@ -8,23 +8,24 @@
 #include "ap/wire/mutants.h"
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
-#include "core/util/limits.h"
 #include "datatypes/counter_text.h"
 
 namespace capstan::ap {
 namespace {
 
-// A batch must fit in a frame. Only a transaction that deletes a very long range reaches this
-// limit. It is split, and peers may then see its parts one after the other.
-constexpr std::size_t kBatchBytesMax = std::size_t{2} << 20;
 constexpr std::size_t kReservedUpdatesMax = 512;
+
+// A batch must fit in a frame, as a slice does.
+std::size_t batch_bytes_max(const ReplicaOptions& options) {
+  return std::max<std::size_t>(2 * options.slice_bytes, 64);
+}
 
 }  // namespace
 
 // Returns the next dot. Its batch records what had been seen before it.
 Dot LocalWriter::begin_write(Bucket bucket) {
   CAPSTAN_ASSERT(trial_ == nullptr);
-  if (batch_bytes_ >= kBatchBytesMax) close_batch();
+  if (batch_bytes_ >= batch_bytes_max(options_)) split_batch();
   const Dot dot = causal_.next_dot();
   if (provisional_.is_open()) {
     if (provisional_.times().empty()) {
@@ -151,7 +152,7 @@ Dot LocalWriter::add(const std::string& key, const Amount& by, CounterKind kind)
   cell.counter.add(causal_.next_dot(), by, kind);
   if (stays_narrow && !cell.counter.is_narrow()) {
     // The sum becomes the register, and the counter restarts.
-    const Dot dot = write(key, text_of(cell), {});
+    const Dot dot = write(key, text_of(cell, key), {});
     move_expiry(key, content_of(old), dot);
     return dot;
   }
@@ -306,13 +307,23 @@ void LocalWriter::close_batch() {
       salvaged_row_.empty() ? head_of(RecordKind::kLocal) : head_brought_back(salvaged_row_),
       batch_->packed);
   previous_batch_size_ = batch_->updates.size();
-  pusher_.add(*std::move(batch_));
+  // A push precedes the disk write, and a crash between the two would restore the row again. The
+  // peers therefore pull restored writes.
+  if (salvaged_row_.empty() || mutants::salvage_pushed) pusher_.add(*std::move(batch_));
   batch_.reset();
   batch_bytes_ = 0;
 }
 
 void LocalWriter::close_batch_if_large() {
-  if (batch_bytes_ >= kEntryBytesMax && trial_ == nullptr) close_batch();
+  if (batch_bytes_ >= batch_bytes_max(options_) / 8 && trial_ == nullptr) close_batch();
+}
+
+// Replay applies the parts of a request together, and the peers get them in one sync.
+void LocalWriter::split_batch() {
+  if (!mutants::split_batch_torn) {
+    journal_.log_mark(mark_of(RecordKind::kInUse, batch_->origin, kBatchContinues));
+  }
+  mutants::split_batch_pushed ? close_batch() : cancel_pushes();
 }
 
 void LocalWriter::cancel_pushes() {

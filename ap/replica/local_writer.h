@@ -69,6 +69,7 @@ class LocalWriter {
 
  private:
   Dot begin_write(Bucket bucket);
+  void split_batch();
   void finish_write(Bucket bucket, const std::string& key, Cell&& cell,
                     const std::optional<Cell>& old, Update&& update);
   Dot delete_counter(Bucket bucket, const std::string& key, const Cell& old, bool expiry);

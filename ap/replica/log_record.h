@@ -34,6 +34,8 @@ inline constexpr std::uint64_t kProvisionalBegins = 1;
 inline constexpr std::uint64_t kRebuildEnds = 3;
 // A start that found a WAL gap logs a hash of its recovered vectors, with these bits set.
 inline constexpr std::uint64_t kGapRecovered = 5;
+// The actor's next batch ends in the middle of a request.
+inline constexpr std::uint64_t kBatchContinues = 9;
 
 // What a slice meant to the replica that received it.
 struct SliceContext {

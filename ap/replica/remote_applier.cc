@@ -6,6 +6,7 @@
 #include <span>
 #include <utility>
 
+#include "ap/replica/moment.h"
 #include "ap/wire/mutants.h"
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
@@ -221,15 +222,26 @@ void RemoteApplier::note_replaced(const Dot& dot, Source source) {
   if (source == Source::kExpiryDelta) cells_.books().expired(dot);
 }
 
+// The origin of a lost write has its expiry time, so at least its conflict log keeps it.
+Cell RemoteApplier::with_expiry(const std::string& key, Cell loser) const {
+  if (is_element(key) || loser.deletes || !cells_.expiries().any()) return loser;
+  const std::optional<Cell> row = cells_.load(expiry_name(key));
+  const std::optional<Moment> expiry = row ? latest_moment(*row, loser.tag.dot) : std::nullopt;
+  if (expiry && expiry->ms < kNever) {
+    loser.siblings.assign(loser.tag.dot, encode_moment({expiry->ms, 0, loser.tag.dot}));
+  }
+  return loser;
+}
+
 void RemoteApplier::note_register(const std::string& key, RegisterMerge outcome, const Cell& local,
                                   const Cell& incoming, const Sender& sender) {
   switch (outcome) {
     case RegisterMerge::kUnchanged:
       return;
     case RegisterMerge::kIncomingLost:
-      return cells_.books().lost(key, incoming, local);
+      return cells_.books().lost(key, with_expiry(key, incoming), local);
     case RegisterMerge::kLocalLost:
-      return cells_.books().lost(key, local, incoming);
+      return cells_.books().lost(key, with_expiry(key, local), incoming);
     case RegisterMerge::kSuperseded:
       return note_replaced(local.tag.dot, sender.source);
     case RegisterMerge::kCreated:
@@ -252,13 +264,16 @@ void RemoteApplier::note_register(const std::string& key, RegisterMerge outcome,
 }
 
 // From any source, a slot shows which local increments a reset had seen, and whether a later
-// increment includes them. A new increment supersedes the resets that it had seen.
+// increment includes them. A new increment supersedes the resets that it had seen, and a new reset
+// those of its own actor.
 void RemoteApplier::note_counter(const std::string& key, const Counter& local,
                                  const Counter& incoming, const Sender& sender) {
   Books& books = cells_.books();
   for (const CounterSlot& ours : local.slots()) {
-    if (sender.source == Source::kSlice || !incoming.live()) break;
-    if (!ours.live() && sender(ours.dot())) books.superseded(ours.dot());
+    if (sender.source == Source::kSlice) break;
+    const CounterSlot* theirs = incoming.find(ours.actor);
+    const bool replaced = incoming.live() || (theirs != nullptr && theirs->last > ours.last);
+    if (replaced && !ours.live() && sender(ours.dot())) books.superseded(ours.dot());
   }
   for (const CounterSlot& theirs : incoming.slots()) {
     const CounterSlot* ours = local.find(theirs.actor);

@@ -74,6 +74,7 @@ class RemoteApplier {
   KeyDots find_collected(const std::vector<SyncSlice>& parts, const KeyListing& listing) const;
   void drop(const std::string& key, const Dot& dot, bool sender_saw);
   void merge(Bucket bucket, const std::string& key, Cell&& incoming, const Sender& sender);
+  Cell with_expiry(const std::string& key, Cell loser) const;
   void note_register(const std::string& key, RegisterMerge outcome, const Cell& local,
                      const Cell& incoming, const Sender& sender);
   void note_counter(const std::string& key, const Counter& local, const Counter& incoming,

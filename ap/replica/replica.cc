@@ -51,6 +51,7 @@ void Replica::recover(const Recovered& recovered) {
   journal_.set_replaying(true);
   const bool gap = replay.run(recovered);
   journal_.set_replaying(false);
+  stage_.load();
   causal_.choose_actor(options_.incarnation, rng_);
   pusher_.restart(causal_.head());
   if (gap) replay.record_gap(recovered, journal_);
@@ -175,6 +176,14 @@ bool Replica::handed_over() const {
 
 // ---- Heartbeats ---------------------------------------------------------------------------------
 
+// Whether a staged sync brings writes of the node's earlier actors that heartbeats do not show yet.
+bool Replica::expects_earlier_writes(const Actor& current) const {
+  return std::ranges::any_of(stage_.promised().entries(), [&](const VersionVector::Entry& entry) {
+    return entry.first.node == current.node && entry.first != current &&
+           !durable_vector().covers({entry.first, entry.second});
+  });
+}
+
 Beat Replica::beat(MemberId to) const {
   const Journal::Summary& durable = journal_.durable();
   const bool all_durable = journal_.all_persisted() && !writer_.has_batch();
@@ -192,7 +201,8 @@ Beat Replica::beat(MemberId to) const {
   out.past_lives = durable.past_lives;
   if (const PeerTable::Peer* peer = peers_.find(to)) {
     // The peer concludes from `you` that no more writes of its earlier actors will appear here.
-    if (all_durable || journal_.is_persisted(peer->actor_since)) out.you = peer->actor;
+    const bool durably_known = all_durable || journal_.is_persisted(peer->actor_since);
+    if (durably_known && !expects_earlier_writes(peer->actor)) out.you = peer->actor;
     if (peer->past_lives == out.past_lives) causal_.abbreviate(out);
   }
   return out;
@@ -250,7 +260,8 @@ void Replica::check_actor(const VersionVector& seen, const Actor& known_as) {
 
 void Replica::receive(MemberId from, Delta delta) {
   if (delta.origin == actor()) return check_actor({{delta.origin, delta.last}});
-  if (causal_.covers(delta)) return;  // repeated, or a sync was faster
+  // It is repeated, or a sync was faster.
+  if (causal_.covers(delta) || stage_.promised().covers({delta.origin, delta.last})) return;
   if (peers_.is_earlier_actor(from, delta.origin) || !causal_.expand(delta)) return;
   applier_.receive(from, std::move(delta));
 }

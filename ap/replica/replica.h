@@ -23,6 +23,8 @@
 //   I8  A peer whose vector does not cover the trimmed dots gets whole buckets, not changes.
 //   I9  A write is later than every delete that was collected without it. Writes that could break
 //       this are rewritten (ap/replica/exposed_writes.h) or discarded (ap/replica/stale_writes.h).
+//   I10 Requests see a sync all at once (ap/replica/sync_stage.h). With I5, every read therefore
+//       shows whole transactions and all that they depend on.
 //
 // ap/wire/mutants.h has switches that break these invariants one by one.
 //
@@ -128,6 +130,18 @@ class Replica {
 
   // Writes the in-memory state to the table, for a checkpoint.
   void save();
+  // Call this after save() if the table is then frozen for a checkpoint.
+  void checkpoint_begins() { stage_.checkpoint_begins(); }
+
+  // See ap/replica/sync_stage.h. The caller must start a checkpoint when one is needed, call
+  // publish() when it can, and serve a request only when its keys are current.
+  bool needs_checkpoint() const { return stage_.needs_checkpoint(); }
+  bool has_complete_sync() const { return stage_.is_complete(); }
+  bool is_publishing() const { return stage_.is_publishing(); }
+  bool can_publish() const { return stage_.can_publish(client_.paused()); }
+  void publish() { stage_.publish(); }
+  bool is_current(const KeyBounds& bounds) { return stage_.is_current(bounds); }
+
   // Stores and logs the current state of a partition interval (ap/engine/episodes.h).
   void note_episode(const std::string& encoded);
   // No write may follow. The next take_ready() has the last record of this start.
@@ -222,6 +236,7 @@ class Replica {
   void add_peer(MemberId peer);
   void remove_peer(MemberId peer);
   void check_actor(const VersionVector& seen, const Actor& known_as = {});
+  bool expects_earlier_writes(const Actor& current) const;
   void count_received(const Body& message);
   Journal::Summary summary() const;
 
@@ -246,8 +261,10 @@ class Replica {
   Rebuild rebuild_{table_, journal_, peers_, causal_, cells_, stability_, writer_};
   ExpirySealer sealer_{options_, causal_, cells_, writer_};
   RemoteApplier applier_{journal_, causal_, cells_, buffer_, stability_, writer_, stale_, sealer_};
-  SyncClient client_{options_, rng_, journal_, peers_, causal_, cells_, writer_, applier_};
-  SyncServer server_{options_, rng_, journal_, causal_, cells_, exposed_, stability_, writer_};
+  SyncStage stage_{options_, table_, journal_, causal_, cells_, applier_};
+  SyncClient client_{options_, rng_, journal_, peers_, causal_, cells_, writer_, applier_, stage_};
+  SyncServer server_{options_, rng_,       journal_, causal_, cells_,
+                     exposed_, stability_, writer_,  stage_};
 };
 
 }  // namespace capstan::ap

@@ -31,8 +31,7 @@ struct Ready {
   std::vector<Record> records;
   std::vector<std::pair<MemberId, Body>> send_now;
   // Once these records and all before are durable. What tells others of our state beyond our own
-  // writes (slices) must not be forgotten by us after they have built on it; and who asks for more
-  // of a sync has what came on disk, so the disk sets the pace.
+  // writes (slices) must not be forgotten by us after they have built on it.
   std::vector<std::pair<MemberId, Body>> send_after_durable;
   std::vector<Event> events;
   Changes changes;              // that these records bring

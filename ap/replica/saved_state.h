@@ -19,6 +19,13 @@ inline constexpr ByteView kProvisionalName = "ap.p";  // see ap/replica/provisio
 inline constexpr ByteView kGapName = "ap.k";          // see ap/replica/wal_replay.h
 // Also in Space::kMeta: the prefix and the number of a partition interval (ap/engine/episodes.h).
 inline constexpr ByteView kEpisodePrefix = "ap.e", kEpisodeEnd = "ap.f";
+// Also in Space::kMeta: a staged sync (ap/replica/sync_stage.h), and the cells that served syncs
+// have copied (ap/replica/cell_snapshots.h).
+inline constexpr ByteView kStageName = "ap.t", kStageEnd = "ap.u";
+inline constexpr ByteView kSnapshotPrefix = "ap.o", kSnapshotEnd = "ap.p";
+inline bool is_sync_row(ByteView name) {
+  return name.starts_with(kStageName) || name.starts_with(kSnapshotPrefix);
+}
 
 // Stores an encoded partition interval. Only the latest kEpisodesKept stay.
 void keep_episode(Table& table, ByteView encoded);

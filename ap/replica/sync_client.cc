@@ -42,13 +42,14 @@ void SyncClient::claim_changed(MemberId peer) {
 
 void SyncClient::tick() {
   ++ticks_;
+  if (!session_ && (stage_.is_outdated() || stage_.is_covered())) stage_.discard();
   for (auto& [peer, lag] : lags_) update_lag(peer, lag);
   if (session_ && !session_->requested) send_request();
   if (session_ && !session_->sketch.symbols.empty()) send_sketch();
 }
 
 void SyncClient::request_if_due() {
-  if (session_ && session_->owed > 0) request_more(true);
+  if (session_ && session_->owed > 0) request_more();
   consider_start();
 }
 
@@ -63,8 +64,8 @@ void SyncClient::update_lag(MemberId peer, Lag& lag) {
     lag.missing = theirs.claim.vector;
     lag.missing_since = ticks_;
   }
-  // Buckets are ahead during every sync. If the server then loses its disk, no vector will ever
-  // cover them, and the other replicas must still get them.
+  // An interrupted sync of release 0.2.0 leaves buckets ahead. If its server then loses its disk,
+  // no vector will ever cover them, and the other replicas must still get them.
   const bool only_buckets_differ = theirs.ahead_hash != 0 && theirs.claim.vector == ours &&
                                    theirs.ahead_hash != causal_.ahead_hash();
   if (!only_buckets_differ) {
@@ -98,7 +99,7 @@ void SyncClient::consider_start() {
       if (peer.reachable && causal_.vector().lacks(peer.claim.vector) > 0) return start(id, false);
     }
   }
-  if (ticks_ < next_start_tick_ || paused_) return;
+  if (ticks_ < next_start_tick_ || paused_ || stage_.is_complete()) return;
   if (const MemberId peer = choose_peer()) start(peer, false);
 }
 
@@ -147,7 +148,15 @@ void SyncClient::send_request() {
   session_->active_tick = ticks_;
   if (session_->full() && !session_->progress.listing->advance()) return;
   session_->requested = true;
-  SyncRequest request{session_->id, causal_.vector(), causal_.ahead(), session_->full(), {}};
+  if (stage_.is_outdated()) stage_.discard();
+  session_->staged =
+      stage_.is_receiving() && (session_->peer == staged_from_ ||
+                                stage_.can_continue(peers_.at(session_->peer).claim.vector));
+  SyncRequest request{session_->id,
+                      causal_.vector(),
+                      session_->staged ? stage_.ahead() : causal_.ahead(),
+                      session_->full(),
+                      {}};
   for (std::size_t b = 0; request.full && b < kBuckets; ++b) {
     request.digests.push_back(cells_.digest(b));
   }
@@ -181,22 +190,34 @@ void SyncClient::receive(SyncSlice slice) {
   slice.vector = progress.vector;
   for (const auto& [bucket, vector] : slice.ahead) progress.ahead[bucket] = vector;
   session.parts.push_back(std::move(slice));
-  if (!unfinished) applier_.receive(std::exchange(session.parts, {}), progress);
+  if (session.staged && !stage_.can_continue(progress.first_vector)) {
+    stage_.discard();
+    return start(session.peer, session.full());
+  }
+  if (!unfinished) accept(std::exchange(session.parts, {}));
   if (mutants::early_cover) {
     for (const auto& [actor, upto] : progress.first_vector.entries()) causal_.add(Dot{actor, upto});
   }
   if (last) return finish();
   ++session.owed;
-  request_more(!unfinished);  // an unfinished part wrote nothing to wait for
+  request_more();
 }
 
-// The disk sets the pace in two ways. A slice is durable before the next one is requested. Data
-// that arrives faster than checkpoints can write it waits at the peer, not in memory.
-void SyncClient::request_more(bool after_durable) {
+void SyncClient::accept(std::vector<SyncSlice> parts) {
+  if ((parts.back().last && !session_->staged) || mutants::slices_unstaged) {
+    return applier_.receive(parts, session_->progress);
+  }
+  if (!std::exchange(session_->staged, true)) stage_.discard();
+  staged_from_ = session_->peer;
+  stage_.add(std::move(parts), session_->progress);
+}
+
+// Data that arrives faster than checkpoints can write it waits at the peer, not in memory.
+void SyncClient::request_more() {
   session_->active_tick = ticks_;
   if (cells_.table().bytes() > options_.table_bytes_max) return;
   for (; session_->owed > 0; --session_->owed) {
-    journal_.send_sync(session_->peer, SyncMore{session_->id}, after_durable);
+    journal_.send_sync(session_->peer, SyncMore{session_->id});
   }
 }
 

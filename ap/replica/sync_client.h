@@ -3,10 +3,11 @@
 //
 // A sync starts when a heartbeat shows missing dots. It starts at once if the link has just come
 // back, or if their origin is unreachable. Otherwise a push is probably on its way, so it waits
-// 100 ms. After the last slice, the replica covers the vector that the first slice carried.
+// 100 ms. A sync that fits into one read is merged on arrival, and a longer one is staged
+// (ap/replica/sync_stage.h). The replica then covers the vector that the first slice carried.
 //
-// Invariants: at most one session runs, and its slices are applied in order. The parts of a split
-// bucket are applied together.
+// Invariants: at most one session runs, and none while a complete sync is staged. Its slices are
+// accepted in order, and the parts of a split bucket together.
 #pragma once
 
 #include <cstdint>
@@ -15,6 +16,7 @@
 #include <vector>
 
 #include "ap/replica/remote_applier.h"
+#include "ap/replica/sync_stage.h"
 #include "core/util/random.h"
 
 namespace capstan::ap {
@@ -22,7 +24,8 @@ namespace capstan::ap {
 class SyncClient {
  public:
   SyncClient(const ReplicaOptions& options, Rng& rng, Journal& journal, PeerTable& peers,
-             CausalState& causal, CellStore& cells, LocalWriter& writer, RemoteApplier& applier)
+             CausalState& causal, CellStore& cells, LocalWriter& writer, RemoteApplier& applier,
+             SyncStage& stage)
       : options_(options),
         rng_(rng),
         journal_(journal),
@@ -30,7 +33,8 @@ class SyncClient {
         causal_(causal),
         cells_(cells),
         writer_(writer),
-        applier_(applier) {}
+        applier_(applier),
+        stage_(stage) {}
 
   void add_peer(MemberId peer) { lags_.try_emplace(peer); }
   void remove_peer(MemberId peer);
@@ -40,6 +44,7 @@ class SyncClient {
   // Call this after PeerTable::record().
   void claim_changed(MemberId peer);
   void pause(bool paused) { paused_ = paused; }
+  bool paused() const { return paused_; }
 
   // Advances time, and the listing or sketch of a full sync.
   void tick();
@@ -66,6 +71,7 @@ class SyncClient {
     std::uint64_t id = 0;
     MemberId peer;
     bool requested = false;  // a full sync lists the local keys first
+    bool staged = false;     // it relies on the staged buckets, or has added some
     std::uint32_t run = 0, next_number = 0;
     std::uint16_t next_bucket = 0;
     SyncProgress progress;
@@ -85,7 +91,8 @@ class SyncClient {
   void start(MemberId peer, bool full);
   void send_request();
   void send_sketch();
-  void request_more(bool after_durable);
+  void accept(std::vector<SyncSlice> parts);
+  void request_more();
   void finish();
 
   const ReplicaOptions& options_;
@@ -96,8 +103,10 @@ class SyncClient {
   CellStore& cells_;
   LocalWriter& writer_;
   RemoteApplier& applier_;
+  SyncStage& stage_;
   std::map<MemberId, Lag> lags_;
   std::optional<Session> session_;
+  MemberId staged_from_;  // its heartbeat can be older than its slices
   bool paused_ = false;
   std::uint64_t ticks_ = 0, next_start_tick_ = 0;
   std::uint64_t timeout_ticks_ = kSyncTimeoutTicks;

@@ -2,19 +2,20 @@
 
 #include <algorithm>
 #include <iterator>
+#include <optional>
 #include <set>
 #include <utility>
 
 #include "ap/wire/mutants.h"
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
+#include "core/util/sliced_task.h"
 
 namespace capstan::ap {
 namespace {
 
 constexpr std::uint64_t kIdleSessionTicks = 1000;
 constexpr int kCredit = 2;  // slices on the network or on their way to the requester's disk
-constexpr std::size_t kCellOverheadBytes = 16;  // an estimate
 constexpr std::size_t kFirstSymbols = 256, kFewSymbols = 16;
 constexpr std::size_t kSymbolsAtOnce = std::size_t{32} * 1024;  // about 900 kB
 constexpr std::size_t kKeysPerSymbolMin = 4;                    // below that, buckets go whole
@@ -90,8 +91,9 @@ void SyncServer::receive(MemberId from, Sketch sketch) {
 
 void SyncServer::tick() {
   ++ticks_;
-  std::vector<MemberId> listed, comparing;
+  std::vector<MemberId> listed, comparing, waiting;
   for (auto& [peer, session] : sessions_) {
+    if (session.waits_for_publication) waiting.push_back(peer);
     if (!session.listing || session.listing->complete()) continue;
     session.active_tick = ticks_;
     if (session.listing->advance()) {
@@ -100,6 +102,7 @@ void SyncServer::tick() {
       send_keep_alive(peer, session);
     }
   }
+  for (const MemberId peer : waiting) serve(peer, sessions_.at(peer));
   for (const MemberId peer : listed) compare_or_serve(peer, sessions_.at(peer));
   for (const auto& [peer, session] : sessions_) {
     if (session.comparison == Comparison::kRunning) comparing.push_back(peer);
@@ -107,6 +110,7 @@ void SyncServer::tick() {
   for (const MemberId peer : comparing) compare(peer, sessions_.at(peer));
   std::erase_if(sessions_,
                 [&](const auto& at) { return ticks_ - at.second.active_tick > kIdleSessionTicks; });
+  cells_.sweep_snapshots();
 }
 
 void SyncServer::send_keep_alive(MemberId to, const Session& session) {
@@ -119,7 +123,7 @@ void SyncServer::compare_or_serve(MemberId to, Session& session) {
   std::vector<Bucket> buckets;
   std::size_t keys = 0;
   for (std::size_t b = 0; b < kBuckets; ++b) {
-    if (session.request.digests[b] == cells_.digest(b)) continue;
+    if (!needs_whole(session.request, static_cast<Bucket>(b))) continue;
     buckets.push_back(static_cast<Bucket>(b));
     keys += session.listing->keys(buckets.back()).size();
   }
@@ -160,8 +164,38 @@ void SyncServer::compare(MemberId to, Session& session) {
   serve(to, session);
 }
 
+// Changes suffice for a bucket that has seen the collected tombstones, or whose live cells are
+// equal.
+bool SyncServer::needs_whole(const SyncRequest& request, Bucket bucket) const {
+  const BucketContext theirs{request.vector, find_ahead(request.ahead, bucket)};
+  return request.full && request.digests[bucket] != cells_.digest(bucket) &&
+         !theirs.covers(stability_.trimmed());
+}
+
+void SyncServer::take_snapshot(Session& session) {
+  session.vector = causal_.vector();
+  session.ahead = causal_.ahead();
+  session.trimmed = stability_.trimmed();
+  session.forgotten = stability_.forgotten();
+  for (std::size_t b = 0; b < kBuckets; ++b) {
+    session.whole[b] = needs_whole(session.request, static_cast<Bucket>(b));
+  }
+  session.snapshot = cells_.snapshot([whole = session.whole, vector = session.request.vector,
+                                      ahead = session.request.ahead](Bucket at, const Cell& cell) {
+    const BucketContext theirs{vector, find_ahead(ahead, at)};
+    bool needed = whole[at];
+    cell.each_dot([&](const Dot& dot) { needed = needed || !theirs.covers(dot); });
+    return needed;
+  });
+}
+
+// A session that waits sends no keep-alive, so its requester soon tries another peer.
 void SyncServer::serve(MemberId to, Session& session) {
+  session.waits_for_publication =
+      !session.snapshot && stage_.is_publishing() && !mutants::serves_during_publication;
+  if (session.waits_for_publication) return;
   writer_.close_batch();
+  if (!session.snapshot) take_snapshot(session);
   bool last = false;
   for (; session.credit > 0 && !last; --session.credit) {
     SyncSlice slice = next_slice(session);
@@ -179,7 +213,7 @@ void SyncServer::serve(MemberId to, Session& session) {
   sessions_.erase(to);
 }
 
-// A slice takes complete buckets while they fit, so that the receiver can apply it on arrival. Only
+// A slice takes complete buckets while they fit, so that the receiver can store it on arrival. Only
 // a bucket that fills a slice by itself is split.
 SyncSlice SyncServer::next_slice(Session& session) {
   CAPSTAN_ASSERT(session.next_bucket < kBuckets && !writer_.has_batch());
@@ -190,79 +224,68 @@ SyncSlice SyncServer::next_slice(Session& session) {
   slice.full = session.request.full;
   slice.compared = session.comparison == Comparison::kDone;
   slice.first_bucket = session.next_bucket;
-  if (session.sent_vector != causal_.vector())
-    session.sent_vector = slice.vector = causal_.vector();
   // The horizon goes with the first coverage. A replica that has part of a full sync must not serve
   // others as if it had all those tombstones.
-  if (session.sent_trimmed != stability_.trimmed()) {
-    session.sent_trimmed = slice.trimmed = stability_.trimmed();
+  if (slice.number == 0) {
+    slice.vector = session.vector;
+    slice.trimmed = session.trimmed;
   }
   std::size_t bytes = 0;
   while (session.next_bucket < kBuckets && bytes < options_.slice_bytes) {
     const auto bucket = static_cast<Bucket>(session.next_bucket);
-    const bool begun = session.in_bucket;
+    const bool begun = std::exchange(session.in_bucket, true);
     const std::size_t cells_before = slice.cells.size();
-    bool more = begun || gather(session, bucket);
-    while (more && bytes < options_.slice_bytes) {
-      while (!session.keys.empty() && bytes < options_.slice_bytes) {
-        const std::string key = std::move(session.keys.front());
-        session.keys.pop_front();
-        const std::optional<Cell> cell = cells_.load(key);
-        if (!cell) continue;  // collected since
-        bytes += key.size() + cell->value.size() + kCellOverheadBytes + cell->counter.bytes();
-        slice.cells.push_back({key, cell->value, cell->deletes, cell->tag.stamp, cell->tag.dot,
-                               cell->counter, cell->siblings});
-      }
-      // Cells may have changed since the earlier parts of the bucket were sent.
-      if (session.keys.empty()) more = gather(session, bucket);
+    if (!begun) gather(session, bucket);
+    for (; !session.keys.empty() && bytes < options_.slice_bytes; session.keys.pop_front()) {
+      std::optional<Cell> cell = session.snapshot->load(session.keys.front());
+      if (!cell) continue;
+      slice.cells.push_back({std::move(session.keys.front()), std::move(cell->value), cell->deletes,
+                             cell->tag.stamp, cell->tag.dot, std::move(cell->counter),
+                             std::move(cell->siblings)});
+      bytes += bytes_of(slice.cells.back());
+      SlicedTask::count_work(1 + slice.cells.back().value.size() / 1024);
     }
+    const bool more = !session.keys.empty();
     if (more && !begun && cells_before > 0) {  // the next slice gathers the bucket again
       slice.cells.resize(cells_before);
       session.keys.clear();
       session.in_bucket = false;
       break;
     }
-    if (const auto* ahead = causal_.context(bucket).ahead) slice.ahead.emplace_back(bucket, *ahead);
+    if (const auto* ahead = find_ahead(session.ahead, bucket)) {
+      slice.ahead.emplace_back(bucket, *ahead);
+    }
     if (more) break;
-    if (session.whole) slice.whole_buckets.push_back(bucket);
-    if (session.whole && slice.compared) session.listing->append_differing(bucket, slice.differing);
+    if (session.whole[bucket]) {
+      slice.whole_buckets.push_back(bucket);
+      if (slice.compared) session.listing->append_differing(bucket, slice.differing);
+    }
     session.in_bucket = false;
-    ++session.next_bucket;
+    session.snapshot->release_below(++session.next_bucket);
   }
   slice.unfinished = session.in_bucket;
   slice.end_bucket = session.next_bucket;
   slice.last = session.next_bucket == kBuckets;
-  if (slice.last) slice.forgotten = stability_.forgotten();
+  if (slice.last) slice.forgotten = session.forgotten;
   return slice;
 }
 
-// Fills session.keys with the keys of `bucket` that remain to be sent. Returns false if none do.
-bool SyncServer::gather(Session& session, Bucket bucket) {
-  const SyncRequest& request = session.request;
-  std::vector<std::string> missing;
-  if (session.in_bucket) {
-    cells_.index().missing(bucket, session.gathered_at, missing);
-  } else {
-    const BucketContext theirs{request.vector, find_ahead(request.ahead, bucket)};
-    cells_.index().missing(bucket, theirs.vector(), missing);
-    // If the live cells are equal on both sides, only the missing writes are sent.
-    session.whole = request.full && request.digests[bucket] != cells_.digest(bucket);
-    if (session.whole) {
-      const std::set<ByteView> changed(missing.begin(), missing.end());
-      const bool compared = session.comparison == Comparison::kDone;
-      for (const std::string& key : session.listing->keys(bucket)) {
-        if (changed.contains(key)) continue;
-        if (!compared || session.listing->differs(key)) session.keys.push_back(key);
-      }
+// Fills session.keys with the keys of `bucket` that the requester may lack.
+void SyncServer::gather(Session& session, Bucket bucket) {
+  const BucketContext theirs{session.request.vector, find_ahead(session.request.ahead, bucket)};
+  std::vector<std::string> keys;
+  cells_.index().missing(bucket, theirs.vector(), keys);
+  session.snapshot->append_copied(bucket, keys);
+  if (session.whole[bucket]) {
+    const bool compared = session.comparison == Comparison::kDone;
+    for (const std::string& key : session.listing->keys(bucket)) {
+      if (!compared || session.listing->differs(key)) keys.push_back(key);
     }
   }
   std::set<ByteView> sent;  // the index has a cell once for each of its dots
-  for (const std::string& key : missing) {
+  for (const std::string& key : keys) {
     if (sent.insert(key).second) session.keys.push_back(key);
   }
-  session.gathered_at = causal_.context(bucket).vector();
-  session.in_bucket = !session.keys.empty();
-  return session.in_bucket;
 }
 
 }  // namespace capstan::ap

@@ -1,5 +1,6 @@
-// The answering side of anti-entropy. It sends the current state of the cells that the requester
-// lacks, bucket by bucket, in slices of about 1 MiB. A slice is one consistent read.
+// The answering side of anti-entropy. It sends the cells that the requester lacks, bucket by
+// bucket, in slices of about 1 MiB. All slices of a session come from one snapshot
+// (ap/replica/cell_snapshots.h). No snapshot is taken while the replica publishes a sync itself.
 //
 // A requester below the GC horizon, such as a restored backup, needs a full sync (I8 in
 // ap/replica/replica.h). The replicas then use a sketch (ap/wire/sketch.h) to find the cells that
@@ -17,17 +18,18 @@
 // leaves only after the state that it shows is durable.
 #pragma once
 
+#include <bitset>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <map>
 #include <memory>
-#include <optional>
 #include <string>
 #include <vector>
 
 #include "ap/replica/local_writer.h"
 #include "ap/replica/stability.h"
+#include "ap/replica/sync_stage.h"
 #include "core/util/random.h"
 
 namespace capstan::ap {
@@ -37,7 +39,7 @@ class SyncServer {
  public:
   SyncServer(const ReplicaOptions& options, Rng& rng, Journal& journal, const CausalState& causal,
              CellStore& cells, const ExposedWrites& exposed, const Stability& stability,
-             LocalWriter& writer)
+             LocalWriter& writer, const SyncStage& stage)
       : options_(options),
         rng_(rng),
         journal_(journal),
@@ -45,7 +47,8 @@ class SyncServer {
         cells_(cells),
         exposed_(exposed),
         stability_(stability),
-        writer_(writer) {}
+        writer_(writer),
+        stage_(stage) {}
 
   void receive(MemberId from, const SyncRequest& request);
   void receive(MemberId from, const SyncMore& more);
@@ -64,13 +67,17 @@ class SyncServer {
     std::uint32_t run = 0, next_number = 0;
     std::uint16_t next_bucket = 0;
     bool in_bucket = false;  // `keys` belong to next_bucket, which is partly sent
-    bool whole = false;      // that bucket is sent whole
     std::deque<std::string> keys;
-    VersionVector gathered_at;  // the bucket's vector when `keys` were gathered
-    std::optional<VersionVector> sent_vector;
-    VersionVector sent_trimmed;
     int credit = 0;
     std::uint64_t active_tick = 0;
+    bool waits_for_publication = false;
+
+    // The replica at the first slice.
+    std::shared_ptr<CellSnapshot> snapshot;
+    VersionVector vector, trimmed;
+    AheadVectors ahead;
+    Stamp forgotten;
+    std::bitset<kBuckets> whole;  // the buckets that are sent whole
 
     // For a full sync only.
     std::shared_ptr<KeyListing> listing;
@@ -87,8 +94,10 @@ class SyncServer {
   void send_keep_alive(MemberId to, const Session& session);
   // Erases the session after its last slice.
   void serve(MemberId to, Session& session);
+  bool needs_whole(const SyncRequest& request, Bucket bucket) const;
+  void take_snapshot(Session& session);
   SyncSlice next_slice(Session& session);
-  bool gather(Session& session, Bucket bucket);
+  void gather(Session& session, Bucket bucket);
 
   const ReplicaOptions& options_;
   Rng& rng_;
@@ -98,6 +107,7 @@ class SyncServer {
   const ExposedWrites& exposed_;
   const Stability& stability_;
   LocalWriter& writer_;
+  const SyncStage& stage_;
   std::map<MemberId, Session> sessions_;
   std::map<MemberId, std::uint64_t> finished_;  // each peer's last completed session
   std::uint64_t ticks_ = 0;

@@ -22,6 +22,12 @@ Dot gap_mark(const RecoveredRecord& record) {
   return (mark->dot.sequence.value & kGapRecovered) == kGapRecovered ? mark->dot : Dot();
 }
 
+Delta delta_of(const LogRecord& record) {
+  Result<Delta> delta = unpack_delta(record.packed);
+  CAPSTAN_ASSERT(delta);
+  return *std::move(delta);
+}
+
 }  // namespace
 
 bool WalReplay::run(const Recovered& recovered) {
@@ -92,8 +98,9 @@ void WalReplay::replay(const LogRecord& record, bool after_gap) {
   switch (record.kind) {
     case RecordKind::kLocal:
     case RecordKind::kBroughtBack:
+      return replay_batch(record, after_gap);
     case RecordKind::kRemote:
-      return replay_delta(record, after_gap);
+      return replay_delta(record, delta_of(record), after_gap);
     case RecordKind::kSlice:
       if (!after_gap) replay_slice(record);
       return;
@@ -101,6 +108,7 @@ void WalReplay::replay(const LogRecord& record, bool after_gap) {
       return exposed_.set_sound_actor({});
     case RecordKind::kInUse:
       if (record.dot.sequence.value == kRebuildEnds && !after_gap) rebuild_.mark_filled();
+      if (record.dot.sequence.value == kBatchContinues) continuing_actor_ = record.dot.actor;
       return replay_provisional(record);
     case RecordKind::kSound:
       exposed_.set_sound_actor(record.dot.actor);
@@ -130,13 +138,25 @@ void WalReplay::replay_provisional(const LogRecord& record) {
   provisional_.close();
 }
 
-void WalReplay::replay_delta(const LogRecord& record, bool after_gap) {
-  Result<Delta> delta = unpack_delta(record.packed);
-  CAPSTAN_ASSERT(delta);
-  if (causal_.covers(*delta) || !causal_.follows(*delta) || !causal_.expand(*delta)) return;
-  if (after_gap && !causal_.has_dependencies(*delta)) return;
-  const Dot last{delta->origin, delta->last};
-  if (record.kind != RecordKind::kRemote) exposed_.add({delta->updates.front().stamp, last});
+void WalReplay::replay_batch(const LogRecord& record, bool after_gap) {
+  Delta delta = delta_of(record);
+  if (!batch_parts_.empty()) {
+    const Delta& before = batch_parts_.back().second;
+    if (before.origin != delta.origin || next(before.last) != delta.first) batch_parts_.clear();
+  }
+  const bool continues = std::exchange(continuing_actor_, {}) == delta.origin;
+  batch_parts_.emplace_back(record, std::move(delta));
+  if (continues) return;
+  for (auto& [head, part] : std::exchange(batch_parts_, {})) {
+    replay_delta(head, std::move(part), after_gap);
+  }
+}
+
+void WalReplay::replay_delta(const LogRecord& record, Delta delta, bool after_gap) {
+  if (causal_.covers(delta) || !causal_.follows(delta) || !causal_.expand(delta)) return;
+  if (after_gap && !causal_.has_dependencies(delta)) return;
+  const Dot last{delta.origin, delta.last};
+  if (record.kind != RecordKind::kRemote) exposed_.add({delta.updates.front().stamp, last});
   if (record.kind == RecordKind::kBroughtBack) rebuild_.mark_restored(record.row);
   if (record.kind == RecordKind::kLocal &&
       (last.actor == provisional_actor_ || provisional_.dots().of(last.actor))) {
@@ -144,7 +164,7 @@ void WalReplay::replay_delta(const LogRecord& record, bool after_gap) {
   } else {
     provisional_.close();
   }
-  applier_.apply(*delta);
+  applier_.apply(delta);
 }
 
 void WalReplay::replay_slice(const LogRecord& record) {

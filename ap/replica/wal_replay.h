@@ -7,7 +7,8 @@
 // next checkpoint records where the replayed WAL ended, and later starts ignore what precedes that.
 //
 // Invariant: the parts of a split bucket are applied together or not at all. Cells that no vector
-// covers would never be sent to a peer, and would show up as a divergence.
+// covers would never be sent to a peer, and would show up as a divergence. The same holds for the
+// parts of a split batch, which would show half of a transaction.
 #pragma once
 
 #include <cstdint>
@@ -50,7 +51,8 @@ class WalReplay {
   Incarnation start_after_gap(const RecoveredRecord& record, Incarnation checkpointed) const;
   void replay(const LogRecord& record, bool after_gap);
   void replay_provisional(const LogRecord& record);
-  void replay_delta(const LogRecord& record, bool after_gap);
+  void replay_batch(const LogRecord& record, bool after_gap);
+  void replay_delta(const LogRecord& record, Delta delta, bool after_gap);
   void replay_slice(const LogRecord& record);
 
   Table& table_;  // for Space::kMeta only
@@ -61,6 +63,8 @@ class WalReplay {
   Rebuild& rebuild_;
   RemoteApplier& applier_;
   std::vector<std::pair<SyncSlice, SliceContext>> parts_;  // of a split bucket
+  std::vector<std::pair<LogRecord, Delta>> batch_parts_;
+  Actor continuing_actor_;   // its next batch is not the last part
   Actor provisional_actor_;  // its writes are provisional at this point of the WAL
 };
 

@@ -32,12 +32,23 @@ CAPSTAN_AP_MUTANT(back_early);       // what a damaged copy kept comes back befo
 CAPSTAN_AP_MUTANT(gap_forgotten);    // records behind a WAL gap are replayed once it is released
 CAPSTAN_AP_MUTANT(voter_released);   // a member is removed before the keyspace Raft log is open
 CAPSTAN_AP_MUTANT(salvage_without_ttl);  // salvaged writes lose their TTLs
+CAPSTAN_AP_MUTANT(salvage_pushed);       // a restored write is sent before it is durable
 CAPSTAN_AP_MUTANT(contacts_kept);        // a joining member waits for contacts that were removed
 CAPSTAN_AP_MUTANT(any_still);            // "as before" is taken for whatever beat was heard last
 CAPSTAN_AP_MUTANT(yes_wins);        // who had not heard that a right was taken back gives it again
 CAPSTAN_AP_MUTANT(past_forgotten);  // I5  what a write had seen of past lives is not minded
 CAPSTAN_AP_MUTANT(late_relay);  // I7  what a member wrote in a past life still comes through others
 CAPSTAN_AP_MUTANT(no_horizon);  // I8  level 1 serves peers it has forgotten too much for
+CAPSTAN_AP_MUTANT(sync_reads_live);            // I10 the slices of a sync show different instants
+CAPSTAN_AP_MUTANT(slices_unstaged);            // I10 each slice is visible on arrival
+CAPSTAN_AP_MUTANT(any_server_continues);       // I10 a server that lacks staged writes continues
+CAPSTAN_AP_MUTANT(publish_before_checkpoint);  // I10 a crash can lose the rest of a publication
+CAPSTAN_AP_MUTANT(publication_forgotten);      // I10 a restart does not resume a publication
+CAPSTAN_AP_MUTANT(reads_during_publication);   // I10 requests do not wait for their buckets
+CAPSTAN_AP_MUTANT(serves_during_publication);  // I10 a replica serves a half-merged state
+CAPSTAN_AP_MUTANT(publication_not_a_dependency);  // I5  a write omits the half-merged sync
+CAPSTAN_AP_MUTANT(split_batch_pushed);  // I10 the parts of a large request are pushed one by one
+CAPSTAN_AP_MUTANT(split_batch_torn);    // I10 replay applies the first parts of a large request
 
 #undef CAPSTAN_AP_MUTANT
 

@@ -1,5 +1,5 @@
-// What a client is answered (core/api/request.h): the outcome, the reason why not, and what it asked
-// for.
+// What a client is answered (core/api/request.h): the outcome, the reason why not, and what it
+// asked for.
 #pragma once
 
 #include <cstddef>
@@ -284,8 +284,8 @@ struct StatusResult {
   // Latency of the successful reads and writes in the last whole second; -1: there were none.
   Micros read_p50 = -1, read_p99 = -1, write_p50 = -1, write_p99 = -1;
   Micros uptime = 0;
-  std::uint64_t resident_bytes = 0;  // memory of the process; 0: unknown
-  std::vector<std::string> errors;  // alarms and notes, as sentences
+  std::uint64_t resident_bytes = 0;                  // memory of the process; 0: unknown
+  std::vector<std::string> errors;                   // alarms and notes, as sentences
   std::vector<std::string> warnings;                 // advice that does not make the node unhealthy
   std::uint64_t quota_bytes = 0;                     // the storage quota; 0: none
   int cluster_version = 1, max_cluster_version = 1;  // active, and supported by this node
@@ -309,6 +309,10 @@ struct Conflict {
   bool loser_deletes = false, winner_deletes = false;
   Micros loser_wall = 0, winner_wall = 0;
   std::string rule;  // "lww" or "remove-wins"
+  // If `key` is the internal name of an element: its key, type and field (datatypes/row_name.h).
+  std::string collection = {}, type = {}, field = {};
+  std::string row = {};  // that internal name, where `key` holds the collection instead
+  std::int64_t loser_expires_ms = 0;  // the deadline of a lost string; 0: none
 };
 struct ConflictsResult {
   std::vector<Conflict> conflicts;
@@ -332,9 +336,9 @@ struct ExplainResult {
   std::vector<Part> parts;     // as the key is here; none: it never was, or long ago
   std::vector<Conflict> lost;  // writes of this key that lost here, the newest last
 };
-// This node's part of the accounts; a run is settled from all nodes' parts together (ap/replica/books.h).
-// A write's fate is the first that names it: survived anywhere, expired anywhere, and so on; an
-// acknowledged write in none of them is unaccounted for, which is a bug.
+// This node's part of the accounts; a run is settled from all nodes' parts together
+// (ap/replica/books.h). A write's fate is the first that names it: survived anywhere, expired
+// anywhere, and so on; an acknowledged write in none of them is unaccounted for, which is a bug.
 struct BooksResult {
   std::vector<std::string> survived;    // ids of the writes now visible, one a live or deleted cell
   std::vector<std::string> expired;     // ids whose key ended by itself and was taken away here

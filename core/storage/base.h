@@ -137,6 +137,8 @@ class Base {
   // The number of a commit that is durable, and not older than the last one that has returned. It
   // grows for the life of the file. 0: unknown. Any thread.
   virtual std::uint64_t last_commit() const { return 0; }
+  // How long it took to write and sync the last transaction. The thread that commits.
+  virtual Micros last_commit_duration() const { return 0; }
 
  protected:
   enum class Generation : std::uint8_t { kLive, kStaged };

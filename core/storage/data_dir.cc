@@ -150,7 +150,8 @@ WalOptions wal_options_for(const DataDirOptions& options, const DataDir& data, s
           .must_exist = !data.fresh,
           .accepts_loss = options.refills || options.salvages,
           .backend_lost = raft && !data.damaged.empty(),
-          .position_floor = static_cast<std::uint64_t>(now / std::chrono::microseconds(1))};
+          .position_floor = static_cast<std::uint64_t>(now / std::chrono::microseconds(1)),
+          .sector_bytes = 4096};
 }
 
 // Allocates as much of the reserve file as fits.
@@ -327,6 +328,7 @@ Result<DataDir> open_data_dir(const DataDirOptions& options) {
   if (stored && (out.fresh || found->creating)) stored = out.root->sync();
   if (stored && !options.receipt.empty()) stored = leave_receipt(options.receipt);
   if (!stored) return std::unexpected(stored.error());
+  if (out.identity.mode == Mode::kCp) keep_etcd_out(*out.root);
   return out;
 }
 

@@ -1,6 +1,6 @@
 // The asynchronous disk the engines see: append to the node's one WAL, checkpoint the table into
-// the base, install a snapshot. core/storage/disk_thread.h does it on real threads, tests/sim on simulated
-// time.
+// the base, install a snapshot. core/storage/disk_thread.h does it on real threads, tests/sim on
+// simulated time.
 //
 // Completions come back on the engine's thread, between begin_turn() and end_turn(), in order.
 // There is no error path for append: a write or sync that fails ends the process (contract.md),
@@ -55,6 +55,9 @@ class Disk {
 
   // Base::amend() on what all that was asked before has left there, on another thread; then `done`.
   virtual void amend(Amendment amendment, std::move_only_function<void()> done) = 0;
+
+  // Returns the free pages of the base to the file system, after all that was asked before.
+  virtual void defragment(std::move_only_function<void()> done) { done(); }
 
   // No record below `position` is needed any more: its segments may be reused.
   virtual void release(std::uint64_t position) = 0;

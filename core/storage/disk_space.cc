@@ -28,7 +28,7 @@ Status DiskSpace::measured(const SpaceInfo& space, Wal& wal) {
   // The retained log must not push the volume below the reserve, where client writes are refused.
   if (space.free_bytes / 2 < reserve) done = wal.retain(0);
   if (done && !writes_allowed()) {
-    const std::size_t keep = backend_fits_ ? std::max<std::size_t>(spares_, 1) : 1;
+    const std::size_t keep = backend_fits_ ? std::max<std::size_t>(spares_, 1) : spares_min(wal);
     done = wal.drop_past(keep);
     if (done) done = wal.drop_spares(keep);
     if (wal.spares() < spares_) spares_kept_ = false;
@@ -37,9 +37,17 @@ Status DiskSpace::measured(const SpaceInfo& space, Wal& wal) {
   return done;
 }
 
+// After a rollover the active segment takes the deletes, and the checkpoint will release the
+// previous segment as a new spare.
+std::size_t DiskSpace::spares_min(const Wal& wal) const {
+  const std::uint64_t segment = wal.segment_bytes();
+  const bool has_room = wal.preallocated_bytes() >= wal.spares() * segment + segment / 2;
+  return !backend_fits_ && has_room && wal.bytes() >= 2 * segment ? 0 : 1;
+}
+
 bool DiskSpace::needs_spare(const Wal& wal) const {
   if (!spare_may_fit_ || wal.spares() >= spares_) return false;
-  return wal.spares() == 0 || (reserve_free_ && backend_fits_);
+  return wal.spares() < spares_min(wal) || (reserve_free_ && backend_fits_);
 }
 
 Status DiskSpace::maintain_spares(Wal& wal, bool idle) {

@@ -1,9 +1,9 @@
 // Decides what a store accepts while its disk fills up (see core/storage/disk.h), and how many
 // spare WAL segments it keeps.
 //
-// The spares let deletes reach the WAL when no byte is free. If a checkpoint does not fit, all but
-// one are deleted to make room for it. Client writes resume when the reserve is free, the spares
-// are back and the checkpoint has succeeded.
+// The spares let deletes reach the WAL when no byte is free. If a checkpoint does not fit, they are
+// deleted to make room for it, except for one if the active segment has little room. Client writes
+// resume when the reserve is free, the spares are back and the checkpoint has succeeded.
 //
 // Functions that take the WAL belong to the WAL thread. The others are thread-safe.
 #pragma once
@@ -43,6 +43,7 @@ class DiskSpace {
   std::string problem() const;
 
  private:
+  std::size_t spares_min(const Wal& wal) const;
   void check_headroom(const Wal& wal);
 
   const std::size_t spares_;

@@ -43,6 +43,12 @@ constexpr int kExitDisk = 74;  // EX_IOERR
 // Afterwards nobody knows what the disk holds, so nothing may be answered any more, not even by a
 // destructor.
 [[noreturn]] void disk_failed(const char* what, const Error& error) {
+  if (error.code == ErrorCode::kTemporary) {
+    std::fprintf(stderr, "capstan: out of memory or file descriptors while %s (%s); exiting\n",
+                 what, error.context.c_str());
+    std::fflush(stderr);
+    ::_exit(EXIT_FAILURE);
+  }
   std::fprintf(stderr,
                "capstan: the disk failed while %s (%s); exiting immediately to avoid acknowledging "
                "writes that may not be durable\n",
@@ -355,6 +361,7 @@ void DiskThread::Shared::keeper_loop() {
           if (delay == 0) rest_at = maintain_at + microseconds(options.rest_after);
         } else {
           rest_at = kNever;
+          if (base.bytes_used() > base.bytes_live() + base.bytes_live() / 4) reclaim();
           base.rest();
           reader.rest();
         }
@@ -415,6 +422,7 @@ bool DiskThread::Shared::run_job(KeeperJob job) {
       if (job.took == nullptr) break;
       busy_until = micros_of(Clock::now()) + kBusyInterval;
       const std::scoped_lock lock(mutex);
+      figures.commit_micros.record(static_cast<std::uint64_t>(base.last_commit_duration()));
       job.took->record(static_cast<std::uint64_t>(micros_since(start)));
       break;
     }
@@ -523,6 +531,15 @@ void DiskThread::amend(Amendment amendment, std::move_only_function<void()> done
        .run = [&base = shared_->base, a = std::move(amendment)] { return base.amend(a); },
        .done = std::move(done),
        .garbage = {}});
+}
+
+void DiskThread::defragment(std::move_only_function<void()> done) {
+  const auto run = [&base = shared_->base] {
+    const Status reclaimed = base.reclaim();
+    return reclaimed || reclaimed.error().code == ErrorCode::kNoSpace ? Status() : reclaimed;
+  };
+  shared_->queue_job(
+      {.what = "reclaiming space", .run = run, .done = std::move(done), .garbage = {}});
 }
 
 void DiskThread::release(std::uint64_t position) {

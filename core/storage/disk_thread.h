@@ -1,5 +1,5 @@
-// core/storage/disk.h on real threads: one disk thread (log write and sync, nothing else) and one keeper
-// thread (checkpoints, amendments, staging, install).
+// core/storage/disk.h on real threads: one disk thread (log write and sync, nothing else) and one
+// keeper thread (checkpoints, amendments, staging, install).
 //
 //   loop: append() ─► queue ─► disk thread: all that waits = one group, write, sync ─┐
 //         checkpoint(), stage(), install() ─► queue ─► keeper thread: Base ──────────┤
@@ -7,7 +7,8 @@
 //
 // Group commit without a timer: whatever arrives while one sync runs is the next group. A write or
 // sync error prints one sentence and ends the process with code 74; a full disk only turns
-// writes_allowed() false and makes what was begun wait until there is room. See core/storage/disk_space.h.
+// writes_allowed() false and makes what was begun wait until there is room. See
+// core/storage/disk_space.h.
 #pragma once
 
 #include <functional>
@@ -60,6 +61,7 @@ class DiskThread : public Disk {
               std::move_only_function<void(std::uint64_t position)> done) override;
   void checkpoint(Table::Frozen frozen, std::move_only_function<void()> done) override;
   void amend(Amendment amendment, std::move_only_function<void()> done) override;
+  void defragment(std::move_only_function<void()> done) override;
   void release(std::uint64_t position) override;
   void retain_log(std::uint64_t position) override;
   void read_log(std::uint64_t position, std::size_t bytes_max,
@@ -90,6 +92,7 @@ class DiskThread : public Disk {
   struct Figures {
     Histogram sync_micros;  // one value a sync of the log
     Histogram checkpoint_micros;
+    Histogram commit_micros;  // of the transaction that ends each checkpoint
     std::uint64_t groups = 0, records = 0, bytes = 0;
   };
   // A copy; for /metrics.

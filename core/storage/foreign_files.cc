@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <string_view>
+#include <tuple>
 #include <vector>
 
 #include "core/storage/file.h"
@@ -16,10 +17,11 @@ struct OtherDatabase {
   std::string_view product;
   std::string_view advice = {};
 };
+constexpr std::string_view kEtcdDirectory = "member";
 constexpr std::string_view kEtcdAdvice =
     ". To migrate the data, run etcdctl snapshot save FILE and then capstan restore-backup FILE "
     "with the new --data-dir (see docs/migration.md)";
-constexpr std::array<OtherDatabase, 6> kOtherDatabases{{{"member", "etcd", kEtcdAdvice},
+constexpr std::array<OtherDatabase, 6> kOtherDatabases{{{kEtcdDirectory, "etcd", kEtcdAdvice},
                                                         {"dump.rdb", "Redis"},
                                                         {"appendonly.aof", "Redis"},
                                                         {"appendonlydir", "Redis"},
@@ -47,6 +49,11 @@ std::unexpected<Error> occupied(const std::string& path, const std::string& name
 
 }  // namespace
 
+void keep_etcd_out(Directory& root) {
+  // The file exists already, or the disk is full. The next start tries again.
+  if (root.create(std::string(kEtcdDirectory))) std::ignore = root.sync();
+}
+
 Status check_no_foreign_files(const std::string& path, bool unfinished) {
   const Result<std::vector<std::string>> names = entries_of(path);
   if (!names) return std::unexpected(names.error());
@@ -54,6 +61,7 @@ Status check_no_foreign_files(const std::string& path, bool unfinished) {
     if (!unfinished && std::ranges::count(kReservedNames, name) > 0) return occupied(path, name);
     const auto* other = std::ranges::find(kOtherDatabases, name, &OtherDatabase::file);
     if (other == kOtherDatabases.end()) continue;
+    if (name == kEtcdDirectory && !open_directory(path + "/" + name, false)) continue;
     return fail(ErrorCode::kMismatch, "the data directory " + path + " holds " +
                                           std::string(other->product) + " data (" + name +
                                           "), which Capstan cannot read. Nothing was changed. Move "

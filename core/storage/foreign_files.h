@@ -13,4 +13,9 @@ namespace capstan {
 // and its files are accepted too. Changes nothing.
 Status check_no_foreign_files(const std::string& path, bool unfinished);
 
+class Directory;
+// Creates an empty file where etcd needs its directory `member`. Without it, an etcd that is
+// started in this directory would serve an empty store without authentication.
+void keep_etcd_out(Directory& root);
+
 }  // namespace capstan

@@ -22,6 +22,7 @@
 #include <atomic>
 #include <bit>
 #include <cerrno>
+#include <chrono>
 #include <cstring>
 #include <mutex>
 #include <optional>
@@ -38,6 +39,7 @@
 #include "core/storage/mapped_file.h"
 #include "core/storage/run_filter_builder.h"
 #include "core/util/check.h"
+#include "core/util/memory_limit.h"
 #include "core/util/thread_sanitizer.h"
 
 namespace capstan {
@@ -108,6 +110,7 @@ class LmdbBase final : public Base {
     return std::max(file_->space.bytes_live(), shadowed_bytes_) - shadowed_bytes_;
   }
   std::uint64_t last_commit() const override { return last_commit_; }
+  Micros last_commit_duration() const override { return last_commit_duration_; }
 
  protected:
   Status write(Generation to, const ChangeSource& changes) override;
@@ -164,6 +167,7 @@ class LmdbBase final : public Base {
   std::size_t runs_per_space_ = 0;     // at most
   std::optional<Micros> last_run_at_;  // reset by a commit that writes a run
   std::uint64_t last_commit_bytes_ = 0;
+  Micros last_commit_duration_ = 0;
 };
 
 // Holds the shared read transaction for one call.
@@ -240,8 +244,7 @@ Result<std::unique_ptr<Opened>> LmdbBase::open_file(std::uint64_t map_bytes_min)
   const OpensUnseen unseen;
   // Read-ahead helps until the file no longer fits into memory.
   struct stat info{};
-  const auto memory = static_cast<std::uint64_t>(::sysconf(_SC_PHYS_PAGES)) *
-                      static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE));
+  const std::uint64_t memory = resident_memory_limit();
   const bool exists = ::stat(path_.c_str(), &info) == 0;
   const bool large = exists && static_cast<std::uint64_t>(info.st_size) > memory / 2;
   const unsigned flags = MDB_NOSUBDIR | MDB_NOTLS | (large ? unsigned{MDB_NORDAHEAD} : 0u);
@@ -285,6 +288,9 @@ bool LmdbBase::grow_map() {
 
 // Readers are known to their own opening only, so none may be left in the old one.
 bool LmdbBase::reopen(std::uint64_t map_bytes_min) {
+  // The new environment would punch out the freed pages that a view still reads. A view that opens
+  // after this check sees the latest commit, so it needs none of them.
+  if (const std::scoped_lock lock(reading_lock_); views_ > 0) return false;
   Result<std::unique_ptr<Opened>> fresh = open_file(map_bytes_min);
   if (!fresh || !set_up(**fresh, Staged::kKept)) return false;
   std::jthread dropping;
@@ -445,7 +451,9 @@ Status LmdbBase::transact_once(const Work& work) {
   if (done) done = writer.finish();
   changes_max_ = std::max<std::size_t>(changes_max_, writer.rows_written());
   if (!done) return done;
+  const auto began = std::chrono::steady_clock::now();
   if (int code = txn.commit(); code != 0) return failed("commit", code);
+  last_commit_duration_ = (std::chrono::steady_clock::now() - began) / std::chrono::microseconds(1);
   if (MDB_envinfo info{}; mdb_env_info(file_->env, &info) == 0) last_commit_ = info.me_last_txnid;
   stale_staged_ = false;
   follow(writer.manifest());

@@ -107,6 +107,7 @@ std::unexpected<Error> failed(const char* call, int code) {
   if (code == EIO && errno != EIO) code = ENOSPC;
   ErrorCode kind = ErrorCode::kIo;
   if (code == ENOSPC || code == EDQUOT || code == MDB_MAP_FULL) kind = ErrorCode::kNoSpace;
+  if (code == ENOMEM) kind = ErrorCode::kTemporary;
   for (const int damage : {MDB_CORRUPTED, MDB_PAGE_NOTFOUND, MDB_INVALID, MDB_PANIC,
                            MDB_CURSOR_FULL, MDB_PAGE_FULL, MDB_INCOMPATIBLE}) {
     if (code == damage) kind = ErrorCode::kCorrupt;

@@ -28,6 +28,7 @@ std::unexpected<Error> failed(const char* call, const std::string& path) {
   const int number = errno;
   ErrorCode code = ErrorCode::kIo;
   if (number == ENOSPC || number == EDQUOT) code = ErrorCode::kNoSpace;
+  if (number == ENOMEM || number == EMFILE || number == ENFILE) code = ErrorCode::kTemporary;
   if (number == ENOENT) code = ErrorCode::kNotFound;
   if (number == EEXIST) code = ErrorCode::kExists;
   return fail(code,
@@ -137,7 +138,8 @@ class PosixFile final : public File {
       return failed("open (O_DIRECT)", path_);
     }
     const AlignedBuffer buffer(static_cast<char*>(std::aligned_alloc(kBlock, kDirectChunk)));
-    if (buffer == nullptr) return fail(ErrorCode::kIo, "out of memory while reading " + path_);
+    if (buffer == nullptr)
+      return fail(ErrorCode::kTemporary, "out of memory while reading " + path_);
     std::string out;
     out.reserve(size);
     const std::uint64_t end = offset + size;

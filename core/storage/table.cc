@@ -95,6 +95,7 @@ class Merge {
 void Table::put(Space space, ByteView key, ByteView value) {
   count_row_access(key.size() + value.size());
   if (ErasedRanges& erased = erased_in(space); !erased.empty()) erased.exclude(key);
+  if (space == Space::kCell && !tombstones_.empty()) tombstones_.exclude(key);
   active_->set(space, key, value);
   if (space != Space::kNow) return;
   active_->has_savepoint() ? key_index_.erase(key) : key_index_.store(key, value);
@@ -255,7 +256,34 @@ bool Table::prepare_scan(Space space) const {
          active_->sort_some(space, kPreparedRowsMax);
 }
 
+void Table::scan_live_cells(ByteView from, ByteView to, bool (*is_tombstone)(ByteView),
+                            const Visitor& visit) const {
+  constexpr std::size_t kRunMin = 8;  // stepping over this many rows costs about as much as a jump
+  ErasedRanges::Range run;
+  std::size_t length = 0;
+  const auto end_run = [&] {
+    if (std::exchange(length, 0) >= kRunMin && !has_savepoint_) tombstones_.add(run);
+  };
+  for (std::string start(from); to.empty() || start < to;) {
+    std::optional<ErasedRanges::Range> known;
+    scan(Space::kCell, start, to, [&](ByteView key, ByteView value) {
+      if (!is_tombstone(value)) {
+        end_run();
+        return visit(key, value);
+      }
+      if (length++ == 0) run.from = key;
+      if (length >= kRunMin) run.to.assign(key).push_back('\0');
+      if (length % kRunMin == 0) known = tombstones_.find(key);
+      return !known;
+    });
+    if (!known) break;
+    start = run.to = std::move(known->to);
+  }
+  end_run();
+}
+
 void Table::roll_back() {
+  has_savepoint_ = false;
   active_->each_erased_since_savepoint(
       [this](const Memtable::Row& row) { erased_in(row.space).exclude(row.key); });
   active_->roll_back();
@@ -285,6 +313,7 @@ void Table::reset() {
   active_ = parts_.take();
   frozen_ = nullptr;
   erased_ = {};
+  tombstones_.clear();
 }
 
 void Table::failed(const Error& error) const {

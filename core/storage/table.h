@@ -70,13 +70,23 @@ class Table {
   // visitor.
   void scan(Space space, ByteView from, ByteView to, const Visitor& visit) const;
   void scan_back(Space space, ByteView from, ByteView to, const Visitor& visit) const;
+  // A scan of Space::kCell without its tombstones. It jumps over the runs of tombstones that
+  // earlier scans have passed, so `is_tombstone` must be the same function in every call.
+  void scan_live_cells(ByteView from, ByteView to, bool (*is_tombstone)(ByteView value),
+                       const Visitor& visit) const;
   // A scan first sorts the rows that were written to its space since the last one. This does a
   // bounded part of that work, and returns whether none is left.
   bool prepare_scan(Space space) const;
 
   // See Memtable. The savepoint must end before freeze(), snapshot() or reset().
-  void set_savepoint() { active_->set_savepoint(); }
-  void release_savepoint() { active_->release_savepoint(); }
+  void set_savepoint() {
+    active_->set_savepoint();
+    has_savepoint_ = true;
+  }
+  void release_savepoint() {
+    active_->release_savepoint();
+    has_savepoint_ = false;
+  }
   void roll_back();
 
   // The bytes of all reads so far, plus a fixed cost for each row, deleted rows included.
@@ -121,6 +131,8 @@ class Table {
   mutable RowCache key_index_;  // holds no write that roll_back() could undo
   mutable std::uint64_t work_ = 0;
   mutable std::array<ErasedRanges, static_cast<std::size_t>(Space::kCount)> erased_;
+  mutable ErasedRanges tombstones_;  // holds no range that roll_back() could make wrong
+  bool has_savepoint_ = false;
 };
 
 }  // namespace capstan

@@ -124,7 +124,7 @@ void Wal::State::activate(const wal::SegmentHeader& header, std::unique_ptr<File
 
 std::unexpected<Error> Wal::State::give_up(const Error& error) {
   failed = true;
-  return fail(ErrorCode::kIo, error.context);
+  return fail(error.code == ErrorCode::kTemporary ? error.code : ErrorCode::kIo, error.context);
 }
 
 Status Wal::State::record_segments(std::size_t released) {
@@ -188,18 +188,18 @@ std::size_t Wal::record_bytes(const Record& record) { return wal::encoded_bytes(
 
 Result<std::uint64_t> Wal::append(std::span<const Record> records) {
   CAPSTAN_ASSERT(!records.empty());
-  Result<std::uint64_t> appended = state_->append_group(records);
+  Result<std::uint64_t> appended = state_->append_group(records, state_->direct);
   if (appended) state_->sealed = false;
   return appended;
 }
 
-Result<std::uint64_t> Wal::State::append_group(std::span<const Record> records) {
+Result<std::uint64_t> Wal::State::append_group(std::span<const Record> records, bool ends_sector) {
   CAPSTAN_ASSERT(!failed);
   buffer.assign(wal::kGroupHeaderBytes, '\0');
   for (const Record& record : records) wal::append_record(buffer, record);
   if (buffer.size() > kWalGroupBytesMax)
     return fail(ErrorCode::kTooLarge, "wal: batch exceeds the size limit");
-  const std::size_t bytes = (buffer.size() + wal::kSector - 1) / wal::kSector * wal::kSector;
+  std::size_t bytes = (buffer.size() + wal::kSector - 1) / wal::kSector * wal::kSector;
   if (offset + bytes > groups_end()) {
     if (Status rolled = roll(bytes); !rolled) return std::unexpected(rolled.error());
   }
@@ -209,8 +209,14 @@ Result<std::uint64_t> Wal::State::append_group(std::span<const Record> records) 
       .records = static_cast<std::uint32_t>(records.size()),
       .previous = digest,
   };
-  const Hash128 group_digest = wal::finish_group(buffer, fields, salt);
-  CAPSTAN_ASSERT(buffer.size() == bytes && offset + bytes <= groups_end());
+  Hash128 last_digest = wal::finish_group(buffer, fields, salt);
+  CAPSTAN_ASSERT(buffer.size() == bytes);
+  std::uint64_t last = fields.number;
+  if (ends_sector) {
+    wal::pad_groups(buffer, offset, options.sector_bytes, durable, salt, last, last_digest);
+    bytes = buffer.size();
+  }
+  CAPSTAN_ASSERT(offset + bytes <= groups_end());
   // To the end of its page: the kernel would first read the rest of one it no longer caches, and
   // what a recycled segment held was written long ago.
   static const std::string zeros(wal::kPage, '\0');
@@ -223,13 +229,18 @@ Result<std::uint64_t> Wal::State::append_group(std::span<const Record> records) 
     return std::unexpected(written.error());
   }
   offset += bytes;
-  digest = group_digest;
-  return ++last_group;
+  digest = last_digest;
+  last_group = last;
+  return fields.number;
 }
 
 Status Wal::sync() {
   CAPSTAN_ASSERT(!state_->failed);
   if (state_->durable == state_->last_group) return {};
+  if (state_->offset % state_->options.sector_bytes != 0) {
+    const Result<std::uint64_t> padded = state_->append_group({}, true);
+    if (!padded && state_->failed) return std::unexpected(padded.error());
+  }
   if (Status synced = state_->active->sync(); !synced && !mutants::sync_error_ignored) {
     return state_->give_up(synced.error());
   }
@@ -240,7 +251,7 @@ Status Wal::sync() {
 Status Wal::seal() {
   if (Status synced = sync(); !synced) return synced;
   if (state_->sealed) return {};
-  if (Result<std::uint64_t> group = state_->append_group({}); !group) {
+  if (Result<std::uint64_t> group = state_->append_group({}, true); !group) {
     return std::unexpected(group.error());
   }
   state_->sealed = true;

@@ -34,13 +34,17 @@ struct WalOptions {
   NodeId node;
   std::size_t segment_bytes = kWalSegmentBytes;  // a multiple of 4 KiB, at least 16 KiB
   std::uint64_t salt_seed = 0;  // segments' salts are drawn from it; the caller's entropy or seed
-  std::size_t past = kWalPastSegments;  // released segments that stay readable (core/storage/wal_reader.h)
-  bool must_exist = false;              // a directory without segments has lost them
-  bool accepts_loss = true;             // false: newly found damage is kCorrupt and changes nothing
-  bool backend_lost = false;            // records a gap: released records are gone with the backend
+  std::size_t past =
+      kWalPastSegments;       // released segments that stay readable (core/storage/wal_reader.h)
+  bool must_exist = false;    // a directory without segments has lost them
+  bool accepts_loss = true;   // false: newly found damage is kCorrupt and changes nothing
+  bool backend_lost = false;  // records a gap: released records are gone with the backend
   // If the manifest is lost with the newest segment, positions resume above this value.
   std::uint64_t position_floor = 0;
   std::uint64_t backend_commit = 0;  // for the manifest, until release() names a later one
+  // The unit that a power failure can garble: 512 or 4096. Empty groups fill a sector before it is
+  // synced, so no later write touches it. Positions are therefore not consecutive.
+  std::size_t sector_bytes = 512;
 };
 
 class Wal {

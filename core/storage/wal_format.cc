@@ -139,6 +139,14 @@ Hash128 finish_group(std::string& buffer, const GroupFields& fields, std::uint64
   return xxh3_128(header, salt);
 }
 
+void pad_groups(std::string& groups, std::size_t offset, std::size_t sector_bytes,
+                std::uint64_t durable, std::uint64_t salt, std::uint64_t& last, Hash128& digest) {
+  for (std::string empty; (offset + groups.size()) % sector_bytes != 0; groups += empty) {
+    empty.assign(kGroupHeaderBytes, '\0');
+    digest = finish_group(empty, {++last, durable, 0, digest}, salt);
+  }
+}
+
 Found group_at(ByteView image, std::size_t offset, std::uint64_t salt) {
   Found found;
   if (offset > image.size() || image.size() - offset < kGroupHeaderBytes) return found;

@@ -64,6 +64,11 @@ struct GroupFields {
 };
 Hash128 finish_group(std::string& buffer, const GroupFields& fields, std::uint64_t salt);
 
+// Appends empty groups until `offset + groups.size()` is a multiple of `sector_bytes`. `last` and
+// `digest` describe the last group, before and after the call.
+void pad_groups(std::string& groups, std::size_t offset, std::size_t sector_bytes,
+                std::uint64_t durable, std::uint64_t salt, std::uint64_t& last, Hash128& digest);
+
 // What stands at `offset`. The header alone proves what it says about earlier groups.
 struct Found {
   std::optional<Group> header;  // body empty if it does not hold

@@ -106,7 +106,9 @@ class Recoverer {
                 .groups = image_.substr(wal::kPage, end_of_chain_ - wal::kPage),
                 .last_group = next_ - 1,
                 .digest = digest_,
-                .sealed = chained_.empty() || chained_.back().records == 0};
+                .sealed = std::ranges::all_of(chained_, [this](const wal::Group& group) {
+                  return group.records == 0 || group.number <= chained_.back().durable;
+                })};
     return start;
   }
   Start start(std::uint64_t salt) const {
@@ -172,6 +174,8 @@ class Recoverer {
     for (const wal::Group& group : chained_) add(group.body, group.records);
     const auto room = static_cast<std::size_t>(start.header.segment_bytes) - wal::kSegmentOverhead;
     if (!start.sealed && start.groups.size() + wal::kSector <= room) add({}, 0);
+    wal::pad_groups(start.groups, wal::kPage, options_.sector_bytes, start.last_group,
+                    start.header.salt, start.last_group, start.digest);
     CAPSTAN_ASSERT(start.groups.size() <= room);
   }
 
@@ -385,6 +389,8 @@ Result<Wal::Recovery> Wal::open(Directory& directory, WalOptions options) {
   CAPSTAN_ASSERT(options.segment_bytes % wal::kPage == 0 &&
                  options.segment_bytes >= 2 * wal::kSegmentOverhead &&
                  options.segment_bytes <= wal::kSegmentBytesMax);
+  CAPSTAN_ASSERT(options.sector_bytes % wal::kSector == 0 &&
+                 wal::kPage % options.sector_bytes == 0);
   auto state = std::make_unique<State>(directory, options);
   const Result<std::vector<std::string>> names = directory.list();
   if (!names) return std::unexpected(names.error());

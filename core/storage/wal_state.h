@@ -60,7 +60,7 @@ struct Wal::State {
   bool has_surplus_past() const { return past.size() > options.past && may_drop_past(); }
   // The oldest of `past` becomes a spare, or goes where there are enough.
   Status recycle_past();
-  Result<std::uint64_t> append_group(std::span<const Record> records);
+  Result<std::uint64_t> append_group(std::span<const Record> records, bool ends_sector);
 
   Directory& directory;
   WalOptions options;
@@ -77,7 +77,7 @@ struct Wal::State {
   bool sealed = true;            // the last group is empty, or there is none
   bool failed = false;           // an error that is final has happened
   bool direct = false;
-  std::string buffer;            // of one group
+  std::string buffer;  // of one group
 
   std::deque<Segment> past;          // released and still readable, oldest first
   std::deque<std::uint64_t> spares;  // numbers; whole and synced

@@ -11,16 +11,17 @@
 namespace capstan {
 
 enum class ErrorCode {
-  kIo,          // a system call failed; context holds the call, the path and errno's text
-  kNoSpace,     // ENOSPC or EDQUOT
-  kCorrupt,     // a checksum, length or chain does not hold
-  kMalformed,   // bytes that cannot be decoded
-  kTooLarge,    // past a bound of core/util/limits.h
+  kIo,         // a system call failed; context holds the call, the path and errno's text
+  kNoSpace,    // ENOSPC or EDQUOT
+  kCorrupt,    // a checksum, length or chain does not hold
+  kMalformed,  // bytes that cannot be decoded
+  kTooLarge,   // past a bound of core/util/limits.h
   kNotFound,
   kExists,
-  kMismatch,    // another cluster, node, mode or format version
-  kBusy,        // locked by another process
-  kInvalid,     // an argument or a configuration that makes no sense
+  kMismatch,   // another cluster, node, mode or format version
+  kBusy,       // locked by another process
+  kInvalid,    // an argument or a configuration that makes no sense
+  kTemporary,  // a later start can succeed: a name, a local address or memory is not available yet
 };
 
 struct Error {

@@ -59,6 +59,17 @@ void Engine::State::submit_own(RequestBody body, Answer answer) {
   submit(std::move(request), std::move(answer));
 }
 
+// The deletion does not wait for a task, so it precedes the write in the log.
+void Engine::State::delete_expired_keys_of(const RequestBody& write) {
+  for (TxnRequest& deletion : leases.deletions_before(write)) {
+    Request request;
+    request.caller.node_itself = true;
+    request.body = std::move(deletion);
+    Answer ignore = [](Reply&&) {};
+    admit(request, ignore);
+  }
+}
+
 std::optional<Refusal> Engine::State::check_member() const {
   if (raft.has_conflict()) return conflict_refusal();
   if (ctx.stopping) return safe_to_retry(Reason::kShuttingDown, config.name + " is shutting down.");
@@ -103,6 +114,7 @@ std::optional<Refusal> Engine::State::dispatch(Request& request, Answer& answer)
       return no;
     }
     (complete(), ...);
+    if (!request.caller.node_itself) delete_expired_keys_of(request.body);
     return proposals.add(request, who, options, answer);
   };
   const auto read_or_write = [&] { return is_write(request.body) ? write() : read(); };
@@ -174,11 +186,15 @@ std::optional<Refusal> Engine::State::dispatch(Request& request, Answer& answer)
           no = machine.read(hash, out.body.emplace<HashResult>());
         });
       },
-      [&](DefragmentRequest&) {
-        return local([&](Reply& out, Verdict&) {
-          if (log.is_dirty()) log.request_checkpoint();
+      [&](DefragmentRequest&) -> Verdict {
+        if (Verdict no = denied()) return no;
+        if (log.is_dirty()) log.request_checkpoint();
+        ctx.disk.defragment(ctx.guard([this, answer = std::move(answer)]() mutable {
+          Reply out = ctx.reply();
           out.body = DefragmentResult{};
-        });
+          answer(std::move(out));
+        }));
+        return std::nullopt;
       },
       [&]<class T>(T&) -> Verdict {
         static_assert(kTraits<T>.cp != traits::kCpLocal, "a local request needs an overload");

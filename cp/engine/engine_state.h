@@ -74,6 +74,7 @@ struct Engine::State {
   // engine_requests.cc. A function that returns no refusal has taken or called `answer`.
   void submit(Request&& request, Answer&& answer);
   void admit(Request& request, Answer& answer);
+  void delete_expired_keys_of(const RequestBody& write);
   void submit_own(RequestBody body, Answer answer = [](Reply&&) {});
   std::optional<Refusal> check_member() const;
   std::optional<Refusal> dispatch(Request& request, Answer& answer);

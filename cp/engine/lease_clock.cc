@@ -5,6 +5,7 @@
 #include <variant>
 
 #include "core/util/clock_offsets.h"
+#include "cp/engine/due_keys.h"
 #include "cp/raft/mutants.h"
 #include "cp/state/relative_expiry.h"
 #include "cp/state/txn.h"
@@ -119,18 +120,49 @@ void LeaseClock::adapt_expiry(TxnRequest& txn, Answer& answer) const {
   if (!uses_wall_time() || is_serializable(txn)) use_relative_expiry(txn, ctx_.now.wall, answer);
 }
 
-bool LeaseClock::reads_must_wait() {
-  constexpr Micros kWaitMax = kSecond;  // in a new term
-  constexpr Micros kStaleAfter = 1'500 * kMillisecond, kOverdueAfter = 100 * kMillisecond;
-  if (!ctx_.machine.mvcc().moments().any() || !uses_wall_time()) return false;
-  const ExpiryClock& clock = ctx_.machine.mvcc().clock();
-  if (!clock.absolute()) return true;
-  if (ctx_.since(term_applied_at_) >= kWaitMax) return false;
-  const std::optional<WallTime> wall = wall_time();
-  if (!wall) return true;
-  const Micros time = clock.at(wall->earliest);
-  return time - clock.now(time_) > kStaleAfter ||
-         ctx_.machine.keyspaces().end_of_keys(time - kOverdueAfter).has_value();
+std::optional<Micros> LeaseClock::local_time() {
+  const Mvcc& mvcc = ctx_.machine.mvcc();
+  if (!mvcc.moments().any() || !mvcc.clock().absolute()) return std::nullopt;
+  if (std::exchange(local_time_at_, ctx_.now.monotonic) != ctx_.now.monotonic) {
+    local_time_ = wall_time().transform([](const WallTime& wall) { return wall.earliest; });
+  }
+  return Mutants::on(Mutant::kDeadlineNotAwaited) ? std::nullopt : local_time_;
+}
+
+bool LeaseClock::read_must_wait(const RequestBody& body, Micros since) {
+  constexpr Micros kWaitMax = kSecond, kStaleAfter = 1'500 * kMillisecond;
+  const Mvcc& mvcc = ctx_.machine.mvcc();
+  if (!mvcc.moments().any() || !uses_wall_time()) return false;
+  if (!mvcc.clock().absolute()) return true;
+  const bool in_new_term = ctx_.since(term_applied_at_) < kWaitMax;
+  const std::optional<Micros> wall = local_time();
+  if (!wall) return in_new_term && !Mutants::on(Mutant::kDeadlineNotAwaited);
+  const Micros logged = mvcc.clock().now(time_), now = mvcc.clock().at(*wall);
+  if (in_new_term && now - logged > kStaleAfter) return true;
+  if (!in_new_term && ctx_.since(since) >= kWaitMax) return false;
+  const DueKeys due = find_due_keys(ctx_.machine, body, logged / kMillisecond + 1,
+                                    (now - ctx_.since(since)) / kMillisecond);
+  return !due.keys.empty() || due.incomplete;
+}
+
+std::vector<TxnRequest> LeaseClock::deletions_before(const RequestBody& write) {
+  constexpr std::size_t kRowsMax = std::size_t{1} << 20;  // more than a request may delete
+  constexpr std::size_t kKeysPerEntry = 1024;
+  const std::optional<Micros> wall = local_time();
+  if (!wall) return {};
+  const Micros now = ctx_.machine.mvcc().clock().at(*wall);
+  DueKeys due = find_due_keys(ctx_.machine, write, -kNever, now / kMillisecond, kRowsMax);
+  std::vector<TxnRequest> deletions;
+  for (auto key = due.keys.begin(); key != due.keys.end();) {
+    DataRequest end{{"end"}};
+    std::size_t bytes = 0;
+    for (; key != due.keys.end() && end.args.size() <= kKeysPerEntry && bytes < kEntryBytesMax;
+         ++key) {
+      bytes += end.args.emplace_back(std::move(*key)).size();
+    }
+    deletions.push_back({{}, {{std::move(end)}}, {}, true});
+  }
+  return deletions;
 }
 
 LeaseTimeToLiveResult LeaseClock::time_to_live(const LeaseTimeToLiveRequest& request,

@@ -49,8 +49,14 @@ class LeaseClock {
 
   // Rewrites absolute deadlines if the transaction will run without the wall time.
   void adapt_expiry(TxnRequest& txn, Answer& answer) const;
-  // Deadlines pass while the cluster is down. Reads wait briefly for a new leader to catch up.
-  bool reads_must_wait();
+  // Whether a linearizable read that arrived at `since` must wait for the logged time: it names a
+  // key that had expired by then, or a new leader has not logged the time yet. Waits 1 s at most.
+  bool read_must_wait(const RequestBody& body, Micros since);
+  // The time for a serializable read, or nullopt if it is unknown or not needed.
+  std::optional<Micros> local_time();
+  // Transactions that delete the expired keys of a write. The caller submits them first, so that
+  // comparisons, previous values and counts do not include them.
+  std::vector<TxnRequest> deletions_before(const RequestBody& write);
   LeaseTimeToLiveResult time_to_live(const LeaseTimeToLiveRequest& request,
                                      RequestBudget& budget) const;
   bool is_expired_locally(ByteView command) const;  // for the mutant kExpiryByApplyClock
@@ -75,6 +81,8 @@ class LeaseClock {
   QuorumClock quorum_clock_;
   Term wall_time_term_;  // in which this member last proposed the wall time
   Micros term_applied_at_ = 0;
+  std::optional<Micros> local_time_;  // as of `local_time_at_`
+  Micros local_time_at_ = -1;
 };
 
 }  // namespace capstan::cp

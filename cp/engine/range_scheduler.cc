@@ -15,7 +15,8 @@ namespace capstan::cp {
 
 class RangeScheduler::Stream final : public RangeStream {
  public:
-  Stream(RangeScheduler& scheduler, RangeRequest request, std::function<void()> ready)
+  Stream(RangeScheduler& scheduler, RangeRequest request, std::optional<std::int64_t> now_ms,
+         std::function<void()> ready)
       : scheduler_(scheduler),
         ctx_(scheduler.ctx_),
         alive_(scheduler.lifetime_),
@@ -23,6 +24,7 @@ class RangeScheduler::Stream final : public RangeStream {
         ready_(std::move(ready)),
         walk_(ctx_.machine.mvcc().begin_range(request_)),
         read_at_(ctx_.now.monotonic) {
+    walk_.now_ms = now_ms;
     scheduler_.streams_.push_back(this);
     ctx_.machine.keep_cut_links(true);
   }
@@ -53,7 +55,11 @@ class RangeScheduler::Stream final : public RangeStream {
     return Slice{std::move(kvs), walk_.done, walk_.more, walk_.count};
   }
 
-  void rewind() override { walk_ = ctx_.machine.mvcc().begin_range(request_); }
+  void rewind() override {
+    const std::optional<std::int64_t> now_ms = walk_.now_ms;
+    walk_ = ctx_.machine.mvcc().begin_range(request_);
+    walk_.now_ms = now_ms;
+  }
   void wake() const { ready_(); }
 
   bool blocks_sweep(Revision target) {
@@ -87,7 +93,8 @@ std::optional<Refusal> RangeScheduler::read(const RequestBody& body,
                         limits_for_read(body, ctx_.config.request_limits));
   }
   if (auto refusal = machine.mvcc().check_revision(request.revision)) return refusal;
-  Mvcc::RangeWalk walk = machine.mvcc().begin_range(request);
+  const Micros now = machine.mvcc().clock().now(machine.leases().facts().time);
+  Mvcc::RangeWalk walk = machine.mvcc().begin_range(request, now / kMillisecond);
   if (walk.done) return machine.read(request, out.body.emplace<RangeResult>());
   std::vector<KeyValue> first =
       machine.mvcc().range_slice(request, walk, {.keys = ctx_.config.range_slice_keys});
@@ -98,7 +105,7 @@ std::optional<Refusal> RangeScheduler::read(const RequestBody& body,
   // Every slice has the same revision, also if the client asked for the current one.
   RangeRequest fixed = request;
   fixed.revision = static_cast<std::int64_t>(walk.at.value);
-  out.range = std::make_shared<Stream>(*this, std::move(fixed), more_ready);
+  out.range = std::make_shared<Stream>(*this, std::move(fixed), walk.now_ms, more_ready);
   return std::nullopt;
 }
 

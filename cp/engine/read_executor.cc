@@ -45,7 +45,8 @@ void ReadExecutor::run(ReadQueue& queue) {
   std::size_t prefetched = 0;
   while (const std::optional<Index> index = queue.next_ready()) {
     if (long_read_) break;
-    if (*index && leases_.reads_must_wait()) break;
+    const Read& next = queue.upcoming().front();
+    if (*index && leases_.read_must_wait(next.body, next.since)) break;
     if (prefetched == 0) prefetched = prefetch_gets(ctx_.table, queue.upcoming());
     --prefetched;
     Read read = queue.take_ready();
@@ -144,7 +145,9 @@ std::optional<Refusal> ReadExecutor::query(const Read& read, Reply& out) {
         static_assert(!kQueued, "a linearizable read needs a handler");
         CAPSTAN_ASSERT(kQueued);
       }};
+  if (read.serializable) machine.set_local_time(leases_.local_time());
   std::visit(handlers, read.body);
+  machine.set_local_time(std::nullopt);
   if (budget.exceeded()) no = budget.refusal();
   return no;
 }

@@ -66,6 +66,8 @@ enum class Mutant {
   kFirstListRequired = 82,        // an empty member heeds only the members of its first list
   kDamagedFounderAwaited = 83,    // a WAL that was damaged before any election blocks the founding
   kReleasedGroupsRead = 84,       // a catch-up reads groups that the retention no longer keeps
+  kExpiredKeyRead = 85,           // a range returns keys that have expired and are not deleted yet
+  kDeadlineNotAwaited = 86,       // a request uses the logged time although a deadline has passed
 };
 
 struct Mutants {

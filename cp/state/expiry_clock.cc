@@ -37,6 +37,7 @@ void ExpiryClock::save(Table& table) const {
 }
 
 void ExpiryClock::apply(const WallTime& time, Micros lease_time, bool has_deadlines) {
+  CAPSTAN_ASSERT(!local_time_);
   // Whole milliseconds divide exactly, also where a reading is negative.
   const Micros earliest = time.earliest / kMillisecond * kMillisecond;
   if (earliest > time_.earliest || time_.earliest - earliest > kIgnoredStepBack) {

@@ -8,6 +8,7 @@
 // The clock follows a large step backwards, so a wrong time does not outlast its correction.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 
@@ -26,7 +27,12 @@ class ExpiryClock {
   // Unix time minus this clock.
   std::optional<std::int64_t> offset_ms() const { return offset_ms_; }
   // Keys with a deadline up to this time have expired.
-  Micros now(Micros lease_time) const { return absolute() ? at(time_.earliest) : lease_time; }
+  Micros now(Micros lease_time) const {
+    return absolute() ? at(std::max(time_.earliest, local_time_.value_or(0))) : lease_time;
+  }
+  // A serializable read does not wait for the log, so it runs at this member's Unix time. Reset the
+  // time before the next command is applied.
+  void set_local_time(std::optional<Micros> wall) { local_time_ = wall; }
   // A new TTL counts from this time.
   Micros ttl_start(Micros lease_time) const { return absolute() ? at(time_.latest) : lease_time; }
   // The reading at a Unix time. The clock must be absolute.
@@ -35,6 +41,7 @@ class ExpiryClock {
  private:
   std::optional<std::int64_t> offset_ms_;
   WallTime time_;
+  std::optional<Micros> local_time_;
 };
 
 }  // namespace capstan::cp

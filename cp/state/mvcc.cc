@@ -529,7 +529,26 @@ RangeResult Mvcc::range(const RangeRequest& request) const {
   return range(request, unlimited, true);
 }
 
-RangeResult Mvcc::range(const RangeRequest& request, RequestBudget& budget, bool keeps) const {
+std::optional<std::int64_t> Mvcc::expiry_time(const RangeRequest& request,
+                                              std::optional<std::int64_t> now_ms) const {
+  const bool applies = now_ms && request.revision <= 0 && moments_.maybe_due(*now_ms);
+  return applies && !Mutants::on(Mutant::kExpiredKeyRead) ? now_ms : std::nullopt;
+}
+
+bool Mvcc::is_expired(ByteView key, Revision at, std::int64_t now_ms) const {
+  KeyBounds row = KeyBounds::between(expiry_name(key), {});
+  row.single = true;
+  bool expired = false;
+  each_at(row, at, 1, [&](const Version& version) {
+    expired = std::stoll(read(version).value) <= now_ms;
+    return true;
+  });
+  return expired;
+}
+
+RangeResult Mvcc::range(const RangeRequest& request, RequestBudget& budget, bool keeps,
+                        std::optional<std::int64_t> now_ms) const {
+  now_ms = expiry_time(request, now_ms);
   KeyBounds bounds(request.range);
   RangeResult result;
   if (bounds.empty() || !budget.read(kLookupCost)) return result;
@@ -542,6 +561,9 @@ RangeResult Mvcc::range(const RangeRequest& request, RequestBudget& budget, bool
   };
   std::vector<Row> kept;
   const auto take = [&](const Version& version) {
+    if (now_ms && is_expired(version.key, revision(), *now_ms)) {
+      return budget.read(kElementCost + version.key.size());
+    }
     ++result.count;
     const std::size_t old_value = version.value ? kLookupCost + version.value->size() : 0;
     if (!budget.read(kElementCost + version.key.size() + old_value)) return false;
@@ -590,8 +612,10 @@ RangeResult Mvcc::range(const RangeRequest& request, RequestBudget& budget, bool
   return result;
 }
 
-Mvcc::RangeWalk Mvcc::begin_range(const RangeRequest& request) const {
+Mvcc::RangeWalk Mvcc::begin_range(const RangeRequest& request,
+                                  std::optional<std::int64_t> now_ms) const {
   RangeWalk walk;
+  walk.now_ms = expiry_time(request, now_ms);
   walk.at = request.revision > 0 ? Revision{static_cast<std::uint64_t>(request.revision)}
                                  : facts_.revision;
   const KeyBounds bounds(request.range);
@@ -608,6 +632,7 @@ std::vector<KeyValue> Mvcc::range_slice(const RangeRequest& request, RangeWalk& 
   bounds.from = walk.next;
   const Revision at = Mutants::on(Mutant::kLongRangeReadsNow) ? facts_.revision : walk.at;
   std::optional<std::string> next = each_at(bounds, at, budget.keys, [&](const Version& version) {
+    if (walk.now_ms && is_expired(version.key, at, *walk.now_ms)) return true;
     ++walk.count;
     if (request.count_only || walk.more) return true;
     KeyValue kv = key_value(version.key, version.head, version.place);

@@ -157,16 +157,19 @@ class Mvcc {
   RangeResult range(const RangeRequest& request) const;
   // Stops when the budget is exceeded. The result stays charged, even if `keeps` is false and the
   // rows are left out of it.
-  RangeResult range(const RangeRequest& request, RequestBudget& budget, bool keeps) const;
+  // A read of the current revision omits the keys whose deadline is at or before `now_ms`.
+  RangeResult range(const RangeRequest& request, RequestBudget& budget, bool keeps,
+                    std::optional<std::int64_t> now_ms = {}) const;
   // A range read in slices, all at one revision; between two of them anything may be written, and
   // compacted, but what `at` needs must not have been swept.
   struct RangeWalk {
     Revision at;
     std::string next;  // the key it goes on with
     bool done = false;
-    bool more = false;        // the limit left some out
-    std::int64_t count = 0;   // of keys in the range, so far
-    std::int64_t listed = 0;  // what the limit counts
+    bool more = false;                   // the limit left some out
+    std::int64_t count = 0;              // of keys in the range, so far
+    std::int64_t listed = 0;             // what the limit counts
+    std::optional<std::int64_t> now_ms;  // keys that had expired by then at `at` are omitted
   };
   struct RangeBudget {
     std::size_t keys = kRangeSliceKeys;    // looked at, of those that are there and those gone
@@ -178,7 +181,7 @@ class Mvcc {
   void keep_cut_links(bool on);
   bool lost_cut_links() const { return cut_links_lost_; }
   // `request` wants no sort (core/api/key_range.h) and is no single key.
-  RangeWalk begin_range(const RangeRequest& request) const;
+  RangeWalk begin_range(const RangeRequest& request, std::optional<std::int64_t> now_ms = {}) const;
   std::vector<KeyValue> range_slice(const RangeRequest& request, RangeWalk& walk,
                                     RangeBudget budget) const;
   std::optional<KeyValue> get(ByteView key) const;
@@ -222,6 +225,10 @@ class Mvcc {
                                      const VersionVisitor& visit) const;
   // Shows the version of one key at `at`, if it was there then. False: the visitor has had enough.
   bool show_at(ByteView key, const Tip& tip, Revision at, const VersionVisitor& visit) const;
+  // `now_ms` if a key of `request` may have expired by then, and otherwise nullopt.
+  std::optional<std::int64_t> expiry_time(const RangeRequest& request,
+                                          std::optional<std::int64_t> now_ms) const;
+  bool is_expired(ByteView key, Revision at, std::int64_t now_ms) const;
   std::string change_bytes(Place place) const;
   // The same where it may have been swept away: nullopt.
   std::optional<std::string> change_bytes_if_kept(Place place) const;

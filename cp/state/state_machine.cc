@@ -346,7 +346,7 @@ std::optional<Refusal> StateMachine::read(const TxnRequest& request, TxnResult& 
   CAPSTAN_ASSERT(!is_write(request));
   CommandBudget budget(limits, true);
   budget.effects().observe(table_);
-  TxnRun run(mvcc_, leases_, request, budget);
+  TxnRun run(mvcc_, leases_, request, budget, TxnRun::Source::kRead);
   if (auto refusal = run.check()) return refusal;
   out = run.run();
   if (budget.effects().exceeded()) return budget.effects().refusal();

@@ -32,7 +32,7 @@ struct Applied {
   std::optional<Refusal> refusal;  // nothing was changed
   Revision revision;               // of the store after it
   ReplyBody body;
-  bool undecodable = false;  // other members may have applied it, so the caller must stop
+  bool undecodable = false;      // other members may have applied it, so the caller must stop
   bool reply_too_large = false;  // the command had no limits and was applied; `body` is incomplete
 };
 
@@ -104,6 +104,7 @@ class StateMachine {
   void begin_sweep(Revision target) { mvcc_.begin_sweep(target); }
   void swept(const Mvcc::Sweep& after) { mvcc_.swept(after); }
 
+  void set_local_time(std::optional<Micros> wall) { mvcc_.clock().set_local_time(wall); }
   void keep_cut_links(bool on) { mvcc_.keep_cut_links(on); }
 
   // Refused at what is compacted, too, as etcd does.

@@ -56,7 +56,10 @@ bool holds(const Compare& compare, const KeyValue* kv) {
   return false;
 }
 
-bool holds(Mvcc& mvcc, const Leases& leases, const Compare& compare, RequestBudget& budget) {
+// A logged transaction compares the stored keys, as every release does. Its node deletes the
+// expired ones first (cp/engine/lease_clock.h).
+bool holds(Mvcc& mvcc, const Leases& leases, const Compare& compare, RequestBudget& budget,
+           TxnRun::Source source) {
   if (!budget.read(kLookupCost)) return false;
   if (compare.target == CompareTarget::kLastChange) {
     const MvccData store(mvcc, leases);
@@ -72,13 +75,17 @@ bool holds(Mvcc& mvcc, const Leases& leases, const Compare& compare, RequestBudg
   const auto holds_for = [&](const KeyValue& kv) {
     return budget.read(kLookupCost + kv.key.size() + kv.value.size()) && holds(compare, &kv);
   };
+  const auto is_hidden = [&](const KeyValue& kv) {
+    return source == TxnRun::Source::kRead && data::has_ended(MvccData(mvcc, leases), kv.key);
+  };
   if (bounds.single) {
     const auto kv = by_value ? mvcc.get(bounds.from) : mvcc.get_metadata(bounds.from);
-    return kv ? holds_for(*kv) : holds(compare, nullptr);
+    return kv && !is_hidden(*kv) ? holds_for(*kv) : holds(compare, nullptr);
   }
   bool any = false, all = true;
   mvcc.each(bounds, by_value ? Mvcc::Values::kRead : Mvcc::Values::kLeftOut,
             [&](const KeyValue& kv) {
+              if (is_hidden(kv)) return budget.read(kLookupCost + kv.key.size());
               any = true;
               return all = holds_for(kv);
             });
@@ -157,9 +164,10 @@ std::optional<Refusal> check_put(const Mvcc& mvcc, const Leases& leases, const P
 
 RangeResult read_range(Mvcc& mvcc, const Leases& leases, const RangeRequest& request,
                        RequestBudget& budget, bool keeps) {
-  RangeResult result = mvcc.range(request, budget, keeps);
+  const MvccData store(mvcc, leases);
+  RangeResult result = mvcc.range(request, budget, keeps, store.now());
   if (result.count == 0 && request.range.end.empty() && request.revision <= 0) {
-    result.holds_collection = data::holds_collection(MvccData(mvcc, leases), request.range.key);
+    result.holds_collection = data::holds_collection(store, request.range.key);
   }
   return result;
 }
@@ -225,14 +233,15 @@ void erase_row(Mvcc& mvcc, const Leases& leases, const std::string& name) {
   MvccData(mvcc, leases).erase(name);
 }
 
-TxnRun::TxnRun(Mvcc& mvcc, const Leases& leases, const TxnRequest& txn, CommandBudget& budget)
-    : mvcc_(mvcc), leases_(leases), txn_(txn), budget_(budget) {
+TxnRun::TxnRun(Mvcc& mvcc, const Leases& leases, const TxnRequest& txn, CommandBudget& budget,
+               Source source)
+    : mvcc_(mvcc), leases_(leases), txn_(txn), budget_(budget), source_(source) {
   decide(txn);
 }
 
 void TxnRun::decide(const TxnRequest& txn) {
   const bool success = std::ranges::all_of(txn.compare, [this](const Compare& c) {
-    return holds(mvcc_, leases_, c, budget_.effects());
+    return holds(mvcc_, leases_, c, budget_.effects(), source_);
   });
   path_.push_back(success);
   if (txn.in_order) return;
@@ -277,8 +286,8 @@ TxnResult TxnRun::run(const TxnRequest& txn, std::size_t& step) {
     ResponseOp response;
     mvcc_.events().next_command();
     if (const auto* nested = std::get_if<TxnRequest>(&op.op)) {
-      response.result =
-          txn.in_order ? TxnRun(mvcc_, leases_, *nested, budget_).run() : run(*nested, step);
+      response.result = txn.in_order ? TxnRun(mvcc_, leases_, *nested, budget_, source_).run()
+                                     : run(*nested, step);
     } else if (const auto* range = std::get_if<RangeRequest>(&op.op)) {
       if (budget_.runs_reads()) {
         response.result =

@@ -23,8 +23,11 @@ bool is_serializable(const TxnRequest& txn);
 // One transaction against one state.
 class TxnRun {
  public:
+  enum class Source : bool { kLog, kRead };
+
   // Stops early if budget.effects() is exceeded. The caller must then roll back.
-  TxnRun(Mvcc& mvcc, const Leases& leases, const TxnRequest& txn, CommandBudget& budget);
+  TxnRun(Mvcc& mvcc, const Leases& leases, const TxnRequest& txn, CommandBudget& budget,
+         Source source = Source::kLog);
 
   // What on the chosen path cannot be done; then nothing may be run.
   std::optional<Refusal> check() const;
@@ -46,6 +49,7 @@ class TxnRun {
   const Leases& leases_;
   const TxnRequest& txn_;
   CommandBudget& budget_;
+  const Source source_;
   bool reports_all_errors_ = false;
   RequestBudget error_search_{RequestLimits()};
   std::vector<bool> path_;  // success or failure, of each transaction met, outer first

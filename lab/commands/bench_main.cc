@@ -152,7 +152,8 @@ int bench_endpoints(const node::Invocation& call, BenchLoop& loop, BenchSettings
                      denied ? node::kExitNotAllowed : node::kExitUnreachable);
   }
   std::fputs((settings.json ? json_text : plain_text)(settings.plan, *result).c_str(), stdout);
-  return result->errors.empty() ? node::kExitDone : node::kExitNo;
+  // A run with --every is there to show a disturbance, so errors are part of its result.
+  return result->errors.empty() || settings.plan.part > 0 ? node::kExitDone : node::kExitNo;
 }
 
 Result<BenchOutput> compare_local_clusters(BenchLoop& loop, BenchSettings& settings) {

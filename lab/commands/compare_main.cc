@@ -31,6 +31,9 @@ std::string write_reports(const CompareSettings& settings, const OutputFiles& fi
   for (const auto& [extension, text] : files) {
     if (!write_file(settings.stem + extension, text))
       return "cannot write " + settings.stem + extension;
+    const std::string copy = settings.short_stem + extension;
+    if (settings.short_stem.empty() || settings.short_stem == settings.stem) continue;
+    if (!write_file(copy, text)) return "cannot write " + copy;
   }
   return "";
 }

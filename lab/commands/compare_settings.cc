@@ -411,6 +411,9 @@ node::Checked<CompareSettings> compare_settings(const node::Parsed& flags) {
       return std::unexpected(*error);
   }
   settings.stem = settings.out + '/' + output_name(flags, settings);
+  if (const auto& [plan, workload] = settings.experiments.front(); !workload && !settings.sweep) {
+    settings.short_stem = settings.out + "/compare-" + std::to_string(plan.seed);
+  }
   return settings;
 }
 

@@ -23,7 +23,8 @@ struct CompareSettings {
   std::optional<Sweep> sweep = {};
   std::uint32_t seeds = 1;
   std::string out = {};
-  std::string stem = {};  // the path of the output files, without an extension
+  std::string stem = {};        // the path of the output files, without an extension
+  std::string short_stem = {};  // of their copies, under the name that release 0.1.0 used; or empty
   bool json = false;
   bool history = false;
 };

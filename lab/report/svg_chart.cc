@@ -5,6 +5,8 @@
 
 #include "lab/report/formatted.h"
 
+#include "core/util/escape.h"
+
 namespace capstan::lab {
 namespace {
 
@@ -198,14 +200,20 @@ std::string escaped(std::string_view text) {
   constexpr std::string_view kSpecial = "&<>\"'";
   constexpr std::string_view kEntities[] = {"&amp;", "&lt;", "&gt;", "&quot;", "&#39;"};
   std::string out;
-  for (const char c : text) {
+  while (!text.empty()) {
+    const char c = text.front();
+    const std::string_view character = text.substr(0, utf8_sequence_size(text));
+    const bool is_control = static_cast<unsigned char>(c) < 0x20 && c != '\n' && c != '\t';
+    // XML also excludes U+FFFE and U+FFFF.
+    const bool is_excluded = character == "\xef\xbf\xbe" || character == "\xef\xbf\xbf";
     if (const std::size_t at = kSpecial.find(c); at != std::string_view::npos) {
       out += kEntities[at];
-    } else if (static_cast<unsigned char>(c) < 0x20 && c != '\n' && c != '\t') {
+    } else if (character.empty() || is_control || is_excluded) {
       out += "\xef\xbf\xbd";
     } else {
-      out += c;
+      out += character;
     }
+    text.remove_prefix(std::max<std::size_t>(character.size(), 1));
   }
   return out;
 }

@@ -11,8 +11,10 @@
 #include <sstream>
 
 #include "core/util/ascii.h"
+#include "core/util/escape.h"
 #include "lab/run/workload.h"
 #include "node/config/options.h"
+#include "node/config/toml_limits.h"
 
 namespace capstan::lab {
 namespace {
@@ -195,7 +197,8 @@ Invariant read_invariant(const WorkloadField& table, const Dataset& data) {
   if (rule == InvariantRule::kNonNegative && data.type != ValueType::kBounded) {
     field.reject("the rule non-negative requires type = \"bounded\".");
   }
-  return {table["name"] ? table["name"].text() : field.text() + " in " + data.name, rule};
+  return {table["name"] ? escape_controls(table["name"].text()) : field.text() + " in " + data.name,
+          rule};
 }
 
 void read_mix(const WorkloadField& table, Dataset& data) {
@@ -304,7 +307,8 @@ Workload read_workload(const WorkloadField& root, const std::string& path) {
   Workload workload{.name = std::filesystem::path(path).stem().string()};
   std::ranges::replace_if(workload.name, std::not_fn(is_name_character), '-');
   if (const auto field = root["name"]) workload.name = field.identifier();
-  if (const auto field = root["description"]) workload.description = field.text();
+  if (const auto field = root["description"])
+    workload.description = escape_controls(field.text(), "\n\t");
   if (const auto field = root["duration"])
     workload.duration = field.duration(100 * kMillisecond, kLoadDurationMax);
   if (const auto field = root["rate"])
@@ -336,9 +340,12 @@ Workload read_workload(const WorkloadField& root, const std::string& path) {
 
 Result<Workload> parse_workload(std::string_view text, const std::string& path) {
   const auto invalid = [&](std::size_t line, const std::string& message) {
-    return fail(ErrorCode::kInvalid,
-                path + ':' + std::to_string(std::max<std::size_t>(line, 1)) + ": " + message);
+    return fail(ErrorCode::kInvalid, path + ':' + std::to_string(std::max<std::size_t>(line, 1)) +
+                                         ": " + escape_controls(message));
   };
+  if (const auto line = node::find_deep_toml_key(text)) {
+    return invalid(*line, std::string(node::kDeepTomlKey));
+  }
   try {
     const toml::table root = toml::parse(text, path);
     return read_workload({&root, "the workload"}, path);

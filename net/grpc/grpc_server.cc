@@ -20,6 +20,7 @@
 #include "net/grpc/grpc_text.h"
 #include "net/grpc/grpc_watch.h"
 #include "net/service/absent.h"
+#include "net/service/etcd_access.h"
 #include "net/service/http_origin.h"
 #include "net/service/reasons.h"
 #include "net/service/reply_text.h"
@@ -276,6 +277,7 @@ void GrpcSession::headers_done(Call& call) {
     return;
   }
   ++context().counts.grpc_requests;
+  count_start(call);
   if (call.timeout != 0) calls_.set_deadline(call, context().now + call.timeout);
   if (oversized) {
     return refuse(call, GrpcCode::kResourceExhausted,
@@ -376,13 +378,14 @@ void GrpcSession::hand_over(Call& call, ByteView message) {
   const auto charge = begin_request(request.body, call.writes);
   const PendingCall pending{static_cast<std::uint32_t>(call.stream) & INT32_MAX,
                             charge.returns_data, charge.bytes};
-  context().handler.handle(std::move(request), [weak = weak_from_this(), pending](Reply&& reply) {
-    const auto self = weak.lock();
-    if (!self) return;
-    self->account().end_request({pending.charged_bytes, pending.returns_data},
-                                pending.returns_data ? result_bytes(reply.body) : 0);
-    self->answer(pending.stream, std::move(reply));
-  });
+  handle_etcd_call(
+      context().handler, std::move(request), [weak = weak_from_this(), pending](Reply&& reply) {
+        const auto self = weak.lock();
+        if (!self) return;
+        self->account().end_request({pending.charged_bytes, pending.returns_data},
+                                    pending.returns_data ? result_bytes(reply.body) : 0);
+        self->answer(pending.stream, std::move(reply));
+      });
 }
 
 void GrpcSession::refuse_overloaded(Call& call) {

@@ -104,9 +104,17 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
   void resume_admitted();
   std::size_t copy_output(Call& call, std::uint8_t* to, std::size_t room);
 
+  void count_start(Call& call) {
+    if (call.began >= 0) return;
+    call.began = context().now;
+    ++context().counts.grpc_started[static_cast<std::size_t>(call.method)];
+  }
   // How the call ended, once.
   void count_end(Call& call, GrpcCode code) {
     if (std::exchange(call.counted, true) || !call.is_grpc) return;
+    count_start(call);
+    context().counts.grpc_micros[static_cast<std::size_t>(call.method)].record(
+        static_cast<std::uint64_t>(context().now - call.began));
     ++context().counts.grpc_handled[static_cast<std::size_t>(call.method)]
                                    [static_cast<std::size_t>(code)];
   }
@@ -120,9 +128,9 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
   // Successful unary replies that produce() has yet to submit. nghttp2 can then take one at a time,
   // and its queues and allocations stay in the CPU cache.
   std::vector<std::pair<std::int32_t, ReplyMetadata>> unsubmitted_;
-  bool write_id_named_ = false;  // in the table that compresses headers
-  Micros last_heard_;            // anything at all
-  bool ping_sent_ = false;       // since then
+  bool write_id_named_ = false;      // in the table that compresses headers
+  Micros last_heard_;                // anything at all
+  bool ping_sent_ = false;           // since then
   std::optional<Micros> last_ping_;  // from the client, since our last headers or data
   int early_pings_ = 0;
   bool watches_health_ = false;  // a call does, or did when we looked last

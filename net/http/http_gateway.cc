@@ -14,6 +14,7 @@
 #include "net/http/websocket.h"
 #include "net/service/absent.h"
 #include "net/service/asker.h"
+#include "net/service/etcd_access.h"
 #include "net/service/service_step.h"
 
 namespace capstan::net {
@@ -260,8 +261,8 @@ void serve_gateway(DoorContext& context, HttpRequest&& request, HttpAnswer&& ans
                   .after = request.after,
                   .more_ready = note.giver()};
   if (request.waits_until == 0) request.waits_until = context.now + kLeaderWaitTimeout;
-  context.handler.handle(
-      std::move(decoded),
+  handle_etcd_call(
+      context.handler, std::move(decoded),
       [method, writes, limit = context.options.reply_bytes_max, note, &handler = context.handler,
        &context, weak_waits = std::weak_ptr(context.leader_waits), request = std::move(request),
        answer = std::move(answer)](Reply reply) mutable {
@@ -328,7 +329,9 @@ void serve_keep_alive(DoorContext& context, HttpRequest&& request, HttpAnswer&& 
 
 void serve_snapshot(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
   const ReadyNote note;
-  auto call = open_service(asker_of(context, request), BackupRequest{}, note.giver());
+  // The backup command of every release uses this route, and expects Capstan's own format.
+  auto call =
+      open_service(asker_of(context, request), BackupRequest{.as_etcd = false}, note.giver());
   if (call == nullptr) return answer(absent(context, GrpcMethod::kSnapshot));
   answer({.stream = std::make_unique<ServiceLines>(GrpcMethod::kSnapshot, note, std::move(call))});
 }

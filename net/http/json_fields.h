@@ -549,6 +549,11 @@ void fields(auto& io, Is<Conflict> auto& c) {
   io.field("loser_wall_micros", c.loser_wall);
   io.field("winner_wall_micros", c.winner_wall);
   io.field("rule", c.rule);
+  io.optional("collection", c.collection, kBytes);
+  io.optional("type", c.type);
+  io.optional("field", c.field, kBytes);
+  io.optional("row", c.row, kBytes);
+  io.optional("loser_expires_ms", c.loser_expires_ms);
 }
 
 inline Post route(Type<OutcomeRequest>) { return {"outcome"}; }

@@ -208,7 +208,7 @@ Result<std::unique_ptr<TcpListener>> TcpListener::listen(Loop& loop, const std::
     if (!removed) return fail(removed.error().code, what + removed.error().context);
   } else if (!parse_numeric(host, port, address)) {
     const Resolved found = resolve_blocking(host);
-    if (!found) return fail(ErrorCode::kNotFound, what + found.error());
+    if (!found) return fail(ErrorCode::kTemporary, what + found.error());
     address = with_port(found->front(), port);
   }
   auto state = std::make_shared<State>(loop);
@@ -229,7 +229,7 @@ Result<std::unique_ptr<TcpListener>> TcpListener::listen(Loop& loop, const std::
   }
   if (code != 0) {
     return fail(code == UV_EADDRINUSE      ? ErrorCode::kExists
-                : code == UV_EADDRNOTAVAIL ? ErrorCode::kNotFound
+                : code == UV_EADDRNOTAVAIL ? ErrorCode::kTemporary
                                            : ErrorCode::kIo,
                 what + uv_text(code));
   }

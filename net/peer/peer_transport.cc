@@ -229,6 +229,7 @@ void PeerTransport::State::frame_of_link(Peer& peer, const Frame& frame) {
         events.on_clock_offset(peer.address.id, *offset);
       }
       const Micros took = clock.monotonic - asked;
+      peer.counts.round_trip_micros.record(static_cast<std::uint64_t>(took));
       Micros& smooth = peer.seen.round_trip;
       smooth = smooth < 0 ? took : smooth + (took - smooth) / 8;
       return;

@@ -49,6 +49,7 @@
 #include "core/util/clock_offsets.h"
 #include "core/util/cluster_version.h"
 #include "core/util/limits.h"
+#include "core/util/metrics.h"
 #include "core/util/result.h"
 #include "core/util/time.h"
 #include "core/util/types.h"
@@ -143,11 +144,11 @@ class PeerEvents {
 struct PeerState {
   std::string name;  // as the list has it, or as the peer said
   bool connected = false;
-  NodeId node;                  // last seen; 0: never
-  Micros last_heard = -1;       // Now::monotonic of the last frame of any kind; -1: never
-  Micros round_trip = -1;       // smoothed over pings; -1: not measured
-  std::string mismatch;         // why there can be no link; empty: none known
-  std::uint64_t connects = 0;   // links ever made
+  NodeId node;                 // last seen; 0: never
+  Micros last_heard = -1;      // Now::monotonic of the last frame of any kind; -1: never
+  Micros round_trip = -1;      // smoothed over pings; -1: not measured
+  std::string mismatch;        // why there can be no link; empty: none known
+  std::uint64_t connects = 0;  // links ever made
   std::uint64_t disk_changes = 0;
   std::size_t queued_bytes = 0;
   std::vector<std::string> client_urls;  // as the peer last told; printable, at most 200 bytes each
@@ -163,6 +164,7 @@ struct PeerCounts {
   std::uint64_t dropped_by_fault_in = 0, dropped_by_fault_out = 0;  // frames
   std::uint64_t dropped_not_connected = 0, dropped_queue_full = 0;  // frames send() refused
   std::uint64_t bad_frames = 0;  // connections closed for a frame that was malformed or corrupt
+  Histogram round_trip_micros;   // of one peer only
 };
 
 class PeerTransport {

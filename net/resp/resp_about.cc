@@ -54,14 +54,14 @@ std::string decimal_seconds(const timeval& time) {
 
 }  // namespace
 
-void say_hello(RespWriter& out) {
+void say_hello(RespWriter& out, std::int64_t client_id) {
   out.map(7);
   say_pair(out, "server", "redis");  // clients look for it
   say_pair(out, "version", kRedisVersion);
   out.bulk("proto");
   out.number(out.version());
   out.bulk("id");
-  out.number(1);
+  out.number(client_id);
   say_pair(out, "mode", "standalone");
   say_pair(out, "role", "master");  // every node takes writes
   out.bulk("modules");

@@ -22,9 +22,47 @@ struct WaitQueue {
   bool changed = false;       // the key may have gained elements since the last turn was given
   std::size_t remaining = 0;  // elements that the last pop left, at most
   std::size_t turns = 0;      // waiters that pop from the key now
+  std::vector<std::function<void()>> yielding;  // wakes the commands that let the waiters go first
+
+  bool is_serving() const { return has_messages || changed || remaining > 0 || turns > 0; }
+  void wake_yielding() {
+    for (const std::function<void()>& wake : std::exchange(yielding, {})) wake();
+  }
 };
 
-class WaitQueues : public std::map<std::pair<std::string, bool>, WaitQueue> {};
+class WaitQueues : public std::map<std::pair<std::string, bool>, WaitQueue> {
+ public:
+  // The queues of `key`, and those whose elements a BLMOVE will push to it.
+  std::vector<WaitQueue*> affecting(ByteView key) {
+    std::vector<WaitQueue*> found;
+    for (const bool sorted_set : {false, true}) {
+      if (const auto at = find({std::string(key), sorted_set}); at != end()) {
+        found.push_back(&at->second);
+      }
+    }
+    if (const auto at = sources.find(key); at != sources.end()) {
+      for (const auto& [queue, movers] : at->second) found.push_back(queue);
+    }
+    return found;
+  }
+
+  std::map<std::string, std::map<WaitQueue*, int>, std::less<>> sources;  // by destination
+};
+
+bool has_waiters(const DoorContext& context, ByteView key) {
+  const std::shared_ptr<WaitQueues> queues = context.wait_queues.lock();
+  return queues && !queues->affecting(key).empty();
+}
+
+bool is_serving_waiters(const DoorContext& context, ByteView key,
+                        const std::function<void()>& wake) {
+  const std::shared_ptr<WaitQueues> queues = context.wait_queues.lock();
+  if (!queues) return false;
+  const std::vector<WaitQueue*> all = queues->affecting(key);
+  const auto busy = std::ranges::find_if(all, &WaitQueue::is_serving);
+  if (busy != all.end()) (*busy)->yielding.push_back(wake);
+  return busy != all.end();
+}
 
 namespace {
 
@@ -79,6 +117,9 @@ BlockedPop::BlockedPop(DoorContext& context, PopCommand command, Caller caller,
     queue.key = key;
     watch(queue);
   }
+  if (const std::string* destination = command_.destination()) {
+    ++queues_->sources[*destination][memberships_.front().queue];
+  }
   // A client without permission must get its error now, which only the pop itself produces.
   if (behind_waiters && !context.handler.denied(caller_, command_.request())) {
     phase_ = Phase::kCounting;
@@ -91,8 +132,14 @@ BlockedPop::~BlockedPop() {
     --turn_->turns;
     turn_->changed = true;
   }
+  if (const std::string* destination = command_.destination()) {
+    auto& sources = queues_->sources.at(*destination);
+    if (--sources.at(memberships_.front().queue) == 0) sources.erase(memberships_.front().queue);
+    if (sources.empty()) queues_->sources.erase(*destination);
+  }
   for (const auto& [queue, place] : memberships_) {
     queue->waiters.erase(place);
+    queue->wake_yielding();
     std::pair id{queue->key, command_.sorted_set};
     if (queue->waiters.empty()) {
       queue->stream.reset();
@@ -138,6 +185,7 @@ void BlockedPop::serve(WaitQueue& queue) {
     waiter->take_turn(queue);
     queue.changed = false;
   }
+  if (!queue.is_serving()) queue.wake_yielding();
 }
 
 void BlockedPop::take_turn(WaitQueue& queue) {

@@ -38,6 +38,13 @@ inline constexpr std::size_t kBlockedKeysMax = 1024;
 
 struct WaitQueue;
 
+// Whether a blocked client of this node waits for `key`, or will move an element to it.
+bool has_waiters(const DoorContext& context, ByteView key);
+// Whether such a client may be about to get an element. If so, `wake` is called once when that may
+// have changed.
+bool is_serving_waiters(const DoorContext& context, ByteView key,
+                        const std::function<void()>& wake);
+
 class BlockedPop {
  public:
   // `wake` must only take a note. After it, and ten times a second, call next_request().

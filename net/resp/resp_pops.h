@@ -29,6 +29,10 @@ struct PopCommand {
   Format format = Format::kFlat;
   Micros timeout = 0;  // 0: none
 
+  // The key that receives the element, or null.
+  const std::string* destination() const {
+    return format == Format::kElement ? &after_keys.front() : nullptr;
+  }
   RequestOp pop_from(std::span<const std::string> sources) const;
   // LLEN or ZCARD.
   RequestOp size_of(const std::string& key) const;

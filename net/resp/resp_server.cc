@@ -130,8 +130,8 @@ std::size_t RespSession::read(ByteView bytes) {
       if (!args.empty()) {
         const RespCommand* command = find_resp_command(args[0]);
         const bool is_probe = args.size() == 1 && is_word(args[0], "ping");
-        held_up_ =
-            must_wait(command) || !(is_probe ? account().admit_probe() : account().admit_request());
+        held_up_ = must_wait(command) || yields_to_waiters(command, args) ||
+                   !(is_probe ? account().admit_probe() : account().admit_request());
         if (held_up_) break;
         ++context().counts.resp_requests;
         run(command, args);
@@ -177,6 +177,44 @@ bool RespSession::must_wait(const RespCommand* command) const {
   // One that belongs to the connection may change what the next means, or ask anything.
   if (command->kind == Kind::kSession || asked_kind_ == Kind::kSession) return true;
   return overtaken_ >= (command->kind == asked_kind_ ? Overtaken::kByAny : Overtaken::kByOtherKind);
+}
+
+// In Redis, blocked clients get the elements of a push before any later command runs. A command
+// that only adds need not wait for them.
+bool RespSession::yields_to_waiters(const RespCommand* command, const RespArgs& args) {
+  constexpr Micros kYieldMax = 200 * kMillisecond;  // their pops can lack a quorum
+  if (context().wait_queues.expired() || command == nullptr || !command->fits(args.size())) {
+    yields_since_.reset();
+    return false;
+  }
+  const std::string_view name = command->name;
+  std::vector<ByteView> keys;
+  if (name == "exec") {
+    for (const Compare& watched : watched_) keys.push_back(watched.range.key);
+  } else if (!multi_ && command->first_key > 0 && !is_blocking(*command) &&
+             !name.contains("push") && name != "zadd") {
+    const auto count = static_cast<int>(args.size());
+    const int last = command->last_key < 0 ? count + command->last_key : command->last_key;
+    for (int i = command->first_key; i <= std::min(last, count - 1);
+         i += std::max(command->key_step, 1)) {
+      keys.push_back(args[static_cast<std::size_t>(i)]);
+    }
+  } else if (!multi_ && name == "rpoplpush") {
+    keys.push_back(args[1]);
+  }
+  const auto wake_up = [weak = weak_from_this()] {
+    if (const auto self = weak.lock()) self->wake();
+  };
+  // An earlier command of this connection may still be pushing.
+  const bool yields = std::ranges::any_of(keys, [&](ByteView key) {
+    return asked_ > 0 ? has_waiters(context(), key) : is_serving_waiters(context(), key, wake_up);
+  });
+  if (!yields || asked_ > 0 || context().now - yields_since_.value_or(context().now) > kYieldMax) {
+    yields_since_.reset();
+    return yields && asked_ > 0;
+  }
+  if (!yields_since_) yields_since_ = context().now;
+  return true;
 }
 
 // ---- Answers ------------------------------------------------------------------------------------

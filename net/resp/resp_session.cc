@@ -21,6 +21,12 @@ bool may_follow_subscribe(std::string_view name) {
   return name.ends_with("subscribe") || name == "ping" || name == "quit" || name == "reset";
 }
 
+bool uses_database(const RespCommand& command) {
+  const std::string_view name = command.name;
+  return command.plan != nullptr || command.first_key != 0 || is_blocking(command) ||
+         name.starts_with("flush") || name == "scan" || name == "dbsize" || name == "watch";
+}
+
 // A plan that asks the node nothing.
 RespPlan local_plan(std::move_only_function<void(RespWriter&)> reply) {
   return {{}, [reply = std::move(reply)](RespWriter& out, TxnResult&) mutable { reply(out); }};
@@ -73,6 +79,12 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
                      "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
                      "in this context");
   }
+  if (other_database_ && uses_database(*found)) {
+    spoilt_ = multi_;
+    return say_error(
+        "ERR refused: the last SELECT named a database that does not exist. Not applied. Only "
+        "database 0 exists; send SELECT 0");
+  }
   if (!multi_ && is_blocking(*found)) {
     auto pop = parse_pop(args);
     return pop ? block(*std::move(pop)) : say_error(std::move(pop.error()));
@@ -113,6 +125,7 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
     token_.clear();
     name_.clear();
     epoch_ = {};
+    other_database_ = false;
     version_ = 2;
     return say([](RespWriter& out) { out.simple("RESET"); });
   }
@@ -184,10 +197,12 @@ bool RespSession::run_local(std::string_view name, const RespArgs& args) {
   } else if (name == "select" && args[1] != "0") {
     // The commands that follow in a transaction must not run in the wrong database.
     spoilt_ = multi_;
+    other_database_ |= resp_number(args[1]).value_or(0) > 0;
     say_error("ERR DB index is out of range: only database 0 exists");
     return true;
   } else if (name == "select" || name == "unwatch") {
     if (name == "unwatch" && !multi_) end_multi();
+    if (name == "select" && !multi_) other_database_ = false;
     reply = [](RespWriter& out) { out.simple("OK"); };
   } else {
     return false;
@@ -245,9 +260,14 @@ void RespSession::exec() {
   TxnRequest all;
   all.in_order = true;
   all.compare = std::move(watched_);
-  const bool spoilt = spoilt_;
+  const bool spoilt = spoilt_, unguarded = failed_watches_ > 0;
   end_multi();
   if (spoilt) return say_error("EXECABORT Transaction discarded because of previous errors.");
+  if (unguarded) {
+    return say_error(
+        "EXECABORT refused: an earlier WATCH failed, so the transaction was discarded. Not "
+        "applied");
+  }
   if (plans.empty() && all.compare.empty()) return say([](RespWriter& out) { out.array(0); });
   std::vector<bool> nested;
   for (RespPlan& plan : plans) {
@@ -274,6 +294,7 @@ void RespSession::exec() {
 }
 
 void RespSession::watch(const RespArgs& args) {
+  ++failed_watches_;  // until it has succeeded
   if (watched_.size() + args.size() > kTxnOpsMaxInOrder) {
     return say_error("ERR too many watched keys for one transaction");
   }
@@ -294,6 +315,7 @@ void RespSession::watch(const RespArgs& args) {
               "ERR refused: WATCH requires CP mode. In AP mode another replica could accept a "
               "conflicting write concurrently. MULTI without WATCH is supported");
         }
+        --failed_watches_;
         const auto& txn = std::get<TxnResult>(reply.body);
         for (std::size_t i = 0; i < keys.size(); ++i) {
           transaction_memory_ += sizeof(Compare) + keys[i].size();
@@ -330,7 +352,7 @@ void RespSession::client(const RespArgs& args) {
       out.bulk(name_);
     });
   if (is_word(args[1], "setinfo")) return say_ok();  // a library tells its name and version
-  if (is_word(args[1], "id")) return say([](RespWriter& out) { out.number(1); });
+  if (is_word(args[1], "id")) return say([this](RespWriter& out) { out.number(id_); });
   say_error("ERR CLIENT supports only SETNAME, GETNAME, SETINFO and ID");
 }
 
@@ -434,9 +456,9 @@ void RespSession::hello(const RespArgs& args) {
     }
   }
   if (args.size() > 1) version_ = args[1] == "3" ? 3 : 2;
-  if (!login) return say(say_hello);
+  if (!login) return say([this](RespWriter& out) { say_hello(out, id_); });
   auth(std::move(login->first), std::move(login->second),
-       [](RespWriter& out, Reply&) { say_hello(out); });
+       [this](RespWriter& out, Reply&) { say_hello(out, id_); });
 }
 
 }  // namespace capstan::net

@@ -28,7 +28,8 @@ namespace capstan::net {
 
 class RespSession final : public Session, public std::enable_shared_from_this<RespSession> {
  public:
-  RespSession(DoorContext& door, std::function<void()> wake) : Session(door, std::move(wake)) {
+  RespSession(DoorContext& door, std::function<void()> wake)
+      : Session(door, std::move(wake)), id_(++door.counts.accepted_resp) {
     ++door.counts.open_resp;
   }
   ~RespSession() override { --context().counts.open_resp; }
@@ -39,7 +40,10 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   bool end_input() override { return input_ended_ = true; }
   bool full() const override { return held_up_ && unread_.size() > 64 * 1024; }
   void shut() override;
-  void tick() override { advance_blocked(); }
+  void tick() override {
+    advance_blocked();
+    if (yields_since_) wake();
+  }
   std::size_t requests_in_flight() const override { return pipe_.size(); }
 
  private:
@@ -71,6 +75,7 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   bool hold(std::size_t bytes);
   void close_with_error(std::string text);
   bool must_wait(const RespCommand* command) const;
+  bool yields_to_waiters(const RespCommand* command, const RespArgs& args);
   void update_account();
   void run(const RespCommand* command, const RespArgs& args);
   void run_plan(RespPlan&& plan, Kind kind);
@@ -123,12 +128,14 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   void exec();
   void end_multi() {
     multi_ = spoilt_ = false;
+    failed_watches_ = 0;
     queued_ = std::vector<RespPlan>();
     queued_bytes_ = transaction_memory_ = 0;
     watched_.clear();
     watched_.shrink_to_fit();
   }
 
+  const std::int64_t id_;
   std::string unread_;
   bool held_up_ = false;    // there is a whole request in it that must wait
   std::size_t budget_ = 0;  // drawn for it
@@ -145,10 +152,12 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
 
   int version_ = 2;
   std::string name_, token_;
-  Reply last_write_;  // without its body; for CAPSTAN OUTCOME
+  Reply last_write_;         // without its body; for CAPSTAN OUTCOME
   int in_log_at_ = INT_MAX;  // so many nodes are known to have all that it wrote in CP mode
   Epoch epoch_;              // of CAPSTAN EPOCH
   bool multi_ = false, spoilt_ = false;
+  int failed_watches_ = 0;       // since the last EXEC, DISCARD or UNWATCH
+  bool other_database_ = false;  // the client believes that it has left database 0
   bool queued_writes_ = false;
   std::vector<RespPlan> queued_;
   std::size_t queued_bytes_ = 0;
@@ -157,6 +166,7 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   std::vector<Compare> watched_;
   std::unique_ptr<BlockedPop> blocked_;
   std::uint64_t blocked_slot_ = 0;
+  std::optional<Micros> yields_since_;    // the next command waits for blocked clients
   std::optional<RespListener> listener_;  // while it has subscribed to anything
   bool deaf_ = false;                     // nothing more is read: the last answer is on its way
 };

@@ -52,18 +52,17 @@ std::expected<RespQuestion, std::string> ask_of_session(const RespArgs& args) {
   if (after) wish.after = args[2];
   if (!token && !after) wish.age = *age * kMillisecond;
   if (!token) wish.wait = *wait * kMillisecond;
-  return RespQuestion{std::move(wish), [token](RespWriter& out, Reply& reply) {
-                        const auto& now = std::get<SessionResult>(reply.body);
-                        if (token) return out.bulk(now.token);
-                        if (now.holds) return out.simple("OK");
-                        if (!reply.detail.empty()) {
-                          return out.error("STALE this node has not caught up. " + reply.detail);
-                        }
-                        out.error(
-                            "STALE this node has not caught up; it has every write older than " +
-                            std::to_string(now.age / kMillisecond) +
-                            " ms. Retry, or use another node");
-                      }};
+  return RespQuestion{
+      std::move(wish), [token](RespWriter& out, Reply& reply) {
+        const auto& now = std::get<SessionResult>(reply.body);
+        if (token) return out.bulk(now.token);
+        if (now.holds) return out.simple("OK");
+        if (!reply.detail.empty()) {
+          return out.error("STALE this node has not caught up. " + reply.detail);
+        }
+        out.error("STALE this node has not caught up; it has every write older than " +
+                  std::to_string(now.age / kMillisecond) + " ms. Retry, or use another node");
+      }};
 }
 
 std::expected<RespQuestion, std::string> ask_to_explain(const RespArgs& args) {
@@ -80,7 +79,8 @@ std::expected<RespQuestion, std::string> ask_to_explain(const RespArgs& args) {
                            {"unix_ms", ms(part.wall)}});
         }
         for (const Conflict& lost : why.lost) {
-          say_fields(out, {{"what", lost.loser_deletes ? "lost delete" : "lost value"},
+          const std::string where = lost.field.empty() ? "" : " of " + lost.field;
+          say_fields(out, {{"what", (lost.loser_deletes ? "lost delete" : "lost value") + where},
                            {"value", lost.loser_value},
                            {"write_id", lost.loser_id},
                            {"unix_ms", ms(lost.loser_wall)},

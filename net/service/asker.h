@@ -21,8 +21,9 @@ struct Asker {
     options.caller = caller;
     return handler.watch(std::move(options));
   }
-  std::unique_ptr<BackupStream> backup(std::function<void()> ready) const {
-    return handler.backup(caller, std::move(ready));
+  std::unique_ptr<BackupStream> backup(bool as_etcd, std::function<void()> ready) const {
+    return as_etcd ? handler.etcd_snapshot(caller, std::move(ready))
+                   : handler.backup(caller, std::move(ready));
   }
 };
 

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "core/util/limits.h"
+#include "core/util/metrics.h"
 #include "core/util/time.h"
 #include "core/util/types.h"
 #include "core/util/version.h"
@@ -54,12 +55,15 @@ struct DoorOptions {
 struct DoorCounts {
   std::uint64_t accepted = 0, turned_away = 0;  // turned_away: over connections_max
   std::uint64_t open_grpc = 0, open_http = 0, open_resp = 0, open_unknown = 0;
+  std::int64_t accepted_resp = 0;  // the last client ID
   std::uint64_t blocked_resp = 0;  // Redis connections that wait in a blocking pop
   std::uint64_t grpc_requests = 0, http_requests = 0, resp_requests = 0;
   std::uint64_t bytes_in = 0, bytes_out = 0;
   std::uint64_t grpc_bytes_in = 0, grpc_bytes_out = 0;  // included in bytes_in and bytes_out
   // gRPC calls that ended, by method and code. Index 0 counts unknown methods.
   std::array<std::array<std::uint64_t, kGrpcCodes>, kGrpcMethods> grpc_handled{};
+  std::array<std::uint64_t, kGrpcMethods> grpc_started{};
+  std::array<Histogram, kGrpcMethods> grpc_micros{};
   std::uint64_t protocol_errors = 0;    // connections closed for invalid input
   std::uint64_t tls_refused = 0;        // included above: failed handshake or wrong scheme
   std::uint64_t buffered_bytes = 0;     // incomplete requests

@@ -127,6 +127,11 @@ class Handler {
   // Begins a backup; nullptr where there are none. Dropped likewise.
   virtual std::unique_ptr<BackupStream> backup(const Caller& caller,
                                                std::function<void()> ready) = 0;
+  // The same in etcd's format, where the node can produce that.
+  virtual std::unique_ptr<BackupStream> etcd_snapshot(const Caller& caller,
+                                                      std::function<void()> ready) {
+    return backup(caller, std::move(ready));
+  }
 
   // The name people gave the member that holds this disk, for write ids ("n1:3:1204"). Empty when
   // unknown: the door then writes the number in hex.

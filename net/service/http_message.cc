@@ -32,6 +32,8 @@ void HttpRequest::add_header(std::string_view name, std::string_view value) {
   if (name == "origin") origin = value;
   if (name == "user-agent") browser_agent = value.contains("Gecko");
   if (name == "accept-language") has_language = true;
+  if (name == "accept-language") any_language = value == "*";
+  if (name == "connection") asks_keep_alive = ascii_lower(value).contains("keep-alive");
   if (name == "sec-fetch-site") has_fetch_site = true;
   if (name == "sec-fetch-mode") has_fetch_mode = true;
   if (name == "capstan-fail-fast" && value != "true" && value != "false") fail_fast.reset();

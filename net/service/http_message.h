@@ -54,10 +54,12 @@ struct HttpRequest {
   std::optional<Epoch> epoch = Epoch{};  // Capstan-Epoch; nullopt if it is not a number
   std::string host = {};
   std::string origin = {};
-  bool browser_agent = false;   // User-Agent names a browser engine
-  bool has_language = false;    // Accept-Language
-  bool has_fetch_site = false;  // Sec-Fetch-Site
-  bool has_fetch_mode = false;  // Sec-Fetch-Mode
+  bool any_language = false;     // Accept-Language: *
+  bool asks_keep_alive = false;  // Connection: keep-alive
+  bool browser_agent = false;    // User-Agent names a browser engine
+  bool has_language = false;     // Accept-Language
+  bool has_fetch_site = false;   // Sec-Fetch-Site
+  bool has_fetch_mode = false;   // Sec-Fetch-Mode
   // Capstan-Fail-Fast or Grpc-Metadata-Hasleader; nullopt if the former is not a Boolean.
   std::optional<bool> fail_fast = false;
   Micros waits_until = 0;  // for a leader; 0 before the first attempt

@@ -12,10 +12,12 @@ namespace {
 
 // A same-origin GET in plaintext has neither Origin nor Sec-Fetch-*. Some browsers let a script
 // replace User-Agent, so Accept-Language counts too. Node.js sends that header with
-// Sec-Fetch-Mode alone, which a script in a browser cannot do.
+// Sec-Fetch-Mode alone, which a script in a browser cannot do. Deno sends it as "*" and without
+// Connection: keep-alive, which a script in a browser cannot remove.
 bool is_from_browser(const HttpRequest& request) {
   return !request.origin.empty() || request.has_fetch_site || request.browser_agent ||
-         (request.has_language && !request.has_fetch_mode);
+         (request.has_language && !request.has_fetch_mode &&
+          (!request.any_language || request.asks_keep_alive));
 }
 
 bool allow_list_has(const std::vector<std::string>& list, std::string_view lower_case) {

@@ -101,8 +101,8 @@ std::unique_ptr<ServiceCall> open_service(Asker asker, ServiceRequest request,
           [&](ObserveRequest& r) -> Made {
             return std::make_unique<Observe>(asker, std::move(ready), std::move(r));
           },
-          [&](BackupRequest&) -> Made {
-            std::unique_ptr<BackupStream> stream = asker.backup(std::move(ready));
+          [&](BackupRequest& r) -> Made {
+            std::unique_ptr<BackupStream> stream = asker.backup(r.as_etcd, std::move(ready));
             return stream ? std::make_unique<BackupCall>(std::move(stream)) : nullptr;
           },
           [&](DowngradeRequest& r) -> Made {

@@ -60,7 +60,9 @@ struct ObserveRequest {
   std::string name;
 };
 // Maintenance.Snapshot, whose replies are the pieces of a backup (net/service/backup_call.h).
-struct BackupRequest {};
+struct BackupRequest {
+  bool as_etcd = true;
+};
 // Maintenance.Downgrade. No etcd release can run on Capstan's files, so no target version is valid.
 struct DowngradeRequest {
   bool cancels = false;
@@ -75,8 +77,8 @@ inline constexpr std::int64_t kSessionTtl = 60;  // seconds
 // What is not part of the request's answer is empty.
 struct ServiceReply {
   ReplyHeader header;
-  LeaderKey claim = {};  // of a lock its key alone is told
-  KeyValue kv = {};      // of the leader
+  LeaderKey claim = {};   // of a lock its key alone is told
+  KeyValue kv = {};       // of the leader
   std::string blob = {};  // of a backup
 };
 using ServiceMessage = std::expected<ServiceReply, CallEnd>;

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "core/util/ascii.h"
+#include "node/config/yaml_limits.h"
 
 namespace capstan::node {
 namespace {
@@ -172,7 +173,9 @@ Checked<void> YamlReader::read_setting(const YAML::Node& key, const YAML::Node& 
 Checked<EtcdFile> parse_etcd_file(std::span<const Option> table, const std::string& path,
                                   const std::string& text) {
   try {
-    const std::vector<YAML::Node> documents = YAML::LoadAll(with_line_feeds(text));
+    const std::string lines = with_line_feeds(text);
+    check_yaml_limits(lines);
+    const std::vector<YAML::Node> documents = YAML::LoadAll(lines);
     if (std::ranges::count(documents, false, &YAML::Node::IsNull) > 1) {
       return wrong(path + ": expected one YAML document, found several.");
     }

@@ -224,10 +224,15 @@ Checked<void> derive_options(Parsed& parsed) {
     }
     parsed.settings["durability"] = {"none", cause.source, cause.origin, "none"};
   }
+  if (uses_etcd_timings(parsed) && !parsed.has("heartbeat-interval") &&
+      (!parsed.has("election-timeout") || parsed.micros("election-timeout") >= kSecond / 2)) {
+    parsed.settings["heartbeat-interval"].value = "100";
+    parsed.numbers["heartbeat-interval"] = 100 * kMillisecond;
+  }
   // A heartbeat interval that was chosen for etcd relies on etcd's default election timeout.
   const bool too_short =
       parsed.micros("election-timeout") / 5 < parsed.micros("heartbeat-interval");
-  if (too_short && !parsed.has("election-timeout")) {
+  if ((too_short || uses_etcd_timings(parsed)) && !parsed.has("election-timeout")) {
     parsed.settings["election-timeout"].value = "1000";
     parsed.numbers["election-timeout"] = kSecond;
   }
@@ -322,6 +327,17 @@ Checked<void> apply_etcd_flags(Parsed& parsed) {
   }
   if (auto ok = classify_feature_gates(parsed); !ok) return ok;
   return derive_options(parsed);
+}
+
+bool uses_etcd_timings(const Parsed& parsed) {
+  constexpr auto kEtcdOnly = std::to_array<std::string_view>(
+      {"config-file", "initial-cluster", "initial-advertise-peer-urls", "listen-peer-urls",
+       "listen-client-urls", "advertise-client-urls"});
+  if (!parsed.has("mode") || parsed.text("mode") != "cp") return false;
+  return std::ranges::any_of(parsed.settings, [&](const auto& setting) {
+    return setting.second.source == Source::kEtcdEnvironment ||
+           (parsed.has(setting.first) && std::ranges::count(kEtcdOnly, setting.first) > 0);
+  });
 }
 
 std::vector<std::string> unknown_etcd_variables(std::span<const std::string> entries) {

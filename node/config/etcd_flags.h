@@ -52,4 +52,8 @@ std::vector<std::string> unknown_etcd_variables(std::span<const std::string> ent
 // The three classes, wrapped at 80 columns.
 std::string etcd_flags_help();
 
+// Whether a CP node is configured with etcd's URL flags, variables or file. Its heartbeat interval
+// and election timeout then default to etcd's.
+bool uses_etcd_timings(const Parsed& parsed);
+
 }  // namespace capstan::node

@@ -13,9 +13,12 @@
 #include "core/util/ascii.h"
 #include "node/config/etcd_flags.h"
 #include "node/config/options.h"
+#include "node/config/toml_limits.h"
 
 namespace capstan::node {
 namespace {
+
+constexpr std::size_t kConfigBytesMax = 1 << 20;
 
 // A scalar as the text a flag would have; nullopt for what no flag can be.
 std::optional<std::string> scalar_text(const toml::node& value) {
@@ -62,15 +65,23 @@ std::optional<std::string> text_of(const std::string& path) {
   std::ifstream in(path, std::ios::binary);
   in.peek();  // opening a directory succeeds, but reading it fails
   if (!in) return std::nullopt;
-  std::ostringstream text;
-  text << in.rdbuf();
-  return text.str();
+  std::string text;
+  for (std::istreambuf_iterator<char> at(in), end; at != end && text.size() <= kConfigBytesMax;
+       ++at) {
+    text += *at;
+  }
+  return text;
+}
+
+Checked<std::string> within_limit(const std::string& path, std::string text) {
+  if (text.size() <= kConfigBytesMax) return text;
+  return wrong_in(path, "the configuration file is larger than 1 MiB.");
 }
 
 }  // namespace
 
 Checked<std::string> read_config_text(const std::string& path) {
-  if (std::optional<std::string> text = text_of(path)) return *std::move(text);
+  if (std::optional<std::string> text = text_of(path)) return within_limit(path, *std::move(text));
   const std::string cause = std::strerror(errno);
   return wrong_in(path, "the configuration file cannot be read: " + cause + ".");
 }
@@ -78,6 +89,9 @@ Checked<std::string> read_config_text(const std::string& path) {
 Checked<FileSettings> parse_config(std::span<const Option> own_table, const std::string& path,
                                    std::string_view text) {
   const std::vector<Option> table = with_etcd_flags(own_table);
+  if (const auto line = find_deep_toml_key(text)) {
+    return wrong_in(path, "line " + std::to_string(*line) + ": " + std::string(kDeepTomlKey));
+  }
   toml::table root;
   try {
     root = toml::parse(text, path);
@@ -125,7 +139,9 @@ Checked<FileSettings> find_config(std::span<const Option> table, std::span<const
   places.push_back("/etc/capstan/capstan.toml");
   std::vector<std::string> warnings;
   for (const std::string& place : places) {
-    if (const std::optional<std::string> text = text_of(place)) {
+    if (std::optional<std::string> read = text_of(place)) {
+      const Checked<std::string> text = within_limit(place, *std::move(read));
+      if (!text) return std::unexpected(text.error());
       auto file = parse_config(table, place, *text);
       if (file) file->warnings = std::move(warnings);
       return file;

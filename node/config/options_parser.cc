@@ -150,7 +150,10 @@ std::optional<UsageError> accept(const Option& option, const std::string& given,
     if (!number) return number.error();
     into.numbers[name] = *number;
   } else if (is_list(option)) {
-    setting.value = extended_list(option, repeated ? into.text(name) : "", value);
+    // Release 0.1.0 used only the last --endpoints flag, so its endpoints are tried first.
+    setting.value = repeated && name == "endpoints"
+                        ? extended_list(option, extended_list(option, "", value), into.text(name))
+                        : extended_list(option, repeated ? into.text(name) : "", value);
     if (repeated) setting.written = setting.value;
   } else if (is_path(option)) {
     const std::optional<std::string> path = expand_home(value, environment);
@@ -450,6 +453,8 @@ std::string options_help(std::span<const Option> table, std::string_view command
 }
 
 std::optional<std::string> nearest(std::string_view word, std::span<const std::string_view> known) {
+  constexpr std::size_t kWordBytesMax = 128;  // above every known word; bounds the work
+  if (word.size() > kWordBytesMax) return {};
   const auto distance = [word](std::string_view candidate) {
     return edit_distance(word, candidate);
   };

@@ -222,9 +222,14 @@ bool AccessGate::admit(Target target, Request& request, Answer& answer) {
                    std::holds_alternative<TxnRequest>(request.body) && is_write(request.body)))) {
     why = denied(request.caller, request.body);
   }
+  if (!why && rules().enabled()) why = denied_on_arrival(request);
   if (why) {
     answer(reply_to(target, *std::move(why)));
     return false;
+  }
+  if (rules().enabled() && std::holds_alternative<LeasesRequest>(request.body) &&
+      denied(request.caller, ConflictsRequest{})) {
+    answer = with_readable_leases(request.caller, std::move(answer));
   }
   if (const auto* change = std::get_if<AuthRequest>(&request.body)) {
     answer = with_auth_status(change->action, std::move(answer));
@@ -242,6 +247,35 @@ std::optional<Refusal> AccessGate::denied(const Caller& caller, const RequestBod
   const KeysOfLease no_keys = [](std::int64_t) { return std::vector<std::string>(); };
   std::optional<Refusal> why = std::visit(AccessCheck(auth, no_keys, principal), body);
   return why && !who ? who.error() : why;
+}
+
+// Returns only a missing permission. The engine reports a missing login at its own position.
+std::optional<Refusal> AccessGate::lacks_permission(const Caller& caller, const RequestBody& body) {
+  std::optional<Refusal> why =
+      log_ != nullptr ? log_->denied(caller, body) : replica_->denied(caller, body);
+  return why && why->reason == Reason::kPermissionDenied ? why : std::nullopt;
+}
+
+// etcd 3.6 requires more for these than the Raft log does, which must replay as in every release.
+std::optional<Refusal> AccessGate::denied_on_arrival(const Request& request) {
+  const auto* renewal = std::get_if<LeaseKeepAliveRequest>(&request.body);
+  if (renewal == nullptr && !std::holds_alternative<CompactRequest>(request.body)) return {};
+  std::optional<Refusal> not_root = lacks_permission(request.caller, HashRequest{});
+  if (!not_root || renewal == nullptr) return not_root;
+  return lacks_permission(request.caller, LeaseRevokeRequest{renewal->id});
+}
+
+Answer AccessGate::with_readable_leases(Caller caller, Answer answer) {
+  return [this, caller = std::move(caller), answer = std::move(answer)](Reply&& reply) mutable {
+    if (const auto* leases = std::get_if<LeasesResult>(&reply.body)) {
+      for (const std::int64_t id : leases->ids) {
+        if (auto why = lacks_permission(caller, LeaseTimeToLiveRequest{.id = id, .keys = true})) {
+          return answer(refused(why->reason, std::move(why->detail)));
+        }
+      }
+    }
+    answer(std::move(reply));
+  };
 }
 
 void AccessGate::touch(Caller& caller) {

@@ -77,6 +77,9 @@ class AccessGate {
   bool is_unconfirmed() const;
   void follow_log();
   void save();
+  std::optional<Refusal> lacks_permission(const Caller& caller, const RequestBody& body);
+  std::optional<Refusal> denied_on_arrival(const Request& request);
+  Answer with_readable_leases(Caller caller, Answer answer);
   Answer with_local_login(std::string user, Answer answer);
   Answer with_auth_status(AuthRequest::Action action, Answer answer) const;
 

@@ -75,7 +75,10 @@ void NodeSnapshot::add(BackupStore store, std::unique_ptr<TableSnapshot> snapsho
   rows.push_back(std::move(snapshot));
 }
 
-BackupEncoder::BackupEncoder(NodeSnapshot snapshot) : snapshot_(std::move(snapshot)) {
+BackupEncoder::BackupEncoder(NodeSnapshot snapshot, RowFilter filter)
+    : snapshot_(std::move(snapshot)),
+      filter_(std::move(filter)),
+      keeps_stores_(filter_ != nullptr) {
   if (mutants::backup_omits_warnings) snapshot_.manifest.warnings.clear();
 }
 
@@ -85,8 +88,14 @@ bool BackupEncoder::prepare_some() {
 }
 
 bool BackupEncoder::needs_store(Epoch id) const {
-  const auto remaining = std::span(manifest().stores).subspan(store_);
+  const auto remaining = std::span(manifest().stores).subspan(keeps_stores_ ? 0 : store_);
   return std::ranges::find(remaining, id, &BackupStore::id) != remaining.end();
+}
+
+void BackupEncoder::rewind() {
+  CAPSTAN_ASSERT(finished_ && keeps_stores_);
+  finished_ = keeps_stores_ = false;
+  store_ = written_ = released_at_ = 0;
 }
 
 Result<std::string> BackupEncoder::next(std::size_t bytes) {
@@ -97,6 +106,7 @@ Result<std::string> BackupEncoder::next(std::size_t bytes) {
       return fail(read.error().code, "store " + std::to_string(manifest().stores[store_].id.value) +
                                          " cannot be read: " + read.error().context);
     }
+    if (!next_key_.empty()) break;  // a filter can have made the output shorter than the input
   }
   if (store_ == snapshot_.rows.size() && !std::exchange(finished_, true)) {
     put_u8(out, kBackupEnd);
@@ -114,22 +124,31 @@ Status BackupEncoder::append_rows(std::string& out, std::size_t bytes) {
     rows.release_pages();
   }
   const auto space = static_cast<Space>(space_);
-  Status scanned =
-      rows.scan(space, std::exchange(next_key_, {}), [&](ByteView key, ByteView value) {
-        if (out.size() >= bytes) {
-          next_key_ = key;
-          return false;
-        }
-        if (space == Space::kMeta && key == ap::kStateName) ap_state_ = ap::decode_state(value);
-        if (space == Space::kCell && !ap::is_tombstone(value)) {
-          ap_digests_[ap::bucket_of(key)].add(ap::hash_of(key, ap::decode_cell(value)));
-        }
-        put_u8(out, kBackupRow);
-        put_u8(out, space_);
-        put_bytes(out, key);
-        put_bytes(out, value);
-        return true;
-      });
+  std::size_t filtered = 0;
+  const std::string from = std::exchange(next_key_, {});
+  std::optional<ByteView> skip_to;
+  const auto append = [&](ByteView key, ByteView value) {
+    if (space == Space::kMeta && ap::is_sync_row(key)) {
+      skip_to = key.starts_with(ap::kStageName) ? ap::kStageEnd : ap::kSnapshotEnd;
+      return false;
+    }
+    if (std::max(out.size(), filtered) >= bytes) {
+      next_key_ = key;
+      return false;
+    }
+    if (space == Space::kMeta && key == ap::kStateName) ap_state_ = ap::decode_state(value);
+    if (space == Space::kCell && !ap::is_tombstone(value)) {
+      ap_digests_[ap::bucket_of(key)].add(ap::hash_of(key, ap::decode_cell(value)));
+    }
+    put_u8(out, kBackupRow);
+    put_u8(out, space_);
+    put_bytes(out, key);
+    put_bytes(out, filter_ ? filter_(manifest().stores[store_].id, space, key, value) : value);
+    filtered += value.size();
+    return true;
+  };
+  Status scanned = rows.scan(space, from, append);
+  while (scanned && skip_to) scanned = rows.scan(space, *std::exchange(skip_to, {}), append);
   if (!scanned || !next_key_.empty()) return scanned;
   return ++space_ == static_cast<std::uint8_t>(Space::kCount) ? end_store() : Status();
 }
@@ -142,7 +161,8 @@ Status BackupEncoder::end_store() {
   ap_state_.reset();
   ap_digests_.fill(ap::Digest());
   snapshot_.rows[store_]->release_pages();
-  snapshot_.rows[store_++].reset();
+  if (!keeps_stores_) snapshot_.rows[store_].reset();
+  ++store_;
   space_ = 0;
   store_begun_ = false;
   return {};
@@ -165,8 +185,8 @@ Status BackupDecoder::feed(ByteView bytes) {
 Status BackupDecoder::read_manifest(ByteView bytes, Reader& in) {
   if (!kBackupMagic.starts_with(bytes.substr(0, kBackupMagic.size()))) {
     return fail(ErrorCode::kMismatch,
-                "it is not a Capstan backup. Decompress a compressed file first. Only "
-                "restore-backup also accepts an intact etcd snapshot");
+                "it is not a Capstan backup, or it is a truncated etcd snapshot. Decompress a "
+                "compressed file first. Only restore-backup accepts a snapshot that etcd wrote");
   }
   in.u64();  // the magic
   BackupManifest manifest{in.u32(), {in.u64()}, {{in.u64()}, {in.u64()}}, {in.u64()}};

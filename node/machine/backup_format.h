@@ -62,23 +62,43 @@ struct NodeSnapshot {
   void add(BackupStore store, std::unique_ptr<TableSnapshot> snapshot);
 };
 
-class BackupEncoder {
+// Produces a backup file from a snapshot, in one of the formats.
+class BackupWriter {
  public:
-  explicit BackupEncoder(NodeSnapshot snapshot);
-
-  const BackupManifest& manifest() const { return snapshot_.manifest; }
-  // Does a bounded part of the sorting that next() needs. Returns false if none was left.
-  bool prepare_some();
+  virtual ~BackupWriter() = default;
+  virtual const BackupManifest& manifest() const = 0;
+  // Does a bounded part of the work that next() needs. Returns false if none was left.
+  virtual bool prepare_some() = 0;
   // Returns about `bytes` bytes, or none at the end. Fails if a store is corrupted.
-  Result<std::string> next(std::size_t bytes);
+  virtual Result<std::string> next(std::size_t bytes) = 0;
   // A store may be closed once it has been encoded.
-  bool needs_store(Epoch id) const;
+  virtual bool needs_store(Epoch id) const = 0;
+};
+// Null stands for Capstan's own format.
+using BackupFormat = std::unique_ptr<BackupWriter> (*)(NodeSnapshot snapshot);
+
+class BackupEncoder final : public BackupWriter {
+ public:
+  // Returns the bytes to store as the value of a row.
+  using RowFilter = std::function<ByteView(Epoch store, Space, ByteView key, ByteView value)>;
+
+  // With a filter, the encoder keeps its stores until rewind() has been called once.
+  explicit BackupEncoder(NodeSnapshot snapshot, RowFilter filter = nullptr);
+
+  const BackupManifest& manifest() const override { return snapshot_.manifest; }
+  bool prepare_some() override;
+  Result<std::string> next(std::size_t bytes) override;
+  bool needs_store(Epoch id) const override;
+  // After the end: next() returns the same bytes again.
+  void rewind();
 
  private:
   Status append_rows(std::string& out, std::size_t bytes);
   Status end_store();
 
   NodeSnapshot snapshot_;
+  RowFilter filter_;
+  bool keeps_stores_;
   std::size_t store_ = 0;
   std::uint8_t space_ = 0;
   std::string next_key_;

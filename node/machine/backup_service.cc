@@ -20,23 +20,24 @@ namespace {
 constexpr Micros kBackupPeerWait = 2 * kSecond;    // then it continues with a warning
 constexpr Micros kBackupStoreWait = 10 * kSecond;  // then it is refused
 constexpr Micros kBackupClientWait = 30 * kSecond;
+constexpr std::size_t kBackupsQueuedMax = 16;
 constexpr Micros kBackupRetryInterval = 100 * kMillisecond;
 
 Refusal backup_shutdown() { return {Reason::kShuttingDown, "refused: the node is shutting down."}; }
 
 }  // namespace
 
-// Uses `service_` only while it is the active stream.
+// Uses `service_` only while it is in the service's queue.
 class BackupService::Stream final : public BackupStream {
  public:
-  Stream(BackupService& service, Caller caller, std::function<void()> ready)
-      : service_(service), caller_(std::move(caller)), ready_(std::move(ready)) {
+  Stream(BackupService& service, Caller caller, std::function<void()> ready, BackupFormat format)
+      : service_(service), caller_(std::move(caller)), ready_(std::move(ready)), format_(format) {
     refusal_ = service.stopping_ ? backup_shutdown() : denied();
-    if (!refusal_ && service.active_ != nullptr) {
-      refusal_ = refusal(Reason::kOverloaded, "already has a backup in progress. Try again later.");
+    if (!refusal_ && service.queue_.size() == kBackupsQueuedMax) {
+      refusal_ = refusal(Reason::kOverloaded, "has too many backups waiting. Try again later.");
     }
-    active_ = !refusal_;
-    if (active_) service.active_ = this;
+    queued_ = !refusal_;
+    if (queued_) service.queue_.push_back(this);
   }
   ~Stream() override { release(); }
   Stream(const Stream&) = delete;
@@ -98,7 +99,7 @@ class BackupService::Stream final : public BackupStream {
 
   void release() {
     encoder_.reset();
-    if (std::exchange(active_, false)) service_.active_ = nullptr;
+    if (std::exchange(queued_, false)) std::erase(service_.queue_, this);
   }
 
   Refusal refusal(Reason reason, const std::string& detail) const {
@@ -190,7 +191,10 @@ class BackupService::Stream final : public BackupStream {
       trace(Level::kWarn, "backup_warning", text);
       service_.warnings_.push_back("the latest backup may lack writes: " + text);
     }
-    encoder_.emplace(std::move(snapshot));
+    // An etcd database without any of the keys would restore as an empty store, without an error.
+    const bool converts = format_ != nullptr && manifest.mode == Mode::kCp && manifest.version > 1;
+    encoder_ = converts ? format_(std::move(snapshot))
+                        : std::make_unique<BackupEncoder>(std::move(snapshot));
   }
 
   Refusal not_ready(const std::string& why) const {
@@ -253,30 +257,31 @@ class BackupService::Stream final : public BackupStream {
   BackupService& service_;
   Caller caller_;
   std::function<void()> ready_;
-  bool active_ = false, prepared_ = false;
+  BackupFormat format_;
+  bool queued_ = false, prepared_ = false;
   std::optional<Micros> waiting_since_;
   Micros next_attempt_ = 0;
   std::shared_ptr<Barrier> barrier_ = std::make_shared<Barrier>(Barrier::kIdle);
   std::map<std::pair<Epoch, std::string>, VersionVector> targets_;  // by group and peer
-  std::optional<BackupEncoder> encoder_;
+  std::unique_ptr<BackupWriter> encoder_;
   std::optional<Refusal> refusal_;
 };
 
 BackupService::BackupService(const EngineConfig& config, GroupTable& groups)
     : config_(config), groups_(groups) {
   groups_.before_erase([this](Epoch id) {
-    if (active_ != nullptr) active_->store_closing(id);
+    if (!queue_.empty()) queue_.front()->store_closing(id);
   });
 }
 
 BackupService::~BackupService() {
   groups_.before_erase(nullptr);
-  if (active_ != nullptr) active_->abandon(backup_shutdown());
+  while (!queue_.empty()) queue_.front()->abandon(backup_shutdown());
 }
 
-std::unique_ptr<BackupStream> BackupService::open(const Caller& caller,
-                                                  std::function<void()> ready) {
-  return std::make_unique<Stream>(*this, caller, std::move(ready));
+std::unique_ptr<BackupStream> BackupService::open(const Caller& caller, std::function<void()> ready,
+                                                  BackupFormat format) {
+  return std::make_unique<Stream>(*this, caller, std::move(ready), format);
 }
 
 void BackupService::begin_turn(Now now) {
@@ -288,12 +293,12 @@ void BackupService::begin_turn(Now now) {
 }
 
 void BackupService::tick(bool knows_keyspaces) {
-  if (active_ != nullptr) active_->tick(knows_keyspaces);
+  if (!queue_.empty()) queue_.front()->tick(knows_keyspaces);
 }
 
 void BackupService::stop() {
   stopping_ = true;
-  if (active_ != nullptr) active_->cancel(backup_shutdown());
+  while (!queue_.empty()) queue_.front()->cancel(backup_shutdown());
 }
 
 }  // namespace capstan::node

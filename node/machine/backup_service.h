@@ -1,4 +1,5 @@
-// Streams online backups of all replication groups of a node, one backup at a time.
+// Streams online backups of all replication groups of a node, one backup at a time. Further backups
+// wait for their turn.
 //
 // A backup first waits for the writes that the other members have committed or announced. It then
 // takes a snapshot of every store in the same turn, so the keyspace rules always match the data. If
@@ -13,6 +14,7 @@
 
 #include "core/api/backup.h"
 #include "engine/engine.h"
+#include "node/machine/backup_format.h"
 
 namespace capstan::node {
 
@@ -27,10 +29,11 @@ class BackupService {
   BackupService& operator=(const BackupService&) = delete;
 
   // Never returns null: a refusal is the stream's first result. Requires root if auth is enabled.
-  std::unique_ptr<BackupStream> open(const Caller& caller, std::function<void()> ready);
+  std::unique_ptr<BackupStream> open(const Caller& caller, std::function<void()> ready,
+                                     BackupFormat format);
   void begin_turn(Now now);
   void tick(bool knows_keyspaces);
-  // Cancels the current backup and refuses later ones.
+  // Cancels all backups and refuses later ones.
   void stop();
   // For the status: why the latest backup may lack writes. etcd clients cannot show a warning.
   const std::vector<std::string>& warnings() const { return warnings_; }
@@ -43,7 +46,7 @@ class BackupService {
   Now now_;
   // The node may have acknowledged the Raft entries up to this index before it restarted.
   std::optional<Index> recovered_index_;
-  Stream* active_ = nullptr;
+  std::vector<Stream*> queue_;  // only the first one runs
   std::vector<std::string> warnings_;
   bool stopping_ = false;
 };

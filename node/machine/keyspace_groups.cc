@@ -440,17 +440,38 @@ void KeyspaceGroups::settle_orphans() {
     const auto over = std::ranges::find(over_, rule.proof.from, &Over::epoch);
     const bool tells = over != over_.end() && over->owes_log && !over->opens && has_answered(*over);
     if (tells && over->group.engine != nullptr && over->group.engine->busy()) continue;
-    if (tells &&
-        orphans->second.tell(rule, over->group.engine, earliest_wall(config_.clocks, now_),
-                             over->report) &&
-        config_.wants_turn) {
-      config_.wants_turn(kRests);
+    if (tells && orphans->second.tell(rule, over->group.engine, earliest_wall(config_.clocks, now_),
+                                      over->report)) {
+      ++orphan_slices_;
+      if (config_.wants_turn) config_.wants_turn(kRests);
     }
     orphans->second.lead(rule);
   }
 }
 
 // ---- The end ------------------------------------------------------------------------------------
+
+bool KeyspaceGroups::may_stop() {
+  constexpr Micros kNoProgress = 5 * kSecond, kNoLeader = kSecond;
+  if (mutants::stop_keeps_orphans || log_.is_witness()) return true;
+  bool owes = false;
+  std::uint64_t mark = orphan_slices_;
+  for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
+    if (rule.mode != Mode::kCp || std::ranges::count(rule.without, config_.self) == 0) continue;
+    owes = true;
+    mark += log_.keyspaces().told(rule);
+  }
+  // The entries that are still missing may end one of the groups.
+  const bool is_behind = !groups_.empty() && log_.ready() && !log_.caught_up();
+  if (!owes && !is_behind) return true;
+  if (!stop_progress_ || stop_progress_->mark != mark) stop_progress_ = {mark, now_.monotonic};
+  if (now_.monotonic - stop_progress_->at < (log_.ready() ? kNoProgress : kNoLeader)) return false;
+  if (owes) {
+    trace(Level::kWarn, "stopped_with_unreplicated_writes",
+          config_.name + " stops before it has reported its orphans. Keep its data directory");
+  }
+  return true;
+}
 
 void KeyspaceGroups::stop() {
   stopping_ = true;

@@ -61,6 +61,9 @@ class KeyspaceGroups {
   // Has it all that it began with, and let in who waited for that?
   bool serves(Epoch epoch) const;
 
+  // Call this in each tick of a graceful stop, until it returns true. The disk may be destroyed
+  // afterwards, so the node first reports its orphans, for as long as that makes progress.
+  bool may_stop();
   // Refuses the requests that are waiting.
   void stop();
 
@@ -129,6 +132,12 @@ class KeyspaceGroups {
   std::uint64_t ticks_ = 0;
   std::optional<MisroutedWrites> misrouted_;  // in an AP cluster
   std::uint64_t misrouted_tick_ = 0;
+  std::uint64_t orphan_slices_ = 0;  // compared by this process
+  struct Progress {
+    std::uint64_t mark;
+    Micros at;
+  };
+  std::optional<Progress> stop_progress_;
   Now now_;
   bool stopping_ = false;
   std::shared_ptr<char> life_ = std::make_shared<char>();  // stores may be opened after us

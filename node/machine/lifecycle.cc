@@ -367,7 +367,8 @@ void Lifecycle::follow_replicas(const std::vector<ReplicaFacts>& replicas) {
                        now_ - *replica.opened_at >= kVerifyWithin;
     for (const MemberId peer : left) replica.losses.peer_left(peer, own);
     const bool had_loss = replica.losses.lost() > 0;
-    if (replica.losses.is_watching()) replica.losses.update(own, all_connected, now_);
+    if (replica.losses.is_watching())
+      replica.losses.update(own, options_.disk, all_connected, now_);
     if (!had_loss && replica.losses.lost() > 0) {
       trace(Level::kError, "data_loss", data_loss().value_or(""));
     }

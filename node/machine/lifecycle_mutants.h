@@ -24,6 +24,7 @@ CAPSTAN_LIFECYCLE_MUTANT(outdated_keyspace_serves);  // keyspaces take writes du
 CAPSTAN_LIFECYCLE_MUTANT(former_replica_trusted);  // a replica that has left proves a peer outdated
 CAPSTAN_LIFECYCLE_MUTANT(removed_member_rebuilds);  // a removed member is told that it lacks data
 CAPSTAN_LIFECYCLE_MUTANT(new_log_not_awaited);      // a new disk is ready before it has its vote
+CAPSTAN_LIFECYCLE_MUTANT(unacknowledged_is_loss);   // a write that its origin never stored counts
 
 #undef CAPSTAN_LIFECYCLE_MUTANT
 

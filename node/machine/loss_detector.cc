@@ -13,7 +13,8 @@ void LossDetector::peer_left(MemberId peer, const ReplicaFacts& own) {
   if (!own.held->covers(*last->claimed)) claims_.push_back({peer, last->disk, *last->claimed});
 }
 
-void LossDetector::update(const ReplicaFacts& own, bool all_connected, Micros now) {
+void LossDetector::update(const ReplicaFacts& own, NodeId own_disk, bool all_connected,
+                          Micros now) {
   VersionVector anywhere = *own.held, replaced;
   for (const ReplicaFacts::Peer& peer : own.peers) anywhere.join(*peer.claimed);
   std::erase_if(claims_, [&](const Claim& claim) {
@@ -23,6 +24,14 @@ void LossDetector::update(const ReplicaFacts& own, bool all_connected, Micros no
     if (peer->disk != claim.disk) replaced.join(claim.writes);
     return peer->disk == claim.disk && all_connected && peer->synced;
   });
+  for (const auto& [actor, sequence] : replaced.entries()) {
+    const bool origin_survives =
+        actor.node == own_disk ||
+        std::ranges::count(own.peers, actor.node, &ReplicaFacts::Peer::disk) > 0;
+    if (origin_survives && !lifecycle_mutants::unacknowledged_is_loss) {
+      anywhere.raise(actor, sequence);
+    }
+  }
   const std::uint64_t missing = anywhere.lacks(replaced);
   lost_ = std::min(lost_, missing);
   if (missing == 0 || !all_connected) return missing_since_.reset();

@@ -3,7 +3,8 @@
 //
 // When a peer disconnects, the detector keeps the part of its last heartbeat that this replica
 // lacks. Those writes are lost if the peer returns with another disk and no member reports them.
-// A write that no surviving node has heard of cannot be detected.
+// A write that no surviving node has heard of cannot be detected. A write whose origin still has
+// its disk does not count: the origin acknowledges a write only after it has stored it.
 //
 // Invariant: lost() counts only writes that some peer has reported durable.
 #pragma once
@@ -23,7 +24,7 @@ class LossDetector {
 
   void peer_left(MemberId peer, const ReplicaFacts& own);
   // `all_connected`: every other member that holds data has a link.
-  void update(const ReplicaFacts& own, bool all_connected, Micros now);
+  void update(const ReplicaFacts& own, NodeId own_disk, bool all_connected, Micros now);
 
   bool is_watching() const { return !claims_.empty(); }
   // An upper bound, because an interrupted sync can have delivered some of them.

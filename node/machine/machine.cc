@@ -205,6 +205,7 @@ void Machine::tick() {
   backups_.tick(knows_keyspaces() && access_->store_is_current());
   if (keyspace_log_) keyspace_log_->tick();
   if (keyspaces_) keyspaces_->tick();
+  stop_groups();
 }
 void Machine::end_turn() {
   if (lifecycle().has_news()) lifecycle_->step(now_);
@@ -280,13 +281,14 @@ std::optional<Refusal> Machine::denied(const Caller& caller, const RequestBody& 
   return access_->denied(caller, body);
 }
 
-std::unique_ptr<BackupStream> Machine::backup(Caller caller, std::function<void()> ready) {
+std::unique_ptr<BackupStream> Machine::backup(Caller caller, std::function<void()> ready,
+                                              BackupFormat format) {
   access_->touch(caller);
   // A backup contains CP keys, so a login without a quorum does not count.
   if (Tokens::is_unconfirmed(caller.token) && access_->local_refusal({Mode::kCp, true}, caller)) {
     caller.token.clear();
   }
-  return backups_.open(caller, std::move(ready));
+  return backups_.open(caller, std::move(ready), format);
 }
 
 const KeyspaceRules& Machine::rules() const {
@@ -656,9 +658,15 @@ void Machine::stop(std::move_only_function<void()> done) {
   sessions_->stop();
   backups_.stop();
   removals_.stop();
+  stop_done_ = std::move(done);
+  stop_groups();
+}
+
+void Machine::stop_groups() {
+  if (!stop_done_ || (keyspaces_ && !keyspaces_->may_stop())) return;
   if (keyspace_log_) keyspace_log_->stop();
   if (keyspaces_) keyspaces_->stop();
-  groups_.stop(std::move(done));
+  groups_.stop(std::exchange(stop_done_, nullptr));
 }
 
 }  // namespace capstan::node

@@ -4,7 +4,8 @@
 //                         ├─► Machine ─► Engine┼─► Disk    WAL, checkpoints, installs
 //   tests/sim (one seed) ─┘    router          └─► PeerSender
 //
-// There may be more engines, one for each keyspace in AP mode (node/machine/keyspace_groups.h), and where
+// There may be more engines, one for each keyspace in AP mode (node/machine/keyspace_groups.h), and
+// where
 // --mode=ap is the cluster's own, one for all keyspaces in CP mode (node/machine/keyspace_log.h).
 //
 // The server and the simulator drive exactly this class, so what the simulator has proved is what
@@ -126,7 +127,8 @@ class Machine {
   // destructor.
   std::unique_ptr<WatchStream> watch(WatchOptions options);
 
-  std::unique_ptr<BackupStream> backup(Caller caller, std::function<void()> ready);
+  std::unique_ptr<BackupStream> backup(Caller caller, std::function<void()> ready,
+                                       BackupFormat format = nullptr);
 
   // Checks a request that needs a login, without running it. It fails if the users are unknown.
   std::optional<Refusal> denied(const Caller& caller, const RequestBody& body);
@@ -177,6 +179,7 @@ class Machine {
   void start_lifecycle(std::unique_ptr<Store> store, PeerSender& sender);
   void check_keyspaces(NodeFacts& facts) const;
   void negotiate_version();
+  void stop_groups();
   std::optional<Refusal> lifecycle_refusal(const RequestBody& body) const;
   MemberEngines member_engines() const;
 
@@ -227,6 +230,7 @@ class Machine {
   WriteAccounts accounts_;
   Admission admission_{config_.engine.name, {kPendingRequestsMax, config_.pending_bytes_max}};
   bool stopping_ = false;
+  std::move_only_function<void()> stop_done_;  // until the groups begin to stop
 };
 
 }  // namespace capstan::node

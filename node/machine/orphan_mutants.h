@@ -14,6 +14,7 @@ CAPSTAN_ORPHAN_MUTANT(orphan_ttl_dropped);      // an excluded member does not r
 CAPSTAN_ORPHAN_MUTANT(misrouted_hidden);        // misrouted writes stay in their store
 CAPSTAN_ORPHAN_MUTANT(misrouted_while_moving);  // rows are evicted before their keyspace has them
 CAPSTAN_ORPHAN_MUTANT(late_writes_deleted);     // a store that ended is deleted in any case
+CAPSTAN_ORPHAN_MUTANT(stop_keeps_orphans);      // a graceful stop does not wait for their report
 
 #undef CAPSTAN_ORPHAN_MUTANT
 

@@ -27,8 +27,10 @@ void PeerRejections::connected(MemberId peer) {
 void PeerRejections::expire(const std::vector<MemberId>& members, bool has_link, Micros now) {
   std::erase_if(refusals_, [&](const auto& each) {
     const Entry& entry = each.second;
-    return std::ranges::find(members, each.first) == members.end() ||
-           (entry.duplicate && has_link && now - entry.at > kRepeatedWithin);
+    const bool is_listed = std::ranges::find(members, each.first) != members.end();
+    // The member list of a copy can lack the only member that it reaches.
+    return entry.duplicate ? (has_link || !is_listed) && now - entry.at > kRepeatedWithin
+                           : !is_listed;
   });
 }
 

@@ -7,6 +7,8 @@
 #include <system_error>
 #include <utility>
 
+#include "node/server/etcd_snapshot_backup.h"
+
 namespace capstan::node {
 
 bool BackupVerifier::feed(ByteView bytes) {
@@ -54,6 +56,11 @@ Result<VerifiedBackup> read_backup(const std::string& path, ProgressMeter progre
   const BackupRowSink store = [&](Epoch id, Change row) {
     return stored = sink(id, std::move(row));
   };
+  if (!no_size && is_etcd_snapshot_backup(path)) {
+    Result<VerifiedBackup> read = read_etcd_snapshot_backup(path, progress, sink ? store : nullptr);
+    if (!stored) return std::unexpected(stored.error());
+    return read ? read : unusable(read.error().context);
+  }
   BackupVerifier verifier(sink ? store : nullptr);
   std::string buffer(std::size_t{1} << 20, '\0');
   while (std::feof(file.get()) == 0) {

@@ -60,8 +60,12 @@ Result<BoltMeta> read_second_bolt_meta(const BoltSource& source, const BoltMeta&
 // One traversal of one tree.
 class BoltReader::Walk {
  public:
-  Walk(const BoltReader& file, bool holds_buckets, const RecordVisitor& visit)
-      : file_(file), holds_buckets_(holds_buckets), visit_(visit), pages_left_(file.pages_) {}
+  Walk(const BoltReader& file, bool holds_buckets, const RecordVisitor& visit, ByteView from = {})
+      : file_(file),
+        holds_buckets_(holds_buckets),
+        visit_(visit),
+        from_(from),
+        pages_left_(file.pages_) {}
 
   Status run(const Bucket& bucket) {
     if (bucket.root != 0) return visit_page(bucket.root, 0);
@@ -135,11 +139,24 @@ class BoltReader::Walk {
                                               std::to_string(value_bytes) +
                                               " bytes, which is too large to import");
       }
+      if (branch && i + 1 < count && starts_at_or_before_from(node, at + bolt::kElementBytes))
+        continue;
       Status visited = branch ? visit_page(in.u64(), depth + 1)
                               : visit_record(node, flags, key_at, {key_bytes, value_bytes});
       if (!visited) return visited;
     }
     return {};
+  }
+
+  // False also for a damaged element, which the walk reports when it gets there.
+  bool starts_at_or_before_from(const Node& node, std::uint64_t element_at) const {
+    if (from_.empty()) return false;
+    const std::string element = read(node, element_at, bolt::kElementBytes).value_or("");
+    Reader in(element);
+    const std::uint64_t key_at = element_at + in.u32(), key_bytes = in.u32();
+    if (!in.ok() || key_bytes > kBoltKeyBytesMax) return false;
+    const Result<std::string> key = read(node, key_at, key_bytes);
+    return key && *key <= from_;
   }
 
   struct RecordBytes {
@@ -154,12 +171,13 @@ class BoltReader::Walk {
     const ByteView key = ByteView(*record).substr(0, size.key);
     if (key <= last_key_) return damaged(node.id, "has keys that are out of order");
     last_key_ = key;
-    return visit_(key, ByteView(*record).substr(size.key));
+    return key < from_ ? Status() : visit_(key, ByteView(*record).substr(size.key));
   }
 
   const BoltReader& file_;
   bool holds_buckets_;
   const RecordVisitor& visit_;
+  ByteView from_;
   std::uint64_t pages_left_;
   std::string last_key_;
 };
@@ -192,6 +210,7 @@ Result<BoltReader> BoltReader::open(BoltSource source) {
   BoltReader file(std::move(source));
   file.page_bytes_ = meta.page_bytes;
   file.pages_ = meta.pages;
+  file.transaction_ = meta.transaction;
   file.lost_meta_page_ = !first->valid || !second->valid;
   const RecordVisitor add_bucket = [&file](ByteView name, ByteView value) -> Status {
     Reader in(value);
@@ -214,9 +233,9 @@ Result<BoltReader> BoltReader::open(BoltSource source) {
   return file;
 }
 
-Status BoltReader::scan(ByteView bucket, const RecordVisitor& visit) const {
+Status BoltReader::scan(ByteView bucket, const RecordVisitor& visit, ByteView from) const {
   const auto found = buckets_.find(bucket);
-  return found == buckets_.end() ? Status() : Walk(*this, false, visit).run(found->second);
+  return found == buckets_.end() ? Status() : Walk(*this, false, visit, from).run(found->second);
 }
 
 }  // namespace capstan::node

@@ -34,6 +34,9 @@ class BoltReader {
   // A meta page was invalid, so the last transaction may be missing.
   bool lost_meta_page() const { return lost_meta_page_; }
 
+  // BoltWriter ends with transaction 1. Any use by etcd or its tools adds one.
+  bool is_as_written() const { return transaction_ <= 1; }
+
   struct Bucket {
     std::uint64_t root = 0;   // 0: the bucket is stored in its parent's page
     std::string inline_page;  // if `root` is 0
@@ -43,7 +46,8 @@ class BoltReader {
   // Visits the records of a bucket in ascending key order, and stops at the first error. A missing
   // bucket is empty. A nested bucket is an error, because etcd creates none.
   using RecordVisitor = std::function<Status(ByteView key, ByteView value)>;
-  Status scan(ByteView bucket, const RecordVisitor& visit) const;
+  // The scan omits the keys below `from`.
+  Status scan(ByteView bucket, const RecordVisitor& visit, ByteView from = {}) const;
 
  private:
   class Walk;
@@ -52,7 +56,7 @@ class BoltReader {
 
   BoltSource source_;
   std::uint64_t page_bytes_ = 0;
-  std::uint64_t pages_ = 0;
+  std::uint64_t pages_ = 0, transaction_ = 0;
   bool lost_meta_page_ = false;
   std::map<std::string, Bucket, std::less<>> buckets_;
 };

@@ -28,6 +28,8 @@ class BoltWriter {
   void add(std::string key, std::string value);
   // Names the current bucket, which may be empty, and begins the next one.
   void end_bucket(const std::string& name);
+  // Two buckets can be open. This makes the other one the current bucket.
+  void switch_bucket() { levels_.swap(other_levels_); }
   // Writes the list of buckets and returns the header.
   std::string finish();
 
@@ -48,7 +50,7 @@ class BoltWriter {
   std::uint64_t end_tree();
 
   std::function<void(ByteView)> sink_;
-  std::vector<Level> levels_{1};  // leaves first
+  std::vector<Level> levels_{1}, other_levels_{1};  // leaves first
   std::map<std::string, std::uint64_t> roots_;
   std::uint64_t next_page_ = kHeaderPages;
   std::uint32_t leaf_flags_ = 0;

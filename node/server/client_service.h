@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "net/service/handler.h"
+#include "node/server/etcd_snapshot_backup.h"
 #include "node/server/monitor.h"
 #include "node/server/passwords.h"
 
@@ -48,6 +49,10 @@ class ClientService final : public net::Handler {
   }
   std::unique_ptr<BackupStream> backup(const Caller& caller, std::function<void()> ready) override {
     return machine_.backup(caller, std::move(ready));
+  }
+  std::unique_ptr<BackupStream> etcd_snapshot(const Caller& caller,
+                                              std::function<void()> ready) override {
+    return machine_.backup(caller, std::move(ready), write_etcd_snapshot);
   }
   std::optional<Refusal> denied(const Caller& caller, const RequestBody& body) override {
     return machine_.denied(caller, body);

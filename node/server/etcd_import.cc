@@ -148,6 +148,12 @@ class ImportedStore {
 
 }  // namespace
 
+Result<BoltSource> open_bolt_source(const std::string& path) {
+  Result<SnapshotFile> file = open_snapshot_file(path);
+  if (!file) return std::unexpected(file.error());
+  return std::move(file->source);
+}
+
 bool EtcdSnapshot::is_at(const std::string& path) {
   const Result<SnapshotFile> file = open_snapshot_file(path);
   if (!file || !BoltReader::recognizes(file->source)) return false;

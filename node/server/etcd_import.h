@@ -21,6 +21,8 @@ struct EtcdImportSummary {
   std::vector<std::string> warnings = {};
 };
 
+Result<BoltSource> open_bolt_source(const std::string& path);
+
 class EtcdSnapshot {
  public:
   // Whether the file looks like a bbolt database.

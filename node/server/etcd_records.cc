@@ -213,7 +213,7 @@ Result<EtcdContents> read_etcd_database(const BoltReader& file, const EtcdVisito
     return fail(ErrorCode::kMismatch, "it is a bbolt file without etcd's key and meta buckets");
   }
   for (const auto& [name, bucket] : file.buckets()) {
-    if (std::ranges::count(kEtcdBuckets, name) > 0) continue;
+    if (std::ranges::count(kEtcdBuckets, name) > 0 || name == kCapstanBucket) continue;
     return fail(ErrorCode::kMismatch,
                 "it has the bucket " + quoted_etcd_name(name) + ", which etcd 3.6 does not have");
   }
@@ -237,6 +237,14 @@ Result<EtcdContents> read_etcd_database(const BoltReader& file, const EtcdVisito
     out.warnings.emplace_back("One meta page is corrupted. The last transaction may be missing.");
   }
   return out;
+}
+
+std::string etcd_change_key(cp::Place place) { return etcd_revision_key(place); }
+
+Result<std::string> etcd_change_value(ByteView record) {
+  etcd_storage::Version stored;
+  if (!parse_etcd_record(record, stored)) return invalid_etcd_record("a key");
+  return std::move(*stored.mutable_value());
 }
 
 void EtcdDatabaseWriter::add(const EtcdChange& change) {

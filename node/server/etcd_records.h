@@ -14,6 +14,9 @@
 
 namespace capstan::node {
 
+// The extra bucket of etcd_snapshot_backup.h, which an import ignores.
+inline constexpr const char* kCapstanBucket = "capstan";
+
 // A put or a delete. The views are valid only during the call that passes them.
 struct EtcdChange {
   cp::Place place;
@@ -48,6 +51,10 @@ struct EtcdVisitor {
 
 // Fails at the first record that is invalid, or that Capstan cannot store.
 Result<EtcdContents> read_etcd_database(const BoltReader& file, const EtcdVisitor& visit);
+
+// The key of a put in the key bucket, and the value in its record.
+std::string etcd_change_key(cp::Place place);
+Result<std::string> etcd_change_value(ByteView record);
 
 // Takes all changes in order, then all leases in the order of their unsigned IDs.
 class EtcdDatabaseWriter {

@@ -156,8 +156,9 @@ void etcd_metrics(MetricsWriter& out, const StatusResult& status, const cp::Engi
 std::string_view type_of(net::GrpcMethod method) {
   const bool streams =
       method == net::GrpcMethod::kWatch || method == net::GrpcMethod::kLeaseKeepAlive;
-  const bool server_streams =
-      method == net::GrpcMethod::kObserve || method == net::GrpcMethod::kRangeStream;
+  const bool server_streams = method == net::GrpcMethod::kObserve ||
+                              method == net::GrpcMethod::kRangeStream ||
+                              method == net::GrpcMethod::kSnapshot;
   return streams ? "bidi_stream" : server_streams ? "server_stream" : "unary";
 }
 
@@ -168,20 +169,34 @@ constexpr std::array<std::string_view, net::kGrpcCodes> kCodes{
     "Aborted",  "OutOfRange",     "Unimplemented",    "Internal",          "Unavailable",
     "DataLoss", "Unauthenticated"};
 
+std::string grpc_labels(std::size_t number) {
+  const auto method = static_cast<net::GrpcMethod>(number);
+  const std::string_view path = net::grpc_path_of(method);
+  const std::size_t slash = path.rfind('/');
+  return metric_label("grpc_method", path.substr(slash + 1)) + "," +
+         metric_label("grpc_service", path.substr(1, slash - 1)) + "," +
+         metric_label("grpc_type", type_of(method));
+}
+
+// A query that subtracts the completed calls from the started ones needs both from the start.
 void grpc_metrics(MetricsWriter& out, const net::DoorCounts& clients) {
   for (std::size_t i = 1; i < net::kGrpcMethods; ++i) {
-    const auto method = static_cast<net::GrpcMethod>(i);
-    const std::string_view path = net::grpc_path_of(method);
-    const std::size_t slash = path.rfind('/');
+    out.counter("grpc_server_started_total", "Started gRPC calls.", clients.grpc_started[i],
+                grpc_labels(i));
+  }
+  for (std::size_t i = 1; i < net::kGrpcMethods; ++i) {
     for (std::size_t code = 0; code < net::kGrpcCodes; ++code) {
-      if (clients.grpc_handled[i][code] == 0) continue;
+      const bool is_charted = kCodes[code] == "OK" || kCodes[code] == "Unavailable";
+      if (clients.grpc_handled[i][code] == 0 && !is_charted) continue;
       out.counter("grpc_server_handled_total", "Completed gRPC calls.",
                   clients.grpc_handled[i][code],
-                  metric_label("grpc_code", kCodes[code]) + "," +
-                      metric_label("grpc_method", path.substr(slash + 1)) + "," +
-                      metric_label("grpc_service", path.substr(1, slash - 1)) + "," +
-                      metric_label("grpc_type", type_of(method)));
+                  metric_label("grpc_code", kCodes[code]) + "," + grpc_labels(i));
     }
+  }
+  for (std::size_t i = 1; i < net::kGrpcMethods; ++i) {
+    if (clients.grpc_micros[i].count() == 0) continue;
+    out.histogram_seconds("grpc_server_handling_seconds", "Duration of gRPC calls in seconds.",
+                          grpc_labels(i), clients.grpc_micros[i]);
   }
   out.counter("etcd_network_client_grpc_received_bytes_total",
               "Bytes received from gRPC clients, including HTTP/2 framing.", clients.grpc_bytes_in);
@@ -228,10 +243,13 @@ void storage_metrics(MetricsWriter& out, const StatusResult& status,
               disk_figures.groups);
   out.counter("capstan_wal_records_total", "Records written to the WAL.", disk_figures.records);
   out.counter("capstan_wal_written_bytes_total", "Bytes written to the WAL.", disk_figures.bytes);
-  out.gauge("etcd_mvcc_db_total_size_in_bytes", "Size of the LMDB backend in bytes.",
-            status.base_bytes);
-  out.gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "Bytes in use in the LMDB backend.",
-            status.base_live_bytes);
+  out.gauge("etcd_mvcc_db_total_size_in_bytes", "Size of the backend and the memtable in bytes.",
+            std::max(status.base_bytes, status.base_live_bytes) + status.table_bytes);
+  out.gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "Bytes that count towards the quota.",
+            status.base_live_bytes + status.table_bytes);
+  out.histogram_seconds("etcd_disk_backend_commit_duration_seconds",
+                        "Time to write and sync a backend transaction, in seconds.", "",
+                        disk_figures.commit_micros);
   out.histogram_seconds("etcd_disk_wal_fsync_duration_seconds", "WAL fsync latency in seconds.", "",
                         disk_figures.sync_micros);
 }
@@ -269,6 +287,37 @@ void peer_metrics(MetricsWriter& out, const StatusResult& status, const net::Pee
               links.dropped_not_connected, metric_label("why", "not_connected"));
   out.counter("capstan_peer_frames_dropped_total", "Frames that could not be queued.",
               links.dropped_queue_full, metric_label("why", "queue_full"));
+}
+
+// etcd labels these with the member ID in hexadecimal.
+void etcd_peer_metrics(MetricsWriter& out, const StatusResult& status,
+                       const net::PeerTransport& transport) {
+  std::vector<std::pair<std::string, net::PeerCounts>> peers;
+  for (const PeerStatus& peer : status.peers) {
+    if (!peer.self) peers.emplace_back(id_text(peer.id), transport.counts(peer.id));
+  }
+  const auto total = [](const net::PeerCounts& counts, std::uint64_t net::KindCounts::* field) {
+    std::uint64_t sum = 0;
+    for (const net::KindCounts& kind : counts.kinds) sum += kind.*field;
+    return sum;
+  };
+  for (const auto& [id, counts] : peers) {
+    out.counter("etcd_network_peer_sent_bytes_total", "Bytes sent to the peer.",
+                total(counts, &net::KindCounts::bytes_out), metric_label("To", id));
+  }
+  for (const auto& [id, counts] : peers) {
+    out.counter("etcd_network_peer_received_bytes_total", "Bytes received from the peer.",
+                total(counts, &net::KindCounts::bytes_in), metric_label("From", id));
+  }
+  for (const auto& [id, counts] : peers) {
+    out.counter("etcd_network_peer_sent_failures_total", "Messages that could not be sent.",
+                counts.dropped_not_connected + counts.dropped_queue_full, metric_label("To", id));
+  }
+  for (const auto& [id, counts] : peers) {
+    out.histogram_seconds("etcd_network_peer_round_trip_time_seconds",
+                          "Round-trip time to the peer in seconds.", metric_label("To", id),
+                          counts.round_trip_micros);
+  }
 }
 
 // The capstan_store_* metrics have one series for each store, labelled with its ID and mode.
@@ -365,6 +414,7 @@ std::string Monitor::metrics_text(const net::DoorCounts& clients, std::size_t cl
 
   const net::PeerCounts links = peers.counts();
   peer_metrics(out, status, links);
+  etcd_peer_metrics(out, status, *peers.transport());
   out.gauge("capstan_clock_alarm", "1 if a clock offset exceeds --max-clock-offset.",
             health_.clock_alarm());
   for (const PeerStatus& peer : status.peers) {

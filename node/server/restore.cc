@@ -13,6 +13,7 @@
 #include "node/server/backup_file.h"
 #include "node/server/backup_loader.h"
 #include "node/server/entropy.h"
+#include "node/server/etcd_snapshot_backup.h"
 #include "node/server/offline_backup.h"
 
 namespace capstan::node {
@@ -155,10 +156,12 @@ Result<Restored> restore_file(const RestoreFrom& from, const ServeConfig& config
                                    ? " is a directory; use --from-data-dir for a data directory"
                                    : " is not a regular file; a restore reads the backup twice"));
   }
-  if (EtcdSnapshot::is_at(from.backup)) return restore_etcd_snapshot(from, config);
+  if (EtcdSnapshot::is_at(from.backup) && !is_etcd_snapshot_backup(from.backup)) {
+    return restore_etcd_snapshot(from, config);
+  }
   const Result<VerifiedBackup> verified = read_backup(from.backup, ProgressMeter("verifying"));
   if (!verified) return std::unexpected(verified.error());
-  if (from.skip_hash_check) {
+  if (from.skip_hash_check && !EtcdSnapshot::is_at(from.backup)) {
     return fail(ErrorCode::kInvalid, "--skip-hash-check applies only to an etcd snapshot.");
   }
   const auto read = [&](const BackupRowSink& sink, Base&) -> Status {

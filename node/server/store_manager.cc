@@ -13,8 +13,8 @@
 #include <system_error>
 #include <utility>
 
+#include "core/util/memory_limit.h"
 #include "core/util/trace.h"
-#include "net/io/uv_memory.h"
 #include "node/config/exit_codes.h"
 #include "node/machine/recovered.h"
 #include "node/server/entropy.h"
@@ -69,6 +69,7 @@ Result<DataDir> open_and_recover(DataDirOptions options) {
 void add_disk_totals(net::DiskThread::Figures& total, const net::DiskThread::Figures& part) {
   total.sync_micros.merge(part.sync_micros);
   total.checkpoint_micros.merge(part.checkpoint_micros);
+  total.commit_micros.merge(part.commit_micros);
   total.groups += part.groups;
   total.records += part.records;
   total.bytes += part.bytes;
@@ -83,10 +84,11 @@ struct StoreManager::OpenStore {
   }
   [[noreturn]] void repair_or_exit(const Error& error) const {
     repair(error);
+    const int code = error.code == ErrorCode::kTemporary ? kExitNo : kExitDisk;
     std::fprintf(stderr,
-                 "capstan serve: cannot read stored data in %s: %s. Exiting with code 74.\n",
-                 path.c_str(), error.context.c_str());
-    _exit(kExitDisk);
+                 "capstan serve: cannot read stored data in %s: %s. Exiting with code %d.\n",
+                 path.c_str(), error.context.c_str(), code);
+    _exit(code);
   }
 
   Epoch id;
@@ -128,7 +130,7 @@ StoreManager::StoreManager(net::Loop& loop, const ServeConfig& config,
                            std::function<void(NodeId)> on_open)
     : loop_(loop),
       config_(config),
-      memory_(config.memory_target_bytes, net::process_memory_limit(), config.mode),
+      memory_(config.memory_target_bytes, process_memory_limit(), config.mode),
       on_open_(std::move(on_open)),
       free_bytes_min_(config.free_bytes_min) {}
 

@@ -1,6 +1,8 @@
 #include "node/server/store_repair.h"
 
 #include <fcntl.h>
+#include <poll.h>
+#include <sys/prctl.h>
 #include <unistd.h>
 
 #include <array>
@@ -39,6 +41,27 @@ bool has_file(const std::string& directory, const char* name) {
   return ::access((directory + "/" + name).c_str(), F_OK) == 0;
 }
 
+// The new process inherits the priority and the signal mask of the thread that starts it.
+void restart_process(int) {
+  sigset_t none;
+  sigemptyset(&none);
+  pthread_sigmask(SIG_SETMASK, &none, nullptr);
+  ::execv("/proc/self/exe", restart_arguments.data());
+}
+
+// Only the main thread is sure to have the original priority. Returns if the restart has failed.
+void restart_from_main_thread() {
+  constexpr int kWaitMillis = 10'000;
+  if (::gettid() != ::getpid()) {
+    struct sigaction action{};
+    action.sa_handler = restart_process;
+    ::sigaction(SIGRTMIN, &action, nullptr);
+    ::tgkill(::getpid(), ::getpid(), SIGRTMIN);
+    ::poll(nullptr, 0, kWaitMillis);
+  }
+  restart_process(0);
+}
+
 // Safe in a signal handler.
 void mark_and_restart(const char* directory, const char* reason) {
   if (restart_arguments.empty()) return;
@@ -50,11 +73,8 @@ void mark_and_restart(const char* directory, const char* reason) {
                              reason, ". Quarantining it and rebuilding it from the peers.\n"}) {
       (void)!::write(STDERR_FILENO, text, std::strlen(text));
     }
-    sigset_t none;
-    sigemptyset(&none);
-    pthread_sigmask(SIG_SETMASK, &none, nullptr);
     // Without the marker, the new process would find the same corruption and restart forever.
-    if (mark_damaged(root, reason)) ::execv("/proc/self/exe", restart_arguments.data());
+    if (mark_damaged(root, reason)) restart_from_main_thread();
   }
   ::close(root);
 }
@@ -79,6 +99,11 @@ void enable_store_repair() {
   if (line.empty()) return;
   for (std::size_t at = 0; at < line.size(); at += std::strlen(&line[at]) + 1) {
     restart_arguments.push_back(&line[at]);
+  }
+  // The kernel names a restarted process "exe".
+  std::array<char, 16> name{};
+  if (::prctl(PR_GET_NAME, name.data()) == 0 && std::string_view(name.data()) == "exe") {
+    ::prctl(PR_SET_NAME, std::filesystem::path(restart_arguments[0]).filename().c_str());
   }
   restart_arguments.push_back(nullptr);
   for (CrashSignal& signal : crash_signals) {

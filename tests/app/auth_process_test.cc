@@ -12,7 +12,10 @@ namespace capstan::node {
 
 namespace {
 
-std::string as(const std::string& user) { return kEtcdctl + "--user=" + user + " "; }
+// etcdctl counts the login, which hashes a password, towards its dial timeout of 2 s.
+std::string as(const std::string& user) {
+  return kEtcdctl + "--dial-timeout=30s --user=" + user + " ";
+}
 std::string error(const std::string& text) { return "Error: etcdserver: " + text + "\n"; }
 
 const std::string kDenied = "etcdserver: permission denied";
@@ -128,8 +131,8 @@ TEST_CASE("as etcd: with auth on, what each may do") {
       {as("alice:apw") + "role get root", error("permission denied")},
       {as("alice:apw") + "auth disable", error("permission denied")},
       {as("alice:apw") + "member add x --peer-urls=http://127.0.0.1:1", error("permission denied")},
-      {kEtcdctl + "alarm list", ""},
-      {kEtcdctl + "member list | grep -c started | sed 's/[0-9]/some/'", "some\n"},
+      {as("alice:apw") + "alarm list", ""},
+      {as("alice:apw") + "member list | grep -c started | sed 's/[0-9]/some/'", "some\n"},
       {"{ " + as("alice:apw") + "endpoint health; } 2>&1 | sed 's/.* is/is/; s/:.*//'",
        "is healthy\n"},
       {as("root:rpw") + "put z 1", "OK\n"},

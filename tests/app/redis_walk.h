@@ -4,8 +4,10 @@
 
 #include <doctest/doctest.h>
 
+#include <chrono>
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -41,6 +43,18 @@ class RealRedis {
   Beside server_;
 };
 
+// Whether a positive TTL is below the expected one by no more than the time that has passed.
+inline bool has_counted_down(const std::string& said, const std::string& expected,
+                             std::chrono::steady_clock::time_point since) {
+  const auto seconds = [](const std::string& reply) {
+    constexpr std::string_view kPrefix = "(integer) ";
+    return reply.starts_with(kPrefix) ? std::stoll(reply.substr(kPrefix.size())) : -1;
+  };
+  const auto passed = (std::chrono::steady_clock::now() - since) / std::chrono::seconds(1) + 1;
+  const auto short_by = seconds(expected) - seconds(said);
+  return seconds(said) > 0 && short_by > 0 && short_by <= passed;
+}
+
 enum class Judge : std::uint8_t { kRedis, kNone };  // none: Debian's Redis does not have it
 // In a line $port is the one that is asked. In `says_in_ap` only lines that differ there.
 inline void walk(const std::vector<Line>& lines, const std::vector<Line>& says_in_ap = {},
@@ -48,13 +62,16 @@ inline void walk(const std::vector<Line>& lines, const std::vector<Line>& says_i
   if (!installed("/usr/bin/redis-cli")) return;
   const auto walk_at = [&](const std::string& port, bool ap) {
     CAPTURE(port);
+    const auto began = std::chrono::steady_clock::now();
     for (const Line& line : lines) {
       CAPTURE(line.what);
       std::string says = line.says;
       for (const Line& other : says_in_ap) {
         if (ap && other.what == line.what) says = other.says;
       }
-      CHECK(said_by("export port=" + port + "; " + line.what + " 2>&1") == says);
+      const std::string said = said_by("export port=" + port + "; " + line.what + " 2>&1");
+      if (line.what.contains(" ttl ") && has_counted_down(said, says, began)) continue;
+      CHECK(said == says);
     }
   };
   for (const Mode mode : {Mode::kCp, Mode::kAp}) {

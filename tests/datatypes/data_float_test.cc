@@ -57,3 +57,16 @@ TEST_CASE("float sum: agrees with the x87 unit") {
   }
 }
 #endif
+
+// 2^64 + 1 lies halfway between two values of the 80-bit format, so the last digit decides.
+TEST_CASE("float sum: every digit of a very long number counts") {
+  const std::string zeros(1'400'000, '0');
+  CHECK(float_sum("18446744073709551617." + zeros, "0") == "18446744073709551616");
+  CHECK(float_sum("18446744073709551617." + zeros + "1", "0") == "18446744073709551618");
+  CHECK(float_sum("-0x10000000000000001." + zeros + "1p0", "0") == "-18446744073709551618");
+  CHECK(float_sum("+" + zeros + "." + zeros + "25E1400001", "1") == "3.5");
+  CHECK(float_sum("15" + zeros + "e-" + zeros + "1400001", "1") == "2.5");
+  CHECK(float_sum("0x." + zeros + "8P+5600002", "0") == "2");
+  CHECK(float_sum(zeros, "1") == "1");
+  CHECK(float_sum("1" + zeros, "1") == std::nullopt);
+}

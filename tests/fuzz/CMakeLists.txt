@@ -19,7 +19,7 @@ capstan_unit(capstan_fuzzed support
 target_compile_options(capstan_fuzzed PRIVATE -O1 -fsanitize=fuzzer-no-link)
 
 add_custom_target(fuzzers)
-set(names wal frame codec_cp codec_ap grpc http resp etcd_snapshot)
+set(names wal frame codec_cp codec_ap grpc http resp etcd_snapshot settings)
 set(CAPSTAN_FUZZERS ${names} grpc_engines http_engines resp_engines PARENT_SCOPE)
 foreach(name IN LISTS names)
   add_executable(${name}_fuzz ${name}_fuzz.cc)
@@ -29,8 +29,8 @@ foreach(name IN LISTS names)
     capstan_node capstan_fake_disk)
   add_dependencies(fuzzers ${name}_fuzz)
 endforeach()
-foreach(file bolt_reader bolt_writer etcd_import etcd_records)
-  target_sources(etcd_snapshot_fuzz PRIVATE ${CMAKE_SOURCE_DIR}/node/server/${file}.cc)
-endforeach()
-set_target_properties(etcd_snapshot_fuzz PROPERTIES UNITY_BUILD OFF)
+# These files must be all of their unit in capstan_node. Otherwise the linker takes both copies.
+capstan_unit(etcd_snapshot_fuzz migration
+  FILES ../../node/server/bolt_*.cc ../../node/server/etcd_*.cc)
 target_link_libraries(etcd_snapshot_fuzz PRIVATE capstan_schema)
+target_link_libraries(settings_fuzz PRIVATE capstan_lab)

@@ -144,3 +144,22 @@ tests:
             exp_annotations:
               summary: "n1: acknowledged writes were lost with replaced disks"
               description: "Stop replacing nodes. Keep the old disks, or restore a backup."
+  - interval: 1m
+    input_series:
+      - {series: 'etcd_mvcc_db_total_size_in_use_in_bytes{instance="n1"}', values: '70x4 90x10'}
+      - {series: 'etcd_server_quota_backend_bytes{instance="n1"}', values: '100x15'}
+      - series: 'capstan_requests_total{instance="n1",op="put",outcome="failed",reason="overloaded"}'
+        values: '0 0 5x3 10+10x10'
+    alert_rule_test:
+      - {eval_time: 5m, alertname: CapstanQuotaLow}
+      - {eval_time: 5m, alertname: CapstanWritesRefused}
+      - eval_time: 12m
+        alertname: CapstanQuotaLow
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1}
+            exp_annotations: {summary: "n1 has used over 80% of its quota; compact or delete keys"}
+      - eval_time: 12m
+        alertname: CapstanWritesRefused
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1, reason: overloaded}
+            exp_annotations: {summary: "n1 keeps refusing writes: overloaded"}

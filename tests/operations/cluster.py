@@ -518,6 +518,9 @@ class Cluster:
         """
         self.wait_converged()
         placements = {DEFAULT_CP if self.mode == "cp" else DEFAULT_AP, *self.placements}
+        metric = "capstan_checkpoint_duration_seconds_count"
+        counts = {node: node.metrics()[metric] for node in nodes or self.running()
+                  if node.program == options.program}
         before = {(node, placement): _last_lmdb_transaction(node.store(placement))
                   for node in nodes or self.running() for placement in placements
                   if node.status(placement)["table_bytes"] > 0}
@@ -526,6 +529,10 @@ class Cluster:
         for (node, placement), transaction in before.items():
             wait_until(lambda: _last_lmdb_transaction(node.store(placement)) > transaction,
                        f"a checkpoint of {placement} on {node}", DEADLINE + 30)
+        for node, count in counts.items():  # reclaiming space commits transactions too
+            wanted = count + sum(other is node for other, _ in before)
+            wait_until(lambda: node.metrics()[metric] >= wanted, f"the checkpoints of {node}",
+                       DEADLINE + 30)
 
     def enable_auth(self):
         first = self.nodes[0]

@@ -37,7 +37,8 @@ def compare(*flags, recount=True, tamper=None):
         done = run(options.program, "compare", "--quick", f"--out={out}", *flags,
                    *["--history"] * recount)
         assert done.returncode == 0, f"exit code {done.returncode}\n{done.stdout}{done.stderr}"
-        [path] = Path(out).glob("*.json")
+        *copies, path = sorted(Path(out).glob("*.json"), key=lambda path: len(path.name))
+        assert [copy.read_text() for copy in copies] in ([], [path.read_text()])
         report = json.loads(path.read_text())
         assert report["cp"]["keys_with_two_values"] == 0, done.stdout
         if tamper:

@@ -433,4 +433,57 @@ def export_takes_the_cp_keyspaces_of_an_ap_cluster():
             assert_equal([kv["key"] for kv in Client(etcd.port).keys()], [b64("c/k")])
 
 
+def save_with_etcdctl(node, name):
+    path = node.cluster.directory / name
+    return path, subprocess.Popen(
+        [tool("etcdctl"), f"--endpoints={node.address}", "--dial-timeout=60s", "snapshot", "save",
+         path], env={"ETCDCTL_API": "3"}, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+
+
+@case
+def the_snapshot_call_serves_etcd_and_loses_nothing():
+    reads = [("HGETALL", "hash"), ("PEXPIRETIME", "ttl"), ("GET", AP_IN_CP.prefix + "k")]
+    with Cluster.of(AP_IN_CP, size=1) as cluster, Cluster("cp", size=1, start=False) as restored, \
+            Cluster("cp", size=1, start=False) as returned:
+        node = cluster.nodes[0]
+        client = Client(node.port)
+        for number in range(300):  # more than one batch of the restore
+            client.put(f"large/{number}", random.randbytes(10_000))
+        client.call("kv/deleterange", key=b64("large/1"), range_end=b64("large/2"))
+        node.pipeline([("HSET", "hash", "f", "v"), ("SET", "ttl", "v", "EX", 5000),
+                       ("SET", AP_IN_CP.prefix + "k", "v")])
+        large = {"key": b64("large/"), "range_end": b64("large0"),
+                 "revision": client.revision() - 3}
+        expected, expected_reads = client.call("kv/range", **large)["kvs"], node.pipeline(reads)
+        saves = [save_with_etcdctl(node, f"overlapping-{i}") for i in range(3)]
+        assert_equal([process.wait(DEADLINE) for _, process in saves], [0, 0, 0])
+        snapshot = saves[0][0]
+        assert snapshot.stat().st_size < 2 * 300 * 10_000
+
+        status = json.loads(snapshot_tool("status", snapshot, "--write-out=json"))
+        assert_equal(status["revision"], client.revision())
+        with Etcd(cluster.directory, snapshot) as etcd:
+            assert Client(etcd.port).call("kv/range", **large)["kvs"] == expected
+            Client(etcd.port).put("later")
+            later = etcd.save()
+        assert "AP keys under" in cluster.run("backup", "--verify", snapshot).stdout
+        restore(restored, snapshot)
+        assert Client(restored.nodes[0].port).call("kv/range", **large)["kvs"] == expected
+        eventually_equal(lambda: restored.nodes[0].pipeline(reads), expected_reads)
+        # etcd has kept the extra bucket, which is outdated now.
+        restore(returned, later)
+        assert_equal(returned.nodes[0].redis("GET", "later"), "v")
+
+
+@case
+def etcd_refuses_a_capstan_directory():
+    with Cluster("cp", size=1) as cluster:
+        cluster.stop()
+        etcd = Etcd(cluster.directory)
+        done = subprocess.run([*etcd.command, f"--data-dir={cluster.nodes[0].data}"], env={},
+                              capture_output=True, text=True, timeout=DEADLINE / 3)
+        assert done.returncode != 0 and "not a directory" in done.stderr, done.stderr
+        cluster.start()
+
+
 main(jobs=2)

@@ -35,21 +35,34 @@ def release_of(node):
     return next((release for release in RELEASES if release.name == name), None)
 
 
+def source(release):
+    """Returns a directory with the release's source, extracted from git."""
+    directory = ROOT / "build" / f"release-{release.commit}"
+    if not (directory / "CMakeLists.txt").exists():
+        archive = subprocess.run(["git", "-C", ROOT, "archive", release.commit],
+                                 capture_output=True)
+        if archive.returncode != 0:
+            raise Skip(f"the git history lacks {release.commit}")
+        directory.mkdir(parents=True, exist_ok=True)
+        subprocess.run(["tar", "-xC", directory], input=archive.stdout, check=True)
+    return directory
+
+
+def build(release, directory, executable, *options):
+    """Builds one executable of a release. Returns its path."""
+    tree = source(release) / directory
+    if not (tree / "build.ninja").exists():
+        subprocess.run(["cmake", "-S", tree.parent, "-B", tree, "-G", "Ninja",
+                        "-DCMAKE_UNITY_BUILD=ON", *options], check=True)
+    subprocess.run(["nice", "cmake", "--build", tree, "--target", Path(executable).name,
+                    "--parallel", str(len(os.sched_getaffinity(0)))], check=True)
+    return str(tree / executable)
+
+
 def program(release=V0_1):
     """Returns the executable that the release's variable names, or builds it from git."""
     if given := os.environ.get(release.variable):
         return os.path.abspath(given)
-    source = ROOT / "build" / f"release-{release.commit}"
-    build = source / "build"
-    if not (build / "capstan").exists():
-        archive = subprocess.run(["git", "-C", ROOT, "archive", release.commit],
-                                 capture_output=True)
-        if archive.returncode != 0:
-            raise Skip(f"the git history lacks {release.commit}; set {release.variable}")
-        source.mkdir(parents=True, exist_ok=True)
-        subprocess.run(["tar", "-xC", source], input=archive.stdout, check=True)
-        subprocess.run(["cmake", "-S", source, "-B", build, "-G", "Ninja", "-DCAPSTAN_TESTS=OFF",
-                        "-DCMAKE_UNITY_BUILD=ON"], check=True)
-        subprocess.run(["nice", "cmake", "--build", build, "--target", "capstan",
-                        "--parallel", str(len(os.sched_getaffinity(0)))], check=True)
-    return str(build / "capstan")
+    built = source(release) / "build" / "capstan"
+    return str(built) if built.exists() else build(release, "build", "capstan",
+                                                   "-DCAPSTAN_TESTS=OFF")

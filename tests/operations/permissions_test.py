@@ -62,13 +62,15 @@ ROUTE_NEEDS = table(
 
 # JSON operations and gRPC methods. The samples name other users and roles than the caller's.
 CALL_NEEDS = table(
-    (PUBLIC, "authenticate auth_status alarm Authenticate AuthStatus Alarm Status MemberList"),
-    (LOGIN, "txn lease_grant lease_keep_alive leases episodes fates keyspaces outcome compact Txn "
-            "Compact LeaseGrant LeaseKeepAlive LeaseLeases"),
-    (READ, "get range explain lease_time_to_live Range RangeStream Watch LeaseTimeToLive Leader "
-           "Observe"),
-    (WRITE, "put delete lease_revoke Put DeleteRange LeaseRevoke Unlock"),
+    (PUBLIC, "authenticate auth_status alarm Authenticate"),
+    (LOGIN, "txn lease_grant episodes fates keyspaces outcome Txn LeaseGrant AuthStatus Alarm "
+            "Status MemberList"),
+    (READ, "get range explain lease_time_to_live leases Range RangeStream Watch LeaseTimeToLive "
+           "LeaseLeases Leader Observe"),
+    (WRITE, "put delete lease_revoke lease_keep_alive Put DeleteRange LeaseRevoke LeaseKeepAlive "
+            "Unlock"),
     (BOTH, "Lock Campaign Proclaim Resign"),
+    (ROOT, "compact Compact"),
     (ROOT, "defragment hash auth_enable auth_disable member_add member_remove member_promote "
            "member_update keyspace_create keyspace_switch keyspace_obstacles keyspace_drop "
            "keyspace_certificates keyspace_orphans keyspace_merge_orphans keyspace_drop_orphans "

@@ -222,6 +222,8 @@ class Run:
         reads = [[name, key, *options] for name, *options
                  in [*_CONTENTS.values(), [b"pfcount"], [b"pexpiretime"]]]
         if is_refusal(client.send([b"watch", key])[0]):
+            unguarded = client.ours.pipeline([[b"multi"], [b"del", key], [b"exec"]])[-1]
+            assert is_error(unguarded) and unguarded[1].startswith(b"EXECABORT"), unguarded
             return
         writer = self.rng.choice([other, other, other, client])
         states = [writer.ours.pipeline(reads)]

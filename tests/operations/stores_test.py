@@ -1,8 +1,10 @@
 """Scrub, repair, limits, metrics and readiness cover the store of every placement."""
 
+import os
 import shutil
 import signal
 import time
+from pathlib import Path
 
 from cluster import (AP_IN_AP, AP_IN_CP, CP_IN_AP, DEFAULT_AP, DEFAULT_CP, MODES, PLACEMENTS,
                      Cluster, Refused, assert_equal, case, cluster_case, eventually_equal, main,
@@ -49,7 +51,12 @@ def refusal(node, *command):
 def a_scrub_repairs_only_the_corrupted_store(cluster, placement):
     write_and_checkpoint(cluster)
     flip_a_bit(cluster.nodes[0], placement)
+    process = Path(f"/proc/{cluster.nodes[0].process.pid}")
     expect_repair(cluster.nodes[0], placement)
+    # The scrub thread has a low priority, which the restarted process must not inherit.
+    assert_equal(os.getpriority(os.PRIO_PROCESS, int(process.name)),
+                 os.getpriority(os.PRIO_PROCESS, 0))
+    assert_equal((process / "comm").read_text().strip(), Path(cluster.program).name[:15])
 
 
 @cluster_case(PLACEMENTS, all_placements=True)

@@ -33,7 +33,7 @@ class Compare:
         self.json = json.loads(self.file(".json")) if self.files else None
 
     def file(self, suffix):
-        (text,) = [text for name, text in self.files.items() if name.endswith(suffix)]
+        (text,) = {text for name, text in self.files.items() if name.endswith(suffix)}
         return text
 
     def operations(self, deployment):
@@ -236,7 +236,10 @@ def runs_are_repeatable_and_have_their_own_files():
                   ("--workload=my load.toml",), ("--sweep=nodes=2,3", "--seeds=1")):
         first = Compare(*SMALL, *flags, files=files, env={"CAPSTAN_SEED": "3"})
         assert Compare(*shlex.split(first.row("repeat"))[2:], files=files).files == first.files
-        names += sorted(first.files)
+        # Every report also has the name that release 0.1.0 gave it.
+        own = set(first.files) - {"compare-3.html", "compare-3.json"}
+        assert own or not flags
+        names += sorted(own or first.files)
     assert names[:2] == ["compare-3.html", "compare-3.json"]
     assert len(set(names)) == len(names), names
 

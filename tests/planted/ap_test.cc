@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "tests/ap/engine/recovery_scenarios.h"
 #include "tests/ap/engine/removals.h"
 #include "tests/ap/replica/directed.h"
 
@@ -74,6 +75,14 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::other_group, peer_knows_another_member},
       {&mutants::removal_early, removal_waits_for_addition},
       {&mutants::removal_early, clear_waits_for_additions},
+      {&mutants::gap_forgotten, slice_follows_released_gap},
+      {&mutants::contacts_kept, contacts_are_removed},
+      {&mutants::contacts_kept, configured_peers_are_replaced},
+      {&mutants::salvage_pushed, crash_follows_restore},
+      {&mutants::voter_released, member_leaves_before_log_opens},
+      {&mutants::any_still, short_heartbeat_follows_lost_one},
+      {&mutants::split_batch_pushed, peer_gets_large_transaction},
+      {&mutants::split_batch_torn, crash_tears_large_transaction},
   };
   for (const auto& row : directed) {
     INFO("directed schedule ", &row - directed);

@@ -6,6 +6,7 @@
 #include "cp/raft/mutants.h"
 #include "tests/cp/engine/cp_cluster.cc"  // NOLINT(bugprone-suspicious-include): it is no library
 #include "tests/cp/engine/distant_member.h"
+#include "tests/cp/engine/expired_reads.h"
 #include "tests/cp/engine/first_contact.h"
 #include "tests/cp/engine/lost_writes.h"
 #include "tests/cp/engine/restored_disks.h"
@@ -78,6 +79,11 @@ TEST_CASE("mutants: a catch-up that is slow or does not finish is caught") {
     for (int i = 0; i < 100; ++i) distant.tick();
     return !distant.cluster.engine(distant.member).caught_up();
   });
+}
+
+TEST_CASE("mutants: a request that sees an expired key is caught") {
+  check_caught(cp::Mutant::kExpiredKeyRead, [] { return first_expired_result(1, 6'000).empty(); });
+  check_caught(cp::Mutant::kDeadlineNotAwaited, [] { return first_expired_result(2, 0).empty(); });
 }
 
 }  // namespace

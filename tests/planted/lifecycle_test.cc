@@ -94,6 +94,20 @@ TEST_CASE("lifecycle mutants: the loss of the only copy raises the alarm") {
   });
 }
 
+TEST_CASE("lifecycle mutants: a write that its origin lost in a crash raises no alarm") {
+  check_caught(lifecycle_mutants::unacknowledged_is_loss, [](LifecycleCluster& cluster) {
+    LifecycleNode &n1 = cluster.add_filled(1, 2), &origin = cluster.add_filled(2, 2);
+    n1.held.raise({origin.disk, 1}, {8});
+    cluster.link(n1, origin);
+    cluster.run(kSecond);
+    LifecycleCluster::unlink(n1);
+    cluster.run(kSecond);
+    cluster.link(cluster.add_empty(1, 2), origin);
+    cluster.run(5 * kSecond);
+    return !origin.lifecycle.data_loss();
+  });
+}
+
 TEST_CASE("lifecycle mutants: keyspaces take no writes while the CP store recovers") {
   check_caught(lifecycle_mutants::outdated_keyspace_serves, [](LifecycleCluster& cluster) {
     LifecycleNode& node = cluster.add_filled(1);

@@ -98,16 +98,20 @@ std::string ApOracle::beside(int node, const ap::Engine::Fingerprint& now) {
 void ApOracle::witness(std::size_t operation, const Asked& asked, node::Machine& machine) {
   if (!is_write(asked.request.body)) return;
   finish_ap_jobs(machine);  // the write must run in the state that is recorded here
-  Before before;
   const ap::Engine::Fingerprint now = machine.ap_engine()->fingerprint();
-  before.vector = now.vector;
-  before.whole = now.ahead_hash == 0;
+  before_[operation] = {.vector = now.vector, .whole = now.ahead_hash == 0};
   if (wrong_clocks_ && now.provisional) provisional_[now.actor.node].push_back(operation);
-  const Reply reply =
-      reply_at_once(machine, RangeRequest{.range = {asked.op.key, ""}, .serializable = true});
-  const auto* range = std::get_if<RangeResult>(&reply.body);
-  if (range != nullptr && !range->kvs.empty()) before.value = range->kvs.front().value;
-  before_[operation] = std::move(before);
+  // If this read waits for staged rows, the write waits directly behind it.
+  const auto record = [this, operation, &machine](const Reply& reply) {
+    const auto* range = std::get_if<RangeResult>(&reply.body);
+    if (range == nullptr) return;
+    const ap::Engine::Fingerprint then = machine.ap_engine()->fingerprint();
+    Before& before = before_[operation] = {.vector = then.vector, .whole = then.ahead_hash == 0};
+    if (!range->kvs.empty()) before.value = range->kvs.front().value;
+  };
+  machine.submit(request_of(RangeRequest{.range = {asked.op.key, ""}, .serializable = true}),
+                 record);
+  finish_ap_jobs(machine);
 }
 
 bool ApOracle::converged(bool whole) const {
@@ -116,6 +120,7 @@ bool ApOracle::converged(bool whole) const {
     const SimNode& node = nodes_.at(i);
     const auto& now = last(i);
     return node.running() && !node.stopping() && !node.refills() && now &&
+           !node.machine()->ap_engine()->fingerprint().merges_sync &&
            node.machine()->ap_engine()->idle() && (!whole || now->ahead_hash == 0) &&
            now->vector == first->vector && now->ahead_hash == first->ahead_hash &&
            now->digest == first->digest;

@@ -75,7 +75,7 @@ class ApOracle {
   struct Before {
     VersionVector vector;
     bool whole = true;
-    std::optional<std::string> value;
+    std::optional<std::string> value = {};
   };
   // Ids name members; a node that has not heard a disk's member yet writes the disk's number.
   std::string readable(const std::string& id) const;

@@ -14,6 +14,7 @@
 #include "tests/sim/ap_watchers.h"
 #include "tests/sim/availability_oracle.h"
 #include "tests/sim/backups.h"
+#include "tests/sim/causal_reads.h"
 #include "tests/sim/cluster.h"
 #include "tests/sim/disk_replacer.h"
 #include "tests/sim/duplicate_runner.h"
@@ -69,7 +70,8 @@ class ApRun {
         listener_(cluster_),
         oversized_(cluster_, seed),
         list_queue_(cluster_, seed),
-        large_hashes_(cluster_, seed) {}
+        large_hashes_(cluster_, seed),
+        causal_reads_(cluster_, seed) {}
 
   Cluster& cluster() { return cluster_; }
 
@@ -90,6 +92,7 @@ class ApRun {
     oversized_.start();
     list_queue_.start();
     large_hashes_.start();
+    causal_reads_.start();
     replacer_.start();
     duplicates_.start();
     backups_.start();
@@ -130,6 +133,7 @@ class ApRun {
       oracle_.turned(node);
       if (cluster_.node(node).machine() != nullptr) keyspace_users_.node_turned(node);
       listener_.turned(node);
+      causal_reads_.turned(node);
     };
     return hooks;
   }
@@ -379,6 +383,7 @@ class ApRun {
   OversizedWriter oversized_;
   ListQueue list_queue_;
   LargeHashes large_hashes_;
+  CausalReads causal_reads_;
   DiskReplacer replacer_{cluster_};
   DuplicateRunner duplicates_{cluster_};
   std::vector<int> members_;

@@ -121,7 +121,9 @@ std::string Backups::check_history(const Base& base, Index index, Revision at) c
   cp::StateMachine machine(table);
   const bool placed = machine.load().applied.index == index && at == machine.revision();
   RangeResult all;
-  const bool answers = !machine.read(RangeRequest{.range = {"a", "z"}}, all);
+  // The history still has the expired keys that a read of the current revision hides.
+  const RangeRequest history{.range = {"a", "z"}, .revision = static_cast<std::int64_t>(at.value)};
+  const bool answers = !machine.read(history, all);
   const auto same = [](const KeyValue& kv, const auto& row) { return kv == row.second; };
   if (placed && answers && at.value < truth_->truth().size() &&
       std::ranges::equal(all.kvs, truth_->truth()[at.value], same)) {

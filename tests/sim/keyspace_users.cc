@@ -466,7 +466,8 @@ std::string KeyspaceUsers::check_lives(const std::vector<int>& members) {
                std::to_string(due);
       }
     } else {
-      while (left != -2 * kMillisecond && cluster_.world.now() < from + kEndsWithin) {
+      while (left != -2 * kMillisecond && cluster_.world.now() < from + kEndsWithin &&
+             !cluster_.world.failed()) {
         left = left_of(node, key);
       }
       if (left != -2 * kMillisecond) return key + " should have ended, and is there";

@@ -110,6 +110,8 @@ Options draw_options(Mode mode, Rng& rng, const Overrides& overrides) {
   o.sync_min = one_of<Micros>(rng, {20, 100});
   o.sync_max = o.sync_min + one_of<Micros>(rng, {50, 1'000, 10'000, 50'000});
   o.segment_bytes = one_of<std::size_t>(rng, {16, 32, 128}) * 1024;
+  // The server uses 4096. Releases 0.1.0 and 0.2.0 wrote their logs with 512.
+  o.sector_bytes = o.segment_bytes == 32 * 1024 ? 4096 : 512;
   o.checkpoint_max = one_of<Micros>(rng, {2, 50, 500}) * kMillisecond;
   o.checkpoint_bytes = one_of<std::size_t>(rng, {512, 4'096, 1 << 20});
   o.checkpoint_interval = one_of<Micros>(rng, {200, 1'000, 30'000}) * kMillisecond;
@@ -206,6 +208,7 @@ std::string to_text(const Options& o) {
   number("sync_min", o.sync_min);
   number("sync_max", o.sync_max);
   number("segment_bytes", o.segment_bytes);
+  number("sector_bytes", o.sector_bytes);
   number("checkpoint_max", o.checkpoint_max);
   number("checkpoint_bytes", o.checkpoint_bytes);
   number("past_segments", o.past_segments);

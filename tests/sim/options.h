@@ -54,6 +54,7 @@ struct Options {
   Micros sync_min = 50, sync_max = 500;
   Micros checkpoint_max = 50 * kMillisecond;
   std::size_t segment_bytes = 64 * 1024;
+  std::size_t sector_bytes = 512;
   std::size_t past_segments = kWalPastSegments;
   std::size_t log_window_bytes = kLogWindowBytes;
   std::size_t log_read_bytes = 1024 * 1024;  // at once

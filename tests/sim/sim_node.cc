@@ -133,6 +133,7 @@ WalOptions SimNode::wal_options(const Identity& identity) {
   options.segment_bytes = options_.segment_bytes;
   options.salt_seed = world_.rng.nodes.next();
   options.past = options_.past_segments;
+  options.sector_bytes = options_.sector_bytes;
   return options;
 }
 

@@ -57,7 +57,8 @@ WalOptions SimStores::wal_options(const Ground& ground) {
   return {.cluster = kCluster,
           .node = ground.node,
           .segment_bytes = options_.segment_bytes,
-          .salt_seed = world_.rng.nodes.next()};
+          .salt_seed = world_.rng.nodes.next(),
+          .sector_bytes = options_.sector_bytes};
 }
 
 bool SimStores::lose_file() {

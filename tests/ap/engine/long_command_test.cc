@@ -196,15 +196,15 @@ TEST_CASE("ap long commands: a checkpoint that completes during a command waits 
   world.run(2 * kSecondTicks);  // `f` is now in the frozen memtable
   const Pending rename = world.begin("rename f t");
   const auto rows_in_base = [&] {
-    return world.base(0).contents().live[static_cast<std::size_t>(Space::kCell)].size();
+    return world.base(0).contents().live[static_cast<std::size_t>(Space::kCell)];
   };
-  const std::size_t before = rows_in_base();
+  const auto before = rows_in_base();
   world.hold_checkpoints(0, false);
   world.run(1);
   CHECK(world.engine(0).busy());
   CHECK(world.await(rename) == "OK");
   world.run(3 * kSecondTicks);
-  CHECK(rows_in_base() > before);  // the next checkpoint has followed
+  CHECK((rows_in_base() != before));  // the next checkpoint has followed
   world.crash(0);
   world.start(0);
   CHECK(redis(world, 0, "scard f; sintercard 0 t t") == "0; 3000");

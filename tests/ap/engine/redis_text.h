@@ -71,7 +71,9 @@ inline std::string reply_text(const Reply& reply) {
   for (const ResponseOp& op : txn->responses) {
     if (!joined.empty()) joined += "; ";
     if (const auto* range = std::get_if<RangeResult>(&op.result)) {
-      joined += range->kvs.empty() ? "nil" : range->kvs.front().value;
+      joined += range->holds_collection ? "WRONGTYPE"
+                : range->kvs.empty()    ? "nil"
+                                        : range->kvs.front().value;
     } else {
       joined += result_text(std::get<DataResult>(op.result));
     }

@@ -62,6 +62,7 @@ struct Parts {
   StaleWrites stale{journal, causal, cells, exposed, stability, writer};
   ExpirySealer sealer{options, causal, cells, writer};
   RemoteApplier applier{journal, causal, cells, buffer, stability, writer, stale, sealer};
+  SyncStage stage{options, table, journal, causal, cells, applier};
 };
 
 TEST_CASE("ap Journal: a summary is durable only when its records are") {
@@ -168,8 +169,8 @@ TEST_CASE_FIXTURE(Parts, "ap SyncClient, SyncServer: a sync brings the missing c
   other.exposed.set_sound_actor(kRemote);
   other.writer.write("a", "v", {});
   SyncServer server(options, rng, other.journal, other.causal, other.cells, other.exposed,
-                    other.stability, other.writer);
-  SyncClient client(options, rng, journal, peers, causal, cells, writer, applier);
+                    other.stability, other.writer, other.stage);
+  SyncClient client(options, rng, journal, peers, causal, cells, writer, applier, stage);
   client.add_peer(kPeer);
   client.reconnected(kPeer);
   peers.correct_vector(kPeer, other.causal.vector());

@@ -214,8 +214,8 @@ inline std::string peer_knows_another_member() {
   return s.check_end();
 }
 
-// C has lost its disk and is in the middle of a full join from B, which has forgotten a delete; A,
-// put back from a copy made before it, asks C.
+// C has lost its disk and is in the middle of merging a full sync from B, which has forgotten a
+// delete; A, put back from a copy made before it, asks C.
 inline std::string half_a_full_join_serves() {
   Schedule s({.nodes = 3, .wipes = true});
   for (const std::string& key : Schedule::keys()) s.write(1, key, "v");
@@ -229,12 +229,12 @@ inline std::string half_a_full_join_serves() {
   const auto knows = [&](std::size_t node) {
     return s.replica(node).bucket_vector(bucket_of(key)).covers(gone);
   };
-  for (int round = 0; round < 20 && !knows(2); ++round) {
+  for (int round = 0; round < 100 && s.replica(2).whole(); ++round) {
     deliver_beat(s, 1, 2);
     deliver_beat(s, 2, 1);
-    s.tick(2, 5);
+    s.tick(2);
   }
-  if (!knows(2) || s.replica(2).vector().covers(gone)) return "not as described";
+  if (s.replica(2).whole() || s.replica(2).vector().covers(gone)) return "not as described";
   s.drop(1, 2);
   s.drop(2, 1);
   s.restore(0);
@@ -244,6 +244,7 @@ inline std::string half_a_full_join_serves() {
     deliver_beat(s, 2, 0);
     deliver_beat(s, 0, 2);
     s.tick(0, 15);
+    if (round > 5) s.tick(2);
   }
   if (!knows(0)) return "never served";
   if (s.value(0, key)) return "covers the delete and shows what it deleted";

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <functional>
-#include <iterator>
 #include <optional>
 #include <set>
 #include <string>
@@ -14,6 +13,7 @@
 #include "ap/replica/saved_state.h"
 #include "ap/replica/scrub.h"
 #include "tests/ap/engine/engine_world.h"
+#include "tests/ap/engine/recovery_scenarios.h"
 
 namespace capstan::ap::test {
 namespace {
@@ -397,42 +397,11 @@ TEST_CASE("ap refill: writes after the recovery from a WAL gap survive the next 
 }
 
 TEST_CASE("ap refill: a slice behind a WAL gap stays skipped after the gap is released") {
-  EngineWorld world(2);
-  world.run(kCheckpointTicks);
-  world.hold_checkpoints(1, true);
-  const auto before = world.back_up(1);
-  for (const char* key : {"first", "second"}) {
-    world.cut({{0}, {1}});
-    world.run(kSecondTicks);
-    world.put(0, key, "v");
-    world.run(kSecondTicks);
-    world.heal();
-    REQUIRE(world.run_until_equal(3 * kSecondTicks) > 0);
-    world.run(5);
-  }
-  world.crash(1);
-  world.cut({{0}, {1}});
-  sim::MemoryStore& store = world.store(1);
-  store.replace_base(before.base);
-  std::vector<RecoveredRecord> slices;
-  std::ranges::copy_if(store.disk->log.records, std::back_inserter(slices), [](const auto& record) {
-    return read_record(record)->kind == RecordKind::kSlice;
-  });
-  REQUIRE(slices.size() == 2);
-  store.disk->log.records = {slices[1]};
-  store.damage.impaired = "a record is corrupted";
-  store.damage.impaired_position = store.damage.impaired_last = slices[0].position;
-  world.start(1);
-  world.store(1).disk->past_kept = true;
-  world.put(1, "own", "v");
-  world.run(kCheckpointTicks);
-  world.crash(1);
-  store.damage = {};
-  store.disk->log.released = slices[1].position;  // its segment is still in use
-  world.start(1);
-  world.heal();
-  world.run(3 * kSecondTicks);
-  for (const char* key : {"first", "second", "own"}) CHECK(world.read(1, key) == "v");
+  CHECK(slice_follows_released_gap() == "");
+}
+
+TEST_CASE("ap refill: a crash directly after a restore does not repeat the increment") {
+  CHECK(crash_follows_restore() == "");
 }
 
 TEST_CASE("ap refill: salvaged writes keep their TTLs") {

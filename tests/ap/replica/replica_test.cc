@@ -223,6 +223,7 @@ struct Pair {
   void write_to_a(int keys, int step = 1) {
     for (int i = 0; i < keys; ++i) {
       a().write("key" + std::to_string(10'000 + i * step), std::string(256, 'v'));
+      a().cut_if_large();
     }
   }
   // b misses the writes, and then learns of them from a heartbeat.
@@ -241,6 +242,13 @@ struct Pair {
     a().peer_heard({2}, true);
     b().peer_heard({1}, true);
   }
+  void checkpoint(std::size_t i) {
+    replicas[i]->save();
+    replicas[i]->checkpoint_begins();
+    REQUIRE(bases[i].commit(*tables[i]->freeze()));
+    tables[i]->thaw_done();
+  }
+  std::function<void()> published = [] {};  // called after each step of a publication
   // Turns, until nobody has anything to say. What arrives is shown first.
   bool loses_signs_of_life = false;
   void exchange(const std::function<void(const Body&)>& see = [](const Body&) {}) {
@@ -248,6 +256,12 @@ struct Pair {
       quiet = true;
       for (std::size_t from = 0; from < 2; ++from) {
         replicas[from]->begin_turn(1'790'000'000 * kSecond + ++turns * kMillisecond);
+        if (replicas[from]->needs_checkpoint()) checkpoint(from);
+        if (replicas[from]->can_publish()) {
+          replicas[from]->publish();
+          published();
+          quiet = false;
+        }
         Ready ready = replicas[from]->take_ready();
         if (ready.number != 0) replicas[from]->persisted(ready.number);
         for (Record& record : ready.records) {
@@ -299,13 +313,17 @@ TEST_CASE("replica: after a cut only what lacks is sent, at little more than its
   CHECK(pair.a().sync_bytes().ident + pair.b().sync_bytes().ident <= 512 + 32 * 2);
 }
 
-TEST_CASE("replica: what a sync brings is applied slice by slice, so no turn gets long") {
+TEST_CASE("replica: a sync is staged, and then merged slice by slice, so no turn gets long") {
   // About 2 KiB a bucket, sixteen buckets a slice.
   constexpr std::size_t kSliceBytes = 32 * 1024;
   Pair pair({.slice_bytes = kSliceBytes});
   pair.write_during_cut(2000);
   int slices = 0, requests = 0;
   std::uint64_t before = 0;
+  pair.published = [&] {
+    CHECK((pair.b().keys() - before) * 256 < kSliceBytes + 8192);
+    before = pair.b().keys();
+  };
   pair.exchange([&](const Body& body) {
     if (std::holds_alternative<SyncRequest>(body)) ++requests;
     const auto* slice = std::get_if<SyncSlice>(&body);
@@ -313,9 +331,7 @@ TEST_CASE("replica: what a sync brings is applied slice by slice, so no turn get
     ++slices;
     CHECK(!slice->unfinished);
     CHECK(slice->packed->size() < kSliceBytes + 1024);
-    // All the slice before it brought is there.
-    CHECK(pair.b().keys() == before);
-    before += slice->cells.size();
+    CHECK(pair.b().keys() == 0);
   });
   CHECK(slices > 10);
   CHECK(requests == 1);
@@ -333,13 +349,13 @@ TEST_CASE("replica: a sync waits for the checkpoint where more comes than memory
     // Two slices may be on their way; a row takes somewhat more than its bytes in a slice.
     CHECK(pair.tables[1]->bytes() < kTableBytesMax + 4 * kSliceBytes);
   };
+  pair.published = [&] { CHECK(pair.tables[1]->bytes() < kTableBytesMax + 4 * kSliceBytes); };
   pair.exchange(count);
   while (pair.b().keys() < 4000 && checkpoints < 100) {
     // However long it takes, nobody takes the sync for dead.
     for (int i = 0; i < 500; ++i) pair.b().tick();
     pair.exchange(count);
-    REQUIRE(pair.bases[1].commit(*pair.tables[1]->freeze()));
-    pair.tables[1]->thaw_done();
+    pair.checkpoint(1);
     ++checkpoints;
     pair.b().tick();
     pair.exchange(count);

@@ -336,8 +336,31 @@ void Schedule::beat(std::size_t from, std::size_t to) {
 void Schedule::tick(std::size_t i, int times) {
   Node& node = *nodes_[i];
   begin(node);
-  for (; times > 0; --times) node.replica->tick();
+  for (; times > 0; --times) {
+    node.replica->tick();
+    if (node.replica->needs_checkpoint()) checkpoint(node);
+    // Random schedules must often act on a half-merged sync.
+    if ((healing_ || times == 1) && node.replica->can_publish()) publish(node);
+  }
   turn(node);
+}
+
+void Schedule::checkpoint(Node& node) {
+  persist(node, SIZE_MAX);
+  node.replica->save();
+  node.replica->checkpoint_begins();
+  turn(node);
+  persist(node, SIZE_MAX);
+  CAPSTAN_ASSERT(node.base->commit(*node.table->freeze()));
+  node.table->thaw_done();
+  node.disk.base = node.base->contents();
+}
+
+void Schedule::publish(Node& node) {
+  node.replica->publish();
+  note_written_anew(node);
+  turn(node);
+  if (healing_ || rng_.chance(0.7)) persist(node, SIZE_MAX);
 }
 
 void Schedule::back_up(std::size_t i) { nodes_[i]->backup = nodes_[i]->disk; }
@@ -407,21 +430,23 @@ void Schedule::step() {
     const Frame frame = frames_[pick];
     if (rng_.chance(0.7)) frames_.erase(frames_.begin() + static_cast<std::ptrdiff_t>(pick));
     arrive(frame);
-  } else if (x < 740) {
+  } else if (x < 715) {
     beat(a, b);
+  } else if (x < 740) {
+    // A good link, so that a sync of many slices can become complete.
+    beat(b, a);
+    for (std::uint64_t rounds = rng_.below(12); rounds > 0; --rounds) {
+      deliver(b, a);
+      tick(a, 4);
+      deliver(a, b);
+    }
   } else if (x < 840) {
     tick(a, 1 + static_cast<int>(rng_.below(12)));
   } else if (x < 950) {
     persist(node, 1 + rng_.below(4));
   } else if (x < 965) {
-    // A checkpoint: the base may be ahead of the log, and the log below it goes.
-    if (!node.groups.empty()) persist(node, SIZE_MAX);
-    node.replica->save();
-    turn(node);
-    persist(node, SIZE_MAX);
-    CAPSTAN_ASSERT(node.base->commit(*node.table->freeze()));
-    node.table->thaw_done();
-    node.disk.base = node.base->contents();
+    // The base may be ahead of the log, and the log below it goes.
+    checkpoint(node);
     if (rng_.chance(0.7)) node.disk.log.clear();
   } else if (x < 972) {
     if (options_.crashes) crash(a);
@@ -455,7 +480,9 @@ bool Schedule::at_rest() const {
 
 void Schedule::heal() {
   int rests = 0;
-  for (int round = 0; round < 40 && rests < 3; ++round) {
+  healing_ = true;
+  // A full sync that its requester has abandoned delays garbage collection for 1,000 ticks.
+  for (int round = 0; round < 240 && rests < 3; ++round) {
     wall_ms_ += 50;
     for (auto& node : nodes_) persist(*node, SIZE_MAX);
     for (std::size_t a = 0; a < nodes_.size(); ++a) {
@@ -472,6 +499,7 @@ void Schedule::heal() {
     }
     rests = at_rest() ? rests + 1 : 0;
   }
+  healing_ = false;
 }
 
 std::optional<std::string> Schedule::value(std::size_t i, const std::string& key) {

@@ -1,8 +1,8 @@
 // A few replicas under a random schedule drawn from one seed: writes, frames that are lost,
 // repeated and overtake each other, syncs that break off, slow disks, checkpoints, crashes,
 // collection, and optionally disks that are wiped or put back from an old copy. After every step
-// the replicas are held against the rules of ap/replica/replica.h, and at the end against the set of all
-// writes.
+// the replicas are held against the rules of ap/replica/replica.h, and at the end against the set
+// of all writes.
 #pragma once
 
 #include <deque>
@@ -118,6 +118,8 @@ class Schedule {
   void note_written_anew(Node& node);
   Incarnation after(Incarnation last);
   void turn(Node& node);
+  void checkpoint(Node& node);
+  void publish(Node& node);
   void persist(Node& node, std::size_t groups);
   void start(Node& node, Incarnation incarnation);
   void arrive(const Frame& frame);
@@ -139,6 +141,7 @@ class Schedule {
   std::map<Dot, Assignment> assignments_;
   std::uint64_t wall_ms_ = 1'000'000;
   std::uint64_t next_node_id_ = 1;
+  bool healing_ = false;
   std::string broken_;
   Counts counts_;
 };

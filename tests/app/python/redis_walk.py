@@ -35,13 +35,19 @@ def strings(r):
 
 
 def pipeline(r):
+    # In CP mode each change from writing to reading waits for a commit, so most runs are long.
+    runs = [range(i, i + 1) for i in range(500)]
+    runs += [range(i, i + 50) for i in range(500, 10_000, 50)]
+    expected = []
     with r.pipeline(transaction=False) as p:
-        for i in range(10_000):
-            p.set(f'p:{i:04}', i)
-            p.get(f'p:{i:04}')
+        for run in runs:
+            for i in run:
+                p.set(f'p:{i:04}', i)
+            for i in run:
+                p.get(f'p:{i:04}')
+            expected += [True] * len(run) + [b'%d' % i for i in run]
         answers = p.execute()
-    print('answers', len(answers), all(answers[2 * i:2 * i + 2] == [True, b'%d' % i]
-                                       for i in range(10_000)))
+    print('answers', len(answers), answers == expected)
     found = list(r.scan_iter('p:*', count=1000))
     print('scan', len(found), len(set(found)), len(list(r.scan_iter('p:00[1-2]?'))))
     print('keys', sorted(r.keys('p:000?'))[-1])

@@ -361,6 +361,7 @@ TEST_CASE("lmdb base: at rest it gives back what a large commit took, and holds 
     changes.resize(5000);
     for (Change& change : changes) change.value = "later";
     for (int i = 0; i < 3; ++i) REQUIRE(one.base->commit(changes).has_value());
+    one.base->rest();  // a second environment does not know the view, whose pages are free by now
     std::size_t rows = 0;
     const Status read = (*view)->scan(Space::kNow, "", [&](ByteView, ByteView value) {
       rows += value.size() == 3000;

@@ -59,5 +59,19 @@ TEST_CASE_FIXTURE(SmallVolume, "disk space: a checkpoint that does not fit gets 
   CHECK(space.writes_allowed());
 }
 
+TEST_CASE_FIXTURE(SmallVolume, "disk space: a checkpoint gets the last spare after a rollover") {
+  resize(3);
+  while (wal->spares() == 2) append();
+  space.backend_written(false);
+  resize(3);
+  CHECK(directory->space()->free_bytes >= kSegment);
+  append();
+  CHECK(space.deletes_allowed());
+  space.backend_written(true);
+  REQUIRE(wal->release(wal->position()));
+  resize(3);
+  CHECK(wal->spares() > 0);
+}
+
 }  // namespace
 }  // namespace capstan

@@ -266,5 +266,45 @@ TEST_CASE("table: a base that cannot answer stops the process, it does not say n
   CHECK(fatal == std::vector(3, ErrorCode::kCorrupt));
 }
 
+TEST_CASE("table: a scan of live cells equals a filtered scan, and skips known tombstones") {
+  const auto is_dead = +[](ByteView value) { return value == "dead"; };
+  const auto name = [](std::uint64_t i) { return std::to_string(1000 + i); };
+  MemoryBase base;
+  Table table(base);
+  Rng rng(5);
+  const auto check_range = [&](const std::string& from, const std::string& to) {
+    Rows all, live;
+    table.scan(Space::kCell, from, to, [&](ByteView key, ByteView value) {
+      if (!is_dead(value)) all.emplace_back(key, value);
+      return true;
+    });
+    table.scan_live_cells(from, to, is_dead, [&](ByteView key, ByteView value) {
+      live.emplace_back(key, value);
+      return true;
+    });
+    REQUIRE(live == all);
+  };
+  for (int step = 0; step < 3000; ++step) {
+    const bool trial = rng.chance(0.2);
+    if (trial) table.set_savepoint();
+    const std::string key = name(rng.below(300));
+    if (rng.chance(0.1)) {
+      table.erase(Space::kCell, key);
+    } else {
+      table.put(Space::kCell, key, rng.chance(0.05) ? "live" : "dead");
+    }
+    check_range(name(rng.below(150)), rng.chance(0.5) ? "" : name(150 + rng.below(150)));
+    if (trial) table.roll_back();
+  }
+  for (std::uint64_t i = 0; i < 8000; ++i) table.put(Space::kCell, name(i), "dead");
+  const auto work_of_scan = [&] {
+    const std::uint64_t before = table.work();
+    table.scan_live_cells({}, {}, is_dead, [](ByteView, ByteView) { return true; });
+    return table.work() - before;
+  };
+  const std::uint64_t first = work_of_scan();
+  CHECK(work_of_scan() < first / 100);
+}
+
 }  // namespace
 }  // namespace capstan

@@ -71,6 +71,44 @@ TEST_CASE("wal: what was synced comes back in order, across many starts") {
   }
 }
 
+TEST_CASE("wal: no write touches a 4 KiB sector that holds a synced record") {
+  WalOptions options = kOptions;
+  options.sector_bytes = wal::kPage;
+  for (const bool direct : {false, true}) {
+    CAPTURE(direct);
+    FaultFs fs;
+    Rng rng(1);
+    int count = 0;
+    for (int start = 0; start < 4; ++start) {
+      OpenWal log = test::open_wal(fs, options);
+      REQUIRE(heads(log.records) == numbered(0, count));
+      log.wal->set_direct(direct);
+      int synced = count, overwrites = 0;
+      // A power failure during this write would garble its sectors.
+      fs.set_hook([&](const FaultFs::Call& call) -> std::optional<Error> {
+        if (call.op != FaultFs::Op::kWrite || !call.path.ends_with(".wal")) return std::nullopt;
+        FaultFs garbled = fs;
+        garbled.set_hook({});
+        garbled.crash([](std::size_t) { return false; }, garbled.pending_names());
+        std::string image = garbled.image(call.path);
+        image.replace(call.offset / wal::kPage * wal::kPage, wal::kPage, wal::kPage, 'x');
+        garbled.set_image(call.path, image);
+        const OpenWal after = test::open_wal(garbled, options);
+        overwrites += after.impaired || std::ssize(after.records) < synced ? 1 : 0;
+        return std::nullopt;
+      });
+      for (int i = 0; i < 12; ++i) {
+        const bool syncs = direct || i == 11 || rng.below(2) == 0;
+        append(*log.wal, "r" + std::to_string(count++), syncs);
+        if (syncs) synced = count;
+        if (syncs && rng.below(4) == 0) REQUIRE(log.wal->seal().has_value());
+      }
+      fs.set_hook({});
+      CHECK(overwrites == 0);
+    }
+  }
+}
+
 // A part of a page that the kernel no longer caches would be read from the disk before each write.
 TEST_CASE("wal: a group is written up to the end of its page") {
   FaultFs fs;

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "tests/cp/engine/expired_reads.h"
 #include "tests/cp/engine/rig.h"
 
 using namespace capstan;
@@ -185,6 +186,40 @@ TEST_CASE("cp expiry: a clock step to before the upgrade moves no deadline") {
   cluster.clock_errors[1] = 0;
   cluster.run(200);
   CHECK(number(run(cluster, 1, {"pexpiretime", "old"})) == deadline);
+}
+
+TEST_CASE("cp expiry: no request sees a key at or after its deadline") {
+  for (std::uint64_t seed = 1; seed <= 6; ++seed) {
+    CAPTURE(seed);
+    CHECK(test::first_expired_result(seed, seed % 2 == 0 ? 0 : 6'000) == "");
+  }
+}
+
+TEST_CASE_FIXTURE(Elected, "cp expiry: a range delete reports none of many expired keys") {
+  constexpr int kExpired = 6'000;
+  const std::int64_t deadline = cluster.wall() / kMillisecond + 1'000;
+  TxnRequest fill{{}, {{DataRequest{{"set", "k-stays", "v"}}}}, {}, true};
+  for (int i = 0; i < kExpired; ++i) {
+    const std::string key = "k" + std::to_string(i);
+    fill.success.push_back({DataRequest{{"set", key, "v", "pxat", std::to_string(deadline)}}});
+  }
+  REQUIRE(cluster.ask(leader, std::move(fill)).outcome == Outcome::kOk);
+  while (cluster.wall() / kMillisecond < deadline - 20) cluster.run();
+  cluster.skip(deadline * kMillisecond - cluster.wall() + kMillisecond);
+  const Reply reply = cluster.ask(leader, DeleteRangeRequest{{"k", "l"}, true});
+  CHECK(std::get<DeleteRangeResult>(reply.body).deleted == 1);
+  CHECK(std::get<DeleteRangeResult>(reply.body).prevs.size() == 1);
+}
+
+TEST_CASE_FIXTURE(Elected, "cp expiry: a serializable read hides expired keys without a quorum") {
+  run(cluster, leader, {"set", "k", "v", "px", "2000"});
+  cluster.run(10);
+  cluster.cut({follower});
+  cluster.run(100);
+  CHECK(test::value_of(cluster.wait(cluster.get(follower, "k", true))) == "v");
+  cluster.run(100);
+  CHECK(there(cluster, follower, "k"));
+  CHECK(test::value_of(cluster.wait(cluster.get(follower, "k", true))) == "(none)");
 }
 
 TEST_CASE_FIXTURE(test::LeaderRig, "lease clock: a stall does not count; expiry is proposed once") {

@@ -280,7 +280,7 @@ TEST_CASE("tcp: two listeners cannot have one address") {
   CHECK(second.error().context.find("address already in use") != std::string::npos);
   auto nowhere = TcpListener::listen(first.loop, "192.0.2.1", 0, [](auto) {});
   REQUIRE(!nowhere);
-  CHECK(nowhere.error().code == ErrorCode::kNotFound);
+  CHECK(nowhere.error().code == ErrorCode::kTemporary);
 }
 
 TEST_CASE("tcp: the other side's close, reset and silence are told apart") {

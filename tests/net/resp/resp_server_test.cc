@@ -215,6 +215,10 @@ TEST_CASE("resp: a transaction is one request, its replies in order") {
     script.say("set k 6");
     CHECK(script.say(mistake).starts_with("-ERR "));
     CHECK(script.say("exec") == "-EXECABORT Transaction discarded because of previous errors.\r\n");
+    if (std::string_view(mistake) == "select 1") {
+      CHECK(script.say("get k").contains("the last SELECT"));
+      CHECK(script.say("select 0") == "+OK\r\n");
+    }
     CHECK(script.say("get k") == "$1\r\n1\r\n");
   }
 

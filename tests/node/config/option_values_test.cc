@@ -142,7 +142,7 @@ TEST_CASE("values: repeated list flags accumulate and replace the other sources"
   const auto result =
       parse(option_table(), "get", args, fake_environment({{"CAPSTAN_ENDPOINTS", "c"}}));
   REQUIRE(result);
-  CHECK(result->text("endpoints") == "a,b");
+  CHECK(result->text("endpoints") == "b,a");  // 0.1.0 used only the last flag
   CHECK(result->warnings.empty());
 }
 

@@ -129,9 +129,12 @@ TEST_CASE("backup: truncated, mutated and newer files are refused") {
 TEST_CASE("backup: one stream at a time, with a timeout, and it may outlive the node") {
   for (const Mode mode : {Mode::kCp, Mode::kAp}) {
     BackedUpNode source(mode);
-    auto first = source.open();
+    std::vector<std::unique_ptr<BackupStream>> queue(16);
+    for (auto& stream : queue) stream = source.open();
     CHECK(source.refuses(*source.open(), Reason::kOverloaded));
-    first.reset();
+    REQUIRE(source.node.run_until([&] { return source.notifications > 0; }));
+    CHECK(!source.node.run_until([&] { return queue[1]->next().has_value(); }, 5 * kSecond));
+    for (const auto& stream : queue) CHECK(source.drain(*stream).has_value());
 
     const auto stalled = source.begin();
     CHECK(!source.node.run_until([&] { return source.notifications > 1; }, 29 * kSecond));

@@ -65,8 +65,8 @@ struct LifecycleCluster {
     return add(member, {.new_disk = true}, listed);
   }
   // A member of a cluster that was founded earlier, with all its data.
-  LifecycleNode& add_filled(std::uint64_t member) {
-    LifecycleNode& node = add(member, {.founding = Founding::by({{901}, {902}}, 1)});
+  LifecycleNode& add_filled(std::uint64_t member, std::uint64_t listed = 3) {
+    LifecycleNode& node = add(member, {.founding = Founding::by({{901}, {902}}, 1)}, listed);
     node.held = node.stable = kAllWrites;
     node.bytes = 4000;
     return node;

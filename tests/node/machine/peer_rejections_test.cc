@@ -35,4 +35,13 @@ TEST_CASE("peer rejections: only the reporting peer withdraws a removal") {
   CHECK(!rejections.removed());
 }
 
+TEST_CASE("peer rejections: a member outside the local list can name a duplicate") {
+  PeerRejections rejections;
+  rejections.refused({5}, true, "two running nodes are named n1", 0);
+  rejections.expire({{1}, {2}, {3}}, false, kTick);
+  CHECK(rejections.duplicate());
+  rejections.expire({{1}, {2}, {3}}, false, 60 * kSecond);
+  CHECK(!rejections.duplicate());
+}
+
 }  // namespace capstan::node

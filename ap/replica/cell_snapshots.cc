@@ -1,0 +1,100 @@
+#include "ap/replica/cell_snapshots.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "ap/replica/saved_state.h"
+#include "ap/wire/mutants.h"
+#include "core/util/check.h"
+#include "core/util/coding.h"
+
+namespace capstan::ap {
+namespace {
+
+constexpr std::size_t kSweptRowsMax = 2048;
+
+std::string snapshot_name(std::uint64_t number) {
+  std::string name(kSnapshotPrefix);
+  put_u64_be(name, number);
+  return name;
+}
+
+}  // namespace
+
+std::string CellSnapshot::prefix(Bucket bucket) const {
+  return snapshot_name(number_) + static_cast<char>(bucket);
+}
+
+std::optional<Cell> CellSnapshot::load(const std::string& key) const {
+  std::optional<Cell> cell;
+  const auto decode = [&cell](ByteView stored) { cell = decode_cell(stored); };
+  table_.show(Space::kCell, key, decode);
+  if (cell && (cell->mod <= revision_ || mutants::sync_reads_live)) return cell;
+  cell.reset();
+  const Bucket bucket = bucket_of(key);
+  CAPSTAN_ASSERT(bucket >= first_bucket_);
+  if (has_copies_[bucket]) table_.show(Space::kMeta, prefix(bucket) + key, decode);
+  return cell;
+}
+
+void CellSnapshot::append_copied(Bucket bucket, std::vector<std::string>& out) const {
+  if (!has_copies_[bucket]) return;
+  const std::string from = prefix(bucket);
+  table_.scan(Space::kMeta, from, snapshot_name(number_ + 1), [&](ByteView name, ByteView) {
+    if (!name.starts_with(from)) return false;
+    out.emplace_back(name.substr(from.size()));
+    return true;
+  });
+}
+
+void CellSnapshots::load() {
+  table_.scan_back(Space::kMeta, kSnapshotPrefix, kSnapshotEnd, [this](ByteView name, ByteView) {
+    next_number_ = Reader(name.substr(kSnapshotPrefix.size())).u64_be() + 1;
+    return false;
+  });
+  swept_to_ = snapshot_name(0);
+  copies_end_ = snapshot_name(next_number_);
+}
+
+std::shared_ptr<CellSnapshot> CellSnapshots::open(Revision revision,
+                                                  CellSnapshot::Filter is_needed) {
+  auto snapshot =
+      std::make_shared<CellSnapshot>(table_, next_number_++, revision, std::move(is_needed));
+  open_.push_back(snapshot);
+  return snapshot;
+}
+
+void CellSnapshots::copy(Bucket bucket, const std::string& key, const Cell& cell) {
+  for (const std::weak_ptr<CellSnapshot>& each : open_) {
+    const std::shared_ptr<CellSnapshot> snapshot = each.lock();
+    if (!snapshot || cell.mod > snapshot->revision_ || bucket < snapshot->first_bucket_ ||
+        !snapshot->is_needed_(bucket, cell)) {
+      continue;
+    }
+    snapshot->has_copies_.set(bucket);
+    copies_end_ = std::max(copies_end_, snapshot_name(snapshot->number_ + 1));
+    table_.put(Space::kMeta, snapshot->prefix(bucket) + key, encode_cell(cell));
+  }
+}
+
+void CellSnapshots::sweep() {
+  std::erase_if(open_, [](const auto& snapshot) { return snapshot.expired(); });
+  std::string end = copies_end_;
+  if (!open_.empty()) end = std::min(end, snapshot_name(open_.front().lock()->number_));
+  if (swept_to_ >= end) return;
+  std::vector<std::string> names;
+  table_.scan(Space::kMeta, swept_to_, end, [&](ByteView name, ByteView) {
+    names.emplace_back(name);
+    return names.size() < kSweptRowsMax;
+  });
+  swept_to_ = names.size() < kSweptRowsMax ? end : names.back();
+  for (const std::string& name : names) table_.erase(Space::kMeta, name);
+}
+
+}  // namespace capstan::ap

@@ -1,0 +1,356 @@
+#include "ap/replica/sync_stage.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <ranges>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "ap/replica/saved_state.h"
+#include "ap/replica/user_rows.h"
+#include "ap/wire/mutants.h"
+#include "ap/wire/packed.h"
+#include "core/util/check.h"
+#include "core/util/coding.h"
+#include "core/util/sliced_task.h"
+#include "datatypes/element.h"
+#include "datatypes/expiry.h"
+
+namespace capstan::ap {
+namespace {
+
+constexpr std::uint8_t kStageFormat = 1;
+
+std::string piece_name(Bucket bucket, std::uint32_t number) {
+  std::string name(kStageName);
+  put_u8(name, bucket);
+  put_u64_be(name, number);
+  return name;
+}
+
+Bucket bucket_of_piece(const SyncSlice& piece) { return static_cast<Bucket>(piece.first_bucket); }
+
+std::string index_key(const std::string& row) {
+  if (is_element(row) && is_about_users(row)) return std::string(SyncStage::kUsersKey);
+  std::string key = key_of_row(row);
+  return key.empty() || is_element(key) ? std::string(SyncStage::kLeasesKey) : key;
+}
+
+SyncSlice must_unpack(std::string bytes) {
+  Result<SyncSlice> slice = unpack_slice(shared_bytes(std::move(bytes)));
+  CAPSTAN_ASSERT(slice);  // the backend has verified its checksum
+  return *std::move(slice);
+}
+
+// A server of release 0.2.0 repeats a cell that changes between the parts of its bucket.
+void keep_latest_copies(std::vector<CellState>& cells) {
+  std::set<std::string> seen;
+  std::vector<CellState> kept;
+  for (CellState& cell : cells | std::views::reverse) {
+    if (seen.insert(cell.key).second) kept.push_back(std::move(cell));
+  }
+  std::ranges::reverse(kept);
+  cells = std::move(kept);
+}
+
+// Returns a slice for each bucket in which the read changes more than the final vector will.
+std::map<Bucket, SyncSlice> split_by_bucket(std::vector<SyncSlice>& parts) {
+  const SyncSlice& last = parts.back();
+  std::map<Bucket, SyncSlice> pieces;
+  for (SyncSlice& part : parts) {
+    for (CellState& cell : part.cells) pieces[bucket_of(cell.key)].cells.push_back(std::move(cell));
+    for (const auto& entry : part.ahead) pieces[entry.first].ahead = {entry};
+    for (const Bucket bucket : part.whole_buckets) pieces[bucket].whole_buckets = {bucket};
+    for (const std::uint64_t hash : part.differing) {
+      pieces[bucket_of_hash(hash)].differing.push_back(hash);
+    }
+  }
+  std::erase_if(pieces, [&](const auto& at) {
+    return at.first < parts.front().first_bucket || at.first >= last.end_bucket;
+  });
+  for (auto& [bucket, piece] : pieces) {
+    if (parts.size() > 1) keep_latest_copies(piece.cells);
+    std::ranges::sort(piece.differing);
+    piece.session = last.session;
+    piece.run = last.run;
+    piece.first_bucket = bucket;
+    piece.end_bucket = static_cast<std::uint16_t>(bucket + 1);
+    piece.full = last.full;
+    piece.compared = last.compared;
+    piece.vector = last.vector;
+  }
+  return pieces;
+}
+
+}  // namespace
+
+// ---- Storage ------------------------------------------------------------------------------------
+
+void SyncStage::save() {
+  std::string row;
+  put_u8(row, kStageFormat);
+  put_u8(row, full_ ? 1 : 0);
+  put_varint(row, coverage_.size());
+  for (const Coverage& session : coverage_) {
+    put_varint(row, session.end_bucket);
+    put_vector(row, session.vector);
+  }
+  put_vector(row, held_);
+  put_vector(row, trimmed_);
+  put_bytes(row, is_complete() ? pack_slice(last_) : std::string());
+  table_.put(Space::kMeta, kStageName, row);
+}
+
+void SyncStage::load() {
+  const std::optional<std::string> row = table_.get(Space::kMeta, kStageName);
+  if (!row) return;
+  Reader in(*row);
+  const std::uint8_t format = in.u8();
+  CAPSTAN_ASSERT(format == kStageFormat);
+  full_ = in.u8() != 0;
+  coverage_.resize(in.varint());
+  for (Coverage& session : coverage_) {
+    session.end_bucket = static_cast<std::uint16_t>(in.varint());
+    session.vector = read_vector(in);
+  }
+  held_ = read_vector(in);
+  trimmed_ = read_vector(in);
+  const ByteView last = in.bytes();
+  CAPSTAN_ASSERT(in.done() && !coverage_.empty());
+  phase_ = last.empty() ? Phase::kReceiving : Phase::kPublishing;
+  table_.scan(Space::kMeta, piece_name(0, 0), kStageEnd, [this](ByteView name, ByteView bytes) {
+    ++pieces_[static_cast<Bucket>(name[kStageName.size()])];
+    if (!full_) index_keys(must_unpack(std::string(bytes)));
+    return true;
+  });
+  if (!is_complete()) return;
+  last_ = must_unpack(std::string(last));
+  promised_ = coverage_.back().vector;
+  if (mutants::publication_forgotten) clear();
+}
+
+SyncSlice SyncStage::load_piece(Bucket bucket, std::uint32_t number) const {
+  std::optional<std::string> bytes = table_.get(Space::kMeta, piece_name(bucket, number));
+  CAPSTAN_ASSERT(bytes);
+  return must_unpack(*std::move(bytes));
+}
+
+void SyncStage::store_piece(const SyncSlice& piece) {
+  const Bucket bucket = bucket_of_piece(piece);
+  table_.put(Space::kMeta, piece_name(bucket, pieces_[bucket]++), pack_slice(piece));
+}
+
+void SyncStage::index_keys(const SyncSlice& piece) {
+  for (const CellState& cell : piece.cells) {
+    SlicedTask::count_work();
+    keys_.emplace(index_key(cell.key), bucket_of_piece(piece));
+  }
+}
+
+void SyncStage::clear() {
+  for (std::size_t b = 0; b < kBuckets; ++b) {
+    const auto bucket = static_cast<Bucket>(b);
+    while (pieces_[b] > 0) table_.erase(Space::kMeta, piece_name(bucket, --pieces_[b]));
+  }
+  table_.erase(Space::kMeta, kStageName);
+  phase_ = Phase::kEmpty;
+  coverage_.clear();
+  full_ = has_waiter_ = false;
+  held_ = trimmed_ = {};
+  keys_.clear();
+  awaited_.clear();
+  is_awaited_.reset();
+  listing_.reset();
+}
+
+// ---- Receiving ----------------------------------------------------------------------------------
+
+VersionVector SyncStage::already_held() const {
+  VersionVector held = causal_.vector();
+  held.meet(coverage_.back().vector);
+  return held;
+}
+
+// A full sync omits the writes that the server has deleted and garbage-collected. It finds those
+// that the replica held at its start, but not those that have arrived since.
+bool SyncStage::is_outdated() const { return is_receiving() && full_ && already_held() != held_; }
+
+bool SyncStage::is_covered() const {
+  return is_receiving() && causal_.vector().covers(coverage_.back().vector);
+}
+
+bool SyncStage::can_continue(const VersionVector& theirs) const {
+  if (!is_receiving() || is_outdated()) return false;
+  return joined(theirs, causal_.vector()).covers(coverage_.back().vector) ||
+         mutants::any_server_continues;
+}
+
+AheadVectors SyncStage::ahead() const {
+  AheadVectors out;
+  for (std::size_t b = 0; b < kBuckets; ++b) {
+    const auto bucket = static_cast<Bucket>(b);
+    VersionVector vector = causal_.context(bucket).vector();
+    for (const Coverage& session : coverage_) {
+      if (b < session.end_bucket) vector.join(session.vector);
+    }
+    vector.remove(causal_.vector());
+    if (!vector.empty()) out.emplace_back(bucket, std::move(vector));
+  }
+  return out;
+}
+
+void SyncStage::discard() {
+  CAPSTAN_ASSERT(!is_complete());
+  if (is_receiving()) clear();
+}
+
+void SyncStage::add(std::vector<SyncSlice> parts, const SyncProgress& progress) {
+  CAPSTAN_ASSERT(!is_complete());
+  phase_ = Phase::kReceiving;
+  full_ = full_ || parts.back().full;
+  if (full_) keys_.clear();
+  for (const SyncSlice& part : parts) trimmed_.join(part.trimmed);
+  for (auto& [bucket, piece] : split_by_bucket(parts)) add_bucket(std::move(piece));
+
+  const SyncSlice& read = parts.back();
+  std::erase_if(coverage_, [&](const Coverage& one) { return one.end_bucket <= read.end_bucket; });
+  coverage_.push_back({read.end_bucket, progress.first_vector});
+  held_ = already_held();
+  if (read.last) {
+    last_ = SyncSlice();
+    last_.ahead = {progress.ahead.begin(), progress.ahead.end()};
+    last_.first_bucket = last_.end_bucket = kBuckets;
+    last_.last = true;
+    last_.full = read.full;
+    last_.vector = read.vector;
+    last_.forgotten = read.forgotten;
+    promised_ = progress.first_vector;
+    phase_ = mutants::publish_before_checkpoint ? Phase::kPublishing : Phase::kComplete;
+  }
+  save();
+}
+
+// Each part of a large bucket becomes one row now, and one WAL record later.
+void SyncStage::add_bucket(SyncSlice piece) {
+  if (!full_) index_keys(piece);
+  std::vector<CellState> cells = std::exchange(piece.cells, {});
+  SyncSlice part = piece;
+  part.unfinished = true;
+  part.end_bucket = part.first_bucket;
+  part.whole_buckets.clear();
+  part.differing.clear();
+  std::size_t bytes = 0;
+  for (CellState& cell : cells) {
+    if (bytes >= options_.slice_bytes) {
+      store_piece(part);
+      ++part.number;
+      part.cells.clear();
+      bytes = 0;
+    }
+    // A restart can interrupt the publication, and its provisional writes must be later than this.
+    causal_.clock().observe(cell.stamp);
+    bytes += bytes_of(cell);
+    part.cells.push_back(std::move(cell));
+  }
+  piece.number = part.number;
+  piece.cells = std::move(part.cells);
+  store_piece(piece);
+}
+
+// ---- Publishing ---------------------------------------------------------------------------------
+
+void SyncStage::checkpoint_begins() {
+  if (is_publishing()) phase_ = Phase::kPublishing;
+  if (phase_ == Phase::kComplete) phase_ = Phase::kCheckpointing;
+}
+
+bool SyncStage::is_current(const KeyBounds& bounds) {
+  constexpr std::size_t kSmallReadMax = 16;  // a larger read would delay the small ones
+  if (!is_publishing() || mutants::reads_during_publication) return true;
+  std::vector<Bucket> buckets;
+  for (auto at = keys_.lower_bound({bounds.from, 0});
+       at != keys_.end() && bounds.contains(at->first) && buckets.size() <= kSmallReadMax; ++at) {
+    buckets.push_back(at->second);
+  }
+  if (full_ || buckets.size() > kSmallReadMax) {
+    has_waiter_ = true;
+    return false;
+  }
+  for (const Bucket bucket : buckets) {
+    if (!is_awaited_[bucket]) awaited_.push_back(bucket);
+    is_awaited_.set(bucket);
+  }
+  return buckets.empty();
+}
+
+// In the background, the disk sets the pace. A request waits for the disk only if the memtable has
+// also used up a reserve, of which large reads get half.
+bool SyncStage::can_publish(bool paused) const {
+  constexpr std::size_t kReserveBytes = std::size_t{16} << 20;
+  if (!is_publishing()) return false;
+  const std::size_t reserve = !awaited_.empty() ? kReserveBytes
+                              : has_waiter_     ? kReserveBytes / 2
+                                                : 0;
+  if (table_.bytes() > options_.table_bytes_max + reserve) return false;
+  return reserve > 0 || (!paused && journal_.is_persisted(last_step_));
+}
+
+void SyncStage::publish() {
+  CAPSTAN_ASSERT(is_publishing());
+  phase_ = Phase::kPublishing;
+  if (full_ && !listing_) {
+    listing_ = cells_.list_keys(KeyListing::Role::kRequester, options_.list_keys_max);
+  }
+  if (listing_ && !listing_->advance()) return;
+  has_waiter_ = false;
+  std::size_t bytes = 0;
+  if (awaited_.empty()) {
+    for (std::size_t b = 0; b < kBuckets && bytes < options_.slice_bytes; ++b) {
+      bytes += merge_bucket(static_cast<Bucket>(b));
+    }
+  }
+  for (; !awaited_.empty() && bytes < options_.slice_bytes; awaited_.pop_front()) {
+    bytes += merge_bucket(awaited_.front());
+  }
+  if (std::ranges::all_of(pieces_, [](std::uint32_t count) { return count == 0; })) finish();
+  if (journal_.has_records()) last_step_ = journal_.next_number();
+}
+
+std::size_t SyncStage::merge_bucket(Bucket bucket) {
+  SyncProgress progress;
+  progress.listing = listing_;
+  std::vector<SyncSlice> parts;
+  std::size_t bytes = 0;
+  const std::uint32_t count = std::exchange(pieces_[bucket], 0);
+  for (std::uint32_t number = 0; number < count; ++number) {
+    SyncSlice& part = parts.emplace_back(load_piece(bucket, number));
+    table_.erase(Space::kMeta, piece_name(bucket, number));
+    part.trimmed = trimmed_;
+    for (const CellState& cell : part.cells) {
+      bytes += bytes_of(cell);
+      if (!keys_.empty()) keys_.erase({index_key(cell.key), bucket});
+    }
+    if (!part.unfinished) applier_.receive(std::exchange(parts, {}), progress);
+  }
+  CAPSTAN_ASSERT(parts.empty());
+  return bytes;
+}
+
+void SyncStage::finish() {
+  CAPSTAN_ASSERT(keys_.empty());
+  const SyncProgress progress{.first_vector = promised_,
+                              .vector = last_.vector,
+                              .ahead = {last_.ahead.begin(), last_.ahead.end()},
+                              .listing = last_.full ? listing_ : nullptr};
+  last_.trimmed = trimmed_;
+  last_.packed = shared_bytes(pack_slice(last_));
+  applier_.receive({last_}, progress);
+  clear();
+}
+
+}  // namespace capstan::ap

@@ -1,0 +1,127 @@
+// Stages a sync of several slices in the table, and publishes it as one logical step.
+//
+//   empty ─add()─► receiving ─last slice─► complete ─checkpoint─► publishing ─publish()*─► empty
+//
+// Readers see nothing of a sync until a checkpoint holds all of it. The publication then finishes
+// without the peer, also after a restart. It merges one bucket after the other. A request runs only
+// when is_current() holds for its keys, and their buckets go first. Each request therefore sees the
+// whole sync, and waits for a few buckets at most unless it reads many of the staged rows.
+//
+// An interrupted sync stays staged. A later session continues it if its server has seen all that
+// the earlier one had, and brings only the difference for the staged buckets.
+//
+// Invariants: no bucket is merged before the checkpoint. The pieces of a bucket are merged in the
+// order of their arrival, in one step. Merging a piece again after a crash changes nothing.
+//
+// Memory: one index entry for each staged key and bucket, until the bucket is merged.
+#pragma once
+
+#include <absl/container/btree_set.h>
+
+#include <array>
+#include <bitset>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "ap/replica/remote_applier.h"
+#include "core/api/key_range.h"
+
+namespace capstan::ap {
+
+class SyncStage {
+ public:
+  // The index names the rows of users and roles, and those of leases, by these keys.
+  static constexpr ByteView kUsersKey{}, kLeasesKey{"\0", 1};
+
+  SyncStage(const ReplicaOptions& options, Table& table, Journal& journal, CausalState& causal,
+            CellStore& cells, RemoteApplier& applier)
+      : options_(options),
+        table_(table),
+        journal_(journal),
+        causal_(causal),
+        cells_(cells),
+        applier_(applier) {}
+
+  // Call this after WAL replay.
+  void load();
+
+  bool is_receiving() const { return phase_ == Phase::kReceiving; }
+  // Whether a server that has seen `theirs` can continue the staged sync.
+  bool can_continue(const VersionVector& theirs) const;
+  // The vectors of the buckets that are ahead, including what is staged for them.
+  AheadVectors ahead() const;
+  // Stages one read of a server. It has several parts if a bucket was split.
+  void add(std::vector<SyncSlice> parts, const SyncProgress& progress);
+  // Erases an incomplete sync.
+  void discard();
+  // Whether other sources have made an incomplete sync unsafe, or needless.
+  bool is_outdated() const;
+  bool is_covered() const;
+
+  // Whether a complete sync has yet to be merged. No other sync may start until then.
+  bool is_complete() const { return phase_ >= Phase::kComplete; }
+  // The writes that the latest complete sync has brought or will bring.
+  const VersionVector& promised() const { return promised_; }
+  bool needs_checkpoint() const { return phase_ == Phase::kComplete; }
+  // Call this directly before the table is frozen.
+  void checkpoint_begins();
+  bool is_publishing() const {
+    return phase_ == Phase::kPublishing || (phase_ == Phase::kCheckpointing && !table_.freezing());
+  }
+
+  // Whether the client keys in `bounds` have no staged rows left. If not, their buckets go first.
+  bool is_current(const KeyBounds& bounds);
+  // `paused`: only the buckets that requests wait for may be merged.
+  bool can_publish(bool paused) const;
+  // Merges about a slice.
+  void publish();
+
+ private:
+  enum class Phase : std::uint8_t { kEmpty, kReceiving, kComplete, kCheckpointing, kPublishing };
+  // The buckets below `end_bucket` are staged as of `vector`.
+  struct Coverage {
+    std::uint16_t end_bucket = 0;
+    VersionVector vector;
+  };
+
+  void add_bucket(SyncSlice piece);
+  void store_piece(const SyncSlice& piece);
+  void index_keys(const SyncSlice& piece);
+  SyncSlice load_piece(Bucket bucket, std::uint32_t number) const;
+  void save();
+  VersionVector already_held() const;
+  std::size_t merge_bucket(Bucket bucket);
+  void finish();
+  void clear();
+
+  const ReplicaOptions& options_;
+  Table& table_;  // for Space::kMeta only
+  Journal& journal_;
+  CausalState& causal_;
+  CellStore& cells_;
+  RemoteApplier& applier_;
+
+  // The state row holds these.
+  Phase phase_ = Phase::kEmpty;
+  std::vector<Coverage> coverage_;  // of the sessions in order, so end_bucket falls
+  bool full_ = false;               // a session was a full sync, which can drop any key
+  VersionVector held_;              // already_held() at the latest add()
+  VersionVector trimmed_;
+  SyncSlice last_;  // of a complete sync, without cells
+
+  VersionVector promised_;
+  std::array<std::uint32_t, kBuckets> pieces_{};
+  absl::btree_set<std::pair<std::string, Bucket>> keys_;  // empty if full_
+  std::deque<Bucket> awaited_;
+  std::bitset<kBuckets> is_awaited_;
+  bool has_waiter_ = false;              // a request that needs many buckets
+  std::shared_ptr<KeyListing> listing_;  // the local keys, if full_
+  std::uint64_t last_step_ = 0;          // the journal's number
+};
+
+}  // namespace capstan::ap

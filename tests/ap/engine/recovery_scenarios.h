@@ -1,0 +1,192 @@
+// Recovery scenarios that random schedules rarely reach. Each returns its violation, or "".
+#pragma once
+
+#include <doctest/doctest.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <functional>
+#include <iterator>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "ap/gossip/beats.h"
+#include "ap/gossip/members.h"
+#include "ap/replica/log_record.h"
+#include "tests/ap/engine/engine_world.h"
+#include "tests/ap/engine/redis_text.h"
+
+namespace capstan::ap::test {
+
+// The segment with a WAL gap is released, and a sync slice behind the gap remains.
+inline std::string slice_follows_released_gap() {
+  EngineWorld world(2);
+  world.run(2 * kSecondTicks);
+  world.hold_checkpoints(1, true);
+  const auto before = world.back_up(1);
+  for (const char* key : {"first", "second"}) {
+    world.cut({{0}, {1}});
+    world.run(kSecondTicks);
+    world.put(0, key, "v");
+    world.run(kSecondTicks);
+    world.heal();
+    REQUIRE(world.run_until_equal(3 * kSecondTicks) > 0);
+    world.run(5);
+  }
+  world.crash(1);
+  world.cut({{0}, {1}});
+  sim::MemoryStore& store = world.store(1);
+  store.replace_base(before.base);
+  std::vector<RecoveredRecord> slices;
+  std::ranges::copy_if(store.disk->log.records, std::back_inserter(slices), [](const auto& record) {
+    return read_record(record)->kind == RecordKind::kSlice;
+  });
+  REQUIRE(slices.size() == 2);
+  store.disk->log.records = {slices[1]};
+  store.damage.impaired = "a record is corrupted";
+  store.damage.impaired_position = store.damage.impaired_last = slices[0].position;
+  world.start(1);
+  world.store(1).disk->past_kept = true;
+  world.put(1, "own", "v");
+  world.run(2 * kSecondTicks);
+  world.crash(1);
+  store.damage = {};
+  store.disk->log.released = slices[1].position;  // its segment is still in use
+  world.start(1);
+  world.heal();
+  world.run(3 * kSecondTicks);
+  for (const std::string key : {"first", "second", "own"}) {
+    if (world.read(1, key) != "v") return key + " is missing";
+  }
+  return "";
+}
+
+// All members that a joining node knows are removed before it has reached one.
+inline std::string contacts_are_removed() {
+  EngineWorld world(2);
+  const std::size_t joiner = world.newcomer();
+  world.crash(0);
+  world.crash(1);
+  world.start(joiner);
+  world.run(kSecondTicks);
+  world.engine(joiner).follow({{EngineWorld::id(joiner), "n3"}},
+                              {EngineWorld::id(0), EngineWorld::id(1)});
+  world.run(kSecondTicks);
+  return world.engine(joiner).members().linked().size() == 1 ? "" : "it waits for removed members";
+}
+
+// A member loses its disk after its only configured peer has been replaced.
+inline std::string configured_peers_are_replaced() {
+  using Action = MemberChangeRequest::Action;
+  EngineWorld world(2);
+  world.put(0, "k", "v");
+  const std::size_t successor = world.newcomer();
+  world.get(0,
+            MemberChangeRequest{
+                .action = Action::kAdd, .member = EngineWorld::id(successor), .peer = "n3:2380"});
+  world.start(successor);
+  world.run(kSecondTicks);
+  world.get(0, MemberChangeRequest{.action = Action::kRemove, .member = EngineWorld::id(1)});
+  world.run(2 * kSecondTicks);
+  world.crash(1);
+  world.crash(0);
+  world.wipe(0);
+  world.start(0);
+  return world.run_until_equal(5 * kSecondTicks) >= 0 ? "" : "it ignores the successor";
+}
+
+// Node 0 copies a hash of 3.5 MB, which takes two batches.
+inline void copy_large_hash(EngineWorld& world, const std::function<void()>& before_copy) {
+  for (const char* field : {"a", "b", "c", "d", "e"}) {
+    world.run_data(0, {"hset", "h", field, std::string(700'000, 'v')});
+  }
+  REQUIRE(world.run_until_equal(kSecondTicks) >= 0);
+  before_copy();
+  REQUIRE(redis(world, 0, "copy h copy replace") == "1");
+}
+
+inline std::string peer_gets_large_transaction() {
+  EngineWorld world(2);
+  int deltas = 0;
+  copy_large_hash(world, [&] {
+    world.on_send = [&](std::size_t, const Message& message) {
+      deltas += std::holds_alternative<Delta>(message.body) ? 1 : 0;
+    };
+  });
+  for (int ticks = 0; ticks < 200 && redis(world, 1, "hlen copy") == "0"; ++ticks) world.run(1);
+  // The last part may be pushed, because it waits for the others.
+  if (deltas > 1) return "a lost frame would leave half of the transaction";
+  return redis(world, 1, "hlen copy") == "5" ? "" : "the peer shows a part of the transaction";
+}
+
+inline std::string crash_tears_large_transaction() {
+  EngineWorld world(2);
+  copy_large_hash(world, [&] {
+    world.cut({{0}, {1}});
+    world.hold_checkpoints(0, true);
+    world.run(2 * kSecondTicks);
+  });
+  world.crash(0);
+  world.store(0).disk->log.records.pop_back();
+  world.start(0);
+  return redis(world, 0, "hlen h; hlen copy") == "5; 0" ? "" : "a part of it was replayed";
+}
+
+// A rebuilt replica restores a salvaged increment, and crashes before that write is durable.
+inline std::string crash_follows_restore() {
+  EngineWorld world(3);
+  world.run(kSecondTicks);
+  world.cut({{0}, {1, 2}});
+  world.run(kSecondTicks);
+  REQUIRE(redis(world, 0, "incrby count 3") == "3");
+  world.run(2 * kSecondTicks);
+  world.crash(0);
+  world.damage(0);
+  world.heal();
+  world.start(0);
+  world.store(0).disk->eager = false;
+  world.hold_checkpoints(0, true);
+  world.on_send = [&](std::size_t, const Message&) {
+    if (!world.engine(0).keeps_back()) world.hold_disk(0, true);
+  };
+  world.run(3 * kSecondTicks);
+  REQUIRE(!world.engine(0).keeps_back());
+  world.on_send = nullptr;
+  world.crash(0);
+  world.start(0);
+  world.run(5 * kSecondTicks);
+  const std::string count = redis(world, 2, "get count");
+  return count == "3" ? "" : "the counter is " + count;
+}
+
+// A member leaves while the other one has not opened the Raft log of the keyspaces.
+inline std::string member_leaves_before_log_opens() {
+  EngineWorld world(2);
+  world.run(kSecondTicks);
+  world.engine(0).want_log();
+  world.run(kSecondTicks);
+  world.submit(0, MemberChangeRequest{.action = MemberChangeRequest::Action::kRemove,
+                                      .member = EngineWorld::id(1)});
+  const auto is_removed_after = [&](int ticks) {
+    world.run(ticks);
+    return world.engine(0).members().group().find(EngineWorld::id(1))->standing ==
+           Standing::kRemoved;
+  };
+  if (is_removed_after(2 * kSecondTicks)) return "a possible voter was removed";
+  world.engine(0).await({EngineWorld::id(0)});
+  return is_removed_after(2 * kSecondTicks) ? "" : "it stays although it is no voter";
+}
+
+// A listener misses a changed heartbeat, and then receives the short form that repeats it.
+inline std::string short_heartbeat_follows_lost_one() {
+  Beats speaker(10, 8), listener(10, 8);
+  Beat beat;
+  listener.heard({1}, std::get<Beat>(speaker.say({2}, beat)));
+  beat.vector.raise({{1}, 1}, {5});
+  speaker.say({2}, beat);
+  const Beat* heard = listener.heard({1}, std::get<Still>(speaker.say({2}, beat)));
+  return heard == nullptr ? "" : "it repeats the older heartbeat";
+}
+
+}  // namespace capstan::ap::test

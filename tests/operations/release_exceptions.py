@@ -1,0 +1,120 @@
+"""The expectations of earlier releases' tests that asked for a wrong result."""
+
+import re
+from dataclasses import dataclass, field
+
+from old_release import V0_1, V0_2
+
+
+@dataclass(frozen=True)
+class Correction:
+    wrong_result: str
+    # For a release and a suite, regular expressions for the assertions or cases that now fail.
+    failures: dict = field(default_factory=dict)
+    # For a release, replacements in its tests as (file, old, new). They keep later checks running.
+    edits: dict = field(default_factory=dict)
+
+
+def is_about_wording(expression, values):
+    """Whether an assertion of 0.1.0 fails only on a message for people. 0.2.0 rewrote those.
+
+    The compatibility promise covers exit codes, JSON, replies and error codes, but not prose.
+    """
+    if expression.startswith(("said_by(\"export port=", "says(")) and " == " in values:
+        got, expected = (re.sub(r"(ERR|refused:) .*", r"\1", side).split()
+                         for side in values.split(" == ", 1))
+        return got == expected
+    literals = re.findall(r'"((?:[^"\\]|\\.)*)"', expression.split("}).")[-1])
+    searches = re.search(r"\b(contains|starts_with|says|reload)\(|\.err ==", expression)
+    has_prose = any(re.search(r"[a-zA-Z][,:]? +[a-z0-9]", text) for text in literals)
+    return bool(searches) and 'R"(' not in expression and (has_prose or not literals)
+
+
+CORRECTIONS = [
+    Correction(
+        "0.2.0 did not write a report under its name from 0.1.0, so a run had only one JSON file",
+        edits={V0_2: [
+            ("operations/figures_test.py", '[path] = Path(out).glob("*.json")',
+             'path = max(Path(out).glob("*.json"), key=lambda path: len(path.name))'),
+            ("operations/workloads_test.py",
+             "[text for name, text in self.files.items() if name.endswith(suffix)]",
+             "{text for name, text in self.files.items() if name.endswith(suffix)}"),
+            ("operations/workloads_test.py", "names += sorted(first.files)",
+             'names += sorted(set(first.files) - {"compare-3.html", "compare-3.json"} '
+             "or first.files)")]}),
+    Correction(
+        "Some etcd calls needed fewer permissions than in etcd",
+        failures={(release, "auth_process"): ["user name is empty.* (member|alarm) list"]
+                  for release in (V0_1, V0_2)},
+        edits={V0_2: [
+            ("operations/permissions_test.py",
+             ' Authenticate AuthStatus Alarm Status MemberList"),',
+             ' Authenticate"), (LOGIN, "AuthStatus Alarm Status MemberList"),'),
+            ("operations/permissions_test.py", 'outcome compact Txn "', 'outcome Txn "'),
+            ("operations/permissions_test.py", '"Compact LeaseGrant LeaseKeepAlive LeaseLeases"),',
+             '"LeaseGrant LeaseKeepAlive LeaseLeases"), (ROOT, "compact Compact"),')]}),
+    Correction(
+        "A restarted node was ready before it had checked that it holds all its data",
+        edits={V0_2: [("operations/members_test.py", 'n1.ready()), ("OK", True))',
+                       'wait_until(n1.ready)), ("OK", True))')]}),
+    Correction(
+        "A removed member kept running",
+        failures={(V0_1, "members_process"): [r"cc:205: says_so", r"cc:323: said.exit == 4"],
+                  (V0_2, "members_process"): [r"cc:158: says_so", r"cc:258: .*cannot connect"]},
+        edits={V0_2: [("operations/members_test.py", "            task.result()",
+                       "            task.exception() and 'onnect' in repr(task.exception()) "
+                       "or task.result()")]}),
+    Correction(
+        "A backup omitted the AP keys",
+        failures={(V0_1, "restore_process"): [r"cc:(129|130|142|150):"]}),
+    Correction(
+        "The etcd API reported version 3.4.23, and lacked fields of later versions",
+        failures={(V0_1, "members_process"): ["3.6.14.*3.4.23.*endpoint status"],
+                  (V0_1, "as_etcd"): ['"header".*/v3/maintenance/alarm', "3.4.23.*/version",
+                                      '"reason".*/health']}),
+    Correction(
+        "GET returned nil for a key of another type",
+        failures={(V0_1, "redis_documents"): [r"WRONGTYPE .* == \(nil\).* get d"]}),
+    Correction(
+        "Valid arguments were refused: `lab loss` with one node, the type `list`, a quota in AP "
+        "mode, and etcd's negative quota",
+        failures={(V0_1, "lab_process"): ["cc:69: .*20% frame loss"],
+                  (V0_1, "keyspaces_process"): ["cc:204: "]},
+        edits={V0_1: [
+            ("node/process_test.cc", '"--quota-backend-bytes=1"', '"--quota-backend-bytes=x"'),
+            ("node/reload_process_test.cc", "quota-backend-bytes = -1", "quota-ap-bytes = -1"),
+            ("node/reload_process_test.cc", "quota-backend-bytes=-1", "quota-ap-bytes=-1")]}),
+    Correction(
+        "A node with data refused to start with another cluster token, which etcd ignores",
+        edits={V0_1: [("node/process_test.cc", 'again(6, "--initial-cluster-token=other")',
+                       'again(1, "--name=other")')]}),
+    Correction(
+        "The test harness restarted a node while its earlier process still held the directory",
+        edits={V0_1: [("node/processes.cc", "void TestCluster::start(std::size_t i) {",
+                       "void TestCluster::start(std::size_t i) { nodes_[i].reset();")]}),
+    Correction(
+        "The reference described an earlier release, and messages used private terms",
+        failures={(V0_1, "command_line"): ["cc:59: "], (V0_2, "command_line"): ['"reference"'],
+                  (V0_1, "keyspaces_process"): ["cc:158: "],
+                  (V0_1, "keyspace_clients_process"): ['"needs CP mode" in str'],
+                  (V0_1, "tls_process"): ["cc:(171|284): "]},
+        # Tests wait for these messages.
+        edits={V0_1: [
+            ("node/process_test.cc", '"all equal"', '"converged"'),
+            ("node/process_test.cc", "contains(status.out, sentence)",
+             'contains(status.out, "--join or --initial-cluster")'),
+            *(("node/reload_process_test.cc", old, new) for old, new in {
+                "new: ": "applied: ",
+                " Nothing has changed.\\n": "",
+                "=-1 is not": "=-1 is out of range",
+                "lab is not as this node was started: that takes a restart":
+                    "restart the node to apply lab",
+                "nothing that can change in a running node has": "no reloadable setting changed",
+                "no setting \\": "unknown setting \\",
+                "cert-file and key-file are not as": "restart the node to apply cert-file",
+            }.items()),
+            ("node/conflicts_process_test.cc", '"n1 lacks 2 writes"', '"n1 is missing 2 writes"'),
+            ("node/conflicts_process_test.cc", '{"n1 without n2 n3", "accepted meanwhile"}',
+             '{"n1 could not reach n2 n3", "accepted during"}'),
+            ("node/keyspaces_process_test.cc", "n1 without n2 n3", "n1 could not reach n2 n3")]}),
+]

@@ -1,0 +1,37 @@
+// Each keyspace scenario holds with its rule, and fails without it.
+#include <doctest/doctest.h>
+
+#include <functional>
+#include <string>
+
+#include "node/machine/lifecycle_mutants.h"
+#include "node/machine/mutants.h"
+#include "tests/sim/keyspace_scenarios.h"
+
+namespace capstan::sim {
+namespace {
+
+void check_scenario_catches(bool& mutant, const std::function<std::string()>& scenario) {
+  CHECK(scenario() == "");
+  mutant = true;
+  CHECK(scenario() != "");
+  mutant = false;
+}
+
+TEST_CASE("cluster mutants: a leaving leader gives up its office") {
+  check_scenario_catches(node::mutants::leaving_leader_stays, [] {
+    return leader_leaves_during_switch(Mode::kCp, Mode::kAp, 10 * kMillisecond);
+  });
+}
+
+TEST_CASE("cluster mutants: a new disk waits for its vote in a new Raft group") {
+  check_scenario_catches(node::lifecycle_mutants::new_log_not_awaited,
+                         voters_are_replaced_during_log_creation);
+}
+
+TEST_CASE("cluster mutants: a replica with salvaged writes confirms no fence") {
+  check_scenario_catches(node::mutants::unfilled_part_reported, keys_leave_during_salvage);
+}
+
+}  // namespace
+}  // namespace capstan::sim

@@ -1,0 +1,28 @@
+#include "tests/sim/keyspace_scenarios.h"
+
+#include <doctest/doctest.h>
+
+namespace capstan::sim {
+namespace {
+
+TEST_CASE("keyspaces: the leader can be removed at any step of a switch") {
+  for (const Mode mode : {Mode::kCp, Mode::kAp}) {
+    for (const Mode part_mode : {Mode::kCp, Mode::kAp}) {
+      for (const Micros delay : {0, 10, 40}) {
+        INFO(to_text(mode), " ", to_text(part_mode), " ", delay);
+        CHECK(leader_leaves_during_switch(mode, part_mode, delay * kMillisecond) == "");
+      }
+    }
+  }
+}
+
+TEST_CASE("keyspaces: readiness paces disk replacement while the Raft group is created") {
+  CHECK(voters_are_replaced_during_log_creation() == "");
+}
+
+TEST_CASE("keyspaces: a salvaged key moves into a new CP keyspace") {
+  CHECK(keys_leave_during_salvage() == "");
+}
+
+}  // namespace
+}  // namespace capstan::sim
