@@ -31,6 +31,22 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is refusing writes: its disk or its quota is full"
 
+      - alert: CapstanQuotaLow
+        expr: etcd_mvcc_db_total_size_in_use_in_bytes / etcd_server_quota_backend_bytes > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has used over 80% of its quota; compact or delete keys"
+
+      - alert: CapstanWritesRefused
+        expr: >
+          sum by (job, instance, reason) (rate(capstan_requests_total{op!="get", outcome="failed",
+          reason=~"no_quorum|no_leader|no_space|overloaded|recovering|corrupt|timeout"}[2m])) > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps refusing writes: {{ $labels.reason }}"
+
       - alert: CapstanNotReady
         expr: capstan_ready == 0
         for: 1m
