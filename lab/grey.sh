@@ -59,6 +59,14 @@ complains() { # host: of whatever it is; a way may be so slow that it is none
 }
 follows() { ! leads "$1"; }
 is_clean() { ! complains "$1"; }
+# A node waits for its disk while it stores its lifecycle record, and answers no request meanwhile.
+# The records of a new cluster stop changing when they agree. Their first 9 bytes differ by node.
+founded() {
+  for i in $hosts; do
+    at "$i" curl -sf -m 1 "http://$(address "$i"):2379/readyz" &&
+      cmp -s -i 9 "$work/cp-n1/lifecycle" "$work/cp-n$i/lifecycle" || return 1
+  done
+}
 noticed() { not_ready "$alone" && complains "$alone"; }
 
 # Puts of 8 KiB on the leader's host, as long as the failure lasts.
@@ -74,6 +82,7 @@ try() { # hole, crawl or disk
   say "$1"
   start_nodes cp || return 1
   within 10000 capstan 1 put key before || { say 'no write was accepted before the fault'; return 1; }
+  within 10000 founded || { say 'the nodes did not agree on the founding'; return 1; }
   within 10000 find_leader || { say 'no leader was elected'; return 1; }
   other=$((alone % 3 + 1))
   told 'faulty node' "n$alone, the leader"
