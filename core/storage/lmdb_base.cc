@@ -156,6 +156,7 @@ class LmdbBase final : public Base {
   mutable std::size_t views_ = 0;
   mutable std::jthread dropping_;
   mutable std::optional<TxnReader> reader_;
+  mutable SortedGroups groups_;  // of reader_
   mutable int reading_ = 0;  // scans nest: a visitor may read
   std::optional<RunPolicy> policy_;
   std::uint64_t shadowed_bytes_ = 0;
@@ -208,13 +209,13 @@ class LmdbView final : public BaseView {
   }
   Status scan(Space space, ByteView from, const Visitor& visit) const override {
     const Inside inside(base_.directory_.c_str());
-    return reader_.scan({space, from, {}, Way::kUp, visit, &group_});
+    return reader_.scan({space, from, {}, Way::kUp, visit, &groups_});
   }
 
  private:
   const LmdbBase& base_;
   TxnReader reader_;
-  mutable SortedGroup group_;
+  mutable SortedGroups groups_;
 };
 
 // ---- opening ------------------------------------------------------------------------------------
@@ -390,6 +391,7 @@ void LmdbBase::end_reading() const {
   CAPSTAN_ASSERT(reading_ == 0);
   if (reader_) mdb_txn_abort(reader_->txn());
   reader_.reset();
+  groups_ = {};
 }
 
 Result<std::optional<std::string>> LmdbBase::get(Space space, ByteView key) const {
@@ -410,13 +412,13 @@ Result<std::optional<std::string>> LmdbBase::get(Space space, ByteView key) cons
 Status LmdbBase::scan(Space space, ByteView from, ByteView to, const Visitor& visit) const {
   const Reading reading(*this);
   if (!reading.status()) return reading.status();
-  return reader_->scan({space, from, to, Way::kUp, visit});
+  return reader_->scan({space, from, to, Way::kUp, visit, &groups_});
 }
 
 Status LmdbBase::scan_back(Space space, ByteView from, ByteView to, const Visitor& visit) const {
   const Reading reading(*this);
   if (!reading.status()) return reading.status();
-  return reader_->scan({space, from, to, Way::kDown, visit});
+  return reader_->scan({space, from, to, Way::kDown, visit, &groups_});
 }
 
 Result<std::unique_ptr<BaseView>> LmdbBase::view() const {

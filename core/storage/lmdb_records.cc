@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -54,27 +55,32 @@ class Walk {
       return {};
     }
     const ByteView prefix = cursor.key().substr(0, kPrefix);
-    SortedGroup group = kept_ == nullptr ? SortedGroup() : std::exchange(*kept_, {});
-    if (way_ == Way::kUp && group.space == space_ && group.prefix == prefix) {
-      code = cursor.seek(way_, std::string(prefix).append(sizeof(Hash128) + 1, '\xff'));
+    const auto slot = static_cast<std::size_t>(space_);
+    std::shared_ptr<const SortedGroup> group = kept_ == nullptr ? nullptr : (*kept_)[slot];
+    if (group != nullptr && group->prefix == prefix) {
+      // The key that equals the prefix is short. It lies just below the group.
+      const std::size_t padding = way_ == Way::kUp ? sizeof(Hash128) + 1 : 1;
+      code = cursor.seek(way_, std::string(prefix).append(padding, way_ == Way::kUp ? '\xff' : 0));
     } else {
-      group = {space_, prefix, {}};
+      SortedGroup read{prefix, {}};
       do {
         Result<Row> row = row_of(space_, cursor.key(), cursor.record());
         if (!row) return std::unexpected(row.error());
-        group.rows.push_back(*row);
+        read.rows.push_back(*row);
         code = cursor.next();
       } while (code == 0 && cursor.key().size() > kPrefix && cursor.key().starts_with(prefix));
-      std::ranges::sort(group.rows, {}, &Row::key);
+      std::ranges::sort(read.rows, {}, &Row::key);
+      group = std::make_shared<const SortedGroup>(std::move(read));
+      if (kept_ != nullptr) (*kept_)[slot] = group;
     }
-    if (way_ == Way::kUp) {
-      auto row = std::ranges::lower_bound(group.rows, from_, {}, &Row::key);
-      for (; more_ && row != group.rows.end(); ++row) show(*row);
-    } else {
-      for (auto row = group.rows.rbegin(); more_ && row != group.rows.rend(); ++row) show(*row);
-    }
-    if (kept_ != nullptr && !more_) *kept_ = std::move(group);
+    show_group(group->rows);
     return {};
+  }
+
+  void show_group(const std::vector<Row>& rows) {
+    auto low = std::ranges::lower_bound(rows, from_, {}, &Row::key);
+    auto high = to_.empty() ? rows.end() : std::ranges::lower_bound(rows, to_, {}, &Row::key);
+    while (more_ && low != high) show(way_ == Way::kUp ? *low++ : *--high);
   }
 
   Status show_record(const RecordCursor& cursor) {
@@ -92,7 +98,7 @@ class Walk {
   ByteView from_, to_;
   Way way_;
   const Visitor& visit_;
-  SortedGroup* kept_;
+  SortedGroups* kept_;
   bool more_ = true;
 };
 

@@ -15,6 +15,7 @@
 #include <array>
 #include <cstdint>
 #include <cstring>
+#include <memory>
 #include <vector>
 
 #include "core/storage/base.h"
@@ -154,10 +155,13 @@ class TreeCursor final : public RecordCursor {
 
 // The long keys with one prefix, in ascending order.
 struct SortedGroup {
-  Space space = Space::kCount;
   ByteView prefix;
   std::vector<Row> rows;
 };
+// The group that a scan sorted last in each space. It is valid for one read transaction. The
+// ownership is shared because a visitor may start a scan that replaces the group being visited.
+using SortedGroups =
+    std::array<std::shared_ptr<const SortedGroup>, static_cast<std::size_t>(Space::kCount)>;
 
 // One range scan. The rows are views into the map and live as long as the read transaction.
 struct Scan {
@@ -165,9 +169,8 @@ struct Scan {
   ByteView from, to;
   Way way;
   const Visitor& visit;
-  // Keeps the group in which the visitor stops, so that the next scan need not sort it again. All
-  // scans that share it must use one read transaction.
-  SortedGroup* kept = nullptr;
+  // If set, consecutive scans within one group read and sort it only once.
+  SortedGroups* kept = nullptr;
 };
 Status run(const Scan& scan, RecordCursor& cursor);
 
