@@ -42,7 +42,7 @@ class KeyBooks {
     if (op.kind == OpKind::kPut) writers_.emplace(op.value, &op);
     if (!op.acknowledged()) {
       any_unknown_ = true;
-      unanswered_.push_back(&op);
+      ++unanswered_;
       return;
     }
     highest_revision_ = std::max(highest_revision_, op.revision);
@@ -108,7 +108,7 @@ class KeyBooks {
   std::span<const FinalState> nodes_;
   const Stored* final_ = nullptr;
   std::vector<const Operation*> writes_;  // acknowledged and unknown
-  std::vector<const Operation*> unanswered_;  // not yet claimed as the successor of a write
+  std::size_t unanswered_ = 0;            // not yet claimed as the successor of a write
   std::unordered_map<std::string, const Operation*> writers_;
   std::unordered_set<std::string> failed_values_;
   std::unordered_set<std::string> observed_;  // values somebody read or replaced
@@ -156,11 +156,8 @@ bool KeyBooks::superseded_in_the_same_life(const Operation& op) const {
 }
 
 bool KeyBooks::claim_unanswered_successor(const Operation& op) {
-  const auto successor = std::ranges::find_if(unanswered_, [&](const Operation* other) {
-    return other->node < nodes_.size() && nodes_[other->node].superseded_ids.contains(op.write_id);
-  });
-  if (successor == unanswered_.end()) return false;
-  unanswered_.erase(successor);
+  if (unanswered_ == 0 || !listed(op, &FinalState::superseded_ids)) return false;
+  --unanswered_;
   return true;
 }
 

@@ -16,8 +16,9 @@
 //   same life  only where y did not say what it replaced and no conflict log names x: both ids
 //              are of the same node and incarnation, and y's sequence is higher. It is the weakest:
 //              x may have lost to a third write before y came
-//   ledger     AP, only where y's client got no reply: the ledger of the node that y was sent to
-//              lists x as superseded. Each such y explains at most one x
+//   ledger     AP, only where y's client got no reply: the ledger of any node lists x as
+//              superseded. The node that accepted y may have pushed it and crashed before its own
+//              WAL write. Each such y explains at most one x
 // A write that was replaced by one who had seen it and is also named in a conflict log is
 // superseded: its client's value was replaced on purpose, and what lost the race is the successor.
 //

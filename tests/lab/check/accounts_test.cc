@@ -91,6 +91,22 @@ TEST_CASE("accounts ap: what only an unknown write could have replaced is undeci
   CHECK(accounts.unknown_applied == 1);
 }
 
+TEST_CASE("accounts ap: a peer's ledger explains a write that an unanswered write superseded") {
+  // n1 pushed b and crashed before b reached its WAL, so only n2 recorded that b replaced a.
+  History history{stored({.value = "a", .id = "n1:1:1", .replaced = kNothing}),
+                  stored({.value = "b", .id = "", .outcome = Outcome::kUnknown})};
+  const FinalState n1 = final_state("n1", {{"k", {"b", 0}}});
+  FinalState n2 = final_state("n2", {{"k", {"b", 0}}});
+  n2.superseded_ids = {"n1:1:1", "n1:1:2"};
+  const Accounts accounts = settled(Mode::kAp, history, {n1, n2});
+  CHECK(accounts.verdict == Verdict::kYes);
+  CHECK(accounts.superseded == 1);
+
+  // One unanswered write explains only one write.
+  history.push_back(stored({.value = "c", .id = "n1:1:2", .replaced = kNothing}));
+  CHECK(settled(Mode::kAp, history, {n1, n2}).undecided == 1);
+}
+
 TEST_CASE("accounts ap: books that contradict the data are a no") {
   const History history{stored({.value = "a", .id = "n1:1:1"})};
   FinalState n1 = final_state("n1", {{"k", {"a", 0}}});
