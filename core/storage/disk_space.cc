@@ -5,8 +5,10 @@
 namespace capstan {
 namespace {
 
-// Replication leaves this much of the WAL, or 3/4 of a segment, to deletes and writes in flight.
-constexpr std::uint64_t kWalHeadroomBytes = 32ull * 1024 * 1024;
+// Replication leaves this much of the WAL to deletes and writes in flight.
+std::uint64_t headroom_bytes(std::uint64_t segment) {
+  return std::min(std::uint64_t{32} * 1024 * 1024, segment / 4 * 3);
+}
 
 }  // namespace
 
@@ -38,10 +40,12 @@ Status DiskSpace::measured(const SpaceInfo& space, Wal& wal) {
 }
 
 // After a rollover the active segment takes the deletes, and the checkpoint will release the
-// previous segment as a new spare.
+// previous segment as a new spare. The active segment must have more room than the headroom, or the
+// deletes of other members would no longer be replicated to this one.
 std::size_t DiskSpace::spares_min(const Wal& wal) const {
   const std::uint64_t segment = wal.segment_bytes();
-  const bool has_room = wal.preallocated_bytes() >= wal.spares() * segment + segment / 2;
+  const std::uint64_t needed = headroom_bytes(segment) + segment / 16;
+  const bool has_room = wal.preallocated_bytes() >= wal.spares() * segment + needed;
   return !backend_fits_ && has_room && wal.bytes() >= 2 * segment ? 0 : 1;
 }
 
@@ -72,7 +76,7 @@ void DiskSpace::check_headroom(const Wal& wal) {
   // Checkpoints and other stores compete for the free space, so only half of it counts.
   const std::uint64_t new_segments = spare_may_fit_ ? free_bytes_ / 2 / segment : 0;
   const std::uint64_t room = wal.preallocated_bytes() + new_segments * segment;
-  replication_bytes_ = room - std::min({room, kWalHeadroomBytes, segment / 4 * 3});
+  replication_bytes_ = room - std::min(room, headroom_bytes(segment));
 }
 
 std::string DiskSpace::problem() const {

@@ -59,6 +59,20 @@ TEST_CASE_FIXTURE(SmallVolume, "disk space: a checkpoint that does not fit gets 
   CHECK(space.writes_allowed());
 }
 
+TEST_CASE("disk space: giving a spare to a checkpoint never pauses replication") {
+  for (int records = 0; records < 14; ++records) {  // every fill level of the active segment
+    CAPTURE(records);
+    SmallVolume volume;
+    volume.resize(3);
+    while (volume.wal->spares() == 2) volume.append();
+    for (int i = 0; i < records; ++i) volume.append();
+    volume.space.backend_written(false);
+    volume.resize(3);
+    volume.resize(2);  // another program takes the space
+    CHECK(volume.space.replication_allowed(SmallVolume::kSegment / 32));
+  }
+}
+
 TEST_CASE_FIXTURE(SmallVolume, "disk space: a checkpoint gets the last spare after a rollover") {
   resize(3);
   while (wal->spares() == 2) append();
