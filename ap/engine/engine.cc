@@ -388,13 +388,17 @@ void Engine::stop(std::move_only_function<void()> done) {
   s.checkpointer.stop();
 }
 
+bool Engine::hand_over() {
+  if (state_->stop == State::Stop::kNo) state_->stop = State::Stop::kHandOver;
+  return state_->handed_over;
+}
+
 // First peers get what they lack; then the clean mark; then it is over.
 void Engine::State::advance_stop() {
   if (stop == Stop::kHandOver) {
-    if (!handover.is_over(served_ticks)) {
-      heartbeat.hurry();
-      return;
-    }
+    handed_over = handover.is_over(served_ticks);
+    if (!handed_over) heartbeat.hurry();
+    if (!handed_over || !stop_done) return;
     if (const std::uint64_t left = handover.unreplicated()) {
       trace(Level::kWarn, "stopped_with_unreplicated_writes",
             config.name + " stops with " + std::to_string(left) +

@@ -85,6 +85,9 @@ class Engine final : public capstan::Engine {
   // False while it joins, and once it was removed.
   bool ready() const override;
   void stop(std::move_only_function<void()> done) override;
+  // Begins the first phase of stop(): the engine refuses writes and serves its data to its peers
+  // (ap/engine/stop_handover.h). Returns true once that phase is over.
+  bool hand_over();
 
   // A job is suspended, so vector() and fingerprint() show half-done work. copy() and the functions
   // that visit or erase rows first run the job to its end, which blocks the event loop.

@@ -160,6 +160,7 @@ struct Engine::State {
   std::optional<Micros> next_sweep;  // set while the reclaimer has a backlog
 
   std::move_only_function<void()> stop_done;
+  bool handed_over = false;
   StopHandover handover{replica};
   enum class Stop : std::uint8_t { kNo, kHandOver, kMark, kMarked, kDone } stop = Stop::kNo;
 };

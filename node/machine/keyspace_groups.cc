@@ -451,15 +451,26 @@ void KeyspaceGroups::settle_orphans() {
 
 // ---- The end ------------------------------------------------------------------------------------
 
+bool KeyspaceGroups::hand_over() {
+  bool is_over = own_ == nullptr || own_->hand_over();
+  for (auto& [epoch, group] : groups_) {
+    if (group.engine != nullptr && !group.engine->hand_over()) is_over = false;
+  }
+  return is_over;
+}
+
 bool KeyspaceGroups::may_stop() {
   constexpr Micros kNoProgress = 5 * kSecond, kNoLeader = kSecond;
   if (mutants::stop_keeps_orphans || log_.is_witness()) return true;
+  if (!mutants::stop_before_handover && !hand_over()) return false;
   bool owes = false;
   std::uint64_t mark = orphan_slices_;
   for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
-    if (rule.mode != Mode::kCp || std::ranges::count(rule.without, config_.self) == 0) continue;
+    if (std::ranges::count(rule.without, config_.self) == 0) continue;
+    // A peer may have received the writes after it reported its replica, so they can be orphans.
+    if (rule.returning && mutants::stop_during_switch) continue;
     owes = true;
-    mark += log_.keyspaces().told(rule);
+    mark += rule.returning ? log_.raft().commit().value : log_.keyspaces().told(rule);
   }
   // The entries that are still missing may end one of the groups.
   const bool is_behind = !groups_.empty() && log_.ready() && !log_.caught_up();

@@ -62,7 +62,8 @@ class KeyspaceGroups {
   bool serves(Epoch epoch) const;
 
   // Call this in each tick of a graceful stop, until it returns true. The disk may be destroyed
-  // afterwards, so the node first reports its orphans, for as long as that makes progress.
+  // afterwards, so the node first hands over its AP writes and reports its orphans, for as long as
+  // that makes progress. It follows the rules meanwhile, because a switch can end a group.
   bool may_stop();
   // Refuses the requests that are waiting.
   void stop();
@@ -124,6 +125,7 @@ class KeyspaceGroups {
   void move_misrouted();
   void opened_over(KeyspaceRule rule, std::unique_ptr<Store> store);
   void settle_orphans();
+  bool hand_over();
   std::list<Over> over_;
   std::set<Epoch> closed_, set_aside_;  // by this process
   std::map<Epoch, Group> groups_;

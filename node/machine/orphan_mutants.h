@@ -15,6 +15,8 @@ CAPSTAN_ORPHAN_MUTANT(misrouted_hidden);        // misrouted writes stay in thei
 CAPSTAN_ORPHAN_MUTANT(misrouted_while_moving);  // rows are evicted before their keyspace has them
 CAPSTAN_ORPHAN_MUTANT(late_writes_deleted);     // a store that ended is deleted in any case
 CAPSTAN_ORPHAN_MUTANT(stop_keeps_orphans);      // a graceful stop does not wait for their report
+CAPSTAN_ORPHAN_MUTANT(stop_before_handover);    // it stops following the rules before the handover
+CAPSTAN_ORPHAN_MUTANT(stop_during_switch);      // it does not wait for a switch that excludes it
 
 #undef CAPSTAN_ORPHAN_MUTANT
 

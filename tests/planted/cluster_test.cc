@@ -6,6 +6,7 @@
 
 #include "node/machine/lifecycle_mutants.h"
 #include "node/machine/mutants.h"
+#include "node/machine/orphan_mutants.h"
 #include "tests/sim/keyspace_scenarios.h"
 
 namespace capstan::sim {
@@ -31,6 +32,13 @@ TEST_CASE("cluster mutants: a new disk waits for its vote in a new Raft group") 
 
 TEST_CASE("cluster mutants: a replica with salvaged writes confirms no fence") {
   check_scenario_catches(node::mutants::unfilled_part_reported, keys_leave_during_salvage);
+}
+
+TEST_CASE("cluster mutants: a stopping member follows a switch that excludes it") {
+  check_scenario_catches(node::mutants::stop_before_handover,
+                         [] { return excluded_member_stops(false); });
+  check_scenario_catches(node::mutants::stop_during_switch,
+                         [] { return excluded_member_stops(true); });
 }
 
 }  // namespace

@@ -8,6 +8,7 @@
 #include <string>
 #include <variant>
 
+#include "ap/engine/clock_guard.h"
 #include "cp/engine/engine.h"
 #include "node/machine/machine.h"
 #include "tests/sim/cluster.h"
@@ -170,6 +171,51 @@ inline std::string keys_leave_during_salvage() {
   }
   world.cluster.wait(3 * kSecond);
   return world.has_key(leader, "k/a") ? "" : "the salvaged key is lost";
+}
+
+// A member stops gracefully with an AP write that no peer has, and its disk is then replaced. A
+// switch to CP mode excludes it. The member begins to stop either before the switch, or while the
+// last step of the switch is delayed. Only in the second case do its peers still receive the write.
+inline std::string excluded_member_stops(bool during_last_step) {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(Mode::kCp);
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kAp)));
+  REQUIRE(world.reaches_mode(0, "k/", Mode::kAp));
+  world.cluster.wait(2 * kSecond);
+  const int leader = world.leader(), victim = (leader + 1) % 3;
+  REQUIRE(leader >= 0);
+  SimNode& node = world.cluster.node(victim);
+  std::optional<Micros> last_step_at;
+  world.cluster.net->drop = [&](int from, int, const node::PeerMessage& message) {
+    if (const auto* gossip = std::get_if<ap::Message>(&message)) {
+      return !last_step_at && from == victim && ap::carries_writes(gossip->body);
+    }
+    const auto* raft = std::get_if<cp::Message>(&message);
+    const auto* append = raft != nullptr ? std::get_if<cp::Append>(&raft->body) : nullptr;
+    if (append == nullptr || append->entries.empty() || !during_last_step) return false;
+    const KeyspaceRule& rule = *world.cluster.node(leader).machine()->rules().find("k/");
+    if (!last_step_at && rule.fenced && rule.copies.size() >= 2) {
+      last_step_at = world.cluster.world.now();
+    }
+    return last_step_at && world.cluster.world.now() < *last_step_at + 500 * kMillisecond;
+  };
+  REQUIRE(world.insist(victim, PutRequest{.key = "k/a", .value = "v"}));
+
+  KeyspaceRequest to_cp = QuietCluster::change(kSwitch, "k/", Mode::kCp);
+  to_cp.rule.without = {node.id()};
+  world.cluster.node(leader).submit(to_cp, [](const Reply&) {});
+  REQUIRE(world.cluster.within(kSecond, [&] { return !during_last_step || last_step_at; }));
+  node.stop_cleanly([] {});
+  if (!world.cluster.within(QuietCluster::kPatience, [&] { return !node.running(); })) {
+    return "the member does not stop";
+  }
+  world.cluster.net->drop = nullptr;
+  node.wipe();
+  node.start();
+  world.cluster.wait(5 * kSecond);
+  world.cluster.ask(leader, QuietCluster::change(kMergeOrphans, "k/", Mode::kCp), 5 * kSecond);
+  world.cluster.wait(kSecond);
+  return world.has_key(leader, "k/a") ? "" : "the write is lost";
 }
 
 }  // namespace capstan::sim

@@ -24,5 +24,10 @@ TEST_CASE("keyspaces: a salvaged key moves into a new CP keyspace") {
   CHECK(keys_leave_during_salvage() == "");
 }
 
+TEST_CASE("keyspaces: a member that stops during a switch without it loses no write") {
+  CHECK(excluded_member_stops(false) == "");
+  CHECK(excluded_member_stops(true) == "");
+}
+
 }  // namespace
 }  // namespace capstan::sim
