@@ -3,11 +3,16 @@
 
 namespace capstan::ap::mutants {
 
-// A graceful stop does not wait until a peer has the replica's writes.
 #ifdef CAPSTAN_MUTANTS
-inline bool stop_keeps_writes = false;
+#define CAPSTAN_STOP_MUTANT(name) inline bool name = false
 #else
-inline constexpr bool stop_keeps_writes = false;
+#define CAPSTAN_STOP_MUTANT(name) inline constexpr bool name = false
 #endif
+
+CAPSTAN_STOP_MUTANT(stop_keeps_writes);        // a graceful stop does not wait for its peers
+CAPSTAN_STOP_MUTANT(stop_keeps_repairs);       // it ignores what the replica writes meanwhile
+CAPSTAN_STOP_MUTANT(stop_after_short_outage);  // it gives up as soon as it reaches no peer
+
+#undef CAPSTAN_STOP_MUTANT
 
 }  // namespace capstan::ap::mutants

@@ -12,18 +12,22 @@ bool StopHandover::is_over(std::uint64_t tick) {
     began_ = progressed_ = tick;
   }
   if (mutants::stop_keeps_writes) return true;
-  // The failure detector can still report a peer unreachable just after a partition has healed.
-  const bool owes_writes = !replica_.handed_over() || unreplicated() > 0;
-  if (owes_writes && tick - began_ < kAllPeersTicks) return false;
+  // The replica still writes by itself, for example to restore salvaged data.
+  if (!mutants::stop_keeps_repairs) {
+    held_->raise(replica_.actor(), replica_.vector().of(replica_.actor()));
+  }
   // A sync advances the peer's buckets long before its version vector.
   std::uint64_t mark = unreplicated();
-  bool reaches_peer = false;
+  if (mutants::stop_after_short_outage) reached_peer_ = false;
   for (const auto& [id, peer] : replica_.peers().all()) {
-    reaches_peer = reaches_peer || peer.reachable;
+    reached_peer_ = reached_peer_ || peer.reachable;
     if (peer.reachable) mark += peer.ahead_hash;
   }
   if (std::exchange(progress_mark_, mark) != mark) progressed_ = tick;
-  return !reaches_peer || unreplicated() == 0 || tick - progressed_ >= kNoProgressTicks;
+  // The failure detector can still report a peer unreachable just after a partition has healed.
+  const bool owes_writes = !replica_.handed_over() || unreplicated() > 0;
+  if (owes_writes && tick - began_ < kAllPeersTicks) return false;
+  return !reached_peer_ || unreplicated() == 0 || tick - progressed_ >= kNoProgressTicks;
 }
 
 std::uint64_t StopHandover::unreplicated() const {

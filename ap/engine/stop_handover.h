@@ -1,8 +1,10 @@
 // Decides how long a replica that shuts down keeps serving its data to its peers. It does no I/O.
 //
 // The disk may be destroyed after the stop. The replica therefore waits until its peers hold every
-// write that it had when the stop began, including the writes of other members. It waits as long as
-// a reachable peer makes progress. All reachable peers get a moment to fetch its own writes.
+// write that it had when the stop began, including the writes of other members, and every repair
+// that it has written since. It waits as long as a peer makes progress, and also through a short
+// outage of its links. Only a replica that has reached no peer since the stop began gives up early.
+// All reachable peers get a moment to fetch its own writes.
 #pragma once
 
 #include <cstdint>
@@ -21,7 +23,7 @@ class StopHandover {
 
   // The first call begins the handover. The replica must accept no more writes from clients.
   bool is_over(std::uint64_t tick);
-  // The writes of that moment that no peer has reported durable. It is 0 without peers.
+  // Those of the writes that no peer has reported durable. It is 0 without peers.
   std::uint64_t unreplicated() const;
 
  private:
@@ -29,6 +31,7 @@ class StopHandover {
   std::optional<VersionVector> held_;
   std::uint64_t began_ = 0, progressed_ = 0;  // ticks
   std::uint64_t progress_mark_ = 0;
+  bool reached_peer_ = false;
 };
 
 }  // namespace capstan::ap

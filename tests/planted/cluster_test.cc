@@ -4,6 +4,7 @@
 #include <functional>
 #include <string>
 
+#include "ap/engine/mutants.h"
 #include "node/machine/lifecycle_mutants.h"
 #include "node/machine/mutants.h"
 #include "node/machine/orphan_mutants.h"
@@ -39,6 +40,10 @@ TEST_CASE("cluster mutants: a stopping member follows a switch that excludes it"
                          [] { return excluded_member_stops(false); });
   check_scenario_catches(node::mutants::stop_during_switch,
                          [] { return excluded_member_stops(true); });
+}
+
+TEST_CASE("cluster mutants: a stopping member waits through a short outage") {
+  check_scenario_catches(ap::mutants::stop_after_short_outage, links_stall_during_stop);
 }
 
 }  // namespace

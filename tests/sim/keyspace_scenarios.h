@@ -218,4 +218,22 @@ inline std::string excluded_member_stops(bool during_last_step) {
   return world.has_key(leader, "k/a") ? "" : "the write is lost";
 }
 
+// The links of an AP member deliver nothing for 2 s after it has begun a graceful stop.
+inline std::string links_stall_during_stop() {
+  QuietCluster world(Mode::kAp);
+  SimNode& node = world.cluster.node(0);
+  world.cluster.net->drop = [](int from, int to, const node::PeerMessage&) {
+    return from == 0 || to == 0;
+  };
+  REQUIRE(world.insist(0, PutRequest{.key = "a", .value = "v"}));
+  node.stop_cleanly([] {});
+  world.cluster.wait(2 * kSecond);
+  world.cluster.net->drop = nullptr;
+  if (!world.cluster.within(QuietCluster::kPatience, [&] { return !node.running(); })) {
+    return "the member does not stop";
+  }
+  world.cluster.wait(kSecond);
+  return world.has_key(1, "a") ? "" : "the write is only on the stopped member";
+}
+
 }  // namespace capstan::sim

@@ -29,5 +29,9 @@ TEST_CASE("keyspaces: a member that stops during a switch without it loses no wr
   CHECK(excluded_member_stops(true) == "");
 }
 
+TEST_CASE("keyspaces: a stopping member hands over its writes after a short outage") {
+  CHECK(links_stall_during_stop() == "");
+}
+
 }  // namespace
 }  // namespace capstan::sim

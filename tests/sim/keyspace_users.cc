@@ -263,7 +263,7 @@ std::string KeyspaceUsers::check_siblings(int node) {
   return {};
 }
 
-// Where it was written, so whoever deletes it has seen it.
+// The node that wrote the key deletes it. It has seen the key, unless it lost its disk meanwhile.
 void KeyspaceUsers::take_back(SimNode& node, const std::string& key) {
   cluster_.world.after(rng_.between(1, kSecond), [this, &node, key] {
     if (stopped_ || !node.running()) return;
@@ -272,11 +272,19 @@ void KeyspaceUsers::take_back(SimNode& node, const std::string& key) {
     node.submit(DeleteRangeRequest{.range = {key, ""}}, [this, key, written](const Reply& reply) {
       // Where its keyspace has returned without the node that has it, there was nothing to delete.
       if (!good(reply) || (leaves_out_ && reply.epoch != written)) return;
-      // Neither was there while a rebuilt replica had yet to restore the write.
       const Origin& origin = origins_.at(key);
-      const bool rebuilt =
-          cluster_.faults->log().held_since(origin.node, Effect::kCorrupt, origin.time);
-      if (!rebuilt || std::get<DeleteRangeResult>(reply.body).deleted > 0) deleted_.insert(key);
+      const auto missed_after = [&](Effect effect) {
+        return std::get<DeleteRangeResult>(reply.body).deleted == 0 &&
+               cluster_.faults->log().held_since(origin.node, effect, origin.time);
+      };
+      // Neither was there while a rebuilt replica had yet to restore the write.
+      if (missed_after(Effect::kCorrupt)) return;
+      // An empty AP replica has reported that it deleted nothing, so the key must still exist.
+      if (reply.mode == Mode::kAp && missed_after(Effect::kNewDisk)) {
+        acknowledged_[key] = written;
+      } else {
+        deleted_.insert(key);
+      }
     });
   });
 }
