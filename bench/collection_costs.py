@@ -14,17 +14,15 @@ The exit code is 1 if a deterministic reply differs from that of Redis.
 
 import argparse
 import contextlib
-import socket
 import statistics
-import subprocess
 import sys
-import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 
-HOST = "127.0.0.1"
+from servers import Client, Refused, running
+
 SERVERS = ["redis", "cp", "ap"]
 BATCH = 1000  # elements per command while loading
 
@@ -78,42 +76,6 @@ LINEAR = [
 ]
 
 
-class Refused(Exception):
-    """An error reply."""
-
-
-class Client:
-    def __init__(self, port: int) -> None:
-        self.socket = socket.create_connection((HOST, port), timeout=120)
-        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.replies = self.socket.makefile("rb")
-
-    def call(self, command: str) -> object:
-        words = command.split()
-        request = f"*{len(words)}\r\n" + "".join(f"${len(word)}\r\n{word}\r\n" for word in words)
-        self.socket.sendall(request.encode())
-        return self.read()
-
-    def read(self) -> object:
-        line = self.replies.readline().decode().rstrip()
-        if not line:
-            raise ConnectionError("the server closed the connection")
-        kind, text = line[0], line[1:]
-        if kind == "-":
-            raise Refused(text)
-        if kind == "$" and text != "-1":
-            return self.replies.read(int(text) + 2)[:-2]
-        if kind == "*":
-            return [self.read() for _ in range(int(text))]
-        return text
-
-    def seconds(self, *commands: str) -> float:
-        began = time.perf_counter()
-        for command in commands:
-            self.call(command)
-        return time.perf_counter() - began
-
-
 @dataclass
 class Results:
     """Times are in seconds, except those of queues. A refused command has no entry."""
@@ -121,45 +83,6 @@ class Results:
     queues: dict[str, tuple[float, float]] = field(default_factory=dict)
     pauses: dict[str, tuple[float, float]] = field(default_factory=dict)
     replies: dict[str, object] = field(default_factory=dict)
-
-
-def free_port() -> int:
-    """Returns a free port whose successor, the peer port, is free too."""
-    while True:
-        with socket.create_server((HOST, 0)) as first, contextlib.suppress(OSError):
-            port: int = first.getsockname()[1]
-            with socket.create_server((HOST, port + 1)):
-                return port
-
-
-@contextlib.contextmanager
-def running(server: str, program: str) -> Iterator[int]:
-    """Yields the port of a new server that accepts writes."""
-    port = free_port()
-    with tempfile.TemporaryDirectory() as directory:
-        command = [program, "serve", f"--mode={server}", f"--listen={HOST}:{port}",
-                   f"--data-dir={directory}/data", "--durability=none"]
-        if server == "redis":
-            command = ["redis-server", "--bind", HOST, "--port", str(port), "--save", "",
-                       "--dir", directory]
-        with subprocess.Popen(command, stdout=subprocess.DEVNULL,
-                              stderr=subprocess.DEVNULL) as process:
-            try:
-                deadline = time.monotonic() + 30
-                while not accepts_writes(port):
-                    if process.poll() is not None or time.monotonic() > deadline:
-                        sys.exit(f"{server} did not start: {' '.join(command)}")
-                    time.sleep(0.05)
-                yield port
-            finally:
-                process.kill()
-
-
-def accepts_writes(port: int) -> bool:
-    try:
-        return Client(port).call("SET ready 1") == "OK"
-    except (OSError, Refused):
-        return False
 
 
 @contextlib.contextmanager
@@ -287,8 +210,8 @@ def main() -> int:
     results = []
     for server in SERVERS:
         print(f"measuring {server}", file=sys.stderr)
-        with running(server, options.program) as port:
-            results.append(measure(port, options))
+        with running(server, options.program, synced=False) as node:
+            results.append(measure(node.port, options))
 
     print_table(f"Microseconds at {options.small:,} / {options.large:,} elements",
                 DETERMINISTIC + OTHERS, [each.latencies for each in results], with_ratio)

@@ -1,0 +1,196 @@
+#!/usr/bin/python3
+"""Counts the user-space instructions and heap allocations of one operation, in all threads.
+
+Each load runs on a new node under Callgrind, with a sync before every reply. It keeps 32 requests
+open on each of 8 connections, and uses 10,000 existing keys and values of 256 bytes. The Redis
+commands are those of `redis-benchmark -r 10000`, and redis-server gets them too. A figure is the
+lowest of three windows, which excludes a checkpoint that the timer starts.
+"""
+
+import argparse
+import contextlib
+import json
+import random
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from servers import HOST, Client, Server, running
+
+CONNECTIONS, PIPELINE, KEYS, VALUE = 8, 32, 10_000, "x" * 256
+WINDOWS, ROUNDS_PER_WINDOW, SECONDS_PER_WINDOW = 3, 40, 3
+COMMANDS = {
+    "SET": "SET key:{key:012} {value}",
+    "GET": "GET key:{key:012}",
+    "INCR": "INCR counter:{key:012}",
+    "HSET": "HSET myhash element:{key:012} {value}",
+    "ZADD": "ZADD myzset {score} element:{key:012}",
+}
+ALLOCATORS = ("malloc", "mallocx", "calloc", "realloc", "aligned_alloc", "posix_memalign",
+              "operator new", "operator new[]")
+
+
+@dataclass(frozen=True)
+class Cost:
+    instructions: float
+    allocations: float
+
+
+def is_allocator(function: str) -> bool:
+    """Callgrind appends the parameters to a C++ name, and 'N to a recursive call."""
+    return function.split("(")[0].split("'")[0] in ALLOCATORS
+
+
+def read_profile(text: str) -> Cost:
+    """Returns the totals of a Callgrind profile with uncompressed names."""
+    instructions, allocations = None, 0
+    caller = callee = ""
+    for line in text.splitlines():
+        if line.startswith("fn="):
+            caller = line.removeprefix("fn=")
+        elif line.startswith("cfn="):
+            callee = line.removeprefix("cfn=")
+        elif line.startswith("calls=") and is_allocator(callee) and not is_allocator(caller):
+            allocations += int(line.removeprefix("calls=").split()[0])
+        elif line.startswith("totals:"):
+            instructions = int(line.split()[1])
+    if instructions is None:
+        raise ValueError("the Callgrind profile has no line with totals")
+    return Cost(instructions, allocations)
+
+
+@dataclass(frozen=True)
+class ProfiledServer:
+    server: Server
+    directory: Path
+
+    def cost(self, window: Callable[[], int]) -> Cost:
+        """`window` runs operations and returns their number."""
+        costs = []
+        for number in range(1, WINDOWS + 1):
+            self.control("--zero")
+            operations = window()
+            self.control("--dump")
+            total = read_profile((self.directory / f"profile.{number}").read_text())
+            costs.append(Cost(round(total.instructions / operations),
+                              round(total.allocations / operations, 2)))
+        return Cost(min(x.instructions for x in costs), min(x.allocations for x in costs))
+
+    def control(self, action: str) -> None:
+        subprocess.run(["callgrind_control", action, str(self.server.pid)], check=True,
+                       capture_output=True)
+
+
+@dataclass(frozen=True)
+class Bench:
+    program: str
+    profiles: Path
+
+    @contextlib.contextmanager
+    def profiled(self, name: str, kind: str, flags: Sequence[str] = ()) -> Iterator[ProfiledServer]:
+        directory = self.profiles / name
+        directory.mkdir(parents=True, exist_ok=True)
+        launcher = ["valgrind", "--tool=callgrind", "--compress-strings=no",
+                    f"--callgrind-out-file={directory}/profile"]
+        with running(kind, self.program, synced=True, launcher=launcher, flags=flags) as server:
+            yield ProfiledServer(server, directory)
+
+    def command(self, name: str, kind: str) -> Cost:
+        with self.profiled(f"{kind}-{name}", kind) as node:
+            load = CommandLoad(node.server.port)
+            load.write_all_keys("SET" if name == "GET" else name)
+            return node.cost(lambda: load.window(name))
+
+    def peer_apply(self) -> Cost:
+        """The cost of a SET on the AP replica that receives it from its origin."""
+        with running("ap", self.program, synced=True, flags=["--name=origin"]) as origin:
+            flags = ["--name=peer", f"--join={HOST}:{origin.port}"]
+            with self.profiled("ap-apply", "ap", flags) as peer:
+                load = CommandLoad(origin.port, waits_for_peer=True)
+                load.write_all_keys("SET")
+                return peer.cost(lambda: load.window("SET"))
+
+    def grpc(self, operation: str) -> Cost:
+        def window(*flags: str) -> int:
+            output = subprocess.check_output(
+                [self.program, "bench", f"--endpoints={HOST}:{node.server.port}", "--json",
+                 f"--op={operation}", f"--clients={CONNECTIONS}", f"--inflight={PIPELINE}",
+                 f"--keys={KEYS}", f"--value-bytes={len(VALUE)}", "--warmup=0s",
+                 f"--duration={SECONDS_PER_WINDOW}s", *flags])
+            return int(json.loads(output.splitlines()[-1])["ok"])
+
+        with self.profiled(f"cp-{operation}", "cp") as node:
+            window("--preload")
+            return node.cost(window)
+
+
+class CommandLoad:
+    """Fills the pipelines of all connections, and then reads all replies."""
+
+    def __init__(self, port: int, waits_for_peer: bool = False) -> None:
+        self.clients = [Client(port) for _ in range(CONNECTIONS)]
+        self.waits_for_peer = waits_for_peer
+        self.random = random.Random(1)
+
+    def write_all_keys(self, name: str) -> None:
+        self.run(name, range(KEYS))
+
+    def window(self, name: str) -> int:
+        operations = ROUNDS_PER_WINDOW * CONNECTIONS * PIPELINE
+        self.run(name, self.random.choices(range(KEYS), k=operations))
+        return operations
+
+    def run(self, name: str, keys: Sequence[int]) -> None:
+        commands = [COMMANDS[name].format(key=key, value=VALUE, score=self.random.randrange(KEYS))
+                    for key in keys]
+        batches = [commands[at:at + PIPELINE] for at in range(0, len(commands), PIPELINE)]
+        for at in range(0, len(batches), CONNECTIONS):
+            pipelines = list(zip(self.clients, batches[at:at + CONNECTIONS]))
+            for client, batch in pipelines:
+                client.send(*batch)
+            for client, batch in pipelines:
+                for _ in batch:
+                    client.read()
+                if self.waits_for_peer:  # a peer that lags would catch up by anti-entropy
+                    client.call("WAIT 1 0")
+
+
+def measure(bench: Bench, names: Sequence[str]) -> None:
+    print("| Operation | Instructions | Allocations | Instructions of Redis | Ratio |")
+    print("|-|-|-|-|-|")
+    for name in names:
+        reference = " | "
+        if name in COMMANDS:
+            cost = bench.command(name, "ap")
+            redis = bench.command(name, "redis").instructions
+            reference = f"{redis:,} | {cost.instructions / redis:.1f}"
+        else:
+            cost = bench.peer_apply() if name == "apply" else bench.grpc(name)
+        print(f"| {name} | {cost.instructions:,} | {cost.allocations:.1f} | {reference} |",
+              flush=True)
+
+
+def main() -> None:
+    loads = [*COMMANDS, "apply", "put", "get"]
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("program", nargs="?", default="build/capstan")
+    parser.add_argument("--loads", nargs="+", choices=loads, default=loads,
+                        help="Redis commands in AP mode; apply: a SET on an AP peer; "
+                             "put and get: gRPC in CP mode")
+    parser.add_argument("--profiles", type=Path, help="keep the profiles in this directory")
+    options = parser.parse_args()
+    for needed in (options.program, "valgrind", "redis-server"):
+        if not shutil.which(needed):
+            parser.error(f"{needed} was not found")
+
+    with tempfile.TemporaryDirectory() as temporary:
+        bench = Bench(options.program, (options.profiles or Path(temporary)).resolve())
+        measure(bench, options.loads)
+
+
+if __name__ == "__main__":
+    main()
