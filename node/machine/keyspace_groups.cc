@@ -461,8 +461,9 @@ bool KeyspaceGroups::hand_over() {
 
 bool KeyspaceGroups::may_stop() {
   constexpr Micros kNoProgress = 5 * kSecond, kNoLeader = kSecond;
-  if (mutants::stop_keeps_orphans || log_.is_witness()) return true;
+  if (log_.is_witness()) return true;
   if (!mutants::stop_before_handover && !hand_over()) return false;
+  if (mutants::stop_keeps_orphans) return true;
   bool owes = false;
   std::uint64_t mark = orphan_slices_;
   for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {

@@ -269,7 +269,8 @@ void KeyspaceUsers::take_back(SimNode& node, const std::string& key) {
     if (stopped_ || !node.running()) return;
     const Epoch written = std::exchange(acknowledged_[key], {});
     acknowledged_.erase(key);
-    node.submit(DeleteRangeRequest{.range = {key, ""}}, [this, key, written](const Reply& reply) {
+    const bool met_no_cluster = !node.machine()->lifecycle().record().founding;
+    node.submit(DeleteRangeRequest{.range = {key, ""}}, [=, this](const Reply& reply) {
       // Where its keyspace has returned without the node that has it, there was nothing to delete.
       if (!good(reply) || (leaves_out_ && reply.epoch != written)) return;
       const Origin& origin = origins_.at(key);
@@ -280,7 +281,7 @@ void KeyspaceUsers::take_back(SimNode& node, const std::string& key) {
       // Neither was there while a rebuilt replica had yet to restore the write.
       if (missed_after(Effect::kCorrupt)) return;
       // An empty AP replica has reported that it deleted nothing, so the key must still exist.
-      if (reply.mode == Mode::kAp && missed_after(Effect::kNewDisk)) {
+      if (reply.mode == Mode::kAp && met_no_cluster && missed_after(Effect::kNewDisk)) {
         acknowledged_[key] = written;
       } else {
         deleted_.insert(key);
