@@ -371,8 +371,11 @@ int create(Cli& cli, const std::string& prefix) {
   const auto answer =
       cli.ask_ok(KeyspaceRequest{.action = KeyspaceRequest::Action::kCreate, .rule = *wanted});
   if (!answer) return answer.error();
-  const auto rule = find_rule(cli, prefix);
-  if (rule && rule->is_changing()) return see_it_through(cli, *rule);
+  // The reply has the rule as it was created. A later query may find the switch finished already.
+  if (const auto* created = std::get_if<KeyspacesResult>(&answer->reply.body)) {
+    const auto rule = std::ranges::find(created->rules, prefix, &KeyspaceRule::prefix);
+    if (rule != created->rules.end() && rule->is_changing()) return see_it_through(cli, *rule);
+  }
   return done(cli, *answer,
               printable(prefix) + (wanted->mode == Mode::kCp
                                        ? " created in CP mode: writes require a quorum"

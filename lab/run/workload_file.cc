@@ -1,6 +1,4 @@
 // Reads workload files and defines the YCSB presets.
-#include <toml++/toml.h>
-
 #include <algorithm>
 #include <cctype>
 #include <cerrno>
@@ -14,6 +12,7 @@
 #include "core/util/escape.h"
 #include "lab/run/workload.h"
 #include "node/config/options.h"
+#include "node/config/toml_library.h"
 #include "node/config/toml_limits.h"
 
 namespace capstan::lab {

@@ -1,5 +1,4 @@
-// The configuration file. toml++ is named here alone.
-#include <toml++/toml.h>
+// The configuration file.
 #include <unistd.h>
 #include <algorithm>
 #include <cerrno>
@@ -13,6 +12,7 @@
 #include "core/util/ascii.h"
 #include "node/config/etcd_flags.h"
 #include "node/config/options.h"
+#include "node/config/toml_library.h"
 #include "node/config/toml_limits.h"
 
 namespace capstan::node {

@@ -13,6 +13,9 @@ HOSTILE_FILES = {
     "large.yml": ("#" * 2_000_000, "larger than 1 MiB"),
     "dotted.toml": ("a" + ".a" * 200_000 + "=1", "more than 8 parts"),
     "quoted.toml": ("x = '''a''''\n[a" + ' . "a"' * 100_000 + "]", "2: a dotted key"),
+    "header.toml": ("[$x]\n", "Error while parsing"),
+    "bracket.toml": ("a = [}\n", "Error while parsing"),
+    "date.toml": ("a = 1979-05-27 1\n", "Error while parsing"),
 }
 
 

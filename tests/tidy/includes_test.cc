@@ -81,7 +81,7 @@ const Library kLibraries[] = {
     {R"(boost/.*)", R"(net/http/http_reader\.cc|core/util/sliced_task\.cc)"},
     {R"(simdjson\.h)", R"(lab/check/history_read\.cc)"},
     {R"(histedit\.h|editline/.*)", R"(lab/commands/line_editor\.cc)"},
-    {R"(CLI/.*|toml\+\+/.*|toml\.hpp)", R"(node/config/options.*\.cc|lab/run/workload_file\.cc)"},
+    {R"(CLI/.*|toml\+\+/.*|toml\.hpp)", R"(node/config/toml_library\.h)"},
     {R"(openssl/.*)", R"(net/io/(tls_.*|sha256\.cc)|net/http/websocket\.cc)"},
     {R"(sodium\.h)", R"(engine/token\.cc|node/server/passwords\.cc)"},
     {R"(yaml-cpp/.*)", R"(node/config/(etcd_file|yaml_limits)\.cc)"},
