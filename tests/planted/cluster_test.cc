@@ -42,6 +42,11 @@ TEST_CASE("cluster mutants: a stopping member follows a switch that excludes it"
                          [] { return excluded_member_stops(true); });
 }
 
+TEST_CASE("cluster mutants: a stopping member reports its orphans") {
+  check_scenario_catches(node::mutants::stop_keeps_orphans,
+                         [] { return excluded_member_stops(false, kSecond); });
+}
+
 TEST_CASE("cluster mutants: a stopping member waits through a short outage") {
   check_scenario_catches(ap::mutants::stop_after_short_outage, links_stall_during_stop);
 }

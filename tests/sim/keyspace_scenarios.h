@@ -176,7 +176,8 @@ inline std::string keys_leave_during_salvage() {
 // A member stops gracefully with an AP write that no peer has, and its disk is then replaced. A
 // switch to CP mode excludes it. The member begins to stop either before the switch, or while the
 // last step of the switch is delayed. Only in the second case do its peers still receive the write.
-inline std::string excluded_member_stops(bool during_last_step) {
+// The member's forwarded commands are lost for `report_delay` after the switch has ended.
+inline std::string excluded_member_stops(bool during_last_step, Micros report_delay = 0) {
   using enum KeyspaceRequest::Action;
   QuietCluster world(Mode::kCp);
   REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kAp)));
@@ -185,12 +186,17 @@ inline std::string excluded_member_stops(bool during_last_step) {
   const int leader = world.leader(), victim = (leader + 1) % 3;
   REQUIRE(leader >= 0);
   SimNode& node = world.cluster.node(victim);
-  std::optional<Micros> last_step_at;
+  std::optional<Micros> last_step_at, ended_at;
   world.cluster.net->drop = [&](int from, int, const node::PeerMessage& message) {
     if (const auto* gossip = std::get_if<ap::Message>(&message)) {
       return !last_step_at && from == victim && ap::carries_writes(gossip->body);
     }
     const auto* raft = std::get_if<cp::Message>(&message);
+    if (raft != nullptr && from == victim && std::holds_alternative<cp::Forward>(raft->body) &&
+        world.cluster.node(leader).machine()->rules().of("k/").mode == Mode::kCp) {
+      if (!ended_at) ended_at = world.cluster.world.now();
+      return world.cluster.world.now() < *ended_at + report_delay;
+    }
     const auto* append = raft != nullptr ? std::get_if<cp::Append>(&raft->body) : nullptr;
     if (append == nullptr || append->entries.empty() || !during_last_step) return false;
     const KeyspaceRule& rule = *world.cluster.node(leader).machine()->rules().find("k/");

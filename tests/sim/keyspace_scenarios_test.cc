@@ -27,6 +27,7 @@ TEST_CASE("keyspaces: a salvaged key moves into a new CP keyspace") {
 TEST_CASE("keyspaces: a member that stops during a switch without it loses no write") {
   CHECK(excluded_member_stops(false) == "");
   CHECK(excluded_member_stops(true) == "");
+  CHECK(excluded_member_stops(false, kSecond) == "");
 }
 
 TEST_CASE("keyspaces: a stopping member hands over its writes after a short outage") {

@@ -61,7 +61,6 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(node::mutants, orphan_ttl_dropped),
     CAPSTAN_SWITCH(node::mutants, misrouted_hidden),
     CAPSTAN_SWITCH(node::mutants, late_writes_deleted),
-    CAPSTAN_SWITCH(node::mutants, stop_keeps_orphans),
     CAPSTAN_SWITCH(ap::mutants, stop_keeps_repairs),
     CAPSTAN_SWITCH(node::mutants, misrouted_while_moving),
     CAPSTAN_SWITCH(node::lifecycle_mutants, founds_alone),
