@@ -132,7 +132,8 @@ class CpRun {
     if (!cluster_.options.members) return;
     MemberChanges& changes = cluster_.faults->members();
     const bool ended = cluster_.within(
-        2 * kChangesEndWithin, [&] { return changes.open() == 0; }, 10 * kMillisecond);
+        MemberChanges::kBacklogTime + MemberChanges::kAnswerWait,
+        [&] { return changes.open() == 0; }, 10 * kMillisecond);
     cluster_.wait(kChangesEndWithin);
     const auto settled = [&] { return !(members_ = changes.settle()).empty(); };
     if (world().failed()) return;

@@ -73,7 +73,7 @@ bool MemberChanges::ask(MemberChangeRequest request,
                 what + ": " + reply.detail);
     (*t)(reply);
   };
-  world_.after(6 * kSecond, [settle] {  // its node died, or never said
+  world_.after(kAnswerWait, [settle] {  // its node died, or never said
     Reply lost;
     lost.outcome = Outcome::kUnknown;
     settle(lost);
@@ -165,7 +165,7 @@ void MemberChanges::remove_with_backlog(int number) {
     return from == number && gossip != nullptr && gossip->epoch > Epoch{1};
   };
   ++open_;
-  world_.after(500 * kMillisecond, [this, number] {
+  world_.after(kBacklogTime, [this, number] {
     if (!out_.contains(number)) remove(number, pick());
   });
   world_.after(kSecond, [this] {

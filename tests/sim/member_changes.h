@@ -27,6 +27,10 @@ class FaultModel;
 
 class MemberChanges {
  public:
+  // A removal can be submitted kBacklogTime after its fault. A request to a node that has died
+  // stays open for kAnswerWait.
+  static constexpr Micros kBacklogTime = 500 * kMillisecond, kAnswerWait = 6 * kSecond;
+
   MemberChanges(World& world, const Options& options, Counters& counters, Nodes& nodes,
                 SimNet& net, FaultLog& log, const FaultModel& model);
 

@@ -10,6 +10,7 @@
 #include "core/util/hash.h"
 #include "cp/engine/engine.h"
 #include "tests/sim/oversized_writer.h"
+#include "tests/sim/state_report.h"
 #include "tests/support/copied_base.h"
 
 namespace capstan::sim {
@@ -455,6 +456,7 @@ void SimNode::lose_file() {
 void SimNode::submit(Request request, Answer answer) {
   Caller& caller = request.caller;
   if (caller.token.empty() && caller.certificate_name.empty()) caller = kRootUser;
+  if (world_.prints_notes()) answer = traced(world_, name(), request, std::move(answer));
   post([r = std::move(request), a = std::move(answer)](node::Machine& machine) mutable {
     machine.submit(std::move(r), std::move(a));
   });

@@ -2,6 +2,7 @@
 
 #include <array>
 #include <cstddef>
+#include <cstdio>
 #include <ostream>
 #include <sstream>
 #include <utility>
@@ -10,6 +11,8 @@
 #include "ap/engine/engine.h"
 #include "ap/gossip/members.h"
 #include "cp/engine/engine.h"
+#include "engine/request_keys.h"
+#include "engine/request_traits.h"
 
 namespace capstan::sim {
 namespace {
@@ -111,5 +114,21 @@ class StateReport {
 }  // namespace
 
 std::string state_report(const Nodes& nodes) { return StateReport(nodes).text(); }
+
+Answer traced(const World& world, const std::string& node, const Request& request, Answer answer) {
+  std::string text = node + (is_write(request.body) ? " write" : " read");
+  each_named_range(request.body, [&](const KeyBounds& keys) { text += ' ' + keys.from; });
+  if (const auto* change = std::get_if<KeyspaceRequest>(&request.body)) {
+    text += " keyspace " + change->rule.prefix + ", action " +
+            std::to_string(static_cast<int>(change->action));
+  }
+  std::puts(to_text(Note{world.now(), Kind::kAsk, 0, 0, 0, text}).c_str());
+  return [&world, text, answer = std::move(answer)](Reply&& reply) mutable {
+    text += ": " + std::string(to_text(reply.outcome)) + " in epoch " +
+            std::to_string(reply.epoch.value) + ' ' + reply.detail;
+    std::puts(to_text(Note{world.now(), Kind::kAnswer, 0, 0, 0, text}).c_str());
+    answer(std::move(reply));
+  };
+}
 
 }  // namespace capstan::sim

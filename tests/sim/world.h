@@ -79,6 +79,7 @@ class World {
   std::string tail() const;
   // Prints every note as it comes.
   void print_notes(bool on) { print_ = on; }
+  bool prints_notes() const { return print_; }
 
   // The first broken oracle wins; afterwards the world stands still.
   void fail(std::string oracle, std::string what);
