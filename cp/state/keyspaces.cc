@@ -366,6 +366,13 @@ std::optional<Refusal> Keyspaces::apply(const KeyspaceRequest& change) {
 }
 
 std::optional<Refusal> Keyspaces::apply(const KeyspaceStep& step, const Actor& by) {
+  const std::string before = encode_progress();
+  std::optional<Refusal> refusal = apply_step(step, by);
+  if (refusal && encode_progress() != before) store_progress();
+  return refusal;
+}
+
+std::optional<Refusal> Keyspaces::apply_step(const KeyspaceStep& step, const Actor& by) {
   using Kind = KeyspaceStep::Kind;
   const KeyspaceRule* there = rules_.find(step.prefix);
   if (there == nullptr) return too_late();

@@ -122,8 +122,15 @@ class Keyspaces {
   void give_up(const KeyspaceRule& rule);
   void look_what_stays(KeyspaceRule& rule);
   std::optional<Refusal> carry(const KeyspaceStep& step, const Actor& by);
+  std::optional<Refusal> apply_step(const KeyspaceStep& step, const Actor& by);
 
   void store();
+  // A refused step can add an empty entry to the progress of imports and orphan reports. The entry
+  // enters the digest at the next store(), as it does on members that run an earlier release. Until
+  // then a row of its own preserves it across a restart or a snapshot.
+  void store_progress();
+  std::string encode_progress() const;
+  void decode_progress(Reader& in);
   void keep_certificate(const KeyspaceRule& over);
   void forget_certificates(const std::string& prefix, std::size_t but_last);
   std::vector<KeyspaceRule> certificates(const std::string& prefix) const;

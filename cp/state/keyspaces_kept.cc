@@ -19,7 +19,7 @@ namespace {
 
 // The second only where it is needed: members of older versions do not know it.
 constexpr std::uint8_t kKeyspacesFormat = 1, kWholeFormat = 2;
-constexpr ByteView kKeyspacesKey = "cp/keyspaces";
+constexpr ByteView kKeyspacesKey = "cp/keyspaces", kProgressKey = "cp/keyspace-progress";
 
 constexpr auto kAsCarried = [](auto io, auto& carried) {
   actor_fields(io, carried.by);
@@ -52,8 +52,7 @@ void Keyspaces::load() {
   const std::uint8_t format = in.u8();
   CAPSTAN_ASSERT(format == kKeyspacesFormat || format == kWholeFormat);
   last_ = {in.varint()};
-  Fields(in).map(carried_, kAsVarint, kAsCarried);
-  orphans_.decode(in);
+  decode_progress(in);
   for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
     KeyspaceRule rule;
     rule_fields(Fields(in), rule, format == kWholeFormat);
@@ -61,6 +60,30 @@ void Keyspaces::load() {
   }
   CAPSTAN_ASSERT(in.done());
   digest_ = xxh3(*row, 0);
+  // An earlier release does not erase this row when it stores the rules.
+  if (const auto progress = table_.get(Space::kMeta, kProgressKey)) {
+    Reader later(*progress);
+    if (later.u64() == digest_) decode_progress(later);
+  }
+}
+
+std::string Keyspaces::encode_progress() const {
+  std::string out;
+  Fields(out).map(carried_, kAsVarint, kAsCarried);
+  orphans_.encode(out);
+  return out;
+}
+
+void Keyspaces::decode_progress(Reader& in) {
+  carried_.clear();
+  Fields(in).map(carried_, kAsVarint, kAsCarried);
+  orphans_.decode(in);
+}
+
+void Keyspaces::store_progress() {
+  std::string row;
+  put_u64(row, digest_);
+  table_.put(Space::kMeta, std::string(kProgressKey), row + encode_progress());
 }
 
 void Keyspaces::store() {
@@ -68,8 +91,7 @@ void Keyspaces::store() {
   std::string row;
   put_u8(row, whole ? kWholeFormat : kKeyspacesFormat);
   put_varint(row, last_.value);
-  Fields(row).map(carried_, kAsVarint, kAsCarried);
-  orphans_.encode(row);
+  row += encode_progress();
   put_varint(row, rules_.all().size() - 1);
   for (const KeyspaceRule& rule : rules_.all()) {
     // The cluster's own is what its nodes were started with.
@@ -79,6 +101,7 @@ void Keyspaces::store() {
   ++version_;
   mvcc_.moments().load();  // whose they are may have changed
   table_.put(Space::kMeta, std::string(kKeyspacesKey), std::move(row));
+  if (table_.get(Space::kMeta, kProgressKey)) table_.erase(Space::kMeta, kProgressKey);
 }
 
 KeyspacesResult Keyspaces::answer(const KeyspaceRequest& request) const {
