@@ -4,15 +4,16 @@
 namespace capstan::ap::mutants {
 
 #ifdef CAPSTAN_MUTANTS
-#define CAPSTAN_STOP_MUTANT(name) inline bool name = false
+#define CAPSTAN_ENGINE_MUTANT(name) inline bool name = false
 #else
-#define CAPSTAN_STOP_MUTANT(name) inline constexpr bool name = false
+#define CAPSTAN_ENGINE_MUTANT(name) inline constexpr bool name = false
 #endif
 
-CAPSTAN_STOP_MUTANT(stop_keeps_writes);        // a graceful stop does not wait for its peers
-CAPSTAN_STOP_MUTANT(stop_keeps_repairs);       // it ignores what the replica writes meanwhile
-CAPSTAN_STOP_MUTANT(stop_after_short_outage);  // it gives up as soon as it reaches no peer
+CAPSTAN_ENGINE_MUTANT(stop_keeps_writes);        // a graceful stop does not wait for its peers
+CAPSTAN_ENGINE_MUTANT(stop_keeps_repairs);       // it ignores what the replica writes meanwhile
+CAPSTAN_ENGINE_MUTANT(stop_after_short_outage);  // it gives up as soon as it reaches no peer
+CAPSTAN_ENGINE_MUTANT(expiry_during_sync);       // TTLs are processed while a sync is half merged
 
-#undef CAPSTAN_STOP_MUTANT
+#undef CAPSTAN_ENGINE_MUTANT
 
 }  // namespace capstan::ap::mutants

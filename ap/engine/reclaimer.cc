@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "ap/engine/mutants.h"
 #include "ap/engine/replica_data.h"
 #include "datatypes/data_elements.h"
 #include "datatypes/data_expiry.h"
@@ -113,6 +114,8 @@ std::optional<std::uint64_t> Reclaimer::deleted_keys_if_few() const {
 
 void Reclaimer::expire(Micros upto) {
   if (!replica_.moments().any()) return;
+  // An expiry row can be merged before its key. It would look like the TTL of a replaced value.
+  if (replica_.is_publishing() && !mutants::expiry_during_sync) return;
   take_notices();
   Executed done;
   ReplicaData store(replica_, table_, done);

@@ -148,7 +148,7 @@ bool Requests::forget_beaten(const data::Removal& removal, const std::string& ma
 // has what says that something was removed (datatypes/data_removals.h): all that it wins over is
 // here by then.
 void Requests::forget_lasting() {
-  if (!replica_.moments().any()) return;
+  if (!replica_.moments().any() || replica_.is_publishing()) return;
   std::vector<std::string> rows;
   std::size_t looked_at = 0;
   const std::string from = std::exchange(lasting_from_, {});

@@ -190,7 +190,7 @@ void SyncClient::receive(SyncSlice slice) {
   slice.vector = progress.vector;
   for (const auto& [bucket, vector] : slice.ahead) progress.ahead[bucket] = vector;
   session.parts.push_back(std::move(slice));
-  if (session.staged && !stage_.can_continue(progress.first_vector)) {
+  if (session.staged && !stage_.can_continue(progress.first_vector, session.parts.back().trimmed)) {
     stage_.discard();
     return start(session.peer, session.full());
   }

@@ -184,8 +184,13 @@ bool SyncStage::is_covered() const {
   return is_receiving() && causal_.vector().covers(coverage_.back().vector);
 }
 
-bool SyncStage::can_continue(const VersionVector& theirs) const {
+bool SyncStage::can_continue(const VersionVector& theirs, const VersionVector& trimmed) const {
   if (!is_receiving() || is_outdated()) return false;
+  // A full sync compares only published cells, so it cannot find a staged cell that was deleted.
+  if (!joined(coverage_.front().vector, causal_.vector()).covers(trimmed) &&
+      !mutants::stage_outlives_tombstone) {
+    return false;
+  }
   return joined(theirs, causal_.vector()).covers(coverage_.back().vector) ||
          mutants::any_server_continues;
 }

@@ -8,7 +8,8 @@
 // whole sync, and waits for a few buckets at most unless it reads many of the staged rows.
 //
 // An interrupted sync stays staged. A later session continues it if its server has seen all that
-// the earlier one had, and brings only the difference for the staged buckets.
+// the earlier one had, and still holds the tombstones of all later deletes. It then brings only the
+// difference for the staged buckets.
 //
 // Invariants: no bucket is merged before the checkpoint. The pieces of a bucket are merged in the
 // order of their arrival, in one step. Merging a piece again after a crash changes nothing.
@@ -51,8 +52,9 @@ class SyncStage {
   void load();
 
   bool is_receiving() const { return phase_ == Phase::kReceiving; }
-  // Whether a server that has seen `theirs` can continue the staged sync.
-  bool can_continue(const VersionVector& theirs) const;
+  // Whether a server that has seen `theirs` can continue the staged sync. It has garbage-collected
+  // the tombstones in `trimmed`.
+  bool can_continue(const VersionVector& theirs, const VersionVector& trimmed = {}) const;
   // The vectors of the buckets that are ahead, including what is staged for them.
   AheadVectors ahead() const;
   // Stages one read of a server. It has several parts if a bucket was split.

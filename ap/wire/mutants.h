@@ -42,6 +42,7 @@ CAPSTAN_AP_MUTANT(no_horizon);  // I8  level 1 serves peers it has forgotten too
 CAPSTAN_AP_MUTANT(sync_reads_live);            // I10 the slices of a sync show different instants
 CAPSTAN_AP_MUTANT(slices_unstaged);            // I10 each slice is visible on arrival
 CAPSTAN_AP_MUTANT(any_server_continues);       // I10 a server that lacks staged writes continues
+CAPSTAN_AP_MUTANT(stage_outlives_tombstone);   // I10 so does one that has collected their deletes
 CAPSTAN_AP_MUTANT(publish_before_checkpoint);  // I10 a crash can lose the rest of a publication
 CAPSTAN_AP_MUTANT(publication_forgotten);      // I10 a restart does not resume a publication
 CAPSTAN_AP_MUTANT(reads_during_publication);   // I10 requests do not wait for their buckets

@@ -135,6 +135,12 @@ void LifecycleDriver::step(Now now) {
   }
 }
 
+void LifecycleDriver::check_log(Now now) {
+  const cp::Engine* engine = log();
+  if (engine == nullptr || recovery_target_ || lifecycle_mutants::rollback_noticed_late) return;
+  if (engine->raft().standing() == cp::Standing::kImpaired) step(now);
+}
+
 const cp::Engine* LifecycleDriver::log() const {
   const ReplicationGroup* group = groups_.find(kLogStore);
   return group != nullptr ? group->cp() : nullptr;

@@ -43,6 +43,8 @@ class LifecycleDriver {
   void receive(MemberId from, const LifecycleMessage& message);
   PeerVerdict admit(const PeerGreeting& peer, const LiveLink* link, Now now);
   void step(Now now);
+  // Call this after a Raft message, which can show that the data directory is outdated.
+  void check_log(Now now);
 
   Lifecycle& lifecycle() { return lifecycle_; }
   const Lifecycle& lifecycle() const { return lifecycle_; }

@@ -21,6 +21,7 @@ CAPSTAN_LIFECYCLE_MUTANT(removed_stays);       // a removed member does not exit
 CAPSTAN_LIFECYCLE_MUTANT(loss_unnoticed);      // no alarm for writes that went with a disk
 CAPSTAN_LIFECYCLE_MUTANT(damaged_record_trusted);    // the stores count as filled after such damage
 CAPSTAN_LIFECYCLE_MUTANT(outdated_keyspace_serves);  // keyspaces take writes during a log recovery
+CAPSTAN_LIFECYCLE_MUTANT(rollback_noticed_late);     // they do until the next tick
 CAPSTAN_LIFECYCLE_MUTANT(former_replica_trusted);  // a replica that has left proves a peer outdated
 CAPSTAN_LIFECYCLE_MUTANT(removed_member_rebuilds);  // a removed member is told that it lacks data
 CAPSTAN_LIFECYCLE_MUTANT(new_log_not_awaited);      // a new disk is ready before it has its vote

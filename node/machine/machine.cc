@@ -314,7 +314,9 @@ void Machine::receive(MemberId from, PeerMessage message) {
   if (const auto* notice = std::get_if<LifecycleMessage>(&message)) {
     return lifecycle_->receive(from, *notice);
   }
+  const bool is_raft = std::holds_alternative<cp::Message>(message);
   groups_.receive(from, std::move(message));
+  if (is_raft) lifecycle_->check_log(now_);
 }
 
 // A request that waited for a change of mode has been answered by the rule that holds since.

@@ -11,6 +11,7 @@ namespace capstan::node::mutants {
 #endif
 
 CAPSTAN_ORPHAN_MUTANT(orphan_ttl_dropped);      // an excluded member does not report its TTLs
+CAPSTAN_ORPHAN_MUTANT(orphan_delete_dropped);   // nor its delete of another member's orphan
 CAPSTAN_ORPHAN_MUTANT(misrouted_hidden);        // misrouted writes stay in their store
 CAPSTAN_ORPHAN_MUTANT(misrouted_while_moving);  // rows are evicted before their keyspace has them
 CAPSTAN_ORPHAN_MUTANT(late_writes_deleted);     // a store that ended is deleted in any case

@@ -63,15 +63,23 @@ class OrphanReport::Batch {
     return *expiry_;
   }
 
+  // Another excluded member has reported a value that a merge can still create.
+  bool is_live_orphan(const ap::Cell& outline) const {
+    return outline.live() && ap::is_beyond(outline, replicas_.cut) &&
+           !mutants::orphan_delete_dropped;
+  }
+
   void add_cell(const std::string& name, const ap::Cell& cell, bool expired) {
-    ap::Beyond beyond = ap::beyond(cell, log_.outline(rule_, name), replicas_.cut);
+    const std::optional<std::string> outline = log_.outline(rule_, name);
+    ap::Beyond beyond = ap::beyond(cell, outline, replicas_.cut);
     if (beyond.outline.empty()) return;
     if (expired && beyond.outdone) beyond.orphans.erase(beyond.orphans.begin());
     const bool is_there = log_.row(name).has_value();
     const bool deleted_since =
         !is_there && beyond.was_there.value_or(log_.may_have_had(rule_, name));
+    const bool may_exist = is_there || (outline && is_live_orphan(ap::decode_cell(*outline)));
     for (Orphan& orphan : beyond.orphans) {
-      if (!orphan.value && !orphan.is_increment() && !is_there) continue;  // a delete of nothing
+      if (!orphan.value && !orphan.is_increment() && !may_exist) continue;  // a delete of nothing
       orphan.member = step_.copy.member;
       orphan.name = name;
       add(std::move(orphan));

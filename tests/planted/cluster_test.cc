@@ -1,13 +1,15 @@
-// Each keyspace scenario holds with its rule, and fails without it.
+// Each directed scenario holds with its rule, and fails without it.
 #include <doctest/doctest.h>
 
 #include <functional>
 #include <string>
 
 #include "ap/engine/mutants.h"
+#include "ap/wire/mutants.h"
 #include "node/machine/lifecycle_mutants.h"
 #include "node/machine/mutants.h"
 #include "node/machine/orphan_mutants.h"
+#include "tests/sim/ap_scenarios.h"
 #include "tests/sim/keyspace_scenarios.h"
 
 namespace capstan::sim {
@@ -49,6 +51,22 @@ TEST_CASE("cluster mutants: a stopping member reports its orphans") {
 
 TEST_CASE("cluster mutants: a stopping member waits through a short outage") {
   check_scenario_catches(ap::mutants::stop_after_short_outage, links_stall_during_stop);
+}
+
+TEST_CASE("cluster mutants: the deletion of another member's orphan is reported") {
+  check_scenario_catches(node::mutants::orphan_delete_dropped, excluded_member_deletes_orphan);
+}
+
+TEST_CASE("cluster mutants: a detected rollback ends AP writes at once") {
+  check_scenario_catches(node::lifecycle_mutants::rollback_noticed_late, old_copy_is_detected);
+}
+
+TEST_CASE("cluster mutants: a sync continues only while the server has its tombstones") {
+  check_scenario_catches(ap::mutants::stage_outlives_tombstone, staged_keys_were_deleted);
+}
+
+TEST_CASE("cluster mutants: expiry waits until a sync is merged") {
+  check_scenario_catches(ap::mutants::expiry_during_sync, expired_keys_arrive_in_sync);
 }
 
 }  // namespace

@@ -11,87 +11,9 @@
 #include "ap/engine/clock_guard.h"
 #include "cp/engine/engine.h"
 #include "node/machine/machine.h"
-#include "tests/sim/cluster.h"
+#include "tests/sim/quiet_cluster.h"
 
 namespace capstan::sim {
-
-// A cluster of ready nodes. The only faults are those of the scenario.
-class QuietCluster {
- public:
-  static constexpr Micros kPatience = 30 * kSecond;
-
-  explicit QuietCluster(Mode mode, int nodes = 3)
-      : cluster(1, options_for(mode, nodes), counters_, {}) {
-    cluster.start_all();
-    for (int node = 0; node < nodes; ++node) REQUIRE(becomes_ready(node));
-    cluster.wait(kSecond);
-  }
-
-  bool becomes_ready(int node) {
-    const SimNode& process = cluster.node(node);
-    return cluster.within(kPatience,
-                          [&] { return process.running() && process.machine()->ready(); });
-  }
-  // Repeats the request until it is acknowledged.
-  std::optional<Reply> insist(int node, const RequestBody& body) {
-    for (const Micros until = cluster.world.now() + kPatience; cluster.world.now() < until;) {
-      std::optional<Reply> reply = cluster.ask(node, body, 5 * kSecond);
-      if (reply && (reply->outcome == Outcome::kOk || reply->outcome == Outcome::kOkLocal)) {
-        return reply;
-      }
-      cluster.wait(100 * kMillisecond);
-      if (cluster.world.failed()) break;
-    }
-    return std::nullopt;
-  }
-  bool has_key(int node, const std::string& key) {
-    const std::optional<Reply> reply = insist(node, RangeRequest{.range = {key, ""}});
-    return reply && !std::get<RangeResult>(reply->body).kvs.empty();
-  }
-  bool reaches_mode(int node, const std::string& prefix, Mode mode, Micros patience = kPatience) {
-    return cluster.within(patience, [&] {
-      const KeyspaceRule* rule = cluster.node(node).machine()->rules().find(prefix);
-      return rule != nullptr && rule->mode == mode && !rule->is_changing() && !rule->within;
-    });
-  }
-  const cp::Engine* log(int node) {
-    const auto* group = cluster.node(node).machine()->groups().find(node::kLogStore);
-    return group != nullptr ? group->cp() : nullptr;
-  }
-  // The Raft leader, or -1.
-  int leader() {
-    for (int node = 0; node < cluster.size(); ++node) {
-      if (log(node) != nullptr && log(node)->raft().established()) return node;
-    }
-    return -1;
-  }
-  void replace_disk(int node) {
-    cluster.node(node).crash(false);
-    cluster.node(node).wipe();
-    cluster.node(node).start();
-  }
-  static KeyspaceRequest change(KeyspaceRequest::Action action, std::string prefix, Mode mode) {
-    return {.action = action,
-            .rule = {.prefix = std::move(prefix),
-                     .mode = mode,
-                     .merge = mode == Mode::kAp ? MergeRule::kLww : MergeRule::kNone}};
-  }
-
- private:
-  static Options options_for(Mode mode, int nodes) {
-    Options options;
-    options.mode = mode;
-    options.nodes = nodes;
-    options.keyspaces = true;
-    options.checkpoint_interval = kSecond;
-    return options;
-  }
-
-  Counters counters_;
-
- public:
-  Cluster cluster;
-};
 
 // The Raft leader is removed `delay` after a part of an AP keyspace became a keyspace of its own.
 inline std::string leader_leaves_during_switch(Mode mode, Mode part_mode, Micros delay) {
@@ -224,22 +146,71 @@ inline std::string excluded_member_stops(bool during_last_step, Micros report_de
   return world.has_key(leader, "k/a") ? "" : "the write is lost";
 }
 
-// The links of an AP member deliver nothing for 2 s after it has begun a graceful stop.
-inline std::string links_stall_during_stop() {
-  QuietCluster world(Mode::kAp);
-  SimNode& node = world.cluster.node(0);
-  world.cluster.net->drop = [](int from, int to, const node::PeerMessage&) {
-    return from == 0 || to == 0;
-  };
-  REQUIRE(world.insist(0, PutRequest{.key = "a", .value = "v"}));
-  node.stop_cleanly([] {});
+// A switch excludes two members. One reports a write, and the other then reports its deletion.
+inline std::string excluded_member_deletes_orphan() {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(Mode::kCp);
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kAp)));
+  REQUIRE(world.reaches_mode(0, "k/", Mode::kAp));
   world.cluster.wait(2 * kSecond);
-  world.cluster.net->drop = nullptr;
-  if (!world.cluster.within(QuietCluster::kPatience, [&] { return !node.running(); })) {
-    return "the member does not stop";
-  }
+  const int leader = world.leader(), writer = (leader + 1) % 3, holder = (leader + 2) % 3;
+  REQUIRE(leader >= 0);
+  bool isolated = false;
+  world.cluster.net->drop = [&](int from, int to, const node::PeerMessage& message) {
+    return (isolated && (from == writer || to == writer)) ||
+           (to == leader && QuietCluster::carries_ap_writes(message));
+  };
+  REQUIRE(world.insist(writer, PutRequest{.key = "k/a", .value = "v"}));
   world.cluster.wait(kSecond);
-  return world.has_key(1, "a") ? "" : "the write is only on the stopped member";
+  REQUIRE(world.has_key(holder, "k/a"));
+  isolated = true;
+  REQUIRE(world.insist(writer, DeleteRangeRequest{.range = {"k/a", ""}}));
+
+  KeyspaceRequest to_cp = QuietCluster::change(kSwitch, "k/", Mode::kCp);
+  to_cp.rule.without = {world.cluster.node(writer).id(), world.cluster.node(holder).id()};
+  REQUIRE(world.insist(leader, to_cp));
+  REQUIRE(world.reaches_mode(leader, "k/", Mode::kCp));
+  world.cluster.wait(kSecond);
+  isolated = false;
+  world.cluster.wait(3 * kSecond);
+  REQUIRE(world.insist(leader, QuietCluster::change(kMergeOrphans, "k/", Mode::kCp)));
+  const KeyspacesResult left =
+      world.log(leader)->keyspaces().answer(QuietCluster::change(kOrphans, "k/", Mode::kCp));
+  const bool is_listed = left.orphans.size() == 1 && !left.orphans[0].value;
+  return is_listed || !world.has_key(leader, "k/a") ? "" : "the delete is lost";
+}
+
+// A member starts on a copy from before a switch to CP mode. A client writes to the old AP store
+// as soon as Raft has detected the rollback.
+inline std::string old_copy_is_detected() {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(Mode::kCp);
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kAp)));
+  REQUIRE(world.reaches_mode(0, "k/", Mode::kAp));
+  world.cluster.wait(2 * kSecond);
+  const int leader = world.leader(), victim = (leader + 1) % 3;
+  REQUIRE(leader >= 0);
+  SimNode& node = world.cluster.node(victim);
+  const auto copy = node.back_up();
+  node.crash(false);
+  node.start();
+  world.cluster.wait(2 * kSecond);
+  REQUIRE(world.insist(leader, QuietCluster::change(kSwitch, "k/", Mode::kCp)));
+  REQUIRE(world.reaches_mode(victim, "k/", Mode::kCp));
+
+  node.crash(false);
+  node.restore(copy);
+  world.cluster.net->drop = [&](int from, int to, const node::PeerMessage&) {
+    return from == victim || to == victim;
+  };
+  node.start();
+  world.cluster.wait(3 * kSecond);
+  world.cluster.net->drop = nullptr;
+  const auto knows = [&] { return world.log(victim)->raft().standing() != cp::Standing::kNormal; };
+  REQUIRE(world.cluster.within(5 * kSecond, knows, 10));
+  const std::optional<Reply> reply =
+      world.cluster.ask(victim, PutRequest{.key = "k/a", .value = "v"}, kSecond);
+  return reply && reply->outcome == Outcome::kFailed ? "" : "the outdated store accepts a write";
 }
 
 }  // namespace capstan::sim

@@ -30,8 +30,12 @@ TEST_CASE("keyspaces: a member that stops during a switch without it loses no wr
   CHECK(excluded_member_stops(false, kSecond) == "");
 }
 
-TEST_CASE("keyspaces: a stopping member hands over its writes after a short outage") {
-  CHECK(links_stall_during_stop() == "");
+TEST_CASE("keyspaces: the deletion of another member's orphan is reported") {
+  CHECK(excluded_member_deletes_orphan() == "");
+}
+
+TEST_CASE("keyspaces: an old copy refuses AP writes as soon as it is detected") {
+  CHECK(old_copy_is_detected() == "");
 }
 
 }  // namespace

@@ -1,0 +1,116 @@
+// AP scenarios that random schedules rarely reach. Each returns its violation, or "".
+#pragma once
+
+#include <doctest/doctest.h>
+
+#include <algorithm>
+#include <array>
+#include <string>
+#include <utility>
+#include <variant>
+
+#include "ap/engine/engine.h"
+#include "tests/sim/quiet_cluster.h"
+
+namespace capstan::sim {
+
+inline constexpr int kScenarioKeys = 100;
+
+inline std::string scenario_key(int number) { return "k" + std::to_string(number); }
+
+inline bool has_scenario_key(QuietCluster& world, int node) {
+  const auto reply = world.insist(node, RangeRequest{.range = {"k", "l"}});
+  return !reply || !std::get<RangeResult>(reply->body).kvs.empty();
+}
+
+inline Options one_cell_per_slice() {
+  Options options;
+  options.sync_slice_bytes = 1;
+  return options;
+}
+
+// The links of an AP member deliver nothing for 2 s after it has begun a graceful stop.
+inline std::string links_stall_during_stop() {
+  QuietCluster world(Mode::kAp);
+  SimNode& node = world.cluster.node(0);
+  world.cluster.net->drop = [](int from, int to, const node::PeerMessage&) {
+    return from == 0 || to == 0;
+  };
+  REQUIRE(world.insist(0, PutRequest{.key = "a", .value = "v"}));
+  node.stop_cleanly([] {});
+  world.cluster.wait(2 * kSecond);
+  world.cluster.net->drop = nullptr;
+  if (!world.cluster.within(QuietCluster::kPatience, [&] { return !node.running(); })) {
+    return "the member does not stop";
+  }
+  world.cluster.wait(kSecond);
+  return world.has_key(1, "a") ? "" : "the write is only on the stopped member";
+}
+
+// An empty replica stages half a sync from an old copy. It then syncs from a member that has
+// deleted those keys and has garbage-collected the tombstones.
+inline std::string staged_keys_were_deleted() {
+  constexpr int kOldCopy = 0, kCurrent = 1, kEmpty = 2;
+  QuietCluster world(Mode::kAp, 3, one_cell_per_slice());
+  for (int i = 0; i < kScenarioKeys; ++i) {
+    REQUIRE(world.insist(kCurrent, PutRequest{.key = scenario_key(i), .value = "v"}));
+  }
+  world.cluster.wait(2 * kSecond);
+  SimNode& old = world.cluster.node(kOldCopy);
+  const auto copy = old.back_up();
+  REQUIRE(world.insist(kCurrent, DeleteRangeRequest{.range = {"k", "l"}}));
+  world.cluster.wait(3 * kSecond);
+
+  int slices = 0;
+  world.cluster.net->drop = [&](int from, int to, const node::PeerMessage& message) {
+    const auto* gossip = std::get_if<ap::Message>(&message);
+    if (gossip == nullptr) return false;
+    if (from == kCurrent || to == kCurrent) return true;
+    return std::holds_alternative<ap::SyncSlice>(gossip->body) && ++slices > kScenarioKeys / 2;
+  };
+  old.crash(false);
+  old.restore(copy);
+  old.start();
+  world.replace_disk(kEmpty);
+  REQUIRE(world.cluster.within(10 * kSecond, [&] { return slices > kScenarioKeys / 2; }));
+  old.crash(false);
+  world.cluster.net->drop = nullptr;
+  world.cluster.wait(5 * kSecond);
+  old.start();
+  REQUIRE(world.becomes_ready(kEmpty));
+  return has_scenario_key(world, kEmpty) ? "a deleted key has returned" : "";
+}
+
+// The member that removes expired keys gets them in a long sync, after their writer was removed.
+inline std::string expired_keys_arrive_in_sync() {
+  QuietCluster world(Mode::kAp, 3, one_cell_per_slice());
+  std::array nodes{0, 1, 2};
+  std::ranges::sort(nodes, {}, [&](int node) { return world.cluster.node(node).id(); });
+  const int reclaimer = nodes[0], relay = nodes[1], writer = nodes[2];
+  bool relay_receives = false;
+  world.cluster.net->drop = [&](int, int to, const node::PeerMessage& message) {
+    return QuietCluster::carries_ap_writes(message) && (to != relay || !relay_receives);
+  };
+  for (int i = 0; i < kScenarioKeys; ++i) {
+    REQUIRE(world.insist(writer, redis_command({"set", scenario_key(i), "v", "px", "100"})));
+  }
+  world.cluster.wait(kSecond);
+  relay_receives = true;
+  const auto vector_of = [&](int node) {
+    return world.cluster.node(node).machine()->ap_engine()->durable_vector();
+  };
+  REQUIRE(world.cluster.within(5 * kSecond, [&] { return vector_of(relay) == vector_of(writer); }));
+  world.cluster.node(writer).crash(false);
+  world.cluster.wait(kSecond);
+  Request removal = request_of(MemberChangeRequest{.action = MemberChangeRequest::Action::kRemove,
+                                                   .member = world.cluster.node(writer).id(), .force = true});
+  removal.timeout = 200 * kMillisecond;
+  world.cluster.node(reclaimer).submit(std::move(removal), [](const Reply&) {});
+  REQUIRE(world.cluster.within(
+      5 * kSecond, [&] { return world.cluster.node(reclaimer).machine()->members().size() == 2; }));
+  world.cluster.net->drop = nullptr;
+  world.cluster.wait(10 * kSecond);
+  return has_scenario_key(world, reclaimer) ? "an expired key has lost its TTL" : "";
+}
+
+}  // namespace capstan::sim

@@ -1,0 +1,21 @@
+#include "tests/sim/ap_scenarios.h"
+
+#include <doctest/doctest.h>
+
+namespace capstan::sim {
+namespace {
+
+TEST_CASE("ap: a stopping member hands over its writes after a short outage") {
+  CHECK(links_stall_during_stop() == "");
+}
+
+TEST_CASE("ap: an interrupted sync does not restore deleted keys") {
+  CHECK(staged_keys_were_deleted() == "");
+}
+
+TEST_CASE("ap: keys that arrive expired in a long sync stay expired") {
+  CHECK(expired_keys_arrive_in_sync() == "");
+}
+
+}  // namespace
+}  // namespace capstan::sim
