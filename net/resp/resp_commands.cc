@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <charconv>
+#include <iterator>
 #include <map>
 #include <utility>
 
@@ -15,6 +16,7 @@
 #include "datatypes/request_budget.h"
 #include "net/resp/resp_data.h"
 #include "net/resp/resp_pops.h"
+#include "net/resp/resp_session.h"
 #include "net/resp/resp_sets.h"
 #include "net/service/json_text.h"
 
@@ -290,71 +292,39 @@ Planned plan_keys(const RespArgs& args) {
 
 // Those that datatypes/data_command.h does not have.
 constexpr std::array kOwnCommands = std::to_array<RespCommand>({
-    {"auth", -2, Kind::kSession},
-    {"capstan", -2, Kind::kSession},
-    {"client", -2, Kind::kSession},
-    {"command", -1, Kind::kSession},
-    {"config", -2, Kind::kSession},
-    {"dbsize", 1, Kind::kSession},
     {"del", -2, Kind::kWrite, 1, -1, 1, plan_del},
-    {"discard", 1, Kind::kSession},
-    {"echo", 2, Kind::kSession},
-    {"exec", 1, Kind::kSession},
     {"expire", -3, Kind::kWrite, 1, 1, 1, plan_moment},
     {"expireat", -3, Kind::kWrite, 1, 1, 1, plan_moment},
     {"expiretime", 2, Kind::kRead, 1, 1, 1, plan_moment},
     {"flag.get", -2, Kind::kRead, 1, 1, 1, plan_flag},
-    {"flushall", -1, Kind::kSession},
-    {"flushdb", -1, Kind::kSession},
     {"get", 2, Kind::kRead, 1, 1, 1, plan_get},
     {"getdel", 2, Kind::kWrite, 1, 1, 1, plan_data, plan_getdel_version_1},
     {"getex", -2, Kind::kWrite, 1, 1, 1, plan_moment},
     {"getrange", 4, Kind::kRead, 1, 1, 1, plan_getrange},
     {"getset", 3, Kind::kWrite, 1, 1, 1, plan_getset, plan_getset_version_1},
-    {"hello", -1, Kind::kSession},
     {"hrandfield", -2, Kind::kRead, 1, 1, 1, plan_random},
-    {"hscan", -3, Kind::kSession, 1, 1, 1},
-    {"info", -1, Kind::kSession},
     {"json.mget", -3, Kind::kRead, 1, -2, 1, plan_documents},
     {"keys", 2, Kind::kRead, 0, 0, 0, plan_keys},
-    {"latency", -2, Kind::kSession},
     {"memory", -2, Kind::kRead, 2, 2, 1, plan_memory},
     {"mget", -2, Kind::kRead, 1, -1, 1, plan_mget},
     {"mset", -3, Kind::kWrite, 1, -1, 2, plan_mset},
     {"msetnx", -3, Kind::kWrite, 1, -1, 2, plan_data, plan_msetnx_version_1},
-    {"multi", 1, Kind::kSession},
     {"pexpire", -3, Kind::kWrite, 1, 1, 1, plan_moment},
     {"pexpireat", -3, Kind::kWrite, 1, 1, 1, plan_moment},
     {"pexpiretime", 2, Kind::kRead, 1, 1, 1, plan_moment},
-    {"ping", -1, Kind::kSession},
     {"psetex", 4, Kind::kWrite, 1, 1, 1, plan_moment},
-    {"psubscribe", -2, Kind::kSession},
     {"pttl", 2, Kind::kRead, 1, 1, 1, plan_moment},
-    {"publish", 3, Kind::kSession},
-    {"punsubscribe", -1, Kind::kSession},
-    {"quit", -1, Kind::kSession},
-    {"reset", 1, Kind::kSession},
-    {"scan", -2, Kind::kSession},
-    {"select", 2, Kind::kSession},
     {"set", -3, Kind::kWrite, 1, 1, 1, plan_set},
     {"setex", 4, Kind::kWrite, 1, 1, 1, plan_moment},
     {"setnx", 3, Kind::kWrite, 1, 1, 1, plan_setnx, plan_setnx_version_1},
     {"sintercard", -3, Kind::kRead, 0, 0, 0, plan_card},
-    {"slowlog", -2, Kind::kSession},
     {"spop", -2, Kind::kWrite, 1, 1, 1, plan_random},
     {"srandmember", -2, Kind::kRead, 1, 1, 1, plan_random},
-    {"sscan", -3, Kind::kSession, 1, 1, 1},
     {"strlen", 2, Kind::kRead, 1, 1, 1, plan_strlen},
-    {"subscribe", -2, Kind::kSession},
     {"substr", 4, Kind::kRead, 1, 1, 1, plan_getrange},
-    {"time", 1, Kind::kSession},
     {"touch", -2, Kind::kRead, 1, -1, 1, plan_touch},
     {"ttl", 2, Kind::kRead, 1, 1, 1, plan_moment},
     {"unlink", -2, Kind::kWrite, 1, -1, 1, plan_del},
-    {"unsubscribe", -1, Kind::kSession},
-    {"unwatch", 1, Kind::kSession},
-    {"wait", 3, Kind::kSession},
-    {"watch", -2, Kind::kSession, 1, -1, 1},
     {"zdiff", -3, Kind::kRead, 0, 0, 0, plan_join},
     {"zdiffstore", -4, Kind::kWrite, 1, 1, 1, plan_join},
     {"zinter", -3, Kind::kRead, 0, 0, 0, plan_join},
@@ -363,13 +333,13 @@ constexpr std::array kOwnCommands = std::to_array<RespCommand>({
     {"zpopmax", -2, Kind::kWrite, 1, 1, 1, plan_zpop},
     {"zpopmin", -2, Kind::kWrite, 1, 1, 1, plan_zpop},
     {"zrandmember", -2, Kind::kRead, 1, 1, 1, plan_random},
-    {"zscan", -3, Kind::kSession, 1, 1, 1},
     {"zunion", -3, Kind::kRead, 0, 0, 0, plan_join},
     {"zunionstore", -4, Kind::kWrite, 1, 1, 1, plan_join},
 });
 std::vector<RespCommand> all_commands() {
   std::vector<RespCommand> all(kOwnCommands.begin(), kOwnCommands.end());
   all.insert(all.end(), pop_commands().begin(), pop_commands().end());
+  std::ranges::copy(RespSession::connection_commands(), std::back_inserter(all));
   for (const DataCommand& data : data_commands()) {
     // The store's own, and those that clients put otherwise.
     constexpr std::string_view kWithin[] = {"del.some", "end",          "flush",

@@ -5,6 +5,7 @@
 // keys is a transaction, so that MULTI can join several into one.
 #pragma once
 
+#include <cstdint>
 #include <expected>
 #include <functional>
 #include <optional>
@@ -50,6 +51,8 @@ inline std::unexpected<std::string> not_a_number() {
   return resp_error("ERR value is not an integer or out of range");
 }
 
+class RespSession;
+
 struct RespCommand {
   std::string_view name;  // in lower case
   int arity;              // with the name; negative: at least so many
@@ -60,6 +63,14 @@ struct RespCommand {
   std::expected<RespPlan, std::string> (*plan)(const RespArgs& args) = nullptr;
   // Replaces `plan` while members with release 0.1.0 may have to apply the command.
   decltype(plan) version_1_plan = nullptr;
+  // A connection command has a handler instead of a plan.
+  void (*handler)(RespSession& session, const RespArgs& args) = nullptr;
+  enum Flag : std::uint8_t {
+    kInMulti = 1,     // the handler also runs in a transaction, where it may queue the command
+    kSubscribed = 2,  // RESP2 allows the command after SUBSCRIBE
+    kDatabase = 4,    // the handler uses the selected database
+  };
+  int flags = 0;
 
   bool fits(std::size_t args) const {
     const int count = static_cast<int>(args);

@@ -1,6 +1,7 @@
 #include "net/resp/resp_session.h"
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <string_view>
 
@@ -16,15 +17,33 @@
 namespace capstan::net {
 namespace {
 
-// In version 2 of the protocol, where a client could not tell answers from messages.
-bool may_follow_subscribe(std::string_view name) {
-  return name.ends_with("subscribe") || name == "ping" || name == "quit" || name == "reset";
+// A row whose handler calls `kMember` with the command's arguments and `kExtra`.
+template <auto kMember, auto... kExtra>
+constexpr RespCommand connection_command(std::string_view name, int arity, int flags = 0,
+                                         int last_key = 0) {
+  const int first_key = last_key != 0 ? 1 : 0;
+  const auto handler = [](RespSession& session, const RespArgs& args) {
+    (session.*kMember)(args, kExtra...);
+  };
+  return {.name = name,
+          .arity = arity,
+          .kind = RespCommand::Kind::kSession,
+          .first_key = first_key,
+          .last_key = last_key,
+          .key_step = first_key,
+          .handler = handler,
+          .flags = flags};
 }
 
-bool uses_database(const RespCommand& command) {
-  const std::string_view name = command.name;
-  return command.plan != nullptr || command.first_key != 0 || is_blocking(command) ||
-         name.starts_with("flush") || name == "scan" || name == "dbsize" || name == "watch";
+std::string unknown_command(const RespArgs& args) {
+  if (const std::string_view why = why_absent(args[0]); !why.empty()) return std::string(why);
+  std::string text = "ERR unknown command '" + std::string(args[0].substr(0, 128)) +
+                     "', with args beginning with: ";
+  for (const ByteView arg : std::span(args).subspan(1)) {
+    if (text.size() > 256) break;
+    text += '\'' + std::string(arg.substr(0, 128)) + "' ";
+  }
+  return text;
 }
 
 // A plan that asks the node nothing.
@@ -55,160 +74,93 @@ void reply_with_time(RespWriter& out) {
 
 // ---- Commands -----------------------------------------------------------------------------------
 
+std::span<const RespCommand> RespSession::connection_commands() {
+  using enum RespCommand::Flag;
+  static constexpr std::array kCommands{
+      connection_command<&RespSession::log_in>("auth", -2),
+      connection_command<&RespSession::capstan>("capstan", -2),
+      connection_command<&RespSession::client>("client", -2),
+      connection_command<&RespSession::describe, say_commands>("command", -1),
+      connection_command<&RespSession::describe, say_config>("config", -2),
+      connection_command<&RespSession::dbsize>("dbsize", 1, kDatabase),
+      connection_command<&RespSession::discard>("discard", 1, kInMulti),
+      connection_command<&RespSession::echo>("echo", 2, kInMulti),
+      connection_command<&RespSession::exec>("exec", 1, kInMulti),
+      connection_command<&RespSession::flush>("flushall", -1, kDatabase),
+      connection_command<&RespSession::flush>("flushdb", -1, kDatabase),
+      connection_command<&RespSession::hello>("hello", -1),
+      connection_command<&RespSession::scan, 'h'>("hscan", -3, kDatabase, 1),
+      connection_command<&RespSession::info>("info", -1),
+      connection_command<&RespSession::describe, say_latency>("latency", -2),
+      connection_command<&RespSession::multi>("multi", 1, kInMulti),
+      connection_command<&RespSession::ping>("ping", -1, kInMulti | kSubscribed),
+      connection_command<&RespSession::listen, true>("psubscribe", -2, kSubscribed),
+      connection_command<&RespSession::publish>("publish", 3),
+      connection_command<&RespSession::listen, false>("punsubscribe", -1, kSubscribed),
+      connection_command<&RespSession::quit>("quit", -1, kInMulti | kSubscribed),
+      connection_command<&RespSession::reset>("reset", 1, kInMulti | kSubscribed),
+      connection_command<&RespSession::scan, '\0'>("scan", -2, kDatabase),
+      connection_command<&RespSession::select>("select", 2, kInMulti),
+      connection_command<&RespSession::describe, say_slowlog>("slowlog", -2),
+      connection_command<&RespSession::scan, 's'>("sscan", -3, kDatabase, 1),
+      connection_command<&RespSession::listen, true>("subscribe", -2, kSubscribed),
+      connection_command<&RespSession::time>("time", 1, kInMulti),
+      connection_command<&RespSession::listen, false>("unsubscribe", -1, kSubscribed),
+      connection_command<&RespSession::unwatch>("unwatch", 1, kInMulti),
+      connection_command<&RespSession::wait>("wait", 3),
+      connection_command<&RespSession::watch>("watch", -2, kInMulti | kDatabase, -1),
+      connection_command<&RespSession::scan, 'z'>("zscan", -3, kDatabase, 1),
+  };
+  return kCommands;
+}
+
 void RespSession::run(const RespCommand* found, const RespArgs& args) {
-  if (found == nullptr) {
-    spoilt_ = multi_;
-    if (const std::string_view why = why_absent(args[0]); !why.empty()) {
-      return say_error(std::string(why));
-    }
-    std::string text = "ERR unknown command '" + std::string(args[0].substr(0, 128)) +
-                       "', with args beginning with: ";
-    for (const ByteView arg : std::span(args).subspan(1)) {
-      if (text.size() > 256) break;
-      text += '\'' + std::string(arg.substr(0, 128)) + "' ";
-    }
-    return say_error(std::move(text));
-  }
+  if (found == nullptr) return reject(unknown_command(args));
   if (!found->fits(args.size())) {
-    spoilt_ = multi_;
-    return say_error("ERR wrong number of arguments for '" + std::string(found->name) +
-                     "' command");
+    return reject("ERR wrong number of arguments for '" + std::string(found->name) + "' command");
   }
-  if (listener_ && version_ == 2 && !may_follow_subscribe(found->name)) {
+  // A RESP2 client could not tell other replies from messages.
+  if (listener_ && version_ == 2 && (found->flags & RespCommand::kSubscribed) == 0) {
     return say_error("ERR Can't execute '" + std::string(found->name) +
                      "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
                      "in this context");
   }
-  if (other_database_ && uses_database(*found)) {
-    spoilt_ = multi_;
-    return say_error(
+  if (other_database_ && (found->plan != nullptr || (found->flags & RespCommand::kDatabase) != 0)) {
+    return reject(
         "ERR refused: the last SELECT named a database that does not exist. Not applied. Only "
         "database 0 exists; send SELECT 0");
   }
-  if (!multi_ && is_blocking(*found)) {
+  if (found->plan != nullptr) return run_with_plan(*found, args);
+  if (multi_ && (found->flags & RespCommand::kInMulti) == 0) {
+    return reject("ERR " + std::string(args[0]) + " is not allowed in a transaction");
+  }
+  CAPSTAN_ASSERT(found->handler != nullptr);
+  found->handler(*this, args);
+}
+
+void RespSession::run_with_plan(const RespCommand& command, const RespArgs& args) {
+  if (!multi_ && is_blocking(command)) {
     auto pop = parse_pop(args);
     return pop ? block(*std::move(pop)) : say_error(std::move(pop.error()));
   }
-  if (found->plan != nullptr) {
-    auto plan = plan_of(*found, args);
-    if (multi_) {
-      // As in Redis, a bad argument fails only its own command, when the transaction runs.
-      if (plan) return queue(*std::move(plan), found->kind, args);
-      // An unknown subcommand, or one with the wrong arity, aborts it instead.
-      if (plan.error().starts_with("ERR unknown subcommand") ||
-          plan.error().starts_with("ERR wrong number of arguments for '" +
-                                   std::string(found->name) + '|')) {
-        spoilt_ = true;
-        return say_error(std::move(plan.error()));
-      }
-      return queue(local_plan([text = plan.error()](RespWriter& out) { out.error(text); }),
-                   Kind::kRead, args);
-    }
-    if (!plan) return say_error(std::move(plan.error()));
-    return run_plan(std::move(*plan), found->kind);
+  auto plan = plan_of(command, args);
+  if (plan) {
+    return multi_ ? queue(*std::move(plan), command.kind, args)
+                  : run_plan(std::move(*plan), command.kind);
   }
-  const std::string_view name = found->name;
-  if (run_local(name, args)) return;
-  if (name == "exec") return exec();
-  if (name == "discard") {
-    if (!multi_) return say_error("ERR DISCARD without MULTI");
-    end_multi();
-    return say_ok();
+  // As in Redis, an unknown subcommand or one with the wrong arity aborts a transaction. Any other
+  // bad argument fails only its own command, when the transaction runs.
+  if (plan.error().starts_with("ERR unknown subcommand") ||
+      plan.error().starts_with("ERR wrong number of arguments for '" + std::string(command.name) +
+                               '|')) {
+    return reject(std::move(plan.error()));
   }
-  if (name == "quit") {
-    deaf_ = true;
-    return say_ok();
-  }
-  if (name == "reset") {
-    end_multi();
-    listener_.reset();
-    token_.clear();
-    name_.clear();
-    epoch_ = {};
-    other_database_ = false;
-    version_ = 2;
-    return say([](RespWriter& out) { out.simple("RESET"); });
-  }
-  if (multi_ && name == "multi") return say_error("ERR MULTI calls can not be nested");
-  if (multi_ && name == "watch") return say_error("ERR WATCH inside MULTI is not allowed");
-  if (multi_) {
-    spoilt_ = true;
-    return say_error("ERR " + std::string(args[0]) + " is not allowed in a transaction");
-  }
-  if (name == "multi") {
-    multi_ = true;
-    queued_writes_ = false;
-    return say_ok();
-  }
-  if (name == "auth") {
-    if (args.size() > 3) return say_error("ERR syntax error");
-    return auth(args.size() == 3 ? std::string(args[1]) : "default", std::string(args.back()),
-                [](RespWriter& out, Reply&) { out.simple("OK"); });
-  }
-  if (name == "hello") return hello(args);
-  if (name == "client") return client(args);
-  if (name == "command") return say([&](RespWriter& out) { say_commands(out, args); });
-  if (name == "config") return say([&](RespWriter& out) { say_config(out, args); });
-  if (name == "slowlog") return say([&](RespWriter& out) { say_slowlog(out, args); });
-  if (name == "latency") return say([&](RespWriter& out) { say_latency(out, args); });
-  if (name.starts_with("flush")) {
-    if (!is_valid_flush(args)) return say_error("ERR syntax error");
-    return ask(
-        Kind::kSession, FlushSteps::first(), [](RespWriter& out, Reply&) { out.simple("OK"); },
-        FlushSteps());
-  }
-  if (name == "capstan") return capstan(args);
-  if (name.ends_with("scan")) {
-    return question(ask_to_scan(args, name == "scan" ? '\0' : name[0], context().resp_cursors),
-                    Kind::kRead);
-  }
-  if (name.ends_with("subscribe")) return listen(args, !name.contains("un"));
-  if (name == "publish") {
-    return say_error(
-        "ERR refused: PUBLISH is not supported, because subscribers on unreachable nodes would "
-        "miss the message. Not sent. SET a key to notify subscribers of __keyspace@0__:KEY");
-  }
-  if (name == "watch") return watch(args);
-  if (name == "wait") return question(ask_to_wait(args, in_log_at_));
-  if (name == "dbsize") {
-    return ask(Kind::kRead, StatusRequest{.needs_login = true}, [](RespWriter& out, Reply& reply) {
-      out.number(static_cast<std::int64_t>(status_in(reply.body)->keys));
-    });
-  }
-  CAPSTAN_ASSERT(name == "info");
-  ask(Kind::kRead, StatusRequest{.needs_login = true},
-      [this, sections = std::vector<std::string>(args.begin() + 1, args.end())](RespWriter& out,
-                                                                                Reply& reply) {
-        say_info(out, sections, *status_in(reply.body), context());
-      });
+  run_local(args, [text = std::move(plan.error())](RespWriter& out) { out.error(text); });
 }
 
-bool RespSession::run_local(std::string_view name, const RespArgs& args) {
-  std::move_only_function<void(RespWriter&)> reply;
-  if (name == "ping") {
-    reply = [own = std::vector<std::string>(args.begin(), args.end()),
-             subscribed = listener_ && version_ == 2](RespWriter& out) {
-      reply_to_ping(out, own, subscribed);
-    };
-  } else if (name == "echo") {
-    reply = [text = std::string(args[1])](RespWriter& out) { out.bulk(text); };
-  } else if (name == "time") {
-    reply = reply_with_time;
-  } else if (name == "select" && args[1] != "0") {
-    // The commands that follow in a transaction must not run in the wrong database.
-    spoilt_ = multi_;
-    other_database_ |= resp_number(args[1]).value_or(0) > 0;
-    say_error("ERR DB index is out of range: only database 0 exists");
-    return true;
-  } else if (name == "select" || name == "unwatch") {
-    if (name == "unwatch" && !multi_) end_multi();
-    if (name == "select" && !multi_) other_database_ = false;
-    reply = [](RespWriter& out) { out.simple("OK"); };
-  } else {
-    return false;
-  }
+void RespSession::run_local(const RespArgs& args,
+                            std::move_only_function<void(RespWriter&)> reply) {
   multi_ ? queue(local_plan(std::move(reply)), Kind::kRead, args) : say(std::move(reply));
-  return true;
 }
 
 std::expected<RespPlan, std::string> RespSession::plan_of(const RespCommand& command,
@@ -254,7 +206,7 @@ void RespSession::queue(RespPlan plan, Kind kind, const RespArgs& args) {
 
 // All in one revision, or nothing; each command as a transaction within, where it is more than one
 // operation.
-void RespSession::exec() {
+void RespSession::exec(const RespArgs&) {
   if (!multi_) return say_error("ERR EXEC without MULTI");
   std::vector<RespPlan> plans = std::move(queued_);
   TxnRequest all;
@@ -293,7 +245,26 @@ void RespSession::exec() {
       });
 }
 
+void RespSession::multi(const RespArgs&) {
+  if (multi_) return say_error("ERR MULTI calls can not be nested");
+  multi_ = true;
+  queued_writes_ = false;
+  say_ok();
+}
+
+void RespSession::discard(const RespArgs&) {
+  if (!multi_) return say_error("ERR DISCARD without MULTI");
+  end_multi();
+  say_ok();
+}
+
+void RespSession::unwatch(const RespArgs& args) {
+  if (!multi_) end_multi();
+  run_local(args, [](RespWriter& out) { out.simple("OK"); });
+}
+
 void RespSession::watch(const RespArgs& args) {
+  if (multi_) return say_error("ERR WATCH inside MULTI is not allowed");
   ++failed_watches_;  // until it has succeeded
   if (watched_.size() + args.size() > kTxnOpsMaxInOrder) {
     return say_error("ERR too many watched keys for one transaction");
@@ -337,6 +308,88 @@ void RespSession::watch(const RespArgs& args) {
 }
 
 // ---- Of the connection --------------------------------------------------------------------------
+
+void RespSession::ping(const RespArgs& args) {
+  run_local(args, [own = std::vector<std::string>(args.begin(), args.end()),
+                   subscribed = listener_ && version_ == 2](RespWriter& out) {
+    reply_to_ping(out, own, subscribed);
+  });
+}
+
+void RespSession::echo(const RespArgs& args) {
+  run_local(args, [text = std::string(args[1])](RespWriter& out) { out.bulk(text); });
+}
+
+void RespSession::time(const RespArgs& args) { run_local(args, reply_with_time); }
+
+void RespSession::select(const RespArgs& args) {
+  if (args[1] != "0") {
+    // The commands that follow must not run in the wrong database.
+    other_database_ |= resp_number(args[1]).value_or(0) > 0;
+    return reject("ERR DB index is out of range: only database 0 exists");
+  }
+  if (!multi_) other_database_ = false;
+  run_local(args, [](RespWriter& out) { out.simple("OK"); });
+}
+
+void RespSession::quit(const RespArgs&) {
+  deaf_ = true;
+  say_ok();
+}
+
+void RespSession::reset(const RespArgs&) {
+  end_multi();
+  listener_.reset();
+  token_.clear();
+  name_.clear();
+  epoch_ = {};
+  other_database_ = false;
+  version_ = 2;
+  say([](RespWriter& out) { out.simple("RESET"); });
+}
+
+void RespSession::log_in(const RespArgs& args) {
+  if (args.size() > 3) return say_error("ERR syntax error");
+  auth(args.size() == 3 ? std::string(args[1]) : "default", std::string(args.back()),
+       [](RespWriter& out, Reply&) { out.simple("OK"); });
+}
+
+void RespSession::describe(const RespArgs& args, void (*write)(RespWriter&, const RespArgs&)) {
+  say([&](RespWriter& out) { write(out, args); });
+}
+
+void RespSession::flush(const RespArgs& args) {
+  if (!is_valid_flush(args)) return say_error("ERR syntax error");
+  ask(
+      Kind::kSession, FlushSteps::first(), [](RespWriter& out, Reply&) { out.simple("OK"); },
+      FlushSteps());
+}
+
+void RespSession::scan(const RespArgs& args, char type) {
+  question(ask_to_scan(args, type, context().resp_cursors), Kind::kRead);
+}
+
+void RespSession::publish(const RespArgs&) {
+  say_error(
+      "ERR refused: PUBLISH is not supported, because subscribers on unreachable nodes would "
+      "miss the message. Not sent. SET a key to notify subscribers of __keyspace@0__:KEY");
+}
+
+void RespSession::wait(const RespArgs& args) { question(ask_to_wait(args, in_log_at_)); }
+
+void RespSession::dbsize(const RespArgs&) {
+  ask(Kind::kRead, StatusRequest{.needs_login = true}, [](RespWriter& out, Reply& reply) {
+    out.number(static_cast<std::int64_t>(status_in(reply.body)->keys));
+  });
+}
+
+void RespSession::info(const RespArgs& args) {
+  ask(Kind::kRead, StatusRequest{.needs_login = true},
+      [this, sections = std::vector<std::string>(args.begin() + 1, args.end())](RespWriter& out,
+                                                                                Reply& reply) {
+        say_info(out, sections, *status_in(reply.body), context());
+      });
+}
 
 void RespSession::client(const RespArgs& args) {
   if (is_word(args[1], "setname") && args.size() == 3) {

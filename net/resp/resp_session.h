@@ -11,6 +11,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -45,6 +46,9 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
     if (yields_since_) wake();
   }
   std::size_t requests_in_flight() const override { return pipe_.size(); }
+
+  // The rows of the command table that have a handler.
+  static std::span<const RespCommand> connection_commands();
 
  private:
   using Kind = RespCommand::Kind;
@@ -83,8 +87,14 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   std::expected<RespPlan, std::string> plan_of(const RespCommand& command,
                                                const RespArgs& args) const;
   void queue(RespPlan plan, Kind kind, const RespArgs& args);
-  // Runs a command that needs no data, or queues it in a transaction. False: it is another command.
-  bool run_local(std::string_view name, const RespArgs& args);
+  void run_with_plan(const RespCommand& command, const RespArgs& args);
+  // Answers a command that needs no data, or queues its reply in a transaction.
+  void run_local(const RespArgs& args, std::move_only_function<void(RespWriter&)> reply);
+  // Replies with an error, and makes an open transaction fail.
+  void reject(std::string text) {
+    spoilt_ = multi_;
+    say_error(std::move(text));
+  }
 
   // What a request is answered with: at once, or when the node has answered `body`.
   template <class Write>
@@ -125,7 +135,24 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   void auth(std::string user, std::string password, Say then);
   void hello(const RespArgs& args);
   void watch(const RespArgs& args);
-  void exec();
+  void unwatch(const RespArgs& args);
+  void multi(const RespArgs& args);
+  void exec(const RespArgs& args);
+  void discard(const RespArgs& args);
+  void log_in(const RespArgs& args);
+  void ping(const RespArgs& args);
+  void echo(const RespArgs& args);
+  void time(const RespArgs& args);
+  void select(const RespArgs& args);
+  void quit(const RespArgs& args);
+  void reset(const RespArgs& args);
+  void flush(const RespArgs& args);
+  void scan(const RespArgs& args, char type);
+  void publish(const RespArgs& args);
+  void wait(const RespArgs& args);
+  void dbsize(const RespArgs& args);
+  void info(const RespArgs& args);
+  void describe(const RespArgs& args, void (*write)(RespWriter&, const RespArgs&));
   void end_multi() {
     multi_ = spoilt_ = false;
     failed_watches_ = 0;

@@ -135,6 +135,7 @@ TEST_CASE(
 TEST_CASE("resp: each command is found by its name, and by no longer one") {
   for (const RespCommand& command : resp_commands()) {
     CHECK(find_resp_command(command.name) == &command);
+    CHECK((command.plan == nullptr) != (command.handler == nullptr));
     CHECK(find_resp_command(std::string(command.name) + '!') == nullptr);
   }
   for (const DataCommand& command : data_commands())
