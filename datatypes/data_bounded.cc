@@ -53,17 +53,17 @@ DataResult bounded_add(DataStore& store, const Args& args) {
   if (!key.usable()) return wrong_type();
   const auto amount = amount_of(args[2]);
   if (!amount) return no_amount();
-  const escrow::Balance now = escrow::balance(parts_of(store, args[1]), store.member());
+  const escrow::Balance now = escrow::balance(parts_of(store, args[1]), store.context().member());
   if (now.total > kMost - *amount)
     return error("ERR refused: the counter would exceed 2^53. Not applied");
-  store.add(part_name(key, store.member()), *amount);
+  store.add(part_name(key, store.context().member()), *amount);
   return {now.total + *amount};
 }
 
 DataResult bounded_get(DataStore& store, const Args& args) {
   if (!Elements(store, args[1], DataType::kRegister).usable()) return wrong_type();
-  const escrow::Balance now = escrow::balance(parts_of(store, args[1]), store.member());
-  return {std::vector<DataResult>{{now.total}, {store.knows_itself() ? now.usable : 0}}};
+  const escrow::Balance now = escrow::balance(parts_of(store, args[1]), store.context().member());
+  return {std::vector<DataResult>{{now.total}, {store.context().knows_itself() ? now.usable : 0}}};
 }
 
 DataResult bounded_take(DataStore& store, const Args& args) {
@@ -72,25 +72,25 @@ DataResult bounded_take(DataStore& store, const Args& args) {
   const auto amount = amount_of(args[2]);
   if (!amount) return no_amount();
   const Parts parts = parts_of(store, args[1]);
-  const escrow::Balance now = escrow::balance(parts, store.member());
+  const escrow::Balance now = escrow::balance(parts, store.context().member());
   if (now.total < *amount) {
     return error("ERR refused: the counter has only " + std::to_string(now.total) +
                  " left. Not applied");
   }
-  if (!store.knows_itself()) {
+  if (!store.context().knows_itself()) {
     return error(
         "TRYAGAIN refused: after a restart, this node must sync with every member before "
         "it can decrement a bounded counter. Not applied");
   }
   if (now.usable < *amount) {
-    store.lacks(args[1], *amount - now.usable);
+    store.context().lacks(args[1], *amount - now.usable);
     return error("TRYAGAIN refused: the counter has " + std::to_string(now.total) +
                  " left, but this node holds rights to only " + std::to_string(now.usable) +
                  ". It has requested more from its peers. Not applied");
   }
-  escrow::decrement(parts, store.member(), *amount, [&](const auto& owner, std::int64_t part) {
-    store.add(part_name(key, owner), -part);
-  });
+  escrow::decrement(
+      parts, store.context().member(), *amount,
+      [&](const auto& owner, std::int64_t part) { store.add(part_name(key, owner), -part); });
   return {now.total - *amount};
 }
 

@@ -19,6 +19,9 @@ class MeteredStore final : public DataStore {
  public:
   MeteredStore(DataStore& store, RequestBudget& budget) : store_(store), budget_(budget) {}
 
+  DataContext& context() override { return store_.context(); }
+  const DataContext& context() const override { return store_.context(); }
+
   std::optional<std::string> get(const std::string& name) const override {
     std::optional<std::string> value = store_.get(name);
     const std::size_t size = value ? value->size() : 0;
@@ -73,7 +76,6 @@ class MeteredStore final : public DataStore {
   bool is_integer_counter(const std::string& name) const override {
     return store_.is_integer_counter(name);
   }
-  bool merges_floats() const override { return store_.merges_floats(); }
   void add_up_to(const std::string& name, const std::string& sum, CounterKind kind) override {
     charge_put(name.size(), sum.size());
     store_.add_up_to(name, sum, kind);
@@ -103,13 +105,10 @@ class MeteredStore final : public DataStore {
     require(budget_.write(name.size()));
     store_.reclaim(name);
   }
-  void retired(const std::string& key, bool expired) override { store_.retired(key, expired); }
-  bool defers_removal() const override { return store_.defers_removal(); }
   void remove_later(const std::string& key) override {
     charge_put(expiry_set().size() + key.size(), 0);
     store_.remove_later(key);
   }
-  bool legacy_rules() const override { return store_.legacy_rules(); }
 
   void charge_work(std::size_t bytes) const override { require(budget_.read(bytes)); }
   void charge_memory(std::size_t bytes) const override { require(budget_.hold(bytes)); }
@@ -120,19 +119,6 @@ class MeteredStore final : public DataStore {
     budget_.release_to(held);
   }
   bool chunks_by_size() const override { return budget_.limited() || store_.chunks_by_size(); }
-
-  bool decides() const override { return store_.decides(); }
-  std::string unique_name() const override { return store_.unique_name(); }
-  sequence::Author next_author() const override { return store_.next_author(); }
-  void name_list_event(std::string_view event) override { store_.name_list_event(event); }
-  std::string member() const override { return store_.member(); }
-  bool knows_itself() const override { return store_.knows_itself(); }
-  void lacks(const std::string& key, std::int64_t amount) override { store_.lacks(key, amount); }
-  bool expires() const override { return store_.expires(); }
-  std::int64_t now() const override { return store_.now(); }
-  std::int64_t earliest_now() const override { return store_.earliest_now(); }
-  std::int64_t latest_now() const override { return store_.latest_now(); }
-  std::optional<std::int64_t> unix_offset() const override { return store_.unix_offset(); }
 
  private:
   // The engines are compiled without exceptions. A visitor therefore finishes its row, the scan

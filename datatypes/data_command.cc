@@ -76,9 +76,9 @@ DataResult add_fraction(DataStore& store, const std::string& name, const std::st
   if (old && !score_of(*old)) return error(not_a_number);
   const std::optional<std::string> sum = float_sum(old.value_or("0"), by);
   if (!sum) return error("ERR increment would produce NaN or Infinity");
-  const std::string text = *sum == "-0" && !store.legacy_rules() ? "0" : *sum;
+  const std::string text = *sum == "-0" && !store.context().legacy_rules() ? "0" : *sum;
   const auto whole = integer(by);
-  if (store.merges_floats()) {
+  if (store.context().merges_floats()) {
     store.add_up_to(name, text, CounterKind::kFloat);
   } else if (whole && old && integer(*old) && integer(text)) {
     store.add(name, *whole);
@@ -93,7 +93,7 @@ DataResult incrbyfloat(DataStore& store, const Args& args) {
   return add_fraction(store, args[1], args[2], "ERR value is not a valid float");
 }
 DataResult hincrbyfloat(DataStore& store, const Args& args) {
-  if (!store.legacy_rules()) {  // Redis checks the increment before the key
+  if (!store.context().legacy_rules()) {  // Redis checks the increment before the key
     const auto by = score_of(args[3]);
     if (!by) return error("ERR value is not a valid float");
     if (std::isinf(*by) && !float_sum("0", args[3])) return error("ERR value is NaN or Infinity");
@@ -145,7 +145,7 @@ DataResult getdel(DataStore& store, const Args& args) {
 
 DataResult msetnx(DataStore& store, const Args& args) {
   if (args.size() % 2 == 0) return error("ERR wrong number of arguments for 'msetnx' command");
-  if (!store.decides()) return cannot_decide();
+  if (!store.context().decides()) return cannot_decide();
   for (std::size_t i = 1; i < args.size(); i += 2) {
     if (store.has(args[i]) || has_collection(store, args[i])) return number(0);
   }
@@ -166,7 +166,9 @@ DataResult del(DataStore& store, const Args& args) {
 // DEL.SOME key...: takes away kRowsAtOnce rows at most. Answers how many keys are gone, or, if it
 // has to be asked again, with a list that holds that number.
 DataResult del_some(DataStore& store, const Args& args) {
-  if ((store.decides() && !store.legacy_rules()) || store.defers_removal()) return del(store, args);
+  if ((store.context().decides() && !store.context().legacy_rules()) ||
+      store.context().defers_removal())
+    return del(store, args);
   std::size_t gone = 0, left = kRowsAtOnce;
   for (const std::string& key : std::span(args).subspan(1)) {
     const bool there = store.has(key) || has_collection(store, key);
@@ -199,7 +201,8 @@ DataResult list(DataStore& store, const Args& args) {
   if (limit == 0) return {std::vector<DataResult>()};
   const std::string end(kElementArea);
   store.names(from, to.empty() ? end : std::min(to, end), [&](ByteView key) {
-    if (!store.expires() || !has_ended(store, std::string(key))) keys.emplace(key, "string");
+    if (!store.context().expires() || !has_ended(store, std::string(key)))
+      keys.emplace(key, "string");
     return keys.size() < limit;
   });
   std::string last;
@@ -305,7 +308,7 @@ DataResult hset(DataStore& store, const Args& args) { return set_fields(store, a
 DataResult hmset(DataStore& store, const Args& args) { return set_fields(store, args, false); }
 
 DataResult hsetnx(DataStore& store, const Args& args) {
-  if (!store.decides()) return cannot_decide();
+  if (!store.context().decides()) return cannot_decide();
   const Elements hash(store, args[1], DataType::kHash);
   if (!hash.usable()) return wrong_type();
   const std::string name = hash.at(args[2]);
@@ -505,8 +508,8 @@ static_assert(std::ranges::is_sorted(kCommands, {}, &DataCommand::name));
 
 }  // namespace
 
-void DataStore::scan_index(Space space, ByteView from, ByteView to, bool backwards,
-                           const Visitor& visit) const {
+void EngineStore::scan_index(Space space, ByteView from, ByteView to, bool backwards,
+                             const Visitor& visit) const {
   if (backwards) {
     table().scan_back(space, from, to, visit);
   } else {
@@ -574,9 +577,9 @@ DataResult run_data(DataStore& store, const DataRequest& request) {
   CAPSTAN_ASSERT(command != nullptr);
   if (command->run == end) return end(store, request.args);
   const bool writes = command->kind != DataCommand::Kind::kReads;
-  const bool clears = writes && !store.legacy_rules();
+  const bool clears = writes && !store.context().legacy_rules();
   std::optional<Args> visible;
-  if (store.expires()) {
+  if (store.context().expires()) {
     command->each_key(visible.emplace(request.args), [&](std::string& key) {
       if (!has_ended(store, key)) {
         // Release 0.1.0 and concurrent AP removals can leave the TTL of an empty collection.

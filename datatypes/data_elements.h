@@ -154,7 +154,7 @@ inline DataResult remove(DataStore& store, const Args& args, DataType type) {
 // them. Was the key there?
 template <class Visit>
 bool each_row(DataStore& store, const std::string& key, const Visit& visit) {
-  if (store.expires() && store.has(expiry_name(key))) visit(expiry_name(key));
+  if (store.context().expires() && store.has(expiry_name(key))) visit(expiry_name(key));
   bool any = store.has(key);
   if (any) visit(key);
   const std::uint64_t generation = generation_of(store, key);

@@ -15,15 +15,15 @@ std::optional<std::int64_t> deadline_of(const DataStore& store, const std::strin
                                         bool absolute) {
   const auto given = integer(ms);
   if (!given) return std::nullopt;
-  const std::int64_t unix_epoch = -store.unix_offset().value_or(0);
-  std::int64_t origin = *given > 0 ? store.latest_now() : store.earliest_now();
+  const std::int64_t unix_epoch = -store.context().unix_offset().value_or(0);
+  std::int64_t origin = *given > 0 ? store.context().latest_now() : store.context().earliest_now();
   if (absolute) origin = unix_epoch;
   if (*given >= kNever - origin || *given <= -kNever) return std::nullopt;
   return std::max(origin + *given, unix_epoch);
 }
 
 bool is_deadline_option(const DataStore& store, const std::string& word) {
-  return word == "px" || (word == "pxat" && store.unix_offset());
+  return word == "px" || (word == "pxat" && store.context().unix_offset());
 }
 
 DataResult no_such_time() { return error("ERR invalid expire time"); }
@@ -31,7 +31,9 @@ DataResult no_such_time() { return error("ERR invalid expire time"); }
 // In CP mode, a deadline in the past removes the key at once.
 void set_deadline(DataStore& store, const std::string& key, std::int64_t deadline) {
   store.set_moment(key, deadline);
-  if (store.decides() && !store.legacy_rules() && deadline <= store.now()) end_key(store, key);
+  if (store.context().decides() && !store.context().legacy_rules() &&
+      deadline <= store.context().now())
+    end_key(store, key);
 }
 
 CollectionKind collection_kind(const DataStore& store, const std::string& key) {
@@ -43,13 +45,13 @@ CollectionKind collection_kind(const DataStore& store, const std::string& key) {
 }  // namespace
 
 std::optional<std::int64_t> moment_of(const DataStore& store, const std::string& key) {
-  const auto moment = store.expires() ? store.moment(key) : std::nullopt;
+  const auto moment = store.context().expires() ? store.moment(key) : std::nullopt;
   return moment && *moment < kNever ? moment : std::nullopt;
 }
 
 bool has_ended(const DataStore& store, const std::string& key) {
   const auto moment = moment_of(store, key);
-  return moment && *moment <= store.now();
+  return moment && *moment <= store.context().now();
 }
 
 std::optional<CollectionKind> holds_collection(const DataStore& store, const std::string& key) {
@@ -65,8 +67,8 @@ DataError not_a_string(CollectionKind kind) {
 }
 
 DataResult not_a_string(const DataStore& store, const std::string& key) {
-  return store.legacy_rules() ? wrong_type()
-                              : DataResult{not_a_string(collection_kind(store, key))};
+  return store.context().legacy_rules() ? wrong_type()
+                                        : DataResult{not_a_string(collection_kind(store, key))};
 }
 
 std::uint64_t expiring_keys(const Table& table) {
@@ -97,7 +99,7 @@ bool end_some(DataStore& store, const std::string& key, std::size_t& left) {
 }
 
 void stay(DataStore& store, const std::string& key) {
-  if (store.expires() && store.has(expiry_name(key))) store.erase(expiry_name(key));
+  if (store.context().expires() && store.has(expiry_name(key))) store.erase(expiry_name(key));
 }
 
 void put_keeping_moment(DataStore& store, const std::string& key, std::string value) {
@@ -107,7 +109,7 @@ void put_keeping_moment(DataStore& store, const std::string& key, std::string va
 }
 
 void forget_moments(DataStore& store, const KeyBounds& bounds) {
-  if (!store.expires() || bounds.empty()) return;
+  if (!store.context().expires() || bounds.empty()) return;
   std::vector<std::string> rows;
   const auto look_at = [&](ByteView row) {
     const std::string key(row.substr(expiry_set().size()));
@@ -134,7 +136,7 @@ bool counts_time(const DataRequest& request) {
 
 // Others have been told since that a key is gone, so what is left of one may go later.
 DataResult end(DataStore& store, const Args& args) {
-  if (store.decides() && !store.legacy_rules()) {
+  if (store.context().decides() && !store.context().legacy_rules()) {
     std::size_t inline_rows = kInlineRemovalRows, reclaimed_rows = kReclaimedAtOnce;
     for (const std::string& key : std::span(args).subspan(1)) {
       if (is_client_collection(key)) {
@@ -172,14 +174,15 @@ DataResult set(DataStore& store, const Args& args) {
       return error("ERR syntax error");
     }
   }
-  if ((if_absent || if_there) && !store.decides()) return cannot_decide();
+  if ((if_absent || if_there) && !store.context().decides()) return cannot_decide();
   std::optional<std::string> old = store.get(key);
   if (get && !old && has_collection(store, key)) return not_a_string(store, key);
   const bool there = old || has_collection(store, key);
   if (there ? if_absent : if_there) return get ? optional(std::move(old)) : DataResult();
   if (!old && there) {
     // KEEPTTL also keeps the TTL of a collection that the string replaces.
-    if (!store.legacy_rules() && std::exchange(keeps_moment, false)) moment = moment_of(store, key);
+    if (!store.context().legacy_rules() && std::exchange(keeps_moment, false))
+      moment = moment_of(store, key);
     remove_key(store, key);
   }
   if (keeps_moment) {
@@ -196,7 +199,7 @@ DataResult pexpire(DataStore& store, const Args& args) {
   const std::string& key = args[1];
   const auto moment = deadline_of(store, args[2], args[0] == "pexpireat");
   if (!moment) return no_such_time();
-  if (args.size() > 3 && !store.decides()) return cannot_decide();
+  if (args.size() > 3 && !store.context().decides()) return cannot_decide();
   if (!store.has(key) && !has_collection(store, key)) return number(0);
   const auto old = moment_of(store, key);
   for (std::size_t i = 3; i < args.size(); ++i) {
@@ -207,7 +210,7 @@ DataResult pexpire(DataStore& store, const Args& args) {
                                          : !old || *moment < *old;
     if (!holds) return number(0);
   }
-  if (*moment <= store.earliest_now()) {
+  if (*moment <= store.context().earliest_now()) {
     remove_key(store, key);
   } else {
     store.set_moment(key, *moment);
@@ -218,13 +221,13 @@ DataResult pexpire(DataStore& store, const Args& args) {
 DataResult pttl(DataStore& store, const Args& args) {
   if (!store.has(args[1]) && !has_collection(store, args[1])) return {std::int64_t{-2}};
   const auto moment = moment_of(store, args[1]);
-  return {moment ? std::max<std::int64_t>(*moment - store.now(), 0) : -1};
+  return {moment ? std::max<std::int64_t>(*moment - store.context().now(), 0) : -1};
 }
 
 DataResult pexpiretime(DataStore& store, const Args& args) {
   if (!store.has(args[1]) && !has_collection(store, args[1])) return {std::int64_t{-2}};
   const auto moment = moment_of(store, args[1]);
-  return {moment ? *moment + store.unix_offset().value_or(0) : -1};
+  return {moment ? *moment + store.context().unix_offset().value_or(0) : -1};
 }
 
 DataResult persist(DataStore& store, const Args& args) {

@@ -119,7 +119,7 @@ std::optional<Scored> join_scores(DataStore& store, const Weighing& how,
   // release 0.1.0's order of the arguments must be kept for its commands.
   std::vector<std::size_t> order(operands.size());
   std::iota(order.begin(), order.end(), std::size_t{0});
-  const bool legacy = store.legacy_rules();
+  const bool legacy = store.context().legacy_rules();
   if (joint != Joint::kDiff && !legacy) {
     std::ranges::stable_sort(order, {}, [&](std::size_t i) { return operands[i].size(); });
   }

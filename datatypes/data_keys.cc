@@ -30,7 +30,7 @@ std::optional<DataResult> put_under(DataStore& store, const std::string& from,
       rows.push_back({type, std::string(element), std::string(value)});
     });
     if (!fits) return too_long();
-    if (type == DataType::kRegister && elements.size() > 0 && !store.decides()) {
+    if (type == DataType::kRegister && elements.size() > 0 && !store.context().decides()) {
       return error(
           "ERR refused: a register cannot be copied or renamed in AP mode, because other replicas "
           "may write to it concurrently. Nothing changed. Write its value to the new key instead");
@@ -63,7 +63,7 @@ DataResult copy(DataStore& store, const Args& args) {
   const bool replaces = args.size() == 4 && is(args[3], "replace");
   if (args.size() > 3 && !replaces) return error("ERR syntax error");
   if (args[1] == args[2]) return error("ERR source and destination objects are the same");
-  if (!replaces && !store.decides()) return cannot_decide();
+  if (!replaces && !store.context().decides()) return cannot_decide();
   if (!has_any(store, args[1]) || (!replaces && has_any(store, args[2]))) return number(0);
   if (auto no = put_under(store, args[1], args[2])) return *std::move(no);
   return number(1);
@@ -79,7 +79,7 @@ DataResult rename(DataStore& store, const Args& args) {
 }
 
 DataResult renamenx(DataStore& store, const Args& args) {
-  if (!store.decides()) return cannot_decide();
+  if (!store.context().decides()) return cannot_decide();
   if (!has_any(store, args[1])) return no_such_key();
   if (has_any(store, args[2])) return number(0);
   if (auto no = put_under(store, args[1], args[2])) return *std::move(no);

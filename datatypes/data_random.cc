@@ -192,7 +192,7 @@ DataResult spop(DataStore& store, const Args& args) {
   Rng rng = rng_of(args[2]);
   std::vector<DataResult> out;
   const auto wanted = static_cast<std::size_t>(*count);
-  for (std::string& element : store.legacy_rules()
+  for (std::string& element : store.context().legacy_rules()
                                   ? legacy_draw(store, set, wanted, rng)
                                   : draw(store, set, DataType::kSet, wanted, rng)) {
     store.erase(set.at(element));

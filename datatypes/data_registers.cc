@@ -105,7 +105,7 @@ DataResult mv_set(DataStore& store, const Args& args) {
   }
   // Also what has not come here yet.
   for (const std::string& name : replaced) store.erase(named(key, kValue, name));
-  std::string name = store.unique_name();
+  std::string name = store.context().unique_name();
   while (store.has(named(key, kValue, name))) name += '+';  // twice in one transaction
   store.put(named(key, kValue, name), args[2]);
   return {DataWord{"OK"}};

@@ -51,7 +51,7 @@ Addition read_addition(ByteView row) {
 // The words "cleared" that stand, one behind the other.
 std::string words_of(const DataStore& store, const Elements& set) {
   std::string words;
-  if (store.decides() || !store.expires()) return words;
+  if (store.context().decides() || !store.context().expires()) return words;
   const std::string from = expiry_name(set.at(std::string(1, kCleared)));
   store.names(from, end_of_additions(from), [&](ByteView row) {
     words += row.substr(from.size());
@@ -61,7 +61,8 @@ std::string words_of(const DataStore& store, const Elements& set) {
 }
 
 bool is_removed(const DataStore& store, const std::string& additions) {
-  return !store.decides() && store.expires() && store.has(expiry_name(additions));
+  return !store.context().decides() && store.context().expires() &&
+         store.has(expiry_name(additions));
 }
 
 std::vector<std::string> rows_of(const DataStore& store, const std::string& additions) {
@@ -109,7 +110,7 @@ DataResult rw_add(DataStore& store, const Args& args) {
     const std::string additions = additions_of(set, element);
     const bool present = is_in(store, additions, words);
     // In AP mode a repeated addition is written too, because it can conflict with a removal.
-    if (present && store.decides()) continue;
+    if (present && store.context().decides()) continue;
     added += present ? 0 : 1;
     if (is_removed(store, additions)) store.erase(expiry_name(additions));
     store.keep(additions + words);
@@ -127,7 +128,7 @@ DataResult rw_rem(DataStore& store, const Args& args) {
     if (is_in(store, additions, words)) ++removed;
     for (const std::string& row : rows_of(store, additions)) store.erase(row);
     // Also of what is not here, and said anew each time: another may add it at this moment.
-    if (!store.decides()) store.set_moment(additions, kNever);
+    if (!store.context().decides()) store.set_moment(additions, kNever);
   }
   return number(removed);
 }
@@ -142,9 +143,9 @@ DataResult rw_clear(DataStore& store, const Args& args) {
     rows.emplace_back(row);
     return true;
   });
-  if (!store.decides()) {
+  if (!store.context().decides()) {
     std::string word(1, kCleared);
-    put_u64_be(word, xxh3(store.unique_name()));
+    put_u64_be(word, xxh3(store.context().unique_name()));
     // Who has not seen those before has not seen this one either.
     const std::string before = words_of(store, set);
     for (std::size_t at = 0; at < before.size(); at += kClearIdBytes) {

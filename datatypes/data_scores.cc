@@ -25,9 +25,9 @@ std::optional<double> score_at(const DataStore& store, const std::string& name) 
 // An infinite score is written like one of ZADD. So is a fraction in a store that cannot merge it.
 void add_score(DataStore& store, const std::string& name, double by, double sum) {
   constexpr double kExact = 9007199254740992;  // 2^53
-  if (store.merges_floats() && std::isfinite(sum)) {
+  if (store.context().merges_floats() && std::isfinite(sum)) {
     store.add_up_to(name, score_text(sum), CounterKind::kScore);
-  } else if (!store.merges_floats() && std::trunc(by) == by && std::abs(by) < kExact) {
+  } else if (!store.context().merges_floats() && std::trunc(by) == by && std::abs(by) < kExact) {
     store.add(name, static_cast<std::int64_t>(by));
   } else {
     store.put(name, score_text(sum));
@@ -224,7 +224,8 @@ DataResult zadd(DataStore& store, const Args& args) {
   if (adds && args.size() - first > 2) {
     return error("ERR INCR option supports a single increment-element pair");
   }
-  if ((if_absent || if_there || if_greater || if_less) && !store.decides()) return cannot_decide();
+  if ((if_absent || if_there || if_greater || if_less) && !store.context().decides())
+    return cannot_decide();
   std::vector<double> scores;
   for (std::size_t i = first; i < args.size(); i += 2) {
     const auto score = score_of(args[i]);
@@ -238,7 +239,7 @@ DataResult zadd(DataStore& store, const Args& args) {
     const std::string name = set.at(args[first + 2 * i + 1]);
     const auto old = score_at(store, name);
     const double score = adds ? old.value_or(0) + scores[i] : scores[i];
-    if (old && if_absent && adds && !store.legacy_rules()) return {};
+    if (old && if_absent && adds && !store.context().legacy_rules()) return {};
     if (std::isnan(score)) return error("ERR resulting score is not a number (NaN)");
     const bool skipped =
         old ? if_absent || (if_greater && score <= *old) || (if_less && score >= *old) : if_there;
@@ -253,7 +254,7 @@ DataResult zadd(DataStore& store, const Args& args) {
       return {score};
     }
     // In AP mode an unchanged score is written too, so that it wins over a concurrent removal.
-    if (!old || *old != score || !store.decides()) store.put(name, score_text(score));
+    if (!old || *old != score || !store.context().decides()) store.put(name, score_text(score));
   }
   return number(changes ? added + changed : added);
 }

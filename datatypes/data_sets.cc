@@ -105,7 +105,7 @@ DataResult smismember(DataStore& store, const Args& args) {
 DataResult smove(DataStore& store, const Args& args) {
   const Elements from(store, args[1], DataType::kSet), into(store, args[2], DataType::kSet);
   if (!from.usable()) return wrong_type();
-  if (from.size() == 0 && !store.legacy_rules()) return number(0);
+  if (from.size() == 0 && !store.context().legacy_rules()) return number(0);
   if (!into.usable()) return wrong_type();
   const std::string& element = args[3];
   if (!store.has(from.at(element))) return number(0);

@@ -10,7 +10,7 @@ namespace capstan::data {
 namespace {
 
 bool changes_generations(const DataStore& store) {
-  return store.decides() && !store.legacy_rules();
+  return store.context().decides() && !store.context().legacy_rules();
 }
 
 // Generation 0 can be used again only when no row of any generation is left.
@@ -33,7 +33,7 @@ bool remove_key(DataStore& store, const std::string& key, RemovalCause cause,
                 std::size_t& allowance) {
   const bool expired = cause == RemovalCause::kExpiry;
   const auto erase = [&](const std::string& row) { expired ? store.end(row) : store.drop(row); };
-  if (!expired && store.defers_removal()) {
+  if (!expired && store.context().defers_removal()) {
     if (has_ended(store, key)) return false;
     std::size_t elements = 0;
     if (has_collection(store, key)) {
@@ -48,7 +48,7 @@ bool remove_key(DataStore& store, const std::string& key, RemovalCause cause,
   if (!changes_generations(store)) return each_row(store, key, erase);
 
   const bool has_string = store.has(key);
-  if (store.expires() && store.has(expiry_name(key))) erase(expiry_name(key));
+  if (store.context().expires() && store.has(expiry_name(key))) erase(expiry_name(key));
   if (has_string) erase(key);
   if (collections(store.table()) == 0) return has_string;
 
@@ -70,7 +70,7 @@ bool remove_key(DataStore& store, const std::string& key, RemovalCause cause,
   }
   for (const std::string& collection : live) store.put(expiry_name(collection), "0");
   store.put(generation_name(key), std::to_string(generation + 1));
-  store.retired(key, expired);
+  store.context().retired(key, expired);
   return true;
 }
 
@@ -80,7 +80,7 @@ bool remove_key(DataStore& store, const std::string& key, RemovalCause cause) {
 }
 
 void clear_metadata_if_empty(DataStore& store, const std::string& key) {
-  const bool has_expiry = store.expires() && store.has(expiry_name(key));
+  const bool has_expiry = store.context().expires() && store.has(expiry_name(key));
   if (!has_expiry && !(changes_generations(store) && store.has(generation_name(key)))) return;
   if (store.has(key) || has_collection(store, key)) return;
   if (has_expiry) store.erase(expiry_name(key));

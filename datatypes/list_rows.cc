@@ -19,10 +19,10 @@ constexpr std::size_t kListChunkRowsMax = 32;
 class ListEventScope {
  public:
   ListEventScope(DataStore& store, std::string_view event) : store_(store) {
-    store_.name_list_event(event);
+    store_.context().name_list_event(event);
   }
   ListEventScope(const ListEventScope&) = delete;
-  ~ListEventScope() { store_.name_list_event({}); }
+  ~ListEventScope() { store_.context().name_list_event({}); }
 
  private:
   DataStore& store_;
@@ -88,7 +88,7 @@ void ListRows::visit(End from, std::size_t count, const RowVisitor& visitor) con
 std::optional<std::string> ListRows::position_for(std::size_t index) const {
   const std::string left = index > 0 ? position_at(index - 1) : "";
   const std::string right = index < size() ? position_at(index) : "";
-  auto position = sequence::position_between(left, right, store_.next_author());
+  auto position = sequence::position_between(left, right, store_.context().next_author());
   if (position && is_too_long(rows_, *position)) return std::nullopt;
   return position;
 }
@@ -96,17 +96,18 @@ std::optional<std::string> ListRows::position_for(std::size_t index) const {
 bool ListRows::push(End end, std::span<const std::string> values) {
   if (rows_.name().size() + sequence::kEndPositionBytesMax > kKeyBytesMax) return false;
   const std::size_t total = size();
-  std::optional<std::string> position = total == 0
-                                            ? sequence::first_position(end, store_.next_author())
-                                            : position_for(end == End::kHead ? 0 : total);
+  std::optional<std::string> position =
+      total == 0 ? sequence::first_position(end, store_.context().next_author())
+                 : position_for(end == End::kHead ? 0 : total);
   if (!position) return false;
   const ListEventScope scope(store_, end == End::kHead ? "lpush" : "rpush");
   for (const std::string& value : values) {
     CAPSTAN_ASSERT(position.has_value());
     store_.put(rows_.at(*position), value);
     if (&value == &values.back()) break;
-    position = end == End::kHead ? sequence::position_between("", *position, store_.next_author())
-                                 : sequence::position_between(*position, "", store_.next_author());
+    position = end == End::kHead
+                   ? sequence::position_between("", *position, store_.context().next_author())
+                   : sequence::position_between(*position, "", store_.context().next_author());
   }
   return true;
 }

@@ -16,7 +16,7 @@
 namespace capstan::ap {
 
 // Rows as cells: numbers that both sides of a cut add to, elements that come and go.
-class ReplicaData final : public DataStore {
+class ReplicaData final : public EngineStore {
  public:
   ReplicaData(Replica& replica, const Table& table, Executed& done)
       : replica_(replica), table_(table), done_(done) {}

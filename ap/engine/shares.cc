@@ -19,7 +19,7 @@ void Shares::inherit(DataStore& store, const std::string& key) {
     const GroupMember* had = members_.group().find(member_of(name));
     // An unknown owner is CP mode, a member of an earlier epoch or one from before a restore.
     if (part > 0 && (had == nullptr || had->standing == Standing::kRemoved)) {
-      data::pass_on(store, key, name, store.member(), part);
+      data::pass_on(store, key, name, store.context().member(), part);
     }
   }
 }

@@ -13,7 +13,7 @@
 
 namespace capstan::cp {
 
-class MvccData final : public DataStore {
+class MvccData final : public EngineStore {
  public:
   // `has_limits`: the command has a budget, which a node adds only at cluster version 2.
   MvccData(Mvcc& mvcc, const Leases& leases, bool has_limits = false)

@@ -14,7 +14,7 @@
 
 namespace capstan::test {
 
-class TableStore final : public DataStore {
+class TableStore final : public EngineStore {
  public:
   DataResult run(std::vector<std::string> args) { return run_data(*this, {std::move(args)}); }
   void build_indexes() {

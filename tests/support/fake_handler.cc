@@ -63,7 +63,7 @@ class FakeRange final : public RangeStream {
 }  // namespace
 
 // Rows of the map, for the commands on numbers and collections.
-class FakeHandler::Data final : public DataStore {
+class FakeHandler::Data final : public EngineStore {
  public:
   explicit Data(FakeHandler& handler) : handler_(handler) {}
   std::optional<std::string> get(const std::string& name) const override {
