@@ -5,6 +5,8 @@
 #include <iterator>
 
 #include "core/api/key_range.h"
+#include "core/api/switch_phase.h"
+#include "core/util/check.h"
 #include "core/util/limits.h"
 #include "cp/raft/mutants.h"
 #include "cp/state/txn.h"
@@ -74,6 +76,25 @@ Refusal not_in_cp(const KeyspaceRule& rule) {
   return {Reason::kWrongEpoch, "refused: the keyspace " + text_of(rule) +
                                    " is no longer in CP mode. Not applied; try again."};
 }
+
+// Asserts that the command in its scope makes a legal transition, unless it creates or drops the
+// keyspace.
+class PhaseCheck {
+ public:
+  PhaseCheck(const KeyspaceRules& rules, const std::string& prefix)
+      : rules_(rules), prefix_(prefix) {
+    if (const KeyspaceRule* rule = rules_.find(prefix_)) before_ = phase_of(*rule);
+  }
+  ~PhaseCheck() {
+    const KeyspaceRule* rule = rules_.find(prefix_);
+    if (before_ && rule != nullptr) CAPSTAN_ASSERT(may_follow(*before_, phase_of(*rule)));
+  }
+
+ private:
+  const KeyspaceRules& rules_;
+  const std::string& prefix_;
+  std::optional<SwitchPhase> before_;
+};
 
 Refusal changed_since() {
   return {Reason::kWrongEpoch,
@@ -345,6 +366,7 @@ KeyspaceRule Keyspaces::leaving_first(KeyspaceRule rule) {
 std::optional<Refusal> Keyspaces::apply(const KeyspaceRequest& change) {
   using Action = KeyspaceRequest::Action;
   if (auto no = refusal(change)) return no;
+  const PhaseCheck check(rules_, change.rule.prefix);
   if (change.action > Action::kOrphans) {
     const KeyspaceRule rule = *rules_.find(change.rule.prefix);
     const bool merges = change.action == Action::kMergeOrphans;
@@ -366,6 +388,7 @@ std::optional<Refusal> Keyspaces::apply(const KeyspaceRequest& change) {
 }
 
 std::optional<Refusal> Keyspaces::apply(const KeyspaceStep& step, const Actor& by) {
+  const PhaseCheck check(rules_, step.prefix);
   const std::string before = encode_progress();
   std::optional<Refusal> refusal = apply_step(step, by);
   if (refusal && encode_progress() != before) store_progress();

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "ap/gossip/members.h"
+#include "core/api/switch_phase.h"
 #include "core/util/clock_offsets.h"
 #include "core/util/limits.h"
 #include "core/util/trace.h"
@@ -129,13 +130,14 @@ bool KeyspaceGroups::has_taken(const std::string& request_id) const {
 // What this node says of its copy, where it is asked.
 std::optional<CopyReport> KeyspaceGroups::copy_in(Group& group, const KeyspaceRule& rule) const {
   const ap::Engine* engine = find(rule.epoch);
-  if (rule.returning && (!rule.fenced || engine == nullptr)) return std::nullopt;
-  if (rule.returning && rule.within) return group.part.advance(rule, log_, *engine, config_.self);
-  if (rule.returning) return engine->report();
-  if (rule.leaving && group.takes_over) {
+  const SwitchPhase phase = phase_of(rule);
+  if (phase == SwitchPhase::kFenced && engine != nullptr) {
+    return rule.within ? group.part.advance(rule, log_, *engine, config_.self) : engine->report();
+  }
+  if (phase == SwitchPhase::kCopyToAp && group.takes_over) {
     return CopyReport{config_.self, std::string(cp::kMakesReady), group.takes_over->missing()};
   }
-  if (rule.leaving || rule.handed_over) return std::nullopt;
+  if (phase != SwitchPhase::kApStarting) return std::nullopt;
   if (group.began) return CopyReport{config_.self, {}, *group.began};
   // A rebuilt store gets the initial data from its peers, so it confirms their report.
   if (engine == nullptr || engine->filling() || rule.copies.empty()) return std::nullopt;

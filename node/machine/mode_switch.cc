@@ -5,6 +5,7 @@
 
 #include "ap/engine/left_out_expiry.h"
 #include "ap/gossip/members.h"
+#include "core/api/switch_phase.h"
 #include "core/util/limits.h"
 #include "core/util/trace.h"
 #include "datatypes/element.h"
@@ -76,63 +77,71 @@ bool ModeSwitch::awaits_copies(const KeyspaceRule& rule, const std::vector<Membe
 }
 
 void ModeSwitch::lead(const KeyspaceRule& rule, Now now) {
-  KeyspaceStep step{.prefix = rule.prefix, .about = rule.asked()};
-  step.members = log_.raft().config().holders();
   if (rule.mode == Mode::kCp && rule.within) return clear_group(rule);
-  std::erase_if(step.members, [&](MemberId member) {
-    return rule.returning && member != self_ &&
-           std::ranges::find(rule.without, member) != rule.without.end();
-  });
-  if (rule.returning && !rule.fenced) {
-    const auto is_there = [&](MemberId member) {
-      return member == self_ || log_.raft().connected(member);
-    };
-    // Who belongs to the group and is still to come to the log would not hear of the fence.
-    const auto hears = [&](const Member& member) {
-      return std::ranges::find(step.members, member.id) != step.members.end() ||
-             std::ranges::find(rule.without, member.id) != rule.without.end();
-    };
-    const bool all_there =
-        std::ranges::all_of(step.members, is_there) &&
-        (engine_ == nullptr || std::ranges::all_of(engine_->members().present(), hears));
-    if (!all_there) {
-      if (now.monotonic - since_ >= kReportsWithin) give_up(rule, "a member is unreachable");
+  KeyspaceStep step{.prefix = rule.prefix, .about = rule.asked(), .members = participants(rule)};
+  switch (phase_of(rule)) {
+    case SwitchPhase::kCopyToAp:
+      step.kind = KeyspaceStep::Kind::kLeave;
+      if (!awaits_copies(rule, step.members, now)) steps_.say(std::move(step));
       return;
-    }
-    if (engine_ != nullptr && any_leaves(engine_->members().group(), step.members)) {
-      if (now.monotonic - since_ >= kReportsWithin) give_up(rule, "a member is being removed");
+    case SwitchPhase::kApStarting:
+    case SwitchPhase::kAp:
+      return release_rows(rule, std::move(step));
+    case SwitchPhase::kCopyToCp:
+      return fence(rule, std::move(step), now.monotonic - since_);
+    case SwitchPhase::kFenced:
+      return cut_over(rule, std::move(step), now.monotonic - since_);
+    case SwitchPhase::kAwaitsOrphans:  // see node/machine/orphans.h
+    case SwitchPhase::kCp:
       return;
-    }
-    if (now.monotonic - since_ >= kCarriesAtMost) {
-      return give_up(rule, "its rows change faster than they can be copied to the Raft log");
-    }
-    if (!carry(rule)) return;
-    step.kind = KeyspaceStep::Kind::kFence;
-    return steps_.say(std::move(step));
   }
-  if (rule.returning) {
-    const bool agree = cp::copies_agree(rule, step.members);
-    if (agree && now.monotonic - since_ < kCarriesAtMost) {
-      if (!carry(rule)) return;
-      step.kind = KeyspaceStep::Kind::kArrive;
-      step.batch = carried_.batches;
-      step.siblings_dropped = carried_.dropped.size();
-      return steps_.say(std::move(step));
-    }
-    if (now.monotonic - since_ < kReportsWithin) return;
-    return give_up(rule, agree ? "its rows were not committed to the Raft log in time"
-                               : "not every member reported its state");
-  }
-  // Who came later is waited for only where none of them is left.
-  const auto came_later = [&](MemberId member) {
-    return std::ranges::find(rule.founders, member) == rule.founders.end();
+}
+
+// A switch to AP mode waits for members that joined later only if no founder is left.
+std::vector<MemberId> ModeSwitch::participants(const KeyspaceRule& rule) const {
+  std::vector<MemberId> members = log_.raft().config().holders();
+  const auto is_exempt = [&](MemberId member) {
+    return rule.returning ? member != self_ && std::ranges::count(rule.without, member) > 0
+                          : std::ranges::count(rule.founders, member) == 0;
   };
-  if (!std::ranges::all_of(step.members, came_later)) std::erase_if(step.members, came_later);
-  if (rule.leaving) {
-    if (awaits_copies(rule, step.members, now)) return;
-    step.kind = KeyspaceStep::Kind::kLeave;
-    return steps_.say(std::move(step));
+  if (rule.returning || !std::ranges::all_of(members, is_exempt)) std::erase_if(members, is_exempt);
+  return members;
+}
+
+void ModeSwitch::fence(const KeyspaceRule& rule, KeyspaceStep step, Micros elapsed) {
+  const auto is_reachable = [&](MemberId id) { return id == self_ || log_.raft().connected(id); };
+  // A replica that has not joined the Raft group yet would miss the fence.
+  const auto is_covered = [&](const Member& member) {
+    return std::ranges::count(step.members, member.id) > 0 ||
+           std::ranges::count(rule.without, member.id) > 0;
+  };
+  if (!std::ranges::all_of(step.members, is_reachable) ||
+      (engine_ != nullptr && !std::ranges::all_of(engine_->members().present(), is_covered))) {
+    if (elapsed >= kReportsWithin) give_up(rule, "a member is unreachable");
+  } else if (engine_ != nullptr && any_leaves(engine_->members().group(), step.members)) {
+    if (elapsed >= kReportsWithin) give_up(rule, "a member is being removed");
+  } else if (elapsed >= kCarriesAtMost) {
+    give_up(rule, "its rows change faster than they can be copied to the Raft log");
+  } else if (carry(rule)) {
+    step.kind = KeyspaceStep::Kind::kFence;
+    steps_.say(std::move(step));
   }
+}
+
+void ModeSwitch::cut_over(const KeyspaceRule& rule, KeyspaceStep step, Micros elapsed) {
+  if (!cp::copies_agree(rule, step.members)) {
+    if (elapsed >= kReportsWithin) give_up(rule, "not every member reported its state");
+  } else if (elapsed >= kCarriesAtMost) {
+    give_up(rule, "its rows were not committed to the Raft log in time");
+  } else if (carry(rule)) {
+    step.kind = KeyspaceStep::Kind::kArrive;
+    step.batch = carried_.batches;
+    step.siblings_dropped = carried_.dropped.size();
+    steps_.say(std::move(step));
+  }
+}
+
+void ModeSwitch::release_rows(const KeyspaceRule& rule, KeyspaceStep step) {
   // At cluster version 1, this step would delete the TTLs of all CP keyspaces.
   const cp::Mvcc& mvcc = log_.mvcc();
   if (rule.prefix.empty() && mvcc.moments().any() && !mvcc.clock().absolute()) return;

@@ -48,6 +48,11 @@ class ModeSwitch {
   void report(const KeyspaceRule& rule);
   bool awaits_copies(const KeyspaceRule& rule, const std::vector<MemberId>& of, Now now);
   void lead(const KeyspaceRule& rule, Now now);
+  std::vector<MemberId> participants(const KeyspaceRule& rule) const;
+  // The leader's work in each phase. `elapsed` counts from the start of the phase.
+  void fence(const KeyspaceRule& rule, KeyspaceStep step, Micros elapsed);
+  void cut_over(const KeyspaceRule& rule, KeyspaceStep step, Micros elapsed);
+  void release_rows(const KeyspaceRule& rule, KeyspaceStep step);
   bool carry(const KeyspaceRule& rule);
   struct Batch;
   void add_rows(Batch& batch, const KeyspaceRule& rule);
