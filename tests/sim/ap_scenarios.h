@@ -103,7 +103,8 @@ inline std::string expired_keys_arrive_in_sync() {
   world.cluster.node(writer).crash(false);
   world.cluster.wait(kSecond);
   Request removal = request_of(MemberChangeRequest{.action = MemberChangeRequest::Action::kRemove,
-                                                   .member = world.cluster.node(writer).id(), .force = true});
+                                                   .member = world.cluster.node(writer).id(),
+                                                   .force = true});
   removal.timeout = 200 * kMillisecond;
   world.cluster.node(reclaimer).submit(std::move(removal), [](const Reply&) {});
   REQUIRE(world.cluster.within(
