@@ -129,8 +129,17 @@ std::optional<Micros> LeaseClock::local_time() {
   return Mutants::on(Mutant::kDeadlineNotAwaited) ? std::nullopt : local_time_;
 }
 
+bool LeaseClock::reads_expired_orphan(const RequestBody& body) const {
+  const Keyspaces& keyspaces = ctx_.machine.keyspaces();
+  return keyspaces.orphan_expiry().names_expired_key(keyspaces.rules(), body,
+                                                     ctx_.now.wall / kMillisecond) &&
+         ctx_.config.cluster_version() >= ClusterVersion::k2 &&
+         !Mutants::on(Mutant::kExpiredOrphanRead);
+}
+
 bool LeaseClock::read_must_wait(const RequestBody& body, Micros since) {
   constexpr Micros kWaitMax = kSecond, kStaleAfter = 1'500 * kMillisecond;
+  if (ctx_.since(since) < kWaitMax && reads_expired_orphan(body)) return true;
   const Mvcc& mvcc = ctx_.machine.mvcc();
   if (!mvcc.moments().any() || !uses_wall_time()) return false;
   if (!mvcc.clock().absolute()) return true;

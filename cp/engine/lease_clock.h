@@ -52,6 +52,8 @@ class LeaseClock {
   // Whether a linearizable read that arrived at `since` must wait for the logged time: it names a
   // key that had expired by then, or a new leader has not logged the time yet. Waits 1 s at most.
   bool read_must_wait(const RequestBody& body, Micros since);
+  // Whether a read would show a merged orphan that has expired (cp/state/orphan_expiry.h).
+  bool reads_expired_orphan(const RequestBody& body) const;
   // The time for a serializable read, or nullopt if it is unknown or not needed.
   std::optional<Micros> local_time();
   // Transactions that delete the expired keys of a write. The caller submits them first, so that

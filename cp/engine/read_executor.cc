@@ -103,6 +103,10 @@ std::optional<Refusal> ReadExecutor::admit(const Read& read, Reply& out) {
     Touched touched(rules);
     std::visit(touched, read.body);
     if (auto no = keyspace_refusal(touched)) return no;
+    if (leases_.reads_expired_orphan(read.body)) {
+      return Refusal{Reason::kRecovering,
+                     "refused: the orphans of this keyspace are being merged; try again shortly."};
+    }
     if (touched.rule() != nullptr) {
       out.mode = touched.rule()->mode;
       out.epoch = touched.rule()->epoch;

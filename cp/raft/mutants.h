@@ -68,6 +68,7 @@ enum class Mutant {
   kReleasedGroupsRead = 84,       // a catch-up reads groups that the retention no longer keeps
   kExpiredKeyRead = 85,           // a range returns keys that have expired and are not deleted yet
   kDeadlineNotAwaited = 86,       // a request uses the logged time although a deadline has passed
+  kExpiredOrphanRead = 87,        // a read returns a merged orphan before its past TTL is set
 };
 
 struct Mutants {

@@ -10,6 +10,7 @@
 #include "datatypes/data_expiry.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
+#include "engine/request_keys.h"
 
 namespace capstan::cp {
 namespace {
@@ -180,6 +181,21 @@ std::vector<Orphan> OrphanExpiry::pending(const KeyspaceRule& rule, std::size_t 
   }
   if (keys.empty()) pending_.erase(found);
   return orphans;
+}
+
+bool OrphanExpiry::names_expired_key(const KeyspaceRules& rules, const RequestBody& request,
+                                     std::int64_t unix_ms) const {
+  bool found = false;
+  for (const auto& [epoch, keys] : pending_) {
+    each_named_range(request, [&](const KeyBounds& bounds) {
+      for (auto at = keys.lower_bound(bounds.from);
+           !found && at != keys.end() && bounds.contains(at->first); ++at) {
+        found = at->second.deadline <= unix_ms && rules.of(at->first).epoch == epoch &&
+                is_needed(at->first, at->second);
+      }
+    });
+  }
+  return found;
 }
 
 std::vector<TxnRequest> OrphanExpiry::transactions(const KeyspaceRule& rule,

@@ -54,6 +54,9 @@ class OrphanExpiry {
   // The TTLs that are merged but not set yet, as transactions and as orphans without a member.
   std::vector<TxnRequest> transactions(const KeyspaceRule& rule, std::size_t max) const;
   std::vector<Orphan> pending(const KeyspaceRule& rule, std::size_t max) const;
+  // Whether the request names a merged key whose TTL is not set yet and has ended by `unix_ms`.
+  bool names_expired_key(const KeyspaceRules& rules, const RequestBody& request,
+                         std::int64_t unix_ms) const;
 
  private:
   struct Pending {

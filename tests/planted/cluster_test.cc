@@ -6,6 +6,7 @@
 
 #include "ap/engine/mutants.h"
 #include "ap/wire/mutants.h"
+#include "cp/raft/mutants.h"
 #include "node/machine/lifecycle_mutants.h"
 #include "node/machine/mutants.h"
 #include "node/machine/orphan_mutants.h"
@@ -55,6 +56,13 @@ TEST_CASE("cluster mutants: a stopping member waits through a short outage") {
 
 TEST_CASE("cluster mutants: the deletion of another member's orphan is reported") {
   check_scenario_catches(node::mutants::orphan_delete_dropped, excluded_member_deletes_orphan);
+}
+
+TEST_CASE("cluster mutants: no read returns an expired orphan") {
+  cp::Mutants::set(static_cast<int>(cp::Mutant::kExpiredOrphanRead));
+  CHECK(expired_orphan_is_merged(false) != "");
+  cp::Mutants::set(0);
+  CHECK(expired_orphan_is_merged(false) == "");
 }
 
 TEST_CASE("cluster mutants: a detected rollback ends AP writes at once") {

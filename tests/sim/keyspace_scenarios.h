@@ -180,6 +180,42 @@ inline std::string excluded_member_deletes_orphan() {
   return is_listed || !world.has_key(leader, "k/a") ? "" : "the delete is lost";
 }
 
+// An orphan expires between its report and its merge. Every member is read during the merge.
+inline std::string expired_orphan_is_merged(bool serializable) {
+  using enum KeyspaceRequest::Action;
+  std::string violation;
+  QuietCluster world(Mode::kCp);
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kAp)));
+  REQUIRE(world.reaches_mode(0, "k/", Mode::kAp));
+  world.cluster.wait(2 * kSecond);
+  const int leader = world.leader(), writer = (leader + 1) % 3;
+  REQUIRE(leader >= 0);
+  world.cluster.net->drop = [](int, int, const node::PeerMessage& message) {
+    return QuietCluster::carries_ap_writes(message);
+  };
+  REQUIRE(world.insist(writer, redis_command({"set", "k/a", "v", "px", "3000"})));
+  KeyspaceRequest to_cp = QuietCluster::change(kSwitch, "k/", Mode::kCp);
+  to_cp.rule.without = {world.cluster.node(writer).id()};
+  REQUIRE(world.insist(leader, to_cp));
+  world.cluster.wait(4 * kSecond);
+
+  const auto check = [&](const Reply& reply) {
+    const auto* range = std::get_if<RangeResult>(&reply.body);
+    if (range != nullptr && range->count > 0) violation = "a read returns the expired key";
+    if (range == nullptr && !serializable) violation = reply.detail;
+  };
+  for (int i = 0; i < 600; ++i) {
+    world.cluster.world.after(Micros{50} * i, [&, i] {
+      const KeyRange range = i % 2 == 0 ? KeyRange{"k/a", ""} : KeyRange{"k/", "k0"};
+      world.cluster.node(i % 3).submit(RangeRequest{.range = range, .serializable = serializable},
+                                       check);
+    });
+  }
+  REQUIRE(world.insist(leader, QuietCluster::change(kMergeOrphans, "k/", Mode::kCp)));
+  world.cluster.wait(2 * kSecond);
+  return world.has_key(leader, "k/a") ? "the key stays" : violation;
+}
+
 // A member starts on a copy from before a switch to CP mode. A client writes to the old AP store
 // as soon as Raft has detected the rollback.
 inline std::string old_copy_is_detected() {

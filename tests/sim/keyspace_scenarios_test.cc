@@ -34,6 +34,11 @@ TEST_CASE("keyspaces: the deletion of another member's orphan is reported") {
   CHECK(excluded_member_deletes_orphan() == "");
 }
 
+TEST_CASE("keyspaces: no read returns an orphan that expired before its merge") {
+  CHECK(expired_orphan_is_merged(false) == "");
+  CHECK(expired_orphan_is_merged(true) == "");
+}
+
 TEST_CASE("keyspaces: an old copy refuses AP writes as soon as it is detected") {
   CHECK(old_copy_is_detected() == "");
 }
