@@ -51,7 +51,8 @@ Mode mode_of(const std::vector<NodeView>& nodes) {
 // The role, unless the lifecycle says more. --plain always prints the role.
 const std::string& state_of(const StatusResult& s) {
   const std::string& state = s.lifecycle.state;
-  const bool role_suffices = state.empty() || state == "serving" || s.role == "recovering";
+  const bool role_suffices =
+      state.empty() || state == "serving" || (s.role == "recovering" && state != "duplicate");
   return role_suffices ? s.role : state;
 }
 

@@ -413,9 +413,9 @@ std::optional<Refusal> Members::refusal(bool writes) const {
   if (now == Standing::kRemoved) {
     return Refusal{Reason::kRemoved,
                    "refused: " + config_.name +
-                       " was removed from the cluster and should be stopped. To rejoin, start it "
-                       "on an empty data directory with --listen, and list only the other members "
-                       "in --join."};
+                       " was removed from the cluster and stops. Keep its data directory, which "
+                       "may hold writes that no member has. To rejoin, start it on a new data "
+                       "directory with --listen, and list only the other members in --join."};
   }
   if (now == Standing::kLeaving && writes && somebody_stays(config_.self)) {
     return Refusal{Reason::kShuttingDown, "refused: " + config_.name +

@@ -106,6 +106,12 @@ TEST_CASE("status: a lost disk that only one node knows by name is no divergence
   CHECK(status_table(nodes).contains("divergent"));
 }
 
+TEST_CASE("status: a duplicate is not shown as recovering") {
+  auto nodes = views({{"n1", "leader", {"n2"}}, {"n2", "recovering", {"n1"}}}, Mode::kCp);
+  if (auto& status = nodes[1].status) status->lifecycle.state = "duplicate";
+  CHECK(status_table(nodes).contains("duplicate"));
+}
+
 TEST_CASE("status: recovering voters count in no quorum") {
   const auto nodes = views({{"n1", "follower", {"n2", "n3"}},
                             {"n2", "recovering", {"n1", "n3"}},
