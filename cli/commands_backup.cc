@@ -134,7 +134,7 @@ void report_backup(const Cli& cli, const VerifiedBackup& backup,
   if (manifest.version > 1) {
     done["taken"] = backup_time_text(manifest.time);
     for (const BackupStore& store : manifest.stores) {
-      done["stores"].push_back({{"mode", to_text(mode_of_store(store.id))},
+      done["stores"].push_back({{"mode", to_text(group_mode(store.id))},
                                 {"prefix", store.prefix},
                                 {"keys", store.keys}});
     }
@@ -154,7 +154,7 @@ int verify_backup(const Cli& cli, const std::string& path) {
   } else {
     text += "\ntaken from " + printable(manifest.member) + " at " + backup_time_text(manifest.time);
     for (const BackupStore& store : manifest.stores) {
-      text += store.id == kLogStore ? "\nCP keys" : "\nAP keys";
+      text += store.id == kRaftGroup ? "\nCP keys" : "\nAP keys";
       if (!store.prefix.empty()) text += " under " + printable(store.prefix);
       text += ": " + std::to_string(store.keys);
     }

@@ -18,6 +18,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/api/group_id.h"
 #include "core/util/types.h"
 
 namespace capstan {
@@ -164,9 +165,8 @@ struct KeyspaceRule {
 
   // Who holds its keys: all CP rules share one log; each AP rule has a group of its own. What is to
   // part from a group decides apart from it as soon as no member writes there any more.
-  std::pair<Mode, Epoch> group() const {
-    if (mode == Mode::kCp) return {mode, {}};
-    return {mode, within && !fenced ? within : epoch};
+  GroupId group() const {
+    return mode == Mode::kCp ? kRaftGroup : ap_group(within && !fenced ? within : epoch);
   }
   // Of the group that holds it in AP mode, now or soon; 0: none.
   Epoch ap_epoch() const { return mode == Mode::kAp ? epoch : leaving; }

@@ -46,7 +46,7 @@ std::string encode_backup_manifest(const BackupManifest& manifest) {
 }
 
 bool decode_backup_manifest(ByteView body, BackupManifest& manifest) {
-  const auto lists = [&manifest](Epoch id) {
+  const auto lists = [&manifest](GroupId id) {
     return std::ranges::find(manifest.stores, id, &BackupStore::id) != manifest.stores.end();
   };
   Reader in(body);
@@ -87,7 +87,7 @@ bool BackupEncoder::prepare_some() {
                              [](const auto& rows) { return rows && rows->sort_some(); });
 }
 
-bool BackupEncoder::needs_store(Epoch id) const {
+bool BackupEncoder::needs_store(GroupId id) const {
   const auto remaining = std::span(manifest().stores).subspan(keeps_stores_ ? 0 : store_);
   return std::ranges::find(remaining, id, &BackupStore::id) != remaining.end();
 }
@@ -199,7 +199,7 @@ Status BackupDecoder::read_manifest(ByteView bytes, Reader& in) {
                                           std::to_string(kBackupVersion));
   }
   if (manifest.version == 1) {
-    manifest.stores = {{kLogStore}};
+    manifest.stores = {{kRaftGroup}};
     stores_begun_ = 1;
     lacks_state_ = true;
   } else {
@@ -232,8 +232,8 @@ Status BackupDecoder::read_record(Reader& in) {
   }
   last_keys_[number] = key;
   const auto space = static_cast<Space>(number);
-  const Epoch store = manifest_->stores[stores_begun_ - 1].id;
-  const ByteView state_key = store == kLogStore ? cp::StateMachine::kStateKey : ap::kStateName;
+  const GroupId store = manifest_->stores[stores_begun_ - 1].id;
+  const ByteView state_key = store == kRaftGroup ? cp::StateMachine::kStateKey : ap::kStateName;
   if (space == Space::kMeta && key == state_key) lacks_state_ = false;
   return sink_ ? sink_(store, {space, std::string(key), std::string(value)}) : Status();
 }

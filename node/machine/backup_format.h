@@ -13,6 +13,7 @@
 
 #include "ap/replica/cell.h"
 #include "ap/replica/saved_state.h"
+#include "core/api/group_id.h"
 #include "core/api/keyspace.h"
 #include "core/storage/table_snapshot.h"
 #include "core/util/coding.h"
@@ -31,7 +32,7 @@ inline bool has_own_ap_store(const KeyspaceRule& rule) {
 }
 
 struct BackupStore {
-  Epoch id;                 // as in node/machine/stores.h
+  GroupId id;
   std::string prefix = {};  // of an AP keyspace
   std::uint64_t keys = 0;
   friend bool operator==(const BackupStore&, const BackupStore&) = default;
@@ -51,7 +52,7 @@ struct BackupManifest {
   std::vector<std::string> warnings = {};  // about writes that may be missing
   friend bool operator==(const BackupManifest&, const BackupManifest&) = default;
 
-  Epoch default_store() const { return mode == Mode::kCp ? Epoch{} : Epoch{1}; }
+  GroupId default_store() const { return mode == Mode::kCp ? kRaftGroup : GroupId{1}; }
 };
 
 // The stores of one node at one instant.
@@ -72,7 +73,7 @@ class BackupWriter {
   // Returns about `bytes` bytes, or none at the end. Fails if a store is corrupted.
   virtual Result<std::string> next(std::size_t bytes) = 0;
   // A store may be closed once it has been encoded.
-  virtual bool needs_store(Epoch id) const = 0;
+  virtual bool needs_store(GroupId id) const = 0;
 };
 // Null stands for Capstan's own format.
 using BackupFormat = std::unique_ptr<BackupWriter> (*)(NodeSnapshot snapshot);
@@ -80,7 +81,7 @@ using BackupFormat = std::unique_ptr<BackupWriter> (*)(NodeSnapshot snapshot);
 class BackupEncoder final : public BackupWriter {
  public:
   // Returns the bytes to store as the value of a row.
-  using RowFilter = std::function<ByteView(Epoch store, Space, ByteView key, ByteView value)>;
+  using RowFilter = std::function<ByteView(GroupId store, Space, ByteView key, ByteView value)>;
 
   // With a filter, the encoder keeps its stores until rewind() has been called once.
   explicit BackupEncoder(NodeSnapshot snapshot, RowFilter filter = nullptr);
@@ -88,7 +89,7 @@ class BackupEncoder final : public BackupWriter {
   const BackupManifest& manifest() const override { return snapshot_.manifest; }
   bool prepare_some() override;
   Result<std::string> next(std::size_t bytes) override;
-  bool needs_store(Epoch id) const override;
+  bool needs_store(GroupId id) const override;
   // After the end: next() returns the same bytes again.
   void rewind();
 
@@ -109,7 +110,7 @@ class BackupEncoder final : public BackupWriter {
 };
 
 // Receives the rows store by store. Keys ascend within each sub-database.
-using BackupRowSink = std::function<Status(Epoch store, Change row)>;
+using BackupRowSink = std::function<Status(GroupId store, Change row)>;
 
 class BackupDecoder {
  public:

@@ -77,7 +77,7 @@ class BackupService::Stream final : public BackupStream {
     }
   }
 
-  void store_closing(Epoch id) {
+  void store_closing(GroupId id) {
     if (!encoder_ || !encoder_->needs_store(id)) return;
     cancel({Reason::kRecovering,
             "refused: a keyspace switched mode or was dropped during the backup. Try again."});
@@ -115,14 +115,14 @@ class BackupService::Stream final : public BackupStream {
 
   // The CP group of an AP cluster holds nothing before the first keyspace.
   const ReplicationGroup* cp_group() const {
-    const ReplicationGroup* group = service_.groups_.find(kLogStore);
+    const ReplicationGroup* group = service_.groups_.find(kRaftGroup);
     if (group == nullptr || group == &service_.groups_.default_group()) return group;
     return group->cp()->keyspaces().last_epoch() > service_.config_.epoch ? group : nullptr;
   }
 
   // After a linearizable read, the node has applied every entry that was committed before it.
   bool passed_read_barrier() {
-    const ReplicationGroup* group = service_.groups_.find(kLogStore);
+    const ReplicationGroup* group = service_.groups_.find(kRaftGroup);
     if (group == nullptr || group->cp()->is_witness()) return true;
     if (*barrier_ == Barrier::kIdle) {
       *barrier_ = Barrier::kPending;
@@ -234,7 +234,7 @@ class BackupService::Stream final : public BackupStream {
                                            keyspace + " may hold additional writes.");
     }
     if (!has_own_ap_store(rule)) return {};
-    if (const ReplicationGroup* group = service_.groups_.find(rule.ap_epoch())) {
+    if (const ReplicationGroup* group = service_.groups_.find(ap_group(rule.ap_epoch()))) {
       return add_store(*group, rule.prefix, snapshot);
     }
     if (rule.leaving) return {};  // the CP store still serves it
@@ -262,14 +262,14 @@ class BackupService::Stream final : public BackupStream {
   std::optional<Micros> waiting_since_;
   Micros next_attempt_ = 0;
   std::shared_ptr<Barrier> barrier_ = std::make_shared<Barrier>(Barrier::kIdle);
-  std::map<std::pair<Epoch, std::string>, VersionVector> targets_;  // by group and peer
+  std::map<std::pair<GroupId, std::string>, VersionVector> targets_;  // by group and peer
   std::unique_ptr<BackupWriter> encoder_;
   std::optional<Refusal> refusal_;
 };
 
 BackupService::BackupService(const EngineConfig& config, GroupTable& groups)
     : config_(config), groups_(groups) {
-  groups_.before_erase([this](Epoch id) {
+  groups_.before_erase([this](GroupId id) {
     if (!queue_.empty()) queue_.front()->store_closing(id);
   });
 }
@@ -287,7 +287,7 @@ std::unique_ptr<BackupStream> BackupService::open(const Caller& caller, std::fun
 void BackupService::begin_turn(Now now) {
   now_ = now;
   if (recovered_index_) return;
-  if (const ReplicationGroup* log = groups_.find(kLogStore)) {
+  if (const ReplicationGroup* log = groups_.find(kRaftGroup)) {
     recovered_index_ = log->cp()->raft().log().last_index();
   }
 }

@@ -99,7 +99,7 @@ void read_parts(const KeyspaceRules& rules, const Whole& whole, const KeyRange& 
     TxnRequest txn;
     std::vector<std::size_t> places;
   };
-  std::map<std::pair<Mode, Epoch>, Asked> groups;
+  std::map<GroupId, Asked> groups;
   for (std::size_t i = 0; i < parts.size(); ++i) {
     Asked& asked = groups[parts[i].rule->group()];
     asked.txn.in_order = true;

@@ -30,14 +30,14 @@ GroupTable::~GroupTable() {
   while (!groups_.empty()) groups_.pop_back();
 }
 
-const ReplicationGroup& GroupTable::start(Epoch id, EngineConfig config,
+const ReplicationGroup& GroupTable::start(GroupId id, EngineConfig config,
                                           std::unique_ptr<Store> store) {
   CAPSTAN_ASSERT(find(id) == nullptr);
   config.node = store->node;
   config.incarnation = store->incarnation;
   if (store->read_failed) config.base_failed = store->read_failed;
   std::unique_ptr<Engine> engine;
-  if (mode_of_store(id) == Mode::kCp) {
+  if (group_mode(id) == Mode::kCp) {
     config.quota_bytes = quotas_.cp_bytes;
     const Mode default_mode = groups_.empty() ? Mode::kCp : Mode::kAp;
     engine = std::make_unique<cp::Engine>(std::move(config), store->base(), store->disk(),
@@ -45,7 +45,7 @@ const ReplicationGroup& GroupTable::start(Epoch id, EngineConfig config,
                                           std::move(store->recovered), default_mode);
   } else {
     config.quota_bytes = quotas_.ap_bytes;
-    config.epoch = id;
+    config.epoch = creation_epoch(id);
     engine =
         std::make_unique<ap::Engine>(std::move(config), store->base(), store->disk(),
                                      static_cast<ap::Sender&>(*this), std::move(store->recovered));
@@ -57,20 +57,20 @@ const ReplicationGroup& GroupTable::start(Epoch id, EngineConfig config,
   return groups_.back();
 }
 
-void GroupTable::retire(Epoch id) {
+void GroupTable::retire(GroupId id) {
   CAPSTAN_ASSERT(id != default_group().id);
   for (ReplicationGroup& group : groups_) {
     if (group.id == id) group.retired = true;
   }
 }
 
-void GroupTable::erase(Epoch id) {
+void GroupTable::erase(GroupId id) {
   if (before_erase_ && find(id) == nullptr) before_erase_(id);
   groups_.remove_if(
       [id](const ReplicationGroup& group) { return group.id == id && group.retired; });
 }
 
-const ReplicationGroup* GroupTable::find(Epoch id) const {
+const ReplicationGroup* GroupTable::find(GroupId id) const {
   for (const ReplicationGroup& group : groups_) {
     if (group.id == id && !group.retired) return &group;
   }
@@ -88,11 +88,11 @@ void GroupTable::tick() {
 
 void GroupTable::receive(MemberId from, PeerMessage message) {
   if (auto* raft = std::get_if<cp::Message>(&message)) {
-    if (const auto* group = find(kLogStore)) group->cp()->receive(from, std::move(*raft));
+    if (const auto* group = find(kRaftGroup)) group->cp()->receive(from, std::move(*raft));
     return;
   }
   auto& gossip = std::get<ap::Message>(message);
-  const ReplicationGroup* group = find(gossip.epoch);
+  const ReplicationGroup* group = find(ap_group(gossip.epoch));
   if (group != nullptr && group->mode() == Mode::kAp) group->ap()->receive(from, std::move(gossip));
 }
 

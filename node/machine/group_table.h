@@ -1,10 +1,5 @@
 // The replication groups of one node. A group is an engine and the store that holds its data.
 //
-//   group                  ID
-//   all CP keys            kLogStore, in clusters of either mode
-//   the default AP keys    the epoch of the node's configuration
-//   an AP keyspace         its epoch
-//
 // The table starts, drives and stops every engine in the same way. The first group is the default
 // group. Other groups may refer to it, so groups are destroyed in reverse order.
 #pragma once
@@ -48,13 +43,13 @@ class PeerSender {
 };
 
 struct ReplicationGroup {
-  Epoch id;
+  GroupId id;
   std::unique_ptr<Store> store;
   std::unique_ptr<Engine> engine;
   // The keyspace was dropped or has switched mode. The engine no longer receives messages.
   bool retired = false;
 
-  Mode mode() const { return mode_of_store(id); }
+  Mode mode() const { return group_mode(id); }
   // Each returns null for a group of the other mode.
   cp::Engine* cp() const;
   ap::Engine* ap() const;
@@ -77,22 +72,22 @@ class GroupTable final : private cp::Sender, private ap::Sender {
 
   // Recovers an engine from the store. The store supplies the node ID, the incarnation and the
   // handler for read errors. The engine learns the current time and the connected peers.
-  const ReplicationGroup& start(Epoch id, EngineConfig config, std::unique_ptr<Store> store);
-  void retire(Epoch id);
+  const ReplicationGroup& start(GroupId id, EngineConfig config, std::unique_ptr<Store> store);
+  void retire(GroupId id);
   // Destroys a retired group and closes its store.
-  void erase(Epoch id);
+  void erase(GroupId id);
   // The observer sees each new group before the group takes a request.
   void after_start(std::function<void(const ReplicationGroup&)> observer) {
     after_start_ = std::move(observer);
   }
   // The observer must release its views of the store.
-  void before_erase(std::function<void(Epoch)> observer) { before_erase_ = std::move(observer); }
+  void before_erase(std::function<void(GroupId)> observer) { before_erase_ = std::move(observer); }
 
   // Includes retired groups.
   const std::list<ReplicationGroup>& all() const { return groups_; }
   const ReplicationGroup& default_group() const { return groups_.front(); }
   // Returns null if the group is unknown or retired.
-  const ReplicationGroup* find(Epoch id) const;
+  const ReplicationGroup* find(GroupId id) const;
 
   void begin_turn(Now now);
   void tick();
@@ -116,7 +111,7 @@ class GroupTable final : private cp::Sender, private ap::Sender {
   std::set<MemberId> connected_;
   std::optional<Now> now_;
   std::function<void(const ReplicationGroup&)> after_start_;
-  std::function<void(Epoch)> before_erase_;
+  std::function<void(GroupId)> before_erase_;
 };
 
 }  // namespace capstan::node

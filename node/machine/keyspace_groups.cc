@@ -45,7 +45,7 @@ Micros earliest_wall(const ClockOffsets* clocks, Now now) {
 KeyspaceGroups::KeyspaceGroups(const EngineConfig& config, GroupTable& table, Stores& stores,
                                const Auth& users, Submit again)
     : config_(config),
-      log_(*table.find(kLogStore)->cp()),
+      log_(*table.find(kRaftGroup)->cp()),
       own_(table.default_group().ap()),
       users_(users),
       stores_(stores),
@@ -231,7 +231,7 @@ void KeyspaceGroups::end(Group group, Epoch epoch) {
   ap::Engine* engine = group.within ? find(group.within) : group.engine;
   if (engine != nullptr) {
     if (!group.within) {
-      table_.retire(epoch);
+      table_.retire(ap_group(epoch));
       engine->end_waiting({Reason::kWrongEpoch,
                            "refused: the keyspace switched mode or was dropped. Not applied."});
     }
@@ -277,23 +277,23 @@ void KeyspaceGroups::let_go() {
       return false;
     }
     const bool keeps = has_late_writes(over);
-    table_.erase(over.epoch);
-    closed_.insert(over.epoch);
+    table_.erase(ap_group(over.epoch));
+    closed_.insert(ap_group(over.epoch));
     if (!keeps) return true;
     trace(
         Level::kWarn, "store_orphaned",
         config_.name + " accepted writes in the AP keyspace of epoch " +
             std::to_string(over.epoch.value) +
             " before it learned of its switch to CP mode. It keeps the store; see capstan status");
-    set_aside_.insert(over.epoch);
-    stores_.set_aside(over.epoch);
+    set_aside_.insert(ap_group(over.epoch));
+    stores_.set_aside(ap_group(over.epoch));
     return true;
   });
-  std::vector<Epoch> present(set_aside_.begin(), set_aside_.end());
-  present.push_back(kLogStore);
-  for (const auto& [epoch, group] : groups_) present.push_back(epoch);
-  for (const Over& over : over_) present.push_back(over.epoch);
-  stores_.keep_only(present, log_.keyspaces().last_epoch());
+  std::vector<GroupId> present(set_aside_.begin(), set_aside_.end());
+  present.push_back(kRaftGroup);
+  for (const auto& [epoch, group] : groups_) present.push_back(ap_group(epoch));
+  for (const Over& over : over_) present.push_back(ap_group(over.epoch));
+  stores_.keep_only(present, ap_group(log_.keyspaces().last_epoch()));
 }
 
 // A replica that has confirmed the fence can still grow, but not by the writes of its clients.
@@ -308,16 +308,16 @@ bool KeyspaceGroups::has_late_writes(const Over& over) const {
 
 // The process may have ended before it could examine a store that a switch had ended.
 void KeyspaceGroups::open_leftovers() {
-  for (const Epoch epoch : stores_.existing()) {
-    const bool is_known = epoch == kLogStore || groups_.contains(epoch) ||
-                          closed_.contains(epoch) ||
+  for (const GroupId id : stores_.existing()) {
+    const Epoch epoch = creation_epoch(id);
+    const bool is_known = id == kRaftGroup || groups_.contains(epoch) || closed_.contains(id) ||
                           std::ranges::count(over_, epoch, &Over::epoch) > 0;
     if (!is_known && cutover_vector(log_.keyspaces(), epoch)) open_again(epoch);
   }
 }
 
 void KeyspaceGroups::open(const KeyspaceRule& rule) {
-  stores_.open(rule.epoch, rule.durability,
+  stores_.open(ap_group(rule.epoch), rule.durability,
                [this, rule, life = std::weak_ptr<char>(life_)](std::unique_ptr<Store> store) {
                  if (life.lock()) opened(rule, std::move(store));
                });
@@ -341,7 +341,7 @@ void KeyspaceGroups::opened(const KeyspaceRule& rule, std::unique_ptr<Store> sto
 void KeyspaceGroups::begin(Group& group, const KeyspaceRule& rule) {
   group.takes_over.reset();
   group.began = ap::Beginning::found_in(group.store->base());
-  group.engine = table_.start(rule.epoch, config_of(rule), std::move(group.store)).ap();
+  group.engine = table_.start(ap_group(rule.epoch), config_of(rule), std::move(group.store)).ap();
   group.misrouted.emplace(log_, *group.engine, rule.prefix);
   tell_rules();
   trace(Level::kInfo, "keyspace",
@@ -427,8 +427,8 @@ void KeyspaceGroups::opened_over(KeyspaceRule rule, std::unique_ptr<Store> store
   over->opens = false;
   if (!over->owes_log && !cutover_vector(log_.keyspaces(), rule.epoch)) return;
   rule.founders = {config_.self};  // it speaks with nobody
-  over->group.engine = table_.start(rule.epoch, config_of(rule), std::move(store)).ap();
-  table_.retire(rule.epoch);
+  over->group.engine = table_.start(ap_group(rule.epoch), config_of(rule), std::move(store)).ap();
+  table_.retire(ap_group(rule.epoch));
 }
 
 void KeyspaceGroups::settle_orphans() {

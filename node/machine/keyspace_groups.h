@@ -127,7 +127,7 @@ class KeyspaceGroups {
   void settle_orphans();
   bool hand_over();
   std::list<Over> over_;
-  std::set<Epoch> closed_, set_aside_;  // by this process
+  std::set<GroupId> closed_, set_aside_;  // by this process
   std::map<Epoch, Group> groups_;
   std::map<Epoch, Orphans> orphans_;  // of keyspaces that returned, by their epoch
   std::uint64_t version_ = 0;         // of the rules that were followed

@@ -62,7 +62,7 @@ void KeyspaceLog::look() {
     is_read_ = is_read_ && saw_it_unused_ && own_.members().standing() != ap::Standing::kJoining;
   }
   if (founder.stage == kWanted || std::exchange(has_log_, true)) return;
-  stores_.open(kLogStore, std::nullopt,
+  stores_.open(kRaftGroup, std::nullopt,
                [this, life = std::weak_ptr<char>(life_)](std::unique_ptr<Store> store) {
                  if (!life.lock() || stopping_) return;
                  begin(std::move(store));
@@ -85,7 +85,7 @@ void KeyspaceLog::begin(std::unique_ptr<Store> store) {
   if (!config.joins) {
     std::erase_if(config.members, [&](const Member& each) { return each.id != config.self; });
   }
-  engine_ = table_.start(kLogStore, std::move(config), std::move(store)).cp();
+  engine_ = table_.start(kRaftGroup, std::move(config), std::move(store)).cp();
   trace(Level::kInfo, "keyspace_log",
         config_.name + " joined the Raft group that manages keyspaces");
   begun_(now_);

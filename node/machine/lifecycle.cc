@@ -54,7 +54,7 @@ void Lifecycle::set_members(MemberFacts members) {
   has_news_ = true;
 }
 
-void Lifecycle::store_opened(Epoch store, bool damaged) {
+void Lifecycle::store_opened(GroupId store, bool damaged) {
   replicas_[store] = {};
   replicas_[store].verified = was_ready_ || !options_.has_notices;
   const auto stored = record_.filled.find(store);
@@ -66,7 +66,7 @@ void Lifecycle::store_opened(Epoch store, bool damaged) {
   has_news_ = true;
 }
 
-void Lifecycle::store_closed(Epoch store) {
+void Lifecycle::store_closed(GroupId store) {
   replicas_.erase(store);
   record_.filled.erase(store);
 }
@@ -321,7 +321,7 @@ bool Lifecycle::try_founding(const NodeFacts& facts) {
   return !lifecycle_mutants::founds_version_1;
 }
 
-void Lifecycle::set_filled(Epoch store, bool filled) {
+void Lifecycle::set_filled(GroupId store, bool filled) {
   Replica& replica = replicas_.at(store);
   if (!filled && !replica.fill) replica.fill.emplace();
   if (filled) {
@@ -500,7 +500,7 @@ Lifecycle::Assessment Lifecycle::assess(const NodeFacts& facts) const {
   return out;
 }
 
-Lifecycle::Gate Lifecycle::gate(Epoch store) const {
+Lifecycle::Gate Lifecycle::gate(GroupId store) const {
   const Replica& replica = replicas_.at(store);
   if (!replica.fill || (!record_.founding && options_.mode == Mode::kAp)) return Gate::kOpen;  // L2
   const bool is_recent = !replica.closed_at || now_ - *replica.closed_at < kFillWait;

@@ -86,8 +86,8 @@ class Lifecycle {
   // ---- Inputs. They take effect at the next step().
   void set_members(MemberFacts members);
   // `damaged`: the engine is replacing a corrupted backend.
-  void store_opened(Epoch store, bool damaged);
-  void store_closed(Epoch store);
+  void store_opened(GroupId store, bool damaged);
+  void store_closed(GroupId store);
   // Decides on a handshake whose configuration matches. `link` is null if the member has none.
   PeerVerdict admit(const PeerGreeting& peer, const LiveLink* link, Micros now);
   void connected(const PeerGreeting& peer);
@@ -114,7 +114,7 @@ class Lifecycle {
   bool has_link() const { return !links_.empty(); }
   bool reported_removed() const { return reported_removed_; }
   enum class Gate : std::uint8_t { kOpen, kWait, kClosed };
-  Gate gate(Epoch store) const;
+  Gate gate(GroupId store) const;
   // Why the node refuses writes. In the state conflict it refuses reads too.
   const std::optional<Refusal>& refusal() const { return refusal_; }
   std::optional<Refusal> keyspace_write_refusal() const;
@@ -166,7 +166,7 @@ class Lifecycle {
                    const std::vector<ReplicaFacts>& replicas);
   bool take_founding(const Founding& theirs);
   bool try_founding(const NodeFacts& facts);
-  void set_filled(Epoch store, bool filled);
+  void set_filled(GroupId store, bool filled);
   std::vector<ReplicaFill::Source> sources() const;
   void follow_replicas(const std::vector<ReplicaFacts>& replicas);
   void send_notices(const std::vector<ReplicaFacts>& replicas, Output& out);
@@ -182,7 +182,7 @@ class Lifecycle {
   MemberFacts members_;
   std::map<MemberId, Link> links_;
   std::map<MemberId, Contender> contenders_;
-  std::map<Epoch, Replica> replicas_;
+  std::map<GroupId, Replica> replicas_;
   PeerRejections rejections_;
 
   // Inputs for the next step.

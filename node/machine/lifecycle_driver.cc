@@ -114,7 +114,7 @@ PeerVerdict LifecycleDriver::admit(const PeerGreeting& peer, const LiveLink* lin
 }
 
 void LifecycleDriver::step(Now now) {
-  std::erase_if(stores_, [this](Epoch store) {
+  std::erase_if(stores_, [this](GroupId store) {
     if (groups_.find(store) != nullptr) return false;
     lifecycle_.store_closed(store);
     return true;
@@ -142,7 +142,7 @@ void LifecycleDriver::check_log(Now now) {
 }
 
 const cp::Engine* LifecycleDriver::log() const {
-  const ReplicationGroup* group = groups_.find(kLogStore);
+  const ReplicationGroup* group = groups_.find(kRaftGroup);
   return group != nullptr ? group->cp() : nullptr;
 }
 
@@ -232,7 +232,7 @@ NodeFacts LifecycleDriver::facts(Now now) const {
 
 std::vector<ReplicaFacts> LifecycleDriver::replica_facts() const {
   std::vector<ReplicaFacts> all;
-  for (const Epoch store : stores_) {
+  for (const GroupId store : stores_) {
     const ap::Engine& engine = *groups_.find(store)->ap();
     ReplicaFacts& facts = all.emplace_back(store, &engine.durable_vector(), &engine.stable_vector(),
                                            engine.stored_bytes());
@@ -248,7 +248,7 @@ std::vector<ReplicaFacts> LifecycleDriver::replica_facts() const {
 }
 
 void LifecycleDriver::set_gates() {
-  for (const Epoch store : stores_) {
+  for (const GroupId store : stores_) {
     const ReplicationGroup* group = groups_.find(store);
     if (group == nullptr) continue;
     const Lifecycle::Gate gate = lifecycle_.gate(store);

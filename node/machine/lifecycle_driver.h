@@ -71,7 +71,7 @@ class LifecycleDriver {
   std::optional<LifecycleRecord> saved_;
   Lifecycle lifecycle_;
   Micros retry_save_at_ = 0;
-  std::set<Epoch> stores_;  // that the lifecycle knows
+  std::set<GroupId> stores_;  // that the lifecycle knows
   std::optional<std::uint64_t> members_version_;
   std::optional<Index> log_target_;
   bool log_is_current_ = false;

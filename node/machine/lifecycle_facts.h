@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "core/api/group_id.h"
 #include "core/util/time.h"
 #include "core/util/types.h"
 #include "crdt/version_vector.h"
@@ -59,7 +60,7 @@ struct ReplicaFacts {
     NodeId disk = {};     // of its last heartbeat; 0: none since this node started
     const VersionVector* claimed = nullptr;  // in that heartbeat
   };
-  Epoch store;
+  GroupId store;
   const VersionVector* held = nullptr;  // durable
   const VersionVector* stable = nullptr;
   std::uint64_t bytes = 0;

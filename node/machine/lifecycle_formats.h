@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "core/api/group_id.h"
 #include "core/util/time.h"
 #include "core/util/types.h"
 #include "crdt/version_vector.h"
@@ -37,7 +38,7 @@ struct Founding {
 struct LifecycleRecord {
   std::optional<Founding> founding = {};  // nullopt until the node has founded or met a cluster
   bool new_disk = false;                  // the node has never been ready on this directory
-  std::map<Epoch, bool> filled = {};      // by AP store; without an entry: !new_disk
+  std::map<GroupId, bool> filled = {};    // by AP store; without an entry: !new_disk
   std::string conflict = {};              // why the node must not serve again
   friend bool operator==(const LifecycleRecord&, const LifecycleRecord&) = default;
 };
@@ -50,7 +51,7 @@ struct LifecycleGreeting {
 };
 
 struct ReplicaReport {
-  Epoch store;
+  GroupId store;
   bool filled = false;
   VersionVector held = {};    // durable at the sender
   VersionVector stable = {};  // every member has once reported these writes durable

@@ -165,12 +165,12 @@ void Machine::begin_keyspaces(Now now) {
 }
 
 cp::Engine* Machine::log() const {
-  const ReplicationGroup* group = groups_.find(kLogStore);
+  const ReplicationGroup* group = groups_.find(kRaftGroup);
   return group != nullptr ? group->cp() : nullptr;
 }
 
 NodeId Machine::log_disk() const {
-  if (const ReplicationGroup* group = groups_.find(kLogStore)) return group->store->node;
+  if (const ReplicationGroup* group = groups_.find(kRaftGroup)) return group->store->node;
   return keyspace_log_ ? NodeId{} : config_.engine.node;
 }
 
@@ -490,14 +490,14 @@ void Machine::submit(Request&& request, Answer answer, bool waited) {
   dispatch(rule, std::move(request), std::move(then));
 }
 
-Epoch Machine::route(const KeyspaceRule& rule) const {
-  if (rule.mode == Mode::kCp) return kLogStore;
-  return is_own(rule) ? groups_.default_group().id : rule.group().second;
+GroupId Machine::route(const KeyspaceRule& rule) const {
+  if (rule.mode == Mode::kCp) return kRaftGroup;
+  return is_own(rule) ? groups_.default_group().id : rule.group();
 }
 
-Epoch Machine::route(const KeyspaceRule& rule, const RequestBody& body) const {
-  const Epoch id = route(rule);
-  return id != kLogStore && log() != nullptr && is_about_log(body, *log()) ? kLogStore : id;
+GroupId Machine::route(const KeyspaceRule& rule, const RequestBody& body) const {
+  const GroupId id = route(rule);
+  return id != kRaftGroup && log() != nullptr && is_about_log(body, *log()) ? kRaftGroup : id;
 }
 
 // To whoever carries it out.
@@ -533,7 +533,7 @@ void Machine::dispatch(const KeyspaceRule& rule, Request&& request, Answer answe
     return answer_here(std::move(only_own));
   }
   if (about_keyspaces) answer = with_obstacles(request, std::move(answer));
-  const Epoch id = route(rule, request.body);
+  const GroupId id = route(rule, request.body);
   if (is_keyspace_group(id)) {
     if (is_write(request.body)) {
       const auto why =
@@ -542,7 +542,7 @@ void Machine::dispatch(const KeyspaceRule& rule, Request&& request, Answer answe
     }
     return keyspaces_->submit(rule, std::move(request), std::move(answer));
   }
-  if (id == kLogStore && keyspaces_ && !request.request_id.empty() && is_write(request.body) &&
+  if (id == kRaftGroup && keyspaces_ && !request.request_id.empty() && is_write(request.body) &&
       keyspaces_->has_taken(request.request_id)) {
     Reply done;
     done.detail = "this request was already applied";
@@ -642,7 +642,9 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
     StatusResult part;
     group.engine->describe(part);
     // A group that is still being filled from CP keys would count them twice.
-    const auto serves_it = [&](const KeyspaceRule& other) { return other.epoch == group.id; };
+    const auto serves_it = [&](const KeyspaceRule& other) {
+      return ap_group(other.epoch) == group.id;
+    };
     if (group.cp() || std::ranges::any_of(rules().all(), serves_it)) {
       status.keys += part.keys;
       status.expiring_keys += part.expiring_keys;

@@ -70,8 +70,8 @@ struct MachineConfig {
   bool authenticates_peers = true;  // otherwise enabling authentication logs a warning
 };
 
-inline Epoch default_group_id(Mode mode, const EngineConfig& config) {
-  return mode == Mode::kCp ? kLogStore : config.epoch;
+inline GroupId default_group_id(Mode mode, const EngineConfig& config) {
+  return mode == Mode::kCp ? kRaftGroup : ap_group(config.epoch);
 }
 
 class Machine {
@@ -188,10 +188,10 @@ class Machine {
   void answer_about_node(const KeyspaceRule& rule, const Request& request, Answer answer);
   void warn_of_open_peer_port();
   // The ID of the group that holds the keys of a rule, and of the one that runs a request.
-  Epoch route(const KeyspaceRule& rule) const;
-  Epoch route(const KeyspaceRule& rule, const RequestBody& body) const;
-  bool is_keyspace_group(Epoch id) const {
-    return id != kLogStore && id != groups_.default_group().id;
+  GroupId route(const KeyspaceRule& rule) const;
+  GroupId route(const KeyspaceRule& rule, const RequestBody& body) const;
+  bool is_keyspace_group(GroupId id) const {
+    return id != kRaftGroup && id != groups_.default_group().id;
   }
   void dispatch(const KeyspaceRule& rule, Request&& request, Answer answer);
   Answer with_obstacles(const Request& request, Answer answer) const;

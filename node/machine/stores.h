@@ -9,17 +9,13 @@
 #include <utility>
 #include <vector>
 
+#include "core/api/group_id.h"
 #include "core/storage/base.h"
 #include "core/storage/disk.h"
 #include "core/util/types.h"
 #include "engine/engine.h"
 
 namespace capstan::node {
-
-// The ID of the store that holds all CP keys. The ID of an AP store is its keyspace's epoch.
-inline constexpr Epoch kLogStore{};
-
-inline Mode mode_of_store(Epoch id) { return id == kLogStore ? Mode::kCp : Mode::kAp; }
 
 // One that is open. Its engine goes before it does.
 class Store {
@@ -56,17 +52,17 @@ class BorrowedStore final : public Store {
 class Stores {
  public:
   virtual ~Stores() = default;
-  // Opens what the group of this epoch has here, or makes it. `opened` is called between two calls
+  // Opens what the group has here, or makes it. `opened` is called between two calls
   // of begin_turn() and end_turn(), now or later; never with null. `durability`: nullopt: the
   // node's own.
   using Opened = std::move_only_function<void(std::unique_ptr<Store>)>;
-  virtual void open(Epoch epoch, std::optional<Durability> durability, Opened opened) = 0;
-  // Deletes what there is of epochs up to `last`, but for these; none of it is open.
-  virtual void keep_only(const std::vector<Epoch>& epochs, Epoch last) = 0;
-  // The epochs of the stores on the disk.
-  virtual std::vector<Epoch> existing() const = 0;
+  virtual void open(GroupId id, std::optional<Durability> durability, Opened opened) = 0;
+  // Deletes what there is of groups up to `last`, but for these; none of it is open.
+  virtual void keep_only(const std::vector<GroupId>& ids, GroupId last) = 0;
+  // The stores on the disk.
+  virtual std::vector<GroupId> existing() const = 0;
   // Moves a store that is not open to where only the operator deletes it.
-  virtual void set_aside(Epoch epoch) = 0;
+  virtual void set_aside(GroupId id) = 0;
   virtual std::vector<std::string> set_aside_paths() const = 0;
 };
 

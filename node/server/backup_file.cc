@@ -53,7 +53,7 @@ Result<VerifiedBackup> read_backup(const std::string& path, ProgressMeter progre
   const std::uint64_t size = std::filesystem::file_size(path, no_size);
 
   Status stored;
-  const BackupRowSink store = [&](Epoch id, Change row) {
+  const BackupRowSink store = [&](GroupId id, Change row) {
     return stored = sink(id, std::move(row));
   };
   if (!no_size && is_etcd_snapshot_backup(path)) {

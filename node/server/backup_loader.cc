@@ -56,7 +56,7 @@ void replace_ap_members(Table& table, const std::vector<Member>& members, bool h
 
 }  // namespace
 
-Status BackupLoader::add(Epoch store, Change row) {
+Status BackupLoader::add(GroupId store, Change row) {
   if (!stores_.contains(store)) return fail(ErrorCode::kMalformed, "it has an unexpected store");
   if (describes_old_members(row)) return {};
   if (store != batch_store_ || batch_bytes_ >= kRestoreBatchBytes) {
@@ -85,7 +85,7 @@ BackupLoader::Loaded BackupLoader::adapt_cp(Table& table, const std::vector<Memb
     machine.clear(alarm);
   }
   for (const KeyspaceRule& rule : machine.keyspaces().rules().all()) {
-    if (rule.mode == Mode::kAp && !rule.within && !stores_.contains(rule.epoch)) {
+    if (rule.mode == Mode::kAp && !rule.within && !stores_.contains(rule.group())) {
       loaded.left_out.push_back(rule.prefix);
     }
   }
@@ -94,7 +94,7 @@ BackupLoader::Loaded BackupLoader::adapt_cp(Table& table, const std::vector<Memb
   for (const Member& member : members) config.voters.push_back(member.id);
   std::vector<Epoch> ap_stores;
   for (const auto& [id, base] : stores_) {
-    if (id != kLogStore) ap_stores.push_back(id);
+    if (id != kRaftGroup) ap_stores.push_back(creation_epoch(id));
   }
   machine.begin_keyspaces_anew(config.voters, ap_stores);
   if (bump > 0) machine.bump_revision(bump);
@@ -109,11 +109,11 @@ Result<BackupLoader::Loaded> BackupLoader::finish(std::vector<Member> members,
   Loaded loaded;
   for (const auto& [id, base] : stores_) {
     Table table(*base);
-    if (id == kLogStore) {
+    if (id == kRaftGroup) {
       loaded = adapt_cp(table, members, revision_bump);
     } else {
       adapt_ap_state(table, revision_bump);
-      replace_ap_members(table, members, id == Epoch{1} && stores_.contains(kLogStore));
+      replace_ap_members(table, members, id == GroupId{1} && stores_.contains(kRaftGroup));
     }
     if (Status saved = base->commit(*table.freeze()); !saved) return std::unexpected(saved.error());
   }

@@ -18,11 +18,11 @@ namespace capstan::node {
 class BackupLoader {
  public:
   // `stores` has a backend for each store of the backup. `mode` is that of the cluster.
-  BackupLoader(Mode mode, std::map<Epoch, Base*> stores)
+  BackupLoader(Mode mode, std::map<GroupId, Base*> stores)
       : mode_(mode), stores_(std::move(stores)) {}
 
   // Takes the rows of a BackupDecoder, and commits them in batches of bounded size.
-  Status add(Epoch store, Change row);
+  Status add(GroupId store, Change row);
 
   struct Loaded {
     cp::EntryId applied = {};                // the new Raft log starts after this entry
@@ -36,8 +36,8 @@ class BackupLoader {
   Loaded adapt_cp(Table& table, const std::vector<Member>& members, std::uint64_t bump) const;
 
   Mode mode_;
-  std::map<Epoch, Base*> stores_;
-  Epoch batch_store_;
+  std::map<GroupId, Base*> stores_;
+  GroupId batch_store_;
   std::vector<Change> batch_;
   std::size_t batch_bytes_ = 0;
 };

@@ -20,7 +20,7 @@ Result<EtcdExport> EtcdExport::plan(const std::string& backup_path, const Omissi
   // Rows are decoded only after their hash has been checked.
   Result<VerifiedBackup> backup = read_backup(backup_path, ProgressMeter("verifying"));
   if (!backup) return std::unexpected(backup.error());
-  if (std::ranges::count(backup->manifest.stores, kLogStore, &BackupStore::id) == 0) {
+  if (std::ranges::count(backup->manifest.stores, kRaftGroup, &BackupStore::id) == 0) {
     return fail(ErrorCode::kMismatch, "the backup " + backup_path +
                                           " has only AP data, which cannot be exported. Copy the "
                                           "keys with etcdctl make-mirror");
@@ -45,7 +45,7 @@ Status EtcdExport::write(const std::function<Status(ByteView)>& sink) const {
   append(header_);
   BoltWriter file(append);
   CpRowConverter converter(manifest().mode, file, [](Omission, ByteView) {});
-  Status read = read_rows("exporting", [&](Epoch store, const Change& row) {
+  Status read = read_rows("exporting", [&](GroupId store, const Change& row) {
     return written ? converter.add(store, row) : written;
   });
   if (!read) return read;

@@ -23,8 +23,8 @@ bool is_ap_auth_row(const Change& row) {
 
 }  // namespace
 
-Status CpRowConverter::add(Epoch store, const Change& row) {
-  if (store != kLogStore) {
+Status CpRowConverter::add(GroupId store, const Change& row) {
+  if (store != kRaftGroup) {
     has_ap_users_ = has_ap_users_ || is_ap_auth_row(row);
     return {};
   }

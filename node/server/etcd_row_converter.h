@@ -20,7 +20,7 @@ class CpRowConverter {
   CpRowConverter(Mode mode, BoltWriter& file, OmissionSink omitted)
       : mode_(mode), file_(file), omitted_(std::move(omitted)) {}
 
-  Status add(Epoch store, const Change& row);
+  Status add(GroupId store, const Change& row);
   // The number of history rows that have become records of the key bucket.
   std::uint64_t changes() const { return summary_.changes; }
   // `may_disable_auth`: authentication is disabled if etcd cannot verify the root password.

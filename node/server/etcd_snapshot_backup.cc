@@ -23,7 +23,7 @@ class EtcdSnapshotWriter final : public BackupWriter {
   }
 
   const BackupManifest& manifest() const override { return rows_.manifest(); }
-  bool needs_store(Epoch id) const override { return rows_.needs_store(id); }
+  bool needs_store(GroupId id) const override { return rows_.needs_store(id); }
 
   bool prepare_some() override {
     if (rows_.prepare_some()) return true;
@@ -55,8 +55,8 @@ class EtcdSnapshotWriter final : public BackupWriter {
     ended_ = false;
   }
 
-  ByteView convert(Epoch store, Space space, ByteView key, ByteView value) {
-    if (store != kLogStore || !status_) return value;
+  ByteView convert(GroupId store, Space space, ByteView key, ByteView value) {
+    if (store != kRaftGroup || !status_) return value;
     const std::uint64_t before = converter_->changes();
     status_ = converter_->add(store, {space, std::string(key), std::string(value)});
     if (converter_->changes() == before) return value;
@@ -164,8 +164,8 @@ Result<VerifiedBackup> read_etcd_snapshot_backup(const std::string& path, Progre
   }
 
   KeyBucketCursor values(*file);
-  const BackupRowSink complete = [&](Epoch store, Change row) -> Status {
-    if (store == kLogStore && row.space == Space::kHistory && row.value) {
+  const BackupRowSink complete = [&](GroupId store, Change row) -> Status {
+    if (store == kRaftGroup && row.space == Space::kHistory && row.value) {
       const Result<std::string> value = values.value_at(cp::read_history_key(row.key));
       if (!value) return std::unexpected(value.error());
       *row.value += *value;

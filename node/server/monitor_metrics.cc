@@ -332,7 +332,7 @@ void store_metrics(MetricsWriter& out, const GroupTable& groups,
   std::vector<Series> all;
   for (const StoreStatus& store : stores) {
     all.push_back({"store=\"" + std::to_string(store.id.value) + "\",mode=\"" +
-                       std::string(capstan::to_text(mode_of_store(store.id))) + "\"",
+                       std::string(capstan::to_text(group_mode(store.id))) + "\"",
                    store});
     if (const ReplicationGroup* group = groups.find(store.id)) {
       group->engine->describe(all.back().group);

@@ -58,7 +58,7 @@ ap::ReplicaOptions offline_replica(MemberId member, const DataDir& data) {
 
 }  // namespace
 
-std::string store_directory(const std::string& root, const BackupManifest& manifest, Epoch id) {
+std::string store_directory(const std::string& root, const BackupManifest& manifest, GroupId id) {
   return id == manifest.default_store() ? root : root + "/keyspaces/" + std::to_string(id.value);
 }
 
@@ -79,19 +79,19 @@ Result<NodeSnapshot> OfflineBackup::snapshot() {
   return std::move(snapshot_);
 }
 
-void OfflineBackup::warn(Epoch id, const std::string& text) {
+void OfflineBackup::warn(GroupId id, const std::string& text) {
   snapshot_.manifest.warnings.push_back(directory(id) + " " + text);
 }
 
 // Returns null if the store does not exist.
-Result<DataDir*> OfflineBackup::open(Epoch id) {
+Result<DataDir*> OfflineBackup::open(GroupId id) {
   DataDirOptions options;
   options.path = directory(id);
   const Result<bool> exists = has_identity(options.path);
   if (!exists) return std::unexpected(exists.error());
   if (!*exists) return nullptr;
-  options.want = {mode_of_store(id), identity_.cluster,   identity_.name, "",
-                  identity_.member,  identity_.token_hash};
+  options.want = {group_mode(id),   identity_.cluster,   identity_.name, "",
+                  identity_.member, identity_.token_hash};
   options.segment_bytes = kWalSegmentBytesKeyspace;
   options.entropy = entropy();
   options.salvages = true;
@@ -116,18 +116,18 @@ Status OfflineBackup::add(BackupStore store, Table& table, Revision revision) {
 Status OfflineBackup::add_cp_store() {
   const auto absent = [this]() -> Status {
     if (identity_.mode == Mode::kCp) return fail(ErrorCode::kNotFound, path_ + " holds no data");
-    if (uses_raft_) warn(kLogStore, "is missing or empty, so no keyspace is restored.");
+    if (uses_raft_) warn(kRaftGroup, "is missing or empty, so no keyspace is restored.");
     return {};
   };
-  const Result<DataDir*> data = open(kLogStore);
+  const Result<DataDir*> data = open(kRaftGroup);
   if (!data) return std::unexpected(data.error());
   if (*data == nullptr) return absent();
-  Table table(*(*data)->base, exit_on_read_error(directory(kLogStore)));
+  Table table(*(*data)->base, exit_on_read_error(directory(kRaftGroup)));
   cp::StateMachine machine(table, identity_.mode);
   cp::StateMachine::Position position = machine.load();
   const cp::Replayed log = cp::replay(recovered_from(**data), position.applied, position.config);
   if (log.state.impaired || log.state.hard.standing == cp::Standing::kImpaired) {
-    warn(kLogStore, "had lost Raft entries and had not caught up.");
+    warn(kRaftGroup, "had lost Raft entries and had not caught up.");
   }
   for (const cp::Entry& entry : log.state.entries) {
     if (entry.index <= position.applied.index) continue;
@@ -153,39 +153,40 @@ Status OfflineBackup::add_cp_store() {
   if (position.config.voters.empty()) position.config.voters = {identity_.member};
   machine.save(position);
   snapshot_.manifest.applied = position.applied;
-  return add({kLogStore, "", machine.facts().keys}, table, machine.revision());
+  return add({kRaftGroup, "", machine.facts().keys}, table, machine.revision());
 }
 
 Status OfflineBackup::add_orphans(cp::StateMachine& machine, const KeyspaceRule& rule, Term term) {
   const auto own = std::ranges::count(rule.without, identity_.member);
   if (std::ssize(rule.without) > own) {
-    warn(kLogStore,
+    warn(kRaftGroup,
          "lacks the orphans of \"" + rule.prefix +
              "\" that another excluded member has not reported. Keep its data directory.");
   }
   if (own == 0) return {};
-  const Result<DataDir*> data = open(rule.proof.from);
+  const GroupId ended = ap_group(rule.proof.from);
+  const Result<DataDir*> data = open(ended);
   if (!data) return std::unexpected(data.error());
   if (*data == nullptr) return {};
-  Table table(*(*data)->base, exit_on_read_error(directory(rule.proof.from)));
+  Table table(*(*data)->base, exit_on_read_error(directory(ended)));
   ap::Replica replica(offline_replica(identity_.member, **data), table);
   replica.recover(recovered_from(**data));
-  if (replica.keeps_back()) warn(rule.proof.from, "was being repaired, so orphans may be missing.");
+  if (replica.keeps_back()) warn(ended, "was being repaired, so orphans may be missing.");
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   OrphanReport report(identity_.member, now / std::chrono::microseconds(1));
   for (bool last = false; !last;) {
     const KeyspaceStep step = report.next(machine.keyspaces(), rule, table, replica.vector());
     last = step.last;
     if (const auto no = machine.apply(cp::encode_command({}, "", step), term).refusal) {
-      return fail(ErrorCode::kMismatch, "cannot restore the orphans in " +
-                                            directory(rule.proof.from) + ": " + no->detail);
+      return fail(ErrorCode::kMismatch,
+                  "cannot restore the orphans in " + directory(ended) + ": " + no->detail);
     }
   }
   return {};
 }
 
 Status OfflineBackup::add_ap_store(const KeyspaceRule& rule) {
-  const Epoch id = rule.ap_epoch();
+  const GroupId id = ap_group(rule.ap_epoch());
   const Result<DataDir*> data = open(id);
   if (!data) return std::unexpected(data.error());
   if (*data == nullptr) return {};
@@ -224,9 +225,9 @@ Status OfflineBackup::add_keyspaces() {
   for (std::filesystem::directory_iterator entry(path_ + "/keyspaces", error), end;
        !error && entry != end; entry.increment(error)) {
     const std::string name = entry->path().filename();
-    Epoch id;
+    GroupId id;
     std::from_chars(name.data(), name.data() + name.size(), id.value);
-    if (id > last_epoch_ && name == std::to_string(id.value)) {
+    if (id > ap_group(last_epoch_) && name == std::to_string(id.value)) {
       warn(id, "is not restored, because the Raft log does not list its keyspace.");
     }
   }

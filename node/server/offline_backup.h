@@ -17,7 +17,7 @@
 namespace capstan::node {
 
 // The directory of a store within a node's data directory.
-std::string store_directory(const std::string& root, const BackupManifest& manifest, Epoch id);
+std::string store_directory(const std::string& root, const BackupManifest& manifest, GroupId id);
 
 class OfflineBackup {
  public:
@@ -29,9 +29,9 @@ class OfflineBackup {
   std::uint64_t replayed_entries() const { return replayed_entries_; }
 
  private:
-  std::string directory(Epoch id) const { return store_directory(path_, snapshot_.manifest, id); }
-  void warn(Epoch id, const std::string& text);
-  Result<DataDir*> open(Epoch id);
+  std::string directory(GroupId id) const { return store_directory(path_, snapshot_.manifest, id); }
+  void warn(GroupId id, const std::string& text);
+  Result<DataDir*> open(GroupId id);
   Status add(BackupStore store, Table& table, Revision revision);
   Status add_cp_store();
   Status add_orphans(cp::StateMachine& machine, const KeyspaceRule& rule, Term term);

@@ -63,13 +63,12 @@ Status check_restore_flags(const BackupManifest& source, const ServeConfig& conf
   return {};
 }
 
-Result<DataDir> create_restored_store(Epoch id, const Restored& done, const ServeConfig& config) {
+Result<DataDir> create_restored_store(GroupId id, const Restored& done, const ServeConfig& config) {
   DataDirOptions options;
   options.path = store_directory(config.data_dir, done.source, id);
-  options.want = {mode_of_store(id), done.cluster,       config.name, "",
-                  config.self,       config.token_hash()};
+  options.want = {group_mode(id), done.cluster, config.name, "", config.self, config.token_hash()};
   options.segment_bytes = config.wal_segment_bytes;
-  if (id != kLogStore && id != done.source.default_store()) {
+  if (id != kRaftGroup && id != done.source.default_store()) {
     options.segment_bytes = std::min(options.segment_bytes, kWalSegmentBytesKeyspace);
   }
   options.entropy = entropy();
@@ -92,11 +91,11 @@ Result<Restored> restore_source(const RestoreSource& source, const ServeConfig& 
   Restored done{source.manifest, new_cluster(config, source.fingerprint, bump)};
 
   // The default store's marker keeps a node from starting, so it is created first and removed last.
-  const Epoch root_id = done.source.default_store();
+  const GroupId root_id = done.source.default_store();
   std::vector<BackupStore> order = done.source.stores;
   std::ranges::partition(order, [&](const BackupStore& store) { return store.id == root_id; });
-  std::map<Epoch, DataDir> stores;
-  std::map<Epoch, Base*> backends;
+  std::map<GroupId, DataDir> stores;
+  std::map<GroupId, Base*> backends;
   for (const BackupStore& store : order) {
     Result<DataDir> data = create_restored_store(store.id, done, config);
     if (!data) return std::unexpected(data.error());
@@ -116,7 +115,7 @@ Result<Restored> restore_source(const RestoreSource& source, const ServeConfig& 
   done.left_out = loaded->left_out;
 
   for (auto& [id, data] : stores) {
-    if (status && id == kLogStore) status = begin_log(data, config, loaded->applied);
+    if (status && id == kRaftGroup) status = begin_log(data, config, loaded->applied);
     if (status && id != root_id) status = end_restore(data);
   }
   DataDir& root = stores.at(root_id);
@@ -140,7 +139,7 @@ Result<Restored> restore_etcd_snapshot(const RestoreFrom& from, const ServeConfi
     summary = *std::move(imported);
     return {};
   };
-  const BackupManifest manifest{.revision = snapshot->revision(), .stores = {{kLogStore}}};
+  const BackupManifest manifest{.revision = snapshot->revision(), .stores = {{kRaftGroup}}};
   Result<Restored> done =
       restore_source({manifest, snapshot->fingerprint(), read}, config, from.revision_bump);
   if (done) done->etcd = std::move(summary);

@@ -91,7 +91,7 @@ struct StoreManager::OpenStore {
     _exit(code);
   }
 
-  Epoch id;
+  GroupId id;
   std::string path;
   DataDir data;
   std::optional<LoopDisk> disk;
@@ -154,17 +154,17 @@ void StoreManager::post(std::function<void()> task) {
 
 // ---- Opening and closing
 
-std::string StoreManager::path_of(Epoch id) const {
+std::string StoreManager::path_of(GroupId id) const {
   if (id == default_id_) return config_.data_dir;
   return config_.data_dir + "/keyspaces/" + std::to_string(id.value);
 }
 
-std::string StoreManager::receipt_of(Epoch id) const {
+std::string StoreManager::receipt_of(GroupId id) const {
   return config_.data_dir + "/keyspace-" + std::to_string(id.value) + ".created";
 }
 
-DataDirOptions StoreManager::directory_options(Epoch id) const {
-  const Mode mode = mode_of_store(id);
+DataDirOptions StoreManager::directory_options(GroupId id) const {
+  const Mode mode = group_mode(id);
   DataDirOptions options;
   options.path = path_of(id);
   options.want = {mode,
@@ -189,11 +189,11 @@ DataDirOptions StoreManager::directory_options(Epoch id) const {
   return options;
 }
 
-net::DiskThreadOptions StoreManager::disk_options(Epoch id,
+net::DiskThreadOptions StoreManager::disk_options(GroupId id,
                                                   std::optional<Durability> durability) const {
   net::DiskThreadOptions options;
   options.durability = durability.value_or(config_.durability);
-  options.gathers = mode_of_store(id) == Mode::kAp && options.durability == Durability::kNone;
+  options.gathers = group_mode(id) == Mode::kAp && options.durability == Durability::kNone;
   if (free_bytes_min_) {
     options.free_bytes_min = *free_bytes_min_;
     options.free_share_min = 0;
@@ -201,7 +201,7 @@ net::DiskThreadOptions StoreManager::disk_options(Epoch id,
   return options;
 }
 
-Result<std::unique_ptr<Store>> StoreManager::open_default(Epoch id,
+Result<std::unique_ptr<Store>> StoreManager::open_default(GroupId id,
                                                           std::function<Status(Base&)> first_rows) {
   default_id_ = id;
   DataDirOptions options = directory_options(id);
@@ -228,7 +228,7 @@ void StoreManager::allow_formats(OpenStore& store) const {
   store.data.base->allow_runs({.filter_bytes_max = memory_.filter_bytes});
 }
 
-void StoreManager::open(Epoch id, std::optional<Durability> durability, Opened opened) {
+void StoreManager::open(GroupId id, std::optional<Durability> durability, Opened opened) {
   run_job([this, id, durability, options = directory_options(id),
            opened = std::make_shared<Opened>(std::move(opened))](const std::stop_token& stop) {
     Result<DataDir> data = open_and_recover(options);
@@ -248,7 +248,7 @@ void StoreManager::open(Epoch id, std::optional<Durability> durability, Opened o
   });
 }
 
-std::unique_ptr<Store> StoreManager::adopt(Epoch id, DataDir data,
+std::unique_ptr<Store> StoreManager::adopt(GroupId id, DataDir data,
                                            std::optional<Durability> durability) {
   OpenStore& store = *(open_[id] = std::make_unique<OpenStore>());
   store.id = id;
@@ -271,7 +271,7 @@ std::unique_ptr<Store> StoreManager::adopt(Epoch id, DataDir data,
   return handle;
 }
 
-void StoreManager::close(Epoch id) {
+void StoreManager::close(GroupId id) {
   OpenStore& store = *closing_.insert(open_.extract(id)).position->second;
   store.disk->deliver_no_more();
   add_disk_totals(closed_totals_, store.disk->figures());
@@ -287,17 +287,17 @@ void StoreManager::close(Epoch id) {
   });
 }
 
-void StoreManager::when_closed(Epoch id, std::function<void()> task) {
+void StoreManager::when_closed(GroupId id, std::function<void()> task) {
   const auto closing = closing_.find(id);
   if (closing == closing_.end()) return task();
   closing->second->after_close = std::move(task);
 }
 
-std::vector<Epoch> StoreManager::store_directories() const {
-  std::vector<Epoch> ids;
+std::vector<GroupId> StoreManager::store_directories() const {
+  std::vector<GroupId> ids;
   for (const std::filesystem::path& path : entries_of(config_.data_dir + "/keyspaces")) {
     const std::string name = path.filename();
-    Epoch id;
+    GroupId id;
     std::from_chars(name.data(), name.data() + name.size(), id.value);
     if (name == std::to_string(id.value) && id != default_id_) ids.push_back(id);
   }
@@ -305,20 +305,20 @@ std::vector<Epoch> StoreManager::store_directories() const {
 }
 
 // A directory without a receipt was being created or deleted.
-std::vector<Epoch> StoreManager::existing() const {
-  std::vector<Epoch> ids = store_directories();
-  std::erase_if(ids, [this](Epoch id) { return ::access(receipt_of(id).c_str(), F_OK) != 0; });
+std::vector<GroupId> StoreManager::existing() const {
+  std::vector<GroupId> ids = store_directories();
+  std::erase_if(ids, [this](GroupId id) { return ::access(receipt_of(id).c_str(), F_OK) != 0; });
   return ids;
 }
 
-void StoreManager::keep_only(const std::vector<Epoch>& ids, Epoch last) {
-  for (const Epoch id : store_directories()) {
+void StoreManager::keep_only(const std::vector<GroupId>& ids, GroupId last) {
+  for (const GroupId id : store_directories()) {
     if (id > last || std::ranges::find(ids, id) != ids.end()) continue;
     when_closed(id, [this, id] { remove_directory(id); });
   }
 }
 
-void StoreManager::set_aside(Epoch id) {
+void StoreManager::set_aside(GroupId id) {
   when_closed(id, [this, id] { move_directory(id); });
 }
 
@@ -328,7 +328,7 @@ std::vector<std::string> StoreManager::set_aside_paths() const {
 }
 
 // The receipt stays until the move is durable, so that the next start repeats a lost move.
-void StoreManager::move_directory(Epoch id) {
+void StoreManager::move_directory(GroupId id) {
   run_job([id, root = config_.data_dir, path = path_of(id),
            receipt = receipt_of(id)](const std::stop_token&) {
     const std::string parent = root + kOrphanedStores;
@@ -345,7 +345,7 @@ void StoreManager::move_directory(Epoch id) {
   });
 }
 
-void StoreManager::remove_directory(Epoch id) {
+void StoreManager::remove_directory(GroupId id) {
   run_job([path = path_of(id), receipt = receipt_of(id)](const std::stop_token&) {
     std::error_code error;
     std::filesystem::remove(receipt, error);
@@ -371,7 +371,7 @@ void StoreManager::start_scrub(OpenStore& store) {
   store.next_scrub = loop_.now().monotonic + config_.scrub_interval;
   store.scrubber = std::jthread([this, &store](const std::stop_token& stop) {
     setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), 19);  // affects only this thread
-    const Mode mode = mode_of_store(store.id);
+    const Mode mode = group_mode(store.id);
     const Status intact = scrub_backend(*store.data.base, mode, stop);
     // An AP replica that lacks a record would report it as deleted, so it must not continue.
     if (!intact && mode == Mode::kAp) store.repair_or_exit(intact.error());
@@ -389,7 +389,7 @@ void StoreManager::start_scrub(OpenStore& store) {
   });
 }
 
-void StoreManager::maintain(Epoch id, ReplicaState replica) {
+void StoreManager::maintain(GroupId id, ReplicaState replica) {
   OpenStore& store = *open_.at(id);
   const Micros now = loop_.now().monotonic;
   store.essential = replica.essential;

@@ -31,7 +31,7 @@ struct ReplicaState {
 };
 
 struct StoreStatus {
-  Epoch id;
+  GroupId id;
   std::string path;
   // Each of these is empty unless the store has that problem.
   std::string open_error = {};
@@ -48,17 +48,17 @@ class StoreManager final : public Stores {
   ~StoreManager() override;
 
   // Must succeed before any other call. `first_rows` fills the backend of a new directory.
-  Result<std::unique_ptr<Store>> open_default(Epoch id, std::function<Status(Base&)> first_rows);
+  Result<std::unique_ptr<Store>> open_default(GroupId id, std::function<Status(Base&)> first_rows);
   const Identity& identity() const;
   Status store_identity(const Identity& identity);
   const MemoryPlan& memory() const { return memory_; }
 
   // Opens a keyspace store in the background, and retries once a second after a failure.
-  void open(Epoch id, std::optional<Durability> durability, Opened opened) override;
-  void keep_only(const std::vector<Epoch>& ids, Epoch last) override;
-  std::vector<Epoch> existing() const override;
+  void open(GroupId id, std::optional<Durability> durability, Opened opened) override;
+  void keep_only(const std::vector<GroupId>& ids, GroupId last) override;
+  std::vector<GroupId> existing() const override;
   // Moves the store to orphaned/, where it is the data directory of a single AP node.
-  void set_aside(Epoch id) override;
+  void set_aside(GroupId id) override;
   std::vector<std::string> set_aside_paths() const override;
 
   // Runs the disk completions that are ready.
@@ -66,7 +66,7 @@ class StoreManager final : public Stores {
   // Starts scrubs that are due. Call it periodically, like maintain().
   void tick();
   // Records whether the store is replicated, and starts or finishes its repair.
-  void maintain(Epoch id, ReplicaState replica);
+  void maintain(GroupId id, ReplicaState replica);
 
   // These also apply to stores that open later.
   void set_free_bytes_min(std::optional<std::uint64_t> bytes);
@@ -84,17 +84,17 @@ class StoreManager final : public Stores {
     std::jthread thread;
   };
 
-  std::string path_of(Epoch id) const;
-  std::string receipt_of(Epoch id) const;
-  DataDirOptions directory_options(Epoch id) const;
-  net::DiskThreadOptions disk_options(Epoch id, std::optional<Durability> durability) const;
-  std::unique_ptr<Store> adopt(Epoch id, DataDir data, std::optional<Durability> durability);
+  std::string path_of(GroupId id) const;
+  std::string receipt_of(GroupId id) const;
+  DataDirOptions directory_options(GroupId id) const;
+  net::DiskThreadOptions disk_options(GroupId id, std::optional<Durability> durability) const;
+  std::unique_ptr<Store> adopt(GroupId id, DataDir data, std::optional<Durability> durability);
   void allow_formats(OpenStore& store) const;
-  void close(Epoch id);
-  void when_closed(Epoch id, std::function<void()> task);
-  std::vector<Epoch> store_directories() const;
-  void remove_directory(Epoch id);
-  void move_directory(Epoch id);
+  void close(GroupId id);
+  void when_closed(GroupId id, std::function<void()> task);
+  std::vector<GroupId> store_directories() const;
+  void remove_directory(GroupId id);
+  void move_directory(GroupId id);
   void start_scrub(OpenStore& store);
   void run_job(std::move_only_function<void(const std::stop_token&)> job);
   // Any thread may call this. The task is dropped if the manager is destroyed first.
@@ -104,13 +104,13 @@ class StoreManager final : public Stores {
   const ServeConfig& config_;
   const MemoryPlan memory_;
   std::function<void(NodeId)> on_open_;
-  Epoch default_id_;
+  GroupId default_id_;
   std::optional<std::uint64_t> free_bytes_min_;
   Micros injected_delay_ = 0;
   Micros injected_until_ = 0;
-  std::map<Epoch, std::unique_ptr<OpenStore>> open_;
-  std::map<Epoch, std::unique_ptr<OpenStore>> closing_;
-  std::map<Epoch, std::string> open_errors_;
+  std::map<GroupId, std::unique_ptr<OpenStore>> open_;
+  std::map<GroupId, std::unique_ptr<OpenStore>> closing_;
+  std::map<GroupId, std::string> open_errors_;
   net::DiskThread::Figures closed_totals_;
   std::shared_ptr<char> alive_ = std::make_shared<char>();
   std::vector<Job> jobs_;  // last, so that the threads are joined before the stores are destroyed

@@ -30,7 +30,7 @@ std::map<std::string, std::string> lasting_strings(const node::Machine& machine)
     // During a switch to AP mode, the new store can already hold the peers' later writes.
     if (is_cp && !rule.leaving) continue;
     const Epoch store = !is_cp && rule.within ? rule.within : rule.ap_epoch();
-    if (const auto* group = machine.groups().find(store)) {
+    if (const auto* group = machine.groups().find(ap_group(store))) {
       group->ap()->each_cell("", [&](ByteView name, const ap::Cell& cell) {
         if (&machine.rules().of(name) == &rule) values.erase(std::string(name));
         // A counter can return to an earlier value, so two equal reads prove nothing.
@@ -141,7 +141,7 @@ std::string Backups::check() {
     return "it lacks committed Raft entries and has no warning";
   }
   if (truth_ != nullptr) {
-    std::string wrong = check_history(restored.bases[node::kLogStore], index, manifest->revision);
+    std::string wrong = check_history(restored.bases[kRaftGroup], index, manifest->revision);
     if (!wrong.empty()) return wrong;
   }
   restored.start();
@@ -154,9 +154,10 @@ std::string Backups::check() {
       if (machine.log()->keyspaces().parked(rule) > 0) continue;  // it may be an unmerged orphan
       actual = machine.log()->keyspaces().row(key);
     } else {
-      machine.groups().find(rule.epoch)->ap()->find_row(key, [&actual](const ap::Engine::Row& row) {
-        actual = row.value;
-      });
+      machine.groups()
+          .find(ap_group(rule.epoch))
+          ->ap()
+          ->find_row(key, [&actual](const ap::Engine::Row& row) { actual = row.value; });
     }
     if (actual != value) return key + " is " + actual.value_or("missing") + " instead of " + value;
     cluster_.counters.add(rule.prefix.empty()      ? "backup: default keys restored"

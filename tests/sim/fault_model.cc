@@ -11,7 +11,7 @@ namespace capstan::sim {
 namespace {
 
 bool log_is_synced(const node::Machine& machine) {
-  const Disk& disk = machine.groups().find(node::kLogStore)->store->disk();
+  const Disk& disk = machine.groups().find(kRaftGroup)->store->disk();
   return static_cast<const FakeDisk&>(disk).in_flight() == 0;
 }
 

@@ -322,7 +322,7 @@ void Faults::take_copy(int node) {
   const cp::Engine* log = source.machine()->log();
   Copy copy{node, source.id(), source.life(), std::nullopt, source.back_up()};
   // The store of the Raft log is not open yet.
-  if (log == nullptr && copy.files->stores.contains(node::kLogStore)) return;
+  if (log == nullptr && copy.files->stores.contains(kRaftGroup)) return;
   if (log != nullptr) copy.raft_life = log->raft().hard_state().life;
   copies_.push_back(copy);
   if (log == nullptr) return;

@@ -378,15 +378,16 @@ KeyspaceUsers::Origin KeyspaceUsers::origin_at(const SimNode& node, const std::s
   const KeyspaceRule& rule = node.machine()->rules().of(key);
   const bool is_innermost = rule.prefix.size() == key.rfind('/') + 1 && !rule.within;
   return {node.number(), cluster_.world.now(),
-          unaware && cluster_.faults->model().is_rolled_back(node.number()), rule.group().second,
-          rule.mode == Mode::kAp && !is_innermost};
+          unaware && cluster_.faults->model().is_rolled_back(node.number()),
+          creation_epoch(rule.group()), rule.mode == Mode::kAp && !is_innermost};
 }
 
 // A write is safe while the node that accepted it is a member and keeps its disk. A write on an old
 // copy can instead end in a store that is set aside, or as a misrouted write (see hides_rows()).
 bool KeyspaceUsers::may_be_lost(const Origin& origin) const {
   if (origin.outdated &&
-      (origin.nested || cluster_.node(origin.node).stores().was_set_aside(origin.store))) {
+      (origin.nested ||
+       cluster_.node(origin.node).stores().was_set_aside(ap_group(origin.store)))) {
     return true;
   }
   Faults& faults = *cluster_.faults;

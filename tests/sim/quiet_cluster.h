@@ -55,7 +55,7 @@ class QuietCluster {
     });
   }
   const cp::Engine* log(int node) {
-    const auto* group = cluster.node(node).machine()->groups().find(node::kLogStore);
+    const auto* group = cluster.node(node).machine()->groups().find(kRaftGroup);
     return group != nullptr ? group->cp() : nullptr;
   }
   // The Raft leader, or -1.

@@ -51,7 +51,7 @@ bool RestoreSource::lists(MemberId member) const {
 void RestoreSource::restore(SimNode& node, Rng& rng) const {
   CAPSTAN_ASSERT(lists(node.id()));
   MemoryBase base;
-  const Epoch store = node::BackupManifest{.mode = options_.mode}.default_store();
+  const GroupId store = node::BackupManifest{.mode = options_.mode}.default_store();
   node::BackupLoader loader(options_.mode, {{store, &base}});
   node::BackupDecoder decoder(std::bind_front(&node::BackupLoader::add, &loader));
   const Status read = decoder.feed(backup_);

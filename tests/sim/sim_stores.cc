@@ -24,10 +24,10 @@ struct OpenStore final : node::Store {
 
 }  // namespace
 
-void SimStores::open(Epoch epoch, std::optional<Durability> /*durability*/, Opened opened) {
+void SimStores::open(GroupId epoch, std::optional<Durability> /*durability*/, Opened opened) {
   Ground& ground = grounds_[epoch];
   if (!ground.node) ground.node = {world_.rng.nodes.next()};
-  const Mode mode = node::mode_of_store(epoch);
+  const Mode mode = group_mode(epoch);
   if (mode == Mode::kAp && ground.starts > 0) {
     ground.copy = std::make_unique<Ground>(
         Ground{ground.fs, std::make_unique<MemoryBase>(ground.base->contents()), ground.node,
@@ -65,7 +65,7 @@ bool SimStores::lose_file() {
   if (grounds_.empty()) return false;
   Rng& rng = world_.rng.faults;
   const auto victim = std::next(grounds_.begin(), rng.between(0, std::ssize(grounds_) - 1));
-  const Epoch epoch = victim->first;
+  const GroupId epoch = victim->first;
   const char* fault = "store deleted";
   if (rng.chance(0.15)) {
     grounds_.erase(victim);
@@ -101,19 +101,19 @@ void SimStores::restore(const Copy& copy) {
   }
 }
 
-void SimStores::keep_only(const std::vector<Epoch>& epochs, Epoch last) {
+void SimStores::keep_only(const std::vector<GroupId>& epochs, GroupId last) {
   std::erase_if(grounds_, [&](const auto& ground) {
     return ground.first <= last && std::ranges::find(epochs, ground.first) == epochs.end();
   });
 }
 
-std::vector<Epoch> SimStores::existing() const {
-  std::vector<Epoch> epochs;
+std::vector<GroupId> SimStores::existing() const {
+  std::vector<GroupId> epochs;
   for (const auto& [epoch, ground] : grounds_) epochs.push_back(epoch);
   return epochs;
 }
 
-void SimStores::set_aside(Epoch epoch) {
+void SimStores::set_aside(GroupId epoch) {
   counters_.add("stores set aside");
   set_aside_.insert(epoch);
   grounds_.erase(epoch);

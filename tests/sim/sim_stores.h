@@ -31,12 +31,12 @@ class SimStores final : public node::Stores {
         node_(node),
         host_(std::move(host)) {}
 
-  void open(Epoch epoch, std::optional<Durability> durability, Opened opened) override;
-  void keep_only(const std::vector<Epoch>& epochs, Epoch last) override;
-  std::vector<Epoch> existing() const override;
-  void set_aside(Epoch epoch) override;
+  void open(GroupId id, std::optional<Durability> durability, Opened opened) override;
+  void keep_only(const std::vector<GroupId>& ids, GroupId last) override;
+  std::vector<GroupId> existing() const override;
+  void set_aside(GroupId id) override;
   std::vector<std::string> set_aside_paths() const override { return {}; }
-  bool was_set_aside(Epoch epoch) const { return set_aside_.contains(epoch); }
+  bool was_set_aside(GroupId id) const { return set_aside_.contains(id); }
 
   // The node is down, and nothing of it is open. `abruptly`: as SimNode::crash().
   void crash(bool abruptly);
@@ -49,7 +49,7 @@ class SimStores final : public node::Stores {
     Incarnation starts;
     StoreDamage damage;
   };
-  using Copy = std::map<Epoch, Files>;
+  using Copy = std::map<GroupId, Files>;
   Copy copy() const;
   void restore(const Copy& copy);
   // Damages a file of one store, deletes the store, or puts back an old copy of an AP store.
@@ -74,8 +74,8 @@ class SimStores final : public node::Stores {
   Counters& counters_;
   const int node_;
   std::function<FakeDisk::Host()> host_;
-  std::map<Epoch, Ground> grounds_;
-  std::set<Epoch> set_aside_;  // on any disk of this node
+  std::map<GroupId, Ground> grounds_;
+  std::set<GroupId> set_aside_;  // on any disk of this node
 };
 
 }  // namespace capstan::sim

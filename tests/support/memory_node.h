@@ -34,7 +34,7 @@ class MemoryNode final : private node::Stores, private node::PeerSender {
     if (Status read = check.feed(backup); !read) return std::unexpected(read.error());
     const std::optional<node::BackupManifest>& manifest = check.manifest();
     if (!check.complete() || !manifest) return fail(ErrorCode::kMalformed, "it is truncated");
-    std::map<Epoch, Base*> backends;
+    std::map<GroupId, Base*> backends;
     for (const node::BackupStore& store : manifest->stores) backends[store.id] = &bases[store.id];
     node::BackupLoader loader(config.mode, backends);
     node::BackupDecoder decoder(std::bind_front(&node::BackupLoader::add, &loader));
@@ -48,7 +48,7 @@ class MemoryNode final : private node::Stores, private node::PeerSender {
   }
 
   void start() {
-    const Epoch id = config.mode == Mode::kCp ? node::kLogStore : config.engine.epoch;
+    const GroupId id = node::default_group_id(config.mode, config.engine);
     machine_ = std::make_unique<node::Machine>(config, make_store(id),
                                                static_cast<node::PeerSender&>(*this),
                                                static_cast<node::Stores*>(this));
@@ -97,8 +97,7 @@ class MemoryNode final : private node::Stores, private node::PeerSender {
   bool settle() {
     const auto serves = [this](const KeyspaceRule& rule) {
       if (rule.is_changing() || rule.within) return false;
-      const auto* group =
-          machine_->groups().find(rule.mode == Mode::kCp ? node::kLogStore : rule.epoch);
+      const auto* group = machine_->groups().find(rule.group());
       return group != nullptr && group->engine->ready();
     };
     return run_until([&] {
@@ -107,33 +106,33 @@ class MemoryNode final : private node::Stores, private node::PeerSender {
   }
 
   node::MachineConfig config;
-  std::map<Epoch, MemoryBase> bases;
+  std::map<GroupId, MemoryBase> bases;
 
  private:
   using Task = std::move_only_function<void()>;
 
   // The store has no WAL from an earlier start. Its requests complete in the next turn.
-  std::unique_ptr<node::Store> make_store(Epoch id) {
+  std::unique_ptr<node::Store> make_store(GroupId id) {
     const bool restored = bases.contains(id);
     sim::FakeDisk& disk = disks_.emplace_back(bases[id]);
     disk.eager = true;
     disk.log.position = 1;  // that of a restored WAL
     auto store = std::make_unique<node::BorrowedStore>(config.engine, bases[id], disk, Recovered{});
     store->recovered.fresh = !restored;
-    if (restored && id == node::kLogStore) {
+    if (restored && id == kRaftGroup) {
       for (Record& record : node::restored_wal(restored_entry_, config.engine.self, store->node)) {
         store->recovered.records.push_back({record.type, std::move(record.head), record.body, 1});
       }
     }
     return store;
   }
-  void open(Epoch id, std::optional<Durability>, Opened opened) override {
+  void open(GroupId id, std::optional<Durability>, Opened opened) override {
     tasks_.emplace_back(
         [this, id, opened = std::move(opened)]() mutable { opened(make_store(id)); });
   }
-  void keep_only(const std::vector<Epoch>&, Epoch) override {}
-  std::vector<Epoch> existing() const override { return {}; }
-  void set_aside(Epoch) override {}
+  void keep_only(const std::vector<GroupId>&, GroupId) override {}
+  std::vector<GroupId> existing() const override { return {}; }
+  void set_aside(GroupId) override {}
   std::vector<std::string> set_aside_paths() const override { return {}; }
   void send(MemberId, node::PeerMessage) override {}
 

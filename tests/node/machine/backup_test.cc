@@ -90,7 +90,7 @@ TEST_CASE("backup: both formats hold the backend's rows and decode in pieces of 
     source.node.ask(DefragmentRequest{});  // starts a checkpoint
     for (const std::size_t piece : {std::size_t{1}, std::size_t{7}, file.size()}) {
       MemoryBase::Contents rows;
-      BackupVerifier verifier([&rows](Epoch, const Change& row) {
+      BackupVerifier verifier([&rows](GroupId, const Change& row) {
         rows.live[static_cast<std::size_t>(row.space)][row.key] = row.value.value_or("");
         return Status();
       });
@@ -99,7 +99,7 @@ TEST_CASE("backup: both formats hold the backend's rows and decode in pieces of 
       CHECK(manifest.version == static_cast<std::uint32_t>(version));
       CHECK(manifest.cluster == ClusterId{1});
       CHECK(manifest.revision == Revision{201});
-      CHECK((rows == source.node.bases[kLogStore].contents()));
+      CHECK((rows == source.node.bases[kRaftGroup].contents()));
     }
   }
 }
@@ -203,7 +203,7 @@ TEST_CASE("backup: an AP backend that lost a row is refused") {
   BackedUpNode source(Mode::kAp);
   source.put("a");
   BackedUpNode damaged(Mode::kAp, source.backup());
-  REQUIRE(damaged.node.bases[Epoch{1}].commit({{Space::kCell, "a", std::nullopt}}));
+  REQUIRE(damaged.node.bases[GroupId{1}].commit({{Space::kCell, "a", std::nullopt}}));
   CHECK(damaged.refuses(*damaged.open(), Reason::kCorrupt));
 }
 

@@ -18,7 +18,7 @@ namespace {
 // Each group with its own keys, and with some of another's that it still has.
 struct Groups {
   KeyspaceRules rules;
-  std::map<std::pair<Mode, Epoch>, std::set<std::string>> keys;
+  std::map<GroupId, std::set<std::string>> keys;
 
   void put(const std::string& key) { keys[rules.of(key).group()].insert(key); }
 

@@ -16,7 +16,7 @@ namespace {
 struct ThreeGroups : PeerSender {
   ThreeGroups() {
     table.peer_connected(peer);
-    for (const Epoch id : {Epoch{1}, kLogStore, Epoch{5}}) {
+    for (const GroupId id : {GroupId{1}, kRaftGroup, GroupId{5}}) {
       EngineConfig config;
       config.self = {1};
       config.members = {{config.self, "n1"}, {peer, "n2"}};
@@ -29,7 +29,7 @@ struct ThreeGroups : PeerSender {
 
   void send(MemberId, PeerMessage message) override {
     const auto* gossip = std::get_if<ap::Message>(&message);
-    senders.insert(gossip != nullptr ? gossip->epoch : kLogStore);
+    senders.insert(gossip != nullptr ? ap_group(gossip->epoch) : kRaftGroup);
   }
 
   void run(Micros duration) {
@@ -44,38 +44,38 @@ struct ThreeGroups : PeerSender {
 
   const MemberId peer{2};
   Micros now = kSecond;
-  std::set<Epoch> senders;
-  std::map<Epoch, sim::MemoryStore> stores;
+  std::set<GroupId> senders;
+  std::map<GroupId, sim::MemoryStore> stores;
   GroupTable table{*this, {}};
 };
 
 TEST_CASE_FIXTURE(ThreeGroups, "group table: every engine runs with the identity of its store") {
-  CHECK(table.default_group().id == Epoch{1});
-  CHECK(table.find(Epoch{5})->ap()->fingerprint().actor.node == NodeId{105});
-  CHECK(table.find(kLogStore)->cp()->raft().connected(peer));
-  CHECK(table.find(kLogStore)->ap() == nullptr);
+  CHECK(table.default_group().id == GroupId{1});
+  CHECK(table.find(GroupId{5})->ap()->fingerprint().actor.node == NodeId{105});
+  CHECK(table.find(kRaftGroup)->cp()->raft().connected(peer));
+  CHECK(table.find(kRaftGroup)->ap() == nullptr);
   run(kSecond);
-  CHECK(senders == std::set<Epoch>{kLogStore, Epoch{1}, Epoch{5}});
+  CHECK(senders == std::set<GroupId>{kRaftGroup, GroupId{1}, GroupId{5}});
 }
 
 TEST_CASE_FIXTURE(ThreeGroups, "group table: one peer can rebuild an AP replica but not a voter") {
-  CHECK(table.find(Epoch{5})->replicated());
-  CHECK_FALSE(table.find(kLogStore)->replicated());
+  CHECK(table.find(GroupId{5})->replicated());
+  CHECK_FALSE(table.find(kRaftGroup)->replicated());
 }
 
 TEST_CASE_FIXTURE(ThreeGroups, "group table: only a retired group is erased") {
-  table.erase(Epoch{5});
-  CHECK(table.find(Epoch{5}) != nullptr);
-  table.retire(Epoch{5});
-  CHECK(table.find(Epoch{5}) == nullptr);
+  table.erase(GroupId{5});
+  CHECK(table.find(GroupId{5}) != nullptr);
+  table.retire(GroupId{5});
+  CHECK(table.find(GroupId{5}) == nullptr);
   CHECK(table.all().size() == 3);
-  table.erase(Epoch{5});
+  table.erase(GroupId{5});
   CHECK(table.all().size() == 2);
 }
 
 TEST_CASE_FIXTURE(ThreeGroups, "group table: an AP message with the CP group's ID is dropped") {
   ap::Message message;
-  message.epoch = kLogStore;
+  message.epoch = creation_epoch(kRaftGroup);
   senders.clear();
   table.receive(peer, message);
   CHECK(senders.empty());

@@ -10,7 +10,7 @@
 
 namespace capstan::node {
 
-inline constexpr Epoch kOnlyStore{1};
+inline constexpr GroupId kOnlyStore{1};
 inline const VersionVector kAllWrites{{Actor{{77}, 1}, Sequence{1000}}};
 
 // A lifecycle with one store. The test sets what the store holds.

@@ -46,8 +46,7 @@ TEST_CASE("rank index: both engines build it in the background, at cluster versi
       }
       CHECK(std::get<std::int64_t>(run({"zrank", "z", "m200"}).value) == 196);
 
-      const Table stored(
-          node.bases[mode == Mode::kCp ? node::kLogStore : node.config.engine.epoch]);
+      const Table stored(node.bases[node::default_group_id(mode, node.config.engine)]);
       const auto index = rank_index_of(stored, collection_name("s", DataType::kSet));
       CHECK(tally_of(stored, collection_name("s", DataType::kSet)) == 299);
       CHECK(index.has_value() == (version == ClusterVersion::k2));
