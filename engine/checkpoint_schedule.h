@@ -9,6 +9,9 @@
 // fills the table asks has_room() first: two parts may be filled at once, and more as fast as half
 // of what the last checkpoint took a second. (To stop at a bound and wait for the checkpoint would
 // stop all writes for as long as it lasts.) EngineConfig::memtable_bytes_max lowers both bounds.
+//
+// The sizes apply to all stores of a node together. When their active memtables reach the
+// checkpoint size, the stores that hold at least an equal part of it are due.
 #pragma once
 
 #include <algorithm>
@@ -16,6 +19,7 @@
 
 #include "core/util/time.h"
 #include "engine/engine.h"
+#include "engine/memtable_usage.h"
 
 namespace capstan {
 
@@ -24,7 +28,8 @@ class CheckpointSchedule {
   explicit CheckpointSchedule(const EngineConfig& config)
       : bytes_(config.checkpoint_table_bytes),
         total_max_(config.memtable_bytes_max),
-        interval_(config.checkpoint_interval) {
+        interval_(config.checkpoint_interval),
+        usage_(config.memtables) {
     const auto self = std::ranges::find(config.members, config.self, &Member::id);
     if (self == config.members.end()) return;
     count_ = config.members.size();
@@ -33,6 +38,8 @@ class CheckpointSchedule {
 
   bool due(std::size_t table_bytes, Micros now) {
     if (last_ < 0) last_ = now;
+    usage_.set(table_bytes, usage_.frozen());
+    if (table_bytes + usage_.others_active() >= bytes_ && table_bytes >= equal_part()) return true;
     return table_bytes >= bytes_ / count_ * share_ ||
            now - last_ >= interval_ / static_cast<Micros>(count_) * static_cast<Micros>(share_);
   }
@@ -41,9 +48,11 @@ class CheckpointSchedule {
     last_ = now;
     share_ = count_;
     under_way_ = table_bytes;
+    usage_.set(0, table_bytes);
   }
   void done(Micros now) {
-    if (under_way_ < bytes_) return;  // a small one says how fast the disk answers, not writes
+    usage_.set(usage_.active(), 0);
+    if (under_way_ < equal_part()) return;  // a small one measures latency, not throughput
     bytes_a_second_ =
         static_cast<std::size_t>(static_cast<double>(under_way_) * kSecond /
                                  static_cast<double>(std::max<Micros>(now - last_, 1)));
@@ -51,7 +60,8 @@ class CheckpointSchedule {
   // While one is under way: may the table, which has so many bytes, take more?
   bool has_room(std::size_t table_bytes, Micros now) const {
     // An oversized checkpoint leaves room for a part of the next one, so that writes continue.
-    const std::size_t left = std::max(total_max_ - std::min(total_max_, under_way_), bytes_ / 2);
+    const std::size_t taken = under_way_ + usage_.others_frozen() + usage_.others_active();
+    const std::size_t left = std::max(total_max_ - std::min(total_max_, taken), equal_part() / 2);
     const std::size_t at_once = std::min(kAtOnce * bytes_, left / 4 * 3);
     if (table_bytes < at_once) return true;
     const double since =
@@ -63,9 +73,12 @@ class CheckpointSchedule {
  private:
   static constexpr std::size_t kAtOnce = 2, kAtMost = 8;  // x bytes_
 
+  std::size_t equal_part() const { return bytes_ / (usage_.other_stores() + 1); }
+
   std::size_t bytes_;
   std::size_t total_max_;
   Micros interval_;
+  MemtableUsage::Share usage_;
   std::size_t share_ = 1, count_ = 1;
   Micros last_ = -1;
   std::size_t under_way_ = 0;

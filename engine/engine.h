@@ -32,6 +32,8 @@ namespace capstan {
 
 class ClockOffsets;  // core/util/clock_offsets.h
 class Auth;  // engine/auth.h
+class MemtableUsage;  // engine/memtable_usage.h
+class Tokens;         // engine/token.h
 
 // CP: when history is compacted without being asked (cp/engine/auto_compaction.h); at most one of the two.
 struct CompactionRule {
@@ -78,6 +80,9 @@ struct EngineConfig {
   std::size_t range_slice_keys = kRangeSliceKeys;  // CP: looked at in one turn, for a long range
   const Auth* users = nullptr;  // AP: who may do what, in place of what the engine itself keeps
   std::uint64_t seed = 0;       // of everything it draws
+  // All engines of a node share these. An engine that runs without a node creates its own.
+  std::shared_ptr<MemtableUsage> memtables = {};
+  std::shared_ptr<Tokens> tokens = {};
   // The base cannot be read. Called instead of answering wrongly; must not return.
   std::function<void(const Error&)> base_failed;
   // The log holds an entry that this version cannot decode. The data is intact, but the process

@@ -1,4 +1,4 @@
-// Divides --memory-target-bytes among the structures of a store that grow with the write rate.
+// Divides --memory-target-bytes among the structures of a node that grow with the write rate.
 #pragma once
 
 #include <algorithm>

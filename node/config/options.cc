@@ -114,7 +114,7 @@ constexpr Option kOptions[] = {
     {"scrub-interval", kDuration, "TIME", "1h", "s",
      "time between disk corruption scans; 0 disables", "serve"},
     {"memory-target-bytes", kBytes, "BYTES", "", "",
-     "memory for a store under sustained writes, from 64MiB to 64GiB (default: 256 MiB, or a "
+     "memory for all stores under sustained writes, from 64MiB to 64GiB (default: 256 MiB, or a "
      "quarter of the available memory if that is less)",
      "serve"},
     {"wal-segment-bytes", kBytes, "BYTES", "64MiB", "", "WAL segment size", "serve"},

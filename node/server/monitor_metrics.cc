@@ -430,7 +430,7 @@ std::string Monitor::metrics_text(const net::DoorCounts& clients, std::size_t cl
   client_metrics(out, clients, clients_max, config.max_client_memory);
   grpc_metrics(out, clients);
   stalls_.write(out);
-  out.gauge("capstan_memory_target_bytes", "Memory target of each store in bytes.",
+  out.gauge("capstan_memory_target_bytes", "Memory target of the node in bytes.",
             node_.stores.memory().target);
   process_metrics(out, started_);
   return out.take();

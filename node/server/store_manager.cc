@@ -225,7 +225,14 @@ Status StoreManager::store_identity(const Identity& identity) {
 // The stored cluster version keeps release 0.1.0 from opening the directory.
 void StoreManager::allow_formats(OpenStore& store) const {
   if (identity().cluster_version < ClusterVersion::k2) return;
-  store.data.base->allow_runs({.filter_bytes_max = memory_.filter_bytes});
+  // The stores divide the memory for Bloom filters in proportion to their sizes.
+  const auto own = static_cast<double>(store.data.base->bytes_used() + 1);
+  double all = own;
+  for (const auto& [id, other] : open_) {
+    if (other.get() != &store) all += static_cast<double>(other->data.base->bytes_used());
+  }
+  const double part = static_cast<double>(memory_.filter_bytes) * own / all;
+  store.data.base->allow_runs({.filter_bytes_max = static_cast<std::uint64_t>(part)});
 }
 
 void StoreManager::open(GroupId id, std::optional<Durability> durability, Opened opened) {
@@ -392,6 +399,7 @@ void StoreManager::start_scrub(OpenStore& store) {
 void StoreManager::maintain(GroupId id, ReplicaState replica) {
   OpenStore& store = *open_.at(id);
   const Micros now = loop_.now().monotonic;
+  allow_formats(store);
   store.essential = replica.essential;
   if (!replica.dispensable) store.repair_not_before = now + kRepairDelay;
   if (store.updating_markers) return;

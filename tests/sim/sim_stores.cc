@@ -24,10 +24,10 @@ struct OpenStore final : node::Store {
 
 }  // namespace
 
-void SimStores::open(GroupId epoch, std::optional<Durability> /*durability*/, Opened opened) {
-  Ground& ground = grounds_[epoch];
+void SimStores::open(GroupId id, std::optional<Durability> /*durability*/, Opened opened) {
+  Ground& ground = grounds_[id];
   if (!ground.node) ground.node = {world_.rng.nodes.next()};
-  const Mode mode = group_mode(epoch);
+  const Mode mode = group_mode(id);
   if (mode == Mode::kAp && ground.starts > 0) {
     ground.copy = std::make_unique<Ground>(
         Ground{ground.fs, std::make_unique<MemoryBase>(ground.base->contents()), ground.node,
@@ -65,7 +65,7 @@ bool SimStores::lose_file() {
   if (grounds_.empty()) return false;
   Rng& rng = world_.rng.faults;
   const auto victim = std::next(grounds_.begin(), rng.between(0, std::ssize(grounds_) - 1));
-  const GroupId epoch = victim->first;
+  const GroupId id = victim->first;
   const char* fault = "store deleted";
   if (rng.chance(0.15)) {
     grounds_.erase(victim);
@@ -77,23 +77,23 @@ bool SimStores::lose_file() {
     fault = ground.damage.strike(ground.fs, wal_options(ground), rng);
   }
   counters_.add("keyspace store damaged");
-  world_.note(Kind::kFault, static_cast<std::uint64_t>(node_), epoch.value, 1, fault);
+  world_.note(Kind::kFault, static_cast<std::uint64_t>(node_), id.value, 1, fault);
   return true;
 }
 
 SimStores::Copy SimStores::copy() const {
   Copy all;
-  for (const auto& [epoch, ground] : grounds_) {
-    all.emplace(epoch, Files{ground.fs, ground.base->contents(), ground.node, ground.starts,
-                             ground.damage});
+  for (const auto& [id, ground] : grounds_) {
+    all.emplace(
+        id, Files{ground.fs, ground.base->contents(), ground.node, ground.starts, ground.damage});
   }
   return all;
 }
 
 void SimStores::restore(const Copy& copy) {
   grounds_.clear();
-  for (const auto& [epoch, files] : copy) {
-    Ground& ground = grounds_[epoch];
+  for (const auto& [id, files] : copy) {
+    Ground& ground = grounds_[id];
     ground = {files.fs,     std::make_unique<MemoryBase>(files.base),
               files.node,   files.starts,
               files.damage, nullptr};
@@ -101,26 +101,26 @@ void SimStores::restore(const Copy& copy) {
   }
 }
 
-void SimStores::keep_only(const std::vector<GroupId>& epochs, GroupId last) {
+void SimStores::keep_only(const std::vector<GroupId>& ids, GroupId last) {
   std::erase_if(grounds_, [&](const auto& ground) {
-    return ground.first <= last && std::ranges::find(epochs, ground.first) == epochs.end();
+    return ground.first <= last && std::ranges::find(ids, ground.first) == ids.end();
   });
 }
 
 std::vector<GroupId> SimStores::existing() const {
-  std::vector<GroupId> epochs;
-  for (const auto& [epoch, ground] : grounds_) epochs.push_back(epoch);
-  return epochs;
+  std::vector<GroupId> ids;
+  for (const auto& [id, ground] : grounds_) ids.push_back(id);
+  return ids;
 }
 
-void SimStores::set_aside(GroupId epoch) {
+void SimStores::set_aside(GroupId id) {
   counters_.add("stores set aside");
-  set_aside_.insert(epoch);
-  grounds_.erase(epoch);
+  set_aside_.insert(id);
+  grounds_.erase(id);
 }
 
 void SimStores::crash(bool abruptly) {
-  for (auto& [epoch, ground] : grounds_) {
+  for (auto& [id, ground] : grounds_) {
     if (abruptly) {
       ground.fs.crash(world_.rng.disk);
     } else {
