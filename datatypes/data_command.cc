@@ -562,8 +562,11 @@ std::span<const DataCommand> data_commands() {
 }
 
 const DataCommand* find_data_command(std::string_view name) {
+  // Each step of a request asks for the same command.
+  static constinit thread_local const DataCommand* last = nullptr;
+  if (last != nullptr && last->name == name) return last;
   static const NameIndex<DataCommand> index(data_commands());
-  return index.find(name);
+  return last = index.find(name);
 }
 
 const DataCommand* command_of(const DataRequest& request) {

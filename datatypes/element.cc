@@ -130,6 +130,10 @@ void element_changed(Table& table, IndexBatch& batch, ByteView element,
 }
 
 std::string score_text(double score) {
+  constexpr double kExactMax = 1e15;
+  if (score != 0 && std::abs(score) < kExactMax && std::trunc(score) == score) {
+    return std::to_string(static_cast<std::int64_t>(score));
+  }
   std::array<char, 32> text;
   // The same text as printf's %.17g.
   return {text.data(), std::to_chars(text.data(), text.data() + text.size(), score,

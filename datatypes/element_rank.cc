@@ -48,6 +48,7 @@ ElementOrder::ElementOrder(const DataStore& store, const Elements& elements)
       collection_(elements.name()),
       size_(tally_of(table_, collection_)) {
   if (size_ > 0) index_ = rank_index_of(table_, collection_);
+  if (!index_ && size_ >= kRankIndexBuildSize) table_.request_index(collection_);
 }
 
 std::size_t ElementOrder::count(const SortKeyRange& range) const {

@@ -77,12 +77,23 @@ void update_rank_index(Table& table, ByteView collection,
     tree.apply(table, {edits.begin(), end});
   } else if (!tree.empty(table)) {
     tree.apply(table, edits);
-  } else if (size >= kRankIndexBuildSize) {
+  } else if (size >= kRankIndexEagerSize) {
     schedule_rank_build(table, collection);
   }
 }
 
+void RankIndexBuilder::schedule_requested() {
+  for (const std::string& collection : table_.take_index_requests()) {
+    if (gets_index_when_large(collection) && tally_of(table_, collection) >= kRankIndexBuildSize &&
+        rank_tree(collection).empty(table_) &&
+        !table_.get(Space::kTally, rank_build_row(collection))) {
+      schedule_rank_build(table_, collection);
+    }
+  }
+}
+
 bool RankIndexBuilder::step() {
+  schedule_requested();
   if (table_.get(Space::kTally, kRankBuildPrefix)) {
     if (table_.prepare_scan(Space::kTally)) build_pending();
     return true;
@@ -101,7 +112,7 @@ void RankIndexBuilder::schedule_stored_collections() {
   std::size_t allowance = kRankStepRows;
   const std::string from = std::exchange(next_collection_, {});
   table_.scan(Space::kTally, from, {}, [&](ByteView collection, ByteView) {
-    if (gets_index_when_large(collection) && tally_of(table_, collection) >= kRankIndexBuildSize) {
+    if (gets_index_when_large(collection) && tally_of(table_, collection) >= kRankIndexEagerSize) {
       large.emplace_back(collection);
     }
     if (spend_rows(allowance, 4, collection.size())) return true;

@@ -7,7 +7,7 @@
 //   'b', collection   a build is pending; the tree has the sort keys that are less than the value
 //   'b'               some build may be pending
 //
-// A write to a large collection without an index only schedules a build. RankIndexBuilder does the
+// A command on a collection without an index only schedules a build. RankIndexBuilder does the
 // work in bounded steps, and only at cluster version 2, because release 0.1.0 would change the
 // elements without the tree. A list has an index from its first element, so that its ends are found
 // without a scan over AP tombstones. Lists exist only at version 2.
@@ -24,7 +24,10 @@
 
 namespace capstan {
 
-// A collection gets an index at the first size, and loses it below the second.
+// An index more than doubles the cost of a write. A collection therefore gets one from the build
+// size only if a command asks for ranks. From the eager size it always gets one, which limits the
+// scan of the first such command. It loses the index below the keep size.
+inline constexpr std::size_t kRankIndexEagerSize = 16'384;
 inline constexpr std::size_t kRankIndexBuildSize = 128;
 inline constexpr std::size_t kRankIndexKeepSize = 64;
 
@@ -48,6 +51,7 @@ class RankIndexBuilder {
 
  private:
   Space space_of(ByteView collection) const;
+  void schedule_requested();
   void schedule_stored_collections();
   void build_pending();
   void extend(const std::string& collection, const std::string& from, std::size_t& allowance);

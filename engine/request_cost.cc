@@ -7,6 +7,7 @@
 
 #include "core/api/key_range.h"
 #include "core/util/overloaded.h"
+#include "datatypes/name_index.h"
 
 namespace capstan {
 namespace {
@@ -23,17 +24,18 @@ constexpr std::size_t kOrdinaryKeyBytes = kKeyBytesMax / 4;
 struct PointCommand {
   std::string_view name;
   std::uint64_t base_cost = kReadsValue;
+  bool may_scan = false;  // a scan can first have to sort the memtable
 };
 constexpr auto kPointCommands = std::to_array<PointCommand>({
     {"append", kReturnsValue},
-    {"bounded.add"},
-    {"bounded.take"},
+    {"bounded.add", kReadsValue, true},
+    {"bounded.take", kReadsValue, true},
     {"decr"},
     {"decrby"},
-    {"del.some", kDeletesChunk},
+    {"del.some", kDeletesChunk, true},
     {"exists"},
-    {"flag.disable"},
-    {"flag.enable"},
+    {"flag.disable", kReadsValue, true},
+    {"flag.enable", kReadsValue, true},
     {"getdel", kReturnsValue},
     {"getex", kReturnsValue},
     {"hdel"},
@@ -48,17 +50,17 @@ constexpr auto kPointCommands = std::to_array<PointCommand>({
     {"incrby"},
     {"incrbyfloat"},
     {"llen"},
-    {"lpush"},
-    {"lpushx"},
-    {"max.set"},
-    {"min.set"},
+    {"lpush", kReadsValue, true},
+    {"lpushx", kReadsValue, true},
+    {"max.set", kReadsValue, true},
+    {"min.set", kReadsValue, true},
     {"persist"},
     {"pexpire"},
     {"pexpireat"},
-    {"pfadd"},
+    {"pfadd", kReadsValue, true},
     {"pttl"},
-    {"rpush"},
-    {"rpushx"},
+    {"rpush", kReadsValue, true},
+    {"rpushx", kReadsValue, true},
     {"sadd"},
     {"scard"},
     {"set", kReturnsValue},
@@ -72,6 +74,11 @@ constexpr auto kPointCommands = std::to_array<PointCommand>({
     {"zscore"},
 });
 static_assert(std::ranges::is_sorted(kPointCommands, {}, &PointCommand::name));
+
+const PointCommand* find_point_command(std::string_view name) {
+  static const NameIndex<PointCommand> index(kPointCommands);
+  return index.find(name);
+}
 
 std::uint64_t key_cost(ByteView key) {
   return key.size() > kOrdinaryKeyBytes ? kUnboundedCost : kCostPerArgument + 4 * key.size();
@@ -100,8 +107,8 @@ struct OperationCost {
         cost += kReadsValue + 3 * key_cost(r.args[i]);
       return std::min(cost, kUnboundedCost);
     }
-    const auto known = std::ranges::lower_bound(kPointCommands, name, {}, &PointCommand::name);
-    if (known == kPointCommands.end() || known->name != name) return kUnboundedCost;
+    const PointCommand* known = find_point_command(name);
+    if (known == nullptr) return kUnboundedCost;
     std::uint64_t cost = known->base_cost + r.args.size() * key_cost(r.args[1]);
     for (const std::string& arg : r.args) cost += 2 * arg.size();
     if (name == "exists") cost += r.args.size() * kReadsValue;
@@ -149,6 +156,15 @@ std::uint64_t worst_case_cost(const RequestBody& body) {
     return writes_keys ? kUnboundedCost : 0;
   };
   return std::visit(Overloaded{OperationCost(), other}, body);
+}
+
+std::uint64_t worst_case_cost(const DataRequest& request) { return OperationCost()(request); }
+
+std::uint64_t worst_case_get_cost(ByteView key) { return key_cost(key) + kReturnsValue; }
+
+bool is_short_command(std::string_view name) {
+  const PointCommand* known = find_point_command(name);
+  return known != nullptr && !known->may_scan;
 }
 
 bool is_surely_within(std::uint64_t cost, const RequestLimits& limits) {

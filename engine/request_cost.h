@@ -5,7 +5,9 @@
 // that the request does not replace a collection or find an expired one.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
+#include <string_view>
 
 #include "core/api/request.h"
 #include "core/util/limits.h"
@@ -18,9 +20,16 @@ inline constexpr std::uint64_t kUnboundedCost = std::uint64_t{1} << 40;
 // At least kUnboundedCost if the stored data decides.
 std::uint64_t worst_case_cost(const TxnRequest& txn);
 std::uint64_t worst_case_cost(const DeleteRangeRequest& request);
+std::uint64_t worst_case_cost(const DataRequest& request);
 // Returns 0 for a request without keys.
 std::uint64_t worst_case_cost(const RequestBody& body);
 std::uint64_t worst_case_put_cost(ByteView key, ByteView value, bool uses_old_value);
+std::uint64_t worst_case_get_cost(ByteView key);
+
+// A short command reads and writes a few rows for each argument and scans none. With at most
+// kShortArgumentsMax arguments, it needs no job (core/util/sliced_task.h).
+bool is_short_command(std::string_view name);
+inline constexpr std::size_t kShortArgumentsMax = 32;
 
 bool is_surely_within(std::uint64_t cost, const RequestLimits& limits);
 

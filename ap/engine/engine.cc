@@ -55,7 +55,10 @@ Engine::State::State(EngineConfig c, Base& b, Disk& d, Sender& s)
       table(b, config.base_failed),
       replica(replica_options(config), table),
       membership(membership_options(config)),
-      beats(beats_of(config)) {}
+      beats(beats_of(config)) {
+  table.cache_recent_reads();
+  table.guard(jobs.task());
+}
 
 Engine::Engine(EngineConfig config, Base& base, Disk& disk, Sender& sender, Recovered recovered)
     : state_(std::make_unique<State>(std::move(config), base, disk, sender)) {

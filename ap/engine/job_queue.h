@@ -40,6 +40,7 @@ class JobQueue {
 
   JobQueue(const EngineConfig& config, const Table& table) : config_(config), table_(table) {}
 
+  const SlicedTask& task() const { return task_; }
   bool running() const { return running_; }
   // Whether new work may start without overtaking or interrupting other work.
   bool idle() const { return !running_ && holds_ == 0 && waiting_.empty(); }

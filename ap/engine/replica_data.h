@@ -22,8 +22,11 @@ class ReplicaData final : public EngineStore {
       : replica_(replica), table_(table), done_(done) {}
 
   std::optional<std::string> get(const std::string& name) const override {
-    const std::optional<Cell> cell = replica_.load(name);
-    return cell && cell->live() ? std::optional(text_of(*cell, name)) : std::nullopt;
+    std::optional<Cell> cell = replica_.load(name);
+    std::optional<std::string> text;
+    if (cell && cell->live()) text = text_of(*cell, name);
+    if (cell) replica_.give_back(name, *std::move(cell));
+    return text;
   }
   bool has(const std::string& name) const override {
     bool live = false;

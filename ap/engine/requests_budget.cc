@@ -41,11 +41,13 @@ bool has_several_commands(const TxnRequest& txn) {
   });
 }
 
-bool is_about_few_strings(const TxnRequest& txn) {
+bool is_about_few_rows(const TxnRequest& txn) {
   constexpr std::size_t kFewOperations = 16;
   return txn.success.size() <= kFewOperations &&
          std::ranges::all_of(txn.success, [](const RequestOp& op) {
-           if (const auto* data = std::get_if<DataRequest>(&op.op)) return data->args[0] == "set";
+           if (const auto* data = std::get_if<DataRequest>(&op.op)) {
+             return data->args.size() <= kShortArgumentsMax && is_short_command(data->args[0]);
+           }
            return std::holds_alternative<RangeRequest>(op.op) ||
                   std::holds_alternative<PutRequest>(op.op);
          });
@@ -93,7 +95,7 @@ Requests::Plan Requests::plan(const RequestBody& body) const {
   // A cheap range has a single key.
   plan.is_short = plan.cheap && !plan.trial &&
                   (put != nullptr || std::holds_alternative<RangeRequest>(body) ||
-                   (txn != nullptr && is_about_few_strings(*txn)));
+                   (txn != nullptr && is_about_few_rows(*txn)));
   return plan;
 }
 

@@ -50,6 +50,9 @@ std::string text_of(const Cell& cell, ByteView name) {
   if (cell.siblings.live())
     return *std::ranges::max(cell.siblings.all(), {}, &Sibling::value).value;
   if (!cell.counter.live()) return cell.value;
+  if (!cell.has_register() && cell.counter.kind() != CounterKind::kScore) {
+    return cell.counter.value().text();
+  }
   return data::counter_text(base_of(cell), cell.counter.value(), cell.counter.kind(),
                             is_element(name) && has_order(name));
 }
@@ -83,8 +86,13 @@ void put_cell(std::string& out, const Cell& cell) {
 }
 
 Cell decode_cell(ByteView bytes) {
-  Reader in(bytes);
   Cell cell;
+  read_cell(bytes, cell);
+  return cell;
+}
+
+void read_cell(ByteView bytes, Cell& cell) {
+  Reader in(bytes);
   const std::uint8_t flags = in.u8();
   cell.deletes = (flags & (flags & kOtherParts ? kRegisterGone : kNothingThere)) != 0;
   if (!(flags & kNoRegister)) cell.tag = read_tag(in);
@@ -97,7 +105,16 @@ Cell decode_cell(ByteView bytes) {
   cell.version = once ? 1 : in.varint();
   if (in.left() > 0) cell.value = std::string(in.raw(in.left()));
   CAPSTAN_ASSERT(in.ok());
-  return cell;
+}
+
+std::optional<ByteView> register_value(ByteView bytes) {
+  Reader in(bytes);
+  const std::uint8_t flags = in.u8();
+  if ((flags & ~kWrittenOnce) != 0) return std::nullopt;
+  read_tag(in);
+  for (int revisions = flags == kWrittenOnce ? 1 : 3; revisions > 0; --revisions) in.varint();
+  CAPSTAN_ASSERT(in.ok());
+  return in.raw(in.left());
 }
 
 bool is_tombstone(ByteView encoded_cell) {

@@ -33,6 +33,9 @@ std::string encode_cell(const Cell& cell);
 void put_cell(std::string& out, const Cell& cell);  // appends the same bytes
 // The base has checked a checksum, so bytes that do not decode are our own mistake: asserts.
 Cell decode_cell(ByteView bytes);
+void read_cell(ByteView bytes, Cell& cell);  // the same, into an empty cell
+// The value of a live cell that has only a register, as a view into `bytes`. Otherwise nullopt.
+std::optional<ByteView> register_value(ByteView bytes);
 // Only what a scan needs to decide whether to look further: nothing is there.
 bool is_tombstone(ByteView encoded_cell);
 

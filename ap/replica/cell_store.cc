@@ -57,9 +57,21 @@ void CellStore::raise_revision(Revision revision) { revision_ = std::max(revisio
 
 std::optional<Cell> CellStore::load(ByteView key) const {
   std::optional<Cell> cell;
-  table_.show(Space::kCell, key, [&cell](ByteView stored) { cell = decode_cell(stored); });
+  if (decoded_.table_changes == table_.changes() && decoded_.key == key) {
+    decoded_.table_changes.reset();
+    cell.emplace(std::move(decoded_.cell));
+  } else {
+    table_.show(Space::kCell, key, [&cell](ByteView stored) { read_cell(stored, cell.emplace()); });
+  }
   SlicedTask::count_work(1 + (cell ? cell->value.size() / 1024 : 0));
   return cell;
+}
+
+void CellStore::give_back(ByteView key, Cell&& cell) const {
+  if (cell.value.size() > kKeptBufferBytesMax) return;
+  decoded_.table_changes = table_.changes();
+  decoded_.key = key;
+  decoded_.cell = std::move(cell);
 }
 
 void CellStore::store(Bucket bucket, const std::string& key, Cell&& cell,

@@ -38,6 +38,9 @@ class CellStore {
 
   // Returns tombstones too.
   std::optional<Cell> load(ByteView key) const;
+  // Returns a cell that load() has just given, unchanged. If the table does not change, the next
+  // load() of the key takes it instead of decoding the row again.
+  void give_back(ByteView key, Cell&& cell) const;
   const Table& table() const { return table_; }
   // `old` is what load() returns for the key.
   void store(Bucket bucket, const std::string& key, Cell&& cell, const std::optional<Cell>& old,
@@ -112,6 +115,12 @@ class CellStore {
   std::vector<std::weak_ptr<KeyListing>> listings_;
   IndexBatch index_batch_;
   bool in_bulk_write_ = false;
+  struct Decoded {
+    std::optional<std::uint64_t> table_changes;  // nullopt: there is no cell
+    std::string key;
+    Cell cell;
+  };
+  mutable Decoded decoded_;
   std::string encoded_;  // the buffer of store()
 };
 

@@ -106,6 +106,7 @@ class Replica {
 
   // Returns tombstones too.
   std::optional<Cell> load(ByteView key) const { return cells_.load(key); }
+  void give_back(ByteView key, Cell&& cell) const { cells_.give_back(key, std::move(cell)); }
 
   void receive(MemberId from, Delta delta);
   // The sender is not the delta's origin.

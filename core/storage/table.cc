@@ -92,8 +92,20 @@ class Merge {
 
 }  // namespace
 
+void Table::begin_change() {
+  CAPSTAN_ASSERT(task_ == nullptr || !task_->suspended());
+  ++changes_;
+}
+
+// A request that is dropped is repeated by the next reader.
+void Table::request_index(ByteView name) const {
+  constexpr std::size_t kRequestsMax = 256;
+  if (index_requests_.size() < kRequestsMax) index_requests_.emplace(name);
+}
+
 void Table::put(Space space, ByteView key, ByteView value) {
   count_row_access(key.size() + value.size());
+  begin_change();
   if (ErasedRanges& erased = erased_in(space); !erased.empty()) erased.exclude(key);
   if (space == Space::kCell && !tombstones_.empty()) tombstones_.exclude(key);
   active_->set(space, key, value);
@@ -102,6 +114,7 @@ void Table::put(Space space, ByteView key, ByteView value) {
 }
 void Table::erase(Space space, ByteView key) {
   count_row_access(key.size());
+  begin_change();
   active_->set(space, key, std::nullopt);
   if (space == Space::kNow) key_index_.erase(key);
 }
@@ -127,7 +140,14 @@ std::optional<std::string> Table::get(Space space, ByteView key) const {
 }
 
 std::optional<std::string> Table::get_from_base(Space space, ByteView key) const {
+  // The frozen memtable hides every row that a running checkpoint changes.
+  const bool remembers = recent_reads_ && (space == Space::kCell || space == Space::kTally);
+  if (const RecentReads::Value* known = remembers ? recent_reads_->find(space, key) : nullptr) {
+    work_ += *known ? (*known)->size() : 0;
+    return *known;
+  }
   Result<std::optional<std::string>> found = base_.get(space, key);
+  if (found && remembers) recent_reads_->add(space, key, *found);
   if (found && *found) {
     work_ += (*found)->size();
     if (space == Space::kNow) key_index_.store(key, **found);
@@ -283,6 +303,7 @@ void Table::scan_live_cells(ByteView from, ByteView to, bool (*is_tombstone)(Byt
 }
 
 void Table::roll_back() {
+  begin_change();
   has_savepoint_ = false;
   active_->each_erased_since_savepoint(
       [this](const Memtable::Row& row) { erased_in(row.space).exclude(row.key); });
@@ -292,12 +313,15 @@ void Table::roll_back() {
 }
 
 Table::Frozen Table::freeze() {
+  begin_change();
   CAPSTAN_ASSERT(frozen_ == nullptr);
   frozen_ = std::exchange(active_, parts_.take());
   return frozen_;
 }
 
 void Table::thaw_done() {
+  begin_change();
+  if (recent_reads_) recent_reads_->clear();
   CAPSTAN_ASSERT(frozen_ != nullptr);
   frozen_ = nullptr;
   erased_ = {};
@@ -309,6 +333,8 @@ void Table::thaw_done() {
 }
 
 void Table::reset() {
+  begin_change();
+  if (recent_reads_) recent_reads_->clear();
   key_index_.clear();
   active_ = parts_.take();
   frozen_ = nullptr;

@@ -15,6 +15,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <utility>
@@ -22,10 +23,12 @@
 #include "core/storage/base.h"
 #include "core/storage/erased_ranges.h"
 #include "core/storage/memtable.h"
+#include "core/storage/recent_reads.h"
 #include "core/storage/row_cache.h"
 
 namespace capstan {
 
+class SlicedTask;     // core/util/sliced_task.h
 class TableSnapshot;  // core/storage/table_snapshot.h
 
 class Table {
@@ -40,6 +43,11 @@ class Table {
   // Caches the rows of Space::kNow, which every CP read and write looks up. Only checkpoints and
   // snapshots may change that space in the base.
   void cache_key_index(std::size_t bytes_max) { key_index_ = RowCache(bytes_max); }
+
+  // Remembers recent reads of Space::kCell and Space::kTally, under the same condition.
+  void cache_recent_reads() { recent_reads_.emplace(); }
+  // Asserts from now on that the table does not change while a job of `task` is suspended.
+  void guard(const SlicedTask& task) { task_ = &task; }
 
   void put(Space space, ByteView key, ByteView value);
   void erase(Space space, ByteView key);
@@ -92,6 +100,13 @@ class Table {
   // The bytes of all reads so far, plus a fixed cost for each row, deleted rows included.
   std::uint64_t work() const { return work_; }
 
+  // Grows with every change, so a reader can tell whether a row that it has decoded is current.
+  std::uint64_t changes() const { return changes_; }
+
+  // A reader cannot write an index, so it leaves the name of the rows that need one.
+  void request_index(ByteView name) const;
+  std::set<std::string> take_index_requests() { return std::exchange(index_requests_, {}); }
+
   // The current rows, without a checkpoint. The snapshot must not outlive the base.
   Result<std::unique_ptr<TableSnapshot>> snapshot();
 
@@ -106,6 +121,7 @@ class Table {
   std::size_t bytes() const { return active_->bytes(); }  // that the active part takes
 
  private:
+  void begin_change();
   std::optional<ByteView> find_cached(Space space, ByteView key) const;
   const Memtable::Row* find(Space space, ByteView key) const;
   std::optional<std::string> get_from_base(Space space, ByteView key) const;
@@ -129,6 +145,10 @@ class Table {
   std::shared_ptr<const Memtable> frozen_;
   std::function<void(const Error&)> base_failed_;
   mutable RowCache key_index_;  // holds no write that roll_back() could undo
+  mutable std::optional<RecentReads> recent_reads_;
+  mutable std::set<std::string> index_requests_;
+  const SlicedTask* task_ = nullptr;
+  std::uint64_t changes_ = 0;
   mutable std::uint64_t work_ = 0;
   mutable std::array<ErasedRanges, static_cast<std::size_t>(Space::kCount)> erased_;
   mutable ErasedRanges tombstones_;  // holds no range that roll_back() could make wrong

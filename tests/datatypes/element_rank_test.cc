@@ -240,17 +240,30 @@ TEST_CASE("ranks: a small collection has no index rows, even if it was large") {
     return rows;
   };
   fill_collections(store, kRankIndexBuildSize - 1);
+  store.build_indexes();
   CHECK(index_rows() == 0);
   for (const bool built : {false, true}) {
-    fill_collections(store, 400);
+    const std::size_t size = built ? 400 : kRankIndexEagerSize;
+    fill_collections(store, size);
     if (built) store.build_indexes();
     CHECK(index_rows() > 0);
     for (const char* key : {"h", "lex"}) store.run({"del", key});
-    store.run({"spop", "s", "1", "350"});
-    store.run({"zpopmin", "z", "350"});
+    store.run({"spop", "s", "1", std::to_string(size - 50)});
+    store.run({"zpopmin", "z", std::to_string(size - 50)});
     store.build_indexes();
     CHECK(index_rows() == 0);
   }
+}
+
+TEST_CASE("ranks: a collection of medium size gets an index only after a query") {
+  TableStore store;
+  fill_collections(store, 400);
+  store.run({"zrank", "z", member_name(1)});
+  while (store.builder.step()) {
+  }
+  CHECK(has_rank_index(store, "z", DataType::kSortedSet));
+  CHECK(!has_rank_index(store, "lex", DataType::kSortedSet));
+  CHECK(!has_rank_index(store, "s", DataType::kSet));
 }
 
 TEST_CASE("ranks: the cost of a query follows its answer") {

@@ -77,6 +77,7 @@ TEST_CASE("index batch: order rows and rank indexes match the elements after eac
     for (int round = 0; round < 36; ++round) {
       const bool grows = round % 18 < 14;
       for (BatchedCollection& collection : all) {
+        table.request_index(collection.name);
         for (std::uint64_t i = rng.below(300); i > 0; --i) {
           change(rng.chance(0.01) ? all[rng.below(all.size())] : collection,
                  rng.chance(grows ? 0.9 : 0.05));

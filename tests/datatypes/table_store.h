@@ -17,7 +17,14 @@ namespace capstan::test {
 class TableStore final : public EngineStore {
  public:
   DataResult run(std::vector<std::string> args) { return run_data(*this, {std::move(args)}); }
+  void request_indexes() const {
+    rows.scan(Space::kTally, kElementArea, {}, [this](ByteView collection, ByteView) {
+      rows.request_index(collection);
+      return true;
+    });
+  }
   void build_indexes() {
+    request_indexes();
     while (builder.step()) {
     }
   }

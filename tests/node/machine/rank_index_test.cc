@@ -40,6 +40,7 @@ TEST_CASE("rank index: both engines build it in the background, at cluster versi
       txn.in_order = true;
       txn.success = {{DataRequest{set}}, {DataRequest{{"srem", "s", "m7"}}}};
       node.ask(std::move(txn));
+      run({"srandmember", "s", "1"});
       for (int round = 0; round < 4; ++round) {
         node.run_until([] { return false; }, kSecond / 4);
         run({"zpopmin", "z"});
