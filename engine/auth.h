@@ -42,6 +42,8 @@ class Auth {
  public:
   bool enabled() const { return enabled_; }
   std::uint64_t revision() const { return revision_; }
+  // Counts the changes and reloads in this process. A reload can keep the revision.
+  std::uint64_t changes() const { return changes_; }
   // Signs tokens; empty while it is off.
   const std::string& key() const { return key_; }
 
@@ -80,7 +82,10 @@ class Auth {
   using Role = std::map<std::pair<std::string, std::string>, Permission::Kind>;  // by key and end
 
   // After each change of what follows.
-  void forget_rights() { rights_.clear(); }
+  void forget_rights() {
+    rights_.clear();
+    ++changes_;
+  }
 
   bool enabled_ = false;
   std::uint64_t revision_ = 1;
@@ -101,6 +106,7 @@ class Auth {
                                    Spans Rights::* which) const;
   const Rights& rights_of(const std::string& name, const User& user) const;
 
+  std::uint64_t changes_ = 0;
   mutable std::map<std::string, Rights> rights_;  // of users who asked since the last change
 };
 

@@ -49,18 +49,6 @@ std::size_t bytes_of(const TxnRequest& txn) {
 
 // ---- Shape --------------------------------------------------------------------------------------
 
-Problem check_key(const std::string& key) {
-  if (key.empty()) return Refusal{Reason::kKeyMissing, "a key is required"};
-  if (is_element(key)) {
-    return Refusal{Reason::kInvalid, "keys that begin with two 0xff bytes are reserved"};
-  }
-  if (key.size() > kKeyBytesMax) {
-    return Refusal{Reason::kTooLarge, "the key is " + std::to_string(key.size()) +
-                                          " bytes; the limit is " + std::to_string(kKeyBytesMax)};
-  }
-  return std::nullopt;
-}
-
 // The default for a request type without an overload.
 template <class T>
 Problem check(const T& r) {
@@ -343,6 +331,20 @@ std::pair<ClusterVersion, std::string_view> required_version(const RequestBody& 
 }
 
 }  // namespace
+
+std::optional<Refusal> check_key(ByteView key) {
+  if (key.empty()) return Refusal{Reason::kKeyMissing, "a key is required"};
+  if (is_element(key)) {
+    return Refusal{Reason::kInvalid, "keys that begin with two 0xff bytes are reserved"};
+  }
+  if (key.size() > kKeyBytesMax) {
+    return Refusal{Reason::kTooLarge, "the key is " + std::to_string(key.size()) +
+                                          " bytes; the limit is " + std::to_string(kKeyBytesMax)};
+  }
+  return std::nullopt;
+}
+
+std::optional<Refusal> check_command(const DataRequest& command) { return check(command); }
 
 std::optional<Refusal> check_cluster_version(const RequestBody& body, ClusterVersion active) {
   if (active == ClusterVersion::kNewest) return std::nullopt;

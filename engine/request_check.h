@@ -27,6 +27,10 @@ std::optional<Refusal> check_request(const RequestBody& body, const InputLimits&
 std::optional<Refusal> check_request(const RequestBody& body, InputLimits configured, Mode mode,
                                      ClusterVersion active);
 
+// The parts of check_request() for one key and for one data command.
+std::optional<Refusal> check_key(ByteView key);
+std::optional<Refusal> check_command(const DataRequest& command);
+
 // Refuses a request that older members cannot apply, until its cluster version is active.
 std::optional<Refusal> check_cluster_version(const RequestBody& body, ClusterVersion active);
 

@@ -48,9 +48,7 @@ class TypeCheck {
  private:
   void look(const std::string& key, KeyType type) {
     const KeyspaceRule& rule = rules_.of(key);
-    const KeyTypes takes = rule.takes();
-    const bool taken = takes.none() || takes.test(static_cast<std::size_t>(type));
-    if (!taken) refusal_ = no(rule, to_text(type));
+    if (!rule.accepts(type)) refusal_ = no(rule, to_text(type));
   }
   static Refusal no(const KeyspaceRule& rule, std::string_view what) {
     const bool counts = rule.takes().test(static_cast<std::size_t>(KeyType::kNumber));

@@ -22,10 +22,32 @@ const unsigned char* raw(ByteView view) {
 
 }  // namespace
 
+std::shared_ptr<Tokens> Tokens::of(const EngineConfig& config) {
+  if (config.tokens) return config.tokens;
+  return std::make_shared<Tokens>(config.cluster, config.token_ttl, config.jwt_key);
+}
+
+void Tokens::authenticate(const Auth& auth, Caller& caller, Now now) {
+  if (caller.token.empty() || caller.verified || !auth.enabled()) return;
+  caller.verified = verify(auth.key(), caller.token, now, caller.token_in_use);
+  if (caller.verified) caller.token_in_use = true;
+}
+
+std::optional<Refusal> Tokens::denied(const Auth& auth, const Caller& caller,
+                                      const RequestBody& body, Now now,
+                                      const KeysOfLease& keys_of) {
+  if (!auth.enabled()) return std::nullopt;
+  const Who who = principal_of(auth, caller, now);
+  const std::optional<Principal> principal = who.value_or(std::nullopt);
+  std::optional<Refusal> why = std::visit(AccessCheck(auth, keys_of, principal), body);
+  return why && !who ? who.error() : why;
+}
+
 Who Tokens::principal_of(const Auth& auth, const Caller& caller, Now now) {
   if (!auth.enabled()) return std::nullopt;
   if (caller.node_itself) return Principal{};
   if (!caller.token.empty()) {
+    if (caller.verified && caller.verified->key == auth.key()) return caller.verified->who;
     std::optional<Principal> who = check(auth.key(), caller.token, now, caller.token_in_use);
     if (who) return who;
     return std::unexpected(
@@ -83,6 +105,13 @@ std::string Tokens::issue(const std::string& key, const Principal& who, Now now,
 
 std::optional<Principal> Tokens::check(const std::string& key, const std::string& token, Now now,
                                        bool ignores_age) {
+  const auto verified = verify(key, token, now, ignores_age);
+  return verified ? std::optional(verified->who) : std::nullopt;
+}
+
+std::shared_ptr<const VerifiedToken> Tokens::verify(const std::string& key,
+                                                    const std::string& token, Now now,
+                                                    bool ignores_age) {
   if (key_ != key) {
     seen_.clear();
     key_ = key;
@@ -90,20 +119,20 @@ std::optional<Principal> Tokens::check(const std::string& key, const std::string
   const auto seen = seen_.find(token);
   if (seen != seen_.end() && now.monotonic - seen->second.at < ttl_) {
     if (jwt_key_.empty()) seen->second.at = now.monotonic;
-    return seen->second.who;
+    return seen->second.token;
   }
-  if (key.empty() || token.size() > kTokenTextMax) return std::nullopt;
+  if (key.empty() || token.size() > kTokenTextMax) return nullptr;
   std::string bytes(token.size(), '\0');
   std::size_t size = 0;
   if (sodium_base642bin(reinterpret_cast<unsigned char*>(bytes.data()), bytes.size(), token.data(),
                         token.size(), nullptr, &size, nullptr, kBase64) != 0 ||
       size <= kMacBytes) {
-    return std::nullopt;
+    return nullptr;
   }
   bytes.resize(size);
   const ByteView said = ByteView(bytes).substr(0, size - kMacBytes);
   const std::string good = mac(key, said);
-  if (sodium_memcmp(good.data(), bytes.data() + said.size(), kMacBytes) != 0) return std::nullopt;
+  if (sodium_memcmp(good.data(), bytes.data() + said.size(), kMacBytes) != 0) return nullptr;
   Reader in(said);
   const Kind kind{in.u8()};
   if (kind != Kind::kConfirmed && kind != Kind::kUnconfirmed) in.reject();
@@ -112,12 +141,13 @@ std::optional<Principal> Tokens::check(const std::string& key, const std::string
   const Micros issued = static_cast<Micros>(in.varint()) * kMillisecond;
   in.u64();
   who.name = in.bytes();
-  if (!in.done() || who.name.empty()) return std::nullopt;
-  if (!ignores_age && now.wall - issued >= ttl_) return std::nullopt;
+  if (!in.done() || who.name.empty()) return nullptr;
+  if (!ignores_age && now.wall - issued >= ttl_) return nullptr;
   if (seen_.size() >= kSeenMax) forget_old(now.monotonic);
   const Micros age = jwt_key_.empty() ? 0 : std::max<Micros>(now.wall - issued, 0);
-  seen_[token] = {who, now.monotonic - age};
-  return who;
+  auto verified = std::make_shared<const VerifiedToken>(VerifiedToken{std::move(who), key});
+  seen_[token] = {verified, now.monotonic - age};
+  return verified;
 }
 
 // Where all are in use still, all are: each proves itself again while it is young, and logs in

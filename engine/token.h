@@ -16,6 +16,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <memory>
 #include <optional>
 #include <string>
 #include <unordered_map>
@@ -23,12 +24,19 @@
 
 #include "core/util/time.h"
 #include "core/util/types.h"
+#include "engine/access.h"
 #include "engine/auth.h"
+#include "engine/engine.h"
 
 namespace capstan {
 
 // Nullopt: it did not say, or nobody need.
 using Who = std::expected<std::optional<Principal>, Refusal>;
+
+struct VerifiedToken {
+  Principal who;
+  std::string key;  // that signed it
+};
 
 class Tokens {
  public:
@@ -37,6 +45,15 @@ class Tokens {
   Tokens(ClusterId cluster, Micros ttl, std::string jwt_key = {})
       : cluster_(cluster), ttl_(ttl), jwt_key_(std::move(jwt_key)) {}
 
+  // Those of the node, or new ones for an engine that runs alone.
+  static std::shared_ptr<Tokens> of(const EngineConfig& config);
+
+  // Verifies the token when a request arrives, and stores the result in `caller`. The functions
+  // below verify it again only under another signing key.
+  void authenticate(const Auth& auth, Caller& caller, Now now);
+  // An expired token does not fail a request that needs no user, such as a login.
+  std::optional<Refusal> denied(const Auth& auth, const Caller& caller, const RequestBody& body,
+                                Now now, const KeysOfLease& keys_of);
   // Whom a client says it is, if it proves it.
   Who principal_of(const Auth& auth, const Caller& caller, Now now);
   // An unconfirmed token comes from a login without a quorum, so its password may be outdated.
@@ -56,9 +73,11 @@ class Tokens {
 
  private:
   struct Seen {
-    Principal who;
+    std::shared_ptr<const VerifiedToken> token;
     Micros at = 0;  // monotonic: the last use or, with a JWT key, the issue
   };
+  std::shared_ptr<const VerifiedToken> verify(const std::string& key, const std::string& token,
+                                              Now now, bool ignores_age);
   std::string mac(const std::string& key, ByteView bytes) const;
   void forget_old(Micros now);
 

@@ -39,17 +39,13 @@ std::optional<Refusal> AccessControl::denied(const Caller& caller, const Request
   }
   const Auth& auth = users();
   if (!auth.enabled()) return std::nullopt;
-  const Who who = tokens_.principal_of(auth, caller, now);
   const KeysOfLease keys_of = [this](std::int64_t lease) {
     if (!table_readable_) return std::vector<std::string>();
     Executed nothing;
     ReplicaData store(replica_, table_, nothing);
     return Leases(store).keys_of(lease);
   };
-  const std::optional<Principal> known = who.value_or(std::nullopt);
-  auto no = std::visit(AccessCheck(auth, keys_of, known), body);
-  // An expired token does not fail a request that needs no user, such as a login.
-  return no && !who ? who.error() : no;
+  return tokens_->denied(auth, caller, body, now, keys_of);
 }
 
 std::optional<Refusal> AccessControl::watch_refusal() const {
@@ -82,7 +78,7 @@ Executed AccessControl::log_in(const AuthenticateRequest& request, Now now) {
   auth_.follow();
   Executed done;
   auto& result = done.reply.body.emplace<AuthenticateResult>();
-  if (const auto no = tokens_.log_in(auth_, request.user, now, nonces_.next(), result)) {
+  if (const auto no = tokens_->log_in(auth_, request.user, now, nonces_.next(), result)) {
     done.reply = refused(no->reason, no->detail);
   }
   return done;

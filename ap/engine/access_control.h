@@ -36,7 +36,9 @@ class AccessControl {
   std::optional<Refusal> denied(const Caller& caller, const RequestBody& body, Now now);
   // Why no watch can be opened now.
   std::optional<Refusal> watch_refusal() const;
-  Who identify(const Caller& caller, Now now) { return tokens_.principal_of(users(), caller, now); }
+  Who identify(const Caller& caller, Now now) {
+    return tokens_->principal_of(users(), caller, now);
+  }
   bool may_read(const Who& who, const KeyRange& range);
 
   const Auth& users();
@@ -72,7 +74,7 @@ class AccessControl {
   bool table_readable_ = true;
   bool unfilled_ = false, holds_ = false;
   std::uint64_t seen_revision_ = 0;  // of the users, at the last take_changed()
-  Tokens tokens_{config_.cluster, config_.token_ttl, config_.jwt_key};
+  std::shared_ptr<Tokens> tokens_ = Tokens::of(config_);
   Rng nonces_{config_.seed + 2};
 };
 

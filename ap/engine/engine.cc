@@ -425,6 +425,7 @@ bool Engine::over_quota() const {
 bool Engine::stalled() const { return state_->wal.pressure().stalled(); }
 
 bool Engine::busy() const { return state_->jobs.running(); }
+bool Engine::holds_requests() const { return state_->held.size() > 0; }
 bool Engine::idle() const { return state_->jobs.idle(); }
 void Engine::set_first_slice(std::size_t work) { state_->jobs.set_first_slice(work); }
 

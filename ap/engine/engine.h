@@ -94,6 +94,8 @@ class Engine final : public capstan::Engine {
   bool busy() const;
   // Neither a job nor other work waits for the next turn.
   bool idle() const;
+  // Some request has not run yet (ap/engine/held_requests.h).
+  bool holds_requests() const;
   // For tests: suspends each job after this much work, at most SlicedTask::kSliceWork.
   void set_first_slice(std::size_t work);
 
@@ -191,6 +193,7 @@ class Engine final : public capstan::Engine {
   bool evict_rows(const StoredRows& rows, const VersionVector& taken_along, bool deletes);
 
  private:
+  friend class BatchRun;
   struct State;
   std::unique_ptr<State> state_;
 };

@@ -155,10 +155,7 @@ class Engine::State::Submission {
       s_.answer_now(answer_, std::move(unknown));
     } else {
       // The first attempt stands. It is durable no later than this turn's batch.
-      Reply reply;
-      reply.detail = "this request was already applied";
-      reply.body = answer_to_repeated(body);
-      s_.wal.park({std::move(reply), *earlier, std::move(answer_)});
+      s_.wal.park({already_applied(body), *earlier, std::move(answer_)});
     }
     return false;
   }
@@ -232,7 +229,7 @@ void Engine::submit(Request&& request, Answer answer) {
   // A session request starts no job, so it need not wait behind other work.
   const bool may_run =
       s.jobs.idle() || (!s.jobs.running() && std::holds_alternative<SessionRequest>(request.body));
-  if (may_run && !s.held.holds_connection_of(request) && !s.must_wait(request)) {
+  if (may_run && !s.held.holds_connection_of(request.caller) && !s.must_wait(request)) {
     return std::visit(State::Submission(s, request, answer), std::as_const(request.body));
   }
   if (s.held.size() >= kPendingRequestsMax) {

@@ -7,8 +7,8 @@
 
 namespace capstan::ap {
 
-bool HeldRequests::holds_connection_of(const Request& request) const {
-  return size_ > 0 && queue_of_.contains(request.caller.gate.get());
+bool HeldRequests::holds_connection_of(const Caller& caller) const {
+  return size_ > 0 && queue_of_.contains(caller.gate.get());
 }
 
 void HeldRequests::add(Held held) {

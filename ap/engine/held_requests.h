@@ -25,7 +25,7 @@ class HeldRequests {
   using Serve = std::function<bool(Held&)>;
 
   std::size_t size() const { return size_; }
-  bool holds_connection_of(const Request& request) const;
+  bool holds_connection_of(const Caller& caller) const;
   void add(Held held);
   // Offers the first request of each connection, and the next one after each that is served.
   // Returns false if `is_over` has ended the pass. The last connection served then goes last.

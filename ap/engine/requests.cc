@@ -58,7 +58,7 @@ Executed Requests::run(const RequestBody& body) {
       },
       [&](const PutRequest& m) {
         no = refuse(m);
-        if (!no) out = put(m, done);
+        if (!no) out = put(m, m.value, done);
       },
       [&](const DeleteRangeRequest& m) { out = erase(m, done); },
       [&](const TxnRequest& m) {
@@ -279,9 +279,8 @@ RangeResult Requests::range(const RangeRequest& request) {
   return out;
 }
 
-PutResult Requests::put(const PutRequest& request, Executed& done) {
+PutResult Requests::put(const PutRequest& request, std::string value, Executed& done) {
   PutResult out;
-  std::string value = request.value;
   ReplicaData store(replica_, table_, done);
   std::optional<Moment> moment;
   if (replica_.moments().any()) {
@@ -335,6 +334,17 @@ DeleteRangeResult Requests::erase(const DeleteRangeRequest& request, Executed& d
   return out;
 }
 
+DataResult Requests::run_command(const DataCommand& command, const DataRequest& request,
+                                 Executed& done) {
+  if (command.kind != DataCommand::Kind::kReads && reclaimer_.may_have_work()) {
+    command.each_key(request.args,
+                     [&](const std::string& key) { reclaimer_.finish(key, budget_); });
+  }
+  DataResult result = run_deferring_expiry(replica_, table_, request, budget_, done);
+  budget_.hold(result_bytes(result));
+  return result;
+}
+
 TxnResult Requests::txn(const TxnRequest& request, Executed& done) {
   TxnResult out;
   out.succeeded = true;
@@ -344,20 +354,13 @@ TxnResult Requests::txn(const TxnRequest& request, Executed& done) {
     if (const auto* range_op = std::get_if<RangeRequest>(&op.op)) {
       response.result = range(*range_op);
     } else if (const auto* put_op = std::get_if<PutRequest>(&op.op)) {
-      response.result = put(*put_op, done);
+      response.result = put(*put_op, put_op->value, done);
     } else if (const auto* erase_op = std::get_if<DeleteRangeRequest>(&op.op)) {
       response.result = erase(*erase_op, done);
     } else if (const auto* nested = std::get_if<TxnRequest>(&op.op)) {
       response.result = txn(*nested, done);
     } else if (const auto* data = std::get_if<DataRequest>(&op.op)) {
-      const DataCommand& command = *command_of(*data);
-      if (command.kind != DataCommand::Kind::kReads && reclaimer_.may_have_work()) {
-        command.each_key(data->args,
-                         [&](const std::string& key) { reclaimer_.finish(key, budget_); });
-      }
-      DataResult result = run_deferring_expiry(replica_, table_, *data, budget_, done);
-      budget_.hold(result_bytes(result));
-      response.result = std::move(result);
+      response.result = run_command(*command_of(*data), *data, done);
     }
     response.revision = replica_.revision();
     out.responses.push_back(std::move(response));

@@ -12,6 +12,7 @@
 #include "ap/engine/executed.h"
 #include "ap/engine/reclaimer.h"
 #include "ap/replica/replica.h"
+#include "core/api/command_batch.h"
 #include "core/api/key_range.h"
 #include "core/api/reply.h"
 #include "core/api/request.h"
@@ -42,6 +43,12 @@ class Requests {
   Plan plan(const RequestBody& body) const;
   // Range, Put, DeleteRange or Txn. A request that exceeds the limits changes nothing.
   Executed execute(const RequestBody& body, Plan plan);
+  // For ap/engine/batch_run.h. These return false, and do not run the command, if it needs a wait,
+  // a trial or an error reply.
+  bool try_get(ByteView key, CommandBatch& results);
+  bool try_put(ByteView key, ByteView value, Executed& done);
+  bool try_command(const DataCommand& command, const DataRequest& request, Executed& done,
+                   CommandBatch& results);
   void forget_lasting();
 
  private:
@@ -49,6 +56,11 @@ class Requests {
   Executed run(const RequestBody& body);
   bool drops_collection(const std::string& key, bool replaces) const;
   bool drops_collection(const TxnRequest& txn) const;
+  bool drops_collection(const DataCommand& command, const DataRequest& request) const;
+  bool holds_collection(const std::string& key) const;
+  bool is_busy() const;
+  bool is_swept(const std::string& key);
+  void end_write();
 
   // What cannot mean anything here; nullopt: may be carried out.
   std::optional<Reply> refuse(const RangeRequest& request) const;
@@ -60,7 +72,9 @@ class Requests {
   // Every live key in the bounds, ascending, with its cell.
   void scan(const KeyBounds& bounds, const Visitor& visit);
   RangeResult range(const RangeRequest& request);
-  PutResult put(const PutRequest& request, Executed& done);
+  // `value` replaces that of the request.
+  PutResult put(const PutRequest& request, std::string value, Executed& done);
+  DataResult run_command(const DataCommand& command, const DataRequest& request, Executed& done);
   DeleteRangeResult erase(const DeleteRangeRequest& request, Executed& done);
   TxnResult txn(const TxnRequest& request, Executed& done);
 
@@ -69,6 +83,7 @@ class Requests {
   Reclaimer& reclaimer_;
   const RequestLimits limits_;
   RequestBudget budget_;  // of the running request
+  PutRequest plain_put_;  // try_put() reuses the memory of its key
   std::size_t backlog_bytes_ = 0;
   std::uint64_t work_before_turn_ = 0;
   std::string lasting_from_;  // where forget_lasting() goes on; empty: at the beginning

@@ -87,8 +87,7 @@ Requests::Plan Requests::plan(const RequestBody& body) const {
   if (is_write(body)) {
     const bool amplifies =
         put != nullptr ? put->prev_kv || put->ignore_value : request_bytes(body) > 0;
-    plan.busy =
-        amplifies && (backlog_bytes_ > kBusyBacklogBytes || table_.bytes() > kBusyMemtableBytes);
+    plan.busy = amplifies && is_busy();
     plan.trial = !plan.cheap || plan.busy || (put != nullptr && drops_collection(put->key, true)) ||
                  (txn != nullptr && (has_several_commands(*txn) || drops_collection(*txn)));
   }
@@ -130,14 +129,17 @@ Executed Requests::execute(const RequestBody& body, Plan plan) {
   }
   budget_ = RequestBudget();
   Executed done = run(body);
-  backlog_bytes_ += budget_.written() + budget_.held();
-  replica_.cut_if_large();
+  end_write();
   for (const std::string& key : done.deleted) reclaimer_.deleted(key);
   return done;
 }
 
 bool Requests::drops_collection(const std::string& key, bool replaces) const {
-  if (!replaces && !has_ended(key)) return false;
+  return (replaces || has_ended(key)) && holds_collection(key);
+}
+
+bool Requests::holds_collection(const std::string& key) const {
+  if (collections(table_) == 0) return false;
   Executed nothing;
   return data::has_collection(ReplicaData(replica_, table_, nothing), key);
 }
@@ -148,16 +150,78 @@ bool Requests::drops_collection(const TxnRequest& txn) const {
     if (const auto* nested = std::get_if<TxnRequest>(&op.op)) return drops_collection(*nested);
     if (const auto* put = std::get_if<PutRequest>(&op.op)) return drops_collection(put->key, true);
     const auto* data = std::get_if<DataRequest>(&op.op);
-    if (data == nullptr) return false;
-    const std::string_view name = data->args[0];
-    const bool replaces = name == "set" || name.starts_with("pexpire");
-    if (!replaces && !replica_.moments().any()) return false;
-    bool drops = false;
-    command_of(*data)->each_key(data->args, [&](const std::string& key) {
-      drops = drops || drops_collection(key, replaces);
-    });
-    return drops;
+    return data != nullptr && drops_collection(*command_of(*data), *data);
   });
+}
+
+bool Requests::drops_collection(const DataCommand& command, const DataRequest& request) const {
+  const bool replaces = command.name == "set" || command.name.starts_with("pexpire");
+  if (!replaces && !replica_.moments().any()) return false;
+  bool drops = false;
+  command.each_key(request.args, [&](const std::string& key) {
+    drops = drops || drops_collection(key, replaces);
+  });
+  return drops;
+}
+
+bool Requests::is_busy() const {
+  return backlog_bytes_ > kBusyBacklogBytes || table_.bytes() > kBusyMemtableBytes;
+}
+
+void Requests::end_write() {
+  backlog_bytes_ += budget_.written() + budget_.held();
+  replica_.cut_if_large();
+}
+
+// ---- Commands of a batch, which run only if they need no budget
+// ----------------------------------
+
+bool Requests::is_swept(const std::string& key) {
+  return !reclaimer_.may_have_work() || reclaimer_.prepare_write(key);
+}
+
+bool Requests::try_get(ByteView key, CommandBatch& results) {
+  if (!is_surely_within(worst_case_get_cost(key), limits_)) return false;
+  bool found = false, too_large = false;
+  table_.show(Space::kCell, key, [&](ByteView cell) {
+    too_large = cell.size() > kRequestBytesMax;  // it comes from CP mode
+    found = !too_large && !is_tombstone(cell) && !has_ended(key);
+    if (!found) return;
+    const std::optional<ByteView> value = register_value(cell);
+    value ? results.get_result(value) : results.get_result(text_of(decode_cell(cell)));
+  });
+  if (found) return true;
+  if (too_large || (collections(table_) > 0 && holds_collection(std::string(key)))) return false;
+  results.get_result(std::nullopt);
+  return true;
+}
+
+bool Requests::try_put(ByteView key, ByteView value, Executed& done) {
+  plain_put_.key = key;
+  if (!is_surely_within(worst_case_put_cost(key, value, false), limits_) ||
+      !is_swept(plain_put_.key) || holds_collection(plain_put_.key)) {
+    return false;
+  }
+  budget_ = RequestBudget();
+  put(plain_put_, std::string(value), done);
+  end_write();
+  return true;
+}
+
+bool Requests::try_command(const DataCommand& command, const DataRequest& request, Executed& done,
+                           CommandBatch& results) {
+  if (!is_surely_within(worst_case_cost(request), limits_)) return false;
+  const bool writes = command.kind != DataCommand::Kind::kReads;
+  if (writes && (is_busy() || !is_swept(request.args[1]) || drops_collection(command, request))) {
+    return false;
+  }
+  budget_ = writes ? RequestBudget() : RequestBudget(limits_);
+  const DataResult result = run_command(command, request, done);
+  if (budget_.exceeded()) return false;
+  if (writes) end_write();
+  for (const std::string& key : std::exchange(done.deleted, {})) reclaimer_.deleted(key);
+  results.data_result(result, done.wrote);
+  return true;
 }
 
 }  // namespace capstan::ap

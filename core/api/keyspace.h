@@ -172,6 +172,9 @@ struct KeyspaceRule {
   Epoch ap_epoch() const { return mode == Mode::kAp ? epoch : leaving; }
   bool is_changing() const { return leaving || returning; }
   KeyTypes takes() const { return merge == MergeRule::kCounter ? kNumbersOnly : types; }
+  bool accepts(KeyType type) const {
+    return takes().none() || takes().test(static_cast<std::size_t>(type));
+  }
   // Created in AP mode within an AP group, it only passes through the log.
   bool passes_through() const { return within && merge != MergeRule::kNone; }
   SiblingRule sibling_rule() const {

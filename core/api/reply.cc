@@ -176,6 +176,18 @@ ReplyBody answer_to_repeated(const RequestBody& body) {
   return {};
 }
 
+Reply succeeded(ReplyBody body) {
+  Reply reply;
+  reply.body = std::move(body);
+  return reply;
+}
+
+Reply already_applied(const RequestBody& body) {
+  Reply reply = succeeded(answer_to_repeated(body));
+  reply.detail = "this request was already applied";
+  return reply;
+}
+
 Reply refused(Reason reason, std::string detail) {
   Reply reply;
   reply.outcome = Outcome::kFailed;

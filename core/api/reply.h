@@ -417,7 +417,11 @@ using Answer = std::move_only_function<void(Reply&&)>;
 // What a write is answered that was carried out before under the same id: what it did is not kept.
 ReplyBody answer_to_repeated(const RequestBody& body);
 
+Reply already_applied(const RequestBody& body);  // with that body
+
+Reply succeeded(ReplyBody body);
 // A refusal: certainly not applied.
 Reply refused(Reason reason, std::string detail);
+inline Reply refused(Refusal why) { return refused(why.reason, std::move(why.detail)); }
 
 }  // namespace capstan

@@ -217,6 +217,7 @@ struct Caller {
   std::shared_ptr<ReplyGate> gate = {};  // of the client connection; null: no back-pressure
   // The token's age is ignored: it belongs to an open Redis connection, or the node has checked it.
   bool token_in_use = false;
+  std::shared_ptr<const struct VerifiedToken> verified = {};  // see Tokens::authenticate()
 };
 
 // ---- Keyspaces (core/api/keyspace.h) ----------------------------------------------------------------
@@ -396,12 +397,12 @@ struct Request {
   std::function<void()> more_ready = {};
 };
 
-// Which later requests of its client may be carried out before a request is, unless they wait for
-// its answer.
-enum class Overtaken : std::uint8_t {
-  kByNone,       // AP: it is carried out as it comes
-  kByOtherKind,  // CP: reads are answered beside the log
-  kByAny,        // its keys are changing hands, or lie in several
+// The order that the node has given to a request, relative to the later requests of its connection.
+// A protocol that promises order holds back the others until the request is answered.
+enum class Sequencing : std::uint8_t {
+  kTotal,       // AP: it has run, or precedes them in the engine's queue
+  kWithinKind,  // CP: writes follow the log, and reads have their own queue
+  kNone,        // it waits at the node, or may be submitted again
 };
 
 // The id of a lease or member as etcd's tools write it, 16 hex digits; fewer are read, too.

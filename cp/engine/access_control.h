@@ -12,15 +12,16 @@ namespace capstan::cp {
 
 class AccessControl {
  public:
-  explicit AccessControl(const Context& ctx)
-      : ctx_(ctx), tokens_(ctx.config.cluster, ctx.config.token_ttl, ctx.config.jwt_key) {}
+  explicit AccessControl(const Context& ctx) : ctx_(ctx), tokens_(Tokens::of(ctx.config)) {}
 
   const Auth& users() const {
     return ctx_.config.users != nullptr ? *ctx_.config.users : ctx_.machine.auth();
   }
-  Who authenticate(const Caller& caller) { return tokens_.principal_of(users(), caller, ctx_.now); }
+  Who authenticate(const Caller& caller) {
+    return tokens_->principal_of(users(), caller, ctx_.now);
+  }
   std::optional<Refusal> log_in(const std::string& user, AuthenticateResult& out) const {
-    return tokens_.log_in(ctx_.machine.auth(), user, ctx_.now, ctx_.rng.next(), out);
+    return tokens_->log_in(ctx_.machine.auth(), user, ctx_.now, ctx_.rng.next(), out);
   }
 
   // An expired token does not affect a request that needs no login, such as the login itself.
@@ -34,7 +35,7 @@ class AccessControl {
 
  private:
   const Context& ctx_;
-  Tokens tokens_;
+  std::shared_ptr<Tokens> tokens_;
 };
 
 }  // namespace capstan::cp

@@ -274,6 +274,7 @@ class Raft {
   // a newer one may be undone yet.
   const Config& config_at(Index index) const;
   // Where the newest configuration came; 0: it was there at the start.
+  std::uint64_t config_changes() const { return config_changes_; }  // of config(), in this process
   Index config_index() const { return configs_.back().first; }
   std::size_t quorum() const { return quorum_of(config().voters.size()); }
   // A leader that has committed an entry of its own term.
@@ -383,6 +384,7 @@ class Raft {
   HardState hard_;
   RaftLog log_;
   std::vector<std::pair<Index, Config>> configs_;  // by the index that brought each; never empty
+  std::uint64_t config_changes_ = 0;
   std::uint64_t config_version_ = 0;
   Index commit_;
   Index handed_out_;

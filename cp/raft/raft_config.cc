@@ -58,6 +58,7 @@ void Raft::take_config(const Entry& entry) {
   std::optional<Config> config = decode_config(*entry.data);
   CAPSTAN_ASSERT(config.has_value());  // the codec has checked what peers send
   configs_.emplace_back(entry.index, *std::move(config));
+  ++config_changes_;
   ++config_version_;
   if (is_leader()) follow_config();
 }
@@ -78,6 +79,7 @@ void Raft::drop_configs_from(Index index) {
   if (Mutants::on(Mutant::kConfigNotRolledBack)) return;
   while (configs_.back().first >= index) {
     configs_.pop_back();
+    ++config_changes_;
     ++config_version_;
   }
 }

@@ -26,6 +26,7 @@ void Raft::snapshot_installed(EntryId last, Config config) {
   CAPSTAN_ASSERT(last.index > commit_);
   log_.reset(last);
   configs_ = {{last.index, std::move(config)}};
+  ++config_changes_;
   ++config_version_;
   commit_ = handed_out_ = checkpointed_ = last.index;
   unapplied_bytes_ = 0;

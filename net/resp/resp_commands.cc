@@ -14,6 +14,7 @@
 #include "datatypes/data_expiry.h"
 #include "datatypes/name_index.h"
 #include "datatypes/request_budget.h"
+#include "engine/command_check.h"
 #include "net/resp/resp_data.h"
 #include "net/resp/resp_pops.h"
 #include "net/resp/resp_session.h"
@@ -351,6 +352,13 @@ std::vector<RespCommand> all_commands() {
     all.push_back({data.name, data.arity,
                    data.kind == DataCommand::Kind::kReads ? Kind::kRead : Kind::kWrite,
                    data.first_key, data.last_key, data.key_step, plan_data});
+  }
+  for (RespCommand& command : all) {
+    using enum BorrowedCommand::Kind;
+    if (command.plan == plan_get) command.borrowed = {kGet};
+    if (command.plan == plan_set) command.borrowed = {kPut};
+    const DataCommand* data = command.plan == plan_data ? find_data_command(command.name) : nullptr;
+    if (data != nullptr && is_batchable(*data)) command.borrowed = {kData, {}, data};
   }
   std::ranges::sort(all, {}, &RespCommand::name);
   return all;

@@ -15,6 +15,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/api/command_batch.h"
 #include "core/api/reply.h"
 #include "core/api/request.h"
 #include "net/resp/resp_text.h"
@@ -71,6 +72,8 @@ struct RespCommand {
     kDatabase = 4,    // the handler uses the selected database
   };
   int flags = 0;
+  // Set if the command can run in a batch. It has no arguments here.
+  std::optional<BorrowedCommand> borrowed = {};
 
   bool fits(std::size_t args) const {
     const int count = static_cast<int>(args);

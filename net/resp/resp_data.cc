@@ -164,6 +164,10 @@ RespPlan plan_ttl(const Unit& unit, const RespArgs& args) {
 
 }  // namespace
 
+void write_result(RespWriter& out, const DataResult& result, const DataCommand& command) {
+  say_data(out, result, command.shape);
+}
+
 Planned plan_flag(const RespArgs& args) {
   const bool wins = args.size() == 3 && is_word(args[2], "disablewins");
   if (args.size() > 2 && !wins) return syntax_error();

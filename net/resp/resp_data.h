@@ -13,6 +13,8 @@ using Planned = std::expected<RespPlan, std::string>;  // or what the client is 
 // `args` under another name: the command's own.
 RespPlan data_plan(std::string name, const RespArgs& args);
 
+void write_result(RespWriter& out, const DataResult& result, const DataCommand& command);
+
 Planned plan_flag(const RespArgs& args);  // FLAG.GET
 Planned plan_zpop(const RespArgs& args);  // ZPOPMIN and ZPOPMAX
 

@@ -7,13 +7,12 @@
 #include "core/storage/memtable.h"
 #include "core/util/check.h"
 #include "engine/request_traits.h"
+#include "net/resp/resp_batch.h"
 #include "net/resp/resp_session.h"
 #include "net/service/reasons.h"
 
 namespace capstan::net {
 namespace {
-
-constexpr std::size_t kJoinedRepliesBytes = 16 * 1024;
 
 // The word by which Redis's clients know a kind of error.
 std::string_view word_of(Outcome outcome, Reason reason) {
@@ -55,13 +54,6 @@ bool names_keys(const RequestBody& body) {
   return std::holds_alternative<RangeRequest>(body) || std::holds_alternative<PutRequest>(body) ||
          std::holds_alternative<DeleteRangeRequest>(body) ||
          std::holds_alternative<TxnRequest>(body);
-}
-
-std::string error_of(const Reply& reply) {
-  std::string out(word_of(reply.outcome, reply.reason));
-  out += ' ';
-  out += reply.detail.empty() ? default_sentence(reply.reason) : std::string_view(reply.detail);
-  return out;
 }
 
 // The error of a single command that the data layer rejected, although its request succeeded.
@@ -125,18 +117,10 @@ std::size_t RespSession::read(ByteView bytes) {
     if (!discard_.done()) break;
     std::size_t count = 0;
     const RespRequest::Found found = read_ahead(bytes.substr(at), count);
-    for (std::size_t i = 0; i < count && !deaf_; ++i) {
-      const RespArgs& args = requests_[i].args();
-      if (!args.empty()) {
-        const RespCommand* command = find_resp_command(args[0]);
-        const bool is_probe = args.size() == 1 && is_word(args[0], "ping");
-        held_up_ = must_wait(command) || yields_to_waiters(command, args) ||
-                   !(is_probe ? account().admit_probe() : account().admit_request());
-        if (held_up_) break;
-        ++context().counts.resp_requests;
-        run(command, args);
-      }
-      at += requests_[i].size();
+    for (std::size_t i = 0; i < count && !deaf_ && !held_up_;) {
+      const std::size_t end = i + run_some(std::span(requests_).subspan(i, count - i));
+      held_up_ = end == i;
+      for (; i < end; ++i) at += requests_[i].size();
     }
     if (held_up_ || found == RespRequest::Found::kNothing) break;
     if (found == RespRequest::Found::kError && !deaf_) close_with_error(requests_[count].error());
@@ -151,6 +135,30 @@ std::size_t RespSession::read(ByteView bytes) {
   }
   for (RespRequest& request : requests_) request.trim();
   return at;
+}
+
+// Starts the first request, and those that can join it in a batch. Returns their number, or 0 if
+// the first must wait.
+std::size_t RespSession::run_some(std::span<const RespRequest> requests) {
+  const RespArgs& args = requests.front().args();
+  if (args.empty()) return 1;
+  const RespCommand* command = find_resp_command(args[0]);
+  if (!may_start(command, args)) return 0;
+  if (command != nullptr && command->borrowed && !multi_ && !listener_ && !other_database_) {
+    Batch batch(*this, *command, requests);
+    context().handler.run_batch(caller(token_), epoch_, batch);
+    context().counts.resp_requests += batch.served();
+    if (batch.served() > 0) return batch.served();
+  }
+  ++context().counts.resp_requests;
+  run(command, args);
+  return 1;
+}
+
+bool RespSession::may_start(const RespCommand* command, const RespArgs& args) {
+  if (must_wait(command) || yields_to_waiters(command, args)) return false;
+  const bool is_probe = args.size() == 1 && is_word(args[0], "ping");
+  return is_probe ? account().admit_probe() : account().admit_request();
 }
 
 // Up to so many requests as their keys can be fetched from memory together; what follows them.
@@ -170,13 +178,14 @@ RespRequest::Found RespSession::read_ahead(ByteView bytes, std::size_t& count) {
 }
 
 bool RespSession::must_wait(const RespCommand* command) const {
-  if (pipe_.size() >= kRespPipelineMax) return true;
+  if (requests_in_flight() >= kRespPipelineMax) return true;
   if (blocked_) return true;
   if (asked_ == 0 || command == nullptr) return false;
   if (is_blocking(*command)) return true;
   // One that belongs to the connection may change what the next means, or ask anything.
   if (command->kind == Kind::kSession || asked_kind_ == Kind::kSession) return true;
-  return overtaken_ >= (command->kind == asked_kind_ ? Overtaken::kByAny : Overtaken::kByOtherKind);
+  return sequencing_ >=
+         (command->kind == asked_kind_ ? Sequencing::kNone : Sequencing::kWithinKind);
 }
 
 // In Redis, blocked clients get the elements of a push before any later command runs. A command
@@ -219,6 +228,13 @@ bool RespSession::yields_to_waiters(const RespCommand* command, const RespArgs& 
 
 // ---- Answers ------------------------------------------------------------------------------------
 
+std::string RespSession::error_of(const Reply& reply) {
+  std::string out(word_of(reply.outcome, reply.reason));
+  out += ' ';
+  out += reply.detail.empty() ? default_sentence(reply.reason) : std::string_view(reply.detail);
+  return out;
+}
+
 void RespSession::finish(Slot& slot, std::size_t from) {
   slot.ready = true;
   hold_output(slot.said, from);
@@ -238,18 +254,21 @@ void RespSession::ask(Kind kind, RequestBody body, Say say, Next next) {
   start(kind, {.body = std::move(body), .request_id = {}, .caller = caller(token_)});
 }
 
+void RespSession::count_pending(Kind kind) {
+  if (asked_++ == 0) sequencing_ = Sequencing::kTotal;
+  asked_kind_ = kind;
+}
+
 void RespSession::start(Kind kind, Request&& request) {
   Slot& slot = pipe_.back();
   slot.charge = begin_request(request.body, kind == Kind::kWrite);
   update_account();
-  if (asked_++ == 0) overtaken_ = Overtaken::kByNone;
-  overtaken_ = std::max(overtaken_, context().handler.overtaken(request.body));
+  count_pending(kind);
   // A command in pieces gathers its reply outside the budget, so only one runs at a time.
   // Before cluster version 2, a DEL in pieces would also erase the writes that follow it.
   if (slot.steps && slot.steps->next && (kind == Kind::kRead || uses_version_1())) {
-    overtaken_ = Overtaken::kByAny;
+    sequencing_ = Sequencing::kNone;
   }
-  asked_kind_ = kind;
   send(first_ + pipe_.size() - 1, std::move(request));
 }
 
@@ -257,9 +276,11 @@ void RespSession::send(std::uint64_t number, Request&& request) {
   pipe_[number - first_].writes = is_write(request.body);
   if (epoch_ && names_keys(request.body)) request.epoch = epoch_;
   // An Answer stores a closure of this size without an allocation.
-  context().handler.handle(std::move(request), [weak = weak_from_this(), number](Reply&& reply) {
-    if (const auto self = weak.lock()) self->answer(number, reply);
-  });
+  const Sequencing given = context().handler.handle(
+      std::move(request), [weak = weak_from_this(), number](Reply&& reply) {
+        if (const auto self = weak.lock()) self->answer(number, reply);
+      });
+  if (!pipe_[number - first_].ready) sequencing_ = std::max(sequencing_, given);
 }
 
 void RespSession::wrote(Reply&& reply) {
@@ -294,7 +315,7 @@ void RespSession::write_reply(std::size_t index, Reply& reply) {
   // Consecutive replies share one buffer, unless a part of it has been sent.
   if (index > (sent_ > 0 ? 1U : 0U)) {
     Slot& previous = pipe_[index - 1];
-    if (previous.ready && previous.said.size() < kJoinedRepliesBytes) slot.said.swap(previous.said);
+    if (previous.ready && previous.said.size() < kJoinedBytes) slot.said.swap(previous.said);
   }
   const std::size_t from = slot.said.size();
   RespWriter out(slot.said, version_);
@@ -328,13 +349,15 @@ void RespSession::produce(std::string& out, std::size_t room) {
 // What is ready, in order.
 void RespSession::give(std::string& out, std::size_t end) {
   while (out.size() < end && !pipe_.empty() && pipe_.front().ready) {
-    if (const std::string& said = pipe_.front().said; !said.empty()) {
+    if (std::string& said = pipe_.front().said; !said.empty()) {
       const ByteView rest = ByteView(said).substr(sent_, end - out.size());
       out += rest;
       sent_ += rest.size();
       if (sent_ < said.size()) return;
       release_output(std::exchange(sent_, 0));
+      context().reply_buffers.give(std::move(said));
     }
+    joined_commands_ -= pipe_.front().commands - 1;
     pipe_.pop_front();
     ++first_;
   }

@@ -45,12 +45,15 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
     advance_blocked();
     if (yields_since_) wake();
   }
-  std::size_t requests_in_flight() const override { return pipe_.size(); }
+  std::size_t requests_in_flight() const override { return pipe_.size() + joined_commands_; }
 
   // The rows of the command table that have a handler.
   static std::span<const RespCommand> connection_commands();
 
  private:
+  class Batch;                                            // net/resp/resp_batch.h
+  static constexpr std::size_t kJoinedBytes = 16 * 1024;  // of replies that share a buffer
+
   using Kind = RespCommand::Kind;
   using Say = std::move_only_function<void(RespWriter&, Reply&)>;
   using Next = std::move_only_function<std::optional<RequestBody>(Reply&)>;
@@ -60,6 +63,7 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   };
   struct Slot {
     std::string said;  // can start with the replies of earlier slots, which are then empty
+    std::uint32_t commands = 1;  // more in a batch
     bool ready = false;
     bool writes = false;  // the request that the node has
     ClientAccount::Pending charge = {};
@@ -78,6 +82,10 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   RespRequest::Found read_ahead(ByteView bytes, std::size_t& count);
   bool hold(std::size_t bytes);
   void close_with_error(std::string text);
+  bool may_start(const RespCommand* command, const RespArgs& args);
+  std::size_t run_some(std::span<const RespRequest> requests);
+  void count_pending(Kind kind);
+  static std::string error_of(const Reply& reply);
   bool must_wait(const RespCommand* command) const;
   bool yields_to_waiters(const RespCommand* command, const RespArgs& args);
   void update_account();
@@ -171,11 +179,12 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   std::deque<Slot> pipe_;    // in order of arrival
   std::uint64_t first_ = 0;  // number of pipe_.front()
   std::size_t sent_ = 0;     // of pipe_.front().said
+  std::size_t joined_commands_ = 0;  // beyond the first of each slot
   TxnResult single_;         // for as_txn(); empty between replies
   // What the node has not answered yet, and the kind of the last of it.
   std::size_t asked_ = 0;
   Kind asked_kind_ = Kind::kRead;
-  Overtaken overtaken_ = Overtaken::kByNone;
+  Sequencing sequencing_ = Sequencing::kTotal;  // the weakest among them
 
   int version_ = 2;
   std::string name_, token_;

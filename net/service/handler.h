@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "core/api/backup.h"
+#include "core/api/command_batch.h"
 #include "core/api/reply.h"
 #include "core/api/request.h"
 #include "core/api/watch.h"
@@ -99,16 +100,15 @@ class Handler {
   virtual ~Handler() = default;
 
   // `answer` is called exactly once unless the node stops first.
-  virtual void handle(Request&& request, Answer answer) = 0;
+  virtual Sequencing handle(Request&& request, Answer answer) = 0;
+  // Runs a prefix of the batch, which may be empty. `epoch` is as in Request.
+  virtual void run_batch(Caller&& /*caller*/, Epoch /*epoch*/, CommandBatch& /*batch*/) {}
 
   // Checks a request against this node's users and roles without running it.
   virtual std::optional<Refusal> denied(const Caller&, const RequestBody&) { return std::nullopt; }
   // A token with the rights of a verified client certificate, for requests that this node relays.
   // Empty while authentication is disabled.
   virtual std::string token_for_certificate(const std::string& /*name*/) { return {}; }
-
-  // Of a request that is handled next, for doors whose protocol promises an order.
-  virtual Overtaken overtaken(const RequestBody& body) const = 0;
 
   // The active version. A protocol may translate a command differently below the newest one.
   virtual ClusterVersion cluster_version() const { return ClusterVersion::kNewest; }

@@ -19,6 +19,7 @@
 #include "net/service/door_options.h"
 #include "net/service/handler.h"
 #include "net/service/leader_waits.h"
+#include "net/service/reply_buffers.h"
 #include "net/service/resp_cursors.h"
 
 namespace capstan::net {
@@ -38,6 +39,7 @@ struct DoorContext {
   ClientBudget budget{options.memory_bytes_max};
   std::weak_ptr<WaitQueues> wait_queues = {};  // owned by the clients that are blocked
   std::shared_ptr<LeaderWaits> leader_waits = std::make_shared<LeaderWaits>(handler);
+  ReplyBuffers reply_buffers = {};
 
   // Bytes of incomplete requests are drawn from one budget. False: it is used up.
   bool take_buffer(std::size_t bytes) {

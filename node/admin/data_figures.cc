@@ -13,7 +13,7 @@ Epoch group_of(Mode mode, Epoch epoch) { return mode == Mode::kAp ? epoch : Epoc
 }  // namespace
 
 void DataFigures::record(bool writes, const Reply& reply, Micros took, Micros now,
-                         const KeyspaceRules& rules) {
+                         const KeyspaceRules& rules, std::uint64_t count) {
   const auto micros = static_cast<std::uint64_t>(std::max<Micros>(took, 0));
   const Epoch group = group_of(reply.mode, reply.epoch);
   const auto [figures, is_new] = groups_.try_emplace(group);
@@ -23,8 +23,8 @@ void DataFigures::record(bool writes, const Reply& reply, Micros took, Micros no
              std::ranges::find(rules.all(), one.first, &KeyspaceRule::epoch) == rules.all().end();
     });
   }
-  figures->second.record(writes, reply.outcome, micros, now);
-  all_.record(writes, reply.outcome, micros, now);
+  figures->second.record(writes, reply.outcome, micros, now, count);
+  all_.record(writes, reply.outcome, micros, now, count);
 }
 
 void DataFigures::tell(StatusResult& status, Epoch asked, Micros now) const {
@@ -33,22 +33,24 @@ void DataFigures::tell(StatusResult& status, Epoch asked, Micros now) const {
   if (group != groups_.end()) group->second.tell(status, now);
 }
 
-void DataFigures::Figures::record(bool wrote, Outcome outcome, std::uint64_t took, Micros now) {
-  ++(outcome == Outcome::kUnknown  ? unknown
-     : outcome == Outcome::kFailed ? refused
-     : wrote                       ? writes
-                                   : reads);
+void DataFigures::Figures::record(bool wrote, Outcome outcome, std::uint64_t took, Micros now,
+                                  std::uint64_t count) {
+  (outcome == Outcome::kUnknown  ? unknown
+   : outcome == Outcome::kFailed ? refused
+   : wrote                       ? writes
+                                 : reads) += count;
   if (now - second >= kSecond) {
     last_second = now - second < 2 * kSecond ? std::move(this_second) : Histogram();
     this_second.clear();
     second = now;
   }
-  this_second.record(took);
+  this_second.record(took, count);
   if (outcome == Outcome::kUnknown || outcome == Outcome::kFailed) return;
   // `now` is the start of the loop iteration, so `took` is 0 for a request answered within one.
-  (wrote ? write_latency : read_latency).record(now, [&] {
-    return static_cast<Micros>(took) + net::Loop::clock().monotonic - now;
-  });
+  (wrote ? write_latency : read_latency)
+      .record(
+          now, [&] { return static_cast<Micros>(took) + net::Loop::clock().monotonic - now; },
+          count);
 }
 
 void DataFigures::Figures::tell(StatusResult& status, Micros now) const {

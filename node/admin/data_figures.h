@@ -15,14 +15,15 @@ namespace capstan::node {
 class DataFigures {
  public:
   // `rules`: as they are now. Of groups that are over nothing is kept.
-  void record(bool writes, const Reply& reply, Micros took, Micros now, const KeyspaceRules& rules);
+  void record(bool writes, const Reply& reply, Micros took, Micros now, const KeyspaceRules& rules,
+              std::uint64_t count = 1);
   // Into a status of this moment. `asked`: the epoch that it was asked for, whose group it is then
   // about; 0: all.
   void tell(StatusResult& status, Epoch asked, Micros now) const;
 
  private:
   struct Figures {
-    void record(bool writes, Outcome outcome, std::uint64_t took, Micros now);
+    void record(bool writes, Outcome outcome, std::uint64_t took, Micros now, std::uint64_t count);
     void tell(StatusResult& status, Micros now) const;
 
     std::uint64_t reads = 0, writes = 0, refused = 0, unknown = 0;

@@ -133,9 +133,10 @@ void Overview::ask_status(const Seen& seen, Epoch epoch, std::function<void(std:
     Request request;
     request.body = StatusRequest{};
     request.epoch = epoch;
-    return self_.handle(std::move(request), [this, done = std::move(done)](Reply reply) {
+    self_.handle(std::move(request), [this, done = std::move(done)](Reply reply) {
       done(net::encode_api_reply(reply, self_));
     });
+    return;
   }
   if (!seen.at) return done("");
   net::HttpCall call = call_to(*seen.at, Caller{});

@@ -13,19 +13,19 @@ namespace capstan::node {
 
 class RecentLatency {
  public:
-  // Counts one request. `measure` returns its latency and is called only for sampled requests.
+  // Counts requests that ended together. `measure` returns their latency if they are sampled.
   template <class Measure>
-  void record(Micros now, const Measure& measure) {
+  void record(Micros now, const Measure& measure, std::uint64_t count = 1) {
     if (now - start_ >= kSecond) {
       previous_ = std::exchange(current_, {});
       if (now - start_ >= 2 * kSecond) previous_.clear();
       start_ = now - now % kSecond;
       requests_ = 0;
     }
-    const bool sampling = ++requests_ > kUnsampled;
-    if (sampling && (requests_ - kUnsampled) % kStride != 0) return;
-    current_.record(static_cast<std::uint64_t>(std::max<Micros>(measure(), 1)),
-                    sampling ? kStride : 1);
+    const std::uint64_t weight = represented(requests_ + count) - represented(requests_);
+    requests_ += count;
+    if (weight == 0) return;
+    current_.record(static_cast<std::uint64_t>(std::max<Micros>(measure(), 1)), weight);
   }
 
   // Returns -1 if the last whole second had no request.
@@ -38,6 +38,11 @@ class RecentLatency {
  private:
   static constexpr std::uint64_t kUnsampled = 2000;
   static constexpr std::uint64_t kStride = 31;  // prime, to avoid aliasing with pipeline depths
+
+  // How many of the first `requests` of a second the samples stand for.
+  static std::uint64_t represented(std::uint64_t requests) {
+    return requests <= kUnsampled ? requests : requests - (requests - kUnsampled) % kStride;
+  }
 
   Histogram current_, previous_;
   Micros start_ = 0;

@@ -43,13 +43,11 @@ bool is_administration(const RequestBody& body) {
 
 }  // namespace
 
-AccessGate::AccessGate(const EngineConfig& config, const ReplicationGroup& group, SavedAccess saved,
-                       Submit again)
+AccessGate::AccessGate(const EngineConfig& config, const ReplicationGroup& group, SavedAccess saved)
     : config_(config),
       log_(group.cp()),
       replica_(group.ap()),
       save_(std::move(saved.save)),
-      again_(std::move(again)),
       saved_(std::move(saved.rules)) {
   if (save_ && replica_ != nullptr) replica_->restore_users(saved_);
   if (save_ && log_ != nullptr) known_ = saved_ && snapshot_.decode(*saved_);
@@ -115,26 +113,6 @@ void AccessGate::tick() {
       *barrier = reply.outcome == Outcome::kOk ? Barrier::kPassed : Barrier::kIdle;
     });
   }
-  for (Delayed& one : std::exchange(delayed_, {})) {
-    auto& [request, answer, since] = one.waiting;
-    std::optional<Refusal> why = refusal(one.target, request);
-    if (why && now_.monotonic - since < kAccessDelayMax) {
-      delayed_.push_back(std::move(one));
-      continue;
-    }
-    delayed_bytes_ -= request_bytes(request.body);
-    if (why) {
-      answer(reply_to(one.target, *std::move(why)));
-    } else {
-      again_(std::move(request), std::move(answer));
-    }
-  }
-}
-
-void AccessGate::stop() {
-  for (Delayed& one : std::exchange(delayed_, {})) {
-    again_(std::move(one.waiting.request), std::move(one.waiting.answer));
-  }
 }
 
 // ---- Requests -----------------------------------------------------------------------------------
@@ -151,17 +129,7 @@ Refusal AccessGate::unconfirmed_refusal() const {
               "requires a login. Not applied; retry when it reaches a majority of the members."};
 }
 
-Reply AccessGate::reply_to(Target target, Refusal why) const {
-  Reply reply = refused(why.reason, std::move(why.detail));
-  reply.header.cluster = config_.cluster;
-  reply.header.member = config_.self;
-  reply.mode = target.mode;
-  reply.epoch = target.epoch;
-  return reply;
-}
-
 bool AccessGate::may_delay() const {
-  if (!delayed_.empty()) return true;
   if (log_ != nullptr) return !store_is_current() || (has_local_logins_ && log_->ready());
   const ap::AuthAdmission& admission = replica_->admission();
   return !admission.quarantined() && (is_unconfirmed() || !admission.serves());
@@ -206,16 +174,20 @@ std::optional<Refusal> AccessGate::refusal(Target target, const Request& request
   return why;
 }
 
-bool AccessGate::admit(Target target, Request& request, Answer& answer) {
-  if (request.caller.node_itself) return true;
-  touch(request.caller);
+std::optional<Wait> AccessGate::wait_for(Target target, const Request& request,
+                                         const WaitQueue& queue) {
   std::optional<Refusal> why = refusal(target, request);
-  if (why && may_delay() && delayed_.size() < kAccessDelayedMax &&
-      delayed_bytes_ < kAccessDelayedBytesMax) {
-    delayed_bytes_ += request_bytes(request.body);
-    delayed_.push_back({target, {std::move(request), std::move(answer), now_.monotonic}});
-    return false;
+  if (!why || !may_delay() || queue.size() >= kAccessDelayedMax ||
+      queue.bytes() >= kAccessDelayedBytesMax) {
+    return std::nullopt;
   }
+  return Wait{[this, target](const Request& waiting) { return !refusal(target, waiting); },
+              kAccessDelayMax, *std::move(why)};
+}
+
+std::optional<Refusal> AccessGate::admit(Target target, const Request& request, Answer& answer) {
+  if (request.caller.node_itself) return std::nullopt;
+  std::optional<Refusal> why = refusal(target, request);
   // The engine would check these against older users, or with the rules of cluster version 1.
   if (!why && snapshot_.enabled() && known_ &&
       (behind_ || (cp::log_access_rules(log_->mvcc()) < ClusterVersion::k2 &&
@@ -223,10 +195,7 @@ bool AccessGate::admit(Target target, Request& request, Answer& answer) {
     why = denied(request.caller, request.body);
   }
   if (!why && rules().enabled()) why = denied_on_arrival(request);
-  if (why) {
-    answer(reply_to(target, *std::move(why)));
-    return false;
-  }
+  if (why) return why;
   if (rules().enabled() && std::holds_alternative<LeasesRequest>(request.body) &&
       denied(request.caller, ConflictsRequest{})) {
     answer = with_readable_leases(request.caller, std::move(answer));
@@ -236,17 +205,12 @@ bool AccessGate::admit(Target target, Request& request, Answer& answer) {
   } else if (const auto* login = std::get_if<AuthenticateRequest>(&request.body); login && log_) {
     answer = with_local_login(login->user, std::move(answer));
   }
-  return true;
+  return std::nullopt;
 }
 
 std::optional<Refusal> AccessGate::denied(const Caller& caller, const RequestBody& body) {
-  const Auth& auth = rules();
-  if (!auth.enabled()) return std::nullopt;
-  const Who who = tokens_.principal_of(auth, caller, now_);
-  const std::optional<Principal> principal = who.value_or(std::nullopt);
-  const KeysOfLease no_keys = [](std::int64_t) { return std::vector<std::string>(); };
-  std::optional<Refusal> why = std::visit(AccessCheck(auth, no_keys, principal), body);
-  return why && !who ? who.error() : why;
+  const auto no_keys = [](std::int64_t) { return std::vector<std::string>(); };
+  return tokens_.denied(rules(), caller, body, now_, no_keys);
 }
 
 // Returns only a missing permission. The engine reports a missing login at its own position.
@@ -278,11 +242,6 @@ Answer AccessGate::with_readable_leases(Caller caller, Answer answer) {
   };
 }
 
-void AccessGate::touch(Caller& caller) {
-  if (caller.token.empty() || caller.token_in_use) return;
-  caller.token_in_use = tokens_.check(rules().key(), caller.token, now_).has_value();
-}
-
 std::string AccessGate::token_for_certificate(const std::string& name) const {
   const Auth& auth = rules();
   return auth.enabled() && !name.empty() ? tokens_.issue(auth.key(), {name}, now_, 0) : "";
@@ -308,8 +267,6 @@ Answer AccessGate::with_local_login(std::string user, Answer answer) {
       has_local_logins_ = true;
     }
     local.header = reply.header;
-    local.mode = reply.mode;
-    local.epoch = reply.epoch;
     answer(std::move(local));
   };
 }

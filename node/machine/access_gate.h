@@ -18,7 +18,7 @@
 #include "engine/engine.h"
 #include "engine/token.h"
 #include "node/machine/group_table.h"
-#include "node/machine/requests.h"
+#include "node/machine/wait_queue.h"
 
 namespace capstan::node {
 
@@ -30,50 +30,43 @@ struct SavedAccess {
 
 class AccessGate {
  public:
-  // `config` and the default `group` outlive the gate. `again` takes requests that had to wait.
-  AccessGate(const EngineConfig& config, const ReplicationGroup& group, SavedAccess saved,
-             Submit again);
+  // `config` and the default `group` outlive the gate.
+  AccessGate(const EngineConfig& config, const ReplicationGroup& group, SavedAccess saved);
 
   void begin_turn(Now now) { now_ = now; }
   void tick();
   // Takes over and saves changed rules. Call it after the default group has applied changes.
   void follow();
-  void stop();
 
   // The rules in force. The reference stays valid.
   const Auth& rules() const;
   // False while the default store of a CP cluster may hold older rules.
   bool store_is_current() const { return known_ && !behind_; }
-  // Whether admit() can delay a request now.
-  bool may_delay() const;
 
   // The keys of a request.
   struct Target {
     Mode mode;
     bool is_default;
-    Epoch epoch = {};
   };
-  // Returns false if the gate has taken the request, to refuse it or to submit it again later.
-  bool admit(Target target, Request& request, Answer& answer);
+  // Why the request cannot run now. Otherwise the gate may add its own part to the answer.
+  std::optional<Refusal> admit(Target target, const Request& request, Answer& answer);
+  // Returns a wait if the cause of that refusal is about to end. The caller has not been
+  // authorized, so it may use only a small part of `queue`.
+  std::optional<Wait> wait_for(Target target, const Request& request, const WaitQueue& queue);
   // Why this caller cannot read the node's local copy now, whatever its permissions are.
   std::optional<Refusal> local_refusal(Target target, const Caller& caller) const;
   // Checks against rules(). It ignores the keys that are attached to leases.
   std::optional<Refusal> denied(const Caller& caller, const RequestBody& body);
-  // Makes a use of the token in one keyspace extend its lifetime in all of them.
-  void touch(Caller& caller);
+  void authenticate(Caller& caller) { tokens_.authenticate(rules(), caller, now_); }
   // Empty while authentication is disabled.
   std::string token_for_certificate(const std::string& name) const;
 
  private:
-  struct Delayed {
-    Target target;
-    Waiting waiting;
-  };
   enum class Barrier : std::uint8_t { kIdle, kPending, kPassed };
 
   std::optional<Refusal> refusal(Target target, const Request& request);
   Refusal unconfirmed_refusal() const;
-  Reply reply_to(Target target, Refusal why) const;
+  bool may_delay() const;
   bool is_unconfirmed() const;
   void follow_log();
   void save();
@@ -87,8 +80,7 @@ class AccessGate {
   cp::Engine* const log_;  // exactly one of these two is set
   ap::Engine* const replica_;
   std::function<Status(ByteView)> save_;
-  Submit again_;
-  Tokens tokens_{config_.cluster, config_.token_ttl, config_.jwt_key};
+  Tokens& tokens_ = *config_.tokens;
   Rng nonces_{config_.seed + 3};
   Now now_;
 
@@ -103,8 +95,6 @@ class AccessGate {
   std::optional<std::pair<std::uint64_t, int>> saved_version_;
   std::optional<std::string> saved_;
   Micros retry_save_at_ = 0;
-  std::vector<Delayed> delayed_;
-  std::size_t delayed_bytes_ = 0;
 };
 
 }  // namespace capstan::node

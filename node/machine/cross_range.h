@@ -11,14 +11,10 @@
 #include "core/api/reply.h"
 #include "core/api/request.h"
 #include "core/util/limits.h"
+#include "engine/catalog.h"
 #include "node/machine/requests.h"
 
 namespace capstan::node {
-
-// As people are told of it.
-inline std::string called(const KeyspaceRule& rule) {
-  return rule.prefix.empty() ? "the default keyspace" : "\"" + rule.prefix + "\"";
-}
 
 // Can this be read so? Else who asks has to ask each keyspace by itself.
 bool can_cross(const RequestBody& body);

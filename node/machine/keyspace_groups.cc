@@ -43,14 +43,13 @@ Micros earliest_wall(const ClockOffsets* clocks, Now now) {
 }  // namespace
 
 KeyspaceGroups::KeyspaceGroups(const EngineConfig& config, GroupTable& table, Stores& stores,
-                               const Auth& users, Submit again)
+                               const Auth& users)
     : config_(config),
       log_(*table.find(kRaftGroup)->cp()),
       own_(table.default_group().ap()),
       users_(users),
       stores_(stores),
-      table_(table),
-      again_(std::move(again)) {
+      table_(table) {
   if (own_ != nullptr) misrouted_.emplace(log_, *own_, "");
 }
 
@@ -60,7 +59,6 @@ void KeyspaceGroups::begin_turn(Now now) { now_ = now; }
 
 void KeyspaceGroups::tick() {
   if (++ticks_ % kLookTicks == 0) look_after_members();
-  give_up_waiting();
 }
 
 void KeyspaceGroups::end_turn() {
@@ -91,36 +89,46 @@ ap::Engine* KeyspaceGroups::find(Epoch epoch) const {
   return at->second.within ? find(at->second.within) : at->second.engine;
 }
 
-bool KeyspaceGroups::serves(Epoch epoch) const {
-  return find(epoch) != nullptr && groups_.at(epoch).waiting.empty();
-}
-
 bool KeyspaceGroups::serves(const Request& request, const KeyspaceRule& rule) const {
   return find(rule.epoch) != nullptr && !(rule.fenced && cp::stops_at_fence(request.body));
 }
 
-void KeyspaceGroups::submit(const KeyspaceRule& rule, Request&& request, Answer answer) {
+// A node that is partitioned during a switch does not learn its result, so the wait has a limit.
+std::optional<Wait> KeyspaceGroups::wait_for(const KeyspaceRule& rule, const Request& request) {
+  if (serves(request, rule)) return std::nullopt;
   Group& group = groups_[rule.epoch];  // where the rule came in this very turn it opens at its end
-  if (!serves(request, rule)) {
-    return group.waiting.push_back({std::move(request), std::move(answer), now_.monotonic});
-  }
-  give(rule, std::move(request), std::move(answer));
+  if (!group.delays_since) group.delays_since = now_.monotonic;
+  const auto is_over = [this, epoch = rule.epoch](const Request& waiting) {
+    const std::vector<KeyspaceRule>& all = log_.keyspaces().rules().all();
+    const auto current = std::ranges::find(all, epoch, &KeyspaceRule::epoch);
+    return current == all.end() ? !groups_.contains(epoch) : serves(waiting, *current);
+  };
+  const std::string why =
+      group.change
+          ? "the keyspace is switching mode, and " + config_.name +
+                " has not seen the switch complete"
+          : config_.name + " has not opened the store of this keyspace; see capstan status";
+  const std::string detail = "refused: " + why + ". Not applied; retry or use another node.";
+  return Wait{is_over, kWaitsAtMost, {Reason::kRecovering, detail}};
 }
 
-void KeyspaceGroups::give(const KeyspaceRule& rule, Request&& request, Answer answer) {
-  Group& group = groups_.at(rule.epoch);
+void KeyspaceGroups::submit(const KeyspaceRule& rule, Request&& request, Answer answer) {
   ap::Engine& engine = *find(rule.epoch);
   // The log may have done it before the keyspace left, or we in AP mode before that.
   const std::string& id = request.request_id;
   if (!id.empty() && (log_.has_applied(id) || has_taken(id))) {
     engine.request_ids().remember(id, {{config_.node, 1}, {}});
   }
-  ++*group.open;
-  engine.submit(std::move(request),
-                [open = group.open, answer = std::move(answer)](Reply&& reply) mutable {
-                  --*open;
-                  answer(std::move(reply));
-                });
+  engine.submit(std::move(request), awaited(rule.epoch, std::move(answer)));
+}
+
+Answer KeyspaceGroups::awaited(Epoch epoch, Answer answer) {
+  const std::shared_ptr<std::size_t>& open = groups_.at(epoch).open;
+  ++*open;
+  return [open, answer = std::move(answer)](Reply&& reply) mutable {
+    --*open;
+    answer(std::move(reply));
+  };
 }
 
 bool KeyspaceGroups::has_taken(const std::string& request_id) const {
@@ -158,37 +166,12 @@ void KeyspaceGroups::advance(const KeyspaceRule& rule, Group& group) {
   const bool more = group.change->advance(rule, engine, std::move(copy), now_);
   const bool at_once = more || group.part.goes_on();
   if ((at_once || takes_more) && config_.wants_turn) config_.wants_turn(at_once ? 0 : kRests);
-  std::vector<Waiting> waiting = std::exchange(group.waiting, {});
-  if (waiting.empty()) return;
-  const Micros longest = now_.monotonic - waiting.front().since;
-  for (Waiting& one : waiting) {
-    if (serves(one.request, rule)) {  // or whoever has its keys by now
-      again_(std::move(one.request), std::move(one.answer));
-    } else {
-      group.waiting.push_back(std::move(one));
-    }
-  }
-  if (!group.waiting.empty()) return;
+  if (!group.delays_since || rule.fenced || find(rule.epoch) == nullptr) return;
+  const Micros longest = std::min(now_.monotonic - *group.delays_since, kWaitsAtMost);
+  group.delays_since.reset();
   trace(Level::kInfo, "keyspace_waited",
         config_.name + " resumed serving \"" + rule.prefix + "\"; clients waited " +
             std::to_string(longest / kMillisecond) + " ms");
-}
-
-// A node that is cut off in the middle of a change does not hear how it ends.
-void KeyspaceGroups::give_up_waiting() {
-  for (auto& [epoch, group] : groups_) {
-    while (!group.waiting.empty() && now_.monotonic - group.waiting.front().since >= kWaitsAtMost) {
-      Answer answer = std::move(group.waiting.front().answer);
-      group.waiting.erase(group.waiting.begin());
-      const std::string why =
-          group.change
-              ? "the keyspace is switching mode, and " + config_.name +
-                    " has not seen the switch complete"
-              : config_.name + " has not opened the store of this keyspace; see capstan status";
-      answer(refused(Reason::kRecovering,
-                     "refused: " + why + ". Not applied; retry or use another node."));
-    }
-  }
 }
 
 // ---- Which there are ----------------------------------------------------------------------------
@@ -237,9 +220,6 @@ void KeyspaceGroups::end(Group group, Epoch epoch) {
     }
     if (group.change && group.change->carries()) engine->note_changes(false);
     past_ids_.take(engine->request_ids());
-  }
-  for (Waiting& one : std::exchange(group.waiting, {})) {
-    again_(std::move(one.request), std::move(one.answer));
   }
   if (config_.wants_turn) config_.wants_turn(0);
   if (!group.opens) return;  // somebody had asked, and no more
@@ -485,13 +465,6 @@ bool KeyspaceGroups::may_stop() {
           config_.name + " stops before it has reported its orphans. Keep its data directory");
   }
   return true;
-}
-
-void KeyspaceGroups::stop() {
-  stopping_ = true;
-  for (auto& [epoch, group] : groups_) {
-    for (Waiting& one : std::exchange(group.waiting, {})) one.answer(shutting_down(config_.name));
-  }
 }
 
 }  // namespace capstan::node

@@ -33,40 +33,39 @@
 #include "node/machine/mode_switch.h"
 #include "node/machine/orphans.h"
 #include "node/machine/part_copy.h"
-#include "node/machine/requests.h"
 #include "node/machine/stores.h"
 #include "node/machine/take_over.h"
+#include "node/machine/wait_queue.h"
 
 namespace capstan::node {
 
 class KeyspaceGroups {
  public:
   // `config` is that of the default group. `table` must contain the CP group. All outlive this.
-  // `again` takes requests whose keyspace has left these groups while they waited.
-  KeyspaceGroups(const EngineConfig& config, GroupTable& table, Stores& stores, const Auth& users,
-                 Submit again);
+  KeyspaceGroups(const EngineConfig& config, GroupTable& table, Stores& stores, const Auth& users);
   ~KeyspaceGroups();
 
   void begin_turn(Now now);
   void tick();
   void end_turn();
 
+  // submit() requires that wait_for() has returned no wait.
+  std::optional<Wait> wait_for(const KeyspaceRule& rule, const Request& request);
   void submit(const KeyspaceRule& rule, Request&& request, Answer answer);
+  // Keeps the group open until the answer is called.
+  Answer awaited(Epoch epoch, Answer answer);
   // Was a write with this id of its client's taken here, in a group that is over?
   bool has_taken(const std::string& request_id) const;
   // Of a change of members: why it would lose a keyspace.
   std::optional<Refusal> refusal(const MemberChangeRequest& change) const;
   // Null: there is no such group here, or not yet.
   ap::Engine* find(Epoch epoch) const;
-  // Has it all that it began with, and let in who waited for that?
-  bool serves(Epoch epoch) const;
 
   // Call this in each tick of a graceful stop, until it returns true. The disk may be destroyed
   // afterwards, so the node first hands over its AP writes and reports its orphans, for as long as
   // that makes progress. It follows the rules meanwhile, because a switch can end a group.
   bool may_stop();
-  // Refuses the requests that are waiting.
-  void stop();
+  void stop() { stopping_ = true; }
 
  private:
   struct Group {
@@ -78,7 +77,7 @@ class KeyspaceGroups {
     Epoch within = {};
     PartCopy part = {};
     std::optional<ModeSwitch> change;  // once the store is open
-    std::vector<Waiting> waiting;
+    std::optional<Micros> delays_since;
     bool opens = false;
     bool confirmed_fence = false;  // the log has this process's report of the replica
     std::optional<MisroutedWrites> misrouted;
@@ -96,9 +95,7 @@ class KeyspaceGroups {
   EngineConfig config_of(const KeyspaceRule& rule) const;
   void look_after_members();
   void advance(const KeyspaceRule& rule, Group& group);
-  void give(const KeyspaceRule& rule, Request&& request, Answer answer);
   void let_go();
-  void give_up_waiting();
 
   const EngineConfig& config_;
   cp::Engine& log_;
@@ -106,7 +103,6 @@ class KeyspaceGroups {
   const Auth& users_;
   Stores& stores_;
   GroupTable& table_;
-  Submit again_;
   ap::RequestIds past_ids_;  // of the groups that have ended
   // Groups that are over and still owe answers, or their log what this node alone has there.
   struct Over {

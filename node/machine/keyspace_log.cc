@@ -20,14 +20,13 @@ constexpr std::uint64_t kMemberTicks = 3;       // for members that came or went
 }  // namespace
 
 KeyspaceLog::KeyspaceLog(const EngineConfig& config, const Lifecycle& lifecycle, GroupTable& table,
-                         Stores& stores, std::function<void(Now)> begun, Submit again)
+                         Stores& stores, std::function<void(Now)> begun)
     : config_(config),
       lifecycle_(lifecycle),
       own_(*table.default_group().ap()),
       stores_(stores),
       table_(table),
-      begun_(std::move(begun)),
-      again_(std::move(again)) {
+      begun_(std::move(begun)) {
   look();
   is_read_ = !in_use_ && own_.members().was_told();
 }
@@ -38,7 +37,6 @@ void KeyspaceLog::begin_turn(Now now) {
 }
 
 void KeyspaceLog::tick() {
-  if (!is_read_) let_in();  // all clients may wait then: too many to look at in each turn
   if (!engine_) return;
   if (++ticks_ % kMemberTicks == 0) follow_members();
   if (!in_use_ && engine_->raft().established() && has_everybody()) own_.use_log();
@@ -47,7 +45,6 @@ void KeyspaceLog::tick() {
 void KeyspaceLog::end_turn() {
   look();
   if (!is_read_) look_whether_read();
-  if (is_read_) let_in();
 }
 
 // ---- Its beginning ------------------------------------------------------------------------------
@@ -94,11 +91,6 @@ void KeyspaceLog::begin(std::unique_ptr<Store> store) {
 void KeyspaceLog::look_whether_read() {
   const bool is_settled = own_.members().was_told() && lifecycle_.record().founding;
   is_read_ = in_use_ ? knows_rules() : is_settled || now_.monotonic - *since_ >= kToldWithin;
-  if (!is_read_ || has_log_) return;
-  // Among them may be what a log is wanted for.
-  for (Waiting& one : std::exchange(waiting_, {})) {
-    again_(std::move(one.request), std::move(one.answer));
-  }
 }
 
 // One that joined is named by the log behind all that was agreed on without it.
@@ -118,8 +110,8 @@ bool KeyspaceLog::can_answer(const RequestBody& body) const {
   const bool changes = keyspace != nullptr && is_write(body);
   const bool creates = changes && keyspace->action == KeyspaceRequest::Action::kCreate;
   if (changes) return engine_ && engine_->ready() && (!creates || takes_keyspaces());
-  const KeyspaceRules none(Mode::kAp);
-  Touched touched(none);
+  static const KeyspaceRules kNone(Mode::kAp);
+  Touched touched(kNone);
   std::visit(touched, body);
   // One that was removed refuses all, and will never read it.
   return is_read_ || own_.members().standing() == ap::Standing::kRemoved ||
@@ -127,12 +119,7 @@ bool KeyspaceLog::can_answer(const RequestBody& body) const {
           !std::holds_alternative<SessionRequest>(body));
 }
 
-void KeyspaceLog::hold(Request&& request, Answer answer) {
-  if (waiting_.size() >= kPendingRequestsMax) {
-    return answer(refused(Reason::kOverloaded, "refused: too many requests are pending on " +
-                                                   config_.name +
-                                                   ". Not applied; safe to retry later."));
-  }
+std::expected<Wait, Refusal> KeyspaceLog::wait_for(const Request& request) {
   if (is_read_ && !has_log_) {
     auto no = own_.denied(request.caller, request.body);
     if (!no && own_.members().present().size() > kMembersMax) {
@@ -140,29 +127,20 @@ void KeyspaceLog::hold(Request&& request, Answer answer) {
                                        std::to_string(kMembersMax) +
                                        " members, and this cluster has more. Nothing changed."};
     }
-    if (no) return answer(refused(no->reason, std::move(no->detail)));
+    if (no) return std::unexpected(*std::move(no));
     own_.want_log();
   }
-  waiting_.push_back({std::move(request), std::move(answer), now_.monotonic});
-}
-
-void KeyspaceLog::let_in() {
-  for (Waiting& one : std::exchange(waiting_, {})) {
-    const bool changes = std::holds_alternative<KeyspaceRequest>(one.request.body);
-    if (!holds(one.request.body)) {
-      again_(std::move(one.request), std::move(one.answer));
-    } else if (now_.monotonic - one.since < (changes ? kFoundedWithin : kRulesWithin)) {
-      waiting_.push_back(std::move(one));
-    } else {
-      one.answer(refused(Reason::kRecovering,
-                         changes ? "refused: " + config_.name +
-                                       " has not yet formed the Raft group that manages keyspaces. "
-                                       "Nothing changed; retry when every member is reachable."
-                                 : "refused: " + config_.name +
-                                       " has not loaded the keyspace list yet. Not applied; retry "
-                                       "or use another node."));
-    }
-  }
+  // A request that came before the node knew that there is no log may now have to ask for one.
+  const auto is_over = [this, was_read = is_read_](const Request& waiting) {
+    return !holds(waiting.body) || (!was_read && is_read_ && !has_log_);
+  };
+  const bool changes = std::holds_alternative<KeyspaceRequest>(request.body);
+  const char* why = changes ? " has not yet formed the Raft group that manages keyspaces. "
+                              "Nothing changed; retry when every member is reachable."
+                            : " has not loaded the keyspace list yet. Not applied; retry "
+                              "or use another node.";
+  const Refusal timeout{Reason::kRecovering, "refused: " + config_.name + why};
+  return Wait{is_over, changes ? kFoundedWithin : kRulesWithin, timeout};
 }
 
 // ---- Members ------------------------------------------------------------------------------------
@@ -257,11 +235,6 @@ void KeyspaceLog::ask(MemberChangeRequest change) {
   *asks_ = true;
   engine_->submit(internal_request(std::move(change)),
                   [asks = asks_](const Reply&) { *asks = false; });
-}
-
-void KeyspaceLog::stop() {
-  stopping_ = true;
-  for (Waiting& one : std::exchange(waiting_, {})) one.answer(shutting_down(config_.name));
 }
 
 }  // namespace capstan::node

@@ -13,37 +13,37 @@
 #pragma once
 
 #include <cstdint>
+#include <expected>
 #include <functional>
 #include <memory>
 #include <optional>
-#include <vector>
 
 #include "ap/engine/engine.h"
 #include "cp/engine/engine.h"
 #include "engine/engine.h"
 #include "node/machine/group_table.h"
 #include "node/machine/lifecycle.h"
-#include "node/machine/requests.h"
 #include "node/machine/stores.h"
+#include "node/machine/wait_queue.h"
 
 namespace capstan::node {
 
 class KeyspaceLog {
  public:
-  // `config` is that of the default group. `begun` is told once there is an engine; `again` takes
-  // what had to wait. All outlive this.
+  // `config` is that of the default group. `begun` is told once there is an engine.
+  // All outlive this.
   KeyspaceLog(const EngineConfig& config, const Lifecycle& lifecycle, GroupTable& table,
-              Stores& stores, std::function<void(Now)> begun, Submit again);
+              Stores& stores, std::function<void(Now)> begun);
 
   // It may have keyspaces, as far as this node has heard.
   bool in_use() const { return in_use_; }
   // Does this node know which keyspaces there are?
   bool is_read() const { return is_read_; }
-  // Has this to wait? Then hold() takes it.
+  // Has this to wait? Then wait_for() says how long.
   bool holds(const RequestBody& body) const {
     return (!is_read_ || std::holds_alternative<KeyspaceRequest>(body)) && !can_answer(body);
   }
-  void hold(Request&& request, Answer answer);
+  std::expected<Wait, Refusal> wait_for(const Request& request);
 
   // Of a change of members: why it would leave the log without a majority.
   std::optional<Refusal> refusal(const MemberChangeRequest& change) const;
@@ -51,7 +51,7 @@ class KeyspaceLog {
   void begin_turn(Now now);
   void tick();
   void end_turn();
-  void stop();
+  void stop() { stopping_ = true; }
 
  private:
   void look();
@@ -61,7 +61,6 @@ class KeyspaceLog {
   bool has_everybody() const;
   bool takes_keyspaces() const;
   bool can_answer(const RequestBody& body) const;
-  void let_in();
   void follow_members();
   void ask(MemberChangeRequest change);
 
@@ -71,14 +70,12 @@ class KeyspaceLog {
   Stores& stores_;
   GroupTable& table_;
   std::function<void(Now)> begun_;
-  Submit again_;
 
   bool has_log_ = false, in_use_ = false, stopping_ = false;
   bool saw_it_unused_ = false;    // so every keyspace was created with this node
   bool is_read_ = false;          // as far as it says which keyspaces there are
   std::optional<Micros> since_;   // the first turn
   cp::Engine* engine_ = nullptr;  // owned by the table
-  std::vector<Waiting> waiting_;
   std::shared_ptr<bool> asks_ = std::make_shared<bool>(false);  // for a change of members
   Now now_;
   std::uint64_t ticks_ = 0;

@@ -66,21 +66,30 @@ void KeyspaceSessions::submit_after(Request&& request, Answer answer) {
       });
 }
 
-void KeyspaceSessions::end_turn() {
-  for (Asked& asked : std::exchange(waiting_, {})) advance(std::move(asked));
+// A node that is starting reads the rules from its own log, so even a request without a wait waits.
+bool KeyspaceSessions::can_advance(const ap::Token& after, Micros until) const {
+  const cp::Engine* log = from_.log();
+  return (log == nullptr || log->knows_keyspaces()) && (now_ >= until || lacking(after).empty());
 }
 
-void KeyspaceSessions::stop() {
-  for (Asked& asked : std::exchange(waiting_, {})) asked.answer(shutting_down(config_.name));
+void KeyspaceSessions::wait(Asked asked) {
+  const auto kept = std::make_shared<Asked>(std::move(asked));
+  const auto is_over = [this, kept](const Request&) {
+    return can_advance(kept->after, kept->until);
+  };
+  const Refusal timeout{Reason::kRecovering,
+                        "refused: " + config_.name + " has not loaded the keyspace list yet."};
+  from_.waits.add({}, std::move(kept->answer), {is_over, kSessionWaitMax, timeout},
+                  [this, kept](Request&&, Answer answer) {
+                    kept->answer = std::move(answer);
+                    advance(std::move(*kept));
+                  });
 }
 
 void KeyspaceSessions::advance(Asked asked) {
+  if (!can_advance(asked.after, asked.until)) return wait(std::move(asked));
   const cp::Engine* log = from_.log();
-  const bool starts = log != nullptr && !log->knows_keyspaces();  // it needs nobody for that
   std::string why_not = lacking(asked.after);
-  if (starts || (!why_not.empty() && now_ < asked.until)) {
-    return waiting_.push_back(std::move(asked));
-  }
   std::vector<Epoch> epochs = groups();
   SessionResult all{.token = {}, .replicas = INT_MAX};
   if (asked.groups == Groups::kOfToken) {
@@ -112,7 +121,7 @@ void KeyspaceSessions::finish(Round& round) {
   // Before its time a group says no only if it is over; and who was left out tells the log soon.
   const bool rules_changed = round.refusal ? round.refusal->reason == Reason::kWrongEpoch
                                            : !round.all.holds && now_ < round.asked.until;
-  if (rules_changed) return waiting_.push_back(std::move(round.asked));
+  if (rules_changed) return wait(std::move(round.asked));
   if (round.refusal) {
     return round.asked.answer(refused(round.refusal->reason, std::move(round.refusal->detail)));
   }

@@ -18,7 +18,7 @@
 #include "ap/engine/sessions.h"
 #include "cp/engine/engine.h"
 #include "engine/engine.h"
-#include "node/machine/requests.h"
+#include "node/machine/wait_queue.h"
 
 namespace capstan::node {
 
@@ -29,6 +29,7 @@ class KeyspaceSessions {
   struct From {
     std::function<const cp::Engine*()> log;
     Submit submit;
+    WaitQueue& waits;
   };
   KeyspaceSessions(const EngineConfig& config, From from)
       : config_(config), from_(std::move(from)) {}
@@ -46,8 +47,6 @@ class KeyspaceSessions {
   void submit_after(Request&& request, Answer answer);
 
   void begin_turn(Now now) { now_ = now.monotonic; }
-  void end_turn();
-  void stop();
 
  private:
   enum class Groups : bool { kAll, kOfToken };
@@ -62,6 +61,8 @@ class KeyspaceSessions {
   struct Round;
 
   void begin(SessionRequest wish, Groups groups, const Caller& caller, Answer answer);
+  bool can_advance(const ap::Token& after, Micros until) const;
+  void wait(Asked asked);
   void advance(Asked asked);
   void finish(Round& round);
   std::vector<Epoch> groups() const;
@@ -70,7 +71,6 @@ class KeyspaceSessions {
 
   const EngineConfig& config_;
   From from_;
-  std::vector<Asked> waiting_;  // for the rules to change
   Micros now_ = 0;
 };
 

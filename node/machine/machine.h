@@ -18,6 +18,7 @@
 // ever sees requests it may carry out.
 #pragma once
 
+#include <array>
 #include <memory>
 #include <optional>
 #include <string>
@@ -26,6 +27,7 @@
 #include <vector>
 
 #include "ap/wire/message.h"
+#include "core/api/command_batch.h"
 #include "core/api/keyspace.h"
 #include "core/api/reply.h"
 #include "core/api/request.h"
@@ -34,19 +36,19 @@
 #include "core/util/clock_offsets.h"
 #include "core/util/limits.h"
 #include "cp/raft/message.h"
+#include "engine/catalog.h"
 #include "engine/engine.h"
 #include "node/machine/access_gate.h"
 #include "node/machine/address_update.h"
-#include "node/machine/admission.h"
 #include "node/machine/backup_service.h"
 #include "node/machine/group_table.h"
 #include "node/machine/handover.h"
 #include "node/machine/lifecycle_driver.h"
 #include "node/machine/member_removals.h"
-#include "node/machine/requests.h"
+#include "node/machine/pending_requests.h"
 #include "node/machine/stores.h"
 #include "node/machine/version_negotiator.h"
-#include "node/machine/write_accounts.h"
+#include "node/machine/wait_queue.h"
 
 namespace capstan::node {
 
@@ -116,11 +118,12 @@ class Machine {
   //           kOverloaded      kPendingRequestsMax or kPendingBytesMax are waiting
   //           kShuttingDown    after stop()
   //           and all of the engine's
-  void submit(Request&& request, Answer answer) {
-    submit(std::move(request), std::move(answer), false);
+  Sequencing submit(Request&& request, Answer answer, RequestObserver* observer = nullptr) {
+    return start(std::move(request), std::move(answer), observer, false);
   }
-  // Of net::Handler.
-  Overtaken overtaken(const RequestBody& body) const;
+  // Runs the leading commands that one AP keyspace can serve at once.
+  void run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch,
+                 RequestObserver* observer = nullptr);
   void expect(std::span<const ByteView> keys) const;
 
   // Opens a stream of watches. It must not outlive the machine's turns by more than its
@@ -138,7 +141,7 @@ class Machine {
   void describes_itself(MemberId member, std::string name, std::vector<std::string> client_urls);
 
   // Everyone who belongs to the cluster now.
-  std::vector<Member> members() const;
+  std::vector<Member> members() const { return catalog()->members(); }
   bool announces_address() const { return address_update_.pending(); }
   const Lifecycle& lifecycle() const { return lifecycle_->lifecycle(); }
   StatusResult describe() const;
@@ -147,7 +150,7 @@ class Machine {
   bool ready() const { return assess().ready(); }
   // The default group accepts writes on this node.
   bool can_commit() const;
-  std::size_t pending() const { return admission_.pending(); }
+  std::size_t pending() const { return pending_.size(); }
   Mode mode() const { return config_.mode; }
   const KeyspaceRules& rules() const;
   const MachineConfig& config() const { return config_; }
@@ -183,30 +186,31 @@ class Machine {
   std::optional<Refusal> lifecycle_refusal(const RequestBody& body) const;
   MemberEngines member_engines() const;
 
-  // `waited`: for a change of mode that is over now.
-  void submit(Request&& request, Answer answer, bool waited);
-  void answer_about_node(const KeyspaceRule& rule, const Request& request, Answer answer);
   void warn_of_open_peer_port();
-  // The ID of the group that holds the keys of a rule, and of the one that runs a request.
-  GroupId route(const KeyspaceRule& rule) const;
-  GroupId route(const KeyspaceRule& rule, const RequestBody& body) const;
-  bool is_keyspace_group(GroupId id) const {
-    return id != kRaftGroup && id != groups_.default_group().id;
+  std::shared_ptr<const Catalog> catalog() const;
+  std::vector<Member> list_members() const;
+
+  // ---- node/machine/machine_requests.cc
+  struct Call;
+  // `waited`: for a change of mode that is over now.
+  Sequencing start(Request&& request, Answer answer, RequestObserver* observer, bool waited);
+  std::optional<Refusal> check(const Request& request, Mode mode) const;
+  Sequencing wait(Request&& request, Answer answer, Wait until, bool for_keyspace);
+  Sequencing admit(Call& call, const KeyspaceRule& rule, Request&& request, Answer answer,
+                   bool waited);
+  Sequencing dispatch(const KeyspaceRule& rule, Request&& request, Answer answer);
+  void complete(std::unique_ptr<Call> call, Reply&& reply);
+  Reply node_reply(const KeyspaceRule& rule, const RequestBody& body) const;
+  Answer with_keyspace_details(const KeyspaceRequest& asked, Answer answer);
+  std::optional<Refusal> keyspace_write_refusal() const;
+  Submit resubmit();
+
+  bool serves(const KeyspaceRule& rule) const {
+    return rule.mode == Mode::kCp || group_of(rule) != nullptr;
   }
-  void dispatch(const KeyspaceRule& rule, Request&& request, Answer answer);
-  Answer with_obstacles(const Request& request, Answer answer) const;
-  Answer accounted(const Request& request, const KeyspaceRule& rule, std::size_t bytes, bool waited,
-                   Answer answer);
-  Reply&& stamped(Reply&& reply, Mode mode, Epoch epoch) const;
-  Reply&& stamped(Reply&& reply, const KeyspaceRule& rule) const {
-    return stamped(std::move(reply), rule.mode, rule.epoch);
-  }
-  const KeyspaceRule* rule_for(const Request& request, std::optional<Refusal>& no) const;
-  bool serves(const KeyspaceRule& rule) const;
-  bool is_own(const KeyspaceRule& rule) const { return rule.group() == rules().own().group(); }
-  Submit again();
+  bool is_own(const KeyspaceRule& rule) const { return rule.group() == groups_.default_group().id; }
   void begin_keyspaces(Now now);
-  const ap::Engine* group_of(const KeyspaceRule& rule) const;  // null: none holds its keys here
+  ap::Engine* group_of(const KeyspaceRule& rule) const;  // null: none holds its keys here
   Engine* engine_of(Epoch epoch) const;
   StatusResult describe(const KeyspaceRule& rule) const;
 
@@ -227,8 +231,11 @@ class Machine {
   Handover handover_{config_.engine, member_engines()};
   MemberRemovals removals_{config_.engine, member_engines()};
   AddressUpdate address_update_{config_.engine, member_engines(), config_.new_address};
-  WriteAccounts accounts_;
-  Admission admission_{config_.engine.name, {kPendingRequestsMax, config_.pending_bytes_max}};
+  PendingRequests pending_{config_.engine, {kPendingRequestsMax, config_.pending_bytes_max}};
+  WaitQueue waits_{config_.engine.name};
+  mutable std::shared_ptr<const Catalog> catalog_;
+  mutable std::array<std::uint64_t, 4> catalog_sources_ = {};  // their versions
+  DataRequest batch_command_;                                  // run_batch() reuses its memory
   bool stopping_ = false;
   std::move_only_function<void()> stop_done_;  // until the groups begin to stop
 };

@@ -13,13 +13,6 @@ namespace capstan::node {
 
 using Submit = std::function<void(Request&&, Answer)>;
 
-// A request that waits for the rules, the Raft group or the mode switch of its keyspace.
-struct Waiting {
-  Request request;
-  Answer answer;
-  Micros since = 0;  // by the monotonic clock
-};
-
 // A request of the node itself, which needs no permission.
 inline Request internal_request(RequestBody body) {
   Request request;

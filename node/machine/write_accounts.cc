@@ -24,23 +24,22 @@ WriteAccounts::Phase WriteAccounts::asked(const KeyspaceRule& rule, bool waits) 
   return phase;
 }
 
-void WriteAccounts::answered(Epoch epoch, Phase phase, std::optional<Outcome> outcome) {
+void WriteAccounts::answered(Epoch epoch, Phase phase, std::optional<Outcome> outcome,
+                             std::size_t count) {
   const auto writes = of_.find(epoch);
   if (writes == of_.end()) return;
   --at(writes->second.open, phase);
-  if (outcome) ++at(writes->second.answered, phase)[static_cast<std::size_t>(*outcome)];
+  if (outcome) at(writes->second.answered, phase)[static_cast<std::size_t>(*outcome)] += count;
 }
 
-WriteCounts WriteAccounts::of(Epoch epoch) const {
-  const auto writes = of_.find(epoch);
-  if (writes == of_.end()) return {};
-  const auto& [arriving, settled, leaving] = writes->second.answered;
-  return sum(arriving, sum(settled, leaving));
-}
-
-WriteCounts WriteAccounts::settled(Epoch epoch) const {
-  const auto writes = of_.find(epoch);
-  return writes == of_.end() ? WriteCounts{} : at(writes->second.answered, Phase::kSettled);
+void WriteAccounts::describe(const KeyspaceRules& rules, KeyspacesResult& result) const {
+  for (KeyspaceRule& rule : result.rules) {
+    const auto known = of_.find(rule.epoch);
+    const auto [arriving, settled, leaving] =
+        (known == of_.end() ? Writes() : known->second).answered;
+    if (rules.of(rule.prefix).epoch == rule.epoch) rule.proof.after = settled;
+    result.writes.push_back(sum(arriving, sum(settled, leaving)));
+  }
 }
 
 // Of epochs that are over only those are kept that the next one has to account for.

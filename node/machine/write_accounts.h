@@ -30,11 +30,10 @@ class WriteAccounts {
   // A write is on its way. `waits`: it is not served at once.
   Phase asked(const KeyspaceRule& rule, bool waits);
   // And has been answered; nullopt: by a later epoch, which counts it.
-  void answered(Epoch epoch, Phase phase, std::optional<Outcome> outcome);
+  void answered(Epoch epoch, Phase phase, std::optional<Outcome> outcome, std::size_t count);
 
   // All since the epoch began, or this node started; zeros of one that is over and accounted for.
-  WriteCounts of(Epoch epoch) const;
-  WriteCounts settled(Epoch epoch) const;  // those of them that met no change of mode
+  void describe(const KeyspaceRules& rules, KeyspacesResult& result) const;
 
   // Once a turn: says what is owed. `serves`: have all who waited for this epoch been let in?
   using Serves = std::function<bool(const KeyspaceRule&)>;

@@ -23,28 +23,44 @@ Reply login_failed() {
 
 }  // namespace
 
-void ClientService::handle(Request&& request, Answer answer) {
+Sequencing ClientService::handle(Request&& request, Answer answer) {
+  const auto refuse = [&answer](Reply&& reply) {
+    answer(std::move(reply));
+    return Sequencing::kTotal;
+  };
   using Action = AuthRequest::Action;
   if (auto* auth = std::get_if<AuthRequest>(&request.body)) {
     if (auth->action == Action::kEnable) auth->secret = Passwords::random_key(kAuthKeyBytes);
     const bool sets = auth->action == Action::kAddUser || auth->action == Action::kSetPassword;
     if (auth->hashed) {
-      if (auto refusal = check_client_hash(auth->secret)) return answer(*std::move(refusal));
+      if (auto refusal = check_client_hash(auth->secret)) return refuse(*std::move(refusal));
     } else if (sets && !auth->secret.empty()) {
-      return hash_and_submit(std::move(request), std::move(answer));
+      hash_and_submit(std::move(request), std::move(answer));
+      return Sequencing::kNone;
     }
   } else if (auto* outcome = std::get_if<OutcomeRequest>(&request.body)) {
-    if (auto refusal = resolve_write_id(*outcome)) return answer(*std::move(refusal));
+    if (auto refusal = resolve_write_id(*outcome)) return refuse(*std::move(refusal));
   } else if (auto* login = std::get_if<AuthenticateRequest>(&request.body)) {
     // A waiting login must stay small, because any client can send one.
     if (login->user.size() > kAuthNameMax || login->password.size() > kPasswordBytesMax) {
-      return answer(login_failed());
+      return refuse(login_failed());
     }
     std::string().swap(request.after);
     std::string().swap(request.request_id);
     answer = with_password_check(std::exchange(login->password, {}), std::move(answer));
   }
-  submit(std::move(request), std::move(answer));
+  return submit(std::move(request), std::move(answer));
+}
+
+// The incident log needs each command as a request.
+void ClientService::run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch) {
+  if (incidents_ != nullptr) return;
+  ensure_turn();
+  machine_.run_batch(std::move(caller), epoch, batch, &metrics_);
+}
+
+void ClientService::ensure_turn() {
+  if (std::exchange(turn_ended_, false)) loop_.defer([] {});
 }
 
 bool ClientService::lacks_leader() const {
@@ -171,35 +187,34 @@ Answer ClientService::with_incident_record(const RequestBody& body, Answer answe
   };
 }
 
-void ClientService::submit(Request&& request, Answer answer) {
-  if (auto* change = std::get_if<MemberChangeRequest>(&request.body);
-      change && is_url_list(change->peer)) {
+Answer ClientService::with_server_details(Epoch keyspace, Answer answer) {
+  return [this, keyspace, answer = std::move(answer)](Reply&& reply) mutable {
+    if (auto* status = status_in(reply.body)) {
+      monitor_.complete_status(*status, keyspace);
+      status->quota_bytes =
+          status->mode == Mode::kCp ? config_.quota_bytes : config_.ap_quota_bytes;
+    } else if (auto* members = std::get_if<MembersResult>(&reply.body)) {
+      peers_.describe_links(members->members);
+      members->peer_tls = config_.usual_peer_tls;
+    } else if (auto* change = std::get_if<MemberChangeResult>(&reply.body)) {
+      change->peer_tls = config_.usual_peer_tls;
+    }
+    answer(std::move(reply));
+  };
+}
+
+Sequencing ClientService::submit(Request&& request, Answer answer) {
+  auto* change = std::get_if<MemberChangeRequest>(&request.body);
+  if (change != nullptr && is_url_list(change->peer)) {
     const std::optional<PeerUrls> urls = peer_urls_of(change->peer);
     if (urls) change->peer = to_text(urls->shortened(config_.usual_peer_tls));
   }
   if (incidents_) answer = with_incident_record(request.body, std::move(answer));
-  if (std::exchange(turn_ended_, false)) loop_.defer([] {});
-  const RequestMetrics::Ticket ticket = metrics_.begin(request.body, loop_.now().monotonic);
-  const bool about_node = traits_of(request.body).scope == traits::kNode;
-  const Epoch keyspace = request.epoch;
-  machine_.submit(std::move(request), [this, ticket, about_node, keyspace,
-                                       answer = std::move(answer)](Reply&& reply) mutable {
-    if (about_node) {
-      if (auto* status = status_in(reply.body)) {
-        monitor_.complete_status(*status, keyspace);
-        status->quota_bytes =
-            status->mode == Mode::kCp ? config_.quota_bytes : config_.ap_quota_bytes;
-      }
-      if (auto* members = std::get_if<MembersResult>(&reply.body)) {
-        peers_.describe_links(members->members);
-        members->peer_tls = config_.usual_peer_tls;
-      }
-    } else if (auto* change = std::get_if<MemberChangeResult>(&reply.body)) {
-      change->peer_tls = config_.usual_peer_tls;
-    }
-    metrics_.finish(ticket, reply, loop_.now().monotonic, machine_.rules());
-    answer(std::move(reply));
-  });
+  if (change != nullptr || traits_of(request.body).scope == traits::kNode) {
+    answer = with_server_details(request.epoch, std::move(answer));
+  }
+  ensure_turn();
+  return machine_.submit(std::move(request), std::move(answer), &metrics_);
 }
 
 }  // namespace capstan::node

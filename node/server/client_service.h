@@ -1,5 +1,5 @@
 // Serves client requests. It does the work that the sans-I/O machine cannot do: it hashes and
-// verifies passwords, generates keys, resolves write IDs, and measures and records each request.
+// verifies passwords, generates keys, resolves write IDs, and records requests for replay.
 //
 // Invariant: a plaintext password never reaches the machine, and a token reaches a client only
 // after the client's password has been verified.
@@ -38,11 +38,11 @@ class ClientService final : public net::Handler {
   // has ended its turn. That request must not wait for a tick, so it starts the next turn at once.
   void set_turn_ended(bool ended) { turn_ended_ = ended; }
 
-  void handle(Request&& request, Answer answer) override;
+  Sequencing handle(Request&& request, Answer answer) override;
+  void run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch) override;
   std::string_view name_of(NodeId node) const override;
   ClusterVersion cluster_version() const override { return machine_.versions().active; }
   bool lacks_leader() const override;
-  Overtaken overtaken(const RequestBody& body) const override { return machine_.overtaken(body); }
   void expect(std::span<const ByteView> keys) override { machine_.expect(keys); }
   std::unique_ptr<WatchStream> watch(WatchOptions options) override {
     return machine_.watch(std::move(options));
@@ -67,7 +67,9 @@ class ClientService final : public net::Handler {
   Answer with_password_check(std::string password, Answer answer);
   std::optional<Reply> resolve_write_id(OutcomeRequest& outcome) const;
   Answer with_incident_record(const RequestBody& body, Answer answer);
-  void submit(Request&& request, Answer answer);
+  Answer with_server_details(Epoch keyspace, Answer answer);
+  void ensure_turn();
+  Sequencing submit(Request&& request, Answer answer);
 
   net::Loop& loop_;
   const ServeConfig& config_;

@@ -2,11 +2,9 @@
 
 #include <algorithm>
 #include <string>
-#include <variant>
 
 #include "core/util/check.h"
 #include "core/util/escape.h"
-#include "engine/request_traits.h"
 #include "net/service/reasons.h"
 
 namespace capstan::node {
@@ -20,28 +18,28 @@ std::string op_label(std::size_t op) {
 
 }  // namespace
 
-RequestMetrics::Ticket RequestMetrics::begin(const RequestBody& body, Micros now) {
-  const bool writes = is_write(body);
-  if (writes) ++totals_.pending_writes;
-  return {now, traits_of(body).metric, writes, std::holds_alternative<LeaseGrantRequest>(body)};
+void RequestMetrics::begin(const RequestSample& sample) {
+  if (sample.writes) totals_.pending_writes += sample.count;
 }
 
-void RequestMetrics::finish(Ticket ticket, const Reply& reply, Micros now,
+void RequestMetrics::finish(const RequestSample& sample, const Reply& reply, Micros now,
                             const KeyspaceRules& rules) {
-  if (ticket.writes) {
-    CAPSTAN_ASSERT(totals_.pending_writes > 0);
-    --totals_.pending_writes;
+  if (sample.writes) {
+    CAPSTAN_ASSERT(totals_.pending_writes >= sample.count);
+    totals_.pending_writes -= sample.count;
     // An invalid request is not a failure of the cluster.
     const net::GrpcCode code = net::grpc_status_of(reply.outcome, reply.reason).code;
-    if (code == net::GrpcCode::kUnavailable) ++totals_.unavailable_writes;
+    if (code == net::GrpcCode::kUnavailable) totals_.unavailable_writes += sample.count;
   }
-  if (ticket.grants_lease && reply.outcome == Outcome::kOk) ++totals_.leases_granted;
-  if (reply.outcome == Outcome::kFailed) ++totals_.failed;
-  if (reply.outcome == Outcome::kUnknown) ++totals_.unknown;
-  ++counts_[{ticket.op, reply.outcome, reply.reason}];
-  const Micros duration = now - ticket.began;
-  latency_[ticket.op].record(static_cast<std::uint64_t>(std::max<Micros>(duration, 0)));
-  if (ticket.op <= traits::kTxn) data_.record(ticket.writes, reply, duration, now, rules);
+  if (sample.grants_lease && reply.outcome == Outcome::kOk) totals_.leases_granted += sample.count;
+  if (reply.outcome == Outcome::kFailed) totals_.failed += sample.count;
+  if (reply.outcome == Outcome::kUnknown) totals_.unknown += sample.count;
+  counts_[{sample.op, reply.outcome, reply.reason}] += sample.count;
+  const Micros duration = now - sample.began;
+  latency_[sample.op].record(static_cast<std::uint64_t>(std::max<Micros>(duration, 0)),
+                             sample.count);
+  if (sample.op <= traits::kTxn)
+    data_.record(sample.writes, reply, duration, now, rules, sample.count);
 }
 
 void RequestMetrics::write(MetricsText& out) const {

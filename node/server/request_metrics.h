@@ -9,19 +9,14 @@
 #include <tuple>
 
 #include "core/api/request.h"
+#include "core/api/request_observer.h"
 #include "core/util/metrics.h"
 #include "node/admin/data_figures.h"
 
 namespace capstan::node {
 
-class RequestMetrics {
+class RequestMetrics final : public RequestObserver {
  public:
-  // The facts about a request that finish() needs after the request has been moved away.
-  struct Ticket {
-    Micros began;
-    traits::Metric op;
-    bool writes, grants_lease;
-  };
   struct Totals {
     std::uint64_t pending_writes = 0;
     std::uint64_t unavailable_writes = 0;  // etcd calls these failed proposals
@@ -29,9 +24,9 @@ class RequestMetrics {
     std::uint64_t failed = 0, unknown = 0;  // requests of any kind, by outcome
   };
 
-  // Times are monotonic. Each ticket must be finished at most once.
-  Ticket begin(const RequestBody& body, Micros now);
-  void finish(Ticket ticket, const Reply& reply, Micros now, const KeyspaceRules& rules);
+  void begin(const RequestSample& sample) override;
+  void finish(const RequestSample& sample, const Reply& reply, Micros now,
+              const KeyspaceRules& rules) override;
 
   const Totals& totals() const { return totals_; }
   const DataFigures& data() const { return data_; }

@@ -51,6 +51,8 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(ap::mutants, serves_during_publication),
     CAPSTAN_SWITCH(ap::mutants, publication_not_a_dependency),
     CAPSTAN_SWITCH(ap::mutants, stop_keeps_writes),
+    CAPSTAN_SWITCH(ap::mutants, batch_during_sync),
+    CAPSTAN_SWITCH(ap::mutants, batch_answered_early),
     CAPSTAN_SWITCH(ap::mutants, trust_clock),
     CAPSTAN_SWITCH(ap::mutants, yes_wins),
     CAPSTAN_SWITCH(node::mutants, handover_unfinished),

@@ -117,7 +117,7 @@ bool FakeHandler::go_on() {
   return !waiting.empty();
 }
 
-void FakeHandler::handle(Request&& request, Answer answer) {
+void FakeHandler::take(Request&& request, Answer answer) {
   ++handled;
   if (execute) return execute(std::move(request), std::move(answer));
   if (defer_answers) {

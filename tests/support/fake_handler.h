@@ -45,12 +45,17 @@ class FakeHandler final : public net::Handler, public net::AdminHandler {
   // What watch() opens; to be set where somebody watches.
   std::function<std::unique_ptr<WatchStream>(WatchOptions)> open_watch;
 
-  void handle(Request&& request, Answer answer) override;
-  bool lacks_leader() const override { return !has_leader; }
-  Overtaken overtaken(const RequestBody&) const override {
-    if (changes_mode) return Overtaken::kByAny;
-    return mode == Mode::kCp ? Overtaken::kByOtherKind : Overtaken::kByNone;
+  Sequencing handle(Request&& request, Answer answer) override {
+    take(std::move(request), std::move(answer));
+    if (changes_mode) return Sequencing::kNone;
+    return mode == Mode::kCp ? Sequencing::kWithinKind : Sequencing::kTotal;
   }
+  // If set, it gets the batches.
+  std::function<void(Caller&&, Epoch, CommandBatch&)> execute_batch;
+  void run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch) override {
+    if (execute_batch) execute_batch(std::move(caller), epoch, batch);
+  }
+  bool lacks_leader() const override { return !has_leader; }
   std::unique_ptr<BackupStream> backup(const Caller&, std::function<void()>) override {
     return nullptr;
   }
@@ -79,6 +84,7 @@ class FakeHandler final : public net::Handler, public net::AdminHandler {
   std::size_t keys() const { return map_.size(); }
 
  private:
+  void take(Request&& request, Answer answer);
   class Data;
   Reply reply_to(const Request& request);
   RangeResult range(const RangeRequest& request) const;

@@ -69,9 +69,10 @@ struct Components {
 TEST_CASE("request metrics: a write is pending until it ends, and fails only if unavailable") {
   RequestMetrics metrics;
   for (const Reason reason : {Reason::kKeyMissing, Reason::kNoQuorum}) {
-    const RequestMetrics::Ticket ticket = metrics.begin(PutRequest{}, 0);
+    const RequestSample put{.op = traits::kPut, .writes = true};
+    metrics.begin(put);
     CHECK(metrics.totals().pending_writes == 1);
-    metrics.finish(ticket, refused(reason, ""), 1, KeyspaceRules());
+    metrics.finish(put, refused(reason, ""), 1, KeyspaceRules());
   }
   CHECK(metrics.totals().failed == 2);
   CHECK(metrics.totals().unavailable_writes == 1);

@@ -1,0 +1,64 @@
+#include "ap/engine/batch_run.h"
+
+#include <utility>
+
+#include "ap/engine/engine_state.h"
+#include "ap/engine/mutants.h"
+#include "datatypes/data_command.h"
+
+namespace capstan::ap {
+
+BatchRun::BatchRun(Engine& engine, const Caller& caller)
+    : state_(*engine.state_),
+      available_(state_.jobs.idle() && !state_.held.holds_connection_of(caller) &&
+                 (!state_.replica.is_publishing() || mutants::batch_during_sync) &&
+                 state_.access.knows_users() && !state_.access.refusal(false)) {}
+
+// Only the quota depends on the writes of the batch.
+bool BatchRun::may_write() {
+  if (!writable_) {
+    writable_ = state_.stop == Engine::State::Stop::kNo && state_.fenced.empty() &&
+                !state_.access.refusal(true) && !state_.disk_refusal(PutRequest());
+  }
+  return *writable_ && !state_.checkpointer.over_quota();
+}
+
+BatchRun::Effect BatchRun::run(const BorrowedCommand& command, const DataRequest& data,
+                               CommandBatch& results) {
+  if (!available_) return Effect::kDeclined;
+  Requests& requests = state_.requests;
+  bool ran = false;
+  switch (command.kind) {
+    case BorrowedCommand::Kind::kGet:
+      ran = requests.try_get(command.key(), results);
+      break;
+    case BorrowedCommand::Kind::kPut:
+      ran = may_write() && requests.try_put(command.key(), command.args[2], done_);
+      if (ran) results.put_result();
+      break;
+    case BorrowedCommand::Kind::kData:
+      ran = (command.data->kind == DataCommand::Kind::kReads || may_write()) &&
+            requests.try_command(*command.data, data, done_, results);
+      break;
+  }
+  CAPSTAN_ASSERT(done_.wants.empty());  // the commands on bounded counters are not short
+  if (!std::exchange(done_.wrote, false)) return ran ? Effect::kUnchanged : Effect::kDeclined;
+  CAPSTAN_ASSERT(ran);
+  last_write_ = done_.last;
+  return Effect::kWrote;
+}
+
+Reply BatchRun::reply() const {
+  Reply reply;
+  state_.finish_reply(reply);
+  return reply;
+}
+
+void BatchRun::commit(Answer answer) {
+  CAPSTAN_ASSERT(last_write_);
+  PendingReply pending{reply(), std::exchange(last_write_, {}), std::move(answer)};
+  if (mutants::batch_answered_early) return state_.answer_write(pending);
+  state_.wal.park(std::move(pending));
+}
+
+}  // namespace capstan::ap

@@ -1,0 +1,48 @@
+// Consecutive single-key commands of one connection. The node authenticates, routes and counts them
+// together. Their arguments are views into the input buffer, and the protocol encodes each result
+// directly into its output buffer.
+//
+// The node runs a prefix of the batch, and never delays or refuses a command in it. The protocol
+// submits the first remaining command as a Request. A command has the same result in both forms.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+
+#include "core/api/reply.h"
+#include "core/util/types.h"
+
+namespace capstan {
+
+struct DataCommand;  // datatypes/data_command.h
+
+struct BorrowedCommand {
+  enum class Kind : std::uint8_t { kGet, kPut, kData };
+  Kind kind = Kind::kGet;
+  std::span<const ByteView> args = {};  // the name, the key, and the value or other arguments
+  const DataCommand* data = nullptr;    // for kData; is_batchable() holds for it
+
+  ByteView key() const { return args[1]; }
+};
+
+class CommandBatch {
+ public:
+  virtual ~CommandBatch() = default;
+
+  // Returns the first command without a result, or null at the end of the batch.
+  virtual const BorrowedCommand* next() = 0;
+
+  // One of these takes the result of that command. They must not call the node. The result of a
+  // command that wrote must not reach the client before the answer of finish() confirms it.
+  virtual void get_result(std::optional<ByteView> value) = 0;
+  virtual void put_result() = 0;
+  virtual void data_result(const DataResult& result, bool wrote) = 0;
+
+  // The node calls this once if any command ran. `reply` has no body, and applies to the commands
+  // that did not write. The returned answer is null unless a command wrote. It gets the outcome of
+  // all those commands, with the ID of the last write.
+  virtual Answer finish(const Reply& reply) = 0;
+};
+
+}  // namespace capstan

@@ -1,0 +1,315 @@
+// The path of a request through the machine (docs/architecture.md):
+//
+//   start() ─► admit() ─► dispatch() ─► engine ─► complete()      or wait(), and then start() again
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "ap/engine/batch_run.h"
+#include "datatypes/data_elements.h"
+#include "engine/command_check.h"
+#include "engine/request_check.h"
+#include "node/machine/cross_range.h"
+#include "node/machine/keyspace_groups.h"
+#include "node/machine/keyspace_log.h"
+#include "node/machine/keyspace_sessions.h"
+#include "node/machine/machine.h"
+#include "node/machine/obstacles.h"
+
+namespace capstan::node {
+namespace {
+
+// These requests go to the Raft group, whatever their rule is.
+bool is_about_log(const RequestBody& body, const cp::Engine& log) {
+  if (const auto* alarm = std::get_if<AlarmRequest>(&body)) {
+    // Health checks list the alarms. In an AP cluster, an empty list must not need a quorum.
+    return alarm->action != AlarmRequest::Action::kList || log.alarms().any(AlarmType::kNoSpace) ||
+           log.alarms().any(AlarmType::kCorrupt);
+  }
+  return traits_of(body).scope == traits::kRaftLog;
+}
+
+Reply switched_meanwhile() {
+  return refused(Reason::kRecovering,
+                 "refused: the keyspace changed while the request was in progress. Not applied; "
+                 "safe to retry.");
+}
+
+// Under cluster version 1, these commands lose concurrent increments.
+bool adds_fractions(const TxnRequest& txn) {
+  const auto adds_fraction = [](const RequestOp& op) {
+    const auto* data = std::get_if<DataRequest>(&op.op);
+    if (data == nullptr || data->args.empty()) return false;
+    using capstan::data::is;
+    const std::string& name = data->args.front();
+    const auto is_incr = [&](const std::string& word) { return is(word, "incr"); };
+    return is(name, "incrbyfloat") || is(name, "hincrbyfloat") || is(name, "zincrby") ||
+           (is(name, "zadd") && std::ranges::any_of(data->args, is_incr));
+  };
+  return std::ranges::any_of(txn.success, adds_fraction) ||
+         std::ranges::any_of(txn.failure, adds_fraction);
+}
+
+Reply foreign_lease() {
+  return refused(
+      Reason::kNotSupported,
+      "refused: leases belong to the default keyspace, and this keyspace is replicated separately. "
+      "Not applied; set a TTL on the key instead: redis-cli SET KEY VALUE EX SECONDS.");
+}
+
+Sequencing answer_with(Answer& answer, Reply&& reply) {
+  answer(std::move(reply));
+  return Sequencing::kTotal;
+}
+
+}  // namespace
+
+struct Machine::Call {
+  PendingRequests::Ticket ticket;
+  Answer answer;
+  bool follows_rules = false;  // the client named no epoch, so it must not see kWrongEpoch
+  bool writes_keyspace = false;
+  std::unique_ptr<Request> retry = {};
+};
+
+Sequencing Machine::start(Request&& request, Answer answer, RequestObserver* observer,
+                          bool waited) {
+  const std::shared_ptr<const Catalog> snapshot = catalog();
+  auto [rule, misrouted] = route(*snapshot, request);
+  const RequestBody& body = request.body;
+  const RequestSample sample{traits_of(body).metric, is_write(body),
+                             std::holds_alternative<LeaseGrantRequest>(body), now_.monotonic};
+  if (observer != nullptr) observer->begin(sample);
+  std::unique_ptr<Call> owned(
+      new Call{{sample, observer, rule.mode, rule.epoch}, std::move(answer)});
+  Call& call = *owned;
+  Answer done = [this, owned = std::move(owned)](Reply&& reply) mutable {
+    complete(std::move(owned), std::move(reply));
+  };
+  const auto refuse = [&](Refusal& why) { return answer_with(done, refused(std::move(why))); };
+
+  if (auto why = lifecycle_refusal(body)) return refuse(*why);
+  access_->authenticate(request.caller);
+  // The refusal would name keyspaces.
+  if (misrouted)
+    misrouted = access_->denied(request.caller, KeyspaceRequest{}).value_or(*misrouted);
+  if (traits_of(body).scope == traits::kNode) {
+    if (auto why = misrouted ? misrouted : access_->denied(request.caller, body))
+      return refuse(*why);
+    return answer_with(done, node_reply(rule, body));
+  }
+  if (stopping_) return answer_with(done, shutting_down(config_.engine.name));
+  // A request about the log can name the epoch of an AP keyspace.
+  const bool to_log = cp_engine() != nullptr && is_about_log(body, *cp_engine());
+  const AccessGate::Target target{to_log ? Mode::kCp : rule.mode, is_own(rule)};
+  if (auto why = access_->admit(target, request, done)) {
+    auto until = access_->wait_for(target, request, waits_);
+    return until ? wait(std::move(request), std::move(done), *until, false) : refuse(*why);
+  }
+  if (keyspace_log_ && keyspace_log_->holds(body)) {
+    auto until = keyspace_log_->wait_for(request);
+    return until ? wait(std::move(request), std::move(done), *until, true) : refuse(until.error());
+  }
+  if (auto why = check(request, rule.mode)) return refuse(*why);
+  if (!misrouted) return admit(call, rule, std::move(request), std::move(done), waited);
+  if (misrouted->reason != Reason::kNotSupported || !can_cross(body)) return refuse(*misrouted);
+  read_across(snapshot->rules(), std::move(request), std::move(done), resubmit(),
+              config_.engine.request_limits);
+  return Sequencing::kNone;
+}
+
+Submit Machine::resubmit() {
+  return [this](Request&& request, Answer then) { submit(std::move(request), std::move(then)); };
+}
+
+Sequencing Machine::wait(Request&& request, Answer answer, Wait until, bool for_keyspace) {
+  const auto resume = [this, for_keyspace](Request&& woken, Answer then) {
+    if (config_.engine.wants_turn) config_.engine.wants_turn(0);  // the Raft group's turn has ended
+    start(std::move(woken), std::move(then), nullptr, for_keyspace);
+  };
+  waits_.add(std::move(request), std::move(answer), std::move(until), resume);
+  return Sequencing::kNone;
+}
+
+std::optional<Refusal> Machine::lifecycle_refusal(const RequestBody& body) const {
+  const std::optional<Refusal>& why = lifecycle().refusal();
+  if (!why || traits_of(body).scope == traits::kNode) return std::nullopt;
+  const LifecycleState state = lifecycle().state();
+  const bool reads = state != LifecycleState::kConflict && state != LifecycleState::kDuplicate;
+  if (reads && !is_write(body)) return std::nullopt;
+  return Refusal{why->reason, "refused: " + why->detail + " Not applied."};
+}
+
+std::optional<Refusal> Machine::keyspace_write_refusal() const {
+  return handover_.refusal() ? handover_.refusal() : lifecycle().keyspace_write_refusal();
+}
+
+std::optional<Refusal> Machine::check(const Request& request, Mode mode) const {
+  const InputLimits& limits = config_.engine.input_limits;
+  std::optional<Refusal> bad =
+      check_request(request.body, request.caller.node_itself ? limits.at_least_default() : limits,
+                    mode, config_.versions.active);
+  const auto* txn = std::get_if<TxnRequest>(&request.body);
+  if (!negotiator_.finished() && config_.mode == Mode::kAp && !lifecycle().record().founding &&
+      txn != nullptr && (bad ? bad->detail.contains("cluster version") : adds_fractions(*txn))) {
+    bad = {Reason::kRecovering, "this command needs the cluster version, which " +
+                                    config_.engine.name +
+                                    " knows only when it has reached a majority of the members"};
+  }
+  if (bad) bad->detail = "refused: " + bad->detail + ". Not applied.";
+  return bad;
+}
+
+// `answer` owns `call`.
+Sequencing Machine::admit(Call& call, const KeyspaceRule& rule, Request&& request, Answer answer,
+                          bool waited) {
+  const std::size_t bytes = request_bytes(request.body);
+  if (!pending_.has_room(bytes)) return answer_with(answer, refused(pending_.overloaded()));
+  pending_.admit(call.ticket, bytes);
+  if (!request.caller.node_itself && traits_of(request.body).scope == traits::kKeys) {
+    call.follows_rules = !request.epoch;
+    if (call.ticket.sample.writes) {
+      call.ticket.phase = pending_.writes().asked(rule, waited || !serves(rule));
+      call.writes_keyspace = !is_own(rule);
+    }
+  }
+  // The rule can change before the request runs. A copy is too expensive to make every time.
+  const bool may_be_outdated = !waited && rule.mode == Mode::kCp && !lifecycle_->log_is_current();
+  const bool retries = (rule.leaving && !request.epoch) ||
+                       (call.follows_rules && (rule.returning || may_be_outdated));
+  if (retries) call.retry = std::make_unique<Request>(request);
+  const Sequencing given = dispatch(rule, std::move(request), std::move(answer));
+  if (!retries) return given;
+  const ap::Engine* replica = group_of(rule);
+  return replica != nullptr && !replica->holds_requests() ? given : Sequencing::kNone;
+}
+
+Sequencing Machine::dispatch(const KeyspaceRule& rule, Request&& request, Answer answer) {
+  // No engine checks the permissions for these replies.
+  const auto answer_here = [&](Reply reply) {
+    auto why = access_->denied(request.caller, request.body);
+    return answer_with(answer, why ? refused(*std::move(why)) : std::move(reply));
+  };
+  const bool waits =
+      !request.after.empty() && !std::holds_alternative<AuthenticateRequest>(request.body);
+  auto* session = std::get_if<SessionRequest>(&request.body);
+  if (waits || (session != nullptr && (!request.epoch || rule.mode == Mode::kCp))) {
+    // Only a known user may occupy the queue.
+    const auto why = access_->denied(request.caller, SessionRequest{});
+    if (why) return answer_with(answer, refused(*why));
+    waits ? sessions_->submit_after(std::move(request), std::move(answer))
+          : sessions_->ask(std::move(*session), request.caller, std::move(answer));
+    return Sequencing::kNone;
+  }
+  if (const auto* change = std::get_if<MemberChangeRequest>(&request.body)) {
+    auto why = keyspace_log_ ? keyspace_log_->refusal(*change) : std::nullopt;
+    if (!why && keyspaces_) why = keyspaces_->refusal(*change);
+    if (why) return answer_here(refused(*why));
+    if (change->action == MemberChangeRequest::Action::kRemove) {
+      removals_.submit(std::move(request), std::move(answer));
+      return Sequencing::kNone;
+    }
+  }
+  cp::Engine* const raft = log();
+  if (const auto* asked = std::get_if<KeyspaceRequest>(&request.body)) {
+    answer = with_keyspace_details(*asked, std::move(answer));
+    if (raft == nullptr) return answer_here(succeeded(KeyspacesResult{rules().all()}));
+  }
+  if (rule.mode == Mode::kCp || (raft != nullptr && is_about_log(request.body, *raft))) {
+    if (keyspaces_ && keyspaces_->has_taken(request.request_id) && is_write(request.body)) {
+      return answer_here(already_applied(request.body));
+    }
+    raft->submit(std::move(request), std::move(answer));
+    return Sequencing::kWithinKind;
+  }
+  if (is_own(rule)) {
+    default_engine().submit(std::move(request), std::move(answer));
+  } else if (const auto why = keyspace_write_refusal(); why && is_write(request.body)) {
+    answer(refused(*why));
+  } else if (auto until = keyspaces_->wait_for(rule, request)) {
+    return wait(std::move(request), std::move(answer), *until, true);
+  } else {
+    keyspaces_->submit(rule, std::move(request), std::move(answer));
+  }
+  return Sequencing::kTotal;
+}
+
+void Machine::complete(std::unique_ptr<Call> call, Reply&& reply) {
+  CAPSTAN_ASSERT(call != nullptr);  // a request is answered once
+  if (reply.reason == Reason::kWrongEpoch && call->retry && !stopping_) {
+    pending_.release(call->ticket, std::nullopt);
+    const std::unique_ptr<Request> retry = std::move(call->retry);
+    Answer done = [this, call = std::move(call)](Reply&& last) mutable {
+      complete(std::move(call), std::move(last));
+    };
+    start(std::move(*retry), std::move(done), nullptr, true);
+    return;
+  }
+  if (call->follows_rules && reply.reason == Reason::kWrongEpoch) reply = switched_meanwhile();
+  if (call->writes_keyspace && !reply.epoch && reply.reason == Reason::kLeaseNotFound)
+    reply = foreign_lease();
+  pending_.complete(call->ticket, reply, now_.monotonic, rules());
+  call->answer(std::move(reply));
+}
+
+// The log checks the permission and returns the rules. The node adds what its AP groups hold.
+Answer Machine::with_keyspace_details(const KeyspaceRequest& asked, Answer answer) {
+  return [this, asked, answer = std::move(answer)](Reply&& reply) mutable {
+    if (auto* result = std::get_if<KeyspacesResult>(&reply.body)) {
+      if (asked.action == KeyspaceRequest::Action::kObstacles && log() != nullptr) {
+        find_obstacles(log()->keyspaces(), group_of(rules().of(asked.rule.prefix)), asked, *result);
+      }
+      pending_.writes().describe(rules(), *result);
+    }
+    answer(std::move(reply));
+  };
+}
+
+Reply Machine::node_reply(const KeyspaceRule& rule, const RequestBody& body) const {
+  const auto status = std::make_shared<StatusResult>(describe(rule));
+  Reply reply = succeeded(status);
+  reply.header.revision = status->revision;
+  reply.header.term = {status->term};
+  if (!std::holds_alternative<StatusRequest>(body)) reply.body = MembersResult{status->peers};
+  return reply;
+}
+
+void Machine::run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch,
+                        RequestObserver* observer) {
+  const BorrowedCommand* command = batch.next();
+  if (command == nullptr || (config_.mode == Mode::kCp && rules().only_own())) return;
+  const std::shared_ptr<const Catalog> snapshot = catalog();
+  const KeyspaceRule& rule = snapshot->rules().of(command->key());
+  ap::Engine* const replica = rule.mode == Mode::kAp && !rule.fenced ? group_of(rule) : nullptr;
+  if (replica == nullptr || (epoch && epoch != rule.epoch) || stopping_ || lifecycle().refusal() ||
+      !knows_keyspaces() || config_.versions.active != ClusterVersion::kNewest ||
+      (!is_own(rule) && keyspace_write_refusal()) ||
+      access_->local_refusal({Mode::kAp, is_own(rule)}, caller)) {
+    return;
+  }
+  Who who = config_.engine.tokens->principal_of(snapshot->users(), caller, now_);
+  if (!who) return;
+  const CommandCheck checks(*snapshot, rule, *std::move(who), config_.engine.input_limits);
+  ap::BatchRun run(*replica, caller);
+  BatchTickets tickets(pending_, {{.began = now_.monotonic}, observer, rule.mode, rule.epoch});
+  for (; command != nullptr; command = batch.next()) {
+    const BorrowedCommand current = *command;
+    const std::optional<std::size_t> bytes = checks.accept(current, batch_command_);
+    if (!bytes || !pending_.has_room(*bytes)) break;
+    const ap::BatchRun::Effect effect = run.run(current, batch_command_, batch);
+    if (effect == ap::BatchRun::Effect::kDeclined) break;
+    tickets.add(current, effect == ap::BatchRun::Effect::kWrote, *bytes);
+  }
+  if (!tickets.begin(rule)) return;
+  Reply reply = run.reply();
+  tickets.complete(false, reply, now_.monotonic, rules());
+  Answer answer = batch.finish(reply);
+  if (!answer) return;
+  Answer done = [this, tickets, answer = std::move(answer)](Reply&& outcome) mutable {
+    tickets.complete(true, outcome, now_.monotonic, rules());
+    answer(std::move(outcome));
+  };
+  run.commit(is_own(rule) ? std::move(done) : keyspaces_->awaited(rule.epoch, std::move(done)));
+}
+
+}  // namespace capstan::node
