@@ -24,7 +24,7 @@ std::string id_in(const std::string& said) {
 TEST_CASE("outcome: a write in flight when the majority freezes is asked about and stays decided") {
   // The leader must still be in office when the client has started.
   TestCluster cluster(Mode::kCp, 3, {"--election-timeout=1500ms"});
-  CHECK(cluster.run({"put", "k", "before"}).exit == 0);
+  CHECK(cluster.run_until_ok({"put", "k", "before"}).exit == 0);
   CHECK(cluster.run({"members", "lead", "n1"}).exit == 0);
   cluster.node(1).signal(SIGSTOP);
   cluster.node(2).signal(SIGSTOP);

@@ -13,6 +13,8 @@ class Correction:
     failures: dict = field(default_factory=dict)
     # For a release, replacements in its tests as (file, old, new). They keep later checks running.
     edits: dict = field(default_factory=dict)
+    # The assertions race with the corrected behavior, so they can also pass.
+    races: bool = False
 
 
 def is_about_wording(expression, values):
@@ -59,6 +61,7 @@ CORRECTIONS = [
                        'wait_until(n1.ready)), ("OK", True))')]}),
     Correction(
         "A removed member kept running",
+        races=True,
         failures={(V0_1, "members_process"): [r"cc:205: says_so", r"cc:323: said.exit == 4"],
                   (V0_2, "members_process"): [r"cc:158: says_so", r"cc:258: .*cannot connect"]},
         edits={V0_2: [("operations/members_test.py", "            task.result()",

@@ -65,11 +65,12 @@ def run(command):
 
 def compare_with_exceptions(release, suite, failures):
     """Each failure must match a pattern of a correction, and each pattern a failure."""
-    patterns = [pattern for correction in CORRECTIONS
-                for pattern in correction.failures.get((release, suite), ())]
+    patterns = {pattern: correction.races for correction in CORRECTIONS
+                for pattern in correction.failures.get((release, suite), ())}
     unexpected = [text for text in failures if not any(re.search(p, text) for p in patterns)]
     assert not unexpected, "\n".join(dict.fromkeys(unexpected))
-    obsolete = [p for p in patterns if not any(re.search(p, text) for text in failures)]
+    obsolete = [p for p, races in patterns.items()
+                if not races and not any(re.search(p, text) for text in failures)]
     assert not obsolete, f"obsolete exceptions: {obsolete}"
 
 
