@@ -96,6 +96,7 @@ class Counter {
 
   bool live() const { return std::ranges::any_of(slots_, &CounterSlot::live); }
   Amount value() const {
+    if (slots_.size() == 1) return slots_[0].value();
     Amount sum;
     for (const CounterSlot& slot : slots_) sum = sum + slot.value();
     return sum;

@@ -219,7 +219,8 @@ bool Requests::try_command(const DataCommand& command, const DataRequest& reques
   const DataResult result = run_command(command, request, done);
   if (budget_.exceeded()) return false;
   if (writes) end_write();
-  for (const std::string& key : std::exchange(done.deleted, {})) reclaimer_.deleted(key);
+  for (const std::string& key : done.deleted) reclaimer_.deleted(key);
+  done.deleted.clear();
   results.data_result(result, done.wrote);
   return true;
 }

@@ -23,11 +23,8 @@ constexpr std::uint8_t kWrittenOnce = 32;  // its version is 1, and it was creat
 constexpr std::uint8_t kOtherParts = kHasCounter | kHasSiblings;
 
 void put_tag(std::string& out, const LwwTag& tag) {
-  FieldBuffer<4> fields;
-  fields.u64(tag.stamp.value);
-  fields.u64(tag.dot.actor.node.value);
-  fields.varint(tag.dot.actor.incarnation);
-  fields.varint(tag.dot.sequence.value);
+  const FieldBuffer fields(Fixed64{tag.stamp.value}, Fixed64{tag.dot.actor.node.value},
+                           tag.dot.actor.incarnation, tag.dot.sequence.value);
   out.append(fields.bytes());
 }
 
@@ -78,11 +75,12 @@ void put_cell(std::string& out, const Cell& cell) {
   if (!(flags & kNoRegister)) put_tag(out, cell.tag);
   if (flags & kHasCounter) put_counter(out, cell.counter);
   if (flags & kHasSiblings) put_siblings(out, cell.siblings);
-  FieldBuffer<3> revisions;
-  if (!once) revisions.varint(cell.create.value);
-  revisions.varint(cell.mod.value);
-  if (!once) revisions.varint(cell.version);
-  out.append(revisions.bytes()).append(cell.value);
+  if (once) {
+    put_varint(out, cell.mod.value);
+  } else {
+    out.append(FieldBuffer(cell.create.value, cell.mod.value, cell.version).bytes());
+  }
+  if (!cell.value.empty()) out.append(cell.value);
 }
 
 Cell decode_cell(ByteView bytes) {

@@ -19,15 +19,10 @@ constexpr std::size_t kDeletedBytesMax = std::size_t{64} << 20;
 // One version of a key, ready to be copied into a block.
 class ChangeSide {
  public:
-  explicit ChangeSide(const Cell* cell) {
-    if (cell == nullptr) return;
-    value_ = cell->value;
-    if (!cell->counter.empty()) value_ = counter_text_ = text_of(*cell);
-    numbers_.varint(cell->create.value);
-    numbers_.varint(cell->mod.value);
-    numbers_.varint(cell->version);
-    numbers_.varint(value_.size());
-  }
+  explicit ChangeSide(const Cell& cell)
+      : counter_text_(cell.counter.empty() ? std::string() : text_of(cell)),
+        value_(cell.counter.empty() ? cell.value : counter_text_),
+        numbers_(cell.create.value, cell.mod.value, cell.version, value_.size()) {}
   ChangeSide(const ChangeSide&) = delete;
   ChangeSide& operator=(const ChangeSide&) = delete;
 
@@ -35,9 +30,9 @@ class ChangeSide {
   void append_to(std::string& out) const { out.append(numbers_.bytes()).append(value_); }
 
  private:
-  FieldBuffer<4> numbers_;
   std::string counter_text_;
   ByteView value_;
+  FieldBuffer<4> numbers_;
 };
 
 KeyValue read_side(Reader& in, ByteView key) {
@@ -89,11 +84,10 @@ void Changes::add(Revision revision, ByteView key, const Cell* was, const Cell* 
   if (deleted_bytes_ > kDeletedBytesMax) was = nullptr;
   const std::size_t new_bytes = is != nullptr ? is->value.size() : 0;
   if (was != nullptr) deleted_bytes_ += std::max(was->value.size(), new_bytes) - new_bytes;
-  const ChangeSide now(is), before(was);
-  FieldBuffer<2> head;
-  head.varint((is ? kIs : 0U) | (was ? kWas : 0U));
-  head.varint(key.size());
-  const std::size_t size = head.bytes().size() + key.size() + now.size() + before.size();
+  std::optional<ChangeSide> now, before;
+  const FieldBuffer head((is ? kIs : 0U) | (was ? kWas : 0U), key.size());
+  const std::size_t size = head.bytes().size() + key.size() + (is ? now.emplace(*is).size() : 0) +
+                           (was ? before.emplace(*was).size() : 0);
   std::string& block = block_with_room(size);
   all_.push_back({revision, static_cast<std::uint32_t>(blocks_.size() - 1),
                   static_cast<std::uint32_t>(block.size())});
@@ -105,8 +99,8 @@ void Changes::add(Revision revision, ByteView key, const Cell* was, const Cell* 
     __builtin_prefetch(block.data() + at, 1);
   }
   block.append(head.bytes()).append(key);
-  now.append_to(block);
-  before.append_to(block);
+  if (now) now->append_to(block);
+  if (before) before->append_to(block);
 }
 
 // Blocks grow with the number of changes, so that a short list wastes little.

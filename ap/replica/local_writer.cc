@@ -13,8 +13,6 @@
 namespace capstan::ap {
 namespace {
 
-constexpr std::size_t kReservedUpdatesMax = 512;
-
 // A batch must fit in a frame, as a slice does.
 std::size_t batch_bytes_max(const ReplicaOptions& options) {
   return std::max<std::size_t>(2 * options.slice_bytes, 64);
@@ -35,7 +33,6 @@ Dot LocalWriter::begin_write(Bucket bucket) {
   }
   if (!batch_) {
     batch_ = causal_.start_delta(peers_.all_know_retired(causal_.retired().name()));
-    batch_->updates.reserve(std::min(previous_batch_size_, kReservedUpdatesMax));
   }
   if (const VersionVector* ahead = causal_.context(bucket).ahead;
       ahead != nullptr && find_ahead(batch_->ahead, bucket) == nullptr) {
@@ -46,14 +43,13 @@ Dot LocalWriter::begin_write(Bucket bucket) {
 }
 
 void LocalWriter::finish_write(Bucket bucket, const std::string& key, Cell&& cell,
-                               const std::optional<Cell>& old, Update&& update) {
+                               const std::optional<Cell>& old, const Update& update) {
   const Dot dot = causal_.next_dot();
   const auto cause = update.ends ? CellStore::Cause::kExpiry : CellStore::Cause::kWrite;
-  update.key = key;
-  update.sequence = dot.sequence;
-  batch_bytes_ += key.size() + update.value.size() + 16 + update.counter.bytes();
+  const ByteView value = update.counts || update.beside ? update.value : cell.value;
+  batch_bytes_ += key.size() + value.size() + 16 + update.counter.bytes();
   batch_->last = dot.sequence;
-  batch_->updates.push_back(std::move(update));
+  packer_.add(update, key, value);
   cells_.store(bucket, key, std::move(cell), old, cause);
   causal_.add(dot);
 }
@@ -82,7 +78,6 @@ Dot LocalWriter::write(const std::string& key, std::optional<std::string>&& valu
     cells_.books().superseded(collected->dot);
   }
   Update update;
-  update.value = cell.value;
   update.deletes = cell.deletes;
   update.ends = how.expiry;
   update.stamp = cell.tag.stamp;
@@ -91,7 +86,7 @@ Dot LocalWriter::write(const std::string& key, std::optional<std::string>&& valu
     cell.counter = old->counter;
     if (how.resets_counter) reset_counter(cell, dot, update);
   }
-  finish_write(bucket, key, std::move(cell), old, std::move(update));
+  finish_write(bucket, key, std::move(cell), old, update);
   return dot;
 }
 
@@ -110,7 +105,7 @@ Dot LocalWriter::delete_counter(Bucket bucket, const std::string& key, const Cel
   update.ends = expiry;
   update.stamp = causal_.draw_stamp();
   reset_counter(cell, dot, update);
-  finish_write(bucket, key, std::move(cell), old, std::move(update));
+  finish_write(bucket, key, std::move(cell), old, update);
   return dot;
 }
 
@@ -140,7 +135,7 @@ void LocalWriter::reset(const std::string& key, const Counter& part, bool expiry
   update.stamp = causal_.draw_stamp();
   update.counter.take(*cell.counter.find(dot.actor));
   for (const CounterSlot& slot : part.slots()) update.counter.take(*cell.counter.find(slot.actor));
-  finish_write(bucket, key, std::move(cell), old, std::move(update));
+  finish_write(bucket, key, std::move(cell), old, update);
 }
 
 Dot LocalWriter::add(const std::string& key, const Amount& by, CounterKind kind) {
@@ -175,7 +170,7 @@ Dot LocalWriter::add(const std::string& key, const Amount& by, CounterKind kind)
   update.counts = true;
   update.stamp = causal_.draw_stamp();
   update.counter.take(*cell.counter.find(dot.actor));
-  finish_write(bucket, key, std::move(cell), old, std::move(update));
+  finish_write(bucket, key, std::move(cell), old, update);
   return dot;
 }
 
@@ -211,7 +206,7 @@ void LocalWriter::discard_additions(const std::string& key, const Dot& winner) {
   Cell cell = *old;
   cell.counter.reset(dot);
   update.counter = cell.counter;
-  finish_write(bucket, key, std::move(cell), old, std::move(update));
+  finish_write(bucket, key, std::move(cell), old, update);
 }
 
 Dot LocalWriter::assign(const std::string& key, std::optional<std::string>&& value, bool expiry) {
@@ -228,7 +223,7 @@ Dot LocalWriter::assign(const std::string& key, std::optional<std::string>&& val
   if (value) update.value = *value;
   update.stamp = causal_.draw_stamp();
   cell.siblings.assign(dot, std::move(value));
-  finish_write(bucket, key, std::move(cell), old, std::move(update));
+  finish_write(bucket, key, std::move(cell), old, update);
   return dot;
 }
 
@@ -302,11 +297,10 @@ void LocalWriter::remove_part(const std::string& key, const Cell& cell, const Ce
 
 void LocalWriter::close_batch() {
   if (!batch_) return;
-  batch_->packed = shared_bytes(pack_delta(*batch_));
+  batch_->packed = shared_bytes(packer_.finish(*batch_));
   journal_.log_data(
       salvaged_row_.empty() ? head_of(RecordKind::kLocal) : head_brought_back(salvaged_row_),
       batch_->packed);
-  previous_batch_size_ = batch_->updates.size();
   // A push precedes the disk write, and a crash between the two would restore the row again. The
   // peers therefore pull restored writes.
   if (salvaged_row_.empty() || mutants::salvage_pushed) pusher_.add(*std::move(batch_));

@@ -16,6 +16,7 @@
 #include "ap/replica/exposed_writes.h"
 #include "ap/replica/peer_table.h"
 #include "ap/replica/pusher.h"
+#include "ap/wire/packed.h"
 #include "crdt/expiry_register.h"
 #include "datatypes/request_budget.h"
 
@@ -71,7 +72,7 @@ class LocalWriter {
   Dot begin_write(Bucket bucket);
   void split_batch();
   void finish_write(Bucket bucket, const std::string& key, Cell&& cell,
-                    const std::optional<Cell>& old, Update&& update);
+                    const std::optional<Cell>& old, const Update& update);
   Dot delete_counter(Bucket bucket, const std::string& key, const Cell& old, bool expiry);
   void reset_counter(Cell& cell, const Dot& dot, Update& update);
   Dot trial_write(const std::string& key, std::optional<std::string> value, bool as_sibling);
@@ -87,7 +88,7 @@ class LocalWriter {
   Pusher& pusher_;
   std::optional<Delta> batch_;
   std::size_t batch_bytes_ = 0;
-  std::size_t previous_batch_size_ = 0;  // in updates
+  DeltaPacker packer_;  // holds the updates of batch_
   std::string salvaged_row_;
   RequestBudget* trial_ = nullptr;  // during run_trial()
 };

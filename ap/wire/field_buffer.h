@@ -7,39 +7,46 @@
 #include <cstdint>
 #include <cstring>
 
-#include "core/util/check.h"
 #include "core/util/types.h"
 
 namespace capstan::ap {
 
-template <std::size_t kFieldsMax>
+// A field of eight bytes. A plain number is a varint.
+struct Fixed64 {
+  std::uint64_t value;
+};
+
+template <std::size_t kFields>
 class FieldBuffer {
  public:
-  FieldBuffer() {}  // NOLINT(modernize-use-equals-default): the bytes stay uninitialised
+  template <class... Fields>
+    requires(sizeof...(Fields) == kFields)
+  explicit FieldBuffer(Fields... fields) {
+    char* end = bytes_.data();
+    ((end = put(end, fields)), ...);
+    size_ = static_cast<std::size_t>(end - bytes_.data());
+  }
 
-  void u64(std::uint64_t value) {
-    std::memcpy(next_field(), &value, sizeof value);
-    size_ += sizeof value;
-  }
-  void varint(std::uint64_t value) {
-    char* const field = next_field();
-    std::size_t size = 0;
-    for (; value >= 0x80; value >>= 7) field[size++] = static_cast<char>(value | 0x80);
-    field[size++] = static_cast<char>(value);
-    size_ += size;
-  }
   ByteView bytes() const { return {bytes_.data(), size_}; }
 
  private:
   static constexpr std::size_t kFieldBytesMax = 10;
 
-  char* next_field() {
-    CAPSTAN_ASSERT(size_ + kFieldBytesMax <= bytes_.size());
-    return bytes_.data() + size_;
+  static char* put(char* at, Fixed64 field) {
+    std::memcpy(at, &field.value, sizeof field.value);
+    return at + sizeof field.value;
+  }
+  static char* put(char* at, std::uint64_t value) {
+    for (; value >= 0x80; value >>= 7) *at++ = static_cast<char>(value | 0x80);
+    *at++ = static_cast<char>(value);
+    return at;
   }
 
-  std::size_t size_ = 0;
-  std::array<char, kFieldsMax * kFieldBytesMax> bytes_;
+  std::size_t size_;
+  std::array<char, kFields * kFieldBytesMax> bytes_;
 };
+
+template <class... Fields>
+FieldBuffer(Fields...) -> FieldBuffer<sizeof...(Fields)>;
 
 }  // namespace capstan::ap

@@ -49,16 +49,14 @@ std::string read_value(Reader& in, bool deletes) {
   return std::string(value);
 }
 
-void put_narrow_slot(std::string& out, const CounterSlot& slot) {
-  FieldBuffer<7> fields;
-  fields.u64(slot.actor.node.value);
-  fields.varint(slot.actor.incarnation);
-  fields.varint(slot.begun.value);
-  fields.varint(slot.last.value - slot.begun.value);
-  fields.varint(zigzag(slot.total.narrow().value_or(0)));
-  fields.varint(slot.seen ? slot.last.value - slot.seen.value + 1 : 0);
-  if (slot.seen) fields.varint(zigzag(slot.taken.narrow().value_or(0)));
+// `before` are the fields that precede the slot.
+void put_narrow_slot(std::string& out, const CounterSlot& slot, auto... before) {
+  const FieldBuffer fields(before..., Fixed64{slot.actor.node.value}, slot.actor.incarnation,
+                           slot.begun.value, slot.last.value - slot.begun.value,
+                           zigzag(slot.total.narrow().value_or(0)),
+                           slot.seen ? slot.last.value - slot.seen.value + 1 : 0);
   out.append(fields.bytes());
+  if (slot.seen) put_varint(out, zigzag(slot.taken.narrow().value_or(0)));
 }
 
 // The format of cluster version 2.
@@ -169,6 +167,7 @@ AheadVectors read_ahead(Reader& in) {
 
 void put_counter(std::string& out, const Counter& counter) {
   const bool wide = !counter.is_narrow();
+  if (!wide && counter.slots().size() == 1) return put_narrow_slot(out, counter.slots()[0], 1U);
   if (wide) put_varint(out, 0);  // no counter is empty
   put_varint(out, counter.slots().size());
   for (const CounterSlot& slot : counter.slots()) {
@@ -228,32 +227,42 @@ Siblings read_siblings(Reader& in) {
   return siblings;
 }
 
-std::string pack_delta(const Delta& delta) {
-  CAPSTAN_ASSERT(delta.updates.size() == delta.last.value - delta.first.value + 1);
+void DeltaPacker::add(const Update& u, ByteView key, ByteView value) {
+  const unsigned flags = (u.deletes ? 1U : 0) | (u.counter.empty() ? 0 : 2U) | (u.counts ? 4U : 0) |
+                         (u.beside ? 8U : 0) | (u.ends ? 16U : 0) | (u.lost_to ? 32U : 0);
+  // The timestamp has the format of StampCoder.
+  const auto ms = static_cast<std::int64_t>(u.stamp.value >> 16);
+  const FieldBuffer head(flags, zigzag(ms - std::exchange(last_ms_, ms)), u.stamp.value & 0xffff,
+                         key.size());
+  updates_.append(head.bytes()).append(key);
+  if (!u.deletes && !u.counts) put_bytes(updates_, value);
+  if (!u.counter.empty()) put_counter(updates_, u.counter);
+  if (u.lost_to) put_dot(updates_, u.lost_to);
+  ++count_;
+}
+
+std::string DeltaPacker::finish(const Delta& delta) {
+  constexpr std::size_t kHeadBytes = 128, kKeptBytesMax = std::size_t{256} << 10;
+  CAPSTAN_ASSERT(count_ == delta.last.value - delta.first.value + 1);
   std::string out;
-  std::size_t bytes = 128;
-  for (const Update& u : delta.updates) {
-    bytes += u.key.size() + u.value.size() + u.counter.bytes() + 16;
-  }
-  out.reserve(bytes);
+  out.reserve(kHeadBytes);
   put_u8(out, delta.past_lives == 0 ? kMessageFormat : kNamingFormat);
   put_dot(out, {delta.origin, delta.first});
   put_vector(out, delta.deps);
   if (delta.past_lives != 0) put_u64(out, delta.past_lives);
   put_ahead(out, delta.ahead);
-  put_varint(out, delta.updates.size());
-  StampCoder stamps;
-  for (const Update& u : delta.updates) {
-    put_u8(out, static_cast<std::uint8_t>((u.deletes ? 1 : 0) | (u.counter.empty() ? 0 : 2) |
-                                          (u.counts ? 4 : 0) | (u.beside ? 8 : 0) |
-                                          (u.ends ? 16 : 0) | (u.lost_to ? 32 : 0)));
-    stamps.put(out, u.stamp);
-    put_bytes(out, u.key);
-    if (!u.deletes && !u.counts) put_bytes(out, u.value);
-    if (!u.counter.empty()) put_counter(out, u.counter);
-    if (u.lost_to) put_dot(out, u.lost_to);
-  }
+  put_varint(out, std::exchange(count_, 0));
+  out.append(updates_);
+  last_ms_ = 0;
+  updates_.clear();
+  if (updates_.capacity() > kKeptBytesMax) updates_.shrink_to_fit();
   return out;
+}
+
+std::string pack_delta(const Delta& delta) {
+  DeltaPacker packer;
+  for (const Update& update : delta.updates) packer.add(update, update.key, update.value);
+  return packer.finish(delta);
 }
 
 Result<Delta> unpack_delta(SharedBytes bytes) {

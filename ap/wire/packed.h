@@ -66,4 +66,18 @@ AheadVectors read_ahead(Reader& in);
 // What an envelope adds at most (net/peer/codec_ap.h has a test for it): for counting sync bytes.
 inline constexpr std::size_t kEnvelopeBytes = 64;
 
+// Produces the bytes of pack_delta() from one update at a time, so that a writer keeps no copies.
+class DeltaPacker {
+ public:
+  // `key` and `value` replace those of the update.
+  void add(const Update& update, ByteView key, ByteView value);
+  // Ignores `delta.updates`. Requires one add() for each of its dots, and starts the next delta.
+  std::string finish(const Delta& delta);
+
+ private:
+  std::string updates_;
+  std::uint64_t count_ = 0;
+  std::int64_t last_ms_ = 0;
+};
+
 }  // namespace capstan::ap

@@ -81,6 +81,7 @@ char* Memtable::allocate(std::size_t bytes) {
 }
 
 void Memtable::clear() {
+  last_found_ = nullptr;
   blocks_.resize(blocks_used_);
   large_.clear();
   blocks_used_ = room_ = bytes_ = 0;
@@ -167,6 +168,7 @@ void Memtable::set(Space space, ByteView key, std::optional<ByteView> value) {
     run_.emplace_back(row->key, row);
     return;
   }
+  if (!savepoint_ && is_last_found(space, key)) return store(*last_found_, value);
   if (rows_.size() * 3 >= slots_.size() * 2) grow();
   const std::uint64_t hash = hash_of(space, key);
   const std::size_t at = slot_of(hash, space, key);
@@ -192,7 +194,8 @@ const Memtable::Row* Memtable::find(Space space, ByteView key) const {
     return at == run_.end() || at->first != key ? nullptr : at->second;
   }
   if (slots_.empty()) return nullptr;
-  return slots_[slot_of(hash_of(space, key), space, key)].row;
+  if (is_last_found(space, key)) return last_found_;
+  return last_found_ = slots_[slot_of(hash_of(space, key), space, key)].row;
 }
 
 void Memtable::expect(Space space, std::span<const ByteView> keys) const {
@@ -317,6 +320,7 @@ void Memtable::save_for_undo(Row& row, std::optional<ByteView> value) {
 }
 
 void Memtable::remove_newest_row() {
+  last_found_ = nullptr;
   const Row& row = *rows_.back();
   rows_.pop_back();
   if (copied_ > 0) next_slots_.clear();  // the successor starts over

@@ -114,6 +114,9 @@ class Memtable final : public ChangeSource {
   Row* new_row(Space space, ByteView key);
   void store(Row& row, std::optional<ByteView> value);
   std::size_t slot_of(std::uint64_t hash, Space space, ByteView key) const;
+  bool is_last_found(Space space, ByteView key) const {
+    return last_found_ != nullptr && last_found_->space == space && last_found_->key == key;
+  }
   void prepare_growth(std::size_t steps);
   void grow();
   void place_in_next(const Slot& slot);
@@ -137,6 +140,7 @@ class Memtable final : public ChangeSource {
   std::string overwritten_;
 
   // The loop's own; the keeper never looks.
+  mutable Row* last_found_ = nullptr;  // a command reads a row and then writes it
   mutable std::unique_ptr<Indexes> indexes_;
   mutable std::array<std::size_t, kSpaces> indexed_{};  // a space's rows_ below it are indexed
 
