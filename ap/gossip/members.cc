@@ -548,13 +548,7 @@ void Members::answer(Answer to, MemberId member, std::string detail) {
   MemberChangeResult result;
   result.member = member;
   for (const Member& each : present()) {
-    PeerStatus status;
-    status.id = each.id;
-    status.name = each.name;
-    status.peer_address = each.peer;
-    status.client_urls = each.client_urls;
-    status.self = each.id == config_.self;
-    result.members.push_back(std::move(status));
+    result.members.push_back(member_status(each, config_.self, false));
   }
   Reply reply;
   reply.body = std::move(result);

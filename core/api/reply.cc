@@ -176,6 +176,18 @@ ReplyBody answer_to_repeated(const RequestBody& body) {
   return {};
 }
 
+PeerStatus member_status(const Member& member, MemberId self, bool learner) {
+  PeerStatus status;
+  status.id = member.id;
+  status.name = member.name;
+  status.peer_address = member.peer;
+  status.client_urls = member.client_urls;
+  status.self = member.id == self;
+  status.learner = learner;
+  status.witness = member.witness;
+  return status;
+}
+
 Reply succeeded(ReplyBody body) {
   Reply reply;
   reply.body = std::move(body);

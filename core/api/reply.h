@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "core/api/keyspace.h"
+#include "core/api/member.h"
 #include "core/api/request.h"
 #include "core/util/time.h"
 #include "core/util/types.h"
@@ -418,6 +419,8 @@ using Answer = std::move_only_function<void(Reply&&)>;
 ReplyBody answer_to_repeated(const RequestBody& body);
 
 Reply already_applied(const RequestBody& body);  // with that body
+
+PeerStatus member_status(const Member& member, MemberId self, bool learner);
 
 Reply succeeded(ReplyBody body);
 // A refusal: certainly not applied.

@@ -279,14 +279,7 @@ void Engine::State::answer_member_change(const Config& applied) {
   out.replicas_have = static_cast<int>(quorum_of(applied.voters.size()));
   std::vector<PeerStatus> list;
   for (const Member& member : applied.members) {
-    PeerStatus& status = list.emplace_back();
-    status.id = member.id;
-    status.name = member.name;
-    status.peer_address = member.peer;
-    status.client_urls = member.client_urls;
-    status.self = member.id == config.self;
-    status.learner = applied.is_learner(member.id);
-    status.witness = member.witness;
+    list.push_back(member_status(member, config.self, applied.is_learner(member.id)));
   }
   out.body = MemberChangeResult{write->options.member, std::move(list)};
   write->answer(std::move(out));

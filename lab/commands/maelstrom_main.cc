@@ -27,8 +27,8 @@
 #include "net/peer/codec_cp.h"
 #include "node/config/serve_config.h"
 #include "node/machine/machine.h"
-#include "node/machine/recovered.h"
 #include "node/server/entropy.h"
+#include "node/server/recovered.h"
 #include "sim/network.h"
 
 namespace capstan::lab {

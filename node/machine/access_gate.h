@@ -42,6 +42,7 @@ class AccessGate {
   const Auth& rules() const;
   // False while the default store of a CP cluster may hold older rules.
   bool store_is_current() const { return known_ && !behind_; }
+  bool may_delay() const;  // whether wait_for() can return a wait now
 
   // The keys of a request.
   struct Target {
@@ -66,7 +67,6 @@ class AccessGate {
 
   std::optional<Refusal> refusal(Target target, const Request& request);
   Refusal unconfirmed_refusal() const;
-  bool may_delay() const;
   bool is_unconfirmed() const;
   void follow_log();
   void save();

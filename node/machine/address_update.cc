@@ -5,13 +5,12 @@
 #include "core/util/host_port.h"
 #include "core/util/url.h"
 #include "cp/engine/engine.h"
-#include "node/machine/requests.h"
 
 namespace capstan::node {
 
 void AddressUpdate::tick() {
   constexpr std::uint64_t kRetryTicks = 5;
-  if (!pending() || *submitted_ || ++ticks_ % kRetryTicks != 0 || !knows_membership()) return;
+  if (!pending() || requests_.waits() || ++ticks_ % kRetryTicks != 0 || !knows_membership()) return;
   const std::optional<Member> self = engines_.member(config_.self);
   if (!self) return;
   // Release 0.1.0 stored the comparison form of a host name. That difference is not a move.
@@ -20,14 +19,12 @@ void AddressUpdate::tick() {
       at && !is_url_list(address_) && at->host != "::1" && self->peer == to_text(normal(*at));
   if (self->peer == address_ || respelled) return address_.clear();
   if (is_url_list(address_) && config_.cluster_version() < ClusterVersion::k2) return;
-  Request request = internal_request(
+  requests_.submit(
+      engines_.owner(),
       MemberChangeRequest{.action = MemberChangeRequest::Action::kUpdate,
                           .member = config_.self,
                           .peer = address_,
                           .confirmed = config_.cluster_version() >= ClusterVersion::k2});
-  *submitted_ = true;
-  engines_.owner().submit(std::move(request),
-                          [submitted = submitted_](const Reply&) { *submitted = false; });
 }
 
 bool AddressUpdate::knows_membership() const {

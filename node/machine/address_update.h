@@ -5,12 +5,12 @@
 #pragma once
 
 #include <cstdint>
-#include <memory>
 #include <string>
 #include <utility>
 
 #include "engine/engine.h"
 #include "node/machine/member_engines.h"
+#include "node/machine/requests.h"
 
 namespace capstan::node {
 
@@ -30,7 +30,7 @@ class AddressUpdate {
   MemberEngines engines_;
   std::string address_;
   std::uint64_t ticks_ = 0;
-  std::shared_ptr<bool> submitted_ = std::make_shared<bool>(false);
+  InternalRequests requests_;
 };
 
 }  // namespace capstan::node

@@ -11,7 +11,6 @@
 #include "core/api/reply.h"
 #include "core/api/request.h"
 #include "core/util/limits.h"
-#include "engine/catalog.h"
 #include "node/machine/requests.h"
 
 namespace capstan::node {

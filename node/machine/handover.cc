@@ -8,7 +8,6 @@
 #include "core/util/trace.h"
 #include "cp/engine/engine.h"
 #include "node/machine/mutants.h"
-#include "node/machine/requests.h"
 
 namespace capstan::node {
 
@@ -36,7 +35,9 @@ void Handover::tick() {
   cp::Engine* log = stage_ == Stage::kMember ? nullptr : engines_.log();
   if (log == nullptr || !log->knows_keyspaces()) return;
   if (stage_ == Stage::kLeaving) {
-    return mutants::handover_unfinished || leave_groups(*log) ? confirm(*log) : resign(*log);
+    const bool has_left = mutants::handover_unfinished || leave_groups(*log);
+    if (!requests_.waits()) has_left ? confirm(*log) : resign(*log);
+    return;
   }
   for (const KeyspaceRule& rule : log->keyspaces().rules().all()) {
     if (ap::Engine* group = engines_.group(rule.epoch)) group->follow({}, {config_.self});
@@ -61,9 +62,9 @@ bool Handover::leave_groups(const cp::Engine& log) {
 void Handover::confirm(cp::Engine& log) {
   const cp::Config& members = log.raft().config();
   if (!members.is_member(config_.self) || members.was_removed(config_.self)) return;
-  ask(log, MemberChangeRequest{.action = MemberChangeRequest::Action::kRemove,
-                               .member = config_.self,
-                               .confirmed = true});
+  requests_.submit(log, MemberChangeRequest{.action = MemberChangeRequest::Action::kRemove,
+                                            .member = config_.self,
+                                            .confirmed = true});
 }
 
 void Handover::resign(cp::Engine& log) {
@@ -73,14 +74,8 @@ void Handover::resign(cp::Engine& log) {
     const bool stays = !engines_.is_leaving(voter) && !engines_.was_removed(voter);
     const bool can_lead = !raft.is_witness(voter) && raft.connected(voter) &&
                           raft.standing_of(voter) == cp::Standing::kNormal;
-    if (stays && can_lead) return ask(log, MoveLeaderRequest{voter});
+    if (stays && can_lead) return requests_.submit(log, MoveLeaderRequest{voter});
   }
-}
-
-void Handover::ask(cp::Engine& log, RequestBody body) {
-  if (std::exchange(*asking_, true)) return;
-  log.submit(internal_request(std::move(body)),
-             [asking = asking_](const Reply&) { *asking = false; });
 }
 
 }  // namespace capstan::node

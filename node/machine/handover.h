@@ -11,12 +11,12 @@
 #pragma once
 
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <utility>
 
 #include "engine/engine.h"
 #include "node/machine/member_engines.h"
+#include "node/machine/requests.h"
 
 namespace capstan::node {
 
@@ -39,13 +39,12 @@ class Handover {
   bool leave_groups(const cp::Engine& log);  // true once nothing is left to hand over
   void confirm(cp::Engine& log);
   void resign(cp::Engine& log);
-  void ask(cp::Engine& log, RequestBody body);  // one request at a time
 
   const EngineConfig& config_;
   MemberEngines engines_;
   Stage stage_ = Stage::kMember;
   std::optional<Refusal> refusal_;
-  std::shared_ptr<bool> asking_ = std::make_shared<bool>(false);
+  InternalRequests requests_;
 };
 
 }  // namespace capstan::node

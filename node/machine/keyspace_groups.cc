@@ -8,7 +8,7 @@
 #include "core/util/clock_offsets.h"
 #include "core/util/limits.h"
 #include "core/util/trace.h"
-#include "node/machine/orphan_mutants.h"
+#include "node/machine/mutants.h"
 #include "node/machine/orphan_report.h"
 
 namespace capstan::node {
@@ -119,16 +119,7 @@ void KeyspaceGroups::submit(const KeyspaceRule& rule, Request&& request, Answer 
   if (!id.empty() && (log_.has_applied(id) || has_taken(id))) {
     engine.request_ids().remember(id, {{config_.node, 1}, {}});
   }
-  engine.submit(std::move(request), awaited(rule.epoch, std::move(answer)));
-}
-
-Answer KeyspaceGroups::awaited(Epoch epoch, Answer answer) {
-  const std::shared_ptr<std::size_t>& open = groups_.at(epoch).open;
-  ++*open;
-  return [open, answer = std::move(answer)](Reply&& reply) mutable {
-    --*open;
-    answer(std::move(reply));
-  };
+  engine.submit(std::move(request), std::move(answer));
 }
 
 bool KeyspaceGroups::has_taken(const std::string& request_id) const {
@@ -228,7 +219,7 @@ void KeyspaceGroups::end(Group group, Epoch epoch) {
 }
 
 bool KeyspaceGroups::has_answered(const Over& over) const {
-  return *over.group.open == 0 || now_.monotonic - over.since > kAnswersWithin;
+  return over.group.pin.use_count() == 1 || now_.monotonic - over.since > kAnswersWithin;
 }
 
 // Behind a fence clients write nothing, whatever the group had taken before.

@@ -52,8 +52,8 @@ class KeyspaceGroups {
   // submit() requires that wait_for() has returned no wait.
   std::optional<Wait> wait_for(const KeyspaceRule& rule, const Request& request);
   void submit(const KeyspaceRule& rule, Request&& request, Answer answer);
-  // Keeps the group open until the answer is called.
-  Answer awaited(Epoch epoch, Answer answer);
+  // A group that has ended stays open for the pending requests that hold this.
+  std::shared_ptr<void> pin(Epoch epoch) const { return groups_.at(epoch).pin; }
   // Was a write with this id of its client's taken here, in a group that is over?
   bool has_taken(const std::string& request_id) const;
   // Of a change of members: why it would lose a keyspace.
@@ -81,7 +81,7 @@ class KeyspaceGroups {
     bool opens = false;
     bool confirmed_fence = false;  // the log has this process's report of the replica
     std::optional<MisroutedWrites> misrouted;
-    std::shared_ptr<std::size_t> open = std::make_shared<std::size_t>(0);  // given to the engine
+    std::shared_ptr<void> pin = std::make_shared<char>();
   };
 
   void follow();

@@ -199,7 +199,7 @@ void KeyspaceLog::follow_members() {
     }
   }
   own_.await(std::move(awaited));
-  if (*asks_ || !raft.established()) return;
+  if (requests_.waits() || !raft.established()) return;
   const std::vector<ap::GroupMember>& group = own_.members().group().all();
   const auto leaves = [](const ap::GroupMember& each) {
     return each.standing >= ap::Standing::kLeaving;
@@ -229,12 +229,6 @@ void KeyspaceLog::follow_members() {
   if (is_gone(*own_.members().group().find(config_.self)) && config.voters.size() > 1) {
     ask({Action::kRemove, config_.self});
   }
-}
-
-void KeyspaceLog::ask(MemberChangeRequest change) {
-  *asks_ = true;
-  engine_->submit(internal_request(std::move(change)),
-                  [asks = asks_](const Reply&) { *asks = false; });
 }
 
 }  // namespace capstan::node

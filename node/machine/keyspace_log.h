@@ -62,7 +62,7 @@ class KeyspaceLog {
   bool takes_keyspaces() const;
   bool can_answer(const RequestBody& body) const;
   void follow_members();
-  void ask(MemberChangeRequest change);
+  void ask(MemberChangeRequest change) { requests_.submit(*engine_, std::move(change)); }
 
   const EngineConfig& config_;
   const Lifecycle& lifecycle_;
@@ -76,7 +76,7 @@ class KeyspaceLog {
   bool is_read_ = false;          // as far as it says which keyspaces there are
   std::optional<Micros> since_;   // the first turn
   cp::Engine* engine_ = nullptr;  // owned by the table
-  std::shared_ptr<bool> asks_ = std::make_shared<bool>(false);  // for a change of members
+  InternalRequests requests_;     // for a change of members
   Now now_;
   std::uint64_t ticks_ = 0;
   std::shared_ptr<char> life_ = std::make_shared<char>();  // the store may be opened after us

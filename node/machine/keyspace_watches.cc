@@ -5,29 +5,8 @@
 #include <vector>
 
 #include "engine/router.h"
-#include "node/machine/cross_range.h"
 
 namespace capstan::node {
-namespace {
-
-class EndedWatchStream final : public WatchStream {
- public:
-  explicit EndedWatchStream(Refusal why) { last_.emplace().end = std::move(why); }
-  void create(WatchRequest) override {}
-  void cancel(std::int64_t) override {}
-  void ask_progress() override {}
-  std::optional<WatchMessage> next() override { return std::exchange(last_, std::nullopt); }
-
- private:
-  std::optional<WatchMessage> last_;
-};
-
-}  // namespace
-
-std::unique_ptr<WatchStream> ended_watch_stream(const WatchOptions& options, Refusal why) {
-  options.ready();
-  return std::make_unique<EndedWatchStream>(std::move(why));
-}
 
 void KeyspaceWatches::refuse(std::string why) {
   WatchMessage no;

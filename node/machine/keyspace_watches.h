@@ -18,9 +18,6 @@
 
 namespace capstan::node {
 
-// A stream whose only message is its end.
-std::unique_ptr<WatchStream> ended_watch_stream(const WatchOptions& options, Refusal why);
-
 class KeyspaceWatches final : public WatchStream {
  public:
   // What is found lives as long as the machine; a group may be over before. `rules`: null while
@@ -37,6 +34,9 @@ class KeyspaceWatches final : public WatchStream {
   void cancel(std::int64_t id) override;
   void ask_progress() override;
   std::optional<WatchMessage> next() override;
+  // For temporary conditions. Clients reconnect after the end of a stream, but they abandon a
+  // refused watch.
+  void end_stream(Refusal why);
 
  private:
   struct Other {
@@ -46,9 +46,6 @@ class KeyspaceWatches final : public WatchStream {
   };
 
   void refuse(std::string why);
-  // For temporary conditions. Clients reconnect after the end of a stream, but they abandon a
-  // refused watch.
-  void end_stream(Refusal why);
   std::optional<WatchMessage> next_of(Epoch epoch, Other& other);
 
   From from_;

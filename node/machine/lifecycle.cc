@@ -5,7 +5,7 @@
 
 #include "core/util/check.h"
 #include "core/util/trace.h"
-#include "node/machine/lifecycle_mutants.h"
+#include "node/machine/mutants.h"
 
 namespace capstan::node {
 namespace {
@@ -59,7 +59,7 @@ void Lifecycle::store_opened(GroupId store, bool damaged) {
   replicas_[store].verified = was_ready_ || !options_.has_notices;
   const auto stored = record_.filled.find(store);
   const bool filled = stored != record_.filled.end() ? stored->second : !record_.new_disk;
-  if ((!filled || damaged) && options_.has_notices && !lifecycle_mutants::empty_is_filled) {
+  if ((!filled || damaged) && options_.has_notices && !mutants::empty_is_filled) {
     set_filled(store, false);
   }
   for (auto& [member, link] : links_) link.answered = false;
@@ -133,7 +133,7 @@ PeerVerdict Lifecycle::admit(const PeerGreeting& peer, const LiveLink* link, Mic
 // This node stops if the other cluster has a quorum without the members of this one. A forgotten
 // node of a small cluster therefore cannot stop the cluster that has replaced it.
 std::optional<std::string> Lifecycle::separate_cluster(const PeerGreeting& peer) {
-  if (lifecycle_mutants::second_cluster) return std::nullopt;
+  if (mutants::second_cluster) return std::nullopt;
   const std::optional<LifecycleGreeting> theirs = greeting_of(peer);
   const bool is_stranger = !is_listed(peer.member) && is_established(peer);
   const bool has_founders = record_.founding && record_.founding->id != 0;
@@ -165,7 +165,7 @@ PeerVerdict Lifecycle::second_process(const PeerGreeting& peer, const LiveLink& 
     return decoded ? decoded->run : greeting.disk.value;
   };
   const std::uint64_t run = run_of(peer);
-  if (run == run_of(link.peer) || lifecycle_mutants::duplicate_admitted) return {};
+  if (run == run_of(link.peer) || mutants::duplicate_admitted) return {};
   Contender& contender = contenders_.try_emplace(peer.member, Contender{run, now}).first->second;
   if (link.heard_at <= contender.since) {
     contender.run = run;
@@ -184,7 +184,7 @@ PeerVerdict Lifecycle::second_process(const PeerGreeting& peer, const LiveLink& 
 // Gossip ignores unknown nodes. A node with an outdated member list must listen to one of them.
 bool Lifecycle::should_follow(const PeerGreeting& peer) const {
   if (options_.mode != Mode::kAp || is_listed(peer.member) || !is_established(peer) ||
-      lifecycle_mutants::second_cluster) {
+      mutants::second_cluster) {
     return false;
   }
   if (!record_.founding || is_sole_member()) return true;
@@ -251,9 +251,8 @@ void Lifecycle::take_notice(MemberId from, const LifecycleNotice& notice,
     if (own == replicas.end()) continue;
     const bool has_lost_data = !own->held->covers(report.stable);
     const bool is_member = std::ranges::count(own->peers, from, &ReplicaFacts::Peer::member) > 0 ||
-                           lifecycle_mutants::former_replica_trusted;
-    if (same_cluster && is_member && report.filled && has_lost_data &&
-        !lifecycle_mutants::old_copy_serves) {
+                           mutants::former_replica_trusted;
+    if (same_cluster && is_member && report.filled && has_lost_data && !mutants::old_copy_serves) {
       set_filled(report.store, false);
     }
     Replica& replica = replicas_.at(report.store);
@@ -312,13 +311,13 @@ bool Lifecycle::try_founding(const NodeFacts& facts) {
   // A peer with notices sends its founding together with the reports that a fill needs.
   if (existing == &kOfOlderRelease) record_.founding = *existing;
   const std::size_t listed = members_.present.size();
-  const bool has_majority = 2 * founders.size() > listed || lifecycle_mutants::founds_alone;
+  const bool has_majority = 2 * founders.size() > listed || mutants::founds_alone;
   const bool has_waited = founders.size() == listed || now_ - *started_at_ >= kFoundingDelay;
   if (existing != nullptr || options_.joins || !has_majority || !has_waited) return false;
   record_.founding = Founding::by(std::move(founders), facts.now.wall);
   for (const auto& [store, replica] : replicas_) set_filled(store, true);
   for (auto& [member, link] : links_) link.answered = false;
-  return !lifecycle_mutants::founds_version_1;
+  return !mutants::founds_version_1;
 }
 
 void Lifecycle::set_filled(GroupId store, bool filled) {
@@ -329,7 +328,7 @@ void Lifecycle::set_filled(GroupId store, bool filled) {
     replica.closed_at.reset();
     replica.verified = true;
   }
-  record_.filled[store] = filled || lifecycle_mutants::fill_forgotten;
+  record_.filled[store] = filled || mutants::fill_forgotten;
 }
 
 std::vector<ReplicaFill::Source> Lifecycle::sources() const {
@@ -390,8 +389,8 @@ void Lifecycle::send_notices(const std::vector<ReplicaFacts>& replicas, Output& 
     if (std::exchange(link.owed_answer, false)) {
       notice.replicas.emplace();
       // Stability no longer waits for a removed member, so a lag says nothing about its disk.
-      const bool is_removed = std::ranges::count(members_.removed, member) > 0 &&
-                              !lifecycle_mutants::removed_member_rebuilds;
+      const bool is_removed =
+          std::ranges::count(members_.removed, member) > 0 && !mutants::removed_member_rebuilds;
       for (const ReplicaFacts& own : replicas) {
         const bool filled = own.complete && !replicas_.at(own.store).fill;
         notice.replicas->push_back(
@@ -508,7 +507,7 @@ Lifecycle::Gate Lifecycle::gate(GroupId store) const {
 }
 
 std::optional<Refusal> Lifecycle::keyspace_write_refusal() const {
-  if (!log_recovering_ || lifecycle_mutants::outdated_keyspace_serves) return std::nullopt;  // L2
+  if (!log_recovering_ || mutants::outdated_keyspace_serves) return std::nullopt;  // L2
   return Refusal{Reason::kRecovering,
                  "refused: " + options_.name +
                      " is recovering its Raft log, so its keyspace list may be outdated. Not "
@@ -517,7 +516,7 @@ std::optional<Refusal> Lifecycle::keyspace_write_refusal() const {
 
 bool Lifecycle::must_exit() const {
   if (state_ == LifecycleState::kConflict) return true;
-  return removed_at_ && now_ - *removed_at_ >= kExitDelay && !lifecycle_mutants::removed_stays;
+  return removed_at_ && now_ - *removed_at_ >= kExitDelay && !mutants::removed_stays;
 }
 
 std::optional<std::string> Lifecycle::data_loss() const {

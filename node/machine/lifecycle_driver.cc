@@ -8,7 +8,7 @@
 #include "core/util/hash.h"
 #include "core/util/trace.h"
 #include "cp/engine/engine.h"
-#include "node/machine/lifecycle_mutants.h"
+#include "node/machine/mutants.h"
 
 namespace capstan::node {
 namespace {
@@ -46,7 +46,7 @@ LifecycleOptions lifecycle_options(const EngineConfig& engine, Mode mode,
 LifecycleRecord first_record(const LifecycleConfig& config, bool is_new,
                              ClusterVersion stored_version) {
   // A damaged record may have marked a store as unfilled.
-  const bool is_damaged = config.record && !lifecycle_mutants::damaged_record_trusted;
+  const bool is_damaged = config.record && !mutants::damaged_record_trusted;
   if (config.save && (is_new || is_damaged)) return {.new_disk = true};
   return {.founding = Founding{.complete = stored_version > ClusterVersion::k1}};
 }
@@ -137,7 +137,7 @@ void LifecycleDriver::step(Now now) {
 
 void LifecycleDriver::check_log(Now now) {
   const cp::Engine* engine = log();
-  if (engine == nullptr || recovery_target_ || lifecycle_mutants::rollback_noticed_late) return;
+  if (engine == nullptr || recovery_target_ || mutants::rollback_noticed_late) return;
   if (engine->raft().standing() == cp::Standing::kImpaired) step(now);
 }
 
@@ -176,7 +176,7 @@ void LifecycleDriver::follow_log(Micros now) {
 // A new disk may stand for a voter of a Raft group that an AP cluster is still creating. It waits
 // for its vote, unless the group stays without a leader.
 bool LifecycleDriver::awaits_new_log(Micros now) const {
-  if (lifecycle_mutants::new_log_not_awaited) return false;
+  if (mutants::new_log_not_awaited) return false;
   if (!lifecycle_.record().new_disk || log_stage(groups_) != ap::LogFounder::Stage::kSealed) {
     return false;
   }

@@ -2,13 +2,13 @@
 
 #include <algorithm>
 
-#include "node/machine/lifecycle_mutants.h"
+#include "node/machine/mutants.h"
 
 namespace capstan::node {
 
 void LossDetector::peer_left(MemberId peer, const ReplicaFacts& own) {
   const auto last = std::ranges::find(own.peers, peer, &ReplicaFacts::Peer::member);
-  if (last == own.peers.end() || !last->disk || lifecycle_mutants::loss_unnoticed) return;
+  if (last == own.peers.end() || !last->disk || mutants::loss_unnoticed) return;
   std::erase_if(claims_, [&](const Claim& claim) { return claim.disk == last->disk; });
   if (!own.held->covers(*last->claimed)) claims_.push_back({peer, last->disk, *last->claimed});
 }
@@ -28,7 +28,7 @@ void LossDetector::update(const ReplicaFacts& own, NodeId own_disk, bool all_con
     const bool origin_survives =
         actor.node == own_disk ||
         std::ranges::count(own.peers, actor.node, &ReplicaFacts::Peer::disk) > 0;
-    if (origin_survives && !lifecycle_mutants::unacknowledged_is_loss) {
+    if (origin_survives && !mutants::unacknowledged_is_loss) {
       anywhere.raise(actor, sequence);
     }
   }

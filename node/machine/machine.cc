@@ -259,19 +259,18 @@ std::unique_ptr<WatchStream> Machine::watch(WatchOptions options) {
   access_->authenticate(options.caller);
   // Without keyspaces, no watch on this stream could succeed.
   const Mode needed = rules().only_own() ? config_.mode : Mode::kAp;
-  if (auto why = access_->local_refusal({needed, true}, options.caller)) {
-    return ended_watch_stream(options, *std::move(why));
-  }
-  if (stores_ == nullptr) return default_engine().watch(std::move(options));
+  const std::optional<Refusal> why = access_->local_refusal({needed, true}, options.caller);
+  if (stores_ == nullptr && !why) return default_engine().watch(std::move(options));
   const auto refusal = [this](const KeyspaceRule& rule, const Caller& caller) {
     return access_->local_refusal({rule.mode, is_own(rule)}, caller);
   };
   // Until it hears of a log all keys are its own; if some are not, what watches them ends then.
   const auto known = [this] { return lacks_keyspaces() ? nullptr : &rules(); };
-  std::unique_ptr<WatchStream> own = default_engine().watch(options);
-  return std::make_unique<KeyspaceWatches>(
+  auto stream = std::make_unique<KeyspaceWatches>(
       KeyspaceWatches::From{known, [this](Epoch epoch) { return engine_of(epoch); }, refusal},
-      std::move(options), std::move(own));
+      options, default_engine().watch(options));
+  if (why) stream->end_stream(*why);
+  return stream;
 }
 
 void Machine::describes_itself(MemberId member, std::string name,
@@ -314,16 +313,9 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
   status.version = kVersion;
   status.cluster_version = number_of(versions().active);
   status.max_cluster_version = number_of(versions().supported);
-  for (Member& member : members()) {
-    PeerStatus peer;
-    peer.name = std::move(member.name);
-    peer.id = member.id;
-    peer.peer_address = std::move(member.peer);
-    peer.client_urls = std::move(member.client_urls);
-    peer.self = member.id == config_.engine.self;
-    peer.learner = cp_engine() != nullptr && cp_engine()->raft().config().is_learner(member.id);
-    peer.witness = member.witness;
-    status.peers.push_back(std::move(peer));
+  for (const Member& member : members()) {
+    const bool learner = cp_engine() != nullptr && log()->raft().config().is_learner(member.id);
+    status.peers.push_back(member_status(member, config_.engine.self, learner));
   }
   const bool own = is_own(rule);
   const Engine* engine = own ? &default_engine() : engine_of(rule.epoch);

@@ -13,9 +13,7 @@
 //
 //   begin_turn(now)  ->  receive()*  submit()*  disk completions*  tick()?  ->  end_turn()
 //
-// The router is where a request meets its keyspace rule: a malformed request, one past a bound, one
-// for another epoch or one whose keys live in two modes is refused here, so that an engine only
-// ever sees requests it may carry out.
+// machine_requests.cc routes and checks each request, so an engine sees only those that it may run.
 #pragma once
 
 #include <array>
@@ -198,7 +196,7 @@ class Machine {
   Sequencing wait(Request&& request, Answer answer, Wait until, bool for_keyspace);
   Sequencing admit(Call& call, const KeyspaceRule& rule, Request&& request, Answer answer,
                    bool waited);
-  Sequencing dispatch(const KeyspaceRule& rule, Request&& request, Answer answer);
+  Sequencing dispatch(Call& call, const KeyspaceRule& rule, Request&& request, Answer answer);
   void complete(std::unique_ptr<Call> call, Reply&& reply);
   Reply node_reply(const KeyspaceRule& rule, const RequestBody& body) const;
   Answer with_keyspace_details(const KeyspaceRequest& asked, Answer answer);

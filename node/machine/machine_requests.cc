@@ -178,13 +178,14 @@ Sequencing Machine::admit(Call& call, const KeyspaceRule& rule, Request&& reques
   const bool retries = (rule.leaving && !request.epoch) ||
                        (call.follows_rules && (rule.returning || may_be_outdated));
   if (retries) call.retry = std::make_unique<Request>(request);
-  const Sequencing given = dispatch(rule, std::move(request), std::move(answer));
+  const Sequencing given = dispatch(call, rule, std::move(request), std::move(answer));
   if (!retries) return given;
   const ap::Engine* replica = group_of(rule);
   return replica != nullptr && !replica->holds_requests() ? given : Sequencing::kNone;
 }
 
-Sequencing Machine::dispatch(const KeyspaceRule& rule, Request&& request, Answer answer) {
+Sequencing Machine::dispatch(Call& call, const KeyspaceRule& rule, Request&& request,
+                             Answer answer) {
   // No engine checks the permissions for these replies.
   const auto answer_here = [&](Reply reply) {
     auto why = access_->denied(request.caller, request.body);
@@ -229,6 +230,7 @@ Sequencing Machine::dispatch(const KeyspaceRule& rule, Request&& request, Answer
   } else if (auto until = keyspaces_->wait_for(rule, request)) {
     return wait(std::move(request), std::move(answer), *until, true);
   } else {
+    call.ticket.group_pin = keyspaces_->pin(rule.epoch);
     keyspaces_->submit(rule, std::move(request), std::move(answer));
   }
   return Sequencing::kTotal;
@@ -305,11 +307,11 @@ void Machine::run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch,
   tickets.complete(false, reply, now_.monotonic, rules());
   Answer answer = batch.finish(reply);
   if (!answer) return;
-  Answer done = [this, tickets, answer = std::move(answer)](Reply&& outcome) mutable {
+  const auto pin = is_own(rule) ? nullptr : keyspaces_->pin(rule.epoch);
+  run.commit([this, tickets, pin, answer = std::move(answer)](Reply&& outcome) mutable {
     tickets.complete(true, outcome, now_.monotonic, rules());
     answer(std::move(outcome));
-  };
-  run.commit(is_own(rule) ? std::move(done) : keyspaces_->awaited(rule.epoch, std::move(done)));
+  });
 }
 
 }  // namespace capstan::node

@@ -133,15 +133,9 @@ Reply MemberRemovals::completed(Removal& removal) const {
   MemberChangeResult& result = reply.body.emplace<MemberChangeResult>();
   result.member = removal.member.id;
   const cp::Engine* raft = engines_.gossip() == nullptr ? engines_.log() : nullptr;
-  for (Member& member : engines_.members()) {
-    PeerStatus& status = result.members.emplace_back();
-    status.id = member.id;
-    status.name = std::move(member.name);
-    status.peer_address = std::move(member.peer);
-    status.client_urls = std::move(member.client_urls);
-    status.self = member.id == config_.self;
-    status.learner = raft != nullptr && raft->raft().config().is_learner(member.id);
-    status.witness = member.witness;
+  for (const Member& member : engines_.members()) {
+    const bool learner = raft != nullptr && raft->raft().config().is_learner(member.id);
+    result.members.push_back(member_status(member, config_.self, learner));
   }
   if (raft == nullptr && engines_.gossip()->members().group().find(result.member)->forced) {
     reply.detail = removal.member.name + " became unreachable: its unreplicated writes are lost";

@@ -5,7 +5,7 @@
 
 #include "ap/replica/cell.h"
 #include "core/util/limits.h"
-#include "node/machine/orphan_mutants.h"
+#include "node/machine/mutants.h"
 #include "node/machine/orphan_report.h"
 #include "node/machine/requests.h"
 

@@ -58,10 +58,10 @@ bool ModeSwitch::advance(const KeyspaceRule& rule, ap::Engine* engine,
 void ModeSwitch::report(const KeyspaceRule& rule) {
   const auto known = std::ranges::find(rule.copies, self_, &CopyReport::member);
   if (known != rule.copies.end() && *known == *copy_) return;
-  steps_.say({.kind = KeyspaceStep::Kind::kReport,
-              .prefix = rule.prefix,
-              .about = rule.asked(),
-              .copy = *copy_});
+  steps_.submit(log_, KeyspaceStep{.kind = KeyspaceStep::Kind::kReport,
+                                   .prefix = rule.prefix,
+                                   .about = rule.asked(),
+                                   .copy = *copy_});
 }
 
 // Is one of these still making ready for AP mode? Who has said nothing new for a while is not
@@ -82,7 +82,7 @@ void ModeSwitch::lead(const KeyspaceRule& rule, Now now) {
   switch (phase_of(rule)) {
     case SwitchPhase::kCopyToAp:
       step.kind = KeyspaceStep::Kind::kLeave;
-      if (!awaits_copies(rule, step.members, now)) steps_.say(std::move(step));
+      if (!awaits_copies(rule, step.members, now)) steps_.submit(log_, std::move(step));
       return;
     case SwitchPhase::kApStarting:
     case SwitchPhase::kAp:
@@ -124,7 +124,7 @@ void ModeSwitch::fence(const KeyspaceRule& rule, KeyspaceStep step, Micros elaps
     give_up(rule, "its rows change faster than they can be copied to the Raft log");
   } else if (carry(rule)) {
     step.kind = KeyspaceStep::Kind::kFence;
-    steps_.say(std::move(step));
+    steps_.submit(log_, std::move(step));
   }
 }
 
@@ -137,7 +137,7 @@ void ModeSwitch::cut_over(const KeyspaceRule& rule, KeyspaceStep step, Micros el
     step.kind = KeyspaceStep::Kind::kArrive;
     step.batch = carried_.batches;
     step.siblings_dropped = carried_.dropped.size();
-    steps_.say(std::move(step));
+    steps_.submit(log_, std::move(step));
   }
 }
 
@@ -154,14 +154,16 @@ void ModeSwitch::release_rows(const KeyspaceRule& rule, KeyspaceStep step) {
     return;
   }
   step.kind = KeyspaceStep::Kind::kForget;
-  steps_.say(std::move(step));
+  steps_.submit(log_, std::move(step));
 }
 
 // ---- Into the log -------------------------------------------------------------------------------
 
 void ModeSwitch::give_up(const KeyspaceRule& rule, const std::string& why) {
   trace(Level::kWarn, "keyspace_stays", "\"" + rule.prefix + "\" stays in AP mode: " + why);
-  steps_.say({.kind = KeyspaceStep::Kind::kAbort, .prefix = rule.prefix, .about = rule.asked()});
+  steps_.submit(
+      log_, KeyspaceStep{
+                .kind = KeyspaceStep::Kind::kAbort, .prefix = rule.prefix, .about = rule.asked()});
 }
 
 // What goes with one entry.
@@ -246,7 +248,7 @@ bool ModeSwitch::carry(const KeyspaceRule& rule) {
   }
   if (batch.bytes > 0 || carried_.batches == 0) {
     batch.step.batch = carried_.batches++;
-    steps_.say(std::move(batch.step));
+    steps_.submit(log_, std::move(batch.step));
     return false;
   }
   goes_on_ = true;
@@ -359,7 +361,9 @@ void ModeSwitch::clear_group(const KeyspaceRule& rule) {
              keyspaces.rules().all().end()) {
     return;  // it is about to open here
   }
-  steps_.say({.kind = KeyspaceStep::Kind::kForget, .prefix = rule.prefix, .about = rule.epoch});
+  steps_.submit(
+      log_, KeyspaceStep{
+                .kind = KeyspaceStep::Kind::kForget, .prefix = rule.prefix, .about = rule.epoch});
 }
 
 }  // namespace capstan::node

@@ -27,14 +27,14 @@
 #include "core/api/keyspace.h"
 #include "core/util/time.h"
 #include "cp/engine/engine.h"
-#include "node/machine/log_steps.h"
+#include "node/machine/requests.h"
 
 namespace capstan::node {
 
 class ModeSwitch {
  public:
   // The engine outlives it.
-  ModeSwitch(cp::Engine& log, MemberId self) : log_(log), self_(self), steps_(log) {}
+  ModeSwitch(cp::Engine& log, MemberId self) : log_(log), self_(self) {}
 
   // Once a turn, with the rule as it is now. `engine`: of its group, or the one that it is a part
   // of, once there is one. `copy`: what this node can say of its copy, where it is asked. True:
@@ -73,7 +73,7 @@ class ModeSwitch {
   std::vector<CopyReport> heard_;   // leader: what members that make ready have said
   Micros heard_at_ = 0;             // and when that was news
   std::uint64_t log_is_empty_ = 0;  // leader: nothing was left there, at this version of the rules
-  LogSteps steps_;
+  InternalRequests steps_;
   // Into the log go all rows first, then what it has too much, if somebody else has carried before,
   // and from then on only what changes. Where members are left out, before that the outlines by
   // which they can tell later what they alone had (node/machine/orphans.h).

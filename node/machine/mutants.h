@@ -17,6 +17,34 @@ CAPSTAN_NODE_MUTANT(backup_omits_warnings);   // a backup of a lagging member ha
 CAPSTAN_NODE_MUTANT(leaving_leader_stays);    // a leader keeps its office during its handover
 CAPSTAN_NODE_MUTANT(unfilled_part_reported);  // a replica that is being rebuilt confirms a fence
 
+// Orphans and misrouted writes
+CAPSTAN_NODE_MUTANT(orphan_ttl_dropped);      // an excluded member does not report its TTLs
+CAPSTAN_NODE_MUTANT(orphan_delete_dropped);   // nor its delete of another member's orphan
+CAPSTAN_NODE_MUTANT(misrouted_hidden);        // misrouted writes stay in their store
+CAPSTAN_NODE_MUTANT(misrouted_while_moving);  // rows are evicted before their keyspace has them
+CAPSTAN_NODE_MUTANT(late_writes_deleted);     // a store that ended is deleted in any case
+CAPSTAN_NODE_MUTANT(stop_keeps_orphans);      // a graceful stop does not wait for their report
+CAPSTAN_NODE_MUTANT(stop_before_handover);    // it stops following the rules before the handover
+CAPSTAN_NODE_MUTANT(stop_during_switch);      // it does not wait for a switch that excludes it
+
+// The lifecycle
+CAPSTAN_NODE_MUTANT(founds_alone);              // an empty AP node founds without a majority
+CAPSTAN_NODE_MUTANT(founds_version_1);          // founding leaves the cluster version at 1
+CAPSTAN_NODE_MUTANT(empty_is_filled);           // the stores of a new disk count as filled
+CAPSTAN_NODE_MUTANT(fill_forgotten);            // a restart ends the fill
+CAPSTAN_NODE_MUTANT(old_copy_serves);           // a replica that lacks stable writes keeps serving
+CAPSTAN_NODE_MUTANT(duplicate_admitted);        // a second process replaces the link of the first
+CAPSTAN_NODE_MUTANT(second_cluster);            // a member that founded again keeps its own cluster
+CAPSTAN_NODE_MUTANT(removed_stays);             // a removed member does not exit
+CAPSTAN_NODE_MUTANT(loss_unnoticed);            // no alarm for writes that went with a disk
+CAPSTAN_NODE_MUTANT(damaged_record_trusted);    // the stores count as filled after such damage
+CAPSTAN_NODE_MUTANT(outdated_keyspace_serves);  // keyspaces take writes during a log recovery
+CAPSTAN_NODE_MUTANT(rollback_noticed_late);     // they do until the next tick
+CAPSTAN_NODE_MUTANT(former_replica_trusted);    // a replica that has left proves a peer outdated
+CAPSTAN_NODE_MUTANT(removed_member_rebuilds);   // a removed member is told that it lacks data
+CAPSTAN_NODE_MUTANT(new_log_not_awaited);       // a new disk is ready before it has its vote
+CAPSTAN_NODE_MUTANT(unacknowledged_is_loss);    // a write that its origin never stored counts
+
 #undef CAPSTAN_NODE_MUTANT
 
 }  // namespace capstan::node::mutants

@@ -11,7 +11,7 @@
 #include "core/util/limits.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
-#include "node/machine/orphan_mutants.h"
+#include "node/machine/mutants.h"
 
 namespace capstan::node {
 

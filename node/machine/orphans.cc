@@ -16,12 +16,12 @@ bool Orphans::tell(const KeyspaceRule& rule, const ap::Engine* copy, Micros wall
                                       : report_->empty(keyspaces, rule);
   if (!step.last) {
     if (step.counters.empty()) return true;
-    steps_.say(std::move(step));
+    steps_.submit(log_, std::move(step));
     return false;
   }
   report_.reset();
   *completion = Completion::kPending;
-  steps_.say(std::move(step), [completion](bool applied) {
+  steps_.submit(log_, std::move(step), [completion](bool applied) {
     *completion = applied ? Completion::kApplied : Completion::kNone;
   });
   return false;
@@ -54,7 +54,7 @@ void Orphans::lead(const KeyspaceRule& rule) {
     step.batch = log_.keyspaces().told(rule);
     step.orphans.push_back(Orphan{.member = *gone});  // so that people hear of it
     step.last = true;
-    return steps_.say(std::move(step));
+    return steps_.submit(log_, std::move(step));
   }
   if (!rule.without.empty() || nothing_left_ == rule.epoch) return;
   if (!log_.keyspaces().holds_outlines(rule)) {
@@ -62,7 +62,7 @@ void Orphans::lead(const KeyspaceRule& rule) {
     return;
   }
   step.kind = KeyspaceStep::Kind::kForget;
-  steps_.say(std::move(step));
+  steps_.submit(log_, std::move(step));
 }
 
 }  // namespace capstan::node

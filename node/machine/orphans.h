@@ -18,8 +18,8 @@
 #include "core/api/keyspace.h"
 #include "core/api/request.h"
 #include "cp/engine/engine.h"
-#include "node/machine/log_steps.h"
 #include "node/machine/orphan_report.h"
+#include "node/machine/requests.h"
 
 namespace capstan::node {
 
@@ -29,7 +29,7 @@ class Orphans {
   enum class Completion : std::uint8_t { kNone, kPending, kApplied };
 
   // The engine outlives it.
-  Orphans(cp::Engine& log, MemberId self) : log_(log), self_(self), steps_(log) {}
+  Orphans(cp::Engine& log, MemberId self) : log_(log), self_(self) {}
 
   // Once a turn, with a rule that names this member as left out. `copy`: of the group that ended;
   // null: there never was one here. True: there is more to do at once.
@@ -47,7 +47,7 @@ class Orphans {
   std::optional<OrphanReport> report_;
   Micros retry_ttls_at_ = 0;
   Epoch nothing_left_;  // leader: of this keyspace there are no outlines
-  LogSteps steps_;
+  InternalRequests steps_;
   struct Submitted {
     int open = 0;
     bool refused = false;

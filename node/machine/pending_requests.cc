@@ -23,6 +23,7 @@ void PendingRequests::release(Ticket& ticket, std::optional<Outcome> outcome) {
   const Load load = std::exchange(ticket.load, {});
   CAPSTAN_ASSERT(load_.requests >= load.requests && load_.bytes >= load.bytes);
   load_ = {load_.requests - load.requests, load_.bytes - load.bytes};
+  ticket.group_pin.reset();
   if (const auto phase = std::exchange(ticket.phase, std::nullopt)) {
     writes_.answered(ticket.epoch, *phase, outcome, load.requests);
   }

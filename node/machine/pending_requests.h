@@ -27,6 +27,7 @@ class PendingRequests {
     Epoch epoch = {};
     Load load = {};
     std::optional<WriteAccounts::Phase> phase = {};  // of a client's write to keys
+    std::shared_ptr<void> group_pin = {};            // see KeyspaceGroups::pin()
   };
 
   // `node` outlives the object.

@@ -2,12 +2,11 @@
 #pragma once
 
 #include <functional>
+#include <memory>
 #include <string>
 #include <utility>
 
-#include "core/api/reply.h"
-#include "core/api/request.h"
-#include "core/util/time.h"
+#include "engine/engine.h"
 
 namespace capstan::node {
 
@@ -20,6 +19,30 @@ inline Request internal_request(RequestBody body) {
   request.body = std::move(body);
   return request;
 }
+
+// Tracks the internal requests of one component. Their answers may outlive the object.
+class InternalRequests {
+ public:
+  void submit(Engine& engine, RequestBody body, std::function<void(bool applied)> done = nullptr) {
+    ++state_->open;
+    engine.submit(internal_request(std::move(body)),
+                  [state = state_, done = std::move(done)](const Reply& reply) {
+                    --state->open;
+                    state->refused = state->refused || reply.outcome != Outcome::kOk;
+                    if (done) done(reply.outcome == Outcome::kOk);
+                  });
+  }
+  bool waits() const { return state_->open > 0; }
+  // Whether a request has failed or had an unknown outcome since the last call.
+  bool take_refused() { return std::exchange(state_->refused, false); }
+
+ private:
+  struct State {
+    int open = 0;
+    bool refused = false;
+  };
+  std::shared_ptr<State> state_ = std::make_shared<State>();
+};
 
 inline Reply shutting_down(const std::string& node_name) {
   return refused(Reason::kShuttingDown,

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "node/machine/requests.h"
-
 namespace capstan::node {
 namespace {
 
@@ -62,20 +60,19 @@ void WriteAccounts::look(const KeyspaceRules& rules, MemberId self) {
 void WriteAccounts::advance(cp::Engine& log, MemberId self, const Serves& serves) {
   const std::uint64_t version = log.keyspaces().version();
   if (std::exchange(version_, version) != version) look(log.keyspaces().rules(), self);
-  if (*saying_ > 0) return;
+  if (requests_.waits()) return;
   for (const KeyspaceRule& rule : owed_) {
     const Writes &before = of_[rule.proof.from], &now = of_[rule.epoch];
     const bool settled = before.open == decltype(before.open){} &&
                          at(now.open, Phase::kArriving) == 0 && serves(rule);
     if (!settled) continue;
-    Request request = internal_request(KeyspaceStep{
+    const KeyspaceStep step{
         .kind = KeyspaceStep::Kind::kAccount,
         .prefix = rule.prefix,
         .about = rule.epoch,
         .writes = {self, at(before.answered, Phase::kSettled),
-                   sum(at(before.answered, Phase::kLeaving), at(now.answered, Phase::kArriving))}});
-    ++*saying_;
-    log.submit(std::move(request), [saying = saying_](const Reply&) { --*saying; });
+                   sum(at(before.answered, Phase::kLeaving), at(now.answered, Phase::kArriving))}};
+    requests_.submit(log, step);
   }
 }
 

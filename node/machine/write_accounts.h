@@ -9,13 +9,13 @@
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <memory>
 #include <optional>
 #include <vector>
 
 #include "core/api/keyspace.h"
 #include "core/api/reply.h"
 #include "cp/engine/engine.h"
+#include "node/machine/requests.h"
 
 namespace capstan::node {
 
@@ -49,7 +49,7 @@ class WriteAccounts {
   std::map<Epoch, Writes> of_;
   std::uint64_t version_ = 0;       // of the rules that were looked at
   std::vector<KeyspaceRule> owed_;  // in epochs that began while this node was there
-  std::shared_ptr<int> saying_ = std::make_shared<int>(0);
+  InternalRequests requests_;
 };
 
 }  // namespace capstan::node

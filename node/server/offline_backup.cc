@@ -15,9 +15,9 @@
 #include "datatypes/element.h"
 #include "node/config/exit_codes.h"
 #include "node/machine/orphan_report.h"
-#include "node/machine/recovered.h"
 #include "node/machine/stores.h"
 #include "node/server/entropy.h"
+#include "node/server/recovered.h"
 #include "node/server/store_repair.h"
 
 namespace capstan::node {

@@ -16,9 +16,9 @@
 #include "core/util/memory_limit.h"
 #include "core/util/trace.h"
 #include "node/config/exit_codes.h"
-#include "node/machine/recovered.h"
 #include "node/server/entropy.h"
 #include "node/server/loop_disk.h"
+#include "node/server/recovered.h"
 #include "node/server/store_repair.h"
 #include "node/server/store_scrub.h"
 

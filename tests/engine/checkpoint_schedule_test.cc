@@ -83,3 +83,24 @@ TEST_CASE("checkpoints: both memtables together stay within their limit") {
   CHECK(schedule.has_room(300, 100 * kSecond));
   CHECK(!schedule.has_room(450, 200 * kSecond));
 }
+
+TEST_CASE("checkpoint schedule: the stores of a node share the memtable sizes") {
+  EngineConfig config = member(1, 1);
+  config.memtable_bytes_max = 2100;
+  config.memtables = std::make_shared<MemtableUsage>();
+  CheckpointSchedule large(config), small(config);
+  CHECK(!large.due(800, 0));  // an idle store reserves nothing
+  {
+    CheckpointSchedule closed(config);
+    CHECK(!closed.due(100, 0));
+    CHECK(large.due(800, 0));
+  }
+  CHECK(!large.due(800, 0));
+  large.begun(900, 0);
+  CHECK(large.has_room(899, 0));
+  small.begun(800, 0);
+  CHECK(large.has_room(299, 0));
+  CHECK(!large.has_room(400, 0));
+  small.done(1);
+  CHECK(large.has_room(899, 1));
+}

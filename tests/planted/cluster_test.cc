@@ -7,9 +7,7 @@
 #include "ap/engine/mutants.h"
 #include "ap/wire/mutants.h"
 #include "cp/raft/mutants.h"
-#include "node/machine/lifecycle_mutants.h"
 #include "node/machine/mutants.h"
-#include "node/machine/orphan_mutants.h"
 #include "tests/sim/ap_scenarios.h"
 #include "tests/sim/keyspace_scenarios.h"
 
@@ -30,7 +28,7 @@ TEST_CASE("cluster mutants: a leaving leader gives up its office") {
 }
 
 TEST_CASE("cluster mutants: a new disk waits for its vote in a new Raft group") {
-  check_scenario_catches(node::lifecycle_mutants::new_log_not_awaited,
+  check_scenario_catches(node::mutants::new_log_not_awaited,
                          voters_are_replaced_during_log_creation);
 }
 
@@ -66,7 +64,7 @@ TEST_CASE("cluster mutants: no read returns an expired orphan") {
 }
 
 TEST_CASE("cluster mutants: a detected rollback ends AP writes at once") {
-  check_scenario_catches(node::lifecycle_mutants::rollback_noticed_late, old_copy_is_detected);
+  check_scenario_catches(node::mutants::rollback_noticed_late, old_copy_is_detected);
 }
 
 TEST_CASE("cluster mutants: a sync continues only while the server has its tombstones") {

@@ -1,7 +1,7 @@
 // Each scenario holds with its rule of the lifecycle, and fails without it.
 #include <doctest/doctest.h>
 
-#include "node/machine/lifecycle_mutants.h"
+#include "node/machine/mutants.h"
 #include "tests/node/machine/lifecycle_cluster.h"
 
 namespace capstan::node {
@@ -16,7 +16,7 @@ void check_caught(bool& mutant, bool (*holds)(LifecycleCluster&)) {
 }
 
 TEST_CASE("lifecycle mutants: the founders choose the cluster version") {
-  check_caught(lifecycle_mutants::founds_version_1, [](LifecycleCluster& cluster) {
+  check_caught(mutants::founds_version_1, [](LifecycleCluster& cluster) {
     LifecycleNode &n1 = cluster.add_empty(1), &n2 = cluster.add_empty(2);
     cluster.link(n1, n2);
     cluster.run(kSecond);
@@ -25,7 +25,7 @@ TEST_CASE("lifecycle mutants: the founders choose the cluster version") {
 }
 
 TEST_CASE("lifecycle mutants: a fill outlasts a restart") {
-  check_caught(lifecycle_mutants::fill_forgotten, [](LifecycleCluster& cluster) {
+  check_caught(mutants::fill_forgotten, [](LifecycleCluster& cluster) {
     LifecycleNode &n1 = cluster.add_filled(1), &n3 = cluster.add_empty(3);
     cluster.link(n1, n3);
     cluster.run(kSecond);
@@ -36,7 +36,7 @@ TEST_CASE("lifecycle mutants: a fill outlasts a restart") {
 }
 
 TEST_CASE("lifecycle mutants: an old copy is rebuilt") {
-  check_caught(lifecycle_mutants::old_copy_serves, [](LifecycleCluster& cluster) {
+  check_caught(mutants::old_copy_serves, [](LifecycleCluster& cluster) {
     LifecycleNode &n1 = cluster.add_filled(1), &copy = cluster.add_filled(3);
     copy.held = copy.stable = {};
     cluster.link(n1, copy);
@@ -46,7 +46,7 @@ TEST_CASE("lifecycle mutants: an old copy is rebuilt") {
 }
 
 TEST_CASE("lifecycle mutants: a replica that has left the group starts no rebuild") {
-  check_caught(lifecycle_mutants::former_replica_trusted, [](LifecycleCluster& cluster) {
+  check_caught(mutants::former_replica_trusted, [](LifecycleCluster& cluster) {
     LifecycleNode &n1 = cluster.add_filled(1), &n2 = cluster.add_filled(2);
     n2.held = n2.stable = {};
     n2.former_replica = n1.id;
@@ -57,7 +57,7 @@ TEST_CASE("lifecycle mutants: a replica that has left the group starts no rebuil
 }
 
 TEST_CASE("lifecycle mutants: a removed member starts no rebuild") {
-  check_caught(lifecycle_mutants::removed_member_rebuilds, [](LifecycleCluster& cluster) {
+  check_caught(mutants::removed_member_rebuilds, [](LifecycleCluster& cluster) {
     LifecycleNode &n1 = cluster.add_filled(1), &n3 = cluster.add_filled(3);
     n3.held = n3.stable = {};
     n1.members.present.pop_back();
@@ -70,7 +70,7 @@ TEST_CASE("lifecycle mutants: a removed member starts no rebuild") {
 }
 
 TEST_CASE("lifecycle mutants: a member that founded again stops") {
-  check_caught(lifecycle_mutants::second_cluster, [](LifecycleCluster& cluster) {
+  check_caught(mutants::second_cluster, [](LifecycleCluster& cluster) {
     cluster.mode = Mode::kCp;
     LifecycleNode &n2 = cluster.add_filled(2), &n1 = cluster.add_empty(1, 1);
     n1.facts.founders = {n1.disk};
@@ -82,7 +82,7 @@ TEST_CASE("lifecycle mutants: a member that founded again stops") {
 }
 
 TEST_CASE("lifecycle mutants: the loss of the only copy raises the alarm") {
-  check_caught(lifecycle_mutants::loss_unnoticed, [](LifecycleCluster& cluster) {
+  check_caught(mutants::loss_unnoticed, [](LifecycleCluster& cluster) {
     LifecycleNode &n1 = cluster.add_filled(1), &n2 = cluster.add_empty(2, 2);
     cluster.link(n1, n2);
     cluster.run(kSecond);
@@ -95,7 +95,7 @@ TEST_CASE("lifecycle mutants: the loss of the only copy raises the alarm") {
 }
 
 TEST_CASE("lifecycle mutants: a write that its origin lost in a crash raises no alarm") {
-  check_caught(lifecycle_mutants::unacknowledged_is_loss, [](LifecycleCluster& cluster) {
+  check_caught(mutants::unacknowledged_is_loss, [](LifecycleCluster& cluster) {
     LifecycleNode &n1 = cluster.add_filled(1, 2), &origin = cluster.add_filled(2, 2);
     n1.held.raise({origin.disk, 1}, {8});
     cluster.link(n1, origin);
@@ -109,7 +109,7 @@ TEST_CASE("lifecycle mutants: a write that its origin lost in a crash raises no 
 }
 
 TEST_CASE("lifecycle mutants: keyspaces take no writes while the CP store recovers") {
-  check_caught(lifecycle_mutants::outdated_keyspace_serves, [](LifecycleCluster& cluster) {
+  check_caught(mutants::outdated_keyspace_serves, [](LifecycleCluster& cluster) {
     LifecycleNode& node = cluster.add_filled(1);
     CHECK_FALSE(node.lifecycle.keyspace_write_refusal());
     node.facts.log_recovering = true;

@@ -6,9 +6,7 @@
 #include "ap/wire/mutants.h"
 #include "core/util/mutants.h"
 #include "cp/raft/mutants.h"
-#include "node/machine/lifecycle_mutants.h"
 #include "node/machine/mutants.h"
-#include "node/machine/orphan_mutants.h"
 
 namespace capstan::sim {
 
@@ -65,19 +63,19 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(node::mutants, late_writes_deleted),
     CAPSTAN_SWITCH(ap::mutants, stop_keeps_repairs),
     CAPSTAN_SWITCH(node::mutants, misrouted_while_moving),
-    CAPSTAN_SWITCH(node::lifecycle_mutants, founds_alone),
-    CAPSTAN_SWITCH(node::lifecycle_mutants, founds_version_1),
-    CAPSTAN_SWITCH(node::lifecycle_mutants, empty_is_filled),
-    CAPSTAN_SWITCH(node::lifecycle_mutants, fill_forgotten),
-    CAPSTAN_SWITCH(node::lifecycle_mutants, old_copy_serves),
-    CAPSTAN_SWITCH(node::lifecycle_mutants, duplicate_admitted),
-    CAPSTAN_SWITCH(node::lifecycle_mutants, second_cluster),
-    CAPSTAN_SWITCH(node::lifecycle_mutants, removed_stays),
-    CAPSTAN_SWITCH(node::lifecycle_mutants, loss_unnoticed),
-    CAPSTAN_SWITCH(node::lifecycle_mutants, unacknowledged_is_loss),
-    CAPSTAN_SWITCH(node::lifecycle_mutants, damaged_record_trusted),
-    CAPSTAN_SWITCH(node::lifecycle_mutants, outdated_keyspace_serves),
-    CAPSTAN_SWITCH(node::lifecycle_mutants, new_log_not_awaited),
+    CAPSTAN_SWITCH(node::mutants, founds_alone),
+    CAPSTAN_SWITCH(node::mutants, founds_version_1),
+    CAPSTAN_SWITCH(node::mutants, empty_is_filled),
+    CAPSTAN_SWITCH(node::mutants, fill_forgotten),
+    CAPSTAN_SWITCH(node::mutants, old_copy_serves),
+    CAPSTAN_SWITCH(node::mutants, duplicate_admitted),
+    CAPSTAN_SWITCH(node::mutants, second_cluster),
+    CAPSTAN_SWITCH(node::mutants, removed_stays),
+    CAPSTAN_SWITCH(node::mutants, loss_unnoticed),
+    CAPSTAN_SWITCH(node::mutants, unacknowledged_is_loss),
+    CAPSTAN_SWITCH(node::mutants, damaged_record_trusted),
+    CAPSTAN_SWITCH(node::mutants, outdated_keyspace_serves),
+    CAPSTAN_SWITCH(node::mutants, new_log_not_awaited),
     {"30", &mutants::no_directory_sync},
     {"31", &mutants::rot_cut_as_torn},
     {"33", &mutants::sync_error_ignored},

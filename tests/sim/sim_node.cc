@@ -9,6 +9,7 @@
 #include "core/util/check.h"
 #include "core/util/hash.h"
 #include "cp/engine/engine.h"
+#include "tests/sim/batched_request.h"
 #include "tests/sim/oversized_writer.h"
 #include "tests/sim/state_report.h"
 #include "tests/support/copied_base.h"
@@ -457,7 +458,8 @@ void SimNode::submit(Request request, Answer answer) {
   Caller& caller = request.caller;
   if (caller.token.empty() && caller.certificate_name.empty()) caller = kRootUser;
   if (world_.prints_notes()) answer = traced(world_, name(), request, std::move(answer));
-  post([r = std::move(request), a = std::move(answer)](node::Machine& machine) mutable {
+  post([this, r = std::move(request), a = std::move(answer)](node::Machine& machine) mutable {
+    if (number() % 2 == 1 && run_in_batch(machine, r, a)) return counters_.add("batched command");
     machine.submit(std::move(r), std::move(a));
   });
 }

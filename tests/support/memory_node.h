@@ -58,6 +58,7 @@ class MemoryNode final : private node::Stores, private node::PeerSender {
     disks_.clear();
   }
   node::Machine& machine() { return *machine_; }
+  sim::FakeDisk& default_disk() { return disks_.front(); }
 
   // Runs one turn per tick until `done` holds. Returns false after `limit`.
   bool run_until(const std::function<bool()>& done, Micros limit = 20 * kSecond) {

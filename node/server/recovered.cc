@@ -1,4 +1,4 @@
-#include "node/machine/recovered.h"
+#include "node/server/recovered.h"
 
 #include <utility>
 

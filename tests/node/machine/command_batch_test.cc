@@ -1,0 +1,198 @@
+// Redis pipelines on a real machine, with and without batches (core/api/command_batch.h).
+#include <doctest/doctest.h>
+
+#include <map>
+#include <string>
+#include <tuple>
+#include <vector>
+
+#include "core/util/random.h"
+#include "tests/net/resp/resp_script.h"
+#include "tests/support/memory_node.h"
+
+namespace capstan::node {
+namespace {
+
+struct PipelineNode final : RequestObserver {
+  explicit PipelineNode(Mode mode, bool batches = true) : node(mode) {
+    node.config.engine.checkpoint_interval = kSecond;
+    node.start();
+    REQUIRE(node.settle());
+    client.handler.execute = [this](Request&& request, Answer answer) {
+      const Sequencing given = node.machine().submit(std::move(request), std::move(answer), this);
+      client.handler.changes_mode = given == Sequencing::kNone;
+      client.handler.mode = given == Sequencing::kTotal ? Mode::kAp : Mode::kCp;
+    };
+    if (!batches) return;
+    client.handler.execute_batch = [this](Caller&& caller, Epoch epoch, CommandBatch& batch) {
+      node.machine().run_batch(std::move(caller), epoch, batch, this);
+    };
+  }
+
+  void begin(const RequestSample& /*sample*/) override {}
+  void finish(const RequestSample& sample, const Reply& reply, Micros /*now*/,
+              const KeyspaceRules& /*rules*/) override {
+    counts[{sample.op, sample.writes, reply.outcome, reply.reason, reply.epoch}] += sample.count;
+  }
+
+  // Sends the commands in one piece, and returns the replies that arrive within `time`.
+  std::string run(const std::string& commands, Micros time = kSecond) {
+    node.post([&] { client.session->receive(commands); });
+    for (; time > 0; time -= kTick) {
+      node.post([this] { replies += client.hear(); });
+      node.run_until([] { return false; }, kTick);
+    }
+    return std::exchange(replies, {});
+  }
+  void create(const std::string& prefix, Mode mode, MergeRule merge) {
+    const KeyspaceRequest request{KeyspaceRequest::Action::kCreate, {prefix, mode, merge}};
+    REQUIRE(node.ask(request).outcome == Outcome::kOk);
+    REQUIRE(node.settle());
+  }
+  // The user "u" can read all keys below "n", and write those in "a/".
+  void enable_authentication() {
+    using enum AuthRequest::Action;
+    for (const AuthRequest& step :
+         std::vector<AuthRequest>{{kAddUser, "root", "", "hash"},
+                                  {kGrantRole, "root", "root"},
+                                  {kAddUser, "u", "", "hash"},
+                                  {kAddRole, "", "r"},
+                                  {kGrantRole, "u", "r"},
+                                  {.action = kGrantPermission,
+                                   .role = "r",
+                                   .permission = {Permission::Kind::kRead, {"a", "n"}}},
+                                  {.action = kGrantPermission,
+                                   .role = "r",
+                                   .permission = {Permission::Kind::kWrite, {"a/", "a0"}}},
+                                  {kEnable, "", "", std::string(kAuthKeyBytes, 'k')}}) {
+      REQUIRE(node.ask(step).outcome == Outcome::kOk);
+    }
+  }
+
+  capstan::test::MemoryNode node;
+  net::RespScript client{Mode::kAp};
+  std::string replies;
+  std::map<std::tuple<traits::Metric, bool, Outcome, Reason, Epoch>, std::size_t> counts;
+};
+
+std::string random_pipeline(Rng& rng) {
+  const std::vector<std::string> commands{"get @",
+                                          "GET @",
+                                          "set @ 5",
+                                          "SET @ text",
+                                          "incr @",
+                                          "decrby @ 3",
+                                          "append @ 1",
+                                          "getdel @",
+                                          "hset @ f 1",
+                                          "hget @ f",
+                                          "hdel @ f",
+                                          "hincrby @ f 2",
+                                          "sadd @ a b",
+                                          "srem @ a b",
+                                          "sismember @ a",
+                                          "zadd @ 1.5 m",
+                                          "zscore @ m",
+                                          "zincrby @ 1 m",
+                                          "zrem @ m",
+                                          "persist @",
+                                          "del @",
+                                          "pexpire @ 1500",
+                                          "get @ @",
+                                          "set @ 1 px 1500",
+                                          "hset @ f 1 g",
+                                          "mget @",
+                                          "get \"\"",
+                                          "incrbyfloat @ 0.5",
+                                          "multi\r\nincr @\r\nexec"};
+  const std::vector<std::string> prefixes{"a/", "a/", "a/", "k", "k", "n/", "c/"};
+  std::string pipeline, prefix;
+  for (std::uint64_t left = 1 + rng.below(24); left > 0; --left) {
+    if (prefix.empty() || rng.chance(0.15)) prefix = prefixes[rng.below(prefixes.size())];
+    const std::string key = prefix + std::to_string(rng.below(3));
+    for (const char c : commands[rng.below(commands.size())]) {
+      pipeline += c == '@' ? key : std::string(1, c);
+    }
+    pipeline += "\r\n";
+  }
+  return pipeline;
+}
+
+}  // namespace
+
+TEST_CASE("command batch: replies and metrics equal those of single requests") {
+  for (const Mode mode : {Mode::kAp, Mode::kCp}) {
+    PipelineNode batched(mode), single(mode, false);
+    for (PipelineNode* each : {&batched, &single}) {
+      each->create("a/", Mode::kAp, MergeRule::kLww);
+      each->create("n/", Mode::kAp, MergeRule::kCounter);
+      each->create("c/", Mode::kCp, MergeRule::kNone);
+    }
+    const std::map<int, std::string> settings{{40, "hello 3\r\n"},
+                                              {60, "capstan epoch 1\r\n"},
+                                              {70, "capstan epoch 0\r\n"},
+                                              {110, "auth u p\r\n"}};
+    Rng rng(1);
+    for (int round = 0; round < 160; ++round) {
+      for (PipelineNode* each : {&batched, &single}) {
+        if (round == 100) each->enable_authentication();
+        if (round == 150) each->node.ask(AuthRequest{AuthRequest::Action::kRevokeRole, "u", "r"});
+      }
+      const std::string pipeline =
+          settings.contains(round) ? settings.at(round) : random_pipeline(rng);
+      INFO("round ", round, ": ", pipeline);
+      REQUIRE(batched.run(pipeline) == single.run(pipeline));
+      REQUIRE(batched.run("capstan outcome\r\n", kTick) ==
+              single.run("capstan outcome\r\n", kTick));
+    }
+    CHECK((batched.counts == single.counts));
+    CHECK(batched.client.handler.handled + 400 < single.client.handler.handled);
+    CHECK(batched.client.context.counts.resp_requests ==
+          single.client.context.counts.resp_requests);
+    CHECK(batched.client.session->account().usage().total() == 0);
+    CHECK(batched.client.session->requests_in_flight() == 0);
+    CHECK(batched.node.machine().pending() == 0);
+  }
+}
+
+TEST_CASE("command batch: a stalled disk makes each write unknown, and leaves the reads alone") {
+  const std::string pipeline = "get a\r\nset a 1\r\nget a\r\nsrem s x\r\nincr a\r\nget a\r\n";
+  PipelineNode batched(Mode::kAp), single(Mode::kAp, false);
+  for (PipelineNode* each : {&batched, &single}) {
+    each->node.default_disk().held = true;
+    CHECK(each->run(pipeline) == "$-1\r\n");
+  }
+  const std::string replies = batched.run("", 60 * kSecond);
+  CHECK(replies.starts_with("-UNKNOWN"));
+  CHECK(replies.contains("\r\n$1\r\n1\r\n:0\r\n-UNKNOWN"));
+  CHECK(replies == single.run("", 60 * kSecond));
+  CHECK(batched.client.handler.handled == 0);
+  CHECK(batched.client.session->account().usage().total() == 0);
+  CHECK(batched.run("set a 1\r\n").starts_with("-TRYAGAIN"));
+}
+
+TEST_CASE("command batch: a pipeline keeps its order while its keyspace switches mode") {
+  PipelineNode server(Mode::kCp);
+  server.create("a/", Mode::kAp, MergeRule::kLww);
+  std::string replies, expected;
+  int count = 0;
+  for (const Mode mode : {Mode::kCp, Mode::kAp, Mode::kCp}) {
+    server.node.post([&] {
+      const KeyspaceRule rule{"a/", mode, mode == Mode::kAp ? MergeRule::kLww : MergeRule::kNone};
+      server.node.machine().submit(
+          internal_request(KeyspaceRequest{KeyspaceRequest::Action::kSwitch, rule}),
+          [](Reply&&) {});
+    });
+    for (int turn = 0; turn < 100; ++turn) {
+      const std::string number = ":" + std::to_string(++count) + "\r\n";
+      const bool reads = turn % 7 == 0;
+      replies += server.run(reads ? "append a/k x\r\nstrlen a/k\r\n" : "append a/k x\r\n", kTick);
+      expected += reads ? number + number : number;
+    }
+    replies += server.run("", 5 * kSecond);
+    REQUIRE(server.node.machine().rules().of("a/").mode == mode);
+  }
+  CHECK(replies == expected);
+}
+
+}  // namespace capstan::node
