@@ -34,7 +34,7 @@ void Additions::insert(const Dot& dot, const Dot& next) {
   constexpr std::uint64_t kFarthest = std::numeric_limits<std::uint32_t>::max();
   const std::uint64_t later = next.sequence.value - dot.sequence.value;
   chunk[dot.sequence.value % kChunkWrites] = static_cast<std::uint32_t>(std::min(later, kFarthest));
-  unsaved_.insert(id);
+  if (unsaved_.empty() || *unsaved_.rbegin() != id) unsaved_.insert(id);
 }
 
 bool Additions::contains(const Dot& dot) const {

@@ -166,9 +166,11 @@ Dot LocalWriter::add(const std::string& key, const Amount& by, CounterKind kind)
       cells_.books().counted(slot.dot(), dot);
     }
   }
-  Update update;
+  // Its memory is reused. finish_write() packs it before the job can be suspended.
+  thread_local Update update;
   update.counts = true;
   update.stamp = causal_.draw_stamp();
+  update.counter.drop([](const CounterSlot&) { return true; });
   update.counter.take(*cell.counter.find(dot.actor));
   finish_write(bucket, key, std::move(cell), old, update);
   return dot;
