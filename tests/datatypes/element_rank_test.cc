@@ -242,11 +242,18 @@ TEST_CASE("ranks: a small collection has no index rows, even if it was large") {
   fill_collections(store, kRankIndexBuildSize - 1);
   store.build_indexes();
   CHECK(index_rows() == 0);
-  for (const bool built : {false, true}) {
+  for (const bool built : {true, false}) {
     const std::size_t size = built ? 400 : kRankIndexEagerSize;
     fill_collections(store, size);
     if (built) store.build_indexes();
     CHECK(index_rows() > 0);
+    // DEL would leave a large collection to the background removal, which this store lacks.
+    if (!built) {
+      for (const std::string& field : texts_of(store.run({"hkeys", "h"}))) {
+        store.run({"hdel", "h", field});
+      }
+      store.run({"zpopmin", "lex", std::to_string(size)});
+    }
     for (const char* key : {"h", "lex"}) store.run({"del", key});
     store.run({"spop", "s", "1", std::to_string(size - 50)});
     store.run({"zpopmin", "z", std::to_string(size - 50)});
