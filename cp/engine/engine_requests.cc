@@ -278,6 +278,7 @@ void Engine::State::answer_member_change(const Config& applied) {
   out.replicas_all = static_cast<int>(applied.voters.size());
   out.replicas_have = static_cast<int>(quorum_of(applied.voters.size()));
   std::vector<PeerStatus> list;
+  list.reserve(applied.members.size());
   for (const Member& member : applied.members) {
     list.push_back(member_status(member, config.self, applied.is_learner(member.id)));
   }
