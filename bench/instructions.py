@@ -5,17 +5,21 @@ Each load runs on a new node under Callgrind, with a sync before every reply. It
 open on each of 8 connections, and uses 10,000 existing keys and values of 256 bytes. The Redis
 commands are those of `redis-benchmark -r 10000`, and redis-server gets them too. A figure is the
 lowest of three windows, which excludes a checkpoint that the timer starts.
+
+With --check, the exit code is 1 if a count is more than 10 % above its value in instructions.json.
 """
 
 import argparse
 import contextlib
 import json
+import platform
 import random
 import shutil
 import subprocess
+import sys
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from servers import HOST, Client, Server, running
@@ -29,6 +33,7 @@ COMMANDS = {
     "HSET": "HSET myhash element:{key:012} {value}",
     "ZADD": "ZADD myzset {score} element:{key:012}",
 }
+RECORDED, TOLERANCE = Path(__file__).with_suffix(".json"), 1.1
 ALLOCATORS = ("malloc", "mallocx", "calloc", "realloc", "aligned_alloc", "posix_memalign",
               "operator new", "operator new[]")
 
@@ -67,10 +72,14 @@ class ProfiledServer:
     server: Server
     directory: Path
 
-    def cost(self, window: Callable[[], int]) -> Cost:
-        """`window` runs operations and returns their number."""
+    def cost(self, write_keys: Callable[[], object], window: Callable[[], int]) -> Cost:
+        """`window` runs operations and returns their number.
+
+        A checkpoint moves the keys to LMDB, where they cost more, so each window gets them again.
+        """
         costs = []
         for number in range(1, WINDOWS + 1):
+            write_keys()
             self.control("--zero")
             operations = window()
             self.control("--dump")
@@ -101,8 +110,8 @@ class Bench:
     def command(self, name: str, kind: str) -> Cost:
         with self.profiled(f"{kind}-{name}", kind) as node:
             load = CommandLoad(node.server.port)
-            load.write_all_keys("SET" if name == "GET" else name)
-            return node.cost(lambda: load.window(name))
+            return node.cost(lambda: load.write_all_keys("SET" if name == "GET" else name),
+                             lambda: load.window(name))
 
     def peer_apply(self) -> Cost:
         """The cost of a SET on the AP replica that receives it from its origin."""
@@ -110,8 +119,7 @@ class Bench:
             flags = ["--name=peer", f"--join={HOST}:{origin.port}"]
             with self.profiled("ap-apply", "ap", flags) as peer:
                 load = CommandLoad(origin.port, waits_for_peer=True)
-                load.write_all_keys("SET")
-                return peer.cost(lambda: load.window("SET"))
+                return peer.cost(lambda: load.write_all_keys("SET"), lambda: load.window("SET"))
 
     def grpc(self, operation: str) -> Cost:
         def window(*flags: str) -> int:
@@ -123,8 +131,12 @@ class Bench:
             return int(json.loads(output.splitlines()[-1])["ok"])
 
         with self.profiled(f"cp-{operation}", "cp") as node:
-            window("--preload")
-            return node.cost(window)
+            return node.cost(lambda: window("--preload"), window)
+
+    def cost(self, name: str) -> Cost:
+        if name in COMMANDS:
+            return self.command(name, "ap")
+        return self.peer_apply() if name == "apply" else self.grpc(name)
 
 
 class CommandLoad:
@@ -162,15 +174,40 @@ def measure(bench: Bench, names: Sequence[str]) -> None:
     print("| Operation | Instructions | Allocations | Instructions of Redis | Ratio |")
     print("|-|-|-|-|-|")
     for name in names:
-        reference = " | "
+        cost, reference = bench.cost(name), " | "
         if name in COMMANDS:
-            cost = bench.command(name, "ap")
             redis = bench.command(name, "redis").instructions
             reference = f"{redis:,} | {cost.instructions / redis:.1f}"
-        else:
-            cost = bench.peer_apply() if name == "apply" else bench.grpc(name)
         print(f"| {name} | {cost.instructions:,} | {cost.allocations:.1f} | {reference} |",
               flush=True)
+
+
+def has_regressed(cost: Cost, recorded: Cost) -> bool:
+    return (cost.instructions > TOLERANCE * recorded.instructions
+            or cost.allocations > TOLERANCE * recorded.allocations)
+
+
+def record(bench: Bench, names: Sequence[str]) -> None:
+    counts = json.loads(RECORDED.read_text())
+    for name in names:
+        counts.setdefault(platform.machine(), {})[name] = asdict(bench.cost(name))
+    RECORDED.write_text(json.dumps(counts, indent=2) + "\n")
+
+
+def check(bench: Bench, names: Sequence[str]) -> bool:
+    counts = json.loads(RECORDED.read_text()).get(platform.machine())
+    if counts is None:
+        print(f"skipped: {RECORDED.name} has no counts for {platform.machine()}")
+        print(f"0 passed, 0 failed, {len(names)} skipped")
+        return True
+    failed = 0
+    for name in names:
+        cost, recorded = bench.cost(name), Cost(**counts[name])
+        regressed = has_regressed(cost, recorded)
+        failed += regressed
+        print(f"{'FAILED' if regressed else 'ok'} {name}: {cost}, recorded {recorded}", flush=True)
+    print(f"{len(names) - failed} passed, {failed} failed, 0 skipped")
+    return failed == 0
 
 
 def main() -> None:
@@ -182,14 +219,20 @@ def main() -> None:
                         help="Redis commands in AP mode; apply: a SET on an AP peer; "
                              "put and get: gRPC in CP mode")
     parser.add_argument("--profiles", type=Path, help="keep the profiles in this directory")
+    action = parser.add_mutually_exclusive_group()
+    action.add_argument("--check", action="store_true", help="compare with the recorded counts")
+    action.add_argument("--record", action="store_true", help="replace the recorded counts")
     options = parser.parse_args()
-    for needed in (options.program, "valgrind", "redis-server"):
+    reference = [] if options.check or options.record else ["redis-server"]
+    for needed in (options.program, "valgrind", *reference):
         if not shutil.which(needed):
             parser.error(f"{needed} was not found")
 
     with tempfile.TemporaryDirectory() as temporary:
         bench = Bench(options.program, (options.profiles or Path(temporary)).resolve())
-        measure(bench, options.loads)
+        if options.check:
+            sys.exit(0 if check(bench, options.loads) else 1)
+        (record if options.record else measure)(bench, options.loads)
 
 
 if __name__ == "__main__":

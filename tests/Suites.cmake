@@ -240,6 +240,8 @@ foreach(release 0.1.0 0.2.0)
     REALTIME ${realtime_slots}
     COMMAND ${python} ${root}/tests/operations/release_suites.py ${program} /${release}/)
 endforeach()
+capstan_suite(bench/instructions LABELS integration long SECONDS 240 REALTIME ${realtime_slots}
+  COMMAND ${python} ${root}/bench/instructions.py ${program} --check)
 # These suites build a release in one directory.
 set_tests_properties(operations/upgrade_from_0.1.0 operations/tests_of_0.1.0
   PROPERTIES RESOURCE_LOCK release_0.1.0)
