@@ -30,6 +30,9 @@ class CommandBatch {
  public:
   virtual ~CommandBatch() = default;
 
+  // The levels that the client has set for all commands.
+  virtual Consistency consistency() const { return {}; }
+
   // Returns the first command without a result, or null at the end of the batch.
   virtual const BorrowedCommand* next() = 0;
 

@@ -18,6 +18,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/api/consistency.h"
 #include "core/api/group_id.h"
 #include "core/util/types.h"
 
@@ -161,6 +162,9 @@ struct KeyspaceRule {
   bool handed_over = false;
   std::vector<CopyReport> copies = {};  // as they have said since the epoch or the attempt began
   SwitchProof proof = {};
+  // The default levels of its requests. They need cluster version 3. A switch keeps them, unless it
+  // sets others, which apply from its start.
+  Consistency consistency = {};
   friend bool operator==(const KeyspaceRule&, const KeyspaceRule&) = default;
 
   // Who holds its keys: all CP rules share one log; each AP rule has a group of its own. What is to

@@ -291,6 +291,9 @@ struct StatusResult {
   std::uint64_t quota_bytes = 0;                     // the storage quota; 0: none
   int cluster_version = 1, max_cluster_version = 1;  // active, and supported by this node
   LifecycleStatus lifecycle;
+  Consistency consistency;  // of a request that sets no level
+  // The requests since the start, by ConsistencyLevel.
+  std::array<std::uint64_t, kConsistencyLevelNames.size()> requests_by_level = {};
 };
 struct MembersResult {
   std::vector<PeerStatus> members;
@@ -405,10 +408,12 @@ struct Reply {
   Mode mode = Mode::kCp;  // and epoch, of the keyspace that answered; the machine's to say
   Epoch epoch;            // 0: not said yet
   Durability durability = Durability::kSync;
+  ConsistencyLevel level = ConsistencyLevel::kUnset;  // that applied; kUnset: the request has none
   int replicas_have = 0, replicas_all = 0;  // writes: known to hold it at the time of the reply, of
   Micros age_at_least = -1;  // serializable reads without a leader: at least this old; -1: current
   ReplyBody body;
   std::shared_ptr<RangeStream> range = {};  // in place of a body: what is too long to be held
+  SharedBytes session = {};  // at the level `session`: the token for the client's next request
 };
 
 // Requests and replies pass many hands, and each is some hundred bytes: by reference, until

@@ -235,6 +235,7 @@ struct KeyspaceRequest {
     kDropOrphans,
     kObstacles,     // what the node asked has that keeps it from the rule's mode
     kCertificates,  // its rule in each epoch that began with a change of mode
+    kConfigure,     // replaces the rule's default consistency levels
   };
   Action action = Action::kList;
   // Its prefix, mode and what it is created with; dropped, with all its keys: its prefix.
@@ -395,6 +396,9 @@ struct Request {
   // Given by an asker who takes a long range slice by slice, as Reply::range: notes that there may
   // be more to take.
   std::function<void()> more_ready = {};
+  Consistency consistency = {};  // of the client; the defaults supply an unset part
+  Consistency levels = {};       // that the engine must give; the node sets them
+  bool wants_token = false;      // the protocol can return Reply::session
 };
 
 // The order that the node has given to a request, relative to the later requests of its connection.

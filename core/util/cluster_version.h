@@ -11,7 +11,8 @@ namespace capstan {
 enum class ClusterVersion : std::uint8_t {
   k1 = 1,  // Capstan 0.1.0, which does not negotiate
   k2 = 2,
-  kNewest = k2,
+  k3 = 3,  // quorum messages, and more settings in keyspace rules
+  kNewest = k3,
 };
 
 struct NodeVersions {

@@ -68,6 +68,7 @@ struct MachineConfig {
   SavedAccess access = {};
   LifecycleConfig lifecycle = {};
   bool authenticates_peers = true;  // otherwise enabling authentication logs a warning
+  Consistency consistency = {};     // the default levels; see engine/request_levels.h
 };
 
 inline GroupId default_group_id(Mode mode, const EngineConfig& config) {
