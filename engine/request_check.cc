@@ -138,7 +138,16 @@ Problem check(const AuthRequest& r) {
 
 Problem check(const KeyspaceRequest& r) {
   if (r.action == KeyspaceRequest::Action::kList) return std::nullopt;
-  if (r.rule.prefix.empty()) {
+  if (!r.rule.consistency.is_valid()) return Refusal{Reason::kInvalid, "invalid consistency level"};
+  if (r.action == KeyspaceRequest::Action::kCreate) {
+    if (const auto why = unsupported_in(r.rule.mode, r.rule.consistency)) {
+      return Refusal{Reason::kInvalid, std::string(*why)};
+    }
+  }
+  if (r.rule.prefix.empty() && r.rule.merge == MergeRule::kCounter) {
+    return Refusal{Reason::kInvalid, "the default keyspace cannot be limited to counters"};
+  }
+  if (r.rule.prefix.empty() && r.action <= KeyspaceRequest::Action::kDrop) {
     return Refusal{
         Reason::kInvalid,
         "a keyspace requires a prefix; keys outside all keyspaces use the cluster's mode"};
@@ -324,6 +333,13 @@ std::pair<ClusterVersion, std::string_view> required_version(const RequestBody& 
   const auto* change = std::get_if<MemberChangeRequest>(&body);
   if (change != nullptr && is_url_list(change->peer)) return {ClusterVersion::k2, "peer URL list"};
   const auto* keyspace = std::get_if<KeyspaceRequest>(&body);
+  if (keyspace != nullptr && is_write(body)) {
+    if (keyspace->rule.prefix.empty()) return {ClusterVersion::k3, "--default"};
+    if (!keyspace->rule.consistency.empty() ||
+        keyspace->action == KeyspaceRequest::Action::kConfigure) {
+      return {ClusterVersion::k3, "--consistency"};
+    }
+  }
   if (keyspace != nullptr && keyspace->rule.types.test(static_cast<std::size_t>(KeyType::kList))) {
     return {ClusterVersion::k2, "list"};
   }

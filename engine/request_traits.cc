@@ -1,8 +1,11 @@
 #include "engine/request_traits.h"
 
 #include <algorithm>
+#include <array>
+#include <string_view>
 
 #include "datatypes/data_command.h"
+#include "datatypes/data_elements.h"
 
 namespace capstan {
 
@@ -31,7 +34,36 @@ bool writes(const KeyspaceRequest& keyspace) {
          keyspace.action != kCertificates;
 }
 
+bool is_blind(const auto& /*other*/) { return false; }
+bool is_blind(const LeaseGrantRequest& grant) { return grant.id == 0; }
+bool is_blind(const PutRequest& put) {
+  return !put.prev_kv && !put.ignore_value && !put.ignore_lease && put.lease == 0;
+}
+bool is_blind(const DataRequest& command) {
+  constexpr auto kBlindCommands =
+      std::to_array<std::string_view>({"bounded.add", "decr", "decrby", "hincrby", "hincrbyfloat",
+                                       "hmset", "hset", "incr", "incrby", "incrbyfloat", "lpush",
+                                       "max.set", "min.set", "pfadd", "rpush", "sadd", "zincrby"});
+  const std::vector<std::string>& args = command.args;
+  const auto reads_key = [](const std::string& option) {
+    return std::ranges::any_of(std::array{"get", "keepttl", "nx", "xx", "gt", "lt"},
+                               [&](const char* word) { return data::is(option, word); });
+  };
+  if (args.front() == "set") return std::none_of(args.begin() + 3, args.end(), reads_key);
+  if (args.front() == "zadd") return std::none_of(args.begin() + 2, args.end(), reads_key);
+  return std::ranges::binary_search(kBlindCommands, args.front());
+}
+bool is_blind(const TxnRequest& txn) {
+  return txn.compare.empty() && std::ranges::all_of(txn.success, [](const RequestOp& op) {
+           return std::visit([](const auto& one) { return is_blind(one); }, op.op);
+         });
+}
+
 }  // namespace
+
+bool is_blind_write(const RequestBody& body) {
+  return std::visit([](const auto& request) { return is_blind(request); }, body);
+}
 
 bool is_write(const RequestBody& body) {
   if (const auto effect = traits_of(body).effect; effect != traits::kMayWrite) {

@@ -7,6 +7,15 @@ namespace capstan {
 
 // True if the request can change state. A transaction counts if either branch can.
 bool is_write(const RequestBody& body);
+// True if the request only adds or overwrites data, whatever is stored. Its reply can still contain
+// a count or a sum.
+bool is_blind_write(const RequestBody& body);
+
+inline bool is_lease_request(const RequestBody& body) {
+  return traits_of(body).metric == traits::kLease ||
+         std::holds_alternative<LeaseTimeToLiveRequest>(body) ||
+         std::holds_alternative<LeasesRequest>(body);
+}
 
 // The keys of a request with the scope kKeys, other than a transaction.
 template <class T>

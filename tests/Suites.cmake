@@ -265,6 +265,12 @@ capstan_suite(sim/cp_1000 LABELS simulation long SECONDS 100 EXIT_CODE
   COMMAND $<TARGET_FILE:sim> --mode=cp --seed=20001 --count=1000 --jobs=${cores})
 capstan_suite(sim/ap_10000 LABELS simulation long SECONDS 150 EXIT_CODE
   COMMAND $<TARGET_FILE:sim> --mode=ap --seed=1 --count=10000 --jobs=${cores})
+foreach(mode cp ap)
+  capstan_suite(sim/${mode}_levels_50 LABELS simulation fast SECONDS 3 EXIT_CODE
+    COMMAND $<TARGET_FILE:sim> --mode=${mode} --with=levels --seed=1 --count=50 --jobs=1)
+  capstan_suite(sim/${mode}_levels_2000 LABELS simulation long SECONDS 100 EXIT_CODE
+    COMMAND $<TARGET_FILE:sim> --mode=${mode} --with=levels --seed=1 --count=2000 --jobs=${cores})
+endforeach()
 capstan_suite(ap/schedules_50000 LABELS simulation long SECONDS 100 EXIT_CODE
   COMMAND $<TARGET_FILE:ap_schedules> 1 50000)
 capstan_suite(planted/sim LABELS mutants SECONDS 300

@@ -68,6 +68,7 @@ Engine::Engine(EngineConfig config, Base& base, Disk& disk, Sender& sender, Reco
   if (!recovered.records.empty()) s.checkpointer.wal_durable(recovered.records.back().position);
   s.clock.start();
   s.members.recover();
+  s.quorums.start(s.table, recovered);
   s.follow_members();
   s.episodes.load(s.table, s.replica);
   s.recent.begin();
@@ -108,6 +109,7 @@ void Engine::State::tick() {
   tick_waits = false;
   ++served_ticks;
   members.tick();
+  quorums.tick();
   follow_members();
   follow_membership();
   watch_disk();
@@ -249,6 +251,8 @@ void Engine::State::flush() {
   update_summary();
   sessions.advance(clock.now().monotonic);
   take_durable();
+  if (stop < Stop::kMark) quorums.update();
+  levels.advance();
   Ready ready = replica.take_ready(pushes_now());
   report(ready.events);
   send_all(std::move(ready.send_now));
@@ -257,6 +261,7 @@ void Engine::State::flush() {
   send_heartbeats();
   release(wal.seal(std::move(ready), checkpointer.has_room()));
   wal.write(replica.revision());
+  send_all(quorums.take_messages());
   if (stop == Stop::kMark) stop = Stop::kMarked;
   if (replica.needs_checkpoint()) checkpointer.request();
   advance_publication();
@@ -300,7 +305,8 @@ void Engine::State::reveal_survivors() {
 bool Engine::State::pushes_now() {
   if (!replica.has_pushes()) return true;
   const Micros since = clock.now().monotonic - pushed_at;
-  if (since < config.push_interval && sessions.waiting() == 0 && stop == Stop::kNo) {
+  const bool is_awaited = sessions.waiting() > 0 || levels.has_writes() || quorums.is_probed();
+  if (since < config.push_interval && !is_awaited && stop == Stop::kNo) {
     if (config.wants_turn) config.wants_turn(config.push_interval - since);
     return false;
   }
@@ -399,7 +405,7 @@ bool Engine::hand_over() {
 // First peers get what they lack; then the clean mark; then it is over.
 void Engine::State::advance_stop() {
   if (stop == Stop::kHandOver) {
-    handed_over = handover.is_over(served_ticks);
+    handed_over = handover.is_over(served_ticks) && !levels.has_writes();
     if (!handed_over) heartbeat.hurry();
     if (!handed_over || !stop_done) return;
     if (const std::uint64_t left = handover.unreplicated()) {

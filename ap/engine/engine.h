@@ -6,7 +6,8 @@
 //     tick ─► membership: beats, probes; pulls what is missing; collects what is stable
 //
 // Answers leave when the write is durable here: `ok` while every member is reachable, `ok-local`
-// while one is not. Nothing is ever refused for want of peers, but by a node that is still to join.
+// while one is not. Only a joining node, or a level above `local` (ap/engine/level_gate.h), needs
+// peers.
 // What etcd's API cannot mean here
 // (--rev, compares) is refused with kNotInAp. Reads see this node's present state.
 //
@@ -75,6 +76,12 @@ class Engine final : public capstan::Engine {
   // An unfilled replica lacks data that its peers have (node/machine/lifecycle.h). It replicates,
   // but clients can only change the members. With `hold`, their requests wait instead of failing.
   void set_unfilled(bool unfilled, bool hold);
+  // See Quorums::set_contents().
+  void set_contents(bool lacks_data, bool founded);
+  // The node has not loaded the keyspace rules, so the replica takes part in no quorum.
+  void set_rules_unknown(bool unknown);
+  // The part of a session token that covers all that clients have seen here.
+  VersionVector session_vector() const;
   std::unique_ptr<WatchStream> watch(WatchOptions options) override;
   void receive(MemberId from, Message message);
   void peer_connected(MemberId peer) override;
@@ -135,7 +142,9 @@ class Engine final : public capstan::Engine {
                  const std::function<bool(ByteView name, const Cell&)>& visit) const;
   // Under `fenced` clients write nothing; others' writes are still taken. Under `parted` are
   // keyspaces of their own: nobody watches their keys here.
-  void follow_rules(const std::vector<std::string>& fenced, const std::vector<std::string>& parted);
+  // The writes of the `excluded` members can miss the cutover, so they get no quorum here.
+  void follow_rules(const std::vector<std::string>& fenced, const std::vector<std::string>& parted,
+                    std::vector<MemberId> excluded = {});
   const VersionVector& durable_vector() const;
   const VersionVector& vector() const;
   RequestIds& request_ids();

@@ -143,6 +143,10 @@ class Engine::State::Submission {
     const auto earlier =
         is_done_once(body) ? s_.request_ids.find(request_.request_id) : std::nullopt;
     std::optional<Refusal> why = s_.disk_refusal(body);
+    if (needs_peers(request_.levels.write)) {
+      if (!why && !earlier) why = s_.levels.write_refusal(request_);
+      answer_ = s_.levels.confirming(request_, std::move(answer_));
+    }
     if (!earlier) {
       if (why) s_.answer_now(answer_, refused(why->reason, std::move(why->detail)));
       return !why;
@@ -177,7 +181,7 @@ class Engine::State::Submission {
   }
 
   void wait_for_session(const SessionRequest& request) {
-    const std::optional<Sessions::Wish> wish = s_.sessions.wish(request);
+    std::optional<Sessions::Wish> wish = s_.sessions.wish(request);
     if (!wish) return answer_(no_token());
     if (s_.sessions.waiting() >= kPendingRequestsMax) {
       Reply no =
@@ -185,13 +189,18 @@ class Engine::State::Submission {
                   "refused: too many clients are waiting for this node to catch up. Not applied.");
       return s_.answer_now(answer_, std::move(no));
     }
+    const bool waits = request.wait > 0 && !s_.sessions.holds(*wish);
+    if (waits && wish->replicas > 1 && wish->written &&
+        s_.config.cluster_version() >= ClusterVersion::k3) {
+      wish->round = s_.quorums.join_round({{wish->written.actor, wish->written.sequence}});
+    }
     auto say = [&s = s_, wish = *wish, answer = std::move(answer_)](bool) mutable {
       Reply reply;
       reply.body = s.sessions.state(wish, s.config.cluster_version());
       if (!covers_token(s.replica.vector(), wish.after)) reply.detail = s.who_has(wish.after);
       s.answer_now(answer, std::move(reply));
     };
-    if (request.wait <= 0 || s_.sessions.holds(*wish)) return say(true);
+    if (!waits) return say(true);
     const Micros until = s_.clock.now().monotonic + std::min(request.wait, kSessionWaitMax);
     s_.sessions.wait(*wish, until, std::move(say));
   }
@@ -229,7 +238,15 @@ void Engine::submit(Request&& request, Answer answer) {
   // A session request starts no job, so it need not wait behind other work.
   const bool may_run =
       s.jobs.idle() || (!s.jobs.running() && std::holds_alternative<SessionRequest>(request.body));
-  if (may_run && !s.held.holds_connection_of(request.caller) && !s.must_wait(request)) {
+  std::expected<ReadBarrier, Refusal> barrier;
+  // The repetition of an applied write must not fail.
+  if (needs_peers(request.levels.read) &&
+      !(s.request_ids.find(request.request_id) && is_write(request.body))) {
+    barrier = s.levels.admit(request);
+  }
+  if (!barrier) return s.answer_now(answer, refused(std::move(barrier.error())));
+  if (may_run && barrier->round == 0 && !s.held.holds_connection_of(request.caller) &&
+      !s.must_wait(request)) {
     return std::visit(State::Submission(s, request, answer), std::as_const(request.body));
   }
   if (s.held.size() >= kPendingRequestsMax) {
@@ -238,7 +255,7 @@ void Engine::submit(Request&& request, Answer answer) {
                                         "large keys. Not applied; safe to retry later."));
   }
   const Micros wait = request.timeout > 0 ? request.timeout : kHeldWaitMax;
-  s.held.add({std::move(request), std::move(answer), s.clock.now().monotonic + wait});
+  s.held.add({std::move(request), std::move(answer), s.clock.now().monotonic + wait, *barrier});
   if (!may_run) s.schedule_retry();
 }
 
@@ -273,9 +290,12 @@ void Engine::State::schedule_retry() {
 
 void Engine::State::retry_held() {
   retry_waits = false;
+  if (stop < Stop::kMark) quorums.update();
   const auto serve = [this](HeldRequests::Held& one) {
     Request& request = one.request;
     std::optional<Refusal> why = access.denied(request.caller, request.body, clock.now());
+    const std::expected<bool, Refusal> is_ready = levels.is_ready(request, one.barrier);
+    if (!why && !is_ready) why = is_ready.error();
     if (!why && clock.now().monotonic >= one.deadline) {
       why = access.refusal(false).value_or(Refusal{
           Reason::kOverloaded, std::string("refused: the request waited too long for ") +
@@ -295,7 +315,7 @@ void Engine::State::retry_held() {
     const auto& gate = request.caller.gate;
     const bool full =
         gate && !is_write(request.body) && gate->admit_reply() == ReplyGate::State::kWait;
-    if (full || must_wait(request)) return false;
+    if (full || !*is_ready || must_wait(request)) return false;
     std::visit(Submission(*this, request, one.answer), std::as_const(request.body));
     return true;
   };
@@ -306,7 +326,9 @@ void Engine::State::retry_held() {
 }
 
 std::optional<Refusal> Engine::State::write_refusal(const RequestBody& body) const {
-  if (fenced.covers_all() || fenced.touched_by(body)) {
+  // The founding group keeps the users after all its keys have moved.
+  const bool is_exempt = parted.covers_all() && traits_of(body).scope == traits::kUsers;
+  if ((fenced.covers_all() && !is_exempt) || fenced.touched_by(body)) {
     return Refusal{Reason::kRecovering,
                    "refused: these keys are switching to CP mode. Not applied; try again shortly."};
   }
@@ -434,6 +456,7 @@ void Engine::end_waiting(const Refusal& why) {
     return true;
   };
   state_->held.retry(refuse, [] { return false; });
+  state_->levels.abandon_writes();
 }
 
 // ---- Status and backups -------------------------------------------------------------------------
@@ -584,6 +607,18 @@ std::uint64_t Engine::stored_bytes() const {
 
 void Engine::set_unfilled(bool unfilled, bool hold) { state_->access.set_unfilled(unfilled, hold); }
 
+void Engine::set_contents(bool lacks_data, bool founded) {
+  state_->quorums.set_contents(lacks_data, founded);
+}
+
+void Engine::set_rules_unknown(bool unknown) {
+  state_->quorums.set_silent(unknown || state_->parted.covers_all());
+}
+
+VersionVector Engine::session_vector() const {
+  return state_->sessions.token_vector(state_->config.cluster_version());
+}
+
 // ---- Mode switches ------------------------------------------------------------------------------
 
 std::optional<CopyReport> Engine::report() const {
@@ -591,7 +626,8 @@ std::optional<CopyReport> Engine::report() const {
   const Replica& replica = s.replica;
   const bool settled = !busy() && s.wal.idle() && !replica.filling() && !keeps_back() &&
                        !s.access.unfilled() && s.members.standing() == Standing::kMember &&
-                       replica.durable_vector() == replica.vector() && !replica.has_complete_sync();
+                       replica.durable_vector() == replica.vector() &&
+                       !replica.has_complete_sync() && !s.levels.has_writes();
   if (!settled) return std::nullopt;
   CopyReport report;
   report.member = s.config.self;
@@ -649,9 +685,13 @@ std::set<std::string> Engine::take_changed() {
 }
 
 void Engine::follow_rules(const std::vector<std::string>& fenced,
-                          const std::vector<std::string>& parted) {
+                          const std::vector<std::string>& parted, std::vector<MemberId> excluded) {
   state_->fenced.assign(fenced);
-  if (state_->parted.assign(parted)) state_->recheck_watches();
+  state_->quorums.set_excluded(std::move(excluded));
+  if (!state_->parted.assign(parted)) return;
+  if (!state_->parted.covers_all()) return state_->recheck_watches();
+  state_->quorums.set_silent(true);
+  end_waiting({Reason::kWrongEpoch, "refused: the default keyspace switched mode. Not applied."});
 }
 
 }  // namespace capstan::ap

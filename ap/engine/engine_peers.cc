@@ -139,6 +139,8 @@ void Engine::State::dispatch(MemberId from, Body& body) {
     void operator()(Sketch& m) { s.replica.receive(from, std::move(m)); }
     void operator()(SyncSlice& m) { s.replica.receive(from, std::move(m)); }
     void operator()(SyncRefused& m) { s.replica.receive(from, m); }
+    void operator()(QuorumProbe& m) { s.quorums.receive(from, std::move(m)); }
+    void operator()(QuorumVote& m) { s.quorums.receive(from, std::move(m)); }
     void operator()(Group&) {}  // taken by receive()
     void operator()(Want& m) {
       if (s.fenced.empty()) s.shares.receive(from, m);

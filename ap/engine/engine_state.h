@@ -21,6 +21,7 @@
 #include "ap/engine/heartbeat_trigger.h"
 #include "ap/engine/held_requests.h"
 #include "ap/engine/job_queue.h"
+#include "ap/engine/level_gate.h"
 #include "ap/engine/names.h"
 #include "ap/engine/prefix_set.h"
 #include "ap/engine/requests.h"
@@ -125,7 +126,8 @@ struct Engine::State {
   Requests requests{replica, table, reclaimer, config.request_limits};
   HeldRequests held;
   Shares shares{replica, table, members, membership};
-  Sessions sessions{replica, config.epoch};
+  Quorums quorums{replica, members, membership};
+  Sessions sessions{replica, quorums, config.epoch};
   AccessControl access{config, replica, table, members};
   RecentChanges recent{replica};
   Watches watches{recent, config.watches, [this] { return header(); }};
@@ -138,6 +140,7 @@ struct Engine::State {
   HeartbeatTrigger heartbeat{beats};
   ClockGuard clock{config, replica, table};
   WalWriter wal{disk};
+  LevelGate levels{config, clock.now(), replica, quorums};
   Checkpointer checkpointer{config, clock.now(), table, base, disk, jobs};
   RankIndexBuilder rank_indexes{table, Space::kCell, is_tombstone};
   PrefixSet fenced;  // keys that are switching to CP mode; clients cannot write them

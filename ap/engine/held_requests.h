@@ -1,6 +1,7 @@
 // Holds the requests that wait for a job (ap/engine/job_queue.h), for a sweep of their key
-// (ap/engine/reclaimer.h) or for staged rows (ap/replica/sync_stage.h), and the later requests of
-// their connections. The requests of one connection leave in the order of arrival.
+// (ap/engine/reclaimer.h), for staged rows (ap/replica/sync_stage.h) or for other replicas
+// (ap/engine/level_gate.h), and the later requests of their connections.
+// The requests of one connection leave in the order of arrival.
 #pragma once
 
 #include <cstddef>
@@ -9,6 +10,7 @@
 #include <functional>
 #include <map>
 
+#include "ap/engine/level_gate.h"
 #include "core/api/reply.h"
 #include "core/api/request.h"
 
@@ -20,6 +22,7 @@ class HeldRequests {
     Request request;
     Answer answer;
     Micros deadline = 0;  // monotonic
+    ReadBarrier barrier = {};
   };
   // Returns false to keep the request. Otherwise it has taken care of the answer.
   using Serve = std::function<bool(Held&)>;

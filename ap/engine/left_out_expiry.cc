@@ -46,6 +46,7 @@ LeftOutExpiry::LeftOutExpiry(const Replicas& replicas, const std::string& key,
   if (!expiry_outline) others.drop(unreported);
   Siblings at_switch = others;
   at_switch.drop(unreported);
+  has_orphaned_deadline_ = std::ranges::any_of(others.all(), unreported);
   others_had_deadline_ =
       !wins && deadline_among(applicable_expiries(moments_of(at_switch), content)) < kNever;
   Cell merged;

@@ -37,6 +37,8 @@ class LeftOutExpiry {
   std::int64_t deadline() const { return deadline_; }
   // Whether the winning contents had a TTL at the switch.
   bool others_had_deadline() const { return others_had_deadline_; }
+  // Whether another excluded member has reported a TTL, which a merge would set.
+  bool has_orphaned_deadline() const { return has_orphaned_deadline_; }
   // The outline of the expiry row with the excluded member's writes. Empty: it is unchanged.
   const std::string& outline() const { return outline_; }
 
@@ -51,7 +53,7 @@ class LeftOutExpiry {
   std::vector<Moment> ended_;  // the excluded member's times
   std::string outline_;
   std::int64_t deadline_ = kNever;
-  bool is_news_ = false, others_had_deadline_ = false;
+  bool is_news_ = false, others_had_deadline_ = false, has_orphaned_deadline_ = false;
   bool saved_ = false;  // by a later deadline of the other members
   bool ends_for_others_ = false;
 };

@@ -12,9 +12,23 @@ namespace capstan::ap::mutants {
 CAPSTAN_ENGINE_MUTANT(stop_keeps_writes);        // a graceful stop does not wait for its peers
 CAPSTAN_ENGINE_MUTANT(stop_keeps_repairs);       // it ignores what the replica writes meanwhile
 CAPSTAN_ENGINE_MUTANT(stop_after_short_outage);  // it gives up as soon as it reaches no peer
+CAPSTAN_ENGINE_MUTANT(stop_during_long_sync);    // or while a peer is still fetching its writes
 CAPSTAN_ENGINE_MUTANT(expiry_during_sync);       // TTLs are processed while a sync is half merged
 CAPSTAN_ENGINE_MUTANT(batch_during_sync);        // a batch of commands reads a half-merged sync
 CAPSTAN_ENGINE_MUTANT(batch_answered_early);  // its writes are acknowledged before they are durable
+
+// Consistency levels
+CAPSTAN_ENGINE_MUTANT(quorum_write_unconfirmed);   // a vote confirms a write that it does not cover
+CAPSTAN_ENGINE_MUTANT(quorum_read_unmerged);       // a read does not wait for the voters' writes
+CAPSTAN_ENGINE_MUTANT(quorum_round_reused);        // a read joins a round that has already begun
+CAPSTAN_ENGINE_MUTANT(all_reads_majority);         // a majority suffices for a read at `all`
+CAPSTAN_ENGINE_MUTANT(all_writes_majority);        // and for a write
+CAPSTAN_ENGINE_MUTANT(bound_ignored);              // a bounded read is always local
+CAPSTAN_ENGINE_MUTANT(blind_delete);               // a delete does not read first
+CAPSTAN_ENGINE_MUTANT(rebuilt_replica_votes);      // it counts as soon as one peer has filled it
+CAPSTAN_ENGINE_MUTANT(rebuild_forgotten);          // it counts again after a restart
+CAPSTAN_ENGINE_MUTANT(removal_shrinks_quorum);     // a removed member stops counting at once
+CAPSTAN_ENGINE_MUTANT(excluded_member_confirmed);  // a fenced replica votes for an excluded member
 
 #undef CAPSTAN_ENGINE_MUTANT
 

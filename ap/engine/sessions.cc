@@ -11,33 +11,35 @@ namespace capstan::ap {
 namespace {
 
 constexpr Epoch kOwnGroup{1};  // where there never were keyspaces a token is its vector alone
-constexpr char kOfKeyspaces = 'k';
+constexpr char kOfKeyspaces = 'k', kWithRevision = 'r';
 constexpr std::uint64_t kSummaryFlag = std::uint64_t{1} << 55;  // in a sequence number
 
 }  // namespace
 
 std::string token_text(const Token& token) {
   std::string bytes;
-  if (token.known == kOwnGroup) {
+  if (token.known == kOwnGroup && !token.cp_revision) {
     if (token.seen.empty()) return "0";
     put_vector(bytes, token.seen.at(kOwnGroup));
     return hex(bytes);
   }
+  if (token.cp_revision) put_varint(bytes, token.cp_revision.value);
   put_varint(bytes, token.known.value);
   for (const auto& [epoch, vector] : token.seen) {
     put_varint(bytes, epoch.value);
     put_vector(bytes, vector);
   }
-  return kOfKeyspaces + hex(bytes);
+  return (token.cp_revision ? kWithRevision : kOfKeyspaces) + hex(bytes);
 }
 
 std::optional<Token> read_token(const std::string& text) {
   Token token;
   if (text.empty() || text == "0") return token;
-  const bool of_keyspaces = text.front() == kOfKeyspaces;
+  const bool of_keyspaces = text.front() == kOfKeyspaces || text.front() == kWithRevision;
   const std::optional<std::string> bytes = unhex(text.substr(of_keyspaces ? 1 : 0));
   if (!bytes) return std::nullopt;
   Reader in(*bytes);
+  if (text.front() == kWithRevision) token.cp_revision = {in.varint()};
   if (of_keyspaces) {
     token.known = {in.varint()};
     while (in.ok() && !in.done()) {
@@ -49,6 +51,16 @@ std::optional<Token> read_token(const std::string& text) {
     token.seen[kOwnGroup] = read_vector(in);
   }
   return in.done() ? std::optional(std::move(token)) : std::nullopt;
+}
+
+SharedBytes joined_tokens(const SharedBytes& a, const SharedBytes& b) {
+  if (!a || !b) return a ? a : b;
+  Token all = read_token(*a).value_or(Token());
+  const Token other = read_token(*b).value_or(Token());
+  all.known = std::max(all.known, other.known);
+  all.cp_revision = std::max(all.cp_revision, other.cp_revision);
+  for (const auto& [epoch, vector] : other.seen) all.seen[epoch].join(vector);
+  return shared_bytes(token_text(all));
 }
 
 Reply no_token() {
@@ -101,16 +113,19 @@ std::optional<Sessions::Wish> Sessions::wish(const SessionRequest& request) cons
 
 bool Sessions::holds(const Wish& wish) const {
   return (mutants::any_node || covers_token(replica_.vector(), wish.after)) &&
-         (wish.replicas <= 0 || replica_.holders(wish.written) >= wish.replicas) &&
+         (wish.replicas <= 0 || quorums_.holders(wish.written, wish.round) >= wish.replicas) &&
          (wish.age < 0 || replica_.wall() - replica_.complete_until() <= wish.age);
 }
 
+VersionVector Sessions::token_vector(ClusterVersion version) const {
+  const VersionVector seen = replica_.shown();
+  return version >= ClusterVersion::k2 ? summarize_retired(seen, replica_.trimmed()) : seen;
+}
+
 SessionResult Sessions::state(const Wish& wish, ClusterVersion version) const {
-  VersionVector seen = replica_.shown();
-  if (version >= ClusterVersion::k2) seen = summarize_retired(seen, replica_.trimmed());
   return {.holds = holds(wish),
-          .token = token_text({epoch_, {{epoch_, std::move(seen)}}}),
-          .replicas = replica_.holders(wish.written),
+          .token = token_text({epoch_, {{epoch_, token_vector(version)}}}),
+          .replicas = quorums_.holders(wish.written, wish.round),
           .age = std::max<Micros>(replica_.wall() - replica_.complete_until(), 0)};
 }
 

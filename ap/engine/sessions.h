@@ -19,6 +19,7 @@
 #include <string>
 #include <vector>
 
+#include "ap/engine/quorums.h"
 #include "ap/replica/replica.h"
 #include "core/api/reply.h"
 #include "core/api/request.h"
@@ -28,12 +29,15 @@ namespace capstan::ap {
 struct Token {
   Epoch known{1};                            // the last one given out, as far as its holder knows
   std::map<Epoch, VersionVector> seen = {};  // in each group
+  Revision cp_revision = {};                 // of the CP keys; only at the level `session`
   friend bool operator==(const Token&, const Token&) = default;
 };
 // As clients hold it (docs/formats-ap.md), and back; nullopt: this is none.
 std::string token_text(const Token& token);
 std::optional<Token> read_token(const std::string& text);
 Reply no_token();
+// Covers two valid tokens of this node. Either may be null.
+SharedBytes joined_tokens(const SharedBytes& a, const SharedBytes& b);
 
 // Shortens a token's vector. For each node, one entry replaces the oldest actors whose writes all
 // members have (`stable`), and counts those writes. A replica that has since lost some of them
@@ -49,14 +53,17 @@ class Sessions {
     Dot written;  // the newest here when it was made
     int replicas = 0;
     Micros age = -1;  // any
+    std::uint64_t round = UINT64_MAX;  // that asks the peers for `written`
   };
 
   // `epoch`: of the replica's group; of a token it minds and gives that part.
-  Sessions(const Replica& replica, Epoch epoch) : replica_(replica), epoch_(epoch) {}
+  Sessions(const Replica& replica, const Quorums& quorums, Epoch epoch)
+      : replica_(replica), quorums_(quorums), epoch_(epoch) {}
 
   // nullopt: the token is none.
   std::optional<Wish> wish(const SessionRequest& request) const;
   bool holds(const Wish& wish) const;
+  VersionVector token_vector(ClusterVersion version) const;
   SessionResult state(const Wish& wish, ClusterVersion version) const;
 
   // `then(holds)` is called in advance(), once.
@@ -74,6 +81,7 @@ class Sessions {
     std::move_only_function<void(bool)> then;
   };
   const Replica& replica_;
+  const Quorums& quorums_;
   const Epoch epoch_;
   std::vector<Waiting> waiting_;
 };

@@ -16,8 +16,9 @@ bool StopHandover::is_over(std::uint64_t tick) {
   if (!mutants::stop_keeps_repairs) {
     held_->raise(replica_.actor(), replica_.vector().of(replica_.actor()));
   }
-  // A sync advances the peer's buckets long before its version vector.
+  // A peer first stages a sync, then merges its buckets, and only then advances its version vector.
   std::uint64_t mark = unreplicated();
+  if (!mutants::stop_during_long_sync) mark -= replica_.slices_delivered();
   if (mutants::stop_after_short_outage) reached_peer_ = false;
   for (const auto& [id, peer] : replica_.peers().all()) {
     reached_peer_ = reached_peer_ || peer.reachable;

@@ -62,6 +62,7 @@ std::string mark_past_lives(const VersionVector& list) {
 std::string mark_episode(const std::string& encoded) {
   return framed(RecordKind::kEpisode, encoded);
 }
+std::string mark_voter(const std::string& row) { return framed(RecordKind::kVoter, row); }
 
 Result<LogRecord> read_record(const RecoveredRecord& record) {
   const std::string joined = record.body ? record.head + *record.body : record.head;
@@ -74,6 +75,7 @@ Result<LogRecord> read_record(const RecoveredRecord& record) {
     case RecordKind::kRemote:
       break;
     case RecordKind::kBroughtBack:
+    case RecordKind::kVoter:
       out.row = inner.raw(inner.left());
       break;
     case RecordKind::kSlice: {

@@ -26,6 +26,7 @@ enum class RecordKind : std::uint8_t {
   kEpisode = 9,       // kMark: an episode as it is now (ap/engine/episodes.h)
   kBroughtBack = 10,  // kDelta: as kLocal, of what a damaged base still held (ap/replica/refill.h)
   kPastLives = 11,    // kMark: lives that are over, which deltas from here on may name
+  kVoter = 12,        // kMark: the row kVoterName; needs cluster version 3
 };
 
 // Numbers in a kInUse record, which release 0.1.0 ignores. An even number ends the provisional
@@ -54,7 +55,7 @@ struct LogRecord {
   std::string group;         // kGroup (ap/wire/group.h)
   VersionVector past_lives;  // kPastLives (ap/replica/past_lives.h)
   std::string episode;       // kEpisode
-  std::string row;           // kBroughtBack: that is done with it
+  std::string row;           // kBroughtBack: that is done with it; kVoter: its value
   SharedBytes packed;        // kDelta records
 };
 
@@ -69,6 +70,7 @@ std::string mark_of(RecordKind kind, const Actor& actor, std::uint64_t number = 
 std::string mark_of_group(const std::string& group);
 std::string mark_past_lives(const VersionVector& list);
 std::string mark_episode(const std::string& encoded);
+std::string mark_voter(const std::string& row);
 
 // Takes head and body as the log gave them back. kMalformed.
 Result<LogRecord> read_record(const RecoveredRecord& record);

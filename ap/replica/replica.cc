@@ -98,6 +98,11 @@ void Replica::note_episode(const std::string& encoded) {
   journal_.log_mark(mark_episode(encoded));
 }
 
+void Replica::note_voter_state(const std::string& encoded) {
+  table_.put(Space::kMeta, kVoterName, encoded);
+  journal_.log_mark(mark_voter(encoded));
+}
+
 void Replica::mark_clean_stop() {
   writer_.close_batch();
   journal_.log_mark(mark_clean({actor(), causal_.head()}, options_.incarnation));
@@ -287,7 +292,9 @@ void Replica::receive(MemberId from, const SyncRequest& request) {
 
 void Replica::receive(MemberId from, const SyncMore& more) {
   count_received(more);
-  if (!client_.keep_alive(from, more) && peers_.find(from) != nullptr) server_.receive(from, more);
+  if (client_.keep_alive(from, more) || peers_.find(from) == nullptr) return;
+  ++slices_delivered_;
+  server_.receive(from, more);
 }
 
 void Replica::receive(MemberId from, const SketchWanted& wanted) {

@@ -145,6 +145,8 @@ class Replica {
 
   // Stores and logs the current state of a partition interval (ap/engine/episodes.h).
   void note_episode(const std::string& encoded);
+  // The same for ap/engine/voter_state.h.
+  void note_voter_state(const std::string& encoded);
   // No write may follow. The next take_ready() has the last record of this start.
   void mark_clean_stop();
   // Whether every reachable peer has reported all writes of this node durable.
@@ -158,6 +160,12 @@ class Replica {
   const VersionVector& vector() const { return causal_.vector(); }
   // Includes the buckets that are ahead during a sync. A reader may have seen any of these writes.
   VersionVector shown() const { return causal_.joined_vector(); }
+  // The vector at the end of the sync that is being merged, if there is one.
+  VersionVector visible_vector() const {
+    VersionVector all = vector();
+    if (is_publishing()) all.join(stage_.promised());
+    return all;
+  }
   VersionVector bucket_vector(Bucket bucket) const { return causal_.context(bucket).vector(); }
   bool whole() const { return !causal_.any_ahead(); }
   std::uint64_t ahead_hash() const { return causal_.ahead_hash(); }
@@ -177,6 +185,8 @@ class Replica {
   // Until this is true, the data directory could be an old copy.
   bool knows_itself() const { return rebuild_.has_own_history(); }
   const SyncBytes& sync_bytes() const { return journal_.sync_bytes(); }
+  // The slices of served syncs that peers have acknowledged.
+  std::uint64_t slices_delivered() const { return slices_delivered_; }
   void pause_pulls(bool paused) { client_.pause(paused); }
   Books& books() { return cells_.books(); }
   const Books& books() const { return cells_.books(); }
@@ -194,6 +204,7 @@ class Replica {
   void set_group(std::string group, const std::vector<MemberId>& peers);
   const std::string& group() const { return peers_.group(); }
   std::uint64_t group_hash() const { return peers_.group_hash(); }
+  std::uint64_t durable_group_hash() const { return journal_.durable().group; }
   // Whether the peer has reported its state under the current membership, and that is durable here.
   bool met(MemberId peer) const { return stability_.settled(peer) != nullptr; }
   // As met(), and the peer has no salvaged writes left to restore.
@@ -244,7 +255,7 @@ class Replica {
   const ReplicaOptions options_;
   Table& table_;
   Rng rng_{options_.seed};
-  std::uint64_t ticks_ = 0;
+  std::uint64_t ticks_ = 0, slices_delivered_ = 0;
 
   // Each component uses only those above it.
   Journal journal_;

@@ -17,6 +17,7 @@ inline constexpr ByteView kStateName = "ap.m";  // in Space::kMeta
 inline constexpr ByteView kGroupName = "ap.g";  // the same: encoded, as ap/wire/group.h has it
 inline constexpr ByteView kProvisionalName = "ap.p";  // see ap/replica/provisional_writes.h
 inline constexpr ByteView kGapName = "ap.k";          // see ap/replica/wal_replay.h
+inline constexpr ByteView kVoterName = "ap.q";        // see ap/engine/voter_state.h
 // Also in Space::kMeta: the prefix and the number of a partition interval (ap/engine/episodes.h).
 inline constexpr ByteView kEpisodePrefix = "ap.e", kEpisodeEnd = "ap.f";
 // Also in Space::kMeta: a staged sync (ap/replica/sync_stage.h), and the cells that served syncs

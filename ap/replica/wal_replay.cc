@@ -117,6 +117,8 @@ void WalReplay::replay(const LogRecord& record, bool after_gap) {
       return exposed_.clear();
     case RecordKind::kEpisode:
       return keep_episode(table_, record.episode);
+    case RecordKind::kVoter:
+      return table_.put(Space::kMeta, kVoterName, record.row);
     case RecordKind::kGroup:
       return peers_.set_group(record.group);
     case RecordKind::kPastLives:

@@ -230,8 +230,25 @@ struct Relayed {
   Delta delta;
 };
 
-using Body = std::variant<Delta, Beat, Ping, Pong, PingFor, SyncRequest, SyncMore, SyncSlice,
-                          SyncRefused, Group, Want, Still, Ask, Relayed, SketchWanted, Sketch>;
+// One round of ap/engine/quorums.h. Both messages need cluster version 3.
+struct QuorumProbe {
+  Actor origin;
+  std::uint64_t round = 0;
+  VersionVector wanted;  // the receiver replies again until these writes are durable there
+  friend bool operator==(const QuorumProbe&, const QuorumProbe&) = default;
+};
+struct QuorumVote {
+  Actor origin;  // and the round, of the probe
+  std::uint64_t round = 0;
+  std::uint64_t group = 0;  // as in Beat
+  bool intact = false;      // the sender still holds every write that its member has confirmed
+  VersionVector durable;
+  friend bool operator==(const QuorumVote&, const QuorumVote&) = default;
+};
+
+using Body =
+    std::variant<Delta, Beat, Ping, Pong, PingFor, SyncRequest, SyncMore, SyncSlice, SyncRefused,
+                 Group, Want, Still, Ask, Relayed, SketchWanted, Sketch, QuorumProbe, QuorumVote>;
 
 struct Message {
   Epoch epoch{1};

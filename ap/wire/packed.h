@@ -35,6 +35,8 @@ enum class Kind : std::uint8_t {
   kRelayed = 14,
   kSketchWanted = 15,
   kSketch = 16,
+  kQuorumProbe = 17,
+  kQuorumVote = 18,
 };
 Kind kind_of(const Body& body);
 

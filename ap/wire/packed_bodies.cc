@@ -111,6 +111,20 @@ void fields(auto io, Like<Still> auto& m) {
   io.u64(m.time, kStampMax - 1);
 }
 
+void fields(auto io, Like<QuorumProbe> auto& m) {
+  io.custom(m.origin, put_actor, read_actor);
+  io.varint(m.round);
+  io.custom(m.wanted, put_vector, read_vector);
+}
+
+void fields(auto io, Like<QuorumVote> auto& m) {
+  io.custom(m.origin, put_actor, read_actor);
+  io.varint(m.round);
+  io.u64(m.group);
+  io.flags(m.intact);
+  io.custom(m.durable, put_vector, read_vector);
+}
+
 void fields(auto io, Like<Ping> auto& m) { io.u64(m.number); }
 void fields(auto io, Like<SyncMore> auto& m) { io.u64(m.session); }
 void fields(auto io, Like<Ask> auto& m) { io.flags(m.whole); }
@@ -126,7 +140,7 @@ Result<Body> unpack_fields(Reader& in, const char* error) {
 
 Kind kind_of(const Body& body) {
   // The order of the variant is the order of the numbers.
-  static_assert(std::variant_size_v<Body> == 16);
+  static_assert(std::variant_size_v<Body> == 18);
   return static_cast<Kind>(body.index() + 1);
 }
 
@@ -189,6 +203,10 @@ Result<Body> unpack(Kind kind, SharedBytes bytes) {
       return unpack_fields<Still>(in, "malformed AP no-change heartbeat");
     case Kind::kAsk:
       return unpack_fields<Ask>(in, "malformed AP heartbeat request");
+    case Kind::kQuorumProbe:
+      return unpack_fields<QuorumProbe>(in, "malformed AP quorum probe");
+    case Kind::kQuorumVote:
+      return unpack_fields<QuorumVote>(in, "malformed AP quorum vote");
     case Kind::kRelayed: {
       constexpr std::size_t kHead = 16;
       Relayed m;

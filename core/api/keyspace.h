@@ -175,6 +175,8 @@ struct KeyspaceRule {
   // Of the group that holds it in AP mode, now or soon; 0: none.
   Epoch ap_epoch() const { return mode == Mode::kAp ? epoch : leaving; }
   bool is_changing() const { return leaving || returning; }
+  // The default keyspace, as the cluster was founded. Its group also holds the members and users.
+  bool is_founding() const { return prefix.empty() && !proof.from; }
   KeyTypes takes() const { return merge == MergeRule::kCounter ? kNumbersOnly : types; }
   bool accepts(KeyType type) const {
     return takes().none() || takes().test(static_cast<std::size_t>(type));
@@ -201,6 +203,15 @@ class KeyspaceRules {
   const std::vector<KeyspaceRule>& all() const { return rules_; }
   bool only_own() const { return rules_.size() == 1; }
   const KeyspaceRule& own() const { return rules_.front(); }
+  // The default keyspace has left the group with which the cluster was founded at least once.
+  bool default_has_switched() const { return bool(own().proof.from); }
+  // Every key is where it was when the cluster was founded.
+  bool is_initial() const { return only_own() && !default_has_switched(); }
+  // Whether only cluster version 3 can store these rules.
+  bool needs_version_3() const {
+    return default_has_switched() || own().is_changing() || own().siblings ||
+           std::ranges::any_of(rules_, [](const auto& rule) { return !rule.consistency.empty(); });
+  }
 
   const KeyspaceRule& of(ByteView key) const {
     const KeyspaceRule* best = &rules_.front();

@@ -86,10 +86,11 @@ Status store_identity(Directory& directory, const Identity& identity) {
 }
 
 Status check_identity(const Identity& have, const IdentityWanted& want, const std::string& path) {
-  const auto mismatch = [&](const std::string& what) {
+  const auto mismatch = [&](const std::string& what, const std::string& advice = {}) {
     return fail(ErrorCode::kMismatch,
                 "the data directory " + path + " " + what +
-                    "; use the original configuration, or give this node another --data-dir");
+                    "; use the original configuration, or give this node another --data-dir" +
+                    advice);
   };
   if (have.cluster_version > want.max_cluster_version) {
     return fail(ErrorCode::kMismatch, "the data directory " + path + " uses cluster version " +
@@ -99,8 +100,11 @@ Status check_identity(const Identity& have, const IdentityWanted& want, const st
                                           "; upgrade capstan or raise --max-cluster-version");
   }
   if (have.mode != want.mode) {
-    return mismatch("was created with --mode=" + std::string(to_text(have.mode)) +
-                    ", but this node was started with --mode=" + std::string(to_text(want.mode)));
+    return mismatch(
+        "was created with --mode=" + std::string(to_text(have.mode)) +
+            ", but this node was started with --mode=" + std::string(to_text(want.mode)),
+        ". To change the mode of a running cluster, use capstan switch-mode --default --mode=" +
+            std::string(to_text(want.mode)));
   }
   if (have.name != want.name) {
     return mismatch("belongs to the member named " + have.name + ", but this node is named " +

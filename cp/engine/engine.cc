@@ -27,7 +27,7 @@
 namespace capstan::cp {
 namespace {
 
-constexpr std::uint64_t kHelloTicks = 10;
+constexpr std::uint64_t kHelloTicks = 10, kFreshnessTicks = 100;
 
 // The configuration of a new cluster. A joining member is no part of it until the log says so.
 Config initial_config(const EngineConfig& config) {
@@ -223,6 +223,11 @@ void Engine::State::tick_components() {
   quorum.tick();
   proposals.tick();
   reads.tick();
+  // This read lets an idle member serve bounded reads at the start of a partition.
+  if (ctx.ticks % kFreshnessTicks == 0 && quorum.hears_leader() &&
+      !reads.is_fresh(kFreshnessTicks * kTick / 2)) {
+    submit_own(AlarmRequest{.action = AlarmRequest::Action::kList, .member = {}});
+  }
   watches.tick(quorum.hears_leader() ? 0 : quorum.leader_silence());
   const StateVerifier::Actions verified = verifier.tick();
   if (verified.end_watches) watches.end_all({Reason::kCorrupt, verifier.damage_text()});

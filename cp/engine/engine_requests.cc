@@ -103,7 +103,16 @@ std::optional<Refusal> Engine::State::dispatch(Request& request, Answer& answer)
     return no;
   };
   const auto read = [&](bool serializable = false) {
+    const ConsistencyLevel level = request.levels.read;
+    if (level == ConsistencyLevel::kBounded) {
+      serializable = reads.is_fresh(request.levels.max_age()) || Mutants::on(Mutant::kBoundIgnored);
+    } else if (level != ConsistencyLevel::kUnset) {
+      serializable = level != ConsistencyLevel::kLinearizable;
+    }
     Verdict no = damage || serializable ? damage : check_linearizable_read();
+    if (no && !damage && level == ConsistencyLevel::kBounded) {
+      no = {Reason::kStale, no->detail + " The local data may be older than the bound."};
+    }
     if (!no) reads.add(std::move(request), std::move(answer), serializable);
     return no;
   };

@@ -136,6 +136,7 @@ Read ReadQueue::take_ready() {
   Indexed& batch = indexed_.begin()->second;
   Read read = std::move(batch.reads[batch.taken++]);
   --indexed_reads_;
+  if (!read.serializable) current_at_ = std::max(current_at_.value_or(read.since), read.since);
   if (batch.taken == batch.reads.size()) indexed_.erase(indexed_.begin());
   return read;
 }

@@ -49,6 +49,10 @@ class ReadQueue {
   void tick();
   void fail_all(const Refusal& why);
 
+  // Whether a linearizable read that began less than `max_age` ago has run. The applied state then
+  // holds every write that was acknowledged before that.
+  bool is_fresh(Micros max_age) const { return current_at_ && ctx_.since(*current_at_) < max_age; }
+
   // The index of the next read that may run. take_ready() requires that there is one.
   std::optional<Index> next_ready() const {
     if (indexed_.empty() || indexed_.begin()->first > ctx_.applied.index) return std::nullopt;
@@ -87,6 +91,7 @@ class ReadQueue {
   std::map<std::uint64_t, Batch> requested_;
   std::multimap<Index, Indexed> indexed_;
   std::size_t indexed_reads_ = 0;
+  std::optional<Micros> current_at_;
 };
 
 }  // namespace capstan::cp

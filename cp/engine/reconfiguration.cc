@@ -83,7 +83,8 @@ std::optional<Refusal> Reconfiguration::start(const Pending& change) {
   }
   // A member with AP keyspaces first becomes leaving, and confirms its removal after the handover.
   // A second request removes it if it is unreachable. An AP cluster tracks this state by gossip.
-  const bool may_hold_writes = rules.own().mode == Mode::kCp && !current.is_witness(member) &&
+  const bool may_hold_writes = ctx_.machine.keyspaces().founding_mode() == Mode::kCp &&
+                               !current.is_witness(member) &&
                                std::ranges::any_of(rules.all(), [](const KeyspaceRule& rule) {
                                  return rule.ap_epoch() || !rule.without.empty();
                                });

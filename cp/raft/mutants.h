@@ -69,6 +69,7 @@ enum class Mutant {
   kExpiredKeyRead = 85,           // a range returns keys that have expired and are not deleted yet
   kDeadlineNotAwaited = 86,       // a request uses the logged time although a deadline has passed
   kExpiredOrphanRead = 87,        // a read returns a merged orphan before its past TTL is set
+  kBoundIgnored = 88,             // a bounded read is always local
 };
 
 struct Mutants {

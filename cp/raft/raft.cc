@@ -99,7 +99,8 @@ void Raft::reset_for_role() {
   restoring_.reset();
   transferee_ = {};
   uncommitted_bytes_ = 0;
-  round_ = joined_ = confirmed_ = {};
+  round_ = joined_ = {};
+  unconfirmed_.clear();
   reads_.reset();
   draw_timeout();
 }

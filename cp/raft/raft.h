@@ -449,8 +449,8 @@ class Raft {
   // Read rounds. joined_ is the round reads join now: round_ + 1 if any has, else round_.
   Round round_;  // the last one begun
   Round joined_;
-  Round confirmed_;
   Index round_index_;  // commit when round_ began
+  std::deque<std::pair<Round, Index>> unconfirmed_;
 
   // Standing
   std::map<MemberId, Hello> hellos_;  // the last of each, of this process's life

@@ -1,6 +1,6 @@
 // Read rounds: proof that we were the leader at some moment after the read arrived. [Diss §6.4]
 //
-// One round is under way at a time; reads that come meanwhile join the next. Rounds are numbered
+// Rounds overlap, so a read never waits for one that began before it arrived. Rounds are numbered
 // per term and never reused; a round's index is the commit index when it begins, after its last
 // read has joined. An acknowledgement of a later round confirms an earlier one, never the other
 // way.
@@ -17,11 +17,12 @@ Round Raft::join_read_round() {
 }
 
 void Raft::start_round() {
-  if (joined_ <= round_ || confirmed_ < round_) return;
+  if (joined_ <= round_) return;
   // Until an entry of our term is committed we do not know what is. [Raft §8]
   if (!established() && !Mutants::on(Mutant::kReadBeforeFirstCommit)) return;
   round_ = joined_;
   if (round_ == Round{1} || !Mutants::on(Mutant::kRoundIndexStale)) round_index_ = commit_;
+  unconfirmed_.emplace_back(round_, round_index_);
   if (Mutants::on(Mutant::kRoundReused)) {
     for (auto& [member, progress] : progress_) progress.acked_round = {};
   }
@@ -39,9 +40,10 @@ bool Raft::round_acknowledged(Round round) const {
 }
 
 void Raft::confirm_round() {
-  if (confirmed_ >= round_ || !round_acknowledged(round_)) return;
-  confirmed_ = round_;
-  reads_ = {round_, round_index_};
+  for (; !unconfirmed_.empty() && round_acknowledged(unconfirmed_.front().first);
+       unconfirmed_.pop_front()) {
+    reads_ = unconfirmed_.front();
+  }
 }
 
 }  // namespace capstan::cp

@@ -88,20 +88,31 @@ void rule_fields(auto io, Like<KeyspaceRule> auto& rule, bool whole) {
   io.varint(rule.proof.siblings_dropped);
 }
 
+void level_fields(auto io, Like<Consistency> auto& levels) {
+  io.u8(levels.read);
+  io.u8(levels.write);
+  io.varint(levels.max_age_ms, UINT32_MAX);
+  io.require(levels.is_valid());
+}
+
 void change_fields(auto io, Like<KeyspaceRequest> auto& keyspace) {
   auto& rule = keyspace.rule;
-  io.enumeration(keyspace.action, KeyspaceRequest::Action::kDropOrphans);
+  using enum KeyspaceRequest::Action;
+  io.u8(keyspace.action);
+  io.require(keyspace.action <= kDropOrphans || keyspace.action == kConfigure);
   io.bytes(rule.prefix);
   io.enumeration(rule.mode, Mode::kAp);
   io.enumeration(rule.merge, MergeRule::kCounter);
   io.list(rule.founders, kAsU64);
   io.list(rule.without, kAsU64);
   io.u64(keyspace.wall);
-  if (io.has_tail(has_limits(rule))) {
+  if (io.has_tail(has_limits(rule) || !rule.consistency.empty())) {
     limit_fields(io, rule);
-    io.require(has_limits(rule));
+    const bool has_levels = io.has_tail(!rule.consistency.empty());
+    if (has_levels) level_fields(io, rule.consistency);
+    io.require(has_levels ? !rule.consistency.empty() : has_limits(rule));
   }
-  io.require(!rule.prefix.empty() && rule.mode >= Mode::kCp);
+  io.require((!rule.prefix.empty() || keyspace.action > kDrop) && rule.mode >= Mode::kCp);
 }
 
 void step_fields(auto io, Like<KeyspaceStep> auto& step) {
@@ -130,6 +141,8 @@ template void orphan_fields(FieldWriter, const Orphan&);
 template void orphan_fields(FieldReader, Orphan&);
 template void rule_fields(FieldWriter, const KeyspaceRule&, bool);
 template void rule_fields(FieldReader, KeyspaceRule&, bool);
+template void level_fields(FieldWriter, const Consistency&);
+template void level_fields(FieldReader, Consistency&);
 template void change_fields(FieldWriter, const KeyspaceRequest&);
 template void change_fields(FieldReader, KeyspaceRequest&);
 template void step_fields(FieldWriter, const KeyspaceStep&);

@@ -13,6 +13,7 @@ void orphan_fields(auto io, Like<Orphan> auto& orphan);
 // A rule as the table keeps it; `whole`: as needs_whole() asks of any of them.
 bool needs_whole(const KeyspaceRule& rule);
 void rule_fields(auto io, Like<KeyspaceRule> auto& rule, bool whole);
+void level_fields(auto io, Like<Consistency> auto& levels);
 
 // Without the byte that says which command it is.
 void change_fields(auto io, Like<KeyspaceRequest> auto& keyspace);

@@ -12,6 +12,7 @@
 #include "cp/state/txn.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
+#include "engine/catalog.h"
 #include "engine/request_traits.h"
 
 namespace capstan::cp {
@@ -21,7 +22,7 @@ constexpr std::size_t kForgottenAtOnce = 1000;  // rows
 constexpr std::int64_t kClockOff = 50;          // ms, by which keys may end early
 
 std::string text_of(const KeyspaceRule& rule) {
-  return "\"" + rule.prefix + "\" (" + std::string(to_text(rule.mode)) + ", epoch " +
+  return called(rule) + " (" + std::string(to_text(rule.mode)) + ", epoch " +
          std::to_string(rule.epoch.value) + ")";
 }
 
@@ -72,8 +73,20 @@ std::optional<Refusal> without_refusal(const KeyspaceRule& wanted) {
           "\" to CP mode requires at least one member that is not excluded. Nothing changed."};
 }
 
+std::optional<Refusal> level_refusal(Consistency levels, Mode mode, Mode next_mode) {
+  std::optional<std::string_view> why = unsupported_in(mode, levels);
+  if (!why) why = unsupported_in(next_mode, levels);
+  if (!why) return std::nullopt;
+  return Refusal{Reason::kInvalid,
+                 "refused: " + std::string(*why) + ". Nothing changed." +
+                     (mode == next_mode ? ""
+                                        : " During a switch, both modes must support the default "
+                                          "levels; change them with capstan keyspace set.")};
+}
+
 Refusal not_in_cp(const KeyspaceRule& rule) {
-  return {Reason::kWrongEpoch, "refused: the keyspace " + text_of(rule) +
+  return {Reason::kWrongEpoch, (rule.prefix.empty() ? "refused: " : "refused: the keyspace ") +
+                                   text_of(rule) +
                                    " is no longer in CP mode. Not applied; try again."};
 }
 
@@ -153,7 +166,8 @@ std::vector<Keyspaces::Area> Keyspaces::areas_of(const KeyspaceRule& rule) const
 }
 
 bool Keyspaces::is_of(const KeyspaceRule& rule, const std::string& row) const {
-  return rules_.of(key_of_row(row)).prefix == rule.prefix;
+  const std::string key = key_of_row(row);  // empty for users and leases
+  return !key.empty() && rules_.of(key).prefix == rule.prefix;
 }
 
 void Keyspaces::each_row(const KeyspaceRule& rule, const std::string& from,
@@ -189,7 +203,7 @@ std::vector<std::string> Keyspaces::leased(const KeyspaceRule& rule, std::size_t
   std::vector<std::string> found;
   leases_.each_ending(kLeaseTimeMax, [&](std::int64_t id, std::uint64_t) {
     for (std::string& key : mvcc_.keys_of(id)) {
-      if (found.size() < most && rules_.of(key).prefix == rule.prefix) {
+      if (found.size() < most && (rule.prefix.empty() || rules_.of(key).prefix == rule.prefix)) {
         found.push_back(std::move(key));
       }
     }
@@ -289,9 +303,19 @@ std::optional<Refusal> Keyspaces::refusal(const KeyspaceRequest& change) const {
                                            "\". Nothing changed; see capstan keyspace list."};
     }
     if (change.action == Action::kDrop) return drop_refusal(*there);
+    if (change.action == Action::kConfigure) {
+      return level_refusal(change.rule.consistency, there->mode, there->next_mode());
+    }
     if (change.action != Action::kSwitch) return std::nullopt;
     if (auto no = switch_refusal(*there, change.rule.mode)) return no;
     if (auto no = without_refusal(change.rule)) return no;
+    const KeyspaceRule& configured = change.rule.consistency.empty() ? *there : change.rule;
+    if (auto no = level_refusal(configured.consistency, Mode::kCp, Mode::kAp)) return no;
+    if (prefix.empty() && !mvcc_.clock().absolute()) {  // see areas_of()
+      return Refusal{Reason::kRecovering,
+                     "refused: the Raft log has not recorded the time yet. Nothing changed; try "
+                     "again shortly."};
+    }
   } else if (there != nullptr) {
     return Refusal{Reason::kInvalid, "refused: the keyspace " + text_of(*there) +
                                          " already exists. Nothing changed."};
@@ -302,8 +326,8 @@ std::optional<Refusal> Keyspaces::refusal(const KeyspaceRequest& change) const {
   const std::vector<std::string> leased = with(change.rule).leased(change.rule, 1);
   if (leased.empty()) return std::nullopt;
   return Refusal{Reason::kNotSupported,
-                 "refused: keys under \"" + prefix + "\" are attached to a lease (for example \"" +
-                     leased.front() +
+                 "refused: keys" + (prefix.empty() ? "" : " under \"" + prefix + "\"") +
+                     " are attached to a lease (for example \"" + leased.front() +
                      "\"), and leases cannot switch mode. Nothing changed. Delete these keys, or "
                      "write them again without a lease."};
 }
@@ -344,6 +368,7 @@ KeyspaceRule Keyspaces::begun(const KeyspaceRequest& change) {
     }
   }
   rule.clock_ahead = clock_ahead(change.wall);
+  if (!change.rule.consistency.empty()) rule.consistency = change.rule.consistency;
   if (change.rule.siblings && rule.ap_epoch()) rule.siblings = change.rule.siblings;
   if (into_ap) {
     rule.merge = change.rule.merge;
@@ -367,7 +392,12 @@ std::optional<Refusal> Keyspaces::apply(const KeyspaceRequest& change) {
   using Action = KeyspaceRequest::Action;
   if (auto no = refusal(change)) return no;
   const PhaseCheck check(rules_, change.rule.prefix);
-  if (change.action > Action::kOrphans) {
+  if (change.action == Action::kConfigure) {
+    last_ = next(last_);  // a last epoch of 1 means that the log holds no rules
+    KeyspaceRule rule = *rules_.find(change.rule.prefix);
+    rule.consistency = change.rule.consistency;
+    rules_.set(std::move(rule));
+  } else if (change.action > Action::kOrphans) {
     const KeyspaceRule rule = *rules_.find(change.rule.prefix);
     const bool merges = change.action == Action::kMergeOrphans;
     if (auto no = orphans_.resolve(rules_, rule, merges)) return no;
@@ -497,7 +527,7 @@ void Keyspaces::begin_anew(const std::vector<MemberId>& founders,
     if (rule.mode == Mode::kAp && (has_store || was.fenced)) rule.handed_over = has_store;
     rules_.set(std::move(rule));
   }
-  if (!before.only_own()) store();
+  if (!before.only_own() || before.needs_version_3()) store();
 }
 
 // In CP mode from here on. One that was created in AP mode within another has come this way, and
@@ -511,7 +541,8 @@ KeyspaceRule Keyspaces::arrived(const KeyspaceRule& rule, std::uint64_t rows) {
                     .epoch = last_,
                     .without = rule.without,
                     .within = rule.within,
-                    .clock_ahead = rule.clock_ahead};
+                    .clock_ahead = rule.clock_ahead,
+                    .consistency = rule.consistency};
   back.proof = {rule.epoch, mvcc_.revision(), rows, rule.copies};
   if (!rule.passes_through()) return back;
   back.merge = rule.merge;
@@ -541,7 +572,8 @@ KeyspaceRule Keyspaces::left(const KeyspaceRule& rule) {
                     .siblings = rule.siblings,
                     .epoch = rule.leaving,
                     .founders = rule.founders,
-                    .clock_ahead = rule.clock_ahead};
+                    .clock_ahead = rule.clock_ahead,
+                    .consistency = rule.consistency};
   away.proof.from = rule.epoch;
   away.proof.revision = mvcc_.revision();
   look_what_stays(away);

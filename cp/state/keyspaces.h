@@ -38,7 +38,7 @@ inline constexpr std::string_view kMakesReady = "makes ready";
 
 class Keyspaces {
  public:
-  // `own`: the mode of all keys that no other rule names.
+  // `own`: the mode in which the cluster was founded.
   Keyspaces(Table& table, Mvcc& mvcc, const Leases& leases, Mode own)
       : table_(table), mvcc_(mvcc), leases_(leases), own_(own) {}
 
@@ -52,6 +52,7 @@ class Keyspaces {
   void begin_anew(const std::vector<MemberId>& founders, const std::vector<Epoch>& restored);
 
   const KeyspaceRules& rules() const { return rules_; }
+  Mode founding_mode() const { return own_; }
   // No rule has had a later one. Of a rule that is not there now an epoch up to here is over.
   Epoch last_epoch() const { return last_; }
   // Of this object: another number whenever the rules may have changed.
@@ -73,7 +74,8 @@ class Keyspaces {
   bool holds_any(const KeyspaceRule& rule) const;
   // One of them; nullopt: the log has none of this name.
   std::optional<std::string> row(const std::string& name) const;
-  // Keys of it that hang on a lease.
+  // Keys of it that hang on a lease. All leases belong to the default keyspace, so for that one
+  // this includes the keys of other keyspaces.
   std::vector<std::string> leased(const KeyspaceRule& rule, std::size_t most) const;
   // These, as they would be with this rule.
   Keyspaces with(const KeyspaceRule& rule) const {
@@ -165,7 +167,7 @@ std::optional<Refusal> keyspace_refusal(const Touched& touched, Epoch knows = {U
 template <class Body>
 std::optional<Refusal> keyspace_refusal(const KeyspaceRules& rules, const Body& body,
                                         Epoch knows = {UINT64_MAX}) {
-  if (rules.only_own()) return std::nullopt;
+  if (rules.is_initial()) return std::nullopt;
   Touched touched(rules);
   std::visit(touched, body);
   return keyspace_refusal(touched, knows);

@@ -19,6 +19,8 @@ namespace {
 
 // The second only where it is needed: members of older versions do not know it.
 constexpr std::uint8_t kKeyspacesFormat = 1, kWholeFormat = 2;
+// Adds the rule of the default keyspace, and the consistency levels. It needs cluster version 3.
+constexpr std::uint8_t kLevelsFormat = 3;
 constexpr ByteView kKeyspacesKey = "cp/keyspaces", kProgressKey = "cp/keyspace-progress";
 
 constexpr auto kAsCarried = [](auto io, auto& carried) {
@@ -50,12 +52,13 @@ void Keyspaces::load() {
   if (!row) return;
   Reader in(*row);
   const std::uint8_t format = in.u8();
-  CAPSTAN_ASSERT(format == kKeyspacesFormat || format == kWholeFormat);
+  CAPSTAN_ASSERT(format >= kKeyspacesFormat && format <= kLevelsFormat);
   last_ = {in.varint()};
   decode_progress(in);
   for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
     KeyspaceRule rule;
-    rule_fields(Fields(in), rule, format == kWholeFormat);
+    rule_fields(Fields(in), rule, format >= kWholeFormat);
+    if (format == kLevelsFormat) level_fields(Fields(in), rule.consistency);
     rules_.set(std::move(rule));
   }
   CAPSTAN_ASSERT(in.done());
@@ -87,15 +90,16 @@ void Keyspaces::store_progress() {
 }
 
 void Keyspaces::store() {
-  const bool whole = std::ranges::any_of(rules_.all(), needs_whole);
+  const bool extended = rules_.needs_version_3();
+  const bool whole = extended || std::ranges::any_of(rules_.all(), needs_whole);
   std::string row;
-  put_u8(row, whole ? kWholeFormat : kKeyspacesFormat);
+  put_u8(row, extended ? kLevelsFormat : whole ? kWholeFormat : kKeyspacesFormat);
   put_varint(row, last_.value);
   row += encode_progress();
-  put_varint(row, rules_.all().size() - 1);
+  put_varint(row, rules_.all().size() - (extended ? 0 : 1));
   for (const KeyspaceRule& rule : rules_.all()) {
-    // The cluster's own is what its nodes were started with.
-    if (!rule.prefix.empty()) rule_fields(Fields(row), rule, whole);
+    if (extended || !rule.prefix.empty()) rule_fields(Fields(row), rule, whole);
+    if (extended) level_fields(Fields(row), rule.consistency);
   }
   digest_ = xxh3(row, 0);
   ++version_;

@@ -148,7 +148,8 @@ bool is_serializable(const TxnRequest& txn) {
   // A command has no such word; beside a range that has, it means the same.
   const auto must_ask = [&](const RequestOp& op) {
     const auto* data = std::get_if<DataRequest>(&op.op);
-    return data != nullptr ? command_of(*data)->kind != DataCommand::Kind::kReads : !local(op);
+    const DataCommand* command = data != nullptr ? command_of(*data) : nullptr;
+    return command != nullptr ? command->kind != DataCommand::Kind::kReads : !local(op);
   };
   return any_op(txn, local) && !any_op(txn, must_ask);
 }

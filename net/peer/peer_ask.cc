@@ -107,7 +107,7 @@ struct PeerAsk::State final : LinkUser {
       refusal = theirs->name + " runs a version that does not support joining";
       return;
     }
-    WhoIsThere answer{theirs->cluster, std::move(theirs->known)};
+    WhoIsThere answer{theirs->cluster, std::move(theirs->known), theirs->mode};
     if (rows) return take_copy_of(link, std::move(answer));
     link.end(false);
     over = true;

@@ -19,6 +19,7 @@ class Loop;
 struct WhoIsThere {
   ClusterId cluster;
   std::vector<KnownMember> members;
+  Mode founded_in = Mode::kCp;
 };
 
 class PeerAsk {

@@ -45,7 +45,8 @@ Hello PeerTransport::State::hello_to(MemberId to, bool knock) const {
               .formed = options.formed,
               .versions = options.versions,
               .wall = Loop::clock().wall,
-              .lifecycle = events.greeting()};
+              .lifecycle = events.greeting(),
+              .default_has_switched = events.default_has_switched()};
   for (const PeerAddress& member : options.members) {
     if (member.id == options.self) {
       hello.address = hello_address(member, member.host);

@@ -135,7 +135,12 @@ std::optional<std::string> mismatch(const Hello& ours, const Hello& theirs) {
            " were started with different cluster tokens: they belong to different clusters, or " +
            "--initial-cluster-token is wrong on one of them";
   }
-  if (theirs.mode != ours.mode) {
+  if (theirs.mode != ours.mode && ours.default_has_switched && !theirs.asks) {
+    return them + " created its data directory without reaching the cluster of " + us +
+           ", which was founded with --mode=" + std::string(to_text(ours.mode)) + ": start " +
+           them + " on a new data directory while a member is running";
+  }
+  if (theirs.mode != ours.mode && !ours.default_has_switched) {
     return them + " was started with --mode=" + std::string(to_text(theirs.mode)) + ", " + us +
            " with --mode=" + std::string(to_text(ours.mode)) + ": give every node the same --mode";
   }

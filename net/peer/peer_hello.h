@@ -62,6 +62,7 @@ struct Hello {
   Micros wall = 0;  // the sender's wall clock; 0 from version 0.1.0
   std::string urls = {};  // all peer URLs of the sender, with their schemes; empty from 0.1.0
   std::string lifecycle = {};  // PeerGreeting::lifecycle; empty before 0.3.0
+  bool default_has_switched = false;  // not sent; an asking node may then have either mode
 };
 
 // Where the sender accepts peers; nullopt if the hello has no valid address.

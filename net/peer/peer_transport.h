@@ -115,6 +115,7 @@ class PeerEvents {
   virtual ~PeerEvents() = default;
   // This node's PeerGreeting::lifecycle.
   virtual std::string greeting() { return {}; }
+  virtual bool default_has_switched() { return false; }  // see KeyspaceRules
   // `link` is the one that this member has already, or null.
   virtual PeerVerdict on_greeting(const PeerGreeting& /*peer*/, const LiveLink* /*link*/) {
     return {};

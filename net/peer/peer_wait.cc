@@ -17,8 +17,7 @@ struct DiallerWait final : LinkUser {
   void link_frame(Link& link, const Frame& frame, std::size_t) override {
     if (frame.kind == FrameKind::kHello && !found) {
       Result<Hello> hello = decode_hello(frame.payload);
-      if (hello && hello->formed && hello->mode == options.mode &&
-          hello->token_hash == options.token_hash) {
+      if (hello && hello->formed && hello->token_hash == options.token_hash) {
         found = *std::move(hello);
         loop.stop();
       }

@@ -9,7 +9,7 @@
 namespace capstan::net {
 
 // Runs `loop` and listens on `options.listen` for at most `patience`. Returns the first handshake
-// from a formed cluster with the same mode and token. It sends no reply and closes the ports again.
+// from a formed cluster with the same token. It sends no reply and closes the ports again.
 std::optional<Hello> wait_for_dialler(Loop& loop, const PeerOptions& options, Micros patience);
 
 }  // namespace capstan::net

@@ -7,9 +7,7 @@
 #include "core/util/trace.h"
 #include "cp/engine/engine.h"
 #include "cp/state/access.h"
-#include "cp/state/txn.h"
 #include "engine/access.h"
-#include "engine/request_check.h"
 
 namespace capstan::node {
 namespace {
@@ -20,12 +18,10 @@ constexpr std::size_t kAccessDelayedBytesMax = std::size_t{8} << 20;
 constexpr Micros kAccessSaveRetry = 5 * kSecond;
 
 // The CP engine checks these at their position in the log, where the rules are always current.
-bool is_checked_in_log(const RequestBody& body) {
+bool is_checked_in_log(const Request& request) {
+  const RequestBody& body = request.body;
   if (is_write(body)) return true;
-  if (const auto* range = std::get_if<RangeRequest>(&body)) return !range->serializable;
-  if (const auto* txn = std::get_if<TxnRequest>(&body)) {
-    return check_request(body, kInputLimitsMax) || !cp::is_serializable(*txn);
-  }
+  if (!request.levels.empty()) return request.levels.read == ConsistencyLevel::kLinearizable;
   return traits_of(body).cp == traits::kCpQuorum;
 }
 
@@ -163,7 +159,7 @@ std::optional<Refusal> AccessGate::refusal(Target target, const Request& request
   if (supports_ap_clients(body)) target.mode = Mode::kAp;
   std::optional<Refusal> why = local_refusal(target, request.caller);
   // The saved rules may be outdated too, so their denial only means "not yet".
-  if (why && log_ != nullptr && target.mode == Mode::kCp && is_checked_in_log(body) &&
+  if (why && log_ != nullptr && target.mode == Mode::kCp && is_checked_in_log(request) &&
       !(known_ && behind_ && denied(request.caller, body))) {
     why.reset();
   }
@@ -215,8 +211,10 @@ std::optional<Refusal> AccessGate::denied(const Caller& caller, const RequestBod
 
 // Returns only a missing permission. The engine reports a missing login at its own position.
 std::optional<Refusal> AccessGate::lacks_permission(const Caller& caller, const RequestBody& body) {
-  std::optional<Refusal> why =
-      log_ != nullptr ? log_->denied(caller, body) : replica_->denied(caller, body);
+  const ReplicationGroup* group = leases_();
+  std::optional<Refusal> why = group == nullptr ? denied(caller, body)
+                               : group->cp()    ? group->cp()->denied(caller, body)
+                                                : group->ap()->denied(caller, body);
   return why && why->reason == Reason::kPermissionDenied ? why : std::nullopt;
 }
 

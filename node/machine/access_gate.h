@@ -34,6 +34,10 @@ class AccessGate {
   AccessGate(const EngineConfig& config, const ReplicationGroup& group, SavedAccess saved);
 
   void begin_turn(Now now) { now_ = now; }
+  // `group` returns the group of the default keyspace, or null while that is not open.
+  void find_leases_in(std::function<const ReplicationGroup*()> group) {
+    leases_ = std::move(group);
+  }
   void tick();
   // Takes over and saves changed rules. Call it after the default group has applied changes.
   void follow();
@@ -80,6 +84,7 @@ class AccessGate {
   cp::Engine* const log_;  // exactly one of these two is set
   ap::Engine* const replica_;
   std::function<Status(ByteView)> save_;
+  std::function<const ReplicationGroup*()> leases_;
   Tokens& tokens_ = *config_.tokens;
   Rng nonces_{config_.seed + 3};
   Now now_;

@@ -41,6 +41,7 @@ std::string encode_backup_manifest(const BackupManifest& manifest) {
   }
   put_varint(body, manifest.warnings.size());
   for (const std::string& warning : manifest.warnings) put_bytes(body, warning);
+  if (manifest.version >= 3) put_u8(body, manifest.default_has_switched ? 1 : 0);
   put_bytes(out, body);
   return out;
 }
@@ -62,6 +63,7 @@ bool decode_backup_manifest(ByteView body, BackupManifest& manifest) {
   for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
     manifest.warnings.emplace_back(in.bytes());
   }
+  if (manifest.version >= 3) manifest.default_has_switched = in.u8() != 0;
   return in.done() && (manifest.mode == Mode::kCp || manifest.mode == Mode::kAp) &&
          lists(manifest.default_store());
 }

@@ -22,13 +22,13 @@
 
 namespace capstan::node {
 
-inline constexpr std::uint32_t kBackupVersion = 2;
+inline constexpr std::uint32_t kBackupVersion = 3;
 // etcd clients require the size without the hash to be a multiple of this.
 inline constexpr std::size_t kBackupAlignment = 512;
 
 // Whether the keyspace has, or is preparing, an AP store other than the default store.
 inline bool has_own_ap_store(const KeyspaceRule& rule) {
-  return !rule.prefix.empty() && (rule.leaving || (rule.mode == Mode::kAp && !rule.within));
+  return rule.leaving || (rule.mode == Mode::kAp && !rule.within && !rule.is_founding());
 }
 
 struct BackupStore {
@@ -39,20 +39,25 @@ struct BackupStore {
 };
 
 struct BackupManifest {
-  std::uint32_t version = kBackupVersion;
+  std::uint32_t version = 2;  // 3 only if the keyspace rules need it
   ClusterId cluster = {};
   cp::EntryId applied = {};  // zero without a CP store
   Revision revision = {};    // of the default store
   // Version 1 lacks the following fields, and always holds one CP store.
-  Mode mode = Mode::kCp;
+  Mode mode = Mode::kCp;  // in which the cluster was founded
   std::string member = {};
   Micros time = 0;
   std::uint64_t estimated_bytes = 0;
   std::vector<BackupStore> stores = {};    // in file order
   std::vector<std::string> warnings = {};  // about writes that may be missing
+  bool default_has_switched = false;       // from version 3
   friend bool operator==(const BackupManifest&, const BackupManifest&) = default;
 
   GroupId default_store() const { return mode == Mode::kCp ? kRaftGroup : GroupId{1}; }
+  void describe(const KeyspaceRules& rules) {
+    if (rules.needs_version_3()) version = 3;
+    default_has_switched = rules.default_has_switched();
+  }
 };
 
 // The stores of one node at one instant.

@@ -192,7 +192,9 @@ class BackupService::Stream final : public BackupStream {
       service_.warnings_.push_back("the latest backup may lack writes: " + text);
     }
     // An etcd database without any of the keys would restore as an empty store, without an error.
-    const bool converts = format_ != nullptr && manifest.mode == Mode::kCp && manifest.version > 1;
+    const bool converts = format_ != nullptr && manifest.mode == Mode::kCp &&
+                          manifest.version > 1 &&
+                          cp_group()->cp()->keyspaces().rules().own().mode == Mode::kCp;
     encoder_ = converts ? format_(std::move(snapshot))
                         : std::make_unique<BackupEncoder>(std::move(snapshot));
   }
@@ -213,6 +215,7 @@ class BackupService::Stream final : public BackupStream {
       if (*barrier_ != Barrier::kPassed && log->cp()->applied() < recovered) {
         return not_ready("has restarted and needs a quorum to apply its Raft log");
       }
+      snapshot.manifest.describe(log->cp()->keyspaces().rules());
       for (const KeyspaceRule& rule : log->cp()->keyspaces().rules().all()) {
         if (auto refused = add_keyspace(rule, snapshot)) return refused;
       }

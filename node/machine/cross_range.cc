@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "ap/engine/sessions.h"
 #include "core/api/key_range.h"
 #include "datatypes/data_elements.h"
 #include "datatypes/request_budget.h"
@@ -83,7 +84,9 @@ struct Gathered {
     }
     const bool tells = reply.outcome == Outcome::kOk &&
                        (!good || of_group.mode == Mode::kCp || !reply.header.member);
+    SharedBytes session = ap::joined_tokens(reply.session, of_group.session);
     if (tells) reply = std::move(of_group);
+    reply.session = std::move(session);
     if (--missing > 0) return;
     if (reply.outcome == Outcome::kOk) reply.body = join(std::move(parts));
     answer(std::move(reply));
@@ -115,6 +118,8 @@ void read_parts(const KeyspaceRules& rules, const Whole& whole, const KeyRange& 
     one.timeout = request.timeout;
     one.caller = request.caller;
     one.after = request.after;
+    one.consistency = request.consistency;
+    one.wants_token = request.wants_token;
     submit(std::move(one),
            [all, places = std::move(asked.places)](Reply&& reply) { all->take(reply, places); });
   }

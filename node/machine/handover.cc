@@ -50,7 +50,7 @@ bool Handover::leave_groups(const cp::Engine& log) {
     const bool owes_orphans = std::ranges::find(rule.without, config_.self) != rule.without.end();
     if (rule.fenced || rule.leaving || owes_orphans) {
       done = false;
-    } else if (rule.mode == Mode::kAp && !rule.within && !rule.prefix.empty()) {
+    } else if (rule.mode == Mode::kAp && !rule.within && !rule.is_founding()) {
       ap::Engine* group = engines_.group(rule.epoch);
       if (group != nullptr) group->leave();
       done = done && group != nullptr && group->members().standing() == ap::Standing::kRemoved;

@@ -50,7 +50,7 @@ KeyspaceGroups::KeyspaceGroups(const EngineConfig& config, GroupTable& table, St
       users_(users),
       stores_(stores),
       table_(table) {
-  if (own_ != nullptr) misrouted_.emplace(log_, *own_, "");
+  if (own_ != nullptr) misrouted_.emplace(log_, *own_, "", config_.epoch);
 }
 
 KeyspaceGroups::~KeyspaceGroups() = default;
@@ -83,10 +83,15 @@ void KeyspaceGroups::move_misrouted() {
 }
 
 ap::Engine* KeyspaceGroups::find(Epoch epoch) const {
-  if (own_ != nullptr && epoch == config_.epoch) return own_;
+  if (is_founding_group(epoch)) return own_;
   const auto at = groups_.find(epoch);
   if (at == groups_.end()) return nullptr;
   return at->second.within ? find(at->second.within) : at->second.engine;
+}
+
+const ap::Engine* KeyspaceGroups::find_any(Epoch epoch) const {
+  const auto over = std::ranges::find(over_, epoch, &Over::epoch);
+  return over != over_.end() ? over->group.engine : find(epoch);
 }
 
 bool KeyspaceGroups::serves(const Request& request, const KeyspaceRule& rule) const {
@@ -202,9 +207,10 @@ void KeyspaceGroups::follow() {
 }
 
 void KeyspaceGroups::end(Group group, Epoch epoch) {
+  if (is_founding_group(epoch)) group.engine = own_;
   ap::Engine* engine = group.within ? find(group.within) : group.engine;
   if (engine != nullptr) {
-    if (!group.within) {
+    if (!group.within && engine != own_) {
       table_.retire(ap_group(epoch));
       engine->end_waiting({Reason::kWrongEpoch,
                            "refused: the keyspace switched mode or was dropped. Not applied."});
@@ -236,8 +242,9 @@ void KeyspaceGroups::tell_rules() {
       if (!part) parted.push_back(inner.prefix);
       if (part && inner.fenced) fenced.push_back(inner.prefix);
     }
-    engine->follow_rules(fenced, parted);
+    engine->follow_rules(fenced, parted, rule.fenced ? rule.without : std::vector<MemberId>());
   }
+  if (own_ != nullptr && !all.front().is_founding()) own_->follow_rules({""}, {""});
 }
 
 // Of what is over, once nobody waits for an answer of it any more.
@@ -247,6 +254,7 @@ void KeyspaceGroups::let_go() {
         *over.report == Orphans::Completion::kPending) {
       return false;
     }
+    if (is_founding_group(over.epoch)) return true;  // see node/machine/misrouted_writes.h
     const bool keeps = has_late_writes(over);
     table_.erase(ap_group(over.epoch));
     closed_.insert(ap_group(over.epoch));
@@ -281,7 +289,8 @@ bool KeyspaceGroups::has_late_writes(const Over& over) const {
 void KeyspaceGroups::open_leftovers() {
   for (const GroupId id : stores_.existing()) {
     const Epoch epoch = creation_epoch(id);
-    const bool is_known = id == kRaftGroup || groups_.contains(epoch) || closed_.contains(id) ||
+    const bool is_known = id == kRaftGroup || is_founding_group(epoch) || groups_.contains(epoch) ||
+                          closed_.contains(id) ||
                           std::ranges::count(over_, epoch, &Over::epoch) > 0;
     if (!is_known && cutover_vector(log_.keyspaces(), epoch)) open_again(epoch);
   }
@@ -313,7 +322,7 @@ void KeyspaceGroups::begin(Group& group, const KeyspaceRule& rule) {
   group.takes_over.reset();
   group.began = ap::Beginning::found_in(group.store->base());
   group.engine = table_.start(ap_group(rule.epoch), config_of(rule), std::move(group.store)).ap();
-  group.misrouted.emplace(log_, *group.engine, rule.prefix);
+  group.misrouted.emplace(log_, *group.engine, rule.prefix, rule.epoch);
   tell_rules();
   trace(Level::kInfo, "keyspace",
         config_.name + " opened keyspace \"" + rule.prefix + "\" in AP mode, epoch " +
@@ -387,8 +396,12 @@ void KeyspaceGroups::look_who_owes() {
 
 // This node has started since.
 KeyspaceGroups::Over& KeyspaceGroups::open_again(Epoch epoch) {
-  over_.push_back({epoch, {}, now_.monotonic, true});
-  open({.mode = Mode::kAp, .epoch = epoch});
+  over_.push_back({epoch, {}, now_.monotonic, !is_founding_group(epoch)});
+  if (is_founding_group(epoch)) {
+    over_.back().group.engine = own_;
+  } else {
+    open({.mode = Mode::kAp, .epoch = epoch});
+  }
   return over_.back();
 }
 

@@ -60,6 +60,8 @@ class KeyspaceGroups {
   std::optional<Refusal> refusal(const MemberChangeRequest& change) const;
   // Null: there is no such group here, or not yet.
   ap::Engine* find(Epoch epoch) const;
+  // Includes the groups that have ended and are still open.
+  const ap::Engine* find_any(Epoch epoch) const;
 
   // Call this in each tick of a graceful stop, until it returns true. The disk may be destroyed
   // afterwards, so the node first hands over its AP writes and reports its orphans, for as long as
@@ -85,6 +87,9 @@ class KeyspaceGroups {
   };
 
   void follow();
+  // Its engine and store outlive the default keyspace's switch, because they hold members and
+  // users.
+  bool is_founding_group(Epoch epoch) const { return own_ != nullptr && epoch == config_.epoch; }
   void open(const KeyspaceRule& rule);
   void opened(const KeyspaceRule& rule, std::unique_ptr<Store> store);
   void begin(Group& group, const KeyspaceRule& rule);

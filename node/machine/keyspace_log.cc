@@ -45,6 +45,7 @@ void KeyspaceLog::tick() {
 void KeyspaceLog::end_turn() {
   look();
   if (!is_read_) look_whether_read();
+  own_.set_rules_unknown(in_use_ && !is_read_);
 }
 
 // ---- Its beginning ------------------------------------------------------------------------------
@@ -108,7 +109,8 @@ bool KeyspaceLog::knows_rules() const {
 bool KeyspaceLog::can_answer(const RequestBody& body) const {
   const auto* keyspace = std::get_if<KeyspaceRequest>(&body);
   const bool changes = keyspace != nullptr && is_write(body);
-  const bool creates = changes && keyspace->action == KeyspaceRequest::Action::kCreate;
+  const bool creates = changes && (keyspace->action == KeyspaceRequest::Action::kCreate ||
+                                   keyspace->rule.prefix.empty());
   if (changes) return engine_ && engine_->ready() && (!creates || takes_keyspaces());
   static const KeyspaceRules kNone(Mode::kAp);
   Touched touched(kNone);
@@ -116,7 +118,7 @@ bool KeyspaceLog::can_answer(const RequestBody& body) const {
   // One that was removed refuses all, and will never read it.
   return is_read_ || own_.members().standing() == ap::Standing::kRemoved ||
          (keyspace == nullptr && touched.rule() == nullptr &&
-          !std::holds_alternative<SessionRequest>(body));
+          !(in_use_ && is_lease_request(body)) && !std::holds_alternative<SessionRequest>(body));
 }
 
 std::expected<Wait, Refusal> KeyspaceLog::wait_for(const Request& request) {

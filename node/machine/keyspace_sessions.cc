@@ -7,6 +7,7 @@
 #include "ap/wire/packed.h"
 #include "core/util/coding.h"
 #include "core/util/limits.h"
+#include "node/machine/mutants.h"
 
 namespace capstan::node {
 namespace {
@@ -46,16 +47,18 @@ void KeyspaceSessions::begin(SessionRequest wish, Groups groups, const Caller& c
                              Answer answer) {
   std::optional<ap::Token> after = ap::read_token(wish.after);
   if (!after) return answer(ap::no_token());
+  if (groups == Groups::kOfToken || mutants::cp_session_ignored) after->cp_revision = {};
   const Micros until = now_ + std::min(wish.wait, kSessionWaitMax);
   advance({std::move(wish), groups, *std::move(after), caller, until, std::move(answer)});
 }
 
-void KeyspaceSessions::submit_after(Request&& request, Answer answer) {
+void KeyspaceSessions::submit_after(Request&& request, Mode mode, Answer answer) {
   const Micros wait = request.timeout > 0 ? std::min(request.timeout, kSessionWaitMax) : kSecond;
   SessionRequest wish{.after = std::exchange(request.after, {}), .wait = wait};
   const Caller caller = request.caller;
+  const bool reads_log = mode == Mode::kCp && !is_write(request.body);
   begin(
-      std::move(wish), Groups::kOfToken, caller,
+      std::move(wish), reads_log ? Groups::kOfTokenAndCp : Groups::kOfToken, caller,
       [this, wait, request = std::move(request), answer = std::move(answer)](Reply&& said) mutable {
         const auto* session = std::get_if<SessionResult>(&said.body);
         if (session == nullptr) return answer(std::move(said));
@@ -64,6 +67,28 @@ void KeyspaceSessions::submit_after(Request&& request, Answer answer) {
                                            " did not catch up with the session token within " +
                                            seconds_text(wait) + ". Not applied. " + said.detail));
       });
+}
+
+std::string KeyspaceSessions::advanced(const std::string& after, const Reply& reply,
+                                       const ap::Engine* replica) const {
+  ap::Token token = ap::read_token(after).value_or(ap::Token());
+  if (mutants::token_not_advanced) return ap::token_text(token);
+  Epoch group = reply.epoch;
+  if (const cp::Engine* log = from_.log()) {
+    const std::vector<KeyspaceRule>& rules = log->keyspaces().rules().all();
+    const auto rule = std::ranges::find(rules, reply.epoch, &KeyspaceRule::epoch);
+    if (rule != rules.end() && rule->within) group = rule->within;
+    token.known = std::max(token.known, log->keyspaces().last_epoch());
+    if (reply.mode == Mode::kCp) token.cp_revision = std::max(token.cp_revision, log->revision());
+    // The writes of a group that has ended are part of all later states.
+    std::erase_if(token.seen, [&](const auto& part) {
+      return std::ranges::none_of(rules, [&](const KeyspaceRule& each) {
+        return each.epoch == part.first || each.proof.from == part.first;
+      });
+    });
+  }
+  if (replica != nullptr) token.seen[group] = replica->session_vector();
+  return ap::token_text(token);
 }
 
 // A node that is starting reads the rules from its own log, so even a request without a wait waits.
@@ -92,7 +117,7 @@ void KeyspaceSessions::advance(Asked asked) {
   std::string why_not = lacking(asked.after);
   std::vector<Epoch> epochs = groups();
   SessionResult all{.token = {}, .replicas = INT_MAX};
-  if (asked.groups == Groups::kOfToken) {
+  if (asked.groups >= Groups::kOfToken) {
     std::erase_if(epochs, [&](Epoch epoch) { return !asked.after.seen.contains(epoch); });
   } else if (was_left_out()) {
     all.replicas = 1;
@@ -125,7 +150,10 @@ void KeyspaceSessions::finish(Round& round) {
   if (round.refusal) {
     return round.asked.answer(refused(round.refusal->reason, std::move(round.refusal->detail)));
   }
-  if (const cp::Engine* log = from_.log()) round.token.known = log->keyspaces().last_epoch();
+  if (const cp::Engine* log = from_.log()) {
+    round.token.known = log->keyspaces().last_epoch();
+    if (round.asked.groups == Groups::kAllAndCp) round.token.cp_revision = log->revision();
+  }
   round.all.token = ap::token_text(round.token);
   Reply reply;
   reply.detail = std::move(round.why_not);
@@ -160,6 +188,7 @@ std::string KeyspaceSessions::lacking(const ap::Token& token) const {
   if (log == nullptr) return token.known > config_.epoch ? kBehind : "";
   const cp::Keyspaces& keyspaces = log->keyspaces();
   if (token.known > keyspaces.last_epoch()) return kBehind;
+  if (token.cp_revision > log->revision()) return "Try again later, or use another node.";
   for (const KeyspaceRule& rule : keyspaces.rules().all()) {
     if (token.seen.contains(rule.leaving)) return kBehind;
     const auto seen = token.seen.find(rule.proof.from);

@@ -1,11 +1,12 @@
-// A client's session (ap/engine/sessions.h) over all keyspaces of a node, and through their changes of
-// mode. Each AP group is asked for its part; what a token has of the others follows from the rules:
+// A client's session (ap/engine/sessions.h) over all keyspaces of a node, and through their changes
+// of mode. Each AP group is asked for its part; what a token has of the others follows from the
+// rules:
 //
 //   an epoch that has yet to begin here   is waited for
 //   a group that is over                  its writes are in the cut, so in all that came after it
 //   ... but returned without a member     those beyond the cut lack while they are kept aside
 //
-// Of keys in CP mode there is nothing to take along: every read there is linearizable.
+// At the level `session`, a token also holds the revision of the CP keys.
 #pragma once
 
 #include <cstddef>
@@ -15,6 +16,7 @@
 #include <utility>
 #include <vector>
 
+#include "ap/engine/engine.h"
 #include "ap/engine/sessions.h"
 #include "cp/engine/engine.h"
 #include "engine/engine.h"
@@ -38,18 +40,22 @@ class KeyspaceSessions {
   //
   //   errors  kInvalid   the token is none;  and what a group refuses
   //   cost    one question to each AP group
-  void ask(SessionRequest wish, const Caller& caller, Answer answer) {
-    begin(std::move(wish), Groups::kAll, caller, std::move(answer));
+  void ask(SessionRequest wish, bool covers_cp, const Caller& caller, Answer answer) {
+    begin(std::move(wish), covers_cp ? Groups::kAllAndCp : Groups::kAll, caller, std::move(answer));
   }
   // Submits a request once this node has seen what its `after` names.
   //
   //   errors  kStale   not within its timeout, or a second
-  void submit_after(Request&& request, Answer answer);
+  void submit_after(Request&& request, Mode mode, Answer answer);
+  // Extends a token that this node has satisfied by a successful reply. `replica` gave the reply,
+  // and is null for CP keys.
+  std::string advanced(const std::string& after, const Reply& reply,
+                       const ap::Engine* replica) const;
 
   void begin_turn(Now now) { now_ = now.monotonic; }
 
  private:
-  enum class Groups : bool { kAll, kOfToken };
+  enum class Groups : std::uint8_t { kAll, kAllAndCp, kOfToken, kOfTokenAndCp };
   struct Asked {
     SessionRequest wish;
     Groups groups;

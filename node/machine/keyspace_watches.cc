@@ -40,7 +40,7 @@ void KeyspaceWatches::create(WatchRequest request) {
                   "\", which have independent revisions; watch each separately");
   }
   if (auto why = from_.refusal(rule, options_.caller)) return end_stream(*std::move(why));
-  if (rule.group() == rules->own().group()) return own_->create(std::move(request));
+  if (rule.group() == own_group_) return own_->create(std::move(request));
   Engine* engine = from_.engine_of(rule.epoch);
   if (engine == nullptr) {
     return end_stream({Reason::kRecovering, "refused: \"" + rule.prefix +

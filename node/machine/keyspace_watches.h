@@ -27,8 +27,12 @@ class KeyspaceWatches final : public WatchStream {
     std::function<Engine*(Epoch)> engine_of;
     std::function<std::optional<Refusal>(const KeyspaceRule&, const Caller&)> refusal;
   };
-  KeyspaceWatches(From from, WatchOptions options, std::unique_ptr<WatchStream> own)
-      : from_(std::move(from)), options_(std::move(options)), own_(std::move(own)) {}
+  KeyspaceWatches(From from, WatchOptions options, GroupId own_group,
+                  std::unique_ptr<WatchStream> own)
+      : from_(std::move(from)),
+        options_(std::move(options)),
+        own_group_(own_group),
+        own_(std::move(own)) {}
 
   void create(WatchRequest request) override;
   void cancel(std::int64_t id) override;
@@ -50,6 +54,7 @@ class KeyspaceWatches final : public WatchStream {
 
   From from_;
   const WatchOptions options_;
+  const GroupId own_group_;  // that served the default keyspace when the stream was opened
   std::unique_ptr<WatchStream> own_;
   std::map<Epoch, Other> others_;
   std::deque<WatchMessage> said_;  // by the stream itself

@@ -487,7 +487,8 @@ Lifecycle::Assessment Lifecycle::assess_node(const NodeFacts& facts) const {
   }
   if (facts.log_behind) return {kCatchingUp, name + " is too far behind the leader to commit"};
   if (is_unverified()) return {kCatchingUp, name + " has not compared its data with a peer yet"};
-  if (!facts.available) return {kServing, name + " cannot commit a write now; see /api/v1/status"};
+  if (!facts.default_available.value_or(facts.available))
+    return {kServing, name + " cannot commit a write now; see /api/v1/status"};
   return {kServing};
 }
 
@@ -504,6 +505,10 @@ Lifecycle::Gate Lifecycle::gate(GroupId store) const {
   if (!replica.fill || (!record_.founding && options_.mode == Mode::kAp)) return Gate::kOpen;  // L2
   const bool is_recent = !replica.closed_at || now_ - *replica.closed_at < kFillWait;
   return is_recent && !stopping_ && !removed_at_ ? Gate::kWait : Gate::kClosed;
+}
+
+bool Lifecycle::is_founder() const {
+  return record_.founding && std::ranges::count(record_.founding->founders, options_.disk) > 0;
 }
 
 std::optional<Refusal> Lifecycle::keyspace_write_refusal() const {

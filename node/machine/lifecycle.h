@@ -115,6 +115,10 @@ class Lifecycle {
   bool reported_removed() const { return reported_removed_; }
   enum class Gate : std::uint8_t { kOpen, kWait, kClosed };
   Gate gate(GroupId store) const;
+  // Whether the store may lack writes that this member once had. A Raft log that recovers can be
+  // the first sign of an old copy.
+  bool may_lack_data(GroupId store) const { return replicas_.at(store).fill || log_recovering_; }
+  bool is_founder() const;
   // Why the node refuses writes. In the state conflict it refuses reads too.
   const std::optional<Refusal>& refusal() const { return refusal_; }
   std::optional<Refusal> keyspace_write_refusal() const;

@@ -253,6 +253,8 @@ void LifecycleDriver::set_gates() {
     if (group == nullptr) continue;
     const Lifecycle::Gate gate = lifecycle_.gate(store);
     group->ap()->set_unfilled(gate != Lifecycle::Gate::kOpen, gate == Lifecycle::Gate::kWait);
+    group->ap()->set_contents(lifecycle_.may_lack_data(store),
+                              group == &groups_.default_group() && lifecycle_.is_founder());
   }
 }
 

@@ -43,6 +43,8 @@ struct NodeFacts {
   Now now;
   Standing standing = Standing::kMember;
   bool available = true;              // the default group can serve: in CP it has a quorum
+  // Whether the default keyspace can serve, if it has left that group.
+  std::optional<bool> default_available = {};
   bool log_recovering = false;        // the CP store has lost data, or installs a snapshot
   bool log_behind = false;            // it has a leader, but is too far behind to commit
   std::vector<NodeId> founders = {};  // CP: the disks that formed Raft, if this is one of them

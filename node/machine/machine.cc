@@ -39,6 +39,7 @@ Machine::Machine(MachineConfig config, std::unique_ptr<Store> store, PeerSender&
   start_lifecycle(std::move(store), sender);
   access_ = std::make_unique<AccessGate>(config_.engine, groups_.default_group(),
                                          std::exchange(config_.access, {}));
+  access_->find_leases_in([this] { return groups_.find(rules().own().group()); });
   negotiate_version();
   if (stores_ == nullptr) return;
   if (config_.mode == Mode::kCp) {
@@ -65,6 +66,12 @@ void Machine::start_lifecycle(std::unique_ptr<Store> store, PeerSender& sender) 
 void Machine::check_keyspaces(NodeFacts& facts) const {
   const std::string& name = config_.engine.name;
   facts.available = facts.available && access_->store_is_current();
+  if (!is_own(rules().own()) && !log()->is_witness()) {
+    facts.default_available =
+        config_.mode == Mode::kCp
+            ? access_->store_is_current()
+            : facts.available && (rules().own().mode == Mode::kAp || log()->ready());
+  }
   if (lacks_keyspaces() || (cp_engine() != nullptr && !cp_engine()->knows_keyspaces())) {
     facts.keyspace_problem = name + " has not loaded the keyspace list and cannot serve keys";
   }
@@ -179,7 +186,8 @@ void Machine::negotiate_version() {
 }
 
 bool Machine::can_commit() const {
-  return !stopping_ && !lifecycle().refusal() && default_engine().ready() &&
+  const Engine* engine = default_keyspace_engine();
+  return !stopping_ && !lifecycle().refusal() && engine != nullptr && engine->ready() &&
          access_->store_is_current();
 }
 
@@ -235,6 +243,11 @@ ap::Engine* Machine::group_of(const KeyspaceRule& rule) const {
   return is_own(rule) ? ap_engine() : ap_engine(rule.epoch);
 }
 
+Engine* Machine::default_keyspace_engine() const {
+  const KeyspaceRule& rule = rules().own();
+  return is_own(rule) || log()->is_witness() ? &default_engine() : engine_of(rule.epoch);
+}
+
 Engine* Machine::engine_of(Epoch epoch) const {
   if (ap::Engine* group = ap_engine(epoch)) return group;
   const auto rule = std::ranges::find(rules().all(), epoch, &KeyspaceRule::epoch);
@@ -258,8 +271,13 @@ void Machine::expect(std::span<const ByteView> keys) const {
 std::unique_ptr<WatchStream> Machine::watch(WatchOptions options) {
   access_->authenticate(options.caller);
   // Without keyspaces, no watch on this stream could succeed.
-  const Mode needed = rules().only_own() ? config_.mode : Mode::kAp;
-  const std::optional<Refusal> why = access_->local_refusal({needed, true}, options.caller);
+  const Mode needed = rules().only_own() ? rules().own().mode : Mode::kAp;
+  std::optional<Refusal> why = access_->local_refusal({needed, true}, options.caller);
+  Engine* engine = default_keyspace_engine();
+  if (engine == nullptr) {
+    why = {Reason::kRecovering, "refused: the default keyspace is not open yet; retry shortly"};
+    engine = &default_engine();
+  }
   if (stores_ == nullptr && !why) return default_engine().watch(std::move(options));
   const auto refusal = [this](const KeyspaceRule& rule, const Caller& caller) {
     return access_->local_refusal({rule.mode, is_own(rule)}, caller);
@@ -268,7 +286,7 @@ std::unique_ptr<WatchStream> Machine::watch(WatchOptions options) {
   const auto known = [this] { return lacks_keyspaces() ? nullptr : &rules(); };
   auto stream = std::make_unique<KeyspaceWatches>(
       KeyspaceWatches::From{known, [this](Epoch epoch) { return engine_of(epoch); }, refusal},
-      options, default_engine().watch(options));
+      options, rules().own().group(), engine->watch(options));
   if (why) stream->end_stream(*why);
   return stream;
 }
@@ -317,8 +335,9 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
     const bool learner = cp_engine() != nullptr && log()->raft().config().is_learner(member.id);
     status.peers.push_back(member_status(member, config_.engine.self, learner));
   }
-  const bool own = is_own(rule);
-  const Engine* engine = own ? &default_engine() : engine_of(rule.epoch);
+  status.consistency = levels_.of(Consistency(), rule);
+  const bool own = rule.group() == rules().own().group();
+  const Engine* engine = own ? default_keyspace_engine() : engine_of(rule.epoch);
   if (engine != nullptr) engine->describe(status);
   lifecycle().describe(lifecycle_->facts(now_), status.lifecycle);
   if (const auto& why = lifecycle().refusal()) status.errors.push_back(why->detail);
@@ -334,14 +353,12 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
         "restore-backup --mode=ap --from-data-dir, and then delete the directory");
   }
   for (const ReplicationGroup& group : groups_.all()) {
-    if (group.retired || &group == &groups_.default_group()) continue;
+    if (group.retired || group.engine.get() == engine) continue;
     StatusResult part;
     group.engine->describe(part);
     // A group that is still being filled from CP keys would count them twice.
-    const auto serves_it = [&](const KeyspaceRule& other) {
-      return ap_group(other.epoch) == group.id;
-    };
-    if (group.cp() || std::ranges::any_of(rules().all(), serves_it)) {
+    const auto serves_it = [&](const KeyspaceRule& other) { return other.group() == group.id; };
+    if (std::ranges::any_of(rules().all(), serves_it)) {
       status.keys += part.keys;
       status.expiring_keys += part.expiring_keys;
     }

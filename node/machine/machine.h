@@ -44,6 +44,7 @@
 #include "node/machine/lifecycle_driver.h"
 #include "node/machine/member_removals.h"
 #include "node/machine/pending_requests.h"
+#include "node/machine/request_levels.h"
 #include "node/machine/stores.h"
 #include "node/machine/version_negotiator.h"
 #include "node/machine/wait_queue.h"
@@ -55,7 +56,7 @@ class KeyspaceLog;
 class KeyspaceSessions;
 
 struct MachineConfig {
-  Mode mode = Mode::kCp;
+  Mode mode = Mode::kCp;  // in which the cluster was founded
   EngineConfig engine;
   std::vector<MemberId> order;  // in which people listed the members of the start
   std::size_t pending_bytes_max = kPendingBytesMax;
@@ -68,7 +69,8 @@ struct MachineConfig {
   SavedAccess access = {};
   LifecycleConfig lifecycle = {};
   bool authenticates_peers = true;  // otherwise enabling authentication logs a warning
-  Consistency consistency = {};     // the default levels; see engine/request_levels.h
+  Consistency consistency = {};     // the default levels; see node/machine/request_levels.h
+  std::optional<Mode> consistency_mode = {};  // for which they were chosen, if it is not `mode`
 };
 
 inline GroupId default_group_id(Mode mode, const EngineConfig& config) {
@@ -147,7 +149,7 @@ class Machine {
   // A node is ready if another node may be stopped. The server adds the state of the disks.
   Lifecycle::Assessment assess() const { return lifecycle().assess(lifecycle_->facts(now_)); }
   bool ready() const { return assess().ready(); }
-  // The default group accepts writes on this node.
+  // The default keyspace accepts writes on this node.
   bool can_commit() const;
   std::size_t pending() const { return pending_.size(); }
   Mode mode() const { return config_.mode; }
@@ -208,6 +210,8 @@ class Machine {
     return rule.mode == Mode::kCp || group_of(rule) != nullptr;
   }
   bool is_own(const KeyspaceRule& rule) const { return rule.group() == groups_.default_group().id; }
+  // Serves the default keyspace. Null while its store is not open.
+  Engine* default_keyspace_engine() const;
   void begin_keyspaces(Now now);
   ap::Engine* group_of(const KeyspaceRule& rule) const;  // null: none holds its keys here
   Engine* engine_of(Epoch epoch) const;
@@ -231,6 +235,7 @@ class Machine {
   MemberRemovals removals_{config_.engine, member_engines()};
   AddressUpdate address_update_{config_.engine, member_engines(), config_.new_address};
   PendingRequests pending_{config_.engine, {kPendingRequestsMax, config_.pending_bytes_max}};
+  RequestLevels levels_{config_.consistency, config_.consistency_mode.value_or(config_.mode)};
   WaitQueue waits_{config_.engine.name};
   mutable std::shared_ptr<const Catalog> catalog_;
   mutable std::array<std::uint64_t, 4> catalog_sources_ = {};  // their versions

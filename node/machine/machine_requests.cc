@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "ap/engine/batch_run.h"
+#include "ap/engine/level_gate.h"
 #include "datatypes/data_elements.h"
 #include "engine/command_check.h"
 #include "engine/request_check.h"
@@ -14,6 +15,7 @@
 #include "node/machine/keyspace_log.h"
 #include "node/machine/keyspace_sessions.h"
 #include "node/machine/machine.h"
+#include "node/machine/mutants.h"
 #include "node/machine/obstacles.h"
 
 namespace capstan::node {
@@ -27,6 +29,20 @@ bool is_about_log(const RequestBody& body, const cp::Engine& log) {
            log.alarms().any(AlarmType::kCorrupt);
   }
   return traits_of(body).scope == traits::kRaftLog;
+}
+
+// The founding group keeps the users and the members when the default keyspace switches. If it is
+// an AP group, it also keeps its conflict log, under epoch 1.
+bool is_for_founding_group(const Request& request, const KeyspaceRule& rule, Mode founded_in) {
+  const RequestBody& body = request.body;
+  if (!rule.prefix.empty()) return false;
+  if (std::holds_alternative<MoveLeaderRequest>(body)) return founded_in == Mode::kCp;
+  if (std::holds_alternative<ConflictsRequest>(body)) {
+    return founded_in == Mode::kAp &&
+           (request.epoch == Epoch{1} || (!request.epoch && rule.mode == Mode::kCp));
+  }
+  return traits_of(body).scope == traits::kUsers ||
+         std::holds_alternative<MemberChangeRequest>(body);
 }
 
 Reply switched_meanwhile() {
@@ -69,7 +85,9 @@ struct Machine::Call {
   Answer answer;
   bool follows_rules = false;  // the client named no epoch, so it must not see kWrongEpoch
   bool writes_keyspace = false;
+  bool to_founding_group = false;
   std::unique_ptr<Request> retry = {};
+  std::unique_ptr<std::string> session = {};  // the request's token, if the reply returns one
 };
 
 Sequencing Machine::start(Request&& request, Answer answer, RequestObserver* observer,
@@ -80,9 +98,13 @@ Sequencing Machine::start(Request&& request, Answer answer, RequestObserver* obs
   const RequestSample sample{traits_of(body).metric, is_write(body),
                              std::holds_alternative<LeaseGrantRequest>(body), now_.monotonic};
   if (observer != nullptr) observer->begin(sample);
+  request.levels = levels_.of(request, rule, snapshot->rules());
   std::unique_ptr<Call> owned(
-      new Call{{sample, observer, rule.mode, rule.epoch}, std::move(answer)});
+      new Call{{sample, observer, rule.mode, rule.epoch, request.levels}, std::move(answer)});
   Call& call = *owned;
+  call.to_founding_group =
+      request.levels.empty() && is_for_founding_group(request, rule, config_.mode);
+  if (call.to_founding_group && request.epoch == Epoch{1}) misrouted.reset();
   Answer done = [this, owned = std::move(owned)](Reply&& reply) mutable {
     complete(std::move(owned), std::move(reply));
   };
@@ -101,7 +123,8 @@ Sequencing Machine::start(Request&& request, Answer answer, RequestObserver* obs
   if (stopping_) return answer_with(done, shutting_down(config_.engine.name));
   // A request about the log can name the epoch of an AP keyspace.
   const bool to_log = cp_engine() != nullptr && is_about_log(body, *cp_engine());
-  const AccessGate::Target target{to_log ? Mode::kCp : rule.mode, is_own(rule)};
+  AccessGate::Target target{to_log ? Mode::kCp : rule.mode, is_own(rule)};
+  if (call.to_founding_group) target = {config_.mode, true};
   if (auto why = access_->admit(target, request, done)) {
     auto until = access_->wait_for(target, request, waits_);
     return until ? wait(std::move(request), std::move(done), *until, false) : refuse(*why);
@@ -150,8 +173,9 @@ std::optional<Refusal> Machine::check(const Request& request, Mode mode) const {
       check_request(request.body, request.caller.node_itself ? limits.at_least_default() : limits,
                     mode, config_.versions.active);
   const auto* txn = std::get_if<TxnRequest>(&request.body);
+  if (!bad) bad = level_refusal(request, mode, config_.versions.active);
   if (!negotiator_.finished() && config_.mode == Mode::kAp && !lifecycle().record().founding &&
-      txn != nullptr && (bad ? bad->detail.contains("cluster version") : adds_fractions(*txn))) {
+      (bad ? bad->detail.contains("cluster version") : txn != nullptr && adds_fractions(*txn))) {
     bad = {Reason::kRecovering, "this command needs the cluster version, which " +
                                     config_.engine.name +
                                     " knows only when it has reached a majority of the members"};
@@ -170,8 +194,11 @@ Sequencing Machine::admit(Call& call, const KeyspaceRule& rule, Request&& reques
     call.follows_rules = !request.epoch;
     if (call.ticket.sample.writes) {
       call.ticket.phase = pending_.writes().asked(rule, waited || !serves(rule));
-      call.writes_keyspace = !is_own(rule);
+      call.writes_keyspace = !rule.prefix.empty() && rule.group() != rules().own().group();
     }
+  }
+  if (request.levels.read == ConsistencyLevel::kSession && request.wants_token) {
+    call.session = std::make_unique<std::string>(request.after);
   }
   // The rule can change before the request runs. A copy is too expensive to make every time.
   const bool may_be_outdated = !waited && rule.mode == Mode::kCp && !lifecycle_->log_is_current();
@@ -198,8 +225,10 @@ Sequencing Machine::dispatch(Call& call, const KeyspaceRule& rule, Request&& req
     // Only a known user may occupy the queue.
     const auto why = access_->denied(request.caller, SessionRequest{});
     if (why) return answer_with(answer, refused(*why));
-    waits ? sessions_->submit_after(std::move(request), std::move(answer))
-          : sessions_->ask(std::move(*session), request.caller, std::move(answer));
+    waits
+        ? sessions_->submit_after(std::move(request), rule.mode, std::move(answer))
+        : sessions_->ask(std::move(*session), levels_.has_cp_session(request.consistency, rules()),
+                         request.caller, std::move(answer));
     return Sequencing::kNone;
   }
   if (const auto* change = std::get_if<MemberChangeRequest>(&request.body)) {
@@ -210,6 +239,10 @@ Sequencing Machine::dispatch(Call& call, const KeyspaceRule& rule, Request&& req
       removals_.submit(std::move(request), std::move(answer));
       return Sequencing::kNone;
     }
+  }
+  if (call.to_founding_group) {
+    default_engine().submit(std::move(request), std::move(answer));
+    return config_.mode == Mode::kCp ? Sequencing::kWithinKind : Sequencing::kTotal;
   }
   cp::Engine* const raft = log();
   if (const auto* asked = std::get_if<KeyspaceRequest>(&request.body)) {
@@ -223,7 +256,7 @@ Sequencing Machine::dispatch(Call& call, const KeyspaceRule& rule, Request&& req
     raft->submit(std::move(request), std::move(answer));
     return Sequencing::kWithinKind;
   }
-  if (is_own(rule)) {
+  if (is_own(rule) && (!rule.fenced || mutants::default_fence_ignored)) {
     default_engine().submit(std::move(request), std::move(answer));
   } else if (const auto why = keyspace_write_refusal(); why && is_write(request.body)) {
     answer(refused(*why));
@@ -251,6 +284,11 @@ void Machine::complete(std::unique_ptr<Call> call, Reply&& reply) {
   if (call->writes_keyspace && !reply.epoch && reply.reason == Reason::kLeaseNotFound)
     reply = foreign_lease();
   pending_.complete(call->ticket, reply, now_.monotonic, rules());
+  if (call->session && (reply.outcome == Outcome::kOk || reply.outcome == Outcome::kOkLocal)) {
+    const ap::Engine* replica = keyspaces_ ? keyspaces_->find_any(reply.epoch) : ap_engine();
+    reply.session = shared_bytes(
+        sessions_->advanced(*call->session, reply, reply.mode == Mode::kAp ? replica : nullptr));
+  }
   call->answer(std::move(reply));
 }
 
@@ -258,8 +296,9 @@ void Machine::complete(std::unique_ptr<Call> call, Reply&& reply) {
 Answer Machine::with_keyspace_details(const KeyspaceRequest& asked, Answer answer) {
   return [this, asked, answer = std::move(answer)](Reply&& reply) mutable {
     if (auto* result = std::get_if<KeyspacesResult>(&reply.body)) {
-      if (asked.action == KeyspaceRequest::Action::kObstacles && log() != nullptr) {
-        find_obstacles(log()->keyspaces(), group_of(rules().of(asked.rule.prefix)), asked, *result);
+      if (asked.action == KeyspaceRequest::Action::kObstacles) {
+        find_obstacles(log() != nullptr ? &log()->keyspaces() : nullptr,
+                       group_of(rules().of(asked.rule.prefix)), asked, *result);
       }
       pending_.writes().describe(rules(), *result);
     }
@@ -279,21 +318,24 @@ Reply Machine::node_reply(const KeyspaceRule& rule, const RequestBody& body) con
 void Machine::run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch,
                         RequestObserver* observer) {
   const BorrowedCommand* command = batch.next();
-  if (command == nullptr || (config_.mode == Mode::kCp && rules().only_own())) return;
+  if (command == nullptr || (config_.mode == Mode::kCp && rules().is_initial())) return;
   const std::shared_ptr<const Catalog> snapshot = catalog();
   const KeyspaceRule& rule = snapshot->rules().of(command->key());
   ap::Engine* const replica = rule.mode == Mode::kAp && !rule.fenced ? group_of(rule) : nullptr;
   if (replica == nullptr || (epoch && epoch != rule.epoch) || stopping_ || lifecycle().refusal() ||
-      !knows_keyspaces() || config_.versions.active != ClusterVersion::kNewest ||
+      !knows_keyspaces() || config_.versions.active < ClusterVersion::k2 ||
       (!is_own(rule) && keyspace_write_refusal()) ||
       access_->local_refusal({Mode::kAp, is_own(rule)}, caller)) {
     return;
   }
+  const Consistency levels = levels_.of(batch.consistency(), rule);
+  if (ap::needs_peers(levels.read) || ap::needs_peers(levels.write)) return;
   Who who = config_.engine.tokens->principal_of(snapshot->users(), caller, now_);
   if (!who) return;
   const CommandCheck checks(*snapshot, rule, *std::move(who), config_.engine.input_limits);
   ap::BatchRun run(*replica, caller);
-  BatchTickets tickets(pending_, {{.began = now_.monotonic}, observer, rule.mode, rule.epoch});
+  BatchTickets tickets(pending_,
+                       {{.began = now_.monotonic}, observer, rule.mode, rule.epoch, levels});
   for (; command != nullptr; command = batch.next()) {
     const BorrowedCommand current = *command;
     const std::optional<std::size_t> bytes = checks.accept(current, batch_command_);

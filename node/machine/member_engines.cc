@@ -52,7 +52,8 @@ bool MemberEngines::was_removed(MemberId id) const {
 bool MemberEngines::has_ap_keyspaces() const {
   return log() != nullptr &&
          std::ranges::any_of(log()->keyspaces().rules().all(), [](const KeyspaceRule& rule) {
-           return !rule.prefix.empty() && (rule.ap_epoch() || !rule.without.empty());
+           return rule.leaving ||
+                  (!rule.is_founding() && (rule.ap_epoch() || !rule.without.empty()));
          });
 }
 

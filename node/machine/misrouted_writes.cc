@@ -36,6 +36,8 @@ void MisroutedWrites::advance(Micros monotonic) {
   const bool has_inner = std::ranges::any_of(log_.keyspaces().rules().all(),
                                              [this](const auto& rule) { return is_inner(rule); });
   if (mutants::misrouted_hidden || !has_inner || own_.busy()) return;
+  const KeyspaceRule& outer = log_.keyspaces().rules().own();
+  if (outer.proof.from == epoch_ && !outer.without.empty()) return;
   if (!pass_ && pass_is_due(monotonic)) pass_ = Pass{.deletes = found_};
   if (!pass_) return;
   if (batch_ && !settle(*batch_, pass_->deletes)) return;
@@ -44,7 +46,8 @@ void MisroutedWrites::advance(Micros monotonic) {
 }
 
 bool MisroutedWrites::is_inner(const KeyspaceRule& rule) const {
-  return rule.prefix.size() > prefix_.size() && rule.prefix.starts_with(prefix_);
+  if (rule.prefix == prefix_) return rule.epoch > epoch_ && !mutants::founding_rows_kept;
+  return rule.prefix.starts_with(prefix_);
 }
 
 // A scan makes the store sort its memtable, so it is rare in a steady state.
@@ -106,8 +109,8 @@ VersionVector MisroutedWrites::taken_along(const KeyspaceRule& rule) const {
     const KeyspaceRequest request{.action = KeyspaceRequest::Action::kCertificates,
                                   .rule = {.prefix = around.prefix}};
     const std::vector<KeyspaceRule> reports = log_.keyspaces().answer(request).rules;
-    if (reports.empty() || (oldest && *oldest < reports.front().proof.from)) continue;
-    oldest = reports.front().proof.from;
+    if (reports.empty() || (oldest && *oldest < reports.front().epoch)) continue;
+    oldest = reports.front().epoch;
     cut = cutover_vector(reports.front());
   }
   return cut;

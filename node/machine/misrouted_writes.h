@@ -7,7 +7,10 @@
 //   scan a batch ─► linearizable read of the log ─► record the batch ─► next batch
 //   a later pass does the same, and also deletes the batch
 //
+// After the default keyspace has left the founding group, it counts as an inner keyspace there.
+//
 // Invariants:
+// - The founding group keeps its rows until the excluded members have reported their orphans.
 // - A keyspace that is still moving out of a group is skipped, so a mode switch loses no row.
 // - A row is touched only if its keyspace had the same epoch before the scan and after the read.
 //   It was therefore not written after a drop that this node has not applied yet.
@@ -37,9 +40,9 @@ std::optional<std::string> collect_rows(const cp::Keyspaces& keyspaces, const Ke
 
 class MisroutedWrites {
  public:
-  // Both engines must outlive this object. `own` stores the keyspace with this prefix.
-  MisroutedWrites(cp::Engine& log, ap::Engine& own, std::string prefix)
-      : log_(log), own_(own), prefix_(std::move(prefix)) {}
+  // Both engines must outlive this object. `own` stores the keyspace with this prefix and epoch.
+  MisroutedWrites(cp::Engine& log, ap::Engine& own, std::string prefix, Epoch epoch)
+      : log_(log), own_(own), prefix_(std::move(prefix)), epoch_(epoch) {}
 
   // Call this once per tick, at the end of the turn, while the log is not applying an entry.
   void advance(Micros monotonic);
@@ -67,6 +70,7 @@ class MisroutedWrites {
   cp::Engine& log_;
   ap::Engine& own_;
   std::string prefix_;
+  Epoch epoch_;
   std::optional<Pass> pass_;
   std::optional<Batch> batch_;
   Micros last_pass_ = 0;

@@ -10,6 +10,7 @@
 #include "core/util/trace.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
+#include "engine/catalog.h"
 #include "node/machine/misrouted_writes.h"
 #include "node/machine/obstacles.h"
 #include "node/machine/orphan_report.h"
@@ -160,7 +161,7 @@ void ModeSwitch::release_rows(const KeyspaceRule& rule, KeyspaceStep step) {
 // ---- Into the log -------------------------------------------------------------------------------
 
 void ModeSwitch::give_up(const KeyspaceRule& rule, const std::string& why) {
-  trace(Level::kWarn, "keyspace_stays", "\"" + rule.prefix + "\" stays in AP mode: " + why);
+  trace(Level::kWarn, "keyspace_stays", called(rule) + " stays in AP mode: " + why);
   steps_.submit(
       log_, KeyspaceStep{
                 .kind = KeyspaceStep::Kind::kAbort, .prefix = rule.prefix, .about = rule.asked()});

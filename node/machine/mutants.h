@@ -16,10 +16,15 @@ CAPSTAN_NODE_MUTANT(backup_omits_keyspace);   // a backup lacks the stores of AP
 CAPSTAN_NODE_MUTANT(backup_omits_warnings);   // a backup of a lagging member has no warning
 CAPSTAN_NODE_MUTANT(leaving_leader_stays);    // a leader keeps its office during its handover
 CAPSTAN_NODE_MUTANT(unfilled_part_reported);  // a replica that is being rebuilt confirms a fence
+CAPSTAN_NODE_MUTANT(cp_session_ignored);      // a CP read does not wait for the token's revision
+CAPSTAN_NODE_MUTANT(token_not_advanced);      // a reply returns the token of its request
+CAPSTAN_NODE_MUTANT(default_fence_ignored);   // the founding group serves reads behind a fence
+CAPSTAN_NODE_MUTANT(founding_rows_kept);      // it keeps the keys that have switched to CP mode
 
 // Orphans and misrouted writes
 CAPSTAN_NODE_MUTANT(orphan_ttl_dropped);      // an excluded member does not report its TTLs
 CAPSTAN_NODE_MUTANT(orphan_delete_dropped);   // nor its delete of another member's orphan
+CAPSTAN_NODE_MUTANT(orphan_persist_dropped);  // nor its removal of that orphan's TTL
 CAPSTAN_NODE_MUTANT(misrouted_hidden);        // misrouted writes stay in their store
 CAPSTAN_NODE_MUTANT(misrouted_while_moving);  // rows are evicted before their keyspace has them
 CAPSTAN_NODE_MUTANT(late_writes_deleted);     // a store that ended is deleted in any case

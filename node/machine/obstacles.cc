@@ -5,6 +5,7 @@
 
 #include "ap/engine/replica_data.h"
 #include "datatypes/data_bounded.h"
+#include "datatypes/expiry.h"
 
 namespace capstan::node {
 namespace {
@@ -29,17 +30,16 @@ std::string_view why_not_in_log(const ap::Engine::Row& row, const KeyspaceRule& 
                 : "";
 }
 
-void find_obstacles(const cp::Keyspaces& known, const ap::Engine* group,
+void find_obstacles(const cp::Keyspaces* known, const ap::Engine* group,
                     const KeyspaceRequest& asked, KeyspacesResult& result) {
   const bool into_log = asked.rule.mode == Mode::kCp;
-  if (into_log != (group != nullptr)) return;
-  const KeyspaceRule* there = known.rules().find(asked.rule.prefix);
+  if (into_log != (group != nullptr) || (known == nullptr && !into_log)) return;
+  const KeyspaceRule* there = known != nullptr ? known->rules().find(asked.rule.prefix) : nullptr;
   KeyspaceRule rule = there != nullptr ? *there : KeyspaceRule{.prefix = asked.rule.prefix};
   rule.without = asked.rule.without;
   if (asked.rule.siblings) rule.siblings = asked.rule.siblings;
-  const cp::Keyspaces as_if = known.with(rule);
   if (!into_log) {
-    for (std::string& key : as_if.leased(rule, kListedInATurn)) {
+    for (std::string& key : known->with(rule).leased(rule, kListedInATurn)) {
       result.obstacles.push_back(
           {std::move(key), "it is attached to a lease, and leases cannot change mode"});
     }
@@ -50,15 +50,19 @@ void find_obstacles(const cp::Keyspaces& known, const ap::Engine* group,
     return;
   }
   std::size_t seen = 0;
-  for (const cp::Keyspaces::Area& area : as_if.areas_of(rule)) {
-    if (area.to <= asked.from) continue;
+  const auto areas =
+      known != nullptr ? known->with(rule).areas_of(rule) : std::vector<cp::Keyspaces::Area>(1);
+  for (const cp::Keyspaces::Area& area : areas) {
+    if (!area.to.empty() && area.to <= asked.from) continue;
     group->each_row(std::max(area.from, asked.from), area.to, [&](const ap::Engine::Row& row) {
       if (++seen > kRowsInATurn || result.obstacles.size() == kListedInATurn) {
         result.next = row.name;
         return false;
       }
       const std::string_view why = why_not_in_log(row, rule);
-      if (!why.empty()) result.obstacles.push_back({std::string(row.name), std::string(why)});
+      const std::string key = why.empty() ? "" : key_of_row(row.name);
+      if (!key.empty() && key.starts_with(rule.prefix))
+        result.obstacles.push_back({std::string(row.name), std::string(why)});
       return true;
     });
     if (!result.next.empty()) return;

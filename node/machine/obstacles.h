@@ -15,8 +15,8 @@ namespace capstan::node {
 std::string_view why_not_in_log(const ap::Engine::Row& row, const KeyspaceRule& rule);
 
 // Of what was asked about: looks at some rows, and says where to go on. `group`: that has the keys
-// in AP mode; null: the log has them.
-void find_obstacles(const cp::Keyspaces& known, const ap::Engine* group,
+// in AP mode; null: the log has them. `known` is null in an AP cluster without a log.
+void find_obstacles(const cp::Keyspaces* known, const ap::Engine* group,
                     const KeyspaceRequest& asked, KeyspacesResult& result);
 
 }  // namespace capstan::node

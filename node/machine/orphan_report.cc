@@ -94,7 +94,9 @@ class OrphanReport::Batch {
     const std::string name = expiry_name(key);
     if (!expiry.outline().empty()) add_outline(name, expiry.outline());
     const std::optional<std::string> stored = log_.row(name);
-    if (expiry.deadline() == (stored ? std::stoll(*stored) + rule_.clock_ahead : kNever)) return;
+    const std::int64_t logged = stored ? std::stoll(*stored) + rule_.clock_ahead : kNever;
+    const bool overrides = expiry.has_orphaned_deadline() && !mutants::orphan_persist_dropped;
+    if (expiry.deadline() == logged && !overrides) return;
     const bool changed = log_.changed_since_switch(rule_, key);
     // A client has given the key its present TTL, and the excluded member has not touched the TTL.
     if (changed && expiry.outline().empty()) return;

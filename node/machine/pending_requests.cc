@@ -39,6 +39,9 @@ void PendingRequests::complete(Ticket& ticket, Reply& reply, Micros now,
     reply.mode = ticket.mode;
     reply.epoch = ticket.epoch;
   }
+  if (reply.level == ConsistencyLevel::kUnset) {
+    reply.level = ticket.sample.writes ? ticket.levels.write : ticket.levels.read;
+  }
   if (ticket.observer != nullptr) ticket.observer->finish(ticket.sample, reply, now, rules);
 }
 
@@ -70,6 +73,7 @@ void BatchTickets::complete(bool wrote, Reply& reply, Micros now, const Keyspace
   for (std::size_t kind = 0; kind < kKinds; ++kind) {
     if ((kind >= kPuts) != wrote || tickets_[kind].load.requests == 0) continue;
     reply.epoch = {};
+    reply.level = ConsistencyLevel::kUnset;
     pending_.complete(tickets_[kind], reply, now, rules);
   }
 }

@@ -25,6 +25,7 @@ class PendingRequests {
     RequestObserver* observer = nullptr;  // null: not part of the metrics
     Mode mode = Mode::kCp;                // and the epoch, of its rule
     Epoch epoch = {};
+    Consistency levels = {};
     Load load = {};
     std::optional<WriteAccounts::Phase> phase = {};  // of a client's write to keys
     std::shared_ptr<void> group_pin = {};            // see KeyspaceGroups::pin()

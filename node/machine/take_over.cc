@@ -72,8 +72,7 @@ void TakeOver::take_changes(const KeyspaceRule& rule) {
   auto& names = changed_->names;
   for (std::size_t left = kRowsAtOnce; left > 0 && !names.empty(); --left) {
     const std::string name = std::move(names.extract(names.begin()).value());
-    const KeyspaceRule& of = log_.keyspaces().rules().of(key_of_row(name));
-    if (of.prefix == rule.prefix) take(name, log_.keyspaces().row(name));
+    if (log_.keyspaces().is_of(rule, name)) take(name, log_.keyspaces().row(name));
   }
 }
 

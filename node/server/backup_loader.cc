@@ -19,8 +19,9 @@ constexpr NodeId kRestoredLogFounder{2};
 
 // The configured members, provisional writes, WAL gap and partition intervals (docs/formats-ap.md).
 bool describes_old_members(const Change& row) {
-  return row.space == Space::kMeta && (row.key == "ap.f" || row.key == "ap.p" ||
-                                       row.key == ap::kGapName || row.key.starts_with("ap.e"));
+  return row.space == Space::kMeta &&
+         (row.key == "ap.f" || row.key == "ap.p" || row.key == ap::kGapName ||
+          row.key == ap::kVoterName || row.key.starts_with("ap.e"));
 }
 
 void adapt_ap_state(Table& table, std::uint64_t revision_bump) {

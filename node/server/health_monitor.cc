@@ -104,7 +104,7 @@ net::Health HealthMonitor::assess(const Machine& machine,
   check("loop", "");
   check("disk", found.dead);
   check("progress", found.stalled);
-  check(machine.mode() == Mode::kCp ? "quorum" : "open", lifecycle.problem);
+  check(machine.rules().own().mode == Mode::kCp ? "quorum" : "open", lifecycle.problem);
   check("space", found.full);
   if (!found.corrupted.empty()) check("sound", found.corrupted);
   if (!found.closed.empty()) check("keyspaces", found.closed);
@@ -124,7 +124,7 @@ std::vector<std::string> HealthMonitor::problems(const Machine& machine,
       clock_problem_};
   std::erase(all, "");
   for (const ReplicationGroup& group : machine.groups().all()) {
-    if (group.retired || &group == &machine.groups().default_group()) continue;
+    if (group.retired || group.id == machine.rules().own().group()) continue;
     StatusResult status;
     group.engine->describe(status);
     const std::string subject =

@@ -13,6 +13,7 @@
 #include "node/admin/api_client.h"
 #include "node/config/listener_config.h"
 #include "node/config/terminal.h"
+#include "node/server/founding_mode.h"
 
 namespace capstan::node {
 namespace {
@@ -114,6 +115,14 @@ std::vector<ConfiguredMember> members_of(const net::WhoIsThere& answer) {
   return members;
 }
 
+// A member answers a node of the other mode only if the default keyspace has switched.
+std::expected<void, std::string> ask_founding_mode(net::Loop& loop, ServeConfig& config) {
+  const auto answer = ask(loop, config, peers_of(config));
+  if (!answer) return std::unexpected("cannot reach the peer port of a member: " + answer.error());
+  config.mode = answer->founded_in;
+  return {};
+}
+
 // Cluster and member IDs derive from the first member list. A member that lost its disk may have a
 // newer list, so it takes its IDs from a running cluster that lists its name and address.
 void rejoin_if_listed(net::Loop& loop, ServeConfig& config) {
@@ -124,6 +133,7 @@ void rejoin_if_listed(net::Loop& loop, ServeConfig& config) {
     return is_self(config, member.peer) && (member.name == config.name || member.name.empty());
   });
   if (self == members.end() || name_taken(config, members) || other_kind(config, members)) return;
+  config.mode = answer->founded_in;
   if (answer->cluster == config.cluster && self->id == config.self) return;
   config.joins = adopt(config, answer->cluster, std::move(members));
   trace(Level::kInfo, "rejoining",
@@ -138,12 +148,15 @@ std::expected<void, std::string> rejoin_if_dialled(net::Loop& loop, ServeConfig&
   const std::optional<PeerUrls> at = hello ? net::announced_urls(*hello) : std::nullopt;
   if (!at) return {};
   ServeConfig joining = config;
-  joining.joins = true;
+  joining.joins = hello->mode == config.mode;  // otherwise a refusal is final
   joining.self = {};
   const auto answer = ask(loop, joining, net::listen_addresses(at->urls(config.usual_peer_tls)));
   const std::string expected = config.name + " has no data, but " + hello->name + " at " +
                               hello->address + " expects it as a member of a running cluster. ";
+  if (!answer && !joining.joins) return {};
   if (!answer) return std::unexpected(expected + "Joining failed: " + answer.error());
+  joining.joins = true;
+  joining.mode = answer->founded_in;
   std::vector<ConfiguredMember> members = members_of(*answer);
   const auto self = std::ranges::find(members, config.name, &ConfiguredMember::name);
   if (self == members.end()) return {};
@@ -169,6 +182,7 @@ std::expected<void, std::string> ask_peers(net::Loop& loop, ServeConfig& config)
   });
   if (auto taken = name_taken(config, members)) return std::unexpected(*taken);
   if (auto other = other_kind(config, members)) return std::unexpected(*other);
+  config.mode = answer->founded_in;
   if (adopt(config, answer->cluster, std::move(members))) return {};
   return std::unexpected("the cluster does not know the peer address of " + config.name +
                          "; its members are " + known +
@@ -243,7 +257,7 @@ std::optional<std::string> join_denied(const Reply& reply, const AuthenticateReq
          "members add first.";
 }
 
-std::expected<void, std::string> ask_clients(ServeConfig& config,
+std::expected<void, std::string> ask_clients(net::Loop& loop, ServeConfig& config,
                                              const AuthenticateRequest& login) {
   // Nodes of one cluster have TLS alike.
   ApiClient client(kAskPatience, config.client_tls);
@@ -271,10 +285,13 @@ std::expected<void, std::string> ask_clients(ServeConfig& config,
           why = to_text(at) + ": " + answer.reply.detail;
           continue;
         }
-        if (auto other = other_mode(config, answer.reply.mode)) return std::unexpected(*other);
+        const bool has_switched = answer.reply.epoch > Epoch{1};
+        if (auto other = other_mode(config, answer.reply.mode); other && !has_switched)
+          return std::unexpected(*other);
         if (auto taken = name_taken(config, *members)) return std::unexpected(*taken);
         if (auto other = other_kind(config, *members)) return std::unexpected(*other);
-        if (adopt(config, answer.reply.header.cluster, *std::move(members))) return {};
+        if (!adopt(config, answer.reply.header.cluster, *std::move(members))) continue;
+        return has_switched ? ask_founding_mode(loop, config) : std::expected<void, std::string>();
       }
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(200));  // then anew
@@ -295,6 +312,16 @@ AuthenticateRequest join_login(const Parsed& flags) {
 std::expected<void, std::string> join_cluster(net::Loop& loop, ServeConfig& config,
                                               const AuthenticateRequest& login) {
   const Result<bool> known = has_identity(config.data_dir);
+  if (const auto stored = stored_mode(config.data_dir);
+      stored && stored->founded_in != config.mode) {
+    // The node may have been down during the switch. Otherwise opening the directory fails.
+    ServeConfig asking = config;
+    asking.joins = false;
+    if (stored->has_switched || (!peers_of(asking).empty() && ask_founding_mode(loop, asking) &&
+                                 asking.mode == stored->founded_in)) {
+      config.mode = stored->founded_in;
+    }
+  }
   if (!config.joins) {
     if (!known || *known) return {};
     if (config.members.size() == 1) return rejoin_if_dialled(loop, config);
@@ -303,7 +330,7 @@ std::expected<void, std::string> join_cluster(net::Loop& loop, ServeConfig& conf
   }
   if (!known) return std::unexpected(known.error().context);
   if (*known) return {};
-  return config.join_through.empty() ? ask_peers(loop, config) : ask_clients(config, login);
+  return config.join_through.empty() ? ask_peers(loop, config) : ask_clients(loop, config, login);
 }
 
 Status copy_base(net::Loop& loop, const ServeConfig& config, Base& base) {

@@ -17,6 +17,7 @@
 #include "node/server/client_service.h"
 #include "node/server/descriptor_budget.h"
 #include "node/server/entropy.h"
+#include "node/server/founding_mode.h"
 #include "node/server/join.h"
 #include "node/server/member_tracker.h"
 #include "node/server/state_file.h"
@@ -73,6 +74,7 @@ struct Node::Parts final : net::TurnUser, net::AdminHandler {
   void follow_members();
   void maintain_stores();
   void store_cluster_version(ClusterVersion version);
+  void store_default_switch();
   DescriptorBudget descriptors() const;
   void limit_clients();
 
@@ -106,7 +108,7 @@ struct Node::Parts final : net::TurnUser, net::AdminHandler {
   ExitHandler on_exit;
   Now started;
   std::size_t clients_max = 0;
-  Micros next_version_store = 0;  // monotonic
+  Micros next_version_store = 0, next_switch_store = 0;  // monotonic
 };
 
 Node::Node(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
@@ -168,9 +170,17 @@ void Node::Parts::store_cluster_version(ClusterVersion version) {
   }
 }
 
+void Node::Parts::store_default_switch() {
+  if (!machine->rules().default_has_switched() || loop.now().monotonic < next_switch_store) return;
+  const Status stored = record_default_switch(config.data_dir, stores.identity().node);
+  next_switch_store = stored ? INT64_MAX : loop.now().monotonic + 5 * kSecond;
+  if (!stored) trace(Level::kError, "switch_not_stored", stored.error().context + "; retrying");
+}
+
 void Node::Parts::make_machine(std::unique_ptr<Store> store) {
   MachineConfig with;
   with.mode = config.mode;
+  with.consistency = config.consistency;
   with.engine.cluster = stores.identity().cluster;
   with.engine.self = config.self;
   with.engine.name = config.name;
@@ -319,7 +329,7 @@ Node::Parts::~Parts() {
 std::string Node::ready_line() const {
   const Parts& p = *parts_;
   std::string line = "capstan " + std::string(kVersion) + " " + p.config.name + " " +
-                     std::string(to_text(p.config.mode)) + " ready: clients";
+                     std::string(to_text(p.machine->rules().own().mode)) + " ready: clients";
   const std::vector<net::DoorAddress> listeners = door_addresses(p.config);
   const std::vector<std::uint16_t> ports = p.door->ports();
   for (std::size_t i = 0; i < listeners.size(); ++i) {
@@ -377,6 +387,7 @@ void Node::Parts::end_turn() {
   // what became durable while this turn read its sockets need not wait for the next
   stores.deliver();
   machine->end_turn();
+  store_default_switch();
   follow_members();
   clients->set_turn_ended(true);
 }

@@ -144,6 +144,7 @@ Status OfflineBackup::add_cp_store() {
   }
   if (!position.applied.index) return absent();
   rules_ = machine.keyspaces().rules();
+  snapshot_.manifest.describe(rules_);
   for (const KeyspaceRule& rule : rules_.all()) {
     if (rule.mode != Mode::kCp) continue;
     if (Status added = add_orphans(machine, rule, position.applied.term); !added) return added;
@@ -165,6 +166,10 @@ Status OfflineBackup::add_orphans(cp::StateMachine& machine, const KeyspaceRule&
   }
   if (own == 0) return {};
   const GroupId ended = ap_group(rule.proof.from);
+  if (ended == snapshot_.manifest.default_store()) {
+    warn(ended, "holds orphans of the default keyspace that are not restored. Keep it.");
+    return {};
+  }
   const Result<DataDir*> data = open(ended);
   if (!data) return std::unexpected(data.error());
   if (*data == nullptr) return {};
@@ -202,7 +207,7 @@ Status OfflineBackup::add_ap_store(const KeyspaceRule& rule) {
   }
   replica.recover(recovered_from(**data));
   const bool awaits_rows = (rule.leaving || !rule.handed_over) && replica.vector().empty();
-  if (!rule.prefix.empty() && (unfinished || awaits_rows)) return {};
+  if (id != snapshot_.manifest.default_store() && (unfinished || awaits_rows)) return {};
 
   Reader in(replica.group());
   const ap::Group group = replica.group().empty() ? ap::Group() : ap::read_group(in);

@@ -44,6 +44,7 @@ class PeerBridge final : public PeerSender, public net::PeerEvents {
 
  private:
   std::string greeting() override { return machine_->greeting(); }
+  bool default_has_switched() override { return machine_->rules().default_has_switched(); }
   PeerVerdict on_greeting(const PeerGreeting& peer, const LiveLink* link) override {
     return machine_->admit(peer, link, loop_.now());
   }

@@ -14,6 +14,7 @@
 #include "node/server/backup_loader.h"
 #include "node/server/entropy.h"
 #include "node/server/etcd_snapshot_backup.h"
+#include "node/server/founding_mode.h"
 #include "node/server/offline_backup.h"
 
 namespace capstan::node {
@@ -49,9 +50,14 @@ Status check_restore_target(const std::string& path) {
 
 Status check_restore_flags(const BackupManifest& source, const ServeConfig& config,
                            std::uint64_t bump) {
-  if (source.mode != config.mode) {
-    return fail(ErrorCode::kInvalid, "--mode=" + std::string(to_text(source.mode)) +
-                                         " is required, because the source cluster used it.");
+  if (source.mode != config.mode && !source.default_has_switched) {
+    return fail(ErrorCode::kInvalid,
+                "--mode=" + std::string(to_text(source.mode)) +
+                    " is required, because the source cluster used it. To change the mode, run "
+                    "capstan switch-mode --default after the restore.");
+  }
+  if (source.version >= 3 && config.max_cluster_version < ClusterVersion::k3) {
+    return fail(ErrorCode::kInvalid, "the keyspace rules of the source need cluster version 3.");
   }
   if (source.stores.size() > 1 && config.members.size() > kMembersMax) {
     return fail(ErrorCode::kInvalid, "a cluster with keyspaces supports at most " +
@@ -103,7 +109,7 @@ Result<Restored> restore_source(const RestoreSource& source, const ServeConfig& 
     stores.emplace(store.id, *std::move(data));
   }
 
-  BackupLoader loader(config.mode, std::move(backends));
+  BackupLoader loader(done.source.mode, std::move(backends));
   status = source.read(std::bind_front(&BackupLoader::add, &loader), *stores.at(root_id).base);
   if (!status) return std::unexpected(status.error());
   std::vector<Member> members;
@@ -119,7 +125,11 @@ Result<Restored> restore_source(const RestoreSource& source, const ServeConfig& 
     if (status && id != root_id) status = end_restore(data);
   }
   DataDir& root = stores.at(root_id);
-  root.identity.cluster_version = ClusterVersion::kNewest;
+  root.identity.cluster_version =
+      done.source.version >= 3 ? ClusterVersion::k3 : ClusterVersion::k2;
+  if (status && done.source.default_has_switched) {
+    status = record_default_switch(config.data_dir, root.identity.node);
+  }
   if (status) status = store_identity(*root.root, root.identity);
   if (status) status = end_restore(root);
   if (!status) return std::unexpected(status.error());

@@ -10,6 +10,7 @@
 #include "node/machine/mutants.h"
 #include "tests/sim/ap_scenarios.h"
 #include "tests/sim/keyspace_scenarios.h"
+#include "tests/sim/level_scenarios.h"
 
 namespace capstan::sim {
 namespace {
@@ -52,8 +53,11 @@ TEST_CASE("cluster mutants: a stopping member waits through a short outage") {
   check_scenario_catches(ap::mutants::stop_after_short_outage, links_stall_during_stop);
 }
 
-TEST_CASE("cluster mutants: the deletion of another member's orphan is reported") {
-  check_scenario_catches(node::mutants::orphan_delete_dropped, excluded_member_deletes_orphan);
+TEST_CASE("cluster mutants: a change to another member's orphan is reported") {
+  check_scenario_catches(node::mutants::orphan_delete_dropped,
+                         [] { return excluded_member_changes_orphan(false); });
+  check_scenario_catches(node::mutants::orphan_persist_dropped,
+                         [] { return excluded_member_changes_orphan(true); });
 }
 
 TEST_CASE("cluster mutants: no read returns an expired orphan") {
@@ -73,6 +77,18 @@ TEST_CASE("cluster mutants: a sync continues only while the server has its tombs
 
 TEST_CASE("cluster mutants: expiry waits until a sync is merged") {
   check_scenario_catches(ap::mutants::expiry_during_sync, expired_keys_arrive_in_sync);
+}
+
+TEST_CASE("cluster mutants: a stopping member waits for a long sync") {
+  check_scenario_catches(ap::mutants::stop_during_long_sync, long_sync_during_stop);
+}
+
+TEST_CASE("cluster mutants: quorums overlap") {
+  check_scenario_catches(ap::mutants::rebuilt_replica_votes,
+                         [] { return holder_is_rebuilt(false); });
+  check_scenario_catches(ap::mutants::rebuild_forgotten, [] { return holder_is_rebuilt(true); });
+  check_scenario_catches(ap::mutants::removal_shrinks_quorum, holders_are_removed);
+  check_scenario_catches(ap::mutants::excluded_member_confirmed, excluded_member_writes);
 }
 
 }  // namespace

@@ -47,6 +47,27 @@ inline std::string links_stall_during_stop() {
   return world.has_key(1, "a") ? "" : "the write is only on the stopped member";
 }
 
+// A member stops gracefully while its peers need more than 5 s to fetch its writes.
+inline std::string long_sync_during_stop() {
+  Options options = one_cell_per_slice();
+  options.delay_min = options.delay_max = 100 * kMillisecond;
+  QuietCluster world(Mode::kAp, 3, options);
+  world.cluster.net->drop = [](int, int, const node::PeerMessage& message) {
+    return QuietCluster::carries_ap_writes(message);
+  };
+  for (int i = 0; i < 4 * kScenarioKeys; ++i) {
+    REQUIRE(world.insist(0, PutRequest{.key = scenario_key(i), .value = "v"}));
+  }
+  world.cluster.wait(100 * kMillisecond);
+  world.cluster.net->drop = nullptr;
+  SimNode& node = world.cluster.node(0);
+  node.stop_cleanly([] {});
+  if (!world.cluster.within(4 * QuietCluster::kPatience, [&] { return !node.running(); })) {
+    return "the member does not stop";
+  }
+  return has_scenario_key(world, 1) || has_scenario_key(world, 2) ? "" : "no peer has the writes";
+}
+
 // An empty replica stages half a sync from an old copy. It then syncs from a member that has
 // deleted those keys and has garbage-collected the tombstones.
 inline std::string staged_keys_were_deleted() {

@@ -9,6 +9,8 @@ TEST_CASE("ap: a stopping member hands over its writes after a short outage") {
   CHECK(links_stall_during_stop() == "");
 }
 
+TEST_CASE("ap: a stopping member waits for a long sync") { CHECK(long_sync_during_stop() == ""); }
+
 TEST_CASE("ap: an interrupted sync does not restore deleted keys") {
   CHECK(staged_keys_were_deleted() == "");
 }

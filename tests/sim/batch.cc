@@ -56,6 +56,9 @@ struct Share {
 Verdict run_one(const BatchOptions& options, std::uint64_t seed, Counters& counters) {
   std::snprintf(replay_line, sizeof replay_line, "RED  %s\n  oracle   assertion (see stderr)\n",
                 replay_of(options, seed).c_str());
+  if (options.overrides.contains("levels") && options.overrides.at("levels")) {
+    return run_levels(options.mode, seed, counters, options.trace, options.overrides);
+  }
   return options.mode == Mode::kCp ? run_cp(seed, counters, options.trace, options.overrides)
                                    : run_ap(seed, counters, options.trace, options.overrides);
 }

@@ -13,8 +13,8 @@ namespace {
 // A transaction that only reads becomes several commands. They run in one turn, so it stays atomic.
 class RequestBatch final : public CommandBatch {
  public:
-  RequestBatch(const RequestBody& body, Answer& answer)
-      : answer_(answer), is_txn_(std::holds_alternative<TxnRequest>(body)) {
+  RequestBatch(const RequestBody& body, Consistency levels, Answer& answer)
+      : levels_(levels), answer_(answer), is_txn_(std::holds_alternative<TxnRequest>(body)) {
     const auto add_any = [this](const auto& operation) { return add(operation); };
     if (!is_txn_) {
       std::visit(add_any, body);
@@ -26,6 +26,7 @@ class RequestBatch final : public CommandBatch {
     if (!fits) commands_.clear();
   }
 
+  Consistency consistency() const override { return levels_; }
   const BorrowedCommand* next() override {
     return results_.size() < commands_.size() ? &commands_[results_.size()] : nullptr;
   }
@@ -86,6 +87,7 @@ class RequestBatch final : public CommandBatch {
     return wrote_ ? ReplyBody(PutResult()) : std::get<RangeResult>(results_.front().result);
   }
 
+  const Consistency levels_;
   Answer& answer_;
   const bool is_txn_;
   std::vector<std::vector<ByteView>> arguments_;
@@ -98,10 +100,11 @@ class RequestBatch final : public CommandBatch {
 }  // namespace
 
 bool run_in_batch(node::Machine& machine, const Request& request, Answer& answer) {
-  if (!request.request_id.empty() || !request.after.empty() || request.caller.node_itself) {
+  if (!request.request_id.empty() || !request.after.empty() || request.wants_token ||
+      request.caller.node_itself) {
     return false;
   }
-  RequestBatch batch(request.body, answer);
+  RequestBatch batch(request.body, request.consistency, answer);
   machine.run_batch(Caller(request.caller), request.epoch, batch);
   return batch.answer_if_complete();
 }

@@ -93,5 +93,7 @@ Verdict run_cp(std::uint64_t seed, Counters& counters, bool print_notes,
                const Overrides& overrides = {});
 Verdict run_ap(std::uint64_t seed, Counters& counters, bool print_notes,
                const Overrides& overrides = {});
+Verdict run_levels(Mode mode, std::uint64_t seed, Counters& counters, bool print_notes,
+                   const Overrides& overrides);
 
 }  // namespace capstan::sim

@@ -22,6 +22,7 @@ enum class Effect : std::uint8_t {
   kStall,     // the disk did not respond
   kFull,      // the disk was full
   kNewDisk,   // the disk was replaced, or lost records
+  kOldCopy,   // the node went back to an old copy of its disk
   kCorrupt,   // the AP backend was corrupted
   kFilling,   // from a start on an empty, damaged or old disk until the node is ready
   kLoading,   // from a start until the node has read the keyspace list

@@ -343,6 +343,7 @@ void Faults::restore_copy(const Copy& copy) {
   world_.note(Kind::kFault, static_cast<std::uint64_t>(copy.node), copy.life, 0, "old copy");
   target.restore(copy.files);
   counters_.add("old backup restored");
+  log_.note(copy.node, Effect::kOldCopy);
   note_damage(copy.node, {.old_life = copy.raft_life});
   restart_later(copy.node, some(kMillisecond, 300 * kMillisecond));
 }

@@ -146,8 +146,9 @@ inline std::string excluded_member_stops(bool during_last_step, Micros report_de
   return world.has_key(leader, "k/a") ? "" : "the write is lost";
 }
 
-// A switch excludes two members. One reports a write, and the other then reports its deletion.
-inline std::string excluded_member_deletes_orphan() {
+// A switch excludes two members. One reports a write, and the other then reports its deletion,
+// or the removal of its TTL.
+inline std::string excluded_member_changes_orphan(bool persists) {
   using enum KeyspaceRequest::Action;
   QuietCluster world(Mode::kCp);
   REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kAp)));
@@ -160,11 +161,14 @@ inline std::string excluded_member_deletes_orphan() {
     return (isolated && (from == writer || to == writer)) ||
            (to == leader && QuietCluster::carries_ap_writes(message));
   };
-  REQUIRE(world.insist(writer, PutRequest{.key = "k/a", .value = "v"}));
+  REQUIRE(world.insist(writer, persists
+                                   ? RequestBody(redis_command({"set", "k/a", "v", "px", "900000"}))
+                                   : PutRequest{.key = "k/a", .value = "v"}));
   world.cluster.wait(kSecond);
   REQUIRE(world.has_key(holder, "k/a"));
   isolated = true;
-  REQUIRE(world.insist(writer, DeleteRangeRequest{.range = {"k/a", ""}}));
+  REQUIRE(world.insist(writer, persists ? RequestBody(redis_command({"persist", "k/a"}))
+                                        : DeleteRangeRequest{.range = {"k/a", ""}}));
 
   KeyspaceRequest to_cp = QuietCluster::change(kSwitch, "k/", Mode::kCp);
   to_cp.rule.without = {world.cluster.node(writer).id(), world.cluster.node(holder).id()};
@@ -174,6 +178,11 @@ inline std::string excluded_member_deletes_orphan() {
   isolated = false;
   world.cluster.wait(3 * kSecond);
   REQUIRE(world.insist(leader, QuietCluster::change(kMergeOrphans, "k/", Mode::kCp)));
+  if (persists) {
+    world.cluster.wait(kSecond);
+    const bool has_ttl = world.log(leader)->mvcc().moments().any();
+    return !has_ttl && world.has_key(leader, "k/a") ? "" : "the PERSIST is lost";
+  }
   const KeyspacesResult left =
       world.log(leader)->keyspaces().answer(QuietCluster::change(kOrphans, "k/", Mode::kCp));
   const bool is_listed = left.orphans.size() == 1 && !left.orphans[0].value;

@@ -30,8 +30,9 @@ TEST_CASE("keyspaces: a member that stops during a switch without it loses no wr
   CHECK(excluded_member_stops(false, kSecond) == "");
 }
 
-TEST_CASE("keyspaces: the deletion of another member's orphan is reported") {
-  CHECK(excluded_member_deletes_orphan() == "");
+TEST_CASE("keyspaces: a change to another member's orphan is reported") {
+  CHECK(excluded_member_changes_orphan(false) == "");
+  CHECK(excluded_member_changes_orphan(true) == "");
 }
 
 TEST_CASE("keyspaces: no read returns an orphan that expired before its merge") {

@@ -27,6 +27,7 @@ const std::map<std::string, bool Options::*> kOptionFlags = {
     {"isolate", &Options::isolate},
     {"keyspaces", &Options::keyspaces},
     {"late", &Options::late},
+    {"levels", &Options::levels},
     {"members", &Options::members},
     {"moves", &Options::moves},
     {"no_space", &Options::no_space},
@@ -173,6 +174,8 @@ Options draw_options(Mode mode, Rng& rng, const Overrides& overrides) {
   o.restored = rng.chance(0.15);
   o.duplicate = rng.chance(0.15);
   for (const auto& [name, value] : overrides) o.*kOptionFlags.at(name) = value;
+  if (o.levels && !overrides.contains("keyspaces")) o.keyspaces = rng.chance(cp ? 0.8 : 0.4);
+  if (o.levels) o.chaos = rng.between(2, 6) * kSecond;
   if (o.members) o.spares = cp ? 2 : one_of(rng, {1, 2});
   if (o.keyspaces) o.sweep_changes = std::max<std::size_t>(o.sweep_changes, 50);
   return o;

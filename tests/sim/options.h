@@ -80,6 +80,7 @@ struct Options {
   bool keyspaces = false;  // CP: some keys leave the log for AP mode, and others come after them
   bool moves = false;      // CP: the leader is asked to hand over
   bool members = false;    // they come and go
+  bool levels = false;     // the workload of level_run.cc replaces all others; never drawn
   int spares = 0;          // machines beyond the first members
   bool backups = false;    // CP: somebody takes them
   bool auth = false;       // CP: some keys are guarded, and who may do what changes

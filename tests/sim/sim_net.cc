@@ -20,9 +20,9 @@ const char* describe_message(const node::PeerMessage& message) {
   }
   if (std::holds_alternative<node::LifecycleMessage>(message)) return "lifecycle notice";
   static constexpr const char* kNames[] = {
-      "delta",     "beat",       "ping",          "pong",  "ping for", "sync request",
-      "sync more", "sync slice", "sync refused",  "group", "want",     "still",
-      "ask",       "relayed",    "sketch wanted", "sketch"};
+      "delta",     "beat",       "ping",          "pong",   "ping for",     "sync request",
+      "sync more", "sync slice", "sync refused",  "group",  "want",         "still",
+      "ask",       "relayed",    "sketch wanted", "sketch", "quorum probe", "quorum vote"};
   static_assert(std::size(kNames) == std::variant_size_v<ap::Body>);
   return kNames[std::get<ap::Message>(message).body.index()];
 }

@@ -59,7 +59,7 @@ class StateReport {
       out_ << "    AP " << group.id.value << (open ? "" : " unfilled");
       add(*group.ap());
     }
-    if (machine.rules().only_own()) return;
+    if (machine.rules().only_own() && !machine.rules().needs_version_3()) return;
     for (const KeyspaceRule& rule : machine.rules().all()) add(rule);
   }
 

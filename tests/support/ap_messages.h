@@ -117,6 +117,8 @@ inline std::vector<Message> all_kinds() {
       {{6}, Relayed{{17}, {1ull << 63}, some_delta()}},
       {{6}, SketchWanted{18, 256, 512, {0, 7, 255}}},
       {{6}, Sketch{19, 256, {{~0ull, 2, 3, 4}, {5, 6, 7, 1ll << 40}}}},
+      {{6}, QuorumProbe{some_delta().origin, 20, some_delta().deps}},
+      {{6}, QuorumVote{some_delta().origin, 21, 22, true, some_delta().deps}},
   };
 }
 

@@ -1,0 +1,113 @@
+// Histories in which two plain majorities do not overlap. Each returns its violation, or "".
+#pragma once
+
+#include <doctest/doctest.h>
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "tests/sim/quiet_cluster.h"
+
+namespace capstan::sim {
+
+inline const PutRequest kLevelPut{.key = "a", .value = "v"};
+inline const RangeRequest kLevelGet{.range = {"a", ""}};
+
+inline Request request_at(std::string_view levels, RequestBody body) {
+  Request request = request_of(std::move(body));
+  request.consistency = parse_consistency(levels).value();
+  return request;
+}
+
+inline Reply reply_to(QuietCluster& world, int node, Request request) {
+  const auto slot = std::make_shared<std::optional<Reply>>();
+  world.cluster.node(node).submit(std::move(request),
+                                  [slot](Reply&& reply) { *slot = std::move(reply); });
+  REQUIRE(world.cluster.within(QuietCluster::kPatience, [&] { return slot->has_value(); }));
+  return slot->value_or(Reply());
+}
+
+inline Reply ask_at(QuietCluster& world, int node, std::string_view levels, RequestBody body) {
+  return reply_to(world, node, request_at(levels, std::move(body)));
+}
+
+// A quorum read of the key: "found", "stale" or "refused".
+inline std::string quorum_read_at(QuietCluster& world, int node) {
+  const Reply reply = ask_at(world, node, "quorum", kLevelGet);
+  const auto* range = std::get_if<RangeResult>(&reply.body);
+  return range == nullptr ? "refused" : range->count == 1 ? "found" : "stale";
+}
+
+// One of two holders loses its disk, and is filled by the member that lacks the write.
+inline std::string holder_is_rebuilt(bool restarts) {
+  QuietCluster world(Mode::kAp);
+  world.cluster.node(2).crash(false);
+  REQUIRE(ask_at(world, 0, "quorum", kLevelPut).outcome == Outcome::kOk);
+  world.cluster.node(0).crash(false);
+  world.replace_disk(1);
+  world.cluster.node(2).start();
+  REQUIRE(world.becomes_ready(1));
+  if (restarts) {
+    world.cluster.node(1).crash(true);
+    world.cluster.node(1).start();
+  }
+  world.cluster.wait(2 * kSecond);
+  for (const int node : {1, 2}) {
+    if (quorum_read_at(world, node) == "stale") return "a read misses the write";
+  }
+  world.cluster.node(0).start();
+  world.cluster.wait(2 * kSecond);
+  world.cluster.node(0).crash(false);
+  return quorum_read_at(world, 2) == "found" ? "" : "the rebuilt replica does not vote again";
+}
+
+// Three of five members hold a write. Two of them are removed, and the third fails.
+inline std::string holders_are_removed() {
+  QuietCluster world(Mode::kAp, 5);
+  world.cluster.net->drop = [](int, int to, const node::PeerMessage& message) {
+    return to >= 3 && QuietCluster::carries_ap_writes(message);
+  };
+  REQUIRE(ask_at(world, 0, "quorum", kLevelPut).outcome == Outcome::kOk);
+  for (const int node : {0, 1}) {
+    world.cluster.node(node).crash(false);
+    world.cluster.wait(2 * kSecond);
+    REQUIRE(world.insist(2, MemberChangeRequest{.action = MemberChangeRequest::Action::kRemove,
+                                                .member = world.cluster.node(node).id()}));
+  }
+  world.cluster.wait(kSecond);
+  world.cluster.node(2).crash(false);
+  world.cluster.net->drop = nullptr;
+  if (quorum_read_at(world, 3) == "stale") return "a read misses the write";
+  world.cluster.node(2).start();
+  world.cluster.wait(3 * kSecond);
+  world.cluster.node(2).crash(false);
+  return quorum_read_at(world, 3) == "found" ? "" : "the removed members still count";
+}
+
+// A switch to CP mode excludes a member, which writes after the others have reported their state.
+inline std::string excluded_member_writes() {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(Mode::kCp, 5);
+  REQUIRE(world.insist(0, QuietCluster::change(kSwitch, "", Mode::kAp)));
+  world.cluster.wait(3 * kSecond);
+  const int leader = world.leader(), excluded = (leader + 1) % 5;
+  const auto rule_at = [&](int node) { return world.cluster.node(node).machine()->rules().own(); };
+  world.cluster.net->drop = [&](int, int to, const node::PeerMessage& message) {
+    return std::holds_alternative<cp::Message>(message) && to == excluded;
+  };
+  KeyspaceRequest to_cp = QuietCluster::change(kSwitch, "", Mode::kCp);
+  to_cp.rule.without = {world.cluster.node(excluded).id()};
+  REQUIRE(world.insist(leader, to_cp));
+  const auto all_reported = [&] { return rule_at(leader).copies.size() == 4; };
+  REQUIRE(world.cluster.within(kSecond, all_reported, 10));
+  world.cluster.net->drop = [](int, int, const node::PeerMessage& message) {
+    return std::holds_alternative<cp::Message>(message);
+  };
+  const Outcome outcome = ask_at(world, excluded, "quorum", kLevelPut).outcome;
+  return outcome == Outcome::kOk ? "a quorum confirms a write behind the cutover" : "";
+}
+
+}  // namespace capstan::sim
