@@ -15,6 +15,7 @@
 #include "net/http/json_api.h"
 #include "net/service/json_text.h"
 #include "node/config/output.h"
+#include "node/config/serve_config.h"
 #include "node/config/tls_flags.h"
 
 namespace capstan::node {
@@ -58,6 +59,14 @@ KeyRange prefix_range(const std::string& prefix) {
   return {prefix.empty() ? std::string(1, '\0') : prefix, end_of_prefix(prefix)};
 }
 
+std::string keyspace_name(const std::string& prefix) {
+  return prefix.empty() ? "the default keyspace" : printable(prefix);
+}
+
+std::string keyspace_argument(const std::string& prefix) {
+  return prefix.empty() ? "--default" : printable(prefix);
+}
+
 std::string kv_request_json(RequestBody body) {
   return net::encode_api_request({.body = std::move(body), .request_id = {}, .caller = {}});
 }
@@ -67,7 +76,17 @@ std::string nodes_json(const std::string& answers) {
 }
 
 OrExit<Cli> Cli::open(const Invocation& call, Parsed flags) {
+  // The variable and the file configure a server. In a request, they would override a keyspace.
+  if (flags.source("consistency") != Source::kFlag) flags.settings.erase("consistency");
   Cli cli(call, std::move(flags));
+  const Checked<Consistency> levels = consistency_flag(cli.flags_);
+  if (!levels) return std::unexpected(cli.usage(levels.error().sentence));
+  if (cli.flags_.has("consistency") && cli.flags_.on("stale")) {
+    return std::unexpected(cli.usage(cli.flags_.with_sources(
+        "--stale cannot be used with --consistency; it means --consistency=local.")));
+  }
+  cli.consistency_ = *levels;
+  cli.session_ = cli.flags_.text("after");
   cli.out_ = ink_of(STDOUT_FILENO, cli.flags_.on("no-color"));
   cli.err_ = ink_of(STDERR_FILENO, cli.flags_.on("no-color"));
   // A question about the cluster goes to everyone, and one who is frozen must not hold it up.
@@ -247,10 +266,18 @@ OrExit<ApiAnswer> Cli::ask(RequestBody body, Micros timeout) {
   request.timeout = timeout;
   request.body = std::move(body);
   request.request_id = flags_.text("request-id");
-  if (std::optional<std::string> json = encode_if_utf8(request)) {
-    return send({{}, "POST", "/api/v1/kv", *std::move(json)}, is_write(request.body));
+  // An older server would ignore a header, but it refuses these fields.
+  if (!std::holds_alternative<KeyspaceRequest>(request.body)) request.consistency = consistency_;
+  request.after = session_;
+  std::optional<std::string> json = encode_if_utf8(request);
+  if (!json) return std::unexpected(usage(kNotUtf8));
+  OrExit<ApiAnswer> answer =
+      send({{}, "POST", "/api/v1/kv", *std::move(json)}, is_write(request.body));
+  if (answer && answer->reply.session) {
+    session_ = *answer->reply.session;
+    talk("session token: " + printable(session_));
   }
-  return std::unexpected(usage(kNotUtf8));
+  return answer;
 }
 
 OrExit<ApiAnswer> Cli::ask_ok(RequestBody body, Micros timeout) {

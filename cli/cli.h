@@ -29,6 +29,9 @@ std::string served_by(const ApiAnswer& answer);
 std::vector<std::string> names_of(const std::vector<PeerStatus>& members);
 // All keys that start with `prefix`.
 KeyRange prefix_range(const std::string& prefix);
+// A keyspace in a message, and as the argument of a command. An empty prefix is the default one.
+std::string keyspace_name(const std::string& prefix);
+std::string keyspace_argument(const std::string& prefix);
 // The body of a POST to /api/v1/kv.
 std::string kv_request_json(RequestBody body);
 // The --json output of a command that asks every node. `answers` are comma-separated JSON objects.
@@ -47,7 +50,7 @@ struct AnswerWith : ApiAnswer {
 // One run of a command that asks nodes.
 class Cli {
  public:
-  // Fails if the TLS flags are invalid.
+  // Fails if the TLS or consistency flags are invalid.
   static OrExit<Cli> open(const Invocation& call, Parsed flags);
 
   const Parsed& flags() const { return flags_; }
@@ -56,6 +59,8 @@ class Cli {
   bool plain() const { return flags_.on("plain"); }
   bool quiet() const { return flags_.on("quiet"); }
   bool verbose() const { return flags_.on("verbose"); }
+  // The levels of --consistency on the command line.
+  Consistency consistency() const { return consistency_; }
   ApiClient& client() { return *client_; }
 
   // Asks the member of --node, else the first of --endpoints that answers.
@@ -127,6 +132,8 @@ class Cli {
 
   bool logged_in_ = false;
   std::optional<std::string> password_;  // kept, so that a second login does not prompt
+  Consistency consistency_;
+  std::string session_;  // the token of --after, and then that of the latest reply
   Invocation call_;
   Parsed flags_;
   std::shared_ptr<net::TlsContext> tls_;

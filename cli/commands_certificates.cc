@@ -32,9 +32,9 @@ std::string certificate(const KeyspaceRule& rule, bool holds,
                         const std::vector<PeerStatus>& members) {
   const bool cp = rule.mode == Mode::kCp;
   std::string out =
-      printable(rule.prefix) + (holds ? " is in " : " was in ") + std::string(to_text(rule.mode)) +
-      " mode, epoch " + std::to_string(rule.epoch.value) + ", previous epoch " +
-      std::to_string(rule.proof.from.value) +
+      keyspace_name(rule.prefix) + (holds ? " is in " : " was in ") +
+      std::string(to_text(rule.mode)) + " mode, epoch " + std::to_string(rule.epoch.value) +
+      ", previous epoch " + std::to_string(rule.proof.from.value) +
       (cp ? ", in the Raft log since revision " : ", cutover at revision ") +
       std::to_string(rule.proof.revision.value) + (cp ? ".\n" : " of the Raft log.\n");
   std::string names;
@@ -45,7 +45,7 @@ std::string certificate(const KeyspaceRule& rule, bool holds,
     out +=
         "The keyspace is serving requests, but some replicas are still being copied; see capstan "
         "keyspace show " +
-        printable(rule.prefix) + " for details.";
+        keyspace_argument(rule.prefix) + " for details.";
   } else if (names.empty()) {
     out += "There were no keys to migrate.";
   } else {
@@ -114,8 +114,8 @@ int print_certificates(Cli& cli, const std::string& prefix, Epoch only) {
     const bool holds = rule.epoch == kept.rules.back().epoch;
     out += (out.empty() ? "" : "\n") + certificate(rule, holds, *members);
   }
-  return cli.finish(out.empty() ? printable(prefix) + " has not changed mode since it was created."
-                                : out);
+  return cli.finish(
+      out.empty() ? keyspace_name(prefix) + " has not changed mode since it was created." : out);
 }
 
 }  // namespace capstan::node

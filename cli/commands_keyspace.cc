@@ -12,9 +12,21 @@
 #include "cli/commands_cluster.h"
 #include "cli/commands_orphans.h"
 #include "cli/tables.h"
+#include "node/config/serve_config.h"
 
 namespace capstan::node {
 namespace {
+
+// Only the command line selects the default keyspace. An empty PREFIX may be an unset variable.
+bool selects_default(const Cli& cli) {
+  return cli.flags().on("default") && cli.flags().source("default") == Source::kFlag;
+}
+
+// The PREFIX that follows `skipped` arguments, or "" for --default. Exactly one must be given.
+std::optional<std::string> selected_prefix(const Cli& cli, std::size_t skipped) {
+  if (cli.words().size() != skipped + (selects_default(cli) ? 0 : 1)) return std::nullopt;
+  return selects_default(cli) ? std::string() : cli.words().back();
+}
 
 OrExit<KeyspaceRule> find_rule(Cli& cli, const std::string& prefix,
                                const std::string& if_none = {}) {
@@ -22,7 +34,7 @@ OrExit<KeyspaceRule> find_rule(Cli& cli, const std::string& prefix,
   if (!answer) return std::unexpected(answer.error());
   std::string known;
   for (const KeyspaceRule& rule : answer->result().rules) {
-    if (!prefix.empty() && rule.prefix == prefix) return rule;
+    if (rule.prefix == prefix && (!prefix.empty() || selects_default(cli))) return rule;
     if (!rule.prefix.empty()) known += (known.empty() ? "" : ", ") + printable(rule.prefix);
   }
   cli.complain(!if_none.empty()
@@ -45,11 +57,16 @@ int list(Cli& cli) {
   if (!answer) return answer.error();
   if (cli.json()) return cli.finish(answer->json);
   std::vector<TableRow> rows{{"PREFIX", "MODE", "MERGE", "TYPES", "DURABILITY", "EPOCH"}};
+  const bool has_levels =
+      !std::ranges::all_of(answer->result().rules, &Consistency::empty, &KeyspaceRule::consistency);
+  if (has_levels) rows.back().emplace_back("CONSISTENCY");
   for (const KeyspaceRule& rule : answer->result().rules) {
     rows.push_back({name_of(cli, rule), std::string(to_text(rule.mode)), merge_of(rule),
                     rule.takes().any() ? capstan::to_text(rule.takes()) : "all",
                     rule.durability ? std::string(to_text(*rule.durability)) : "-",
                     std::to_string(rule.epoch.value)});
+    if (has_levels)
+      rows.back().push_back(rule.consistency.empty() ? "-" : to_text(rule.consistency));
   }
   return cli.finish(table(cli, std::move(rows)));
 }
@@ -131,6 +148,9 @@ OrExit<KeyspaceRule> wanted_rule(Cli& cli, const std::string& prefix) {
     if (!types) return invalid("types", "one or more of " + capstan::to_text(~KeyTypes()));
     rule.types = *types;
   }
+  const Checked<Consistency> levels = consistency_flag(cli.flags(), rule.mode);
+  if (!levels) return wrong(levels.error().sentence);
+  rule.consistency = *levels;
   return rule;
 }
 
@@ -176,11 +196,38 @@ int drop(Cli& cli, const KeyspaceRule& rule) {
                     : name + " was dropped; its keys remain in CP mode");
 }
 
+int set_levels(Cli& cli, const KeyspaceRule& rule) {
+  for (const std::string flag : {"mode", "merge", "durability", "siblings", "types"}) {
+    if (cli.flags().source(flag) != Source::kFlag) continue;
+    return cli.usage("set cannot change --" + flag + ". Nothing changed.");
+  }
+  if (!cli.flags().has("consistency")) {
+    return cli.usage("set requires --consistency=LEVELS; the value default clears the levels.");
+  }
+  const auto answer = cli.ask_ok(
+      KeyspaceRequest{.action = KeyspaceRequest::Action::kConfigure,
+                      .rule = {.prefix = rule.prefix, .consistency = cli.consistency()}});
+  if (!answer) return answer.error();
+  return done(cli, *answer,
+              keyspace_name(rule.prefix) + " now has consistency " + to_text(cli.consistency()));
+}
+
+int drop_orphans(Cli& cli, const KeyspaceRule& rule) {
+  const std::string word = rule.prefix.empty() ? "default" : rule.prefix;
+  if (cli.confirmed(word, "This discards the orphaned writes in " + keyspace_name(rule.prefix) +
+                              ". Type " + printable(word) + " to confirm:")) {
+    return settle_orphans(cli, rule, false);
+  }
+  return cli.usage("drop-orphans discards acknowledged writes and requires --confirm=" +
+                   printable(word) + ". Nothing changed.");
+}
+
 int show(Cli& cli, const KeyspaceRule& rule) {
   if (!cli.json() && !cli.plain()) {
-    cli.print(printable(rule.prefix) + ": " + std::string(to_text(rule.mode)) +
+    cli.print(name_of(cli, rule) + ": " + std::string(to_text(rule.mode)) +
               (rule.merge == MergeRule::kNone ? "" : ", merge rule " + merge_of(rule)) +
               (rule.siblings ? ", siblings: " + std::string(to_text(*rule.siblings)) : "") +
+              (rule.consistency.empty() ? "" : ", consistency " + to_text(rule.consistency)) +
               ", epoch " + std::to_string(rule.epoch.value) + "\n");
     const auto alone = rule.mode == Mode::kCp ? orphans_text(cli, rule) : std::string();
     if (!alone) return alone.error();
@@ -265,9 +312,23 @@ int dry_run(Cli& cli, const KeyspaceRule& rule, const KeyspaceRule& wanted) {
   if (!members) return members.error();
   bool few = false;
   const std::string missing = out_of_reach(cli, wanted, *members, &few);
-  const std::string name = printable(rule.prefix);
+  const std::string name = keyspace_name(rule.prefix);
+  const Consistency levels = wanted.consistency.empty() ? rule.consistency : wanted.consistency;
+  const auto asked = cli.get("/api/v1/status");
+  if (!asked) return asked.error();
+  const StatusResult* status = status_in(asked->reply.body);
+  const bool lacks_version = (rule.prefix.empty() || !levels.empty()) && status != nullptr &&
+                             status->cluster_version < number_of(ClusterVersion::k3);
   if (rule.mode == into) {
     cli.print(name + " is already in that mode. Nothing would change.");
+  } else if (const auto why = unsupported_in(into, levels)) {
+    cli.print(name + " would stay in " + std::string(to_text(rule.mode)) +
+              " mode: " + std::string(*why) + ". Set other levels with --consistency.");
+    return kExitRefused;
+  } else if (lacks_version) {
+    cli.print(name + " would stay in " + std::string(to_text(rule.mode)) +
+              " mode: this switch requires cluster version 3.");
+    return kExitRefused;
   } else if (few) {
     cli.print(name + " would stay in " + std::string(to_text(rule.mode)) +
               " mode: no quorum. Unreachable: " + missing);
@@ -307,7 +368,7 @@ bool is_told(const KeyspaceRule& rule, const std::vector<PeerStatus>& members) {
 int say_why_it_stays(Cli& cli, const KeyspaceRule& begun) {
   const bool in_ap = begun.next_mode() == Mode::kCp;
   const auto keys = obstacles_text(cli, wanted_by(begun));
-  std::string why = printable(begun.prefix) + " stays in " + (in_ap ? "AP" : "CP") + " mode: ";
+  std::string why = keyspace_name(begun.prefix) + " stays in " + (in_ap ? "AP" : "CP") + " mode: ";
   if (keys && !keys->empty()) {
     why += "these keys block the switch. No data was lost.\n" + *keys;
   } else if (in_ap) {
@@ -327,7 +388,7 @@ int see_it_through(Cli& cli, const KeyspaceRule& begun) {
   const auto members = cli.members();
   if (!members) return members.error();
   // One that is created within an AP keyspace is there as long as it is on its way out of that.
-  const std::string not_created = printable(begun.prefix) +
+  const std::string not_created = keyspace_name(begun.prefix) +
                                   " was not created: a node did not report its state, or some keys "
                                   "cannot be migrated to CP mode. No data was lost.";
   OrExit<KeyspaceRule> rule = begun;
@@ -349,7 +410,7 @@ int see_it_through(Cli& cli, const KeyspaceRule& begun) {
       if (keys && !keys->empty()) cli.complain(*keys);
       return keys ? rule.error() : keys.error();
     }
-    cli.complain(printable(begun.prefix) + " is still switching to " +
+    cli.complain(keyspace_name(begun.prefix) + " is still switching to " +
                  std::string(to_text(begun.next_mode())) +
                  " mode; check the result with capstan keyspace list.");
     return kExitUnknown;
@@ -383,10 +444,17 @@ int create(Cli& cli, const std::string& prefix) {
 }
 
 int switch_mode_command(Cli& cli) {
-  if (cli.words().size() != 1) {
-    return cli.usage("expected a keyspace and its new mode: capstan switch-mode likes/ --mode=cp.");
+  const std::optional<std::string> prefix = selected_prefix(cli, 0);
+  if (!prefix) {
+    return cli.usage(
+        "expected a keyspace and its new mode: capstan switch-mode likes/ --mode=cp. Use --default "
+        "instead of the prefix for the keys outside all keyspaces.");
   }
-  auto wanted = wanted_rule(cli, cli.words()[0]);
+  if (cli.flags().has("consistency") && cli.consistency().empty()) {
+    return cli.usage("a switch cannot clear the levels; use capstan keyspace set " +
+                     keyspace_argument(*prefix) + " --consistency=default.");
+  }
+  auto wanted = wanted_rule(cli, *prefix);
   if (!wanted) return wanted.error();
   if (const auto taken = take_without(cli, *wanted); !taken) return taken.error();
   const auto there = find_rule(cli, wanted->prefix);
@@ -398,7 +466,8 @@ int switch_mode_command(Cli& cli) {
   if (begun->reply.outcome != Outcome::kOk) {
     // Whoever did not hear how it went may say it again: then the log refuses, being there already.
     const auto now = find_rule(cli, wanted->prefix);
-    const bool same = now && now->next_mode() == wanted->mode;
+    const bool same = now && now->next_mode() == wanted->mode &&
+                      (wanted->consistency.empty() || now->consistency == wanted->consistency);
     const bool merges_so =
         cli.flags().text("merge").empty() || (now && now->merge == wanted->merge);
     if (begun->reply.reason == Reason::kInvalid && same && merges_so) {
@@ -416,25 +485,27 @@ int keyspace_command(Cli& cli) {
   const std::string verb = words.empty() ? "list" : words[0];
   if (verb == "list" && words.size() <= 1) return list(cli);
   if (verb == "scores" && words.size() == 1) return scores(cli);
-  const std::set<std::string_view> about_one{"show",    "certificates",  "drop",
-                                             "orphans", "merge-orphans", "drop-orphans"};
-  if ((verb != "create" && !about_one.contains(verb)) || words.size() != 2) {
+  const std::set<std::string_view> about_one{"show",          "certificates", "drop", "orphans",
+                                             "merge-orphans", "drop-orphans", "set"};
+  const std::optional<std::string> prefix = selected_prefix(cli, 1);
+  if ((verb != "create" && !about_one.contains(verb)) || !prefix) {
     return cli.usage(
         "expected one of: list, scores, create PREFIX --mode=cp|ap, "
-        "show|certificates|drop|orphans|merge-orphans|drop-orphans PREFIX.");
+        "show|set|certificates|drop|orphans|merge-orphans|drop-orphans PREFIX.");
   }
-  if (verb == "create") return create(cli, words[1]);
-  const auto rule = find_rule(cli, words[1]);
+  if (selects_default(cli) && (verb == "create" || verb == "drop")) {
+    return cli.usage(verb + " requires a PREFIX; the default keyspace always exists.");
+  }
+  if (verb == "create") return create(cli, *prefix);
+  const auto rule = find_rule(cli, *prefix);
   if (!rule) return rule.error();
   if (verb == "show") return show(cli, *rule);
+  if (verb == "set") return set_levels(cli, *rule);
   if (verb == "certificates") return print_certificates(cli, rule->prefix);
   if (verb == "drop") return drop(cli, *rule);
   if (verb == "orphans") return list_orphans(cli, *rule);
-  if (verb == "drop-orphans" && !confirmed(cli, rule->prefix)) {
-    return cli.usage("drop-orphans discards acknowledged writes and requires --confirm=" +
-                     printable(rule->prefix) + ". Nothing changed.");
-  }
-  return settle_orphans(cli, *rule, verb == "merge-orphans");
+  if (verb == "drop-orphans") return drop_orphans(cli, *rule);
+  return settle_orphans(cli, *rule, true);
 }
 
 }  // namespace
@@ -444,15 +515,17 @@ extern const Subcommand kKeyspaceCommand = {
     .group = "Cluster",
     .summary = "set the mode per key prefix",
     .listed_after = "members",
-    .verbs = "list create show scores drop certificates orphans merge-orphans drop-orphans",
+    .verbs = "list create show set scores drop certificates orphans merge-orphans drop-orphans",
     .run = keyspace_command,
     .help = R"(capstan keyspace SUBCOMMAND [PREFIX] [flags]    set the mode per key prefix
 
     capstan keyspace create likes/ --mode=ap --merge=counter
+    capstan keyspace set --default --consistency=quorum
 
     list            list the keyspaces
     create          create a keyspace, migrating existing keys
     show            show its replicas
+    set             set its default consistency levels
     certificates    show its migration reports
     scores          count write outcomes per keyspace
     drop            remove it; an AP keyspace also loses its keys
@@ -474,6 +547,7 @@ extern const Subcommand kSwitchModeCommand = {
     .help = R"(capstan switch-mode PREFIX --mode=cp|ap [flags]    migrate a keyspace online
 
     capstan switch-mode likes/ --mode=cp --dry-run
+    capstan switch-mode --default --mode=ap    the keys outside all keyspaces
 
 Writes pause briefly, and no acknowledged write is lost. The command prints a
 migration report. A switch to CP fails if a member is unreachable, unless

@@ -33,6 +33,7 @@ std::string view_note(const ApiAnswer& answer, bool found, const std::string& al
 // In AP mode an answer is one node's view: "; n1's view, n2 and n3 not heard for 4.1 s" during a
 // cut.
 std::string alone_note(Cli& cli, const ApiAnswer& answer) {
+  if (answer.reply.level >= ConsistencyLevel::kQuorum) return {};
   const ApiAnswer asked = cli.client().ask({answer.at, "GET", "/api/v1/status", ""});
   const auto* status = status_in(asked.reply.body);
   if (status == nullptr || status->mode != Mode::kAp || status->alone_for < 0) return {};

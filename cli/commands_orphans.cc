@@ -65,7 +65,7 @@ std::string owed_text(const KeyspaceRule& rule, const std::vector<PeerStatus>& m
   return "The switch to CP mode excluded " + names +
          ", whose unreplicated writes will be listed after reconnection: capstan keyspace "
          "orphans " +
-         printable(rule.prefix) + ".\n";
+         keyspace_argument(rule.prefix) + ".\n";
 }
 
 OrExit<std::string> orphans_text(Cli& cli, const KeyspaceRule& rule) {
@@ -81,7 +81,7 @@ OrExit<std::string> orphans_text(Cli& cli, const KeyspaceRule& rule) {
   for (const auto& [member, count] : counts) {
     out += member_name(member, *members) + " has " + std::to_string(count) +
            (count == 1 ? " orphaned row" : " orphaned rows") + ": capstan keyspace orphans " +
-           printable(rule.prefix) + ".\n";
+           keyspace_argument(rule.prefix) + ".\n";
   }
   return out;
 }
@@ -102,7 +102,7 @@ int list_orphans(Cli& cli, const KeyspaceRule& rule) {
   const std::string owed = owed_text(rule, *members);
   if (!owed.empty()) cli.talk(owed);
   if (orphans.empty() && owed.empty()) {
-    cli.talk("No orphaned writes in " + printable(rule.prefix) + ".");
+    cli.talk("No orphaned writes in " + keyspace_name(rule.prefix) + ".");
   }
   return kExitDone;
 }
@@ -119,7 +119,7 @@ int settle_orphans(Cli& cli, const KeyspaceRule& rule, bool merges) {
   if (!left) return left.error();
   if (cli.json()) return cli.finish(left->json);
   const std::size_t stay = left->result().orphans.size();
-  const std::string name = printable(rule.prefix);
+  const std::string name = keyspace_name(rule.prefix);
   if (!merges) {
     cli.print("The orphaned writes in " + name + " were discarded.");
   } else if (stay == 0) {

@@ -101,8 +101,8 @@ int restore_backup_command(const Invocation& call, const Parsed& flags) {
   if (parsed.has("initial-cluster")) parsed.settings["initial-cluster-state"].value = "new";
   auto config = serve_config(parsed);
   if (!config) return call.fail(config.error().sentence);
-  if (config->max_cluster_version < ClusterVersion::kNewest) {
-    return call.fail("a restored cluster uses the newest formats; omit --max-cluster-version.");
+  if (config->max_cluster_version < ClusterVersion::k2) {
+    return call.fail("a restore needs cluster version 2 or later; omit --max-cluster-version.");
   }
   if (config->joins) {
     return call.fail("a restore creates a new cluster: list all its members, including this node.");
@@ -141,7 +141,7 @@ extern const Subcommand kRestoreBackupCommand = {
 The command creates a data directory with a new cluster ID and reports possible
 data loss. Other members join with empty directories or restore the same file
 with the same member list. After permanent quorum loss, use --from-data-dir.
---mode must match the source cluster.
+--mode must match the source cluster; switch-mode --default changes it later.
 
 FILE may also be a snapshot of etcd 3.4 to 3.6, which requires --mode=cp. The
 import keeps keys, history, revisions, leases, users and roles.

@@ -1,6 +1,7 @@
 #include "cli/status_table.h"
 
 #include <algorithm>
+#include <map>
 #include <set>
 
 #include "node/config/terminal.h"
@@ -176,6 +177,22 @@ std::string without_node_names(const std::string& vector_text) {
   return out;
 }
 
+// One line for each default that differs from that of the mode.
+std::string consistency_lines(const std::vector<NodeView>& nodes) {
+  std::map<std::string, std::vector<std::string>> names;
+  for (const NodeView& node : nodes) {
+    if (!node.status) continue;
+    const Consistency levels = node.status->consistency.served_in(node.status->mode);
+    if (levels == Consistency().served_in(node.status->mode)) continue;
+    names[to_text(levels)].push_back(node.name);
+  }
+  std::string out;
+  for (const auto& [levels, on] : names) {
+    out += "default consistency on " + listed(on) + ": " + levels + "\n";
+  }
+  return out;
+}
+
 std::string verdict(const std::vector<NodeView>& nodes, const std::vector<int>& sides) {
   int answered = 0;
   const StatusResult* best = nullptr;
@@ -278,7 +295,8 @@ std::string status_table(const std::vector<NodeView>& nodes) {
     if (nodes[i].status) rows.back()[2] = state_of(*nodes[i].status);
   }
   std::string out = aligned(rows, {4, 5}) + verdict(nodes, sides) + lonely_lines(nodes) +
-                    lifecycle_lines(nodes) + lag_lines(nodes) + bridge_lines(nodes);
+                    lifecycle_lines(nodes) + lag_lines(nodes) + bridge_lines(nodes) +
+                    consistency_lines(nodes);
   std::set<std::string> told;
   for (const NodeView& node : nodes) {
     if (!node.status) continue;

@@ -8,6 +8,7 @@ import { KeyBrowser } from './key_browser.js';
 import { KeyReader } from './key_reader.js';
 import { Keys } from './keys.js';
 import { Lab } from './lab.js';
+import { LevelTable } from './levels.js';
 import { Load } from './load.js';
 import { Login } from './login.js';
 import { NodeTable } from './nodes.js';
@@ -43,6 +44,7 @@ const keys = new Keys(post);
 const load = new Load(post);
 const charts = new Charts();
 const nodeTable = new NodeTable();
+const levelTable = new LevelTable();
 const keyBrowser = new KeyBrowser((mode, node) =>
   new KeyReader((request) => post(mode, node, 'kv', request), login.user(mode)));
 let views = [];
@@ -127,6 +129,7 @@ function show(picture) {
   if (timeline.take(clusters, picture.at) && !document.hidden) {
     charts.show(timeline.state.samples, clusters);
     nodeTable.show(clusters);
+    levelTable.show(clusters);
   }
   const cut = clusters.find((cluster) => cluster.isCut());
   const cutSince = timeline.state.partitionedSince;

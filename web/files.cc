@@ -33,6 +33,7 @@
   X(keys, "keys.js", kScript)                        \
   X(lab, "lab.js", kScript)                          \
   X(lanes, "lanes.js", kScript)                      \
+  X(levels, "levels.js", kScript)                    \
   X(load, "load.js", kScript)                        \
   X(login, "login.js", kScript)                      \
   X(model, "model.js", kScript)                      \

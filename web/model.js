@@ -36,6 +36,7 @@ export function having(key, clusters) {
   return within.length > 0 ? within : clusters.filter(({ keyspace }) => !keyspace);
 }
 
+export const LEVELS = ['linearizable', 'all', 'quorum', 'session', 'bounded', 'local'];
 const COUNTED = ['reads', 'writes', 'refused', 'unknown'];
 
 // A replica's progress as a version vector. The Raft log is a vector with a single entry.
@@ -145,7 +146,9 @@ export class Cluster {
             `${reachable} of ${voters} voters reachable, ${quorum} needed.`);
       }
     } else if (this.isCut()) {
-      words.push('All sides accept writes.');
+      const waits = this.nodes.some(({ status }) =>
+        /(^|write=)(quorum|all)$/.test(status?.consistency ?? ''));
+      words.push(`All sides accept writes${waits ? ' only at the level local' : ''}.`);
     }
     const lifecycles = this.nodes.filter((node) => !node.silent)
       .map((node) => ({ name: node.name, ...node.status.lifecycle }));
@@ -203,10 +206,11 @@ export class Cluster {
       refuses: !silent && this.mode === 'cp' && status.reachable < status.quorum,
       holds: this.mode === 'cp' ? status?.applied : status?.digest,
       progress: progressOf(this.mode, status),
-      now: {}, total: {}, perSecond: {},
+      now: {}, total: {}, perSecond: {}, levelsPerSecond: {},
     };
     if (status === null) return out;
     const counts = { at, ...Object.fromEntries(COUNTED.map((name) => [name, status[name]])) };
+    for (const level of LEVELS) counts[level] = status.requests_by_level?.[level] ?? 0;
     const past = this.counts.get(node.name) ?? [];
     const restarted = past.length > 0 && COUNTED.some((name) => counts[name] < past.at(-1)[name]);
     // Requests that a node served while it was not responding do not belong to this instant.
@@ -221,6 +225,8 @@ export class Cluster {
       out.total[name] = counts[name] - this.first.get(node.name)[name];
       out.perSecond[name] = (counts[name] - oldest[name]) / seconds;
     }
+    for (const level of LEVELS)
+      out.levelsPerSecond[level] = (counts[level] - oldest[level]) / seconds;
     return out;
   }
 

@@ -18,6 +18,7 @@ class GrpcBenchClient final : public BenchClient {
         },
         at.tls ? plan.tls : nullptr);
     client_->set_token(at.token);
+    client_->set_consistency(plan.consistency);
   }
 
   bool ready() const override { return client_->state() == net::GrpcClient::State::kReady; }

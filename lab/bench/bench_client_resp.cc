@@ -110,6 +110,9 @@ class RespBenchClient final : public BenchClient, private net::StreamEvents {
         const bool denied = reply.text.starts_with("NOAUTH") || reply.text.starts_with("WRONGPASS");
         return close(std::string(reply.text), denied ? ErrorCode::kInvalid : ErrorCode::kNotFound);
       }
+      if (!plan_.consistency.empty() && !std::exchange(levels_sent_, true)) {
+        return write({"CAPSTAN", "CONSISTENCY", to_text(plan_.consistency)});
+      }
       ready_ = true;
       return listener_.on_ready();
     }
@@ -142,6 +145,7 @@ class RespBenchClient final : public BenchClient, private net::StreamEvents {
   std::deque<Pending> pending_;
   std::string command_;
   bool ready_ = false;
+  bool levels_sent_ = false;
 };
 
 }  // namespace

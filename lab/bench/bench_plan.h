@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "core/api/consistency.h"
 #include "core/util/metrics.h"
 #include "core/util/time.h"
 #include "lab/run/workload.h"
@@ -63,6 +64,7 @@ struct BenchPlan {
   BenchProtocol protocol = BenchProtocol::kGrpc;
   std::string user = {}, password = {};  // no login if `user` is empty
   bool serializable = false;             // gRPC reads use the node's local state
+  Consistency consistency = {};          // sent with every request
 
   std::optional<Workload> workload = {};  // replaces the next five fields
   BenchOperation operation = BenchOperation::kPut;
@@ -88,6 +90,11 @@ struct BenchPlan {
   std::function<void()> before_warmup = {};         // optional; may run the loop
   std::function<double()> server_cpu_seconds = {};  // optional; a running total
 };
+
+inline std::string bench_levels_text(const BenchPlan& plan) {
+  return "CP uses the consistency " + to_text(plan.consistency.served_in(Mode::kCp)) +
+         ", and AP uses " + to_text(plan.consistency.served_in(Mode::kAp)) + '.';
+}
 
 // Microseconds.
 struct BenchLatency {

@@ -123,6 +123,7 @@ std::vector<std::string> BenchReport::conditions() const {
       std::string("Not equal: CP acknowledges a write when a majority has it, and its reads are ") +
           (plan.serializable ? "local" : "linearizable") +
           ". AP acknowledges before it replicates, and its reads are local."};
+  if (!plan.consistency.empty()) lines.back() = "Not equal: " + bench_levels_text(plan);
   for (const BenchCurve& curve : sweep_.curves) {
     if (curve.system.is_capstan()) continue;
     lines.push_back(curve.system.conditions(settings_.topology.durability));
@@ -234,6 +235,7 @@ std::string BenchReport::json() const {
                              {"durability", to_text(settings_.topology.durability)},
                              {"rtt_us", settings_.topology.links.longest()},
                              {"leader", settings_.leader},
+                             {"consistency", to_text(plan.consistency)},
                              {"clients", plan.clients},
                              {"inflight", plan.inflight},
                              {"seconds", static_cast<double>(plan.duration) / kSecond},

@@ -152,8 +152,13 @@ void BenchFlags::read_load() {
   const auto operation = bench_operation_named(flags_.text("op"));
   if (!operation) expect("op", kBenchOperationWords);
   plan_.operation = operation.value_or(BenchOperation::kPut);
-  plan_.serializable =
-      choice("consistency", {"l", "s"}, "l (linearizable) or s (serializable)") == 1;
+  const std::string levels = flags_.text("consistency");
+  plan_.serializable = levels == "s";
+  if (const auto parsed = parse_consistency(levels)) {
+    plan_.consistency = *parsed;
+  } else if (levels != "l" && levels != "s") {
+    expect("consistency", "l (linearizable) or s (serializable), or levels such as quorum");
+  }
   plan_.get_percent = static_cast<int>(bounded("get-percent", 0, 100));
   plan_.clients = bounded("clients", 1, kBenchClientsMax);
   plan_.inflight = bounded("inflight", 1, kBenchInflightMax);
@@ -255,6 +260,10 @@ void BenchFlags::read_workload() {
 }
 
 void BenchFlags::read_protocol() {
+  if (!plan_.consistency.empty() && (against("etcd") || against_resp())) {
+    reject("--consistency=" + to_text(plan_.consistency) +
+           " cannot be used with etcd, Redis or Valkey; use --serve-flags=--consistency=LEVEL.");
+  }
   std::string needs_grpc = plan_.serializable ? "--consistency=s" : "", needs_resp;
   for (const Dataset& data : plan_.workload ? plan_.workload->data : std::vector<Dataset>()) {
     const std::string type = "the type " + std::string(to_text(data.type));

@@ -162,8 +162,10 @@ BenchOutput LoadComparison::report(const BenchHost& host) const {
   const auto uses_raft = [](const BenchSystem& system) {
     return system.store == BenchStore::kCp || system.store == BenchStore::kEtcd;
   };
-  if (std::ranges::any_of(settings_.loads, reads) &&
-      std::ranges::any_of(settings_.systems, uses_raft)) {
+  if (!plan.consistency.empty()) {
+    content.method.back() += ' ' + bench_levels_text(plan);
+  } else if (std::ranges::any_of(settings_.loads, reads) &&
+             std::ranges::any_of(settings_.systems, uses_raft)) {
     content.method.back() +=
         plan.serializable ? " CP reads are local." : " CP reads are linearizable.";
   }

@@ -15,9 +15,10 @@
 namespace capstan::lab {
 namespace {
 
-// Names a consistency level only if the replies show it.
+// Names a consistency level only if the requests set it or the replies show it.
 std::string what(const BenchPlan& plan, const BenchResult& result) {
   std::string name = bench_load_name(plan);
+  if (!plan.consistency.empty()) return name + " (" + to_text(plan.consistency) + ')';
   if (plan.protocol != BenchProtocol::kGrpc || result.latency.gets.count() == 0) return name;
   if (result.answered_in_ap_mode) return name + " (AP, local)";
   return name + (plan.serializable ? " (serializable)" : " (linearizable)");

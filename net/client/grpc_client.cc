@@ -126,6 +126,9 @@ class GrpcClientImpl final : public GrpcClient, public StreamEvents, public Turn
     start(GrpcMethod::kDeleteRange, request, std::move(options), std::move(done));
   }
   void set_token(std::string token) override { token_ = std::move(token); }
+  void set_consistency(Consistency levels) override {
+    levels_ = levels.empty() ? "" : to_text(levels);
+  }
   State state() const override { return state_; }
   std::size_t in_flight() const override { return live_.size(); }
   void close() override { end("the client closed the connection"); }
@@ -180,7 +183,7 @@ class GrpcClientImpl final : public GrpcClient, public StreamEvents, public Turn
   Loop& loop_;
   const std::string authority_;
   const std::string_view scheme_;
-  std::string token_;
+  std::string token_, levels_;
   std::move_only_function<void(State, const std::string&)> on_state_;
   nghttp2_session* h2_ = nullptr;
   std::unique_ptr<TcpStream> stream_;
@@ -286,7 +289,7 @@ void GrpcClientImpl::start(GrpcMethod method, const Request& request, GrpcCallOp
 }
 
 void GrpcClientImpl::submit(Call& call, const GrpcCallOptions& options) {
-  std::array<nghttp2_nv, 10> headers;
+  std::array<nghttp2_nv, 11> headers;
   std::size_t count = 0;
   headers[count++] = header(":method", "POST", true);
   headers[count++] = header(":scheme", scheme_, true);
@@ -301,6 +304,7 @@ void GrpcClientImpl::submit(Call& call, const GrpcCallOptions& options) {
     headers[count++] = header("capstan-request-id", options.request_id, false);
   }
   if (!token_.empty()) headers[count++] = header("token", token_, false);
+  if (!levels_.empty()) headers[count++] = header("capstan-consistency", levels_, false);
   nghttp2_data_provider provider{};
   provider.read_callback = read_request;
   call.stream = nghttp2_submit_request(h2_, nullptr, headers.data(), count, &provider, &call);

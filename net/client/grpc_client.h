@@ -68,6 +68,8 @@ class GrpcClient {
 
   // Sends this login token with all later calls.
   virtual void set_token(std::string token) = 0;
+  // Sends these levels with all later calls.
+  virtual void set_consistency(Consistency levels) = 0;
 
   virtual State state() const = 0;
   virtual std::size_t in_flight() const = 0;

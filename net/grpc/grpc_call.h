@@ -44,6 +44,7 @@ struct Call {
   std::string after;
   std::string token;
   Epoch epoch;
+  ConsistencyHeader consistency;
   Micros began = -1;                 // monotonic; -1: not counted as started yet
   Micros timeout = 0;                // 0: none
   Micros deadline = 0;               // monotonic; 0: none

@@ -63,6 +63,9 @@ void read_metadata(Call& call, std::string_view name, std::string_view value) {
         call.request_id = value.substr(0, kRequestIdBytesMax);
       }
       break;
+    case 19:
+      if (name == "capstan-consistency") read_consistency_header(call.consistency, value);
+      break;
     default:
       break;
   }
@@ -133,6 +136,7 @@ HeaderBlock grpc_reply_headers(const ReplyMetadata& reply, const ReplyText& text
     headers.add_unique("capstan-write-id", text.write_id);
   }
   if (reply.age_at_least >= 0) headers.add_unique("capstan-age-micros", text.age.view());
+  if (reply.session) headers.add_unique("capstan-session", *reply.session);
   return headers;
 }
 

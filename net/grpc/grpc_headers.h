@@ -68,8 +68,8 @@ class HeaderBlock {
 
 // The headers that start every gRPC response.
 HeaderBlock grpc_response_headers();
-// The headers of a successful reply, which point into `text`. `first_write` adds the name of the
-// write ID header to the connection's compression table.
+// The headers of a successful reply, which point into `reply` and `text`. `first_write` adds the
+// name of the write ID header to the connection's compression table.
 HeaderBlock grpc_reply_headers(const ReplyMetadata& reply, const ReplyText& text, bool writes,
                                bool first_write);
 // Submits a trailers-only response: one HEADERS frame that ends the stream.

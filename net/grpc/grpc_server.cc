@@ -292,6 +292,10 @@ void GrpcSession::headers_done(Call& call) {
     return refuse(call, GrpcCode::kInternal, "malformed grpc-timeout or capstan-* metadata",
                   Reason::kInvalid);
   }
+  if (!call.consistency) {
+    return refuse(call, GrpcCode::kInvalidArgument,
+                  "capstan-consistency: " + call.consistency.error(), Reason::kInvalid);
+  }
   if (call.method == GrpcMethod::kUnknown) return refuse_absent(call);
   if (!call.encoding.empty() && call.encoding != "gzip") {
     return refuse(call, GrpcCode::kUnimplemented,
@@ -299,7 +303,7 @@ void GrpcSession::headers_done(Call& call) {
                   Reason::kInvalid);
   }
   if (!charged) return refuse_overloaded(call);
-  if (is_of_services(call.method) && context().options.mode == Mode::kAp)
+  if (is_of_services(call.method) && context().default_mode() == Mode::kAp)
     return refuse_absent(call);
   call.talk = make_talk(call);
   if (!call.talk) return;
@@ -372,7 +376,9 @@ void GrpcSession::hand_over(Call& call, ByteView message) {
                   .timeout = call.timeout,
                   .epoch = call.epoch,
                   .caller = caller(std::move(call.token)),
-                  .after = std::move(call.after)};
+                  .after = std::move(call.after),
+                  .consistency = *call.consistency,
+                  .wants_token = true};
   const auto* range = std::get_if<RangeRequest>(&request.body);
   if (range != nullptr && !range->range.end.empty()) request.more_ready = ready_of(call);
   const auto charge = begin_request(request.body, call.writes);
@@ -396,7 +402,7 @@ void GrpcSession::refuse_overloaded(Call& call) {
 void GrpcSession::refuse_absent(Call& call) {
   const bool known = call.method != GrpcMethod::kUnknown;
   const Absence absence =
-      absence_of(known ? grpc_path_of(call.method) : call.path, context().options.mode);
+      absence_of(known ? grpc_path_of(call.method) : call.path, context().default_mode());
   refuse(call, absence.code, absence.sentence, absence.reason);
 }
 

@@ -118,7 +118,9 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
     ++context().counts.grpc_handled[static_cast<std::size_t>(call.method)]
                                    [static_cast<std::size_t>(code)];
   }
-  Asker asker_of(const Call& call) { return {context().handler, caller(call.token)}; }
+  Asker asker_of(const Call& call) {
+    return {context().handler, caller(call.token), *call.consistency};
+  }
   void give_back(Call& call) { give_buffer(std::exchange(call.budget, 0)); }
 
   nghttp2_session* h2_ = nullptr;

@@ -18,6 +18,7 @@ void submit_api_request(DoorContext& context, Request request, HttpAnswer answer
   const bool writes = is_write(request.body);
   const ReadyNote note;
   request.more_ready = note.giver();
+  request.wants_token = true;
   context.handler.handle(std::move(request), [writes, limit = context.options.reply_bytes_max, note,
                                               &handler = context.handler,
                                               answer = std::move(answer)](Reply reply) mutable {
@@ -42,7 +43,8 @@ void serve_operation(DoorContext& context, HttpRequest&& request, HttpAnswer&& a
   if (!decoded) return answer(api_error(Reason::kInvalid, decoded.error().context));
   decoded->caller = std::move(request.caller);
   if (!decoded->epoch) decoded->epoch = *request.epoch;
-  decoded->after = std::move(request.after);
+  if (decoded->after.empty()) decoded->after = std::move(request.after);
+  decoded->consistency = decoded->consistency.or_else(*request.consistency);
   if (decoded->request_id.empty()) decoded->request_id = std::move(request.request_id);
   submit_api_request(context, std::move(*decoded), std::move(answer));
 }
@@ -62,6 +64,7 @@ void serve_query(DoorContext& context, HttpRequest&& http, HttpAnswer&& answer) 
   Request request;
   request.body = query->parse(http);
   request.caller = std::move(http.caller);
+  request.consistency = *http.consistency;
   request.epoch = {http.number("epoch", http.epoch->value)};
   submit_api_request(context, std::move(request), std::move(answer));
 }

@@ -22,7 +22,7 @@ namespace capstan::net {
 namespace {
 
 HttpReply absent(const DoorContext& context, GrpcMethod method) {
-  const Absence absence = absence_of(grpc_path_of(method), context.options.mode);
+  const Absence absence = absence_of(grpc_path_of(method), context.default_mode());
   return gateway_error(absence.code, absence.sentence);
 }
 
@@ -32,7 +32,7 @@ ByteView json_of(const HttpRequest& request) {
 }
 
 Asker asker_of(DoorContext& context, const HttpRequest& request) {
-  return {context.handler, request.caller};
+  return {context.handler, request.caller, *request.consistency};
 }
 
 GrpcStatus stopping() { return grpc_status_of(Outcome::kFailed, Reason::kShuttingDown); }
@@ -52,12 +52,15 @@ HttpReply hold_for_leader(DoorContext& context, HttpRequest&& request, HttpHandl
 
 // A call of several requests cannot be repeated halfway, so it waits before its first request.
 bool must_wait_to_start(const DoorContext& context, const HttpRequest& request) {
-  return context.options.mode == Mode::kCp && context.leader_waits->should_hold(request);
+  return context.default_mode() == Mode::kCp && context.leader_waits->should_hold(request);
 }
 
-// A cluster that has not formed yet reports kRecovering.
+// A cluster that has not formed yet reports kRecovering. Only linearizable requests and those
+// without a level depend on a leader.
 bool may_succeed_with_leader(const Reply& reply) {
   return reply.outcome == Outcome::kFailed &&
+         (reply.level == ConsistencyLevel::kUnset ||
+          reply.level == ConsistencyLevel::kLinearizable) &&
          (reply.reason == Reason::kNoQuorum || reply.reason == Reason::kNoLeader ||
           reply.reason == Reason::kRecovering);
 }
@@ -259,7 +262,9 @@ void serve_gateway(DoorContext& context, HttpRequest&& request, HttpAnswer&& ans
                   .epoch = *request.epoch,
                   .caller = request.caller,
                   .after = request.after,
-                  .more_ready = note.giver()};
+                  .more_ready = note.giver(),
+                  .consistency = *request.consistency,
+                  .wants_token = true};
   if (request.waits_until == 0) request.waits_until = context.now + kLeaderWaitTimeout;
   handle_etcd_call(
       context.handler, std::move(decoded),
@@ -339,7 +344,7 @@ void serve_snapshot(DoorContext& context, HttpRequest&& request, HttpAnswer&& an
 void serve_service_call(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
   const GrpcMethod method = gateway_method_of(request.path);
   const bool needs_cp = is_of_services(method);
-  if (needs_cp && context.options.mode == Mode::kAp) return answer(absent(context, method));
+  if (needs_cp && context.default_mode() == Mode::kAp) return answer(absent(context, method));
   Result<ServiceRequest> asked = decode_service_request(method, json_of(request), Syntax::kJson);
   if (!asked) return answer(gateway_error(GrpcCode::kInvalidArgument, asked.error().context));
   if (needs_cp && must_wait_to_start(context, request)) {

@@ -68,7 +68,9 @@ void serve_relay(DoorContext& context, HttpRequest&& request, HttpAnswer&& answe
                            .target = std::move(target),
                            .body = std::move(request.body),
                            .token = std::move(request.caller.token),
-                           .certificate_name = std::move(request.caller.certificate_name)},
+                           .certificate_name = std::move(request.caller.certificate_name),
+                           .consistency = *request.consistency,
+                           .after = std::move(request.after)},
                           [answer = std::move(answer)](int status, std::string body) mutable {
                             answer({.status = status, .body = std::move(body)});
                           });

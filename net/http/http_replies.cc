@@ -92,6 +92,10 @@ std::string capstan_headers(const Reply& reply, bool writes, const Handler& hand
            "\r\nCapstan-Epoch: " + std::string(text.epoch.view()) + "\r\n";
   }
   if (!text.write_id.empty()) out += "Capstan-Write-Id: " + header_safe(text.write_id) + "\r\n";
+  if (reply.level != ConsistencyLevel::kUnset) {
+    out += "Capstan-Level: " + std::string(to_text(reply.level)) + "\r\n";
+  }
+  if (reply.session) out += "Capstan-Session: " + header_safe(*reply.session) + "\r\n";
   return out;
 }
 

@@ -160,6 +160,9 @@ std::optional<Refusal> input_refusal(const HttpRequest& request) {
   if (!request.epoch) {
     return Refusal{Reason::kInvalid, "Capstan-Epoch must be a number (0 matches any epoch)"};
   }
+  if (!request.consistency) {
+    return Refusal{Reason::kInvalid, "Capstan-Consistency: " + request.consistency.error()};
+  }
   if (!request.fail_fast.has_value()) {
     return Refusal{Reason::kInvalid, "Capstan-Fail-Fast must be true or false"};
   }

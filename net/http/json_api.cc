@@ -129,6 +129,7 @@ void fields(Io& io, Is<Request> auto& request) {
   io.optional("request_id", request.request_id, io.pick(kBytes, kDefaultForm));
   io.optional("timeout_micros", request.timeout);
   io.optional("epoch", epoch);
+  io.optional("after", request.after, kBytes);
   if constexpr (Io::kReads) {
     if (request.timeout < 0) io.fail("timeout_micros must not be negative");
     if (epoch < 0) io.fail("epoch must not be negative");
@@ -160,7 +161,8 @@ void fields(auto& io, Is<ReplyHeader> auto& header) {
   io.field("term", header.term);
 }
 
-void fields(auto& io, Is<Reply> auto& reply, auto& write_id) {
+template <class Io>
+void fields(Io& io, Is<Reply> auto& reply, auto& write_id) {
   if (io.reads_or(reply.header.cluster != ClusterId{})) io.field("header", reply.header);
   io.optional("write_id", write_id);
   if (io.reads_or(reply.epoch != Epoch{})) io.field("mode", reply.mode, kModes);
@@ -173,6 +175,14 @@ void fields(auto& io, Is<Reply> auto& reply, auto& write_id) {
     });
   }
   if (io.reads_or(reply.age_at_least >= 0)) io.field("age_at_least_micros", reply.age_at_least);
+  if (io.reads_or(reply.level != Consistency().served_in(reply.mode).read)) {
+    io.optional("level", reply.level, kConsistencyLevelNames);
+  }
+  std::string session = reply.session ? *reply.session : std::string();
+  io.optional("session", session);
+  if constexpr (Io::kReads) {
+    if (!session.empty()) reply.session = shared_bytes(std::move(session));
+  }
   result(io, reply.body);
 }
 
@@ -232,7 +242,10 @@ Result<T> decode_request(ByteView text) {
   JsonReader in(json, Dialect::kRequest);
   T request;
   fields(in, request);
-  if constexpr (Is<T, Request>) operation(in, request.body);
+  if constexpr (Is<T, Request>) {
+    operation(in, request.body);
+    levels(in, request.consistency);  // unless a keyspace operation has taken the field
+  }
   if (!in.finish().empty()) return fail(ErrorCode::kInvalid, in.finish());
   return request;
 }
@@ -295,6 +308,7 @@ std::string encode_api_request(const Request& request) {
   api::JsonWriter out(api::Dialect::kRequest);
   operation(out, request.body);
   fields(out, request);
+  levels(out, request.consistency);
   return out.finish();
 }
 

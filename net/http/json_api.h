@@ -2,7 +2,7 @@
 // lab do the reverse with the same field lists, which are in net/http/json_fields.h.
 //
 //   POST /api/v1/kv    {"op":"put","key":"a","value":"1"}, and with every op optionally
-//                      "request_id", "timeout_micros" and "epoch"
+//                      "request_id", "timeout_micros", "epoch", "consistency" and "after"
 //   GET  /api/v1/...   the routes of api_queries(), optionally with ?epoch=N for one keyspace
 //   POST /api/v1/lab   {"op":"drop","drops":[{"peer":"n2","in":true,"out":true}],"for_micros":N}
 //   every reply        {"v":1,"outcome":"ok", ...}

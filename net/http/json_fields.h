@@ -72,6 +72,18 @@ inline const Names<4> kOutcomes{to_text(Outcome::kOk), to_text(Outcome::kOkLocal
 inline const Names<4> kFates{to_text(Fate::kApplied), to_text(Fate::kNotApplied),
                              to_text(Fate::kForgotten), to_text(Fate::kOpen)};
 
+// The text form of core/api/consistency.h. The writer omits unset levels unless `required`.
+void levels(JsonWriter& out, Is<Consistency> auto& consistency, bool required = false) {
+  if (required || !consistency.empty()) out.field("consistency", to_text(consistency));
+}
+void levels(JsonReader& in, Is<Consistency> auto& consistency, bool required = false) {
+  std::string text;
+  if (!in.field("consistency", text) && !required) return;
+  const auto parsed = parse_consistency(text);
+  if (!parsed) return in.fail(parsed.error());
+  consistency = *parsed;
+}
+
 // ---- Keys and transactions ----------------------------------------------------------------------
 
 template <class Io>
@@ -354,6 +366,12 @@ void fields(auto& io, Is<StatusResult> auto& s) {
   io.field("write_p99_micros", s.write_p99);
   io.field("uptime_micros", s.uptime);
   io.field("resident_bytes", s.resident_bytes);
+  levels(io, s.consistency);
+  io.field("requests_by_level", s.requests_by_level, [](auto& inner, auto& counts) {
+    for (std::size_t i = 1; i < counts.size(); ++i) {
+      inner.field(kConsistencyLevelNames[i], counts[i]);
+    }
+  });
   io.field("lifecycle", s.lifecycle);
   io.optional("warnings", s.warnings);
   io.field("errors", s.errors);
@@ -397,13 +415,12 @@ inline Post route(Type<KeyspaceRequest>) {
           "keyspace_switch",       "keyspaces",
           "keyspace_orphans",      "keyspace_merge_orphans",
           "keyspace_drop_orphans", "keyspace_obstacles",
-          "keyspace_certificates"};
+          "keyspace_certificates", "keyspace_configure"};
 }
 template <class Io>
-void fields(Io& io, Is<KeyspaceRequest> auto& r) {
+void keyspace_settings(Io& io, Is<KeyspaceRequest> auto& r) {
   using enum KeyspaceRequest::Action;
   auto& rule = r.rule;
-  if (io.reads_or(r.action != kList)) io.field("prefix", rule.prefix, kBytes);
   if (r.action != kCreate && r.action != kSwitch && r.action != kObstacles) return;
   io.required("mode", rule.mode, kModes);
   io.optional("without", rule.without, kId);
@@ -417,6 +434,25 @@ void fields(Io& io, Is<KeyspaceRequest> auto& r) {
   io.optional("durability", rule.durability, kDurabilityWords);
   if (Io::kReads && r.action == kCreate) key_types(io, rule.types);
 }
+template <class Io>
+void fields(Io& io, Is<KeyspaceRequest> auto& r) {
+  using enum KeyspaceRequest::Action;
+  auto& rule = r.rule;
+  [[maybe_unused]] bool has_prefix = true;
+  if constexpr (Io::kReads) has_prefix = io.find("prefix") != nullptr;
+  if (io.reads_or(r.action != kList)) io.field("prefix", rule.prefix, kBytes);
+  if (r.action == kCreate || r.action == kSwitch || r.action == kConfigure) {
+    levels(io, rule.consistency, r.action == kConfigure);
+  }
+  keyspace_settings(io, r);
+  // A forgotten prefix must not change the default keyspace.
+  if constexpr (Io::kReads) {
+    if (!has_prefix && (r.action == kSwitch || r.action == kConfigure ||
+                        r.action == kMergeOrphans || r.action == kDropOrphans)) {
+      io.fail("prefix is required; \"\" selects the default keyspace");
+    }
+  }
+}
 constexpr std::string_view type_name(Type<KeyspacesResult>) { return "keyspaces"; }
 template <class Io>
 void fields(Io& outer, Is<KeyspacesResult> auto& r) {
@@ -429,6 +465,7 @@ void fields(Io& outer, Is<KeyspacesResult> auto& r) {
     key_types(io, io.pick(rule.takes(), rule.types));
     io.optional("durability", rule.durability, kDurabilityWords);
     io.optional("siblings", rule.siblings, kSiblingWords);
+    levels(io, rule.consistency);
     if constexpr (Io::kReads) r.writes.emplace_back();
     const auto index = static_cast<std::size_t>(&rule - r.rules.data());
     if (index < r.writes.size()) io.field("writes", r.writes[index]);

@@ -82,6 +82,7 @@ void say_info(RespWriter& out, const std::vector<std::string>& sections, const S
   info.field("capstan_mode", to_text(status.mode));
   info.field("capstan_node", status.name);
   info.field("capstan_role", status.role);
+  info.field("capstan_consistency", to_text(status.consistency.served_in(status.mode)));
   info.section("Clients");
   info.field("connected_clients", counts.open_resp);
   info.field("maxclients", context.options.connections_max);

@@ -27,6 +27,7 @@ class RespSession::Batch final : public CommandBatch {
   // The number of requests that have a result.
   std::size_t served() const { return served_; }
 
+  Consistency consistency() const override { return session_.consistency_; }
   const BorrowedCommand* next() override { return has_next_ ? &command_ : nullptr; }
   void get_result(std::optional<ByteView> value) override;
   void put_result() override;

@@ -250,7 +250,11 @@ void RespSession::update_account() {
 }
 
 void RespSession::ask(Kind kind, RequestBody body, Say say, Next next) {
-  pipe_.emplace_back().steps = std::make_unique<Steps>(Steps{std::move(say), std::move(next)});
+  ask(kind, std::move(body), Steps{std::move(say), std::move(next)});
+}
+
+void RespSession::ask(Kind kind, RequestBody body, Steps steps) {
+  pipe_.emplace_back().steps = std::make_unique<Steps>(std::move(steps));
   start(kind, {.body = std::move(body), .request_id = {}, .caller = caller(token_)});
 }
 
@@ -273,7 +277,10 @@ void RespSession::start(Kind kind, Request&& request) {
 }
 
 void RespSession::send(std::uint64_t number, Request&& request) {
-  pipe_[number - first_].writes = is_write(request.body);
+  Slot& slot = pipe_[number - first_];
+  slot.writes = is_write(request.body);
+  const bool watches = slot.steps && slot.steps->watches;
+  request.consistency = watches ? kLinearizableReads.or_else(consistency_) : consistency_;
   if (epoch_ && names_keys(request.body)) request.epoch = epoch_;
   // An Answer stores a closure of this size without an allocation.
   const Sequencing given = context().handler.handle(
@@ -321,7 +328,8 @@ void RespSession::write_reply(std::size_t index, Reply& reply) {
   RespWriter out(slot.said, version_);
   --asked_;
   if (!is_good(reply)) {
-    out.error(error_of(reply));
+    const bool watches_ap = reply.reason == Reason::kNotInAp && slot.steps && slot.steps->watches;
+    out.error(watches_ap ? std::string(kWatchNeedsCp) : error_of(reply));
   } else if (slot.say_plan) {
     slot.say_plan(out, as_txn(reply.body, single_));
     single_.responses.clear();
@@ -405,6 +413,7 @@ void RespSession::advance_blocked() {
   request.body = *std::move(next);
   request.epoch = epoch_;
   request.caller = caller(token_);
+  request.consistency = consistency_;
   const bool writes = is_write(request.body);
   context().handler.handle(std::move(request), [weak = weak_from_this(), writes](Reply&& reply) {
     const auto self = std::static_pointer_cast<RespSession>(weak.lock());

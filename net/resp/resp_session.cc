@@ -228,21 +228,23 @@ void RespSession::exec(const RespArgs&) {
     all.success.push_back(nested.back() ? RequestOp{std::move(plan.ask)}
                                         : std::move(plan.ask.success.front()));
   }
+  const bool watches = !all.compare.empty();
+  Say write = [plans = std::move(plans), nested](RespWriter& out, Reply& reply) mutable {
+    auto& txn = std::get<TxnResult>(reply.body);
+    if (!txn.succeeded) return out.null_array();
+    out.array(plans.size());
+    for (std::size_t i = 0; i < plans.size(); ++i) {
+      TxnResult one;
+      if (nested[i]) {
+        one = std::move(std::get<TxnResult>(txn.responses.at(i).result));
+      } else {
+        one = {true, {std::move(txn.responses.at(i))}};
+      }
+      plans[i].say(out, one);
+    }
+  };
   ask(queued_writes_ ? Kind::kWrite : Kind::kRead, std::move(all),
-      [plans = std::move(plans), nested](RespWriter& out, Reply& reply) mutable {
-        auto& txn = std::get<TxnResult>(reply.body);
-        if (!txn.succeeded) return out.null_array();
-        out.array(plans.size());
-        for (std::size_t i = 0; i < plans.size(); ++i) {
-          TxnResult one;
-          if (nested[i]) {
-            one = std::move(std::get<TxnResult>(txn.responses.at(i).result));
-          } else {
-            one = {true, {std::move(txn.responses.at(i))}};
-          }
-          plans[i].say(out, one);
-        }
-      });
+      Steps{std::move(write), nullptr, watches});
 }
 
 void RespSession::multi(const RespArgs&) {
@@ -279,32 +281,27 @@ void RespSession::watch(const RespArgs& args) {
     range.keys_only = true;
     all.success.push_back({std::move(range)});
   }
-  ask(Kind::kSession, std::move(all),
-      [this, keys = std::move(keys)](RespWriter& out, Reply& reply) {
-        if (reply.mode == Mode::kAp) {
-          return out.error(
-              "ERR refused: WATCH requires CP mode. In AP mode another replica could accept a "
-              "conflicting write concurrently. MULTI without WATCH is supported");
-        }
-        --failed_watches_;
-        const auto& txn = std::get<TxnResult>(reply.body);
-        for (std::size_t i = 0; i < keys.size(); ++i) {
-          transaction_memory_ += sizeof(Compare) + keys[i].size();
-          Compare& unchanged = watched_.emplace_back();
-          unchanged.range.key = keys[i];
-          if (uses_version_1()) {
-            const auto& kvs = std::get<RangeResult>(txn.responses.at(i).result).kvs;
-            unchanged.target = CompareTarget::kMod;
-            unchanged.number =
-                kvs.empty() ? 0 : static_cast<std::int64_t>(kvs[0].mod_revision.value);
-          } else {
-            unchanged.target = CompareTarget::kLastChange;
-            unchanged.result = CompareResult::kLess;
-            unchanged.number = static_cast<std::int64_t>(reply.header.revision.value) + 1;
-          }
-        }
-        out.simple("OK");
-      });
+  Say write = [this, keys = std::move(keys)](RespWriter& out, Reply& reply) {
+    if (reply.mode == Mode::kAp) return out.error(kWatchNeedsCp);
+    --failed_watches_;
+    const auto& txn = std::get<TxnResult>(reply.body);
+    for (std::size_t i = 0; i < keys.size(); ++i) {
+      transaction_memory_ += sizeof(Compare) + keys[i].size();
+      Compare& unchanged = watched_.emplace_back();
+      unchanged.range.key = keys[i];
+      if (uses_version_1()) {
+        const auto& kvs = std::get<RangeResult>(txn.responses.at(i).result).kvs;
+        unchanged.target = CompareTarget::kMod;
+        unchanged.number = kvs.empty() ? 0 : static_cast<std::int64_t>(kvs[0].mod_revision.value);
+      } else {
+        unchanged.target = CompareTarget::kLastChange;
+        unchanged.result = CompareResult::kLess;
+        unchanged.number = static_cast<std::int64_t>(reply.header.revision.value) + 1;
+      }
+    }
+    out.simple("OK");
+  };
+  ask(Kind::kSession, std::move(all), Steps{.say = std::move(write), .next = {}, .watches = true});
 }
 
 // ---- Of the connection --------------------------------------------------------------------------
@@ -343,6 +340,7 @@ void RespSession::reset(const RespArgs&) {
   token_.clear();
   name_.clear();
   epoch_ = {};
+  consistency_ = {};
   other_database_ = false;
   version_ = 2;
   say([](RespWriter& out) { out.simple("RESET"); });
@@ -457,6 +455,7 @@ bool RespSession::hear() {
 void RespSession::capstan(const RespArgs& args) {
   if (is_word(args[1], "explain")) return question(ask_to_explain(args));
   if (is_word(args[1], "keyspace")) return question(ask_for_keyspace(args));
+  if (is_word(args[1], "consistency")) return set_or_show_consistency(args);
   if (is_word(args[1], "epoch")) {
     const std::optional<Epoch> epoch = args.size() == 3 ? epoch_of(args[2]) : std::nullopt;
     if (!epoch)
@@ -480,6 +479,18 @@ void RespSession::capstan(const RespArgs& args) {
       out.bulk(value);
     }
   });
+}
+
+// CAPSTAN CONSISTENCY [levels]. The mode depends on the key, so each request checks the levels.
+void RespSession::set_or_show_consistency(const RespArgs& args) {
+  if (args.size() == 2) return say([this](RespWriter& out) { out.bulk(to_text(consistency_)); });
+  if (args.size() > 3) {
+    return say_error("ERR CAPSTAN CONSISTENCY takes one argument, such as read=local,write=quorum");
+  }
+  const auto levels = parse_consistency(args[2]);
+  if (!levels) return say_error("ERR " + levels.error());
+  consistency_ = *levels;
+  say_ok();
 }
 
 void RespSession::auth(std::string user, std::string password, Say then) {

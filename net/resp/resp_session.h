@@ -53,6 +53,9 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
  private:
   class Batch;                                            // net/resp/resp_batch.h
   static constexpr std::size_t kJoinedBytes = 16 * 1024;  // of replies that share a buffer
+  static constexpr std::string_view kWatchNeedsCp =
+      "ERR refused: WATCH requires CP mode. In AP mode another replica could accept a "
+      "conflicting write concurrently. MULTI without WATCH is supported";
 
   using Kind = RespCommand::Kind;
   using Say = std::move_only_function<void(RespWriter&, Reply&)>;
@@ -60,6 +63,7 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   struct Steps {
     Say say;
     Next next;
+    bool watches = false;  // WATCH or its EXEC, whose reads are always linearizable
   };
   struct Slot {
     std::string said;  // can start with the replies of earlier slots, which are then empty
@@ -120,6 +124,7 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   }
   // `next`: what is to be asked before it says anything.
   void ask(Kind kind, RequestBody body, Say say, Next next = nullptr);
+  void ask(Kind kind, RequestBody body, Steps steps);
   // Sends the first request of the last slot.
   void start(Kind kind, Request&& request);
   void send(std::uint64_t number, Request&& request);
@@ -137,6 +142,7 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   // Commands of the connection itself.
   void client(const RespArgs& args);
   void capstan(const RespArgs& args);
+  void set_or_show_consistency(const RespArgs& args);
   void question(std::expected<RespQuestion, std::string> asked, Kind kind = Kind::kSession);
   void listen(const RespArgs& args, bool begins);
   bool hear();
@@ -191,6 +197,7 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   Reply last_write_;         // without its body; for CAPSTAN OUTCOME
   int in_log_at_ = INT_MAX;  // so many nodes are known to have all that it wrote in CP mode
   Epoch epoch_;              // of CAPSTAN EPOCH
+  Consistency consistency_;  // of CAPSTAN CONSISTENCY
   bool multi_ = false, spoilt_ = false;
   int failed_watches_ = 0;       // since the last EXEC, DISCARD or UNWATCH
   bool other_database_ = false;  // the client believes that it has left database 0

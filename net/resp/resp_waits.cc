@@ -42,7 +42,8 @@ std::expected<RespQuestion, std::string> ask_of_session(const RespArgs& args) {
   const bool token = is_word(args[1], "token"), after = is_word(args[1], "after");
   if (!token && !after && !is_word(args[1], "maxage")) {
     return resp_error(
-        "ERR CAPSTAN supports only OUTCOME, EXPLAIN, KEYSPACE, EPOCH, TOKEN, AFTER and MAXAGE");
+        "ERR CAPSTAN supports only OUTCOME, EXPLAIN, KEYSPACE, EPOCH, TOKEN, AFTER, MAXAGE and "
+        "CONSISTENCY");
   }
   if (args.size() > 4 || token != (args.size() == 2)) return resp_error("ERR syntax error");
   const auto wait = args.size() == 4 ? count_of(args[3]) : 1000;

@@ -12,10 +12,12 @@ namespace capstan::net {
 struct Asker {
   Handler& handler;
   Caller caller = {};
+  Consistency consistency = {};
 
   void ask(RequestBody body, Answer answer) const {
-    handler.handle({.body = std::move(body), .request_id = {}, .caller = caller},
-                   std::move(answer));
+    handler.handle(
+        {.body = std::move(body), .request_id = {}, .caller = caller, .consistency = consistency},
+        std::move(answer));
   }
   std::unique_ptr<WatchStream> watch(WatchOptions options) const {
     options.caller = caller;

@@ -37,7 +37,7 @@ struct DoorOptions {
   std::vector<std::string> names;     // host names under which the dashboard is served
   bool restricts_hosts = false;       // `names` applies to all plaintext HTTP clients
   std::vector<std::string> cors;      // other origins whose pages may send requests; "*": all
-  Mode mode = Mode::kCp;              // selects the errors for unsupported requests
+  Mode mode = Mode::kCp;              // at the founding; see Handler::default_mode()
   // Capstan's version, for /version and INFO.
   std::string version = std::string(node::kVersion);
   std::size_t connections_max = kConnectionsMax;

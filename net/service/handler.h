@@ -92,8 +92,12 @@ struct OtherCall {
   std::string body;
   std::string token;  // of who has logged in
   std::string certificate_name = {};
+  Consistency consistency = {};
+  std::string after = {};  // a session token
 };
 using OtherAnswer = std::move_only_function<void(int status, std::string body)>;
+
+inline constexpr Consistency kLinearizableReads{.read = ConsistencyLevel::kLinearizable};
 
 class Handler {
  public:
@@ -112,6 +116,9 @@ class Handler {
 
   // The active version. A protocol may translate a command differently below the newest one.
   virtual ClusterVersion cluster_version() const { return ClusterVersion::kNewest; }
+
+  // The current mode of the default keyspace. Without it, DoorOptions::mode applies.
+  virtual std::optional<Mode> default_mode() const { return std::nullopt; }
 
   // True if this node has a Raft log and is not in contact with a leader.
   virtual bool lacks_leader() const { return false; }

@@ -10,6 +10,15 @@
 
 namespace capstan::net {
 
+void read_consistency_header(ConsistencyHeader& header, std::string_view value) {
+  if (!header) return;
+  const Consistency earlier = *header;
+  header = parse_consistency(value);
+  if (header && !earlier.empty() && *header != earlier) {
+    header = std::unexpected("the header is repeated with different levels");
+  }
+}
+
 void HttpRequest::set_target(std::string_view target) {
   const std::size_t scheme = target.starts_with('/') ? std::string_view::npos : target.find("://");
   if (scheme != std::string_view::npos) {
@@ -28,6 +37,9 @@ void HttpRequest::add_header(std::string_view name, std::string_view value) {
   if (name == "capstan-request-id") request_id = value.substr(0, kRequestIdBytesMax + 1);
   if (name == "capstan-after") after = value;
   if (name == "capstan-epoch") epoch = epoch_of(value);
+  if (name == "capstan-consistency" || name == "grpc-metadata-capstan-consistency") {
+    read_consistency_header(consistency, value);
+  }
   if (name == "host") host = value;
   if (name == "origin") origin = value;
   if (name == "user-agent") browser_agent = value.contains("Gecko");

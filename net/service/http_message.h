@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <expected>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -34,6 +35,11 @@ struct WebSocketOffer {
   bool bearer = false;  // the token is in Sec-WebSocket-Protocol
 };
 
+// The levels of the Capstan-Consistency header, or why it is invalid.
+using ConsistencyHeader = std::expected<Consistency, std::string>;
+// Adds one occurrence of the header. An error is permanent.
+void read_consistency_header(ConsistencyHeader& header, std::string_view value);
+
 struct HttpRequest {
   // Accepts a path or an absolute URL. The URL's host replaces that of the Host header.
   void set_target(std::string_view target);
@@ -52,6 +58,7 @@ struct HttpRequest {
   std::string request_id = {};           // Capstan-Request-Id
   std::string after = {};                // Capstan-After
   std::optional<Epoch> epoch = Epoch{};  // Capstan-Epoch; nullopt if it is not a number
+  ConsistencyHeader consistency = {};
   std::string host = {};
   std::string origin = {};
   bool any_language = false;     // Accept-Language: *

@@ -105,7 +105,7 @@ HttpReply cors_preflight_reply() {
   reply.headers =
       "Access-Control-Allow-Methods: GET, POST\r\n"
       "Access-Control-Allow-Headers: authorization, content-type, capstan-after, capstan-epoch, "
-      "capstan-fail-fast, capstan-request-id\r\n";
+      "capstan-fail-fast, capstan-request-id, capstan-consistency\r\n";
   return reply;
 }
 

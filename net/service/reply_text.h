@@ -43,7 +43,8 @@ struct ReplyMetadata {
         replicas_all(reply.replicas_all),
         outcome(reply.outcome),
         mode(reply.mode),
-        durability(reply.durability) {}
+        durability(reply.durability),
+        session(reply.session) {}
 
   WriteId write_id;
   Epoch epoch;
@@ -52,6 +53,7 @@ struct ReplyMetadata {
   Outcome outcome;
   Mode mode;
   Durability durability;
+  SharedBytes session;
 };
 
 struct ReplyText {

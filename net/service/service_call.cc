@@ -87,6 +87,8 @@ CallEnd downgrade_refusal(const Asker& asker, const DowngradeRequest& request) {
 
 std::unique_ptr<ServiceCall> open_service(Asker asker, ServiceRequest request,
                                           std::function<void()> ready) {
+  // A stale read could show a lock as free, so no default may weaken these reads.
+  asker.consistency = kLinearizableReads.or_else(asker.consistency);
   const auto one = [&](RequestBody body, OneRequest::Convert convert) {
     return std::make_unique<OneRequest>(asker, std::move(ready), std::move(body), convert);
   };

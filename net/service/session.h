@@ -48,6 +48,8 @@ struct DoorContext {
     return true;
   }
   void give_buffer(std::size_t bytes) { counts.buffered_bytes -= bytes; }
+
+  Mode default_mode() const { return handler.default_mode().value_or(options.mode); }
 };
 
 // Whether a write can have a large reply, for ClientAccount::begin_request().

@@ -23,8 +23,8 @@ void DataFigures::record(bool writes, const Reply& reply, Micros took, Micros no
              std::ranges::find(rules.all(), one.first, &KeyspaceRule::epoch) == rules.all().end();
     });
   }
-  figures->second.record(writes, reply.outcome, micros, now, count);
-  all_.record(writes, reply.outcome, micros, now, count);
+  figures->second.record(writes, reply, micros, now, count);
+  all_.record(writes, reply, micros, now, count);
 }
 
 void DataFigures::tell(StatusResult& status, Epoch asked, Micros now) const {
@@ -33,8 +33,10 @@ void DataFigures::tell(StatusResult& status, Epoch asked, Micros now) const {
   if (group != groups_.end()) group->second.tell(status, now);
 }
 
-void DataFigures::Figures::record(bool wrote, Outcome outcome, std::uint64_t took, Micros now,
+void DataFigures::Figures::record(bool wrote, const Reply& reply, std::uint64_t took, Micros now,
                                   std::uint64_t count) {
+  const Outcome outcome = reply.outcome;
+  by_level[std::to_underlying(reply.level)] += count;
   (outcome == Outcome::kUnknown  ? unknown
    : outcome == Outcome::kFailed ? refused
    : wrote                       ? writes
@@ -58,6 +60,7 @@ void DataFigures::Figures::tell(StatusResult& status, Micros now) const {
   status.writes = writes;
   status.refused = refused;
   status.unknown = unknown;
+  status.requests_by_level = by_level;
   status.read_p50 = read_latency.quantile(0.5, now);
   status.read_p99 = read_latency.quantile(0.99, now);
   status.write_p50 = write_latency.quantile(0.5, now);

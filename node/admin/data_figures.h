@@ -23,10 +23,12 @@ class DataFigures {
 
  private:
   struct Figures {
-    void record(bool writes, Outcome outcome, std::uint64_t took, Micros now, std::uint64_t count);
+    void record(bool writes, const Reply& reply, std::uint64_t took, Micros now,
+                std::uint64_t count);
     void tell(StatusResult& status, Micros now) const;
 
     std::uint64_t reads = 0, writes = 0, refused = 0, unknown = 0;
+    decltype(StatusResult::requests_by_level) by_level = {};
     Histogram this_second = {}, last_second = {};
     Micros second = 0;  // when this one began
     RecentLatency read_latency = {}, write_latency = {};

@@ -92,8 +92,12 @@ net::HttpCall Overview::call_to(const Endpoint& at, const Caller& caller) const 
 }
 
 void Overview::follow_keyspaces() {
-  if (!config_.beside.empty()) return;
   const KeyspaceRules& rules = rules_();
+  // The statuses from before a mode switch describe another replication group.
+  if (groups_.front()->mode != to_text(rules.own().mode)) {
+    groups_.front() = group_with_self(rules.own().mode);
+  }
+  if (!config_.beside.empty()) return;
   std::vector<std::shared_ptr<Group>> groups{groups_.front()};
   groups.front()->epoch = rules.own().epoch;
   for (const KeyspaceRule& rule : rules.all()) {
@@ -253,6 +257,10 @@ void Overview::relay(const Endpoint& to, net::OtherCall call, net::OtherAnswer a
   http.path = std::move(call.target);
   http.body = std::move(call.body);
   http.timeout = kRelayPatience;
+  if (!call.consistency.empty()) {
+    http.headers.emplace_back("Capstan-Consistency", to_text(call.consistency));
+  }
+  if (!call.after.empty()) http.headers.emplace_back("Capstan-After", std::move(call.after));
   const auto body = std::make_shared<std::optional<std::string>>("");  // nullopt: too large
   http.on_body = [this, body](std::string_view piece) {
     if (!*body) return;

@@ -12,6 +12,7 @@ constexpr std::string_view kClientCommands =
     "put get del list watch backup incr redis txn compact lease outcome conflicts restore explain "
     "heal-report status top members keyspace switch-mode auth user role lab plan";
 constexpr std::string_view kLogIn = "clients -status -top -lab -plan serve";
+constexpr std::string_view kKeyCommands = "put get del list incr redis txn lease";
 
 using enum OptionKind;
 constexpr Option kOptions[] = {
@@ -33,6 +34,11 @@ constexpr Option kOptions[] = {
      "fsync the WAL before each acknowledgement, periodically or never", "serve"},
     {"durability", kText, "sync|interval|none", "", "",
      "fsync policy of an AP keyspace (default: the node's)", "keyspace switch-mode"},
+    {"consistency", kText, "LEVELS", "", "",
+     "default consistency levels, such as quorum or read=local,write=all",
+     "serve keyspace switch-mode", false, kAnyCase},
+    {"default", kSwitch, "", "", "", "select the keys outside all keyspaces, instead of a PREFIX",
+     "keyspace switch-mode"},
     {"siblings", kText, "RULE", "", "",
      "handling of concurrent MV.SET values in a switch to CP: refuse (default), latest or keep",
      "keyspace switch-mode", false, kAnyCase},
@@ -137,6 +143,12 @@ constexpr Option kOptions[] = {
     {"prefix", kSwitch, "", "", "", "select all keys that start with KEY", "get del watch role"},
     {"stale", kSwitch, "", "", "", "read the local replica, which may be stale, and report its age",
      "get list"},
+    {"consistency", kText, "LEVELS", "", "",
+     "linearizable, all, quorum, session, bounded:TIME or local; or read=LEVEL,write=LEVEL",
+     kKeyCommands, false, kAnyCase},
+    {"after", kText, "TOKEN", "", "",
+     "wait for the writes that a session token covers; --consistency=session prints one",
+     kKeyCommands},
     {"keys-only", kSwitch, "", "", "", "omit the values", "get"},
     {"limit", kNumber, "N", "0", "", "return at most N keys; 0 returns all", "get list"},
     {"physical", kSwitch, "", "", "",

@@ -153,6 +153,19 @@ Checked<void> read_numbers(const Parsed& parsed, ServeConfig& config) {
   return read_auto_compaction(parsed, config);
 }
 
+Checked<void> read_default_levels(const Parsed& parsed, ServeConfig& config) {
+  const Checked<Consistency> levels = consistency_flag(parsed, config.mode);
+  if (!levels) return std::unexpected(levels.error());
+  if (config.mode == Mode::kAp && config.max_cluster_version < ClusterVersion::k3 &&
+      std::max(levels->read, levels->write) >= ConsistencyLevel::kQuorum) {
+    return wrong("--consistency=" + to_text(*levels) +
+                 " requires cluster version 3; raise --max-cluster-version.");
+  }
+  config.consistency = *levels;
+  config.consistency_mode = config.mode;
+  return {};
+}
+
 Checked<void> read_witness(const Parsed& parsed, ServeConfig& config) {
   if (!parsed.has("witness")) return {};
   const std::string name = parsed.text("witness");
@@ -231,6 +244,16 @@ std::uint64_t ServeConfig::token_hash() const {
   return stored_token_hash.value_or(xxh3(token, 0x746f6b656e));
 }
 
+Checked<Consistency> consistency_flag(const Parsed& parsed, std::optional<Mode> mode) {
+  if (!parsed.has("consistency")) return Consistency();
+  const auto levels = parse_consistency(parsed.text("consistency"));
+  if (!levels) return wrong("--consistency: " + levels.error() + ".");
+  if (const auto why = mode ? unsupported_in(*mode, *levels) : std::nullopt) {
+    return wrong("--consistency: " + std::string(*why) + ".");
+  }
+  return *levels;
+}
+
 MemberId member_id(std::string_view token, std::string_view name) {
   const std::uint64_t hash = xxh3(std::string(token) + '\0' + std::string(name), 0x6d656d626572);
   return {hash == 0 ? 1 : hash};
@@ -251,6 +274,7 @@ static Checked<ServeConfig> read_serve_config(const Parsed& parsed) {
   }
   if (auto ok = read_choices(parsed, config); !ok) return std::unexpected(ok.error());
   if (auto ok = read_numbers(parsed, config); !ok) return std::unexpected(ok.error());
+  if (auto ok = read_default_levels(parsed, config); !ok) return std::unexpected(ok.error());
   if (auto ok = read_client_options(parsed, config); !ok) return std::unexpected(ok.error());
   if (auto ok = read_etcd_options(parsed, config); !ok) return std::unexpected(ok.error());
   if (auto ok = read_listeners(parsed, config); !ok) return std::unexpected(ok.error());

@@ -60,6 +60,8 @@ struct ServeConfig {
   Micros heartbeat_interval = kHeartbeatInterval;
   Micros election_timeout = kElectionTimeout;
   Durability durability = Durability::kSync;
+  Consistency consistency = {};       // the default levels
+  Mode consistency_mode = Mode::kCp;  // --mode as given; `mode` becomes the founding mode
   std::size_t wal_segment_bytes = kWalSegmentBytes;
   std::optional<std::uint64_t> memory_target_bytes;
   Micros scrub_interval = 3600 * kSecond;       // 0: never
@@ -95,6 +97,9 @@ struct ServeConfig {
 };
 
 Checked<ServeConfig> serve_config(const Parsed& parsed);
+
+// The levels of --consistency; unset without the flag. `mode`, if given, must support them.
+Checked<Consistency> consistency_flag(const Parsed& parsed, std::optional<Mode> mode = {});
 
 // The stable place of a member in its cluster.
 MemberId member_id(std::string_view token, std::string_view name);

@@ -42,6 +42,7 @@ class ClientService final : public net::Handler {
   void run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch) override;
   std::string_view name_of(NodeId node) const override;
   ClusterVersion cluster_version() const override { return machine_.versions().active; }
+  std::optional<Mode> default_mode() const override { return machine_.rules().own().mode; }
   bool lacks_leader() const override;
   void expect(std::span<const ByteView> keys) override { machine_.expect(keys); }
   std::unique_ptr<WatchStream> watch(WatchOptions options) override {

@@ -14,7 +14,7 @@ namespace capstan::node {
 
 void Monitor::tick() {
   track_outage();
-  const cp::Engine* engine = node_.machine.cp_engine();
+  const cp::Engine* engine = node_.machine.log();
   const MemberId leader = engine != nullptr ? engine->raft().leader() : MemberId{};
   if (std::exchange(leader_, leader) != leader && leader) ++leader_changes_;
 }

@@ -384,7 +384,7 @@ std::string Monitor::metrics_text(const net::DoorCounts& clients, std::size_t cl
       "etcd_cluster_version", "The etcd cluster version that this node reports.", 1,
       metric_label("cluster_version", net::kEtcdVersion.substr(0, net::kEtcdVersion.rfind('.'))));
   out.gauge("capstan_node_info", "Name and mode of this node.", 1,
-            metric_label("node", config.name) + "," + metric_label("mode", to_text(config.mode)));
+            metric_label("node", config.name) + "," + metric_label("mode", to_text(status.mode)));
   requests.write(out);
   out.gauge("capstan_requests_pending", "Requests in progress.", machine.pending());
   const net::Health now_health = health();
@@ -399,9 +399,9 @@ std::string Monitor::metrics_text(const net::DoorCounts& clients, std::size_t cl
             status.reachable);
   out.gauge("capstan_divergence_alarm", "1 if replicas with the same history had different data.",
             status.divergence_alarm);
-  if (config.mode == Mode::kCp) {
+  if (status.mode == Mode::kCp && machine.log() != nullptr) {
     cp_metrics(out, status, past_outages_ + (outage_ ? now() - outage_->since : 0));
-    etcd_metrics(out, status, *machine.cp_engine(), config.quota_bytes, leader_changes_,
+    etcd_metrics(out, status, *machine.log(), config.quota_bytes, leader_changes_,
                  requests.totals());
   } else {
     ap_metrics(out, status);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 
 #include "core/util/check.h"
 #include "core/util/escape.h"
@@ -35,11 +36,30 @@ void RequestMetrics::finish(const RequestSample& sample, const Reply& reply, Mic
   if (reply.outcome == Outcome::kFailed) totals_.failed += sample.count;
   if (reply.outcome == Outcome::kUnknown) totals_.unknown += sample.count;
   counts_[{sample.op, reply.outcome, reply.reason}] += sample.count;
+  by_level_[std::to_underlying(reply.level)][sample.writes ? 1 : 0]
+           [static_cast<std::size_t>(reply.outcome)] += sample.count;
   const Micros duration = now - sample.began;
   latency_[sample.op].record(static_cast<std::uint64_t>(std::max<Micros>(duration, 0)),
                              sample.count);
   if (sample.op <= traits::kTxn)
     data_.record(sample.writes, reply, duration, now, rules, sample.count);
+}
+
+void RequestMetrics::write_levels(MetricsText& out) const {
+  for (std::size_t level = 1; level < by_level_.size(); ++level) {
+    for (const bool writes : {false, true}) {
+      const WriteCounts& counts = by_level_[level][writes ? 1 : 0];
+      for (std::size_t outcome = 0; outcome < counts.size(); ++outcome) {
+        if (counts[outcome] == 0) continue;
+        out.counter("capstan_requests_by_level_total",
+                    "Completed key and lease requests by consistency level.",
+                    metric_label("level", kConsistencyLevelNames[level]) + "," +
+                        metric_label("kind", writes ? "write" : "read") + "," +
+                        metric_label("outcome", capstan::to_text(static_cast<Outcome>(outcome))),
+                    static_cast<double>(counts[outcome]));
+      }
+    }
+  }
 }
 
 void RequestMetrics::write(MetricsText& out) const {
@@ -50,6 +70,7 @@ void RequestMetrics::write(MetricsText& out) const {
                     metric_label("reason", capstan::to_text(reason)),
                 static_cast<double>(count));
   }
+  write_levels(out);
   for (std::size_t op = 0; op < traits::kMetricCount; ++op) {
     if (latency_[op].count() == 0) continue;
     out.histogram_seconds("capstan_request_duration_seconds", "Request latency in seconds.",

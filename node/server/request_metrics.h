@@ -1,4 +1,4 @@
-// Counts client requests by operation and outcome, and records their latency.
+// Counts client requests by operation, consistency level and outcome, and records their latency.
 //
 // Invariant: Totals::pending_writes counts the writes that have begun and not finished.
 #pragma once
@@ -33,8 +33,12 @@ class RequestMetrics final : public RequestObserver {
   void write(MetricsText& out) const;
 
  private:
+  void write_levels(MetricsText& out) const;
+
   std::map<std::tuple<traits::Metric, Outcome, Reason>, std::uint64_t> counts_;
   std::array<Histogram, traits::kMetricCount> latency_;
+  // Indexed by level, by whether the request writes, and by outcome.
+  std::array<std::array<WriteCounts, 2>, kConsistencyLevelNames.size()> by_level_{};
   Totals totals_;
   DataFigures data_;
 };

@@ -42,6 +42,10 @@ Flags
   --prefix                    select all keys that start with KEY
   --stale                     read the local replica, which may be stale, and
                               report its age
+  --consistency=LEVELS        linearizable, all, quorum, session, bounded:TIME
+                              or local; or read=LEVEL,write=LEVEL
+  --after=TOKEN               wait for the writes that a session token covers;
+                              --consistency=session prints one
   --keys-only                 omit the values
   --limit=N                   return at most N keys; 0 returns all (default: 0)
   --rev=REVISION              revision to read at or watch from in CP mode

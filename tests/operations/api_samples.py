@@ -167,6 +167,7 @@ _OPS = _table(
     ("member_remove member_promote", {"member": "<hex_id>"}),
     ("member_update", {"member": "<hex_id>", "peer": "<peer>"}),
     ("keyspace_create", {"prefix": "<keyspace>", "mode": "ap"}),
+    ("keyspace_configure", {"prefix": "<keyspace>", "consistency": "default"}),
     ("keyspace_switch keyspace_obstacles", {"prefix": "<keyspace>", "mode": "cp"},
      {"prefix": "<keyspace>", "mode": "cp", "without": ["<hex_id>"]}),
     ("keyspace_drop keyspace_certificates keyspace_orphans keyspace_merge_orphans "

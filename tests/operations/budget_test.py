@@ -6,9 +6,9 @@ import http.client
 import json
 
 import old_release
-from cluster import (AP_IN_CP, CALL_ERRORS, DEADLINE, DEFAULT_AP, DEFAULT_CP, HOST, PLACEMENTS,
-                     Cluster, Refused, assert_equal, case, eventually_equal, main, options,
-                     wait_until)
+from cluster import (AP_IN_CP, CALL_ERRORS, DEADLINE, DEFAULT_AP, DEFAULT_CP, HOST, NEWEST_VERSION,
+                     PLACEMENTS, Cluster, Refused, assert_equal, case, eventually_equal, main,
+                     options, wait_until)
 
 CAP = ["prlimit", f"--data={1 << 30}"]
 MEGABYTE = "v" * 1_000_000
@@ -32,7 +32,8 @@ def capped(placement, programs=(), **keywords):
             node.program = program
         cluster.bootstrap()
         if not programs and "flags" not in keywords:
-            wait_until(lambda: all(x.status()["cluster_version"] == 2 for x in cluster.nodes))
+            wait_until(lambda: all(x.status()["cluster_version"] == NEWEST_VERSION
+                                   for x in cluster.nodes))
         yield cluster
         for node in cluster.nodes:
             node.check_running()

@@ -4,7 +4,8 @@ import json
 import re
 import tarfile
 
-from cluster import MODES, ROOT_LOGIN, assert_equal, cluster_case, eventually_equal, main
+from cluster import (MODES, NEWEST_VERSION, ROOT_LOGIN, assert_equal, cluster_case,
+                     eventually_equal, main)
 from make_fixtures import RUN_GENERATIONS, archive_path, backup_name, run_entries
 from model import Model
 from old_release import RELEASES, V0_1, V0_2
@@ -30,8 +31,8 @@ def check_whole_and_writable(cluster, model):
     for node in cluster.nodes:
         repairs = re.findall(r".*(?:impaired|damaged|diverge).*", node.log())
         assert not repairs, f"{node} did not accept its files: {repairs}"
-        eventually_equal(lambda: node.status().get("cluster_version"), 2, "cluster version 2")
-    model.cluster_version = 2
+        eventually_equal(lambda: node.status().get("cluster_version"), NEWEST_VERSION)
+    model.cluster_version = NEWEST_VERSION
     model.write(cluster.nodes[0])
     cluster.checkpoint()
     cluster.crash_and_restart()
@@ -68,7 +69,7 @@ def name_with_two_types_opens(cluster, mode):
     unpack(V0_1, f"two-types-{mode}", cluster)
     cluster.start()
     node = cluster.nodes[0]
-    eventually_equal(lambda: node.status().get("cluster_version"), 2, "cluster version 2")
+    eventually_equal(lambda: node.status().get("cluster_version"), NEWEST_VERSION)
     for key in ("checkpointed", "logged"):
         replies = node.pipeline([("GET", key), ("ZCARD", key), ("ZRANK", key, "m4321")])
         assert_equal(replies, ["text", 5000, 4321])

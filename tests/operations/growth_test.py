@@ -6,8 +6,8 @@ import re
 import socket
 from pathlib import Path
 
-from cluster import (AP_IN_CP, DEFAULT_AP, DEFAULT_CP, HOST, MODES, Cluster, assert_equal,
-                     cluster_case, eventually_equal, main, node_case, wait_until)
+from cluster import (AP_IN_CP, DEFAULT_AP, DEFAULT_CP, HOST, MODES, NEWEST_VERSION, Cluster,
+                     assert_equal, cluster_case, eventually_equal, main, node_case, wait_until)
 
 FLAGS = ["--memory-target-bytes=64MiB"]
 KEYS = 60_000  # their tree exceeds the 8 MiB that a checkpoint may rewrite
@@ -83,7 +83,7 @@ def cluster_version_1_keeps_the_old_format(node, mode):
     assert not has_written_runs(node, placement)
     node.flags = FLAGS
     node.cluster.restart()
-    eventually_equal(lambda: node.status()["cluster_version"], 2)
+    eventually_equal(lambda: node.status()["cluster_version"], NEWEST_VERSION)
     changes = change_scattered_keys(node, placement)
     assert has_written_runs(node, placement)
     check(node, placement, changes)

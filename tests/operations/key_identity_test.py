@@ -3,8 +3,8 @@
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import (AP_IN_CP, CP_IN_AP, DEFAULT_AP, DEFAULT_CP, PLACEMENTS, Cluster,
-                     assert_equal, case, eventually_equal, main, wait_until)
+from cluster import (AP_IN_CP, CP_IN_AP, DEFAULT_AP, DEFAULT_CP, NEWEST_VERSION, PLACEMENTS,
+                     Cluster, assert_equal, case, eventually_equal, main, wait_until)
 
 
 def fill(node, key, fields):
@@ -14,7 +14,7 @@ def fill(node, key, fields):
 
 def wait_for_version_2(cluster):
     for node in cluster.nodes:
-        eventually_equal(lambda node=node: node.status()["cluster_version"], 2)
+        eventually_equal(lambda node=node: node.status()["cluster_version"], NEWEST_VERSION)
 
 
 def wait_reclaimed(node, placement):

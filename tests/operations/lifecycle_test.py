@@ -7,8 +7,8 @@ import re
 import signal
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import (AP_IN_AP, AP_IN_CP, CP_IN_AP, DEADLINE, DEFAULT_AP, DEFAULT_CP,
-                     LARGE_VALUE, MODES, Cluster, Refused, assert_equal, cluster_case,
+from cluster import (AP_IN_AP, AP_IN_CP, CP_IN_AP, DEADLINE, DEFAULT_AP, DEFAULT_CP, LARGE_VALUE,
+                     MODES, NEWEST_VERSION, Cluster, Refused, assert_equal, cluster_case,
                      copy_directory, eventually_equal, happens_within, main, node_case, wait_until)
 
 AP_PLACEMENTS = [DEFAULT_AP, AP_IN_CP, AP_IN_AP]
@@ -82,7 +82,7 @@ def cluster_is_founded_once_with_a_random_id(cluster, mode):
         assert_reports(node, ["serving"], ready=True)
         assert "data_loss" not in lifecycle(node)
         assert_equal(node.metrics()["capstan_data_loss_alarm"], 0)
-        assert_equal(node.status()["cluster_version"], 2)
+        assert_equal(node.status()["cluster_version"], NEWEST_VERSION)
     cluster.crash_and_restart()
     cluster.nodes[0].wipe()
     cluster.start()
@@ -111,7 +111,7 @@ def lone_empty_node_accepts_writes_but_is_unready(cluster):
 def two_of_three_new_nodes_use_the_newest_cluster_version(cluster):
     n1, n2, n3 = cluster.nodes
     cluster.start(n1, n2)
-    assert_equal([node.status()["cluster_version"] for node in (n1, n2)], [2, 2])
+    assert_equal([node.status()["cluster_version"] for node in (n1, n2)], [NEWEST_VERSION] * 2)
     cluster.partition(n1)
     for node in (n1, n2):
         node.pipeline([("INCRBYFLOAT", "sum", 0.5)] * 500 + [("RPUSH", "list", node.name)])

@@ -56,6 +56,14 @@ CORRECTIONS = [
             ("operations/permissions_test.py", '"Compact LeaseGrant LeaseKeepAlive LeaseLeases"),',
              '"LeaseGrant LeaseKeepAlive LeaseLeases"), (ROOT, "compact Compact"),')]}),
     Correction(
+        "The permission test requires a sample of every operation, including later ones",
+        edits={V0_2: [
+            ("operations/api_samples.py", '("keyspace_create", ',
+             '("keyspace_configure", {"prefix": "<keyspace>", "consistency": "default"}), '
+             '("keyspace_create", '),
+            ("operations/permissions_test.py", " keyspace_create ",
+             " keyspace_create keyspace_configure ")]}),
+    Correction(
         "A restarted node was ready before it had checked that it holds all its data",
         edits={V0_2: [("operations/members_test.py", 'n1.ready()), ("OK", True))',
                        'wait_until(n1.ready)), ("OK", True))')]}),

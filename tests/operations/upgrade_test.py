@@ -1,21 +1,23 @@
 """Upgrades clusters under load with deploy/rolling-upgrade.
 
 The cases that name a release run that release itself (see old_release.py). The sample omits them.
-In the other cases, PROGRAM with --max-cluster-version=1 is the old version.
+In the other cases, PROGRAM with --max-cluster-version=1 or 2 is the old version.
 """
 
 import re
 import subprocess
 
 import old_release
-from cluster import (CP_IN_AP, DEADLINE, MODES, PLACEMENTS, Cluster, Node, assert_equal, case,
-                     cluster_case, eventually_equal, main, options, placements_of)
+from cluster import (CP_IN_AP, DEADLINE, MODES, NEWEST_VERSION, PLACEMENTS, Cluster, Node,
+                     assert_equal, case, cluster_case, eventually_equal, main, options,
+                     placements_of)
 from load import Load
 from model import Model
 from old_release import RELEASES, V0_2
 
 SCRIPT = old_release.ROOT / "deploy" / "rolling-upgrade"
 HOLD = ["--max-cluster-version=1"]
+HOLD_2 = ["--max-cluster-version=2"]  # keeps a rollback to 0.2.0 possible
 
 
 def rolling_upgrade(cluster, restart, *flags, error=None):
@@ -77,21 +79,25 @@ def upgrade_under_load(mode, auth, old_program, old_flags, old_version):
             model.verify(cluster)
             assert_equal(versions(cluster), [old_version] * 3)
 
+            if old_version == 2:  # a rollback stays possible after the last member is upgraded
+                rolling_upgrade(cluster, install(options.program, HOLD_2))
+                assert_equal(versions(cluster), [2, 2, 2])
+                write_and_verify(last)
+                old(second)
+                cluster.wait_ready()
+                write_and_verify(second)
+
             assert_equal(set(rolling_upgrade(cluster, new)), set(cluster.nodes))
-            assert_equal(versions(cluster), [2, 2, 2])
-            assert_equal(last.metrics()["capstan_cluster_version"], 2)
-            model.cluster_version = 2
+            assert_equal(versions(cluster), [NEWEST_VERSION] * 3)
+            assert_equal(last.metrics()["capstan_cluster_version"], NEWEST_VERSION)
+            model.cluster_version = NEWEST_VERSION
             write_and_verify(last)
 
             old(second)
-            if old_version == 1:
-                assert_equal(second.wait_exit(), 2)
-                assert re.search("identity: format|cluster version", second.log(since_start=True))
-                second.program, second.flags = options.program, []
-                cluster.start()
-            else:  # a rollback stays possible after the last member is upgraded
-                cluster.wait_ready()
-                write_and_verify(second)
+            assert_equal(second.wait_exit(), 2)
+            assert re.search("identity: format|cluster version", second.log(since_start=True))
+            second.program, second.flags = options.program, []
+            cluster.start()
         model.verify(cluster)
         load.verify(cluster)
         print("background writes:", {x: load.count(x) for x in ("ok", "failed", "unknown")})
@@ -100,6 +106,11 @@ def upgrade_under_load(mode, auth, old_program, old_flags, old_version):
 @case(MODES)
 def from_version_1(mode):
     upgrade_under_load(mode, mode == "cp", options.program, HOLD, 1)
+
+
+@case(MODES, sample=lambda *_: False)
+def from_version_2(mode):
+    upgrade_under_load(mode, mode == "ap", options.program, HOLD_2, 2)
 
 
 @case(RELEASES, MODES, ["no_auth", "auth"], sample=lambda *_: False)
@@ -121,7 +132,7 @@ def wiped_nodes_join_an_old_cluster(release, mode):
             load.verify(cluster)
             with load.on(*cluster.others(node)):
                 node.wipe()
-                node.program = options.program
+                node.program, node.flags = options.program, HOLD_2
                 node.start()
                 node.wait_ready()
                 model.verify_now(node)
@@ -134,7 +145,7 @@ def wiped_nodes_join_an_old_cluster(release, mode):
 @case([V0_2], MODES, sample=lambda *_: False)
 def new_cluster_rolls_back(release, mode):
     old_program = old_release.program(release)
-    with Cluster(mode, placements_of(mode)) as cluster:
+    with Cluster(mode, placements_of(mode), flags=HOLD_2) as cluster:
         model = Model()
         model.populate(cluster)
         check_rollback(cluster, old_program, model, Load(cluster.placements))
@@ -144,7 +155,7 @@ def check_rollback(cluster, old_program, model, load):
     """The old release opens directories that the new version created, and the reverse."""
     with load.on(*cluster.nodes):
         for program in (old_program, options.program):
-            rolling_upgrade(cluster, install(program, []))
+            rolling_upgrade(cluster, install(program, HOLD_2))
             model.write(cluster.nodes[0])
             model.verify(cluster)
     load.verify(cluster)

@@ -159,6 +159,8 @@ await test('a partition: CP refuses on the small side, AP has two values, and th
   const cpText = [await page.locator(cpVerdict).textContent(), ...cpEvents].join('\n');
   check(!/diverged|converged/.test(cpText), `CP lag is described as divergence: ${cpText}`);
   await sees(page, '#nodes thead', /Write p50\s*Write p99\s*Read p50\s*Read p99/);
+  await sees(page, '#levels tr:has(td:text-is("CP"))', /^CPlinearizable[\d.,k ]+\/s \(\d/);
+  await sees(page, '#levels tr:has(td:text-is("AP"))', /^APlocal–{5}[\d.,k ]+\/s \(\d/);
   await sees(page, nodeRow('CP n1'), /no quorum\d+ entr(y|ies) behind/);
   await sees(page, nodeRow('AP n1'), /lacks \d+ write/);
   await page.getByLabel('Node to read from').selectOption({ label: 'CP n1' });

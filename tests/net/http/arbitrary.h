@@ -48,7 +48,7 @@ class Arbitrary {
       CompareResult::kNotEqual,    CompareTarget::kLease,
       AlarmType::kCorrupt,         AlarmRequest::Action::kClear,
       AuthRequest::Action::kRoles, MemberChangeRequest::Action::kPromote,
-      MergeRule::kCounter,         KeyspaceRequest::Action::kCertificates,
+      MergeRule::kCounter,         KeyspaceRequest::Action::kConfigure,
       SiblingRule::kKeep,          Permission::Kind::kReadWrite,
       Durability::kNone,           Fate::kOpen,
       WriteFate::kNowhere};
@@ -73,6 +73,10 @@ class Arbitrary {
     }
   }
   void fill(Mode& mode) { mode = rng_.chance(0.5) ? Mode::kCp : Mode::kAp; }
+  void fill(Consistency& levels) {
+    constexpr const char* kTexts[] = {"default", "quorum", "read=bounded:2s,write=all", "session"};
+    levels = *parse_consistency(kTexts[rng_.below(4)]);
+  }
   void fill(KeyTypes& types) { types = rng_.below(2) * rng_.next(); }
   void fill(BoxedStatus& status) { fill(*(status = std::make_shared<StatusResult>())); }
   void fill(std::string& text) {

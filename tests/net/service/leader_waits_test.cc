@@ -63,6 +63,15 @@ TEST_CASE("leader waits: a write with an unknown outcome is not repeated") {
   CHECK(node.put().contains("Capstan-Outcome: unknown"));
 }
 
+TEST_CASE("leader waits: only a level that needs a leader is held") {
+  using enum ConsistencyLevel;
+  for (const ConsistencyLevel level : {kLocal, kBounded, kSession, kQuorum, kAll, kLinearizable}) {
+    IsolatedNode node;
+    node.handler.forced->level = level;
+    CHECK(node.put().empty() == (level == kLinearizable));
+  }
+}
+
 TEST_CASE("leader waits: clients can fail fast, and /api/v1 always does") {
   IsolatedNode node;
   CHECK(test::status_in(node.put("Grpc-Metadata-Hasleader: true\r\n")) == 503);

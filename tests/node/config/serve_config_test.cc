@@ -309,6 +309,16 @@ TEST_CASE("serve: an AP cluster accepts limits for its CP keyspaces and states t
   for (const std::string& note : config.notes) CHECK(note.contains("applies to CP keyspaces"));
 }
 
+TEST_CASE("serve: --consistency must suit the mode and the cluster version") {
+  CHECK(configured({}).consistency.empty());
+  CHECK(to_text(configured({"--consistency=Quorum"}, "ap").consistency) == "quorum");
+  CHECK(configured({"--consistency=bounded:2s"}).consistency.max_age_ms == 2000);
+  CHECK(config_error({"--consistency=most"}).contains("invalid consistency level"));
+  CHECK(config_error({"--consistency=all"}).contains("CP mode cannot"));
+  CHECK(config_error({"--consistency=linearizable"}, "ap").contains("AP mode cannot"));
+  CHECK(config_error({"--consistency=all", "--max-cluster-version=2"}, "ap").contains("version 3"));
+}
+
 TEST_CASE("serve: --max-cluster-version must be a known version") {
   CHECK(configured({}).max_cluster_version == ClusterVersion::kNewest);
   CHECK(configured({"--max-cluster-version=1"}).max_cluster_version == ClusterVersion::k1);
