@@ -26,6 +26,7 @@ CAPSTAN_ENGINE_MUTANT(all_writes_majority);        // and for a write
 CAPSTAN_ENGINE_MUTANT(bound_ignored);              // a bounded read is always local
 CAPSTAN_ENGINE_MUTANT(blind_delete);               // a delete does not read first
 CAPSTAN_ENGINE_MUTANT(rebuilt_replica_votes);      // it counts as soon as one peer has filled it
+CAPSTAN_ENGINE_MUTANT(restored_replica_votes);     // a replica from a backup counts at once
 CAPSTAN_ENGINE_MUTANT(rebuild_forgotten);          // it counts again after a restart
 CAPSTAN_ENGINE_MUTANT(removal_shrinks_quorum);     // a removed member stops counting at once
 CAPSTAN_ENGINE_MUTANT(excluded_member_confirmed);  // a fenced replica votes for an excluded member

@@ -54,6 +54,8 @@ bool Quorums::is_reachable(ConsistencyLevel level) const {
 
 std::optional<std::string> Quorums::shortage(ConsistencyLevel level) {
   follow_members();
+  // Such a node may not know which group owns a key.
+  if (lacks_data_ || silent_) return "has not fetched the cluster's data yet";
   if (is_reachable(level)) return std::nullopt;
   const auto reached =
       std::ranges::count_if(voters_, [&](const auto& at) { return membership_.direct(at.first); });

@@ -32,6 +32,14 @@ void VoterState::store(Replica& replica) {
   replica.note_voter_state(row);
 }
 
+void VoterState::mark_restored(Table& table) {
+  VoterState state;
+  state.set_rebuilt(!mutants::restored_replica_votes);
+  std::string row;
+  state.stored_fields(Fields(row));
+  table.put(Space::kMeta, kVoterName, row);
+}
+
 void VoterState::set_rebuilt(bool rebuilt) {
   if (mutants::rebuilt_replica_votes) return;
   changed_ |= std::exchange(rebuilt_, rebuilt) != rebuilt;

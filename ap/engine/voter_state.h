@@ -19,6 +19,8 @@ class VoterState {
   void load(const Table& table);
   // Logs the changes. Before cluster version 3 they stay in memory, because no quorum write exists.
   void store(Replica& replica);
+  // A replica can be restored from a backup again while its cluster runs, so it counts as rebuilt.
+  static void mark_restored(Table& table);
 
   bool rebuilt() const { return rebuilt_; }
   void set_rebuilt(bool rebuilt);

@@ -137,6 +137,10 @@ Result<std::unique_ptr<Base>> open_base(const DataDirOptions& options, DataDir& 
   return open_lmdb_base(options.path, options.map_bytes);
 }
 
+bool has_receipt(const DataDirOptions& options) {
+  return ::access(options.receipt.c_str(), F_OK) == 0;
+}
+
 WalOptions wal_options_for(const DataDirOptions& options, const DataDir& data, std::uint64_t seed) {
   const bool raft = options.want.mode == Mode::kCp;
   // No WAL writes a batch per microsecond, so the time exceeds all earlier positions.
@@ -147,7 +151,8 @@ WalOptions wal_options_for(const DataDirOptions& options, const DataDir& data, s
           .salt_seed = seed,
           // What an available node has behind its checkpoint nobody reads again.
           .past = raft ? kWalPastSegments : 0,
-          .must_exist = !data.fresh,
+          // A deleted AP store must not count towards a quorum as a new one does.
+          .must_exist = !data.fresh || (!raft && has_receipt(options)),
           .accepts_loss = options.refills || options.salvages,
           .backend_lost = raft && !data.damaged.empty(),
           .position_floor = static_cast<std::uint64_t>(now / std::chrono::microseconds(1)),
@@ -186,7 +191,7 @@ Status check_first_start(const DataDirOptions& options, Directory& root) {
   if (!names) return std::unexpected(names.error());
   const auto listed = [&](const char* name) { return std::ranges::count(*names, name) > 0; };
   if (listed(kIdentity)) return {};
-  if (!options.refills && ::access(options.receipt.c_str(), F_OK) == 0) {
+  if (!options.refills && has_receipt(options)) {
     return unrepairable(options.path, {ErrorCode::kCorrupt, "its files are missing"},
                         ", or delete " + options.receipt + " to continue without this data");
   }

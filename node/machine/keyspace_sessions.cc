@@ -47,7 +47,12 @@ void KeyspaceSessions::begin(SessionRequest wish, Groups groups, const Caller& c
                              Answer answer) {
   std::optional<ap::Token> after = ap::read_token(wish.after);
   if (!after) return answer(ap::no_token());
-  if (groups == Groups::kOfToken || mutants::cp_session_ignored) after->cp_revision = {};
+  // With outdated rules, a request for AP keys can turn out to read CP keys.
+  const cp::Engine* log = from_.log();
+  const bool is_outdated = log != nullptr && after->known > log->keyspaces().last_epoch();
+  if ((groups == Groups::kOfToken && !is_outdated) || mutants::cp_session_ignored) {
+    after->cp_revision = {};
+  }
   const Micros until = now_ + std::min(wish.wait, kSessionWaitMax);
   advance({std::move(wish), groups, *std::move(after), caller, until, std::move(answer)});
 }

@@ -173,7 +173,10 @@ std::optional<Refusal> Machine::check(const Request& request, Mode mode) const {
       check_request(request.body, request.caller.node_itself ? limits.at_least_default() : limits,
                     mode, config_.versions.active);
   const auto* txn = std::get_if<TxnRequest>(&request.body);
-  if (!bad) bad = level_refusal(request, mode, config_.versions.active);
+  if (!bad) {
+    bad = level_refusal(request, mode, config_.versions.active);
+    if (auto why = bad ? access_->denied(request.caller, request.body) : std::nullopt) return why;
+  }
   if (!negotiator_.finished() && config_.mode == Mode::kAp && !lifecycle().record().founding &&
       (bad ? bad->detail.contains("cluster version") : txn != nullptr && adds_fractions(*txn))) {
     bad = {Reason::kRecovering, "this command needs the cluster version, which " +

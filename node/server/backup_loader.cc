@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "ap/engine/voter_state.h"
 #include "ap/replica/refill.h"
 #include "ap/replica/saved_state.h"
 #include "ap/wire/group.h"
@@ -19,9 +20,8 @@ constexpr NodeId kRestoredLogFounder{2};
 
 // The configured members, provisional writes, WAL gap and partition intervals (docs/formats-ap.md).
 bool describes_old_members(const Change& row) {
-  return row.space == Space::kMeta &&
-         (row.key == "ap.f" || row.key == "ap.p" || row.key == ap::kGapName ||
-          row.key == ap::kVoterName || row.key.starts_with("ap.e"));
+  return row.space == Space::kMeta && (row.key == "ap.f" || row.key == "ap.p" ||
+                                       row.key == ap::kGapName || row.key.starts_with("ap.e"));
 }
 
 void adapt_ap_state(Table& table, std::uint64_t revision_bump) {
@@ -35,6 +35,7 @@ void adapt_ap_state(Table& table, std::uint64_t revision_bump) {
   state.sound = {};
   state.revision.value += revision_bump;
   table.put(Space::kMeta, ap::kStateName, ap::encode_state(state));
+  ap::VoterState::mark_restored(table);
   if (const auto stored = table.get(Space::kMeta, ap::kRefillName)) {
     ap::RefillState rebuild = ap::decode_refill(*stored);
     rebuild.filling = false;

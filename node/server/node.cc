@@ -181,6 +181,7 @@ void Node::Parts::make_machine(std::unique_ptr<Store> store) {
   MachineConfig with;
   with.mode = config.mode;
   with.consistency = config.consistency;
+  with.consistency_mode = config.consistency_mode;
   with.engine.cluster = stores.identity().cluster;
   with.engine.self = config.self;
   with.engine.name = config.name;

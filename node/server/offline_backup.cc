@@ -166,16 +166,13 @@ Status OfflineBackup::add_orphans(cp::StateMachine& machine, const KeyspaceRule&
   }
   if (own == 0) return {};
   const GroupId ended = ap_group(rule.proof.from);
-  if (ended == snapshot_.manifest.default_store()) {
-    warn(ended, "holds orphans of the default keyspace that are not restored. Keep it.");
-    return {};
-  }
-  const Result<DataDir*> data = open(ended);
+  const bool is_open = ended == snapshot_.manifest.default_store();
+  const Result<DataDir*> data = is_open ? &stores_.front() : open(ended);
   if (!data) return std::unexpected(data.error());
   if (*data == nullptr) return {};
   Table table(*(*data)->base, exit_on_read_error(directory(ended)));
   ap::Replica replica(offline_replica(identity_.member, **data), table);
-  replica.recover(recovered_from(**data));
+  replica.recover(is_open ? default_wal_ : recovered_from(**data));
   if (replica.keeps_back()) warn(ended, "was being repaired, so orphans may be missing.");
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   OrphanReport report(identity_.member, now / std::chrono::microseconds(1));
@@ -205,7 +202,9 @@ Status OfflineBackup::add_ap_store(const KeyspaceRule& rule) {
       return false;
     });
   }
-  replica.recover(recovered_from(**data));
+  Recovered wal = recovered_from(**data);
+  replica.recover(wal);
+  if (id == snapshot_.manifest.default_store()) default_wal_ = std::move(wal);
   const bool awaits_rows = (rule.leaving || !rule.handed_over) && replica.vector().empty();
   if (id != snapshot_.manifest.default_store() && (unfinished || awaits_rows)) return {};
 

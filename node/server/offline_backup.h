@@ -12,6 +12,7 @@
 #include "core/api/keyspace.h"
 #include "core/storage/data_dir.h"
 #include "cp/state/state_machine.h"
+#include "engine/engine.h"
 #include "node/machine/backup_format.h"
 
 namespace capstan::node {
@@ -41,6 +42,7 @@ class OfflineBackup {
   std::string path_;
   Identity identity_;
   std::list<DataDir> stores_;
+  Recovered default_wal_;  // of an AP default store, which can also hold orphans
   NodeSnapshot snapshot_;
   KeyspaceRules rules_;
   Epoch last_epoch_{1};

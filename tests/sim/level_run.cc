@@ -208,6 +208,15 @@ class LevelRun {
     if (!cluster_.within(kPatience, succeeds, 5 * kTick)) world().fail("progress", last->detail);
   }
 
+  void finish_upgrade() {
+    for (const int number : members_) {
+      SimNode& node = cluster_.node(number);
+      if (!node.running() || machine(number).versions().supported >= ClusterVersion::k3) continue;
+      node.crash(false);
+      node.start();
+    }
+  }
+
   bool is_at_rest(int node) {
     if (!cluster_.node(node).running() || !machine(node).ready()) return false;
     const KeyspaceRule& rule = machine(node).rules().own();
@@ -219,6 +228,7 @@ class LevelRun {
   // Every level works again, and a quorum tolerates the loss of a member again.
   void check_at_rest() {
     cluster_.wait(2 * kTimeout);
+    finish_upgrade();
     const auto all_rest = [this] {
       return std::ranges::all_of(members_, [this](int node) { return is_at_rest(node); });
     };
@@ -226,8 +236,7 @@ class LevelRun {
       return world().fail("progress", "a member is unready, or a switch has not finished");
     }
     std::erase_if(members_, [this](int node) {
-      return (machine(node).cp_engine() != nullptr && machine(node).log()->is_witness()) ||
-             machine(node).versions().active < ClusterVersion::k3;
+      return machine(node).cp_engine() != nullptr && machine(node).log()->is_witness();
     });
     for (const int node : members_) expect_read(node, kAll);
     if (world().failed() || members_.empty()) return;

@@ -144,8 +144,9 @@ TEST_CASE("default keyspace: keys, TTLs, leases, users and readiness follow each
     for (const Mode mode : {other, founded, other}) {
       INFO(to_text(founded), " to ", to_text(mode), ", switch ", users);
       switch_default(world, mode);
+      world.cluster.wait(kSecond);
       for (const char* key : {"a", "k/a"}) {
-        const Reply reply = ask_at(world, 1, "default", redis_command({"pttl", key}));
+        const Reply reply = ask_at(world, 1, "all", redis_command({"pttl", key}));
         const auto& ttl = std::get<DataResult>(std::get<TxnResult>(reply.body).responses[0].result);
         CHECK(std::get<std::int64_t>(ttl.value) > 800'000);
       }

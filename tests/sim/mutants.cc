@@ -87,6 +87,7 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(node::mutants, token_not_advanced),
     CAPSTAN_SWITCH(node::mutants, default_fence_ignored),
     CAPSTAN_SWITCH(node::mutants, founding_rows_kept),
+    CAPSTAN_SWITCH(ap::mutants, restored_replica_votes),
     {"30", &mutants::no_directory_sync},
     {"31", &mutants::rot_cut_as_torn},
     {"33", &mutants::sync_error_ignored},

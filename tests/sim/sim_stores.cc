@@ -34,8 +34,10 @@ void SimStores::open(GroupId id, std::optional<Durability> /*durability*/, Opene
                ground.starts, ground.damage, nullptr});
   }
   std::unique_ptr<Directory> directory = ground.fs.directory(kWal);
+  WalOptions options = wal_options(ground);
+  options.must_exist = deleted_.erase(id) > 0 && mode == Mode::kAp;
   Result<StoreDamage::Opened> log =
-      ground.damage.open(world_, counters_, mode, *directory, wal_options(ground), ground.base);
+      ground.damage.open(world_, counters_, mode, *directory, options, ground.base);
   if (!log) return world_.fail("opens a keyspace", log.error().context);
   const FakeDisk::Host host = host_();
   auto store =
@@ -69,8 +71,10 @@ bool SimStores::lose_file() {
   const char* fault = "store deleted";
   if (rng.chance(0.15)) {
     grounds_.erase(victim);
+    deleted_.insert(id);
   } else if (victim->second.copy && rng.chance(0.3)) {
     fault = "old copy restored";
+    ++old_copies_;
     victim->second = std::move(*std::exchange(victim->second.copy, nullptr));
   } else {
     Ground& ground = victim->second;
@@ -91,7 +95,7 @@ SimStores::Copy SimStores::copy() const {
 }
 
 void SimStores::restore(const Copy& copy) {
-  grounds_.clear();
+  wipe();
   for (const auto& [id, files] : copy) {
     Ground& ground = grounds_[id];
     ground = {files.fs,     std::make_unique<MemoryBase>(files.base),

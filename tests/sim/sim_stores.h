@@ -40,7 +40,10 @@ class SimStores final : public node::Stores {
 
   // The node is down, and nothing of it is open. `abruptly`: as SimNode::crash().
   void crash(bool abruptly);
-  void wipe() { grounds_.clear(); }
+  void wipe() {
+    grounds_.clear();
+    deleted_.clear();
+  }
   // The files of all stores, as in a copy of the data directory.
   struct Files {
     test::FaultFs fs;
@@ -55,6 +58,7 @@ class SimStores final : public node::Stores {
   // Damages a file of one store, deletes the store, or puts back an old copy of an AP store.
   // Returns false if there is no store.
   bool lose_file();
+  int old_copies() const { return old_copies_; }  // put back by lose_file()
 
  private:
   // What lasts.
@@ -76,6 +80,8 @@ class SimStores final : public node::Stores {
   std::function<FakeDisk::Host()> host_;
   std::map<GroupId, Ground> grounds_;
   std::set<GroupId> set_aside_;  // on any disk of this node
+  std::set<GroupId> deleted_;    // only their receipts remain
+  int old_copies_ = 0;
 };
 
 }  // namespace capstan::sim
