@@ -450,7 +450,7 @@ int Cli::refuse(const ApiAnswer& answer, bool is_read) {
   if (verbose() && !answer.write_id.empty()) complain("write " + answer.write_id);
   // the way out, as far as the sentence has not said it
   const bool misses_others = reply.reason == Reason::kNoQuorum || reply.reason == Reason::kNoLeader;
-  if (misses_others && text.find("--node") == std::string::npos) {
+  if (misses_others && text.find("--node") == std::string::npos && !text.contains("weaker level")) {
     const char* local = !is_read ? "For a local, possibly stale read, use capstan get --stale."
                         : flags_.on("stale") ? ""
                                              : "For a local, possibly stale read, use --stale.";

@@ -209,7 +209,7 @@ int set_levels(Cli& cli, const KeyspaceRule& rule) {
                       .rule = {.prefix = rule.prefix, .consistency = cli.consistency()}});
   if (!answer) return answer.error();
   return done(cli, *answer,
-              keyspace_name(rule.prefix) + " now has consistency " + to_text(cli.consistency()));
+              keyspace_name(rule.prefix) + (cli.consistency().empty() ? " now uses the default levels of the cluster" : " now has consistency " + to_text(cli.consistency())));
 }
 
 int drop_orphans(Cli& cli, const KeyspaceRule& rule) {
@@ -347,6 +347,7 @@ int dry_run(Cli& cli, const KeyspaceRule& rule, const KeyspaceRule& wanted) {
               " mode; writes would pause briefly." +
               (missing.empty() ? " All required nodes are reachable."
                                : " Unreachable nodes would catch up later: " + missing));
+    if (!levels.empty()) cli.print("Its default consistency would be " + to_text(levels) + ".");
   }
   return kExitDone;
 }

@@ -19,7 +19,9 @@ std::string row_text(const std::string& name) {
   if (within.type == DataType::kDocument) {
     return printable(within.key) + " path " + printable(data::describe_row(name).field);
   }
-  return printable(within.key) + " field " + printable(name.substr(collection_prefix(name).size()));
+  const std::string field = printable(name.substr(collection_prefix(name).size()));
+  // The rows of AP leases belong to no key. Their field is the attached key.
+  return within.key.empty() ? field : printable(within.key) + " field " + field;
 }
 
 std::string time_ago(Micros wall) {

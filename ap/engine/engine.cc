@@ -137,10 +137,12 @@ void Engine::peer_connected(MemberId peer) {
   // A frame of its own is the evidence; ours makes it send one.
   state_->beats.forget(peer);
   state_->heartbeat.greet(peer);
+  state_->quorums.set_connected(peer, true);
 }
 
 void Engine::peer_disconnected(MemberId peer) {
   state_->membership.link_closed(peer);
+  state_->quorums.set_connected(peer, false);
   if (!state_->jobs.running()) state_->follow_membership();
 }
 

@@ -8,7 +8,7 @@
 namespace capstan::ap {
 namespace {
 
-constexpr std::uint64_t kQuorumResendTicks = 10, kQuorumProbeTicks = 100;
+constexpr std::uint64_t kQuorumResendTicks = 10, kQuorumProbeTicks = 100, kOpeningTicks = 300;
 constexpr std::size_t kUnmergedVotesMax = 64;
 
 }  // namespace
@@ -24,6 +24,11 @@ void Quorums::set_contents(bool lacks_data, bool founded) {
   if (std::exchange(lacks_data_, lacks_data) == lacks_data) return;
   if (lacks_data) return note_loss();
   if (std::exchange(started_empty_, false) && founded) state_.set_rebuilt(false);
+}
+
+void Quorums::set_connected(MemberId peer, bool connected) {
+  std::erase(connected_, peer);
+  if (connected) connected_.push_back(peer);
 }
 
 void Quorums::note_loss() {
@@ -48,8 +53,17 @@ bool Quorums::is_enough(ConsistencyLevel level, const auto& ballot_of) const {
 }
 
 bool Quorums::is_reachable(ConsistencyLevel level) const {
-  return is_enough(level,
-                   [&](MemberId id, const Voter&) { return Ballot{membership_.direct(id), true}; });
+  return is_enough(level, [&](MemberId id, const Voter& voter) {
+    const bool is_opening = ticks_ < kOpeningTicks && !membership_.silent_ticks(id) &&
+                            std::ranges::count(connected_, id) > 0;
+    return Ballot{membership_.direct(id) || is_opening, !voter.is_rebuilt()};
+  });
+}
+
+bool Quorums::reaches_rebuilt_peer() const {
+  return std::ranges::any_of(voters_, [&](const auto& at) {
+    return at.second.is_rebuilt() && membership_.direct(at.first);
+  });
 }
 
 std::optional<std::string> Quorums::shortage(ConsistencyLevel level) {
@@ -62,7 +76,9 @@ std::optional<std::string> Quorums::shortage(ConsistencyLevel level) {
   std::string text = "reaches " + std::to_string(reached + 1) + " of " +
                      std::to_string(voters_.size() + 1) + " replicas";
   if (level == ConsistencyLevel::kAll) return text;
-  if (state_.rebuilt()) text += ", and its own counts only after it has synced with all of them";
+  if (state_.rebuilt() || reaches_rebuilt_peer()) {
+    text += ", and a rebuilt replica counts only after it has synced with all of them";
+  }
   if (unsettled_ > 0) text += ", and a removed member still counts towards the total";
   return text;
 }
@@ -222,6 +238,7 @@ void Quorums::update() {
       unsettled_ = 0;
     }
   }
+  if (round_ > 0 && reaches_rebuilt_peer()) keep_asking();  // to learn of its recovery
   state_.store(replica_);
 }
 

@@ -50,6 +50,8 @@ class Quorums {
   // A silent replica sends no probes and no votes. The `excluded` members get no votes.
   void set_silent(bool silent) { silent_ = silent; }
   void set_excluded(std::vector<MemberId> excluded) { excluded_ = std::move(excluded); }
+  // A connected peer counts as reachable while it may still be opening its replica of a new group.
+  void set_connected(MemberId peer, bool connected);
 
   // Why the reachable members cannot confirm `level`, as a clause.
   std::optional<std::string> shortage(ConsistencyLevel level);
@@ -83,6 +85,8 @@ class Quorums {
     QuorumVote latest = {};
     std::deque<QuorumVote> unmerged = {};  // by round
     std::uint64_t merged_round = 0;
+
+    bool is_rebuilt() const { return latest.round > 0 && !latest.intact; }
   };
   struct Probed {
     QuorumProbe probe;
@@ -100,6 +104,7 @@ class Quorums {
 
   bool is_enough(ConsistencyLevel level, const auto& ballot_of) const;
   bool is_reachable(ConsistencyLevel level) const;
+  bool reaches_rebuilt_peer() const;
   void follow_members();
   void merge_votes();
   void note_loss();
@@ -111,7 +116,7 @@ class Quorums {
   VoterState state_;
   Actor actor_;
   bool started_empty_ = false, lacks_data_ = false, silent_ = false;
-  std::vector<MemberId> excluded_;
+  std::vector<MemberId> excluded_, connected_;
   Recovery rebuild_, removals_;
 
   std::uint64_t members_version_ = 0;

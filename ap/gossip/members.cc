@@ -438,7 +438,8 @@ void Members::change(const MemberChangeRequest& request, const Membership& there
   using Action = MemberChangeRequest::Action;
   if (request.learner || request.witness || request.action == Action::kPromote) {
     return refuse(std::move(to), Reason::kNotInAp,
-                  "learners, witnesses and promotion exist only in CP mode");
+                  "learners, witnesses and promotion exist only in CP mode, and this cluster was "
+                  "founded in AP mode");
   }
   if (request.action == Action::kAdd) return add(request, std::move(to));
   const GroupMember* member = group_.find(request.member);

@@ -64,11 +64,32 @@ std::int64_t lost_amounts(const Dataset& data, const WritesToKey& writes, std::i
   return (error + data.amount.high - 1) / data.amount.high;
 }
 
+// Returns the writes that remain or were knowingly replaced. A read-modify-write of a register
+// carries the value that it read, so its loss is also the loss of that value.
+std::set<std::string> accounted_writes(const Dataset& data, const WritesToKey& writes, const KeyContent& last) {
+  const auto modifies = [](const ExecutedOperation* op) {
+    return op->planned.action == WorkloadAction::kReadModifyWrite;
+  };
+  // An overwrite without a reply may have replaced any chain of updates.
+  const bool follows_chains = data.type == ValueType::kRegister &&
+      std::ranges::all_of(writes, [&](const auto* op) { return is_acknowledged(op) || modifies(op); });
+  std::vector<std::string> pending;
+  std::map<std::string, std::vector<std::string>> carried;
+  for (const std::string& value : last.values) pending.push_back(write_id_in(value));
+  for (const ExecutedOperation* op : writes) {
+    auto& into = follows_chains && modifies(op) ? carried[op->id] : pending;
+    into.insert(into.end(), op->parents.begin(), op->parents.end());
+  }
+  for (std::size_t i = 0; i < pending.size(); ++i) {
+    if (const auto read = carried.extract(pending[i])) {
+      pending.insert(pending.end(), read.mapped().begin(), read.mapped().end());
+    }
+  }
+  return {pending.begin(), pending.end()};
+}
+
 std::int64_t lost_values(const Dataset& data, const WritesToKey& writes, const KeyContent& last) {
-  std::set<std::string> accounted;
-  for (const std::string& value : last.values) accounted.insert(write_id_in(value));
-  for (const ExecutedOperation* op : writes)
-    accounted.insert(op->parents.begin(), op->parents.end());
+  const std::set<std::string> accounted = accounted_writes(data, writes, last);
   std::int64_t lost = 0;
   for (const ExecutedOperation* op : writes) {
     if (!is_acknowledged(op)) {

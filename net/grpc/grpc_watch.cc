@@ -24,8 +24,7 @@ bool GrpcWatch::produce(std::string& out) {
   std::optional<WatchMessage> message = stream_->next();
   if (!message) return false;
   if (message->end) {
-    const GrpcStatus status = grpc_status_of(Outcome::kFailed, message->end->reason);
-    end({status.code, std::string(status.text), message->end->reason, message->end->detail});
+    end(end_of(*message->end));
     return false;
   }
   encode_watch_message(*message, out);

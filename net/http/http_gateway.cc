@@ -155,8 +155,8 @@ class WatchLines final : public Lines {
     std::optional<WatchMessage> message = stream_->next();
     if (!message) return std::nullopt;
     if (message->end) {
-      const GrpcStatus status = grpc_status_of(Outcome::kFailed, message->end->reason);
-      end(status.code, status.text);
+      const CallEnd status = end_of(*message->end);
+      end(status.code, status.message);
       return std::nullopt;
     }
     if (message->canceled && --open_ == 0 && !interactive_) end();

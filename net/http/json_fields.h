@@ -441,7 +441,8 @@ void fields(Io& io, Is<KeyspaceRequest> auto& r) {
   [[maybe_unused]] bool has_prefix = true;
   if constexpr (Io::kReads) has_prefix = io.find("prefix") != nullptr;
   if (io.reads_or(r.action != kList)) io.field("prefix", rule.prefix, kBytes);
-  if (r.action == kCreate || r.action == kSwitch || r.action == kConfigure) {
+  if (r.action == kCreate || r.action == kSwitch || r.action == kConfigure ||
+      r.action == kObstacles) {
     levels(io, rule.consistency, r.action == kConfigure);
   }
   keyspace_settings(io, r);

@@ -54,16 +54,23 @@ struct BackupManifest {
   friend bool operator==(const BackupManifest&, const BackupManifest&) = default;
 
   GroupId default_store() const { return mode == Mode::kCp ? kRaftGroup : GroupId{1}; }
-  void describe(const KeyspaceRules& rules) {
-    if (rules.needs_version_3()) version = 3;
-    default_has_switched = rules.default_has_switched();
-  }
 };
 
 // The stores of one node at one instant.
 struct NodeSnapshot {
   BackupManifest manifest;
   std::vector<std::unique_ptr<TableSnapshot>> rows = {};  // parallel to manifest.stores
+  std::optional<GroupId> default_keys = {};  // their store, after a switch of the default keyspace
+
+  void describe(const KeyspaceRules& rules) {
+    if (rules.needs_version_3()) manifest.version = 3;
+    manifest.default_has_switched = rules.default_has_switched();
+    if (manifest.default_has_switched) default_keys = rules.own().group();
+  }
+  // The manifest has the revision of the default keyspace.
+  void note_revision(GroupId store, Revision revision) {
+    if (store == default_keys.value_or(manifest.default_store())) manifest.revision = revision;
+  }
 
   void add(BackupStore store, std::unique_ptr<TableSnapshot> snapshot);
 };

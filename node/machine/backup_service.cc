@@ -215,7 +215,7 @@ class BackupService::Stream final : public BackupStream {
       if (*barrier_ != Barrier::kPassed && log->cp()->applied() < recovered) {
         return not_ready("has restarted and needs a quorum to apply its Raft log");
       }
-      snapshot.manifest.describe(log->cp()->keyspaces().rules());
+      snapshot.describe(log->cp()->keyspaces().rules());
       for (const KeyspaceRule& rule : log->cp()->keyspaces().rules().all()) {
         if (auto refused = add_keyspace(rule, snapshot)) return refused;
       }
@@ -251,7 +251,7 @@ class BackupService::Stream final : public BackupStream {
     StatusResult status;
     group.engine->describe(status);
     BackupManifest& manifest = snapshot.manifest;
-    if (group.id == manifest.default_store()) manifest.revision = status.revision;
+    snapshot.note_revision(group.id, status.revision);
     if (group.mode() == Mode::kCp) manifest.applied = {{status.term}, group.cp()->applied()};
     snapshot.add({group.id, prefix, status.keys}, *std::move(rows));
     return {};

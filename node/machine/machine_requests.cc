@@ -174,7 +174,9 @@ std::optional<Refusal> Machine::check(const Request& request, Mode mode) const {
                     mode, config_.versions.active);
   const auto* txn = std::get_if<TxnRequest>(&request.body);
   if (!bad) {
-    bad = level_refusal(request, mode, config_.versions.active);
+    const auto* change = std::get_if<KeyspaceRequest>(&request.body);
+    bad = change != nullptr ? levels_.inheritance_refusal(*change, rules())
+                            : level_refusal(request, mode, config_.versions.active);
     if (auto why = bad ? access_->denied(request.caller, request.body) : std::nullopt) return why;
   }
   if (!negotiator_.finished() && config_.mode == Mode::kAp && !lifecycle().record().founding &&

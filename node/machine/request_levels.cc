@@ -62,6 +62,26 @@ bool RequestLevels::has_cp_session(Consistency requested, const KeyspaceRules& r
   });
 }
 
+std::optional<Refusal> RequestLevels::inheritance_refusal(const KeyspaceRequest& change,
+                                                          const KeyspaceRules& rules) const {
+  using enum KeyspaceRequest::Action;
+  const KeyspaceRule* const existing = rules.find(change.rule.prefix);
+  KeyspaceRule rule = change.rule;
+  if (change.action == kConfigure && existing != nullptr) {
+    rule.mode = existing->mode;
+  } else if ((change.action == kSwitch || change.action == kObstacles) && existing != nullptr) {
+    if (rule.consistency.empty()) rule.consistency = existing->consistency;
+  } else if (change.action != kCreate) {
+    return std::nullopt;
+  }
+  const auto why = unsupported_in(rule.mode, of({}, rule));
+  if (!why || unsupported_in(rule.mode, rule.consistency))
+    return std::nullopt;  // the log refuses it
+  return Refusal{Reason::kNotSupported,
+                 "the keyspace would inherit serve --consistency=" + to_text(defaults_) + ", and " +
+                     std::string(*why) + ". Give it levels of its own with --consistency"};
+}
+
 std::optional<Refusal> level_refusal(const Request& request, Mode mode, ClusterVersion active) {
   Consistency used = request.levels;
   if (!unsupported_in(mode, used) && (mode == Mode::kCp || active >= ClusterVersion::k3)) return {};

@@ -30,6 +30,9 @@ class RequestLevels {
                  const KeyspaceRules& rules) const;
   // Whether a client reads any CP keys at the level `session`.
   bool has_cp_session(Consistency requested, const KeyspaceRules& rules) const;
+  // Refuses a change after which a keyspace would inherit a level that its mode cannot give.
+  std::optional<Refusal> inheritance_refusal(const KeyspaceRequest& change,
+                                             const KeyspaceRules& rules) const;
 
  private:
   Consistency defaults_;

@@ -108,7 +108,7 @@ Status OfflineBackup::add(BackupStore store, Table& table, Revision revision) {
   auto rows = table.snapshot();
   if (!rows) return std::unexpected(rows.error());
   store.keys += collections(table);
-  if (store.id == snapshot_.manifest.default_store()) snapshot_.manifest.revision = revision;
+  snapshot_.note_revision(store.id, revision);
   snapshot_.add(std::move(store), *std::move(rows));
   return {};
 }
@@ -144,7 +144,7 @@ Status OfflineBackup::add_cp_store() {
   }
   if (!position.applied.index) return absent();
   rules_ = machine.keyspaces().rules();
-  snapshot_.manifest.describe(rules_);
+  snapshot_.describe(rules_);
   for (const KeyspaceRule& rule : rules_.all()) {
     if (rule.mode != Mode::kCp) continue;
     if (Status added = add_orphans(machine, rule, position.applied.term); !added) return added;

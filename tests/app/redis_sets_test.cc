@@ -171,7 +171,7 @@ TEST_CASE("redis: from one key to another, by redis-cli") {
 TEST_CASE("redis: many rows go and are named in pieces") {
   walk({
       {"seq 20000 | xargs -n 5000 redis-cli -p $port sadd s | sort -u", "5000\n"},
-      {"seq 10000 | sed 's/.*/set k& v/' | redis-cli -p $port | sort -u", "OK\n"},
+      {"seq 10000 | sed 's/.*/k& v/' | xargs -n 200 redis-cli -p $port mset | sort -u", "OK\n"},
       {"redis-cli -p $port keys '*' | sort -u | wc -l", "10001\n"},
       {"redis-cli -p $port keys 'k1*9' | wc -l", "111\n"},
       cli("del k1 s none k2", "(integer) 3\n"),

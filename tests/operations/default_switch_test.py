@@ -176,6 +176,32 @@ def a_default_for_ap_mode_does_not_weaken_cp_keys(node):
     assert_equal(levels, ["session", None])
 
 
+@node_case(["cp"])
+def an_inherited_level_can_block_the_switch(node, founded):
+    node.flags += ["--consistency=linearizable"]
+    node.cluster.restart()
+    populate(node.cluster)
+    to_ap = ["switch-mode", "--default", "--mode=ap"]
+    for command in (to_ap, [*to_ap, "--dry-run"], ["keyspace", "create", "x/", "--mode=ap"]):
+        done = node.cli(*command, check=False)
+        assert done.returncode != 0 and "serve --consistency" in done.stderr, done
+    verify(node.cluster, founded)
+    for flags in (["--dry-run"], []):
+        node.cli(*to_ap, "--consistency=quorum", *flags)
+    verify(node.cluster, "ap")
+
+
+@node_case(MODES)
+def a_backup_names_the_revision_of_the_default_keyspace(node, founded):
+    populate(node.cluster)
+    switch(node.cluster, OTHER[founded])
+    node.pipeline([("INCR", "n")] * 100)
+    revision = node.api("put", key="k", value="v")["revision"]
+    backup = node.cluster.directory / "backup"
+    node.cli("backup", backup)
+    assert f"at revision {revision}\n" in node.cli("backup", "--verify", backup).stdout
+
+
 @node_case(MODES)
 def a_leased_key_blocks_the_switch(node, founded):
     populate(node.cluster)

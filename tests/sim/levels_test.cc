@@ -115,6 +115,48 @@ TEST_CASE("levels: quorums overlap after a rebuild, removals and an exclusion") 
   CHECK(excluded_member_writes() == "");
 }
 
+TEST_CASE("levels: no request at quorum fails during a switch on a healthy cluster") {
+  for (const Mode founded : {Mode::kCp, Mode::kAp}) {
+    int open = 0;
+    std::string refusal;
+    QuietCluster world(founded);
+    for (const Mode mode : {Mode::kCp, Mode::kAp}) {
+      if (mode == Mode::kCp && founded == mode) continue;
+      for (int i = 0; i < 600; ++i, ++open) {
+        world.cluster.world.after(i * 3 * kMillisecond, [&, i] {
+          const Request request =
+              i % 2 == 0 ? request_at("quorum", kLevelPut) : request_at("quorum", kLevelGet);
+          world.cluster.node(i % 3).submit(request, [&](const Reply& reply) {
+            --open;
+            if (reply.outcome != Outcome::kOk) refusal = reply.detail;
+          });
+        });
+      }
+      switch_default(world, mode);
+      world.cluster.wait(3 * kSecond);
+      CHECK(open == 0);
+      CHECK(refusal == "");
+    }
+  }
+}
+
+TEST_CASE("levels: a quorum that needs a rebuilt peer fails at once, until the peer recovers") {
+  QuietCluster world(Mode::kAp);
+  REQUIRE(ask_at(world, 2, "all", kLevelPut).outcome == Outcome::kOk);
+  world.cluster.node(0).crash(true);
+  world.replace_disk(1);
+  world.cluster.wait(5 * kSecond);
+  const Micros start = world.cluster.world.now();
+  CHECK(ask_at(world, 2, "quorum", kLevelGet).detail.contains("a rebuilt replica"));
+  CHECK(ask_at(world, 2, "quorum", kLevelPut).outcome == Outcome::kFailed);
+  CHECK(world.cluster.world.now() - start < 100 * kMillisecond);
+  world.cluster.node(0).start();
+  world.cluster.wait(5 * kSecond);
+  world.cluster.node(0).crash(true);
+  world.cluster.wait(2 * kSecond);
+  CHECK(ask_at(world, 2, "quorum", kLevelPut).outcome == Outcome::kOk);
+}
+
 TEST_CASE("levels: the default of a keyspace does not weaken its neighbours") {
   using enum ConsistencyLevel;
   QuietCluster world(Mode::kCp);

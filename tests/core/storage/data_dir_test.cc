@@ -152,6 +152,24 @@ TEST_CASE("data directory: a lost file is refused without peers and impairs a Ra
   }
 }
 
+TEST_CASE("data directory: a deleted AP store reopens with an impaired WAL") {
+  const test::TempDir temp;
+  DataDirOptions with = options(temp / "store");
+  with.want.mode = Mode::kAp;
+  with.receipt = temp / "receipt";
+  with.refills = true;
+  const auto is_impaired = [&] {
+    const Result<DataDir> opened = open_data_dir(with);
+    REQUIRE(opened.has_value());
+    return opened->log.impaired.has_value();
+  };
+  CHECK_FALSE(is_impaired());
+  CHECK_FALSE(is_impaired());
+  std::filesystem::remove_all(with.path);
+  CHECK(is_impaired());
+  CHECK(is_impaired());  // a restart does not clear it
+}
+
 TEST_CASE("data directory: a receipt reveals the loss of a whole store") {
   const test::TempDir temp;
   DataDirOptions with = options(temp / "store");
