@@ -75,11 +75,10 @@ void ReadQueue::on_request(MemberId from, Term term, const ReadRequest& request)
 }
 
 void ReadQueue::on_reply(const ReadReply& reply) {
-  if (reply.origin != ctx_.actor) return;
+  // A refused request is repeated as a lost one is. An immediate retry would be refused again.
+  if (reply.origin != ctx_.actor || reply.refused) return;
   const auto batch = requested_.extract(reply.number);
-  if (!batch) return;
-  if (!reply.refused) return add_indexed(reply.index, std::move(batch.mapped().reads));
-  std::ranges::move(batch.mapped().reads, std::back_inserter(queued_));
+  if (batch) add_indexed(reply.index, std::move(batch.mapped().reads));
 }
 
 void ReadQueue::tick() {
