@@ -156,7 +156,7 @@ class WatchLines final : public Lines {
     if (!message) return std::nullopt;
     if (message->end) {
       const CallEnd status = end_of(*message->end);
-      end(status.code, status.message);
+      end(status.code, status.text);
       return std::nullopt;
     }
     if (message->canceled && --open_ == 0 && !interactive_) end();
