@@ -196,7 +196,7 @@ def a_backup_names_the_revision_of_the_default_keyspace(node, founded):
     populate(node.cluster)
     switch(node.cluster, OTHER[founded])
     node.pipeline([("INCR", "n")] * 100)
-    revision = node.api("put", key="k", value="v")["revision"]
+    revision = node.api("put", key="k", value="v")["header"]["revision"]
     backup = node.cluster.directory / "backup"
     node.cli("backup", backup)
     assert f"at revision {revision}\n" in node.cli("backup", "--verify", backup).stdout
