@@ -43,7 +43,7 @@ void switch_default(QuietCluster& world, Mode mode) {
 TEST_CASE("levels: an AP request at quorum or all costs one round trip") {
   QuietCluster world(Mode::kAp, 3, distant_members());
   for (int i = 0; i < 4000; ++i) {  // the other members write too
-    world.cluster.world.after(i * 3 * kMillisecond, [&, i] {
+    world.cluster.world.after(3 * kMillisecond * i, [&, i] {
       world.cluster.node(1 + i % 2).submit(kLevelPut, [](const Reply&) {});
     });
   }
@@ -123,7 +123,7 @@ TEST_CASE("levels: no request at quorum fails during a switch on a healthy clust
     for (const Mode mode : {Mode::kCp, Mode::kAp}) {
       if (mode == Mode::kCp && founded == mode) continue;
       for (int i = 0; i < 600; ++i, ++open) {
-        world.cluster.world.after(i * 3 * kMillisecond, [&, i] {
+        world.cluster.world.after(3 * kMillisecond * i, [&, i] {
           const Request request =
               i % 2 == 0 ? request_at("quorum", kLevelPut) : request_at("quorum", kLevelGet);
           world.cluster.node(i % 3).submit(request, [&](const Reply& reply) {
