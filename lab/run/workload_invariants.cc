@@ -66,14 +66,18 @@ std::int64_t lost_amounts(const Dataset& data, const WritesToKey& writes, std::i
 
 // Returns the writes that remain or were knowingly replaced. A read-modify-write of a register
 // carries the value that it read, so its loss is also the loss of that value.
-std::set<std::string> accounted_writes(const Dataset& data, const WritesToKey& writes, const KeyContent& last) {
+std::set<std::string> accounted_writes(const Dataset& data, const WritesToKey& writes,
+                                       const KeyContent& last) {
   const auto modifies = [](const ExecutedOperation* op) {
     return op->planned.action == WorkloadAction::kReadModifyWrite;
   };
   // An overwrite without a reply may have replaced any chain of updates.
-  const bool follows_chains = data.type == ValueType::kRegister &&
-      std::ranges::all_of(writes, [&](const auto* op) { return is_acknowledged(op) || modifies(op); });
+  const bool follows_chains =
+      data.type == ValueType::kRegister && std::ranges::all_of(writes, [&](const auto* op) {
+        return is_acknowledged(op) || modifies(op);
+      });
   std::vector<std::string> pending;
+  pending.reserve(last.values.size() + writes.size());
   std::map<std::string, std::vector<std::string>> carried;
   for (const std::string& value : last.values) pending.push_back(write_id_in(value));
   for (const ExecutedOperation* op : writes) {

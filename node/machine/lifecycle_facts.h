@@ -42,7 +42,7 @@ struct NodeFacts {
 
   Now now;
   Standing standing = Standing::kMember;
-  bool available = true;              // the default group can serve: in CP it has a quorum
+  bool available = true;  // the default group can serve: in CP it has a quorum
   // Whether the default keyspace can serve, if it has left that group.
   std::optional<bool> default_available = {};
   bool log_recovering = false;        // the CP store has lost data, or installs a snapshot
