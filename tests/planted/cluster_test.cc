@@ -83,6 +83,10 @@ TEST_CASE("cluster mutants: a stopping member waits for a long sync") {
   check_scenario_catches(ap::mutants::stop_during_long_sync, long_sync_during_stop);
 }
 
+TEST_CASE("cluster mutants: a fenced founding group serves no reads") {
+  check_scenario_catches(node::mutants::default_fence_ignored, fenced_founder_reads);
+}
+
 TEST_CASE("cluster mutants: quorums overlap") {
   check_scenario_catches(ap::mutants::rebuilt_replica_votes,
                          [] { return holder_is_rebuilt(false); });

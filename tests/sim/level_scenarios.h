@@ -1,4 +1,4 @@
-// Histories in which two plain majorities do not overlap. Each returns its violation, or "".
+// Histories that random schedules rarely reach. Each returns its violation, or "".
 #pragma once
 
 #include <doctest/doctest.h>
@@ -108,6 +108,29 @@ inline std::string excluded_member_writes() {
   };
   const Outcome outcome = ask_at(world, excluded, "quorum", kLevelPut).outcome;
   return outcome == Outcome::kOk ? "a quorum confirms a write behind the cutover" : "";
+}
+
+// A founding AP member confirms the fence, and does not learn that the switch has ended.
+inline std::string fenced_founder_reads() {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(Mode::kAp);
+  REQUIRE(world.insist(0, QuietCluster::change(kConfigure, "", Mode::kCp)));  // starts the log
+  world.cluster.wait(2 * kSecond);
+  const auto machine = [&](int node) { return world.cluster.node(node).machine(); };
+  int leader = 0;
+  while (leader < 2 && !machine(leader)->log()->raft().is_leader()) ++leader;
+  const int behind = (leader + 1) % 3;
+  world.cluster.net->drop = [&](int, int to, const node::PeerMessage& message) {
+    const KeyspaceRule& rule = machine(leader)->rules().own();
+    return std::holds_alternative<cp::Message>(message) && to == behind &&
+           (rule.mode == Mode::kCp || (rule.fenced && rule.copies.size() == 3));
+  };
+  REQUIRE(world.insist(leader, QuietCluster::change(kSwitch, "", Mode::kCp)));
+  REQUIRE(world.reaches_mode(leader, "", Mode::kCp));
+  REQUIRE(world.insist(leader, kLevelPut));
+  REQUIRE(machine(behind)->rules().own().fenced);
+  const Outcome outcome = ask_at(world, behind, "default", kLevelGet).outcome;
+  return outcome == Outcome::kFailed ? "" : "a read misses a write after the cutover";
 }
 
 }  // namespace capstan::sim
