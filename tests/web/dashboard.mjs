@@ -530,25 +530,32 @@ await test('the report: from a file, every plot without scripts, and with them t
 
 await test('keys of both modes in one cluster: each half live and in the report', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'mixed-'));
-  // A busy machine needs over 10 s to open the page. The partition lasts from 7.5 s to 27.5 s.
-  const compare = spawn(program,
-    ['compare', '--mixed', '--duration=35s', '--rate=20', `--out=${directory}`]);
-  const over = new Promise((ended) => compare.on('exit', ended));
-  const live = await open(await saidBy(compare, /http:\S+(?=\s[^]*load:)/));
+  const mixed = ['compare', '--mixed', '--rate=20', `--out=${directory}`];
+  // The test starts the partition itself, because a slow browser can miss a timed one.
+  const compare = spawn(program, [...mixed, '--scenario=none', '--duration=10m']);
+  const over = once(compare, 'exit');
   const [bank, likes] = ['.group:nth-child(1)', '.group:nth-child(2)'];
-  await sees(live, `${likes} h2`, 'AP likes/');
-  await sees(live, `${bank} .verdict`, /No quorum on n1: 1 of 3 voters reachable/);
-  await sees(live, `${likes} .verdict`,
-    /All sides accept writes\. Replicas have diverged on up to \d+ keys?/);
-  for (const [key, mode, other] of [['likes/k1', 'AP', 'CP'], ['bank/k1', 'CP', 'AP']]) {
-    await live.locator('#key').fill(key);
-    await live.locator(card(`${mode} n1`)).waitFor();
-    const twice = (await live.locator(card(`${other} n1`)).count()) > 0;
-    check(!twice, `${key} is in ${other} mode, too`);
+  try {
+    const address = await saidBy(compare, /http:\S+(?=\s[^]*load:)/);
+    const live = await open(address);
+    await sees(live, `${likes} h2`, 'AP likes/');
+    execFileSync(program, ['lab', 'cut', 'n1', '--for=5m', `--endpoints=${new URL(address).host}`]);
+    await sees(live, `${bank} .verdict`, /No quorum on n1: 1 of 3 voters reachable/);
+    await sees(live, `${likes} .verdict`,
+      /All sides accept writes\. Replicas have diverged on up to \d+ keys?/);
+    for (const [key, mode, other] of [['likes/k1', 'AP', 'CP'], ['bank/k1', 'CP', 'AP']]) {
+      await live.locator('#key').fill(key);
+      await live.locator(card(`${mode} n1`)).waitFor();
+      const twice = (await live.locator(card(`${other} n1`)).count()) > 0;
+      check(!twice, `${key} is in ${other} mode, too`);
+    }
+    check(live.troubles.length === 0, live.troubles.join('\n'));
+    await live.close();
+  } finally {
+    compare.kill('SIGINT');
+    await over;
   }
-  check(live.troubles.length === 0, live.troubles.join('\n'));
-  await live.close();
-  check((await over) === 0, 'a promise was broken');
+  execFileSync(program, mixed);
   const report = await (await browser.newContext()).newPage();
   await report.goto(`file://${reportIn(directory)}`);
   await sees(report, bank, /No quorum on n1: 1 of 3 voters reachable/);
