@@ -18,6 +18,7 @@ struct WaitQueue {
   std::unique_ptr<WatchStream> stream;  // null: it has ended
   Micros reopen_at = 0;
   Micros retry_at = 0;        // no waiter gets a turn before this time
+  std::string error;          // of the last turn, if it lacked a quorum
   bool has_messages = false;  // the stream may have some
   bool changed = false;       // the key may have gained elements since the last turn was given
   std::size_t remaining = 0;  // elements that the last pop left, at most
@@ -224,14 +225,22 @@ std::optional<DataResult> BlockedPop::on_result(TxnResult result) {
   return std::move(popped);
 }
 
-bool BlockedPop::retry_later() {
+bool BlockedPop::retry_later(std::string error) {
   if (turn_ == nullptr || phase_ != Phase::kWaiting) return false;
   in_flight_ = false;
   WaitQueue& queue = *std::exchange(turn_, nullptr);
   --queue.turns;
   queue.changed = true;
   queue.retry_at = context_.now + kRetryInterval;
+  queue.error = std::move(error);
   return true;
+}
+
+std::string BlockedPop::obstacle() const {
+  for (const Membership& membership : memberships_) {
+    if (!membership.queue->error.empty()) return membership.queue->error;
+  }
+  return {};
 }
 
 std::optional<DataResult> BlockedPop::on_sizes(TxnResult& result) {
@@ -255,6 +264,7 @@ std::optional<DataResult> BlockedPop::on_sizes(TxnResult& result) {
 std::optional<DataResult> BlockedPop::on_turn_result(TxnResult& result) {
   WaitQueue& queue = *std::exchange(turn_, nullptr);
   --queue.turns;
+  queue.error.clear();
   const std::size_t size = size_in(data_result_at(result, 0));
   DataResult& popped = data_result_at(result, 1);
   const bool took = size > 0 && !std::holds_alternative<DataError>(popped.value);

@@ -59,7 +59,10 @@ class BlockedPop {
   std::optional<DataResult> on_result(TxnResult result);
   // That request failed for lack of a quorum. Returns true if the client was already waiting, and
   // therefore continues to wait.
-  bool retry_later();
+  bool retry_later(std::string error);
+  // The error that keeps the waiters from a key that may have elements, or "". A timeout returns it
+  // instead of nil.
+  std::string obstacle() const;
 
   // The client found nothing and has no request in flight, so it can be cancelled without loss.
   bool is_waiting() const { return phase_ == Phase::kWaiting && !in_flight_; }

@@ -406,7 +406,10 @@ void RespSession::advance_blocked() {
                       : "UNBLOCKED the client closed its connection. Nothing was popped");
     });
   }
-  if (blocked_->has_timed_out(context().now)) return unblock(&RespWriter::null_array);
+  if (blocked_->has_timed_out(context().now)) {
+    const std::string error = blocked_->obstacle();
+    return unblock([&](RespWriter& out) { error.empty() ? out.null_array() : out.error(error); });
+  }
   std::optional<TxnRequest> next = blocked_->next_request();
   if (!next) return;
   Request request;
@@ -424,7 +427,7 @@ void RespSession::advance_blocked() {
         reply.outcome == Outcome::kFailed &&
         (reply.reason == Reason::kNoQuorum || reply.reason == Reason::kNoLeader ||
          reply.reason == Reason::kNotLeader || reply.reason == Reason::kLeaderLost);
-    if (lacks_quorum && pop.retry_later()) return;
+    if (lacks_quorum && pop.retry_later(error_of(reply))) return;
     if (!is_good(reply)) {
       self->unblock([&](RespWriter& out) { out.error(error_of(reply)); });
     } else if (const auto result = pop.on_result(std::get<TxnResult>(std::move(reply.body)))) {

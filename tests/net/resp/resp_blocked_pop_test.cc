@@ -223,6 +223,23 @@ TEST_CASE("blocked pop: a waiter outlasts a lost quorum, and a new client gets t
   CHECK(node.heard(0) == popped_reply("q", "a"));
 }
 
+TEST_CASE("blocked pop: a timeout reports the lost quorum that prevented a pop") {
+  BlockingNode node(3);
+  node.send(0, "blpop q 0");
+  node.send(1, "blpop q 0.5");
+  node.send(2, "blpop q 2.5");
+  node.write({"rpush", "q", "a"});
+  node.handler.forced = refused(Reason::kNoQuorum, "No quorum.");
+  node.publish("q");
+  node.pass(kSecond);
+  CHECK(node.heard(1) == "-CLUSTERDOWN No quorum.|");
+  node.handler.forced.reset();
+  node.pass(kSecond);
+  CHECK(node.heard(0) == popped_reply("q", "a"));
+  node.pass(kSecond);
+  CHECK(node.heard(2) == "*-1|");
+}
+
 TEST_CASE("blocked pop: inside MULTI it does not block, and too many keys are refused") {
   BlockingNode node(1);
   node.send(0, "multi\r\nblpop q 0\r\nbrpoplpush q p 0\r\nexec");
