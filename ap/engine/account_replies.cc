@@ -26,7 +26,8 @@ Conflict told(std::uint64_t number, Loss loss, const Names& names) {
   c.loser_value = std::move(loss.loser.value);
   c.winner_value = std::move(loss.winner.value);
   c.loser_deletes = loss.loser.deletes;
-  c.winner_deletes = loss.winner.deletes;
+  // The label of a misrouted write has no dot, so its cell decodes as deleted.
+  c.winner_deletes = loss.winner.deletes && c.winner_value.empty();
   c.loser_wall = loss.loser.tag.stamp.wall();
   c.winner_wall = loss.winner.tag.stamp.wall();
   c.rule = data::added_element(c.key) ? "remove-wins" : "lww";

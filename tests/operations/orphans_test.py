@@ -238,6 +238,8 @@ def misrouted_writes_are_reported_and_restorable(cluster, placement):
     resume(cluster)
     keys = {prefix + name for name in [*TYPES, "shared"]}
     eventually_equal(lambda: set(lost_writes()), keys, "the conflict log")
+    labels = {line.split("\t")[4] for line in n1.cli("conflicts", "--plain").stdout.splitlines()}
+    assert_equal(labels, {"(misrouted write)", "(misrouted increment)"})
     for node in cluster.nodes:
         eventually_equal(lambda: node.redis("DBSIZE"), 2, f"DBSIZE on {node}")
     report = json.loads(n1.cli("heal-report", "--json").stdout)
