@@ -30,6 +30,8 @@ CAPSTAN_ENGINE_MUTANT(restored_replica_votes);     // a replica from a backup co
 CAPSTAN_ENGINE_MUTANT(rebuild_forgotten);          // it counts again after a restart
 CAPSTAN_ENGINE_MUTANT(removal_shrinks_quorum);     // a removed member stops counting at once
 CAPSTAN_ENGINE_MUTANT(excluded_member_confirmed);  // a fenced replica votes for an excluded member
+CAPSTAN_ENGINE_MUTANT(opening_peer_unreachable);   // a request does not wait for a peer's new store
+CAPSTAN_ENGINE_MUTANT(rebuilt_peer_awaited);       // it waits for a peer whose vote cannot count
 
 #undef CAPSTAN_ENGINE_MUTANT
 

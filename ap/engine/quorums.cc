@@ -55,8 +55,10 @@ bool Quorums::is_enough(ConsistencyLevel level, const auto& ballot_of) const {
 bool Quorums::is_reachable(ConsistencyLevel level) const {
   return is_enough(level, [&](MemberId id, const Voter& voter) {
     const bool is_opening = ticks_ < kOpeningTicks && !membership_.silent_ticks(id) &&
-                            std::ranges::count(connected_, id) > 0;
-    return Ballot{membership_.direct(id) || is_opening, !voter.is_rebuilt()};
+                            std::ranges::count(connected_, id) > 0 &&
+                            !mutants::opening_peer_unreachable;
+    return Ballot{membership_.direct(id) || is_opening,
+                  !voter.is_rebuilt() || mutants::rebuilt_peer_awaited};
   });
 }
 

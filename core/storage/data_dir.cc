@@ -12,6 +12,7 @@
 #include "core/storage/incarnation.h"
 #include "core/storage/lmdb_file.h"
 #include "core/storage/wal_manifest.h"
+#include "core/util/mutants.h"
 #include "core/util/random.h"
 #include "core/util/trace.h"
 
@@ -151,8 +152,7 @@ WalOptions wal_options_for(const DataDirOptions& options, const DataDir& data, s
           .salt_seed = seed,
           // What an available node has behind its checkpoint nobody reads again.
           .past = raft ? kWalPastSegments : 0,
-          // A deleted AP store must not count towards a quorum as a new one does.
-          .must_exist = !data.fresh || (!raft && has_receipt(options)),
+          .must_exist = !data.fresh || has_lost_wal(options.want.mode, has_receipt(options)),
           .accepts_loss = options.refills || options.salvages,
           .backend_lost = raft && !data.damaged.empty(),
           .position_floor = static_cast<std::uint64_t>(now / std::chrono::microseconds(1)),
@@ -358,6 +358,10 @@ Status end_refill(DataDir& data) {
   if (done) done = remove_if_there(*data.root, kDamagedBase);
   if (done) data.damaged.clear();
   return done;
+}
+
+bool has_lost_wal(Mode mode, bool existed_before) {
+  return mode == Mode::kAp && existed_before && !mutants::deleted_store_is_new;
 }
 
 }  // namespace capstan

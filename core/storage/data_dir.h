@@ -69,4 +69,8 @@ bool mark_damaged(int root, const char* why);
 // What is to be kept of the damaged base is durable elsewhere: forgets it.
 Status end_refill(DataDir& data);
 
+// Whether an empty store opens as damaged. A deleted AP store must not count towards a quorum as a
+// new one does.
+bool has_lost_wal(Mode mode, bool existed_before);
+
 }  // namespace capstan

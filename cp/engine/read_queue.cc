@@ -75,6 +75,7 @@ void ReadQueue::on_request(MemberId from, Term term, const ReadRequest& request)
 }
 
 void ReadQueue::on_reply(const ReadReply& reply) {
+  if (reply.refused && Mutants::on(Mutant::kRefusedReadSpins)) return on_leader_changed();
   // A refused request is repeated as a lost one is. An immediate retry would be refused again.
   if (reply.origin != ctx_.actor || reply.refused) return;
   const auto batch = requested_.extract(reply.number);

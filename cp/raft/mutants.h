@@ -70,6 +70,7 @@ enum class Mutant {
   kDeadlineNotAwaited = 86,       // a request uses the logged time although a deadline has passed
   kExpiredOrphanRead = 87,        // a read returns a merged orphan before its past TTL is set
   kBoundIgnored = 88,             // a bounded read is always local
+  kRefusedReadSpins = 89,         // a follower repeats a refused read index request at once
 };
 
 struct Mutants {

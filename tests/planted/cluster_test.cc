@@ -6,6 +6,7 @@
 
 #include "ap/engine/mutants.h"
 #include "ap/wire/mutants.h"
+#include "core/util/mutants.h"
 #include "cp/raft/mutants.h"
 #include "node/machine/mutants.h"
 #include "tests/sim/ap_scenarios.h"
@@ -93,6 +94,18 @@ TEST_CASE("cluster mutants: quorums overlap") {
   check_scenario_catches(ap::mutants::rebuild_forgotten, [] { return holder_is_rebuilt(true); });
   check_scenario_catches(ap::mutants::removal_shrinks_quorum, holders_are_removed);
   check_scenario_catches(ap::mutants::excluded_member_confirmed, excluded_member_writes);
+  check_scenario_catches(capstan::mutants::deleted_store_is_new, holder_loses_store);
+}
+
+TEST_CASE("cluster mutants: a request waits only for a quorum that is possible") {
+  check_scenario_catches(ap::mutants::opening_peer_unreachable, quorum_requests_cross_switches);
+  check_scenario_catches(ap::mutants::rebuilt_peer_awaited, quorum_needs_rebuilt_peer);
+}
+
+TEST_CASE("cluster mutants: a refused read is not repeated at once") {
+  cp::Mutants::set(static_cast<int>(cp::Mutant::kRefusedReadSpins));
+  CHECK(leader_refuses_reads() != "");
+  cp::Mutants::set(0);
 }
 
 }  // namespace

@@ -272,9 +272,7 @@ void Faults::strike_damage(const char* kind) {
     counters_.add("disk wiped");
     note_damage(node);
   } else if (std::strcmp(kind, "file") == 0) {
-    const int old_copies = target.stores().old_copies();
     target.lose_file();
-    if (target.stores().old_copies() > old_copies) log_.note(node, Effect::kOldCopy);
     note_damage(node);
   } else if (target.rot()) {
     counters_.add("bit flipped in the log");

@@ -81,7 +81,11 @@ LevelOracle::Excuse LevelOracle::excuse(const Write& write, const Reply& read) c
   int lost = 0, excluded = 0;
   for (int node = 0; node < cluster_.size(); ++node) {
     // An AP replica on an old copy votes until it meets a member that has seen the newer state.
-    if (faults.log().held_since(node, Effect::kOldCopy, write.start)) return Excuse::kGiven;
+    const SimStores& stores = cluster_.node(node).stores();
+    if (faults.log().held_since(node, Effect::kOldCopy, write.start) ||
+        stores.rolled_back_since(write.epoch, write.start)) {
+      return Excuse::kGiven;
+    }
     lost += faults.lacks_disk_of(node, write.start) || is_excluded(node) ? 1 : 0;
     excluded += is_excluded(node) ? 1 : 0;
   }

@@ -133,4 +133,90 @@ inline std::string fenced_founder_reads() {
   return outcome == Outcome::kFailed ? "" : "a read misses a write after the cutover";
 }
 
+inline void switch_default(QuietCluster& world, Mode mode) {
+  REQUIRE(world.insist(0, QuietCluster::change(KeyspaceRequest::Action::kSwitch, "", mode)));
+  for (int node = 0; node < 3; ++node) REQUIRE(world.reaches_mode(node, "", mode));
+}
+
+inline std::string quorum_requests_cross_switches() {
+  std::string refusal;
+  for (const Mode founded : {Mode::kCp, Mode::kAp}) {
+    int open = 0;
+    QuietCluster world(founded);
+    const auto send = [&](int i) {
+      const Request request =
+          i % 2 == 0 ? request_at("quorum", kLevelPut) : request_at("quorum", kLevelGet);
+      world.cluster.node(i % 3).submit(request, [&](const Reply& reply) {
+        --open;
+        if (reply.outcome != Outcome::kOk) refusal = "not ok: " + reply.detail;
+      });
+    };
+    for (const Mode mode : {Mode::kCp, Mode::kAp}) {
+      if (mode == Mode::kCp && founded == mode) continue;
+      for (int i = 0; i < 600; ++i, ++open) {
+        world.cluster.world.after(3 * kMillisecond * i, [&, i] { send(i); });
+      }
+      switch_default(world, mode);
+      world.cluster.wait(3 * kSecond);
+      CHECK(open == 0);
+    }
+  }
+  return refusal;
+}
+
+inline std::string quorum_needs_rebuilt_peer() {
+  QuietCluster world(Mode::kAp);
+  REQUIRE(ask_at(world, 2, "all", kLevelPut).outcome == Outcome::kOk);
+  world.cluster.node(0).crash(true);
+  world.replace_disk(1);
+  world.cluster.wait(5 * kSecond);
+  const Micros start = world.cluster.world.now();
+  if (!ask_at(world, 2, "quorum", kLevelGet).detail.contains("a rebuilt replica") ||
+      ask_at(world, 2, "quorum", kLevelPut).outcome != Outcome::kFailed ||
+      world.cluster.world.now() - start >= 100 * kMillisecond) {
+    return "the requests do not fail at once";
+  }
+  world.cluster.node(0).start();
+  world.cluster.wait(5 * kSecond);
+  world.cluster.node(0).crash(true);
+  world.cluster.wait(2 * kSecond);
+  return ask_at(world, 2, "quorum", kLevelPut).outcome == Outcome::kOk ? "" : "no recovery";
+}
+
+// One of two holders loses the store of a keyspace, and keeps the rest of its disk.
+inline std::string holder_loses_store() {
+  QuietCluster world(Mode::kCp);
+  REQUIRE(world.insist(0, QuietCluster::change(KeyspaceRequest::Action::kCreate, "a", Mode::kAp)));
+  world.cluster.wait(3 * kSecond);
+  world.cluster.node(2).crash(false);
+  const Reply written = ask_at(world, 0, "quorum", kLevelPut);
+  REQUIRE(written.outcome == Outcome::kOk);
+  for (const int node : {0, 1}) world.cluster.node(node).crash(false);
+  world.cluster.node(1).stores().delete_store(ap_group(written.epoch));
+  for (const int node : {1, 2}) world.cluster.node(node).start();
+  world.cluster.wait(5 * kSecond);
+  return quorum_read_at(world, 2) == "stale" ? "a read misses the write" : "";
+}
+
+// The leader receives only read requests. It steps down before its followers notice.
+inline std::string leader_refuses_reads() {
+  constexpr int kReads = 30;
+  int refusals = 0;
+  QuietCluster world(Mode::kCp);
+  const int leader = world.leader();
+  world.cluster.net->drop = [&](int, int to, const node::PeerMessage& message) {
+    const auto* raft = std::get_if<cp::Message>(&message);
+    if (raft == nullptr) return false;
+    const auto* reply = std::get_if<cp::ReadReply>(&raft->body);
+    refusals += reply != nullptr && reply->refused ? 1 : 0;
+    return to == leader && !std::holds_alternative<cp::ReadRequest>(raft->body);
+  };
+  for (int i = 0; i < kReads; ++i) {
+    world.cluster.node((leader + 1) % 3).submit(kLevelGet, [](const Reply&) {});
+    world.cluster.wait(100 * kMillisecond);
+  }
+  REQUIRE(refusals > 0);
+  return refusals <= 2 * kReads ? "" : std::to_string(refusals) + " refused requests";
+}
+
 }  // namespace capstan::sim

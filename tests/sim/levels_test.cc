@@ -35,11 +35,6 @@ double round_trips(QuietCluster& world, int node, std::string_view levels,
   return static_cast<double>(longest) / kLevelRoundTrip;
 }
 
-void switch_default(QuietCluster& world, Mode mode) {
-  REQUIRE(world.insist(0, QuietCluster::change(KeyspaceRequest::Action::kSwitch, "", mode)));
-  for (int node = 0; node < 3; ++node) REQUIRE(world.reaches_mode(node, "", mode));
-}
-
 TEST_CASE("levels: an AP request at quorum or all costs one round trip") {
   QuietCluster world(Mode::kAp, 3, distant_members());
   for (int i = 0; i < 4000; ++i) {  // the other members write too
@@ -111,50 +106,21 @@ TEST_CASE("levels: the retry of an unknown write waits for its quorum and applie
 TEST_CASE("levels: quorums overlap after a rebuild, removals and an exclusion") {
   CHECK(holder_is_rebuilt(false) == "");
   CHECK(holder_is_rebuilt(true) == "");
+  CHECK(holder_loses_store() == "");
   CHECK(holders_are_removed() == "");
   CHECK(excluded_member_writes() == "");
 }
 
 TEST_CASE("levels: no request at quorum fails during a switch on a healthy cluster") {
-  for (const Mode founded : {Mode::kCp, Mode::kAp}) {
-    int open = 0;
-    std::string refusal;
-    QuietCluster world(founded);
-    for (const Mode mode : {Mode::kCp, Mode::kAp}) {
-      if (mode == Mode::kCp && founded == mode) continue;
-      for (int i = 0; i < 600; ++i, ++open) {
-        world.cluster.world.after(3 * kMillisecond * i, [&, i] {
-          const Request request =
-              i % 2 == 0 ? request_at("quorum", kLevelPut) : request_at("quorum", kLevelGet);
-          world.cluster.node(i % 3).submit(request, [&](const Reply& reply) {
-            --open;
-            if (reply.outcome != Outcome::kOk) refusal = reply.detail;
-          });
-        });
-      }
-      switch_default(world, mode);
-      world.cluster.wait(3 * kSecond);
-      CHECK(open == 0);
-      CHECK(refusal == "");
-    }
-  }
+  CHECK(quorum_requests_cross_switches() == "");
 }
 
 TEST_CASE("levels: a quorum that needs a rebuilt peer fails at once, until the peer recovers") {
-  QuietCluster world(Mode::kAp);
-  REQUIRE(ask_at(world, 2, "all", kLevelPut).outcome == Outcome::kOk);
-  world.cluster.node(0).crash(true);
-  world.replace_disk(1);
-  world.cluster.wait(5 * kSecond);
-  const Micros start = world.cluster.world.now();
-  CHECK(ask_at(world, 2, "quorum", kLevelGet).detail.contains("a rebuilt replica"));
-  CHECK(ask_at(world, 2, "quorum", kLevelPut).outcome == Outcome::kFailed);
-  CHECK(world.cluster.world.now() - start < 100 * kMillisecond);
-  world.cluster.node(0).start();
-  world.cluster.wait(5 * kSecond);
-  world.cluster.node(0).crash(true);
-  world.cluster.wait(2 * kSecond);
-  CHECK(ask_at(world, 2, "quorum", kLevelPut).outcome == Outcome::kOk);
+  CHECK(quorum_needs_rebuilt_peer() == "");
+}
+
+TEST_CASE("levels: a follower paces its reads after the leader has stepped down") {
+  CHECK(leader_refuses_reads() == "");
 }
 
 TEST_CASE("levels: the default of a keyspace does not weaken its neighbours") {

@@ -86,6 +86,7 @@ class SimNode final : public Node {
   // AP: what a damaged base had is not all back yet.
   bool refills() const;
   const SimStores& stores() const { return stores_; }
+  SimStores& stores() { return stores_; }
 
   // --- what only people and bad disks do; the node is down ---
   void wipe();

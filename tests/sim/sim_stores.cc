@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/storage/data_dir.h"
 #include "core/storage/incarnation.h"
 
 namespace capstan::sim {
@@ -35,7 +36,7 @@ void SimStores::open(GroupId id, std::optional<Durability> /*durability*/, Opene
   }
   std::unique_ptr<Directory> directory = ground.fs.directory(kWal);
   WalOptions options = wal_options(ground);
-  options.must_exist = deleted_.erase(id) > 0 && mode == Mode::kAp;
+  options.must_exist = has_lost_wal(mode, deleted_.erase(id) > 0);
   Result<StoreDamage::Opened> log =
       ground.damage.open(world_, counters_, mode, *directory, options, ground.base);
   if (!log) return world_.fail("opens a keyspace", log.error().context);
@@ -63,6 +64,16 @@ WalOptions SimStores::wal_options(const Ground& ground) {
           .sector_bytes = options_.sector_bytes};
 }
 
+void SimStores::delete_store(GroupId id) {
+  grounds_.erase(id);
+  deleted_.insert(id);
+}
+
+bool SimStores::rolled_back_since(Epoch epoch, Micros time) const {
+  const auto at = rolled_back_.find(ap_group(epoch));
+  return at != rolled_back_.end() && at->second >= time;
+}
+
 bool SimStores::lose_file() {
   if (grounds_.empty()) return false;
   Rng& rng = world_.rng.faults;
@@ -70,11 +81,10 @@ bool SimStores::lose_file() {
   const GroupId id = victim->first;
   const char* fault = "store deleted";
   if (rng.chance(0.15)) {
-    grounds_.erase(victim);
-    deleted_.insert(id);
+    delete_store(id);
   } else if (victim->second.copy && rng.chance(0.3)) {
     fault = "old copy restored";
-    ++old_copies_;
+    rolled_back_[id] = world_.now();
     victim->second = std::move(*std::exchange(victim->second.copy, nullptr));
   } else {
     Ground& ground = victim->second;

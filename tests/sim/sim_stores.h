@@ -58,7 +58,9 @@ class SimStores final : public node::Stores {
   // Damages a file of one store, deletes the store, or puts back an old copy of an AP store.
   // Returns false if there is no store.
   bool lose_file();
-  int old_copies() const { return old_copies_; }  // put back by lose_file()
+  void delete_store(GroupId id);
+  // Whether lose_file() has put back an old copy of the store of this epoch.
+  bool rolled_back_since(Epoch epoch, Micros time) const;
 
  private:
   // What lasts.
@@ -81,7 +83,7 @@ class SimStores final : public node::Stores {
   std::map<GroupId, Ground> grounds_;
   std::set<GroupId> set_aside_;  // on any disk of this node
   std::set<GroupId> deleted_;    // only their receipts remain
-  int old_copies_ = 0;
+  std::map<GroupId, Micros> rolled_back_;
 };
 
 }  // namespace capstan::sim
