@@ -180,6 +180,8 @@ void fields(Io& io, Is<Reply> auto& reply, auto& write_id) {
   }
   std::string session = reply.session ? *reply.session : std::string();
   io.optional("session", session);
+  // A token names a writer by its disk, and `write_id` by its name.
+  if (!session.empty()) io.optional("write_disk", reply.write_id.actor.node, kId);
   if constexpr (Io::kReads) {
     if (!session.empty()) reply.session = shared_bytes(std::move(session));
   }

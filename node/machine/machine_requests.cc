@@ -202,7 +202,8 @@ Sequencing Machine::admit(Call& call, const KeyspaceRule& rule, Request&& reques
       call.writes_keyspace = !rule.prefix.empty() && rule.group() != rules().own().group();
     }
   }
-  if (request.levels.read == ConsistencyLevel::kSession && request.wants_token) {
+  if (request.wants_token && !request.levels.empty() &&
+      (request.levels.read == ConsistencyLevel::kSession || !request.after.empty())) {
     call.session = std::make_unique<std::string>(request.after);
   }
   // The rule can change before the request runs. A copy is too expensive to make every time.
