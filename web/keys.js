@@ -4,6 +4,7 @@ import { duration, having } from './model.js';
 
 const SIGNS = { ok: ['●', 'ok'], 'ok-local': ['◐', 'local'], failed: ['×', 'refused'], unknown: ['?', 'unknown'] };
 const INTERVAL_MS = 500;
+const READ_TIMEOUT_MS = 1500;
 
 const text = (value) => (typeof value === 'string' ? value : value?.base64 ? `base64 ${value.base64}` : '');
 
@@ -71,11 +72,23 @@ export class Keys {
 
   async #ask(card, key) {
     const send = (request) => this.post(card.mode, card.name, 'kv', request);
+    const read = await send({ op: 'get', key, timeout_micros: READ_TIMEOUT_MS * 1000 });
     const explained = card.mode === 'ap' ? await send({ op: 'explain', key }) : null;
     // A key of an AP cluster may belong to a CP keyspace.
     const isCp = !explained || explained.mode === 'cp';
-    const answer = isCp ? await send({ op: 'get', key, serializable: true }) : explained;
+    const answer = !isCp ? explained
+      : read.kvs ? read : await send({ op: 'get', key, serializable: true });
     if (key !== this.key.value) return;
+    this.#showStored(card, answer, isCp);
+    // The card leads with what a client gets at the default level.
+    const refused = !read.outcome?.startsWith('ok') && card.held.textContent !== '';
+    card.held.classList.toggle('refused', refused);
+    if (!refused) return;
+    card.about.textContent = `stored: ${card.held.textContent}; ${card.about.textContent}`;
+    card.held.textContent = `read refused: ${(read.reason ?? 'no reply').replaceAll('_', ' ')}`;
+  }
+
+  #showStored(card, answer, isCp) {
     const { held, about } = card;
     card.part = null;
     if (answer.outcome === 'failed' || answer.outcome === 'unknown') {

@@ -141,8 +141,10 @@ await test('a partition: CP refuses on the small side, AP has two values, and th
   await page.mouse.up();
   await sees(page, '#banner.cut', 'n1 | n2 n3');
   await sees(page, '.group', /No quorum on n1: 1 of 3 voters reachable, 2 needed/);
+  await sees(page, card('CP n1') + ' .held', 'read refused: no quorum');
+  await sees(page, card('CP n1') + ' .hint', 'stored: before');
   await write(page, 'CP n1', 'mine');
-  await sees(page, card('CP n1'), 'refused: no quorum');
+  await sees(page, card('CP n1') + ' [role=status]', 'refused: no quorum');
   await write(page, 'AP n1', 'mine');
   await write(page, 'AP n2', 'theirs');
   await sees(page, card('AP n1') + ' .held', 'mine');
