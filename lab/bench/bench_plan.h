@@ -103,6 +103,9 @@ struct BenchLatency {
   Histogram send_lag = {};  // fixed rate: from when a request could be sent until it was sent
 };
 
+inline constexpr char kNoReplyMessage[] =
+    "no reply arrived in the measured time; raise --duration or --warmup";
+
 struct BenchResult {
   double seconds = 0;  // measured
   std::uint64_t ok = 0, failed = 0, unknown = 0;
@@ -115,6 +118,7 @@ struct BenchResult {
   double cpu_seconds = 0, server_cpu_seconds = 0;  // during the measured time
   bool answered_in_ap_mode = false;                // known only with gRPC
 
+  bool has_no_reply() const { return ok == 0 && errors.empty(); }
   double per_second() const { return seconds > 0 ? static_cast<double>(ok) / seconds : 0; }
   double generator_cores() const { return seconds > 0 ? cpu_seconds / seconds : 0; }
   // The generator's thread was saturated, or its own delay explains half of the tail latency.

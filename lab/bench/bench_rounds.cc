@@ -8,6 +8,7 @@ Result<BenchResult> BenchTurn::measure(BenchRequests& requests) {
   Result<BenchResult> result = run_bench(loop, plan, requests);
   if (loop.interrupted()) return fail(ErrorCode::kBusy, "interrupted");
   if (Status ok = servers.check(); !ok) return std::unexpected(ok.error());
+  if (result && result->has_no_reply()) return fail(ErrorCode::kBusy, kNoReplyMessage);
   return result;
 }
 

@@ -152,6 +152,8 @@ int bench_endpoints(const node::Invocation& call, BenchLoop& loop, BenchSettings
     return call.fail(result.error().context,
                      denied ? node::kExitNotAllowed : node::kExitUnreachable);
   }
+  if (result->has_no_reply() && !loop.interrupted())
+    return call.fail(kNoReplyMessage, node::kExitUnknown);
   std::fputs((settings.json ? json_text : plain_text)(settings.plan, *result).c_str(), stdout);
   // A run with --every is there to show a disturbance, so errors are part of its result.
   return result->errors.empty() || settings.plan.part > 0 ? node::kExitDone : node::kExitNo;

@@ -375,4 +375,13 @@ def settings_are_used_or_refused():
             assert message in output, output
 
 
+@case
+def a_window_without_replies_is_no_result():
+    with Sandbox() as box:
+        process = box.start("--compare", "--quick", "--rtt=500ms", "--duration=300ms",
+                            "--warmup=0s")
+        _, errors = process.communicate(timeout=120)
+        assert process.returncode == 5 and "no reply arrived" in errors, errors
+
+
 main(jobs=3)
