@@ -28,6 +28,8 @@ pkg_check_modules(EDIT REQUIRED IMPORTED_TARGET libedit)
 pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 pkg_check_modules(SIMDJSON REQUIRED IMPORTED_TARGET simdjson)
 pkg_check_modules(HIREDIS REQUIRED IMPORTED_TARGET hiredis)
+# This build of Lua raises errors as C++ exceptions, so destructors run.
+pkg_check_modules(LUA REQUIRED IMPORTED_TARGET lua5.1-c++)
 pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-cpp)
 find_package(absl REQUIRED)
 find_package(spdlog REQUIRED)
@@ -121,11 +123,18 @@ capstan_library(capstan_sim capstan_node capstan_fake_disk)
 capstan_unit(capstan_sim all FILES sim/*.cc EXCEPT sim/fake_disk.cc)
 
 capstan_library(capstan_lab capstan_cli capstan_sim capstan_web PRIVATE PkgConfig::EDIT
-  PkgConfig::SIMDJSON PkgConfig::HIREDIS)
+  PkgConfig::SIMDJSON PkgConfig::HIREDIS PkgConfig::LUA)
+# The runtime of workload scripts becomes a string literal.
+file(READ lab/run/script_runtime.lua script_runtime)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS lab/run/script_runtime.lua)
+file(CONFIGURE OUTPUT lua/script_runtime.inc CONTENT [[R"lua(@script_runtime@)lua"]] @ONLY)
+target_include_directories(capstan_lab PRIVATE ${PROJECT_BINARY_DIR}/lua)
 capstan_unit(capstan_lab load_and_checkers FILES lab/check/*.cc lab/bench/bench_load.cc
   lab/bench/bench_client*.cc lab/bench/bench_requests.cc lab/run/recorded_clients.cc
-  lab/run/virtual_*.cc lab/run/workload.cc)
+  lab/run/client_transport.cc lab/run/history_recorder.cc lab/run/virtual_*.cc lab/run/workload.cc)
 capstan_unit(capstan_lab workload_file COLD FILES lab/run/workload_file.cc)
+capstan_unit(capstan_lab applications COLD FILES lab/run/workload_*.cc lab/run/app_*.cc
+  lab/run/script_*.cc lab/run/lua_*.cc lab/run/deploy*.cc lab/run/experiment_*.cc)
 capstan_unit(capstan_lab workloads COLD FILES lab/workload_*.cc lab/report/sweep.cc
   lab/compare_*.cc)
 capstan_unit(capstan_lab commands COLD FILES lab/*.cc LOCAL Json)

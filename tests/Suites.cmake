@@ -222,7 +222,7 @@ foreach(mode cp ap)
     COMMAND ${python} ${root}/tests/operations/extreme_test.py ${program} full/${mode})
 endforeach()
 foreach(name matrix lost_files disk_space ap_replica auth budget connections http network
-    permissions client figures workloads replay bench lifecycle rollout orphans)
+    permissions client figures workloads scripts replay bench lifecycle rollout orphans)
   capstan_suite(operations/${name}_all LABELS integration long SECONDS 300
     REALTIME ${realtime_slots}
     COMMAND ${python} ${root}/tests/operations/${name}_test.py ${program} --all)

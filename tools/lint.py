@@ -19,7 +19,7 @@ ROOT = Path(__file__).resolve().parent.parent
 RELEASE = "d47d631"
 NPM = "build/lint/node_modules"
 
-LANGUAGES = {".cc": "c++", ".h": "c++", ".sh": "shell", ".py": "python",
+LANGUAGES = {".cc": "c++", ".h": "c++", ".sh": "shell", ".py": "python", ".lua": "lua",
              ".js": "javascript", ".mjs": "javascript", ".cjs": "javascript"}
 INTERPRETERS = {rb"(ba|da)?sh": "shell", rb"python3?": "python", rb"node": "javascript"}
 
@@ -35,6 +35,7 @@ class Linter:
 LINTERS = [
     Linter("c++", "clang-tidy-19 --quiet -p build-lint", per_directory=True),
     Linter("c++", "clang-format-19 --dry-run --Werror"),
+    Linter("lua", "luacheck --quiet --no-color --config tools/lint/luacheckrc"),
     Linter("shell", "shellcheck --external-sources"),
     Linter("python", "/usr/bin/python3 -m flake8 --max-line-length=100"),
     Linter("python", "/usr/bin/python3 -m mypy --strict --scripts-are-modules"
@@ -117,7 +118,7 @@ def main() -> int:
     named = parser.parse_args().file
     for path in named:
         if not path.is_file() or not language_of(path):
-            parser.error(f"{path} is not a C++, shell, Python or JavaScript file")
+            parser.error(f"{path} is not a C++, Lua, shell, Python or JavaScript file")
     try:
         files = [os.path.relpath(path, ROOT) for path in named] or new_files(ROOT, RELEASE)
     except subprocess.CalledProcessError as error:

@@ -232,6 +232,9 @@ void BenchFlags::read_workload() {
   Result<Workload> loaded = load_workload(source);
   if (!loaded) return reject(loaded.error().context);
   Workload& workload = plan_.workload.emplace(std::move(*loaded));
+  if (!workload.script.empty()) return reject(source + ": a script requires capstan compare.");
+  if (workload.client != ClientPolicy())
+    return reject(source + ": [client] requires capstan compare.");
   bool has_invariant = false;
   for (Dataset& data : workload.data) {
     if (flags_.has("keys")) data.keys = plan_.keys;

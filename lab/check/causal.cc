@@ -61,19 +61,6 @@ class Order {
   std::vector<std::vector<std::size_t>> after_;
 };
 
-class Set {  // of numbers
- public:
-  explicit Set(std::size_t size) : words_((size + 63) / 64) {}
-  void insert(std::size_t i) { words_[i / 64] |= std::uint64_t{1} << i % 64; }
-  bool contains(std::size_t i) const { return (words_[i / 64] >> i % 64 & 1) != 0; }
-  void join(const Set& other) {
-    for (std::size_t i = 0; i < words_.size(); ++i) words_[i] |= other.words_[i];
-  }
-
- private:
-  std::vector<std::uint64_t> words_;
-};
-
 class Check {
  public:
   Check(const History& history, const History& afterwards) : afterwards_(afterwards) {
@@ -86,24 +73,28 @@ class Check {
     if (!failure_.empty()) return failure_;
     const std::vector<std::size_t> sorted = order.sorted();
     if (sorted.size() < all_.size()) return told("These operations form a causal cycle:", order);
-    // Which writes each operation comes after.
-    before_.assign(all_.size(), Set(all_.size()));
+    clocks_.resize(all_.size());
     for (const std::size_t op : sorted) {
+      Clock& clock = clocks_[op];
+      clock.resize(chains_);
+      if (all_[op]->is_write()) clock[chain_of_[op]] = static_cast<std::uint32_t>(op + 1);
       for (const std::size_t next : order.after(op)) {
-        before_[next].join(before_[op]);
-        if (all_[op]->is_write()) before_[next].insert(op);
+        Clock& later = clocks_[next];
+        later.resize(chains_);
+        for (std::size_t i = 0; i < chains_; ++i) later[i] = std::max(later[i], clock[i]);
       }
+      if (all_[op]->is_write()) continue;
+      judge(*all_[op], order, std::exchange(clock, {}));
+      if (!failure_.empty()) return failure_;
     }
-    for (std::size_t op = 0; op < all_.size() && failure_.empty(); ++op) {
-      if (!all_[op]->is_write()) {
-        judge(*all_[op], order, [&](std::size_t write) { return before_[op].contains(write); });
-      }
+    // What was read and then lost in a crash had never been acknowledged.
+    Clock acknowledged(chains_);
+    for (std::size_t op = 0; op < all_.size(); ++op) {
+      if (all_[op]->is_write() && all_[op]->acknowledged())
+        acknowledged[chain_of_[op]] = UINT32_MAX;
     }
     for (const Operation& read : afterwards_) {
-      if (failure_.empty()) {
-        // What was read and then lost in a crash had never been acknowledged.
-        judge(read, order, [this](std::size_t write) { return all_[write]->acknowledged(); });
-      }
+      if (failure_.empty()) judge(read, order, acknowledged);
     }
     if (!failure_.empty()) return failure_;
     if (order.sorted().size() == all_.size()) return {};
@@ -111,6 +102,10 @@ class Check {
   }
 
  private:
+  // A chain is the acknowledged writes of one client, or one unknown write. For each chain, a clock
+  // has the number behind the last write that precedes an operation.
+  using Clock = std::vector<std::uint32_t>;
+
   void choose(const History& history) {
     std::set<std::pair<std::string, std::string>> read;
     for (const History* part : {&history, &afterwards_}) {
@@ -122,10 +117,19 @@ class Check {
       const bool perhaps = op.outcome == Outcome::kUnknown && read.contains({op.key, op.value});
       if (op.acknowledged() || perhaps) all_.push_back(&op);
     }
-    std::ranges::sort(all_, {},
-                      [](const Operation* op) { return std::pair(op->client, op->start); });
+    std::ranges::stable_sort(all_, {},
+                             [](const Operation* op) { return std::pair(op->client, op->start); });
+    std::map<std::uint32_t, std::size_t> by_client;
+    chain_of_.resize(all_.size());
     for (std::size_t op = 0; op < all_.size(); ++op) {
-      if (all_[op]->is_write()) writes_[all_[op]->key][all_[op]->value] = op;
+      const Operation& write = *all_[op];
+      if (!write.is_write()) continue;
+      writes_[write.key][write.value] = op;
+      chain_of_[op] = write.acknowledged()
+                          ? by_client.try_emplace(write.client, chains_).first->second
+                          : chains_;
+      chains_ = std::max(chains_, chain_of_[op] + 1);
+      by_chain_[write.key][chain_of_[op]].push_back(op);
     }
   }
 
@@ -149,12 +153,14 @@ class Check {
     return std::nullopt;
   }
 
-  template <typename HadSeen>
-  void judge(const Operation& read, Order& order, const HadSeen& had_seen) {
+  void judge(const Operation& read, Order& order, const Clock& seen) {
     const std::optional<std::size_t> shown = written_by(read);
-    for (const auto& [value, write] : writes_[read.key]) {
-      if (write == shown || !had_seen(write)) continue;
-      if (shown && !before_[write].contains(*shown)) {
+    for (const auto& [chain, writes] : by_chain_[read.key]) {
+      const auto unseen = std::ranges::lower_bound(writes, std::size_t{seen[chain]});
+      if (unseen == writes.begin() || unseen[-1] == shown) continue;
+      const std::size_t write = unseen[-1];  // the earlier ones of its chain precede it
+      if (shown && clocks_[*shown][chain] > write) continue;
+      if (shown && clocks_[write][chain_of_[*shown]] <= *shown) {
         order.add(write, *shown);  // at the same time, and it lost
         continue;
       }
@@ -173,7 +179,10 @@ class Check {
   const History& afterwards_;
   std::vector<const Operation*> all_;
   std::map<std::string, std::map<std::string, std::size_t>> writes_;  // by key and value
-  std::vector<Set> before_;
+  std::map<std::string, std::map<std::size_t, std::vector<std::size_t>>> by_chain_;  // by key
+  std::vector<std::size_t> chain_of_;
+  std::size_t chains_ = 0;
+  std::vector<Clock> clocks_;
   std::string failure_;
 };
 
@@ -181,6 +190,14 @@ class Check {
 
 std::string check_causal(const History& history, const History& afterwards) {
   return Check(history, afterwards).run();
+}
+
+bool causal_check_fits(const History& history) {
+  std::set<std::uint32_t> writers;
+  for (const Operation& op : history) {
+    if (op.is_write() && op.outcome != Outcome::kFailed) writers.insert(op.client);
+  }
+  return writers.size() * history.size() <= 200'000'000;
 }
 
 }  // namespace capstan::lab

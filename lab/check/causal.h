@@ -10,7 +10,7 @@
 // A client is a session that takes along what it has seen, to whatever node. An unknown put counts
 // if somebody has read it; its client does not rely on it.
 //
-// cost    time and memory grow with the square of the history: 10,000 operations take 12 MB
+// cost    time and memory grow with the number of operations times the number of writing clients
 // source  Bouajjani, Enea, Guerraoui and Hamza, "On Verifying Causal Consistency", POPL 2017:
 //         causal convergence, by its bad patterns
 #pragma once
@@ -24,5 +24,8 @@ namespace capstan::lab {
 // Gets and puts only; every key is absent at first. `afterwards`: gets by somebody who has seen the
 // effect of all that was acknowledged. Empty: it holds. Else what does not, for people.
 std::string check_causal(const History& history, const History& afterwards = {});
+
+// Whether that check needs less than about 1 GB.
+bool causal_check_fits(const History& history);
 
 }  // namespace capstan::lab

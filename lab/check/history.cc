@@ -17,7 +17,8 @@ std::string value_text(const std::optional<std::string>& value) {
   return value ? *value : std::string("(absent)");
 }
 
-constexpr std::string_view kKinds[] = {"get", "put", "delete", "add", "take", "insert", "cas"};
+constexpr std::string_view kKinds[] = {"get",    "put", "delete", "add",   "take",
+                                       "insert", "cas", "query",  "update"};
 nlohmann::json optional_json(const std::optional<std::string>& value) {
   return value ? nlohmann::json(*value) : nlohmann::json(nullptr);
 }
@@ -32,6 +33,9 @@ nlohmann::json to_json(const Operation& op) {
   if (!op.write_id.empty()) line["write_id"] = op.write_id;
   if (op.revision != 0) line["revision"] = op.revision;
   if (op.kind == OpKind::kGet && op.acknowledged()) line["read"] = optional_json(op.read);
+  if (op.kind == OpKind::kQuery && !op.value.empty()) line["range_end"] = op.value;
+  if (!op.seen.empty()) line["seen"] = op.seen;
+  if (!op.wrote.empty()) line["wrote"] = op.wrote;
   if (op.saw_previous) line["previous"] = optional_json(op.previous);
   if (op.kind == OpKind::kCas) {
     line["expected"] = optional_json(op.expected);
@@ -65,10 +69,12 @@ std::string describe(const Operation& op, Micros origin) {
   return text;
 }
 
-std::string to_jsonl(const History& history) {
+std::string to_jsonl(const History& history, std::string_view level) {
   std::string out;
   for (const Operation& op : history) {
-    out += to_json(op).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+    nlohmann::json line = to_json(op);
+    if (!level.empty()) line["level"] = level;
+    out += line.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
     out += '\n';
   }
   return out;

@@ -25,6 +25,8 @@ enum class OpKind : std::uint8_t {
   kTake,    // 1, from a number that never falls below 0
   kInsert,  // a value beside others, in place of `previous`
   kCas,     // compare-and-set: writes `value` if the key holds `expected` (capstan check only)
+  kQuery,   // any other read; `value` is the end of its key range, if it has one
+  kUpdate,  // any other write
 };
 std::string_view to_text(OpKind kind);
 
@@ -54,7 +56,10 @@ struct Operation {
   std::optional<std::string> expected{};  // cas; nullopt: the key must be absent
   bool swapped = true;                    // acknowledged cas: false if the comparison failed
 
-  bool is_write() const { return kind != OpKind::kGet; }
+  // Positions in the replication order (lab/check/positions.h). Empty: not recorded.
+  std::string seen{}, wrote{};
+
+  bool is_write() const { return kind != OpKind::kGet && kind != OpKind::kQuery; }
   bool counts() const { return kind == OpKind::kAdd || kind == OpKind::kTake; }
   bool names_value() const { return kind == OpKind::kPut || kind == OpKind::kInsert; }
   bool acknowledged() const { return outcome == Outcome::kOk || outcome == Outcome::kOkLocal; }
@@ -72,6 +77,6 @@ std::string_view to_text(Verdict verdict);  // yes, no, unknown
 std::string describe(const Operation& op, Micros origin = 0);
 
 // One JSON object a line, in the form that read_history() accepts.
-std::string to_jsonl(const History& history);
+std::string to_jsonl(const History& history, std::string_view level = {});
 
 }  // namespace capstan::lab

@@ -18,6 +18,7 @@ struct HistoryFile {
   };
   std::string_view format = {};  // capstan, jepsen-edn, jepsen-json or jepsen-log
   History operations = {};
+  std::string level = {};         // that `capstan compare` used; empty: not recorded
   std::vector<Lines> lines = {};  // per operation
   std::set<std::string> ignored_fields = {};
   std::size_t line_without_client = 0;  // 0: every operation names its client

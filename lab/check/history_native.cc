@@ -6,14 +6,17 @@
 #include <limits>
 #include <utility>
 
+#include "lab/check/guarantee.h"
+#include "lab/check/positions.h"
 #include "net/service/reasons.h"
 
 namespace capstan::lab {
 namespace {
 
 constexpr std::string_view kOperationFields[] = {
-    "client",   "node",   "op",       "key",  "start_us", "end_us",   "outcome", "value",
-    "write_id", "reason", "revision", "read", "previous", "expected", "swapped"};
+    "client",  "node",     "op",     "key",      "start_us", "end_us",   "outcome",
+    "value",   "write_id", "reason", "revision", "read",     "previous", "expected",
+    "swapped", "level",    "seen",   "wrote",    "range_end"};
 constexpr long double kNoEnd = Operation::kNever;
 
 template <class Number>
@@ -101,7 +104,8 @@ void read_operands(RecordFields& fields, Operation& op) {
   } else if (op.counts() && fields.text("value").value_or("1") != "1") {
     fields.reject("value", "must be 1 for add and take");
   }
-  if (op.is_write()) {
+  if (op.kind == OpKind::kQuery) op.value = fields.text("range_end").value_or("");
+  if (op.kind != OpKind::kGet) {
     fields.forbid("read", op.kind);
   } else if (op.acknowledged()) {
     fields.require_nullable("read");
@@ -156,10 +160,11 @@ Status NativeHistoryBuilder::add(const Datum& record, std::size_t line) {
     }
   }
   Operation op;
-  op.kind = fields.keyword("op",
-                           {OpKind::kGet, OpKind::kPut, OpKind::kDelete, OpKind::kCas, OpKind::kAdd,
-                            OpKind::kTake, OpKind::kInsert},
-                           "must be get, put, delete, cas, add, take or insert");
+  op.kind =
+      fields.keyword("op",
+                     {OpKind::kGet, OpKind::kPut, OpKind::kDelete, OpKind::kCas, OpKind::kAdd,
+                      OpKind::kTake, OpKind::kInsert, OpKind::kQuery, OpKind::kUpdate},
+                     "must be get, put, delete, cas, add, take or insert, or else query or update");
   op.outcome = fields.keyword(
       "outcome", {Outcome::kOk, Outcome::kOkLocal, Outcome::kFailed, Outcome::kUnknown},
       "must be ok, ok-local, failed or unknown");
@@ -182,6 +187,22 @@ Status NativeHistoryBuilder::add(const Datum& record, std::size_t line) {
   op.node = fields.integer<std::uint32_t>("node");
   op.revision = fields.integer<std::uint64_t>("revision");
   op.write_id = fields.text("write_id").value_or("");
+  // Another program's history may use these names for something else.
+  if (const Datum* level = fields.given("level"); level != nullptr && parse_level(level->text)) {
+    if (!file_.level.empty() && file_.level != level->text)
+      fields.reject("level", "changes in the file");
+    file_.level = level->text;
+    for (const auto& [name, text] : {std::pair("seen", &op.seen), std::pair("wrote", &op.wrote)}) {
+      *text = fields.text(name).value_or("");
+      if (!parse_position(*text)) fields.reject(name, "must be a list of WRITER=NUMBER");
+    }
+  } else if (!file_.level.empty()) {
+    fields.reject("level", "must be " + file_.level + ", as in the earlier operations");
+  } else {
+    for (const char* name : {"level", "seen", "wrote"}) {
+      if (fields.has(name)) file_.ignored_fields.insert(name);
+    }
+  }
   if (const Datum* reason = fields.given("reason")) {  // no verdict depends on it
     op.reason = reason->type == Datum::Type::kString
                     ? net::reason_of_word(reason->text)

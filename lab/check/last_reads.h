@@ -16,6 +16,12 @@ struct Judged {
   Verdict verdict = Verdict::kYes;
   History guilty{};  // operations that cannot all be true
   std::string why{};
+
+  std::string evidence() const {
+    std::string text = why;
+    for (const Operation& op : guilty) text += "\n  " + describe(op);
+    return text;
+  }
 };
 // Do the nodes show the same in the end? Undecided where nobody has looked.
 Judged judge_convergence(const History& history);

@@ -135,7 +135,7 @@ class Search {
     link_events();
   }
 
-  Verdict run();
+  Verdict run(const std::function<bool()>& continues);
 
   std::uint64_t used(std::uint64_t steps_max) const { return steps_max - steps_left_; }
   std::size_t stuck() const { return stuck_; }
@@ -311,9 +311,12 @@ bool Search::go_back(std::size_t& cursor) {
   return false;
 }
 
-Verdict Search::run() {
+Verdict Search::run(const std::function<bool()>& continues) {
+  constexpr std::size_t kStepsPerPoll = 1 << 16, kMemoMax = 8'000'000;
   std::size_t cursor = events_[kHead].after;
-  while (returns_left_ > 0) {
+  for (std::uint64_t step = 1; returns_left_ > 0; ++step) {
+    if (step % kStepsPerPoll == 0 && !continues()) return Verdict::kUnknown;
+    if (seen_.size() > kMemoMax) seen_.clear();
     if (steps_left_ == 0) return Verdict::kUnknown;
     --steps_left_;
     if (cursor == kHead || events_[cursor].is_return) {
@@ -326,6 +329,40 @@ Verdict Search::run() {
     }
   }
   return Verdict::kYes;
+}
+
+// Finds a step that observes a value which no write had begun to store, or which a later write had
+// certainly replaced. Returns it behind those writes, or nothing.
+History find_impossible_read(const KeySteps& key) {
+  struct Writers {
+    Micros first_start = Operation::kNever, last_end = INT64_MIN;
+    const Operation* last = nullptr;
+  };
+  std::vector<Writers> by_value(key.values());
+  by_value[kAbsent].first_start = INT64_MIN;
+  std::multimap<Micros, const Operation*> newest;  // by start, of the writes that ended by a time
+  for (const Step& step : key.steps()) {
+    if (!step.writes) continue;
+    Writers& writers = by_value[step.written];
+    writers.first_start = std::min(writers.first_start, step.op->start);
+    const Micros end = step.must_happen ? step.op->end : Operation::kNever;
+    if (end > writers.last_end) writers = {writers.first_start, end, step.op};
+    newest.emplace(end, step.op);
+  }
+  for (const Operation* latest = nullptr; auto& [end, op] : newest) {
+    op = latest = latest == nullptr || op->start > latest->start ? op : latest;
+  }
+  for (const Step& step : key.steps()) {
+    if (!step.awaits()) continue;
+    const Writers& writers = by_value[step.demanded];
+    if (writers.first_start > step.op->end) return {*step.op};
+    const auto after = newest.lower_bound(step.op->start);
+    if (after == newest.begin() || std::prev(after)->second->start <= writers.last_end) continue;
+    History found{*std::prev(after)->second, *step.op};
+    if (writers.last != nullptr) found.insert(found.begin(), *writers.last);
+    return found;
+  }
+  return {};
 }
 
 // The story around the operation that fits nowhere: what it saw, what it should have seen, who
@@ -378,7 +415,7 @@ std::string tell(const std::string& key, const std::vector<const Operation*>& op
 
 }  // namespace
 
-LinearizableResult check_linearizable(const History& history, LinearizableOptions options) {
+LinearizableResult check_linearizable(const History& history, const LinearizableOptions& options) {
   std::map<std::string, std::vector<const Operation*>> by_key;
   for (const Operation& op : history) by_key[op.key].push_back(&op);
 
@@ -387,9 +424,21 @@ LinearizableResult check_linearizable(const History& history, LinearizableOption
   for (const auto& [key, ops] : by_key) {
     const KeySteps key_steps(ops);
     result.operations += key_steps.steps().size();
-    Search search(key_steps.steps(), key_steps.values(), options.steps_max);
-    const Verdict verdict = search.run();
-    result.steps += search.used(options.steps_max);
+    // After an impossible read, a short search only looks for a better explanation.
+    History impossible = find_impossible_read(key_steps);
+    const std::uint64_t steps_max = impossible.empty() ? options.steps_max : 100 * ops.size();
+    Search search(key_steps.steps(), key_steps.values(), steps_max);
+    const Verdict verdict = search.run(
+        [&] { return !options.continues || options.continues(key, search.used(steps_max)); });
+    result.steps += search.used(steps_max);
+    CAPSTAN_ASSERT(impossible.empty() || verdict != Verdict::kYes);
+    if (!impossible.empty() && verdict == Verdict::kUnknown && result.verdict != Verdict::kNo) {
+      result.verdict = Verdict::kNo;
+      result.key = key;
+      result.counterexample = "key " + key + ": no write explains what the last operation saw\n";
+      for (const Operation& op : impossible) result.counterexample += "  " + describe(op) + '\n';
+      result.impossible_read = std::move(impossible);
+    }
     if (verdict == Verdict::kYes || result.verdict == Verdict::kNo) continue;
     if (verdict == Verdict::kUnknown && result.verdict == Verdict::kUnknown) continue;
     result.verdict = verdict;
@@ -397,7 +446,7 @@ LinearizableResult check_linearizable(const History& history, LinearizableOption
     result.counterexample = verdict == Verdict::kNo
                                 ? tell(key, ops, key_steps, search)
                                 : "key " + key + ": undecided after " +
-                                      std::to_string(options.steps_max) + " steps over " +
+                                      std::to_string(search.used(steps_max)) + " steps over " +
                                       std::to_string(key_steps.steps().size()) + " operations\n";
   }
   return result;

@@ -21,6 +21,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 
 #include "lab/check/history.h"
@@ -29,6 +30,8 @@ namespace capstan::lab {
 
 struct LinearizableOptions {
   std::uint64_t steps_max = 2'000'000;  // per key
+  // Called during a long search with its key and steps. False ends it as undecided.
+  std::function<bool(const std::string&, std::uint64_t)> continues = {};
 };
 
 struct LinearizableResult {
@@ -38,9 +41,11 @@ struct LinearizableResult {
   std::uint64_t keys = 0;
   std::uint64_t operations = 0;  // judged; those that can say nothing are not counted
   std::uint64_t steps = 0;
+  History impossible_read = {};  // with the writes that rule it out, if the search gave up on it
 };
 
 // A "no" on any key beats an "unknown" on another. Initially every key is absent.
-LinearizableResult check_linearizable(const History& history, LinearizableOptions options = {});
+LinearizableResult check_linearizable(const History& history,
+                                      const LinearizableOptions& options = {});
 
 }  // namespace capstan::lab

@@ -1,5 +1,6 @@
 // capstan check: the checkers, for any recorded history.
 #include <algorithm>
+#include <chrono>
 #include <cstdint>
 #include <cstdio>
 #include <filesystem>
@@ -9,6 +10,7 @@
 
 #include "cli/subcommand.h"
 #include "lab/check/causal.h"
+#include "lab/check/guarantee.h"
 #include "lab/check/history_file.h"
 #include "lab/check/history_record.h"
 #include "lab/check/last_reads.h"
@@ -28,9 +30,11 @@ using node::OptionKind;
 
 constexpr Option kCheckOptions[] = {
     {"for", OptionKind::kText, "PROPERTY", "linearizable", "",
-     "linearizable, revisions (one order across all keys), causal, convergence or accounts (no "
-     "acknowledged write is lost)",
+     "linearizable, level (the guarantee of the level that compare ran), revisions (one order "
+     "across all keys), causal, convergence or accounts (no acknowledged write is lost)",
      "", false, node::kAnyCase},
+    {"time-limit", OptionKind::kDuration, "TIME", "10s", "s",
+     "limit of the search for a linearization"},
     {"svg", OptionKind::kText, "FILE", "", "", "draw the counterexample"},
     {"json", OptionKind::kSwitch, "", "", "", "print the result as JSON"},
 };
@@ -56,19 +60,40 @@ std::string read_all(const std::string& path) {
   return text;
 }
 
-Judged judge_linearizable(const History& history) {
-  const LinearizableResult result = check_linearizable(history);
+// A search that ends after `limit` and reports its progress each second.
+LinearizableOptions timed_search(Micros limit) {
+  const auto start = std::chrono::steady_clock::now();
+  return {UINT64_MAX, [start, limit, reported = Micros{0}](const std::string& key,
+                                                           std::uint64_t steps) mutable {
+            const Micros elapsed =
+                (std::chrono::steady_clock::now() - start) / std::chrono::microseconds(1);
+            if (std::exchange(reported, elapsed / kSecond) != elapsed / kSecond) {
+              node::write_text(stderr, "searching key " + key + ": " + std::to_string(steps) +
+                                           " steps, " + seconds_text(elapsed) + " of " +
+                                           seconds_text(limit) + '\n');
+            }
+            return elapsed < limit;
+          }};
+}
+
+Judged judge_linearizable(const History& history, const LinearizableOptions& search) {
+  // One hard key must not use up the time of the others.
+  LinearizableResult result = check_linearizable(history, {.continues = search.continues});
+  const bool is_hard = result.verdict == Verdict::kUnknown;
+  if (is_hard) result = check_linearizable(history, search);
   Judged judged{.verdict = result.verdict};
   if (result.verdict == Verdict::kYes) return judged;
   if (result.verdict == Verdict::kUnknown) {
-    judged.why = "the search limit was reached for key " + result.key;
+    judged.why = "the search limit was reached for key " + result.key + "; raise --time-limit";
     return judged;
   }
   for (const Operation& op : history) {
     if (op.key == result.key) judged.guilty.push_back(op);
   }
   judged.why = "no linearization exists for these operations on " + result.key + ':';
-  if (judged.guilty.size() <= kShrunkMost) {
+  if (!result.impossible_read.empty()) {
+    judged.guilty = std::move(result.impossible_read);
+  } else if (!is_hard && judged.guilty.size() <= kShrunkMost) {
     judged.guilty = smallest_nonlinearizable(std::move(judged.guilty));
   }
   return judged;
@@ -88,6 +113,12 @@ Judged judge_causal(const History& history) {
 }
 
 Judged judge_revisions(const History& history) {
+  const auto in_one_transaction = [](const Operation& a, const Operation& b) {
+    return !a.wrote.empty() && a.wrote == b.wrote && a.client == b.client && a.start == b.start;
+  };
+  if (std::ranges::adjacent_find(history, in_one_transaction) != history.end()) {
+    return {.verdict = Verdict::kUnknown, .why = "the history has transactions; use --for=level"};
+  }
   RevisionsResult result = check_revisions(history);
   if (result.why.empty() && result.operations == 0) {
     return {.verdict = Verdict::kUnknown, .why = "no operation has a revision field"};
@@ -97,16 +128,8 @@ Judged judge_revisions(const History& history) {
           .why = std::move(result.why)};
 }
 
-struct Promise {
-  std::string_view name;
-  Judged (*judge)(const History& history);
-  bool of_registers;
-};
-constexpr Promise kPromises[] = {{"linearizable", judge_linearizable, true},
-                                 {"revisions", judge_revisions, true},
-                                 {"causal", judge_causal, true},
-                                 {"convergence", judge_convergence, false},
-                                 {"accounts", judge_accounts, false}};
+constexpr std::string_view kProperties[] = {"linearizable", "level",       "revisions",
+                                            "causal",       "convergence", "accounts"};
 
 // Rejects a history that breaks an assumption of the checker, which would give a wrong verdict.
 Status check_assumptions(const HistoryFile& file, std::string_view property) {
@@ -138,6 +161,45 @@ Status check_assumptions(const HistoryFile& file, std::string_view property) {
     }
   }
   return {};
+}
+
+Result<Judged> judge_property(const HistoryFile& file, std::string_view property,
+                              const LinearizableOptions& search) {
+  const History& all = file.operations;
+  const std::optional<ComparedLevel> level = parse_level(file.level);
+  if (property == "level") {
+    if (!level) return fail(ErrorCode::kInvalid, "--for=level requires the field \"level\"");
+    Judged judged = judge_guarantee(*level, all, search);
+    judged.why =
+        file.level + ": " + guarantee_name(*level) + (judged.why.empty() ? "" : "\n") + judged.why;
+    return judged;
+  }
+  const auto any = [&](const auto& test) { return std::ranges::any_of(all, test); };
+  const bool has_positions = any([](const Operation& op) { return !op.seen.empty(); });
+  if (has_positions && property == "causal") return judge_guarantee(ComparedLevel::kApLocal, all);
+  const bool merges =
+      any([](const Operation& op) { return op.counts() || op.kind == OpKind::kInsert; });
+  const bool opaque = any([](const Operation& op) { return op.kind >= OpKind::kQuery; });
+  if (has_positions && property == "linearizable" && (merges || opaque)) {
+    Judged judged = judge_guarantee(ComparedLevel::kCp, all, search);
+    if (judged.verdict != Verdict::kYes || level < ComparedLevel::kApQuorum) return judged;
+    return Judged{.verdict = Verdict::kUnknown,
+                  .why = "no read was stale, but AP writes have no total order; use --for=level"};
+  }
+  if (merges && property != "convergence" && property != "accounts") {
+    return fail(ErrorCode::kInvalid,
+                "it contains counter or set operations; use --for=convergence or accounts");
+  }
+  if (const Status ok = check_assumptions(file, property); !ok) return std::unexpected(ok.error());
+  if (opaque)
+    return Judged{.verdict = Verdict::kUnknown,
+                  .why = "queries and updates have no values; use --for=level"};
+  if (!any(&Operation::acknowledged))
+    return Judged{.verdict = Verdict::kUnknown, .why = "no operation was acknowledged"};
+  if (property == "linearizable") return judge_linearizable(all, search);
+  if (property == "revisions") return judge_revisions(all);
+  if (property == "causal") return judge_causal(all);
+  return property == "convergence" ? judge_convergence(all) : judge_accounts(all);
 }
 
 HistoryFile::Lines source_lines(const HistoryFile& file, const Operation& op) {
@@ -196,12 +258,21 @@ void print_check_result(const HistoryFile& file, const std::string& property, co
 int check_command(const node::Invocation& call, const node::Parsed& flags) {
   const std::string promise = flags.text("for");
   if (flags.words.size() != 1) return call.fail("expected one history file: capstan check FILE");
-  const auto* judge = std::ranges::find(kPromises, promise, &Promise::name);
-  if (judge == std::end(kPromises)) {
+  if (std::ranges::count(kProperties, promise) == 0) {
     return call.fail(
-        flags.invalid("for", "linearizable, revisions, causal, convergence or accounts").sentence);
+        flags.invalid("for", "level, linearizable, revisions, causal, convergence or accounts")
+            .sentence);
   }
-  const std::string path = path_arguments(flags).front();
+  if (flags.micros("time-limit") <= 0)
+    return call.fail(flags.invalid("time-limit", "a positive duration").sentence);
+  std::string path = path_arguments(flags).front();
+  if (constexpr std::string_view kLog = ".operations.jsonl"; path.ends_with(kLog)) {
+    const std::string requests = path.substr(0, path.size() - kLog.size()) + ".jsonl";
+    if (std::error_code error; std::filesystem::exists(requests, error)) {
+      path = requests;
+      node::write_text(stderr, "checking the requests of these operations in " + path + '\n');
+    }
+  }
   const std::string text = read_all(path);
   if (text.empty()) return call.fail(path + " is empty or cannot be read.");
   const Result<HistoryFile> input = read_history(text);
@@ -212,14 +283,10 @@ int check_command(const node::Invocation& call, const node::Parsed& flags) {
     std::fprintf(stderr, "capstan check: warning: %s: the unknown field \"%s\" is ignored.\n",
                  path.c_str(), field.c_str());
   }
-  const auto merges = [](const Operation& op) { return op.counts() || op.kind == OpKind::kInsert; };
-  if (judge->of_registers && std::ranges::any_of(history, merges))
-    return call.fail(path +
-                     " contains counter or set operations; use --for=convergence or accounts.");
-  if (const Status ok = check_assumptions(*input, promise); !ok) {
-    return call.fail(path + ": " + ok.error().context + '.');
-  }
-  const Judged judged = judge->judge(history);
+  const Result<Judged> result =
+      judge_property(*input, promise, timed_search(flags.micros("time-limit")));
+  if (!result) return call.fail(path + ": " + result.error().context + '.');
+  const Judged& judged = *result;
   print_check_result(*input, promise, judged, flags.on("json"));
   if (flags.has("svg") && !judged.guilty.empty()) {
     const std::string drawing = timeline_svg(judged.guilty, "Failed check: " + promise);
@@ -244,6 +311,7 @@ if it fails. Use - to read standard input.
 
   capstan compare --history
   capstan check out/compare-7.cp.jsonl
+  capstan check out/compare-7.ap.jsonl --for=level
   capstan check out/compare-7.ap.jsonl --for=accounts --svg=why.svg
   capstan check store/latest/history.edn --json
 

@@ -39,6 +39,7 @@ std::string write_reports(const CompareSettings& settings, const OutputFiles& fi
 }
 
 std::string machine_text(const PlanOptions& plan) {
+  if (plan.net == Network::kDeployed) return "deployed cluster";
   return plan.net == Network::kVirtual ? "simulated time" : machine_description();
 }
 
@@ -82,22 +83,33 @@ ComparisonResult record_comparison(const PlanOptions& plan, std::FILE* story) {
 }
 
 // Runs the deployments in turn. `story` and `histories` may be null.
-std::expected<WorkloadReport, RunFailure> record_deployments(const Experiment& experiment,
+std::expected<WorkloadReport, RunFailure> record_deployments(const CompareSettings& settings,
+                                                             const Experiment& experiment,
                                                              std::FILE* story,
                                                              OutputFiles* histories) {
   WorkloadReport report{*experiment.workload, experiment.plan, machine_text(experiment.plan)};
-  for (const Deployment deployment : deployments_of(report.workload)) {
-    const std::string label = deployment_label(deployment);
-    if (story != nullptr) print(story, "running    " + label + '\n');
-    const auto run = run_workload(report.workload, report.plan, deployment);
-    if (!run)
-      return std::unexpected(
-          RunFailure{run.error().interrupted, label + ": " + run.error().message});
-    report.columns.push_back(workload_figures(report.workload, report.plan, *run));
-    if (histories == nullptr) continue;
-    const std::string infix = '.' + deployment_key(deployment);
-    histories->emplace(infix + ".operations.jsonl", operations_jsonl(*run));
-    if (!run->history.empty()) histories->emplace(infix + ".jsonl", to_jsonl(run->history));
+  for (const Deployment& deployment : settings.deployments) {
+    if (story != nullptr) print(story, "running    " + deployment.label() + '\n');
+    WorkloadFigures& column = report.columns.emplace_back();
+    PlanOptions plan = report.plan;
+    for (std::uint32_t i = 0; i < (settings.sweep ? 1 : settings.seeds); ++i, ++plan.seed) {
+      auto run = run_workload(report.workload, plan, deployment, settings.deployed);
+      if (!run && !run.error().interrupted)
+        run.error().message.insert(0, deployment.label() + ": ");
+      if (!run) return std::unexpected(run.error());
+      column.add(report.workload, plan, *run);
+      if (histories == nullptr) continue;
+      const std::string infix =
+          '.' + deployment.key() + (i == 0 ? "" : ".seed" + std::to_string(plan.seed));
+      histories->emplace(infix + ".operations.jsonl", operations_jsonl(*run));
+      histories->emplace(infix + ".jsonl", to_jsonl(run->history, to_text(deployment.level)));
+    }
+    const auto name = &InvariantResult::dataset;
+    if (!std::ranges::equal(column.invariants, report.columns.front().invariants, {}, name, name)) {
+      return std::unexpected(RunFailure{
+          .message = report.workload.script_path + ": every level must have the same invariants",
+          .is_usage_error = true});
+    }
   }
   if (!report.workload.faults.empty() &&
       std::ranges::none_of(report.columns, &WorkloadFigures::shows_fault)) {
@@ -133,7 +145,8 @@ CompareAttempt compare_builtin_load(const CompareSettings& settings, std::FILE* 
   for (const ModeRun* run : {&record->cp, &record->ap}) {
     History history = run->history;
     add_last_reads(history, run->finals);
-    output.files[run == &record->cp ? ".cp.jsonl" : ".ap.jsonl"] = to_jsonl(history);
+    output.files[run == &record->cp ? ".cp.jsonl" : ".ap.jsonl"] = to_jsonl(
+        history, to_text(run->mode == Mode::kCp ? ComparedLevel::kCp : ComparedLevel::kApLocal));
   }
   return output;
 }
@@ -147,7 +160,8 @@ CompareAttempt compare_workload(const CompareSettings& settings, std::FILE* stor
   if (!workload->description.empty()) lines.insert(lines.begin(), workload->description);
   for (const std::string& line : lines) print(story, "           " + line + '\n');
   OutputFiles files;
-  const auto report = record_deployments(experiment, story, settings.history ? &files : nullptr);
+  const auto report =
+      record_deployments(settings, experiment, story, settings.history ? &files : nullptr);
   if (!report) return std::unexpected(report.error());
   files[".json"] = workload_json(*report);
   files[".html"] = workload_html(*report);
@@ -166,7 +180,7 @@ CompareAttempt compare_sweep(const CompareSettings& settings, std::FILE* story) 
       print(story, "running    " + std::string(sweep.axis.name) + '=' + sweep.value_text(point) +
                        ", seed " + std::to_string(experiment.plan.seed) + '\n');
       if (experiment.workload) {
-        const auto report = record_deployments(experiment, nullptr, nullptr);
+        const auto report = record_deployments(settings, experiment, nullptr, nullptr);
         if (!report) return std::unexpected(report.error());
         results.add(point, *report);
       } else {
@@ -196,9 +210,14 @@ int compare_command(const node::Invocation& call, const node::Parsed& flags) {
                                 : first.workload ? compare_workload(*settings, story)
                                                  : compare_builtin_load(*settings, story);
   if (!output && output.error().interrupted) {
-    print(stderr, "interrupted; all nodes were stopped\n");
+    const std::string& left = output.error().message;
+    print(stderr, first.plan.net != Network::kDeployed
+                      ? "interrupted; all nodes were stopped\n"
+                      : "interrupted; " +
+                            (left.empty() ? "the temporary keyspace was removed" : left) + '\n');
     return node::kExitInterrupted;
   }
+  if (!output && output.error().is_usage_error) return call.fail(output.error().message);
   if (!output) return call.fail("could not run: " + output.error().message, node::kExitUnknown);
   const std::string failure = write_reports(*settings, output->files);
   if (settings->json) {
@@ -229,11 +248,13 @@ HTML and JSON reports.
   capstan compare --nodes 5 --cut n1,n2/n3,n4/n5
   capstan compare --scenario kill --type counter
   capstan compare --net virtual --seed 8 --json
-  capstan compare --workload examples/bank.toml
+  capstan compare --workload cart --levels all
+  capstan compare --workload app.lua --endpoints a,b,c --scenario none
   capstan compare --workload ycsb-a --scenario none --rtt 80ms
   capstan compare --scenario none --sweep rtt=0ms,40ms,80ms
 
-The package installs the example workloads in /usr/share/capstan/examples.
+The examples are cart, seats, rate-limiter, transfers, bank, inventory and
+social-feed. They are in share/capstan/examples under the installation prefix.
 
 Exit code: 0 all checks passed, 1 a check failed, 5 undecided.
 )"};

@@ -4,6 +4,7 @@
 #include <cctype>
 #include <cmath>
 
+#include "lab/commands/compare_endpoints.h"
 #include "lab/run/user_input.h"
 
 namespace capstan::lab {
@@ -16,7 +17,18 @@ constexpr Option kCompareOptions[] = {
     {"seed", OptionKind::kNumber, "N", "7", "", "random seed of the workload"},
     {"quick", OptionKind::kSwitch, "", "", "", "run for about 6 s instead of 20 s"},
     {"workload", OptionKind::kText, "NAME|FILE", "", "",
-     "ycsb-a to ycsb-f, or a TOML workload file; other flags override it"},
+     "ycsb-a to ycsb-f, an example such as cart, a TOML file or a Lua script; other flags override "
+     "it"},
+    {"levels", OptionKind::kText, "all|LIST", "", "",
+     "run cp, cp-local, ap-quorum, ap-session or ap-local, and name the fastest that keeps the "
+     "invariants; --net defaults to virtual",
+     "", false, node::kAnyCase},
+    {"routing", OptionKind::kText, "failover|pinned|balanced", "failover", "",
+     "how the clients of a workload choose a node"},
+    {"reach", OptionKind::kText, "side|all", "side", "",
+     "nodes that these clients reach during a partition"},
+    {"deadline", OptionKind::kDuration, "TIME", "", "s",
+     "how long they retry an operation (default: 1s and four round trips)"},
     {"duration", OptionKind::kDuration, "TIME", "", "s",
      "length of the load (default: 14s); faults move in proportion"},
     {"rtt", OptionKind::kDuration, "TIME", "", "ms", "round-trip time between nodes, up to 500ms"},
@@ -24,7 +36,8 @@ constexpr Option kCompareOptions[] = {
      "vary rtt, partition (its length), skew or nodes and plot the results; --net defaults to "
      "virtual",
      "", false, node::kAnyCase},
-    {"seeds", OptionKind::kNumber, "N", "3", "", "seeds per value of --sweep"},
+    {"seeds", OptionKind::kNumber, "N", "3", "",
+     "seeds per value of --sweep, or per level; --levels in real time defaults to 1"},
     {"rate", OptionKind::kNumber, "N", "200", "",
      "writes per second per node, with twice as many reads; with --workload, operations per second "
      "per node"},
@@ -51,6 +64,22 @@ constexpr Option kCompareOptions[] = {
     {"zipf", OptionKind::kSwitch, "", "", "", "use a Zipfian key distribution"},
     {"durability", OptionKind::kText, "sync|interval|none", "sync", "",
      "WAL sync policy of both clusters"},
+    {"endpoints", OptionKind::kText, "HOST:PORT,...", "", "",
+     "run in temporary keyspaces on the cluster with these members"},
+    {"lab", OptionKind::kSwitch, "", "", "",
+     "have the endpoints inject the faults; they need serve --lab"},
+    {"lab-token", OptionKind::kText, "TOKEN", "", "", "token for --lab"},
+    {"fault-command", OptionKind::kText, "COMMAND", "", "",
+     "shell command that starts $FAULT_KIND on the members $FAULT_NODES"},
+    {"heal-command", OptionKind::kText, "COMMAND", "", "", "shell command that ends that fault"},
+    {"user", OptionKind::kText, "NAME[:PASSWORD]", "", "",
+     "log in at the endpoints; needs the root role"},
+    {"password", OptionKind::kText, "PASSWORD", "", "", "password for --user"},
+    {"cacert", OptionKind::kText, "FILE", "", "", "CA certificates in PEM (default: system CAs)"},
+    {"cert", OptionKind::kText, "FILE", "", "", "TLS client certificate"},
+    {"key", OptionKind::kText, "FILE", "", "", "private key for --cert"},
+    {"insecure-skip-tls-verify", OptionKind::kSwitch, "", "", "",
+     "do not verify server certificates (insecure)"},
     {"out", OptionKind::kText, "DIR", "out", "",
      "directory for compare-SEED[-SCENARIO].json and .html"},
     {"history", OptionKind::kSwitch, "", "", "",
@@ -96,7 +125,7 @@ FlagError read_plan_flags(const node::Parsed& flags, PlanOptions& plan) {
     return flags.invalid("duration", "1s to 1h");
   if (!take_word(kDurabilityWords, flags.text("durability"), plan.durability))
     return flags.invalid("durability", "sync, interval or none");
-  if (!take_word(kNetworks, flags.text("net"), plan.net))
+  if (!take_word(std::span(kNetworks).first(3), flags.text("net"), plan.net))
     return flags.invalid("net", "loopback, netns or virtual");
   if (!take_word(kValueTypes, flags.text("type"), plan.type))
     return flags.invalid("type", "register, counter, float, set, list, siblings or bounded");
@@ -109,7 +138,10 @@ FlagError read_plan_flags(const node::Parsed& flags, PlanOptions& plan) {
   plan.zipf = flags.on("zipf");
   plan.mixed = flags.on("mixed");
   if (flags.has("rtt")) plan.links.rtt = flags.micros("rtt");
-  if (flags.has("sweep") && !flags.has("net") && !plan.mixed && !plan.against_etcd)
+  if (time_outside("deadline", kDeadlineMin, kDeadlineMax))
+    return flags.invalid("deadline", "10ms to 60s");
+  if ((flags.has("sweep") || flags.has("levels")) && !flags.has("net") && !plan.mixed &&
+      !plan.against_etcd)
     plan.net = Network::kVirtual;
   return std::nullopt;
 }
@@ -121,6 +153,9 @@ FlagError check_exclusive_flags(const node::Parsed& flags) {
       {"workload", "type"},
       {"workload", "mixed"},
       {"workload", "against"},
+      {"levels", "mixed"},
+      {"levels", "against"},
+      {"routing=pinned", "reach"},
       {"against", "rtt"},
       {"against", "sweep=rtt"},
       {"sweep", "history"},
@@ -142,7 +177,8 @@ FlagError check_exclusive_flags(const node::Parsed& flags) {
       return flag_conflict(flags, "--" + std::string(one) + " cannot be combined with --" +
                                       std::string(other) + '.');
   }
-  if (given("seeds") && !given("sweep")) return flag_conflict(flags, "--seeds requires --sweep.");
+  if (given("seeds") && !given("sweep") && !given("levels"))
+    return flag_conflict(flags, "--seeds requires --sweep or --levels.");
   if (given("scenario=2|2|1") && given("nodes") && flags.number("nodes") != 5)
     return flag_conflict(flags, "--scenario=2|2|1 requires --nodes=5.");
   return std::nullopt;
@@ -161,6 +197,11 @@ FlagError read_fault_flags(const node::Parsed& flags, PlanOptions& plan) {
   if (known != std::end(kScenarios)) {
     plan.fault = known->fault;
     plan.leader = plan.sides[known->leader_side].front();
+    plan.needs_leader = name.ends_with("leader") || known->leader_side != 0;
+    // --cut can list the majority first.
+    if (const auto majority = majority_side(plan.sides); majority && plan.fault == Fault::kCut) {
+      plan.leader = (known->leader_side == 0 ? cut_off(plan.sides) : plan.sides[*majority]).front();
+    }
   } else if (name == "2|2|1") {
     plan.nodes = 5;
     plan.sides = {{0, 1}, {2, 3}, {4}};
@@ -249,14 +290,61 @@ void merge_workload(const node::Parsed& flags, Workload workload, Experiment& ex
   experiment.workload = std::move(workload);
 }
 
+// The default load as a workload: two reads per write.
+Result<Workload> default_workload(const PlanOptions& plan) {
+  using enum WorkloadAction;
+  constexpr WorkloadAction kWrites[] = {kUpdate, kIncrement, kAdd, kUpdate, kDecrement};
+  if (std::to_underlying(plan.type) >= std::size(kWrites))
+    return fail(ErrorCode::kInvalid,
+                "--levels and --endpoints require a Lua workload for lists and floats.");
+  Dataset data{.type = plan.type, .keys = plan.keys, .initial = initial_stock(plan)};
+  data.mix[std::to_underlying(kRead)] = 2;
+  data.mix[std::to_underlying(kWrites[std::to_underlying(plan.type)])] = 1;
+  return Workload{.name = "default",
+                  .data = {data},
+                  .preset = true,
+                  .has_crdt_variant = plan.type != ValueType::kRegister};
+}
+
+FlagError read_workload_flags(const node::Parsed& flags, Experiment& base,
+                              CompareSettings& settings) {
+  if (!flags.has("workload") && !flags.has("levels") && !has_endpoints(flags)) {
+    for (const std::string name : {"routing", "reach", "deadline"}) {
+      if (flags.has(name))
+        return flag_conflict(flags, "--" + name + " requires --workload or --levels.");
+    }
+    return std::nullopt;
+  }
+  Result<Workload> workload =
+      flags.has("workload") ? load_workload(flags.text("workload")) : default_workload(base.plan);
+  if (!workload) return node::UsageError{workload.error().context};
+  if (!workload->script.empty() &&
+      (flags.has("keys") || flags.has("zipf") || flags.text("sweep").starts_with("skew"))) {
+    return flag_conflict(
+        flags, "a script chooses its own keys, so --keys, --zipf and --sweep=skew do not apply.");
+  }
+  ClientPolicy& client = workload->client;
+  if (flags.has("routing") && !take_word(kRoutings, flags.text("routing"), client.routing))
+    return flags.invalid("routing", "failover, pinned or balanced");
+  if (flags.has("reach") && !take_word(kReaches, flags.text("reach"), client.reach))
+    return flags.invalid("reach", "side or all");
+  if (flags.has("deadline")) client.deadline = flags.micros("deadline");
+  const auto deployments = flags.has("levels") ? deployments_of(*workload, flags.text("levels"))
+                                               : deployments_of(*workload);
+  if (!deployments) return flags.invalid("levels", deployments.error());
+  settings.deployments = *deployments;
+  merge_workload(flags, *std::move(workload), base);
+  if (!flags.has("workload")) *base.workload->rate *= 3;  // --rate counts only its writes
+  return std::nullopt;
+}
+
 FlagError plan_timeline(const node::Parsed& flags, Experiment& experiment) {
   PlanOptions& plan = experiment.plan;
   if (auto& workload = experiment.workload) {
     if (plan.fault == Fault::kNone) {
       workload->faults.clear();
     } else if (flags.has("scenario") || flags.has("cut") || workload->preset) {
-      workload->faults = {
-          {plan.cut_at, plan.heal_at, plan.fault, cut_text(plan.sides), "--scenario"}};
+      workload->faults = planned_faults(plan);
     } else if (!workload->duration && flags.has("duration")) {
       plan.load_end = flags.micros("duration");  // there is no duration to scale the faults from
     }
@@ -320,6 +408,7 @@ FlagError complete_experiment(const node::Parsed& flags, const std::optional<Swe
   if (sweep || experiment.workload || plan.against_etcd || plan.fault == Fault::kNone ||
       flags.has("rtt"))
     plan.leader = plan.leader.value_or(0);
+  if (plan.net == Network::kDeployed && !plan.needs_leader) plan.leader.reset();
   if (experiment.workload) {
     if (const Status fits = check_workload_size(*experiment.workload, plan); !fits)
       return node::UsageError{fits.error().context};
@@ -342,7 +431,7 @@ std::string quoted_for_shell(const std::string& word) {
   return text + '\'';
 }
 
-// Includes the settings from the environment. Omits the flags that only select output.
+// Includes the settings from the environment. Omits secrets and the flags that select output.
 std::string command_from_flags(const node::Parsed& flags) {
   std::string command = "capstan compare";
   for (const Option& option : kCompareOptions) {
@@ -350,8 +439,13 @@ std::string command_from_flags(const node::Parsed& flags) {
     if (name == "out" || name == "json" || name == "history" ||
         (!flags.has(name) && name != "seed"))
       continue;
+    if (is_endpoint_flag(name) &&
+        (flags.source(name) != node::Source::kFlag || name == "password" || name == "lab-token"))
+      continue;
     command += " --" + name;
-    if (option.kind != OptionKind::kSwitch) {
+    if (name == "user") {
+      command += ' ' + quoted_for_shell(flags.text(name).substr(0, flags.text(name).find(':')));
+    } else if (option.kind != OptionKind::kSwitch) {
       command += ' ' + quoted_for_shell(flags.text(name));
     } else if (!flags.on(name)) {
       command += "=false";
@@ -374,6 +468,7 @@ std::string output_name(const node::Parsed& flags, const CompareSettings& settin
   if (flags.has("rtt")) name += "-rtt" + flag_duration(plan.links.rtt);
   if (flags.on("zipf")) name += "-zipf";
   if (plan.durability != Durability::kSync) name += "-durability-" + flags.text("durability");
+  if (flags.has("levels")) name += "-levels";
   if (plan.mixed) name += "-mixed";
   if (plan.against_etcd) name += "-etcd";
   if (settings.sweep) name += "-sweep-" + std::string(settings.sweep->axis.name);
@@ -392,22 +487,32 @@ node::Checked<CompareSettings> compare_settings(const node::Parsed& flags) {
   if (const auto error = read_plan_flags(flags, base.plan)) return std::unexpected(*error);
   if (const auto error = check_exclusive_flags(flags)) return std::unexpected(*error);
   base.plan.command = command_from_flags(flags);
-  if (flags.has("workload")) {
-    Result<Workload> workload = load_workload(flags.text("workload"));
-    if (!workload) return node::wrong(workload.error().context);
-    merge_workload(flags, *std::move(workload), base);
+  const auto deployed = deployed_options(flags);
+  if (!deployed) return std::unexpected(deployed.error());
+  if (has_endpoints(flags)) {
+    base.plan.net = Network::kDeployed;
+    base.plan.nodes = static_cast<std::uint32_t>(deployed->endpoints.size());
   }
-  CompareSettings settings{
-      .out = flags.text("out"), .json = flags.on("json"), .history = flags.on("history")};
+  CompareSettings settings{.deployed = *deployed,
+                           .out = flags.text("out"),
+                           .json = flags.on("json"),
+                           .history = flags.on("history")};
+  if (const auto error = read_workload_flags(flags, base, settings)) return std::unexpected(*error);
   if (flags.has("sweep")) {
     auto sweep = parse_sweep(flags.text("sweep"));
     if (!sweep) return std::unexpected(flags.invalid("sweep", sweep.error()));
     settings.sweep = *std::move(sweep);
+  }
+  if (settings.sweep || flags.has("seeds") ||
+      (flags.has("levels") && base.plan.net == Network::kVirtual)) {
     settings.seeds = static_cast<std::uint32_t>(flags.number("seeds"));
   }
   for (const double value : settings.sweep ? settings.sweep->values : std::vector{0.0}) {
     Experiment& experiment = settings.experiments.emplace_back(base);
     if (const auto error = complete_experiment(flags, settings.sweep, value, experiment))
+      return std::unexpected(*error);
+    if (!has_endpoints(flags)) continue;
+    if (const auto error = check_deployable(*deployed, *experiment.workload, experiment.plan))
       return std::unexpected(*error);
   }
   settings.stem = settings.out + '/' + output_name(flags, settings);

@@ -9,6 +9,7 @@
 
 #include "lab/report/sweep.h"
 #include "lab/run/workload.h"
+#include "lab/run/workload_run.h"
 #include "node/config/options.h"
 
 namespace capstan::lab {
@@ -21,6 +22,8 @@ struct Experiment {
 struct CompareSettings {
   std::vector<Experiment> experiments = {};  // one, or one per value of the sweep
   std::optional<Sweep> sweep = {};
+  std::vector<Deployment> deployments = {};  // of a workload
+  DeployedOptions deployed = {};
   std::uint32_t seeds = 1;
   std::string out = {};
   std::string stem = {};        // the path of the output files, without an extension

@@ -19,114 +19,58 @@
 namespace capstan::lab {
 namespace {
 
-constexpr Micros kStartPatience = 20 * kSecond;
-constexpr Micros kProbeBeforeHeal = 150 * kMillisecond;
-
-// What both clusters are put through, whatever runs them and keeps the time.
+// The built-in workload on two clusters at the same time.
 class Comparison {
  public:
   Comparison(const ComparisonOptions& options, Nodes& cp, Nodes& ap)
-      : options_(options), plan_(plan_load(options.plan)), started_(cp.now()) {
-    record_.plan = options.plan;
-    record_.version = std::string(node::kVersion);
-    for (Nodes* nodes : {&cp, &ap}) {
-      ModeRun& run = nodes == &cp ? record_.cp : record_.ap;
-      arenas_[nodes == &cp ? 0 : 1] = std::make_unique<Arena>(
-          *nodes, run, options.plan, [this](Event event) { say(std::move(event)); });
-      run.mode = nodes->mode();
-      run.round_trip = options.plan.links.longest();
-      if (options.plan.fault == Fault::kNone) run.cut_at = run.heal_at = options.plan.load_end;
-    }
-  }
+      : options_(options),
+        load_(plan_load(options.plan)),
+        record_{.plan = options.plan, .version = std::string(node::kVersion)},
+        cp_(*this, cp, record_.cp),
+        ap_(*this, ap, record_.ap) {}
 
   // Called every millisecond; false once it is over.
-  bool tick();
-  bool has_begun() const { return origin_ >= 0; }
-  ComparisonResult take();
+  bool tick() { return ExperimentDriver::tick({&cp_.driver, &ap_.driver}); }
+  bool has_begun() const { return cp_.driver.has_started(); }
+
+  ComparisonResult take() {
+    for (const System* one : {&cp_, &ap_}) {
+      if (const auto& failure = one->driver.failure()) {
+        return std::unexpected(
+            RunFailure{.message = record_.name_of(one->run) + ": " + failure->message});
+      }
+    }
+    for (System* one : {&cp_, &ap_}) {
+      one->arena.close_books();
+      std::ranges::copy(one->driver.problems(), std::back_inserter(one->run.problems));
+    }
+    // One window for both: from the moment the last node of either confirmed the cut.
+    record_.cp.cut_at = record_.ap.cut_at = std::max(record_.cp.cut_at, record_.ap.cut_at);
+    return std::move(record_);
+  }
 
  private:
-  void begin_when_ready(Micros clock);
-  void drive(Micros now);
+  struct System {
+    System(Comparison& of, Nodes& nodes, ModeRun& into)
+        : run(into),
+          arena(nodes, into, of.options_.plan, of.load_, std::bind_front(&Comparison::say, &of),
+                &into == &of.record_.cp),
+          driver(nodes, arena, of.options_.plan, planned_faults(of.options_.plan)) {}
+    ModeRun& run;
+    Arena arena;
+    ExperimentDriver driver;
+  };
+
   void say(Event event) {
     if (options_.on_event) options_.on_event(event);
     record_.events.push_back(std::move(event));
   }
 
   const ComparisonOptions& options_;
-  std::vector<PlannedOperation> plan_;
-  std::size_t next_ = 0;
+  std::vector<PlannedOperation> load_;
   RunRecord record_;
-  std::string failure_;
-  std::array<std::unique_ptr<Arena>, 2> arenas_;
-  Micros started_, origin_ = -1;
-  bool cut_ = false, probed_ = false, healed_ = false, load_ended_ = false;
-  bool finished_ = false;
+  System cp_, ap_;
 };
-
-bool Comparison::tick() {
-  const Micros clock = arenas_[0]->nodes().now();
-  if (finished_ || !failure_.empty()) return false;
-  has_begun() ? drive(clock - origin_) : begin_when_ready(clock);
-  return !finished_ && failure_.empty();
-}
-
-void Comparison::begin_when_ready(Micros clock) {
-  for (const auto& arena : arenas_) {
-    if (std::string trouble = arena->nodes().trouble(); !trouble.empty()) {
-      failure_ = std::string(arena->nodes().label()) + " node " + trouble;
-      return;
-    }
-    arena->ask_ready();
-  }
-  if (std::ranges::all_of(arenas_, [](const auto& arena) { return arena->is_ready(); })) {
-    origin_ = clock;
-    for (const auto& arena : arenas_) arena->begin_load(origin_);
-    const PlanOptions& plan = options_.plan;
-    say({0, "load:",
-         std::to_string(plan.writes_per_second) + " writes/s and " +
-             std::to_string(2 * plan.writes_per_second) + " reads/s per node, " +
-             std::to_string(plan.keys) + " keys"});
-  } else if (clock - started_ > kStartPatience) {
-    failure_ =
-        "the nodes were not all ready within " + std::to_string(kStartPatience / kSecond) + " s";
-  }
-}
-
-void Comparison::drive(Micros now) {
-  const PlanOptions& plan = options_.plan;
-  for (; next_ < plan_.size() && plan_[next_].at <= now; ++next_) {
-    for (const auto& arena : arenas_) arena->begin(plan_[next_]);
-  }
-  const bool has_fault = plan.fault != Fault::kNone;
-  if (has_fault && !cut_ && now >= plan.cut_at) {
-    cut_ = true;
-    say({now, plan.fault == Fault::kCut ? "CUT" : "FAULT", fault_text(plan.fault, plan.sides)});
-    for (const auto& arena : arenas_) arena->cut(now, 2 * (plan.heal_at - plan.cut_at) + kSecond);
-  }
-  if (has_fault && !probed_ && now >= plan.heal_at - kProbeBeforeHeal) {
-    probed_ = true;
-    for (const auto& arena : arenas_) arena->probe_two_values(now);
-  }
-  if (has_fault && !healed_ && now >= plan.heal_at) {
-    healed_ = true;
-    say({now, "HEAL", ""});
-    for (const auto& arena : arenas_) arena->heal(now);
-  }
-  if (!load_ended_ && next_ == plan_.size() && (healed_ || !has_fault)) {
-    load_ended_ = true;
-    for (const auto& arena : arenas_) arena->end_load(now);
-  }
-  for (const auto& arena : arenas_) arena->watch(now);
-  finished_ = std::ranges::all_of(arenas_, &Arena::finished);
-}
-
-ComparisonResult Comparison::take() {
-  if (!failure_.empty()) return std::unexpected(RunFailure{.message = failure_});
-  for (const auto& arena : arenas_) arena->close_books();
-  // One window for both: from the moment the last node of either confirmed the cut.
-  record_.cp.cut_at = record_.ap.cut_at = std::max(record_.cp.cut_at, record_.ap.cut_at);
-  return std::move(record_);
-}
 
 // Looks at the dashboard all the time, at the last node, which no fault concerns.
 class Viewer {

@@ -105,6 +105,7 @@ class Record {
 };
 
 int grade(const std::vector<std::string>& files) {
+  constexpr std::size_t kRequiredLessons = 10;  // a file from release 0.2.0 has no more
   bool all_whole = true;
   std::size_t width = 0;
   for (const std::string& file : files) width = std::max(width, file.size());
@@ -121,6 +122,7 @@ int grade(const std::vector<std::string>& files) {
     for (std::size_t i = 0; i < lessons().size(); ++i) {
       const Record::Result result = record->of(i);
       line += record->whole(i) ? "  " + std::to_string(i + 1) : result.done > 0 ? "  -" : "  .";
+      if (i < kRequiredLessons) all_whole = all_whole && record->whole(i);
       done += result.done;
       shown += result.shown;
       steps += lessons()[i].steps.size();
@@ -128,7 +130,6 @@ int grade(const std::vector<std::string>& files) {
     line += "   " + std::to_string(done) + " of " + std::to_string(steps) + " steps";
     if (shown > 0) line += ", " + std::to_string(shown) + " using show";
     say(line + '\n');
-    all_whole = all_whole && done == steps;
   }
   return all_whole ? node::kExitDone : node::kExitNo;
 }
@@ -266,17 +267,19 @@ Progress file to submit: )" +
 
 extern const node::Subcommand kLearnCommand = {.name = "learn",
                                                .group = "Start",
-                                               .summary = "study the CAP theorem in ten lessons",
+                                               .summary = "study the CAP theorem in 11 lessons",
                                                .options = kLearnOptions,
                                                .run = learn_command,
                                                .help = R"(capstan learn [N] [FLAGS]
 
-Teaches the CAP theorem in ten short lessons on local clusters. Resumes from
+Teaches the CAP theorem in 11 short lessons on local clusters. Resumes from
 the progress file, or starts at lesson N. The prompt accepts every capstan
 command; show completes the current step for you.
 
   capstan learn 3
   capstan learn --grade submissions/*.json
+
+--grade exits with 0 if lessons 1 to 10 are complete.
 )"};
 
 }  // namespace capstan::lab

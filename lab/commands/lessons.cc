@@ -35,6 +35,9 @@ bool heals(const Did& did) { return is(did, "lab") && has(did, "heal"); }
 bool times_put(const Did& did, Mode mode) {
   return is(did, "put") && did.mode == mode && (has(did, "--verbose") || has(did, "-v"));
 }
+bool at_quorum(const Did& did) {
+  return has_keyword(did, "--consistency=quorum") || has_keyword(did, "quorum");
+}
 bool says_cp(const Did& did) { return is(did, "cp"); }
 bool says_ap(const Did& did) { return is(did, "ap"); }
 
@@ -268,6 +271,34 @@ after half a round trip, so their reads are stale for 40 ms.)"},
 and stale reads against the round-trip time, run:
 capstan compare --scenario none --sweep rtt)",
             "Compare the two timings, and try again."},
+       }},
+      {"Quorums: between CP and AP",
+       R"(An AP request can wait for a majority of the replicas, which is a quorum. Any
+two majorities share a node. Here n1 is isolated, and you use the AP cluster.)",
+       {"use ap", "put seat free --consistency=all", "lab cut n1 / n2,n3 --for 1h"},
+       {
+           {"Book a seat with a quorum write on n2.", "put seat ada --consistency=quorum --node n2",
+            [](const Did& did) { return is(did, Mode::kAp, "put", "n2") && at_quorum(did); },
+            "n2 and n3 hold the write, so it survives the loss of either disk."},
+           {"Read the seat on n1 at the default level.", "get seat --node n1",
+            [](const Did& did) { return is(did, Mode::kAp, "get", "n1") && !at_quorum(did); },
+            "The read is stale. A quorum write alone does not prevent that."},
+           {"Read it on n1 with a quorum.", "get seat --consistency=quorum --node n1",
+            [](const Did& did) {
+              return is(did, Mode::kAp, "get", "n1", node::kExitRefused) && at_quorum(did);
+            },
+            "n1 refuses, as in CP mode. A quorum gives up availability on the minority side.",
+            kHealed},
+           {"Read it on n3 with a quorum.", "get seat --consistency=quorum --node n3",
+            [](const Did& did) { return is(did, Mode::kAp, "get", "n3") && at_quorum(did); },
+            "The read quorum overlaps the write quorum, so the read is never stale."},
+           {"Two buyers read a free seat at once, and both book it. Which mode can refuse\none of "
+            "them: CP or AP?",
+            "cp", says_cp,
+            R"(CP. Quorums do not order concurrent writes, so both bookings succeed in AP mode.
+Compare-and-set needs consensus. To count the double bookings, run:
+capstan compare --workload seats --levels all)",
+            "Both quorum reads were up to date, and both writes reach a quorum. Try again."},
        }},
   };
   return kLessons;

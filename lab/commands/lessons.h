@@ -1,4 +1,4 @@
-// The exercise that Capstan grew out of, in ten lessons: what to do, and when it is done. Done is
+// The exercise that Capstan grew out of, in 11 lessons: what to do, and when it is done. Done is
 // judged by what was typed, where, and how it ended (capstan help exit), so a record of that can be
 // judged again.
 #pragma once

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "lab/check/linearizable.h"
-#include "lab/report/svg_chart.h"
+#include "lab/report/markup.h"
 
 namespace capstan::lab {
 namespace {

@@ -8,6 +8,7 @@
 
 #include "lab/check/additions.h"
 #include "lab/check/elements.h"
+#include "lab/check/guarantee.h"
 #include "lab/report/run_warnings.h"
 #include "lab/run/nodes.h"
 
@@ -246,7 +247,8 @@ bool faults_had_effect(const Figures& figures) {
          std::ranges::any_of(figures.ap.faults, delayed_writes);
 }
 
-// The figures that need no checker. `stale` marks the stale reads of the history.
+}  // namespace
+
 ModeFigures client_figures(const ModeRun& run, const PlanOptions& plan,
                            const std::vector<bool>& stale) {
   const History& history = run.history;
@@ -290,13 +292,16 @@ ModeFigures client_figures(const ModeRun& run, const PlanOptions& plan,
   return figures;
 }
 
-}  // namespace
-
 ModeFigures mode_figures(const ModeRun& run, const PlanOptions& plan) {
   CheckedHistory checked = judge(run, plan);
   ModeFigures figures = client_figures(run, plan, checked.stale);
   figures.accounts = std::move(checked.accounts);
   figures.linearizable = std::move(checked.linearizable);
+  if (std::ranges::none_of(run.history, &Operation::acknowledged)) {
+    figures.linearizable.verdict = figures.accounts.verdict = Verdict::kUnknown;
+    figures.linearizable.counterexample = figures.accounts.detail = "no request was served";
+  }
+  if (run.mode == Mode::kAp) figures.causal = judge_guarantee(ComparedLevel::kApLocal, run.history);
   figures.convergence = check_convergence(run.mode, run.finals);
   const auto silent = std::ranges::find(run.finals, false, &FinalState::told);
   if (run.finals.empty() || silent != run.finals.end()) {
@@ -323,6 +328,8 @@ Figures figures_of(const RunRecord& record) {
     all = combine_verdicts(all, mode->convergence.verdict);
     all = combine_verdicts(all, mode->accounts.verdict);
   }
+  // A history that is too large for the causal check is still decided by the other checks.
+  if (figures.ap.causal.verdict == Verdict::kNo) all = Verdict::kNo;
   all = combine_verdicts(all, figures.cut_was_real);
   if (!record.cp.problems.empty() || !record.ap.problems.empty()) {
     all = combine_verdicts(all, Verdict::kUnknown);

@@ -8,6 +8,7 @@
 
 #include "lab/check/accounts.h"
 #include "lab/check/convergence.h"
+#include "lab/check/last_reads.h"
 #include "lab/check/linearizable.h"
 #include "lab/run/latency.h"
 #include "lab/run/run_record.h"
@@ -83,6 +84,7 @@ struct ModeFigures {
   std::int64_t reconcile_bytes = -1;
   Accounts accounts{};
   LinearizableResult linearizable{};  // AP: judged too, but not promised
+  Judged causal{};                    // only for AP mode
   ConvergenceResult convergence{};
 };
 
@@ -96,6 +98,9 @@ struct Figures {
   std::vector<std::string> warnings = {};
 };
 
+// The figures that need no checker. `stale` marks the stale reads of the history.
+ModeFigures client_figures(const ModeRun& run, const PlanOptions& plan,
+                           const std::vector<bool>& stale);
 ModeFigures mode_figures(const ModeRun& run, const PlanOptions& plan);
 Figures figures_of(const RunRecord& record);
 

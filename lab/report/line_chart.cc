@@ -6,7 +6,6 @@
 #include <limits>
 
 #include "lab/report/formatted.h"
-#include "lab/report/svg_chart.h"
 
 namespace capstan::lab {
 namespace {
@@ -184,6 +183,7 @@ class LineChartPainter {
   }
   void fill(std::size_t series, const std::string& path) {
     if (path.empty()) return;
+    if (chart_.series[series].dashed) return stroke(series, path, "1.2", false);  // hollow
     out_ += "<path class=\"fill-" + std::to_string(color(series)) + "\" fill=\"" +
             kSeriesColors[color(series)] + "\" d=\"" + path + "\"/>";
   }
@@ -199,8 +199,13 @@ class LineChartPainter {
         at = left_;
         top_ += 19;
       }
-      stroke(i, 'M' + svg_point(at, top_) + "h27", "2.4", series.dashed);
-      if (series.markers) fill(i, marker(i, svg_point(at + 13.5, top_)));
+      if (series.sign) {
+        out_ += sign_marks(*series.sign, {{at + 24, top_}});
+      } else if (series.points.size() > 1 || !series.markers) {
+        stroke(i, 'M' + svg_point(at, top_) + "h27", "2.4", series.dashed);
+      }
+      if (series.markers)
+        fill(i, marker(i, svg_point(at + (series.points.size() > 1 ? 13.5 : 25), top_)));
       text(at + 34, top_ + 4, "start", series.name);
       at += needed + 18;
     }
@@ -243,6 +248,13 @@ class LineChartPainter {
 
   void draw_series(std::size_t index) {
     const LineSeries& series = chart_.series[index];
+    if (series.sign) {
+      std::vector<std::pair<double, double>> at;
+      at.reserve(series.points.size());
+      for (const LinePoint& point : series.points) at.emplace_back(x(point.x), y(point.y));
+      out_ += sign_marks(*series.sign, at);
+      return;
+    }
     std::string path, bars, markers;
     bool connected = false;
     for (const LinePoint& point : series.points) {
@@ -295,6 +307,16 @@ std::string line_chart_file(const LineChart& chart) {
       "<rect width=\"100%\" height=\"100%\" rx=\"8\" fill=\"#fff\"/><text x=\"16\" y=\"28\" "
       "font-size=\"16\" font-weight=\"bold\" fill=\"#1d2430\">" +
           escaped(chart.title) + "</text>");
+}
+
+void share_y_axis(std::vector<LineChart>& charts) {
+  double top = 1;
+  for (const LineChart& chart : charts) {
+    for (const LineSeries& series : chart.series) {
+      for (const LinePoint& point : series.points) top = std::fmax(top, point.y);
+    }
+  }
+  for (LineChart& chart : charts) chart.y.max = chart.y.max.value_or(1.1 * top);
 }
 
 }  // namespace capstan::lab

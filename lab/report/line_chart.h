@@ -6,6 +6,8 @@
 #include <string>
 #include <vector>
 
+#include "lab/report/markup.h"
+
 namespace capstan::lab {
 
 // Every report draws CP and AP in the same colours. kAuto selects by position in the chart.
@@ -27,6 +29,7 @@ struct LineSeries {
   bool dashed = false;
   bool markers = false;
   std::vector<LinePoint> points = {};  // connected in this order
+  std::optional<Sign> sign = {};  // drawn at each point instead of a line; only for report pages
 };
 
 struct AxisTick {
@@ -68,5 +71,8 @@ std::string line_chart_element(const LineChart& chart, int width);
 
 // A complete .svg file with the title and a white background.
 std::string line_chart_file(const LineChart& chart);
+
+// Gives one maximum to the vertical axes that have none.
+void share_y_axis(std::vector<LineChart>& charts);
 
 }  // namespace capstan::lab

@@ -4,6 +4,7 @@
 #include <span>
 
 #include "lab/report/formatted.h"
+#include "lab/report/markup.h"
 #include "lab/report/replay.h"
 #include "lab/report/report.h"
 #include "lab/report/report_headlines.h"
@@ -11,7 +12,6 @@
 #include "lab/report/report_page.h"
 #include "lab/report/report_plots.h"
 #include "lab/report/scorecard.h"
-#include "lab/report/svg_chart.h"
 
 namespace capstan::lab {
 namespace {
@@ -177,7 +177,7 @@ std::string linearizable_line(const std::string& name, ValueType type, const Mod
   // Without a promise nothing is broken: no colour of alarm.
   std::string out = "<li>" + what + "? <span class=\"yes\">";
   out += verdict_word(result.verdict);
-  out += "</span> <span class=\"faint\">(not required) " + seen + "</span>";
+  out += "</span> <span class=\"faint\">(AP mode does not guarantee it) " + seen + "</span>";
   if (!result.counterexample.empty()) {
     out += "<details><summary>counterexample</summary><pre>" + escaped(result.counterexample) +
            "</pre></details>";
@@ -191,6 +191,10 @@ std::string checks_html(const RunRecord& record, const Figures& figures) {
     const ModeFigures& mode = run == &record.cp ? figures.cp : figures.ap;
     const std::string name = record.name_of(*run);
     const Accounts& accounts = mode.accounts;
+    if (mode.mode == Mode::kAp) {
+      out += check_line(name + ": is the history causally consistent", mode.causal.verdict,
+                        "each client stays on one node", mode.causal.evidence());
+    }
     out += linearizable_line(name, record.plan.type, mode);
     out += check_line(name + ": did the replicas converge", mode.convergence.verdict,
                       std::to_string(run->finals.size()) + " replicas compared, " +

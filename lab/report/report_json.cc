@@ -3,6 +3,7 @@
 
 #include "core/util/version.h"
 #include "lab/report/report.h"
+#include "lab/report/workload_decision.h"
 #include "lab/report/workload_report.h"
 
 namespace capstan::lab {
@@ -36,8 +37,8 @@ Json read_write_json(const ReadWriteLatency& latency) {
   return {{"writes", percentiles_json(latency.writes)}, {"reads", percentiles_json(latency.reads)}};
 }
 
-// Appends the latency and the t-visibility of a PhaseFigures or a WorkloadPhase to `json`.
-Json phase_latency_json(const auto& phase, Json json = {}) {
+// Appends the latency and the t-visibility of a phase to `json`.
+Json phase_latency_json(const PhaseFigures& phase, Json json = {}) {
   json["latency"] = read_write_json(phase.latency);
   for (std::uint32_t node = 0; node < phase.nodes.size(); ++node) {
     json["latency_by_node"][node_name(node)] = read_write_json(phase.nodes[node]);
@@ -145,6 +146,8 @@ Json mode_json(const ModeRun& run, const ModeFigures& f, const Sides& sides) {
       {"all_nodes_equal", check_json(f.convergence.verdict, f.convergence.detail)},
       {"every_acknowledged_write_accounted_for",
        check_json(f.accounts.verdict, f.accounts.detail)}};
+  if (run.mode == Mode::kAp)
+    json["checks"]["causally_consistent"] = check_json(f.causal.verdict, f.causal.evidence());
   json["problems"] = run.problems;
   json["lost_writes"] = lost_json(run, f.accounts);
   Json samples = Json::array();
@@ -167,16 +170,33 @@ Json deployment_json(const WorkloadFigures& f) {
   Json json{{"verdict", to_text(f.verdict)},
             {"invariants", Json::array()},
             {"refusals", f.writes.refusals() + f.reads.refusals()},
-            {"lost_updates", f.lost_updates},
+            {"lost_updates", f.lost.operations},
+            {"level", to_text(f.deployment.level)},
+            {"guarantee",
+             {{"name", guarantee_name(f.deployment.level)}, {"verdict", to_text(f.guarantee)}}},
+            {"unserved", f.unserved()},
+            {"retries", f.retries},
+            {"served_by_another_node", f.served_elsewhere},
+            {"key_reads", f.stale.reads},
+            {"stale_reads", f.stale.stale},
+            {"unsupported", f.unsupported},
             {"writes", completions_json(f.writes)},
             {"reads", completions_json(f.reads)},
-            {"register_reads", f.stale.reads},
-            {"stale_register_reads", f.stale.stale},
+            {"register_reads", f.stale_registers.reads},
+            {"stale_register_reads", f.stale_registers.stale},
             {"faults", Json::array()},
             {"problems", f.problems},
             {"warnings", f.warnings},
             {"healthy", phase_latency_json(f.healthy)}};
   if (!f.faults.empty()) json["faulted"] = phase_latency_json(f.faulted);
+  for (const RunSummary& run : f.runs) {
+    json["runs"].push_back({{"mean_latency_ms", run.latency_ms},
+                            {"unserved", run.unserved},
+                            {"stale_reads", run.stale_reads},
+                            {"lost_updates", run.lost_writes},
+                            {"violations", run.violations},
+                            {"retries", run.retries}});
+  }
   for (const auto& [invariant, dataset, violations] : f.invariants) {
     json["invariants"].push_back(
         {{"name", invariant.name},
@@ -202,7 +222,12 @@ Json workload_plan_json(const Workload& workload, const PlanOptions& plan) {
             {"durability", capstan::to_text(plan.durability)},
             {"duration_us", plan.load_end},
             {"rate", *workload.rate},
-            {"leader", node_name(plan.leader.value_or(0))},
+            {"leader", plan.leader ? node_name(*plan.leader) : ""},
+            {"client",
+             {{"routing", kRoutings[std::to_underlying(workload.client.routing)]},
+              {"reach", kReaches[std::to_underlying(workload.client.reach)]},
+              {"deadline_us", workload.client.deadline_on(plan.links)},
+              {"timeout_us", workload.client.timeout_on(plan.links)}}},
             {"election_timeout_us", plan.links.election_timeout()},
             {"regions", plan.links.regions}};
   for (std::uint32_t from = 0; from < plan.nodes; ++from) {
@@ -268,16 +293,27 @@ std::string workload_json(const WorkloadReport& report) {
             {"version", node::kVersion},
             {"machine", report.machine},
             {"plan", workload_plan_json(report.workload, report.plan)}};
-  for (const WorkloadFigures& f : report.columns)
-    json[deployment_key(f.deployment)] = deployment_json(f);
+  const Decision decision = decide(report);
+  json["seeds"] = report.seeds();
+  json["decision"] = {
+      {"column", decision.choice != nullptr ? Json(decision.choice->deployment.key()) : Json()},
+      {"within_spread", Json::array()},
+      {"text", decision.text},
+      {"commands", decision.commands}};
+  for (const WorkloadFigures* f : decision.ties)
+    json["decision"]["within_spread"].push_back(f->deployment.key());
+  for (const WorkloadFigures& f : report.columns) {
+    json["columns"].push_back(f.deployment.key());
+    json[f.deployment.key()] = deployment_json(f);
+  }
   return json.dump(1, ' ', false, Json::error_handler_t::replace) + '\n';
 }
 
 std::string operations_jsonl(const WorkloadRun& run) {
   std::string text;
   for (const ExecutedOperation& op : run.operations) {
-    Json line{{"op", to_text(op.planned.action)},
-              {"key", op.planned.key},
+    Json line{{"op", op.name},
+              {"key", op.key},
               {"node", node_name(op.node)},
               {"start_us", op.start},
               {"end_us", op.end},
@@ -286,12 +322,15 @@ std::string operations_jsonl(const WorkloadRun& run) {
     if (op.planned.count > 0) line["count"] = op.planned.count;
     if (op.planned.action == WorkloadAction::kScan) line["rows"] = op.rows;
     if (!op.id.empty()) line["id"] = op.id;
-    text += line.dump() + '\n';
+    if (op.retries > 0) line["retries"] = op.retries;
+    if (op.served_by != op.node) line["served_by"] = node_name(op.served_by);
+    if (!op.transcript.empty()) line["transcript"] = op.transcript;
+    text += line.dump(-1, ' ', false, Json::error_handler_t::replace) + '\n';
   }
   for (const auto& [key, content] : run.final_state) {
     Json line{{"op", "final"}, {"key", key}, {"number", content.number}, {"ids", Json::array()}};
     for (const std::string& value : content.values) line["ids"].push_back(write_id_in(value));
-    text += line.dump() + '\n';
+    text += line.dump(-1, ' ', false, Json::error_handler_t::replace) + '\n';
   }
   return text;
 }

@@ -4,7 +4,7 @@
 #include <cctype>
 #include <set>
 
-#include "lab/report/svg_chart.h"
+#include "lab/report/markup.h"
 #include "node/config/options.h"
 #include "node/config/terminal.h"
 #include "web/files.h"

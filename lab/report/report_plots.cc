@@ -2,13 +2,15 @@
 
 #include <algorithm>
 #include <array>
+#include <cmath>
 #include <map>
 #include <vector>
 
 #include "lab/report/formatted.h"
+#include "lab/report/markup.h"
 #include "lab/report/report_overlays.h"
+#include "lab/report/report_page.h"
 #include "lab/report/scorecard.h"
-#include "lab/report/svg_chart.h"
 #include "node/config/terminal.h"
 
 namespace capstan::lab {
@@ -42,53 +44,36 @@ double seconds_shown(const RunRecord& record) {
   return in_seconds(end);
 }
 
-Chart chart_of(const RunRecord& record, const ModeRun& run, const std::string& title,
-               std::string unit) {
+LineChart chart_of(const RunRecord& record, const ModeRun& run, const std::string& title,
+                   std::string unit) {
   return {.title = record.name_of(run) + ": " + title,
-          .summary = "",
-          .unit = std::move(unit),
-          .seconds = seconds_shown(record),
-          .cuts = fault_shading(run, record.plan)};
-}
-
-std::string figure(const std::string& name, const Chart& chart) {
-  return "<figure class=\"card\"><h3>" + name + "</h3>" + svg(chart) + "<figcaption>" +
-         escaped(chart.summary) + "</figcaption></figure>\n";
+          .x = {.label = "Time", .unit = "s", .min = 0, .max = seconds_shown(record)},
+          .y = {.unit = std::move(unit)},
+          .shaded = fault_shading(run, record.plan)};
 }
 
 std::string pair(const RunRecord& record, const Figures& figures,
-                 Chart (*draw)(const RunRecord&, const ModeRun&, const ModeFigures&)) {
-  Chart cp = draw(record, record.cp, figures.cp), ap = draw(record, record.ap, figures.ap);
-  same_scale(cp, ap);
-  return "<div class=\"pair\">" + figure("CP", cp) + figure(record.other(), ap) + "</div>\n";
+                 LineChart (*draw)(const RunRecord&, const ModeRun&, const ModeFigures&)) {
+  std::vector charts{draw(record, record.cp, figures.cp), draw(record, record.ap, figures.ap)};
+  share_y_axis(charts);
+  return chart_grid(charts);
+}
+
+std::vector<LineSeries> series_by_side(const RunRecord& record) {
+  return {{first(record), SeriesColor::kGrey},
+          {names_of(others(record)), SeriesColor::kGreen, true}};
 }
 
 // ---- Lanes --------------------------------------------------------------------------------------
 
-// Where one side ends and the next begins, if the nodes stand in that order.
-std::vector<std::size_t> splits(const Sides& sides) {
-  std::vector<std::size_t> out;
-  std::uint32_t next = 0;
-  for (const Side& side : sides) {
-    if (next > 0) out.push_back(next);
-    for (const std::uint32_t node : side) {
-      if (node != next++) return {};
-    }
-  }
-  return out;
-}
-
 // The worst answer in each slot: one refusal among many accepted writes is worth seeing.
-Chart lanes_chart(const RunRecord& record, const ModeRun& run, const ModeFigures& figures) {
+LineChart lanes_chart(const RunRecord& record, const ModeRun& run, const ModeFigures& figures) {
   constexpr Micros kSlots = 28;
-  Chart chart = chart_of(record, run, "write outcomes by node", "node");
-  for (std::uint32_t node = 0; node < record.plan.nodes; ++node) {
-    chart.lanes.push_back(node_name(node));
-  }
+  LineChart chart = chart_of(record, run, "write outcomes by node", "node");
+  chart.y = node_axis(record.plan.nodes);
   if (has_planned_fault(record)) {
-    chart.splits = splits(record.plan.sides);
     const SideFigures& alone = figures.alone;
-    chart.summary =
+    chart.caption =
         "During the " + std::string(record.plan.fault == Fault::kCut ? "partition, " : "fault, ") +
         listed(record.plan.sides.front()) + " accepted " + part_of(alone.accepted, alone.writes) +
         " writes (" + std::to_string(alone.refused) + " refused, " + std::to_string(alone.unknown) +
@@ -98,25 +83,25 @@ Chart lanes_chart(const RunRecord& record, const ModeRun& run, const ModeFigures
   const Micros slot = std::max<Micros>(run.load_end / kSlots, 1);
   std::map<std::pair<Micros, std::uint32_t>, Sign> worst;
   for (const Operation& op : run.history) {
-    if (!op.is_write() || op.node >= chart.lanes.size() || op.start < 0) continue;
+    if (!op.is_write() || op.node >= record.plan.nodes || op.start < 0) continue;
     // A frozen node acknowledges a write when it resumes, not when the write was sent.
     const Micros at = op.acknowledged() ? op.end : op.start;
     Sign& sign = worst[{std::min(at / slot, kSlots - 1), op.node}];
     sign = std::max(sign, sign_of(op.outcome));
   }
   for (Sign sign : {Sign::kOk, Sign::kLocal, Sign::kRefused, Sign::kUnknown}) {
-    chart.series.push_back({.name = std::string(to_text(sign)), .style = "", .sign = sign});
+    chart.series.push_back({.name = std::string(to_text(sign)), .sign = sign});
   }
   for (const auto& [place, sign] : worst) {
     chart.series[static_cast<std::size_t>(sign)].points.emplace_back(
-        in_seconds(place.first * slot + slot / 2), place.second);
+        in_seconds(place.first * slot + slot / 2), node_lane(place.second));
   }
   return chart;
 }
 
 // ---- Accepted writes ----------------------------------------------------------------------------
 
-Chart accepted_chart(const RunRecord& record, const ModeRun& run, const ModeFigures& figures) {
+LineChart accepted_chart(const RunRecord& record, const ModeRun& run, const ModeFigures& figures) {
   constexpr Micros kBucket = 250 * kMillisecond;
   const auto buckets = static_cast<std::size_t>(run.load_end / kBucket);
   std::array<std::vector<double>, 2> counts;
@@ -127,15 +112,15 @@ Chart accepted_chart(const RunRecord& record, const ModeRun& run, const ModeFigu
       ++counts[is_first(record, op) ? 0 : 1][bucket];
     }
   }
-  Chart chart = chart_of(record, run, "writes accepted per second, by side", "writes/s");
-  chart.summary = "Longest write outage: " + duration_text(figures.alone.longest_silence) + " at " +
+  LineChart chart = chart_of(record, run, "writes accepted per second, by side", "writes/s");
+  chart.caption = "Longest write outage: " + duration_text(figures.alone.longest_silence) + " at " +
                   listed(record.plan.sides.front()) + ", " +
                   duration_text(figures.together.longest_silence) + " at " +
                   listed(others(record)) + ".";
   if (figures.together.longest_silence >= kBucket) {
-    chart.summary += " Queued writes cause a spike after an outage.";
+    chart.caption += " Queued writes cause a spike after an outage.";
   }
-  chart.series = {{first(record), "n1"}, {names_of(others(record)), "others"}};
+  chart.series = series_by_side(record);
   for (std::size_t side = 0; side < 2; ++side) {
     for (std::size_t i = 0; i < buckets; ++i) {
       chart.series[side].points.emplace_back((static_cast<double>(i) + 0.5) * in_seconds(kBucket),
@@ -149,7 +134,7 @@ Chart accepted_chart(const RunRecord& record, const ModeRun& run, const ModeFigu
 
 // The slowest accepted write of each fifth of a second and side; a line ends where a side accepts
 // nothing.
-Chart latency_chart(const RunRecord& record, const ModeRun& run, const ModeFigures& figures) {
+LineChart latency_chart(const RunRecord& record, const ModeRun& run, const ModeFigures& figures) {
   constexpr Micros kSlot = 200 * kMillisecond;
   std::array<std::map<Micros, Micros>, 4> slowest;  // n1, the others, refused, unknown
   for (const Operation& op : run.history) {
@@ -159,22 +144,22 @@ Chart latency_chart(const RunRecord& record, const ModeRun& run, const ModeFigur
                                               : refused_or_unknown][op.start / kSlot];
     worst = std::max(worst, op.end - op.start);
   }
-  Chart chart = chart_of(record, run, "write latency over time, maximum per 0.2 s", "ms");
-  chart.summary = "Accepted writes: p50 " + duration_text(figures.write_p50) + ", p99 " +
+  LineChart chart = chart_of(record, run, "write latency over time, maximum per 0.2 s", "ms");
+  chart.caption = "Accepted writes: p50 " + duration_text(figures.write_p50) + ", p99 " +
                   duration_text(figures.write_p99) + ".";
   if (figures.alone.refusal_p99 >= 0) {
-    chart.summary +=
+    chart.caption +=
         " Refusals at " + first(record) + ": p99 " + duration_text(figures.alone.refusal_p99) + ".";
   }
-  chart.logarithmic = true;
-  chart.gap = 0.5;
-  chart.series = {{first(record), "n1"},
-                  {names_of(others(record)), "others"},
-                  {"refused", "", Sign::kRefused},
-                  {"unknown", "", Sign::kUnknown}};
+  chart.y = {.unit = "ms", .logarithmic = true, .min = 0.1};
+  chart.series = series_by_side(record);
+  chart.series.push_back({.name = "refused", .sign = Sign::kRefused});
+  chart.series.push_back({.name = "unknown", .sign = Sign::kUnknown});
   for (std::size_t i = 0; i < slowest.size(); ++i) {
     for (const auto& [slot, worst] : slowest[i]) {
       chart.series[i].points.emplace_back(in_seconds(slot * kSlot + kSlot / 2), in_millis(worst));
+      const bool continues = slowest[i].contains(slot + 1) || slowest[i].contains(slot + 2);
+      if (!chart.series[i].sign && !continues) chart.series[i].points.push_back({NAN, NAN});
     }
   }
   return chart;
@@ -284,6 +269,13 @@ std::string exercise_diagram(const RunRecord& record, const Figures& figures) {
       "<text text-anchor=\"end\" x=\"135\" y=\"158\">yes</text><text x=\"285\" "
       "y=\"158\">no</text>";
   return out + "</svg>\n";
+}
+
+LineAxis node_axis(std::uint32_t nodes) {
+  LineAxis axis{.min = node_lane(nodes) + 0.5, .max = 0.5};
+  for (std::uint32_t node = 0; node < nodes; ++node)
+    axis.ticks.push_back({node_lane(node), node_name(node)});
+  return axis;
 }
 
 }  // namespace capstan::lab

@@ -5,7 +5,8 @@
 #include <string>
 
 #include "lab/report/figures.h"
-#include "lab/report/svg_chart.h"
+#include "lab/report/line_chart.h"
+#include "lab/report/markup.h"
 #include "lab/run/run_record.h"
 
 namespace capstan::lab {
@@ -28,5 +29,9 @@ bool has_planned_fault(const RunRecord& record);
 bool is_usual_cut(const PlanOptions& plan);
 // The exercise's decision, each box with this run's counts.
 std::string exercise_diagram(const RunRecord& record, const Figures& figures);
+
+// A vertical axis with one lane per node, and the position of a node on it.
+LineAxis node_axis(std::uint32_t nodes);
+inline double node_lane(std::uint32_t node) { return -static_cast<double>(node); }
 
 }  // namespace capstan::lab

@@ -248,8 +248,8 @@ void checks(ValueType type, const Figures& figures, Rows& rows) {
   rows.push_back({"checks"});
   rows.push_back(
       {type == ValueType::kRegister ? "  linearizable" : "  reads include all acknowledged writes",
-       text(cp.linearizable.verdict),
-       ap.mode == Mode::kCp ? text(ap.linearizable.verdict) : "not required"});
+       text(cp.linearizable.verdict), ap.mode == Mode::kCp ? text(ap.linearizable.verdict) : "-"});
+  if (ap.mode == Mode::kAp) rows.push_back({"  causally consistent", "-", text(ap.causal.verdict)});
   rows.push_back(
       {"  replicas converged", text(cp.convergence.verdict), text(ap.convergence.verdict)});
   rows.push_back({"  every acknowledged write accounted for", accounted_text(cp.accounts),
@@ -418,6 +418,9 @@ std::string broken_promises(const RunRecord& record, const Figures& figures) {
     if (run->mode == Mode::kCp && mode.linearizable.verdict != Verdict::kYes) {
       out += name + ": linearizable: " + std::string(to_text(mode.linearizable.verdict)) + '\n' +
              indented(mode.linearizable.counterexample);
+    }
+    if (mode.causal.verdict == Verdict::kNo) {
+      out += name + ": causally consistent: no\n" + indented(mode.causal.evidence());
     }
     if (mode.convergence.verdict != Verdict::kYes) {
       out += name + ": the replicas did not converge: " + mode.convergence.detail + '\n';

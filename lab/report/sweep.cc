@@ -75,7 +75,7 @@ struct SweepReport::Sample {
   ReadWriteLatency healthy = {};
   StaleReads stale = {};
   std::uint64_t lost = 0;
-  std::uint64_t refused_writes = 0, refused_reads = 0;
+  std::uint64_t refused_writes = 0, refused_reads = 0, unserved = 0;
   std::vector<InvariantResult> invariants = {};
 };
 
@@ -94,6 +94,7 @@ void SweepReport::add(std::size_t point, const RunRecord& record, const Figures&
                             f.healthy.stale.stale + f.faulted.stale.stale},
                   .lost = f.accounts.lost};
     for (const Operation& op : run->history) {
+      sample.unserved += op.acknowledged() ? 0 : 1;
       if (op.outcome == Outcome::kFailed)
         ++(op.is_write() ? sample.refused_writes : sample.refused_reads);
     }
@@ -107,8 +108,8 @@ void SweepReport::add(std::size_t point, const RunRecord& record, const Figures&
 
 void SweepReport::add(std::size_t point, const WorkloadReport& report) {
   for (const WorkloadFigures& f : report.columns) {
-    record(point, {deployment_label(f.deployment), f.healthy.latency, f.stale, f.lost_updates,
-                   f.writes.refusals(), f.reads.refusals(), f.invariants});
+    record(point, {f.deployment.label(), f.healthy.latency, f.stale, f.lost.operations,
+                   f.writes.refusals(), f.reads.refusals(), f.unserved(), f.invariants});
     for (const std::string& problem : f.problems) note(point, report.plan.seed, problem);
     for (const std::string& warning : f.warnings) note(point, report.plan.seed, warning);
   }
@@ -136,6 +137,7 @@ void SweepReport::record(std::size_t point, const Sample& sample) {
         violations.operations);
   }
   put({"lost_writes", "Lost writes", ""}, sample.lost);
+  put({"unserved", "Unserved operations", ""}, sample.unserved);
   put({"refused_writes", "Refused writes", ""}, sample.refused_writes);
   put({"refused_reads", "Refused reads", ""}, sample.refused_reads);
   put({"stale_reads_percent", "Stale reads in the whole run", "%"}, 100 * sample.stale.stale,
@@ -197,7 +199,7 @@ LineChart SweepReport::chart(const Metric& metric) const {
     const auto color = static_cast<SeriesColor>(result.series.size());
     LineSeries series{.name = curve.series,
                       .color = color,
-                      .dashed = color == SeriesColor::kGreen,
+                      .dashed = curve.series.ends_with("CRDT"),
                       .markers = true};
     for (const auto& [point, samples] : curve.samples)
       series.points.push_back(summary(curve, point));

@@ -2,37 +2,47 @@
 
 #include <algorithm>
 
+#include "lab/check/positions.h"
+#include "lab/report/formatted.h"
 #include "lab/report/scorecard.h"
 #include "lab/run/nodes.h"
+#include "lab/run/script_losses.h"
+#include "lab/run/workload_invariants.h"
 
 namespace capstan::lab {
 namespace {
 
-using PhaseFilter = std::function<bool(Micros start, Micros end)>;
-
-ReadWriteLatency executed_latency(const WorkloadRun& run, const PhaseFilter& within,
-                                  std::optional<std::uint32_t> node) {
-  std::vector<Micros> writes, reads;
-  for (const ExecutedOperation& op : run.operations) {
-    if (op.completion != Completion::kAcknowledged || (node && op.node != *node) ||
-        !within(op.start, op.end))
-      continue;
-    (is_read(op.planned.action) ? reads : writes).push_back(op.end - op.start);
-  }
-  return {.writes = Latency(std::move(writes)), .reads = Latency(std::move(reads))};
+void add_to(StaleReads& total, const StaleReads& more) {
+  total.reads += more.reads;
+  total.stale += more.stale;
 }
 
-WorkloadPhase workload_phase(const PlanOptions& plan, const WorkloadRun& run,
-                             const std::vector<bool>& stale, const PhaseFilter& within) {
-  WorkloadPhase phase{.latency = executed_latency(run, within, std::nullopt)};
-  for (std::uint32_t node = 0; node < plan.nodes; ++node)
-    phase.nodes.push_back(executed_latency(run, within, node));
-  phase.visibility = measure_visibility(
-      run.history, stale, [&](const Operation& op) { return within(op.start, op.end); });
-  // Older writes are the initial data.
-  std::erase_if(phase.visibility.buckets,
-                [&](const VisibilityBucket& bucket) { return bucket.from > plan.load_end; });
-  return phase;
+void add_to(ReadWriteLatency& total, const ReadWriteLatency& more) {
+  total.writes.add(more.writes);
+  total.reads.add(more.reads);
+}
+
+void add_to(Violations& total, const Violations& more) {
+  if (total.operations == 0) total = {0, 0, more.example, more.causes};
+  total.operations += more.operations;
+  total.keys += more.keys;
+}
+
+// Latency is that of whole operations, and visibility that of single requests.
+void add_to(PhaseFigures& total, const PhaseFigures& operations, const Visibility& visibility) {
+  add_to(total.latency, operations.latency);
+  total.nodes.resize(operations.nodes.size());
+  for (std::size_t i = 0; i < total.nodes.size(); ++i) add_to(total.nodes[i], operations.nodes[i]);
+  total.visibility.stale_until = std::max(total.visibility.stale_until, visibility.stale_until);
+  std::vector<VisibilityBucket>& buckets = total.visibility.buckets;
+  for (const VisibilityBucket& bucket : visibility.buckets) {
+    if (bucket.from > kLoadDurationMax) continue;  // the initial data
+    auto at = std::ranges::lower_bound(buckets, bucket.from, {}, &VisibilityBucket::from);
+    if (at == buckets.end() || at->from != bucket.from)
+      at = buckets.insert(at, VisibilityBucket{bucket.from, bucket.to});
+    at->reads += bucket.reads;
+    at->stale += bucket.stale;
+  }
 }
 
 StaleReads stale_register_reads(const Workload& workload, const History& history,
@@ -44,33 +54,6 @@ StaleReads stale_register_reads(const Workload& workload, const History& history
   });
 }
 
-void check_guarantees(const Workload& workload, const WorkloadRun& run, WorkloadFigures& figures) {
-  const auto report = [&](Verdict verdict, const std::string& problem) {
-    figures.verdict = combine_verdicts(figures.verdict, verdict);
-    figures.problems.push_back(deployment_label(run.deployment) + ": " + problem);
-  };
-  for (std::uint32_t dataset = 0; dataset < workload.data.size(); ++dataset) {
-    const Dataset& data = workload.data[dataset];
-    const bool guaranteed =
-        (run.deployment == Deployment::kCp && data.weight(WorkloadAction::kReadModifyWrite) == 0) ||
-        (run.deployment == Deployment::kApCrdt && data.type != ValueType::kRegister);
-    for (const InvariantRule rule : {InvariantRule::kNonNegative, InvariantRule::kNoLostUpdate}) {
-      if (rule == InvariantRule::kNonNegative && data.type != ValueType::kBounded) continue;
-      const Violations found = count_violations(rule, workload, dataset, run);
-      if (rule == InvariantRule::kNoLostUpdate) figures.lost_updates += found.operations;
-      if (data.invariant && data.invariant->rule == rule)
-        figures.invariants.push_back({*data.invariant, data.name, found});
-      if (guaranteed && found.operations > 0) report(Verdict::kNo, found.example);
-    }
-  }
-  if (run.deployment != Deployment::kCp) return;
-  const LinearizableResult checked = check_linearizable(run.history);
-  if (checked.verdict != Verdict::kYes) {
-    report(checked.verdict, "linearizable: " + std::string(to_text(checked.verdict)) + '\n' +
-                                checked.counterexample);
-  }
-}
-
 std::vector<std::string> overload_warnings(const PlanOptions& plan, const WorkloadRun& run,
                                            const ReadWriteLatency& healthy) {
   constexpr Micros kTolerance = 50 * kMillisecond;
@@ -78,63 +61,154 @@ std::vector<std::string> overload_warnings(const PlanOptions& plan, const Worklo
   std::vector<std::string> warnings;
   if (plan.net == Network::kVirtual) return warnings;
   const auto warn = [&](const std::string& finding, Micros time) {
-    warnings.push_back(deployment_label(run.deployment) + ": " + finding + duration_text(time) +
+    warnings.push_back(run.deployment.label() + ": " + finding + duration_text(time) +
                        ". Lower --rate or use --net=virtual.");
   };
   if (const Micros delay = Latency(run.send_delays).p99(); delay > kTolerance)
     warn("the load generator could not keep up; its p99 delay was ", delay);
   const Micros median = std::max(healthy.writes.p50(), healthy.reads.p50());
-  if (median > kTolerance + kRoundTrips * plan.links.longest())
+  if (plan.net != Network::kDeployed && median > kTolerance + kRoundTrips * plan.links.longest())
     warn("the cluster could not keep up; its healthy p50 latency was ", median);
   return warnings;
 }
 
-}  // namespace
-
-std::string deployment_label(Deployment deployment) {
-  return std::array{"CP", "AP LWW", "AP CRDT"}[static_cast<std::size_t>(deployment)];
+void count_operations(const PlanOptions& plan, const WorkloadRun& run, WorkloadFigures& figures) {
+  RunSummary& summary = figures.runs.back();
+  std::vector<Micros> healthy, all;
+  for (const ExecutedOperation& op : run.operations) {
+    CompletionCounts& counts = op.is_write() ? figures.writes : figures.reads;
+    ++counts.attempted;
+    ++counts.by_completion[std::to_underlying(op.completion)];
+    if (op.completion == Completion::kAcknowledged && op.outcome == Outcome::kOkLocal)
+      ++counts.ok_local;
+    figures.retries += op.retries;
+    summary.retries += op.retries;
+    summary.unserved += op.served() ? 0 : 1;
+    if (!op.served()) continue;
+    figures.served_elsewhere += op.served_by != op.node ? 1 : 0;
+    all.push_back(op.end - op.start);
+    if (run.faults.empty() || op.end < run.faults.front().from) healthy.push_back(all.back());
+    if (op.end < plan.load_end)
+      ++figures
+            .served[static_cast<std::size_t>(op.end * std::ssize(figures.served) / plan.load_end)];
+  }
+  summary.latency_ms = in_millis(Latency(healthy.empty() ? all : healthy).mean());
 }
 
-std::string deployment_key(Deployment deployment) {
-  return std::array{"cp", "ap_lww", "ap_crdt"}[static_cast<std::size_t>(deployment)];
+void measure_phases(const Workload& workload, const PlanOptions& plan, const WorkloadRun& run,
+                    WorkloadFigures& figures) {
+  ModeRun view{.faults = run.faults};
+  for (const ExecutedOperation& op : run.operations) {
+    if (op.completion == Completion::kAcknowledged) view.history.push_back(op);
+  }
+  const ModeFigures operations = client_figures(view, plan, std::vector<bool>(view.history.size()));
+  const std::vector<const Operation*> missed = find_missed_writes(run.history);
+  view.history = run.history;
+  const ModeFigures requests = client_figures(view, plan, {missed.begin(), missed.end()});
+  add_to(figures.healthy, operations.healthy, requests.healthy.visibility);
+  add_to(figures.faulted, operations.faulted, requests.faulted.visibility);
+  add_to(figures.stale, requests.stale_overall);
+  figures.runs.back().stale_reads = static_cast<double>(requests.stale_overall.stale);
+  const History registers = register_operations(run.history);
+  add_to(figures.stale_registers,
+         stale_register_reads(workload, registers, find_stale_reads(registers)));
+  std::ranges::copy(overload_warnings(plan, run, operations.healthy.latency),
+                    std::back_inserter(figures.warnings));
+}
+
+// Returns the violations of what CP mode or a CRDT guarantees.
+std::vector<std::string> count_anomalies(const Workload& workload, const WorkloadRun& run,
+                                         WorkloadFigures& figures) {
+  std::vector<std::string> broken;
+  std::vector<InvariantResult> invariants = run.invariants;
+  Violations lost = workload.script.empty() ? Violations() : count_script_losses(run);
+  for (std::uint32_t dataset = 0; dataset < workload.data.size(); ++dataset) {
+    const Dataset& data = workload.data[dataset];
+    const bool guaranteed =
+        run.deployment.mode() == Mode::kCp ||
+        (run.deployment.model == DataModel::kCrdt && data.type != ValueType::kRegister);
+    for (const InvariantRule rule : {InvariantRule::kNonNegative, InvariantRule::kNoLostUpdate}) {
+      if (rule == InvariantRule::kNonNegative && data.type != ValueType::kBounded) continue;
+      const Violations found = count_violations(rule, workload, dataset, run);
+      if (rule == InvariantRule::kNoLostUpdate) add_to(lost, found);
+      if (data.invariant && data.invariant->rule == rule)
+        invariants.push_back({*data.invariant, data.name, found});
+      if (guaranteed && found.operations > 0) broken.push_back(found.example);
+    }
+  }
+  add_to(figures.lost, lost);
+  figures.lost_is_lower_bound |=
+      !workload.script.empty() &&
+      std::ranges::count(run.history, OpKind::kUpdate, &Operation::kind) > 0;
+  figures.runs.back().lost_writes = static_cast<double>(lost.operations);
+  for (const auto& [invariant, dataset, violations] : invariants) {
+    auto total = std::ranges::find(figures.invariants, dataset, &InvariantResult::dataset);
+    if (total == figures.invariants.end())
+      total = figures.invariants.insert(total, InvariantResult{invariant, dataset});
+    add_to(total->violations, violations);
+    figures.runs.back().violations += static_cast<double>(violations.operations);
+  }
+  return broken;
+}
+
+}  // namespace
+
+void WorkloadFigures::add(const Workload& workload, const PlanOptions& plan,
+                          const WorkloadRun& run) {
+  const auto report = [&](Verdict found, const std::string& problem) {
+    verdict = combine_verdicts(verdict, found);
+    if (found != Verdict::kYes)
+      problems.push_back(deployment.label() + ", seed " + std::to_string(plan.seed) + ": " +
+                         problem);
+  };
+  deployment = run.deployment;
+  if (runs.empty()) faults = run.faults;
+  runs.emplace_back();
+  count_operations(plan, run, *this);
+  measure_phases(workload, plan, run, *this);
+  for (const std::string& example : count_anomalies(workload, run, *this))
+    report(Verdict::kNo, example);
+  for (const std::string& problem : run.problems) report(Verdict::kUnknown, problem);
+  if (unsupported.empty()) unsupported = run.unsupported;
+  if (std::ranges::none_of(run.operations, &ExecutedOperation::served)) {
+    guarantee = combine_verdicts(guarantee, Verdict::kUnknown);
+    if (unsupported.empty() || deployment.mode() == Mode::kCp)
+      report(Verdict::kUnknown, "no operation was served");
+    return;
+  }
+  const Judged judged = judge_guarantee(deployment.level, run.history);
+  guarantee = combine_verdicts(guarantee, judged.verdict);
+  report(judged.verdict, guarantee_name(deployment.level) + ": " +
+                             std::string(to_text(judged.verdict)) + '\n' + judged.evidence());
+}
+
+std::vector<InvariantResult> WorkloadFigures::requirements() const {
+  if (!invariants.empty()) return invariants;
+  return {{.invariant = {"no lost write", InvariantRule::kNoLostUpdate}, .violations = lost}};
 }
 
 bool WorkloadFigures::shows_fault() const {
   for (const CompletionCounts* counts : {&writes, &reads}) {
     if (counts->of(Completion::kRefused) + counts->of(Completion::kUnknown) > 0) return true;
   }
-  const auto slowest = [](const WorkloadPhase& phase) {
+  // The other faults are verified during the run, or affect every message.
+  const auto depends_on_load = [](const FaultWindow& one) {
+    return one.fault == Fault::kHole || one.fault == Fault::kSlowDisk;
+  };
+  const auto slowest = [](const PhaseFigures& phase) {
     return std::max(phase.latency.writes.max(), phase.latency.reads.max());
   };
-  return slowest(faulted) > slowest(healthy) + Nodes::kSlowDisk / 2;
+  return !std::ranges::all_of(faults, depends_on_load) ||
+         slowest(faulted) > slowest(healthy) + Nodes::kSlowDisk / 2;
 }
 
-WorkloadFigures workload_figures(const Workload& workload, const PlanOptions& plan,
-                                 const WorkloadRun& run) {
-  WorkloadFigures figures{.deployment = run.deployment, .faults = run.faults};
-  for (const ExecutedOperation& op : run.operations) {
-    CompletionCounts& counts = is_read(op.planned.action) ? figures.reads : figures.writes;
-    ++counts.attempted;
-    ++counts.by_completion[static_cast<std::size_t>(op.completion)];
-    const bool acknowledged = op.completion == Completion::kAcknowledged;
-    if (acknowledged && op.outcome == Outcome::kOkLocal) ++counts.ok_local;
-    if ((acknowledged || op.completion == Completion::kDeclined) && op.end < plan.load_end) {
-      ++figures
-            .served[static_cast<std::size_t>(op.end * std::ssize(figures.served) / plan.load_end)];
-    }
-  }
-  const std::vector<bool> stale = find_stale_reads(run.history);
-  figures.stale = stale_register_reads(workload, run.history, stale);
-  figures.healthy = workload_phase(plan, run, stale, [&](Micros, Micros end) {
-    return workload.faults.empty() || end < workload.faults.front().at;
-  });
-  figures.faulted = workload_phase(plan, run, stale, [&](Micros start, Micros) {
-    return std::ranges::any_of(run.faults,
-                               [&](const auto& fault) { return fault.contains(start); });
-  });
-  check_guarantees(workload, run, figures);
-  figures.warnings = overload_warnings(plan, run, figures.healthy.latency);
-  return figures;
+Verdict WorkloadReport::verdict() const {
+  if (std::ranges::all_of(columns,
+                          [](const auto& one) { return one.unserved() == one.attempted(); }))
+    return Verdict::kUnknown;
+  Verdict all = Verdict::kYes;
+  for (const WorkloadFigures& column : columns) all = combine_verdicts(all, column.verdict);
+  return all;
 }
 
 }  // namespace capstan::lab

@@ -1,4 +1,4 @@
-// The results of one workload run, computed only from its record.
+// The results of a workload, computed only from its records.
 #pragma once
 
 #include <array>
@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "lab/report/figures.h"
-#include "lab/run/workload_invariants.h"
+#include "lab/run/workload_record.h"
 
 namespace capstan::lab {
 
@@ -17,49 +17,62 @@ struct CompletionCounts {
   std::array<std::uint64_t, std::size(kCompletions)> by_completion = {};
 
   std::uint64_t of(Completion completion) const {
-    return by_completion[static_cast<std::size_t>(completion)];
+    return by_completion[std::to_underlying(completion)];
   }
-  std::uint64_t refusals() const { return of(Completion::kRefused) + of(Completion::kNoRights); }
+  std::uint64_t unserved() const {
+    return attempted - of(Completion::kAcknowledged) - of(Completion::kDeclined);
+  }
+  std::uint64_t refusals() const { return unserved() - of(Completion::kUnknown); }
 };
 
-struct WorkloadPhase {
-  ReadWriteLatency latency = {};
-  std::vector<ReadWriteLatency> nodes = {};
-  Visibility visibility = {};  // of the keys that are stored as registers
+// The figures of one run by which levels are ranked.
+struct RunSummary {
+  // The mean of the served operations before the first fault, or of all if there were none.
+  double latency_ms = 0;
+  double unserved = 0, stale_reads = 0, lost_writes = 0, violations = 0, retries = 0;
 };
 
-struct InvariantResult {
-  Invariant invariant = {};
-  std::string dataset = {};
-  Violations violations = {};
-};
-
-inline constexpr std::size_t kWorkloadTimelineSteps = 40;
-
+// The totals of one deployment over its runs.
 struct WorkloadFigures {
-  Deployment deployment = Deployment::kCp;
+  static constexpr std::size_t kTimelineSteps = 40;
+
+  Deployment deployment = {};
+  std::vector<RunSummary> runs = {};
   std::vector<InvariantResult> invariants = {};
-  std::uint64_t lost_updates = 0;  // in all datasets
+  Violations lost = {};              // writes, in all datasets
+  bool lost_is_lower_bound = false;  // see lab/run/script_losses.h
   CompletionCounts writes = {}, reads = {};
-  StaleReads stale = {};       // single-key reads in the datasets of type register
-  WorkloadPhase healthy = {};  // operations that ended before the first fault
-  WorkloadPhase faulted = {};  // operations that started during a fault
-  // Acknowledged or declined operations, by their end, in equal steps of the duration.
-  std::array<std::uint64_t, kWorkloadTimelineSteps> served = {};
-  std::vector<FaultWindow> faults = {};
-  // Whether the deployment kept its guarantees. LWW guarantees no invariant.
-  Verdict verdict = Verdict::kYes;
+  std::uint64_t retries = 0, served_elsewhere = 0;
+  StaleReads stale = {};                    // by key, for every type
+  StaleReads stale_registers = {};          // by value, in the datasets of type register
+  PhaseFigures healthy = {}, faulted = {};  // only their latency and visibility
+  // Served operations, by their end, in equal steps of the duration.
+  std::array<std::uint64_t, kTimelineSteps> served = {};
+  std::vector<FaultWindow> faults = {};    // of the first run
+  Verdict guarantee = Verdict::kYes;       // of the level
+  Verdict verdict = Verdict::kYes;         // also of the data types and of the runs themselves
   std::vector<std::string> problems = {};  // the reasons for any other verdict
   std::vector<std::string> warnings = {};
+  std::string unsupported = {};
 
-  // Whether requests failed, or were delayed during a fault.
+  void add(const Workload& workload, const PlanOptions& plan, const WorkloadRun& run);
+
+  std::uint64_t unserved() const { return writes.unserved() + reads.unserved(); }
+  std::uint64_t attempted() const { return writes.attempted + reads.attempted; }
+  // The invariants, or "no lost write" if the workload has none.
+  std::vector<InvariantResult> requirements() const;
+  // False if the load may not have been affected by its faults.
   bool shows_fault() const;
 };
 
-std::string deployment_label(Deployment deployment);  // "AP LWW"
-std::string deployment_key(Deployment deployment);    // "ap_lww"
+struct WorkloadReport {
+  Workload workload = {};
+  PlanOptions plan = {};
+  std::string machine = {};
+  std::vector<WorkloadFigures> columns = {};  // in the order of deployments_of()
 
-WorkloadFigures workload_figures(const Workload& workload, const PlanOptions& plan,
-                                 const WorkloadRun& run);
+  Verdict verdict() const;
+  std::size_t seeds() const { return columns.front().runs.size(); }
+};
 
 }  // namespace capstan::lab

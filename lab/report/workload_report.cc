@@ -1,10 +1,15 @@
 #include "lab/report/workload_report.h"
 
 #include <algorithm>
+#include <set>
 
 #include "core/util/version.h"
 #include "lab/report/formatted.h"
+#include "lab/report/markup.h"
 #include "lab/report/scorecard.h"
+#include "lab/report/workload_charts.h"
+#include "lab/report/workload_decision.h"
+#include "node/config/addresses.h"
 #include "node/config/terminal.h"
 
 namespace capstan::lab {
@@ -17,8 +22,7 @@ class DeploymentTable {
  public:
   explicit DeploymentTable(const WorkloadReport& report) : columns_(report.columns) {
     table_.columns.emplace_back();
-    for (const auto& column : columns_)
-      table_.columns.push_back(deployment_label(column.deployment));
+    for (const auto& column : columns_) table_.columns.push_back(column.deployment.label());
   }
   void heading(const std::string& text) { table_.rows.push_back({text}); }
   void row(const std::string& label, const DeploymentCell& cell) {
@@ -30,15 +34,26 @@ class DeploymentTable {
     row(label, [&](const auto& f) { return std::to_string(cell(f)); });
   }
   const ReportTable& table() const { return table_; }
+  // With more than three columns, each word of their names gets its own line.
+  std::string text() const {
+    if (columns_.size() <= 3) return plain_table(table_);
+    std::vector<std::vector<std::string>> rows;
+    std::set<std::size_t> right;
+    for (std::size_t i = 1; i < table_.columns.size(); ++i) {
+      right.insert(i);
+      for (std::size_t line = 0; const std::string& word : node::split(table_.columns[i], ' ')) {
+        if (line == rows.size()) rows.emplace_back(table_.columns.size());
+        rows[line++][i] = word;
+      }
+    }
+    rows.insert(rows.end(), table_.rows.begin(), table_.rows.end());
+    return node::aligned(rows, right);
+  }
 
  private:
   const std::vector<WorkloadFigures>& columns_;
   ReportTable table_;
 };
-
-bool uses_type(const WorkloadReport& report, ValueType type) {
-  return std::ranges::count(report.workload.data, type, &Dataset::type) > 0;
-}
 
 void add_outcome_rows(const WorkloadReport& report, DeploymentTable& table) {
   const WorkloadFigures& first = report.columns.front();
@@ -47,27 +62,34 @@ void add_outcome_rows(const WorkloadReport& report, DeploymentTable& table) {
     table.count("violations", [&](const auto& f) { return f.invariants[i].violations.operations; });
     table.count("keys affected", [&](const auto& f) { return f.invariants[i].violations.keys; });
   }
+  table.heading("Operations: " + std::to_string(first.attempted()));
+  table.count("unserved", &WorkloadFigures::unserved);
+  table.count("retries", &WorkloadFigures::retries);
+  table.count("served by another node", &WorkloadFigures::served_elsewhere);
+  table.count("keys read", [](const auto& f) { return f.stale.reads; });
+  table.count("  stale reads", [](const auto& f) { return f.stale.stale; });
   CompletionCounts WorkloadFigures::* counts = &WorkloadFigures::writes;
   const auto completed = [&](const std::string& label, Completion completion) {
-    table.count(label, [&](const auto& f) { return (f.*counts).of(completion); });
+    const auto count = [&](const auto& f) { return (f.*counts).of(completion); };
+    const bool is_special = completion == Completion::kDeclined ||
+                            completion == Completion::kNoRights ||
+                            completion == Completion::kConflict;
+    if (!is_special || std::ranges::any_of(report.columns, count)) table.count(label, count);
   };
   table.heading("Writes: " + std::to_string(first.writes.attempted));
   completed("acknowledged", Completion::kAcknowledged);
-  table.count("  and later lost", &WorkloadFigures::lost_updates);
-  if (uses_type(report, ValueType::kBounded)) {
-    completed("declined: not enough left", Completion::kDeclined);
-    completed("refused: no local rights", Completion::kNoRights);
-  }
+  table.count("  and later lost", [](const auto& f) { return f.lost.operations; });
+  completed("declined", Completion::kDeclined);
+  completed("refused: no local rights", Completion::kNoRights);
+  completed("refused: conflicts", Completion::kConflict);
   completed("refused: unavailable", Completion::kRefused);
   completed("outcome unknown", Completion::kUnknown);
   counts = &WorkloadFigures::reads;
   table.heading("Reads: " + std::to_string(first.reads.attempted));
   completed("answered", Completion::kAcknowledged);
+  completed("declined", Completion::kDeclined);
   completed("refused: unavailable", Completion::kRefused);
   completed("no answer", Completion::kUnknown);
-  if (report.columns.back().stale.reads == 0) return;
-  table.row("stale register reads",
-            [](const auto& f) { return part_of(f.stale.stale, f.stale.reads); });
 }
 
 void add_latency_rows(const WorkloadReport& report, DeploymentTable& table) {
@@ -92,29 +114,74 @@ void add_latency_rows(const WorkloadReport& report, DeploymentTable& table) {
   }
 }
 
-// The LWW deployment stores every key as a register, so all of its reads are measured.
-const Visibility& lww_visibility(const WorkloadReport& report) {
-  return report.columns[1].healthy.visibility;
-}
-
-// Merges neighbouring buckets with equal probability.
-ReportTable lww_visibility_table(const WorkloadReport& report) {
-  std::vector<VisibilityBucket> merged;
-  for (const VisibilityBucket& bucket : lww_visibility(report).buckets) {
-    if (merged.empty() || merged.back().probability() != bucket.probability())
-      merged.push_back({.from = bucket.from});
-    merged.back().to = bucket.to;
-    merged.back().reads += bucket.reads;
-    merged.back().stale += bucket.stale;
-  }
-  ReportTable table{.columns = {"Time since a remote write (AP LWW, healthy)", "reads", "stale"}};
-  for (const VisibilityBucket& bucket : merged) {
-    table.rows.push_back(
-        {"  " + duration_text(bucket.from) + " to " + duration_text(bucket.to),
-         std::to_string(bucket.reads),
-         std::to_string((200 * bucket.stale + bucket.reads) / (2 * bucket.reads)) + " %"});
+ReportTable spread_table(const WorkloadReport& report) {
+  ReportTable table{.caption = report.seeds() == 1 ? ""
+                                                   : "Per run: the range over " +
+                                                         std::to_string(report.seeds()) + " seeds",
+                    .columns = {"Level", "violations", "unserved", "stale reads", "lost writes",
+                                "retries", "mean ms"}};
+  for (const WorkloadFigures& column : report.columns) {
+    table.rows.push_back({column.deployment.label()});
+    for (const auto figure :
+         {&RunSummary::violations, &RunSummary::unserved, &RunSummary::stale_reads,
+          &RunSummary::lost_writes, &RunSummary::retries, &RunSummary::latency_ms}) {
+      const SeedSpread spread = over_seeds(column, figure);
+      const int digits = figure == &RunSummary::latency_ms ? 1 : 0;
+      const std::string low = formatted("%.*f", digits, spread.low),
+                        high = formatted("%.*f", digits, spread.high);
+      const bool is_absent =
+          spread.low < 0 || (figure == &RunSummary::violations && column.invariants.empty());
+      table.rows.back().push_back(is_absent ? "-" : low == high ? low : low + '-' + high);
+    }
   }
   return table;
+}
+
+ReportTable guarantee_table(const WorkloadReport& report) {
+  ReportTable table{.columns = {"Level", "Guarantee", "Verified"}, .text_columns = 3};
+  for (const WorkloadFigures& f : report.columns) {
+    table.rows.push_back(
+        {f.deployment.label(), guarantee_name(f.deployment.level),
+         std::string(f.guarantee == Verdict::kUnknown ? "undecided" : to_text(f.guarantee))});
+  }
+  return table;
+}
+
+std::string client_assumptions(const WorkloadReport& report) {
+  const ClientPolicy& client = report.workload.client;
+  std::string text =
+      std::array{"A client uses its nearest node, and fails over to the next one.",
+                 "A client uses only its nearest node.",
+                 "A client sends each operation to a random node, and fails over to the next one."}
+          [std::to_underlying(client.routing)];
+  if (client.routing != Routing::kPinned)
+    text += client.reach == Reach::kAll
+                ? " It reaches both sides of a partition."
+                : " A partition cuts it off together with its nearest node.";
+  text += " It waits " + flag_duration(client.timeout_on(report.plan.links)) +
+          " for a reply, and retries with backoff for " +
+          flag_duration(client.deadline_on(report.plan.links)) +
+          ". It never repeats a write whose outcome is unknown. Latency includes the retries. ";
+  text += report.workload.script.empty() ? "A read-modify-write" : "db.read_for_update";
+  text += " uses compare-and-set in CP mode, and is not atomic in AP mode.";
+  if (std::ranges::any_of(report.columns, &WorkloadFigures::lost_is_lower_bound))
+    text += " Lost writes are a lower bound for commands other than SET and MSET.";
+  if (report.workload.has_crdt_variant && report.workload.script.empty())
+    text +=
+        " CP and CRDT use the atomic commands of each type. LWW reads, changes and writes back a "
+        "register.";
+  return text;
+}
+
+// The column whose t-visibility is shown; null if there is none.
+const WorkloadFigures* weakest_column(const WorkloadReport& report) {
+  const auto weakest = std::ranges::max_element(report.columns, {},
+                                                [](const auto& f) { return f.deployment.level; });
+  return weakest->healthy.visibility.buckets.empty() ? nullptr : &*weakest;
+}
+
+std::string totals_caption(const WorkloadReport& report) {
+  return "Totals of " + std::to_string(report.seeds()) + " seeds";
 }
 
 std::string deployment_summary(const WorkloadFigures& f) {
@@ -128,78 +195,37 @@ std::string deployment_summary(const WorkloadFigures& f) {
                                 (count == 1 ? " once" : ' ' + std::to_string(count) + " times"));
   }
   if (clauses.empty())
-    clauses.push_back("lost " + std::to_string(f.lost_updates) + " of " +
+    clauses.push_back("lost " + std::to_string(f.lost.operations) + " of " +
                       std::to_string(f.writes.of(Completion::kAcknowledged)) +
                       " acknowledged writes");
-  clauses.push_back("refused " + std::to_string(f.writes.refusals() + f.reads.refusals()) + " of " +
-                    std::to_string(f.writes.attempted + f.reads.attempted) + " operations");
-  return deployment_label(f.deployment) + ' ' + node::listed(clauses) + '.';
+  clauses.push_back("left " + part_of(f.unserved(), f.attempted()) + " operations unserved");
+  clauses.push_back("had " + std::to_string(f.stale.stale) + " stale reads");
+  return f.deployment.label() + ' ' + node::listed(clauses) + '.';
 }
 
-std::vector<std::string> violation_examples(const WorkloadFigures& f) {
+std::vector<std::string> report_warnings(const WorkloadReport& report) {
   std::vector<std::string> lines;
-  for (const InvariantResult& result : f.invariants) {
-    if (result.violations.operations > 0)
-      lines.push_back("Worst key in " + deployment_label(f.deployment) + ": " +
-                      result.violations.example + '.');
+  for (const WorkloadFigures& f : report.columns) {
+    if (!f.unsupported.empty())
+      lines.push_back(f.deployment.label() + " cannot run " + f.unsupported);
+    lines.insert(lines.end(), f.warnings.begin(), f.warnings.end());
   }
   return lines;
 }
 
-// Empty if the workload has no such operation.
-std::string read_modify_write_note(const Workload& workload) {
-  const bool used = std::ranges::any_of(workload.data, [](const Dataset& data) {
-    return data.weight(WorkloadAction::kReadModifyWrite) > 0;
-  });
-  return used ? "A read-modify-write is a get and a put, so it is not atomic in either mode. In "
-                "CP, compare-and-set would prevent its lost updates."
-              : "";
-}
-
-std::string timed_fault_text(const TimedFault& fault, const PlanOptions& plan) {
-  return (fault.kind == Fault::kCut ? "partition " : "") +
-         fault_text(fault.kind, *parse_sides(fault.nodes, plan.nodes));
-}
-
-SeriesColor deployment_color(const WorkloadFigures& f) {
-  return std::array{SeriesColor::kCp, SeriesColor::kAp,
-                    SeriesColor::kGreen}[static_cast<std::size_t>(f.deployment)];
-}
-
-LineChart served_operations_chart(const WorkloadReport& report) {
-  const double step = in_seconds(report.plan.load_end) / kWorkloadTimelineSteps;
-  LineChart chart{.title = "Operations served",
-                  .caption = "Reads and writes of all nodes that were acknowledged or declined.",
-                  .x = {.label = "Time", .unit = "s"},
-                  .y = {.label = "Operations per second"}};
+// Only the strongest level that violated an invariant is unfolded.
+std::string violations_html(const WorkloadReport& report) {
+  std::string html;
+  std::set<std::string> shown;
   for (const WorkloadFigures& f : report.columns) {
-    LineSeries series{.name = deployment_label(f.deployment),
-                      .color = deployment_color(f),
-                      .dashed = f.deployment == Deployment::kApCrdt};
-    for (std::size_t i = 0; i < f.served.size(); ++i)
-      series.points.push_back(
-          {(static_cast<double>(i) + 0.5) * step, static_cast<double>(f.served[i]) / step});
-    chart.series.push_back(std::move(series));
+    for (const auto& [invariant, dataset, violations] : f.requirements()) {
+      if (violations.example.empty()) continue;
+      html += std::string(shown.insert(invariant.name).second ? "<details open>" : "<details>") +
+              "<summary>" + escaped(f.deployment.label() + " violated \"" + invariant.name + '"') +
+              "</summary>" + violation_html(report, violations) + "</details>\n";
+    }
   }
-  for (const TimedFault& fault : report.workload.faults)
-    chart.shaded.push_back(
-        {in_seconds(fault.at), in_seconds(fault.until), timed_fault_text(fault, report.plan)});
-  return chart;
-}
-
-std::string lww_visibility_html(const WorkloadReport& report) {
-  LineSeries series{.name = "AP LWW", .color = SeriesColor::kAp, .markers = true};
-  for (const VisibilityBucket& bucket : lww_visibility(report).buckets) {
-    series.points.push_back({static_cast<double>(bucket.from + bucket.to) / 2 / kMillisecond,
-                             100 * bucket.probability()});
-  }
-  if (series.points.empty()) return "";
-  return chart_figure({.title = "Probability of a stale read (t-visibility)",
-                       .caption = "Healthy reads of a key whose latest write went to another node.",
-                       .x = {.label = "Time since the write", .unit = "ms", .logarithmic = true},
-                       .y = {.label = "Stale reads", .unit = "%", .max = 100},
-                       .series = {series}}) +
-         report_table(lww_visibility_table(report));
+  return html;
 }
 
 std::vector<Headline> workload_headlines(const WorkloadReport& report) {
@@ -207,7 +233,8 @@ std::vector<Headline> workload_headlines(const WorkloadReport& report) {
   const auto card = [&](const std::string& label, const DeploymentCell& cell) {
     cards.push_back({.label = label});
     for (const auto& f : report.columns)
-      cards.back().values.push_back({deployment_label(f.deployment), cell(f), deployment_color(f)});
+      cards.back().values.push_back(
+          {f.deployment.label(), cell(f), deployment_color(f.deployment)});
   };
   const auto& invariants = report.columns.front().invariants;
   for (std::size_t i = 0; i < invariants.size(); ++i) {
@@ -215,21 +242,15 @@ std::vector<Headline> workload_headlines(const WorkloadReport& report) {
          [&](const auto& f) { return std::to_string(f.invariants[i].violations.operations); });
   }
   if (invariants.empty())
-    card("Lost writes", [](const auto& f) { return std::to_string(f.lost_updates); });
-  card("Refused writes", [](const auto& f) { return std::to_string(f.writes.refusals()); });
-  card("Refused reads", [](const auto& f) { return std::to_string(f.reads.refusals()); });
+    card("Lost writes", [](const auto& f) { return std::to_string(f.lost.operations); });
+  card("Unserved operations", [](const auto& f) { return std::to_string(f.unserved()); });
+  card("Stale reads", [](const auto& f) { return std::to_string(f.stale.stale); });
   card("Healthy write latency, p50",
        [](const auto& f) { return duration_text(f.healthy.latency.writes.p50()); });
   return cards;
 }
 
 }  // namespace
-
-Verdict WorkloadReport::verdict() const {
-  Verdict all = Verdict::kYes;
-  for (const WorkloadFigures& column : columns) all = combine_verdicts(all, column.verdict);
-  return all;
-}
 
 std::string links_text(const LinkLatency& links) {
   return (links.regions.empty() ? "round-trip time " : "round-trip times up to ") +
@@ -250,53 +271,76 @@ std::vector<std::string> workload_setup(const Workload& workload, const PlanOpti
 }
 
 std::string workload_text(const WorkloadReport& report) {
+  const Decision decision = decide(report);
+  std::string text = plain_paragraph(decision.text) + '\n';
+  if (decision.choice != nullptr)
+    text += "  " + decision.commands[0] + "\n  " + decision.commands[1] + "\n\n";
+  if (report.seeds() > 1)
+    text += plain_table(spread_table(report)) + '\n' + totals_caption(report) + '\n';
   DeploymentTable table(report);
   add_outcome_rows(report, table);
   add_latency_rows(report, table);
-  std::string text = plain_table(table.table()) + '\n';
-  if (!lww_visibility(report).buckets.empty())
-    text += plain_table(lww_visibility_table(report)) + '\n';
-  for (const WorkloadFigures& f : report.columns) text += plain_paragraph(deployment_summary(f));
-  if (const std::string note = read_modify_write_note(report.workload); !note.empty())
-    text += plain_paragraph(note);
+  text += table.text() + '\n' + plain_table(guarantee_table(report)) + '\n';
+  if (!report.columns.front().deployment.names_level) {
+    if (const auto* column = weakest_column(report))
+      text += plain_table(visibility_table(*column)) + '\n';
+    for (const WorkloadFigures& f : report.columns) text += plain_paragraph(deployment_summary(f));
+  }
   for (const WorkloadFigures& f : report.columns) {
-    for (const std::string& line : violation_examples(f)) text += plain_paragraph(line);
-    for (const std::string& line : f.warnings) text += plain_paragraph("Warning: " + line);
+    for (const InvariantResult& one : f.invariants) {
+      if (one.violations.operations > 0)
+        text += plain_paragraph("Example in " + f.deployment.label() + ": " +
+                                one.violations.example + '.');
+    }
     for (const std::string& line : f.problems) text += "CHECK NOT PASSED: " + line + '\n';
   }
-  return text;
+  for (const std::string& line : report_warnings(report))
+    text += plain_paragraph("Warning: " + line);
+  return text + (text.ends_with("\n\n") ? "" : "\n") + plain_paragraph(client_assumptions(report));
 }
 
 std::string workload_html(const WorkloadReport& report) {
+  const Decision decision = decide(report);
   ReportPage page{.title = "CP and AP: " + report.workload.name,
                   .subtitle = report.workload.description,
+                  .verdict = decision.text,
                   .failed = report.verdict() != Verdict::kYes,
-                  .headlines = workload_headlines(report),
-                  .lead_html = chart_figure(served_operations_chart(report)),
+                  .warnings = report_warnings(report),
                   .command = report.plan.command,
                   .footer = "Capstan " + std::string(node::kVersion) + ", " + report.machine};
   for (const std::string& line : workload_setup(report.workload, report.plan))
     page.subtitle += (page.subtitle.empty() ? "" : "; ") + line;
   page.subtitle += "; " + report.machine;
-  std::string notes;
-  for (const WorkloadFigures& f : report.columns) {
-    page.verdict += deployment_summary(f) + ' ';
-    for (const std::string& line : f.problems) page.warnings.push_back("Check not passed: " + line);
-    page.warnings.insert(page.warnings.end(), f.warnings.begin(), f.warnings.end());
-    for (const std::string& line : violation_examples(f)) notes += report_paragraph(line);
+  if (decision.choice != nullptr)
+    page.lead_html = "<pre class=\"card\">" +
+                     escaped("# A new cluster\n" + decision.commands[0] +
+                             "\n# A running cluster\n" + decision.commands[1]) +
+                     "</pre>\n";
+  page.lead_html += chart_figure(latency_and_anomalies_chart(report));
+  if (report.seeds() == 1 && report.columns.size() <= 3) {
+    page.headlines = workload_headlines(report);
+  } else {
+    page.lead_html += report_table(spread_table(report));
   }
-  page.verdict += read_modify_write_note(report.workload);
-  if (report.columns.back().deployment == Deployment::kApCrdt) {
-    notes += report_note(
-        "CP and AP CRDT use the atomic commands of each data type. AP LWW keeps the data in "
-        "last-writer-wins registers, which the client reads, changes and writes back.");
+  std::string summaries;
+  for (const WorkloadFigures& f : report.columns) {
+    summaries += report_note(deployment_summary(f));
+    for (const std::string& line : f.problems) page.warnings.push_back("Check not passed: " + line);
   }
   DeploymentTable outcomes(report), latency(report);
   add_outcome_rows(report, outcomes);
   add_latency_rows(report, latency);
-  page.sections = {{"Outcomes", report_table(outcomes.table()) + notes},
+  const WorkloadFigures* weakest = weakest_column(report);
+  page.sections = {{"Violations", violations_html(report)},
+                   {"Outcomes", chart_figure(served_operations_chart(report)) +
+                                    report_note(report.seeds() > 1 ? totals_caption(report) : "") +
+                                    report_table(outcomes.table()) + summaries},
                    {"Latency", report_table(latency.table())},
-                   {"Staleness", lww_visibility_html(report)}};
+                   {"Staleness", weakest == nullptr ? ""
+                                                    : chart_figure(visibility_chart(*weakest)) +
+                                                          report_table(visibility_table(*weakest))},
+                   {"Checks", report_table(guarantee_table(report))},
+                   {"Assumptions", report_paragraph(client_assumptions(report))}};
   return report_page(page);
 }
 

@@ -9,15 +9,6 @@
 
 namespace capstan::lab {
 
-struct WorkloadReport {
-  Workload workload = {};
-  PlanOptions plan = {};
-  std::string machine = {};
-  std::vector<WorkloadFigures> columns = {};  // in the order of deployments_of()
-
-  Verdict verdict() const;
-};
-
 // The load, the links and each fault, one per line.
 std::vector<std::string> workload_setup(const Workload& workload, const PlanOptions& plan);
 std::string workload_text(const WorkloadReport& report);

@@ -1,6 +1,7 @@
 #include "lab/run/arena.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 namespace capstan::lab {
@@ -10,7 +11,7 @@ constexpr Micros kSampleInterval = 250 * kMillisecond;
 constexpr Micros kHealSampleInterval = 20 * kMillisecond;
 constexpr Micros kOnItsWay = 100 * kMillisecond;  // a younger value may still be travelling
 constexpr Micros kConvergeTimeout = 8 * kSecond;  // after the last answer
-constexpr Micros kMinute = 60 * kSecond;
+constexpr Micros kProbeBeforeHeal = 150 * kMillisecond;
 
 bool is_on(const Side& side, const std::string& name) {
   return std::ranges::any_of(side, [&](std::uint32_t node) { return node_name(node) == name; });
@@ -18,26 +19,37 @@ bool is_on(const Side& side, const std::string& name) {
 
 }  // namespace
 
-void Arena::ask_ready() {
-  if (std::exchange(asking_ready_, true)) return;
-  nodes_.count_ready([this](std::uint32_t ready) {
-    ready_ = ready;
-    leads_ = !plan_.leader || run_.mode == Mode::kAp;
-    if (ready < nodes_.size() || leads_) {
-      asking_ready_ = false;
-      return;
-    }
-    nodes_.let_lead(*plan_.leader, [this](bool leads) {
-      leads_ = leads;
-      asking_ready_ = false;
-    });
-  });
+// Each node adds its own share of the bounded counters.
+bool Arena::prepare() {
+  if (plan_.type != ValueType::kBounded) return true;
+  if (clients_) return stocked_ == nodes_.size();
+  clients_ = nodes_.clients(0);
+  std::set<std::string> keys;
+  for (const PlannedOperation& op : load_) keys.insert(op.key);
+  DataCommands shares;
+  for (const std::string& key : keys)
+    shares.push_back({"bounded.add", key, std::to_string(stock_at_each_node(plan_))});
+  for (std::uint32_t node = 0; node < nodes_.size(); ++node) {
+    clients_->run(node, shares, false, 15 * kSecond,
+                  [this](const auto& replies) { stocked_ += replies ? 1 : 0; });
+  }
+  return false;
 }
 
-void Arena::begin_load(Micros origin) {
+void Arena::start(Micros origin, const FaultTimeline& faults) {
   origin_ = origin;
+  faults_ = &faults;
+  run_.mode = nodes_.mode();
+  run_.round_trip = plan_.links.longest();
+  run_.cut_at = run_.heal_at = plan_.load_end;
+  if (narrates_) {
+    say_({0, "load:",
+          std::to_string(plan_.writes_per_second) + " writes/s and " +
+              std::to_string(2 * plan_.writes_per_second) + " reads/s per node, " +
+              std::to_string(plan_.keys) + " keys"});
+  }
   clients_ = nodes_.clients(origin);
-  clients_->expect(plan_.type);
+  clients_->expect(plan_.type, run_.mode);
   clients_->on_answer = [this](const Operation& op) { note(op); };
 }
 
@@ -119,7 +131,14 @@ void Arena::sampled(Micros asked, const std::vector<std::unique_ptr<Dump>>& dump
             (counted ? ": " + std::to_string(differed_) + " keys updated" : "")});
 }
 
-void Arena::watch(Micros now) {
+bool Arena::advance(Micros now) {
+  const bool has_fault = plan_.fault != Fault::kNone;
+  if (has_fault) follow_fault(now);
+  for (; sent_ < load_.size() && load_[sent_].at <= now; ++sent_) {
+    run_.send_delays.push_back(time() - load_[sent_].at);
+    clients_->begin(load_[sent_]);
+  }
+  if (load_ended_ < 0 && sent_ == load_.size() && (healed_ || !has_fault)) load_ended_ = now;
   const bool heal_watch = healed_ && run_.equal_after < 0;
   if (!sampling_ && now >= next_sample_ && (load_ended_ < 0 || heal_watch)) {
     next_sample_ = now + (heal_watch ? kHealSampleInterval : kSampleInterval);
@@ -128,42 +147,37 @@ void Arena::watch(Micros now) {
   if (now >= next_leader_ && load_ended_ < 0) {
     next_leader_ = now + kSampleInterval / 2;
     ask_leader();
-    if (!stands_still()) problem(nodes_.trouble());
-  }
-  if (plan_.fault == Fault::kFlap && cut_done_ && !healed_ && now >= next_flap_) {
-    next_flap_ = now + kFlapInterval;
-    cuts_now_ = !cuts_now_;
-    const auto told = std::bind_front(&Arena::problem, this);
-    cuts_now_ ? nodes_.cut(sides_, Fault::kCut, kMinute, told) : nodes_.heal(told);
   }
   if (load_ended_ >= 0) settle(now);
+  return finished_;
 }
 
-void Arena::cut(Micros now, Micros for_micros) {
-  run_.leader_at_cut = leader_;
-  leader_.clear();
-  run_.cut_at = now;
-  const auto done = [this](std::string failure) {
-    problem(std::move(failure));
-    run_.cut_at = time();
-    next_flap_ = run_.cut_at + kFlapInterval;
-    cut_done_ = true;
-    const bool led = is_on(cut_off(sides_), run_.leader_at_cut);
-    if (run_.mode == Mode::kCp) {
-      if (led) say_({time(), name(), run_.leader_at_cut + " was the leader"});
-    } else if (stands_still()) {
-      say_({time(), name(), "the other nodes keep serving"});
-    } else {
-      say_({time(), name(),
-            sides_.size() == 2 ? "both sides keep serving" : "all sides keep serving"});
-    }
-  };
-  if (plan_.fault == Fault::kPause || plan_.fault == Fault::kKill) {
-    for (const std::uint32_t node : sides_[0])
-      plan_.fault == Fault::kKill ? nodes_.kill(node) : nodes_.pause(node);
-    return done("");
+void Arena::follow_fault(Micros now) {
+  using enum FaultTimeline::Stage;
+  const FaultTimeline::Stage stage = faults_->stage(0);
+  if (stage >= kOrdered && !std::exchange(cut_ordered_, true)) {
+    run_.leader_at_cut = std::exchange(leader_, {});
+    if (narrates_)
+      say_({now, plan_.fault == Fault::kCut ? "CUT" : "FAULT", fault_text(plan_.fault, sides_)});
   }
-  nodes_.cut(sides_, plan_.fault, for_micros, done);
+  if (stage >= kActive && !std::exchange(cut_done_, true)) announce_fault();
+  if (now >= plan_.heal_at - kProbeBeforeHeal && !std::exchange(probed_, true))
+    probe_two_values(now);
+  if (stage != kHealed || std::exchange(healed_, true)) return;
+  run_.heal_at = next_sample_ = faults_->windows()[0].to;
+  if (narrates_) say_({now, "HEAL", ""});
+}
+
+void Arena::announce_fault() {
+  run_.cut_at = faults_->windows()[0].from;
+  if (run_.mode == Mode::kAp) {
+    const std::string who = stands_still()       ? "the other nodes"
+                            : sides_.size() == 2 ? "both sides"
+                                                 : "all sides";
+    say_({time(), name(), who + " keep serving"});
+  } else if (is_on(cut_off(sides_), run_.leader_at_cut)) {
+    say_({time(), name(), run_.leader_at_cut + " was the leader"});
+  }
 }
 
 void Arena::probe_two_values(Micros now) {
@@ -174,20 +188,6 @@ void Arena::probe_two_values(Micros now) {
     run_.keys_with_two_values = divergence_.count(clients_->history(), dumps, settled);
   });
   ask_bytes_across([this](std::int64_t bytes) { bytes_at_heal_ = bytes; });
-}
-
-void Arena::heal(Micros now) {
-  run_.heal_at = now;
-  healed_ = true;
-  next_sample_ = now;
-  for (const std::uint32_t node : sides_[0]) {
-    if (plan_.fault == Fault::kPause) nodes_.resume(node);
-    if (plan_.fault == Fault::kKill) {
-      if (Status again = nodes_.restart(node); !again) problem(again.error().context);
-    }
-  }
-  if (plan_.fault == Fault::kPause || plan_.fault == Fault::kKill) return;
-  nodes_.heal(std::bind_front(&Arena::problem, this));
 }
 
 void Arena::settle(Micros now) {
@@ -206,7 +206,7 @@ void Arena::got_finals(Finals finals) {
   const bool equal =
       finals.whole && check_convergence(run_.mode, finals.nodes).verdict == Verdict::kYes;
   if (!equal && time() < settle_until_) return;
-  if (!finals.whole) problem("a node did not report its final state");
+  if (!finals.whole) run_.problems.emplace_back("a node did not report its final state");
   run_.finals = std::move(finals.nodes);
   run_.conflicts = std::move(finals.conflicts);
   finished_ = true;

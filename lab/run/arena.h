@@ -9,52 +9,43 @@
 #include <vector>
 
 #include "lab/run/divergence_meter.h"
+#include "lab/run/experiment_driver.h"
 #include "lab/run/finals.h"
 #include "lab/run/nodes.h"
 #include "lab/run/plan.h"
 #include "lab/run/run_record.h"
-#include "lab/run/stock.h"
 
 namespace capstan::lab {
 
-class Arena {
+class Arena final : public ExperimentLoad {
  public:
-  // All of these outlive it.
-  Arena(Nodes& nodes, ModeRun& run, const PlanOptions& plan, std::function<void(Event)> say)
+  // All of these outlive it. With `narrates`, it also reports the events that both clusters share.
+  Arena(Nodes& nodes, ModeRun& run, const PlanOptions& plan,
+        const std::vector<PlannedOperation>& load, std::function<void(Event)> say, bool narrates)
       : nodes_(nodes),
         run_(run),
         plan_(plan),
         sides_(plan.sides),
         majority_(majority_side(sides_)),
         said_refusal_(sides_.size()),
-        stock_(nodes, plan),
+        load_(load),
+        narrates_(narrates),
         divergence_(initial_stock(plan)),
         say_(std::move(say)) {}
 
-  Nodes& nodes() { return nodes_; }
-
-  // Asks all nodes whether they are ready; is_ready() tells the latest news.
-  void ask_ready();
-  bool is_ready() { return ready_ == nodes_.size() && leads_ && stock_.is_there(); }
-
-  void begin_load(Micros origin);
-  void begin(const PlannedOperation& op) {
-    run_.send_delays.push_back(time() - op.at);
-    clients_->begin(op);
-  }
-  // Called every millisecond from the start of the load on.
-  void watch(Micros now);
-  void cut(Micros now, Micros for_micros);
-  void probe_two_values(Micros now);
-  void heal(Micros now);
-  bool stands_still() const {  // the first side's processes
-    return cut_done_ && !healed_ && (plan_.fault == Fault::kPause || plan_.fault == Fault::kKill);
-  }
-  void end_load(Micros now) { load_ended_ = now; }
-  bool finished() const { return finished_; }
+  bool prepare() override;
+  void start(Micros origin, const FaultTimeline& faults) override;
+  bool advance(Micros now) override;
+  bool observes_replicas() const override { return true; }
   void close_books() { run_.history = clients_->take(); }
 
  private:
+  void follow_fault(Micros now);
+  void announce_fault();
+  void probe_two_values(Micros now);
+  bool stands_still() const {  // the first side's processes
+    return cut_done_ && !healed_ && (plan_.fault == Fault::kPause || plan_.fault == Fault::kKill);
+  }
   void note(const Operation& op);
   void sample(Micros now);
   void sampled(Micros asked, const std::vector<std::unique_ptr<Dump>>& dumps);
@@ -62,10 +53,6 @@ class Arena {
   void ask_bytes_across(std::function<void(std::int64_t)> done);
   void settle(Micros now);
   void got_finals(Finals finals);
-  void problem(std::string sentence) {
-    if (!sentence.empty() && run_.problems.size() < 10)
-      run_.problems.push_back(std::move(sentence));
-  }
   // One dump of each node; `done` once all have answered or failed.
   void dump_all(bool stale, std::function<void(std::vector<std::unique_ptr<Dump>>)> done);
   std::string name() const { return std::string(nodes_.label()); }
@@ -77,20 +64,19 @@ class Arena {
   const Sides sides_;
   const std::optional<std::size_t> majority_;  // of the sides
   std::vector<bool> said_refusal_;             // by side
-  Stock stock_;
+  const std::vector<PlannedOperation>& load_;
+  const bool narrates_;
+  const FaultTimeline* faults_ = nullptr;
+  std::size_t sent_ = 0;
   DivergenceMeter divergence_;
   std::function<void(Event)> say_;
   std::unique_ptr<RecordedClients> clients_;
   Micros origin_ = 0;
 
-  std::uint32_t ready_ = 0;
-  bool asking_ready_ = false;
-  bool leads_ = false;  // who is to
+  std::uint32_t stocked_ = 0;  // nodes
   bool sampling_ = false;
   Micros next_sample_ = 0, next_leader_ = 0;
-  bool cut_done_ = false, healed_ = false;
-  bool cuts_now_ = true;  // kFlap
-  Micros next_flap_ = 0;
+  bool cut_ordered_ = false, cut_done_ = false, probed_ = false, healed_ = false;
   bool said_accepting_ = false;
   std::string leader_;
   std::uint64_t term_ = 0;

@@ -68,10 +68,11 @@ Cluster::Cluster(net::Loop& loop, ClusterOptions options)
 
 Micros Cluster::now() const { return net::Loop::clock().monotonic; }
 
-Ask Cluster::asker() {
-  std::vector<NodeAddress> nodes;
-  for (const Node& node : nodes_) nodes.push_back({node.host, node.port});
-  return ask_over_network(loop_, std::move(nodes));
+Ask Cluster::asker() { return ask_over_network(loop_, {nodes_.begin(), nodes_.end()}); }
+
+void Cluster::attach(std::uint32_t node, const NodeAddress& address, std::string name) {
+  nodes_.resize(size());
+  nodes_[node] = {address, std::move(name)};
 }
 
 Status Cluster::reserve() {
@@ -85,10 +86,9 @@ Status Cluster::reserve() {
       port = free_port_pair();
     }
     if (!port) return std::unexpected(port.error());
-    nodes_.push_back({.name = node_name(i),
-                      .host = options_.hosts != nullptr ? Hosts::address(i) : kHost,
-                      .port = *port,
-                      .output = options_.directory + '/' + node_name(i) + ".out"});
+    nodes_.push_back({{options_.hosts != nullptr ? Hosts::address(i) : kHost, *port},
+                      node_name(i),
+                      options_.directory + '/' + node_name(i) + ".out"});
   }
   return {};
 }
@@ -168,14 +168,8 @@ std::string Cluster::trouble() {
 
 void Cluster::call(std::uint32_t node, std::string method, std::string path, std::string body,
                    net::HttpCallback done) {
-  net::HttpCall call;
-  call.host = nodes_[node].host;
-  call.port = nodes_[node].port;
-  call.method = std::move(method);
-  call.path = std::move(path);
-  call.body = std::move(body);
-  call.timeout = 2 * kSecond;
-  http_->call(std::move(call), std::move(done));
+  http_->call(nodes_[node].call(std::move(method), std::move(path), std::move(body), 2 * kSecond),
+              std::move(done));
 }
 
 void Cluster::get(std::uint32_t node, const std::string& path, ReplyCallback done) {
@@ -220,7 +214,7 @@ void Cluster::books_of(Epoch keyspace, std::uint32_t node,
 
 void Cluster::count_ready(std::function<void(std::uint32_t)> done) {
   for (const Node& node : nodes_) {
-    if (!file_text(node.output).contains(" ready: ")) return done(0);
+    if (!node.output.empty() && !file_text(node.output).contains(" ready: ")) return done(0);
   }
   const auto count = ready_counter(options_.nodes, std::move(done));
   for (std::uint32_t node = 0; node < options_.nodes; ++node) {

@@ -48,6 +48,9 @@ class Cluster final : public Nodes {
 
   // Picks ports and starts the processes; they need a moment to be ready.
   Status start();
+  // In place of start(): adds a node that already runs, or renames it.
+  void attach(std::uint32_t node, const NodeAddress& address, std::string name);
+  std::string name_of(std::uint32_t node) const override { return nodes_[node].name; }
   // Both, each of which shows the other on its dashboard.
   static Status start_beside(Cluster& one, Cluster& other);
   // Kills a node, if it still runs, and starts it again on what it has.
@@ -98,10 +101,8 @@ class Cluster final : public Nodes {
   void kill(std::uint32_t node) override;
 
  private:
-  struct Node {
-    std::string name, host;
-    std::uint16_t port = 0;
-    std::string output;
+  struct Node : NodeAddress {
+    std::string name = {}, output = {};
     std::vector<std::string> command = {};
     std::unique_ptr<ChildProcess> process = {};
   };

@@ -5,7 +5,8 @@
 
 namespace capstan::lab {
 
-FaultTimeline::FaultTimeline(Nodes& nodes, const std::vector<TimedFault>& faults) : nodes_(nodes) {
+FaultTimeline::FaultTimeline(Nodes& nodes, const std::vector<TimedFault>& faults)
+    : nodes_(nodes), stages_(faults.size()) {
   for (const TimedFault& fault : faults) {
     const std::size_t window = windows_.size();
     windows_.push_back(
@@ -22,22 +23,28 @@ FaultTimeline::FaultTimeline(Nodes& nodes, const std::vector<TimedFault>& faults
   std::ranges::stable_sort(steps_, {}, &Transition::at);
 }
 
-void FaultTimeline::advance(Micros now) {
-  while (!busy_ && next_ < steps_.size() && steps_[next_].at <= now) apply(steps_[next_++], now);
+void FaultTimeline::advance(Micros origin, Micros now) {
+  while (!busy_ && next_ < steps_.size() && steps_[next_].at <= now)
+    apply(steps_[next_++], origin, now);
 }
 
-void FaultTimeline::apply(const Transition& step, Micros now) {
+void FaultTimeline::apply(const Transition& step, Micros origin, Micros now) {
   FaultWindow& window = windows_[step.window];
   if (!step.injects && !step.inner) window.to = std::max(now, window.from);
+  if (!step.inner) stages_[step.window] = step.injects ? Stage::kOrdered : Stage::kHealed;
   busy_ = true;
-  const auto done = [this, step, origin = nodes_.now() - now](std::string failure) {
+  const auto done = [this, step, origin](std::string failure) {
     busy_ = false;
     if (failure_.empty()) failure_ = std::move(failure);
-    if (step.injects && !step.inner) windows_[step.window].from = nodes_.now() - origin;
+    if (!step.injects || step.inner) return;
+    windows_[step.window].from = nodes_.now() - origin;
+    stages_[step.window] = Stage::kActive;
   };
-  if (window.fault != Fault::kPause && window.fault != Fault::kKill) {
+  if ((window.fault != Fault::kPause && window.fault != Fault::kKill) || !nodes_.owns_processes()) {
     if (!step.injects) return nodes_.heal(done);
-    return nodes_.cut(window.sides, window.fault, 2 * kLoadDurationMax, done);
+    // The fault expires by itself if this process is killed.
+    const Micros expiry = std::max<Micros>(window.to - now, 0) + 60 * kSecond;
+    return nodes_.cut(window.sides, window.fault, expiry, done);
   }
   std::string failure;
   for (const std::uint32_t node : window.sides.front()) {
@@ -52,6 +59,17 @@ void FaultTimeline::apply(const Transition& step, Micros now) {
     }
   }
   done(failure);
+}
+
+bool FaultTimeline::separates(std::uint32_t a, std::uint32_t b) const {
+  for (std::size_t i = 0; i < windows_.size(); ++i) {
+    const Fault fault = windows_[i].fault;
+    if (stages_[i] == Stage::kPlanned || stages_[i] == Stage::kHealed || fault == Fault::kPause ||
+        fault == Fault::kKill)
+      continue;
+    if (nodes_.parts(windows_[i].sides, fault, a, b)) return true;
+  }
+  return false;
 }
 
 }  // namespace capstan::lab

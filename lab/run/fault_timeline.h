@@ -15,8 +15,12 @@ class FaultTimeline {
   // `faults` have passed check_faults(). `nodes` outlives the timeline.
   FaultTimeline(Nodes& nodes, const std::vector<TimedFault>& faults);
 
-  // Call about every millisecond. `now` counts from the start of the load.
-  void advance(Micros now);
+  // Call about every millisecond. `now` counts from `origin`, the start of the load.
+  void advance(Micros origin, Micros now);
+  enum class Stage : std::uint8_t { kPlanned, kOrdered, kActive, kHealed };
+  Stage stage(std::size_t window) const { return stages_[window]; }
+  // Whether a network fault is now between two nodes.
+  bool separates(std::uint32_t a, std::uint32_t b) const;
   bool finished() const { return next_ == steps_.size() && !busy_; }
   // True while Nodes::trouble() would report a node that was killed on purpose.
   bool node_is_killed() const { return killed_ > 0; }
@@ -31,10 +35,11 @@ class FaultTimeline {
     bool injects = false;
     bool inner = false;  // of a flapping link: neither its start nor its end
   };
-  void apply(const Transition& step, Micros now);
+  void apply(const Transition& step, Micros origin, Micros now);
 
   Nodes& nodes_;
   std::vector<FaultWindow> windows_;
+  std::vector<Stage> stages_;
   std::vector<Transition> steps_;
   std::size_t next_ = 0;
   bool busy_ = false;

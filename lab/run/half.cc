@@ -5,6 +5,7 @@
 
 #include "core/api/key_range.h"
 #include "core/util/overloaded.h"
+#include "datatypes/data_command.h"
 
 namespace capstan::lab {
 namespace {
@@ -21,13 +22,17 @@ class Under {
       range = {prefix_, end_of_prefix(prefix_)};
     } else {
       range.key.insert(0, prefix_);
+      if (!range.end.empty()) range.end.insert(0, prefix_);
     }
   }
   void operator()(RangeRequest& r) const { (*this)(r.range); }
   void operator()(DeleteRangeRequest& r) const { (*this)(r.range); }
   void operator()(PutRequest& r) const { r.key.insert(0, prefix_); }
-  void operator()(DataRequest& r) const { r.args[1].insert(0, prefix_); }
+  void operator()(DataRequest& r) const {
+    command_of(r)->each_key(r.args, [this](std::string& key) { key.insert(0, prefix_); });
+  }
   void operator()(TxnRequest& r) const {
+    for (Compare& compare : r.compare) (*this)(compare.range);
     for (RequestOp& op : r.success) std::visit(*this, op.op);
   }
   template <class Other>
@@ -35,6 +40,21 @@ class Under {
 
   void strip(ClientReply& reply) const {
     for (KeyValue& kv : reply.kvs) kv.key.erase(0, prefix_.size());
+    if (!reply.details) return;
+    for (ResponseOp& op : reply.details->txn.responses) {
+      if (auto* data = std::get_if<DataResult>(&op.result)) strip(*data);
+      if (auto* range = std::get_if<RangeResult>(&op.result)) {
+        for (KeyValue& kv : range->kvs) strip(kv.key);
+      }
+    }
+  }
+  void strip(std::string& key) const {
+    if (key.starts_with(prefix_)) key.erase(0, prefix_.size());
+  }
+  void strip(DataResult& result) const {  // LMPOP and ZMPOP return their key first
+    auto* items = std::get_if<std::vector<DataResult>>(&result.value);
+    if (items == nullptr || items->empty()) return;
+    if (auto* key = std::get_if<std::string>(&items->front().value)) strip(*key);
   }
 
  private:
@@ -44,9 +64,10 @@ class Under {
 }  // namespace
 
 Ask Half::asker() {
-  return [ask = cluster_.asker(), under = Under(prefix())](std::uint32_t node, RequestBody body,
-                                                           Micros patience, ClientCallback done) {
-    std::visit(under, body);
+  return [ask = cluster_.asker(), under = Under(prefix()), fence = fence_](
+             std::uint32_t node, ClientRequest body, Micros patience, ClientCallback done) {
+    std::visit(under, body.body);
+    body.epoch = fence;
     ask(node, std::move(body), patience,
         [under, done = std::move(done)](ClientReply reply) mutable {
           under.strip(reply);
@@ -84,6 +105,17 @@ void Half::make_keyspace(std::function<void(std::uint32_t)> done) {
       count(node, status && status->role == "replica");
     });
   }
+}
+
+void Half::conflicts(std::uint32_t node, std::function<void(Result<std::vector<Conflict>>)> done) {
+  cluster_.conflicts_of(
+      epoch_, node,
+      [under = Under(prefix()), done = std::move(done)](Result<std::vector<Conflict>> log) {
+        if (log) {
+          for (Conflict& conflict : *log) under.strip(conflict.key);
+        }
+        done(std::move(log));
+      });
 }
 
 }  // namespace capstan::lab

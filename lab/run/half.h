@@ -13,10 +13,19 @@
 
 namespace capstan::lab {
 
-class Half final : public Nodes {
+class Half : public Nodes {
  public:
   // The cluster is of mode CP and outlives this. The keyspace is made once its nodes are ready.
-  Half(Cluster& cluster, Mode mode) : cluster_(cluster), mode_(mode) {}
+  Half(Cluster& cluster, Mode mode)
+      : cluster_(cluster), mode_(mode), prefix_(mode == Mode::kCp ? "bank/" : "likes/") {}
+  // An existing keyspace. Each request names its epoch, so the nodes refuse all other keys.
+  Half(Cluster& cluster, const KeyspaceRule& rule)
+      : cluster_(cluster),
+        mode_(rule.mode),
+        prefix_(rule.prefix),
+        epoch_(rule.epoch),
+        fence_(rule.epoch) {}
+  std::string name_of(std::uint32_t node) const override { return cluster_.name_of(node); }
 
   Mode mode() const override { return mode_; }
   std::uint32_t size() const override { return cluster_.size(); }
@@ -34,9 +43,7 @@ class Half final : public Nodes {
     cluster_.books_of(epoch_, node, std::move(done));
   }
   void conflicts(std::uint32_t node,
-                 std::function<void(Result<std::vector<Conflict>>)> done) override {
-    cluster_.conflicts_of(epoch_, node, std::move(done));
-  }
+                 std::function<void(Result<std::vector<Conflict>>)> done) override;
   // Of both halves, since they share the links.
   void peer_bytes(std::uint32_t, std::function<void(std::int64_t)> done) override { done(-1); }
   std::string trouble() override { return cluster_.trouble(); }
@@ -52,12 +59,14 @@ class Half final : public Nodes {
   Status restart(std::uint32_t node) override { return cluster_.restart(node); }
 
  private:
-  std::string prefix() const { return mode_ == Mode::kCp ? "bank/" : "likes/"; }
+  std::string prefix() const { return prefix_; }
   void make_keyspace(std::function<void(std::uint32_t)> done);
 
   Cluster& cluster_;
   const Mode mode_;
+  const std::string prefix_;
   Epoch epoch_;  // AP: of the keyspace, once it is there
+  Epoch fence_;
 };
 
 }  // namespace capstan::lab

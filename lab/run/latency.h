@@ -20,6 +20,8 @@ class Latency {
   Micros p50() const { return at_permille(500); }
   Micros p99() const { return at_permille(990); }
   Micros max() const { return at_permille(1000); }
+  Micros mean() const;  // -1 without samples
+  void add(const Latency& other);
   const std::vector<Micros>& sorted() const { return sorted_; }
 
  private:

@@ -28,6 +28,9 @@ class Nodes {
   virtual std::uint32_t size() const = 0;
 
   virtual Micros now() const = 0;  // any origin, the same for all clusters of a run
+  virtual std::string name_of(std::uint32_t node) const { return node_name(node); }  // in statuses
+  // False: cut() and heal() also inject and end pauses and crashes.
+  virtual bool owns_processes() const { return true; }
   virtual Ask asker() = 0;
   // Clients of all of them, who record times from `origin` on.
   std::unique_ptr<RecordedClients> clients(Micros origin) {

@@ -54,10 +54,11 @@ inline std::string_view to_text(ValueType type) {
 // Where the nodes are.
 enum class Network : std::uint8_t {
   kLoopback,  // processes, which are told whom to hear
-  kNetns,     // processes on hosts of their own, which the kernel's firewall parts (lab/run/hosts.h)
-  kVirtual,   // in simulated time, on one thread: no processes, and the same to the byte each time
+  kNetns,    // processes on hosts of their own, which the kernel's firewall parts (lab/run/hosts.h)
+  kVirtual,  // in simulated time, on one thread: no processes, and the same to the byte each time
+  kDeployed,  // a running cluster (lab/run/deployed_cluster.h)
 };
-inline constexpr std::string_view kNetworks[] = {"loopback", "netns", "virtual"};
+inline constexpr std::string_view kNetworks[] = {"loopback", "netns", "virtual", "deployed"};
 
 inline constexpr double kDefaultSkew = 0.99;
 inline constexpr std::uint32_t kLabNodesMax = 7;
@@ -85,6 +86,7 @@ struct PlanOptions {
   LinkLatency links = {};
   Durability durability = Durability::kSync;
   std::string command = {};  // "capstan compare --seed 7 --quick": repeats the run
+  bool needs_leader = false;  // the scenario is another one unless `leader` leads at the fault
   friend bool operator==(const PlanOptions&, const PlanOptions&) = default;
 };
 

@@ -1,6 +1,7 @@
 #include "lab/run/process_run.h"
 
 #include <unistd.h>
+#include <cstdio>
 
 #include <csignal>
 #include <utility>
@@ -11,9 +12,20 @@
 namespace capstan::lab {
 
 ProcessRun::ProcessRun(const PlanOptions& plan) : plan_(plan) {
-  for (const int number : {SIGINT, SIGTERM}) {
+  for (const int number : {SIGINT, SIGTERM, SIGHUP}) {
+    if (number == SIGHUP && plan.net != Network::kDeployed) continue;
     loop_.on_signal(number, [this] {
-      if (std::exchange(interrupted_, true)) _exit(node::kExitInterrupted);
+      const Micros now = net::Loop::clock().monotonic;
+      if (!std::exchange(interrupted_, true)) {
+        interrupted_at_ = now;
+      } else if (plan_.net != Network::kDeployed) {
+        _exit(node::kExitInterrupted);
+      } else if (now - interrupted_at_ > kSecond) {  // timeout(1) sends its signal twice
+        std::fputs(
+            "stopped during the cleanup; the fault and a keyspace capstan-compare-* may remain\n",
+            stderr);
+        _exit(node::kExitInterrupted);
+      }
       loop_.stop();
     });
   }
@@ -50,6 +62,14 @@ Status ProcessRun::drive(const std::function<bool()>& tick) {
   });
   loop_.run();
   return check_interrupt();
+}
+
+void ProcessRun::wait_until(const std::function<bool()>& done) {
+  net::Timer ticks(loop_);
+  ticks.every(kMillisecond, [&] {
+    if (done()) loop_.stop();
+  });
+  while (!done()) loop_.run();
 }
 
 }  // namespace capstan::lab

@@ -25,18 +25,20 @@ class ProcessRun {
   ClusterOptions cluster_options(Mode mode) const;
   // Calls `tick` every millisecond until it returns false. Fails if a signal arrives first.
   Status drive(const std::function<bool()>& tick);
+  // Runs the loop until `done` holds, also after the first signal.
+  void wait_until(const std::function<bool()>& done);
 
+  Status check_interrupt() const { return interrupted_ ? fail(ErrorCode::kBusy, "") : Status(); }
   net::Loop& loop() { return loop_; }
   std::unexpected<RunFailure> failure(const Status& status) const {
     return std::unexpected(RunFailure{interrupted_, status.error().context});
   }
 
  private:
-  Status check_interrupt() const { return interrupted_ ? fail(ErrorCode::kBusy, "") : Status(); }
-
   const PlanOptions& plan_;
   net::Loop loop_;
   bool interrupted_ = false;
+  Micros interrupted_at_ = 0;
   std::unique_ptr<ScratchDirectory> directory_;
   std::unique_ptr<Hosts> hosts_;
 };

@@ -5,90 +5,10 @@
 
 #include "lab/check/additions.h"
 #include "lab/check/elements.h"
-#include "net/client/http_client.h"
-#include "net/http/json_api.h"
-#include "net/io/uv_loop.h"
 
 namespace capstan::lab {
 
 namespace {
-
-// One gRPC connection a node, made anew when it is lost.
-class Connections {
- public:
-  Connections(net::Loop& loop, std::vector<NodeAddress> nodes)
-      : loop_(loop), nodes_(std::move(nodes)), connections_(nodes_.size()) {
-    for (std::uint32_t node = 0; node < nodes_.size(); ++node) connection(node);
-  }
-
-  void ask(std::uint32_t node, RequestBody body, Micros patience, ClientCallback done) {
-    if (std::holds_alternative<TxnRequest>(body)) {
-      return ask_over_http(node, std::move(body), patience, std::move(done));
-    }
-    const net::GrpcCallOptions options{.deadline = patience, .request_id = {}};
-    auto told = [done = std::move(done)](net::GrpcReply reply) mutable {
-      done({std::move(reply)});
-    };
-    if (const auto* put = std::get_if<PutRequest>(&body)) {
-      connection(node).put(*put, options, std::move(told));
-    } else if (const auto* range = std::get_if<RangeRequest>(&body)) {
-      connection(node).range(*range, options, std::move(told));
-    } else {
-      connection(node).delete_range(std::get<DeleteRangeRequest>(body), options, std::move(told));
-    }
-  }
-
- private:
-  net::GrpcClient& connection(std::uint32_t node);
-  void ask_over_http(std::uint32_t node, RequestBody body, Micros patience, ClientCallback done);
-
-  net::Loop& loop_;
-  std::vector<NodeAddress> nodes_;
-  std::vector<std::unique_ptr<net::GrpcClient>> connections_;
-  std::unique_ptr<net::HttpClient> http_;
-};
-
-net::GrpcClient& Connections::connection(std::uint32_t node) {
-  std::unique_ptr<net::GrpcClient>& held = connections_[node];
-  if (!held || held->state() == net::GrpcClient::State::kClosed) {
-    // Callbacks of the old one may still be on the stack: it goes at the next turn.
-    if (held) loop_.defer([old = std::move(held)] {});
-    held = net::GrpcClient::connect(loop_, nodes_[node].host, nodes_[node].port);
-  }
-  return *held;
-}
-
-// What etcd's API does not have: data commands.
-void Connections::ask_over_http(std::uint32_t node, RequestBody body, Micros patience,
-                                ClientCallback done) {
-  if (!http_) http_ = net::HttpClient::create(loop_);
-  Request request;
-  request.body = std::move(body);
-  net::HttpCall call;
-  call.host = nodes_[node].host;
-  call.port = nodes_[node].port;
-  call.method = "POST";
-  call.path = "/api/v1/kv";
-  call.body = net::encode_api_request(request);
-  call.timeout = patience;
-  http_->call(
-      std::move(call), [done = std::move(done)](Result<net::HttpResponse> response) mutable {
-        ClientReply reply;
-        if (!response && response.error().code == ErrorCode::kNotFound) {
-          reply.outcome = Outcome::kFailed;  // nobody was there to do it
-          reply.reason = Reason::kUnreachable;
-        }
-        if (auto said = response ? net::decode_api_reply(response->body)
-                                 : Result<net::ApiReply>(std::unexpected(response.error()))) {
-          reply.outcome = said->reply.outcome;
-          reply.reason = said->reply.reason;
-          reply.write_id = said->write_id;
-          reply.revision = static_cast<std::int64_t>(said->reply.header.revision.value);
-          reply.data = data_in(std::move(said->reply.body));
-        }
-        done(std::move(reply));
-      });
-}
 
 // One after the other. With `stale` the node's own state is read, whatever it may promise.
 TxnRequest all_of(const DataCommands& commands, bool stale) {
@@ -136,16 +56,6 @@ std::vector<std::string> read_command(ValueType type, const std::string& key) {
   return {type == ValueType::kSiblings ? "mv.get" : "bounded.get", key};
 }
 
-std::vector<DataResult> data_in(ReplyBody body) {
-  std::vector<DataResult> out;
-  if (auto* txn = std::get_if<TxnResult>(&body)) {
-    for (ResponseOp& op : txn->responses) {
-      if (auto* said = std::get_if<DataResult>(&op.result)) out.push_back(std::move(*said));
-    }
-  }
-  return out;
-}
-
 std::optional<std::string> content_of(ValueType type, const DataResult& read) {
   const auto* all = std::get_if<std::vector<DataResult>>(&read.value);
   if (all == nullptr || all->empty()) return std::nullopt;
@@ -161,13 +71,6 @@ std::optional<std::string> content_of(ValueType type, const DataResult& read) {
   return content_of(std::move(values));
 }
 
-Ask ask_over_network(net::Loop& loop, std::vector<NodeAddress> nodes) {
-  return [real = std::make_shared<Connections>(loop, std::move(nodes))](
-             std::uint32_t node, RequestBody body, Micros patience, ClientCallback done) {
-    real->ask(node, std::move(body), patience, std::move(done));
-  };
-}
-
 RecordedClients::RecordedClients(std::uint32_t nodes, Ask ask, std::function<Micros()> clock)
     : ask_(std::move(ask)), clock_(std::move(clock)), idle_clients_(nodes) {}
 
@@ -180,8 +83,8 @@ std::uint32_t RecordedClients::take_client(std::uint32_t node) {
 }
 
 void RecordedClients::begin(const PlannedOperation& planned) {
-  const std::size_t index = history_.size();
-  Operation& op = history_.emplace_back();
+  const std::size_t index = recorder_.begin({});
+  Operation& op = recorder_[index];
   op.client = take_client(planned.node);
   op.node = planned.node;
   op.kind = planned.kind;
@@ -210,20 +113,27 @@ void RecordedClients::begin(const PlannedOperation& planned) {
   } else {
     body = single_command(read_command(type_, op.key));
   }
-  ask_(planned.node, std::move(body), kClientPatience,
+  send(index, std::move(body));
+}
+
+// Registers are checked by their values, and the other types by their positions.
+void RecordedClients::send(std::size_t index, RequestBody body) {
+  ClientRequest request(std::move(body));
+  if (type_ != ValueType::kRegister) request.ask_for_position(mode_);
+  ask_(recorder_[index].node, std::move(request), kClientPatience,
        [this, index](const ClientReply& reply) { answered(index, reply); });
 }
 
 // In place of what its client reads first.
 void RecordedClients::insert_beside(std::size_t index) {
-  const std::uint32_t node = history_[index].node;
-  ask_(node, single_command(read_command(type_, history_[index].key)), kClientPatience,
-       [this, index, node](ClientReply seen) {
+  const std::uint32_t node = recorder_[index].node;
+  ask_(node, single_command(read_command(type_, recorder_[index].key)), kClientPatience,
+       [this, index](ClientReply seen) {
          if (!seen.acknowledged() || seen.data.empty()) {
            seen.outcome = Outcome::kFailed;  // nothing was written
            return answered(index, seen);
          }
-         Operation& op = history_[index];
+         Operation& op = recorder_[index];
          std::vector<std::string> args{"mv.set", op.key, op.value};
          op.saw_previous = true;
          op.previous = content_of(type_, seen.data.front());
@@ -231,24 +141,21 @@ void RecordedClients::insert_beside(std::size_t index) {
            const auto& all = std::get<std::vector<DataResult>>(seen.data.front().value);
            args.push_back(std::get<std::string>(all.front().value));
          }
-         ask_(node, single_command(args), kClientPatience,
-              [this, index](const ClientReply& reply) { answered(index, reply); });
+         send(index, single_command(args));
        });
 }
 
 void RecordedClients::answered(std::size_t index, const ClientReply& reply) {
-  Operation& op = history_[index];
+  Operation& op = recorder_[index];
   --open_;
-  op.outcome = reply.outcome;
-  op.reason = reply.reason;
+  recorder_.end(index, reply, clock_());
   if (op.acknowledged() && error_in(reply) != nullptr) {
     op.outcome = Outcome::kFailed;
     op.reason = Reason::kInvalid;  // not enough is there, or not surely
   }
-  op.write_id = reply.write_id;
-  op.revision = static_cast<std::uint64_t>(reply.revision);
-  op.end = clock_();
   if (op.outcome != Outcome::kUnknown) idle_clients_[op.node].push_back(op.client);
+  // A session ends with its connection: a crash can lose an unacknowledged write that it has read.
+  if (op.reason == Reason::kUnreachable) idle_clients_[op.node].clear();
   if (op.acknowledged()) {
     std::optional<std::string> seen;
     if (!reply.kvs.empty()) seen = recorded_value(type_, reply.kvs.front().value);
@@ -263,7 +170,7 @@ void RecordedClients::answered(std::size_t index, const ClientReply& reply) {
 }
 
 void RecordedClients::forget() {
-  history_.clear();
+  recorder_ = {};
   keys_.clear();
 }
 

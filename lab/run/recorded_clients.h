@@ -12,12 +12,8 @@
 
 #include "lab/check/convergence.h"
 #include "lab/check/history.h"
+#include "lab/run/history_recorder.h"
 #include "lab/run/plan.h"
-#include "net/client/grpc_client.h"
-
-namespace capstan::net {
-class Loop;
-}
 
 namespace capstan::lab {
 
@@ -25,12 +21,6 @@ namespace capstan::lab {
 // server's answer and not our impatience.
 inline constexpr Micros kClientPatience = 3 * kSecond;
 
-// What a client is told; of data commands (datatypes/data_command.h) what each of them said.
-struct ClientReply : net::GrpcReply {
-  std::vector<DataResult> data{};
-  bool acknowledged() const { return outcome == Outcome::kOk || outcome == Outcome::kOkLocal; }
-};
-std::vector<DataResult> data_in(ReplyBody body);
 // The request that runs one data command.
 TxnRequest single_command(std::vector<std::string> args);
 // The data command that reads a set, a list, siblings or a bounded counter.
@@ -38,15 +28,6 @@ std::vector<std::string> read_command(ValueType type, const std::string& key);
 // What such a command read of a key; nullopt: nothing is there.
 std::optional<std::string> content_of(ValueType type, const DataResult& read);
 
-// Has a node carry out a read or a write, and calls back once, at the latest when patience ends.
-using ClientCallback = std::move_only_function<void(ClientReply)>;
-using Ask = std::function<void(std::uint32_t node, RequestBody, Micros patience, ClientCallback)>;
-// Of real nodes at these addresses; loop thread only.
-struct NodeAddress {
-  std::string host;
-  std::uint16_t port = 0;
-};
-Ask ask_over_network(net::Loop& loop, std::vector<NodeAddress> nodes);
 using DataCommands = std::vector<std::vector<std::string>>;
 
 class RecordedClients {
@@ -55,16 +36,19 @@ class RecordedClients {
   RecordedClients(std::uint32_t nodes, Ask ask, std::function<Micros()> clock);
 
   // What reads look for, and dumps.
-  void expect(ValueType type) { type_ = type; }
+  void expect(ValueType type, Mode mode) {
+    type_ = type;
+    mode_ = mode;
+  }
   void begin(const PlannedOperation& planned);
 
   // Called with each operation when its answer is recorded.
   std::function<void(const Operation&)> on_answer;
 
   std::size_t open() const { return open_; }
-  const History& history() const { return history_; }  // includes the open operations
+  const History& history() const { return recorder_.history(); }  // includes the open operations
   // Nothing may be open.
-  History take() { return std::move(history_); }
+  History take() { return recorder_.take(); }
   // Drops what was recorded, for a load that nobody judges. Nothing may be open.
   void forget();
 
@@ -78,13 +62,15 @@ class RecordedClients {
 
  private:
   void insert_beside(std::size_t index);
+  void send(std::size_t index, RequestBody body);
   void answered(std::size_t index, const ClientReply& reply);
   std::uint32_t take_client(std::uint32_t node);
 
   Ask ask_;
   ValueType type_ = ValueType::kRegister;
+  Mode mode_ = Mode::kCp;
   std::function<Micros()> clock_;
-  History history_;
+  HistoryRecorder recorder_;
   std::size_t open_ = 0;
   // A client that does not know what became of its operation never acts again; others are reused.
   std::vector<std::vector<std::uint32_t>> idle_clients_;

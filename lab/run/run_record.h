@@ -78,6 +78,7 @@ inline std::vector<FaultWindow> fault_windows(const ModeRun& run, const PlanOpti
 struct RunFailure {
   bool interrupted = false;
   std::string message = {};
+  bool is_usage_error = false;  // of the flags or the script
 };
 
 struct RunRecord {

@@ -243,14 +243,11 @@ Status VirtualCluster::restart(std::uint32_t node) {
 
 // ---- Questions ----------------------------------------------------------------------------------
 
-void VirtualCluster::ask(std::uint32_t node, RequestBody body, Answer answer) {
+void VirtualCluster::ask(std::uint32_t node, ClientRequest body, Answer answer) {
   Node& at = *nodes_[node];
   if (!at.running()) return answer(refused(Reason::kUnreachable, "the node is down"));
-  Request request;
-  request.body = std::move(body);
-  at.post([r = std::move(request), a = std::move(answer)](node::Machine& machine) mutable {
-    machine.submit(std::move(r), std::move(a));
-  });
+  at.post([r = std::move(body).to_request(), a = std::move(answer)](
+              node::Machine& machine) mutable { machine.submit(std::move(r), std::move(a)); });
 }
 
 void VirtualCluster::books(std::uint32_t node, std::function<void(Result<BooksResult>)> done) {
@@ -297,12 +294,12 @@ void VirtualCluster::peer_bytes(std::uint32_t node, std::function<void(std::int6
 // ---- Clients ------------------------------------------------------------------------------------
 
 Ask VirtualCluster::asker() {
-  return [this](std::uint32_t node, RequestBody body, Micros patience, ClientCallback done) {
+  return [this](std::uint32_t node, ClientRequest body, Micros patience, ClientCallback done) {
     ask_as_client(node, std::move(body), patience, std::move(done));
   };
 }
 
-void VirtualCluster::ask_as_client(std::uint32_t node, RequestBody body, Micros patience,
+void VirtualCluster::ask_as_client(std::uint32_t node, ClientRequest body, Micros patience,
                                    ClientCallback done) {
   Node& at = *nodes_[node];
   if (!at.running()) {
@@ -322,35 +319,21 @@ void VirtualCluster::ask_as_client(std::uint32_t node, RequestBody body, Micros 
   time_.after(patience, [finish] { finish({}); });
   time_.after(kToClient, [this, node, finish, life = at.life(), b = std::move(body)]() mutable {
     if (nodes_[node]->life() != life) return;
-    ask(node, std::move(b), [this, finish](Reply reply) {
-      time_.after(kToClient, [finish, said = as_client_sees(std::move(reply))]() mutable {
+    const bool details = b.wants_position;
+    ask(node, std::move(b), [this, finish, details](Reply reply) {
+      time_.after(kToClient, [finish, said = as_client_sees(std::move(reply), details)]() mutable {
         finish(std::move(said));
       });
     });
   });
 }
 
-ClientReply VirtualCluster::as_client_sees(Reply reply) const {
-  ClientReply out;
-  out.outcome = reply.outcome;
-  out.reason = reply.reason;
-  out.detail = std::move(reply.detail);
-  out.revision = static_cast<std::int64_t>(reply.header.revision.value);
+ClientReply VirtualCluster::as_client_sees(Reply reply, bool with_details) const {
   const auto writer = std::ranges::find_if(
       nodes_, [&](const auto& node) { return node->store.node == reply.write_id.actor.node; });
-  if (reply.write_id && writer != nodes_.end()) {
-    out.write_id = to_text(reply.write_id, (*writer)->name);
-  }
-  if (auto* range = std::get_if<RangeResult>(&reply.body)) {
-    out.kvs = std::move(range->kvs);
-  } else if (auto* put = std::get_if<PutResult>(&reply.body)) {
-    if (put->prev) out.kvs.push_back(std::move(*put->prev));
-  } else if (auto* erased = std::get_if<DeleteRangeResult>(&reply.body)) {
-    out.kvs = std::move(erased->prevs);
-  } else {
-    out.data = data_in(std::move(reply.body));
-  }
-  return out;
+  std::string id =
+      reply.write_id && writer != nodes_.end() ? to_text(reply.write_id, (*writer)->name) : "";
+  return client_reply(std::move(reply), std::move(id), with_details);
 }
 
 }  // namespace capstan::lab

@@ -61,7 +61,7 @@ class VirtualCluster final : public Nodes {
   // Connects two nodes that can reach each other now, without waiting for the next dial.
   void connect(std::uint32_t a, std::uint32_t b);
   // Submits a request without a client's delay or timeout.
-  void ask(std::uint32_t node, RequestBody body, Answer answer);
+  void ask(std::uint32_t node, ClientRequest body, Answer answer);
   void pause(std::uint32_t node) override;
   void resume(std::uint32_t node) override;
   void kill(std::uint32_t node) override;
@@ -71,8 +71,8 @@ class VirtualCluster final : public Nodes {
   struct Node;
   class Network;
 
-  void ask_as_client(std::uint32_t node, RequestBody body, Micros patience, ClientCallback done);
-  ClientReply as_client_sees(Reply reply) const;
+  void ask_as_client(std::uint32_t node, ClientRequest body, Micros patience, ClientCallback done);
+  ClientReply as_client_sees(Reply reply, bool with_details) const;
 
   VirtualTime& time_;
   const VirtualClusterOptions options_;

@@ -46,6 +46,11 @@ std::string WorkloadOperation::value() const {
   return text;
 }
 
+std::vector<TimedFault> planned_faults(const PlanOptions& plan) {
+  if (plan.fault == Fault::kNone) return {};
+  return {{plan.cut_at, plan.heal_at, plan.fault, cut_text(plan.sides), "--scenario"}};
+}
+
 Status check_faults(const std::vector<TimedFault>& faults, std::uint32_t nodes, Micros duration) {
   std::vector<Side> affected;
   for (const TimedFault& fault : faults) {
@@ -78,8 +83,14 @@ Status check_faults(const std::vector<TimedFault>& faults, std::uint32_t nodes, 
   return {};
 }
 
-WorkloadGenerator::WorkloadGenerator(const Workload& workload, std::uint64_t seed)
-    : data_(workload.data), rng_(seed), preload_rng_(rng_.split()) {
+WorkloadGenerator::WorkloadGenerator(const Workload& workload, std::uint64_t seed,
+                                     bool awaits_inserts)
+    : data_(workload.data),
+      inserts_(data_.size()),
+      inserted_(data_.size()),
+      awaits_inserts_(awaits_inserts),
+      rng_(seed),
+      preload_rng_(rng_.split()) {
   double sum = 0;
   for (std::uint32_t dataset = 0; dataset < data_.size(); ++dataset) {
     for (std::size_t action = 0; action < kWorkloadActions.size(); ++action) {
@@ -91,20 +102,31 @@ WorkloadGenerator::WorkloadGenerator(const Workload& workload, std::uint64_t see
   CAPSTAN_ASSERT(!choices_.empty());
 }
 
-std::uint64_t WorkloadGenerator::draw_record(const Dataset& data) {
-  if (data.distribution == KeyDistribution::kUniform) return rng_.below(data.keys);
-  const std::uint64_t rank = zipfian_rank(rng_, data.keys, data.skew);
-  return data.distribution == KeyDistribution::kLatest ? data.keys - rank : rank - 1;
+std::string WorkloadGenerator::draw_key(std::uint32_t dataset) {
+  const Dataset& data = data_[dataset];
+  const std::uint64_t count =
+      data.keys + (awaits_inserts_ ? inserted_[dataset].size() : inserts_[dataset]);
+  // The acknowledgements must not change the later operations.
+  std::optional<Rng> own;
+  Rng& rng = awaits_inserts_ && inserts_[dataset] > 0 ? own.emplace(rng_.split()) : rng_;
+  std::uint64_t record = data.distribution == KeyDistribution::kUniform
+                             ? rng.below(count)
+                             : zipfian_rank(rng, count, data.skew) - 1;
+  if (data.distribution == KeyDistribution::kLatest) record = count - 1 - record;
+  return awaits_inserts_ && record >= data.keys ? inserted_[dataset][record - data.keys]
+                                                : data.key(record);
 }
 
 WorkloadOperation WorkloadGenerator::next() {
   using enum WorkloadAction;
   const double point = unit_interval(rng_) * choices_.back().cumulative_weight;
   const Choice& choice = *std::ranges::lower_bound(choices_, point, {}, &Choice::cumulative_weight);
-  Dataset& data = data_[choice.dataset];
+  const Dataset& data = data_[choice.dataset];
   WorkloadOperation op{.action = choice.action,
                        .dataset = choice.dataset,
-                       .key = data.key(choice.action == kInsert ? data.keys++ : draw_record(data)),
+                       .key = choice.action == kInsert
+                                  ? data.key(data.keys + inserts_[choice.dataset]++)
+                                  : draw_key(choice.dataset),
                        .serial = ++serial_};
   if (op.action == kScan) {
     op.count = draw_from(rng_, data.scan_length);

@@ -43,8 +43,8 @@ enum class KeyDistribution : std::uint8_t { kUniform, kZipfian, kLatest };
 inline constexpr std::string_view kKeyDistributions[] = {"uniform", "zipfian", "latest"};
 inline constexpr double kSkewMax = 4;
 
-enum class InvariantRule : std::uint8_t { kNonNegative, kNoLostUpdate };
-inline constexpr std::string_view kInvariantRules[] = {"non-negative", "no-lost-update"};
+enum class InvariantRule : std::uint8_t { kNonNegative, kNoLostUpdate, kScript };
+inline constexpr std::string_view kInvariantRules[] = {"non-negative", "no-lost-update", "script"};
 struct Invariant {
   std::string name = {};  // "no overdraft"
   InvariantRule rule = {};
@@ -86,21 +86,47 @@ struct TimedFault {
   bool stops_processes() const { return kind == Fault::kPause || kind == Fault::kKill; }
 };
 
+// The fault that the flags describe, if any.
+std::vector<TimedFault> planned_faults(const PlanOptions& plan);
+
+enum class Routing : std::uint8_t { kFailover, kPinned, kBalanced };
+inline constexpr std::string_view kRoutings[] = {"failover", "pinned", "balanced"};
+// The nodes that a client reaches during a network fault.
+enum class Reach : std::uint8_t { kSide, kAll };
+inline constexpr std::string_view kReaches[] = {"side", "all"};
+inline constexpr Micros kDeadlineMin = 10 * kMillisecond, kDeadlineMax = 60 * kSecond;
+
+struct ClientPolicy {
+  Routing routing = Routing::kFailover;
+  Reach reach = Reach::kSide;
+  std::optional<Micros> deadline = {};  // no retry starts later
+  friend bool operator==(const ClientPolicy&, const ClientPolicy&) = default;
+
+  Micros deadline_on(const LinkLatency& links) const {
+    return deadline.value_or(kSecond + 4 * links.longest());
+  }
+  // Of one request. It leaves time to try another node.
+  Micros timeout_on(const LinkLatency& links) const { return deadline_on(links) * 3 / 4; }
+};
+
 // For an absent optional field, the command uses its own default.
 struct Workload {
   std::string name = {};  // usable in a file name
   std::string description = {};
-  std::vector<Dataset> data = {};  // at least one
+  std::vector<Dataset> data = {};  // at least one, unless there is a script
   std::optional<Micros> duration = {};
   std::optional<std::uint32_t> rate = {};  // operations per second per node
   std::optional<std::uint32_t> nodes = {};
   LinkLatency links = {};
   std::vector<TimedFault> faults = {};  // ordered by start
   bool preset = false;                  // built in; says nothing about the cluster or its faults
+  ClientPolicy client = {};
+  std::string script = {}, script_path = {};
+  bool has_crdt_variant = false;  // AP mode can store the data in two ways
 };
 
-// `source` is "ycsb-a" to "ycsb-f" or the path of a TOML file. An error names the file, the line
-// and the accepted values.
+// `source` is "ycsb-a" to "ycsb-f", a shipped example, or the path of a TOML or Lua file. An
+// error names the file, the line and the accepted values.
 Result<Workload> load_workload(const std::string& source);
 Result<Workload> parse_workload(std::string_view text, const std::string& path);
 
@@ -120,10 +146,14 @@ struct WorkloadOperation {
   friend bool operator==(const WorkloadOperation&, const WorkloadOperation&) = default;
 };
 
-// Takes constant time per operation and constant memory, whatever the number of keys.
+// Takes constant time per operation, whatever the number of keys.
 class WorkloadGenerator {
  public:
-  WorkloadGenerator(const Workload& workload, std::uint64_t seed);
+  // With `awaits_inserts`, other operations choose an inserted key only after acknowledge().
+  WorkloadGenerator(const Workload& workload, std::uint64_t seed, bool awaits_inserts = false);
+  void acknowledge(const WorkloadOperation& insert) {
+    inserted_[insert.dataset].push_back(insert.key);
+  }
 
   WorkloadOperation next();
   // The insert that loads a register before the run. `record` is below Dataset::keys.
@@ -135,9 +165,12 @@ class WorkloadGenerator {
     std::uint32_t dataset = 0;
     WorkloadAction action = {};
   };
-  std::uint64_t draw_record(const Dataset& data);
+  std::string draw_key(std::uint32_t dataset);
 
-  std::vector<Dataset> data_;  // `keys` grows with each insert
+  std::vector<Dataset> data_;
+  std::vector<std::uint64_t> inserts_;              // by dataset
+  std::vector<std::vector<std::string>> inserted_;  // the acknowledged ones
+  bool awaits_inserts_;
   std::vector<Choice> choices_;
   Rng rng_;
   Rng preload_rng_;

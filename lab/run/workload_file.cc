@@ -5,11 +5,14 @@
 #include <cstring>
 #include <filesystem>
 #include <fstream>
+#include <set>
 #include <span>
 #include <sstream>
 
 #include "core/util/ascii.h"
 #include "core/util/escape.h"
+#include "lab/run/child_process.h"
+#include "lab/run/script_runtime.h"
 #include "lab/run/workload.h"
 #include "node/config/options.h"
 #include "node/config/toml_library.h"
@@ -158,6 +161,10 @@ class WorkloadField {
     }
     return *value;
   }
+  bool boolean() const {
+    if (!node_->is_boolean()) expected("true or false");
+    return node_->as_boolean()->get();
+  }
   double real(double high) const {
     const double value = node_->value<double>().value_or(-1);
     if (!(value >= 0 && value <= high))
@@ -192,7 +199,7 @@ class WorkloadField {
 Invariant read_invariant(const WorkloadField& table, const Dataset& data) {
   table.allow({"name", "rule"}, "in invariant");
   const WorkloadField field = table.required("rule", "rule = \"no-lost-update\"");
-  const auto rule = static_cast<InvariantRule>(field.keyword(kInvariantRules));
+  const auto rule = static_cast<InvariantRule>(field.keyword(std::span(kInvariantRules).first(2)));
   if (rule == InvariantRule::kNonNegative && data.type != ValueType::kBounded) {
     field.reject("the rule non-negative requires type = \"bounded\".");
   }
@@ -300,8 +307,20 @@ TimedFault read_fault(const WorkloadField& table, const std::string& path) {
   return fault;
 }
 
-Workload read_workload(const WorkloadField& root, const std::string& path) {
-  root.allow({"name", "description", "duration", "rate", "nodes", "data", "network", "fault"},
+ClientPolicy read_client(const WorkloadField& table) {
+  table.allow({"routing", "reach", "deadline"}, "in [client]");
+  ClientPolicy client;
+  if (const auto field = table["routing"])
+    client.routing = static_cast<Routing>(field.keyword(kRoutings));
+  if (const auto field = table["reach"]) client.reach = static_cast<Reach>(field.keyword(kReaches));
+  if (const auto field = table["deadline"])
+    client.deadline = field.duration(kDeadlineMin, kDeadlineMax);
+  return client;
+}
+
+Workload read_workload(const WorkloadField& root, const std::string& path, bool of_script) {
+  root.allow({"name", "description", "duration", "rate", "nodes", of_script ? "crdt" : "data",
+              "network", "client", "fault"},
              "at the top level");
   Workload workload{.name = std::filesystem::path(path).stem().string()};
   std::ranges::replace_if(workload.name, std::not_fn(is_name_character), '-');
@@ -313,6 +332,8 @@ Workload read_workload(const WorkloadField& root, const std::string& path) {
   if (const auto field = root["rate"])
     workload.rate = static_cast<std::uint32_t>(field.integer(1, 1'000'000));
   if (const auto field = root["network"]) workload.links = read_links(field);
+  if (const auto field = root["client"]) workload.client = read_client(field);
+  if (const auto field = root["crdt"]) workload.has_crdt_variant = field.boolean();
   const auto regions = static_cast<std::uint32_t>(workload.links.regions.size());
   if (regions > 2) workload.nodes = regions;
   if (const auto field = root["nodes"])
@@ -323,9 +344,10 @@ Workload read_workload(const WorkloadField& root, const std::string& path) {
       table.reject("two [[data]] tables are named \"" + data.name +
                    "\"; expected a different name in each.");
     }
+    if (data.type != ValueType::kRegister) workload.has_crdt_variant = true;
     workload.data.push_back(std::move(data));
   }
-  if (workload.data.empty())
+  if (workload.data.empty() && !of_script)
     root.reject(
         "expected at least one [[data]] table with a mix, such as mix = { read = 90, update = 10 "
         "}");
@@ -335,9 +357,7 @@ Workload read_workload(const WorkloadField& root, const std::string& path) {
   return workload;
 }
 
-}  // namespace
-
-Result<Workload> parse_workload(std::string_view text, const std::string& path) {
+Result<Workload> parse_settings(std::string_view text, const std::string& path, bool of_script) {
   const auto invalid = [&](std::size_t line, const std::string& message) {
     return fail(ErrorCode::kInvalid, path + ':' + std::to_string(std::max<std::size_t>(line, 1)) +
                                          ": " + escape_controls(message));
@@ -347,7 +367,8 @@ Result<Workload> parse_workload(std::string_view text, const std::string& path) 
   }
   try {
     const toml::table root = toml::parse(text, path);
-    return read_workload({&root, "the workload"}, path);
+    return read_workload({of_script ? root.get("workload") : &root, "the workload"}, path,
+                         of_script);
   } catch (const toml::parse_error& error) {
     return invalid(error.source().begin.line,
                    std::string(error.description()) +
@@ -357,16 +378,49 @@ Result<Workload> parse_workload(std::string_view text, const std::string& path) 
   }
 }
 
+// The examples of an installation, or of the checkout that holds the build directory.
+std::set<std::filesystem::path> shipped_examples() {
+  const std::filesystem::path prefix =
+      std::filesystem::path(own_executable()).parent_path().parent_path();
+  for (const char* directory : {"share/capstan/examples", "examples"}) {
+    std::error_code error;
+    if (const std::filesystem::directory_iterator files(prefix / directory, error); !error)
+      return {begin(files), end(files)};
+  }
+  return {};
+}
+
+}  // namespace
+
+Result<Workload> parse_workload(std::string_view text, const std::string& path) {
+  if (!ascii_lower(path).ends_with(".lua")) return parse_settings(text, path, false);
+  const Result<std::string> settings = ScriptRuntime().load(std::string(text), path, {});
+  if (!settings) return std::unexpected(settings.error());
+  Result<Workload> workload = parse_settings(*settings, path, true);
+  if (!workload) return workload;
+  workload->script = text;
+  workload->script_path = path;
+  return workload;
+}
+
 Result<Workload> load_workload(const std::string& source) {
   if (auto preset = ycsb_workload(ascii_lower(source))) return *std::move(preset);
-  std::ifstream file(node::expand_home(source, node::process_environment()).value_or(source),
-                     std::ios::binary);
+  const std::string path = node::expand_home(source, node::process_environment()).value_or(source);
+  std::string examples;
+  for (const std::filesystem::path& example : shipped_examples()) {
+    examples += (examples.empty() ? " The examples are " : ", ") + example.stem().string();
+    std::error_code error;
+    if (example.stem() == source && !std::filesystem::is_regular_file(path, error))
+      return load_workload(example);
+  }
+  std::ifstream file(path, std::ios::binary);
   std::string text(kWorkloadFileBytesMax + 1, '\0');
   file.read(text.data(), static_cast<std::streamsize>(text.size()));
   if (!file.eof()) {
     const std::string cause = file ? "larger than 1 MiB" : std::strerror(errno);
-    return fail(ErrorCode::kInvalid, "cannot read the workload \"" + source + "\": " + cause +
-                                         "; expected ycsb-a to ycsb-f or a TOML file.");
+    return fail(ErrorCode::kInvalid,
+                "cannot read the workload \"" + source + "\": " + cause +
+                    "; expected ycsb-a to ycsb-f or a TOML file, or a .lua script." + examples);
   }
   text.resize(static_cast<std::size_t>(file.gcount()));
   return parse_workload(text, source);

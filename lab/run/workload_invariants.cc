@@ -13,6 +13,7 @@ using WritesToKey = std::vector<const ExecutedOperation*>;
 struct KeyViolations {
   std::int64_t count = 0;
   std::string text = {};
+  const ExecutedOperation* first = nullptr;
 };
 
 bool is_acknowledged(const ExecutedOperation* op) {
@@ -35,21 +36,24 @@ KeyViolations overdrafts(const Dataset& data, const WritesToKey& writes) {
     }
     taken += op->planned.count;
     if (taken <= supplied) continue;
-    ++found.count;
+    if (++found.count == 1) found.first = op;
     found.text = "clients took " + std::to_string(taken) + " of " + std::to_string(supplied);
   }
   return found;
 }
 
 // A number in a register reflects exactly the writes from which its final value descends.
-std::int64_t lost_rewrites(const WritesToKey& writes, std::string ancestor) {
+KeyViolations lost_rewrites(const WritesToKey& writes, std::string ancestor) {
   std::map<std::string, const ExecutedOperation*> others;
   for (const ExecutedOperation* op : writes) others[op->id] = op;
   while (const auto kept = others.extract(ancestor)) {
     if (!kept.mapped()->parents.empty()) ancestor = kept.mapped()->parents.front();
   }
-  return std::ranges::count_if(others,
-                               [](const auto& entry) { return is_acknowledged(entry.second); });
+  KeyViolations lost;
+  for (const ExecutedOperation* op : writes) {
+    if (is_acknowledged(op) && others.contains(op->id) && ++lost.count == 1) lost.first = op;
+  }
+  return lost;
 }
 
 // A counter does not name its writes. Returns the fewest that explain a wrong sum.
@@ -92,26 +96,41 @@ std::set<std::string> accounted_writes(const Dataset& data, const WritesToKey& w
   return {pending.begin(), pending.end()};
 }
 
-std::int64_t lost_values(const Dataset& data, const WritesToKey& writes, const KeyContent& last) {
+KeyViolations lost_values(const Dataset& data, const WritesToKey& writes, const KeyContent& last) {
   const std::set<std::string> accounted = accounted_writes(data, writes, last);
-  std::int64_t lost = 0;
+  KeyViolations lost;
   for (const ExecutedOperation* op : writes) {
     if (!is_acknowledged(op)) {
-      if (data.type == ValueType::kRegister) --lost;  // its missing reply may name one write
+      if (data.type == ValueType::kRegister) --lost.count;  // its missing reply may name one write
     } else if (op->planned.action != WorkloadAction::kDelete && !accounted.contains(op->id)) {
-      ++lost;
+      ++lost.count;
+      if (lost.first == nullptr) lost.first = op;
     }
   }
   return lost;
 }
 
 KeyViolations lost_updates(const Dataset& data, const WritesToKey& writes, const KeyContent& last) {
-  const std::int64_t lost = !data.is_number()     ? lost_values(data, writes, last)
-                            : last.writer.empty() ? lost_amounts(data, writes, last.number)
-                                                  : lost_rewrites(writes, last.writer);
-  return {lost, std::to_string(lost) + " of " +
-                    std::to_string(std::ranges::count_if(writes, is_acknowledged)) +
-                    " acknowledged updates are missing"};
+  KeyViolations lost = !data.is_number() ? lost_values(data, writes, last)
+                       : last.writer.empty()
+                           ? KeyViolations{lost_amounts(data, writes, last.number)}
+                           : lost_rewrites(writes, last.writer);
+  lost.text = std::to_string(lost.count) + " of " +
+              std::to_string(std::ranges::count_if(writes, is_acknowledged)) +
+              " acknowledged updates are missing";
+  return lost;
+}
+
+std::vector<ExecutedOperation> with_neighbours(const ExecutedOperation* op, WritesToKey writes) {
+  if (op == nullptr) return {};
+  std::ranges::stable_sort(writes, {},
+                           [&](const auto* other) { return std::abs(other->start - op->start); });
+  std::vector<ExecutedOperation> found{*op};
+  std::set<std::uint32_t> nodes;
+  for (const ExecutedOperation* other : writes) {
+    if (other != op && nodes.insert(other->served_by).second) found.push_back(*other);
+  }
+  return found;
 }
 
 }  // namespace
@@ -134,8 +153,10 @@ Violations count_violations(InvariantRule rule, const Workload& workload, std::u
     if (found.count <= 0) continue;
     total.operations += static_cast<std::uint64_t>(found.count);
     ++total.keys;
-    if (found.count > most) total.example = key + ": " + found.text;
-    most = std::max(most, found.count);
+    if (found.count <= most) continue;
+    most = found.count;
+    total.example = key + ": " + found.text;
+    total.causes = with_neighbours(found.first, writes);
   }
   return total;
 }

@@ -5,20 +5,16 @@
 #include <cstdint>
 #include <string>
 
-#include "lab/run/workload_run.h"
+#include "lab/run/workload_record.h"
 
 namespace capstan::lab {
-
-struct Violations {
-  std::uint64_t operations = 0;
-  std::uint64_t keys = 0;
-  std::string example = {};  // describes the key with the most violations
-};
 
 // kNonNegative   Decrements whose acknowledgement took the sum of the acknowledged decrements above
 //                the initial value plus all increments that had started.
 // kNoLostUpdate  Acknowledged writes that are missing from the final state, although no later write
 //                knowingly replaced them.
+// The example is the key with the most violations. Its causes are one violating write and the
+// nearest other write at each node.
 Violations count_violations(InvariantRule rule, const Workload& workload, std::uint32_t dataset,
                             const WorkloadRun& run);
 

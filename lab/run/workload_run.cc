@@ -1,218 +1,109 @@
 #include "lab/run/workload_run.h"
 
-#include <algorithm>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
 #include <utility>
+#include <vector>
 
-#include "lab/run/fault_timeline.h"
+#include "datatypes/expiry.h"
 #include "lab/run/process_run.h"
+#include "lab/run/script_application.h"
 #include "lab/run/virtual_cluster.h"
+#include "lab/run/workload_mix.h"
 
 namespace capstan::lab {
 namespace {
-
-constexpr Micros kPhaseTimeout = 30 * kSecond;  // without progress
-constexpr Micros kPhasePollInterval = 10 * kMillisecond;
-constexpr std::size_t kFinalReadsInFlight = 128;
 
 std::int64_t operation_count(const Workload& workload, const PlanOptions& plan) {
   return plan.load_end * *workload.rate / kSecond * plan.nodes;
 }
 
-class WorkloadDriver {
+class ApplicationLoad final : public ExperimentLoad {
  public:
-  WorkloadDriver(const Workload& workload, const PlanOptions& plan, Deployment deployment,
-                 Nodes& nodes)
-      : workload_(workload),
+  ApplicationLoad(Nodes& nodes, const Workload& workload, const PlanOptions& plan, WorkloadRun& run)
+      : nodes_(nodes),
+        workload_(workload),
         plan_(plan),
-        nodes_(nodes),
-        ask_(nodes.asker()),
-        client_(workload, deployment, ask_, [this] { return nodes_.now() - origin_; }),
-        generator_(workload, plan.seed),
-        arrivals_(~plan.seed),
-        timeline_(nodes, workload.faults),
-        preload_(client_.plan_preload(generator_, plan.nodes)),
-        run_{.deployment = deployment} {
-    enter(Phase::kStart);
+        run_(run),
+        client_(nodes, workload, plan, run),
+        application_((workload.script.empty() ? mix_application : script_application)(
+            workload, plan, client_, run)),
+        arrivals_(~plan.seed) {}
+
+  bool prepare() override {
+    if (!std::exchange(is_set_up_, true)) application_->set_up();
+    client_.advance();
+    return client_.idle();
+  }
+
+  void start(Micros origin, const FaultTimeline& faults) override {
+    client_.start(origin, faults);
     plan_arrival();
   }
 
-  // Call every millisecond. Returns false when the run is over.
-  bool tick();
-  std::expected<WorkloadRun, RunFailure> take() {
-    if (!failure_.empty()) return std::unexpected(RunFailure{.message = failure_});
-    return std::move(run_);
+  bool advance(Micros now) override {
+    while (sent_ < operation_count(workload_, plan_) && next_arrival_ <= now &&
+           !client_.progress().failure) {
+      run_.send_delays.push_back(client_.now() - next_arrival_);
+      application_->begin(static_cast<std::uint32_t>(sent_++ % plan_.nodes));
+      plan_arrival();
+    }
+    client_.advance();
+    return now >= plan_.load_end && client_.idle();
   }
+
+  bool inspect() override {
+    if (!std::exchange(is_inspected_, true)) {
+      run_.history = client_.recorder().take();
+      application_->inspect();
+      if (!workload_.script.empty() && nodes_.mode() == Mode::kAp) read_conflict_logs();
+    }
+    client_.advance();
+    return client_.idle() && unread_logs_ == 0;
+  }
+
+  Progress progress() const override { return client_.progress(); }
 
  private:
-  enum class Phase : std::uint8_t {
-    kStart,
-    kPreload,
-    kReplicate,
-    kElect,
-    kSettle,
-    kLoad,
-    kConverge,
-    kInspect,
-    kDone
-  };
-
-  void enter(Phase phase) {
-    phase_ = phase;
-    deadline_ = nodes_.now() + kPhaseTimeout + (phase == Phase::kLoad ? plan_.load_end : 0);
-    if (phase == Phase::kLoad) origin_ = nodes_.now();
-    // A new leader probes its followers and commits an entry first. That is not healthy latency.
-    if (phase == Phase::kSettle) next_poll_ = nodes_.now() + 2 * plan_.links.longest();
+  // Each operation starts at a random time within its own slot, and the nodes take turns.
+  void plan_arrival() {
+    const std::int64_t per_second = std::int64_t{*workload_.rate} * plan_.nodes;
+    next_arrival_ = (sent_ * kSecond + arrivals_.between(0, kSecond - 1)) / per_second;
   }
-  // The callback of a poll, which enters `next` if the poll succeeded.
-  std::function<void(bool)> then(Phase next) {
-    ++pending_;
-    return [this, next](bool reached) {
-      --pending_;
-      if (reached) enter(next);
-    };
-  }
-  void poll();
-  void preload_batch();
-  void ask_converged(const std::function<void(bool)>& done);
-  void plan_arrival();
-  void drive();
-  void inspect_batch();
 
+  void read_conflict_logs() {
+    unread_logs_ = plan_.nodes;
+    for (std::uint32_t node = 0; node < plan_.nodes; ++node) {
+      nodes_.conflicts(node, [this](const Result<std::vector<Conflict>>& log) {
+        --unread_logs_;
+        if (!log)
+          return client_.abort({.message = "cannot read a conflict log: " + log.error().context});
+        for (const Conflict& lost : *log) {
+          const bool has_effect =
+              lost.loser_value != lost.winner_value || lost.loser_deletes != lost.winner_deletes;
+          if (has_effect && !is_expiry(lost.key)) run_.conflicts[lost.loser_id] = lost.key;
+        }
+      });
+    }
+  }
+
+  Nodes& nodes_;
   const Workload& workload_;
   const PlanOptions& plan_;
-  Nodes& nodes_;
-  Ask ask_;
-  WorkloadClient client_;
-  WorkloadGenerator generator_;
+  WorkloadRun& run_;
+  AppClient client_;
+  std::unique_ptr<Application> application_;
   Rng arrivals_;
-  FaultTimeline timeline_;
-  std::vector<PreloadBatch> preload_;
-  WorkloadRun run_;
-  std::map<std::string, std::uint32_t> unread_;  // written keys and their datasets
-  Phase phase_ = Phase::kStart;
-  Micros origin_ = 0, deadline_ = 0, next_poll_ = 0, next_arrival_ = 0;
+  Micros next_arrival_ = 0;
   std::int64_t sent_ = 0;
-  std::size_t pending_ = 0;
-  std::string failure_, last_refusal_;
+  std::uint32_t unread_logs_ = 0;
+  bool is_set_up_ = false, is_inspected_ = false;
 };
 
-bool WorkloadDriver::tick() {
-  constexpr const char* kAwaited[] = {
-      "the nodes to start",       "the initial data to load", "the initial data to replicate",
-      "the leader transfer",      "the new leader",           "the last operations",
-      "the replicas to converge", "the final reads"};
-  if (phase_ == Phase::kDone || !failure_.empty()) return false;
-  if (nodes_.now() > deadline_) {
-    failure_ = std::string("timed out waiting for ") + kAwaited[static_cast<std::size_t>(phase_)] +
-               last_refusal_;
-    return false;
-  }
-  if (phase_ == Phase::kLoad) drive();
-  if (pending_ == 0 && nodes_.now() >= next_poll_) {
-    next_poll_ = nodes_.now() + kPhasePollInterval;
-    failure_ = timeline_.failure();
-    if (failure_.empty() && !timeline_.node_is_killed()) failure_ = nodes_.trouble();
-    poll();
-  }
-  return true;
-}
-
-void WorkloadDriver::poll() {
-  switch (phase_) {
-    case Phase::kStart:
-      return nodes_.count_ready([this, done = then(Phase::kPreload)](std::uint32_t ready) {
-        done(ready == nodes_.size());
-      });
-    case Phase::kPreload:
-      return preload_batch();
-    case Phase::kReplicate:
-      return ask_converged(then(nodes_.mode() == Mode::kCp ? Phase::kElect : Phase::kLoad));
-    case Phase::kElect:
-      return nodes_.let_lead(plan_.leader.value_or(0), then(Phase::kSettle));
-    case Phase::kSettle:
-      return enter(Phase::kLoad);
-    case Phase::kConverge:
-      return ask_converged(then(Phase::kInspect));
-    case Phase::kInspect:
-      return inspect_batch();
-    case Phase::kLoad:
-    case Phase::kDone:
-      return;
-  }
-}
-
-void WorkloadDriver::preload_batch() {
-  if (preload_.empty()) return enter(Phase::kReplicate);
-  ask_(preload_.back().node, preload_.back().request, kPhaseTimeout,
-       [this, done = then(Phase::kPreload)](const ClientReply& reply) {
-         const bool loaded = completion_of(reply) == Completion::kAcknowledged;
-         last_refusal_ = loaded ? "" : " (" + std::string(capstan::to_text(reply.reason)) + ')';
-         if (loaded) {
-           preload_.pop_back();
-         } else if (reply.outcome != Outcome::kFailed) {  // a retry could add an amount twice
-           failure_ = "the initial data was not acknowledged" + last_refusal_;
-         }
-         done(loaded);
-       });
-}
-
-// CP needs no wait, because its reads are linearizable.
-void WorkloadDriver::ask_converged(const std::function<void(bool)>& done) {
-  if (nodes_.mode() == Mode::kCp) return done(true);
-  const auto answer = gather_answers<std::string>(nodes_.size(), [done](const auto& states) {
-    done(!states[0].empty() && std::ranges::count(states, states[0]) == std::ssize(states));
-  });
-  for (std::uint32_t node = 0; node < nodes_.size(); ++node) {
-    nodes_.status(node, [answer, node](const Result<StatusResult>& status) {
-      answer(node, status ? status->vector_text + ' ' + status->digest_text : "");
-    });
-  }
-}
-
-// Each operation starts at a random time within its own slot, and the nodes take turns.
-void WorkloadDriver::plan_arrival() {
-  const std::int64_t per_second = std::int64_t{*workload_.rate} * plan_.nodes;
-  next_arrival_ = (sent_ * kSecond + arrivals_.between(0, kSecond - 1)) / per_second;
-}
-
-void WorkloadDriver::drive() {
-  const Micros now = nodes_.now() - origin_;
-  timeline_.advance(now);
-  while (sent_ < operation_count(workload_, plan_) && next_arrival_ <= now) {
-    WorkloadOperation op = generator_.next();
-    if (!is_read(op.action)) unread_.emplace(op.key, op.dataset);
-    run_.send_delays.push_back(nodes_.now() - origin_ - next_arrival_);
-    client_.begin(static_cast<std::uint32_t>(sent_++ % plan_.nodes), std::move(op));
-    plan_arrival();
-  }
-  if (now < plan_.load_end || client_.open() > 0 || !timeline_.finished()) return;
-  run_.operations = client_.take_operations();
-  run_.history = client_.take_history();
-  run_.faults = timeline_.windows();
-  enter(Phase::kConverge);
-}
-
-void WorkloadDriver::inspect_batch() {
-  if (unread_.empty()) return enter(Phase::kDone);
-  for (auto at = unread_.begin(); at != unread_.end() && pending_ < kFinalReadsInFlight; ++at) {
-    client_.inspect(0, at->second, at->first,
-                    [this, at, done = then(Phase::kInspect)](std::optional<KeyContent> content) {
-                      done(content.has_value());
-                      if (!content) return;
-                      run_.final_state[at->first] = *std::move(content);
-                      unread_.erase(at);
-                    });
-  }
-}
-
 }  // namespace
-
-std::vector<Deployment> deployments_of(const Workload& workload) {
-  const bool registers = std::ranges::all_of(
-      workload.data, [](const Dataset& data) { return data.type == ValueType::kRegister; });
-  if (registers) return {Deployment::kCp, Deployment::kApLww};
-  return {Deployment::kCp, Deployment::kApLww, Deployment::kApCrdt};
-}
 
 Status check_workload_size(const Workload& workload, const PlanOptions& plan) {
   constexpr std::int64_t kCountMax = 1'000'000;
@@ -229,6 +120,7 @@ Status check_workload_size(const Workload& workload, const PlanOptions& plan) {
                 "the workload has no operations; raise the rate or the duration.");
   if (operations > kCountMax)
     return too_large(operations, "operations", kCountMax, "the rate or the duration");
+  if (workload.data.empty()) return {};
   std::int64_t keys = 0, bytes = 0;
   for (const Dataset& data : workload.data) {
     const auto count = static_cast<std::int64_t>(data.keys);
@@ -250,23 +142,41 @@ Status check_workload_size(const Workload& workload, const PlanOptions& plan) {
 }
 
 std::expected<WorkloadRun, RunFailure> run_workload(const Workload& workload,
-                                                    const PlanOptions& plan,
-                                                    Deployment deployment) {
-  const Mode mode = deployment == Deployment::kCp ? Mode::kCp : Mode::kAp;
+                                                    const PlanOptions& plan, Deployment deployment,
+                                                    const DeployedOptions& deployed) {
+  WorkloadRun record{.deployment = deployment};
+  std::optional<RunFailure> failure;
+  const ClusterUser experiment = [&](Nodes& nodes, const TickLoop& loop) {
+    ApplicationLoad load(nodes, workload, plan, record);
+    ExperimentDriver driver(nodes, load, plan, workload.faults);
+    const Status ended = loop([&] { return ExperimentDriver::tick({&driver}); });
+    failure = driver.failure();
+    record.faults = driver.faults();
+    record.problems = driver.problems();
+    return ended;
+  };
   if (plan.net == Network::kVirtual) {
     VirtualTime time;
-    VirtualCluster cluster(time, virtual_options(mode, plan));
-    WorkloadDriver driver(workload, plan, deployment, cluster);
-    while (driver.tick()) time.run_until(time.now() + kMillisecond);
-    return driver.take();
+    VirtualCluster cluster(time, virtual_options(deployment.mode(), plan));
+    (void)experiment(cluster, [&](const auto& tick) {
+      while (tick()) time.run_until(time.now() + kMillisecond);
+      return Status();
+    });
+  } else {
+    ProcessRun run(plan);
+    Status ok = run.prepare();
+    if (ok && plan.net == Network::kDeployed) {
+      ok = with_temporary_keyspace(run, deployed, deployment.mode(), experiment);
+    } else if (ok) {
+      Cluster cluster(run.loop(), run.cluster_options(deployment.mode()));
+      ok = cluster.start();
+      if (ok) ok = experiment(cluster, std::bind_front(&ProcessRun::drive, &run));
+    }
+    if (!ok && failure) ok.error().context.insert(0, failure->message + '\n');
+    if (!ok) return run.failure(ok);
   }
-  ProcessRun run(plan);
-  if (const Status ok = run.prepare(); !ok) return run.failure(ok);
-  Cluster cluster(run.loop(), run.cluster_options(mode));
-  if (const Status ok = cluster.start(); !ok) return run.failure(ok);
-  WorkloadDriver driver(workload, plan, deployment, cluster);
-  if (const Status ok = run.drive([&] { return driver.tick(); }); !ok) return run.failure(ok);
-  return driver.take();
+  if (failure) return std::unexpected(*failure);
+  return record;
 }
 
 }  // namespace capstan::lab

@@ -17,7 +17,7 @@ TEST_CASE("help: the first page is short and names only commands that exist") {
 
   capstan compare               compare both modes under a network partition
   capstan demo                  start local clusters with an interactive prompt
-  capstan learn                 study the CAP theorem in ten lessons
+  capstan learn                 study the CAP theorem in 11 lessons
   capstan serve --mode=ap --name=n1 --join=HOST1,HOST2,HOST3
                                 run a node (give every node the same --join)
   capstan put greeting hello && capstan get greeting

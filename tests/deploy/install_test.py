@@ -21,6 +21,8 @@ GENERATED = {
     "share/fish/vendor_completions.d/capstan.fish": ("completion", "fish"),
 }
 EXAMPLES = {f"share/capstan/examples/{name}.toml" for name in ("bank", "inventory", "social-feed")}
+EXAMPLES |= {f"share/capstan/examples/{name}.lua"
+             for name in ("cart", "rate-limiter", "seats", "transfers")}
 PACKAGED = {
     *(f"usr/{path}" for path in EXAMPLES),
     "etc/capstan/server.toml",
@@ -58,6 +60,10 @@ class Installation(unittest.TestCase):
         for path, arguments in GENERATED.items():
             self.assertEqual((prefix / path).read_text(),
                              self.output(prefix / "bin/capstan", *arguments))
+        with tempfile.TemporaryDirectory() as out:
+            report = self.output(prefix / "bin/capstan", "compare", "--workload=cart", "--quick",
+                                 "--net=virtual", f"--out={out}")
+        self.assertIn("no lost item", report)
 
     def install(self, prefix, destdir=""):
         # Naming the default component preserves the install_manifest.txt of a real installation.

@@ -23,7 +23,7 @@
 #include <string>
 #include <vector>
 
-#include "lab/report/svg_chart.h"
+#include "lab/report/line_chart.h"
 #include "net/peer/codec_ap.h"
 #include "net/peer/frame.h"
 #include "tests/ap/engine/engine_world.h"
@@ -173,46 +173,26 @@ class Group {
   std::size_t writes_ = 0, gone_ = 0;
 };
 
-// A file of its own has no page around it to say what it looks like.
-void draw(const std::string& path, lab::Chart chart, const std::vector<Row>& rows) {
-  chart.seconds = static_cast<double>(rows.back().nodes);
-  for (const Row& row : rows) {
-    if (row.nodes >= 10 || rows.size() < 4) chart.marks.push_back(static_cast<double>(row.nodes));
-  }
-  std::string text = lab::svg(chart);
-  text.insert(std::strlen("<svg"), " xmlns=\"http://www.w3.org/2000/svg\" width=\"840\"");
-  text.insert(
-      text.find('>') + 1,
-      "<style>text{font:11px sans-serif;fill:#333}path{fill:none;stroke:#06c;stroke-width:2}"
-      "path.others{stroke:#c40;stroke-dasharray:6 3}path.apart{stroke:#292;stroke-dasharray:2 "
-      "2}.grid{stroke:#ddd}.cut{fill:none}</style><rect width=\"100%\" height=\"100%\" "
-      "fill=\"#fff\"/>");
-  std::ofstream(path) << text;
-}
-
 template <class Value>
-lab::ChartSeries series(const std::string& name, const std::string& style,
-                        const std::vector<Row>& rows, const Value& value) {
-  lab::ChartSeries out{.name = name, .style = style};
-  for (const Row& row : rows) out.points.emplace_back(static_cast<double>(row.nodes), value(row));
+lab::LineSeries series(const std::string& name, const std::vector<Row>& rows, const Value& value) {
+  lab::LineSeries out{.name = name, .markers = true};
+  for (const Row& row : rows) out.points.push_back({static_cast<double>(row.nodes), value(row)});
   return out;
 }
 
 void draw_all(const std::string& folder, const std::vector<Row>& rows) {
-  lab::Chart bytes{.title = "Bytes against group size",
-                   .summary = "What each node sends a second, at rest and under a small load.",
-                   .unit = "kB/s a node"};
-  bytes.series = {
-      series("at rest", "n1", rows, [](const Row& r) { return r.idle / 1000; }),
-      series("10 writes/s", "others", rows, [](const Row& r) { return r.load / 1000; })};
-  draw(folder + "/ap-groups-bytes.svg", std::move(bytes), rows);
-  lab::Chart times{.title = "Detection against group size",
-                   .summary = "How long until all others say that a node is gone.",
-                   .unit = "seconds"};
-  times.series = {
-      series("links close", "n1", rows, [](const Row& r) { return r.closed / 1000.0; }),
-      series("no link says so", "others", rows, [](const Row& r) { return r.silent / 1000.0; })};
-  draw(folder + "/ap-groups-detection.svg", std::move(times), rows);
+  std::ofstream(folder + "/ap-groups-bytes.svg") << lab::line_chart_file(
+      {.title = "Bytes against group size",
+       .x = {"Nodes"},
+       .y = {"Sent per node", "kB/s"},
+       .series = {series("at rest", rows, [](const Row& r) { return r.idle / 1000; }),
+                  series("10 writes/s", rows, [](const Row& r) { return r.load / 1000; })}});
+  std::ofstream(folder + "/ap-groups-detection.svg") << lab::line_chart_file(
+      {.title = "Detection against group size",
+       .x = {"Nodes"},
+       .y = {"Failure detected by all", "s"},
+       .series = {series("links close", rows, [](const Row& r) { return r.closed / 1000.0; }),
+                  series("silent failure", rows, [](const Row& r) { return r.silent / 1000.0; })}});
 }
 
 std::vector<Row> read_rows(const std::string& path) {

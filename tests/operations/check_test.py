@@ -42,6 +42,39 @@ def types_and_layout_do_not_change_the_verdict():
             assert check(text).returncode == code, text
 
 
+def overlapping_puts(count, *reads):
+    common = {"key": "x", "outcome": "ok"}
+    puts = [{**common, "op": "put", "value": i // 2, "start_us": 0, "end_us": 1}
+            for i in range(count)]
+    return lines(puts + [{**common, "op": "get", "read": read, "start_us": 2 * i, "end_us": 2 * i}
+                         for i, read in enumerate(reads, 1)])
+
+
+@case
+def impossible_reads_need_no_search():
+    for read in "never written", None:
+        result = check(overlapping_puts(60, read))
+        assert result.returncode == 1 and "(line 61)" in result.stdout and not result.stderr, result
+
+
+@case
+def the_search_has_a_time_limit_and_shows_progress():
+    result = check(overlapping_puts(60, 1, 2), "--time-limit=1200ms")
+    assert result.returncode == 5 and "raise --time-limit" in result.stdout, result
+    assert "searching key x" in result.stderr, result
+    assert_refused(overlapping_puts(1), "a positive duration", "--time-limit=0")
+
+
+@case
+def a_history_without_replies_is_undecided():
+    silent = [{**op, "outcome": "unknown", "level": "cp"} for op in two_puts_and_get(1)]
+    for name in "linearizable", "level", "causal", "revisions", "convergence", "accounts":
+        assert_equal((name, check(lines(silent), f"--for={name}").returncode), (name, 5))
+    assert_refused(lines(two_puts_and_get(2)), 'requires the field "level"', "--for=level")
+    assert_refused(lines([{**silent[0], "seen": "log"}]), 'line 1: "seen"')
+    assert_refused(lines([silent[0], {**silent[1], "level": "ap-local"}]), 'line 2: "level"')
+
+
 @case
 def errors_name_line_and_field():
     *puts, get = two_puts_and_get(1)

@@ -45,6 +45,9 @@ CORRECTIONS = [
              'names += sorted(set(first.files) - {"compare-3.html", "compare-3.json"} '
              "or first.files)")]}),
     Correction(
+        "compare charged CP mode with the lost updates of a client that omitted compare-and-set",
+        failures={(V0_2, "workloads"): ["^read_modify_write_loses_updates_in_cp_too"]}),
+    Correction(
         "Some etcd calls needed fewer permissions than in etcd",
         failures={(release, "auth_process"): ["user name is empty.* (member|alarm) list"]
                   for release in (V0_1, V0_2)},

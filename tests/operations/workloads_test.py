@@ -1,47 +1,16 @@
 """Tests `capstan compare` with workloads, link latencies and sweeps."""
 
 import collections
-import json
-import os
 import shlex
-import subprocess
-import tempfile
 import tomllib
-from pathlib import Path
 
-from cases import case, main, options
+from cases import case, main
+from compare_command import EXAMPLES, Compare
 
-EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
 VIRTUAL = "--net=virtual"
 SMALL = (VIRTUAL, "--duration=2s", "--rate=20", "--keys=10")
 OVERHEAD_US = 3000  # simulated disks, clients and jitter
 REGISTERS = "[[data]]\nkeys = 10\nmix = { read = 2, update = 1 }\n"
-
-
-class Compare:
-    """Runs the command in an empty directory that holds `files`, and keeps its output."""
-
-    def __init__(self, *flags, files=None, env=None, code=0):
-        with tempfile.TemporaryDirectory() as directory:
-            for name, text in (files or {}).items():
-                Path(directory, name).write_text(text)
-            done = subprocess.run([options.program, "compare", *flags], cwd=directory, text=True,
-                                  env=os.environ | (env or {}), capture_output=True, timeout=600)
-            self.text = done.stdout + done.stderr
-            assert done.returncode == code, (flags, done.returncode, self.text)
-            self.files = {path.name: path.read_text() for path in Path(directory).glob("out/*")}
-        self.json = json.loads(self.file(".json")) if self.files else None
-
-    def file(self, suffix):
-        (text,) = {text for name, text in self.files.items() if name.endswith(suffix)}
-        return text
-
-    def operations(self, deployment):
-        return list(map(json.loads, self.file(f".{deployment}.operations.jsonl").splitlines()))
-
-    def row(self, label):
-        line = next(line for line in self.text.splitlines() if line.strip().startswith(label))
-        return line.strip().removeprefix(label)
 
 
 def run_file(text, *flags, **arguments):
@@ -119,7 +88,8 @@ data = [
       ["virtual", "loopback"], sample=lambda _, net: net == "virtual")
 def guarantees_hold_under_overlapping_faults(kind, net):
     timeline = fault(kind, "n1", 1, 2) + fault("kill", "n2", 0.5, 1) + fault("pause", "n3", 2.5, 1)
-    run = run_file(ALL_TYPES + timeline, f"--net={net}")
+    levels = ["--levels=all", "--seeds=1"] if net == "virtual" else []
+    run = run_file(ALL_TYPES + timeline, f"--net={net}", *levels)
     assert len(run.json["cp"]["faults"]) == 3
     assert run.json["ap_lww"]["lost_updates"] > 0 == run.json["cp"]["lost_updates"]
 
@@ -133,14 +103,70 @@ def lost_increments_equal_the_shortfall():
 
 
 @case
-def read_modify_write_loses_updates_in_cp_too():
+def compare_and_set_loses_no_update():
     text = ('network.rtt = "50ms"\n[[data]]\nkeys = 1\nmix.read-modify-write = 1\n'
             'invariant.rule = "no-lost-update"\n')
-    run = run_file(text, VIRTUAL, "--duration=2s", "--rate=20")
-    # Updates that read and write within one round trip of each other cannot both count.
-    acknowledged = run.json["cp"]["writes"]["acknowledged"]
-    assert acknowledged == 120 and run.json["cp"]["lost_updates"] >= acknowledged - 2400 / 50
-    assert 'CP violated "no-lost-update in data"' in run.text and "not atomic" in run.text, run.text
+    report = run_file(text, VIRTUAL, "--duration=2s", "--rate=20").json
+    cp, writes = report["cp"], report["cp"]["writes"]
+    assert cp["lost_updates"] == 0 < report["ap_lww"]["lost_updates"]
+    # Updates that read and write within one round trip of each other cannot both succeed.
+    assert 10 < writes["acknowledged"] <= 3400 / 50
+    assert writes["refused_conflict"] == 120 - writes["acknowledged"] < cp["retries"]
+    assert cp["healthy"]["latency"]["writes"]["max_us"] > 4 * 50_000 + OVERHEAD_US
+
+
+@case
+def escrow_refuses_nothing_without_a_fault():
+    text = ('[[data]]\ntype = "bounded"\nkeys = 200\ninitial = 1\nmix.decrement = 1\n'
+            'invariant.rule = "non-negative"\n')
+    report = run_file(text, VIRTUAL, "--duration=2s", "--rate=30").json
+    assert report["ap_crdt"]["writes"] == report["cp"]["writes"], report["ap_crdt"]["writes"]
+    assert report["ap_crdt"]["retries"] > 0
+
+
+@case
+def stale_reads_are_counted_for_every_type():
+    counts = set()
+    for kind, write in {"register": "update", "counter": "increment", "bounded": "increment",
+                        "set": "add", "siblings": "update"}.items():
+        run = run_file(f'[[data]]\ntype = "{kind}"\nmix = {{ read = 1, {write} = 1 }}', *SMALL,
+                       "--cut=n1", "--history")
+        column = run.json["columns"][-1]
+        (window,) = run.json[column]["faults"]
+        cut = [op for op in run.operations(column)
+               if window["from_us"] < op.get("start_us", 0) < window["to_us"]]
+        # A read during the partition misses each earlier write of the other side.
+        missed = sum(any(w["op"] == write and w["key"] == r["key"] and w["end_us"] < r["start_us"]
+                         and (w["node"] == "n1") != (r["node"] == "n1") for w in cut)
+                     for r in cut if r["op"] == "read" or kind == "siblings")
+        counts.add(missed)
+        assert missed <= run.json[column]["stale_reads"] <= missed + 8, (kind, missed, run.text)
+        assert run.json["cp"]["stale_reads"] == 0
+    assert min(counts) > 5, counts
+
+
+@case
+def clients_fail_over_to_the_nodes_that_they_reach():
+    def unserved(*flags):
+        run = Compare("--workload=ycsb-c", VIRTUAL, "--duration=7s", "--rate=10", "--keys=10",
+                      "--deadline=2s", *flags)
+        count = run.json["cp"]["unserved"]
+        assert f"left {count} of 210 operations unserved" in " ".join(run.text.split()), run.text
+        return count
+
+    # The fault lasts 4 s, and the reads of its last 2 s succeed after it.
+    assert 18 <= unserved() <= 24
+    assert 18 <= unserved("--scenario=kill", "--routing=pinned") <= 25
+    assert unserved("--scenario=pause", "--routing=pinned") > 5
+    assert unserved("--reach=all") == unserved("--scenario=kill") == 0
+    assert unserved("--scenario=pause") == 0
+
+
+@case
+def the_scenario_decides_the_side_of_the_leader():
+    for scenario, leader in ("minority-leader", "n3"), ("minority-follower", "n1"):
+        report = Compare(*SMALL, "--cut=n1,n2/n3", f"--scenario={scenario}").json
+        assert report["cp"]["leader_at_cut"] == leader, (scenario, report["cp"]["leader_at_cut"])
 
 
 @case
@@ -256,6 +282,12 @@ def unusable_flags_are_refused():
         "--against=etcd --durability=none": "requires --durability=sync",
         "--against=etcd --rtt=1ms": "cannot be combined with --rtt",
         "--rtt=2s": "expected 0ms to 500ms",
+        "--levels=strong": "a list of cp, cp-local,",
+        "--levels=ap-local-crdt": "a list of cp, cp-local,",
+        "--levels=all --mixed": "cannot be combined with --mixed",
+        "--reach=all": "requires --workload or --levels",
+        "--workload=cart --keys=5": "a script chooses its own keys",
+        "--lab": "requires --endpoints",
         "--seeds=2": "requires --sweep",
         "--sweep=speed": "rtt, partition, skew or nodes",
         "--sweep=nodes=3,4.5": "integers from 2 to 7",

@@ -13,8 +13,8 @@
 namespace capstan::lab {
 namespace {
 
-TEST_CASE("learn: ten lessons, each step done by its own line and by nothing else") {
-  CHECK(lessons().size() == 10);
+TEST_CASE("learn: 11 lessons, each step done by its own line and by nothing else") {
+  CHECK(lessons().size() == 11);
   for (const Lesson& lesson : lessons()) {
     for (const Step& step : lesson.steps) {
       CAPTURE(step.task);
@@ -36,22 +36,23 @@ TEST_CASE("learn: who has everything shown gets through, and the file says so") 
     return test::run_line("cd " + scratch.path() + " && TMPDIR=. " + line);
   };
   const std::string learn = capstan_program() + " learn";
-  const test::Said all = run("yes show | head -50 | " + learn);
+  const test::Said all = run("yes show | head -60 | " + learn);
   INFO(all.out);
   CHECK(all.code == 0);
   CHECK(all.out.find("You have finished the last lesson.") != std::string::npos);
   // What the texts claim to be seen.
   for (const char* seen :
        {"refused: no quorum. n1 reaches 1 of 3", "unknown: no majority",
-        "key1  mine  lost to  theirs",
+        "key1  mine  lost to  theirs", "cannot give the level quorum", "\nfree\n",
         "the counter has 5 left, but this node holds rights to only 0", "\n2\n"}) {
     CAPTURE(seen);
     CHECK(all.out.find(seen) != std::string::npos);
   }
   const test::Said graded = run(learn + " --grade capstan-learn.json none.json");
   CHECK(graded.code == 1);
-  CHECK(graded.out.find("capstan-learn.json  1  2  3  4  5  6  7  8  9  10   44 of 44 steps, 44 "
-                        "using show\n") != std::string::npos);
+  CHECK(
+      graded.out.find("capstan-learn.json  1  2  3  4  5  6  7  8  9  10  11   49 of 49 steps, 49 "
+                      "using show\n") != std::string::npos);
   CHECK(graded.out.find("none.json: not a capstan learn progress file") != std::string::npos);
 
   // Who does a lesson again, and leaves, has done it all the same.
@@ -65,7 +66,7 @@ TEST_CASE("learn: who has everything shown gets through, and the file says so") 
   const test::Said caught = run(learn + " --grade other.json");
   CHECK(caught.code == 1);
   CHECK(caught.out ==
-        "other.json  1  2  .  4  5  6  7  8  9  10   40 of 44 steps, 40 using show\n");
+        "other.json  1  2  .  4  5  6  7  8  9  10  11   45 of 49 steps, 45 using show\n");
   CHECK(run("ls -d capstan-demo-* 2>/dev/null").out.empty());
 }
 

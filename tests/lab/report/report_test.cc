@@ -6,9 +6,9 @@
 #include <string>
 #include <vector>
 
+#include "lab/report/markup.h"
 #include "lab/report/report_headlines.h"
 #include "lab/report/report_overlays.h"
-#include "lab/report/svg_chart.h"
 #include "lab/run/plan.h"
 #include "tests/lab/report/lab_fixture.h"
 
@@ -90,7 +90,8 @@ TEST_CASE(
 TEST_CASE("report: every plot is there for CP and then AP, the cut shaded and its sides named") {
   const std::string html = html_of(small_record());
   auto labels = pictures(html);
-  CHECK(labels.size() == 21);  // 7 overlays in 2 layouts, 3 pairs and the diagram
+  CHECK(labels.size() == 27);  // 7 overlays and 3 pairs in 2 layouts, and the diagram
+  labels.erase(std::ranges::unique(labels).begin(), labels.end());
   std::erase_if(labels, [](const std::string& label) { return label.find("P: ") != 1; });
   const char* plots[] = {"write outcomes", "writes accepted per second", "write latency"};
   REQUIRE(labels.size() == 6);
@@ -102,13 +103,12 @@ TEST_CASE("report: every plot is there for CP and then AP, the cut shaded and it
   CHECK(
       labels[0].ends_with("During the partition, n1 accepted 0 of 2 writes (1 refused, 1 unknown); "
                           "n2 and n3 accepted 1 of 1."));
-  CHECK(count_of(html, "<rect class=\"cut\"") == 6);
-  CHECK(count_of(html, "<rect class=\"shade\"") == 8);
-  CHECK(count_of(html, ">partition: n1 | n2 n3</text>") == 14);
-  CHECK(count_of(html, ">ms</text>") == 2);
-  CHECK(count_of(html, ">writes/s</text>") == 4);
+  CHECK(count_of(html, "<rect class=\"shade\"") == 20);
+  CHECK(count_of(html, ">partition: n1 | n2 n3</text>") == 20);
+  CHECK(count_of(html, ">ms, log scale</text>") == 4);
+  CHECK(count_of(html, ">writes/s</text>") == 6);
   CHECK(count_of(html, ">keys</text>") == 2);
-  CHECK(count_of(html, ">14 s</text>") == 6);
+  CHECK(count_of(html, ">Time (s)</text>") == 20);
 }
 
 TEST_CASE("report: an answer has its own sign and colour, and a node its lane") {
@@ -133,7 +133,8 @@ TEST_CASE(
     "report: the line of n1's latency does not run through a cut in which it accepted nothing") {
   const std::string html = html_of(small_record());
   const std::string cp = between(html, "aria-label=\"CP: write latency", "</svg>");
-  CHECK(count_of(between(cp, "<path class=\"n1\"", "/>"), "M") == 2);  // before it and after it
+  CHECK(count_of(between(cp.substr(cp.find("class=\"grid")), "<path class=\"stroke-6\"", "/>"),
+                 "M") == 2);  // before it and after it
 }
 
 TEST_CASE("report: CP and AP are drawn on one scale, that of the larger") {
@@ -212,8 +213,8 @@ TEST_CASE("report: every check says yes, no or undecided, and on what evidence")
   RunRecord record = small_record();
   const auto checks = [&record] { return between(html_of(record), "<h2>Checks", "</section>"); };
   const std::string good = checks();
-  CHECK(count_of(good, "<li>") == 7);
-  CHECK(count_of(good, "class=\"yes\">yes") == 6);
+  CHECK(count_of(good, "<li>") == 8);
+  CHECK(count_of(good, "class=\"yes\">yes") == 7);
   CHECK(good.contains("AP: is the history linearizable? <span class=\"yes\">no</span>"));
   CHECK(good.find("class=\"bad\"") == std::string::npos);
   CHECK(good.find("3 of 3: 1 survived, 1 superseded, 1 lost and logged") != std::string::npos);
@@ -324,42 +325,16 @@ TEST_CASE("report: the JSON has each side's figures under its nodes' names") {
   CHECK(!json["cp"].contains("n2_writes_again_after_us"));  // n2 accepted nothing after the heal
 }
 
-TEST_CASE("chart: a logarithmic axis draws zero at its foot and the largest value below its top") {
-  Chart chart{.title = "t", .summary = "s", .unit = "ms", .seconds = 2, .logarithmic = true};
-  chart.series = {{"a", "n1", {}, {{0, 0}, {1, 7}, {2, 1000}}}};
-  const std::string text = svg(chart);
-  CHECK(text.find("M46.0 192.0") != std::string::npos);  // the foot
-  CHECK(text.find("L404.0 42.0") != std::string::npos);  // 1000 is a power of ten: the top
-  CHECK(text.find(">1000<") != std::string::npos);
-}
-
-TEST_CASE("chart: a line ends at a gap and begins anew behind it") {
-  Chart chart{.title = "t", .summary = "s", .unit = "ms", .seconds = 10, .gap = 1};
-  chart.series = {{"a", "n1", {}, {{0, 0}, {1, 0}, {5, 0}}}};
-  const std::string text = svg(chart);
-  CHECK(text.find("d=\"M46.0 192.0h0L81.8 192.0M225.0 192.0h0\"") != std::string::npos);
-}
-
 TEST_CASE("chart: on the same scale, equal values stand at equal heights") {
-  Chart small{.title = "s", .summary = "", .unit = "keys", .seconds = 1};
-  small.series = {{"a", "n1", {}, {{0, 20}}}};
-  Chart large = small;
-  large.series[0].points.emplace_back(1, 800);
-  const auto height = [](const Chart& chart) { return between(svg(chart), "d=\"M46.0", "h0"); };
-  CHECK(height(small) != height(large));
-  same_scale(small, large);
-  CHECK(height(small) == height(large));
-  CHECK(!height(small).empty());
-}
-
-TEST_CASE("chart: names and units of any kind are text") {
-  Chart chart{
-      .title = "<b>", .summary = "\"'", .unit = "<b>", .seconds = 1, .cuts = {{0, 1, "<b>"}}};
-  chart.series = {{"<b>", "n1", {}, {{0, 1}}}};
-  chart.lanes = {"<b>"};
-  CHECK(count_of(svg(chart), "<b>") == 0);
-  CHECK(count_of(svg(chart), "&lt;b&gt;") == 6);
-  CHECK(svg(chart).find("aria-label=\"&lt;b&gt;. &quot;&#39;\"") != std::string::npos);
+  std::vector charts(2, LineChart{.series = {{.points = {{0, 20}}}}});
+  charts[1].series[0].points.push_back({1, 800});
+  const auto height = [&](std::size_t i) {
+    const std::string path = between(line_chart_element(charts[i], 500), "stroke-0", "h0");
+    return path.substr(path.rfind(' '));
+  };
+  CHECK(height(0) != height(1));
+  share_y_axis(charts);
+  CHECK(height(0) == height(1));
 }
 
 TEST_CASE("plan: one seed gives one plan, its counts are exact and its values unique") {

@@ -39,7 +39,8 @@ whole run
     lost to a concurrent write                                    0             1
   unknown outcome: applied / not applied                      0 / 1             -
 checks
-  linearizable                                                  yes  not required
+  linearizable                                                  yes             -
+  causally consistent                                             -           yes
   replicas converged                                            yes           yes
   every acknowledged write accounted for                        3/3           3/3
 
@@ -89,8 +90,10 @@ struct Planted {
 };
 
 constexpr Planted kPlanted[] = {
-    {"a stale read in CP", " linearizable no not required\n", Verdict::kNo,
+    {"a stale read in CP", " linearizable no -\n", Verdict::kNo,
      [](RunRecord& r) { r.cp.history.push_back(read_at(2, "a", "v1", 8 * kSecond)); }},
+    {"an AP client reads an older value", " causally consistent - no\n", Verdict::kNo,
+     [](RunRecord& r) { r.ap.history.push_back(read_at(1, "a", "v1", 8 * kSecond)); }},
     {"CP nodes unequal at the end", " replicas converged no yes", Verdict::kNo,
      [](RunRecord& r) { r.cp.finals[2].dump["a"] = {"v3", 3}; }},
     {"AP nodes unequal at the end", " replicas converged yes no", Verdict::kNo,

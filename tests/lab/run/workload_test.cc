@@ -1,4 +1,5 @@
 #include "lab/run/workload.h"
+#include "lab/report/workload_decision.h"
 
 #include <doctest/doctest.h>
 
@@ -8,6 +9,8 @@
 
 #include "lab/report/workload_figures.h"
 #include "lab/run/fault_sender.h"
+#include "lab/run/workload_invariants.h"
+#include "tests/lab/check/operations.h"
 
 namespace capstan::lab {
 namespace {
@@ -74,30 +77,77 @@ TEST_CASE("workload: inserts create keys, and the latest distribution follows th
 
 ExecutedOperation executed_change(std::int64_t change, Micros at,
                                   Completion completion = Completion::kAcknowledged) {
-  return {
-      .planned = {.action = change < 0 ? WorkloadAction::kDecrement : WorkloadAction::kIncrement,
-                  .key = "k",
-                  .count = std::abs(change)},
-      .start = at,
-      .end = at + 1,
-      .completion = completion};
+  ExecutedOperation op;
+  op.kind = OpKind::kUpdate;
+  op.planned = {.action = change < 0 ? WorkloadAction::kDecrement : WorkloadAction::kIncrement,
+                .key = "k",
+                .count = std::abs(change)};
+  op.start = at;
+  op.end = at + 1;
+  op.completion = completion;
+  return op;
+}
+
+Verdict verdict_of_run(const Workload& workload, WorkloadRun run) {
+  run.history = {put("a", 0, 1)};
+  WorkloadFigures figures;
+  figures.add(workload, {}, run);
+  return figures.verdict;
+}
+
+TEST_CASE("workload: a read chooses only among acknowledged inserts") {
+  const Workload workload = load_workload("ycsb-d").value();
+  WorkloadGenerator some(workload, 3, true), none(workload, 3, true);
+  std::set<std::string> open, acknowledged;
+  int reads_of_new_keys = 0;
+  for (int i = 0; i < kWorkloadDraws; ++i) {
+    const WorkloadOperation op = some.next();
+    REQUIRE(none.next().action == op.action);
+    REQUIRE(!open.contains(op.key));
+    reads_of_new_keys += acknowledged.contains(op.key) ? 1 : 0;
+    if (op.action != WorkloadAction::kInsert) continue;
+    (i % 2 == 0 ? open : acknowledged).insert(op.key);
+    if (i % 2 != 0) some.acknowledge(op);
+  }
+  CHECK(reads_of_new_keys > kWorkloadDraws / 2);
+}
+
+TEST_CASE("workload: the answer is the fastest level that serves and keeps the invariants") {
+  const auto column = [](ComparedLevel level, double fastest, double slowest) {
+    return WorkloadFigures{.deployment = {level, {}, true},
+                           .runs = {{fastest}, {slowest}},
+                           .writes = {.attempted = 1, .by_completion = {1}}};
+  };
+  using enum ComparedLevel;
+  WorkloadReport report{.columns = {column(kCp, 20, 30), column(kCpLocal, 9, 12),
+                                    column(kApQuorum, 8, 10), column(kApLocal, 1, 1)}};
+  CHECK(decide(report).choice == &report.columns[3]);
+  report.columns[3].lost.operations = 1;
+  CHECK(decide(report).commands.at(0) == "capstan serve --mode=ap --consistency=quorum");
+  CHECK(decide(report).ties == std::vector<const WorkloadFigures*>{&report.columns[1]});
+  report.columns[2].writes.by_completion = {};
+  report.columns[1].unsupported = "SETNX";
+  CHECK(decide(report).choice == &report.columns.front());
+  report.columns[3].verdict = Verdict::kUnknown;
+  CHECK(decide(report).choice == nullptr);
 }
 
 TEST_CASE("workload: an overdraft fails every deployment but LWW, even if it is repaid") {
-  const Workload bank{.data = {{.type = ValueType::kBounded, .initial = 10}}};
+  const Workload bank{.data = {{.type = ValueType::kBounded, .initial = 10}},
+                      .has_crdt_variant = true};
   WorkloadRun run{.operations = {executed_change(5, 0, Completion::kRefused),
                                  executed_change(-10, 10), executed_change(-5, 20),
                                  executed_change(5, 30)}};
   run.final_state["k"].number = 0;
   CHECK(count_violations(InvariantRule::kNonNegative, bank, 0, run).example ==
         "k: clients took 15 of 10");
-  for (const Deployment deployment : deployments_of(bank)) {
+  const auto deployments = deployments_of(bank, "all").value();
+  for (const Deployment deployment : deployments) {
     run.deployment = deployment;
-    CHECK((workload_figures(bank, {}, run).verdict == Verdict::kNo) ==
-          (deployment != Deployment::kApLww));
+    CHECK((verdict_of_run(bank, run) == Verdict::kNo) == (deployment.model != DataModel::kLww));
   }
   run.operations.front().completion = Completion::kUnknown;
-  CHECK(workload_figures(bank, {}, run).verdict == Verdict::kYes);
+  CHECK(verdict_of_run(bank, run) == Verdict::kYes);
 }
 
 TEST_CASE("workload: a counter may include an unknown increment and must include the others") {

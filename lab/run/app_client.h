@@ -1,0 +1,106 @@
+// The client library of a workload: levels, compare-and-set, retries with backoff, and failover.
+//
+// Invariants:
+// - A write is sent again only if it certainly was not applied.
+// - No retry starts after the deadline of its operation.
+// - A user has one operation open, and an operation has one request in flight.
+// - An operation is refused only if none of its writes was applied.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "lab/run/app_routing.h"
+#include "lab/run/experiment_driver.h"
+#include "lab/run/history_recorder.h"
+#include "lab/run/workload_record.h"
+
+namespace capstan::lab {
+
+class AppClient {
+ public:
+  using Program = std::function<void(ExecutedOperation&)>;
+  using Continuation = std::function<void(TxnResult&)>;
+
+  // The arguments outlive the client, which fills `run`.
+  AppClient(Nodes& nodes, const Workload& workload, const PlanOptions& plan, WorkloadRun& run);
+
+  void start(Micros origin, const FaultTimeline& faults);
+  void advance();  // call every millisecond
+  bool idle() const { return calls_.empty() && maintenance_ == 0; }
+  Micros now() const { return nodes_.now() - origin_; }
+
+  // Runs `program`, and again after each conflict. It continues with send() and ends with finish().
+  void begin(ExecutedOperation op, const Program& program);
+  // Calls `then` with the result, or finishes the operation as unserved. In CP mode, the next write
+  // after a read `for_update` applies only if the keys that were read have not changed.
+  void send(ExecutedOperation& op, TxnRequest txn, Continuation then, bool for_update = false);
+  void finish(ExecutedOperation& op, Completion completion);
+  Program on_finish;
+
+  // A request outside the load. It has no deadline, and an unknown write ends the run.
+  void maintain(std::uint32_t node, TxnRequest txn, Continuation then);
+  void abort(RunFailure failure);
+  const ExperimentLoad::Progress& progress() const { return progress_; }
+  HistoryRecorder& recorder() { return recorder_; }
+
+ private:
+  struct User {
+    std::string token = {};
+    std::uint32_t session = 0, node = 0;  // its client in the history; 0: none
+    std::uint64_t connection = 0;
+  };
+  struct Call {
+    ExecutedOperation& op;
+    Program program;
+    std::vector<Compare> conditions = {};
+    std::optional<Outcome> written = {};
+    TxnRequest txn = {};
+    Continuation then = {};
+    bool for_update = false;
+  };
+
+  void transmit(Call& call);
+  void on_reply(Call& call, ClientReply& reply, bool writes);
+  void on_failure(Call& call, const ClientReply& reply, bool writes);
+  void retry(Call& call, Completion otherwise);
+  std::uint32_t session_at(User& user, std::uint32_t node);
+  ClientRequest request_for(TxnRequest txn, Consistency levels, std::string token = {}) const;
+  void check_homes();
+  void after(Micros delay, std::function<void()> then);
+
+  Nodes& nodes_;
+  const PlanOptions& plan_;
+  WorkloadRun& run_;
+  const Micros deadline_, timeout_;
+  Ask ask_;
+  Rng rng_;
+  AppRouting routing_;
+  HistoryRecorder recorder_;
+  Micros origin_, next_check_ = 0;
+  std::map<const ExecutedOperation*, Call> calls_;
+  std::deque<User> users_;
+  std::vector<std::vector<std::uint32_t>> idle_users_;  // by home
+  std::vector<std::uint64_t> connections_;              // by node: how often it did not answer
+  std::uint32_t sessions_;
+  std::size_t maintenance_ = 0;
+  std::multimap<Micros, std::function<void()>> timers_;
+  ExperimentLoad::Progress progress_;
+};
+
+// The operations of a workload, as programs for an AppClient.
+class Application {
+ public:
+  virtual ~Application() = default;
+  // Each has ended when the client is idle.
+  virtual void set_up() = 0;
+  virtual void begin(std::uint32_t node) = 0;
+  virtual void inspect() = 0;
+};
+
+}  // namespace capstan::lab

@@ -1,0 +1,37 @@
+// One column of a comparison: a consistency level, and the way the application stores its data.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "core/api/consistency.h"
+#include "lab/check/guarantee.h"
+#include "lab/run/workload.h"
+
+namespace capstan::lab {
+
+// kNative and kCrdt use the atomic commands of each type. kLww keeps every type in a register,
+// which the client reads, changes and writes back.
+enum class DataModel : std::uint8_t { kNative, kLww, kCrdt };
+
+struct Deployment {
+  ComparedLevel level = ComparedLevel::kCp;
+  DataModel model = DataModel::kNative;
+  bool names_level = false;  // false: "AP" stands for the level local
+
+  Mode mode() const { return level < ComparedLevel::kApQuorum ? Mode::kCp : Mode::kAp; }
+  Consistency consistency() const;
+  std::string label() const;  // "AP quorum LWW"
+  std::string key() const;    // "ap_quorum_lww"; the level local has "ap_lww"
+  std::string flags() const;  // "--mode=ap --consistency=quorum"
+};
+
+// `levels` is "all" or a list such as "cp,ap-quorum,ap-local-crdt". Without it, the result has the
+// default level of each mode. The error describes the accepted input.
+std::expected<std::vector<Deployment>, std::string> deployments_of(
+    const Workload& workload, const std::optional<std::string>& levels = {});
+
+}  // namespace capstan::lab

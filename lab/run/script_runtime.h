@@ -1,0 +1,51 @@
+// The typed interface of script_runtime.lua, which runs a workload script. It does no I/O: a task
+// stops at each request, and resumes with the replies. An error names the file and the line.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "lab/run/lua_sandbox.h"
+#include "lab/run/workload_record.h"
+
+namespace capstan::lab {
+
+// Where a task has stopped.
+struct ScriptStep {
+  std::vector<std::vector<std::string>> commands = {};  // one transaction; empty: it has returned
+  bool for_update = false, declined = false;
+  std::uint32_t node = 0;  // for the set-up and the invariants
+};
+
+class ScriptRuntime {
+ public:
+  struct Context {
+    std::uint64_t seed = 0;
+    std::uint32_t nodes = 3;
+    Deployment deployment = {};
+  };
+
+  ScriptRuntime();
+  // Call this first. Returns the script's settings as the TOML table `workload`.
+  Result<std::string> load(const std::string& source, const std::string& path,
+                           const Context& context);
+
+  Result<ScriptStep> start_setup() { return step("start_setup", {}); }
+  Result<ScriptStep> start_invariants() { return step("start_invariants", {}); }
+  // Sets the name and the kind of an operation from its serial number, which counts from 1.
+  Status choose(ExecutedOperation& op);
+  Result<ScriptStep> start(const ExecutedOperation& op);
+  // `op` is null for the set-up and the invariants. A DataError is raised in the script.
+  Result<ScriptStep> resume(const ExecutedOperation* op, const LuaValue& replies);
+  Status finish(const ExecutedOperation& op);
+  // Call this when the invariants have returned.
+  Status add_invariants(WorkloadRun& run);
+
+ private:
+  Result<ScriptStep> step(const char* function, const LuaList& arguments);
+
+  LuaSandbox lua_;
+};
+
+}  // namespace capstan::lab

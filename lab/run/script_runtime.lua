@@ -1,0 +1,291 @@
+-- The API of workload scripts (docs/workloads.md). script_runtime.cc calls the global functions.
+-- Each operation, the set-up and the invariants run as a task: a coroutine that yields a request.
+
+local path, seed, nodes, settings, set_up
+local definitions, total_weight, invariants = {}, 0, {}
+local operations, ids, tasks = {}, {}, {}
+local task  -- the running one
+local db = {}
+local env = { db = db }
+
+for name in ([[assert error ipairs next pairs pcall rawequal rawget rawset select setmetatable
+               tonumber tostring type unpack]]):gmatch("%S+") do
+  env[name] = _G[name]
+end
+for _, name in ipairs { "math", "string", "table" } do
+  env[name] = {}
+  for key, value in pairs(_G[name]) do env[name][key] = value end
+end
+env.math.randomseed, env.string.dump = nil, nil
+
+---@param thread thread
+---@return integer the innermost line of the script
+local function line_in(thread)
+  for level = 0, 100 do
+    local frame = debug.getinfo(thread, level, "Sl")
+    if frame and frame.source == "@" .. path then return frame.currentline end
+  end
+  return task.line  -- a tail call has replaced the frame
+end
+
+---@param holds any
+---@param message string
+local function expect(holds, message)
+  if not holds then error(message, 0) end
+end
+
+---@param value any
+---@return string
+local function text_of(value)
+  if type(value) ~= "number" then return tostring(value) end
+  local short = ("%.15g"):format(value)
+  if value % 1 == 0 then return ("%.0f"):format(value + 0) end
+  return tonumber(short) == value and short or ("%.17g"):format(value)
+end
+
+---@param value any
+---@param depth integer
+---@return string
+local function to_toml(value, depth)
+  local kind = type(value)
+  expect(kind ~= "function" and depth < 8, "settings must be strings, numbers, booleans or tables")
+  if kind == "string" then
+    return '"' .. value:gsub('[%c"\\]', function(c) return ("\\u%04x"):format(c:byte()) end) .. '"'
+  end
+  if kind ~= "table" then return text_of(value) end
+  local items, fields = {}, {}
+  for i, item in ipairs(value) do items[i] = to_toml(item, depth + 1) end
+  for key, item in pairs(value) do
+    fields[#fields + 1] = to_toml(tostring(key), depth) .. "=" .. to_toml(item, depth + 1)
+  end
+  if #items == #fields and depth > 0 then return "[" .. table.concat(items, ",") .. "]" end
+  return "{" .. table.concat(fields, ",") .. "}"
+end
+
+-- ---- Declarations
+
+---@param usage string
+---@param is_valid boolean
+local function declare(usage, is_valid)
+  expect(task.kind == "load", "only the top level of the script can call " .. usage)
+  expect(is_valid, "expected " .. usage)
+end
+
+---@param fields table
+function env.workload(fields)
+  declare("workload { ... } once", type(fields) == "table" and not settings)
+  settings = ("\n"):rep(line_in(task.thread) - 1) .. "workload=" .. to_toml(fields, 0)
+end
+
+---@param body function
+function env.setup(body)
+  declare("setup(function) once", type(body) == "function" and not set_up)
+  set_up = body
+end
+
+for _, kind in ipairs { "operation", "query" } do
+  env[kind] = function(name, weight, body)
+    declare(kind .. "(name, weight, function), with a weight from 0 to 1000000",
+      type(name) == "string" and type(body) == "function" and type(weight) == "number"
+        and weight >= 0 and weight <= 1e6)
+    total_weight = total_weight + weight
+    table.insert(definitions, { kind = kind, name = name, body = body, below = total_weight })
+  end
+end
+
+---@param name string
+---@param body fun(operations: table[])
+function env.invariant(name, body)
+  declare("invariant(name, function)", type(name) == "string" and type(body) == "function")
+  expect(not invariants[name], 'two invariants are named "' .. name .. '"')
+  invariants[name] = { name = name, body = body, violations = {} }
+  table.insert(invariants, invariants[name])
+end
+
+-- ---- Calls
+
+---@param message string
+---@param ... table the operations that caused it
+function env.violation(message, ...)
+  expect(task.kind == "invariant", "only an invariant can call violation()")
+  expect(type(message) == "string", "expected violation(message, operation...)")
+  local causes = {}
+  for i = 1, select("#", ...) do
+    local op = select(i, ...)
+    expect(op == nil or ids[op], "expected violation(message, operation...)")
+    causes[#causes + 1] = ids[op]
+  end
+  table.insert(task.invariant.violations, { message, causes })
+end
+
+function env.print(...)
+  local words = {}
+  for i = 1, select("#", ...) do words[i] = tostring((select(i, ...))) end
+  log(table.concat(words, "\t"))
+end
+
+-- A task has its own sequence, so an operation draws the same numbers at every level.
+---@param low? integer
+---@param high? integer
+---@return number
+function env.math.random(low, high)
+  task.draws = task.draws + 1
+  local point = uniform(seed .. task.kind .. task.id .. " " .. task.draws)
+  if not low then return point end
+  if not high then low, high = 1, low end
+  expect(type(low) == "number" and type(high) == "number" and low <= high,
+    "math.random needs an interval that is not empty")
+  return low + math.floor(point * (math.floor(high - low) + 1))
+end
+
+---@param commands table[]
+---@param for_update? boolean
+---@return any[] replies
+local function request(commands, for_update)
+  expect(task.kind ~= "load", "the top level of the script cannot send requests; use setup()")
+  expect(type(commands) == "table" and #commands > 0, "expected a list of commands")
+  for level = 2, 200 do
+    local frame = debug.getinfo(level, "S")
+    if not frame then break end
+    task.in_callback = task.in_callback or frame.what == "C"
+  end
+  expect(not task.in_callback, "a request cannot run inside pcall or a callback; use db.pcall")
+  local lines = {}
+  for i, command in ipairs(commands) do
+    expect(type(command) == "table" and type(command[1]) == "string",
+      'expected db.call("GET", key) or db.multi { { "GET", key }, ... }')
+    lines[i] = {}
+    for at = 1, command.n or table.maxn(command) do
+      local kind = type(command[at])
+      expect(kind == "string" or kind == "number",
+        ("argument %d is a %s value; expected a string or a number"):format(at, kind))
+      lines[i][at] = text_of(command[at])
+    end
+  end
+  local replies = coroutine.yield(lines, for_update)
+  expect(not replies.err, replies.err)
+  return replies
+end
+
+---@param replies any[]
+---@return any[]
+local function checked(replies)
+  for _, reply in ipairs(replies) do
+    if type(reply) == "table" then expect(not reply.err, reply.err) end
+  end
+  return replies
+end
+
+function db.pcall(...) return request({ { n = select("#", ...), ... } })[1] end
+function db.call(...) return checked({ db.pcall(...) })[1] end
+function db.read_for_update(...)
+  expect(task.kind == "operation", "only an operation can call db.read_for_update")
+  return checked(request({ { n = select("#", ...), ... } }, true))[1]
+end
+
+---@param commands table[]
+function db.multi(commands, extra)
+  expect(extra == nil, "expected one list of commands")
+  return checked(request(commands))
+end
+
+---@param node integer
+function db.use_node(node)
+  expect(task.id == 0, "an operation cannot choose its node")
+  expect(type(node) == "number" and node % 1 == 0 and node >= 1 and node <= nodes,
+    "expected a node from 1 to " .. nodes)
+  task.node = node
+end
+
+-- ---- Entry points
+
+---@param id integer the number of an operation, or 0
+---@param value any the argument or the replies
+---@return table[] commands, boolean flag, integer node: see ScriptStep
+function resume_task(id, value)
+  task = tasks[id]
+  local ok, result, for_update = coroutine.resume(task.thread, value)
+  if ok and task.in_callback then
+    ok, result = false, "a request cannot run inside pcall; use db.pcall"
+  end
+  if not ok then
+    local message = tostring(result):gsub("^runtime:%d+: ", "")
+    error(message:find("%.%a+:%d+: ") and message
+      or path .. ":" .. line_in(task.thread) .. ": " .. message, 0)
+  end
+  if coroutine.status(task.thread) == "dead" then return {}, result == false, task.node end
+  return result, for_update, task.node
+end
+
+---@param id integer
+---@param kind string
+---@param body function
+local function start_task(id, kind, body, argument)
+  tasks[id] = { id = id, kind = kind, node = 1, draws = 0,
+    line = math.max(debug.getinfo(body, "S").linedefined, 1),
+    thread = coroutine.create(function() return body(argument) end) }
+  return resume_task(id)
+end
+
+---@return string the settings in TOML, on the line that declares them
+function load_script(source, file, random_seed, count, mode, level, model)
+  path, seed, nodes = file, random_seed, count
+  db.nodes, db.mode, db.level, db.model = count, mode, level, model
+  source = source:gsub("^\239\187\191", ""):gsub("^#!", "--")
+  expect(not source:find("^\27") and not source:find("%z"),
+    path .. ":1: expected Lua source code in UTF-8")
+  local chunk, message = loadstring(source, "@" .. path)
+  expect(chunk, message)
+  start_task(0, "load", setfenv(chunk, env))
+  expect(total_weight > 0, path .. ":1: expected at least one operation(name, weight, function)")
+  return settings or "workload={}"
+end
+
+function start_setup() return start_task(0, "setup", set_up or function() end) end
+
+---@param id integer
+local function definition_of(id)
+  local point = uniform(seed .. " " .. id) * total_weight
+  for _, definition in ipairs(definitions) do
+    if point < definition.below then return definition end
+  end
+end
+
+function choose_operation(id)
+  local definition = definition_of(id)
+  return definition.name, definition.kind == "operation"
+end
+
+function start_operation(id, node, user, micros)
+  local definition = definition_of(id)
+  operations[id] = { id = id, name = definition.name, node = node, user = user,
+    start = micros / 1e6 }
+  return start_task(id, definition.kind, definition.body, operations[id])
+end
+
+function finish_operation(id, micros, outcome, completion)
+  local op = operations[id]
+  op.finish, op.outcome, op.ok = micros / 1e6, outcome, completion == "acknowledged"
+  tasks[id], ids[op] = nil, id
+end
+
+function start_invariants()
+  return start_task(0, "invariant", function()
+    for _, invariant in ipairs(invariants) do
+      local all = {}
+      for i, op in ipairs(operations) do all[i] = op end
+      task.invariant, task.line = invariant, debug.getinfo(invariant.body, "S").linedefined
+      if invariant.body(all) == false and #invariant.violations == 0 then
+        env.violation("the invariant returned false")
+      end
+    end
+  end)
+end
+
+function invariant_results()
+  local results = {}
+  for i, invariant in ipairs(invariants) do
+    results[i] = { invariant.name, invariant.violations }
+  end
+  return results
+end

@@ -1,0 +1,105 @@
+"""Tests `capstan compare --endpoints` on running clusters."""
+
+import signal
+import subprocess
+import tempfile
+
+from cases import options
+from cluster import MODES, assert_equal, cluster_case, eventually_equal, main, wait_until
+from compare_command import Compare
+
+# The expected replies are those of Redis.
+SCRIPT = {"w.lua": """
+workload { duration = "4s", rate = 10, fault = { kind = "partition", at = "1s", ["for"] = "3s" } }
+setup(function()
+  assert(db.call("GET", "mine") == false and db.call("MSET", "mine", 1, "b", "\\0\\255") == "OK")
+  assert(db.call("RENAME", "b", "c") == "OK" and db.call("MGET", "b", "c")[2] == "\\0\\255")
+  assert(db.call("RPUSH", "list", "x") == 1 and db.call("LMPOP", 1, "list", "LEFT")[1] == "list")
+  assert(db.call("ZADD", "z", 1.5, "m") == 1 and db.call("ZUNIONSTORE", "u", 2, "z", "z") == 1)
+  assert(db.call("ZSCORE", "u", "m") == "3" and db.pcall("INCR", "u").err:find("WRONGTYPE"))
+  assert(db.call("EXPIRE", "u", 1000) == 1 and db.call("TTL", "u") > 900)
+end)
+operation("add", 1, function() db.call("SET", "mine", db.read_for_update("GET", "mine") + 1) end)
+"""}
+
+
+def prepare(cluster):
+    cluster.nodes[0].redis("SET", "mine", "kept")
+    for node in cluster.nodes:
+        wait_until(lambda: node.status()["cluster_version"] >= 3, "cluster version 3")
+    login = ["--user=" + ":".join(cluster.login)] if cluster.login else []
+    return ["--endpoints=" + ",".join(node.address for node in cluster.nodes), *login]
+
+
+def assert_untouched(cluster):
+    for node in cluster.nodes:
+        assert not node.lab("show")["faults"]
+        eventually_equal(lambda: len(node.api("keyspaces")["keyspaces"]), 1)
+        eventually_equal(lambda: node.redis("KEYS", "*"), ["mine"])
+        assert_equal(node.redis("GET", "mine"), "kept")
+
+
+@cluster_case(MODES, auth=True)
+def a_run_leaves_nothing_behind(cluster, _mode):
+    run = Compare("--workload=w.lua", *prepare(cluster), "--lab", "--levels=cp,ap-quorum,ap-local",
+                  files=SCRIPT)
+    cp, quorum, local = (run.json[name] for name in run.json["columns"])
+    assert cp["unserved"] > 0 < quorum["unserved"] and cp["lost_updates"] == 0, run.text
+    assert cp["stale_reads"] == quorum["stale_reads"] == 0 < local["stale_reads"], run.text
+    assert local["lost_updates"] > 0
+    assert "root:" not in run.text + "".join(run.files.values())
+    assert_untouched(cluster)
+
+
+@cluster_case(on="cp")
+def the_users_commands_inject_the_fault(cluster):
+    (endpoints,) = prepare(cluster)
+    lab = f"{options.program} lab {endpoints}"
+
+    def run(fault, code):
+        return Compare("--workload=w.lua", endpoints, "--levels=ap-local", files=SCRIPT, code=code,
+                       *(f"--fault-command={fault}", f"--heal-command={lab} heal"))
+
+    assert run(f"test $FAULT_KIND = partition && {lab} cut $FAULT_NODES", 0).json["ap"]["faults"]
+    assert "did not take effect: n2 still reached n1" in run("true", 5).text
+    assert "code 3\nno sudo" in run(f"echo no sudo; {lab} cut n1; exit 3", 5).text
+    assert_untouched(cluster)
+
+
+@cluster_case(MODES)
+def an_interrupt_heals_and_removes_the_keyspace(cluster, _mode):
+    with tempfile.TemporaryDirectory() as out:
+        with open(f"{out}/w.lua", "w") as file:
+            file.write(SCRIPT["w.lua"].replace('"4s"', '"200s"').replace('"3s"', '"199s"'))
+        with subprocess.Popen([options.program, "compare", "--workload=w.lua", "--lab",
+                               *prepare(cluster)], cwd=out, stdout=subprocess.DEVNULL,
+                              stderr=subprocess.PIPE, text=True) as process:
+            try:
+                wait_until(lambda: cluster.nodes[0].lab("show")["faults"], "the partition")
+            finally:
+                process.send_signal(signal.SIGINT)
+                process.send_signal(signal.SIGTERM)  # timeout(1) also sends two
+            assert "the temporary keyspace was removed" in process.stderr.read()
+        assert_equal(process.returncode, 130)
+    assert_untouched(cluster)
+
+
+@cluster_case(on="cp")
+def only_the_flag_selects_a_cluster_and_mistakes_change_nothing(cluster):
+    (endpoints,) = prepare(cluster)
+    run = Compare("--levels=cp", "--quick", "--rate=5",
+                  env={"CAPSTAN_ENDPOINTS": endpoints.split("=")[1], "CAPSTAN_USER": "a:secret"})
+    assert run.json["plan"]["net"] == "virtual" and "secret" not in run.text
+    for flags, message in {"": "requires --lab", "--workload=cart --lab": "--rtt=0",
+                           "--lab --scenario=kill": "require --fault-command",
+                           "--fault-command=true": "require each other",
+                           "--net=virtual": "cannot be combined"}.items():
+        assert message in Compare(endpoints, *flags.split(), code=2).text, flags
+    partial = Compare(endpoints.rsplit(",", 1)[0], "--scenario=none", code=5)
+    assert "each of the 3 members" in partial.text, partial.text
+    broken = {"w.lua": 'operation("a", 1, function() db.call("SET", "k", 1); error("stop") end)'}
+    assert "w.lua:1: stop" in Compare("--workload=w.lua", endpoints, files=broken, code=2).text
+    assert_untouched(cluster)
+
+
+main()
