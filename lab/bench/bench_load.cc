@@ -1,6 +1,7 @@
 #include "lab/bench/bench_load.h"
 
 #include <algorithm>
+#include <cstdio>
 #include <ctime>
 #include <deque>
 #include <utility>
@@ -293,7 +294,14 @@ void Bench::end_window() {
 }  // namespace
 
 Result<BenchResult> run_bench(BenchLoop& loop, const BenchPlan& plan, BenchRequests& requests) {
-  return Bench(loop, plan, requests).run();
+  constexpr Micros kExtendedMax = 10 * kSecond;
+  for (BenchPlan extended = plan;; extended.duration *= 4) {
+    Result<BenchResult> result = Bench(loop, extended, requests).run();
+    if (!result || !result->has_no_reply() || loop.interrupted() ||
+        extended.duration >= kExtendedMax)
+      return result;
+    std::fputs("no reply arrived in the measured time; measuring four times as long\n", stderr);
+  }
 }
 
 }  // namespace capstan::lab

@@ -378,10 +378,9 @@ def settings_are_used_or_refused():
 @case
 def a_window_without_replies_is_no_result():
     with Sandbox() as box:
-        process = box.start("--compare", "--quick", "--rtt=500ms", "--duration=300ms",
-                            "--warmup=0s")
-        _, errors = process.communicate(timeout=120)
-        assert process.returncode == 5 and "no reply arrived" in errors, errors
+        out = box.run("--compare", "--quick", "--rtt=200ms", "--duration=150ms", "--warmup=0s",
+                      "--inflight=4")
+        assert "measuring four times as long" in out and "reached 0 ops/s" not in out, out
 
 
 main(jobs=3)
