@@ -160,11 +160,10 @@ Status NativeHistoryBuilder::add(const Datum& record, std::size_t line) {
     }
   }
   Operation op;
-  op.kind =
-      fields.keyword("op",
-                     {OpKind::kGet, OpKind::kPut, OpKind::kDelete, OpKind::kCas, OpKind::kAdd,
-                      OpKind::kTake, OpKind::kInsert, OpKind::kQuery, OpKind::kUpdate},
-                     "must be get, put, delete, cas, add, take or insert, or else query or update");
+  op.kind = fields.keyword("op",
+                           {OpKind::kGet, OpKind::kPut, OpKind::kDelete, OpKind::kCas, OpKind::kAdd,
+                            OpKind::kTake, OpKind::kInsert, OpKind::kQuery, OpKind::kUpdate},
+                           "must be get, put, delete, cas, add, take, insert, query or update");
   op.outcome = fields.keyword(
       "outcome", {Outcome::kOk, Outcome::kOkLocal, Outcome::kFailed, Outcome::kUnknown},
       "must be ok, ok-local, failed or unknown");

@@ -30,11 +30,10 @@ using node::OptionKind;
 
 constexpr Option kCheckOptions[] = {
     {"for", OptionKind::kText, "PROPERTY", "linearizable", "",
-     "linearizable, level (the guarantee of the level that compare ran), revisions (one order "
-     "across all keys), causal, convergence or accounts (no acknowledged write is lost)",
+     "linearizable, level (as compare recorded it), revisions (one order for all keys), causal, "
+     "convergence or accounts (no lost write)",
      "", false, node::kAnyCase},
-    {"time-limit", OptionKind::kDuration, "TIME", "10s", "s",
-     "limit of the search for a linearization"},
+    {"time-limit", OptionKind::kDuration, "TIME", "10s", "s", "limit of the search"},
     {"svg", OptionKind::kText, "FILE", "", "", "draw the counterexample"},
     {"json", OptionKind::kSwitch, "", "", "", "print the result as JSON"},
 };
@@ -311,7 +310,6 @@ if it fails. Use - to read standard input.
 
   capstan compare --history
   capstan check out/compare-7.cp.jsonl
-  capstan check out/compare-7.ap.jsonl --for=level
   capstan check out/compare-7.ap.jsonl --for=accounts --svg=why.svg
   capstan check store/latest/history.edn --json
 

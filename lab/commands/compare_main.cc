@@ -240,21 +240,13 @@ extern const node::Subcommand kCompareCommand = {
     .run = compare_command,
     .help = R"(capstan compare [FLAGS]
 
-Runs the same workload on a local CP cluster and a local AP cluster, partitions
-and heals both, and checks the recorded histories. Prints a scorecard and writes
-HTML and JSON reports.
+Runs one workload on a CP and an AP cluster through a fault, checks the
+histories and writes reports. --levels and --sweep default to simulated time.
 
-  capstan compare --quick
   capstan compare --nodes 5 --cut n1,n2/n3,n4/n5
   capstan compare --scenario kill --type counter
-  capstan compare --net virtual --seed 8 --json
   capstan compare --workload cart --levels all
-  capstan compare --workload app.lua --endpoints a,b,c --scenario none
-  capstan compare --workload ycsb-a --scenario none --rtt 80ms
   capstan compare --scenario none --sweep rtt=0ms,40ms,80ms
-
-The examples are cart, seats, rate-limiter, transfers, bank, inventory and
-social-feed. They are in share/capstan/examples under the installation prefix.
 
 Exit code: 0 all checks passed, 1 a check failed, 5 undecided.
 )"};

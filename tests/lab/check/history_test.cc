@@ -48,7 +48,7 @@ TEST_CASE("history: a line that is no operation is refused by its number") {
       {"{", "expected a JSON object"},
       {"[]", "expected a JSON object"},
       {R"({"op":"jump","outcome":"ok","start_us":1})",
-       "\"op\" must be get, put, delete, cas, add, take or insert"},
+       "\"op\" must be get, put, delete, cas, add, take, insert, query or update"},
       {R"({"op":"get","outcome":7,"start_us":1})",
        "\"outcome\" must be ok, ok-local, failed or unknown"},
       {R"({"op":"get","outcome":"ok"})", "the required field \"start_us\" is missing"}};

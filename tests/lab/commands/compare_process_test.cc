@@ -176,7 +176,7 @@ TEST_CASE("compare: of numbers that both sides add to nothing is lost") {
   CHECK(json["cp"]["n1"]["accepted"] == 0);
   CHECK(json["cp"]["keys_with_two_values"] == 0);
   RunningProgram judge({"check", run.out + "/compare-3-counter.ap.jsonl"}, run.directory.path());
-  CHECK(judge.wait() == 2);
+  CHECK(judge.wait() == 1);  // it has stale reads
 }
 
 TEST_CASE("compare: other faults than a cut, and the accounts close") {

@@ -44,7 +44,7 @@ TEST_CASE("input: learn accepts a leading program name and a one-sided partition
                                      "capstan lab cut n1\n./run status\nuse AP\ncapstan status\n");
   INFO(lesson.out);
   CHECK(home.has("progress.json"));
-  CHECK(home.run("learn --grade '~/progress.json'").out.ends_with(" 4 of 44 steps\n"));
+  CHECK(home.run("learn --grade '~/progress.json'").out.ends_with(" 4 of 49 steps\n"));
 }
 
 TEST_CASE("input: learn accepts a keyspace mode in any case") {
@@ -62,7 +62,7 @@ TEST_CASE("input: the quiz hides its answers and accepts them in any case") {
   CHECK_FALSE(quiz.out.contains("\n     ap\n"));
   CHECK(quiz.out.contains("Consider what a stale balance"));
   CHECK(
-      home.run("learn --grade capstan-learn.json").out.ends_with(" 4 of 44 steps, 1 using show\n"));
+      home.run("learn --grade capstan-learn.json").out.ends_with(" 4 of 49 steps, 1 using show\n"));
 }
 
 TEST_CASE("input: compare, check and replay accept any case and home-relative paths") {

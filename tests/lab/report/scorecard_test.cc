@@ -92,8 +92,8 @@ struct Planted {
 constexpr Planted kPlanted[] = {
     {"a stale read in CP", " linearizable no -\n", Verdict::kNo,
      [](RunRecord& r) { r.cp.history.push_back(read_at(2, "a", "v1", 8 * kSecond)); }},
-    {"an AP client reads an older value", " causally consistent - no\n", Verdict::kNo,
-     [](RunRecord& r) { r.ap.history.push_back(read_at(1, "a", "v1", 8 * kSecond)); }},
+    {"an AP client misses what it has read", " causally consistent - no\n", Verdict::kNo,
+     [](RunRecord& r) { r.ap.history.push_back(read_at(1, "a", {}, 8 * kSecond)); }},
     {"CP nodes unequal at the end", " replicas converged no yes", Verdict::kNo,
      [](RunRecord& r) { r.cp.finals[2].dump["a"] = {"v3", 3}; }},
     {"AP nodes unequal at the end", " replicas converged yes no", Verdict::kNo,
