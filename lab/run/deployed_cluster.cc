@@ -110,6 +110,16 @@ class TemporaryKeyspace {
   Status check_member(std::uint32_t node, std::set<MemberId>& seen, ClusterId& cluster);
   // Repeats `attempt` until it succeeds, for up to 30 s.
   Status insist(const std::function<Status()>& attempt);
+  // Repeats it only after kBusy, for example during an election.
+  auto while_busy(const auto& attempt) {
+    std::optional<decltype(attempt())> result;
+    (void)insist([&]() -> Status {
+      result = attempt();
+      if (*result || result->error().code != ErrorCode::kBusy) return {};
+      return std::unexpected(result->error());
+    });
+    return *result;
+  }
   void attach(std::uint32_t node, std::string name) {
     NodeAddress address = options_.endpoints[node];
     address.login_token = token_;
@@ -130,7 +140,7 @@ class TemporaryKeyspace {
   bool may_exist_ = false;
 };
 
-// The error kInvalid means that the request was refused.
+// A refusal is kBusy if it can end by itself, and otherwise kInvalid. An unknown outcome is kIo.
 Result<Reply> TemporaryKeyspace::call(std::uint32_t node, RequestBody body) {
   std::optional<Result<net::ApiReply>> got;
   const auto keep = [&](Result<net::ApiReply> reply) { got = std::move(reply); };
@@ -140,8 +150,9 @@ Result<Reply> TemporaryKeyspace::call(std::uint32_t node, RequestBody body) {
   if (!*got) return error_at(node, got->error().context, ErrorCode::kIo);
   Reply& reply = (*got)->reply;
   if (reply.outcome == Outcome::kOk || reply.outcome == Outcome::kOkLocal) return std::move(reply);
+  if (reply.outcome == Outcome::kUnknown) return error_at(node, reply.detail, ErrorCode::kIo);
   return error_at(node, reply.detail,
-                  reply.outcome == Outcome::kFailed ? ErrorCode::kInvalid : ErrorCode::kIo);
+                  reply.reason <= Reason::kUnreachable ? ErrorCode::kBusy : ErrorCode::kInvalid);
 }
 
 Result<std::optional<KeyspaceRule>> TemporaryKeyspace::change(std::uint32_t node, Action action,
@@ -171,7 +182,7 @@ Status TemporaryKeyspace::connect() {
     const auto keep = [token = token_](const Reply& reply) {
       if (const auto* got = std::get_if<AuthenticateResult>(&reply.body)) *token = got->token;
     };
-    const Result<Reply> first = call(0, login);
+    const Result<Reply> first = while_busy([&] { return call(0, login); });
     if (!first) return std::unexpected(first.error());
     keep(*first);
     renewal_.every(20 * kSecond, [this, login, keep, turn = 0U]() mutable {
@@ -183,7 +194,7 @@ Status TemporaryKeyspace::connect() {
   std::set<MemberId> seen;
   ClusterId id;
   for (std::uint32_t node = 0; node < cluster_.size(); ++node) {
-    if (Status ok = check_member(node, seen, id); !ok) return ok;
+    if (Status ok = while_busy([&] { return check_member(node, seen, id); }); !ok) return ok;
   }
   return {};
 }
@@ -197,20 +208,22 @@ Status TemporaryKeyspace::check_member(std::uint32_t node, std::set<MemberId>& s
     return error_at(node, "compare requires cluster version 3");
   if (node == 0) cluster = status->cluster;
   const auto members = std::ranges::count(status->peers, false, &PeerStatus::witness);
-  if (status->cluster != cluster || !seen.insert(status->id).second || members != cluster_.size()) {
+  if (status->cluster != cluster || seen.contains(status->id) || members != cluster_.size()) {
     return error_at(node, "--endpoints must name each of the " + std::to_string(members) +
                               " members of one cluster once, without witnesses");
   }
   const auto absent = std::ranges::find(status->peers, false, &PeerStatus::reachable);
   if (absent != status->peers.end())
-    return error_at(node, absent->name + " is unreachable; compare requires a healthy cluster");
+    return error_at(node, absent->name + " is unreachable; compare requires a healthy cluster",
+                    ErrorCode::kBusy);
+  seen.insert(status->id);
   attach(node, status->name);
   return {};
 }
 
 Result<KeyspaceRule> TemporaryKeyspace::create(Mode mode) {
-  auto rule = change(0, Action::kCreate, mode);
-  may_exist_ = rule || rule.error().code != ErrorCode::kInvalid;
+  auto rule = while_busy([&] { return change(0, Action::kCreate, mode); });
+  may_exist_ = rule || rule.error().code == ErrorCode::kIo;
   if (!may_exist_) return std::unexpected(rule.error());
   for (std::uint32_t node = 0; node < cluster_.size(); ++node) {
     const Status ok = insist([&]() -> Status {
