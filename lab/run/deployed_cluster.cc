@@ -7,6 +7,7 @@
 #include <optional>
 #include <random>
 #include <set>
+#include <tuple>
 #include <utility>
 #include <variant>
 
@@ -113,7 +114,7 @@ class TemporaryKeyspace {
   // Repeats it only after kBusy, for example during an election.
   auto while_busy(const auto& attempt) {
     std::optional<decltype(attempt())> result;
-    (void)insist([&]() -> Status {
+    std::ignore = insist([&]() -> Status {
       result = attempt();
       if (*result || result->error().code != ErrorCode::kBusy) return {};
       return std::unexpected(result->error());
@@ -273,7 +274,7 @@ Status with_temporary_keyspace(ProcessRun& run, const DeployedOptions& options, 
   DeployedNodes nodes(cluster, *rule, options, settings.directory + "/command.out");
   // The cleanup runs inside `use`, whose callbacks can still arrive.
   return use(nodes, [&](const std::function<bool()>& tick) {
-    (void)run.drive([&] {
+    std::ignore = run.drive([&] {
       nodes.poll();
       return tick();
     });

@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -158,7 +159,7 @@ std::expected<WorkloadRun, RunFailure> run_workload(const Workload& workload,
   if (plan.net == Network::kVirtual) {
     VirtualTime time;
     VirtualCluster cluster(time, virtual_options(deployment.mode(), plan));
-    (void)experiment(cluster, [&](const auto& tick) {
+    std::ignore = experiment(cluster, [&](const auto& tick) {
       while (tick()) time.run_until(time.now() + kMillisecond);
       return Status();
     });
