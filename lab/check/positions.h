@@ -34,8 +34,8 @@ std::vector<const Operation*> find_missed_writes(const History& history);
 Judged judge_no_stale_read(const History& history);
 // CP: an operation sees at least the revision of each operation that ended before it began.
 Judged judge_log_order(const History& history);
-// AP: a client keeps seeing each acknowledged write that it has made or seen. Whoever sees a write
-// also sees what its client had seen.
+// AP: a client keeps seeing each acknowledged write that it has made or seen. An operation that
+// sees a write also sees the causal dependencies of that write.
 Judged judge_causal_positions(const History& history);
 
 }  // namespace capstan::lab

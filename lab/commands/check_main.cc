@@ -33,7 +33,8 @@ constexpr Option kCheckOptions[] = {
      "linearizable, level (as compare recorded it), revisions (one order for all keys), causal, "
      "convergence or accounts (no lost write)",
      "", false, node::kAnyCase},
-    {"time-limit", OptionKind::kDuration, "TIME", "10s", "s", "limit of the search"},
+    {"time-limit", OptionKind::kDuration, "TIME", "10s", "s",
+     "limit of the search; the default applies after 2,000,000 steps per key"},
     {"svg", OptionKind::kText, "FILE", "", "", "draw the counterexample"},
     {"json", OptionKind::kSwitch, "", "", "", "print the result as JSON"},
 };
@@ -75,9 +76,14 @@ LinearizableOptions timed_search(Micros limit) {
           }};
 }
 
-Judged judge_linearizable(const History& history, const LinearizableOptions& search) {
+Judged judge_linearizable(const History& history, const LinearizableOptions& search,
+                          bool is_limit_explicit) {
   // One hard key must not use up the time of the others.
-  LinearizableResult result = check_linearizable(history, {.continues = search.continues});
+  // The default limit does not end this pass, so its verdict is the same on a slow machine.
+  LinearizableResult result =
+      check_linearizable(history, {.continues = [&](const std::string& key, std::uint64_t steps) {
+                           return search.continues(key, steps) || !is_limit_explicit;
+                         }});
   const bool is_hard = result.verdict == Verdict::kUnknown;
   if (is_hard) result = check_linearizable(history, search);
   Judged judged{.verdict = result.verdict};
@@ -138,9 +144,6 @@ Status check_assumptions(const HistoryFile& file, std::string_view property) {
     return fail(ErrorCode::kInvalid, "Jepsen histories support only --for=linearizable");
   }
   if (property == "convergence") return {};
-  if (property == "causal" && file.line_without_client != 0) {
-    return error_at_line(file.line_without_client, flag + " requires the field \"client\"");
-  }
   std::map<std::pair<std::string_view, std::string_view>, std::size_t> written;
   for (std::size_t i = 0; i < file.operations.size(); ++i) {
     const Operation& op = file.operations[i];
@@ -163,9 +166,16 @@ Status check_assumptions(const HistoryFile& file, std::string_view property) {
 }
 
 Result<Judged> judge_property(const HistoryFile& file, std::string_view property,
-                              const LinearizableOptions& search) {
+                              const node::Parsed& flags) {
+  const LinearizableOptions search = timed_search(flags.micros("time-limit"));
   const History& all = file.operations;
   const std::optional<ComparedLevel> level = parse_level(file.level);
+  const bool uses_clients =
+      property == "causal" || (property == "level" && level >= ComparedLevel::kApQuorum);
+  if (uses_clients && file.line_without_client != 0) {
+    return error_at_line(file.line_without_client,
+                         "--for=" + std::string(property) + " requires the field \"client\"");
+  }
   if (property == "level") {
     if (!level) return fail(ErrorCode::kInvalid, "--for=level requires the field \"level\"");
     Judged judged = judge_guarantee(*level, all, search);
@@ -195,7 +205,7 @@ Result<Judged> judge_property(const HistoryFile& file, std::string_view property
                   .why = "queries and updates have no values; use --for=level"};
   if (!any(&Operation::acknowledged))
     return Judged{.verdict = Verdict::kUnknown, .why = "no operation was acknowledged"};
-  if (property == "linearizable") return judge_linearizable(all, search);
+  if (property == "linearizable") return judge_linearizable(all, search, flags.has("time-limit"));
   if (property == "revisions") return judge_revisions(all);
   if (property == "causal") return judge_causal(all);
   return property == "convergence" ? judge_convergence(all) : judge_accounts(all);
@@ -267,7 +277,8 @@ int check_command(const node::Invocation& call, const node::Parsed& flags) {
   std::string path = path_arguments(flags).front();
   if (constexpr std::string_view kLog = ".operations.jsonl"; path.ends_with(kLog)) {
     const std::string requests = path.substr(0, path.size() - kLog.size()) + ".jsonl";
-    if (std::error_code error; std::filesystem::exists(requests, error)) {
+    if (std::error_code error;
+        std::filesystem::exists(requests, error) && !read_history(read_all(path))) {
       path = requests;
       node::write_text(stderr, "checking the requests of these operations in " + path + '\n');
     }
@@ -282,8 +293,7 @@ int check_command(const node::Invocation& call, const node::Parsed& flags) {
     std::fprintf(stderr, "capstan check: warning: %s: the unknown field \"%s\" is ignored.\n",
                  path.c_str(), field.c_str());
   }
-  const Result<Judged> result =
-      judge_property(*input, promise, timed_search(flags.micros("time-limit")));
+  const Result<Judged> result = judge_property(*input, promise, flags);
   if (!result) return call.fail(path + ": " + result.error().context + '.');
   const Judged& judged = *result;
   print_check_result(*input, promise, judged, flags.on("json"));

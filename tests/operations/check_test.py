@@ -3,6 +3,8 @@
 import json
 import random
 import subprocess
+import tempfile
+from pathlib import Path
 
 from cases import case, main, options
 from cluster import assert_equal
@@ -73,6 +75,24 @@ def a_history_without_replies_is_undecided():
     assert_refused(lines(two_puts_and_get(2)), 'requires the field "level"', "--for=level")
     assert_refused(lines([{**silent[0], "seen": "log"}]), 'line 1: "seen"')
     assert_refused(lines([silent[0], {**silent[1], "level": "ap-local"}]), 'line 2: "level"')
+
+
+@case
+def session_guarantees_require_the_client():
+    ops = [{**op, "level": "ap-local", "seen": "n1:1=0"} for op in two_puts_and_get(2)]
+    ops[1]["client"] = None
+    for flag in "--for=level", "--for=causal":
+        assert_refused(lines(ops), f'line 2: {flag} requires the field "client"', flag)
+
+
+@case
+def a_valid_history_is_checked_under_any_name():
+    with tempfile.TemporaryDirectory() as directory:
+        named = Path(directory, "run.operations.jsonl")
+        named.write_text(lines(two_puts_and_get(1)))
+        Path(directory, "run.jsonl").write_text(lines(two_puts_and_get(2)))
+        result = subprocess.run([options.program, "check", named], capture_output=True, timeout=60)
+        assert_equal(result.returncode, 1)
 
 
 @case
