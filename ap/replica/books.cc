@@ -320,9 +320,9 @@ std::optional<LwwTag> Books::revived(const std::string& key) {
   return tag;
 }
 
-bool Books::outlived(const std::string& key, const LwwTag& tag) const {
+bool Books::outlived(const std::string& key, const LwwTag& tag, bool known_only) const {
   const auto at = collected_.find(key);
-  return at == collected_.end() ? tag.stamp <= unnamed_ : tag < at->second;
+  return at == collected_.end() ? !known_only && tag.stamp <= unnamed_ : tag < at->second;
 }
 
 std::vector<std::pair<std::uint64_t, Loss>> Books::losses(std::uint64_t after,

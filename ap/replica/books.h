@@ -149,8 +149,8 @@ class Books {
   // The row that says so of a copy that has no books yet.
   static Change all_unnamed(Stamp upto);
   // `key` has no content, and a collected delete of it is later than `tag`; or may be, where it is
-  // not known any more which keys they were of.
-  bool outlived(const std::string& key, const LwwTag& tag) const;
+  // not known any more which keys they were of. `known_only` excludes the second case.
+  bool outlived(const std::string& key, const LwwTag& tag, bool known_only) const;
 
   std::uint64_t total() const { return next_ - 1; }
   std::uint64_t dropped() const { return dropped_; }

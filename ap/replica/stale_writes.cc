@@ -22,6 +22,8 @@ bool is_partly_seen(const CounterSlot& slot, const BucketContext& seen) {
 // A current actor needs no check, because of ap/replica/exposed_writes.h.
 void StaleWrites::find_incoming(const SyncSlice& slice, KeyDots& out) const {
   if (mutants::outlived_return) return;
+  const bool sender_saw_deletes =
+      slice.vector.covers(stability_.trimmed()) && !mutants::surviving_write_discarded;
   for (const CellState& state : slice.cells) {
     const BucketContext seen = causal_.context(bucket_of(state.key));
     const bool is_old = state.dot && !state.deletes && state.stamp <= stability_.forgotten() &&
@@ -31,7 +33,7 @@ void StaleWrites::find_incoming(const SyncSlice& slice, KeyDots& out) const {
     if (!is_old && !continues) continue;
     const std::optional<Cell> cell = cells_.load(state.key);
     if (is_old && (!cell || !cell->has_register()) &&
-        cells_.books().outlived(state.key, {state.stamp, state.dot})) {
+        cells_.books().outlived(state.key, {state.stamp, state.dot}, sender_saw_deletes)) {
       out.emplace_back(state.key, state.dot);
     }
     find_slots(state.key, state.counter, cell ? &cell->counter : nullptr, seen, out);

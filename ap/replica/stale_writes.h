@@ -13,6 +13,9 @@
 //   the receiver of the write, by its own GC horizon
 //   the holder of the write, at the end of a full sync, by the other side's horizon
 //
+// A full sync transfers the horizon without the deleted keys. A receiver with such a horizon
+// accepts the write if the sender has seen every collected delete, because it has survived them.
+//
 // The same applies to an actor's counter slot that others have partly seen, reset and collected,
 // because the amount that they reset is unknown. A slot without a sum, as in a set, stays present.
 #pragma once

@@ -44,6 +44,7 @@ CAPSTAN_AP_MUTANT(slices_unstaged);            // I10 each slice is visible on a
 CAPSTAN_AP_MUTANT(any_server_continues);       // I10 a server that lacks staged writes continues
 CAPSTAN_AP_MUTANT(stage_outlives_tombstone);   // I10 so does one that has collected their deletes
 CAPSTAN_AP_MUTANT(publish_before_checkpoint);  // I10 a crash can lose the rest of a publication
+CAPSTAN_AP_MUTANT(surviving_write_discarded);  // I9  a write that survived all deletes is stale
 CAPSTAN_AP_MUTANT(publication_forgotten);      // I10 a restart does not resume a publication
 CAPSTAN_AP_MUTANT(reads_during_publication);   // I10 requests do not wait for their buckets
 CAPSTAN_AP_MUTANT(serves_during_publication);  // I10 a replica serves a half-merged state

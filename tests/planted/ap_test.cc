@@ -64,6 +64,7 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
   const std::pair<bool*, std::string (*)()> directed[] = {
       {&mutants::gc_ack_only, late_write_meets_tombstone},
       {&mutants::no_horizon, old_copy_returns},
+      {&mutants::surviving_write_discarded, refilled_replica_gets_old_write},
       {&mutants::outlived_return, [] { return old_value_meets_forgotten_delete(true); }},
       {&mutants::outlived_return, [] { return old_value_meets_forgotten_delete(false); }},
       {&mutants::outlived_return, [] { return old_addition_meets_forgotten_reset(true); }},

@@ -199,6 +199,35 @@ inline std::string old_addition_meets_forgotten_reset(bool counts) {
   return s.check_now();
 }
 
+// B knows which keys were deleted, and accepts an old write to another key from A's restored disk.
+// C was filled by a full sync, so it knows only the GC horizon. It must accept that write from B.
+inline std::string refilled_replica_gets_old_write() {
+  Schedule s({.nodes = 3, .wipes = true});
+  s.write(1, "a", "v");
+  s.heal();
+  s.write(0, "b", "old");
+  lose_but_for_copy(s);
+  s.pass(10);
+  s.write(1, "a", std::nullopt);
+  s.heal();
+  s.wipe(2);
+  s.heal();
+  if (s.replica(1).tombstones() != 0 || s.value(1, "b")) return "not as described";
+  s.restore(0);
+  for (const std::size_t receiver : {1u, 2u}) {
+    const std::size_t sender = receiver - 1;
+    const VersionVector all = s.replica(sender).vector();
+    for (int round = 0; round < 20 && !s.replica(receiver).vector().covers(all); ++round) {
+      deliver_beat(s, sender, receiver);
+      s.tick(receiver, 12);
+      s.deliver(receiver, sender);
+    }
+    if (s.value(receiver, "b") != "old") return "discarded by " + std::to_string(receiver);
+  }
+  s.heal();
+  return s.value(2, "b") == "old" ? s.check_end() : "discarded later";
+}
+
 // B knows a member of whom A has not heard yet: its word is not everybody's.
 inline std::string peer_knows_another_member() {
   Schedule s({.nodes = 2});

@@ -59,6 +59,10 @@ TEST_CASE(
   CHECK(late_write_meets_tombstone() == "");
 }
 
+TEST_CASE("replica: an old write is accepted from a peer that has seen all collected deletes") {
+  CHECK(refilled_replica_gets_old_write() == "");
+}
+
 TEST_CASE("replica: a disk put back from an old copy does not bring back what was deleted since") {
   CHECK(old_value_meets_forgotten_delete(true) == "");
   CHECK(old_value_meets_forgotten_delete(false) == "");
