@@ -195,7 +195,8 @@ bool Lifecycle::should_follow(const PeerGreeting& peer) const {
 
 LifecycleGreeting Lifecycle::greeting() const {
   const bool is_member = standing_ == NodeStanding::kMember && record_.founding;
-  return {options_.run, record_.founding, is_member ? members_.present.size() : 0};
+  return {options_.run, record_.founding, is_member ? members_.present.size() : 0,
+          record_.was_damaged};
 }
 
 // ---- A step -------------------------------------------------------------------------------------
@@ -229,7 +230,7 @@ Lifecycle::Output Lifecycle::step(const NodeFacts& facts,
   if (now.ready()) {
     CAPSTAN_ASSERT(now.state == LifecycleState::kServing && !is_filling());  // L1
     was_ready_ = true;
-    record_.new_disk = false;
+    record_.new_disk = record_.was_damaged = false;
     record_.filled.clear();
   }
   const std::optional<NodeFacts::Copy> copy = copy_progress(facts);
@@ -277,8 +278,7 @@ bool Lifecycle::take_founding(const Founding& theirs) {
   if (record_.founding == before) return related;
   for (auto& [member, link] : links_) link.answered = false;
   // A founder lacks nothing. The member of a later cluster may lack everything.
-  const bool is_founder = std::ranges::count(theirs.founders, options_.disk) > 0;
-  if (options_.mode == Mode::kAp && (before ? !related : is_founder)) {
+  if (options_.mode == Mode::kAp && (before ? !related : is_founder())) {
     for (const auto& [store, replica] : replicas_) set_filled(store, !before);
   }
   return true;
@@ -289,6 +289,7 @@ bool Lifecycle::try_founding(const NodeFacts& facts) {
   std::vector<NodeId> founders{options_.disk};
   const Founding* existing = nullptr;
   static const Founding kOfOlderRelease;
+  bool any_damaged = record_.was_damaged;
   for (const auto& [member, link] : links_) {
     if (!link.greeting) {
       if (existing == nullptr) existing = &kOfOlderRelease;
@@ -296,6 +297,7 @@ bool Lifecycle::try_founding(const NodeFacts& facts) {
       existing = &*link.greeting->founding;
     } else if (is_listed(member)) {
       founders.push_back(link.disk);
+      any_damaged = any_damaged || link.greeting->was_damaged;
     }
   }
   if (options_.mode == Mode::kCp) {
@@ -314,8 +316,15 @@ bool Lifecycle::try_founding(const NodeFacts& facts) {
   const bool has_majority = 2 * founders.size() > listed || mutants::founds_alone;
   const bool has_waited = founders.size() == listed || now_ - *started_at_ >= kFoundingDelay;
   if (existing != nullptr || options_.joins || !has_majority || !has_waited) return false;
+  // A damaged record means that the cluster may exist, and any absent member may hold its data.
+  const bool may_exist = any_damaged && !mutants::damaged_record_founds;
+  if (may_exist && founders.size() < listed) return false;
   record_.founding = Founding::by(std::move(founders), facts.now.wall);
-  for (const auto& [store, replica] : replicas_) set_filled(store, true);
+  if (may_exist) {
+    record_.founding->founders.clear();  // the members fill each other
+  } else {
+    for (const auto& [store, replica] : replicas_) set_filled(store, true);
+  }
   for (auto& [member, link] : links_) link.answered = false;
   return !mutants::founds_version_1;
 }
@@ -508,6 +517,7 @@ Lifecycle::Gate Lifecycle::gate(GroupId store) const {
 }
 
 bool Lifecycle::is_founder() const {
+  if (record_.was_damaged && !mutants::damaged_record_founds) return false;
   return record_.founding && std::ranges::count(record_.founding->founders, options_.disk) > 0;
 }
 

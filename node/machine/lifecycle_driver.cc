@@ -47,7 +47,7 @@ LifecycleRecord first_record(const LifecycleConfig& config, bool is_new,
                              ClusterVersion stored_version) {
   // A damaged record may have marked a store as unfilled.
   const bool is_damaged = config.record && !mutants::damaged_record_trusted;
-  if (config.save && (is_new || is_damaged)) return {.new_disk = true};
+  if (config.save && (is_new || is_damaged)) return {.new_disk = true, .was_damaged = is_damaged};
   return {.founding = Founding{.complete = stored_version > ClusterVersion::k1}};
 }
 

@@ -44,7 +44,7 @@ constexpr auto kAsReplicaReport = [](auto io, auto& report) {
 
 void lifecycle_fields(auto io, Like<LifecycleRecord> auto& record) {
   maybe_fields(io, record.founding, kAsFounding);
-  io.flags(record.new_disk);
+  io.flags(record.new_disk, record.was_damaged);
   io.map(record.filled, kAsVarint, [](auto each, auto& filled) { each.flags(filled); });
   io.bytes(record.conflict);
 }
@@ -53,6 +53,7 @@ void lifecycle_fields(auto io, Like<LifecycleGreeting> auto& greeting) {
   io.u64(greeting.run);
   maybe_fields(io, greeting.founding, kAsFounding);
   io.varint(greeting.members);
+  io.flags(greeting.was_damaged);
 }
 
 void lifecycle_fields(auto io, Like<LifecycleNotice> auto& notice) {

@@ -40,6 +40,7 @@ struct LifecycleRecord {
   bool new_disk = false;                  // the node has never been ready on this directory
   std::map<GroupId, bool> filled = {};    // by AP store; without an entry: !new_disk
   std::string conflict = {};              // why the node must not serve again
+  bool was_damaged = false;               // it replaces a damaged record; reset with new_disk
   friend bool operator==(const LifecycleRecord&, const LifecycleRecord&) = default;
 };
 
@@ -48,6 +49,7 @@ struct LifecycleGreeting {
   std::uint64_t run = 0;  // random for each process
   std::optional<Founding> founding = {};
   std::uint64_t members = 0;  // of the sender's cluster; 0: the sender is no full member yet
+  bool was_damaged = false;   // as in its record
 };
 
 struct ReplicaReport {

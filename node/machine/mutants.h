@@ -43,6 +43,7 @@ CAPSTAN_NODE_MUTANT(second_cluster);            // a member that founded again k
 CAPSTAN_NODE_MUTANT(removed_stays);             // a removed member does not exit
 CAPSTAN_NODE_MUTANT(loss_unnoticed);            // no alarm for writes that went with a disk
 CAPSTAN_NODE_MUTANT(damaged_record_trusted);    // the stores count as filled after such damage
+CAPSTAN_NODE_MUTANT(damaged_record_founds);     // such a node counts as an empty founder
 CAPSTAN_NODE_MUTANT(outdated_keyspace_serves);  // keyspaces take writes during a log recovery
 CAPSTAN_NODE_MUTANT(rollback_noticed_late);     // they do until the next tick
 CAPSTAN_NODE_MUTANT(former_replica_trusted);    // a replica that has left proves a peer outdated

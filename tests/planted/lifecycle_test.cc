@@ -35,6 +35,46 @@ TEST_CASE("lifecycle mutants: a fill outlasts a restart") {
   });
 }
 
+const LifecycleRecord kAfterDamage{.new_disk = true, .was_damaged = true};
+
+TEST_CASE("lifecycle mutants: a majority with a damaged record waits for the other members") {
+  check_caught(mutants::damaged_record_founds, [](LifecycleCluster& cluster) {
+    const LifecycleRecord restarted = *decode_lifecycle_record(encode_lifecycle(kAfterDamage));
+    LifecycleNode &n1 = cluster.add(1, restarted), &n2 = cluster.add_empty(2);
+    cluster.link(n1, n2);
+    cluster.run(5 * kSecond);
+    if (n1.ready() || n2.ready()) return false;
+    cluster.link(n1, cluster.add_filled(3));
+    n1.held = n2.held = kAllWrites;
+    cluster.run(kSecond);
+    return n1.ready() && n2.ready();
+  });
+}
+
+TEST_CASE("lifecycle mutants: the members fill each other if all records are damaged") {
+  check_caught(mutants::damaged_record_founds, [](LifecycleCluster& cluster) {
+    LifecycleNode &n1 = cluster.add(1, kAfterDamage, 2), &n2 = cluster.add(2, kAfterDamage, 2);
+    n1.held = kAllWrites;
+    cluster.link(n1, n2);
+    cluster.run(5 * kSecond);
+    if (n2.ready()) return false;
+    n2.held = kAllWrites;
+    cluster.run(kSecond);
+    return n1.ready() && n2.ready() && n1.status().founding_id == n2.status().founding_id;
+  });
+}
+
+TEST_CASE("lifecycle mutants: a founder with a damaged record is filled again") {
+  check_caught(mutants::damaged_record_founds, [](LifecycleCluster& cluster) {
+    LifecycleNode& n1 = cluster.add(1, kAfterDamage);
+    LifecycleNode& n2 = cluster.add(2, {.founding = Founding::by({n1.disk}, 1)});
+    n2.held = kAllWrites;
+    cluster.link(n1, n2);
+    cluster.run(5 * kSecond);
+    return !n1.ready();
+  });
+}
+
 TEST_CASE("lifecycle mutants: an old copy is rebuilt") {
   check_caught(mutants::old_copy_serves, [](LifecycleCluster& cluster) {
     LifecycleNode &n1 = cluster.add_filled(1), &copy = cluster.add_filled(3);
