@@ -177,8 +177,16 @@ std::vector<Member> Members::probed() const {
 
 std::vector<MemberId> Members::peers() const {
   std::vector<MemberId> out;
-  for (const Member& member : linked()) {
-    if (member.id != config_.self) out.push_back(member.id);
+  if (standing() == Standing::kRemoved) return out;
+  const auto add = [&](MemberId id) {
+    if (id != config_.self) out.push_back(id);
+  };
+  if (has_contacts_) {
+    for (const Member& member : config_.members) add(member.id);
+    return out;
+  }
+  for (const GroupMember& each : group_.all()) {
+    if (is_present(each)) add(each.member.id);
   }
   return out;
 }

@@ -33,7 +33,7 @@ class DeltaBuffer {
       for (auto origin = waiting_.begin(); origin != waiting_.end();) {
         auto& queue = origin->second;
         for (; !queue.empty(); queue.erase(queue.begin())) {
-          const Delta& delta = queue.begin()->second.delta;
+          Delta& delta = queue.begin()->second.delta;
           if (!causal.covers(delta)) {
             if (!causal.follows(delta) || !causal.has_dependencies(delta)) break;
             deliver(delta);

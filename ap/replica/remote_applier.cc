@@ -23,19 +23,20 @@ void RemoteApplier::receive(MemberId from, Delta&& delta) {
   drain_buffer();
 }
 
-void RemoteApplier::deliver(const Delta& delta) {
+void RemoteApplier::deliver(Delta& delta) {
   sealer_.before_merge(delta);
   writer_.close_batch();
+  if (!delta.packed) delta.packed = shared_bytes(pack_delta(delta));
   apply(delta);
-  journal_.log_pushed(delta.packed ? delta.packed : shared_bytes(pack_delta(delta)));
+  journal_.log_pushed(delta.packed);
   sealer_.after_merge();
 }
 
 void RemoteApplier::drain_buffer() {
-  buffer_.drain(causal_, [this](const Delta& delta) { deliver(delta); });
+  buffer_.drain(causal_, [this](Delta& delta) { deliver(delta); });
 }
 
-void RemoteApplier::apply(const Delta& delta) {
+void RemoteApplier::apply(Delta& delta) {
   CAPSTAN_ASSERT(causal_.follows(delta) && !writer_.has_batch());
   cells_.begin_bulk_write();
   std::array<ByteView, Memtable::kExpectedMax> prefetch;
@@ -45,7 +46,7 @@ void RemoteApplier::apply(const Delta& delta) {
       for (std::size_t n = 0; n < count; ++n) prefetch[n] = delta.updates[i + n].key;
       cells_.table().expect(Space::kCell, std::span(prefetch).first(count));
     }
-    const Update& update = delta.updates[i];
+    Update& update = delta.updates[i];
     const Bucket bucket = bucket_of(update.key);
     const Dot dot{delta.origin, update.sequence};
     if (causal_.context(bucket).covers(dot)) continue;
@@ -56,9 +57,9 @@ void RemoteApplier::apply(const Delta& delta) {
     } else if (!update.counts) {
       cell.tag = {update.stamp, dot};
       cell.deletes = update.deletes;
-      cell.value = update.value;
+      cell.value = std::move(update.value);
     }
-    cell.counter = update.counter;
+    cell.counter = std::move(update.counter);
     const Source source = update.ends ? Source::kExpiryDelta : Source::kDelta;
     merge(bucket, update.key, std::move(cell),
           {source,

@@ -46,7 +46,7 @@ class RemoteApplier {
   // Applies and logs one read of a sync server. It has several parts if a bucket was split.
   void receive(const std::vector<SyncSlice>& parts, const SyncProgress& progress);
   // These do not log, and serve WAL replay too. They skip the dots that are covered.
-  void apply(const Delta& delta);
+  void apply(Delta& delta);  // moves the values out
   void apply(const SyncSlice& slice, const SliceContext& context);
 
   const DeltaBuffer& buffer() const { return buffer_; }
@@ -69,7 +69,7 @@ class RemoteApplier {
     }
   };
 
-  void deliver(const Delta& delta);
+  void deliver(Delta& delta);
   void drain_buffer();
   KeyDots find_collected(const std::vector<SyncSlice>& parts, const KeyListing& listing) const;
   void drop(const std::string& key, const Dot& dot, bool sender_saw);

@@ -488,10 +488,13 @@ void DoorImpl::flush() {
   // A flush may wake others (never itself without end: produce() makes progress).
   bool woke = false;
   do {
-    for (Connection* connection : std::exchange(to_flush_, {})) {
+    std::vector<Connection*> due = std::exchange(to_flush_, {});
+    for (Connection* connection : due) {
       connection->flush();
       if (connection->removable()) remove(connection);
     }
+    due.clear();
+    if (to_flush_.empty()) to_flush_.swap(due);  // keeps the capacity
     if (to_flush_.empty() && context_.budget.settle()) woke = true;
   } while (!to_flush_.empty());
   if (woke) loop_.defer([] {});  // the engines serve the reads that they have held back

@@ -171,7 +171,10 @@ void Loop::State::close_turn() {
 }
 
 void Loop::State::flush_streams() {
-  for (const std::shared_ptr<Flushable>& stream : std::exchange(dirty, {})) stream->flush();
+  auto streams = std::exchange(dirty, {});
+  for (const std::shared_ptr<Flushable>& stream : streams) stream->flush();
+  streams.clear();
+  if (dirty.empty()) dirty.swap(streams);  // keeps the capacity
 }
 
 void Loop::State::run_posted() {
