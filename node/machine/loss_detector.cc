@@ -22,7 +22,7 @@ void LossDetector::update(const ReplicaFacts& own, NodeId own_disk, bool all_con
     // The removal of a member has reported its unreplicated writes already.
     if (peer == own.peers.end() || own.held->covers(claim.writes)) return true;
     if (peer->disk != claim.disk) replaced.join(claim.writes);
-    return peer->disk == claim.disk && all_connected && peer->synced;
+    return false;  // a new link shows the old disk until its first heartbeat
   });
   for (const auto& [actor, sequence] : replaced.entries()) {
     const bool origin_survives =

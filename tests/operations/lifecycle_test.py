@@ -242,6 +242,21 @@ def losing_every_copy_raises_an_alarm(cluster, placement):
         r"\bconverged\b", survivors[0].cli("status", check=False).stdout))
 
 
+@cluster_case(AP_PLACEMENTS, sample=lambda placement: placement == DEFAULT_AP)
+def losing_the_only_copy_of_a_synced_member_raises_an_alarm(cluster, placement):
+    *survivors, origin = cluster.nodes
+    cluster.wait_converged()
+    origin.lab("loss", to=[node.name for node in survivors], loss_percent=100,
+               above_bytes=len(LARGE_VALUE) // 2, for_micros=600_000_000)
+    key = placement.prefix + "k"
+    origin.redis("SET", key, LARGE_VALUE)
+    assert not happens_within(WATCH_SECONDS, lambda: survivors[0].redis("EXISTS", key))
+    origin.wipe()
+    cluster.start()
+    for node in survivors:
+        eventually_equal(lambda: node.metrics().get("capstan_data_loss_alarm"), 1, "the alarm")
+
+
 # ---- Readiness
 
 @cluster_case([DEFAULT_CP, CP_IN_AP], sample=lambda placement: placement == DEFAULT_CP)
