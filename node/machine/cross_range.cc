@@ -71,6 +71,7 @@ struct Gathered {
   std::size_t missing;  // groups
   RequestBudget budget;
   Reply reply;          // that of the log, if it has a part; the first refusal
+  ConsistencyLevel weakest = ConsistencyLevel::kLinearizable;
 
   void take(Reply& of_group, const std::vector<std::size_t>& places) {
     if (!budget.hold(result_bytes(of_group.body))) {
@@ -85,10 +86,14 @@ struct Gathered {
     const bool tells = reply.outcome == Outcome::kOk &&
                        (!good || of_group.mode == Mode::kCp || !reply.header.member);
     SharedBytes session = ap::joined_tokens(reply.session, of_group.session);
+    weakest = std::min(weakest, of_group.level);
     if (tells) reply = std::move(of_group);
     reply.session = std::move(session);
     if (--missing > 0) return;
-    if (reply.outcome == Outcome::kOk) reply.body = join(std::move(parts));
+    if (reply.outcome == Outcome::kOk) {
+      reply.body = join(std::move(parts));
+      reply.level = weakest;
+    }
     answer(std::move(reply));
   }
 };

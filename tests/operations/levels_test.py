@@ -256,6 +256,17 @@ def levels_and_sessions_outlast_a_switch(cluster):
     assert "consistency" not in n1.cli("keyspace", "list", "--json").stdout
 
 
+@node_case(on=AP_IN_CP)
+def a_range_over_both_modes_reports_its_weakest_level(node):
+    wait_for_levels(node.cluster)
+    client = Api(node)
+    for asked, given in (None, "local"), ("quorum", "quorum"):
+        before = count(node, given, "read")
+        client.post("/api/v1/kv", {"op": "get", "key": "a", "end": "z"}, asked)
+        assert_equal(client.reply["Capstan-Level"], given)
+        assert_equal(count(node, given, "read"), before + 1)
+
+
 @node_case(MODES)
 def command_line(node, mode):
     wait_for_levels(node.cluster)
