@@ -78,6 +78,20 @@ OrExit<std::multimap<std::string, Conflict>> all_conflicts(Cli& cli, std::uint64
     all.merge(lost);
     dropped += dropped_here;
   }
+  // A cluster that was founded in AP mode keeps its first log after the default keyspace has
+  // switched. Any other cluster refuses this request.
+  const auto is_first = [](const KeyspaceRule& rule) { return rule.epoch <= Epoch{1}; };
+  if (!cli.flags().has("keyspace") && std::ranges::none_of(*keyspaces, is_first)) {
+    std::map<std::string, Conflict> lost;
+    std::uint64_t dropped_here = 0;
+    for (const PeerStatus& member : *members) {
+      const auto at = client_address(member);
+      if (!at || member.witness || missing.contains(member.name)) continue;
+      read_log(cli, *at, Epoch{1}, lost, dropped_here, refused);
+    }
+    all.merge(lost);
+    dropped += dropped_here;
+  }
   if (!missing.empty()) {
     cli.talk("(incomplete: the conflict log of " + listed({missing.begin(), missing.end()}) +
              " could not be read)");

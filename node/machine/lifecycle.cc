@@ -458,7 +458,11 @@ std::optional<std::string> Lifecycle::rejection() const {
   return options_.name + " is rejected by its peers and accepts no writes: " + *why +
          (formed_ ? "."
                   : ". If its token or member names are wrong, start it with the right ones on a "
-                    "new data directory.");
+                    "new data directory.") +
+         (options_.mode == Mode::kAp && !formed_
+              ? " Keep its present directory, which may hold acknowledged writes that no member "
+                "has. Recover them with capstan restore-backup --from-data-dir."
+              : "");
 }
 
 bool Lifecycle::is_filling() const {
@@ -487,7 +491,7 @@ Lifecycle::Assessment Lifecycle::assess_node(const NodeFacts& facts) const {
     return {kJoining, name + " is joining the cluster"};
   }
   if (is_new) {
-    return {kFounding, name + " has no data yet, and waits for its cluster or for " +
+    return {kFounding, name + " started empty, and waits for its cluster or for " +
                            (options_.mode == Mode::kAp ? "a majority of the" : "all") +
                            " members to found one"};
   }

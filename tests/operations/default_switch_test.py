@@ -4,8 +4,8 @@ import contextlib
 import http.client
 import json
 
-from cluster import (DEADLINE, MODES, NEWEST_VERSION, Refused, assert_equal, cluster_case,
-                     eventually_equal, main, node_case, wait_until)
+from cluster import (AP_IN_AP, DEADLINE, MODES, NEWEST_VERSION, Cluster, Refused, assert_equal,
+                     cluster_case, eventually_equal, main, node_case, wait_until)
 from load import Load
 
 OTHER = {"cp": "ap", "ap": "cp"}
@@ -148,6 +148,44 @@ def an_excluded_member_leaves_orphans(cluster, founded):
     n1.cli("keyspace", "merge-orphans", "--default")
     assert_equal(n1.redis("GET", "orphan"), "v")
     verify(cluster, "cp")
+
+
+@cluster_case(on="cp")
+def a_rejected_empty_node_names_the_way_to_its_writes(cluster):
+    switch(cluster, "ap")
+    cluster.stop()
+    cluster.mode = "ap"
+    *members, empty = cluster.nodes
+    empty.wipe()
+    empty.start()
+    wait_until(lambda: empty.redis("SET", "late", "v"), "a write without peers")
+    for node in members:
+        node.start()
+    wait_until(lambda: "founded with" in str(empty.status()["lifecycle"]["unready"]))
+    advice, = empty.status()["lifecycle"]["unready"]
+    assert "Keep" in advice and "restore-backup --from-data-dir" in advice, advice
+    empty.stop()
+    with Cluster("ap", size=1, start=False) as recovered:
+        node, = recovered.nodes
+        recovered.run("restore-backup", f"--from-data-dir={empty.data}", *node.serve_flags())
+        recovered.start()
+        assert_equal(node.redis("GET", "late"), "v")
+
+
+@cluster_case(on=AP_IN_AP)
+def conflicts_lists_misrouted_writes_beside_an_ap_keyspace(cluster):
+    n1, n2, n3 = cluster.nodes
+    switch(cluster, "cp")
+    n3.wipe()
+    n1.stop()
+    n2.stop()
+    n3.start()
+    wait_until(lambda: n3.redis("SET", "late", "v"), "a write without peers")
+    cluster.start()
+    wait_until(lambda: "misrouted write" in n1.cli("conflicts").stdout, "the conflict")
+    write_id = n1.cli("conflicts", "--plain").stdout.split("\t")[1]
+    n1.cli("restore", write_id)
+    assert_equal(n1.redis("GET", "late"), "v")
 
 
 @cluster_case(MODES)
