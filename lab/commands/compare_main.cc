@@ -71,10 +71,10 @@ using CompareAttempt = std::expected<CompareOutput, RunFailure>;
 ComparisonResult record_comparison(const PlanOptions& plan, std::FILE* story) {
   ComparisonOptions options{.plan = plan};
   if (story != nullptr) {
-    options.on_start = [story](const std::string& url) {
+    options.run.on_start = [story](const std::string& url) {
       print(story, "dashboard  " + url + "\n\n");
     };
-    options.on_event = [story](const Event& event) { print(story, event_line(event)); };
+    options.run.on_event = [story](const Event& event) { print(story, event_line(event)); };
     options.pictures = plan.net == Network::kLoopback && !plan.against_etcd;
   }
   ComparisonResult result = run_comparison(options);
@@ -93,16 +93,17 @@ std::expected<WorkloadReport, RunFailure> record_deployments(const CompareSettin
     WorkloadFigures& column = report.columns.emplace_back();
     PlanOptions plan = report.plan;
     for (std::uint32_t i = 0; i < (settings.sweep ? 1 : settings.seeds); ++i, ++plan.seed) {
-      auto run = run_workload(report.workload, plan, deployment, settings.deployed);
-      if (!run && !run.error().interrupted)
-        run.error().message.insert(0, deployment.label() + ": ");
-      if (!run) return std::unexpected(run.error());
-      column.add(report.workload, plan, *run);
+      auto runs = run_workload(report.workload, plan, {deployment}, {settings.deployed});
+      if (!runs && !runs.error().interrupted)
+        runs.error().message.insert(0, deployment.label() + ": ");
+      if (!runs) return std::unexpected(runs.error());
+      const WorkloadRun& run = runs->front();
+      column.add(report.workload, plan, run);
       if (histories == nullptr) continue;
       const std::string infix =
           '.' + deployment.key() + (i == 0 ? "" : ".seed" + std::to_string(plan.seed));
-      histories->emplace(infix + ".operations.jsonl", operations_jsonl(*run));
-      histories->emplace(infix + ".jsonl", to_jsonl(run->history, to_text(deployment.level)));
+      histories->emplace(infix + ".operations.jsonl", operations_jsonl(run));
+      histories->emplace(infix + ".jsonl", to_jsonl(run.history, to_text(deployment.level)));
     }
     const auto name = &InvariantResult::dataset;
     if (!std::ranges::equal(column.invariants, report.columns.front().invariants, {}, name, name)) {
@@ -142,11 +143,11 @@ CompareAttempt compare_builtin_load(const CompareSettings& settings, std::FILE* 
       scorecard(*record, figures),
       {{".json", report_json(*record, figures)}, {".html", report_html(*record, figures)}}};
   if (!settings.history) return output;
-  for (const ModeRun* run : {&record->cp, &record->ap}) {
+  for (const WorkloadRun* run : {&record->cp, &record->ap}) {
     History history = run->history;
-    add_last_reads(history, run->finals);
-    output.files[run == &record->cp ? ".cp.jsonl" : ".ap.jsonl"] = to_jsonl(
-        history, to_text(run->mode == Mode::kCp ? ComparedLevel::kCp : ComparedLevel::kApLocal));
+    add_last_reads(history, run->replicas.finals);
+    output.files[run == &record->cp ? ".cp.jsonl" : ".ap.jsonl"] =
+        to_jsonl(history, to_text(run->deployment.level));
   }
   return output;
 }

@@ -9,7 +9,7 @@
 
 #include "core/api/key_range.h"
 #include "core/util/limits.h"
-#include "lab/run/recorded_clients.h"
+#include "lab/run/typed_commands.h"
 #include "net/service/json_text.h"
 
 namespace capstan::lab {

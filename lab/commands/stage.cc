@@ -50,7 +50,7 @@ struct Stage::Show {
     // A request through every node.
     void play(Rng& rng, bool adds) {
       if (!clients_) clients_ = cluster_.clients(0);
-      if (clients_->open() == 0) clients_->forget();
+      if (clients_->open() == 0) clients_->take();  // the demo needs no history
       for (std::uint32_t node = 0; node < cluster_.size(); ++node) {
         PlannedOperation op{.node = node, .key = "load/" + std::to_string(rng.below(kKeys))};
         const bool writes = rng.below(3) == 0;

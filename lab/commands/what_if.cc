@@ -9,7 +9,9 @@
 #include "lab/check/additions.h"
 #include "lab/commands/comparison.h"
 #include "lab/report/figures.h"
+#include "lab/run/recorded_clients.h"
 #include "lab/run/replayed_commands.h"
+#include "lab/run/replica_reader.h"
 #include "lab/run/virtual_cluster.h"
 
 namespace capstan::lab {
@@ -43,7 +45,7 @@ WhatIf compare_again(PlanOptions plan, WhatIfOptions options) {
   if (options.counts) plan.type = ValueType::kCounter;
   const ComparisonResult record = run_comparison({.plan = plan});
   if (!record) return {.options = options, .failure = record.error().message};
-  const ModeRun& run = options.mode == Mode::kCp ? record->cp : record->ap;
+  const WorkloadRun& run = options.mode == Mode::kCp ? record->cp : record->ap;
   const ModeFigures judged = mode_figures(run, plan);
   return {.options = options,
           .counts = counts_of(run.history),
@@ -328,7 +330,8 @@ void Rerun::judge(const History& history) {
 
 Dump Rerun::final_dump() {
   auto dump = std::make_shared<std::unique_ptr<Dump>>();
-  clients_->dump(*members_.begin(), true, [dump](std::unique_ptr<Dump> got) { dump->swap(got); });
+  ReplicaReader reader(cluster_, ValueType::kRegister);
+  reader.dump(*members_.begin(), true, [dump](std::unique_ptr<Dump> got) { dump->swap(got); });
   if (run_while_waiting(kSettlePatience, [&] { return *dump != nullptr; }))
     return std::move(**dump);
   out_.failure = "a node did not report its final state";

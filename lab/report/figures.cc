@@ -135,7 +135,7 @@ PhaseFigures phase_figures(const History& history, const std::vector<bool>& stal
   return phase;
 }
 
-std::vector<TimelineStep> timeline_steps(const ModeRun& run, const std::vector<bool>& stale) {
+std::vector<TimelineStep> timeline_steps(const WorkloadRun& run, const std::vector<bool>& stale) {
   std::vector<TimelineStep> steps;
   for (Micros at = 0; at + kTimelineStep <= run.load_end; at += kTimelineStep) {
     steps.push_back({.at = at});
@@ -211,16 +211,17 @@ struct CheckedHistory {
 };
 
 // What reads saw, and what became of the writes.
-CheckedHistory judge(const ModeRun& run, const PlanOptions& plan) {
+CheckedHistory judge(const WorkloadRun& run, const PlanOptions& plan) {
   const History& history = run.history;
   switch (plan.type) {
     case ValueType::kRegister:
-      return {find_stale_reads(history), settle_accounts(run.mode, history, run.finals),
+      return {find_stale_reads(history), settle_accounts(run.mode(), history, run.replicas.finals),
               check_linearizable(history)};
     case ValueType::kSet:
     case ValueType::kList:
     case ValueType::kSiblings:
-      return {find_lacking_reads(history), settle_elements(run.mode, history, run.finals),
+      return {find_lacking_reads(history),
+              settle_elements(run.mode(), history, run.replicas.finals),
               check_reads_of_elements(history)};
     case ValueType::kCounter:
     case ValueType::kFloat:
@@ -228,7 +229,8 @@ CheckedHistory judge(const ModeRun& run, const PlanOptions& plan) {
       break;
   }
   const std::int64_t stock = initial_stock(plan);
-  return {find_short_reads(history, stock), settle_additions(run.mode, history, run.finals, stock),
+  return {find_short_reads(history, stock),
+          settle_additions(run.mode(), history, run.replicas.finals, stock),
           check_reads_of_numbers(history, stock)};
 }
 
@@ -249,14 +251,14 @@ bool faults_had_effect(const Figures& figures) {
 
 }  // namespace
 
-ModeFigures client_figures(const ModeRun& run, const PlanOptions& plan,
+ModeFigures client_figures(const WorkloadRun& run, const PlanOptions& plan,
                            const std::vector<bool>& stale) {
   const History& history = run.history;
-  const std::vector<FaultWindow> windows = fault_windows(run, plan);
+  const std::vector<FaultWindow>& windows = run.faults;
   Side all(plan.nodes);
   std::iota(all.begin(), all.end(), 0U);
 
-  ModeFigures figures{.mode = run.mode, .timeline = timeline_steps(run, stale)};
+  ModeFigures figures{.mode = run.mode(), .timeline = timeline_steps(run, stale)};
   const OperationScope healthy{
       .includes = [&](const Operation& op) { return windows.empty() || op.end < windows[0].from; },
       .is_late = [](const Operation&) { return false; }};
@@ -286,13 +288,13 @@ ModeFigures client_figures(const ModeRun& run, const PlanOptions& plan,
     figures.heal_stall = longest_silence(history, last.sides[*majority], last.to,
                                          std::min(last.to + kSecond, run.load_end));
   }
-  figures.keys_with_two_values = run.keys_with_two_values;
-  figures.equal_after = run.equal_after;
-  figures.reconcile_bytes = run.reconcile_bytes;
+  figures.keys_with_two_values = run.replicas.keys_with_two_values;
+  figures.equal_after = run.replicas.equal_after;
+  figures.reconcile_bytes = run.replicas.reconcile_bytes;
   return figures;
 }
 
-ModeFigures mode_figures(const ModeRun& run, const PlanOptions& plan) {
+ModeFigures mode_figures(const WorkloadRun& run, const PlanOptions& plan) {
   CheckedHistory checked = judge(run, plan);
   ModeFigures figures = client_figures(run, plan, checked.stale);
   figures.accounts = std::move(checked.accounts);
@@ -301,12 +303,13 @@ ModeFigures mode_figures(const ModeRun& run, const PlanOptions& plan) {
     figures.linearizable.verdict = figures.accounts.verdict = Verdict::kUnknown;
     figures.linearizable.counterexample = figures.accounts.detail = "no request was served";
   }
-  if (run.mode == Mode::kAp) figures.causal = judge_guarantee(ComparedLevel::kApLocal, run.history);
-  figures.convergence = check_convergence(run.mode, run.finals);
-  const auto silent = std::ranges::find(run.finals, false, &FinalState::told);
-  if (run.finals.empty() || silent != run.finals.end()) {
+  if (run.mode() == Mode::kAp)
+    figures.causal = judge_guarantee(ComparedLevel::kApLocal, run.history);
+  figures.convergence = check_convergence(run.mode(), run.replicas.finals);
+  const auto silent = std::ranges::find(run.replicas.finals, false, &FinalState::told);
+  if (run.replicas.finals.empty() || silent != run.replicas.finals.end()) {
     figures.convergence = {.verdict = Verdict::kUnknown,
-                           .detail = run.finals.empty()
+                           .detail = run.replicas.finals.empty()
                                          ? "the nodes' final states are missing"
                                          : silent->name + " did not report its final state"};
     figures.accounts.verdict = Verdict::kUnknown;

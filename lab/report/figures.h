@@ -99,9 +99,9 @@ struct Figures {
 };
 
 // The figures that need no checker. `stale` marks the stale reads of the history.
-ModeFigures client_figures(const ModeRun& run, const PlanOptions& plan,
+ModeFigures client_figures(const WorkloadRun& run, const PlanOptions& plan,
                            const std::vector<bool>& stale);
-ModeFigures mode_figures(const ModeRun& run, const PlanOptions& plan);
+ModeFigures mode_figures(const WorkloadRun& run, const PlanOptions& plan);
 Figures figures_of(const RunRecord& record);
 
 // kNo outweighs kUnknown, which outweighs kYes.

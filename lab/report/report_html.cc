@@ -113,7 +113,7 @@ std::string lost_rows(std::span<const Operation> lost, const Conflicts& conflict
   return out + "</tbody></table>\n";
 }
 
-std::string lost_html(const std::string& name, const ModeRun& run, const Accounts& accounts) {
+std::string lost_html(const std::string& name, const WorkloadRun& run, const Accounts& accounts) {
   const std::span<const Operation> lost(accounts.lost_writes);
   if (lost.empty()) return "<p>" + name + ": no acknowledged write was lost.</p>\n";
   Conflicts conflicts;
@@ -136,12 +136,13 @@ std::string lost_html(const std::string& name, const ModeRun& run, const Account
 }
 
 // A few operations of each side in the middle of the cut, word for word.
-std::string client_view(const RunRecord& record, const ModeRun& run) {
+std::string client_view(const RunRecord& record, const WorkloadRun& run) {
   std::string out = "<h3>" + record.name_of(run) + "</h3><ul class=\"plain\">\n";
-  const Micros middle = (run.cut_at + run.heal_at) / 2;
+  const FaultWindow& fault = run.faults.at(0);
+  const Micros middle = (fault.from + fault.to) / 2;
   std::array<int, 2> writes{}, reads{};
   for (const Operation& op : run.history) {
-    if (op.start < middle || op.start >= run.heal_at) continue;
+    if (op.start < middle || op.start >= fault.to) continue;
     int& count = (op.is_write() ? writes : reads)[side_of(record.plan.sides, op.node) != 0];
     if (count == 2) continue;
     ++count;
@@ -187,7 +188,7 @@ std::string linearizable_line(const std::string& name, ValueType type, const Mod
 
 std::string checks_html(const RunRecord& record, const Figures& figures) {
   std::string out = "<ul class=\"plain\">\n";
-  for (const ModeRun* run : {&record.cp, &record.ap}) {
+  for (const WorkloadRun* run : {&record.cp, &record.ap}) {
     const ModeFigures& mode = run == &record.cp ? figures.cp : figures.ap;
     const std::string name = record.name_of(*run);
     const Accounts& accounts = mode.accounts;
@@ -197,7 +198,7 @@ std::string checks_html(const RunRecord& record, const Figures& figures) {
     }
     out += linearizable_line(name, record.plan.type, mode);
     out += check_line(name + ": did the replicas converge", mode.convergence.verdict,
-                      std::to_string(run->finals.size()) + " replicas compared, " +
+                      std::to_string(run->replicas.finals.size()) + " replicas compared, " +
                           std::to_string(mode.convergence.differing_keys) + " keys differ",
                       mode.convergence.detail);
     out += check_line(name + ": is every acknowledged write accounted for", accounts.verdict,
@@ -241,12 +242,12 @@ std::string details_html(const RunRecord& record, const Figures& figures) {
 }
 
 std::string compare_report_title(const RunRecord& record) {
-  const std::vector<FaultWindow> faults = fault_windows(record.cp, record.plan);
+  const std::vector<FaultWindow>& faults = record.cp.faults;
   const std::string systems = "CP and " + record.other();
   if (faults.empty()) return systems + " without a fault";
   if (faults.size() > 1) return systems + " under " + std::to_string(faults.size()) + " faults";
   if (faults[0].fault == Fault::kCut) return systems + " under a network partition";
-  return systems + " under a fault: " + fault_shading(record.cp, record.plan)[0].label;
+  return systems + " under a fault: " + fault_shading(record.cp)[0].label;
 }
 
 }  // namespace

@@ -95,7 +95,7 @@ Json check_json(Verdict verdict, const std::string& evidence, bool promised = tr
 }
 
 // Each lost write with the body that won, where a conflict log names it.
-Json lost_json(const ModeRun& run, const Accounts& accounts) {
+Json lost_json(const WorkloadRun& run, const Accounts& accounts) {
   Json list = Json::array();
   for (const Operation& op : accounts.lost_writes) {
     Json entry{{"id", op.write_id}, {"key", op.key}, {"value", op.value}, {"at_us", op.start}};
@@ -112,11 +112,11 @@ Json lost_json(const ModeRun& run, const Accounts& accounts) {
 }
 
 // A side's figures stand under its nodes' names: "n1", "n2_n3".
-Json mode_json(const ModeRun& run, const ModeFigures& f, const Sides& sides) {
-  Json json{{"cut_at_us", run.cut_at},
-            {"heal_at_us", run.heal_at},
+Json mode_json(const WorkloadRun& run, const ModeFigures& f, const PlanOptions& plan) {
+  Json json{{"cut_at_us", run.faults.empty() ? plan.load_end : run.faults.front().from},
+            {"heal_at_us", run.faults.empty() ? plan.load_end : run.faults.front().to},
             {"load_end_us", run.load_end},
-            {"durability", run.durability},
+            {"durability", run.replicas.durability},
             {"operations", run.history.size()}};
   for (const SideFigures& side : f.sides) json[names_of(side.nodes, "_")] = side_json(side);
   json["reads_during_cut"] = f.faulted.stale.reads;
@@ -132,9 +132,9 @@ Json mode_json(const ModeRun& run, const ModeFigures& f, const Sides& sides) {
   json["faults"] = Json::array();
   for (const FaultFigures& fault : f.faults) json["faults"].push_back(fault_figures_json(fault));
   json["send_delay"] = percentiles_json(Latency(run.send_delays));
-  if (!run.leader_at_cut.empty()) json["leader_at_cut"] = run.leader_at_cut;
+  if (!run.replicas.leader_at_cut.empty()) json["leader_at_cut"] = run.replicas.leader_at_cut;
   if (f.correct_after >= 0) {
-    json[names_of(cut_off(sides), "_") + "_writes_again_after_us"] = f.correct_after;
+    json[names_of(cut_off(plan.sides), "_") + "_writes_again_after_us"] = f.correct_after;
   }
   if (f.equal_after >= 0) json["equal_again_after_us"] = f.equal_after;
   if (f.heal_stall >= 0) json["others_longest_silence_after_heal_us"] = f.heal_stall;
@@ -142,16 +142,16 @@ Json mode_json(const ModeRun& run, const ModeFigures& f, const Sides& sides) {
   json["accounts"] = accounts_json(f.accounts);
   json["checks"] = {
       {"linearizable",
-       check_json(f.linearizable.verdict, f.linearizable.counterexample, run.mode == Mode::kCp)},
+       check_json(f.linearizable.verdict, f.linearizable.counterexample, run.mode() == Mode::kCp)},
       {"all_nodes_equal", check_json(f.convergence.verdict, f.convergence.detail)},
       {"every_acknowledged_write_accounted_for",
        check_json(f.accounts.verdict, f.accounts.detail)}};
-  if (run.mode == Mode::kAp)
+  if (run.mode() == Mode::kAp)
     json["checks"]["causally_consistent"] = check_json(f.causal.verdict, f.causal.evidence());
   json["problems"] = run.problems;
   json["lost_writes"] = lost_json(run, f.accounts);
   Json samples = Json::array();
-  for (const DivergenceSample& sample : run.divergence) {
+  for (const DivergenceSample& sample : run.replicas.divergence) {
     samples.push_back({sample.at, sample.keys});
   }
   json["differing_keys_by_us"] = std::move(samples);
@@ -278,8 +278,8 @@ std::string report_json(const RunRecord& record, const Figures& figures) {
                     {"durability", capstan::to_text(plan.durability)}}},
                   {"warnings", figures.warnings},
                   {"cut_was_real", to_text(figures.cut_was_real)},
-                  {"cp", mode_json(record.cp, figures.cp, plan.sides)},
-                  {plan.against_etcd ? "etcd" : "ap", mode_json(record.ap, figures.ap, plan.sides)},
+                  {"cp", mode_json(record.cp, figures.cp, plan)},
+                  {plan.against_etcd ? "etcd" : "ap", mode_json(record.ap, figures.ap, plan)},
                   {"events", std::move(events)}};
   return json.dump(1, ' ', false, Json::error_handler_t::replace) + '\n';
 }

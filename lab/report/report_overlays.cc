@@ -26,7 +26,7 @@ LineChart time_overlay(const RunRecord& record, std::string title, OverlayPoints
           .x = {.label = "Time", .unit = "s", .min = 0, .max = end},
           .series = {{.name = "CP", .points = std::move(cp)},
                      {.name = record.other(), .dashed = true, .points = std::move(ap)}},
-          .shaded = fault_shading(record.cp, record.plan)};
+          .shaded = fault_shading(record.cp)};
 }
 
 LineChart rate_overlay(const RunRecord& record, const Figures& figures, std::string title,
@@ -130,9 +130,9 @@ OverlayPoints divergence_points(const std::vector<DivergenceSample>& samples) {
 
 }  // namespace
 
-std::vector<ShadedInterval> fault_shading(const ModeRun& run, const PlanOptions& plan) {
+std::vector<ShadedInterval> fault_shading(const WorkloadRun& run) {
   std::vector<ShadedInterval> intervals;
-  for (const FaultWindow& window : fault_windows(run, plan)) {
+  for (const FaultWindow& window : run.faults) {
     intervals.push_back({in_seconds(window.from), in_seconds(window.to),
                          (window.fault == Fault::kCut ? "partition: " : "") +
                              fault_text(window.fault, window.sides)});
@@ -178,8 +178,8 @@ LineChart visibility_overlay(const RunRecord& record, const Figures& figures) {
 
 LineChart divergence_overlay(const RunRecord& record) {
   LineChart chart = time_overlay(record, "Keys that differ between replicas",
-                                 divergence_points(record.cp.divergence),
-                                 divergence_points(record.ap.divergence));
+                                 divergence_points(record.cp.replicas.divergence),
+                                 divergence_points(record.ap.replicas.divergence));
   chart.y.unit = "keys";
   chart.series[0].name += " behind";
   chart.series[1].name += record.plan.against_etcd ? " behind" : " diverged";

@@ -11,7 +11,7 @@
 namespace capstan::lab {
 
 // The faults of a run in seconds, labelled like "partition: n1 | n2 n3".
-std::vector<ShadedInterval> fault_shading(const ModeRun& run, const PlanOptions& plan);
+std::vector<ShadedInterval> fault_shading(const WorkloadRun& run);
 
 // Rates over time, summed over the nodes.
 LineChart write_rate_overlay(const RunRecord& record, const Figures& figures);

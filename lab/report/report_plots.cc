@@ -37,23 +37,23 @@ std::string listed(const Side& nodes) {
 // All plots of a record end together, also where the nodes took longer than the load.
 double seconds_shown(const RunRecord& record) {
   Micros end = 0;
-  for (const ModeRun* run : {&record.cp, &record.ap}) {
+  for (const WorkloadRun* run : {&record.cp, &record.ap}) {
     end = std::max(end, run->load_end);
-    if (!run->divergence.empty()) end = std::max(end, run->divergence.back().at);
+    if (!run->replicas.divergence.empty()) end = std::max(end, run->replicas.divergence.back().at);
   }
   return in_seconds(end);
 }
 
-LineChart chart_of(const RunRecord& record, const ModeRun& run, const std::string& title,
+LineChart chart_of(const RunRecord& record, const WorkloadRun& run, const std::string& title,
                    std::string unit) {
   return {.title = record.name_of(run) + ": " + title,
           .x = {.label = "Time", .unit = "s", .min = 0, .max = seconds_shown(record)},
           .y = {.unit = std::move(unit)},
-          .shaded = fault_shading(run, record.plan)};
+          .shaded = fault_shading(run)};
 }
 
 std::string pair(const RunRecord& record, const Figures& figures,
-                 LineChart (*draw)(const RunRecord&, const ModeRun&, const ModeFigures&)) {
+                 LineChart (*draw)(const RunRecord&, const WorkloadRun&, const ModeFigures&)) {
   std::vector charts{draw(record, record.cp, figures.cp), draw(record, record.ap, figures.ap)};
   share_y_axis(charts);
   return chart_grid(charts);
@@ -67,7 +67,7 @@ std::vector<LineSeries> series_by_side(const RunRecord& record) {
 // ---- Lanes --------------------------------------------------------------------------------------
 
 // The worst answer in each slot: one refusal among many accepted writes is worth seeing.
-LineChart lanes_chart(const RunRecord& record, const ModeRun& run, const ModeFigures& figures) {
+LineChart lanes_chart(const RunRecord& record, const WorkloadRun& run, const ModeFigures& figures) {
   constexpr Micros kSlots = 28;
   LineChart chart = chart_of(record, run, "write outcomes by node", "node");
   chart.y = node_axis(record.plan.nodes);
@@ -101,7 +101,8 @@ LineChart lanes_chart(const RunRecord& record, const ModeRun& run, const ModeFig
 
 // ---- Accepted writes ----------------------------------------------------------------------------
 
-LineChart accepted_chart(const RunRecord& record, const ModeRun& run, const ModeFigures& figures) {
+LineChart accepted_chart(const RunRecord& record, const WorkloadRun& run,
+                         const ModeFigures& figures) {
   constexpr Micros kBucket = 250 * kMillisecond;
   const auto buckets = static_cast<std::size_t>(run.load_end / kBucket);
   std::array<std::vector<double>, 2> counts;
@@ -134,7 +135,8 @@ LineChart accepted_chart(const RunRecord& record, const ModeRun& run, const Mode
 
 // The slowest accepted write of each fifth of a second and side; a line ends where a side accepts
 // nothing.
-LineChart latency_chart(const RunRecord& record, const ModeRun& run, const ModeFigures& figures) {
+LineChart latency_chart(const RunRecord& record, const WorkloadRun& run,
+                        const ModeFigures& figures) {
   constexpr Micros kSlot = 200 * kMillisecond;
   std::array<std::map<Micros, Micros>, 4> slowest;  // n1, the others, refused, unknown
   for (const Operation& op : run.history) {
@@ -197,10 +199,6 @@ std::string arrow(double x1, double y1, double x2, double y2) {
 
 }  // namespace
 
-bool has_planned_fault(const RunRecord& record) {
-  return record.cp.faults.empty() && record.cp.heal_at > record.cp.cut_at;
-}
-
 bool is_usual_cut(const PlanOptions& plan) {
   return plan.sides == PlanOptions{}.sides && plan.fault == Fault::kCut &&
          plan.type == ValueType::kRegister && !plan.against_etcd;
@@ -236,10 +234,9 @@ std::string exercise_diagram(const RunRecord& record, const Figures& figures) {
       "trade-off in this run\"><title>Consistency or availability</title><defs><marker "
       "id=\"tip\" viewBox=\"0 0 8 8\" refX=\"7\" refY=\"4\" markerWidth=\"7\" markerHeight=\"7\" "
       "orient=\"auto\"><path class=\"arrow\" d=\"M0 0L8 4L0 8\"/></marker></defs>";
-  out +=
-      box(kMiddle, 26,
-          {{"Network partition occurs"},
-           {"n1 | n2 n3 for " + duration_text(record.cp.heal_at - record.cp.cut_at), "boxnumber"}});
+  out += box(kMiddle, 26,
+             {{"Network partition occurs"},
+              {"n1 | n2 n3 for " + duration_text(record.cp.faults.at(0).length()), "boxnumber"}});
   out += box(kMiddle, 110, {{"Consistency first?"}, {"same load, same seed", "boxnumber"}});
   out += box(kCp, 213,
              {{"CP: reject writes at n1"},

@@ -23,7 +23,7 @@ std::string accepted_plots(const RunRecord& record, const Figures& figures);
 std::string latency_plots(const RunRecord& record, const Figures& figures);
 
 // True if the run had exactly the fault that its plan describes. The plots by side require this.
-bool has_planned_fault(const RunRecord& record);
+inline bool has_planned_fault(const RunRecord& record) { return record.cp.faults.size() == 1; }
 
 // n1 cut off from n2 and n3, texts, both modes: what the exercise's diagram tells of.
 bool is_usual_cut(const PlanOptions& plan);

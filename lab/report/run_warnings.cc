@@ -13,21 +13,20 @@ constexpr Micros kSendDelayMax = 20 * kMillisecond;
 constexpr Micros kUnloadedMedianMax = 50 * kMillisecond;
 constexpr Micros kRoundTripsMax = 4;  // a read and then a write, both at a follower
 
-Micros median_outside_faults(const ModeRun& run, const PlanOptions& plan) {
-  const std::vector<FaultWindow> faults = fault_windows(run, plan);
+Micros median_outside_faults(const WorkloadRun& run) {
   std::vector<Micros> waits;
   for (const Operation& op : run.history) {
     const auto during = [&](const FaultWindow& fault) { return fault.contains(op.start); };
-    if (op.end != Operation::kNever && std::ranges::none_of(faults, during)) {
+    if (op.end != Operation::kNever && std::ranges::none_of(run.faults, during)) {
       waits.push_back(op.end - op.start);
     }
   }
   return Latency(std::move(waits)).p50();
 }
 
-bool fault_hit_leader(const ModeRun& run, const PlanOptions& plan) {
+bool fault_hit_leader(const WorkloadRun& run, const PlanOptions& plan) {
   return std::ranges::any_of(cut_off(plan.sides), [&](std::uint32_t node) {
-    return node_name(node) == run.leader_at_cut;
+    return node_name(node) == run.replicas.leader_at_cut;
   });
 }
 
@@ -45,9 +44,9 @@ std::vector<std::string> run_warnings(const RunRecord& record) {
         "The load generator could not keep up: it sent 1 % of the requests at least " +
         duration_text(delay) + " late, so the timings are unreliable." + advice);
   }
-  for (const ModeRun* run : {&record.cp, &record.ap}) {
-    const Micros median = median_outside_faults(*run, plan);
-    if (median <= kUnloadedMedianMax + kRoundTripsMax * run->round_trip) continue;
+  for (const WorkloadRun* run : {&record.cp, &record.ap}) {
+    const Micros median = median_outside_faults(*run);
+    if (median <= kUnloadedMedianMax + kRoundTripsMax * plan.links.longest()) continue;
     warnings.push_back("The " + record.name_of(*run) +
                        " cluster could not keep up: without a fault, its median request took " +
                        duration_text(median) + '.' + advice);

@@ -4,7 +4,7 @@
 
 #include "lab/report/formatted.h"
 #include "lab/report/report_page.h"
-#include "lab/run/recorded_clients.h"
+#include "lab/run/client_transport.h"
 
 namespace capstan::lab {
 namespace {
@@ -128,7 +128,7 @@ void add_visibility_rows(const Visibility& cp, const Visibility& ap, Rows& rows)
 void add_healthy_rows(const RunRecord& record, const Figures& figures, Rows& rows) {
   const PhaseFigures &cp = figures.cp.healthy, &ap = figures.ap.healthy;
   const bool whole_run = figures.cp.faults.empty();
-  const bool detailed = whole_run || record.cp.round_trip > 0;
+  const bool detailed = whole_run || record.plan.links.longest() > 0;
   rows.push_back({"healthy cluster"});
   if (whole_run) {
     rows.push_back({"  writes accepted", part_of(cp.total.accepted, cp.total.writes),
@@ -139,8 +139,8 @@ void add_healthy_rows(const RunRecord& record, const Figures& figures, Rows& row
   add_latency_rows(cp, ap, detailed, rows);
   rows.push_back({"  stale reads", stale_text(cp.stale), stale_text(ap.stale)});
   if (detailed) add_visibility_rows(cp.visibility, ap.visibility, rows);
-  rows.push_back(
-      {"  durability of an acknowledged write", record.cp.durability, record.ap.durability});
+  rows.push_back({"  durability of an acknowledged write", record.cp.replicas.durability,
+                  record.ap.replicas.durability});
 }
 
 // What a side was answered. One with a majority is asked how long nothing went through, one without
@@ -364,8 +364,8 @@ static std::string timeline_sentences(const RunRecord& record, const Figures& fi
 std::string verdict_sentences(const RunRecord& record, const Figures& figures) {
   if (figures.verdict != Verdict::kYes) return "";
   if (figures.cp.faults.empty()) return wrapped(healthy_sentences(record, figures));
-  if (!record.cp.faults.empty()) return wrapped(timeline_sentences(record, figures));
-  const Micros cut = record.cp.heal_at - record.cp.cut_at;
+  if (record.cp.faults.size() > 1) return wrapped(timeline_sentences(record, figures));
+  const Micros cut = record.cp.faults.front().length();
   const std::string seconds = formatted("%.1f s", in_seconds(cut));
   if (record.plan.fault == Fault::kSlowDisk) {
     const std::string who = names_of(record.plan.sides.front());
@@ -411,11 +411,11 @@ std::string verdict_sentences(const RunRecord& record, const Figures& figures) {
 
 std::string broken_promises(const RunRecord& record, const Figures& figures) {
   std::string out;
-  for (const ModeRun* run : {&record.cp, &record.ap}) {
+  for (const WorkloadRun* run : {&record.cp, &record.ap}) {
     const ModeFigures& mode = run == &record.cp ? figures.cp : figures.ap;
     const std::string name = record.name_of(*run);
     for (const std::string& problem : run->problems) out += name + ": " + problem + '\n';
-    if (run->mode == Mode::kCp && mode.linearizable.verdict != Verdict::kYes) {
+    if (run->mode() == Mode::kCp && mode.linearizable.verdict != Verdict::kYes) {
       out += name + ": linearizable: " + std::string(to_text(mode.linearizable.verdict)) + '\n' +
              indented(mode.linearizable.counterexample);
     }
@@ -438,18 +438,18 @@ std::string broken_promises(const RunRecord& record, const Figures& figures) {
 
 std::string score_title(const RunRecord& record) {
   const PlanOptions& plan = record.plan;
-  const std::vector<FaultWindow> faults = fault_windows(record.cp, plan);
+  const std::vector<FaultWindow>& faults = record.cp.faults;
   std::string title = "Same load and seed, ";
   if (faults.empty()) {
     title += "no fault";
-  } else if (!record.cp.faults.empty()) {
+  } else if (faults.size() > 1) {
     title += counted(faults.size(), "fault");
   } else {
     title += fault_heading(faults.front()) + " for " +
              formatted("%.1f s", in_seconds(plan.heal_at - plan.cut_at));
   }
-  if (record.cp.round_trip == 0) return title;
-  return title + formatted(", RTT %g ms", in_millis(record.cp.round_trip));
+  if (record.plan.links.longest() == 0) return title;
+  return title + formatted(", RTT %g ms", in_millis(record.plan.links.longest()));
 }
 
 std::vector<ScoreRow> score_rows(const RunRecord& record, const Figures& figures) {

@@ -86,7 +86,7 @@ SweepReport::SweepReport(Sweep sweep, PlanOptions plan, std::uint32_t seeds, std
       machine_(std::move(machine)) {}
 
 void SweepReport::add(std::size_t point, const RunRecord& record, const Figures& figures) {
-  for (const ModeRun* run : {&record.cp, &record.ap}) {
+  for (const WorkloadRun* run : {&record.cp, &record.ap}) {
     const ModeFigures& f = run == &record.cp ? figures.cp : figures.ap;
     Sample sample{.series = record.name_of(*run),
                   .healthy = f.healthy.latency,

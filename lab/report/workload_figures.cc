@@ -97,14 +97,13 @@ void count_operations(const PlanOptions& plan, const WorkloadRun& run, WorkloadF
 
 void measure_phases(const Workload& workload, const PlanOptions& plan, const WorkloadRun& run,
                     WorkloadFigures& figures) {
-  ModeRun view{.faults = run.faults};
+  WorkloadRun view{.faults = run.faults};
   for (const ExecutedOperation& op : run.operations) {
     if (op.completion == Completion::kAcknowledged) view.history.push_back(op);
   }
   const ModeFigures operations = client_figures(view, plan, std::vector<bool>(view.history.size()));
   const std::vector<const Operation*> missed = find_missed_writes(run.history);
-  view.history = run.history;
-  const ModeFigures requests = client_figures(view, plan, {missed.begin(), missed.end()});
+  const ModeFigures requests = client_figures(run, plan, {missed.begin(), missed.end()});
   add_to(figures.healthy, operations.healthy, requests.healthy.visibility);
   add_to(figures.faulted, operations.faulted, requests.faulted.visibility);
   add_to(figures.stale, requests.stale_overall);

@@ -8,6 +8,7 @@
 #include "datatypes/data_elements.h"
 #include "engine/request_keys.h"
 #include "engine/request_traits.h"
+#include "lab/run/typed_commands.h"
 
 namespace capstan::lab {
 namespace {
@@ -29,22 +30,22 @@ const DataError* sole_error(const ClientReply& reply) {
 
 }  // namespace
 
-AppClient::AppClient(Nodes& nodes, const Workload& workload, const PlanOptions& plan,
+AppClient::AppClient(Nodes& nodes, const ClientPolicy& policy, const PlanOptions& plan,
                      WorkloadRun& run)
     : nodes_(nodes),
       plan_(plan),
       run_(run),
-      deadline_(workload.client.deadline_on(plan.links)),
-      timeout_(workload.client.timeout_on(plan.links)),
+      deadline_(policy.deadline_on(plan.links)),
+      timeout_(policy.timeout_on(plan.links)),
       ask_(nodes.asker()),
       rng_(plan.seed + 1),
-      routing_(workload.client, plan.nodes),
+      routing_(policy, plan.nodes),
       origin_(nodes.now() + 2 * kLoadDurationMax),
       idle_users_(plan.nodes),
       connections_(plan.nodes),
       sessions_(plan.nodes) {}
 
-void AppClient::start(Micros origin, const FaultTimeline& faults) {
+void AppClient::start(Micros origin, const FaultTimeline* faults) {
   origin_ = origin;
   routing_.follow(faults);
 }
@@ -121,6 +122,43 @@ std::uint32_t AppClient::session_at(User& user, std::uint32_t node) {
   return user.session;
 }
 
+// A request to another node than the user's home crosses the link between them in each direction.
+void AppClient::round_trip(const ExecutedOperation& op, ClientRequest request, ReplyHandler then) {
+  const std::uint32_t node = op.served_by;
+  const Micros one_way = plan_.links.between(op.node, node) / 2;
+  auto receive = [this, node, one_way, then = std::move(then)](ClientReply reply) mutable {
+    after(one_way, [this, node, then = std::move(then), reply = std::move(reply)]() mutable {
+      if (reply.reason == Reason::kUnreachable) ++connections_[node];
+      then(reply);
+    });
+  };
+  after(one_way,
+        [this, node, receive = std::move(receive), request = std::move(request)]() mutable {
+          ask_(node, std::move(request), timeout_, std::move(receive));
+        });
+}
+
+void AppClient::send_once(ExecutedOperation& op, ClientRequest request, ReplyHandler then) {
+  CAPSTAN_ASSERT(calls_.contains(&op) && op.served_by == op.node);
+  if (op.requests.empty()) {
+    op.requests.push_back(recorder_.begin(op));
+    recorder_[op.requests.front()].client = session_at(users_[op.client], op.node);
+  }
+  round_trip(op, std::move(request), std::move(then));
+}
+
+void AppClient::finish_once(ExecutedOperation& op, const ClientReply& reply) {
+  CAPSTAN_ASSERT(op.requests.size() == 1);
+  recorder_.end(op.requests.front(), reply, now());
+  op.reason = reply.reason;
+  if (reply.acknowledged()) return finish(op, Completion::kAcknowledged);
+  if (reply.outcome == Outcome::kFailed) return finish(op, Completion::kRefused);
+  // The request can still take effect, so its session ends. Users with a session go first.
+  users_[op.client].session = 0;
+  finish(op, Completion::kUnknown);
+  std::ranges::rotate(idle_users_[op.node], idle_users_[op.node].end() - 1);
+}
+
 void AppClient::transmit(Call& call) {
   ExecutedOperation& op = call.op;
   User& user = users_[op.client];
@@ -133,15 +171,9 @@ void AppClient::transmit(Call& call) {
       recorder_.begin({.client = session_at(user, node), .node = node, .start = now()}, call.txn);
   for (const auto& [index, command] : entries) op.requests.push_back(index);
   if (op.key.empty()) op.key = recorder_[entries.at(0).first].key;
-  const Micros one_way = plan_.links.between(op.node, node) / 2;
-  const auto receive = [this, &call, entries, writes, one_way](ClientReply reply) {
-    after(one_way, [this, &call, entries, writes, reply = std::move(reply)]() mutable {
-      recorder_.end(entries, reply, now());
-      if (!progress_.failure) on_reply(call, reply, writes);
-    });
-  };
-  after(one_way, [this, node, receive, request = std::move(request)]() mutable {
-    ask_(node, std::move(request), timeout_, receive);
+  round_trip(op, std::move(request), [this, &call, entries, writes](ClientReply& reply) {
+    recorder_.end(entries, reply, now());
+    if (!progress_.failure) on_reply(call, reply, writes);
   });
 }
 
@@ -180,8 +212,7 @@ void AppClient::on_failure(Call& call, const ClientReply& reply, bool writes) {
     if (run_.unsupported.empty()) run_.unsupported = '"' + op.name + "\": " + refusal_in(reply);
     return finish(op, Completion::kRefused);
   }
-  if (reply.reason == Reason::kNone || reply.reason == Reason::kUnreachable)
-    ++connections_[op.served_by];
+  if (reply.reason == Reason::kNone) ++connections_[op.served_by];  // the client reconnects
   const std::uint32_t next =
       routing_.fail_over(op.node, op.served_by, reply.reason != Reason::kStale);
   const bool is_unknown = reply.outcome == Outcome::kUnknown;
@@ -216,7 +247,7 @@ void AppClient::finish(ExecutedOperation& op, Completion completion) {
   op.outcome = op.completion == Completion::kUnknown ? Outcome::kUnknown : Outcome::kFailed;
   if (op.served()) op.outcome = written.value_or(Outcome::kOk);
   idle_users_[op.node].push_back(op.client);
-  on_finish(op);
+  if (on_finish) on_finish(op);
 }
 
 void AppClient::maintain(std::uint32_t node, TxnRequest txn, Continuation then) {
@@ -245,6 +276,12 @@ void AppClient::maintain(std::uint32_t node, TxnRequest txn, Continuation then) 
     });
   };
   ask_(node, std::move(request), 20 * kSecond, std::move(receive));
+}
+
+void AppClient::forget_set_up() {
+  CAPSTAN_ASSERT(idle() && users_.empty());
+  recorder_ = {};
+  sessions_ = 0;
 }
 
 void AppClient::abort(RunFailure failure) {

@@ -26,13 +26,15 @@ class AppClient {
  public:
   using Program = std::function<void(ExecutedOperation&)>;
   using Continuation = std::function<void(TxnResult&)>;
+  using ReplyHandler = std::function<void(ClientReply&)>;
 
   // The arguments outlive the client, which fills `run`.
-  AppClient(Nodes& nodes, const Workload& workload, const PlanOptions& plan, WorkloadRun& run);
+  AppClient(Nodes& nodes, const ClientPolicy& policy, const PlanOptions& plan, WorkloadRun& run);
 
-  void start(Micros origin, const FaultTimeline& faults);
+  void start(Micros origin, const FaultTimeline* faults);  // see AppRouting::follow()
   void advance();  // call every millisecond
-  bool idle() const { return calls_.empty() && maintenance_ == 0; }
+  std::size_t open() const { return calls_.size() + maintenance_; }
+  bool idle() const { return open() == 0; }
   Micros now() const { return nodes_.now() - origin_; }
 
   // Runs `program`, and again after each conflict. It continues with send() and ends with finish().
@@ -41,10 +43,18 @@ class AppClient {
   // after a read `for_update` applies only if the keys that were read have not changed.
   void send(ExecutedOperation& op, TxnRequest txn, Continuation then, bool for_update = false);
   void finish(ExecutedOperation& op, Completion completion);
-  Program on_finish;
+  Program on_finish;  // optional
+
+  // In place of send(), for an operation that is itself one entry of the history. It sends the
+  // request unchanged, without retry or failover, and passes any reply to `then`. The operation
+  // ends with finish_once(), which records `reply` as its outcome.
+  void send_once(ExecutedOperation& op, ClientRequest request, ReplyHandler then);
+  void finish_once(ExecutedOperation& op, const ClientReply& reply);
 
   // A request outside the load. It has no deadline, and an unknown write ends the run.
   void maintain(std::uint32_t node, TxnRequest txn, Continuation then);
+  // Removes the initial data from the history, and frees the client numbers that it used.
+  void forget_set_up();
   void abort(RunFailure failure);
   const ExperimentLoad::Progress& progress() const { return progress_; }
   HistoryRecorder& recorder() { return recorder_; }
@@ -65,6 +75,7 @@ class AppClient {
     bool for_update = false;
   };
 
+  void round_trip(const ExecutedOperation& op, ClientRequest request, ReplyHandler then);
   void transmit(Call& call);
   void on_reply(Call& call, ClientReply& reply, bool writes);
   void on_failure(Call& call, const ClientReply& reply, bool writes);
@@ -99,8 +110,8 @@ class Application {
   virtual ~Application() = default;
   // Each has ended when the client is idle.
   virtual void set_up() = 0;
-  virtual void begin(std::uint32_t node) = 0;
-  virtual void inspect() = 0;
+  virtual void begin(const PlannedOperation& due) = 0;  // a mix or a script uses only its node
+  virtual void inspect() {}
 };
 
 }  // namespace capstan::lab

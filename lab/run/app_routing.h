@@ -16,8 +16,8 @@ class AppRouting {
   AppRouting(const ClientPolicy& policy, std::uint32_t nodes) : policy_(policy), preferred_(nodes) {
     for (std::uint32_t home = 0; home < nodes; ++home) return_home(home);
   }
-  // Call before the load. `faults` outlives this object.
-  void follow(const FaultTimeline& faults) { faults_ = &faults; }
+  // Call before the load. `faults` outlives this object, and may be null for pinned users.
+  void follow(const FaultTimeline* faults) { faults_ = faults; }
 
   std::uint32_t first(std::uint32_t home, Rng& rng) const {
     if (policy_.routing != Routing::kBalanced) return reachable_from(home, preferred_[home]);
@@ -43,8 +43,8 @@ class AppRouting {
 
  private:
   bool reaches(std::uint32_t home, std::uint32_t node) const {
-    CAPSTAN_ASSERT(faults_ != nullptr);
     if (home == node || policy_.routing == Routing::kPinned) return home == node;
+    CAPSTAN_ASSERT(faults_ != nullptr);
     return policy_.reach == Reach::kAll || !faults_->separates(home, node);
   }
 

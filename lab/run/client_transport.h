@@ -17,6 +17,10 @@
 
 namespace capstan::lab {
 
+// The client waits longer than the server's own limit of 1.5 s, so that it records the server's
+// answer and not its own timeout.
+inline constexpr Micros kClientPatience = 3 * kSecond;
+
 struct ClientRequest {
   template <std::convertible_to<RequestBody> Body>
   ClientRequest(Body request) : body(std::move(request)) {}

@@ -71,6 +71,8 @@ class Cluster final : public Nodes {
   using ReplyCallback = std::function<void(Result<net::ApiReply>)>;
   void get(std::uint32_t node, const std::string& path, ReplyCallback done);
   void post(std::uint32_t node, RequestBody body, ReplyCallback done);
+  // Passes on the event stream of a node's dashboard, piece by piece, while the loop runs.
+  void watch_dashboard(std::uint32_t node, std::function<void(std::string_view)> on_piece);
   void status(std::uint32_t node, std::function<void(Result<StatusResult>)> done) override {
     status_of({}, node, std::move(done));
   }

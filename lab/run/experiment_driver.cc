@@ -17,23 +17,23 @@ ExperimentDriver::ExperimentDriver(Nodes& nodes, ExperimentLoad& load, const Pla
       verifier_(nodes, plan, timeline_),
       last_progress_(nodes.now()) {}
 
-bool ExperimentDriver::tick(std::initializer_list<ExperimentDriver*> drivers) {
-  const Micros clock = (*drivers.begin())->nodes_.now();
+bool ExperimentDriver::tick(std::deque<ExperimentDriver>& drivers) {
+  const Micros clock = drivers.front().nodes_.now();
   // A new leader probes its followers and commits an entry first. That is not healthy latency.
-  const bool starts = std::ranges::all_of(drivers, [&](const ExperimentDriver* one) {
-    return one->phase_ == Phase::kReady &&
-           clock >= one->last_progress_ + 2 * one->plan_.links.longest();
+  const bool starts = std::ranges::all_of(drivers, [&](const ExperimentDriver& one) {
+    return one.phase_ == Phase::kReady &&
+           clock >= one.last_progress_ + 2 * one.plan_.links.longest();
   });
   bool continues = false;
-  for (ExperimentDriver* one : drivers) {
+  for (ExperimentDriver& one : drivers) {
     if (starts) {
-      one->enter(Phase::kLoad);
-      one->origin_ = clock;
-      one->load_.start(clock, one->timeline_);
+      one.enter(Phase::kLoad);
+      one.origin_ = clock;
+      one.load_.start(clock, one.timeline_);
     }
-    if (!one->failure_ && one->phase_ != Phase::kDone) one->advance(clock);
-    if (one->failure_) return false;
-    continues = continues || one->phase_ != Phase::kDone;
+    if (!one.failure_ && one.phase_ != Phase::kDone) one.advance(clock);
+    if (one.failure_) return false;
+    continues = continues || one.phase_ != Phase::kDone;
   }
   return continues;
 }

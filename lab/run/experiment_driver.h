@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <optional>
 #include <string>
@@ -45,7 +46,7 @@ class ExperimentDriver {
 
   // Call every millisecond. The loads start together. Returns false when all have ended or one has
   // failed.
-  static bool tick(std::initializer_list<ExperimentDriver*> drivers);
+  static bool tick(std::deque<ExperimentDriver>& drivers);
 
   bool has_started() const { return phase_ >= Phase::kLoad; }
   const std::optional<RunFailure>& failure() const { return failure_; }

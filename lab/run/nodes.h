@@ -14,10 +14,13 @@
 
 #include "core/api/reply.h"
 #include "core/util/result.h"
-#include "lab/run/recorded_clients.h"
+#include "lab/run/client_transport.h"
+#include "lab/run/plan.h"
 #include "lab/run/sides.h"
 
 namespace capstan::lab {
+
+class RecordedClients;
 
 class Nodes {
  public:
@@ -32,11 +35,8 @@ class Nodes {
   // False: cut() and heal() also inject and end pauses and crashes.
   virtual bool owns_processes() const { return true; }
   virtual Ask asker() = 0;
-  // Clients of all of them, who record times from `origin` on.
-  std::unique_ptr<RecordedClients> clients(Micros origin) {
-    return std::make_unique<RecordedClients>(size(), asker(),
-                                             [this, origin] { return now() - origin; });
-  }
+  // Clients of all nodes. lab/run/recorded_clients.h has the definition.
+  inline std::unique_ptr<RecordedClients> clients(Micros origin);
 
   // How many are ready for clients.
   virtual void count_ready(std::function<void(std::uint32_t)> done) = 0;

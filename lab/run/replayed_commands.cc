@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "lab/check/additions.h"
+#include "lab/run/typed_commands.h"
 
 namespace capstan::lab {
 namespace {
@@ -61,8 +62,7 @@ void ReplayedCommands::replace_siblings(const Incident::Request& request) {
          std::vector<std::string> args = request.command;
          args.resize(3);
          if (!reply.data.empty() && content_of(ValueType::kSiblings, reply.data.front())) {
-           const auto& parts = std::get<std::vector<DataResult>>(reply.data.front().value);
-           args.push_back(std::get<std::string>(parts.front().value));
+           args.push_back(siblings_context(reply.data.front()));
          }
          write(request, single_command(std::move(args)));
        });

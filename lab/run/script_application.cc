@@ -33,9 +33,9 @@ class ScriptApplication final : public Application {
 
   void set_up() override { proceed({}, script_.start_setup()); }
 
-  void begin(std::uint32_t node) override {
+  void begin(const PlannedOperation& due) override {
     ExecutedOperation next;
-    next.node = node;
+    next.node = due.node;
     next.planned.serial = run_.operations.size() + 1;
     if (!check(script_.choose(next))) return;
     client_.begin(std::move(next), [this](ExecutedOperation& op) {

@@ -4,10 +4,12 @@
 #include <map>
 #include <optional>
 #include <ranges>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "datatypes/expiry.h"
 #include "lab/check/positions.h"
 #include "lab/run/workload_invariants.h"
 
@@ -89,8 +91,14 @@ Violations count_script_losses(const WorkloadRun& run) {
   }
   Violations lost =
       count_violations(InvariantRule::kNoLostUpdate, {.data = {Dataset()}}, 0, registers);
-  for (const auto& [id, key] : run.conflicts)
-    lost.operations += run.final_state.contains(key) ? 0 : 1;
+  std::set<std::string> losers;  // several nodes can log the same one
+  for (const Conflict& one : run.conflicts) {
+    const bool has_effect =
+        one.loser_value != one.winner_value || one.loser_deletes != one.winner_deletes;
+    if (has_effect && !is_expiry(one.key) && !run.final_state.contains(one.key))
+      losers.insert(one.loser_id);
+  }
+  lost.operations += losers.size();
   return lost;
 }
 

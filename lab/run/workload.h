@@ -100,20 +100,23 @@ struct ClientPolicy {
   Routing routing = Routing::kFailover;
   Reach reach = Reach::kSide;
   std::optional<Micros> deadline = {};  // no retry starts later
+  std::optional<Micros> timeout = {};   // of one request
   friend bool operator==(const ClientPolicy&, const ClientPolicy&) = default;
 
   Micros deadline_on(const LinkLatency& links) const {
     return deadline.value_or(kSecond + 4 * links.longest());
   }
-  // Of one request. It leaves time to try another node.
-  Micros timeout_on(const LinkLatency& links) const { return deadline_on(links) * 3 / 4; }
+  // The default leaves time to try another node.
+  Micros timeout_on(const LinkLatency& links) const {
+    return timeout.value_or(deadline_on(links) * 3 / 4);
+  }
 };
 
 // For an absent optional field, the command uses its own default.
 struct Workload {
   std::string name = {};  // usable in a file name
   std::string description = {};
-  std::vector<Dataset> data = {};  // at least one, unless there is a script
+  std::vector<Dataset> data = {};  // at least one, unless it is a script or synthetic
   std::optional<Micros> duration = {};
   std::optional<std::uint32_t> rate = {};  // operations per second per node
   std::optional<std::uint32_t> nodes = {};
@@ -123,6 +126,7 @@ struct Workload {
   ClientPolicy client = {};
   std::string script = {}, script_path = {};
   bool has_crdt_variant = false;  // AP mode can store the data in two ways
+  bool synthetic = false;         // the plan describes its operations, in place of data or a script
 };
 
 // `source` is "ycsb-a" to "ycsb-f", a shipped example, or the path of a TOML or Lua file. An

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "lab/check/elements.h"
+#include "lab/run/typed_commands.h"
 #include "node/config/option_values.h"
 
 namespace capstan::lab {
@@ -72,9 +73,9 @@ class MixApplication final : public Application {
     preload_next();
   }
 
-  void begin(std::uint32_t node) override {
+  void begin(const PlannedOperation& due) override {
     ExecutedOperation op;
-    op.node = node;
+    op.node = due.node;
     op.planned = generator_.next();
     op.name = to_text(op.planned.action);
     op.kind = is_read(op.planned.action) ? OpKind::kQuery : OpKind::kUpdate;
@@ -169,10 +170,8 @@ KeyContent MixApplication::content_in(const Dataset& data, const TxnResult& resu
   std::string text;
   if (const auto* read = std::get_if<DataResult>(&result.responses.at(0).result)) {
     text = content_of(data.type, *read).value_or("");
-    if (data.type == ValueType::kSiblings && !text.empty()) {
-      content.context =
-          std::get<std::string>(std::get<std::vector<DataResult>>(read->value).front().value);
-    }
+    if (data.type == ValueType::kSiblings && !text.empty())
+      content.context = siblings_context(*read);
   } else if (const auto& kvs = std::get<RangeResult>(result.responses[0].result).kvs;
              !kvs.empty()) {
     text = kvs.front().value;

@@ -1,4 +1,4 @@
-// What one run of a workload recorded. Times count from the start of the load.
+// The record of one workload on one cluster. Times count from the start of the load.
 #pragma once
 
 #include <cstdint>
@@ -8,8 +8,9 @@
 #include <string_view>
 #include <vector>
 
+#include "lab/check/convergence.h"
+#include "lab/check/history.h"
 #include "lab/run/deployment.h"
-#include "lab/run/run_record.h"
 
 namespace capstan::lab {
 
@@ -24,8 +25,8 @@ enum class Completion : std::uint8_t {
 inline constexpr std::string_view kCompletions[] = {"acknowledged", "declined", "refused_no_rights",
                                                     "refused",      "unknown",  "refused_conflict"};
 
-// An operation of the application, which spans its requests and their retries. Its kind is kQuery
-// or kUpdate. `node` is where its user is, and `client` is that user.
+// An operation of the application, which spans its requests and their retries. A mix or a script
+// uses the kinds kQuery and kUpdate. `node` is where its user is, and `client` is that user.
 struct ExecutedOperation : Operation {
   std::string name = {};
   WorkloadOperation planned = {};  // a script sets only its serial number
@@ -66,18 +67,57 @@ struct InvariantResult {
   Violations violations = {};
 };
 
+// One injected fault. All nodes had confirmed it by `from`, and its heal was ordered at `to`.
+struct FaultWindow {
+  Fault fault = Fault::kCut;
+  Sides sides = {};  // the fault hits the first side
+  Micros from = 0, to = 0;
+  Micros length() const { return to - from; }
+  bool contains(Micros time) const { return time >= from && time < to; }
+};
+
+// The number of keys whose local value differed between nodes. A CP client sees such a difference
+// only if it asks for local reads.
+struct DivergenceSample {
+  Micros at = 0;
+  std::uint64_t keys = 0;
+};
+
+// The measurements of a ReplicaObserver.
+struct ReplicaObservations {
+  std::vector<DivergenceSample> divergence = {};
+  // The keys for which ordinary reads at two nodes returned different values just before the heal.
+  std::uint64_t keys_with_two_values = 0;
+  // From the heal until every node held all earlier writes; -1: not within the wait.
+  Micros equal_after = -1;
+  std::int64_t reconcile_bytes = -1;    // peer traffic in that time; -1: not counted
+  std::vector<FinalState> finals = {};  // by node, after the last reply
+  std::string leader_at_cut = {};       // CP; empty: unknown
+  std::string durability = {};
+};
+
 struct WorkloadRun {
   Deployment deployment = {};
-  std::deque<ExecutedOperation> operations = {};  // ordered by start
-  History history = {};                           // the initial data has negative times
-  std::vector<FaultWindow> faults = {};
-  std::vector<Micros> send_delays = {};
+  // Ordered by start. The synthetic workload leaves none, because each is an entry of the history.
+  std::deque<ExecutedOperation> operations = {};
+  History history = {};                  // the initial data has negative times
+  std::vector<FaultWindow> faults = {};  // ordered by start
+  Micros load_end = 0;
+  std::vector<Micros> send_delays = {};                // of each operation, after its planned time
   std::map<std::string, KeyContent> final_state = {};  // of the keys that the load wrote
+  std::vector<Conflict> conflicts = {};                // AP: the conflict logs of all nodes
   std::vector<std::string> problems = {};              // why the run decides nothing
   std::string unsupported = {};                        // a refusal that no retry can change
-  // Of a script.
-  std::vector<InvariantResult> invariants = {};
-  std::map<std::string, std::string> conflicts = {};  // the keys of the logged losers, by write ID
+  std::vector<InvariantResult> invariants = {};        // of a script
+  ReplicaObservations replicas = {};                   // of the synthetic workload
+
+  Mode mode() const { return deployment.mode(); }
+};
+
+struct RunFailure {
+  bool interrupted = false;
+  std::string message = {};
+  bool is_usage_error = false;  // of the flags or the script
 };
 
 }  // namespace capstan::lab

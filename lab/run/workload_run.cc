@@ -1,6 +1,8 @@
 #include "lab/run/workload_run.h"
 
+#include <algorithm>
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <memory>
 #include <optional>
@@ -9,11 +11,15 @@
 #include <utility>
 #include <vector>
 
-#include "datatypes/expiry.h"
+#include "core/util/check.h"
+#include "lab/run/etcd_cluster.h"
+#include "lab/run/half.h"
 #include "lab/run/process_run.h"
+#include "lab/run/replica_observer.h"
 #include "lab/run/script_application.h"
 #include "lab/run/virtual_cluster.h"
 #include "lab/run/workload_mix.h"
+#include "lab/run/workload_synthetic.h"
 
 namespace capstan::lab {
 namespace {
@@ -22,17 +28,35 @@ std::int64_t operation_count(const Workload& workload, const PlanOptions& plan) 
   return plan.load_end * *workload.rate / kSecond * plan.nodes;
 }
 
+// Each operation starts at a random time within its own slot, and the nodes take turns.
+std::vector<PlannedOperation> plan_arrivals(const Workload& workload, const PlanOptions& plan) {
+  const std::int64_t per_second = std::int64_t{*workload.rate} * plan.nodes;
+  Rng rng(~plan.seed);
+  std::vector<PlannedOperation> arrivals(static_cast<std::size_t>(operation_count(workload, plan)));
+  for (std::int64_t slot = 0; PlannedOperation & op : arrivals) {
+    op.at = (slot * kSecond + rng.between(0, kSecond - 1)) / per_second;
+    op.node = static_cast<std::uint32_t>(slot++ % plan.nodes);
+  }
+  return arrivals;
+}
+
+// The application, the client and the observer of one cluster.
 class ApplicationLoad final : public ExperimentLoad {
  public:
-  ApplicationLoad(Nodes& nodes, const Workload& workload, const PlanOptions& plan, WorkloadRun& run)
+  ApplicationLoad(Nodes& nodes, const Workload& workload, const PlanOptions& plan,
+                  const std::vector<PlannedOperation>& arrivals, WorkloadRun& run,
+                  ReplicaObserver::Narration narration)
       : nodes_(nodes),
         workload_(workload),
         plan_(plan),
+        arrivals_(arrivals),
         run_(run),
-        client_(nodes, workload, plan, run),
-        application_((workload.script.empty() ? mix_application : script_application)(
-            workload, plan, client_, run)),
-        arrivals_(~plan.seed) {}
+        narration_(std::move(narration)),
+        client_(nodes, workload.client, plan, run),
+        application_(workload.synthetic
+                         ? synthetic_application(plan, client_, run)
+                         : (workload.script.empty() ? mix_application : script_application)(
+                               workload, plan, client_, run)) {}
 
   bool prepare() override {
     if (!std::exchange(is_set_up_, true)) application_->set_up();
@@ -41,20 +65,26 @@ class ApplicationLoad final : public ExperimentLoad {
   }
 
   void start(Micros origin, const FaultTimeline& faults) override {
-    client_.start(origin, faults);
-    plan_arrival();
+    client_.start(origin, &faults);
+    if (!observes_replicas()) return;
+    observer_ = std::make_unique<ReplicaObserver>(nodes_, plan_, faults, origin,
+                                                  client_.recorder().history(), run_, narration_);
+    CAPSTAN_ASSERT(!client_.on_finish);
+    client_.on_finish = std::bind_front(&ReplicaObserver::on_finish, observer_.get());
   }
 
   bool advance(Micros now) override {
-    while (sent_ < operation_count(workload_, plan_) && next_arrival_ <= now &&
-           !client_.progress().failure) {
-      run_.send_delays.push_back(client_.now() - next_arrival_);
-      application_->begin(static_cast<std::uint32_t>(sent_++ % plan_.nodes));
-      plan_arrival();
+    if (observer_) observer_->follow_fault(now);
+    while (sent_ < arrivals_.size() && arrivals_[sent_].at <= now && !client_.progress().failure) {
+      run_.send_delays.push_back(client_.now() - arrivals_[sent_].at);
+      application_->begin(arrivals_[sent_++]);
     }
     client_.advance();
-    return now >= plan_.load_end && client_.idle();
+    if (!observer_) return now >= plan_.load_end && client_.idle();
+    return observer_->advance(now, sent_ == arrivals_.size(), client_.idle());
   }
+
+  bool observes_replicas() const override { return workload_.synthetic; }
 
   bool inspect() override {
     if (!std::exchange(is_inspected_, true)) {
@@ -68,13 +98,12 @@ class ApplicationLoad final : public ExperimentLoad {
 
   Progress progress() const override { return client_.progress(); }
 
- private:
-  // Each operation starts at a random time within its own slot, and the nodes take turns.
-  void plan_arrival() {
-    const std::int64_t per_second = std::int64_t{*workload_.rate} * plan_.nodes;
-    next_arrival_ = (sent_ * kSecond + arrivals_.between(0, kSecond - 1)) / per_second;
+  // Completes the record after the last tick. The observer reads the history until then.
+  void close() {
+    if (observer_) run_.history = client_.recorder().take();
   }
 
+ private:
   void read_conflict_logs() {
     unread_logs_ = plan_.nodes;
     for (std::uint32_t node = 0; node < plan_.nodes; ++node) {
@@ -82,11 +111,7 @@ class ApplicationLoad final : public ExperimentLoad {
         --unread_logs_;
         if (!log)
           return client_.abort({.message = "cannot read a conflict log: " + log.error().context});
-        for (const Conflict& lost : *log) {
-          const bool has_effect =
-              lost.loser_value != lost.winner_value || lost.loser_deletes != lost.winner_deletes;
-          if (has_effect && !is_expiry(lost.key)) run_.conflicts[lost.loser_id] = lost.key;
-        }
+        run_.conflicts.insert(run_.conflicts.end(), log->begin(), log->end());
       });
     }
   }
@@ -94,14 +119,131 @@ class ApplicationLoad final : public ExperimentLoad {
   Nodes& nodes_;
   const Workload& workload_;
   const PlanOptions& plan_;
+  const std::vector<PlannedOperation>& arrivals_;
   WorkloadRun& run_;
+  const ReplicaObserver::Narration narration_;
   AppClient client_;
   std::unique_ptr<Application> application_;
-  Rng arrivals_;
-  Micros next_arrival_ = 0;
-  std::int64_t sent_ = 0;
+  std::unique_ptr<ReplicaObserver> observer_;
+  std::size_t sent_ = 0;
   std::uint32_t unread_logs_ = 0;
   bool is_set_up_ = false, is_inspected_ = false;
+};
+
+// Provides the clusters that the plan names, and drives the load on them.
+class WorkloadRunner {
+ public:
+  WorkloadRunner(const Workload& workload, const PlanOptions& plan,
+                 const std::vector<Deployment>& deployments, const RunOptions& options)
+      : workload_(workload), plan_(plan), options_(options) {
+    for (const Deployment& deployment : deployments)
+      runs_.push_back({.deployment = deployment, .load_end = plan.load_end});
+  }
+
+  std::expected<std::vector<WorkloadRun>, RunFailure> run() {
+    if (plan_.net == Network::kVirtual) {
+      run_in_virtual_time();
+    } else {
+      ProcessRun processes(plan_);
+      Status ok = processes.prepare();
+      if (ok) ok = plan_.net == Network::kDeployed ? run_deployed(processes) : run_local(processes);
+      if (!ok && failure_) ok.error().context.insert(0, failure_->message + '\n');
+      if (!ok) return processes.failure(ok);
+    }
+    if (failure_) return std::unexpected(*failure_);
+    return std::move(runs_);
+  }
+
+ private:
+  void run_in_virtual_time() {
+    VirtualTime time;
+    std::deque<VirtualCluster> owned;
+    std::vector<Nodes*> clusters(runs_.size());
+    for (std::size_t i = 0; i < runs_.size(); ++i)
+      clusters[i] = &owned.emplace_back(time, virtual_options(runs_[i].mode(), plan_));
+    std::ignore = drive(clusters, [&](const auto& tick) {
+      while (tick()) time.run_until(time.now() + kMillisecond);
+      return Status();
+    });
+  }
+
+  Status run_deployed(ProcessRun& processes) {
+    CAPSTAN_ASSERT(runs_.size() == 1);
+    return with_temporary_keyspace(
+        processes, options_.deployed, runs_[0].mode(),
+        [this](Nodes& nodes, const TickLoop& loop) { return drive({&nodes}, loop); });
+  }
+
+  Status run_local(ProcessRun& processes) {
+    const ClusterOptions second = processes.cluster_options(Mode::kAp);
+    Cluster first(processes.loop(), processes.cluster_options(runs_[0].mode()));
+    Cluster ap(processes.loop(), second);
+    EtcdCluster etcd(processes.loop(), plan_.nodes, second.directory);
+    Half cp_keys(first, Mode::kCp), ap_keys(first, Mode::kAp);
+    std::vector<Nodes*> clusters{&first};
+    Status started;
+    if (runs_.size() == 1) {
+      started = first.start();
+    } else if (plan_.mixed) {
+      clusters = {&cp_keys, &ap_keys};
+      started = first.start();
+    } else if (plan_.against_etcd) {
+      clusters.push_back(&etcd);
+      started = etcd.start();
+      if (started) started = first.start();
+    } else {
+      clusters.push_back(&ap);
+      started = Cluster::start_beside(first, ap);
+    }
+    if (!started) return started;
+    if (options_.on_start && plan_.net != Network::kNetns)
+      options_.on_start("http://127.0.0.1:" + std::to_string(first.port(0)) + '/');
+    bool watches = false;
+    return drive(clusters, [&](const auto& tick) {
+      return processes.drive([&] {
+        // The usual faults do not affect the last node.
+        if (options_.on_dashboard && has_started_ && !std::exchange(watches, true))
+          first.watch_dashboard(plan_.nodes - 1, options_.on_dashboard);
+        return tick();
+      });
+    });
+  }
+
+  Status drive(const std::vector<Nodes*>& clusters, const TickLoop& loop) {
+    const std::vector<PlannedOperation> arrivals =
+        workload_.synthetic ? plan_load(plan_) : plan_arrivals(workload_, plan_);
+    const auto say = [this](const Event& event) {
+      if (options_.on_event) options_.on_event(event);
+    };
+    std::deque<ApplicationLoad> loads;
+    std::deque<ExperimentDriver> drivers;
+    for (std::size_t i = 0; i < runs_.size(); ++i) {
+      loads.emplace_back(*clusters[i], workload_, plan_, arrivals, runs_[i],
+                         ReplicaObserver::Narration{.say = say, .shared_events = i == 0});
+      drivers.emplace_back(*clusters[i], loads[i], plan_, workload_.faults);
+    }
+    Status ended = loop([&] {
+      has_started_ = drivers[0].has_started();
+      return ExperimentDriver::tick(drivers);
+    });
+    for (std::size_t i = 0; i < runs_.size(); ++i) {
+      loads[i].close();
+      runs_[i].faults = drivers[i].faults();
+      std::ranges::copy(drivers[i].problems(), std::back_inserter(runs_[i].problems));
+      if (failure_) continue;
+      failure_ = drivers[i].failure();
+      if (failure_ && runs_.size() > 1)
+        failure_->message.insert(0, std::string(clusters[i]->label()) + ": ");
+    }
+    return ended;
+  }
+
+  const Workload& workload_;
+  const PlanOptions& plan_;
+  const RunOptions& options_;
+  std::vector<WorkloadRun> runs_;
+  std::optional<RunFailure> failure_;
+  bool has_started_ = false;
 };
 
 }  // namespace
@@ -142,42 +284,12 @@ Status check_workload_size(const Workload& workload, const PlanOptions& plan) {
                    "the value size, the key count, the rate or the duration");
 }
 
-std::expected<WorkloadRun, RunFailure> run_workload(const Workload& workload,
-                                                    const PlanOptions& plan, Deployment deployment,
-                                                    const DeployedOptions& deployed) {
-  WorkloadRun record{.deployment = deployment};
-  std::optional<RunFailure> failure;
-  const ClusterUser experiment = [&](Nodes& nodes, const TickLoop& loop) {
-    ApplicationLoad load(nodes, workload, plan, record);
-    ExperimentDriver driver(nodes, load, plan, workload.faults);
-    const Status ended = loop([&] { return ExperimentDriver::tick({&driver}); });
-    failure = driver.failure();
-    record.faults = driver.faults();
-    record.problems = driver.problems();
-    return ended;
-  };
-  if (plan.net == Network::kVirtual) {
-    VirtualTime time;
-    VirtualCluster cluster(time, virtual_options(deployment.mode(), plan));
-    std::ignore = experiment(cluster, [&](const auto& tick) {
-      while (tick()) time.run_until(time.now() + kMillisecond);
-      return Status();
-    });
-  } else {
-    ProcessRun run(plan);
-    Status ok = run.prepare();
-    if (ok && plan.net == Network::kDeployed) {
-      ok = with_temporary_keyspace(run, deployed, deployment.mode(), experiment);
-    } else if (ok) {
-      Cluster cluster(run.loop(), run.cluster_options(deployment.mode()));
-      ok = cluster.start();
-      if (ok) ok = experiment(cluster, std::bind_front(&ProcessRun::drive, &run));
-    }
-    if (!ok && failure) ok.error().context.insert(0, failure->message + '\n');
-    if (!ok) return run.failure(ok);
-  }
-  if (failure) return std::unexpected(*failure);
-  return record;
+std::expected<std::vector<WorkloadRun>, RunFailure> run_workload(
+    const Workload& workload, const PlanOptions& plan, const std::vector<Deployment>& deployments,
+    const RunOptions& options) {
+  CAPSTAN_ASSERT(deployments.size() == 1 ||
+                 (deployments.size() == 2 && deployments[0].mode() == Mode::kCp));
+  return WorkloadRunner(workload, plan, deployments, options).run();
 }
 
 }  // namespace capstan::lab

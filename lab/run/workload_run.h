@@ -1,20 +1,38 @@
-// Runs a workload at one level. Its operations start at their planned times (an open loop).
+// Runs a workload on one or two clusters. Its operations start at their planned times (an open
+// loop), and nothing is checked here.
 #pragma once
 
 #include <expected>
+#include <functional>
+#include <string>
+#include <string_view>
+#include <vector>
 
 #include "lab/run/deployed_cluster.h"
-#include "lab/run/workload_record.h"
+#include "lab/run/run_record.h"
 
 namespace capstan::lab {
 
 // Refuses a workload whose recording or data would not fit in memory.
 Status check_workload_size(const Workload& workload, const PlanOptions& plan);
 
-// `workload` provides the data, the rate and the faults. `plan` provides the seed, the cluster, its
-// links and the duration. `deployed` applies to Network::kDeployed.
-std::expected<WorkloadRun, RunFailure> run_workload(const Workload& workload,
-                                                    const PlanOptions& plan, Deployment deployment,
-                                                    const DeployedOptions& deployed = {});
+// The callbacks are optional.
+struct RunOptions {
+  DeployedOptions deployed = {};  // for Network::kDeployed
+  std::function<void(const Event&)> on_event = {};
+  // For local processes: the URL of the dashboard, and the pieces of its event stream under load.
+  std::function<void(const std::string& url)> on_start = {};
+  std::function<void(std::string_view)> on_dashboard = {};
+};
+
+// Runs the deployments at the same time, and returns a record for each. If there are two, the first
+// is CP, and `plan` says whether the second is an AP cluster, an AP keyspace or etcd. `workload`
+// provides the data, the rate and the faults. `plan` provides the seed, the cluster, its links and
+// the duration.
+//
+// SIGINT and SIGTERM end the run early. Its processes and directories are gone when it returns.
+std::expected<std::vector<WorkloadRun>, RunFailure> run_workload(
+    const Workload& workload, const PlanOptions& plan, const std::vector<Deployment>& deployments,
+    const RunOptions& options);
 
 }  // namespace capstan::lab

@@ -61,21 +61,20 @@ inline RunRecord small_record() {
   record.plan.command = "capstan compare --seed 7";
   record.version = "0.1.0";
   record.events = {{0, "load:", "a few writes"}, {3 * kSecond, "CUT", "n1 | n2 n3"}};
-  ModeRun& cp = record.cp;
-  cp.cut_at = 3 * kSecond;
-  cp.heal_at = 11 * kSecond;
+  WorkloadRun& cp = record.cp;
+  cp.faults = {{Fault::kCut, record.plan.sides, 3 * kSecond, 11 * kSecond}};
   cp.load_end = 14 * kSecond;
-  cp.durability = "sync";
-  cp.leader_at_cut = "n1";
-  cp.equal_after = 180 * kMillisecond;
-  cp.reconcile_bytes = 52'000;
-  cp.divergence = {{3 * kSecond, 0}, {9 * kSecond, 1}, {12 * kSecond, 0}};
-  ModeRun& ap = record.ap;
+  cp.replicas = {.divergence = {{3 * kSecond, 0}, {9 * kSecond, 1}, {12 * kSecond, 0}},
+                 .equal_after = 180 * kMillisecond,
+                 .reconcile_bytes = 52'000,
+                 .leader_at_cut = "n1",
+                 .durability = "sync"};
+  WorkloadRun& ap = record.ap;
   ap = cp;
-  ap.mode = Mode::kAp;
-  ap.leader_at_cut.clear();
-  ap.keys_with_two_values = 1;
-  ap.reconcile_bytes = 800;
+  ap.deployment.level = ComparedLevel::kApLocal;
+  ap.replicas.leader_at_cut.clear();
+  ap.replicas.keys_with_two_values = 1;
+  ap.replicas.reconcile_bytes = 800;
 
   using enum Outcome;
   // Node, value, start, duration, outcome, write ID, replaced value, revision.
@@ -87,8 +86,9 @@ inline RunRecord small_record() {
       read_at(1, "a", "v3", 6 * kSecond),
       wrote({0, "v4", 11 * kSecond + 100'000, 1000, kOk, "n1:1:2", "v3", 4}),
   };
-  cp.finals = {final_state("n1", {{"a", {"v4", 4}}}), final_state("n2", {{"a", {"v4", 4}}}),
-               final_state("n3", {{"a", {"v4", 4}}})};
+  cp.replicas.finals = {final_state("n1", {{"a", {"v4", 4}}}),
+                        final_state("n2", {{"a", {"v4", 4}}}),
+                        final_state("n3", {{"a", {"v4", 4}}})};
 
   ap.history = {
       wrote({0, "v1", kSecond, 200, kOk, "n1:1:1"}),
@@ -103,9 +103,9 @@ inline RunRecord small_record() {
   ap_final.survived_ids = {"n1:1:2"};
   ap_final.lost_ids = {"n2:1:1"};
   ap_final.lost_bodies = {{"n2:1:1", "v3"}};
-  ap.finals = {ap_final, ap_final, ap_final};
-  ap.finals[1].name = "n2";
-  ap.finals[2].name = "n3";
+  ap.replicas.finals = {ap_final, ap_final, ap_final};
+  ap.replicas.finals[1].name = "n2";
+  ap.replicas.finals[2].name = "n3";
   Conflict conflict;
   conflict.number = 1;
   conflict.key = "a";
@@ -116,6 +116,11 @@ inline RunRecord small_record() {
   conflict.rule = "lww";
   ap.conflicts = {conflict};
   return record;
+}
+
+// Changes the sides of the planned and the recorded partition.
+inline void set_sides(RunRecord& record, const Sides& sides) {
+  record.plan.sides = record.cp.faults.at(0).sides = record.ap.faults.at(0).sides = sides;
 }
 
 }  // namespace capstan::lab

@@ -28,9 +28,9 @@ std::size_t count_of(const std::string& text, const std::string& part) {
 TEST_CASE("report: keys, values and sentences of a run cannot become markup") {
   const std::string evil = "</pre><script>alert('x')</script><img src=x onerror=\"y\">&\x01";
   RunRecord record = small_record();
-  for (ModeRun* run : {&record.cp, &record.ap}) {
+  for (WorkloadRun* run : {&record.cp, &record.ap}) {
     for (Operation& op : run->history) op.key = evil;
-    for (FinalState& node : run->finals) {
+    for (FinalState& node : run->replicas.finals) {
       node.dump[evil] = node.dump["a"];
       node.dump.erase("a");
     }
@@ -41,7 +41,7 @@ TEST_CASE("report: keys, values and sentences of a run cannot become markup") {
   record.events.push_back({0, evil, evil});
   record.machine = evil;
   record.version = evil;
-  for (ModeRun* run : {&record.cp, &record.ap}) run->durability = evil;
+  for (WorkloadRun* run : {&record.cp, &record.ap}) run->replicas.durability = evil;
   const std::string html = html_of(record);
   CHECK(html.find("<script") == std::string::npos);
   CHECK(html.find("<img") == std::string::npos);
@@ -139,7 +139,7 @@ TEST_CASE(
 
 TEST_CASE("report: CP and AP are drawn on one scale, that of the larger") {
   RunRecord record = small_record();
-  record.ap.divergence = {{3 * kSecond, 0}, {9 * kSecond, 700}};
+  record.ap.replicas.divergence = {{3 * kSecond, 0}, {9 * kSecond, 700}};
   const std::string html = html_of(record);
   const std::string chart = between(html, "aria-label=\"Keys that differ", "</svg>");
   for (const char* text : {">800<", ">CP behind<", ">AP diverged<"}) CHECK(chart.contains(text));
@@ -189,7 +189,7 @@ TEST_CASE("report: the overlays plot rates, percentiles and probabilities") {
 TEST_CASE("report: a run without a fault leads with latency and shades nothing") {
   RunRecord record = small_record();
   record.plan.fault = Fault::kNone;
-  for (ModeRun* run : {&record.cp, &record.ap}) run->cut_at = run->heal_at = run->load_end;
+  for (WorkloadRun* run : {&record.cp, &record.ap}) run->faults.clear();
   const std::string html = html_of(record);
   CHECK(html.contains("<h1>CP and AP without a fault"));
   CHECK(pictures(html).at(0).starts_with("Write latency distribution"));
@@ -221,7 +221,7 @@ TEST_CASE("report: every check says yes, no or undecided, and on what evidence")
   CHECK(good.find("3 replicas compared, 0 keys differ") != std::string::npos);
 
   record.cp.history.push_back(read_at(2, "a", "v1", 8 * kSecond));
-  record.ap.finals.clear();
+  record.ap.replicas.finals.clear();
   const std::string bad = checks();
   CHECK(bad.contains("CP: is the history linearizable? <span class=\"bad\">no</span>"));
   CHECK(bad.find("<pre>key a: no order") != std::string::npos);
@@ -287,7 +287,7 @@ TEST_CASE("report: a run of the usual size stays below 400 KB") {
     record.cp.history.push_back(op);
   }
   for (Micros at = 0; at < record.ap.load_end; at += 20 * kMillisecond) {
-    record.ap.divergence.push_back({at, 450});
+    record.ap.replicas.divergence.push_back({at, 450});
   }
   Figures figures = figures_of(small_record());
   for (const Operation& op : record.ap.history) {
@@ -314,7 +314,7 @@ TEST_CASE("report: the JSON says verdicts, units and the evidence of what broke"
 
 TEST_CASE("report: the JSON has each side's figures under its nodes' names") {
   RunRecord record = small_record();
-  record.plan.sides = {{0, 2}, {1}};
+  set_sides(record, {{0, 2}, {1}});
   const auto json = nlohmann::json::parse(report_json(record, figures_of(record)));
   CHECK(json["plan"]["cut"] == "n1,n3 / n2");
   REQUIRE(json["cp"].contains("n1_n3"));

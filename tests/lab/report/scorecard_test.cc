@@ -95,36 +95,36 @@ constexpr Planted kPlanted[] = {
     {"an AP client misses what it has read", " causally consistent - no\n", Verdict::kNo,
      [](RunRecord& r) { r.ap.history.push_back(read_at(1, "a", {}, 8 * kSecond)); }},
     {"CP nodes unequal at the end", " replicas converged no yes", Verdict::kNo,
-     [](RunRecord& r) { r.cp.finals[2].dump["a"] = {"v3", 3}; }},
+     [](RunRecord& r) { r.cp.replicas.finals[2].dump["a"] = {"v3", 3}; }},
     {"AP nodes unequal at the end", " replicas converged yes no", Verdict::kNo,
-     [](RunRecord& r) { r.ap.finals[1].dump["a"].value = "v3"; }},
+     [](RunRecord& r) { r.ap.replicas.finals[1].dump["a"].value = "v3"; }},
     {"equal vectors, unequal digests", " replicas converged yes no", Verdict::kNo,
-     [](RunRecord& r) { r.ap.finals[1].digest_text = "00fe"; }},
+     [](RunRecord& r) { r.ap.replicas.finals[1].digest_text = "00fe"; }},
     {"an acknowledged CP write vanished", "accounted for no 2/3 3/3", Verdict::kNo,
      [](RunRecord& r) {
-       for (FinalState& node : r.cp.finals) node.dump["a"] = {"v3", 3};
+       for (FinalState& node : r.cp.replicas.finals) node.dump["a"] = {"v3", 3};
      }},
     {"an AP loser is in no conflict log", " every acknowledged write accounted for 3/3 no 2/3",
      Verdict::kNo,
      [](RunRecord& r) {
-       for (FinalState& node : r.ap.finals) node.lost_ids.clear();
+       for (FinalState& node : r.ap.replicas.finals) node.lost_ids.clear();
      }},
     {"a register counted as merged", "accounted for 3/3 no 3/3", Verdict::kNo,
-     [](RunRecord& r) { r.ap.finals[1].merged_ids = {"n1:1:2"}; }},
+     [](RunRecord& r) { r.ap.replicas.finals[1].merged_ids = {"n1:1:2"}; }},
     {"a lost body is not what was written", "3/3 no 3/3", Verdict::kNo,
      [](RunRecord& r) {
-       for (FinalState& node : r.ap.finals) node.lost_bodies["n2:1:1"] = "v1";
+       for (FinalState& node : r.ap.replicas.finals) node.lost_bodies["n2:1:1"] = "v1";
      }},
     {"a cut that cut nothing", " the fault had an effect no no", Verdict::kNo,
      [](RunRecord& r) {
-       r.ap.keys_with_two_values = 0;
+       r.ap.replicas.keys_with_two_values = 0;
        std::erase_if(r.cp.history, [](const Operation& op) { return !op.acknowledged(); });
      }},
     {"a node that died", "CP: n2 exited with code 74", Verdict::kUnknown,
      [](RunRecord& r) { r.cp.problems = {"n2 exited with code 74"}; }},
     {"final states missing", " replicas converged yes unknown", Verdict::kUnknown,
      [](RunRecord& r) {
-       r.ap.finals.clear();
+       r.ap.replicas.finals.clear();
        r.ap.history.clear();
      }},
 };
@@ -168,7 +168,7 @@ TEST_CASE("figures: sides, silences, stale reads and the heal are counted from t
 RunRecord record_of_five() {
   RunRecord record = small_record();
   record.plan.nodes = 5;
-  record.plan.sides = {{0, 1}, {2, 3}, {4}};
+  set_sides(record, {{0, 1}, {2, 3}, {4}});
   std::erase_if(record.cp.history,
                 [](const Operation& op) { return op.node == 1 || op.start > 10 * kSecond; });
   record.cp.history.push_back(wrote({2, "v5", 6 * kSecond, 3000, Outcome::kFailed}));
@@ -184,13 +184,13 @@ RunRecord record_of_five() {
         wrote({node, "w", 7 * kSecond, 200, Outcome::kOkLocal, name + ":1:1"}));
     record.ap.history.back().key = name;
   }
-  record.cp.finals.clear();
-  const FinalState ap = record.ap.finals[0];
-  record.ap.finals.clear();
+  record.cp.replicas.finals.clear();
+  const FinalState ap = record.ap.replicas.finals[0];
+  record.ap.replicas.finals.clear();
   for (std::uint32_t node = 0; node < 5; ++node) {
-    record.cp.finals.push_back(final_state(node_name(node), {{"a", {"w4", 7}}}));
-    record.ap.finals.push_back(ap);
-    FinalState& final = record.ap.finals.back();
+    record.cp.replicas.finals.push_back(final_state(node_name(node), {{"a", {"w4", 7}}}));
+    record.ap.replicas.finals.push_back(ap);
+    FinalState& final = record.ap.replicas.finals.back();
     final.name = node_name(node);
     final.dump["n3"] = final.dump["n5"] = {"w", 0};
     final.survived_ids.insert({"n3:1:1", "n5:1:1"});
@@ -229,8 +229,8 @@ TEST_CASE("scorecard: refusals on any side of an AP cut are told") {
 
 TEST_CASE("figures: of a node that did not tell what it holds nothing is claimed") {
   RunRecord record = small_record();
-  record.cp.finals[1].dump.clear();
-  record.cp.finals[1].told = false;
+  record.cp.replicas.finals[1].dump.clear();
+  record.cp.replicas.finals[1].told = false;
   const Figures figures = figures_of(record);
   CHECK(figures.cp.convergence.verdict == Verdict::kUnknown);
   CHECK(figures.cp.accounts.verdict == Verdict::kUnknown);
@@ -241,7 +241,7 @@ TEST_CASE("figures: all is well after the heal once the last node that was cut o
   RunRecord record = record_of_five();
   CHECK(figures_of(record).cp.correct_after == 501 * kMillisecond);  // n5
   CHECK(figures_of(record).cp.heal_stall == -1);                     // nobody went on meanwhile
-  record.plan.sides = {{0, 1}, {2, 3, 4}};
+  set_sides(record, {{0, 1}, {2, 3, 4}});
   CHECK(figures_of(record).cp.correct_after == 201 * kMillisecond);  // n2
   CHECK(figures_of(record).cp.heal_stall == 500 * kMillisecond - 1000);
   std::erase_if(record.cp.history, [](const Operation& op) { return op.node == 1; });
