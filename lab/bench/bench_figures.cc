@@ -1,50 +1,28 @@
 #include "lab/bench/bench_figures.h"
 
 #include <algorithm>
-#include <cmath>
 #include <nlohmann/json.hpp>
-
-#include "lab/report/formatted.h"
 
 namespace capstan::lab {
 
-RoundSpread spread_of(std::vector<double> values) {
-  std::erase_if(values, [](double value) { return !std::isfinite(value); });
-  if (values.empty()) return {};
-  std::ranges::sort(values);
-  return {(values[values.size() / 2] + values[(values.size() - 1) / 2]) / 2, values.front(),
-          values.back()};
+std::string median_text(const BenchRounds& rounds, const BenchMetric& metric) {
+  return figure_digits(spread_of(rounds, metric.of).median, metric.decimals);
 }
 
-RoundSpread over_rounds(const std::vector<BenchResult>& runs, const BenchMetric& metric) {
-  std::vector<double> values(runs.size());
-  std::ranges::transform(runs, values.begin(), metric.of);
-  return spread_of(std::move(values));
-}
-
-RoundSpread rate_ratio(const std::vector<BenchResult>& own, const std::vector<BenchResult>& peer) {
+Spread rate_ratio(const BenchRounds& own, const BenchRounds& peer) {
   std::vector<double> ratios;
   for (std::size_t round = 0; round < own.size(); ++round) {
     if (peer[round].ok > 0) ratios.push_back(own[round].per_second() / peer[round].per_second());
   }
-  return spread_of(std::move(ratios));
+  return spread_of(ratios);
 }
 
-std::string metric_digits(double value, const BenchMetric& metric) {
-  return figure_digits(value, metric.decimals);
-}
-
-std::string figure_digits(double value, int decimals) {
-  return std::isnan(value) ? "-" : formatted("%.*f", decimals, value);
-}
-
-nlohmann::ordered_json spread_json(const RoundSpread& spread) {
+nlohmann::ordered_json spread_json(const Spread& spread) {
   return {{"median", spread.median}, {"min", spread.min}, {"max", spread.max}};
 }
 
-nlohmann::ordered_json bench_runs_json(const std::vector<BenchResult>& rounds) {
-  nlohmann::ordered_json json{
-      {"generator_limited", std::ranges::any_of(rounds, &BenchResult::generator_limited)}};
+nlohmann::ordered_json bench_runs_json(const BenchRounds& rounds) {
+  nlohmann::ordered_json json{{"generator_limited", is_generator_limited(rounds)}};
   nlohmann::ordered_json runs;
   for (const BenchResult& run : rounds) {
     runs.push_back({{"ok", run.ok},
@@ -57,14 +35,27 @@ nlohmann::ordered_json bench_runs_json(const std::vector<BenchResult>& rounds) {
   }
   for (const BenchMetric& metric : {kBenchRate, kBenchP50, kBenchP99, kBenchP999, kBenchReads,
                                     kBenchWrites, kBenchCpu, kBenchOwnCpu, kBenchLag}) {
-    json[metric.field] = spread_json(over_rounds(rounds, metric));
+    json[metric.field] = spread_json(spread_of(rounds, metric.of));
     for (std::size_t i = 0; i < runs.size(); ++i) runs[i][metric.field] = metric.of(rounds[i]);
   }
   json["runs"] = std::move(runs);
   return json;
 }
 
-void BenchErrors::add(const std::vector<BenchResult>& runs) {
+nlohmann::ordered_json bench_systems_json(const std::vector<BenchSystem>& systems,
+                                          const std::vector<BenchRounds>& runs) {
+  nlohmann::ordered_json json;
+  for (std::size_t own = 0; own < systems.size(); ++own) {
+    nlohmann::ordered_json& result = json[systems[own].label()] = bench_runs_json(runs[own]);
+    for (std::size_t peer = 0; peer < systems.size(); ++peer) {
+      if (!systems[own].is_compared_with(systems[peer])) continue;
+      result["ratio_to"][systems[peer].label()] = spread_json(rate_ratio(runs[own], runs[peer]));
+    }
+  }
+  return json;
+}
+
+void BenchErrors::add(const BenchRounds& runs) {
   for (const BenchResult& run : runs) {
     for (const auto& [message, count] : run.errors) counts_[message] += count;
   }

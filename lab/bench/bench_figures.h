@@ -2,12 +2,13 @@
 // measurement.
 #pragma once
 
-#include <limits>
 #include <nlohmann/json_fwd.hpp>
 #include <string>
 #include <vector>
 
 #include "lab/bench/bench_plan.h"
+#include "lab/bench/bench_systems.h"
+#include "lab/report/spread.h"
 
 namespace capstan::lab {
 
@@ -17,7 +18,10 @@ inline constexpr char kGeneratorWarning[] =
 inline constexpr char kTmpfsWarning[] =
     "The data was on tmpfs, where fsync does nothing. Set TMPDIR to a directory on a disk.";
 
-inline constexpr double kNotMeasured = std::numeric_limits<double>::quiet_NaN();
+// The nearest-rank quantile of a histogram of microseconds. 1 gives the maximum.
+inline double quantile_ms(const Histogram& micros, double quantile) {
+  return static_cast<double>(micros.quantile(quantile)) / 1000;
+}
 
 struct BenchMetric {
   const char* field;  // in JSON
@@ -29,8 +33,7 @@ struct BenchMetric {
 template <Histogram BenchLatency::* kind, int per_mille>
 double bench_quantile(const BenchResult& run) {
   const Histogram& micros = run.latency.*kind;
-  return micros.count() == 0 ? kNotMeasured
-                             : static_cast<double>(micros.quantile(per_mille / 1000.0)) / 1000;
+  return micros.count() == 0 ? kNotMeasured : quantile_ms(micros, per_mille / 1000.0);
 }
 
 template <double BenchResult::* seconds>
@@ -55,26 +58,26 @@ inline constexpr BenchMetric kBenchOwnCpu{"generator_cpu_us_per_op", "µs", 1,
 inline constexpr BenchMetric kBenchLag{"send_lag_p99_ms", "ms", 2,
                                        bench_quantile<&BenchLatency::send_lag, 990>};
 
-struct RoundSpread {
-  double median = kNotMeasured, min = kNotMeasured, max = kNotMeasured;
-};
+using BenchRounds = std::vector<BenchResult>;  // of one system under one load
 
-// Ignores the values that were not measured.
-RoundSpread spread_of(std::vector<double> values);
-RoundSpread over_rounds(const std::vector<BenchResult>& runs, const BenchMetric& metric);
+std::string median_text(const BenchRounds& rounds, const BenchMetric& metric);
+inline bool is_generator_limited(const BenchRounds& rounds) {
+  return std::ranges::any_of(rounds, &BenchResult::generator_limited);
+}
 // The throughput of `own` divided by that of `peer` in the same round.
-RoundSpread rate_ratio(const std::vector<BenchResult>& own, const std::vector<BenchResult>& peer);
+Spread rate_ratio(const BenchRounds& own, const BenchRounds& peer);
 
-std::string metric_digits(double value, const BenchMetric& metric);
-std::string figure_digits(double value, int decimals);  // "-" if it was not measured
-nlohmann::ordered_json spread_json(const RoundSpread& spread);
+nlohmann::ordered_json spread_json(const Spread& spread);
 // The spread of every metric, and its value in each round.
-nlohmann::ordered_json bench_runs_json(const std::vector<BenchResult>& runs);
+nlohmann::ordered_json bench_runs_json(const BenchRounds& rounds);
+// The same for each system by its label, with the ratios to its peers. `runs` is by system.
+nlohmann::ordered_json bench_systems_json(const std::vector<BenchSystem>& systems,
+                                          const std::vector<BenchRounds>& runs);
 
 // Collects the errors of one system.
 class BenchErrors {
  public:
-  void add(const std::vector<BenchResult>& runs);
+  void add(const BenchRounds& runs);
   // Appends a line that names the most frequent error, if there was any.
   void describe(const std::string& system, std::vector<std::string>& lines) const;
 

@@ -224,8 +224,7 @@ void Bench::on_reply(std::uint32_t id, const BenchReply& reply) {
 // The run ends early if every connection is lost.
 void Bench::continue_growth(std::uint32_t id, Micros now) {
   if (issued_++ < plan_.keys) issue(id, now, now);
-  const std::uint64_t answered = result_.ok + result_.failed + result_.unknown;
-  if (answered * kGrowthParts >= plan_.keys * (growth_parts_ + 1)) {
+  if (result_.total() * kGrowthParts >= plan_.keys * (growth_parts_ + 1)) {
     ++growth_parts_;
     end_part(now);
   }
@@ -256,7 +255,7 @@ void Bench::count(const Slot& slot, const BenchReply& reply, Micros now) {
     result_.latency.refused.record(static_cast<std::uint64_t>(now - slot.sent));
   }
   ++part_.not_ok;
-  ++(reply.outcome == Outcome::kFailed ? result_.failed : result_.unknown);
+  result_.add(reply.outcome);
   note_error(std::string(reply.text));
 }
 

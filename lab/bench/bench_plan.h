@@ -12,6 +12,7 @@
 #include "core/api/consistency.h"
 #include "core/util/metrics.h"
 #include "core/util/time.h"
+#include "lab/run/outcome_counts.h"
 #include "lab/run/workload.h"
 
 namespace capstan::net {
@@ -106,9 +107,8 @@ struct BenchLatency {
 inline constexpr char kNoReplyMessage[] =
     "no reply arrived in the measured time; raise --duration or --warmup";
 
-struct BenchResult {
-  double seconds = 0;  // measured
-  std::uint64_t ok = 0, failed = 0, unknown = 0;
+struct BenchResult : OutcomeCounts {
+  double seconds = 0;            // measured
   std::uint64_t declined = 0;    // part of `ok`: a bounded counter refused a decrement
   std::uint64_t not_found = 0;   // part of `ok`: a read found no key
   std::uint64_t never_sent = 0;  // fixed rate: due in the measured time, but not sent by its end

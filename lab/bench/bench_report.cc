@@ -4,18 +4,14 @@
 #include <nlohmann/json.hpp>
 
 #include "lab/bench/bench_figures.h"
+#include "lab/report/figure_table.h"
 #include "lab/report/formatted.h"
-#include "node/config/terminal.h"
 
 namespace capstan::lab {
 namespace {
 
 std::string metric_with_unit(const BenchPoint& point, const BenchMetric& metric) {
-  return metric_digits(over_rounds(point.runs, metric).median, metric) + ' ' + metric.unit;
-}
-
-bool is_generator_limited(const BenchPoint& point) {
-  return std::ranges::any_of(point.runs, &BenchResult::generator_limited);
+  return median_text(point.runs, metric) + ' ' + metric.unit;
 }
 
 // Over 1% of the offered operations found no free place on a connection.
@@ -27,8 +23,8 @@ bool is_saturated(const BenchPoint& point) {
 
 // At the real peak, requests queue. If latency has barely risen, more open requests would do more.
 bool is_window_limited(const BenchCurve& curve) {
-  return over_rounds(curve.peak.runs, kBenchP50).median <
-         1.25 * over_rounds(curve.common.runs, kBenchP50).median;
+  return spread_of(curve.peak.runs, kBenchP50.of).median <
+         1.25 * spread_of(curve.common.runs, kBenchP50.of).median;
 }
 
 std::string peak_text(const BenchCurve& curve) {
@@ -49,7 +45,7 @@ LineChart bench_chart(const BenchSweep& sweep, const std::string& label,
                   .x = {.label = "Throughput", .unit = kBenchRate.unit},
                   .y = {.label = label, .unit = metric.unit, .logarithmic = true}};
   const auto peak_of = [](const BenchCurve& curve) {
-    return over_rounds(curve.peak.runs, kBenchRate).median;
+    return spread_of(curve.peak.runs, kBenchRate.of).median;
   };
   const auto [slowest, fastest] = std::ranges::minmax_element(sweep.curves, {}, peak_of);
   chart.x.logarithmic = peak_of(*fastest) > 4 * peak_of(*slowest);
@@ -58,9 +54,9 @@ LineChart bench_chart(const BenchSweep& sweep, const std::string& label,
         .name = curve.system.name, .color = bench_color(curve.system), .markers = true};
     for (const BenchPoint* point : curve.points()) {
       if (is_saturated(*point)) continue;  // its latency only reflects the length of the run
-      const RoundSpread y = over_rounds(point->runs, metric);
+      const Spread y = spread_of(point->runs, metric.of);
       series.points.push_back(
-          {over_rounds(point->runs, kBenchRate).median, y.median, y.min, y.max});
+          {spread_of(point->runs, kBenchRate.of).median, y.median, y.min, y.max});
     }
     chart.series.push_back(std::move(series));
   }
@@ -78,88 +74,72 @@ const BenchCurve& own_curve(const BenchSweep& sweep, BenchStore store) {
                             [](const BenchCurve& curve) { return curve.system.store; });
 }
 
-}  // namespace
-
-std::string BenchReport::setup() const {
-  const BenchPlan& plan = settings_.plan;
-  const BenchTopology& topology = settings_.topology;
+std::string sweep_setup(const BenchSettings& settings) {
+  const BenchPlan& plan = settings.plan;
   std::string text = bench_load_name(plan);
   if (plan.workload && !plan.workload->description.empty()) {
     text += " (" + plan.workload->description + ')';
   } else if (plan.operation == BenchOperation::kMixed) {
     text += " (" + std::to_string(plan.get_percent) + "% gets)";
   }
-  text += ", " + bench_data_text(plan) + ", " + std::to_string(topology.nodes) +
-          "-node clusters, durability " + std::string(to_text(topology.durability));
-  if (topology.links.longest() > 0) {
-    text += (topology.links.regions.empty() ? ", RTT " : ", RTT up to ") +
-            flag_duration(topology.links.longest());
-  }
+  text += ", " + bench_data_text(plan) + ", " + topology_text(settings.topology);
   if (plan.protocol == BenchProtocol::kBoth) return text + ", gRPC for registers, otherwise RESP";
   return text + (plan.protocol == BenchProtocol::kGrpc ? ", gRPC" : ", RESP");
 }
 
-std::string BenchReport::summary() const {
-  if (has_errors()) return "Requests failed, so these figures are not comparable.";
-  const BenchCurve &cp = own_curve(sweep_, BenchStore::kCp),
-                   &ap = own_curve(sweep_, BenchStore::kAp);
+std::string sweep_summary(const BenchSweep& sweep) {
+  const BenchCurve &cp = own_curve(sweep, BenchStore::kCp), &ap = own_curve(sweep, BenchStore::kAp);
   return "CP reached " + peak_text(cp) + " and AP " + peak_text(ap) + ". With " +
          std::to_string(cp.common.offered) + " ops/s offered, the median latency was " +
          metric_with_unit(cp.common, kBenchP50) + " in CP and " +
          metric_with_unit(ap.common, kBenchP50) + " in AP.";
 }
 
-std::vector<std::string> BenchReport::conditions() const {
-  const BenchPlan& plan = settings_.plan;
-  const auto durability = static_cast<std::size_t>(settings_.topology.durability);
+// What is equal between the systems, and what is not.
+std::vector<std::string> sweep_conditions(const BenchSettings& settings, const BenchSweep& sweep) {
+  const BenchPlan& plan = settings.plan;
+  const auto durability = static_cast<std::size_t>(settings.topology.durability);
   constexpr const char* kSyncs[] = {"synced before each acknowledgement", "synced periodically",
                                     "never synced"};
   std::vector<std::string> lines{
       "Equal: the requests, the number of copies, a log that is " +
           std::string(kSyncs[durability]) + ", and " + std::to_string(plan.clients) + " x " +
           std::to_string(plan.inflight) + " open requests at most, " +
-          (settings_.leader ? "sent to one node (the leader, if any)" : "spread over the nodes") +
+          (settings.leader ? "sent to one node (the leader, if any)" : "spread over the nodes") +
           ". The nodes and the load generator share this machine.",
       std::string("Not equal: CP acknowledges a write when a majority has it, and its reads are ") +
           (plan.serializable ? "local" : "linearizable") +
           ". AP acknowledges before it replicates, and its reads are local."};
   if (!plan.consistency.empty()) lines.back() = "Not equal: " + bench_levels_text(plan);
-  for (const BenchCurve& curve : sweep_.curves) {
+  for (const BenchCurve& curve : sweep.curves) {
     if (curve.system.is_capstan()) continue;
-    lines.push_back(curve.system.conditions(settings_.topology.durability));
+    lines.push_back(curve.system.conditions(settings.topology.durability));
   }
   lines.push_back("Each measurement lasts " + flag_duration(plan.duration) +
                   ". The peak is a closed loop. The other loads are open loops, whose latency "
                   "counts from the intended send time. CPU time is the sum over all nodes.");
-  if (settings_.repeat > 1)
+  if (settings.repeat > 1)
     lines.back() +=
-        " Figures are medians of " + std::to_string(settings_.repeat) + " alternating rounds.";
+        " Figures are medians of " + std::to_string(settings.repeat) + " alternating rounds.";
   return lines;
 }
 
-std::vector<std::string> BenchReport::errors() const {
-  std::vector<std::string> lines;
-  for (const BenchCurve& curve : sweep_.curves) {
-    BenchErrors errors;
-    for (const BenchPoint* point : curve.points()) errors.add(point->runs);
-    errors.describe(curve.system.name, lines);
-  }
-  return lines;
-}
-
-std::vector<std::string> BenchReport::warnings() const {
-  std::vector<std::string> lines = errors();
+void add_sweep_warnings(const BenchSweep& sweep, BenchContent& content) {
+  std::vector<std::string>& lines = content.warnings;
   bool limited = false, saturated = false, declined = false;
-  for (const BenchCurve& curve : sweep_.curves) {
+  for (const BenchCurve& curve : sweep.curves) {
     if (is_window_limited(curve)) {
       lines.push_back("The number of open requests limited the peak of " + curve.system.name +
                       ". Raise --clients or --inflight.");
     }
+    BenchErrors errors;
     for (const BenchPoint* point : curve.points()) {
-      limited = limited || is_generator_limited(*point);
+      errors.add(point->runs);
+      limited = limited || is_generator_limited(point->runs);
       saturated = saturated || is_saturated(*point);
       declined = declined || std::ranges::any_of(point->runs, &BenchResult::declined);
     }
+    errors.describe(curve.system.name, content.errors);
   }
   if (limited) lines.emplace_back(kGeneratorWarning);
   if (saturated)
@@ -170,31 +150,27 @@ std::vector<std::string> BenchReport::warnings() const {
     lines.emplace_back(
         "Bounded counters refused decrements. These count as completed operations; see "
         "\"declined\" in the JSON report.");
-  if (sweep_.host.data_in_memory) lines.emplace_back(kTmpfsWarning);
-  return lines;
 }
 
-ReportTable BenchReport::table() const {
+ReportTable sweep_table(const BenchSettings& settings, const BenchSweep& sweep) {
   ReportTable out{.columns = {"System", "Load", "ops/s", "p50 ms", "p99 ms", "p99.9 ms",
                               "CPU us/op", "Errors"}};
-  if (settings_.repeat > 1) out.columns.insert(out.columns.end(), {"ops/s range", "p99 range"});
+  if (settings.repeat > 1) out.columns.insert(out.columns.end(), {"ops/s range", "p99 range"});
   out.columns.emplace_back("Note");
-  for (const BenchCurve& curve : sweep_.curves) {
+  for (const BenchCurve& curve : sweep.curves) {
     for (const BenchPoint* point : curve.points()) {
       std::vector<std::string> row{curve.system.name, point->label()};
       for (const BenchMetric& metric : {kBenchRate, kBenchP50, kBenchP99, kBenchP999, kBenchCpu}) {
-        row.push_back(metric_digits(over_rounds(point->runs, metric).median, metric));
+        row.push_back(median_text(point->runs, metric));
       }
       std::uint64_t not_ok = 0;
-      for (const BenchResult& run : point->runs) not_ok += run.failed + run.unknown;
+      for (const BenchResult& run : point->runs) not_ok += run.not_ok();
       row.push_back(std::to_string(not_ok));
-      if (settings_.repeat > 1) {
-        for (const BenchMetric& metric : {kBenchRate, kBenchP99}) {
-          const RoundSpread all = over_rounds(point->runs, metric);
-          row.push_back(metric_digits(all.min, metric) + '-' + metric_digits(all.max, metric));
-        }
+      if (settings.repeat > 1) {
+        for (const BenchMetric& metric : {kBenchRate, kBenchP99})
+          row.push_back(spread_of(point->runs, metric.of).range(metric.decimals));
       }
-      row.push_back(std::string(is_generator_limited(*point) ? "G" : "") +
+      row.push_back(std::string(is_generator_limited(point->runs) ? "G" : "") +
                     (is_saturated(*point) ? "S" : ""));
       out.rows.push_back(std::move(row));
     }
@@ -202,47 +178,14 @@ ReportTable BenchReport::table() const {
   return out;
 }
 
-LineChart BenchReport::latency_chart() const {
-  LineChart chart = bench_chart(sweep_, "Median latency", kBenchP50);
-  chart.caption =
-      "Lower and further right is better. The last point of each curve is its closed-loop peak. "
-      "Loads that a system did not sustain are omitted.";
-  if (settings_.repeat > 1) chart.caption += " Bars span the rounds.";
-  return chart;
-}
-
-std::string BenchReport::text() const {
-  std::string out = plain_paragraph(setup());
-  ReportTable results = table();
-  results.rows.insert(results.rows.begin(), results.columns);
-  out += '\n' + node::aligned(results.rows, {1, 2, 3, 4, 5, 6, 7, 8, 9, 10}) + '\n';
-  out += plain_paragraph(summary());
-  for (const std::string& warning : warnings()) out += plain_paragraph("warning: " + warning);
-  out += '\n';
-  for (const std::string& condition : conditions()) out += plain_paragraph(condition);
-  return out;
-}
-
-std::string BenchReport::json() const {
-  const BenchPlan& plan = settings_.plan;
-  nlohmann::ordered_json out{{"v", 1},
-                             {"kind", "bench_compare"},
-                             {"command", settings_.command},
-                             {"machine", sweep_.host.machine},
-                             {"op", bench_load_name(plan)},
+nlohmann::ordered_json sweep_json(const BenchPlan& plan, const BenchSweep& sweep) {
+  nlohmann::ordered_json out{{"op", bench_load_name(plan)},
                              {"data", bench_data_text(plan)},
-                             {"nodes", settings_.topology.nodes},
-                             {"durability", to_text(settings_.topology.durability)},
-                             {"rtt_us", settings_.topology.links.longest()},
-                             {"leader", settings_.leader},
                              {"consistency", to_text(plan.consistency)},
                              {"clients", plan.clients},
                              {"inflight", plan.inflight},
-                             {"seconds", static_cast<double>(plan.duration) / kSecond},
-                             {"repeat", settings_.repeat},
-                             {"conditions", conditions()},
-                             {"warnings", warnings()}};
-  for (const BenchCurve& curve : sweep_.curves) {
+                             {"seconds", in_seconds(plan.duration)}};
+  for (const BenchCurve& curve : sweep.curves) {
     nlohmann::ordered_json system{{"name", curve.system.name},
                                   {"version", curve.system.version},
                                   {"protocol", to_text(curve.system.protocol)},
@@ -251,52 +194,55 @@ std::string BenchReport::json() const {
     for (const BenchPoint& point : curve.sweep) system["sweep"].push_back(bench_point_json(point));
     out["systems"].push_back(std::move(system));
   }
-  return out.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + '\n';
+  return out;
 }
 
-std::string BenchReport::html() const {
-  const BenchCurve& first = sweep_.curves.front();
-  ReportPage page{.title = "CP and AP: throughput and latency",
-                  .subtitle = setup(),
-                  .verdict = summary(),
-                  .failed = has_errors(),
-                  .warnings = warnings(),
-                  .lead_html = chart_figure(latency_chart()),
-                  .command = settings_.command,
-                  .footer = "Capstan " + first.system.version + ", " + sweep_.host.machine};
-  const auto add_card = [&](const std::string& label, BenchPoint BenchCurve::* point,
-                            const BenchMetric& metric) {
-    Headline card{.label = label};
-    for (const BenchCurve& curve : sweep_.curves) {
-      card.values.push_back(
-          {curve.system.name, metric_with_unit(curve.*point, metric), bench_color(curve.system)});
-    }
-    page.headlines.push_back(std::move(card));
+ReportPage sweep_page(const BenchSweep& sweep, const LineChart& lead) {
+  const BenchCurve& first = sweep.curves.front();
+  FigureTable<BenchCurve> systems;
+  for (const BenchCurve& curve : sweep.curves)
+    systems.add_column(curve.system.name, curve, bench_color(curve.system));
+  const auto card = [&](const std::string& label, BenchPoint BenchCurve::* point,
+                        const BenchMetric& metric) {
+    return systems.headline(label,
+                            [&](const auto& f) { return metric_with_unit(f.*point, metric); });
   };
-  add_card("Peak throughput", &BenchCurve::peak, kBenchRate);
-  for (std::size_t i = 0; i < sweep_.curves.size(); ++i) {
-    page.headlines.back().values[i].value = peak_text(sweep_.curves[i]);
-  }
-  add_card("p50 latency at " + first.common.label(), &BenchCurve::common, kBenchP50);
-  add_card("p99 latency at " + first.common.label(), &BenchCurve::common, kBenchP99);
-  add_card("CPU per operation at peak", &BenchCurve::peak, kBenchCpu);
-
-  std::vector<LineChart> latency{bench_chart(sweep_, "p99 latency", kBenchP99),
-                                 bench_chart(sweep_, "p99.9 latency", kBenchP999)};
+  std::vector<LineChart> latency{bench_chart(sweep, "p99 latency", kBenchP99),
+                                 bench_chart(sweep, "p99.9 latency", kBenchP999)};
   if (const BenchLatency& seen = first.peak.runs.front().latency;
       seen.gets.count() > 0 && seen.puts.count() > 0) {
-    latency.push_back(bench_chart(sweep_, "Median read latency", kBenchReads));
-    latency.push_back(bench_chart(sweep_, "Median write latency", kBenchWrites));
+    latency.push_back(bench_chart(sweep, "Median read latency", kBenchReads));
+    latency.push_back(bench_chart(sweep, "Median write latency", kBenchWrites));
   }
-  std::string method;
-  for (const std::string& condition : conditions()) method += report_paragraph(condition);
-  page.sections = {{"Latency", chart_grid(latency)},
-                   {"CPU", chart_figure(bench_chart(sweep_, "CPU per operation", kBenchCpu))},
-                   {"Results", report_table(table())},
-                   {"Method", method}};
-  return report_page(page);
+  return {
+      .title = "CP and AP: throughput and latency",
+      .verdict = sweep_summary(sweep),
+      .headlines = {systems.headline("Peak throughput", peak_text),
+                    card("p50 latency at " + first.common.label(), &BenchCurve::common, kBenchP50),
+                    card("p99 latency at " + first.common.label(), &BenchCurve::common, kBenchP99),
+                    card("CPU per operation at peak", &BenchCurve::peak, kBenchCpu)},
+      .lead_html = chart_figure(lead),
+      .sections = {{"Latency", chart_grid(latency)},
+                   {"CPU", chart_figure(bench_chart(sweep, "CPU per operation", kBenchCpu))}}};
 }
 
-std::string BenchReport::svg() const { return line_chart_file(latency_chart()); }
+}  // namespace
+
+BenchOutput bench_sweep_report(const BenchSettings& settings, const BenchSweep& sweep) {
+  LineChart lead = bench_chart(sweep, "Median latency", kBenchP50);
+  lead.caption =
+      "Lower and further right is better. The last point of each curve is its closed-loop peak. "
+      "Loads that a system did not sustain are omitted.";
+  if (settings.repeat > 1) lead.caption += " Bars span the rounds.";
+  BenchContent content{.kind = "bench_compare",
+                       .page = sweep_page(sweep, lead),
+                       .tables = {sweep_table(settings, sweep)},
+                       .method = sweep_conditions(settings, sweep)};
+  add_sweep_warnings(sweep, content);
+  BenchOutput output = render_bench_report(settings, sweep.host, sweep_setup(settings),
+                                           std::move(content), sweep_json(settings.plan, sweep));
+  output.svg = line_chart_file(lead);
+  return output;
+}
 
 }  // namespace capstan::lab

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "lab/bench/bench_figures.h"
 #include "lab/report/formatted.h"
 
 namespace capstan::lab {
@@ -65,7 +66,7 @@ Result<BenchSweep> run_bench_sweep(BenchLoop& loop, const BenchSettings& setting
     progress(formatted("[%2d/%d] %-9s %9s: %7.0f ops/s, p99 %.2f ms", ++done,
                        static_cast<int>(total), curve.system.name.c_str(), point.label().c_str(),
                        point.runs.back().per_second(),
-                       static_cast<double>(point.runs.back().latency.all.quantile(0.99)) / 1000));
+                       quantile_ms(point.runs.back().latency.all, 0.99)));
   };
   const Result<BenchHost> host = run_bench_rounds(loop, settings, [&](BenchTurn& turn) {
     return measure_curve(settings, turn, sweep.curves[turn.system], measured);

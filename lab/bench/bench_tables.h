@@ -1,6 +1,6 @@
-// The runs of `capstan bench --compare` whose result is a set of tables: --loads and --grow.
-// Both fail if a cluster does not start, a node ends or the loop is interrupted. Failed requests
-// are part of the result.
+// The report writer of `capstan bench --compare`, and its runs whose result is a set of tables:
+// --loads and --grow. Both fail if a cluster does not start, a node ends or the loop is
+// interrupted. Failed requests are part of the result.
 #pragma once
 
 #include <nlohmann/json_fwd.hpp>
@@ -25,15 +25,23 @@ Result<BenchOutput> compare_loads(BenchLoop& loop, const BenchSettings& settings
 Result<BenchOutput> compare_growth(BenchLoop& loop, const BenchSettings& settings,
                                    const BenchProgress& progress);
 
-struct BenchTables {
+struct BenchContent {
   std::string kind = {};  // in JSON
-  std::string title = {};
+  // The title, and optionally a verdict, headlines and charts. The writer fills in the rest.
+  ReportPage page = {};
   std::vector<ReportTable> tables = {};
   std::vector<std::string> errors = {}, warnings = {}, method = {};
 };
 
-// Adds the setup that both runs share. The JSON report includes the fields of `results`.
+// Writes the text, JSON and HTML. The JSON report includes the fields of `results`.
+BenchOutput render_bench_report(const BenchSettings& settings, const BenchHost& host,
+                                const std::string& setup, BenchContent content,
+                                const nlohmann::ordered_json& results);
+// The same, with the setup and the method that --loads and --grow share.
 BenchOutput render_bench_tables(const BenchSettings& settings, const BenchHost& host,
-                                BenchTables content, const nlohmann::ordered_json& results);
+                                BenchContent content, const nlohmann::ordered_json& results);
+
+// "3-node clusters, durability sync, RTT 80ms"
+std::string topology_text(const BenchTopology& topology);
 
 }  // namespace capstan::lab

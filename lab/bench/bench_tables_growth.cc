@@ -67,12 +67,6 @@ constexpr GrowthFigure kGrowthFigures[] = {
      [](const GrowthRound& round) { return round.longest_put_ms; }},
 };
 
-RoundSpread growth_spread(const std::vector<GrowthRound>& rounds, const GrowthFigure& figure) {
-  std::vector<double> values(rounds.size());
-  std::ranges::transform(rounds, values.begin(), figure.of);
-  return spread_of(std::move(values));
-}
-
 class GrowthComparison {
  public:
   GrowthComparison(const BenchSettings& settings, const BenchProgress& progress)
@@ -90,7 +84,7 @@ class GrowthComparison {
 
   const BenchSettings& settings_;
   const BenchProgress& progress_;
-  std::vector<std::vector<BenchResult>> runs_;  // by system, then by round
+  std::vector<BenchRounds> runs_;  // by system
   std::vector<std::vector<GrowthRound>> rounds_;
 };
 
@@ -120,7 +114,7 @@ Status GrowthComparison::measure(BenchTurn& turn) {
     const double node_mib = highest_of_nodes<&GrowthNode::idle_mib>(round);
     progress_(formatted("[%zu/5] %-18s %7.0f puts/s, longest %.0f ms, %.0f MiB", round.rates.size(),
                         settings_.systems[turn.system].label().c_str(), round.rates.back(),
-                        static_cast<double>(part.latency.max()) / 1000, node_mib));
+                        quantile_ms(part.latency, 1), node_mib));
   };
   BenchRequests requests(turn.plan);
   Result<BenchResult> result = turn.measure(requests);
@@ -128,7 +122,7 @@ Status GrowthComparison::measure(BenchTurn& turn) {
   if (!turn.loop.sleep(settings_.idle)) return fail(ErrorCode::kBusy, "interrupted");
   if (Status ok = turn.servers.check(); !ok) return ok;
   if (Status ok = sample(); !ok) return ok;
-  round.longest_put_ms = static_cast<double>(result->latency.all.max()) / 1000;
+  round.longest_put_ms = quantile_ms(result->latency.all, 1);
   runs_[turn.system].push_back(std::move(*result));
   rounds_[turn.system].push_back(std::move(round));
   return {};
@@ -139,7 +133,7 @@ ReportTable GrowthComparison::table() const {
   ReportTable out{.caption = "Inserts of random new keys", .columns = {"Measure"}};
   for (const BenchSystem& system : systems) out.columns.push_back(system.label());
   const auto add_row = [&](const std::string& label, int decimals,
-                           const std::function<RoundSpread(std::size_t)>& of) {
+                           const std::function<Spread(std::size_t)>& of) {
     std::vector<std::string>& row = out.rows.emplace_back(1, label);
     for (std::size_t system = 0; system < systems.size(); ++system) {
       row.push_back(figure_digits(of(system).median, decimals));
@@ -147,17 +141,17 @@ ReportTable GrowthComparison::table() const {
   };
   for (const GrowthFigure& figure : kGrowthFigures) {
     add_row(figure.label, figure.decimals,
-            [&](std::size_t system) { return growth_spread(rounds_[system], figure); });
+            [&](std::size_t system) { return spread_of(rounds_[system], figure.of); });
   }
   add_row("CPU us per put", 1,
-          [&](std::size_t system) { return over_rounds(runs_[system], kBenchCpu); });
+          [&](std::size_t system) { return spread_of(runs_[system], kBenchCpu.of); });
   add_row("Puts/s, all keys", 0,
-          [&](std::size_t system) { return over_rounds(runs_[system], kBenchRate); });
+          [&](std::size_t system) { return spread_of(runs_[system], kBenchRate.of); });
   for (std::size_t peer = 0; peer < systems.size(); ++peer) {
     if (!systems[peer].peer) continue;
     add_row("Relative to " + systems[peer].label(), 2, [&](std::size_t own) {
       return systems[own].is_compared_with(systems[peer]) ? rate_ratio(runs_[own], runs_[peer])
-                                                          : RoundSpread{};
+                                                          : Spread{};
     });
   }
   return out;
@@ -167,11 +161,12 @@ nlohmann::ordered_json GrowthComparison::json() const {
   const std::vector<BenchSystem>& systems = settings_.systems;
   nlohmann::ordered_json out{{"clients", settings_.plan.clients},
                              {"inflight", settings_.plan.inflight},
-                             {"idle_seconds", in_seconds(settings_.idle)}};
+                             {"idle_seconds", in_seconds(settings_.idle)},
+                             {"results", bench_systems_json(systems, runs_)}};
   for (std::size_t own = 0; own < systems.size(); ++own) {
-    nlohmann::ordered_json result = bench_runs_json(runs_[own]);
+    nlohmann::ordered_json& result = out["results"][systems[own].label()];
     for (const GrowthFigure& figure : kGrowthFigures) {
-      result[figure.field] = spread_json(growth_spread(rounds_[own], figure));
+      result[figure.field] = spread_json(spread_of(rounds_[own], figure.of));
     }
     for (std::size_t round = 0; round < rounds_[own].size(); ++round) {
       nlohmann::ordered_json& run = result["runs"][round];
@@ -183,24 +178,20 @@ nlohmann::ordered_json GrowthComparison::json() const {
                                 {"idle_mib", node.idle_mib}});
       }
     }
-    for (std::size_t peer = 0; peer < systems.size(); ++peer) {
-      if (!systems[own].is_compared_with(systems[peer])) continue;
-      result["ratio_to"][systems[peer].label()] = spread_json(rate_ratio(runs_[own], runs_[peer]));
-    }
-    out["results"][systems[own].label()] = std::move(result);
   }
   return out;
 }
 
 BenchOutput GrowthComparison::report(const BenchHost& host) const {
-  BenchTables content{
-      .kind = "bench_growth", .title = "Throughput as the data grows", .tables = {table()}};
+  BenchContent content{.kind = "bench_growth",
+                       .page = {.title = "Throughput as the data grows"},
+                       .tables = {table()}};
   for (std::size_t system = 0; system < runs_.size(); ++system) {
     const std::string name = settings_.systems[system].label();
     BenchErrors errors;
     errors.add(runs_[system]);
     errors.describe(name, content.errors);
-    if (std::ranges::any_of(runs_[system], &BenchResult::generator_limited)) {
+    if (is_generator_limited(runs_[system])) {
       content.warnings.push_back("The load generator could not keep up with " + name + '.');
     }
   }

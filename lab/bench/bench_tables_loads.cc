@@ -16,23 +16,20 @@ class LoadComparison {
   LoadComparison(const BenchSettings& settings, const BenchProgress& progress)
       : settings_(settings),
         progress_(progress),
-        runs_(settings.loads.size() * settings.systems.size()) {}
+        runs_(settings.loads.size(), std::vector<BenchRounds>(settings.systems.size())) {}
 
   Status measure(BenchTurn& turn);
   BenchOutput report(const BenchHost& host) const;
 
  private:
-  const std::vector<BenchResult>& runs(std::size_t load, std::size_t system) const {
-    return runs_[load * settings_.systems.size() + system];
-  }
   ReportTable rates() const;
   ReportTable ratios() const;
   nlohmann::ordered_json json() const;
-  void add_warnings(BenchTables& content) const;
+  void add_warnings(BenchContent& content) const;
 
   const BenchSettings& settings_;
   const BenchProgress& progress_;
-  std::vector<std::vector<BenchResult>> runs_;
+  std::vector<std::vector<BenchRounds>> runs_;  // by load, then by system
   std::size_t done_ = 0;
 };
 
@@ -51,10 +48,10 @@ Status LoadComparison::measure(BenchTurn& turn) {
     Result<BenchResult> result = turn.measure(requests);
     if (!result) return std::unexpected(result.error());
     progress_(formatted("[%2zu/%zu] %-18s %-10s: %7.0f ops/s", ++done_,
-                        runs_.size() * settings_.repeat,
+                        runs_.size() * settings_.systems.size() * settings_.repeat,
                         settings_.systems[turn.system].label().c_str(), load.label().c_str(),
                         result->per_second()));
-    runs_[index * settings_.systems.size() + turn.system].push_back(std::move(*result));
+    runs_[index][turn.system].push_back(std::move(*result));
   }
   return {};
 }
@@ -68,18 +65,15 @@ ReportTable LoadComparison::rates() const {
   table.columns.emplace_back("Note");
   for (std::size_t load = 0; load < settings_.loads.size(); ++load) {
     for (std::size_t system = 0; system < settings_.systems.size(); ++system) {
-      const std::vector<BenchResult>& rounds = runs(load, system);
+      const BenchRounds& rounds = runs_[load][system];
       std::vector<std::string> row{settings_.loads[load].label(),
                                    settings_.systems[system].label()};
       for (const BenchMetric& metric :
            {kBenchRate, kBenchP50, kBenchP99, kBenchCpu, kBenchOwnCpu}) {
-        row.push_back(metric_digits(over_rounds(rounds, metric).median, metric));
+        row.push_back(median_text(rounds, metric));
       }
-      if (settings_.repeat > 1) {
-        const RoundSpread rate = over_rounds(rounds, kBenchRate);
-        row.push_back(figure_digits(rate.min, 0) + '-' + figure_digits(rate.max, 0));
-      }
-      row.emplace_back(std::ranges::any_of(rounds, &BenchResult::generator_limited) ? "G" : "");
+      if (settings_.repeat > 1) row.push_back(spread_of(rounds, kBenchRate.of).range(0));
+      row.emplace_back(is_generator_limited(rounds) ? "G" : "");
       table.rows.push_back(std::move(row));
     }
   }
@@ -96,7 +90,7 @@ ReportTable LoadComparison::ratios() const {
       table.columns.push_back(systems[own].label() + " / " + systems[peer].label());
       for (std::size_t load = 0; load < table.rows.size(); ++load) {
         table.rows[load].push_back(
-            figure_digits(rate_ratio(runs(load, own), runs(load, peer)).median, 2));
+            figure_digits(rate_ratio(runs_[load][own], runs_[load][peer]).median, 2));
       }
     }
   }
@@ -104,35 +98,26 @@ ReportTable LoadComparison::ratios() const {
 }
 
 nlohmann::ordered_json LoadComparison::json() const {
-  const std::vector<BenchSystem>& systems = settings_.systems;
   nlohmann::ordered_json out{{"seconds", in_seconds(settings_.plan.duration)}};
   for (std::size_t index = 0; index < settings_.loads.size(); ++index) {
     const BenchLoad& load = settings_.loads[index];
-    nlohmann::ordered_json row{
-        {"op", to_text(load.operation)}, {"clients", load.clients}, {"inflight", load.inflight}};
-    for (std::size_t own = 0; own < systems.size(); ++own) {
-      nlohmann::ordered_json& result = row["results"][systems[own].label()];
-      result = bench_runs_json(runs(index, own));
-      for (std::size_t peer = 0; peer < systems.size(); ++peer) {
-        if (!systems[own].is_compared_with(systems[peer])) continue;
-        result["ratio_to"][systems[peer].label()] =
-            spread_json(rate_ratio(runs(index, own), runs(index, peer)));
-      }
-    }
-    out["loads"].push_back(std::move(row));
+    out["loads"].push_back({{"op", to_text(load.operation)},
+                            {"clients", load.clients},
+                            {"inflight", load.inflight},
+                            {"results", bench_systems_json(settings_.systems, runs_[index])}});
   }
   return out;
 }
 
-void LoadComparison::add_warnings(BenchTables& content) const {
+void LoadComparison::add_warnings(BenchContent& content) const {
   bool limited = false;
   for (std::size_t system = 0; system < settings_.systems.size(); ++system) {
     const std::string name = settings_.systems[system].label();
     BenchErrors errors;
     std::uint64_t not_found = 0;
     for (std::size_t load = 0; load < settings_.loads.size(); ++load) {
-      errors.add(runs(load, system));
-      for (const BenchResult& run : runs(load, system)) {
+      errors.add(runs_[load][system]);
+      for (const BenchResult& run : runs_[load][system]) {
         not_found += run.not_found;
         limited = limited || run.generator_limited();
       }
@@ -148,7 +133,8 @@ void LoadComparison::add_warnings(BenchTables& content) const {
 
 BenchOutput LoadComparison::report(const BenchHost& host) const {
   const BenchPlan& plan = settings_.plan;
-  BenchTables content{.kind = "bench_loads", .title = "Throughput by load", .tables = {rates()}};
+  BenchContent content{
+      .kind = "bench_loads", .page = {.title = "Throughput by load"}, .tables = {rates()}};
   if (ReportTable table = ratios(); table.columns.size() > 1)
     content.tables.push_back(std::move(table));
   add_warnings(content);

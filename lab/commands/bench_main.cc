@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "cli/subcommand.h"
+#include "lab/bench/bench_figures.h"
 #include "lab/bench/bench_gateway.h"
 #include "lab/bench/bench_load.h"
 #include "lab/bench/bench_report.h"
@@ -76,22 +77,19 @@ void print_part(const BenchPart& part, bool json) {
                                      {"latency", latency_json(part.latency)}};
     std::printf("%s\n", out.dump().c_str());
   } else {
-    const auto ms = [&](double of) {
-      return static_cast<double>(part.latency.quantile(of)) / 1000;
-    };
     std::printf("%6.1f s %9.0f/s ok %9llu errors   p50 %.2f   p99 %.2f   max %.2f ms\n", part.from,
-                per_second, static_cast<unsigned long long>(part.not_ok), ms(0.5), ms(0.99),
-                static_cast<double>(part.latency.max()) / 1000);
+                per_second, static_cast<unsigned long long>(part.not_ok),
+                quantile_ms(part.latency, 0.5), quantile_ms(part.latency, 0.99),
+                quantile_ms(part.latency, 1));
   }
   std::fflush(stdout);
 }
 
 std::string line(const char* name, const Histogram& h) {
   if (h.count() == 0) return "";
-  const auto ms = [](std::uint64_t micros) { return static_cast<double>(micros) / 1000.0; };
   return formatted("%-5s latency ms   p50 %.2f   p90 %.2f   p99 %.2f   p99.9 %.2f   max %.2f\n",
-                   name, ms(h.quantile(0.5)), ms(h.quantile(0.9)), ms(h.quantile(0.99)),
-                   ms(h.quantile(0.999)), ms(h.max()));
+                   name, quantile_ms(h, 0.5), quantile_ms(h, 0.9), quantile_ms(h, 0.99),
+                   quantile_ms(h, 0.999), quantile_ms(h, 1));
 }
 
 std::string plain_text(const BenchPlan& plan, const BenchResult& result) {
@@ -169,9 +167,7 @@ Result<BenchOutput> compare_local_clusters(BenchLoop& loop, BenchSettings& setti
   if (!settings.loads.empty()) return compare_loads(loop, settings, progress);
   const Result<BenchSweep> sweep = run_bench_sweep(loop, settings, progress);
   if (!sweep) return std::unexpected(sweep.error());
-  const BenchReport report(settings, *sweep);
-  return BenchOutput{report.text(), report.json(), report.html(), report.svg(),
-                     report.has_errors()};
+  return bench_sweep_report(settings, *sweep);
 }
 
 int bench_local_clusters(const node::Invocation& call, BenchLoop& loop, BenchSettings& settings) {

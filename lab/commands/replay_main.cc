@@ -10,7 +10,7 @@
 #include "cli/subcommand.h"
 #include "core/util/trace.h"
 #include "lab/commands/what_if.h"
-#include "lab/report/scorecard.h"
+#include "lab/report/formatted.h"
 #include "lab/run/child_process.h"
 #include "lab/run/user_input.h"
 #include "node/config/output.h"

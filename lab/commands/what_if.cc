@@ -9,6 +9,7 @@
 #include "lab/check/additions.h"
 #include "lab/commands/comparison.h"
 #include "lab/report/figures.h"
+#include "lab/run/outcome_counts.h"
 #include "lab/run/recorded_clients.h"
 #include "lab/run/replayed_commands.h"
 #include "lab/run/replica_reader.h"
@@ -25,16 +26,12 @@ constexpr Micros kReplayMargin = 3 * kSecond;
 constexpr Micros kLastMessageGrace = kMillisecond;
 
 Incident::Counts counts_of(const History& history, Incident::Counts counts = {}) {
-  for (const Operation& op : history) {
-    if (op.kind == OpKind::kGet) {
-      ++counts.reads;
-      counts.read += op.acknowledged() ? 1 : 0;
-    } else {
-      ++(op.acknowledged()                ? counts.accepted
-         : op.outcome == Outcome::kFailed ? counts.refused
-                                          : counts.unknown);
-    }
-  }
+  const auto [writes, reads] = count_outcomes(history);
+  counts.reads += reads.total();
+  counts.read += reads.ok;
+  counts.accepted += writes.ok;
+  counts.refused += writes.failed;
+  counts.unknown += writes.unknown;
   return counts;
 }
 

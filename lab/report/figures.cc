@@ -145,12 +145,8 @@ std::vector<TimelineStep> timeline_steps(const WorkloadRun& run, const std::vect
     const auto index = static_cast<std::size_t>(op.end / kTimelineStep);
     if (index >= steps.size()) continue;
     TimelineStep& step = steps[index];
-    if (op.is_write()) {
-      ++(op.acknowledged() ? step.writes_accepted : step.writes_failed);
-    } else {
-      ++(op.acknowledged() ? step.reads_answered : step.reads_failed);
-      step.reads_stale += stale[i] ? 1 : 0;
-    }
+    if (op.acknowledged()) ++(op.is_write() ? step.writes_accepted : step.reads_answered);
+    if (!op.is_write() && stale[i]) ++step.reads_stale;
   }
   return steps;
 }
@@ -258,7 +254,9 @@ ModeFigures client_figures(const WorkloadRun& run, const PlanOptions& plan,
   Side all(plan.nodes);
   std::iota(all.begin(), all.end(), 0U);
 
-  ModeFigures figures{.mode = run.mode(), .timeline = timeline_steps(run, stale)};
+  ModeFigures figures{.mode = run.mode(),
+                      .durability = run.replicas.durability,
+                      .timeline = timeline_steps(run, stale)};
   const OperationScope healthy{
       .includes = [&](const Operation& op) { return windows.empty() || op.end < windows[0].from; },
       .is_late = [](const Operation&) { return false; }};

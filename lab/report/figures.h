@@ -59,12 +59,12 @@ struct FaultFigures {
 inline constexpr Micros kTimelineStep = 100 * kMillisecond;
 struct TimelineStep {
   Micros at = 0;
-  std::uint64_t writes_accepted = 0, writes_failed = 0;  // failed: refused or unknown
-  std::uint64_t reads_answered = 0, reads_failed = 0, reads_stale = 0;
+  std::uint64_t writes_accepted = 0, reads_answered = 0, reads_stale = 0;
 };
 
 struct ModeFigures {
   Mode mode = Mode::kCp;
+  std::string durability = {};
   PhaseFigures healthy = {}, faulted = {};
   std::vector<FaultFigures> faults = {};    // empty for a run without a fault
   std::vector<TimelineStep> timeline = {};  // the whole steps before the end of the load

@@ -12,7 +12,7 @@ std::string headline_share(std::uint64_t part, std::uint64_t whole) {
   if (whole == 0) return "-";
   if (part == 0) return "0%";
   if (part == whole) return "100%";
-  const double percent = 100 * static_cast<double>(part) / static_cast<double>(whole);
+  const double percent = percent_of(part, whole);
   if (percent < 0.1) return "<0.1%";
   if (percent > 99.9) return ">99.9%";
   return formatted("%.1f%%", percent);
@@ -47,12 +47,6 @@ std::vector<HeadlineText> headline_texts(const ModeFigures& mode, std::size_t fa
 }
 
 }  // namespace
-
-std::string report_latency_text(Micros latency) {
-  if (latency < 0) return "-";
-  const double ms = static_cast<double>(latency) / kMillisecond;
-  return formatted("%.*f ms", ms < 1 ? 2 : ms < 100 ? 1 : 0, ms);
-}
 
 std::vector<Headline> compare_headlines(const RunRecord& record, const Figures& figures) {
   const std::size_t faults = figures.cp.faults.size();

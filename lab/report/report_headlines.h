@@ -1,7 +1,6 @@
 // The five figures on the first screen of a comparison's report.
 #pragma once
 
-#include <string>
 #include <vector>
 
 #include "lab/report/figures.h"
@@ -9,9 +8,6 @@
 #include "lab/run/run_record.h"
 
 namespace capstan::lab {
-
-// Milliseconds with about three digits: "0.25 ms", "12.5 ms", "162 ms". "-" if negative.
-std::string report_latency_text(Micros latency);
 
 // A run with faults leads with availability, and a run without them leads with latency.
 std::vector<Headline> compare_headlines(const RunRecord& record, const Figures& figures);

@@ -50,14 +50,12 @@ std::string plan_sentence(const RunRecord& record) {
 
 // Two tables side by side, split at the first heading past the middle.
 std::string table_html(const RunRecord& record, const Figures& figures) {
-  const std::vector<ScoreRow> rows = score_rows(record, figures);
+  const auto rows = score_table(record, figures).rows;
   const ReportTable empty{.columns = {"Figure", "CP", record.other()}};
   std::vector<ReportTable> tables{empty};
-  for (const ScoreRow& row : rows) {
-    const bool heading = row.cp.empty() && row.ap.empty() && !row.label.starts_with(' ');
-    if (heading && 2 * tables.back().rows.size() >= rows.size()) tables.push_back(empty);
-    tables.back().rows.push_back(heading ? std::vector{row.label}
-                                         : std::vector{row.label, row.cp, row.ap});
+  for (const auto& row : rows) {
+    if (row.size() == 1 && 2 * tables.back().rows.size() >= rows.size()) tables.push_back(empty);
+    tables.back().rows.push_back(row);
   }
   std::string out = report_note(score_title(record)) + "<div class=\"pair\">";
   for (const ReportTable& table : tables) out += report_table(table);

@@ -159,7 +159,7 @@ Json mode_json(const WorkloadRun& run, const ModeFigures& f, const PlanOptions& 
 }
 
 Json completions_json(const CompletionCounts& counts) {
-  Json json{{"attempted", counts.attempted}};
+  Json json{{"attempted", counts.total()}};
   for (std::size_t i = 0; i < counts.by_completion.size(); ++i)
     json[std::string(kCompletions[i])] = counts.by_completion[i];
   json["acknowledged_ok_local"] = counts.ok_local;
@@ -169,7 +169,7 @@ Json completions_json(const CompletionCounts& counts) {
 Json deployment_json(const WorkloadFigures& f) {
   Json json{{"verdict", to_text(f.verdict)},
             {"invariants", Json::array()},
-            {"refusals", f.writes.refusals() + f.reads.refusals()},
+            {"refusals", f.writes.failed + f.reads.failed},
             {"lost_updates", f.lost.operations},
             {"level", to_text(f.deployment.level)},
             {"guarantee",

@@ -121,14 +121,14 @@ std::string chart_grid(const std::vector<LineChart>& charts) {
   return out + "</div>\n";
 }
 
-std::string plain_table(const ReportTable& table) {
+std::string plain_table(const ReportTable& table, std::size_t padding) {
   std::vector<node::TableRow> rows{table.columns};
   rows.insert(rows.end(), table.rows.begin(), table.rows.end());
   std::set<std::size_t> right;
   for (std::size_t i = table.text_columns; i < table.columns.size(); ++i) {
     right.insert(i);
     for (node::TableRow& row : rows) {
-      if (i < row.size()) row[i].insert(0, "  ");
+      if (i < row.size()) row[i].insert(0, padding, ' ');
     }
   }
   return (table.caption.empty() ? "" : table.caption + '\n') + node::aligned(rows, right);

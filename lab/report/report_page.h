@@ -60,7 +60,8 @@ std::string chart_figure(const LineChart& chart);              // full width, wi
 std::string chart_grid(const std::vector<LineChart>& charts);  // two per row
 
 // The same building blocks for the terminal.
-std::string plain_table(const ReportTable& table);
+// `padding` widens the gap before each column of numbers.
+std::string plain_table(const ReportTable& table, std::size_t padding = 2);
 std::string plain_paragraph(const std::string& text, std::size_t width = 80);
 
 }  // namespace capstan::lab

@@ -10,7 +10,6 @@
 #include "lab/report/markup.h"
 #include "lab/report/report_overlays.h"
 #include "lab/report/report_page.h"
-#include "lab/report/scorecard.h"
 #include "node/config/terminal.h"
 
 namespace capstan::lab {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "lab/report/scorecard.h"
+#include "lab/report/formatted.h"
 #include "lab/run/latency.h"
 
 namespace capstan::lab {
@@ -17,7 +17,7 @@ Micros median_outside_faults(const WorkloadRun& run) {
   std::vector<Micros> waits;
   for (const Operation& op : run.history) {
     const auto during = [&](const FaultWindow& fault) { return fault.contains(op.start); };
-    if (op.end != Operation::kNever && std::ranges::none_of(run.faults, during)) {
+    if (op.start >= 0 && op.end != Operation::kNever && std::ranges::none_of(run.faults, during)) {
       waits.push_back(op.end - op.start);
     }
   }
@@ -32,25 +32,33 @@ bool fault_hit_leader(const WorkloadRun& run, const PlanOptions& plan) {
 
 }  // namespace
 
-std::vector<std::string> run_warnings(const RunRecord& record) {
-  const PlanOptions& plan = record.plan;
+std::vector<std::string> overload_warnings(const PlanOptions& plan,
+                                           const std::vector<const WorkloadRun*>& runs) {
   std::vector<std::string> warnings;
   if (plan.net == Network::kVirtual) return warnings;
   const std::string advice = " Lower --rate or use --net=virtual.";
-  const Micros delay =
-      std::max(Latency(record.cp.send_delays).p99(), Latency(record.ap.send_delays).p99());
+  Micros delay = 0;
+  for (const WorkloadRun* run : runs) delay = std::max(delay, Latency(run->send_delays).p99());
   if (delay > kSendDelayMax) {
     warnings.push_back(
         "The load generator could not keep up: it sent 1 % of the requests at least " +
         duration_text(delay) + " late, so the timings are unreliable." + advice);
   }
-  for (const WorkloadRun* run : {&record.cp, &record.ap}) {
+  if (plan.net == Network::kDeployed) return warnings;  // its round-trip times are unknown
+  for (const WorkloadRun* run : runs) {
     const Micros median = median_outside_faults(*run);
     if (median <= kUnloadedMedianMax + kRoundTripsMax * plan.links.longest()) continue;
-    warnings.push_back("The " + record.name_of(*run) +
+    const char* name = run->mode() == Mode::kAp ? "AP" : run == runs.front() ? "CP" : "etcd";
+    warnings.push_back(std::string("The ") + name +
                        " cluster could not keep up: without a fault, its median request took " +
                        duration_text(median) + '.' + advice);
   }
+  return warnings;
+}
+
+std::vector<std::string> run_warnings(const RunRecord& record) {
+  const PlanOptions& plan = record.plan;
+  std::vector<std::string> warnings = overload_warnings(plan, {&record.cp, &record.ap});
   if (plan.against_etcd && fault_hit_leader(record.cp, plan) != fault_hit_leader(record.ap, plan)) {
     warnings.emplace_back(
         "The fault hit the leader in only one cluster, so the outages are not comparable. Repeat "

@@ -11,5 +11,8 @@ namespace capstan::lab {
 // One message per condition: a late load generator, an overloaded cluster, or a fault that hit the
 // leader in only one of two Raft clusters.
 std::vector<std::string> run_warnings(const RunRecord& record);
+// Only those about an overloaded load generator or cluster. `runs` ran at the same time.
+std::vector<std::string> overload_warnings(const PlanOptions& plan,
+                                           const std::vector<const WorkloadRun*>& runs);
 
 }  // namespace capstan::lab

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "lab/report/figure_table.h"
 #include "lab/report/formatted.h"
-#include "lab/report/report_page.h"
 #include "lab/run/client_transport.h"
 
 namespace capstan::lab {
@@ -19,13 +19,12 @@ std::string right(std::string text, std::size_t width) {
 
 // A label, and one right-aligned cell for each mode. The cells move to the next line if the label
 // leaves no room for them.
-std::string text_row(const ScoreRow& row, std::size_t ap_width) {
-  if (row.cp.empty() && row.ap.empty()) return row.label + '\n';
-  const std::string cells = row.cp + right(row.ap, ap_width);
-  if (row.label.size() + cells.size() >= kWidth) {
-    return row.label + '\n' + right(cells, kWidth) + '\n';
-  }
-  return row.label + right(cells, kWidth - row.label.size()) + '\n';
+std::string text_row(const std::vector<std::string>& row, std::size_t ap_width) {
+  const std::string& label = row.front();
+  if (row.size() == 1) return label + '\n';
+  const std::string cells = row[1] + right(row[2], ap_width);
+  if (label.size() + cells.size() >= kWidth) return label + '\n' + right(cells, kWidth) + '\n';
+  return label + right(cells, kWidth - label.size()) + '\n';
 }
 
 std::string slash(std::uint64_t a, std::uint64_t b) {
@@ -44,8 +43,7 @@ std::string two_durations(Micros a, Micros b) {
 
 std::string stale_text(const StaleReads& stale) {
   if (stale.stale == 0) return "0";
-  const double percent =
-      100.0 * static_cast<double>(stale.stale) / static_cast<double>(stale.reads);
+  const double percent = percent_of(stale.stale, stale.reads);
   return number(stale.stale) + " (" + formatted(percent < 1 ? "%.1f" : "%.0f", percent) + " %)";
 }
 
@@ -78,22 +76,23 @@ std::string accounted_text(const Accounts& a) {
   return a.verdict == Verdict::kYes ? sums : std::string(to_text(a.verdict)) + ' ' + sums;
 }
 
-using Rows = std::vector<ScoreRow>;
+using ScoreTable = FigureTable<ModeFigures>;
 
 std::string percentiles_text(const Latency& latency) {
   return latency.count() == 0 ? "-" : two_durations(latency.p50(), latency.p99());
 }
 
-void add_latency_rows(const PhaseFigures& cp, const PhaseFigures& ap, bool by_node, Rows& rows) {
+// The latency of all nodes, and that of the first `nodes` ones.
+void add_latency_rows(PhaseFigures ModeFigures::* phase, std::uint32_t nodes, ScoreTable& table) {
   const auto add = [&](const char* label, Latency ReadWriteLatency::* kind) {
-    rows.push_back({label, percentiles_text(cp.latency.*kind), percentiles_text(ap.latency.*kind)});
-    for (std::uint32_t node = 0; by_node && node < cp.nodes.size(); ++node) {
-      rows.push_back({"    at " + node_name(node), percentiles_text(cp.nodes[node].*kind),
-                      percentiles_text(ap.nodes[node].*kind)});
+    table.row(label, [&](const auto& f) { return percentiles_text((f.*phase).latency.*kind); });
+    for (std::uint32_t node = 0; node < nodes; ++node) {
+      table.row("  at " + node_name(node),
+                [&](const auto& f) { return percentiles_text((f.*phase).nodes[node].*kind); });
     }
   };
-  add("  write latency p50 / p99", &ReadWriteLatency::writes);
-  add("  read latency p50 / p99", &ReadWriteLatency::reads);
+  add("write latency p50 / p99", &ReadWriteLatency::writes);
+  add("read latency p50 / p99", &ReadWriteLatency::reads);
 }
 
 std::string stale_share_text(const Visibility& visibility, Micros from, Micros to) {
@@ -104,72 +103,69 @@ std::string stale_share_text(const Visibility& visibility, Micros from, Micros t
     sum.stale += bucket.stale;
   }
   if (sum.reads == 0) return "-";
-  const double percent = 100.0 * static_cast<double>(sum.stale) / static_cast<double>(sum.reads);
-  return formatted("%.1f", percent) + " % of " + number(sum.reads);
+  return formatted("%.1f", percent_of(sum.stale, sum.reads)) + " % of " + number(sum.reads);
 }
 
 // The t-visibility curve in three ranges. Their bounds are bucket bounds around the last stale
 // read.
-void add_visibility_rows(const Visibility& cp, const Visibility& ap, Rows& rows) {
+void add_visibility_rows(const Visibility& cp, const Visibility& ap, ScoreTable& table) {
   const Visibility& slower = cp.stale_until > ap.stale_until ? cp : ap;
   const auto last = std::ranges::find_if(slower.buckets, [&](const VisibilityBucket& bucket) {
     return bucket.from <= slower.stale_until && slower.stale_until < bucket.to;
   });
   if (last == slower.buckets.end()) return;
   const auto add = [&](const std::string& range, Micros from, Micros to) {
-    rows.push_back({"    " + range + " after a remote write", stale_share_text(cp, from, to),
-                    stale_share_text(ap, from, to)});
+    table.row("  " + range + " after a remote write",
+              [&](const auto& f) { return stale_share_text(f.healthy.visibility, from, to); });
   };
   if (last->from > 0) add("under " + duration_text(last->from), 0, last->from);
   add(duration_text(last->from) + " to " + duration_text(last->to), last->from, last->to);
   add("over " + duration_text(last->to), last->to, Operation::kNever);
 }
 
-void add_healthy_rows(const RunRecord& record, const Figures& figures, Rows& rows) {
-  const PhaseFigures &cp = figures.cp.healthy, &ap = figures.ap.healthy;
-  const bool whole_run = figures.cp.faults.empty();
-  const bool detailed = whole_run || record.plan.links.longest() > 0;
-  rows.push_back({"healthy cluster"});
-  if (whole_run) {
-    rows.push_back({"  writes accepted", part_of(cp.total.accepted, cp.total.writes),
-                    part_of(ap.total.accepted, ap.total.writes)});
-    rows.push_back({"  reads answered", part_of(cp.total.reads_answered, cp.total.reads),
-                    part_of(ap.total.reads_answered, ap.total.reads)});
-  }
-  add_latency_rows(cp, ap, detailed, rows);
-  rows.push_back({"  stale reads", stale_text(cp.stale), stale_text(ap.stale)});
-  if (detailed) add_visibility_rows(cp.visibility, ap.visibility, rows);
-  rows.push_back({"  durability of an acknowledged write", record.cp.replicas.durability,
-                  record.ap.replicas.durability});
+std::string accepted_text(const SideFigures& side) { return part_of(side.accepted, side.writes); }
+std::string answered_text(const SideFigures& side) {
+  return part_of(side.reads_answered, side.reads);
 }
 
-// What a side was answered. One with a majority is asked how long nothing went through, one without
-// how it was told so.
-void side_rows(const SideFigures& cp, const SideFigures& ap, std::size_t name_width, Rows& rows) {
+void add_healthy_rows(const PlanOptions& plan, const Figures& figures, ScoreTable& table) {
+  const bool whole_run = figures.cp.faults.empty();
+  const bool detailed = whole_run || plan.links.longest() > 0;
+  table.heading("healthy cluster");
+  if (whole_run) {
+    table.row("writes accepted", [](const auto& f) { return accepted_text(f.healthy.total); });
+    table.row("reads answered", [](const auto& f) { return answered_text(f.healthy.total); });
+  }
+  add_latency_rows(&ModeFigures::healthy, detailed ? plan.nodes : 0, table);
+  table.row("stale reads", [](const auto& f) { return stale_text(f.healthy.stale); });
+  if (detailed)
+    add_visibility_rows(figures.cp.healthy.visibility, figures.ap.healthy.visibility, table);
+  table.row("durability of an acknowledged write", &ModeFigures::durability);
+}
+
+// The replies to one side. A majority side shows its longest outage, and any other side shows how
+// fast it refused.
+void side_rows(const Figures& figures,
+               const std::function<const SideFigures&(const ModeFigures&)>& side,
+               std::size_t name_width, ScoreTable& table) {
+  const SideFigures &cp = side(figures.cp), &ap = side(figures.ap);
   std::string name = names_of(cp.nodes);
   name.resize(name_width, ' ');
-  const std::string indent(name_width + 2, ' ');
+  const std::string indent(name_width, ' ');
   const auto add_if_any = [&](const char* label, std::uint64_t SideFigures::* count) {
-    if (cp.*count + ap.*count == 0) return;
-    rows.push_back({indent + label, number(cp.*count), number(ap.*count)});
+    table.count_if_any(indent + label, [&](const auto& f) { return side(f).*count; });
   };
-  rows.push_back({"  " + name + "writes accepted", part_of(cp.accepted, cp.writes),
-                  part_of(ap.accepted, ap.writes)});
+  table.row(name + "writes accepted", [&](const auto& f) { return accepted_text(side(f)); });
   add_if_any("  delayed until the heal", &SideFigures::writes_late);
   if (!cp.majority || cp.refused + cp.unknown + ap.refused + ap.unknown > 0) {
-    rows.push_back({indent + "  refused / unknown", slash(cp.refused, cp.unknown),
-                    slash(ap.refused, ap.unknown)});
+    table.row(indent + "  refused / unknown",
+              [&](const auto& f) { return slash(side(f).refused, side(f).unknown); });
   }
   add_if_any("    no stock or no local rights", &SideFigures::sold_out);
-  if (cp.majority) {
-    rows.push_back({indent + "  longest write outage", duration_text(cp.longest_silence),
-                    duration_text(ap.longest_silence)});
-  } else {
-    rows.push_back({indent + "  refusal latency p99", duration_text(cp.refusal_p99),
-                    duration_text(ap.refusal_p99)});
-  }
-  rows.push_back({indent + "reads answered", part_of(cp.reads_answered, cp.reads),
-                  part_of(ap.reads_answered, ap.reads)});
+  const auto time = cp.majority ? &SideFigures::longest_silence : &SideFigures::refusal_p99;
+  table.row(indent + (cp.majority ? "  longest write outage" : "  refusal latency p99"),
+            [&](const auto& f) { return duration_text(side(f).*time); });
+  table.row(indent + "reads answered", [&](const auto& f) { return answered_text(side(f)); });
   add_if_any("  delayed until the heal", &SideFigures::reads_late);
   add_if_any("  refused", &SideFigures::reads_refused);
 }
@@ -180,84 +176,76 @@ std::string fault_heading(const FaultWindow& window) {
          fault_text(window.fault, window.sides);
 }
 
-void during_the_cut(const ModeFigures& cp, const ModeFigures& ap, Rows& rows) {
+void during_the_cut(const Figures& figures, ScoreTable& table) {
+  const ModeFigures& cp = figures.cp;
   const bool several = cp.faults.size() > 1;
   for (std::size_t n = 0; n < cp.faults.size(); ++n) {
     const FaultFigures& fault = cp.faults[n];
     const FaultWindow& window = fault.window;
     if (several) {
-      rows.push_back({fault_heading(window) + ", " + duration_text(window.from) + " to " +
-                      duration_text(window.to)});
+      table.heading(fault_heading(window) + ", " + duration_text(window.from) + " to " +
+                    duration_text(window.to));
     } else {
-      rows.push_back({window.fault == Fault::kCut ? "during the partition" : "during the fault"});
+      table.heading(window.fault == Fault::kCut ? "during the partition" : "during the fault");
     }
     std::size_t name_width = 10;
     for (const SideFigures& side : fault.sides) {
       name_width = std::max(name_width, names_of(side.nodes).size() + 2);
     }
     for (std::size_t i = 0; i < fault.sides.size(); ++i) {
-      side_rows(fault.sides[i], ap.faults[n].sides[i], name_width, rows);
+      const auto side = [&](const ModeFigures& f) -> auto& { return f.faults[n].sides[i]; };
+      side_rows(figures, side, name_width, table);
     }
   }
-  if (several) rows.push_back({"during all faults"});
-  add_latency_rows(cp.faulted, ap.faulted, false, rows);
-  rows.push_back({"  stale reads", stale_text(cp.faulted.stale), stale_text(ap.faulted.stale)});
-  rows.push_back(
-      {"  divergent keys", keys_text(cp.keys_with_two_values), keys_text(ap.keys_with_two_values)});
+  if (several) table.heading("during all faults");
+  add_latency_rows(&ModeFigures::faulted, 0, table);
+  table.row("stale reads", [](const auto& f) { return stale_text(f.faulted.stale); });
+  table.row("divergent keys", [](const auto& f) { return keys_text(f.keys_with_two_values); });
 }
 
-// "  time until n1 is writable / converged"
+// "time until n1 is writable / converged"
 std::string again_label(const Sides& sides) {
-  if (!majority_side(sides)) return "  time until all are writable / converged";
+  if (!majority_side(sides)) return "time until all are writable / converged";
   const Side nodes = cut_off(sides);
-  return "  time until " + names_of(nodes) + (nodes.size() == 1 ? " is" : " are") +
+  return "time until " + names_of(nodes) + (nodes.size() == 1 ? " is" : " are") +
          " writable / converged";
 }
 
-void after_the_heal(const ModeFigures& cp, const ModeFigures& ap, Rows& rows) {
-  const auto again = [](const ModeFigures& mode) {
-    return duration_text(mode.correct_after) + " / " + duration_text(mode.equal_after);
-  };
-  rows.push_back({"after the heal"});
-  const auto last = std::ranges::max_element(
-      cp.faults, {}, [](const FaultFigures& fault) { return fault.window.to; });
-  rows.push_back({again_label(last->window.sides), again(cp), again(ap)});
-  rows.push_back(
-      {"  reconciliation traffic", bytes_text(cp.reconcile_bytes), bytes_text(ap.reconcile_bytes)});
+void after_the_heal(const std::vector<FaultWindow>& faults, ScoreTable& table) {
+  table.heading("after the heal");
+  table.row(again_label(std::ranges::max(faults, {}, &FaultWindow::to).sides), [](const auto& f) {
+    return duration_text(f.correct_after) + " / " + duration_text(f.equal_after);
+  });
+  table.row("reconciliation traffic", [](const auto& f) { return bytes_text(f.reconcile_bytes); });
 }
 
-void add_ledger_rows(const ModeFigures& cp, const ModeFigures& ap, Rows& rows) {
-  rows.push_back({"whole run"});
-  if (!cp.faults.empty()) {
-    rows.push_back({"  stale reads", stale_text(cp.stale_overall), stale_text(ap.stale_overall)});
-  }
-  rows.push_back({"  acknowledged writes", number(cp.accounts.acknowledged),
-                  number(ap.accounts.acknowledged)});
-  rows.push_back({"    survived / superseded / merged / expired", fates_text(cp.accounts),
-                  fates_text(ap.accounts)});
-  rows.push_back(
-      {"    lost to a concurrent write", number(cp.accounts.lost), number(ap.accounts.lost)});
-  rows.push_back({"  unknown outcome: applied / not applied", unknown_text(cp.accounts),
-                  unknown_text(ap.accounts)});
+void add_ledger_rows(bool has_fault, ScoreTable& table) {
+  table.heading("whole run");
+  if (has_fault)
+    table.row("stale reads", [](const auto& f) { return stale_text(f.stale_overall); });
+  table.count("acknowledged writes", [](const auto& f) { return f.accounts.acknowledged; });
+  table.row("  survived / superseded / merged / expired",
+            [](const auto& f) { return fates_text(f.accounts); });
+  table.count("  lost to a concurrent write", [](const auto& f) { return f.accounts.lost; });
+  table.row("unknown outcome: applied / not applied",
+            [](const auto& f) { return unknown_text(f.accounts); });
 }
 
-void checks(ValueType type, const Figures& figures, Rows& rows) {
-  const ModeFigures& cp = figures.cp;
-  const ModeFigures& ap = figures.ap;
+void checks(ValueType type, const Figures& figures, ScoreTable& table) {
   const auto text = [](Verdict verdict) { return std::string(to_text(verdict)); };
-  rows.push_back({"checks"});
-  rows.push_back(
-      {type == ValueType::kRegister ? "  linearizable" : "  reads include all acknowledged writes",
-       text(cp.linearizable.verdict), ap.mode == Mode::kCp ? text(ap.linearizable.verdict) : "-"});
-  if (ap.mode == Mode::kAp) rows.push_back({"  causally consistent", "-", text(ap.causal.verdict)});
-  rows.push_back(
-      {"  replicas converged", text(cp.convergence.verdict), text(ap.convergence.verdict)});
-  rows.push_back({"  every acknowledged write accounted for", accounted_text(cp.accounts),
-                  accounted_text(ap.accounts)});
-  if (figures.cut_was_real != Verdict::kYes) {
-    rows.push_back(
-        {"  the fault had an effect", text(figures.cut_was_real), text(figures.cut_was_real)});
+  table.heading("checks");
+  table.row(
+      type == ValueType::kRegister ? "linearizable" : "reads include all acknowledged writes",
+      [&](const auto& f) { return f.mode == Mode::kCp ? text(f.linearizable.verdict) : "-"; });
+  if (figures.ap.mode == Mode::kAp) {
+    table.row("causally consistent",
+              [&](const auto& f) { return f.mode == Mode::kAp ? text(f.causal.verdict) : "-"; });
   }
+  table.row("replicas converged", [&](const auto& f) { return text(f.convergence.verdict); });
+  table.row("every acknowledged write accounted for",
+            [](const auto& f) { return accounted_text(f.accounts); });
+  if (figures.cut_was_real != Verdict::kYes)
+    table.row("the fault had an effect", [&](const auto&) { return text(figures.cut_was_real); });
 }
 
 std::string indented(const std::string& text) {
@@ -271,23 +259,6 @@ std::string indented(const std::string& text) {
 }
 
 }  // namespace
-
-std::string duration_text(Micros micros) {
-  if (micros < 0) return "-";
-  const double ms = in_millis(micros);
-  if (ms < 100) return formatted("%.1f ms", ms);
-  if (ms < 999.5) return formatted("%.0f ms", ms);
-  if (ms < 10'000) return formatted("%.1f s", ms / 1000);
-  return formatted("%.0f s", ms / 1000);
-}
-
-std::string bytes_text(std::int64_t bytes) {
-  if (bytes < 0) return "-";
-  const auto b = static_cast<double>(bytes);
-  if (b < 1000) return formatted("%.0f B", b);
-  if (b < 1e6) return formatted("%.0f KB", b / 1e3);
-  return formatted("%.1f MB", b / 1e6);
-}
 
 std::string event_line(const Event& event) {
   std::string line =
@@ -452,27 +423,30 @@ std::string score_title(const RunRecord& record) {
   return title + formatted(", RTT %g ms", in_millis(record.plan.links.longest()));
 }
 
-std::vector<ScoreRow> score_rows(const RunRecord& record, const Figures& figures) {
-  const ModeFigures& cp = figures.cp;
-  const ModeFigures& ap = figures.ap;
-  Rows rows;
-  add_healthy_rows(record, figures, rows);
-  if (!cp.faults.empty() && cp.faults.size() == ap.faults.size()) {
-    during_the_cut(cp, ap, rows);
-    after_the_heal(cp, ap, rows);
+ReportTable score_table(const RunRecord& record, const Figures& figures) {
+  ScoreTable table;
+  table.add_column("CP", figures.cp);
+  table.add_column(record.other(), figures.ap);
+  add_healthy_rows(record.plan, figures, table);
+  const bool has_fault = !figures.cp.faults.empty();
+  if (has_fault && figures.cp.faults.size() == figures.ap.faults.size()) {
+    during_the_cut(figures, table);
+    after_the_heal(record.cp.faults, table);
   }
-  add_ledger_rows(cp, ap, rows);
-  checks(record.plan.type, figures, rows);
-  return rows;
+  add_ledger_rows(has_fault, table);
+  checks(record.plan.type, figures, table);
+  return table.table();
 }
 
 std::string scorecard(const RunRecord& record, const Figures& figures) {
-  const Rows rows = score_rows(record, figures);
+  const auto rows = score_table(record, figures).rows;
   std::size_t ap_width = kApWidth;
-  for (const ScoreRow& row : rows) ap_width = std::max(ap_width, row.ap.size() + kCellGap);
+  for (const auto& row : rows) {
+    if (row.size() > 1) ap_width = std::max(ap_width, row.back().size() + kCellGap);
+  }
   std::string out = text_row({score_title(record), "CP", record.other()}, ap_width);
   out += std::string(kWidth, '-') + '\n';
-  for (const ScoreRow& row : rows) out += text_row(row, ap_width);
+  for (const auto& row : rows) out += text_row(row, ap_width);
   const std::string broken = broken_promises(record, figures);
   out += '\n' + (broken.empty() ? verdict_sentences(record, figures) : broken);
   for (const std::string& warning : figures.warnings) out += '\n' + wrapped("Warning: " + warning);

@@ -4,7 +4,6 @@
 #include <charconv>
 #include <cmath>
 #include <nlohmann/json.hpp>
-#include <numeric>
 
 #include "core/util/ascii.h"
 #include "core/util/version.h"
@@ -75,7 +74,7 @@ struct SweepReport::Sample {
   ReadWriteLatency healthy = {};
   StaleReads stale = {};
   std::uint64_t lost = 0;
-  std::uint64_t refused_writes = 0, refused_reads = 0, unserved = 0;
+  ReadWriteCounts outcomes = {};
   std::vector<InvariantResult> invariants = {};
 };
 
@@ -88,17 +87,10 @@ SweepReport::SweepReport(Sweep sweep, PlanOptions plan, std::uint32_t seeds, std
 void SweepReport::add(std::size_t point, const RunRecord& record, const Figures& figures) {
   for (const WorkloadRun* run : {&record.cp, &record.ap}) {
     const ModeFigures& f = run == &record.cp ? figures.cp : figures.ap;
-    Sample sample{.series = record.name_of(*run),
-                  .healthy = f.healthy.latency,
-                  .stale = {f.healthy.stale.reads + f.faulted.stale.reads,
-                            f.healthy.stale.stale + f.faulted.stale.stale},
-                  .lost = f.accounts.lost};
-    for (const Operation& op : run->history) {
-      sample.unserved += op.acknowledged() ? 0 : 1;
-      if (op.outcome == Outcome::kFailed)
-        ++(op.is_write() ? sample.refused_writes : sample.refused_reads);
-    }
-    this->record(point, sample);
+    const StaleReads stale{f.healthy.stale.reads + f.faulted.stale.reads,
+                           f.healthy.stale.stale + f.faulted.stale.stale};
+    this->record(point, {record.name_of(*run), f.healthy.latency, stale, f.accounts.lost,
+                         count_outcomes(run->history)});
   }
   verdict_ = combine_verdicts(verdict_, figures.verdict);
   if (figures.verdict != Verdict::kYes)
@@ -108,8 +100,12 @@ void SweepReport::add(std::size_t point, const RunRecord& record, const Figures&
 
 void SweepReport::add(std::size_t point, const WorkloadReport& report) {
   for (const WorkloadFigures& f : report.columns) {
-    record(point, {f.deployment.label(), f.healthy.latency, f.stale, f.lost.operations,
-                   f.writes.refusals(), f.reads.refusals(), f.unserved(), f.invariants});
+    record(point, {f.deployment.label(),
+                   f.healthy.latency,
+                   f.stale,
+                   f.lost.operations,
+                   {f.writes, f.reads},
+                   f.invariants});
     for (const std::string& problem : f.problems) note(point, report.plan.seed, problem);
     for (const std::string& warning : f.warnings) note(point, report.plan.seed, warning);
   }
@@ -136,10 +132,11 @@ void SweepReport::record(std::size_t point, const Sample& sample) {
     put({"violations_" + dataset, "Violations of \"" + invariant.name + '"', ""},
         violations.operations);
   }
+  const auto& [writes, reads] = sample.outcomes;
   put({"lost_writes", "Lost writes", ""}, sample.lost);
-  put({"unserved", "Unserved operations", ""}, sample.unserved);
-  put({"refused_writes", "Refused writes", ""}, sample.refused_writes);
-  put({"refused_reads", "Refused reads", ""}, sample.refused_reads);
+  put({"unserved", "Unserved operations", ""}, writes.not_ok() + reads.not_ok());
+  put({"refused_writes", "Refused writes", ""}, writes.failed);
+  put({"refused_reads", "Refused reads", ""}, reads.failed);
   put({"stale_reads_percent", "Stale reads in the whole run", "%"}, 100 * sample.stale.stale,
       sample.stale.reads);
   put({"write_p50_ms", "Healthy write p50", "ms"}, sample.healthy.writes.p50(), kMillisecond);
@@ -148,12 +145,8 @@ void SweepReport::record(std::size_t point, const Sample& sample) {
 }
 
 LinePoint SweepReport::summary(const Curve& curve, std::size_t point) const {
-  const std::vector<double>& samples = curve.samples.at(point);
-  return {.x = sweep_.values[point],
-          .y = std::accumulate(samples.begin(), samples.end(), 0.0) /
-               static_cast<double>(samples.size()),
-          .low = std::ranges::min(samples),
-          .high = std::ranges::max(samples)};
+  const Spread spread = spread_of(curve.samples.at(point));
+  return {sweep_.values[point], spread.mean, spread.min, spread.max};
 }
 
 // The figures that are not zero throughout. A sweep of the round-trip time leads with latency.

@@ -2,15 +2,12 @@
 
 #include <algorithm>
 #include <array>
-#include <cmath>
 #include <cstdint>
 #include <map>
 #include <vector>
 
 #include "lab/report/formatted.h"
 #include "lab/report/report_plots.h"
-#include "lab/report/scorecard.h"
-#include "lab/report/workload_decision.h"
 
 namespace capstan::lab {
 namespace {
@@ -51,16 +48,13 @@ LineChart latency_and_anomalies_chart(const WorkloadReport& report) {
                   .y = {.label = "Anomalies per run"}};
   for (const WorkloadFigures& column : report.columns) {
     if (!column.unsupported.empty()) continue;
-    LinePoint point{.x = over_seeds(column, &RunSummary::latency_ms).mean, .low = HUGE_VAL};
-    for (const RunSummary& run : column.runs) {
-      const double anomalies = run.stale_reads + run.lost_writes + run.violations;
-      point.y += anomalies / static_cast<double>(column.runs.size());
-      point.low = std::min(point.low, anomalies);
-      point.high = std::max(point.high, anomalies);
-    }
+    const Spread anomalies = spread_of(column.runs, [](const RunSummary& run) {
+      return run.stale_reads + run.lost_writes + run.violations;
+    });
+    const double latency = spread_of(column.runs, &RunSummary::latency_ms).mean;
     LineSeries& series = chart.series.emplace_back(deployment_series(column.deployment));
     series.markers = true;
-    series.points = {point};
+    series.points = {{latency, anomalies.mean, anomalies.min, anomalies.max}};
   }
   return chart;
 }

@@ -4,15 +4,14 @@
 #include <cstdint>
 #include <utility>
 
-#include "core/util/check.h"
 #include "lab/report/formatted.h"
 #include "node/config/terminal.h"
 
 namespace capstan::lab {
 namespace {
 
-SeedSpread latency_of(const WorkloadFigures* column) {
-  return over_seeds(*column, &RunSummary::latency_ms);
+Spread latency_of(const WorkloadFigures* column) {
+  return spread_of(column->runs, &RunSummary::latency_ms);
 }
 
 std::string mean_latency_text(const WorkloadFigures* column) {
@@ -20,7 +19,7 @@ std::string mean_latency_text(const WorkloadFigures* column) {
 }
 
 std::string share_text(std::uint64_t part, std::uint64_t whole) {
-  const double percent = 100.0 * static_cast<double>(part) / static_cast<double>(whole);
+  const double percent = percent_of(part, whole);
   return percent < 0.1 ? "under 0.1 %" : formatted("%.1f %%", percent);
 }
 
@@ -34,7 +33,7 @@ std::vector<std::string> violated_by(const WorkloadFigures& column) {
 
 bool runs_workload(const WorkloadFigures& column) {
   const auto serves = [](const CompletionCounts& counts) {
-    return counts.attempted == 0 || counts.of(Completion::kAcknowledged) > 0;
+    return counts.total() == 0 || counts.of(Completion::kAcknowledged) > 0;
   };
   return column.verdict == Verdict::kYes && column.unsupported.empty() && serves(column.writes) &&
          serves(column.reads);
@@ -61,14 +60,6 @@ std::string costs_of(const WorkloadFigures& choice, const WorkloadFigures& faste
 }
 
 }  // namespace
-
-SeedSpread over_seeds(const WorkloadFigures& column, double RunSummary::* figure) {
-  CAPSTAN_ASSERT(!column.runs.empty());
-  const auto [low, high] = std::ranges::minmax(column.runs, {}, figure);
-  double sum = 0;
-  for (const RunSummary& run : column.runs) sum += run.*figure;
-  return {sum / static_cast<double>(column.runs.size()), low.*figure, high.*figure};
-}
 
 Decision decide(const WorkloadReport& report) {
   std::vector<const WorkloadFigures*> ranked;

@@ -11,12 +11,6 @@
 
 namespace capstan::lab {
 
-struct SeedSpread {
-  double mean = 0, low = 0, high = 0;
-  bool overlaps(const SeedSpread& other) const { return low <= other.high && other.low <= high; }
-};
-SeedSpread over_seeds(const WorkloadFigures& column, double RunSummary::* figure);
-
 struct Decision {
   const WorkloadFigures* choice = nullptr;        // null: no level qualified
   std::vector<const WorkloadFigures*> ties = {};  // qualified, and as fast within the spread

@@ -4,7 +4,7 @@
 
 #include "lab/check/positions.h"
 #include "lab/report/formatted.h"
-#include "lab/report/scorecard.h"
+#include "lab/report/run_warnings.h"
 #include "lab/run/nodes.h"
 #include "lab/run/script_losses.h"
 #include "lab/run/workload_invariants.h"
@@ -54,30 +54,12 @@ StaleReads stale_register_reads(const Workload& workload, const History& history
   });
 }
 
-std::vector<std::string> overload_warnings(const PlanOptions& plan, const WorkloadRun& run,
-                                           const ReadWriteLatency& healthy) {
-  constexpr Micros kTolerance = 50 * kMillisecond;
-  constexpr Micros kRoundTrips = 5;  // more than a read and a write take at a CP follower
-  std::vector<std::string> warnings;
-  if (plan.net == Network::kVirtual) return warnings;
-  const auto warn = [&](const std::string& finding, Micros time) {
-    warnings.push_back(run.deployment.label() + ": " + finding + duration_text(time) +
-                       ". Lower --rate or use --net=virtual.");
-  };
-  if (const Micros delay = Latency(run.send_delays).p99(); delay > kTolerance)
-    warn("the load generator could not keep up; its p99 delay was ", delay);
-  const Micros median = std::max(healthy.writes.p50(), healthy.reads.p50());
-  if (plan.net != Network::kDeployed && median > kTolerance + kRoundTrips * plan.links.longest())
-    warn("the cluster could not keep up; its healthy p50 latency was ", median);
-  return warnings;
-}
-
 void count_operations(const PlanOptions& plan, const WorkloadRun& run, WorkloadFigures& figures) {
   RunSummary& summary = figures.runs.back();
   std::vector<Micros> healthy, all;
   for (const ExecutedOperation& op : run.operations) {
     CompletionCounts& counts = op.is_write() ? figures.writes : figures.reads;
-    ++counts.attempted;
+    counts.add(op.outcome);
     ++counts.by_completion[std::to_underlying(op.completion)];
     if (op.completion == Completion::kAcknowledged && op.outcome == Outcome::kOkLocal)
       ++counts.ok_local;
@@ -111,8 +93,6 @@ void measure_phases(const Workload& workload, const PlanOptions& plan, const Wor
   const History registers = register_operations(run.history);
   add_to(figures.stale_registers,
          stale_register_reads(workload, registers, find_stale_reads(registers)));
-  std::ranges::copy(overload_warnings(plan, run, operations.healthy.latency),
-                    std::back_inserter(figures.warnings));
 }
 
 // Returns the violations of what CP mode or a CRDT guarantees.
@@ -168,6 +148,8 @@ void WorkloadFigures::add(const Workload& workload, const PlanOptions& plan,
   for (const std::string& example : count_anomalies(workload, run, *this))
     report(Verdict::kNo, example);
   for (const std::string& problem : run.problems) report(Verdict::kUnknown, problem);
+  for (const std::string& warning : overload_warnings(plan, {&run}))
+    warnings.push_back(deployment.label() + ": " + warning);
   if (unsupported.empty()) unsupported = run.unsupported;
   if (std::ranges::none_of(run.operations, &ExecutedOperation::served)) {
     guarantee = combine_verdicts(guarantee, Verdict::kUnknown);

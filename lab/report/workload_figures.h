@@ -7,22 +7,20 @@
 #include <vector>
 
 #include "lab/report/figures.h"
+#include "lab/report/spread.h"
+#include "lab/run/outcome_counts.h"
 #include "lab/run/workload_record.h"
 
 namespace capstan::lab {
 
-struct CompletionCounts {
-  std::uint64_t attempted = 0;
+// An operation that the application declined is ok.
+struct CompletionCounts : OutcomeCounts {
   std::uint64_t ok_local = 0;  // of the acknowledged
   std::array<std::uint64_t, std::size(kCompletions)> by_completion = {};
 
   std::uint64_t of(Completion completion) const {
     return by_completion[std::to_underlying(completion)];
   }
-  std::uint64_t unserved() const {
-    return attempted - of(Completion::kAcknowledged) - of(Completion::kDeclined);
-  }
-  std::uint64_t refusals() const { return unserved() - of(Completion::kUnknown); }
 };
 
 // The figures of one run by which levels are ranked.
@@ -57,8 +55,8 @@ struct WorkloadFigures {
 
   void add(const Workload& workload, const PlanOptions& plan, const WorkloadRun& run);
 
-  std::uint64_t unserved() const { return writes.unserved() + reads.unserved(); }
-  std::uint64_t attempted() const { return writes.attempted + reads.attempted; }
+  std::uint64_t unserved() const { return writes.not_ok() + reads.not_ok(); }
+  std::uint64_t attempted() const { return writes.total() + reads.total(); }
   // The invariants, or "no lost write" if the workload has none.
   std::vector<InvariantResult> requirements() const;
   // False if the load may not have been affected by its faults.

@@ -4,9 +4,9 @@
 #include <set>
 
 #include "core/util/version.h"
+#include "lab/report/figure_table.h"
 #include "lab/report/formatted.h"
 #include "lab/report/markup.h"
-#include "lab/report/scorecard.h"
 #include "lab/report/workload_charts.h"
 #include "lab/report/workload_decision.h"
 #include "node/config/addresses.h"
@@ -15,45 +15,30 @@
 namespace capstan::lab {
 namespace {
 
-using DeploymentCell = std::function<std::string(const WorkloadFigures&)>;
+using DeploymentTable = FigureTable<WorkloadFigures>;
 
-// A table with one column per deployment.
-class DeploymentTable {
- public:
-  explicit DeploymentTable(const WorkloadReport& report) : columns_(report.columns) {
-    table_.columns.emplace_back();
-    for (const auto& column : columns_) table_.columns.push_back(column.deployment.label());
-  }
-  void heading(const std::string& text) { table_.rows.push_back({text}); }
-  void row(const std::string& label, const DeploymentCell& cell) {
-    table_.rows.push_back({"  " + label});
-    for (const auto& column : columns_) table_.rows.back().push_back(cell(column));
-  }
-  void count(const std::string& label,
-             const std::function<std::uint64_t(const WorkloadFigures&)>& cell) {
-    row(label, [&](const auto& f) { return std::to_string(cell(f)); });
-  }
-  const ReportTable& table() const { return table_; }
-  // With more than three columns, each word of their names gets its own line.
-  std::string text() const {
-    if (columns_.size() <= 3) return plain_table(table_);
-    std::vector<std::vector<std::string>> rows;
-    std::set<std::size_t> right;
-    for (std::size_t i = 1; i < table_.columns.size(); ++i) {
-      right.insert(i);
-      for (std::size_t line = 0; const std::string& word : node::split(table_.columns[i], ' ')) {
-        if (line == rows.size()) rows.emplace_back(table_.columns.size());
-        rows[line++][i] = word;
-      }
+DeploymentTable deployment_table(const WorkloadReport& report) {
+  DeploymentTable table;
+  for (const WorkloadFigures& f : report.columns)
+    table.add_column(f.deployment.label(), f, deployment_color(f.deployment));
+  return table;
+}
+
+// With more than three deployments, each word of their names gets its own line.
+std::string deployment_text(const ReportTable& table) {
+  if (table.columns.size() <= 4) return plain_table(table);
+  std::vector<std::vector<std::string>> rows;
+  std::set<std::size_t> right;
+  for (std::size_t i = 1; i < table.columns.size(); ++i) {
+    right.insert(i);
+    for (std::size_t line = 0; const std::string& word : node::split(table.columns[i], ' ')) {
+      if (line == rows.size()) rows.emplace_back(table.columns.size());
+      rows[line++][i] = word;
     }
-    rows.insert(rows.end(), table_.rows.begin(), table_.rows.end());
-    return node::aligned(rows, right);
   }
-
- private:
-  const std::vector<WorkloadFigures>& columns_;
-  ReportTable table_;
-};
+  rows.insert(rows.end(), table.rows.begin(), table.rows.end());
+  return node::aligned(rows, right);
+}
 
 void add_outcome_rows(const WorkloadReport& report, DeploymentTable& table) {
   const WorkloadFigures& first = report.columns.front();
@@ -74,9 +59,9 @@ void add_outcome_rows(const WorkloadReport& report, DeploymentTable& table) {
     const bool is_special = completion == Completion::kDeclined ||
                             completion == Completion::kNoRights ||
                             completion == Completion::kConflict;
-    if (!is_special || std::ranges::any_of(report.columns, count)) table.count(label, count);
+    is_special ? table.count_if_any(label, count) : table.count(label, count);
   };
-  table.heading("Writes: " + std::to_string(first.writes.attempted));
+  table.heading("Writes: " + std::to_string(first.writes.total()));
   completed("acknowledged", Completion::kAcknowledged);
   table.count("  and later lost", [](const auto& f) { return f.lost.operations; });
   completed("declined", Completion::kDeclined);
@@ -85,7 +70,7 @@ void add_outcome_rows(const WorkloadReport& report, DeploymentTable& table) {
   completed("refused: unavailable", Completion::kRefused);
   completed("outcome unknown", Completion::kUnknown);
   counts = &WorkloadFigures::reads;
-  table.heading("Reads: " + std::to_string(first.reads.attempted));
+  table.heading("Reads: " + std::to_string(first.reads.total()));
   completed("answered", Completion::kAcknowledged);
   completed("declined", Completion::kDeclined);
   completed("refused: unavailable", Completion::kRefused);
@@ -125,13 +110,11 @@ ReportTable spread_table(const WorkloadReport& report) {
     for (const auto figure :
          {&RunSummary::violations, &RunSummary::unserved, &RunSummary::stale_reads,
           &RunSummary::lost_writes, &RunSummary::retries, &RunSummary::latency_ms}) {
-      const SeedSpread spread = over_seeds(column, figure);
+      const Spread spread = spread_of(column.runs, figure);
       const int digits = figure == &RunSummary::latency_ms ? 1 : 0;
-      const std::string low = formatted("%.*f", digits, spread.low),
-                        high = formatted("%.*f", digits, spread.high);
       const bool is_absent =
-          spread.low < 0 || (figure == &RunSummary::violations && column.invariants.empty());
-      table.rows.back().push_back(is_absent ? "-" : low == high ? low : low + '-' + high);
+          spread.min < 0 || (figure == &RunSummary::violations && column.invariants.empty());
+      table.rows.back().push_back(is_absent ? "-" : spread.range(digits));
     }
   }
   return table;
@@ -230,11 +213,8 @@ std::string violations_html(const WorkloadReport& report) {
 
 std::vector<Headline> workload_headlines(const WorkloadReport& report) {
   std::vector<Headline> cards;
-  const auto card = [&](const std::string& label, const DeploymentCell& cell) {
-    cards.push_back({.label = label});
-    for (const auto& f : report.columns)
-      cards.back().values.push_back(
-          {f.deployment.label(), cell(f), deployment_color(f.deployment)});
+  const auto card = [&](const std::string& label, const DeploymentTable::Cell& cell) {
+    cards.push_back(deployment_table(report).headline(label, cell));
   };
   const auto& invariants = report.columns.front().invariants;
   for (std::size_t i = 0; i < invariants.size(); ++i) {
@@ -277,10 +257,10 @@ std::string workload_text(const WorkloadReport& report) {
     text += "  " + decision.commands[0] + "\n  " + decision.commands[1] + "\n\n";
   if (report.seeds() > 1)
     text += plain_table(spread_table(report)) + '\n' + totals_caption(report) + '\n';
-  DeploymentTable table(report);
+  DeploymentTable table = deployment_table(report);
   add_outcome_rows(report, table);
   add_latency_rows(report, table);
-  text += table.text() + '\n' + plain_table(guarantee_table(report)) + '\n';
+  text += deployment_text(table.table()) + '\n' + plain_table(guarantee_table(report)) + '\n';
   if (!report.columns.front().deployment.names_level) {
     if (const auto* column = weakest_column(report))
       text += plain_table(visibility_table(*column)) + '\n';
@@ -327,7 +307,7 @@ std::string workload_html(const WorkloadReport& report) {
     summaries += report_note(deployment_summary(f));
     for (const std::string& line : f.problems) page.warnings.push_back("Check not passed: " + line);
   }
-  DeploymentTable outcomes(report), latency(report);
+  DeploymentTable outcomes = deployment_table(report), latency = outcomes;
   add_outcome_rows(report, outcomes);
   add_latency_rows(report, latency);
   const WorkloadFigures* weakest = weakest_column(report);

@@ -3,6 +3,7 @@
 #include <doctest/doctest.h>
 
 #include "lab/commands/compare_settings.h"
+#include "lab/report/formatted.h"
 #include "node/config/addresses.h"
 #include "tests/lab/report/lab_fixture.h"
 

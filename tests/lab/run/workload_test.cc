@@ -116,7 +116,7 @@ TEST_CASE("workload: the answer is the fastest level that serves and keeps the i
   const auto column = [](ComparedLevel level, double fastest, double slowest) {
     return WorkloadFigures{.deployment = {level, {}, true},
                            .runs = {{fastest}, {slowest}},
-                           .writes = {.attempted = 1, .by_completion = {1}}};
+                           .writes = {{.ok = 1}, 0, {1}}};
   };
   using enum ComparedLevel;
   WorkloadReport report{.columns = {column(kCp, 20, 30), column(kCpLocal, 9, 12),
