@@ -49,14 +49,6 @@ Result<BenchEndpoint> find_leader(BenchLoop& loop, const std::vector<BenchEndpoi
   return fail(ErrorCode::kNotFound, "none of the endpoints is the leader");
 }
 
-bool all_know_a_leader(BenchLoop& loop, const std::vector<BenchEndpoint>& endpoints) {
-  return std::ranges::all_of(endpoints, [&](const BenchEndpoint& at) {
-    const auto status =
-        post_to_gateway(loop, at, nullptr, "/v3/maintenance/status", nlohmann::json::object());
-    return status && status->contains("leader");
-  });
-}
-
 Status fetch_tokens(BenchLoop& loop, BenchPlan& plan, const std::shared_ptr<net::TlsContext>& tls) {
   for (BenchEndpoint& at : plan.endpoints) {
     auto reply = post_to_gateway(loop, at, tls, "/v3/auth/authenticate",

@@ -10,9 +10,6 @@ namespace capstan::lab {
 Result<BenchEndpoint> find_leader(BenchLoop& loop, const std::vector<BenchEndpoint>& endpoints,
                                   const std::shared_ptr<net::TlsContext>& tls);
 
-// For endpoints without TLS.
-bool all_know_a_leader(BenchLoop& loop, const std::vector<BenchEndpoint>& endpoints);
-
 // Stores a token for the plan's user in each endpoint that has authentication enabled.
 //   errors  kInvalid   the login was refused
 //           kNotFound  any other cause

@@ -3,12 +3,12 @@
 #include <linux/magic.h>
 #include <sys/vfs.h>
 
-#include <algorithm>
 #include <csignal>
 #include <cstdlib>
 #include <ctime>
 
-#include "lab/bench/bench_gateway.h"
+#include "lab/run/cluster.h"
+#include "lab/run/etcd_cluster.h"
 
 namespace capstan::lab {
 namespace {
@@ -31,9 +31,9 @@ BenchServers::BenchServers(BenchLoop& loop, BenchSystem system, BenchTopology to
     : loop_(loop), system_(std::move(system)), topology_(std::move(topology)) {}
 
 BenchServers::~BenchServers() {
-  for (const auto& peer : peers_) {
-    if (peer->running())
-      ::kill(-peer->pid(), SIGKILL);  // its group: Redis forks to rewrite its log
+  for (ChildProcess* process : processes_) {
+    // The whole group, because Redis forks to rewrite its log.
+    if (process->running()) ::kill(-process->pid(), SIGKILL);
   }
 }
 
@@ -42,7 +42,6 @@ Status BenchServers::start() {
   if (!directory) return std::unexpected(directory.error());
   directory_ = std::move(*directory);
   if (system_.is_capstan()) return start_capstan();
-  if (Status ok = reserve_ports(); !ok) return ok;
   return system_.store == BenchStore::kEtcd ? start_etcd() : start_redis();
 }
 
@@ -58,11 +57,28 @@ Status BenchServers::start_capstan() {
                          "--wal-segment-bytes=" + std::to_string(kWalSegmentBytes)};
   options.serve_flags.insert(options.serve_flags.end(), system_.serve_flags.begin(),
                              system_.serve_flags.end());
-  capstan_ = std::make_unique<Cluster>(loop_.events(), std::move(options));
-  if (Status ok = capstan_->start(); !ok) return ok;
+  return await_cluster(std::make_unique<Cluster>(loop_.events(), std::move(options)));
+}
+
+Status BenchServers::start_etcd() {
+  return await_cluster(std::make_unique<EtcdCluster>(
+      loop_.events(), EtcdOptions{.nodes = topology_.nodes,
+                                  .directory = directory_->path(),
+                                  .program = system_.program,
+                                  .flags = {"--quota-backend-bytes=8000000000", "--logger=zap",
+                                            "--log-level=error"},
+                                  .with_faults = false}));
+}
+
+// Starts the cluster, and waits until it is ready. With Raft, the first node then leads.
+template <class Started>
+Status BenchServers::await_cluster(std::unique_ptr<Started> cluster) {
+  if (Status ok = cluster->start(); !ok) return ok;
   for (std::uint32_t node = 0; node < topology_.nodes; ++node) {
-    endpoints_.push_back({kBenchHost, capstan_->port(node)});
+    endpoints_.push_back({kBenchHost, cluster->port(node)});
+    processes_.push_back(&cluster->process(node));
   }
+  cluster_ = std::move(cluster);
   // After an interruption the loop does not run again, so no callback outlives `ready`.
   return poll([this] {
     std::optional<bool> ready;
@@ -70,75 +86,41 @@ Status BenchServers::start_capstan() {
       ready = value;
       loop_.wake();
     };
-    capstan_->count_ready([&](std::uint32_t count) {
+    cluster_->count_ready([&](std::uint32_t count) {
       if (count < topology_.nodes) return answer(false);
-      system_.store == BenchStore::kCp ? capstan_->let_lead(0, answer) : answer(true);
+      cluster_->mode() == Mode::kCp ? cluster_->let_lead(0, answer) : answer(true);
     });
     return loop_.run_until([&] { return ready.has_value(); }) && *ready;
   });
 }
 
-Status BenchServers::reserve_ports() {
-  while (endpoints_.size() < topology_.nodes) {
+Status BenchServers::start_redis() {
+  constexpr const char* kAppendFsync[] = {"always", "everysec", "no"};  // by Durability
+  const auto await_log = [this](const ServerProcess& server, const char* text) {
+    return poll([&] { return file_text(server.output).contains(text); });
+  };
+  for (std::uint32_t node = 0; node < topology_.nodes; ++node) {
     const Result<std::uint16_t> port = free_port_pair();
     if (!port) return std::unexpected(port.error());
     endpoints_.push_back({kBenchHost, *port});
-  }
-  return {};
-}
-
-Status BenchServers::start_etcd() {
-  const auto peer_url = [this](std::uint32_t node) {
-    return "http://" + endpoints_[node].host + ':' + std::to_string(endpoints_[node].port + 1);
-  };
-  std::string members;
-  for (std::uint32_t node = 0; node < topology_.nodes; ++node) {
-    members += (node == 0 ? "" : ",") + node_name(node) + '=' + peer_url(node);
-  }
-  for (std::uint32_t node = 0; node < topology_.nodes; ++node) {
-    const std::string url = "http://" + endpoints_[node].name();
-    Status ok =
-        spawn({system_.program, "--name=" + node_name(node), "--data-dir=" + path_of(node),
-               "--listen-client-urls=" + url, "--advertise-client-urls=" + url,
-               "--listen-peer-urls=" + peer_url(node),
-               "--initial-advertise-peer-urls=" + peer_url(node), "--initial-cluster=" + members,
-               "--quota-backend-bytes=8000000000", "--logger=zap", "--log-level=error"});
-    if (!ok) return ok;
-  }
-  return poll([this] {
-    const Result<BenchEndpoint> leader = find_leader(loop_, endpoints_, nullptr);
-    if (!leader) return false;
-    std::swap(endpoints_.front().port,
-              std::ranges::find(endpoints_, leader->port, &BenchEndpoint::port)->port);
-    return all_know_a_leader(loop_, endpoints_);
-  });
-}
-
-Status BenchServers::start_redis() {
-  constexpr const char* kAppendFsync[] = {"always", "everysec", "no"};  // by Durability
-  for (std::uint32_t node = 0; node < topology_.nodes; ++node) {
-    if (Status ok = make_directory(path_of(node)); !ok) return ok;
-    std::vector<std::string> command{system_.program};
+    const std::string path = directory_->path() + '/' + node_name(node);
+    if (Status ok = make_directory(path); !ok) return ok;
+    ServerProcess& server = redis_.emplace_back(ServerProcess{node_name(node), path + ".out"});
     const auto set = [&](std::initializer_list<std::string> words) {
-      command.insert(command.end(), words);
+      server.command.insert(server.command.end(), words);
     };
-    set({"--bind", kBenchHost, "--port", std::to_string(endpoints_[node].port)});
-    set({"--dir", path_of(node), "--save", "", "--appendonly", "yes"});
+    set({system_.program, "--bind", kBenchHost, "--port", std::to_string(*port)});
+    set({"--dir", path, "--save", "", "--appendonly", "yes"});
     set({"--appendfsync", kAppendFsync[static_cast<std::size_t>(topology_.durability)]});
     set({"--repl-diskless-sync", "no", "--client-output-buffer-limit", "replica", "0", "0", "0"});
     if (node > 0) set({"--replicaof", kBenchHost, std::to_string(endpoints_.front().port)});
-    if (Status ok = spawn(command); !ok) return ok;
-    if (Status ok = poll([&] { return logged(node, "Ready to accept connections"); }); !ok) {
-      return ok;
-    }
+    if (Status ok = server.restart(); !ok) return ok;
+    processes_.push_back(server.process.get());
+    if (Status ok = await_log(server, "Ready to accept connections"); !ok) return ok;
   }
-  return poll([this] { return logged(1, "sync: Finished with success"); });
-}
-
-Status BenchServers::spawn(const std::vector<std::string>& command) {
-  auto process = ChildProcess::start(command, path_of(peers_.size()) + ".out");
-  if (!process) return std::unexpected(process.error());
-  peers_.push_back(std::move(*process));
+  for (std::size_t node = 1; node < redis_.size(); ++node) {
+    if (Status ok = await_log(redis_[node], "sync: Finished with success"); !ok) return ok;
+  }
   return {};
 }
 
@@ -156,36 +138,17 @@ Status BenchServers::poll(const std::function<bool()>& ready) {
 }
 
 Status BenchServers::check() {
-  if (const std::string trouble = capstan_ ? capstan_->trouble() : ""; !trouble.empty()) {
+  if (const std::string trouble = cluster_ ? cluster_->trouble() : ""; !trouble.empty()) {
     return fail(ErrorCode::kIo, trouble);
   }
-  for (std::uint32_t node = 0; node < peers_.size(); ++node) {
-    const std::string log = file_text(path_of(node) + ".out");
-    std::string why = peers_[node]->ending();
-    const bool alone =
-        log.contains("Connection with master lost") || log.contains("Connection with primary lost");
-    if (why.empty() && alone) why = "lost its primary";
-    if (why.empty()) continue;
-    return fail(ErrorCode::kIo,
-                node_name(node) + ' ' + why + "; last output:\n" +
-                    log.substr(log.size() - std::min<std::size_t>(log.size(), 600)));
+  for (const ServerProcess& server : redis_) {
+    if (const std::string trouble = server.trouble(); !trouble.empty())
+      return fail(ErrorCode::kIo, trouble);
+    const std::string log = file_text(server.output);
+    if (log.contains("Connection with master lost") || log.contains("Connection with primary lost"))
+      return fail(ErrorCode::kIo, server.name + " lost its primary" + server.last_output());
   }
   return {};
-}
-
-bool BenchServers::logged(std::uint32_t first_node, std::string_view text) const {
-  for (std::size_t node = first_node; node < peers_.size(); ++node) {
-    if (!file_text(path_of(node) + ".out").contains(text)) return false;
-  }
-  return true;
-}
-
-pid_t BenchServers::pid_of(std::uint32_t node) const {
-  return capstan_ ? capstan_->process(node).pid() : peers_[node]->pid();
-}
-
-std::string BenchServers::path_of(std::size_t node) const {
-  return directory_->path() + '/' + node_name(static_cast<std::uint32_t>(node));
 }
 
 bool BenchServers::data_in_memory() const {
@@ -199,7 +162,7 @@ double BenchServers::cpu_seconds() const {
     clockid_t clock = {};
     timespec time = {};
     // These fail only for a process that has ended, which check() reports.
-    if (clock_getcpuclockid(pid_of(node), &clock) == 0) clock_gettime(clock, &time);
+    if (clock_getcpuclockid(processes_[node]->pid(), &clock) == 0) clock_gettime(clock, &time);
     sum += static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_nsec) / 1e9;
   }
   return sum;
@@ -208,8 +171,8 @@ double BenchServers::cpu_seconds() const {
 Result<std::vector<NodeUsage>> BenchServers::usage() const {
   std::vector<NodeUsage> nodes;
   for (std::uint32_t node = 0; node < topology_.nodes; ++node) {
-    const auto kibibytes = process_figure(pid_of(node), "status", "RssAnon");
-    const auto written = process_figure(pid_of(node), "io", "write_bytes");
+    const auto kibibytes = process_figure(processes_[node]->pid(), "status", "RssAnon");
+    const auto written = process_figure(processes_[node]->pid(), "io", "write_bytes");
     if (!kibibytes || !written) return std::unexpected((kibibytes ? written : kibibytes).error());
     nodes.push_back({.anonymous_bytes = *kibibytes * 1024, .written_bytes = *written});
   }

@@ -9,7 +9,7 @@
 #include "lab/bench/bench_loop.h"
 #include "lab/bench/bench_systems.h"
 #include "lab/run/child_process.h"
-#include "lab/run/cluster.h"
+#include "lab/run/nodes.h"
 
 namespace capstan::lab {
 
@@ -45,21 +45,19 @@ class BenchServers {
 
  private:
   Status start_capstan();
-  Status reserve_ports();
   Status start_etcd();
   Status start_redis();
-  Status spawn(const std::vector<std::string>& command);
+  template <class Started>
+  Status await_cluster(std::unique_ptr<Started> cluster);
   Status poll(const std::function<bool()>& ready);
-  bool logged(std::uint32_t first_node, std::string_view text) const;
-  pid_t pid_of(std::uint32_t node) const;
-  std::string path_of(std::size_t node) const;
 
   BenchLoop& loop_;
   const BenchSystem system_;
   const BenchTopology topology_;
   std::unique_ptr<ScratchDirectory> directory_;  // outlives the processes
-  std::unique_ptr<Cluster> capstan_;
-  std::vector<std::unique_ptr<ChildProcess>> peers_;  // etcd or Redis
+  std::unique_ptr<Nodes> cluster_;               // Capstan or etcd
+  std::vector<ServerProcess> redis_;
+  std::vector<ChildProcess*> processes_;  // by node, of either
   std::vector<BenchEndpoint> endpoints_;
 };
 

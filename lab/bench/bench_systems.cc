@@ -3,22 +3,16 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cctype>
 #include <filesystem>
 #include <map>
 
+#include "core/util/ascii.h"
 #include "lab/run/child_process.h"
 
 namespace capstan::lab {
 namespace {
 
 constexpr Micros kVersionTimeout = 30 * kSecond;
-
-std::string in_lower_case(std::string_view text) {
-  std::string lower(text);
-  for (char& c : lower) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
-  return lower;
-}
 
 // The first line that the program prints for --version.
 Result<std::string> version_line(BenchLoop& loop, const std::string& program) {
@@ -41,7 +35,7 @@ Result<std::string> version_line(BenchLoop& loop, const std::string& program) {
 Status identify_system(BenchLoop& loop, BenchSystem& system) {
   const Result<std::string> line = version_line(loop, system.program);
   if (!line) return std::unexpected(line.error());
-  const std::string product = in_lower_case(line->substr(0, line->find(' ')));
+  const std::string product = ascii_lower(line->substr(0, line->find(' ')));
   // Valkey is often installed as redis-server. Its version 7 calls itself "Server".
   const bool valkey = product == "valkey" || product == "server";
   const bool expected = system.is_capstan()                 ? product == "capstan"
@@ -77,7 +71,7 @@ std::string BenchSystem::conditions(Durability durability) const {
 
 std::optional<BenchPeer> BenchPeer::parse(std::string_view item) {
   const std::size_t equals = item.find('=');
-  BenchPeer peer{.store = in_lower_case(item.substr(0, equals))};
+  BenchPeer peer{.store = ascii_lower(item.substr(0, equals))};
   if (equals != std::string_view::npos) {
     peer.program = item.substr(equals + 1);
     if (peer.program.empty()) return std::nullopt;

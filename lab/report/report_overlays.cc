@@ -132,6 +132,7 @@ OverlayPoints divergence_points(const std::vector<DivergenceSample>& samples) {
 
 std::vector<ShadedInterval> fault_shading(const WorkloadRun& run) {
   std::vector<ShadedInterval> intervals;
+  intervals.reserve(run.faults.size());
   for (const FaultWindow& window : run.faults) {
     intervals.push_back({in_seconds(window.from), in_seconds(window.to),
                          (window.fault == Fault::kCut ? "partition: " : "") +

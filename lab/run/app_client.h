@@ -32,7 +32,7 @@ class AppClient {
   AppClient(Nodes& nodes, const ClientPolicy& policy, const PlanOptions& plan, WorkloadRun& run);
 
   void start(Micros origin, const FaultTimeline* faults);  // see AppRouting::follow()
-  void advance();  // call every millisecond
+  void advance();                                          // call every millisecond
   std::size_t open() const { return calls_.size() + maintenance_; }
   bool idle() const { return open() == 0; }
   Micros now() const { return nodes_.now() - origin_; }

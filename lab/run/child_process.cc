@@ -122,6 +122,30 @@ void ChildProcess::kill_and_reap() {
   status_ = status;
 }
 
+Status ServerProcess::restart() {
+  process.reset();
+  Result<std::unique_ptr<ChildProcess>> started = ChildProcess::start(command, output);
+  if (!started) return std::unexpected(started.error());
+  process = std::move(*started);
+  return {};
+}
+
+std::string ServerProcess::trouble() const {
+  const std::string ending = process ? process->ending() : "";
+  return ending.empty() ? "" : name + ' ' + ending + last_output();
+}
+
+std::string ServerProcess::last_output() const {
+  constexpr std::size_t kBytesMax = 600;
+  std::string text = file_text(output);
+  if (text.size() > kBytesMax) {
+    text.erase(0, text.size() - kBytesMax);
+    // A partial first line is dropped, unless it is the only one.
+    if (const std::size_t end = text.find('\n'); end < text.size() - 1) text.erase(0, end + 1);
+  }
+  return "; last output:\n" + text;
+}
+
 Result<std::unique_ptr<ScratchDirectory>> ScratchDirectory::create(const std::string& prefix) {
   const char* base = std::getenv("TMPDIR");
   std::string path =

@@ -40,6 +40,20 @@ class ChildProcess {
   std::optional<int> status_;  // of waitpid; the pid must not be touched once it is here
 };
 
+// One node of a local cluster: Capstan, etcd or Redis.
+struct ServerProcess {
+  std::string name = {};
+  std::string output = {};  // the path of its stdout and stderr
+  std::vector<std::string> command = {};
+  std::unique_ptr<ChildProcess> process = {};  // null until it is started
+
+  // Kills the process if it runs, and starts the command.
+  Status restart();
+  // How the process ended, with its last output. Empty if it runs or was never started.
+  std::string trouble() const;
+  std::string last_output() const;  // "; last output:" and a few lines
+};
+
 // A fresh directory under TMPDIR (or /tmp), removed with all in it by the destructor.
 class ScratchDirectory {
  public:

@@ -17,13 +17,6 @@ constexpr char kHost[] = "127.0.0.1";
 constexpr const char* kLabFlags[] = {"--lab", "--wal-segment-bytes=4MiB", "--free-bytes-min=64MiB",
                                      "--log-level=warn", "--config=/dev/null"};
 
-// The end of a text, whole lines, for a sentence about why something died.
-std::string last_lines(const std::string& text, std::size_t bytes_max) {
-  if (text.size() <= bytes_max) return text;
-  const std::size_t line = text.find('\n', text.size() - bytes_max);
-  return line == std::string::npos ? "" : text.substr(line + 1);
-}
-
 std::string epoch_query(Epoch keyspace) { return "epoch=" + std::to_string(keyspace.value); }
 
 // The sum of all samples of one metric family.
@@ -72,7 +65,7 @@ Ask Cluster::asker() { return ask_over_network(loop_, {nodes_.begin(), nodes_.en
 
 void Cluster::attach(std::uint32_t node, const NodeAddress& address, std::string name) {
   nodes_.resize(size());
-  nodes_[node] = {address, std::move(name)};
+  nodes_[node] = {address, {std::move(name)}};
 }
 
 Status Cluster::reserve() {
@@ -87,8 +80,7 @@ Status Cluster::reserve() {
     }
     if (!port) return std::unexpected(port.error());
     nodes_.push_back({{options_.hosts != nullptr ? Hosts::address(i) : kHost, *port},
-                      node_name(i),
-                      options_.directory + '/' + node_name(i) + ".out"});
+                      {node_name(i), options_.directory + '/' + node_name(i) + ".out"}});
   }
   return {};
 }
@@ -141,11 +133,7 @@ Status Cluster::start_beside(Cluster& one, Cluster& other) {
 }
 
 Status Cluster::restart(std::uint32_t node) {
-  Node& at = nodes_[node];
-  at.process.reset();
-  Result<std::unique_ptr<ChildProcess>> process = ChildProcess::start(at.command, at.output);
-  if (!process) return std::unexpected(process.error());
-  at.process = std::move(*process);
+  if (Status ok = nodes_[node].restart(); !ok) return ok;
   faults_[node]->runs_again();
   return {};
 }
@@ -156,9 +144,7 @@ std::string Cluster::data_dir(std::uint32_t node) const {
 
 std::string Cluster::trouble() {
   for (Node& node : nodes_) {
-    const std::string ending = node.process ? node.process->ending() : "";
-    if (ending.empty()) continue;
-    return node.name + ' ' + ending + "; last output:\n" + last_lines(file_text(node.output), 600);
+    if (std::string ending = node.trouble(); !ending.empty()) return ending;
   }
   for (const auto& sender : faults_) {
     if (!sender->failure().empty()) return sender->failure();

@@ -103,11 +103,7 @@ class Cluster final : public Nodes {
   void kill(std::uint32_t node) override;
 
  private:
-  struct Node : NodeAddress {
-    std::string name = {}, output = {};
-    std::vector<std::string> command = {};
-    std::unique_ptr<ChildProcess> process = {};
-  };
+  struct Node : NodeAddress, ServerProcess {};
   Status reserve();  // names and ports
   std::string addresses() const;
   void call(std::uint32_t node, std::string method, std::string path, std::string body,

@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "core/util/check.h"
 #include "core/util/limits.h"
 #include "net/io/uv_loop.h"
 
@@ -24,47 +25,49 @@ std::string loopback(std::uint16_t port) { return "http://127.0.0.1:" + std::to_
 
 }  // namespace
 
-EtcdCluster::EtcdCluster(net::Loop& loop, std::uint32_t nodes, std::string directory)
-    : loop_(loop),
-      size_(nodes),
-      directory_(std::move(directory)),
-      http_(net::HttpClient::create(loop)) {}
+EtcdCluster::EtcdCluster(net::Loop& loop, EtcdOptions options)
+    : loop_(loop), options_(std::move(options)), http_(net::HttpClient::create(loop)) {}
 
 Status EtcdCluster::start() {
-  const std::string program = program_on_path("etcd");
+  const std::string program = options_.program.empty() ? program_on_path("etcd") : options_.program;
   if (program.empty()) {
     return fail(ErrorCode::kNotFound,
                 "etcd was not found in PATH; on Debian, install the etcd-server package");
   }
   std::string members;
-  for (std::uint32_t i = 0; i < size_; ++i) {
+  for (std::uint32_t i = 0; i < size(); ++i) {
     const Result<std::uint16_t> port = free_port_pair();
     if (!port) return std::unexpected(port.error());
-    Result<std::unique_ptr<PeerProxy>> proxy =
-        PeerProxy::open(loop_, static_cast<std::uint16_t>(*port + 1));
-    if (!proxy) return std::unexpected(proxy.error());
     Node& node = nodes_.emplace_back();
     node.name = node_name(i);
     node.port = *port;
-    node.proxy = std::move(*proxy);
-    node.output = directory_ + '/' + node.name + ".out";
-    members += (i > 0 ? "," : "") + node.name + '=' + loopback(node.proxy->port());
-  }
-  for (std::uint32_t i = 0; i < size_; ++i) {
-    Node& node = nodes_[i];
-    const std::string clients = loopback(node.port);
+    node.output = options_.directory + '/' + node.name + ".out";
+    const auto peer_port = static_cast<std::uint16_t>(*port + 1);
+    if (options_.with_faults) {
+      Result<std::unique_ptr<PeerProxy>> proxy = PeerProxy::open(loop_, peer_port);
+      if (!proxy) return std::unexpected(proxy.error());
+      node.proxy = std::move(*proxy);
+    }
+    const std::string advertised = loopback(node.proxy ? node.proxy->port() : peer_port);
+    members += (i > 0 ? "," : "") + node.name + '=' + advertised;
     node.command = {program,
                     "--name=" + node.name,
-                    "--data-dir=" + directory_ + '/' + node.name,
-                    "--listen-client-urls=" + clients,
-                    "--advertise-client-urls=" + clients,
-                    "--listen-peer-urls=" + loopback(static_cast<std::uint16_t>(node.port + 1)),
-                    "--initial-advertise-peer-urls=" + loopback(node.proxy->port()),
-                    "--initial-cluster=" + members,
-                    "--heartbeat-interval=" + std::to_string(kHeartbeatInterval / kMillisecond),
-                    "--election-timeout=" + std::to_string(kElectionTimeout / kMillisecond),
-                    "--pre-vote=true"};
-    if (Status started = restart(i); !started) return started;
+                    "--data-dir=" + options_.directory + '/' + node.name,
+                    "--listen-client-urls=" + loopback(*port),
+                    "--advertise-client-urls=" + loopback(*port),
+                    "--listen-peer-urls=" + loopback(peer_port),
+                    "--initial-advertise-peer-urls=" + advertised};
+  }
+  std::vector<std::string> flags = options_.flags;
+  flags.push_back("--initial-cluster=" + members);
+  if (options_.with_faults) {
+    flags.push_back("--heartbeat-interval=" + std::to_string(kHeartbeatInterval / kMillisecond));
+    flags.push_back("--election-timeout=" + std::to_string(kElectionTimeout / kMillisecond));
+    flags.emplace_back("--pre-vote=true");
+  }
+  for (Node& node : nodes_) {
+    node.command.insert(node.command.end(), flags.begin(), flags.end());
+    if (Status started = node.restart(); !started) return started;
   }
   return {};
 }
@@ -79,14 +82,8 @@ Ask EtcdCluster::asker() {
 
 void EtcdCluster::post(std::uint32_t node, const std::string& path, const std::string& body,
                        net::HttpCallback done) {
-  net::HttpCall call;
-  call.host = "127.0.0.1";
-  call.port = nodes_[node].port;
-  call.method = "POST";
-  call.path = path;
-  call.body = body;
-  call.timeout = 2 * kSecond;
-  http_->call(std::move(call), std::move(done));
+  const NodeAddress address{"127.0.0.1", port(node)};
+  http_->call(address.call("POST", path, body, 2 * kSecond), std::move(done));
 }
 
 void EtcdCluster::status(std::uint32_t node, std::function<void(Result<StatusResult>)> done) {
@@ -112,8 +109,8 @@ void EtcdCluster::status(std::uint32_t node, std::function<void(Result<StatusRes
 }
 
 void EtcdCluster::count_ready(std::function<void(std::uint32_t)> done) {
-  const auto count = ready_counter(size_, std::move(done));
-  for (std::uint32_t node = 0; node < size_; ++node) {
+  const auto count = ready_counter(size(), std::move(done));
+  for (std::uint32_t node = 0; node < size(); ++node) {
     status(node, [count, node](Result<StatusResult> status) {
       // Once all have told their ids.
       count(node, status && !status->leader_name.empty());
@@ -134,14 +131,14 @@ void EtcdCluster::let_lead(std::uint32_t node, std::function<void(bool)> done) {
 
 std::string EtcdCluster::trouble() {
   for (Node& node : nodes_) {
-    const std::string ending = node.process ? node.process->ending() : "";
-    if (!ending.empty()) return node.name + " (etcd) " + ending;
+    if (std::string ending = node.trouble(); !ending.empty()) return ending;
   }
   return "";
 }
 
 void EtcdCluster::cut(const Sides& sides, Fault, Micros, std::function<void(std::string)> done) {
-  for (std::uint32_t to = 0; to < size_; ++to) {
+  CAPSTAN_ASSERT(options_.with_faults);
+  for (std::uint32_t to = 0; to < size(); ++to) {
     nodes_[to].proxy->hold([this, sides, to](const std::string& id) {
       std::uint64_t number = 0;
       std::from_chars(id.data(), id.data() + id.size(), number, 16);
@@ -162,14 +159,5 @@ void EtcdCluster::heal(std::function<void(std::string)> done) {
 void EtcdCluster::pause(std::uint32_t node) { nodes_[node].process->signal(SIGSTOP); }
 void EtcdCluster::resume(std::uint32_t node) { nodes_[node].process->signal(SIGCONT); }
 void EtcdCluster::kill(std::uint32_t node) { nodes_[node].process->signal(SIGKILL); }
-
-Status EtcdCluster::restart(std::uint32_t node) {
-  Node& at = nodes_[node];
-  at.process.reset();
-  Result<std::unique_ptr<ChildProcess>> process = ChildProcess::start(at.command, at.output);
-  if (!process) return std::unexpected(process.error());
-  at.process = std::move(*process);
-  return {};
-}
 
 }  // namespace capstan::lab

@@ -1,5 +1,4 @@
-// Real etcd nodes on this machine, as a comparison needs them beside ours: the same clients, the
-// same cut, by proxies between its members. They use Capstan's default Raft timeouts and pre-vote.
+// A cluster of etcd processes on this machine, for `capstan compare` and `capstan bench`.
 #pragma once
 
 #include <cstdint>
@@ -15,17 +14,28 @@
 
 namespace capstan::lab {
 
+struct EtcdOptions {
+  std::uint32_t nodes = 3;
+  std::string directory = {};  // exists
+  std::string program = {};    // empty: the etcd in PATH
+  std::vector<std::string> flags = {};
+  // Members connect through proxies, which cut() requires. They also use Capstan's default Raft
+  // timeouts and pre-vote, so that the outages are comparable.
+  bool with_faults = true;
+};
+
 class EtcdCluster final : public Nodes {
  public:
-  // `directory` exists.
-  EtcdCluster(net::Loop& loop, std::uint32_t nodes, std::string directory);
+  EtcdCluster(net::Loop& loop, EtcdOptions options);
 
   //   errors  kNotFound   there is no etcd on the PATH
   Status start();
+  std::uint16_t port(std::uint32_t node) const { return nodes_[node].port; }
+  ChildProcess& process(std::uint32_t node) { return *nodes_[node].process; }
 
   Mode mode() const override { return Mode::kCp; }
   std::string_view label() const override { return "etcd"; }
-  std::uint32_t size() const override { return size_; }
+  std::uint32_t size() const override { return options_.nodes; }
   Micros now() const override;
   Ask asker() override;
   void count_ready(std::function<void(std::uint32_t)> done) override;
@@ -46,24 +56,19 @@ class EtcdCluster final : public Nodes {
   void pause(std::uint32_t node) override;
   void resume(std::uint32_t node) override;
   void kill(std::uint32_t node) override;
-  Status restart(std::uint32_t node) override;
+  Status restart(std::uint32_t node) override { return nodes_[node].restart(); }
 
  private:
-  struct Node {
-    std::string name;
+  struct Node : ServerProcess {
     std::uint16_t port = 0;  // for clients; for peers the next
     std::unique_ptr<PeerProxy> proxy;
-    std::vector<std::string> command;
-    std::string output;
-    std::unique_ptr<ChildProcess> process;
     std::uint64_t member_id = 0;  // 0: not told yet
   };
   void post(std::uint32_t node, const std::string& path, const std::string& body,
             net::HttpCallback done);
 
   net::Loop& loop_;
-  const std::uint32_t size_;
-  const std::string directory_;
+  const EtcdOptions options_;
   std::unique_ptr<net::HttpClient> http_;
   std::vector<Node> nodes_;
 };

@@ -178,7 +178,7 @@ class WorkloadRunner {
     const ClusterOptions second = processes.cluster_options(Mode::kAp);
     Cluster first(processes.loop(), processes.cluster_options(runs_[0].mode()));
     Cluster ap(processes.loop(), second);
-    EtcdCluster etcd(processes.loop(), plan_.nodes, second.directory);
+    EtcdCluster etcd(processes.loop(), {.nodes = plan_.nodes, .directory = second.directory});
     Half cp_keys(first, Mode::kCp), ap_keys(first, Mode::kAp);
     std::vector<Nodes*> clusters{&first};
     Status started;
