@@ -11,6 +11,7 @@
 #include "lab/report/formatted.h"
 #include "lab/report/scorecard.h"
 #include "node/config/option_values.h"
+#include "node/config/terminal.h"
 
 namespace capstan::lab {
 namespace {
@@ -39,6 +40,13 @@ std::optional<double> parse_sweep_value(const SweepAxis& axis, std::string_view 
 
 // Three significant digits, or all digits before the decimal point.
 std::string sweep_number(double value) { return formatted(value >= 100 ? "%.0f" : "%.3g", value); }
+
+// The name of a series in JSON.
+std::string series_key(const std::string& series) {
+  std::string key = ascii_lower(series);
+  std::ranges::replace(key, ' ', '_');
+  return key;
+}
 
 }  // namespace
 
@@ -71,6 +79,7 @@ std::expected<Sweep, std::string> parse_sweep(std::string_view text) {
 // The figures of one cluster in one run.
 struct SweepReport::Sample {
   std::string series;
+  ComparedLevel level = {};
   ReadWriteLatency healthy = {};
   StaleReads stale = {};
   std::uint64_t lost = 0;
@@ -89,8 +98,8 @@ void SweepReport::add(std::size_t point, const RunRecord& record, const Figures&
     const ModeFigures& f = run == &record.cp ? figures.cp : figures.ap;
     const StaleReads stale{f.healthy.stale.reads + f.faulted.stale.reads,
                            f.healthy.stale.stale + f.faulted.stale.stale};
-    this->record(point, {record.name_of(*run), f.healthy.latency, stale, f.accounts.lost,
-                         count_outcomes(run->history)});
+    this->record(point, {record.name_of(*run), run->deployment.level, f.healthy.latency, stale,
+                         f.accounts.lost, count_outcomes(run->history)});
   }
   verdict_ = combine_verdicts(verdict_, figures.verdict);
   if (figures.verdict != Verdict::kYes)
@@ -101,6 +110,7 @@ void SweepReport::add(std::size_t point, const RunRecord& record, const Figures&
 void SweepReport::add(std::size_t point, const WorkloadReport& report) {
   for (const WorkloadFigures& f : report.columns) {
     record(point, {f.deployment.label(),
+                   f.deployment.level,
                    f.healthy.latency,
                    f.stale,
                    f.lost.operations,
@@ -118,6 +128,8 @@ void SweepReport::note(std::size_t point, std::uint64_t seed, const std::string&
 }
 
 void SweepReport::record(std::size_t point, const Sample& sample) {
+  std::vector<std::string>& names = series_by_level_[sample.level];
+  if (std::ranges::count(names, sample.series) == 0) names.push_back(sample.series);
   // A negative value or a zero divisor means that the run did not measure the figure.
   const auto put = [&](const Metric& which, auto value, std::uint64_t divisor = 1) {
     auto metric = std::ranges::find(metrics_, which.key, &Metric::key);
@@ -202,11 +214,15 @@ LineChart SweepReport::chart(const Metric& metric) const {
 }
 
 std::string SweepReport::conclusion() const {
+  std::vector<std::string> levels;
+  levels.reserve(series_by_level_.size());
+  for (const auto& [level, names] : series_by_level_)
+    levels.push_back(std::string(to_text(level)) + " (" + node::listed(names) + ')');
   const std::string runs = std::to_string(sweep_.values.size() * seeds_) + " runs. ";
   return (verdict_ == Verdict::kYes  ? "All checks passed in "
           : verdict_ == Verdict::kNo ? "A check failed in some of the "
                                      : "A check was undecided in some of the ") +
-         runs +
+         runs + "Consistency levels: " + node::listed(levels) + ". " +
          (seeds_ > 1
               ? "Each figure shows the mean and range of " + std::to_string(seeds_) + " seeds. "
               : "") +
@@ -234,17 +250,18 @@ std::string SweepReport::json() const {
                    {"command", plan_.command},
                    {"version", node::kVersion},
                    {"machine", machine_}};
+  for (const auto& [level, names] : series_by_level_) {
+    for (const std::string& name : names) out["levels"][series_key(name)] = to_text(level);
+  }
   for (const Metric& metric : metrics_) {
     for (const Curve& curve : metric.curves) {
-      std::string series = ascii_lower(curve.series);
-      std::ranges::replace(series, ' ', '_');
       for (const auto& [point, samples] : curve.samples) {
         const LinePoint at = summary(curve, point);
-        out["figures"][metric.key][series].push_back({{"value", at.x},
-                                                      {"mean", at.y},
-                                                      {"min", at.low},
-                                                      {"max", at.high},
-                                                      {"samples", samples}});
+        out["figures"][metric.key][series_key(curve.series)].push_back({{"value", at.x},
+                                                                        {"mean", at.y},
+                                                                        {"min", at.low},
+                                                                        {"max", at.high},
+                                                                        {"samples", samples}});
       }
     }
   }

@@ -69,6 +69,7 @@ class SweepReport {
   std::uint32_t seeds_;
   std::string machine_;
   std::vector<Metric> metrics_;
+  std::map<ComparedLevel, std::vector<std::string>> series_by_level_;
   std::vector<std::string> warnings_;
   Verdict verdict_ = Verdict::kYes;
 };

@@ -245,6 +245,16 @@ def sweeps_show_the_expected_trends():
 
 
 @case
+def a_sweep_names_its_levels():
+    for flags, levels, sentence in (
+            ((), {"cp": "cp", "ap": "ap-local"}, "cp (CP) and ap-local (AP)"),
+            (("--levels=ap-quorum",), {"ap_quorum_lww": "ap-quorum"}, "ap-quorum (AP quorum LWW)")):
+        run = Compare("--sweep=nodes=2,3", "--seeds=1", "--quick", "--rate=10", *flags)
+        assert run.json["levels"] == levels, run.json["levels"]
+        assert f"Consistency levels: {sentence}." in run.file(".html")
+
+
+@case
 def durability_applies_in_virtual_time():
     latency = {}
     for durability in ("sync", "interval", "none"):
