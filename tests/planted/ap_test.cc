@@ -6,6 +6,8 @@
 #include <string>
 #include <utility>
 
+#include "ap/engine/mutants.h"
+#include "ap/engine/stop_handover.h"
 #include "tests/ap/engine/recovery_scenarios.h"
 #include "tests/ap/engine/removals.h"
 #include "tests/ap/replica/directed.h"
@@ -92,6 +94,24 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
     CHECK(row.second() != "");
   }
   CHECK(old_count_returns(false) == "");
+}
+
+TEST_CASE("mutants: a stopping replica waits for a repair that it writes during the stop") {
+  const auto waits_for_repair = [] {
+    Schedule s({.nodes = 2});
+    s.write(0, "a", "v");
+    s.heal();
+    StopHandover handover(s.replica(0));
+    REQUIRE(handover.is_over(0));
+    s.write(0, "a", "repaired");
+    const bool waits = !handover.is_over(2 * StopHandover::kAllPeersTicks);
+    s.heal();
+    CHECK(handover.is_over(3 * StopHandover::kAllPeersTicks));
+    return waits;
+  };
+  CHECK(waits_for_repair());
+  const Planted planted(mutants::stop_keeps_repairs);
+  CHECK(!waits_for_repair());
 }
 
 }  // namespace capstan::ap::test
