@@ -71,6 +71,7 @@ enum class Mutant {
   kExpiredOrphanRead = 87,        // a read returns a merged orphan before its past TTL is set
   kBoundIgnored = 88,             // a bounded read is always local
   kRefusedReadSpins = 89,         // a follower repeats a refused read index request at once
+  kIncarnationReused = 90,        // a member recovers in an incarnation that it has forgotten
 };
 
 struct Mutants {

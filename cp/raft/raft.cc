@@ -4,6 +4,7 @@
 
 #include "core/util/check.h"
 #include "cp/raft/mutants.h"
+#include "cp/raft/recovery_incarnation.h"
 
 namespace capstan::cp {
 
@@ -52,7 +53,7 @@ Raft::Raft(RaftOptions options, RaftState state, Rng rng)
     set_standing(Standing::kNormal);
   }
   if (state.impaired) {
-    hard_.life = {options_.life.node, next_life};
+    hard_.life = {options_.life.node, recovery_incarnation(next_life, options_.start_nonce)};
     set_standing(Standing::kImpaired);
   }
   draw_timeout();

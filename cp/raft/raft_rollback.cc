@@ -1,6 +1,7 @@
 // Raft's reaction to a data directory that was rolled back (cp/raft/peer_marks.h).
 #include "cp/raft/mutants.h"
 #include "cp/raft/raft.h"
+#include "cp/raft/recovery_incarnation.h"
 
 namespace capstan::cp {
 
@@ -30,8 +31,9 @@ void Raft::check_rollback(MemberId from, Term term, const Hello& hello) {
     return;
   }
 
-  hard_.life.incarnation = std::max(
+  const Incarnation lowest = std::max(
       {options_.life.incarnation, hard_.life.incarnation + 1, hello.yours.life.incarnation + 1});
+  hard_.life.incarnation = recovery_incarnation(lowest, options_.start_nonce);
   // Every quorum of two voters includes the other one, which holds all committed entries. It could
   // not restore this member alone. A new term makes it forget the lost acknowledgements.
   const bool keeps_vote = counts() && is_voter(options_.self) && is_voter(from) &&

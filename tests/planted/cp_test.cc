@@ -11,6 +11,7 @@
 #include "tests/cp/engine/lost_writes.h"
 #include "tests/cp/engine/restored_disks.h"
 #include "tests/cp/raft/returning_disk.h"
+#include "tests/cp/raft/reused_copy.h"
 
 namespace capstan::test {
 namespace {
@@ -42,6 +43,10 @@ TEST_CASE("mutants: a member that forgets a peer's replaced disk is caught") {
     CpCluster cluster(3);
     return returning_disk_elects_nobody(cluster);
   });
+}
+
+TEST_CASE("mutants: a member that reuses a forgotten incarnation is caught") {
+  check_caught(cp::Mutant::kIncarnationReused, reused_copy_gets_new_incarnations);
 }
 
 TEST_CASE("mutants: an empty member that waits forever is caught") {

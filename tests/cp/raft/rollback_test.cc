@@ -4,6 +4,7 @@
 #include "cp/raft/peer_marks.h"
 #include "tests/cp/engine/cp_cluster.h"
 #include "tests/cp/raft/returning_disk.h"
+#include "tests/cp/raft/reused_copy.h"
 
 using namespace capstan;
 using test::CpCluster;
@@ -75,6 +76,10 @@ TEST_CASE("rollback: a copy does not elect a member that lacks committed writes"
   cluster.start(leader);
   REQUIRE(cluster.run_until([&] { return cluster.engine(copied).ready(); }));
   CHECK(test::value_of(cluster.get_now(copied, "k")) == "new");
+}
+
+TEST_CASE("rollback: a copy that is used twice recovers in two different incarnations") {
+  CHECK(test::reused_copy_gets_new_incarnations());
 }
 
 TEST_CASE("rollback: a disk that returns after its replacement does not vote at once") {
