@@ -24,6 +24,11 @@ bool good(const Reply& reply) {
 }
 std::string sum_of(std::size_t which) { return std::string(kPrefixes[which]) + "sum"; }
 
+// A node that replays its log can run a write under a later rule than it had at the request.
+void note_store(auto& origin, const Reply& reply) {
+  if (reply.mode == Mode::kAp && !origin.nested) origin.store = reply.epoch;
+}
+
 }  // namespace
 
 KeyspaceUsers::KeyspaceUsers(Cluster& cluster)
@@ -168,6 +173,7 @@ void KeyspaceUsers::write(SimNode& node, std::size_t which) {
     if (reply.reason == Reason::kWrongEpoch) cluster_.counters.add("refused by the log: left it");
     if (!good(reply)) return;
     acknowledged_[key] = reply.epoch;
+    note_store(origins_.at(key), reply);
     if (reply.mode == Mode::kAp && reply.epoch == Epoch{1}) in_default_store_.insert(key);
     if (!drops_ && rng_.chance(0.2)) take_back(cluster_.node(number), key);
     if (reply.mode == Mode::kCp) return;
@@ -196,6 +202,7 @@ void KeyspaceUsers::write_ending(SimNode& node) {
   origins_[key] = origin_at(node, key);
   node.submit(std::move(txn), [this, &node, key, lasts, asked](const Reply& reply) {
     if (!good(reply)) return;
+    note_store(origins_.at(key), reply);
     lives_[key] = {asked, lasts, reply.epoch};
     if (lasts == kLasts && writes_ % 3 == 0) persist_later(node, key);
   });
@@ -224,7 +231,9 @@ void KeyspaceUsers::write_sibling(SimNode& node) {
   const std::string value = std::to_string(number);
   sibling_origins_[value] = origin_at(node, key);
   node.submit(redis_command({"mv.set", key, value}), [this, key, value](const Reply& reply) {
-    if (good(reply)) beside_[key][value] = reply.epoch;
+    if (!good(reply)) return;
+    beside_[key][value] = reply.epoch;
+    note_store(sibling_origins_.at(value), reply);
   });
 }
 
@@ -302,7 +311,7 @@ void KeyspaceUsers::add(SimNode& node, std::size_t which) {
               [this, which, &node, request, origin, life = node.life()](const Reply& reply) {
                 const bool lost = reply.outcome == Outcome::kUnknown;
                 if (!lost) --sums_[which].unknown;
-                if (good(reply)) sums_[which].acknowledged.push_back(origin);
+                if (good(reply)) note_store(sums_[which].acknowledged.emplace_back(origin), reply);
                 if (lost || good(reply)) repeat(node, life, request);
               });
 }
