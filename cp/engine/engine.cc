@@ -397,6 +397,8 @@ void Engine::State::complete_entry() {
   verifier.on_applied();
   if (!new_term) return;
   leases.on_new_term_applied();
+  // The entries of a witness lack their commands, so they may have held its writes.
+  if (ctx.is_witness() && !Mutants::on(Mutant::kWitnessRequeues)) return;
   proposals.on_new_term_applied(entry.term);
 }
 

@@ -72,6 +72,7 @@ enum class Mutant {
   kBoundIgnored = 88,             // a bounded read is always local
   kRefusedReadSpins = 89,         // a follower repeats a refused read index request at once
   kIncarnationReused = 90,        // a member recovers in an incarnation that it has forgotten
+  kWitnessRequeues = 91,          // a witness takes entries without commands for empty ones
 };
 
 struct Mutants {

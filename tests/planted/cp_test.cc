@@ -9,6 +9,7 @@
 #include "tests/cp/engine/expired_reads.h"
 #include "tests/cp/engine/first_contact.h"
 #include "tests/cp/engine/lost_writes.h"
+#include "tests/cp/engine/new_witness.h"
 #include "tests/cp/engine/restored_disks.h"
 #include "tests/cp/raft/returning_disk.h"
 #include "tests/cp/raft/reused_copy.h"
@@ -47,6 +48,10 @@ TEST_CASE("mutants: a member that forgets a peer's replaced disk is caught") {
 
 TEST_CASE("mutants: a member that reuses a forgotten incarnation is caught") {
   check_caught(cp::Mutant::kIncarnationReused, reused_copy_gets_new_incarnations);
+}
+
+TEST_CASE("mutants: a witness that reports an applied write as failed is caught") {
+  check_caught(cp::Mutant::kWitnessRequeues, new_witness_reports_unknown);
 }
 
 TEST_CASE("mutants: an empty member that waits forever is caught") {

@@ -4,6 +4,7 @@
 #include "core/storage/table_snapshot.h"
 #include "cp/raft/config.h"
 #include "tests/cp/engine/cp_cluster.h"
+#include "tests/cp/engine/new_witness.h"
 #include "tests/cp/raft/raft_builder.h"
 
 using namespace capstan;
@@ -276,6 +277,10 @@ TEST_CASE("witness: one that learns that it is one refuses what it took from cli
   REQUIRE(last_word.has_value());
   REQUIRE(last_word->end.has_value());
   CHECK(last_word->end->reason == Reason::kWitness);
+}
+
+TEST_CASE("witness: a write that it forwarded before a change of leader is not reported failed") {
+  CHECK(new_witness_reports_unknown());
 }
 
 TEST_CASE_FIXTURE(Witnessed, "witness: the office is never handed to it") {
