@@ -59,8 +59,14 @@ bool read_log(Cli& cli, const Endpoint& at, Epoch keyspace, std::map<std::string
 OrExit<std::multimap<std::string, Conflict>> all_conflicts(Cli& cli, std::uint64_t& dropped) {
   const auto members = cli.members_to_ask();
   if (!members) return std::unexpected(members.error());
-  const auto keyspaces = cli.ap_keyspaces(*members);
+  auto keyspaces = cli.ap_keyspaces(*members);
   if (!keyspaces) return std::unexpected(keyspaces.error());
+  // A cluster that was founded in AP mode keeps its first log after the default keyspace has
+  // switched. Any other cluster refuses the request for it.
+  const auto is_first = [](const KeyspaceRule& rule) { return rule.epoch <= Epoch{1}; };
+  const bool adds_first =
+      !cli.flags().has("keyspace") && std::ranges::none_of(*keyspaces, is_first);
+  if (adds_first) keyspaces->push_back({.epoch = Epoch{1}});
   std::multimap<std::string, Conflict> all;
   std::set<std::string> missing;
   std::optional<ApiAnswer> refused;
@@ -70,24 +76,10 @@ OrExit<std::multimap<std::string, Conflict>> all_conflicts(Cli& cli, std::uint64
     for (const PeerStatus& member : *members) {
       if (member.witness || missing.contains(member.name)) continue;
       const auto at = client_address(member);
-      if (!at || !read_log(cli, *at, keyspace.epoch, lost, dropped_here, refused)) {
-        missing.insert(member.name);
-      }
+      const bool answered = at && read_log(cli, *at, keyspace.epoch, lost, dropped_here, refused);
+      if (adds_first && is_first(keyspace)) continue;
+      if (!answered) missing.insert(member.name);
       if (refused) return std::unexpected(cli.refuse(*refused, true));
-    }
-    all.merge(lost);
-    dropped += dropped_here;
-  }
-  // A cluster that was founded in AP mode keeps its first log after the default keyspace has
-  // switched. Any other cluster refuses this request.
-  const auto is_first = [](const KeyspaceRule& rule) { return rule.epoch <= Epoch{1}; };
-  if (!cli.flags().has("keyspace") && std::ranges::none_of(*keyspaces, is_first)) {
-    std::map<std::string, Conflict> lost;
-    std::uint64_t dropped_here = 0;
-    for (const PeerStatus& member : *members) {
-      const auto at = client_address(member);
-      if (!at || member.witness || missing.contains(member.name)) continue;
-      read_log(cli, *at, Epoch{1}, lost, dropped_here, refused);
     }
     all.merge(lost);
     dropped += dropped_here;
