@@ -141,6 +141,12 @@ std::optional<std::string> mismatch(const Hello& ours, const Hello& theirs) {
            them + " on a new data directory while a member is running";
   }
   if (theirs.mode != ours.mode && !ours.default_has_switched) {
+    // The flag of a member can differ from its cluster's first mode after a default switch.
+    if (theirs.formed && !ours.formed) {
+      return "the cluster of " + them + " was started with --mode=" +
+             std::string(to_text(theirs.mode)) + ", " + us + " with --mode=" +
+             std::string(to_text(ours.mode)) + ": give " + us + " the same --mode as the cluster";
+    }
     return them + " was started with --mode=" + std::string(to_text(theirs.mode)) + ", " + us +
            " with --mode=" + std::string(to_text(ours.mode)) + ": give every node the same --mode";
   }

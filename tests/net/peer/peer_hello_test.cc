@@ -89,6 +89,9 @@ TEST_CASE("hello: what does not fit is one sentence with both nodes, both facts 
         "n2 uses peer protocol version 2, n1 uses 1: run the same version of capstan on both");
   CHECK(said([](Hello& h) { h.mode = Mode::kAp; }) ==
         "n2 was started with --mode=ap, n1 with --mode=cp: give every node the same --mode");
+  CHECK(said([](Hello& h) { h.mode = Mode::kAp, h.formed = true; }) ==
+        "the cluster of n2 was started with --mode=ap, n1 with --mode=cp: give n1 the same --mode "
+        "as the cluster");
   CHECK(said([](Hello& h) { h.members.pop_back(); }) ==
         "n2 was started with 1 member, n1 with 2: give every node the same member list (--join or "
         "--initial-cluster)");
