@@ -196,10 +196,11 @@ class Engine final : public capstan::Engine {
   // The cells, in Space::kCell. This first runs a suspended job to its end.
   const Table& rows() const;
   // Handles rows whose keys another group owns. Each is a name and a stored cell. The writes
-  // of actors outside `taken_along` go to the conflict log. With `deletes`, unchanged rows are
-  // deleted if those entries are durable. Returns whether that has happened.
+  // of actors outside `taken_along` go to the conflict log, unless `orphans` covers them. With
+  // `deletes`, unchanged rows are deleted if those entries are durable. Returns whether they were.
   using StoredRows = std::vector<std::pair<std::string, std::string>>;
-  bool evict_rows(const StoredRows& rows, const VersionVector& taken_along, bool deletes);
+  bool evict_rows(const StoredRows& rows, const VersionVector& taken_along,
+                  const VersionVector& orphans, bool deletes);
 
  private:
   friend class BatchRun;

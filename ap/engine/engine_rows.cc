@@ -25,11 +25,12 @@ bool is_remnant(const Replica& replica, const Dot& dot) {
 
 // Returns the number of new entries in the conflict log.
 std::size_t record_misrouted(Replica& replica, const std::string& name, const Cell& cell,
-                             const VersionVector& taken_along) {
+                             const VersionVector& taken_along, const VersionVector& orphans) {
   std::size_t count = 0;
   const auto record = [&](const LwwTag& tag, const std::string& value, bool is_increment) {
     // An actor that took part in the cutover knew the keyspace. Its later writes are corrections.
-    if (is_beginning(tag.dot) || taken_along.of(tag.dot.actor) || is_remnant(replica, tag.dot)) {
+    if (is_beginning(tag.dot) || taken_along.of(tag.dot.actor) || orphans.covers(tag.dot) ||
+        is_remnant(replica, tag.dot)) {
       return;
     }
     count += replica.books().misrouted(name, tag, value, is_increment) ? 1 : 0;
@@ -66,7 +67,8 @@ const Table& Engine::rows() const {
   return state_->table;
 }
 
-bool Engine::evict_rows(const StoredRows& rows, const VersionVector& taken_along, bool deletes) {
+bool Engine::evict_rows(const StoredRows& rows, const VersionVector& taken_along,
+                        const VersionVector& orphans, bool deletes) {
   State& s = *state_;
   s.jobs.finish();
   if (s.stop != State::Stop::kNo || !s.disk.deletes_allowed() || s.access.refusal(true)) {
@@ -74,7 +76,7 @@ bool Engine::evict_rows(const StoredRows& rows, const VersionVector& taken_along
   }
   std::size_t recorded = 0;
   for (const auto& [name, cell] : rows) {
-    recorded += record_misrouted(s.replica, name, decode_cell(cell), taken_along);
+    recorded += record_misrouted(s.replica, name, decode_cell(cell), taken_along, orphans);
   }
   if (recorded > 0) {
     trace(Level::kWarn, "misrouted_writes",

@@ -95,6 +95,7 @@ class Keyspaces {
     return orphans_.outline(rule, name);
   }
   std::uint64_t told(const KeyspaceRule& rule) const { return orphans_.reports(rule); }
+  std::vector<std::string> reported_vectors() const { return orphans_.reported_vectors(); }
   bool holds_outlines(const KeyspaceRule& rule) const { return orphans_.has_outlines(rule); }
   bool may_have_had(const KeyspaceRule& rule, const std::string& name) const {
     return orphans_.may_have_had(rule, name);

@@ -19,6 +19,7 @@ namespace capstan::cp {
 namespace {
 
 constexpr ByteView kOutlinePrefix = "cp/outline/", kOrphanPrefix = "cp/orphan/";
+constexpr ByteView kReportedPrefix = "cp/reported/", kReportedEnd = "cp/reported0";
 constexpr std::size_t kOutlinesAtOnce = 1000;  // rows
 constexpr std::size_t kMergedAtOnce = 1000;    // rows
 constexpr std::size_t kMergedBytes = kEntryBytesMax;
@@ -158,7 +159,21 @@ bool OrphanStore::add_report(KeyspaceRule& rule, const KeyspaceStep& step) {
   }
   put_outlines(rule, step);
   if (step.last) rule.without.erase(member);
+  if (step.last && !step.copy.vector.empty()) {
+    std::string name(kReportedPrefix);
+    put_u64_be(name, step.copy.member.value);
+    table_.put(Space::kMeta, name, step.copy.vector);
+  }
   return true;
+}
+
+std::vector<std::string> OrphanStore::reported_vectors() const {
+  std::vector<std::string> vectors;
+  table_.scan(Space::kMeta, kReportedPrefix, kReportedEnd, [&](ByteView, ByteView vector) {
+    vectors.emplace_back(vector);
+    return true;
+  });
+  return vectors;
 }
 
 void OrphanStore::put(const KeyspaceRule& rule, const Orphan& orphan, bool manual) {

@@ -7,6 +7,7 @@
 //                              (ap/engine/left_out.h); a returning member reports what exceeds it
 //   cp/orphan/  EPOCH 0|1 n    whether the log had the key, then the orphan; 0: it can be merged;
 //                              1: an operator must decide, because the key was written again
+//   cp/reported/ MEMBER        the version vector of a complete report, if the member sent one
 //
 // count() always equals the number of orphan rows. The caller persists the counters with encode().
 #pragma once
@@ -48,6 +49,7 @@ class OrphanStore {
   // reports(). A member that compared with outdated outlines must compare again.
   bool add_report(KeyspaceRule& rule, const KeyspaceStep& step);
   std::uint64_t reports(const KeyspaceRule& rule) const { return counters(rule).reports; }
+  std::vector<std::string> reported_vectors() const;
   std::uint64_t count(const KeyspaceRule& rule) const { return counters(rule).orphans; }
   // True if the key existed at the switch, or if that history is compacted.
   bool may_have_had(const KeyspaceRule& rule, const std::string& name) const;

@@ -22,7 +22,8 @@ void LossDetector::update(const ReplicaFacts& own, NodeId own_disk, bool all_con
     // The removal of a member has reported its unreplicated writes already.
     if (peer == own.peers.end() || own.held->covers(claim.writes)) return true;
     if (peer->disk != claim.disk) replaced.join(claim.writes);
-    return false;  // a new link shows the old disk until its first heartbeat
+    // A new link shows the old disk until its first heartbeat.
+    return mutants::link_proves_disk && peer->disk == claim.disk && all_connected;
   });
   for (const auto& [actor, sequence] : replaced.entries()) {
     const bool origin_survives =

@@ -95,7 +95,9 @@ bool MisroutedWrites::settle(const Batch& batch, bool deletes) {
   if (*batch.barrier != Barrier::kPassed) return *batch.barrier == Barrier::kFailed;
   const KeyspaceRule* rule = log_.keyspaces().rules().find(batch.prefix);
   if (rule == nullptr || rule->epoch != batch.epoch) return true;
-  own_.evict_rows(batch.rows, taken_along(*rule), deletes);
+  const bool has_orphans = rule->prefix.empty() && !mutants::orphan_also_misrouted;
+  own_.evict_rows(batch.rows, taken_along(*rule),
+                  has_orphans ? reported_vector(log_.keyspaces()) : VersionVector(), deletes);
   return true;
 }
 

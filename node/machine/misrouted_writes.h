@@ -15,6 +15,7 @@
 // - A row is touched only if its keyspace had the same epoch before the scan and after the read.
 //   It was therefore not written after a drop that this node has not applied yet.
 // - The writes of an actor that took part in the keyspace's creation are deleted without a record.
+// - So are reported orphans, because an operator could otherwise apply an increment twice.
 // - A row is deleted only when its record is durable here. The delay between the passes lets the
 //   other members record it too.
 #pragma once

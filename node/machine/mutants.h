@@ -25,6 +25,7 @@ CAPSTAN_NODE_MUTANT(founding_rows_kept);      // it keeps the keys that have swi
 CAPSTAN_NODE_MUTANT(orphan_ttl_dropped);      // an excluded member does not report its TTLs
 CAPSTAN_NODE_MUTANT(orphan_delete_dropped);   // nor its delete of another member's orphan
 CAPSTAN_NODE_MUTANT(orphan_persist_dropped);  // nor its removal of that orphan's TTL
+CAPSTAN_NODE_MUTANT(orphan_also_misrouted);   // an orphan also enters the conflict log
 CAPSTAN_NODE_MUTANT(misrouted_hidden);        // misrouted writes stay in their store
 CAPSTAN_NODE_MUTANT(misrouted_while_moving);  // rows are evicted before their keyspace has them
 CAPSTAN_NODE_MUTANT(late_writes_deleted);     // a store that ended is deleted in any case
@@ -42,6 +43,7 @@ CAPSTAN_NODE_MUTANT(duplicate_admitted);        // a second process replaces the
 CAPSTAN_NODE_MUTANT(second_cluster);            // a member that founded again keeps its own cluster
 CAPSTAN_NODE_MUTANT(removed_stays);             // a removed member does not exit
 CAPSTAN_NODE_MUTANT(loss_unnoticed);            // no alarm for writes that went with a disk
+CAPSTAN_NODE_MUTANT(link_proves_disk);          // nor if the link precedes the first heartbeat
 CAPSTAN_NODE_MUTANT(damaged_record_trusted);    // the stores count as filled after such damage
 CAPSTAN_NODE_MUTANT(damaged_record_founds);     // such a node counts as an empty founder
 CAPSTAN_NODE_MUTANT(outdated_keyspace_serves);  // keyspaces take writes during a log recovery

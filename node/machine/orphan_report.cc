@@ -143,6 +143,15 @@ std::optional<VersionVector> cutover_vector(const cp::Keyspaces& log, Epoch stor
   return std::nullopt;
 }
 
+VersionVector reported_vector(const cp::Keyspaces& log) {
+  VersionVector all;
+  for (const std::string& vector : log.reported_vectors()) {
+    Reader in(vector);
+    all.join(ap::read_vector(in));
+  }
+  return all;
+}
+
 KeyspaceStep OrphanReport::empty(const cp::Keyspaces& log, const KeyspaceRule& rule) const {
   KeyspaceStep step{
       .kind = KeyspaceStep::Kind::kOrphans, .prefix = rule.prefix, .about = rule.epoch};
@@ -155,6 +164,11 @@ KeyspaceStep OrphanReport::empty(const cp::Keyspaces& log, const KeyspaceRule& r
 KeyspaceStep OrphanReport::next(const cp::Keyspaces& log, const KeyspaceRule& rule,
                                 const Table& rows, const VersionVector& seen) {
   KeyspaceStep step = empty(log, rule);
+  // Only the founding store outlives its switch (node/machine/misrouted_writes.h).
+  if (vector_.empty() && rule.prefix.empty() && rule.proof.from == Epoch{1}) {
+    ap::put_vector(vector_, seen);
+  }
+  step.copy.vector = vector_;
   const VersionVector cut = cutover_vector(rule);
   Batch batch(log, rule, {rows, seen, cut, now_ms_}, step);
   const auto visit = [&](ByteView name, ByteView bytes) {

@@ -25,6 +25,8 @@ namespace capstan::node {
 VersionVector cutover_vector(const KeyspaceRule& rule);
 // The same for the switch that ended an AP store. Nullopt if its keyspace was dropped.
 std::optional<VersionVector> cutover_vector(const cp::Keyspaces& log, Epoch store);
+// The writes in the founding AP store that excluded members have reported.
+VersionVector reported_vector(const cp::Keyspaces& log);
 
 class OrphanReport {
  public:
@@ -43,7 +45,8 @@ class OrphanReport {
   MemberId self_;
   std::int64_t now_ms_;
   bool second_pass_ = false;
-  std::string next_;  // row
+  std::string next_;    // row
+  std::string vector_;  // of the replica when the report began
 };
 
 }  // namespace capstan::node

@@ -88,6 +88,15 @@ TEST_CASE("cluster mutants: a fenced founding group serves no reads") {
   check_scenario_catches(node::mutants::default_fence_ignored, fenced_founder_reads);
 }
 
+TEST_CASE("cluster mutants: an orphan is not also a misrouted write") {
+  check_scenario_catches(node::mutants::orphan_also_misrouted, founding_store_has_orphan);
+}
+
+TEST_CASE("cluster mutants: the loss of the only copy raises the alarm") {
+  check_scenario_catches(node::mutants::loss_unnoticed, only_copy_is_lost);
+  check_scenario_catches(node::mutants::link_proves_disk, only_copy_is_lost);
+}
+
 TEST_CASE("cluster mutants: quorums overlap") {
   check_scenario_catches(ap::mutants::rebuilt_replica_votes,
                          [] { return holder_is_rebuilt(false); });

@@ -47,6 +47,24 @@ inline std::string links_stall_during_stop() {
   return world.has_key(1, "a") ? "" : "the write is only on the stopped member";
 }
 
+// The peers know of a write that they lack. Its origin returns empty, and its gossip is late.
+inline std::string only_copy_is_lost() {
+  QuietCluster world(Mode::kAp);
+  world.cluster.net->drop = [](int, int, const node::PeerMessage& message) {
+    return QuietCluster::carries_ap_writes(message);
+  };
+  REQUIRE(world.insist(0, PutRequest{.key = "a", .value = "v"}));
+  world.cluster.wait(kSecond);
+  world.cluster.net->drop = [](int from, int, const node::PeerMessage& message) {
+    return from == 0 && std::holds_alternative<ap::Message>(message);
+  };
+  world.replace_disk(0);
+  world.cluster.wait(kSecond);
+  world.cluster.net->drop = nullptr;
+  const auto alarm = [&] { return bool(world.cluster.node(1).machine()->lifecycle().data_loss()); };
+  return world.cluster.within(QuietCluster::kPatience, alarm) ? "" : "no alarm is raised";
+}
+
 // A member stops gracefully while its peers need more than 5 s to fetch its writes.
 inline std::string long_sync_during_stop() {
   Options options = one_cell_per_slice();

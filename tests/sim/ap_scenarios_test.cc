@@ -11,6 +11,8 @@ TEST_CASE("ap: a stopping member hands over its writes after a short outage") {
 
 TEST_CASE("ap: a stopping member waits for a long sync") { CHECK(long_sync_during_stop() == ""); }
 
+TEST_CASE("ap: the loss of the only copy raises the alarm") { CHECK(only_copy_is_lost() == ""); }
+
 TEST_CASE("ap: an interrupted sync does not restore deleted keys") {
   CHECK(staged_keys_were_deleted() == "");
 }

@@ -138,6 +138,31 @@ inline void switch_default(QuietCluster& world, Mode mode) {
   for (int node = 0; node < 3; ++node) REQUIRE(world.reaches_mode(node, "", mode));
 }
 
+// A switch of the default keyspace excludes a member whose first write is not replicated.
+inline std::string founding_store_has_orphan() {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(Mode::kAp);
+  REQUIRE(world.insist(0, QuietCluster::change(kConfigure, "", Mode::kCp)));  // starts the log
+  world.cluster.wait(2 * kSecond);
+  world.cluster.net->drop = [](int from, int to, const node::PeerMessage&) {
+    return from == 2 || to == 2;
+  };
+  REQUIRE(world.insist(2, kLevelPut));
+  world.cluster.wait(3 * kSecond);
+  KeyspaceRequest to_cp = QuietCluster::change(kSwitch, "", Mode::kCp);
+  to_cp.rule.without = {world.cluster.node(2).id()};
+  REQUIRE(world.insist(0, to_cp));
+  REQUIRE(world.reaches_mode(0, "", Mode::kCp));
+  world.cluster.net->drop = nullptr;
+  world.cluster.wait(10 * kSecond);
+  for (int node = 0; node < 3; ++node) {
+    const Reply reply = ask_at(world, node, "default", ConflictsRequest{});
+    if (!std::get<ConflictsResult>(reply.body).conflicts.empty()) return "it is reported twice";
+  }
+  REQUIRE(world.insist(0, QuietCluster::change(kMergeOrphans, "", Mode::kCp)));
+  return world.has_key(0, kLevelPut.key) ? "" : "it is not reported";
+}
+
 inline std::string quorum_requests_cross_switches() {
   std::string refusal;
   for (const Mode founded : {Mode::kCp, Mode::kAp}) {

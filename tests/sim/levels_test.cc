@@ -198,6 +198,10 @@ TEST_CASE("default keyspace: the writes of an excluded founder return as orphans
   CHECK(std::get<RangeResult>(ask_at(world, 2, "default", kLevelGet).body).kvs.at(0).value == "2");
 }
 
+TEST_CASE("default keyspace: an orphan is not also a misrouted write") {
+  CHECK(founding_store_has_orphan() == "");
+}
+
 TEST_CASE("default keyspace: the write of an empty node that missed the switch is reported") {
   QuietCluster world(Mode::kAp);
   switch_default(world, Mode::kCp);
