@@ -354,7 +354,7 @@ void ModeSwitch::clear_group(const KeyspaceRule& rule) {
   if (engine_ != nullptr) {
     ap::Engine::StoredRows rows;
     const auto next = collect_rows(keyspaces, rule, engine_->rows(), cleared_up_to_, rows);
-    if (!rows.empty() && !engine_->evict_rows(rows, cutover_vector(rule), true)) return;
+    if (!rows.empty() && !engine_->evict_rows(rows, cutover_vector(rule), {}, true)) return;
     cleared_up_to_ = next.value_or("");
     goes_on_ = next || !rows.empty();
     if (goes_on_) return;
